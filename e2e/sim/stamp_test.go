@@ -95,7 +95,8 @@ func (n notes) stamp(ctx context.Context, w *sim.World) error {
 		do(sim.Event{Kind: sim.CutRegions, Other: 1}),
 		put(birch, unchanged, other), wait(time.Second), put(amber, unchanged), put(amber, refreshed, late),
 		wait(15 * time.Second), // until the items have expired
-		do(sim.Event{Kind: sim.HealRegions}), do(sim.Event{Kind: sim.HealNodes}),
+		// The backlog is sent first. The returning peer may become the leader, and may lack its deletions.
+		do(sim.Event{Kind: sim.HealRegions}), wait(30 * time.Second), do(sim.Event{Kind: sim.HealNodes}),
 
 		// Far ahead.
 		do(sim.Event{Kind: sim.ClockAll, Region: 1, Amount: 90 * time.Second}), wait(5 * time.Second),

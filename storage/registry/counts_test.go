@@ -77,3 +77,25 @@ func TestIndexIsCheckedOnlyIfComplete(t *testing.T) {
 		}
 	}
 }
+
+func TestOmittedTombstonesLeaveTheSenderIntact(t *testing.T) {
+	e := sampleEngine(t)
+	var b engine.Batch
+	b.Put(layout.ItemKey(1, []byte{99}), layout.AppendRecord(nil, &layout.Record{Tombstone: true}))
+	check(t, e.Commit(&b))
+	s, err := NewSnapshot(e, 1, 7)
+	check(t, err)
+	defer s.Close()
+	s.meta.Tombstones++
+	s.OmitTombstones()
+
+	if mismatch, err := s.CheckCounts(func() error { return nil }); mismatch != nil || err != nil {
+		t.Errorf("the sender fails its own check: %v, %v", mismatch, err)
+	}
+	if sent, err := DecodeHeader(s.Header()); sent.Tombstones != 0 || err != nil {
+		t.Errorf("the header counts %d tombstones: %v", sent.Tombstones, err)
+	}
+	for _, err := range s.Chunks() {
+		check(t, err)
+	}
+}

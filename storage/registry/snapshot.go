@@ -85,7 +85,16 @@ func snapshotOf(view *engine.View, ks layout.Keyspace, group uint64) (*Snapshot,
 }
 
 // OmitTombstones injects a fault for the simulator: Chunks leaves out tombstones.
-func (s *Snapshot) OmitTombstones() { s.omitTombstones, s.meta.Tombstones = true, 0 }
+func (s *Snapshot) OmitTombstones() { s.omitTombstones = true }
+
+// sentMeta returns the metadata that matches the chunks.
+func (s *Snapshot) sentMeta() *layout.Meta {
+	m := s.meta
+	if s.omitTombstones {
+		m.Tombstones = 0
+	}
+	return &m
+}
 
 // Meta returns the partition's metadata as of the snapshot.
 func (s *Snapshot) Meta() layout.Meta { return s.meta }
@@ -97,7 +106,7 @@ func (s *Snapshot) Close() { s.view.Close() }
 func (s *Snapshot) Header() []byte {
 	b := make([]byte, 5, 256)
 	b[0] = snapshotFormat
-	b = s.meta.Append(b)
+	b = s.sentMeta().Append(b)
 	binary.BigEndian.PutUint32(b[1:], crc32.Checksum(b[5:], castagnoli))
 	return b
 }
@@ -126,7 +135,7 @@ func (s *Snapshot) ChunksFrom(first uint32) iter.Seq2[[]byte, error] {
 		}
 		w.begin()
 		err := w.writeFrom(from)
-		if mismatch := w.tally.CheckItems(&s.meta); err == nil && mismatch != nil {
+		if mismatch := w.tally.CheckItems(s.sentMeta()); err == nil && mismatch != nil {
 			err = mismatch
 		}
 		if err == nil {
