@@ -13,6 +13,9 @@ import (
 // rememberedRuns bounds state.ScrubbedFor.
 const rememberedRuns = 16
 
+// maxRunAge keeps old checks from passing for new ones. An older run starts over.
+const maxRunAge = 7 * 24 * time.Hour
+
 type verifyPosition struct {
 	Run uint64 `json:"run"`
 	// Verifier names the run to the nodes. A call without this position gets another, and so skips no scrub.
@@ -25,7 +28,7 @@ type verifyPosition struct {
 func (v *verifier) resume(run uint64) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if p := &v.state.Verifying; p.Run != run {
+	if p := &v.state.Verifying; p.Run != run || v.began.Sub(p.Began).Abs() > maxRunAge {
 		*p = verifyPosition{Run: run, Verifier: v.id, Began: v.began}
 	} else {
 		v.id, v.began, v.resumed = p.Verifier, p.Began, true
