@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/bits"
+	"strconv"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -218,12 +219,45 @@ func TestVerificationResumesOnlyByName(t *testing.T) {
 	}, "ranges", "different seeds")
 }
 
+func resumeRunOfAge(age time.Duration) string {
+	return repair.ResumePrefix + strconv.FormatInt(time.Now().Add(-age).UnixNano(), 36)
+}
+
+func TestResumeDoesNotJoinAnotherVerification(t *testing.T) {
+	inPassRig(t, func(t *testing.T, r *passRig) {
+		repairer := r.start(-1)
+		defer repairer.Close()
+		active, err := repairer.Verify(t.Context(), tableName, "")
+		r.amber.must(err)
+		for run, joins := range map[string]bool{"": true, repair.ResumePrefix + active.Run: true, resumeRunOfAge(time.Hour): false} {
+			if v, err := repairer.Verify(t.Context(), tableName, run); (err == nil) != joins || joins && v.Run != active.Run {
+				t.Errorf("run %q beside %q: %+v, %v", run, active.Run, v, err)
+			}
+		}
+	}, "ranges")
+}
+
+func TestOnlyRecentVerificationsResume(t *testing.T) {
+	inPassRig(t, func(t *testing.T, r *passRig) {
+		repairer := r.start(-1)
+		defer repairer.Close()
+		const week = 7 * 24 * time.Hour
+		for _, run := range []string{repair.ResumePrefix + "bogus", repair.ResumePrefix + "a b", repair.ResumePrefix, resumeRunOfAge(week + 1), resumeRunOfAge(-week - 1)} {
+			if v, err := repairer.Verify(t.Context(), tableName, run); err == nil {
+				t.Errorf("run %q was accepted: %+v", run, v)
+			}
+		}
+		_, err := repairer.Verify(t.Context(), tableName, resumeRunOfAge(week))
+		r.amber.must(err)
+	}, "ranges")
+}
+
 func TestResumedVerificationIsJoinedOnlyByName(t *testing.T) {
 	inPassRig(t, func(t *testing.T, r *passRig) {
 		repairer := r.start(-1)
 		defer repairer.Close()
-		const own = repair.ResumePrefix + "older"
-		for _, run := range []string{own, own, "", repair.ResumePrefix + "newer"} {
+		own := resumeRunOfAge(time.Hour)
+		for _, run := range []string{own, own, "", resumeRunOfAge(time.Minute)} {
 			if v, err := repairer.Verify(t.Context(), tableName, run); (err == nil) != (run == own) {
 				t.Errorf("run %q: %+v, %v", run, v, err)
 			}

@@ -82,7 +82,7 @@ func (r *Repairer) findOrStart(table, name string) (*verification, error) {
 	name, resume := strings.CutPrefix(name, ResumePrefix)
 	poll := name != "" && !resume
 	switch {
-	case len(name) > maxRunName, poll && (last == nil || last.name != name):
+	case len(name) > maxRunName, resume && !resumable(name), poll && (last == nil || last.name != name):
 		return nil, storage.Validationf("comparison %s is unknown to this node: restart the verification", name)
 	case last != nil && last.name != name && (resume || last.resumed) && !last.finished(): // they cover different times
 		return nil, storage.Validationf("comparison %s is still running: follow it with --resume", last.name)
@@ -99,6 +99,13 @@ func (r *Repairer) findOrStart(table, name string) (*verification, error) {
 		r.verify(t, v)
 	})
 	return v, nil
+}
+
+// resumable reports whether name is that of a recent run. The command refuses any other name, so it could
+// not follow such a run, which would still block the table's other runs.
+func resumable(name string) bool {
+	began, err := strconv.ParseUint(name, 36, 63)
+	return err == nil && time.Since(time.Unix(0, int64(began))).Abs() <= keepPass
 }
 
 func (v *verification) finished() bool {
