@@ -89,6 +89,8 @@ func New(o Options) *Checker {
 	c.load()
 	if p := c.state.Scrubbing; p != nil {
 		c.scrub.Done, c.scrub.Total = p.Read, max(p.Read, o.ScrubBytes())
+	} else {
+		c.scrub.Done, c.scrub.Total = c.state.ScrubbedBytes, c.state.ScrubbedBytes
 	}
 	c.restoreMismatches()
 	return c

@@ -65,6 +65,7 @@ func (c *Checker) runScrub(ctx context.Context, r *run) (out outcome) {
 	c.mu.Lock()
 	if out.Counted = err == nil; out.Counted {
 		c.state.Scrubbed, c.state.Scrubbing, c.scrub.Total = p.Began, nil, c.scrub.Done
+		c.state.ScrubbedBytes = c.scrub.Done
 		c.state.rememberScrub(p.Verifiers)
 	} else {
 		out.Incomplete, c.scrubRetry = "the scrub stopped: "+err.Error(), time.Now().Add(retry)

@@ -69,8 +69,8 @@ func TestScrubResumesOnlyForItsOwnRequests(t *testing.T) {
 			for _, req := range []request{own, {Verifier: 5}, {}, scheduled} {
 				read = 0
 				skips := req.Verifier == own.Verifier && (tt.resumes || tt.requests[0].Verifier == own.Verifier)
-				if _, out := restartAndScrub(req); !out.Counted || (read == 0) != skips {
-					t.Errorf("after a complete scrub, %+v read %d files: %+v", req, read, out)
+				if c, out := restartAndScrub(req); !out.Counted || (read == 0) != skips || c.scrub.Done != 10 {
+					t.Errorf("after a complete scrub, %+v read %d files and reports %d: %+v", req, read, c.scrub.Done, out)
 				}
 			}
 		})

@@ -21,6 +21,8 @@ const fileName = "integrity.json"
 type state struct {
 	// Scrubbed is when the last complete scrub began.
 	Scrubbed int64 `json:"scrubbed"`
+	// ScrubbedBytes is how much that scrub read. A resumed Verify reports it.
+	ScrubbedBytes int64 `json:"scrubbedBytes,omitempty"`
 	// Scrubbing is nil unless a scrub is running or was interrupted.
 	Scrubbing *scrubPosition `json:"scrubbing,omitempty"`
 	// ScrubbedFor are the latest runs of Verify whose scrub is complete.
