@@ -47,11 +47,6 @@ const (
 	// maxFailedRebuilds stops a failing device from loading the region with endless rebuilds.
 	maxFailedRebuilds = 3
 
-	// Some damage crashes the process before it can be recorded. So all files are verified after
-	// maxShortRuns runs in a row that ended uncleanly within shortRun.
-	maxShortRuns = 2
-	shortRun     = 10 * time.Minute
-
 	maxTablesNamed = 20
 )
 
@@ -161,7 +156,7 @@ func (d *Disk) continueRepair() error {
 
 // verifyFiles checks all files before they are opened, and returns the first damage.
 func (d *Disk) verifyFiles(reason string) error {
-	d.dir.Logger.Info("verifying all files before the start", "reason", reason)
+	d.dir.Logger.Info("verifying all files before the start", "reason", reason, "store_bytes", d.storeBytes())
 	err := d.firstDamage(d.ctx)
 	if err != nil && storage.AsDamage(err) == nil {
 		d.dir.Logger.Warn("failed to verify the files", "error", err)
@@ -178,7 +173,7 @@ func (d *Disk) checkBeforeOpen() error {
 	if d.dir.Recovering && !d.opts.MultiRegion {
 		return d.verifyFiles("they are about to become the only copy")
 	}
-	if f.ShortRuns < maxShortRuns || d.opts.IgnoreDamage {
+	if !d.inCrashLoop(f.ShortRuns) || d.opts.IgnoreDamage {
 		return nil
 	}
 	// A supervisor that kills slow starts must not cause another verification.

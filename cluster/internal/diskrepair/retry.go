@@ -23,6 +23,8 @@ const (
 	firstRecheckAfterReadError, firstRecheck, maxRecheck = time.Second, 30 * time.Second, 5 * time.Minute
 	// recheckRest is how many times longer than a verification the pause after it is, at least.
 	recheckRest = 4
+
+	progressInterval = 30 * time.Second
 )
 
 var errIntact = errors.New("its files have passed verification")
@@ -114,7 +116,7 @@ func (d *Disk) awaitIntact(ctx context.Context) bool {
 
 // firstDamage verifies all files, and returns why they cannot be used.
 func (d *Disk) firstDamage(ctx context.Context) error {
-	damage, err := verifyStopped(ctx, d.dir, func(int64) {})
+	damage, err := verifyStopped(ctx, d.dir, d.progressLogger())
 	if i := slices.IndexFunc(damage, preventsStart); i >= 0 {
 		return damage[i]
 	}
@@ -122,4 +124,15 @@ func (d *Disk) firstDamage(ctx context.Context) error {
 		return nil // the read failed during the node's first start
 	}
 	return err
+}
+
+// progressLogger reports on a verification, during which the node is out of service.
+func (d *Disk) progressLogger() func(bytes int64) {
+	read, logged := int64(0), time.Now()
+	return func(bytes int64) {
+		if read += bytes; time.Since(logged) >= progressInterval {
+			logged = time.Now()
+			d.dir.Logger.Info("still verifying the write-ahead log and the store", "bytes_read", read)
+		}
+	}
 }
