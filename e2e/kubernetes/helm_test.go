@@ -44,7 +44,9 @@ type containerPort struct {
 }
 
 type probe struct {
-	Get struct{ Scheme, Path string } `yaml:"httpGet"`
+	Period   int                           `yaml:"periodSeconds"`
+	Failures int                           `yaml:"failureThreshold"`
+	Get      struct{ Scheme, Path string } `yaml:"httpGet"`
 }
 
 func writeFile(t *testing.T, name, text string) {

@@ -48,6 +48,14 @@ func TestSettingsAsFlags(t *testing.T) {
 	}
 }
 
+func TestStartupProbeOutlastsAVerification(t *testing.T) {
+	const storeBytes, passes, bytesPerSecond = 4e12, 2, 125e6
+	p := helmTemplate(t, "roundtable", "eu", "").node(t).Startup
+	if seconds := p.Period * p.Failures; seconds < passes*storeBytes/bytesPerSecond {
+		t.Errorf("a starting node is killed after %d s", seconds)
+	}
+}
+
 func TestStrongReadiness(t *testing.T) {
 	for value, want := range map[string]string{"null": "startup", "startup": "startup", "require": "require", "ignore": "ignore"} {
 		got := helmTemplate(t, "roundtable", "eu", "strongReadiness: "+value).node(t).Readiness.Get.Path

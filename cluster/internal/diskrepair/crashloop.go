@@ -27,6 +27,9 @@ func (d *Disk) inCrashLoop(shortRuns int) bool {
 func (d *Disk) storeBytes() (size int64) {
 	entries, _ := os.ReadDir(filepath.Join(d.dir.Dir, datadir.StateDir))
 	for _, e := range entries {
+		if ext := filepath.Ext(e.Name()); ext == ".mem" || ext == ".vlog" {
+			continue // Badger's logs are mostly holes
+		}
 		if info, err := e.Info(); err == nil && info.Mode().IsRegular() {
 			size += info.Size()
 		}

@@ -23,10 +23,12 @@ func TestLargerStoresAreVerifiedAfterMoreCrashes(t *testing.T) {
 	for size, needed := range map[int64]int{1<<30 - 1: 2, 1 << 30: 3, 25e9: 7, 200e9: 10} {
 		d, log := newLoggedDisk(t)
 		must.Succeed(t, d.Open())
-		sparse := filepath.Join(d.dir.Dir, datadir.StateDir, "sparse")
-		must.Succeed(t, os.MkdirAll(filepath.Dir(sparse), 0o700))
-		must.Succeed(t, os.WriteFile(sparse, nil, 0o600))
-		must.Succeed(t, os.Truncate(sparse, size))
+		for _, name := range []string{"counted", "ignored.vlog"} {
+			sparse := filepath.Join(d.dir.Dir, datadir.StateDir, name)
+			must.Succeed(t, os.MkdirAll(filepath.Dir(sparse), 0o700))
+			must.Succeed(t, os.WriteFile(sparse, nil, 0o600))
+			must.Succeed(t, os.Truncate(sparse, size))
+		}
 
 		for _, crashes := range []int{needed - 1, needed} {
 			must.Succeed(t, d.identity.Update(func(r *datadir.Record) { r.ShortRuns = crashes }))

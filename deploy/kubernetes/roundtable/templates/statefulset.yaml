@@ -148,8 +148,8 @@ spec:
             - {name: operations, containerPort: 8080}
           # Requests still come for a moment after a pod was told to stop.
           lifecycle: {preStop: {sleep: {seconds: 5}}}
-          # Reading a long log after a crash takes its time.
-          startupProbe: {httpGet: {path: /healthz, port: operations, scheme: {{ upper $opsScheme }}}, periodSeconds: 1, failureThreshold: 900}
+          # After crashes or a read error, a node verifies all its files first. That can take hours.
+          startupProbe: {httpGet: {path: /healthz, port: operations, scheme: {{ upper $opsScheme }}}, periodSeconds: 1, failureThreshold: 86400}
           livenessProbe: {httpGet: {path: /healthz, port: operations, scheme: {{ upper $opsScheme }}}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
           readinessProbe: {httpGet: {path: "/readyz?strong={{ .Values.strongReadiness | default "startup" }}", port: operations, scheme: {{ upper $opsScheme }}}, periodSeconds: 2, timeoutSeconds: 2}
           resources: {{- toYaml .Values.resources | nindent 12 }}
