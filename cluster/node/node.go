@@ -180,6 +180,8 @@ func (n *Node) open() error {
 		Pause:        duty.New(n.ctx.Done()).Pause,
 		Throttle:     func() func(float64) { return n.BackgroundBudget().StartCompaction(n.ctx) },
 		Stopping:     n.ctx.Done(),
+
+		FlushHalfFull: func() bool { return n.sealer != nil && version.Stored(n.identity) < command.LevelLargeMemtableLogs },
 	})
 	if err != nil {
 		return fmt.Errorf("open state: %w", err)

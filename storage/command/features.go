@@ -234,6 +234,9 @@ const (
 	LevelStrongExtensions = EleventhLevel
 	// LevelConversionCommit keeps a table's old partitions until its conversion to a strong table has committed.
 	LevelConversionCommit = EleventhLevel
+	// LevelLargeMemtableLogs lets an encrypted store fill its memtable. Earlier releases replay the log
+	// into a memtable of half the size, and exit if it does not fit.
+	LevelLargeMemtableLogs = EleventhLevel
 )
 
 // Cluster version 12.
