@@ -38,6 +38,7 @@ func TestConsole(t *testing.T) {
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(file, ".test.js"), func(t *testing.T) {
 			t.Parallel()
+			isolateNetwork(t)
 			ctx, cancel := context.WithTimeout(t.Context(), fileTimeout)
 			defer cancel()
 			// Without --test the file runs in this one process, whose end also ends its nodes and browser.

@@ -210,7 +210,7 @@ test("the log shows a split, an election and a lost link, and names the node tha
   await page.getByText(`Node ${leader} did not answer.`).waitFor();
   await shows(panel(page, "Memory"), new RegExp(`${leader} \\(unreachable\\) – –`));
   await screenshots(page, "nodes-outage");
-  await survivor.stop();
+  await Promise.all([...nodes.values()].map((node) => node.stop()));
   await button(page, "Refresh").click();
   await page.getByText("These charts are out of date.").waitFor();
 });

@@ -96,6 +96,10 @@ function watch(context, origin, others) {
     const violation = /Content[- ]Security[- ]Policy|Trusted(HTML|Script|Type)/i.test(message.text());
     if (violation) problems.push(`CSP violation: ${message.text()}`);
   });
+  context.on("requestfailed", (request) => {
+    if (request.failure()?.errorText !== "net::ERR_NETWORK_CHANGED") return;
+    console.log(`Chromium dropped ${request.url()}, because a network interface of this machine changed`);
+  });
   context.on("request", (request) => {
     const url = new URL(request.url());
     const isOwn = () => request.isNavigationRequest() || new URL(request.frame().url()).origin === url.origin;
@@ -126,13 +130,14 @@ async function serveSource(context, nodeURL) {
 
 /** @param {string} name @param {Page} page @param {string[]} problems */
 async function report(name, page, problems) {
-  console.log([`${name} failed at ${page.url()}`, ...problems, nodeLogs()].join("\n"));
+  console.log([`${name} failed at ${page.url()}`, ...problems].join("\n"));
   try {
     console.log(`the page:\n${(await page.locator("body").ariaSnapshot({ timeout: 10_000 })).slice(0, 6000)}`);
     console.log(`screenshot: ${await screenshot(page, `failed-${name}`)}`);
   } catch (error) {
     console.log(`the page could not be captured: ${error}`);
   }
+  console.log(nodeLogs());
 }
 
 /** Fills in and submits the sign-in form. @param {Page} page @param {import("./client.js").Credentials} user */
