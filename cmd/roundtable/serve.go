@@ -239,7 +239,7 @@ func serve(ctx context.Context, s serveSettings, hangups <-chan os.Signal) error
 	procs := newProcessors(!config.Node.InMemory)
 	defer procs.close()
 	config.Node.Background = procs.background
-	p, err := newProcess(config)
+	p, err := openProcess(config)
 	if node.IsDiskFull(err) {
 		return s.restartWhenSpaceIsFree(ctx, config, err)
 	}

@@ -148,7 +148,9 @@ spec:
             - {name: operations, containerPort: 8080}
           # Requests still come for a moment after a pod was told to stop.
           lifecycle: {preStop: {sleep: {seconds: 5}}}
-          # After crashes or a read error, a node verifies all its files first. That can take hours.
+          # After crashes or a read error, a node verifies all its files first. That can take hours, and
+          # earlier images answer nothing meanwhile. Later ones answer /healthz after 15 s. The liveness
+          # probe must outlast those, because a node restarts itself within its container.
           startupProbe: {httpGet: {path: /healthz, port: operations, scheme: {{ upper $opsScheme }}}, periodSeconds: 1, failureThreshold: 86400}
           livenessProbe: {httpGet: {path: /healthz, port: operations, scheme: {{ upper $opsScheme }}}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
           readinessProbe: {httpGet: {path: "/readyz?strong={{ .Values.strongReadiness | default "startup" }}", port: operations, scheme: {{ upper $opsScheme }}}, periodSeconds: 2, timeoutSeconds: 2}
