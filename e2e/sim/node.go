@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -190,8 +191,8 @@ func (p *Process) config() process.Config {
 		Node: node.Config{
 			ID: n.id, Region: n.region.Name, Dir: p.dir, LogFS: n.disk.log, FreeSpace: n.freeSpace,
 			MemoryBudget: 32 << 20, LogSegmentBytes: logSegment,
-			Gossip: &node.Gossip{Bind: n.gossip, Advertise: n.gossip, Seeds: []string{seeds[0].gossip, seeds[1].gossip}},
-			Expect: nodesPerRegion, Partitions: o.Partitions,
+			Gossip: &node.Gossip{Bind: n.gossip, Advertise: n.gossip, Seeds: []string{seeds[0].gossip, seeds[1%len(seeds)].gossip}},
+			Expect: cmp.Or(o.nodes, nodesPerRegion), Partitions: o.Partitions,
 			Group: o.Tuning, Leaders: o.Leaders, CheckpointEvery: o.CheckpointEvery,
 			Now: n.now, Clock: o.Clock, Dial: p.dial, Tap: w.loss.tap(n.region),
 			Faults: o.Faults[n.region.Name], Fatal: p.fatal,

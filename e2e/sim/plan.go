@@ -70,6 +70,8 @@ type Plan struct {
 	phaseFault phaseFault
 	// racingReads makes the transaction workload read the items of each transfer while it runs.
 	racingReads bool
+	// partial is set by PartialPlans and DrawPartial.
+	partial partialScenario
 }
 
 // Night is hours in which no client works. What is broken when it falls stays so, and a region

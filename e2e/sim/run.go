@@ -11,6 +11,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cmd/chaos/check"
+	"github.com/roundtabledb/roundtable/cmd/chaos/partial"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic"
 	"github.com/roundtabledb/roundtable/replication"
 )
@@ -40,6 +41,8 @@ type Record struct {
 	FourVoters []time.Duration
 	// Backups is set for a plan with backups.
 	Backups *BackupRecord
+	// Recovery is set for a plan with a partial network failure.
+	Recovery partial.Recovery
 	// transfers has the history of the workload "strong transactions".
 	transfers *traffic.Transfers
 
@@ -101,6 +104,7 @@ func Run(plan Plan, dir string, twist Twist) *Record {
 		Network: plan.Network, Tuning: plan.Tuning, Leaders: plan.Leaders, Clock: plan.Clock, CheckpointEvery: plan.Checkpoint,
 		Derive: plan.Derive, Forget: plan.Forget, Compare: plan.Compare, Replicate: twist.Replicate,
 		Strong: plan.Strong, Backups: plan.Backups, Indexes: plan.Indexes, Spares: plan.Splits || plan.has(DrainNode, RemoveNode), Log: log,
+		nodes: plan.partial.nodes,
 	})
 	w.fullDisks = plan.has(DiskFull, DisksFull)
 	w.knowsTables = twist.Story == nil && plan.Mistake == nil && plan.Replicas == nil

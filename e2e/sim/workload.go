@@ -24,6 +24,7 @@ var workloads = []*workloadKind{
 	replicaChanges,
 	slowReplicaChanges,
 	phaseFaults,
+	partialFailure,
 
 	// These may write while they are set up.
 	registers,

@@ -17,6 +17,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -82,6 +83,8 @@ type Options struct {
 	Spares bool
 	// Log takes what happens.
 	Log *Log
+	// nodes, if set, replaces nodesPerRegion, and leaves out the spare machines.
+	nodes int
 }
 
 // Distances is what bytes take, one way.
@@ -188,10 +191,10 @@ func New(o Options) *World {
 	o.Log.begin = w.begin
 	for i := range o.Regions {
 		r := &Region{world: w, index: i, Name: regionNames[i]}
-		for j := range nodesPerRegion {
+		for j := range cmp.Or(o.nodes, nodesPerRegion) {
 			r.Nodes = append(r.Nodes, newNode(r, j))
 		}
-		if o.Strong != nil || o.Spares {
+		if o.nodes == 0 && (o.Strong != nil || o.Spares) {
 			spare := newNode(r, nodesPerRegion)
 			spare.unused.Store(true)
 			r.Nodes = append(r.Nodes, spare)

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -17,7 +18,8 @@ const window = 1 << 20
 // half is one direction of a connection: what one side has written and the
 // other has not read.
 type half struct {
-	path *path
+	// back carries the acknowledgements.
+	path, back *path
 
 	mu struct {
 		sync.Mutex
@@ -29,6 +31,8 @@ type half struct {
 		lastAt time.Time
 		// sentAt is when it has passed the path's bottleneck. The writer waits until then.
 		sentAt time.Time
+		// ackBy is when the writer stops sending, while its acknowledgements are dropped.
+		ackBy time.Time
 		// finished is set when the writer has closed: its last segment says so.
 		finished bool
 		// abandoned is set when the reader has closed.
@@ -54,10 +58,12 @@ type segment struct {
 	data []byte
 	// last marks the end of the stream.
 	last bool
+	// rto is the retransmission timeout of a segment that was dropped.
+	rto time.Duration
 }
 
-func newHalf(p *path, rng *rand.Rand) *half {
-	h := &half{path: p}
+func newHalf(p, back *path, rng *rand.Rand) *half {
+	h := &half{path: p, back: back}
 	h.mu.rng = rng
 	h.changed.L = &h.mu
 	return h
@@ -74,7 +80,7 @@ func (h *half) read(b []byte) (int, error) {
 			return 0, os.ErrDeadlineExceeded
 		}
 		cut, heldUntil := h.path.state()
-		if h.mu.broken && !cut {
+		if h.mu.broken && !cut && !h.path.drops(0) {
 			return 0, syscall.ECONNRESET
 		}
 		if len(h.mu.segments) > 0 && !cut {
@@ -85,6 +91,9 @@ func (h *half) read(b []byte) (int, error) {
 			}
 			if wait := time.Until(at); wait > 0 {
 				h.alarm = rearm(h.alarm, wait, h.wake)
+			} else if s.dropped() {
+				h.retransmitLocked(s)
+				continue
 			} else {
 				return h.consumeLocked(s, b)
 			}
@@ -144,6 +153,7 @@ func (h *half) pushLocked(s segment) {
 		s.at = h.mu.lastAt
 	}
 	h.mu.lastAt = s.at
+	h.transmitLocked(&s)
 	h.mu.segments = append(h.mu.segments, s)
 	h.mu.bytes += len(s.data)
 	h.changed.Broadcast()
@@ -277,7 +287,8 @@ func (c *conn) HungUp() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	cut, heldUntil := h.path.state()
-	return !cut && (h.mu.broken || h.mu.finished && expired(h.mu.lastAt) && !time.Now().Before(heldUntil))
+	closed := h.mu.finished && expired(h.mu.lastAt) && !time.Now().Before(heldUntil) && !slices.ContainsFunc(h.mu.segments, segment.dropped)
+	return !cut && (h.mu.broken && !h.path.drops(0) || closed)
 }
 
 func (c *conn) LocalAddr() net.Addr  { return c.local }

@@ -52,6 +52,8 @@ type path struct {
 	heldUntil time.Time
 
 	bottleneck atomic.Pointer[Bottleneck]
+	// dropFrom is the size from which packets are dropped, or nil.
+	dropFrom atomic.Pointer[int]
 }
 
 func (p *path) state() (cut bool, heldUntil time.Time) {
@@ -177,7 +179,7 @@ func (n *Network) Link(from, to string) (delay time.Duration, up bool) {
 	p := n.path(route{from, to})
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.delay, !p.cut
+	return p.delay, !p.cut && !p.drops(0)
 }
 
 // Conns is the number of open connections between two hosts.
@@ -224,6 +226,11 @@ func (n *Network) dial(ctx context.Context, r route, to string) (*conn, error) {
 	if err := sleep(ctx, there.delayed(rng)+back.delayed(rng)); err != nil {
 		return nil, err
 	}
+	for there.drops(0) || back.drops(0) {
+		if err := sleep(ctx, synInterval); err != nil {
+			return nil, err
+		}
+	}
 	for {
 		n.mu.Lock()
 		changed, l := n.mu.changed, n.mu.listeners[to]
@@ -246,7 +253,8 @@ func (n *Network) dial(ctx context.Context, r route, to string) (*conn, error) {
 
 // connect makes both ends of a connection and hands one to the listener.
 func (n *Network) connect(ctx context.Context, r route, l *listener, rng *rand.Rand) (*conn, error) {
-	out, in := newHalf(n.path(r), rng), newHalf(n.path(r.back()), rand.New(rand.NewPCG(rng.Uint64(), 0)))
+	there, back := n.path(r), n.path(r.back())
+	out, in := newHalf(there, back, rng), newHalf(back, there, rand.New(rand.NewPCG(rng.Uint64(), 0)))
 	local := &conn{n: n, route: r, dialer: true, local: address(r.from + ":0"), remote: l.addr, in: in, out: out}
 	remote := &conn{n: n, route: r.back(), local: l.addr, remote: local.local, in: out, out: in}
 	n.mu.Lock()

@@ -35,6 +35,7 @@ var All = []Kind{
 	{Name: "merge", Test: "TestMergeSeeds", Variable: "MERGE", Plans: 200, SoakPlans: 8},
 	{Name: "mistakes", Test: "TestMistakeSeeds", Variable: "MISTAKES", Plans: 200, SoakPlans: 6},
 	{Name: "phases", Test: "TestPhaseSeeds", Variable: "PHASES", Plans: 360, SoakPlans: 18},
+	{Name: "partial", Test: "TestPartialSeeds", Variable: "PARTIAL", Plans: 200, SoakPlans: 8},
 	{Name: "disks", Test: "TestDisksGoBack", Variable: "DISKS", Plans: 10, SoakPlans: 1, Long: true},
 	{Name: "nights", Test: "TestNights", Variable: "NIGHTS", Plans: 5, SoakPlans: 1, Long: true},
 }
