@@ -11,6 +11,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/errcode"
+	"github.com/roundtabledb/roundtable/cluster/liveness"
 	"github.com/roundtabledb/roundtable/proto/peer"
 	"github.com/roundtabledb/roundtable/storage"
 )
@@ -105,7 +106,9 @@ func greetingOf(h *peer.Hello) Greeting {
 func (t *Transport) greet(ctx context.Context, conn *grpc.ClientConn, to cluster.NodeID) (Greeting, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	h, err := peer.NewPeerClient(conn).Greet(ctx, t.hello(to))
+	hello := t.hello(to)
+	hello.Padding = liveness.Padding()
+	h, err := peer.NewPeerClient(conn).Greet(ctx, hello)
 	switch status.Code(err) {
 	case codes.OK:
 	case codes.Unimplemented:
@@ -177,7 +180,9 @@ func (s service) Greet(ctx context.Context, h *peer.Hello) (*peer.Hello, error) 
 			"the id of node %s is in use at %s: two processes are running from copies of one data directory; stop one of them", g.Node, twin.Address)))
 	}
 	s.t.hear(g)
-	return s.t.hello(g.Node), nil
+	reply := s.t.hello(g.Node)
+	reply.Padding = h.Padding
+	return reply, nil
 }
 
 // check refuses a handshake that is addressed to another node, or that comes from a node that is not admitted.

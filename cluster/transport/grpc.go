@@ -10,6 +10,8 @@ import (
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
+
+	"github.com/roundtabledb/roundtable/cluster/liveness"
 )
 
 const (
@@ -32,8 +34,18 @@ var noReplay = grpc.MaxRetryRPCBufferSize(0)
 // dial makes a connection for one stream. It connects when the stream is
 // opened; what happens after it breaks is decided by link, not by gRPC.
 func (t *Transport) dial(addr string) (*grpc.ClientConn, error) {
+	return t.dialMetered(addr, new(liveness.Meter))
+}
+
+func (t *Transport) dialMetered(addr string, meter *liveness.Meter) (*grpc.ClientConn, error) {
 	return grpc.NewClient("passthrough:///"+addr,
-		grpc.WithContextDialer(t.connect),
+		grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
+			conn, err := t.connect(ctx, addr)
+			if err != nil {
+				return nil, err
+			}
+			return meter.Wrap(conn), nil
+		}),
 		grpc.WithTransportCredentials(insecure.NewCredentials()), // connect secures them
 		grpc.WithNoProxy(),
 		grpc.WithDisableRetry(),

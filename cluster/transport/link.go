@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/liveness"
 	"github.com/roundtabledb/roundtable/cluster/transport/wire"
 	"github.com/roundtabledb/roundtable/proto/peer"
 	"github.com/roundtabledb/roundtable/storage"
@@ -151,7 +153,8 @@ func (l *link) serve() (worked bool, err error) {
 	if !ok {
 		return false, errors.New("the node's address is not known")
 	}
-	conn, err := l.t.dial(addr)
+	meter := new(liveness.Meter)
+	conn, err := l.t.dialMetered(addr, meter)
 	if err != nil {
 		return false, fmt.Errorf("connect to %s: %w", addr, err)
 	}
@@ -173,13 +176,19 @@ func (l *link) serve() (worked bool, err error) {
 	// The reader ends with the stream, so it is waited for after cancel.
 	r := reader{ended: make(chan struct{})}
 	l.t.goroutine("transport reader", func() { l.read(stream, &r) })
+	var watching sync.WaitGroup
+	var stalled error
+	if l.t.options.CloseStalled {
+		watching.Go(func() {
+			stalled = l.watch(ctx, meter)
+			cancel()
+		})
+	}
 	err = l.write(stream, r.ended)
 	cancel()
 	<-r.ended
-	if err == nil {
-		err = r.err
-	}
-	return r.worked, err
+	watching.Wait()
+	return r.worked, cmp.Or(stalled, err, r.err)
 }
 
 // open starts the stream and introduces this node.

@@ -68,6 +68,8 @@ const (
 	// RaftIdle is AppendEntries without entries, heartbeats included. Request and
 	// answer wait a moment for company.
 	RaftIdle Method = 9
+	// ping provokes an answer. It has no handler, so every release refuses it at once.
+	ping Method = 10
 
 	// Execute proposes a command.
 	Execute Method = 16
@@ -148,6 +150,8 @@ const (
 	Pressure Method = 88
 	// Busy tells another node that this one has clients, so that it slows its background work down.
 	Busy Method = 92
+	// Reach probes a link, and exchanges what the two nodes know of their other links.
+	Reach Method = 93
 	// FirstTestMethod and the numbers above are never used outside tests.
 	FirstTestMethod Method = 240
 )

@@ -84,6 +84,8 @@ type outbox struct {
 	lane Lane
 	// wake has room for one signal that the queue is not empty.
 	wake chan struct{}
+	// stalled has room for one signal that another lane to the node has stalled.
+	stalled chan struct{}
 	// callbacks counts claimed calls whose done has not returned.
 	callbacks sync.WaitGroup
 	presence  presence
@@ -115,7 +117,7 @@ type outbox struct {
 
 func (o *outbox) init(to cluster.NodeID, lane Lane) {
 	o.to, o.lane = to, lane
-	o.wake = make(chan struct{}, 1)
+	o.wake, o.stalled = make(chan struct{}, 1), make(chan struct{}, 1)
 	o.mu.calls = make(map[uint64]*call)
 	o.presence.up = make(chan struct{})
 }

@@ -54,6 +54,9 @@ type Options struct {
 	Reminded func(by cluster.NodeID, life Life)
 	// Peers secure the connections. nil is plain text.
 	Peers *certs.Peers
+	// CloseStalled closes the connections to a node once one of them has been silent for three seconds.
+	// That is too short for a slow link between regions.
+	CloseStalled bool
 	// Logger is for lost and refused connections. The default is silent.
 	Logger *slog.Logger
 	// Tap is the seam for the simulator, nil otherwise.

@@ -58,7 +58,9 @@ type Hello struct {
 	Position uint64 `protobuf:"varint,13,opt,name=position,proto3" json:"position,omitempty"`
 	// recalled is the latest that the sender remembers of the receiver's disk. A disk
 	// that is behind it was put back to an earlier copy.
-	Recalled      *Life `protobuf:"bytes,14,opt,name=recalled,proto3" json:"recalled,omitempty"`
+	Recalled *Life `protobuf:"bytes,14,opt,name=recalled,proto3" json:"recalled,omitempty"`
+	// padding makes a handshake fail on a path that drops large packets.
+	Padding       []byte `protobuf:"bytes,100,opt,name=padding,proto3" json:"padding,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -187,6 +189,13 @@ func (x *Hello) GetPosition() uint64 {
 func (x *Hello) GetRecalled() *Life {
 	if x != nil {
 		return x.Recalled
+	}
+	return nil
+}
+
+func (x *Hello) GetPadding() []byte {
+	if x != nil {
+		return x.Padding
 	}
 	return nil
 }
@@ -512,7 +521,7 @@ var File_peer_peer_proto protoreflect.FileDescriptor
 
 const file_peer_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x0fpeer/peer.proto\x12\x12roundtable.peer.v1\"\xf0\x02\n" +
+	"\x0fpeer/peer.proto\x12\x12roundtable.peer.v1\"\x8a\x03\n" +
 	"\x05Hello\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x12\n" +
@@ -528,7 +537,8 @@ const file_peer_peer_proto_rawDesc = "" +
 	"\x05level\x18\v \x01(\rR\x05level\x12\x18\n" +
 	"\aaddress\x18\f \x01(\tR\aaddress\x12\x1a\n" +
 	"\bposition\x18\r \x01(\x04R\bposition\x124\n" +
-	"\brecalled\x18\x0e \x01(\v2\x18.roundtable.peer.v1.LifeR\brecalled\"h\n" +
+	"\brecalled\x18\x0e \x01(\v2\x18.roundtable.peer.v1.LifeR\brecalled\x12\x18\n" +
+	"\apadding\x18d \x01(\fR\apadding\"h\n" +
 	"\x04Life\x12\x12\n" +
 	"\x04boot\x18\x01 \x01(\x04R\x04boot\x12\x1a\n" +
 	"\binstance\x18\x02 \x01(\x06R\binstance\x12\x1a\n" +
