@@ -14,6 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/internal/integrity"
 	"github.com/roundtabledb/roundtable/cluster/internal/load"
 	"github.com/roundtabledb/roundtable/cluster/internal/peerrepair"
+	"github.com/roundtabledb/roundtable/cluster/internal/reach"
 	"github.com/roundtabledb/roundtable/cluster/internal/readiness"
 	"github.com/roundtabledb/roundtable/cluster/internal/rebalance"
 	"github.com/roundtabledb/roundtable/cluster/internal/reconcile"
@@ -45,6 +46,7 @@ type components struct {
 	joiner         *bootstrap.Joiner
 	repairer       *rollback.Repairer
 	reconciler     *reconcile.Reconciler
+	reach          *reach.Monitor
 	readiness      *readiness.Monitor
 	tables         *tables.Manager
 	rebalancer     *rebalance.Rebalancer
@@ -86,8 +88,11 @@ func (n *Node) wireTransport() {
 		Called:   n.copyGuard.Called,
 		Instance: n.process,
 		Position: n.log.Position,
+
+		CloseStalled: !n.config.Lent, // tunnels have their own keepalive
 	})
 	n.wireHandshake()
+	n.wireReach()
 }
 
 func (n *Node) wireHandshake() {
@@ -179,6 +184,7 @@ func (n *Node) wireStatus() {
 		MoveWaits:     n.moveWaits,
 		Usable:        func() (uint64, bool) { return n.engine.Usable() },
 		Integrity:     n.Integrity,
+		BrokenLinks:   n.BrokenLinks,
 		LimitWait:     &n.limitWait,
 		DiskMeter:     n.diskMeter,
 		Go:            n.task,
@@ -253,15 +259,7 @@ func (n *Node) wireMembership() {
 		Fatal:         n.config.Fatal,
 		Logger:        n.logger,
 	})
-	n.leaderBalancer = rebalance.NewLeaderBalancer(rebalance.LeaderBalancerOptions{
-		ID:         n.config.ID,
-		Leaders:    n.config.Leaders,
-		Catalog:    n.catalog,
-		Host:       n.host,
-		Dispatcher: n.dispatcher,
-		Discovery:  n.discovery,
-		Logger:     n.logger,
-	})
+	n.wireLeaderBalancer()
 	n.reconciler = reconcile.New(reconcile.Options{
 		ID:        n.config.ID,
 		Catalog:   n.catalog,
@@ -286,6 +284,20 @@ func (n *Node) wireMembership() {
 		Repairer: n.repairer,
 		Gate:     n.gate,
 		Status:   n.status,
+	})
+}
+
+func (n *Node) wireLeaderBalancer() {
+	n.leaderBalancer = rebalance.NewLeaderBalancer(rebalance.LeaderBalancerOptions{
+		ID:         n.config.ID,
+		Region:     n.config.Region,
+		Links:      n.reach.View,
+		Leaders:    n.config.Leaders,
+		Catalog:    n.catalog,
+		Host:       n.host,
+		Dispatcher: n.dispatcher,
+		Discovery:  n.discovery,
+		Logger:     n.logger,
 	})
 }
 

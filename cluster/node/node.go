@@ -315,7 +315,7 @@ func (n *Node) openServices() error {
 	n.dispatcher.NameTables(n.tableName)
 	n.router = router.New(n.catalog, n.dispatcher, n.clock.Now, router.Faults{ReadOnce: n.config.Faults.ReadOnce})
 	if n.config.Lent {
-		n.dispatcher.Prefer(n.neighbour)
+		n.dispatcher.Prefer(func(id cluster.NodeID) bool { return n.neighbour(id) && n.Reaches(id) })
 		n.router.SpanRegions()
 	}
 	n.wireCatalog()
@@ -415,6 +415,7 @@ func (n *Node) start(ctx context.Context) error {
 	n.task(n.checker.Run)
 	rebuild := diskrepair.Rebuild{Disk: n.disk, Catalog: n.catalog, Host: n.host, Status: n.status, Ready: n.readiness.Ready, Events: n.emit}
 	n.task(rebuild.Run)
+	n.task(func(context.Context) { n.reach.Run(n.moves) })
 	n.moving.Add(1)
 	n.task(func(context.Context) {
 		defer n.moving.Done()

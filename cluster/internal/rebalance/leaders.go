@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/host"
+	"github.com/roundtabledb/roundtable/cluster/internal/reach"
 	"github.com/roundtabledb/roundtable/cluster/placement"
 	"github.com/roundtabledb/roundtable/storage"
 )
@@ -25,15 +25,13 @@ const (
 	moveTimeout = 500 * time.Millisecond
 	// maxLag is how many entries the target of a transfer may lag.
 	maxLag = 100
-	// maxSlowTransfers limits concurrent transfers away from a slow disk, and slowTimeout bounds each.
-	// They mostly wait for two syncs: the one under way, and that of the group's last batch.
-	maxSlowTransfers = 256
-	slowTimeout      = 10 * time.Second
 )
 
 // LeaderBalancerOptions configures a LeaderBalancer.
 type LeaderBalancerOptions struct {
 	ID         cluster.NodeID
+	Region     string
+	Links      func() *reach.View
 	Leaders    placement.LeadTuning
 	Catalog    Catalog
 	Host       Host
@@ -43,7 +41,7 @@ type LeaderBalancerOptions struct {
 }
 
 // LeaderBalancer transfers leadership to the node that gets a group's requests, or to its preferred
-// node, and away from a slow disk.
+// node, and away from a slow disk or a broken link.
 type LeaderBalancer struct {
 	opts LeaderBalancerOptions
 	// mu guards changes of groups. Only Run makes them.
@@ -65,6 +63,10 @@ type ledGroup struct {
 	// total counts the requests of the term, and followed is placement.Leading.Followed.
 	total    uint64
 	followed bool
+	// better lists the better connected peers, and rounds is for how many rounds there have been any.
+	// patience is how many must pass before the next attempt.
+	better           []cluster.PeerID
+	rounds, patience int
 }
 
 // Demand returns how many writes and consistent reads a group has served since this node began to
@@ -90,9 +92,10 @@ func (lb *LeaderBalancer) balance(ctx context.Context) {
 	now := time.Now()
 	groups := lb.refresh(now)
 	s := lb.opts.Catalog.State()
+	groups = lb.leaveBrokenLinks(ctx, s, groups)
 	up := lb.opts.Discovery.Up()
 	if lb.opts.Host.SlowNode(lb.opts.ID) {
-		lb.leaveSlowDisk(ctx, s, up, groups)
+		lb.handOver(ctx, groups, "a slow disk", slowTimeout, func(g *group.Group) (cluster.PeerID, bool) { return lb.healthySuccessor(ctx, s, up, g) })
 		return
 	}
 	moves := 0
@@ -102,7 +105,7 @@ func (lb *LeaderBalancer) balance(ctx context.Context) {
 			continue
 		}
 		candidates := slices.DeleteFunc(p.Nodes(), func(id cluster.NodeID) bool {
-			return !up[id] || lb.opts.Host.TightNode(id) || lb.opts.Host.SlowNode(id) || s.AvoidsLeading(id, p)
+			return !up[id] || lb.opts.Host.TightNode(id) || lb.opts.Host.SlowNode(id) || s.AvoidsLeading(id, p) || lb.worseConnected(s, p, id)
 		})
 		l := lb.groups[g.ID()]
 		to, why, move := l.leading.Look(now, l.requests, p.Home(), candidates)
@@ -176,77 +179,4 @@ func (lb *LeaderBalancer) transfer(ctx context.Context, g *group.Group, p *catal
 		return storage.Errorf(storage.Unavailable, "the target peer lags %d entries behind", g.LastIndex()-remote.LastIndex)
 	}
 	return g.TransferLeadershipTo(ctx, peer)
-}
-
-// leaveSlowDisk transfers the leadership of all groups that are better led elsewhere.
-func (lb *LeaderBalancer) leaveSlowDisk(ctx context.Context, s *catalog.State, up map[cluster.NodeID]bool, groups []*group.Group) {
-	var wg sync.WaitGroup
-	var mu sync.Mutex
-	var moved, failed int
-	var lastErr error
-	slots := make(chan struct{}, maxSlowTransfers)
-	for _, g := range groups {
-		slots <- struct{}{}
-		wg.Go(func() {
-			defer func() { <-slots }()
-			to, ok := lb.healthySuccessor(ctx, s, up, g)
-			if !ok {
-				return
-			}
-			err := g.TransferLeadershipWithin(ctx, to, slowTimeout)
-			mu.Lock()
-			defer mu.Unlock()
-			if err != nil {
-				failed, lastErr = failed+1, err
-			} else {
-				moved++
-			}
-		})
-	}
-	wg.Wait()
-	if moved > 0 {
-		lb.opts.Logger.Info("transferred leadership away from a slow disk", "groups", moved)
-	}
-	if failed > 0 && ctx.Err() == nil {
-		lb.opts.Logger.Info("failed to transfer leadership away from a slow disk; will retry", "groups", failed, "error", lastErr)
-	}
-}
-
-// healthySuccessor picks a group's next leader. There is none unless the other voters with healthy
-// disks are a quorum: commits would still wait for a slow disk, and an election that needs the vote
-// of one may time out again and again.
-func (lb *LeaderBalancer) healthySuccessor(ctx context.Context, s *catalog.State, up map[cluster.NodeID]bool, g *group.Group) (cluster.PeerID, bool) {
-	p, known := s.Groups[g.ID()]
-	members, err := g.Members()
-	if !known || err != nil {
-		return cluster.PeerID{}, false
-	}
-	members = slices.DeleteFunc(slices.Clone(members), func(m group.Member) bool { return !m.Voter })
-	quorum := len(members)/2 + 1
-	members = slices.DeleteFunc(members, func(m group.Member) bool {
-		return m.Peer == g.Peer() || !up[m.Peer.Node] || lb.opts.Host.SlowNode(m.Peer.Node)
-	})
-	if len(members) < quorum {
-		return cluster.PeerID{}, false
-	}
-	var candidates []cluster.PeerID
-	for _, m := range members {
-		asking, cancel := context.WithTimeout(ctx, time.Second)
-		remote, err := lb.opts.Host.Status(asking, g.ID(), m.Peer)
-		cancel()
-		if err != nil || remote.SlowDisk || remote.LastIndex+maxLag < g.LastIndex() {
-			continue
-		}
-		quorum--
-		if !lb.opts.Host.TightNode(m.Peer.Node) && !s.AvoidsLeading(m.Peer.Node, p) {
-			candidates = append(candidates, m.Peer)
-		}
-	}
-	if quorum > 0 || len(candidates) == 0 {
-		return cluster.PeerID{}, false
-	}
-	if home, _ := p.PeerOn(p.Home()); slices.Contains(candidates, home) {
-		return home, true
-	}
-	return candidates[rand.IntN(len(candidates))], true
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/internal/diskusage"
+	"github.com/roundtabledb/roundtable/cluster/internal/reach"
 	"github.com/roundtabledb/roundtable/cluster/internal/topology"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -50,6 +51,8 @@ type Options struct {
 	Usable    func() (uint64, bool)
 	// Integrity supplies Node.Integrity. It may be nil.
 	Integrity func() Integrity
+	// BrokenLinks supplies Node.BrokenLinks. It may be nil.
+	BrokenLinks func() []reach.BrokenLink
 	// LimitWait supplies Node.PeerLimitWait. It may be nil.
 	LimitWait *topology.LimitWait
 	// DiskMeter supplies Disk.Usage. If it is set, Go starts a goroutine that the node waits for.
@@ -131,6 +134,9 @@ func (col *Collector) Local() Node {
 	}
 	if col.opts.Integrity != nil {
 		status.Integrity = col.opts.Integrity()
+	}
+	if col.opts.BrokenLinks != nil {
+		status.BrokenLinks = col.opts.BrokenLinks()
 	}
 	if describe := col.describe.Load(); describe != nil {
 		extra, err := json.Marshal((*describe)())

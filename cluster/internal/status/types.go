@@ -6,6 +6,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/clock"
 	"github.com/roundtabledb/roundtable/cluster/internal/diskusage"
+	"github.com/roundtabledb/roundtable/cluster/internal/reach"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
@@ -44,6 +45,8 @@ type Node struct {
 	MoveWaits []MoveWait `json:"moveWaits,omitempty"`
 	// Integrity is what the node's checks have found. Older releases omit it.
 	Integrity Integrity `json:"integrity,omitzero"`
+	// BrokenLinks lists the nodes and regions from which the node gets no answers. Older releases omit it.
+	BrokenLinks []reach.BrokenLink `json:"brokenLinks,omitempty"`
 	// Extra is supplied by higher layers through Describe.
 	Extra json.RawMessage `json:"extra,omitempty"`
 }
