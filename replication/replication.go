@@ -241,6 +241,10 @@ func (r *Replicator) connect() error {
 				l.Met()
 			}
 		},
+		Isolated: func() bool {
+			c, ok := r.config.Cluster.(interface{ Isolated() bool })
+			return ok && c.Isolated()
+		},
 		MemoryBytes: r.config.MemoryBytes,
 		Pacer:       r.pacer,
 		Logger:      r.config.Logger,

@@ -3,56 +3,102 @@ package link
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
+	"sync"
 	"time"
 
+	"google.golang.org/grpc/metadata"
+	grpcpeer "google.golang.org/grpc/peer"
+
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/liveness"
 )
 
-// gRPC's keepalive takes 13 s to notice a silent node, and cannot be made faster. While batches are in
-// flight, the receiver therefore sends heartbeats. They travel against the data, so a slow link does
-// not delay them. An idle connection has none.
+// gRPC's keepalive takes 13 s to notice a silent node, and cannot be made faster, so the sender pings.
+// A ping may queue behind batches on a slow link. While batches are in flight, the receiver therefore
+// also sends heartbeats, for as long as any data arrives.
 const (
 	heartbeatEvery   = time.Second
 	missedHeartbeats = 3
+	// pingsHeader marks the stream of a sender that pings. Earlier releases need heartbeats also while they send nothing.
+	pingsHeader = "roundtable-pings"
 )
 
 // watch returns an error when the peer falls silent with batches in flight, and nil when ctx ends.
-func (s *session) watch(ctx context.Context) error {
+func (s *session) watch(ctx context.Context, tasks *sync.WaitGroup) error {
+	tick := time.NewTimer(heartbeatEvery)
+	defer tick.Stop()
 	for {
 		select {
-		case <-s.busy:
+		case <-tick.C:
+			tick.Reset(heartbeatEvery)
+			if err := s.expectHeartbeat(); err != nil {
+				return err
+			}
+		case <-s.suspected:
 		case <-ctx.Done():
 			return nil
 		}
-		for watched := true; watched; {
-			if !duty.Sleep(ctx, heartbeatEvery) {
-				return nil
-			}
-			var err error
-			if watched, err = s.expectHeartbeat(); err != nil {
-				return err
-			}
+		if due, large := s.beginPing(); due {
+			tasks.Go(func() {
+				if err := s.ping(ctx, large); err != nil {
+					s.cancel(err)
+				}
+			})
 		}
 	}
 }
 
-// expectHeartbeat counts an interval, and reports whether more are to be counted. The last
-// connection is kept however silent it is: it may recover sooner than a new one could be made.
-func (s *session) expectHeartbeat() (watched bool, err error) {
+// beginPing reports whether a ping is due: in every interval, or in every second one on an idle connection.
+func (s *session) beginPing() (due, large bool) {
 	l := s.lane.link
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(s.flights) == 0 {
+	due = !s.pinging && (s.suspect || len(s.flights) > 0 || s.quiet > 1)
+	s.pinging = s.pinging || due
+	return due, s.suspect
+}
+
+func (s *session) hearLocked() { s.heard, s.quiet, s.missed = time.Now(), 0, 0 }
+
+// expectHeartbeat counts an interval. The last connection is kept however silent it is: it may
+// recover sooner than a new one could be made.
+func (s *session) expectHeartbeat() error {
+	l := s.lane.link
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	maps.DeleteFunc(s.refused, func(_ uint64, at time.Time) bool { return time.Since(at) > avoidFor })
+	if s.watched && len(s.flights) == 0 {
 		s.watched = false
 		duty.Signal(s.wake)
-		return false, nil
 	}
-	s.missed++
-	if s.missed >= s.patience && slices.ContainsFunc(l.mu.sessions, func(other *session) bool { return other.missed <= 1 }) {
-		return true, fmt.Errorf("link: node %s has been silent for %v", s.peer.Node, time.Duration(s.missed)*heartbeatEvery)
+	if s.quiet++; s.quiet == 1 || !s.pinging {
+		return nil
 	}
-	return true, nil
+	if s.missed++; s.missed == 1 && !s.suspect {
+		// If the path drops large packets, the other connections would stall too, one after the other.
+		for _, other := range l.mu.sessions {
+			if other != s && other.bytes < len(liveness.Padding()) {
+				other.suspect = true
+				duty.Signal(other.suspected)
+			}
+		}
+	}
+	// The interval in which the ping was sent counts too.
+	if s.watched && s.missed+1 >= s.patience && slices.ContainsFunc(l.mu.sessions, func(other *session) bool { return other.missed == 0 }) {
+		return fmt.Errorf("link: node %s has been silent for %v", s.peer.Node, time.Since(s.heard).Round(time.Second))
+	}
+	return nil
+}
+
+// arriving returns a function that reports whether a stream's sender is due a heartbeat.
+func arriving(ctx context.Context) func() bool {
+	var meter *liveness.Meter
+	if p, ok := grpcpeer.FromContext(ctx); ok && len(metadata.ValueFromIncomingContext(ctx, pingsHeader)) > 0 {
+		meter = liveness.MeterOf(p.LocalAddr)
+	}
+	return meter.Progress()
 }
 
 // sendHeartbeats calls beat every interval while the newest value from wanted is true, until wanted is closed.

@@ -74,6 +74,7 @@ func (ln *lane) run(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
+		ln.link.forgetNode(address, err)
 		if !worked && !errors.Is(err, errPaused) {
 			ln.link.connectFailed(address, err)
 		}
@@ -101,11 +102,10 @@ func (ln *lane) connect(ctx context.Context, address string) (worked bool, err e
 		return false, fmt.Errorf("link: %w", err)
 	}
 	defer func() { err = errors.Join(err, conn.Close()) }()
-	s, err := ln.handshake(ctx, cancel, conn)
+	s, err := ln.handshake(ctx, cancel, conn, address)
 	if err != nil {
 		return false, err
 	}
-	s.address, s.cancel = address, cancel
 	ln.link.add(s)
 	ln.link.away.Reached(ln.link.options.Remote)
 	ln.link.unreachable.Reached(address)
@@ -113,7 +113,7 @@ func (ln *lane) connect(ctx context.Context, address string) (worked bool, err e
 
 	var tasks sync.WaitGroup
 	tasks.Go(func() { cancel(s.send(ctx)) })
-	tasks.Go(func() { cancel(s.watch(ctx)) })
+	tasks.Go(func() { cancel(s.watch(ctx, &tasks)) })
 	err = s.receive()
 	if cause := context.Cause(ctx); cause != nil {
 		err = cause
@@ -173,10 +173,16 @@ func (ln *lane) cancelAtPause(ctx context.Context, cancel context.CancelCauseFun
 }
 
 // handshake opens the stream and exchanges hellos.
-func (ln *lane) handshake(ctx context.Context, cancel context.CancelCauseFunc, conn *grpc.ClientConn) (*session, error) {
+func (ln *lane) handshake(ctx context.Context, cancel context.CancelCauseFunc, conn *grpc.ClientConn, address string) (*session, error) {
 	timer := time.AfterFunc(handshakeTimeout, func() { cancel(errors.New("link: handshake timed out")) })
 	defer timer.Stop()
 	s, err := openSession(ctx, ln, conn)
+	if err == nil {
+		s.address, s.cancel = address, cancel
+		if err = s.ping(ctx, true); err != nil && ctx.Err() != nil {
+			return nil, fmt.Errorf("%w: small packets arrive, but large ones do not; check the MTU", context.Cause(ctx))
+		}
+	}
 	if err != nil && context.Cause(ctx) != nil {
 		return nil, context.Cause(ctx)
 	}

@@ -192,6 +192,8 @@ type Link struct {
 		// introduced is set once the other region has accepted this process, and rejected if it has refused it since.
 		introduced, rejected bool
 		foreign              map[string]bool // see Foreign
+		// nodes has the node that answers at each address.
+		nodes map[string]string
 		// slowed is the last reason that the other region gave for merging slowly, and slowedAt when.
 		slowed   string
 		slowedAt time.Time
@@ -214,7 +216,7 @@ func Open(o Options) (*Link, error) {
 	l := &Link{options: o, codec: codec, away: absence.New(o.Logger, "region")}
 	l.unreachable = absence.New(o.Logger.With("remote_region", o.Remote), "peer")
 	l.live, l.background = flow.NewPathWindow(liveBounds, nil), flow.NewPathWindow(backgroundBounds, o.Pacer)
-	l.mu.space, l.mu.foreign = make(chan struct{}), map[string]bool{}
+	l.mu.space, l.mu.foreign, l.mu.nodes = make(chan struct{}), map[string]bool{}, map[string]string{}
 	l.mu.resumed, l.mu.paused = make(chan struct{}), make(chan struct{})
 	l.mu.reached, l.mu.met = make(chan struct{}), make(chan struct{})
 	close(l.mu.resumed)

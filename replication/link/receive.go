@@ -58,7 +58,14 @@ func (s *Server) read(stream grpc.BidiStreamingServer[pb.ShipRequest, pb.ShipRep
 	reply := func(v *pb.Verdict) { in.send(stream, &pb.ShipReply{Verdict: v, Credit: s.credit()}) }
 	heartbeats := make(chan bool)
 	defer close(heartbeats)
-	tasks.Go(func() { sendHeartbeats(heartbeats, func() { reply(nil) }) })
+	progress := arriving(ctx)
+	tasks.Go(func() {
+		sendHeartbeats(heartbeats, func() {
+			if progress() {
+				reply(nil)
+			}
+		})
+	})
 	for {
 		request, err := stream.Recv()
 		if err != nil {

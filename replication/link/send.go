@@ -61,19 +61,20 @@ func (l *Link) Ship(s *Shipment, done func(Verdict, error)) {
 	defer l.mu.Unlock()
 	to.nextID++
 	m.Id = to.nextID
-	to.flights[m.Id] = flight{size: len(m.Body), cost: costOf(m), done: done}
+	to.flights[m.Id] = flight{source: s.Source, size: len(m.Body), cost: costOf(m), done: done}
 	to.bytes += len(m.Body)
 	to.cost += costOf(m)
 	to.queues[priorityOf(m)].push(m)
-	if to.heartbeats && !to.watched {
-		to.watched, to.missed = true, 0
-		duty.Signal(to.busy)
-	}
+	to.watched = to.heartbeats
 	duty.Signal(to.wake)
 }
 
+// avoidFor is how long a partition prefers other nodes to one that has refused its batch.
+const avoidFor = time.Minute
+
 // chooseLocked returns the connection for a batch, or nil if there is none. A partition's live changes
-// keep to one, so that they rarely overtake each other. The rest takes the least loaded.
+// keep to one, so that they rarely overtake each other. The rest takes the least loaded. Both avoid a
+// node that is silent, or has refused the partition: it may be unable to reach the leader in its region.
 func (l *Link) chooseLocked(source uint64, p flow.Priority) *session {
 	all := l.mu.sessions
 	if len(all) == 0 {
@@ -81,11 +82,9 @@ func (l *Link) chooseLocked(source uint64, p flow.Priority) *session {
 	}
 	// Group ids are given out one after another. Leaders take turns too, so the ids are mixed first.
 	chosen := all[(source*0x9e3779b97f4a7c15>>32)%uint64(len(all))]
-	if p == flow.Live && chosen.cost < chosen.credit {
-		return chosen
-	}
 	for _, s := range all {
-		if s.cost < chosen.cost {
+		order := cmp.Or(min(s.missed, 1)-min(chosen.missed, 1), s.refused[source].Compare(chosen.refused[source]))
+		if order < 0 || order == 0 && s.cost < chosen.cost && (p != flow.Live || chosen.cost >= chosen.credit) {
 			chosen = s
 		}
 	}
@@ -217,7 +216,7 @@ func (s *session) land(reply *pb.ShipReply) (flight, bool) {
 	l := s.lane.link
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s.heard, s.missed = time.Now(), 0
+	s.hearLocked()
 	if s.written >= s.credit {
 		duty.Signal(s.wake)
 	}
@@ -234,6 +233,9 @@ func (s *session) land(reply *pb.ShipReply) (flight, bool) {
 		return flight{}, false
 	}
 	delete(s.flights, id)
+	if !reply.GetVerdict().GetDone() {
+		s.refused[f.source] = s.heard
+	}
 	if s.bytes >= l.options.Window && s.bytes-f.size < l.options.Window {
 		l.signalSpaceLocked()
 	}

@@ -59,6 +59,8 @@ type ServerOptions struct {
 	Handler Handler
 	// Met is told of each region that connects. Default: nobody.
 	Met func(region string)
+	// Isolated reports whether this node is cut off from its region. Senders then use others. Default: it never is.
+	Isolated func() bool
 	// MemoryBytes bounds the batches that have been received and not answered. Default 128 MiB.
 	MemoryBytes int64
 	// Pacer slows the merging of backlogs and backfills for this node's clients. Default: none.
@@ -160,6 +162,7 @@ func GRPCServerOptions() []grpc.ServerOption {
 // Register offers the service on a gRPC server.
 func (s *Server) Register(r grpc.ServiceRegistrar) {
 	pb.RegisterReplicationServer(r, service{server: s})
+	pb.RegisterLivenessServer(r, livenessService{isolated: s.options.Isolated})
 	if s.options.Members != nil {
 		pb.RegisterIdentityServer(r, identityService{server: s})
 	}

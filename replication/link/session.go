@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	pb "github.com/roundtabledb/roundtable/proto/replication"
@@ -38,8 +39,8 @@ type session struct {
 	heartbeats bool
 	patience   int
 
-	wake chan struct{} // tells send that it may have work
-	busy chan struct{} // tells watch that there are flights
+	wake      chan struct{} // tells send that it may have work
+	suspected chan struct{} // tells watch that suspect is set
 	// queues has the batches that are not written yet.
 	queues  [flow.Priorities]fairQueue
 	flights map[uint64]flight
@@ -47,9 +48,16 @@ type session struct {
 	nextID  uint64
 	// cost is that of all flights, and written that of the written ones, which credit bounds.
 	cost, written, credit int
-	// heard is when the peer last sent anything, and missed how many heartbeats it has missed since.
-	heard  time.Time
-	missed int
+	// heard is when the peer last sent anything. quiet counts the intervals that have ended since, and
+	// missed the whole ones in which a ping was waiting.
+	heard         time.Time
+	quiet, missed int
+	// pinging says that a ping is waiting. suspect is set from another connection's silence until a large ping has passed.
+	pinging, suspect bool
+	// leaving says that the connection is being closed because its peer is isolated.
+	leaving bool
+	// refused has the time at which the peer last refused a batch, by its source.
+	refused map[uint64]time.Time
 	// watched says that heartbeats are expected, and requested that the peer has been told so.
 	watched, requested bool
 	// probing says that a probe is in progress.
@@ -58,18 +66,20 @@ type session struct {
 
 // flight is a shipment that waits for its verdict.
 type flight struct {
+	source     uint64
 	size, cost int
 	done       func(Verdict, error)
 }
 
 func openSession(ctx context.Context, ln *lane, conn *grpc.ClientConn) (*session, error) {
 	s := &session{
-		lane:    ln,
-		conn:    conn,
-		busy:    make(chan struct{}, 1),
-		client:  pb.NewReplicationClient(conn),
-		wake:    make(chan struct{}, 1),
-		flights: map[uint64]flight{},
+		lane:      ln,
+		conn:      conn,
+		suspected: make(chan struct{}, 1),
+		refused:   map[uint64]time.Time{},
+		client:    pb.NewReplicationClient(conn),
+		wake:      make(chan struct{}, 1),
+		flights:   map[uint64]flight{},
 	}
 	err := ln.link.introduce(ctx, conn)
 	if err == nil {
@@ -78,7 +88,7 @@ func openSession(ctx context.Context, ln *lane, conn *grpc.ClientConn) (*session
 	if err != nil {
 		return nil, fmt.Errorf("link: handshake: %w", err)
 	}
-	stream, err := s.client.Ship(ctx)
+	stream, err := s.client.Ship(metadata.AppendToOutgoingContext(ctx, pingsHeader, "1"))
 	if err != nil {
 		return nil, fmt.Errorf("link: open stream: %w", err)
 	}

@@ -62,8 +62,20 @@ func New(n *node.Node) *Node {
 	return r
 }
 
-// Serve makes the node tell the others how far a replicator is.
-func (r *Node) Serve(replicator *replication.Replicator) { r.replicator.Store(replicator) }
+// Serve makes the node tell the others how far a replicator is, and which regions it reaches.
+func (r *Node) Serve(replicator *replication.Replicator) {
+	r.replicator.Store(replicator)
+	r.node.WatchRegions(func() map[string]bool {
+		regions := map[string]bool{}
+		for name, l := range replicator.Links() {
+			regions[name] = l.Responsive()
+		}
+		return regions
+	})
+}
+
+// Isolated reports whether the node reaches no majority of its region.
+func (r *Node) Isolated() bool { return r.node.Isolated() }
 
 // ExecuteAll carries out commands on the region's tables.
 func (r *Node) ExecuteAll(ctx context.Context, cmds []router.TableCommand) []router.Outcome {

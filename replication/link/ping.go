@@ -1,0 +1,88 @@
+package link
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/roundtabledb/roundtable/cluster/liveness"
+	pb "github.com/roundtabledb/roundtable/proto/replication"
+)
+
+var errIsolated = errors.New("link: the node is cut off from its own region")
+
+type livenessService struct {
+	pb.UnimplementedLivenessServer
+	isolated func() bool
+}
+
+func (v livenessService) Ping(_ context.Context, req *pb.PingRequest) (*pb.PingReply, error) {
+	reply := &pb.PingReply{Isolated: v.isolated != nil && v.isolated()}
+	if len(req.GetPadding()) > 0 {
+		reply.Padding = liveness.Padding()
+	}
+	return reply, nil
+}
+
+// ping waits for an answer of the peer. After an error the connection must be closed. That includes one
+// to an isolated node, unless it is the last: the next attempt may reach another node behind the same address.
+func (s *session) ping(ctx context.Context, large bool) error {
+	req := new(pb.PingRequest)
+	if large {
+		req.Padding = liveness.Padding()
+	}
+	client := pb.NewLivenessClient(s.conn)
+	reply, err := client.Ping(ctx, req)
+	if large && status.Code(err) == codes.Unimplemented {
+		// An earlier release answers before the padding has arrived, but a second call queues behind it.
+		reply, err = client.Ping(ctx, new(pb.PingRequest))
+	}
+	if err != nil && status.Code(err) != codes.Unimplemented {
+		return fmt.Errorf("link: ping: %w", err)
+	}
+	l := s.lane.link
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s.hearLocked()
+	s.pinging, s.suspect = false, s.suspect && !large
+	l.mu.nodes[s.address] = s.peer.Node
+	if reply.GetIsolated() && slices.ContainsFunc(l.mu.sessions, func(other *session) bool { return other != s && !other.leaving }) {
+		s.leaving = true
+		return errIsolated
+	}
+	return nil
+}
+
+// Responsive reports whether a connection is answering now. Up stays true until the last one has timed out.
+func (l *Link) Responsive() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.ContainsFunc(l.mu.sessions, func(s *session) bool { return s.missed == 0 && !s.suspect })
+}
+
+// AddressOf returns the address at which a node of the other region answers. It reports false if there is
+// none, or if the region has one address for all its nodes.
+func (l *Link) AddressOf(node string) (string, bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, address := range l.options.Addresses {
+		silent := slices.ContainsFunc(l.mu.sessions, func(s *session) bool { return s.address == address && s.missed > 0 })
+		if at, known := l.mu.nodes[address]; known && at == node && !silent {
+			return address, len(l.options.Addresses) > 1
+		}
+	}
+	return "", false
+}
+
+// forgetNode records that a connection to an address has ended or failed.
+func (l *Link) forgetNode(address string, cause error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !errors.Is(cause, errIsolated) {
+		delete(l.mu.nodes, address)
+	}
+}
