@@ -6,79 +6,102 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/liveness"
 	pb "github.com/roundtabledb/roundtable/proto/union"
 )
 
-// All traffic from this node to another region passes through one node there. If that node
-// vanishes without closing the connection, its whole region is unreachable until the connection is
-// replaced. gRPC's keepalive needs more than ten seconds for that, so the tunnel has its own.
-const (
-	keepaliveInterval = 250 * time.Millisecond
-	// keepaliveMisses is the number of consecutive silent intervals that close a connection.
-	// Counting intervals instead of time keeps a pause of this process from closing it.
-	keepaliveMisses = 5
-)
-
-// watchedConn records whether data arrives. Any data counts, because the response to a probe may
-// be queued behind a snapshot.
-type watchedConn struct {
-	net.Conn
-	received atomic.Bool
-	stop     context.CancelFunc
+// gRPC's keepalive needs more than ten seconds to notice a silent connection, so tunnels have their own.
+// It counts intervals instead of time, which keeps a pause of this process from closing a connection.
+type keepalive struct {
+	interval time.Duration
+	// misses is the number of consecutive silent intervals that close a connection.
+	misses int
 }
 
-// Read implements net.Conn.
-func (c *watchedConn) Read(b []byte) (int, error) {
-	n, err := c.Conn.Read(b)
-	if n > 0 {
-		c.received.Store(true)
-	}
-	return n, err
+var (
+	// A connection through another node is replaced quickly, because its target may be well.
+	indirect = keepalive{250 * time.Millisecond, 5}
+	direct   = keepalive{time.Second, 3}
+)
+
+// route is the way to one node, or to any node of a region.
+type route struct {
+	to   Address
+	conn *grpc.ClientConn
+	// tunnels counts the open ones. failed says that the last attempt to open one has failed.
+	tunnels atomic.Int64
+	failed  atomic.Bool
+	// dials counts the attempts to connect.
+	dials atomic.Int64
+}
+
+// watchedConn ends its keepalive when it is closed.
+type watchedConn struct {
+	net.Conn
+	stop context.CancelFunc
 }
 
 // Close implements net.Conn.
-func (c *watchedConn) Close() error {
+func (c watchedConn) Close() error {
 	c.stop()
 	return c.Conn.Close()
 }
 
-// watch takes over a new connection to a region, and closes it when the other end goes silent
-// or its address is no longer usable.
-func (r *Pool) watch(region, address string, conn net.Conn) (net.Conn, error) {
-	ctx, stop := context.WithCancel(context.Background())
-	c := &watchedConn{Conn: conn, stop: stop}
-	if !r.run(func() { r.keepalive(ctx, region, address, c) }) {
+// connect dials and secures a connection, and closes it when it stops being useful.
+func (r *Pool) connect(ctx context.Context, rt *route, k keepalive, usable func() bool, dial func(context.Context) (net.Conn, error)) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, AddressTimeout)
+	defer cancel()
+	meter := new(liveness.Meter)
+	conn, err := r.options.Peers.Connect(ctx, rt.to.Region, func(ctx context.Context) (net.Conn, error) {
+		conn, err := dial(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return meter.Wrap(conn), nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	rt.failed.Store(false)
+	watching, stop := context.WithCancel(context.Background())
+	c := watchedConn{conn, stop}
+	if !r.run(func() {
+		r.watch(watching, rt, k, usable, meter.Progress())
+		_ = c.Close()
+	}) {
 		_ = c.Close()
 		return nil, net.ErrClosed
 	}
 	return c, nil
 }
 
-func (r *Pool) keepalive(ctx context.Context, region, address string, c *watchedConn) {
-	for misses := 0; misses < keepaliveMisses; {
-		if !duty.Sleep(ctx, keepaliveInterval) {
+// watch returns when a connection should be closed. Any data counts as a sign of life, because the
+// response to a probe may be queued behind a snapshot.
+func (r *Pool) watch(ctx context.Context, rt *route, k keepalive, usable, progress func() bool) {
+	for misses, failures := 0, 0; misses < k.misses && failures < k.misses; {
+		if !duty.Sleep(ctx, k.interval) || !usable() {
 			return
 		}
-		if !r.usable(region, address) {
-			_ = c.Close()
-			return
+		// A node that cannot forward to the target still answers. The next connection tries another one.
+		idle := rt.tunnels.Load() == 0
+		if failures++; !idle || !rt.failed.Load() {
+			failures = 0
 		}
-		if c.received.Swap(false) {
+		if progress() || idle && rt.to.Node != "" {
 			misses = 0
 		} else if misses++; misses == 1 {
-			r.tasks.Go(func() { r.probe(ctx, region) })
+			r.tasks.Go(func() { rt.probe(ctx, k) })
 		}
 	}
-	r.options.Logger.Debug("closing an unresponsive connection of a multi-region cluster", "remote_region", region)
-	_ = c.Close()
+	r.options.Logger.Debug("closing an unresponsive connection of a multi-region cluster", "peer_node", rt.to.Node, "remote_region", rt.to.Region)
 }
 
 // probe provokes a response: nodes of every version reject an empty packet at once.
-func (r *Pool) probe(ctx context.Context, region string) {
-	ctx, cancel := context.WithTimeout(ctx, keepaliveMisses*keepaliveInterval)
+func (rt *route) probe(ctx context.Context, k keepalive) {
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(k.misses)*k.interval)
 	defer cancel()
-	if client, err := r.Client(Address{Region: region}); err == nil {
-		_, _ = client.Tell(ctx, new(pb.Packet))
-	}
+	_, _ = pb.NewUnionClient(rt.conn).Tell(ctx, new(pb.Packet))
 }

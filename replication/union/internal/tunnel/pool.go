@@ -70,15 +70,14 @@ type Pool struct {
 	mu struct {
 		sync.Mutex
 		closed bool
-		conns  map[string]*grpc.ClientConn
-		dials  map[string]int // attempts so far, by region
+		routes map[Address]*route
 	}
 }
 
 // NewPool returns a pool whose tunnels end with ctx.
 func NewPool(ctx context.Context, o Options) *Pool {
 	r := &Pool{options: o, ctx: ctx, gossipSlots: make(chan struct{}, maxGossipInFlight)}
-	r.mu.conns, r.mu.dials = map[string]*grpc.ClientConn{}, map[string]int{}
+	r.mu.routes = map[Address]*route{}
 	return r
 }
 
@@ -93,64 +92,81 @@ func (r *Pool) run(f func()) bool {
 	return true
 }
 
-// Client returns a client that reaches a node: directly in this region, otherwise through any
-// node of its region.
+// Client returns a client that reaches a node, or any node of a region. Each has its own connection,
+// so that the failure of one node or link cuts off no other.
 func (r *Pool) Client(p Address) (pb.UnionClient, error) {
-	if p.Region != r.options.Region {
-		return r.client("@"+p.Region, func(ctx context.Context, _ string) (net.Conn, error) { return r.dialRegion(ctx, p.Region) })
+	rt, err := r.route(p)
+	if err != nil {
+		return nil, err
 	}
-	return r.client(p.String(), func(ctx context.Context, _ string) (net.Conn, error) {
-		address, ok := r.options.Home.AddressOf(p.Node)
-		if !ok {
-			return nil, fmt.Errorf("the address of node %s is unknown", p.Node)
-		}
-		return r.options.Peers.Connect(ctx, "", func(ctx context.Context) (net.Conn, error) { return r.options.DialNode(ctx, address) })
-	})
+	return pb.NewUnionClient(rt.conn), nil
 }
 
-func (r *Pool) client(name string, dial func(context.Context, string) (net.Conn, error)) (pb.UnionClient, error) {
+func (r *Pool) route(to Address) (*route, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.mu.closed {
 		return nil, net.ErrClosed
 	}
-	conn, ok := r.mu.conns[name]
-	if !ok {
-		var err error
-		soon := grpc.ConnectParams{Backoff: backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 2, MaxDelay: time.Second}, MinConnectTimeout: 3 * AddressTimeout}
-		if conn, err = grpc.NewClient("passthrough:///"+name, append(link.DialOptions(dial), grpc.WithConnectParams(soon))...); err != nil {
-			return nil, fmt.Errorf("union: %w", err)
-		}
-		r.mu.conns[name] = conn
+	if rt := r.mu.routes[to]; rt != nil {
+		return rt, nil
 	}
-	return pb.NewUnionClient(conn), nil
+	rt := &route{to: to}
+	dial := func(ctx context.Context, _ string) (net.Conn, error) {
+		if to.Region == r.options.Region {
+			return r.dialNode(ctx, rt)
+		}
+		return r.dialRegion(ctx, rt)
+	}
+	var err error
+	soon := grpc.ConnectParams{Backoff: backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 2, MaxDelay: time.Second}, MinConnectTimeout: 3 * AddressTimeout}
+	if rt.conn, err = grpc.NewClient("passthrough:///"+to.String(), append(link.DialOptions(dial), grpc.WithConnectParams(soon))...); err != nil {
+		return nil, fmt.Errorf("union: %w", err)
+	}
+	r.mu.routes[to] = rt
+	return rt, nil
 }
 
-// dialRegion connects to the first node of a region that answers.
-func (r *Pool) dialRegion(ctx context.Context, region string) (net.Conn, error) {
+// dialNode connects to another node of this region.
+func (r *Pool) dialNode(ctx context.Context, rt *route) (net.Conn, error) {
+	address, ok := r.options.Home.AddressOf(rt.to.Node)
+	if !ok {
+		return nil, fmt.Errorf("the address of node %s is unknown", rt.to.Node)
+	}
+	return r.connect(ctx, rt, direct, func() bool { return true }, func(ctx context.Context) (net.Conn, error) { return r.options.DialNode(ctx, address) })
+}
+
+// dialRegion connects to a node of another region if its address is known, or else to the first there that answers.
+func (r *Pool) dialRegion(ctx context.Context, rt *route) (net.Conn, error) {
+	region := rt.to.Region
 	addresses := r.options.Addresses(region)
 	if len(addresses) == 0 {
 		return nil, fmt.Errorf("region %s is not linked", region)
 	}
+	own, known := "", false
 	if l := r.options.Link(region); l != nil {
 		introducing, cancel := context.WithTimeout(ctx, AddressTimeout)
 		defer cancel()
 		if err := l.Introduce(introducing); err != nil {
 			return nil, err
 		}
+		own, known = l.AddressOf(string(rt.to.Node))
 	}
 	var errs []error
-	for range addresses {
-		address := addresses[r.nextDial(region)%len(addresses)]
+	for i := range addresses {
+		address, k := own, direct
+		if !known || i > 0 {
+			// The addresses rotate, so that a node that has just failed is tried last.
+			address, k = addresses[(rt.dials.Add(1)-1)%int64(len(addresses))], indirect
+		}
 		if !r.usable(region, address) {
 			errs = append(errs, fmt.Errorf("the handshake with region %s at %s was refused", region, address))
 			continue
 		}
-		trying, cancel := context.WithTimeout(ctx, AddressTimeout)
-		conn, err := r.options.Peers.Connect(trying, region, func(ctx context.Context) (net.Conn, error) { return r.options.DialRegion(ctx, region, address) })
-		cancel()
+		conn, err := r.connect(ctx, rt, k, func() bool { return r.usable(region, address) },
+			func(ctx context.Context) (net.Conn, error) { return r.options.DialRegion(ctx, region, address) })
 		if err == nil {
-			return r.watch(region, address, conn)
+			return conn, nil
 		}
 		errs = append(errs, err)
 	}
@@ -163,14 +179,6 @@ func (r *Pool) usable(region, address string) bool {
 	return slices.Contains(r.options.Addresses(region), address) && (l == nil || !l.Rejected() && !l.Foreign(address))
 }
 
-// nextDial rotates through a region's addresses, so that a node that has just failed is tried last.
-func (r *Pool) nextDial(region string) int {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.mu.dials[region]++
-	return r.mu.dials[region] - 1
-}
-
 // Refuse makes new tunnels and calls fail. Open tunnels continue.
 func (r *Pool) Refuse() {
 	r.mu.Lock()
@@ -181,8 +189,8 @@ func (r *Pool) Refuse() {
 // Close closes the connections and waits for all goroutines.
 func (r *Pool) Close() {
 	r.Refuse()
-	for _, conn := range r.mu.conns { // the map no longer changes
-		_ = conn.Close()
+	for _, rt := range r.mu.routes { // the map no longer changes
+		_ = rt.conn.Close()
 	}
 	r.tasks.Wait()
 }

@@ -97,13 +97,13 @@ func (r *Pool) openTunnel(ctx context.Context, way *pb.Way) (pb.Union_ConnectCli
 	if err != nil {
 		return nil, nil, err
 	}
-	client, err := r.Client(to)
+	rt, err := r.route(to)
 	if err != nil {
 		return nil, nil, err
 	}
 	streaming, cancel := context.WithCancel(r.ctx)
 	opened := context.AfterFunc(ctx, cancel)
-	stream, err := client.Connect(streaming)
+	stream, err := pb.NewUnionClient(rt.conn).Connect(streaming)
 	if err == nil {
 		err = stream.Send(&pb.Piece{Way: way})
 	}
@@ -113,10 +113,12 @@ func (r *Pool) openTunnel(ctx context.Context, way *pb.Way) (pb.Union_ConnectCli
 	if !opened() && err == nil {
 		err = context.Cause(ctx)
 	}
-	if err != nil {
+	if rt.failed.Store(err != nil); err != nil {
 		cancel()
 		return nil, nil, err
 	}
+	rt.tunnels.Add(1)
+	context.AfterFunc(stream.Context(), func() { rt.tunnels.Add(-1) })
 	return stream, cancel, nil
 }
 
