@@ -7,6 +7,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage/engine"
 )
 
@@ -41,6 +42,16 @@ func (n *Node) OverloadRefusals() int64 { return n.dispatcher.OverloadRefusals()
 
 // Events returns the function that adds events to those of the node.
 func (n *Node) Events() cluster.EventFunc { return n.emit }
+
+// LiveProcesses returns the Store and Boot of each of the LiveNodes.
+func (n *Node) LiveProcesses() map[cluster.NodeID]transport.Life {
+	self := n.identity.Read()
+	live := map[cluster.NodeID]transport.Life{n.ID(): {Store: self.Store, Boot: self.Boot}}
+	for _, m := range n.discovery.Alive() {
+		live[m.NodeID] = transport.Life{Store: m.Store, Boot: m.Boot}
+	}
+	return live
+}
 
 // emit adds what the catalog knows about an event's group, and passes the event on.
 func (n *Node) emit(e cluster.Event) {

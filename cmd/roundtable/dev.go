@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/node"
@@ -54,6 +55,8 @@ type devSettings struct {
 	isolate          bool
 	remoteOperators  bool
 	exitOnStdinClose bool
+	// parsed has all settings, for bug reports.
+	parsed *pflag.FlagSet
 }
 
 func devCommand() *cobra.Command {
@@ -90,6 +93,7 @@ and -version. "-jar DynamoDBLocal.jar" and JVM options before it are ignored.`,
 			if s.inMemory && s.local && cmd.Flags().Changed("data") {
 				return errors.New("specify -inMemory or -dbPath, not both")
 			}
+			s.parsed = cmd.Flags()
 			ctx := cmd.Context()
 			if s.exitOnStdinClose {
 				ctx = untilStdinCloses(ctx)
@@ -141,6 +145,7 @@ func (s *devSettings) configure(c *process.Config) {
 	}
 	c.InPlaceOfLocal, c.MetricHistory, c.RemoteOperators = s.local, s.metricHistory, s.remoteOperators
 	c.Destinations, c.Node.Throttling, c.Node.Version = s.destinations, s.throttling, version()
+	reportSettings(c, s.parsed)
 }
 
 // address is where to listen.

@@ -75,6 +75,8 @@ type serveSettings struct {
 	warnings []string
 	// secrets are the paths of the files with secrets, by setting.
 	secrets map[string]string
+	// parsed has all settings, for bug reports.
+	parsed *pflag.FlagSet
 }
 
 const (
@@ -132,6 +134,7 @@ restarted. Other errors exit with status 1.`,
 			if s.secrets, err = s.secretFiles(cmd); err != nil {
 				return err
 			}
+			s.parsed = cmd.Flags()
 			return serve(cmd.Context(), s, hangups)
 		},
 	}
@@ -215,6 +218,7 @@ func serve(ctx context.Context, s serveSettings, hangups <-chan os.Signal) error
 	if err != nil {
 		return err
 	}
+	logger = process.RecordLog(logger)
 	if err := s.detectDefaults(ctx, logger); err != nil {
 		return err
 	}
@@ -448,6 +452,7 @@ func (s *serveSettings) config(logger *slog.Logger) (process.Config, error) {
 	if err := s.tls.apply(&c); err != nil {
 		return c, err
 	}
+	s.reportSettings(&c)
 	return c, s.listen(&c)
 }
 

@@ -114,6 +114,7 @@ const views = [
   ],
   ["nodes", "#/nodes", (page) => panel(page, "Memory").locator("canvas").waitFor()],
   ["events", "#/events", (page) => page.getByRole("table", { name: "Events" }).waitFor()],
+  ["slow", "#/slow", (page) => page.getByText("A node records at most").waitFor()],
   ["region-switcher", "#/events", (page) => openDialog(page, /^Switch region/)],
   ["manual", "manual/hot-keys.md", (page) => page.getByRole("navigation", { name: "On this page" }).waitFor()],
 ];

@@ -1,4 +1,4 @@
-// The region switcher, the charts of nodes, and the log of events.
+// The region switcher, the charts of nodes, and the logs of events and slow requests.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { addNode, admin, eventually, openPage, screenshots, shows, signIn, startDev, startRegions } from "./harness.js";
@@ -8,7 +8,7 @@ import { addNode, admin, eventually, openPage, screenshots, shows, signIn, start
 // The tests share one deployment, and stop nodes as they go. Only us-east-1 is told the other's console.
 const [us, eu] = await startRegions(["us-east-1", "eu-west-1"], { users: { nobody: [] } });
 await us.stop();
-us.args.push(`--console-url=eu-west-1=${eu.url}/console/`);
+us.args.push(`--console-url=eu-west-1=${eu.url}/console/`, "--slow-request-threshold=1ns");
 await us.start();
 const nodes = new Map([["node-1", us]]);
 await Promise.all(["node-b", "node-c"].map(async (id) => nodes.set(id, await addNode(us, id))));
@@ -137,9 +137,28 @@ test("a user without permission is told what the charts and the log need", async
   await shows(page.getByRole("alert"), /^Access denied.*roundtable:GetNodeMetrics/);
   await page.getByRole("link", { name: "Events" }).click();
   await shows(page.getByRole("alert"), /^Access denied.*roundtable:ListEvents/);
+  await page.getByRole("link", { name: "Slow requests" }).click();
+  await shows(page.getByRole("alert"), /^Access denied.*roundtable:ListSlowRequests/);
 });
 
-test("the log shows a split, an election and a lost link, and names the node that is down", async (t) => {
+test("the slow requests of all nodes are listed with their caller, and without their items", async (t) => {
+  for (const id of ["node-b", "node-c"]) {
+    await eventually(async () => {
+      await nodes.get(id).dynamodb("PutItem", { TableName: "orders", Item: { pk: { S: "planted" } } });
+      const { requests } = await us.operator("GET", "/slow-requests");
+      return requests.some((r) => r.node === id && r.operation === "PutItem" && r.status === 200);
+    });
+  }
+  assert.doesNotMatch(JSON.stringify(await us.operator("GET", "/slow-requests")), /planted|\bADMIN\b/);
+  const page = await openPage(t, us, "#/slow", { user: admin });
+  for (const id of ["node-b", "node-c"]) {
+    const row = String.raw`PutItem orders user/admin 127\.0\.0\.1 ${id} HTTP 200 [\d.]+ m?s [a-z_]+ \d`;
+    await shows(page.getByRole("table", { name: "Slow requests" }), new RegExp(row));
+  }
+  await screenshots(page, "slow-requests");
+});
+
+test("the log shows a split, an election, a lost link and a failed node, which keeps its charts", async (t) => {
   /** Waits until the table's partitions have leaders and all three nodes. @param {number} count */
   const partitions = (count) =>
     eventually(async () => {
@@ -195,6 +214,22 @@ test("the log shows a split, an election and a lost link, and names the node tha
       .waitFor();
   }
   await page.getByText(`Node ${leader} did not answer.`).waitFor();
+  await only("node");
+  /** Waits for the only row about one start of the node. @param {string} text @param {number} restarts */
+  const listed = async (text, restarts) => {
+    const name = `Node ${leader} ${text}`;
+    const boot = restarts + (leader === "node-1" ? 2 : 1);
+    await eventually(async () => {
+      const { events } = await survivor.operator("GET", "/events");
+      const found = events.filter((e) => e.message.startsWith(name) && e.change.boot === boot);
+      const [event, ...repeats] = found.filter((e) => Date.parse(e.time) >= stopped);
+      if (!event || repeats.length > 0) return false;
+      await button(page, "Refresh").click();
+      await log().getByRole("row", { name }).locator(`time[datetime="${event.time}"]`).waitFor();
+      return true;
+    }, name);
+  };
+  await listed("is down", 0);
   await page.getByLabel("Kind").selectOption("");
   await log().getByRole("cell", { name: "election", exact: true }).first().waitFor();
   const times = await log()
@@ -208,8 +243,19 @@ test("the log shows a split, an election and a lost link, and names the node tha
 
   await page.getByRole("link", { name: "Nodes", exact: true }).click();
   await page.getByText(`Node ${leader} did not answer.`).waitFor();
-  await shows(panel(page, "Memory"), new RegExp(`${leader} \\(unreachable\\) – –`));
+  await page.reload();
+  await shows(panel(page, "Memory"), new RegExp(`${leader} \\(unreachable\\) \\S+ [1-9]`));
   await screenshots(page, "nodes-outage");
+
+  await page.goto("./#/events?kind=node");
+  // The second restart is too quick for gossip to notice a failure.
+  for (const restarts of [1, 2]) {
+    await nodes.get(leader).stop();
+    await nodes.get(leader).start();
+    await listed("has restarted", restarts);
+  }
+  await page.getByRole("link", { name: "Nodes", exact: true }).click();
+  await shows(panel(page, "Memory"), new RegExp(`${leader} [1-9]`));
   await Promise.all([...nodes.values()].map((node) => node.stop()));
   await button(page, "Refresh").click();
   await page.getByText("These charts are out of date.").waitFor();

@@ -32,6 +32,7 @@ test("the manual's permissions are enough to view the pages, and the longest nam
     "": "Running jobs",
     nodes: "Memory",
     events: "Recent events in us-east-1",
+    slow: "Slow requests in us-east-1",
     tables: "Tables in us-east-1",
     [`tables/${name}/details`]: "Tags",
     [`tables/${name}/metrics`]: "Requests",

@@ -88,6 +88,9 @@ type Config struct {
 	SecretFiles map[string]string
 	CAFile      string
 	Warnings    []string
+	// Settings and SecretSettings are the values of the settings by name, only for bug reports. A report
+	// shows the former, and removes the latter wherever they occur.
+	Settings, SecretSettings map[string][]string
 	// Prompt has operations on tables answer when what they ask for is done, as tests
 	// written for DynamoDB Local expect.
 	Prompt bool

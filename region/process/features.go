@@ -25,6 +25,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/internal/feature/production"
 	"github.com/roundtabledb/roundtable/region/internal/feature/recovery"
 	"github.com/roundtabledb/roundtable/region/internal/feature/replicationmetrics"
+	"github.com/roundtabledb/roundtable/region/internal/feature/slowrequests"
 	"github.com/roundtabledb/roundtable/region/internal/feature/tablemetrics"
 	"github.com/roundtabledb/roundtable/region/internal/feature/throttling"
 	"github.com/roundtabledb/roundtable/region/internal/feature/upgrade"
@@ -51,6 +52,7 @@ func (p *Process) features() []service.Feature {
 		certificates.Feature(c.Node.Peers, c.Certificate, p.certificateTargets, p.dialTarget),
 		p.stats.Feature,
 		p.events.Feature,
+		slowrequests.Feature,
 		p.limitsFeature,
 		replicationmetrics.Feature,
 		failover.Feature(c.Tuning.WatermarkInterval),
@@ -88,6 +90,7 @@ func (p *Process) features() []service.Feature {
 
 		recovery.Feature,
 		drill.Feature,
+		p.bugReportFeature,
 	}
 }
 

@@ -83,6 +83,7 @@ func New(c Config) (*Process, error) {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
+	c.Logger = RecordLog(c.Logger)
 	c.Node.Logger, c.Node.Cluster = c.Logger, c.Cluster
 	c.Node.ServerOptions = link.GRPCServerOptions()
 	p := &Process{config: c}

@@ -30,6 +30,7 @@ type slowLog struct {
 		suppressed int
 		longest    time.Duration
 		report     *time.Timer
+		recent     []SlowRequest
 	}
 }
 

@@ -80,6 +80,7 @@ func (t *Telemetry) ExplainRequests(observe func(context.Context, awsjson.Observ
 			tables = tablesOf(o.Request)
 		}
 		if logged {
+			t.slow.keep(&o, took, tables)
 			t.slow.write(ctx, &o, took, tables)
 		}
 		if sampled {

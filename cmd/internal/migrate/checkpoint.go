@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -93,7 +92,7 @@ func (c *checkpoint) valid() bool {
 func (c *checkpoint) ownsTarget() bool { return c.Creates || c.Exclusive }
 
 func (c *checkpoint) save() error {
-	if err := writeAtomically(c.path, true, func(w io.Writer) error { return json.NewEncoder(w).Encode(c) }); err != nil {
+	if err := WriteAtomically(c.path, true, func(w *os.File) error { return json.NewEncoder(w).Encode(c) }); err != nil {
 		return err
 	}
 	dir, err := os.Open(filepath.Dir(c.path))

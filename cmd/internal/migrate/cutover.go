@@ -71,7 +71,7 @@ func (e extension) of(r cutoverRequest) time.Duration {
 // submit writes the request, which counts until release is called or the process ends.
 func (r cutoverRequest) submit(path string) (release func(), _ error) {
 	r.Locked = true
-	if err := writeAtomically(path, true, func(w io.Writer) error { return json.NewEncoder(w).Encode(r) }); err != nil {
+	if err := WriteAtomically(path, true, func(w *os.File) error { return json.NewEncoder(w).Encode(r) }); err != nil {
 		return nil, err
 	}
 	file, err := os.Open(path)

@@ -53,7 +53,7 @@ func (e Export) Run(ctx context.Context) error {
 	if e.Path == stdio {
 		err = write(e.Stdout)
 	} else {
-		err = writeAtomically(e.Path, e.Force, write)
+		err = WriteAtomically(e.Path, e.Force, func(f *os.File) error { return write(f) })
 	}
 	if errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("%s already exists: use --force to replace it", e.Path)
@@ -113,8 +113,8 @@ func (e Export) scan(ctx context.Context, w *format.Writer, count *atomic.Int64)
 	return group.Wait()
 }
 
-// writeAtomically fills a temporary file and then gives it its name.
-func writeAtomically(path string, replace bool, write func(io.Writer) error) error {
+// WriteAtomically fills a temporary file and then gives it its name.
+func WriteAtomically(path string, replace bool, write func(*os.File) error) error {
 	if err := checkDestination(path, replace); err != nil {
 		return err
 	}

@@ -71,7 +71,7 @@ func TestDefinitionOfDescription(t *testing.T) {
 
 func TestFileCreatedMeanwhileIsKept(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "out")
-	err := writeAtomically(path, false, func(io.Writer) error { return os.WriteFile(path, []byte("theirs"), 0o600) })
+	err := WriteAtomically(path, false, func(*os.File) error { return os.WriteFile(path, []byte("theirs"), 0o600) })
 	if text, _ := os.ReadFile(path); !errors.Is(err, fs.ErrExist) || string(text) != "theirs" {
 		t.Errorf("%q, %v", text, err)
 	}

@@ -20,6 +20,7 @@ const sections = [
   { path: "partiql", page: "partiql", title: "PartiQL" },
   { path: "nodes", page: "nodes", title: "Nodes" },
   { path: "events", page: "events", title: "Events" },
+  { path: "slow", page: "slow", title: "Slow requests" },
 ];
 
 /**

@@ -2,6 +2,7 @@
 package events
 
 import (
+	"context"
 	"slices"
 	"sync"
 	"time"
@@ -32,6 +33,8 @@ type Event struct {
 	Table   string            `json:"table,omitempty"`
 	Message string            `json:"message"`
 	Routine bool              `json:"routine,omitempty"`
+	// Change is set for a NodeEvent.
+	Change NodeChange `json:"change,omitzero"`
 }
 
 // Response is the body of GET /events.
@@ -50,6 +53,10 @@ type Log struct {
 
 // Add implements cluster.EventFunc.
 func (l *Log) Add(e cluster.Event) {
+	l.add(Event{Kind: e.Kind, Table: e.Table, Message: e.Message, Routine: e.Routine})
+}
+
+func (l *Log) add(e Event) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.counts == nil {
@@ -61,19 +68,22 @@ func (l *Log) Add(e cluster.Event) {
 		oldest := slices.IndexFunc(l.events, func(old Event) bool { return c == class{old.Kind, old.Routine} })
 		l.events = slices.Delete(l.events, oldest, oldest+1)
 	}
-	l.events = append(l.events, Event{Time: time.Now().UTC(), Kind: e.Kind, Table: e.Table, Message: e.Message, Routine: e.Routine})
+	e.Time = time.Now().UTC()
+	l.events = append(l.events, e)
 }
 
-func (l *Log) list() []Event {
+// List returns this node's events, oldest first.
+func (l *Log) List() []Event {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clone(l.events)
 }
 
-// Feature adds the route.
+// Feature adds the route, and watches the nodes.
 func (l *Log) Feature(env *service.Env) (service.Service, error) {
-	q := fanout.Query[[]Event]{Pattern: "GET /events", Action: "ListEvents", Method: transport.EventLog, Local: l.list, Merge: merge}
-	return service.Service{Routes: []opsguard.Route{q.Register(env)}}, nil
+	q := fanout.Query[[]Event]{Pattern: "GET /events", Action: "ListEvents", Method: transport.EventLog, Local: l.List, Merge: merge}
+	run := func(ctx context.Context) { l.watchNodes(ctx, env.Node()) }
+	return service.Service{Run: run, Routes: []opsguard.Route{q.Register(env)}}, nil
 }
 
 func merge(reports []fanout.Report[[]Event], unreachable []cluster.NodeID) any {
@@ -85,8 +95,15 @@ func merge(reports []fanout.Report[[]Event], unreachable []cluster.NodeID) any {
 		}
 	}
 	slices.SortStableFunc(all, func(a, b Event) int { return b.Time.Compare(a.Time) })
+	var unique []Event
+	isFirst := firstReports()
+	for _, e := range slices.Backward(all) {
+		if isFirst(e) {
+			unique = append(unique, e)
+		}
+	}
 	response, counts := Response{Events: []Event{}, Unreachable: unreachable}, map[class]int{}
-	for _, e := range all {
+	for _, e := range slices.Backward(unique) {
 		if c := (class{e.Kind, e.Routine}); counts[c] < perClass {
 			counts[c]++
 			response.Events = append(response.Events, e)

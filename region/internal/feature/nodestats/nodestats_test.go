@@ -95,6 +95,7 @@ func TestSamplerKeepsAnHour(t *testing.T) {
 		start := time.Now()
 		s := &sampler{
 			recorder: new(Recorder),
+			publish:  func(context.Context, Sample) {},
 			storage:  func() engine.Stats { return engine.Stats{Bytes: 9, CompactionDebt: 7} },
 			requests: func() int64 { return 5 * int64(time.Since(start)/time.Second) },
 		}

@@ -51,6 +51,8 @@ type Response struct {
 	IntervalSeconds int              `json:"intervalSeconds"`
 	Nodes           []Series         `json:"nodes"`
 	Unreachable     []cluster.NodeID `json:"unreachable"`
+	// Earlier has the samples of unreachable nodes, and those from before a node's last start.
+	Earlier []Series `json:"earlier,omitempty"`
 }
 
 // sampler keeps the samples of the last hour. It reads only counters, and so wakes no group.
@@ -58,6 +60,7 @@ type sampler struct {
 	recorder *Recorder
 	storage  func() engine.Stats
 	requests func() int64
+	publish  func(context.Context, Sample)
 
 	mu      sync.Mutex
 	samples []Sample
@@ -84,7 +87,7 @@ func (s *sampler) run(ctx context.Context) {
 	for wait := firstInterval; duty.Sleep(ctx, wait); wait = interval {
 		now, storage := s.read(), s.storage()
 		seconds := now.at.Sub(before.at).Seconds()
-		s.add(Sample{
+		sample := Sample{
 			Time:                now.at.UTC().Truncate(time.Second),
 			CPUCores:            (now.cpu - before.cpu).Seconds() / seconds,
 			MemoryBytes:         memoryBytes(),
@@ -95,7 +98,9 @@ func (s *sampler) run(ctx context.Context) {
 			Elections:           now.failovers - before.failovers,
 			CompactionDebtBytes: storage.CompactionDebt,
 			WriteStallSeconds:   (now.stalled - before.stalled).Seconds(),
-		})
+		}
+		s.add(sample)
+		s.publish(ctx, sample)
 		before = now
 	}
 }
@@ -112,15 +117,16 @@ func (s *sampler) list() []Sample {
 	return slices.Clone(s.samples)
 }
 
-func (s *sampler) query() fanout.Query[[]Sample] {
-	return fanout.Query[[]Sample]{Pattern: "GET /nodes/metrics", Action: "GetNodeMetrics", Method: transport.NodeSamples, Local: s.list, Merge: merge}
+func (s *sampler) query(h *History) fanout.Query[[]Sample] {
+	return fanout.Query[[]Sample]{Pattern: "GET /nodes/metrics", Action: "GetNodeMetrics", Method: transport.NodeSamples, Local: s.list, Merge: h.merge}
 }
 
-func merge(reports []fanout.Report[[]Sample], unreachable []cluster.NodeID) any {
+func (h *History) merge(reports []fanout.Report[[]Sample], unreachable []cluster.NodeID) any {
 	response := Response{IntervalSeconds: int(interval / time.Second), Unreachable: unreachable}
 	for _, r := range reports {
 		response.Nodes = append(response.Nodes, Series{r.Node, append([]Sample{}, r.Value...)}) // never null
 	}
+	response.Earlier = h.earlier(response.Nodes, unreachable)
 	return response
 }
 

@@ -15,6 +15,7 @@ import { TableLinks } from "../overview/table-links.js";
  */
 
 const kinds = new Map([
+  ["node", "Node failures and restarts"],
   ["election", "Elections"],
   ["split", "Splits"],
   ["move", "Moves"],

@@ -8,7 +8,7 @@ import { ErrorNotice, Notice, Panel } from "../../lib/ui.js";
 import { Chart } from "../metrics/chart.js";
 import { Select } from "../metrics/select.js";
 import { sum } from "../overview/status.js";
-import { align, timeAxis } from "./samples.js";
+import { align, samplesOf, timeAxis } from "./samples.js";
 import { Unreachable } from "./unreachable.js";
 
 /**
@@ -88,7 +88,7 @@ function Charts({ metrics, end, minutes, only }) {
     const lines = (only ? [only] : nodeNames(metrics)).map((node) => ({
       node,
       unreachable: metrics.unreachable.includes(node),
-      slots: align(metrics.nodes.find((other) => other.node === node)?.samples ?? [], times, metrics.intervalSeconds),
+      slots: align(samplesOf(metrics, node), times, metrics.intervalSeconds),
     }));
     return { times, lines };
   }, [metrics, end, minutes, only]);
@@ -141,10 +141,10 @@ export default function Nodes({ query }) {
       <${Select} label="Node" value=${node} options=${[["", "All nodes"], ...names.map((name) => [name, name])]}
         onChange=${(/** @type {string} */ name) => select({ node: name })} />
       <button type="button" onClick=${reload}>Refresh</button>
-      <p class="muted">One point per ${data.intervalSeconds} seconds, in local time. A node's lines begin at its last start.</p>
+      <p class="muted">One point per ${data.intervalSeconds} seconds, in local time.</p>
     </div>
     ${error && html`<${Notice} tone="bad"><strong>These charts are out of date.</strong> ${error.message} They end at ${time(updated)}.<//>`}
-    <${Unreachable} nodes=${data.unreachable} missing="samples" />
+    <${Unreachable} nodes=${data.unreachable} missing="newest samples" />
     <${Charts} metrics=${data} end=${updated} minutes=${Number(minutes)} only=${node} />
   </div>`;
 }

@@ -15,7 +15,18 @@
  * @property {number} writeStallSeconds
  */
 
-/** @typedef {{intervalSeconds: number, nodes: {node: string, samples: Sample[]}[], unreachable: string[]}} NodeMetrics */
+/**
+ * @typedef {{node: string, samples: Sample[]}} NodeSamples
+ * @typedef {{intervalSeconds: number, nodes: NodeSamples[], earlier?: NodeSamples[], unreachable: string[]}} NodeMetrics
+ */
+
+/**
+ * Returns a node's samples, with those from before it failed or restarted.
+ * @param {NodeMetrics} metrics
+ * @param {string} node
+ */
+export const samplesOf = ({ earlier = [], nodes }, node) =>
+  [...earlier, ...nodes].flatMap((series) => (series.node === node ? series.samples : []));
 
 /**
  * Returns the samples of each interval. Most have one, and a gap has none.

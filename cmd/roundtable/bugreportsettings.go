@@ -1,0 +1,53 @@
+package main
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/roundtabledb/roundtable/region/process"
+)
+
+// reportedText lists the settings of free text that a bug report shows, without the credentials
+// of any URL. All others count as secrets, so a new one cannot leak.
+var reportedText = strings.Fields(`
+	config node-id region regions zone kubernetes-node cluster data data-dir log-level log-format trial throttling
+	listen api-listen routing-listen peer-listen peer-advertise gossip-listen gossip-advertise ops-listen console-url seeds remotes
+	credentials audit-log encryption-key-file tls-ca tls-cert tls-key api-tls-cert api-tls-key partition-bytes snapshot-bandwidth
+	object-store object-store-endpoint object-store-region object-store-buckets object-store-verify-bandwidth
+	warehouse-password-file function-headers lambda-endpoint lambda-region kinesis-endpoint kinesis-region kinesis-streams`)
+
+var reportedTypes = []string{"bool", "int", "int64", "uint64", "float64", "duration"}
+
+// reportSettings gives a process its settings for bug reports. flags may be nil.
+func reportSettings(c *process.Config, flags *pflag.FlagSet) {
+	c.Settings, c.SecretSettings = map[string][]string{}, map[string][]string{}
+	if flags == nil {
+		return
+	}
+	flags.VisitAll(func(f *pflag.Flag) {
+		values := []string{f.Value.String()}
+		if list, ok := f.Value.(pflag.SliceValue); ok {
+			values = list.GetSlice()
+		}
+		switch {
+		case f.Name == "help":
+		case !f.Changed, slices.Contains(reportedTypes, f.Value.Type()), slices.Contains(reportedText, f.Name):
+			c.Settings[f.Name] = values
+		default:
+			c.SecretSettings[f.Name] = values
+		}
+	})
+}
+
+// reportSettings includes the values that the node has detected.
+func (s *serveSettings) reportSettings(c *process.Config) {
+	reportSettings(c, s.parsed)
+	for name, value := range map[string]string{
+		"memory-mb": strconv.FormatInt(s.memoryMB, 10), "zone": s.zone, "peer-advertise": c.Node.Address, "gossip-advertise": c.Node.Gossip.Advertise,
+	} {
+		c.Settings[name] = []string{value}
+	}
+}

@@ -1,0 +1,61 @@
+// Package slowrequests serves the recent slow requests of the region at GET /slow-requests.
+package slowrequests
+
+import (
+	"slices"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/region/internal/fanout"
+	"github.com/roundtabledb/roundtable/region/internal/service"
+	"github.com/roundtabledb/roundtable/region/opsguard"
+	"github.com/roundtabledb/roundtable/region/telemetry"
+)
+
+// method is in the range that package transport leaves to the layers above it.
+const method transport.Method = 112
+
+const maxListed = 500
+
+// Request is a slow request and the node that received it.
+type Request struct {
+	telemetry.SlowRequest
+	Node cluster.NodeID `json:"node"`
+}
+
+// Response is the body of GET /slow-requests.
+type Response struct {
+	// Requests has the newest first.
+	Requests []Request `json:"requests"`
+	// Disabled lists the nodes whose slow-request log is off.
+	Disabled    []cluster.NodeID `json:"disabled"`
+	Unreachable []cluster.NodeID `json:"unreachable"`
+}
+
+type report struct {
+	Enabled  bool                    `json:"enabled"`
+	Requests []telemetry.SlowRequest `json:"requests"`
+}
+
+// Feature adds the route.
+func Feature(env *service.Env) (service.Service, error) {
+	q := fanout.Query[report]{
+		Pattern: "GET /slow-requests", Action: "ListSlowRequests", Method: method, Merge: merge,
+		Local: func() report { return report{env.Telemetry.LogsSlowRequests(), env.Telemetry.SlowRequests()} },
+	}
+	return service.Service{Routes: []opsguard.Route{q.Register(env)}}, nil
+}
+
+func merge(reports []fanout.Report[report], unreachable []cluster.NodeID) any {
+	all, disabled := []Request{}, []cluster.NodeID{}
+	for _, r := range reports {
+		if !r.Value.Enabled {
+			disabled = append(disabled, r.Node)
+		}
+		for _, request := range slices.Backward(r.Value.Requests) {
+			all = append(all, Request{request, r.Node})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b Request) int { return b.Time.Compare(a.Time) })
+	return Response{all[:min(len(all), maxListed)], disabled, unreachable}
+}
