@@ -1,6 +1,7 @@
 package nodestats
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"maps"
@@ -47,9 +48,21 @@ func newHistory(n *node.Node) *History {
 		reply(nil, err)
 	})
 	n.Transport().Handle(readHistory, func(_ cluster.NodeID, _ cluster.GroupID, _ []byte, reply transport.Reply) {
-		reply(json.Marshal(h.All()))
+		all, count := h.All(), 0
+		for _, samples := range all {
+			count += len(samples)
+		}
+		reply(encode(all, count))
 	})
 	return h
+}
+
+// encode pads the JSON of so many samples to a fixed length. They hold the real CPU and memory use,
+// which must not change the traffic of a simulation, or it would not replay.
+func encode(v any, samples int) ([]byte, error) {
+	const sampleBytes = 400
+	body, err := json.Marshal(v)
+	return append(body, bytes.Repeat([]byte(" "), max(0, samples*sampleBytes-len(body)))...), err
 }
 
 // All returns the samples by node. The caller must not change them.
@@ -72,7 +85,7 @@ func (h *History) add(id cluster.NodeID, samples ...Sample) {
 func (h *History) publish(ctx context.Context, s Sample) {
 	h.add(h.node.ID(), s)
 	others := slices.DeleteFunc(h.node.LiveNodes(), func(id cluster.NodeID) bool { return id == h.node.ID() })
-	if body, err := json.Marshal(s); err == nil {
+	if body, err := encode(s, 1); err == nil {
 		for _, id := range others {
 			h.node.Transport().Call(id, transport.Client, pushSample, 0, slices.Clone(body), callTimeout, func([]byte, error) {})
 		}

@@ -77,6 +77,8 @@ func TestFailedNodeHasEventsAndKeepsItsSamples(t *testing.T) {
 		d.Start(second, third)
 		awaitEvent(t, d, second, events.NodeEvent, "", "Node "+third+" has restarted.")
 		awaitEvent(t, d, second, events.NodeEvent, "", "Node "+victim+" is down")
+		d.Stop(third) // the quorum is lost
+		awaitEvent(t, d, second, events.NodeEvent, "", "Node "+third+" is down")
 	})
 }
 
