@@ -63,6 +63,9 @@ type run struct {
 func Run(ctx context.Context, o Options) (*Result, error) {
 	r := &run{Options: o, random: rand.New(rand.NewPCG(o.Seed, 0)), result: &Result{Seed: o.Seed}}
 	o.Plan.tell = o.Tell
+	if err := r.startPartial(ctx); err != nil {
+		return nil, err
+	}
 	if o.Plan.deployment != nil {
 		var err error
 		if r.strong, err = startStrongBank(ctx, o); err != nil {
@@ -174,8 +177,14 @@ func (r *run) drop(ctx context.Context) error {
 func (r *run) round(ctx context.Context, d draw) {
 	working, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.lasts+recovery)
 	defer cancel()
-	number := len(r.result.rounds) + 1
+	number := len(r.result.rounds) + len(r.result.Recoveries) + 1
 	r.Tell(fmt.Sprintf("round %d: %s for %v", number, d.Name, d.lasts.Round(time.Second/10)))
+	if d.partial != nil {
+		if err := r.partialRound(ctx, *d.partial); err != nil {
+			r.result.broken(fmt.Errorf("round %d, %s: %w", number, d.Name, err))
+		}
+		return
+	}
 	crowd := sdk.StartCrowd(working, r.Regions, r.Table, fmt.Sprintf("round-%d", number))
 	err := crowd.Progress(working, 3)
 	if err == nil {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/fault"
+	"github.com/roundtabledb/roundtable/cmd/chaos/partial"
 	"github.com/roundtabledb/roundtable/cmd/local"
 )
 
@@ -22,6 +23,8 @@ type Plan struct {
 	tell  func(string)
 	kinds []string
 	own   []fault.Fault
+	// partial is set during a run with partialKind.
+	partial *partial.Test
 }
 
 // draw is a randomly chosen fault, with its duration.
@@ -30,6 +33,8 @@ type draw struct {
 	// class groups similar faults into one row of the result table.
 	class string
 	lasts time.Duration
+	// partial, if set, replaces Begin and End.
+	partial *partial.Fault
 }
 
 // target holds the regions and nodes that a fault affects.
@@ -123,12 +128,14 @@ func (t target) wrong(bound time.Duration) time.Duration {
 }
 
 // Kinds returns the names of all kinds of faults.
-func Kinds() []string { return slices.Sorted(maps.Keys(kinds)) }
+func Kinds() []string { return append(defaultKinds(), partialKind) }
+
+func defaultKinds() []string { return slices.Sorted(maps.Keys(kinds)) }
 
 // CheckKinds returns an error if a name is not a kind of fault.
 func CheckKinds(names []string) error {
 	for _, name := range names {
-		if kinds[name] == nil {
+		if !slices.Contains(Kinds(), name) {
 			return fmt.Errorf("unknown fault %q; available faults: %s", name, strings.Join(Kinds(), ", "))
 		}
 	}
@@ -161,7 +168,11 @@ func (p *Plan) draw(random *rand.Rand, whole time.Duration) draw {
 		for _, i := range random.Perm(len(t.regions[0].Nodes)) {
 			t.nodes = append(t.nodes, t.regions[0].Nodes[i])
 		}
-		cases := kinds[p.kinds[random.IntN(len(p.kinds))]]
+		kind := p.kinds[random.IntN(len(p.kinds))]
+		if kind == partialKind {
+			return t.drawPartial()
+		}
+		cases := kinds[kind]
 		class, f := cases[random.IntN(len(cases))](t)
 		return draw{Fault: f, class: class, lasts: lasts}
 	case len(p.own) > 0:

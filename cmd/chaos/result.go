@@ -55,6 +55,8 @@ type Result struct {
 	Converge float64 `json:"converge_ms"`
 	// Faults holds the impact of each kind of fault, sorted by name.
 	Faults []FaultResult `json:"faults"`
+	// Recoveries has an entry for each partial network failure. Those rounds do not count in Faults, Lag or the numbers of writes.
+	Recoveries []RecoveryResult `json:"recoveries,omitempty"`
 	// Broken lists the violated guarantees.
 	Broken []string `json:"broken,omitempty"`
 	// Kept is the directory with the data and logs, after a violation.

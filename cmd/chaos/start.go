@@ -33,7 +33,7 @@ const (
 	smallDisk = 1024
 )
 
-// Start starts regions in a directory, prepared for the given kinds of faults, or for all kinds if none is given.
+// Start starts regions in a directory, prepared for the given kinds of faults, or for all but "partial" if none is given.
 func Start(ctx context.Context, binary, dir string, kinds []string) (*Started, error) {
 	dir, err := os.MkdirTemp(dir, "roundtable-chaos-")
 	if err != nil {
@@ -41,7 +41,7 @@ func Start(ctx context.Context, binary, dir string, kinds []string) (*Started, e
 	}
 	s := &Started{Dir: dir, Plan: &Plan{delay: delay, disks: map[*local.Node]*fault.Disk{}, kinds: kinds}}
 	if len(kinds) == 0 {
-		s.kinds = Kinds()
+		s.kinds = defaultKinds()
 	}
 	if err := s.start(ctx, binary); err != nil {
 		return nil, errors.Join(err, s.Close(false))

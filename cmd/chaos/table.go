@@ -12,14 +12,17 @@ import (
 func (r *Result) Write(out io.Writer) error {
 	w := tabwriter.NewWriter(out, 2, 4, 2, ' ', 0)
 	fmt.Fprintf(w, "rounds: %d in %v, seed %d\n\n", r.count(), time.Duration(r.Seconds*float64(time.Second)).Round(time.Second), r.Seed)
-	fmt.Fprintf(w, "writes acknowledged\t%d\t\n", r.Acknowledged)
-	fmt.Fprintf(w, "  lost\t%d\t\n", r.Lost)
-	fmt.Fprintf(w, "  overwritten in the same region\t%d\t\n", r.Same)
-	fmt.Fprintf(w, "  overwritten from another region\t%d\t\n", r.Other)
-	fmt.Fprintf(w, "writes with unknown outcome\t%d\t%d of them were observed later\n", r.Unanswered, r.Seen)
-	fmt.Fprintf(w, "items that differ between regions\t%d\tof %d\n", r.Divergent, r.Items)
-	fmt.Fprintf(w, "deleted items that came back\t%d\t\n", r.Resurrected)
-	fmt.Fprintf(w, "histories checked\t%d\t%d operations, %d histories undecided\n", r.Histories, r.Operations, r.Undecided)
+	onlyPartial := len(r.Faults) == 0 && len(r.Recoveries) > 0
+	if !onlyPartial {
+		fmt.Fprintf(w, "writes acknowledged\t%d\t\n", r.Acknowledged)
+		fmt.Fprintf(w, "  lost\t%d\t\n", r.Lost)
+		fmt.Fprintf(w, "  overwritten in the same region\t%d\t\n", r.Same)
+		fmt.Fprintf(w, "  overwritten from another region\t%d\t\n", r.Other)
+		fmt.Fprintf(w, "writes with unknown outcome\t%d\t%d of them were observed later\n", r.Unanswered, r.Seen)
+		fmt.Fprintf(w, "items that differ between regions\t%d\tof %d\n", r.Divergent, r.Items)
+		fmt.Fprintf(w, "deleted items that came back\t%d\t\n", r.Resurrected)
+		fmt.Fprintf(w, "histories checked\t%d\t%d operations, %d histories undecided\n", r.Histories, r.Operations, r.Undecided)
+	}
 	fmt.Fprintf(w, "transactions\t%d\t\n", r.Transactions)
 	if r.Evacuations > 0 {
 		fmt.Fprintf(w, "evacuations\t%d\t%d increments acknowledged\n", r.Evacuations, r.Increments)
@@ -38,11 +41,19 @@ func (r *Result) Write(out io.Writer) error {
 	} else {
 		fmt.Fprintln(w, "transfers on a strong table\t0\tstrong tables were not checked")
 	}
-	fmt.Fprintf(w, "lag between regions\t%s\tp99 %s, at most %s\n", span(r.Lag.P50), span(r.Lag.P99), span(r.Lag.Max))
-	fmt.Fprintf(w, "convergence time\t%s\tmaximum, after the last write\n", span(r.Converge))
-	fmt.Fprintln(w, "\nFAULT\tTIMES\tLASTED\tNO WRITE\tNO STRONG READ\tNO EVENTUAL READ\tCONVERGED AFTER")
-	for _, f := range r.Faults {
-		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\t%s\n", f.Fault, f.Times, span(f.Lasted), span(f.Writes), span(f.Strong), span(f.Eventual), span(f.Converge))
+	if !onlyPartial {
+		fmt.Fprintf(w, "lag between regions\t%s\tp99 %s, at most %s\n", span(r.Lag.P50), span(r.Lag.P99), span(r.Lag.Max))
+		fmt.Fprintf(w, "convergence time\t%s\tmaximum, after the last write\n", span(r.Converge))
+		fmt.Fprintln(w, "\nFAULT\tTIMES\tLASTED\tNO WRITE\tNO STRONG READ\tNO EVENTUAL READ\tCONVERGED AFTER")
+		for _, f := range r.Faults {
+			fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\t%s\n", f.Fault, f.Times, span(f.Lasted), span(f.Writes), span(f.Strong), span(f.Eventual), span(f.Converge))
+		}
+	}
+	if len(r.Recoveries) > 0 {
+		fmt.Fprintln(w, "\nRECOVERY FROM\tREQUESTS\tREPLICATION\tNEW LEADERS")
+	}
+	for _, f := range r.Recoveries {
+		fmt.Fprintf(w, "%s\t%s\t%s\t%d\n", f.Fault, span(f.Requests), span(f.Replication), f.Elections)
 	}
 	if len(r.Broken) > 0 {
 		fmt.Fprintf(w, "\nBROKEN\n%s\n", strings.Join(r.Broken, "\n"))
@@ -54,7 +65,7 @@ func (r *Result) Write(out io.Writer) error {
 }
 
 func (r *Result) count() int {
-	n := 0
+	n := len(r.Recoveries)
 	for _, f := range r.Faults {
 		n += f.Times
 	}

@@ -30,6 +30,7 @@ type Network struct {
 		changed chan struct{} // closed and replaced when a way is healed or its extra delay changes
 		moved   map[way]int64
 		extra   map[way]time.Duration
+		mtu     map[way]int
 	}
 }
 
@@ -59,7 +60,7 @@ func New(delay time.Duration) *Network {
 	w := new(Network)
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	w.mu.delay, w.mu.cut, w.mu.changed, w.mu.moved = delay, map[way]bool{}, make(chan struct{}), map[way]int64{}
-	w.mu.extra = map[way]time.Duration{}
+	w.mu.extra, w.mu.mtu = map[way]time.Duration{}, map[way]int{}
 	return w
 }
 
@@ -87,6 +88,19 @@ func (w *Network) CutWay(from, to string) { w.set(between(from, to), true) }
 
 // HealWay undoes CutWay.
 func (w *Network) HealWay(from, to string) { w.set(between(from, to), false) }
+
+// SetMTU drops the packets from one place to another that exceed a size, or none if that is 0. A connection
+// stalls at its first larger write.
+func (w *Network) SetMTU(from, to string, bytes int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for on := range w.mu.cut {
+		if between(from, to)(on) {
+			w.mu.mtu[on] = bytes
+		}
+	}
+	w.signalLocked()
+}
 
 func between(from, to string) func(way) bool {
 	return func(on way) bool { return within(on.from, from) && within(on.to, to) }
@@ -170,11 +184,11 @@ func (w *Network) due(on way) time.Time {
 	return time.Now().Add(w.mu.delay)
 }
 
-// try lets bytes pass unless a way is cut. changed is closed when it is worth trying again.
+// try lets bytes pass unless a way is cut or they exceed its MTU. changed is closed when it is worth trying again.
 func (w *Network) try(on way, bytes int) (passed bool, changed <-chan struct{}) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.mu.cut[on] {
+	if mtu := w.mu.mtu[on]; w.mu.cut[on] || mtu > 0 && bytes > mtu {
 		return false, w.mu.changed
 	}
 	w.mu.moved[on] += int64(bytes)

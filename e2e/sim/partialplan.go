@@ -39,6 +39,7 @@ const (
 	lateClients  partialVariant = "late"      // and for 20 seconds more
 	hotTarget    partialVariant = "hot"       // most requests arrive at the target
 	atReceiver   partialVariant = "receiver"  // the target receives from other regions
+	oneBurst     partialVariant = "burst"     // both late and receiver, and each client writes once
 	toNonPeer    partialVariant = "nonpeer"   // the link leads to a node without a peer of the partition
 	toWitness    partialVariant = "towitness" // the link leads to the witness
 )
@@ -64,6 +65,8 @@ func (s partialScenario) possible() bool {
 		return s.mode != partial.Flap
 	case s.variant == atReceiver:
 		return s.regions > 1 && (s.strong || s.scope != partial.WAN)
+	case s.variant == oneBurst:
+		return s.regions > 1 && !s.strong && s.scope != partial.WAN && s.mode != partial.Flap
 	case s.variant == toNonPeer:
 		return s.nodes > nodesPerRegion && s.scope == partial.LAN
 	case s.variant == toWitness:
@@ -72,13 +75,15 @@ func (s partialScenario) possible() bool {
 	return true
 }
 
-func (s partialScenario) idle() bool { return s.variant == idleTable || s.variant == lateClients }
+func (s partialScenario) idle() bool {
+	return s.variant == idleTable || s.variant == lateClients || s.variant == oneBurst
+}
 
 func partialScenarios() (all []partialScenario) {
 	for _, shape := range partialShapes {
 		for _, scope := range partial.Scopes() {
 			for _, mode := range partial.Modes() {
-				for _, variant := range []partialVariant{plainVariant, idleTable, lateClients, hotTarget, atReceiver, toNonPeer, toWitness} {
+				for _, variant := range []partialVariant{plainVariant, idleTable, lateClients, hotTarget, atReceiver, oneBurst, toNonPeer, toWitness} {
 					all = append(all, partialScenario{shape, scope, mode, variant, partialHold})
 				}
 			}

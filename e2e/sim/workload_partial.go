@@ -49,7 +49,7 @@ func (r *partialRun) prepare(ctx context.Context) error {
 			Call: func(ctx context.Context, operation, body string, out any) error {
 				return p.post(ctx, dynamoDB+operation, body, out)
 			},
-			Serving: func(_ context.Context, strong bool) error { return p.serving(strong) },
+			Serving: func(context.Context) error { return p.serving(true) },
 		})
 	}
 	if err := inOrder(ctx, r.Calm, r.test.Prepare); err != nil {
@@ -92,10 +92,10 @@ func (r *partialRun) readyForFault(context.Context) error {
 func (r *partialRun) run(ctx context.Context) error {
 	s, target := r.scenario, r.target()
 	f := partial.Fault{
-		Scope: s.scope, Mode: s.mode, Idle: s.idle(), Hot: s.variant == hotTarget, Hold: s.hold,
+		Scope: s.scope, Mode: s.mode, Idle: s.idle(), Hot: s.variant == hotTarget, Burst: s.variant == oneBurst, Hold: s.hold,
 		Node: r.test.Nodes[slices.Index(r.nodes(), target)], Other: r.test.Nodes[slices.Index(r.nodes(), r.otherEnd(target))],
 	}
-	if s.variant == lateClients {
+	if s.variant == lateClients || f.Burst {
 		f.Delay = 20 * time.Second
 	}
 	r.log.Notef("%v: %v", s, f)
@@ -145,7 +145,7 @@ func (r *partialRun) best(conditions ...func(*Node) bool) *Node {
 
 func (r *partialRun) target() *Node {
 	switch {
-	case r.scenario.variant != atReceiver:
+	case r.scenario.variant != atReceiver && r.scenario.variant != oneBurst:
 		return r.best(r.leadsFirst)
 	case r.scenario.strong:
 		return r.best(r.storesFirst, func(n *Node) bool { return !r.leadsFirst(n) })
@@ -171,7 +171,7 @@ func (r *partialRun) otherEnd(target *Node) *Node {
 }
 
 // leaders returns those of the table and of the catalogs.
-func (r *partialRun) leaders(context.Context) map[string]partial.Leader {
+func (r *partialRun) leaders(context.Context, []*partial.Node) map[string]partial.Leader {
 	leaders := map[string]partial.Leader{}
 	for _, n := range r.nodes() {
 		note := func(name string, g *group.Group) {

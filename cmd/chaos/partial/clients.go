@@ -57,7 +57,7 @@ func (t *Test) runClients(ctx context.Context, h *history) {
 // clientsAt returns a node's traffic check, and its writers and readers of each partition.
 func (t *Test) clientsAt(h *history, table Table, n *Node) []client {
 	checks := h.add(&series{kind: trafficChecks, node: n, name: fmt.Sprintf("the traffic check of %s for %s", n.Name, table.Name)})
-	check := t.recorded(h, checks, func(ctx context.Context) error { return n.Serving(ctx, table.Strong) })
+	check := t.recorded(h, checks, n.Serving)
 	clients := []client{func(ctx context.Context) bool { return check(ctx) && !h.fault.singlesOut(n) }}
 	// Reading another node's items exposes stale reads.
 	neighbors := t.nodesIn(n.Region)
@@ -72,12 +72,23 @@ func (t *Test) clientsAt(h *history, table Table, n *Node) []client {
 		}
 		if w.node == n {
 			add(w.operation(), w.write)
+			if h.fault.Burst {
+				clients[len(clients)-1] = untilSuccess(clients[len(clients)-1])
+			}
 		}
 		if w.node == neighbor && !w.large {
 			add("consistent reads", func(ctx context.Context) error { return w.readAt(ctx, n) })
 		}
 	}
 	return clients
+}
+
+func untilSuccess(c client) client {
+	done := false
+	return func(ctx context.Context) bool {
+		done = done || c(ctx)
+		return done
+	}
 }
 
 func (t *Test) recorded(h *history, s *series, do func(context.Context) error) client {
@@ -91,7 +102,7 @@ func (t *Test) recorded(h *history, s *series, do func(context.Context) error) c
 
 // replicationTo returns a client that looks in one region for the writes of the others.
 func (t *Test) replicationTo(h *history, table Table, region string) client {
-	observer := slices.DeleteFunc(t.nodesIn(region), h.fault.singlesOut)[0]
+	observer := t.observer(h.fault, region)
 	sources := map[string]*series{}
 	writers := slices.DeleteFunc(t.writersOf(table), func(w *writer) bool { return w.node.Region == region || h.fault.separates(w.node.Region, region) })
 	for _, w := range writers {
@@ -124,6 +135,28 @@ func (t *Test) replicationTo(h *history, table Table, region string) client {
 			failures = errors.Join(failures, err)
 		}
 		return failures == nil
+	}
+}
+
+// observer returns one of the best-connected nodes of a region.
+func (t *Test) observer(f Fault, region string) *Node {
+	nodes := t.nodesIn(region)
+	return nodes[max(0, slices.IndexFunc(nodes, func(n *Node) bool { return !f.singlesOut(n) }))]
+}
+
+func (t *Test) watchLeaders(ctx context.Context, h *history) {
+	for _, w := range t.writers {
+		h.lastLed[w.table.Partition(w.node.Region, w.partition)] = 0
+	}
+	observers := slices.DeleteFunc(slices.Clone(t.Nodes), func(n *Node) bool { return n != t.observer(h.fault, n.Region) })
+	for ok := true; ok; ok = duty.Sleep(ctx, interval) {
+		at := h.now()
+		for group, l := range t.Leaders(ctx, observers) {
+			h.lastLed[group] = at
+			if seen := h.leaders[group]; len(seen) == 0 || l.Term > seen[len(seen)-1].Term {
+				h.leaders[group] = append(seen, election{l, at})
+			}
+		}
 	}
 }
 

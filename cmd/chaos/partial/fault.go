@@ -60,6 +60,8 @@ type Fault struct {
 	// Idle starts the clients only Delay after the fault, and counts all times from then. Otherwise they are already working.
 	Idle  bool
 	Delay time.Duration
+	// Burst, with Idle, makes each client write only once, so that no later write can set replication going again.
+	Burst bool
 	// Hot adds a client at Node that is busy enough to attract the leader of the first partition.
 	Hot bool
 	// Hold is how long the fault lasts after recovery was due.

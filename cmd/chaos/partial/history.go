@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/roundtabledb/roundtable/cluster/duty"
 )
 
 // history is what clients saw during one fault. Its times count from begin.
@@ -18,6 +16,8 @@ type history struct {
 	end     time.Duration
 	series  []*series
 	leaders map[string][]election
+	// lastLed is when each group was last seen with a leader.
+	lastLed map[string]time.Duration
 }
 
 type seriesKind int
@@ -61,17 +61,6 @@ func (h *history) add(s *series) *series {
 func (h *history) record(ctx context.Context, s *series, began time.Duration, err error) {
 	if now := h.now(); ctx.Err() == nil && now < h.fault.Duration() {
 		s.attempts = append(s.attempts, period{began, now, err})
-	}
-}
-
-func (h *history) watchLeaders(ctx context.Context, leaders func(context.Context) map[string]Leader) {
-	for ok := true; ok; ok = duty.Sleep(ctx, interval/2) {
-		at := h.now()
-		for group, l := range leaders(ctx) {
-			if seen := h.leaders[group]; len(seen) == 0 || l.Term > seen[len(seen)-1].Term {
-				h.leaders[group] = append(seen, election{l, at})
-			}
-		}
 	}
 }
 

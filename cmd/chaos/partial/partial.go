@@ -11,6 +11,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -34,8 +35,8 @@ type Node struct {
 	// Call makes one attempt at a DynamoDB operation, and decodes the JSON response into out unless that is nil.
 	// The text of an error includes the name of its exception.
 	Call func(ctx context.Context, operation, body string, out any) error
-	// Serving is the traffic check, with or without regard to strong tables.
-	Serving func(ctx context.Context, strong bool) error
+	// Serving is the traffic check: that of a load balancer.
+	Serving func(context.Context) error
 }
 
 // Table is an empty table whose only key attribute is the string Key. Its partitions have equal ranges.
@@ -66,13 +67,21 @@ type Test struct {
 	Nodes   []*Node
 	Tables  []Table
 	Network Network
-	// Leaders returns the known leaders, by Table.Partition. It may include other groups.
-	Leaders func(context.Context) map[string]Leader
+	// Leaders returns the leaders that some nodes know, by Table.Partition. It may include other groups.
+	Leaders func(ctx context.Context, observers []*Node) map[string]Leader
 	// Timeout is the latency from which a request counts as failed, and the lag from which replication counts as stalled.
 	Timeout time.Duration
 
 	rounds  int
 	writers []*writer
+}
+
+// Node returns the node with a name, or nil.
+func (t *Test) Node(name string) *Node {
+	if i := slices.IndexFunc(t.Nodes, func(n *Node) bool { return n.Name == name }); i >= 0 {
+		return t.Nodes[i]
+	}
+	return nil
 }
 
 // Prepare writes new items through every node, and waits until they are replicated. It must precede each Run.
@@ -89,7 +98,7 @@ func (t *Test) Prepare(ctx context.Context) error {
 
 // Run injects a fault, heals it and checks the outcome. If ctx ends, it heals early and checks what it has seen.
 func (t *Test) Run(ctx context.Context, f Fault) (Recovery, error) {
-	h := &history{fault: f, nodes: t.Nodes, begin: time.Now().Add(warmUp), leaders: map[string][]election{}}
+	h := &history{fault: f, nodes: t.Nodes, begin: time.Now().Add(warmUp), leaders: map[string][]election{}, lastLed: map[string]time.Duration{}}
 	injectIn, startIn := warmUp, time.Duration(0)
 	if f.Idle {
 		h.begin, injectIn, startIn = time.Now().Add(f.Delay), 0, f.Delay
@@ -97,7 +106,7 @@ func (t *Test) Run(ctx context.Context, f Fault) (Recovery, error) {
 	during, stop := context.WithDeadline(ctx, h.begin.Add(f.Duration()))
 	defer stop()
 	var clients sync.WaitGroup
-	clients.Go(func() { h.watchLeaders(during, t.Leaders) })
+	clients.Go(func() { t.watchLeaders(during, h) })
 	clients.Go(func() {
 		duty.Sleep(during, startIn)
 		t.runClients(during, h)
@@ -124,7 +133,7 @@ func (t *Test) settle(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
 	for i, err := range duty.Map(t.writers, func(w *writer) error {
-		if err := t.retry(ctx, func(ctx context.Context) error { return w.node.Serving(ctx, w.table.Strong) }); err != nil {
+		if err := t.retry(ctx, w.node.Serving); err != nil {
 			return fmt.Errorf("traffic check: %w", err)
 		}
 		return t.retry(ctx, w.write)

@@ -97,6 +97,11 @@ func (h *history) judge() (r Recovery, err error) {
 			found.addf(leadersStay, "the leader changed after %s%s", seconds(h.fault.due()), h.describe(group))
 		}
 	}
+	for _, group := range slices.Sorted(maps.Keys(h.lastLed)) {
+		if at := h.lastLed[group]; h.end-at > Limit {
+			found.addf(leadersStay, "no leader was seen after %s%s", seconds(at), h.describe(group))
+		}
+	}
 	return r, found.err()
 }
 

@@ -66,6 +66,9 @@ func allKinds(ctx context.Context) ([]*kind, error) {
 		{name: "zones", step: func(uint64) step {
 			return step{env: "ZONE_OUTAGES=1", tests: "^TestSuccessiveZoneOutages$", pkg: "./e2e/process"}
 		}},
+		{name: "packets", long: true, step: func(uint64) step {
+			return step{env: "PACKETS=.", flags: "-timeout=2h", tests: "^TestDroppedPackets$", pkg: "./e2e/process", show: "requests recovered in"}
+		}},
 		{name: "collector", step: func(uint64) step { return step{command: "make collector-test"} }},
 		{name: "race", full: len(t.race), step: func(seed uint64) step {
 			s := pick(t.race, seed)

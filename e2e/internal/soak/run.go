@@ -99,6 +99,11 @@ func (r *runner) step(ctx context.Context, k *kind) error {
 	if ctx.Err() != nil {
 		return nil
 	}
+	for line := range strings.Lines(result.output) {
+		if s.show != "" && strings.Contains(line, s.show) {
+			fmt.Fprint(r.out, line)
+		}
+	}
 	e := entry{stepID: id, Command: s.String(), Took: time.Since(began)}
 	k.steps, k.spent = k.steps+1, k.spent+e.Took
 	switch {

@@ -22,6 +22,7 @@ type step struct {
 	env, flags, pkg string
 	tests           string // the -run pattern, if not all tests
 	fuzz            string // the target to fuzz instead
+	show            string // if set, the lines of output that contain it are printed
 }
 
 func (s step) String() string {
