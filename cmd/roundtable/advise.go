@@ -64,6 +64,7 @@ A check that lacks data or a permission says so. Findings do not change the exit
 	for _, name := range []string{"endpoint", "endpoint-url"} {
 		f.Lookup(name).Value = newEndpointValue(f.Lookup(name).Value)
 	}
+	allowFailover(cmd)
 	signingFlags(cmd, &s.api)
 	f.StringVar(&s.since, "since", gather.DefaultSince, "how far to look back, such as 90m, 24h or 7d")
 	f.DurationVar(&s.sample, "sample", 5*time.Second, "how long to sample keys where Contributor Insights is off; 0 skips it")
@@ -83,6 +84,9 @@ func (s *adviseSettings) writePrices(cmd *cobra.Command, args []string) error {
 
 func (s *adviseSettings) run(cmd *cobra.Command, table string) error {
 	applyTrust(cmd)
+	if err := errors.Join(failOver(cmd, "endpoint", failoverVariable), failOver(cmd, "endpoint-url", failoverAPIVariable)); err != nil {
+		return err
+	}
 	if s.endpoint != "" && !cmd.Flags().Changed("endpoint-url") && !lacksAPI(cmd, s.endpoint) {
 		s.api.URL = s.endpoint
 	}

@@ -83,7 +83,7 @@ var serviceLink = regexp.MustCompile(`_SERVICE_(HOST|PORT)|_PORT(_[0-9]|$)`)
 
 // unknownVariables returns a warning for each ROUNDTABLE_ variable that no command reads.
 func unknownVariables(root *cobra.Command) (warnings []string) {
-	known := map[string]bool{}
+	known := map[string]bool{failoverVariable: true, failoverAPIVariable: true}
 	for queue := []*cobra.Command{root}; len(queue) > 0; queue = append(queue[1:], queue[0].Commands()...) {
 		queue[0].LocalFlags().VisitAll(func(f *pflag.Flag) { known[variable(f.Name)] = true })
 	}

@@ -80,12 +80,14 @@ func operationsFlags[T string | []string](cmd *cobra.Command, endpoint *T) {
 
 // endpointFlag adds the connection flags to a command that changes something. It wraps cmd.RunE.
 func endpointFlag(cmd *cobra.Command, endpoint *string) {
+	allowFailover(cmd)
 	operationsFlags(cmd, endpoint)
 	beforeRun(cmd, func() error { return connect(cmd, operations.Unambiguous) })
 }
 
 // readEndpointFlag is endpointFlag for a command that only reads, and so may choose between dev and serve.
 func readEndpointFlag[T string | []string](cmd *cobra.Command, endpoint *T) {
+	allowFailover(cmd)
 	operationsFlags(cmd, endpoint)
 	beforeRun(cmd, func() error { return connect(cmd, operations.PreferDev) })
 }
@@ -94,7 +96,7 @@ func readEndpointFlag[T string | []string](cmd *cobra.Command, endpoint *T) {
 func connect(cmd *cobra.Command, prefer operations.Preference) error {
 	applyTrust(cmd)
 	if cmd.Flags().Changed("endpoint") {
-		return nil
+		return failOver(cmd, "endpoint", failoverVariable)
 	}
 	endpoint, err := defaultPorts.Discover(cmd.Context(), prefer)
 	if err != nil {
@@ -117,6 +119,7 @@ func trustOf(cmd *cobra.Command) (trust operations.Trust) {
 
 // apiFlags adds the flags of a client of the API port. It wraps cmd.RunE.
 func apiFlags(cmd *cobra.Command, e *migrate.Endpoint) {
+	allowFailover(cmd)
 	declareEndpoint(cmd, &e.URL, "API port of a node, as URL or HOST:PORT (default: the local serve or dev on port 8000)")
 	cmd.Flag("endpoint-url").Annotations = nil // with both variables set, each command finds its port
 	signingFlags(cmd, e)
@@ -137,7 +140,7 @@ func apiFlags(cmd *cobra.Command, e *migrate.Endpoint) {
 			cmd.PrintErrf("roundtable: %s is an operations port, so using %s\n", variable("endpoint"), defaultAPI)
 			e.URL = defaultAPI
 		}
-		return nil
+		return failOver(cmd, "endpoint", failoverAPIVariable)
 	})
 }
 

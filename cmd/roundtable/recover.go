@@ -84,6 +84,7 @@ region is reachable. If this region has lost its quorum too, recover it first.`,
 	tls.peerFlags(cmd.Flags())
 	cmd.Flags().StringSliceVar(&strong.lost, "lost-regions", nil, "two permanently lost regions; strong tables shared with them become regional")
 	cmd.Flags().BoolVar(&strong.acceptMissing, "accept-missing", false, "with --lost-regions: continue even if partitions have no intact copy in this region")
+	allowFailover(cmd)
 	operationsFlags(cmd, &strong.endpoint)
 	cmd.Flag("endpoint").Usage = "with --lost-regions: " + endpointUsage
 	jsonFlag(cmd)

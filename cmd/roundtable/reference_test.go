@@ -31,6 +31,7 @@ The conventions of all commands, and the settings, exit statuses and metrics of 
 - **Endpoint.** ´--endpoint´, ´--endpoint-url´ or ´ROUNDTABLE_ENDPOINT´ takes a URL or ´HOST:PORT´, and defaults to the local node. ´dev´ has
   one port. For ´serve´, name the operations port (8080), but the API port (8000) for ´import´, ´export´, ´copy´ and ´compare´, which prefer
   ´ROUNDTABLE_ENDPOINT_URL´. ´advise´ takes that port as ´--endpoint-url´. ´bench´, ´chaos´, ´lab´ and ´tour´ take API ports and have no default.
+- **Failover.** ´ROUNDTABLE_FAILOVER_ENDPOINTS´ and ´ROUNDTABLE_FAILOVER_ENDPOINT_URLS´ list [other nodes to use](machines.md#when-the-first-node-is-down).
 - **TLS.** Commands with ´--ca-file´ use https for ´HOST:PORT´ if the port has TLS, and always if that flag is set; see
   [operator access](security.md#connect-with-tls). ´bench´, ´chaos´, ´lab´ and ´tour´ use http unless they are given an https URL.
 - **JSON.** With ´--json´, standard output has only JSON: one document, or one per line for streams. Progress and errors go to standard

@@ -74,6 +74,8 @@ func verifyCommand() *cobra.Command {
 			applyTrust(cmd)
 			if err == nil && !offline && endpoint == "" {
 				endpoint, err = defaultPorts.Discover(cmd.Context(), operations.Unambiguous)
+			} else if err == nil && !offline {
+				err = failOver(cmd, "endpoint", failoverVariable)
 			}
 			if err != nil {
 				return err
@@ -91,6 +93,7 @@ func verifyCommand() *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
+	allowFailover(cmd)
 	operationsFlags(cmd, &endpoint)
 	jsonFlag(cmd)
 	f.StringVar(&dir, "data-dir", "", "data directory of a stopped node")

@@ -197,7 +197,7 @@ func (g *generator) addRegion(region string, secrets files) (err error) {
 		return nil
 	}
 	g.result.NewRegions = append(g.result.NewRegions, region)
-	return g.writeProfiles(inRegion(g.Nodes, region)[0], secrets.content(credentialsFile), certificates.content(caFile))
+	return g.writeProfiles(inRegion(g.Nodes, region), secrets.content(credentialsFile), certificates.content(caFile))
 }
 
 // writeNode fills the folder elsewhere, so that even a crash cannot leave a part of it.

@@ -30,6 +30,9 @@ export AWS_REGION=%[1]s AWS_DEFAULT_REGION=%[1]s
 export AWS_ENDPOINT_URL=%[5]s
 export ROUNDTABLE_ENDPOINT_URL="$AWS_ENDPOINT_URL"
 export ROUNDTABLE_ENDPOINT=%[6]s
+# roundtable uses another node if the first is out of service. Each list must begin with the endpoint above.
+export ROUNDTABLE_FAILOVER_ENDPOINT_URLS=%[8]s
+export ROUNDTABLE_FAILOVER_ENDPOINTS=%[9]s
 if [ -n "${BASH_VERSION-}${ZSH_VERSION-}" ]; then
   AWS_CA_BUNDLE="$(CDPATH='' cd -- "$(dirname -- "${BASH_SOURCE:-$0}")" >/dev/null && pwd)/ca.pem"
 else
@@ -39,8 +42,13 @@ export AWS_CA_BUNDLE
 export ROUNDTABLE_CA_FILE="$AWS_CA_BUNDLE"
 `
 
-// writeProfiles writes the profiles that lead to n, for those of the generated users that still exist.
-func (g *generator) writeProfiles(n Node, credentials, ca []byte) error {
+// writeProfiles writes the profiles that lead to a region's nodes, for those of the generated users that still exist.
+func (g *generator) writeProfiles(nodes []Node, credentials, ca []byte) error {
+	region := nodes[0].Region
+	var api, ops []string
+	for _, n := range nodes {
+		api, ops = append(api, "https://"+n.address(apiPort)), append(ops, "https://"+n.address(opsPort))
+	}
 	keys, _, err := auth.ParseKeys(credentials)
 	if err != nil {
 		return fmt.Errorf("the credentials of an existing node: %w", err)
@@ -60,13 +68,13 @@ func (g *generator) writeProfiles(n Node, credentials, ca []byte) error {
 			continue
 		}
 		key := keys[ids[i]]
-		script := fmt.Appendf(nil, profileLayout, n.Region, user, Quote(key.ID), Quote(key.Secret),
-			Quote("https://"+n.address(apiPort)), Quote("https://"+n.address(opsPort)), Quote(filepath.Join(g.root, "clients", caFile)))
-		name := n.Region + "-" + user + ".env"
+		script := fmt.Appendf(nil, profileLayout, region, user, Quote(key.ID), Quote(key.Secret),
+			Quote(api[0]), Quote(ops[0]), Quote(filepath.Join(g.root, "clients", caFile)), Quote(strings.Join(api, ",")), Quote(strings.Join(ops, ",")))
+		name := region + "-" + user + ".env"
 		if err := g.changes.create(dir, file{name, script, privateFile}); err != nil {
 			return err
 		}
-		g.result.Profiles = append(g.result.Profiles, Profile{n.Region, user, filepath.Join(dir, name)})
+		g.result.Profiles = append(g.result.Profiles, Profile{region, user, filepath.Join(dir, name)})
 	}
 	return nil
 }

@@ -1,0 +1,42 @@
+package operations
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"github.com/roundtabledb/roundtable/cluster/duty"
+)
+
+// Choose returns the first of a region's endpoints whose node gets traffic, or else the first that
+// can report its state, or else the first. skipped is why it did not choose the first. It only reads.
+func Choose(ctx context.Context, endpoints []string) (chosen string, skipped error) {
+	const trafficCheck = "/readyz?strong=ignore"
+	if skipped = try(ctx, endpoints[0], trafficCheck); skipped == nil {
+		return endpoints[0], nil
+	}
+	if i := firstToAnswer(ctx, endpoints[1:], trafficCheck); i >= 0 {
+		return endpoints[1+i], skipped
+	}
+	// Unlike /healthz, this fails while a node opens its files. Unlike /status, it asks no other node.
+	if i := firstToAnswer(ctx, endpoints, "/metrics"); i > 0 {
+		return endpoints[i], skipped
+	}
+	return endpoints[0], nil
+}
+
+func firstToAnswer(ctx context.Context, endpoints []string, path string) int {
+	return slices.Index(duty.Map(endpoints, func(endpoint string) error { return try(ctx, endpoint, path) }), nil)
+}
+
+func try(ctx context.Context, endpoint, path string) error {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	_, err := Ask(ctx, http.MethodGet, endpoint, path)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Errorf("no answer within %v", probeTimeout)
+	}
+	return err
+}
