@@ -107,6 +107,7 @@ setup-apt:
 	@e2e/destinations/setup.sh
 	@e2e/console/setup.sh
 	@e2e/testkit/setup.sh
+	@e2e/manual/setup.sh
 
 setup-conda:
 	@e2e/kubernetes/setup.sh

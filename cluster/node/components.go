@@ -48,6 +48,7 @@ type components struct {
 	reconciler     *reconcile.Reconciler
 	reach          *reach.Monitor
 	readiness      *readiness.Monitor
+	leaderProbe    *readiness.Leaders
 	tables         *tables.Manager
 	rebalancer     *rebalance.Rebalancer
 	leaderBalancer *rebalance.LeaderBalancer
@@ -190,6 +191,7 @@ func (n *Node) wireStatus() {
 		Go:            n.task,
 		Logger:        n.logger,
 	})
+	n.leaderProbe = &readiness.Leaders{Catalog: n.catalog, Host: n.host, Transport: n.transport}
 	n.sizes = status.NewSizes(status.SizesOptions{
 		Host:   n.host,
 		Status: n.status,

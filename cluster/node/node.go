@@ -332,6 +332,7 @@ func (n *Node) openServices() error {
 	n.wireIntegrity()
 	n.wireBackground()
 	n.transport.Handle(transport.Catalog, n.catalogServer.Serve)
+	n.transport.Handle(transport.LedGroups, n.leaderProbe.Serve)
 	n.transport.Handle(transport.NodeStatus, n.serveStatus)
 	n.transport.Handle(transport.Found, n.joiner.Serve)
 	n.server = transport.NewServer(n.config.Peers, n.config.ServerOptions...)

@@ -89,6 +89,8 @@ const (
 	Space Method = 24
 	// FollowerGet is a consistent Read that carries the term of the sender's peer.
 	FollowerGet Method = 26
+	// LedGroups asks a node which groups it leads.
+	LedGroups Method = 46
 	// Job carries the messages between the job coordinator and its workers.
 	Job Method = 48
 	// Quota leases capacity from the node that owns a token bucket.
@@ -140,6 +142,8 @@ const (
 	ReplicationMember Method = 66
 	// ReplicationMarks asks a node for the log positions of the partitions that it leads, for a rollback check.
 	ReplicationMarks Method = 67
+	// TrafficReport asks a node how well it can serve clients.
+	TrafficReport Method = 98
 	// RecoveryInventory asks a node which copies it holds of a multi-region cluster.
 	RecoveryInventory Method = 72
 	// EventLog asks a node for its recent events.

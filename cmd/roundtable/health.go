@@ -27,7 +27,7 @@ func healthCommand() *cobra.Command {
 that have no other tools.
 
 Strong tables depend on other regions. Use --strong ignore where a failed check restarts
-the container or blocks traffic to it.`,
+the container. Load balancers should ask /readyz?strong=ignore instead.`,
 		Example: `  roundtable health
   roundtable health --endpoint http://10.0.1.5:8080 --timeout 30s`,
 		Args: cobra.NoArgs,
@@ -78,7 +78,7 @@ func ready(ctx context.Context, endpoint, strong string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
-	_, err := operations.Ask(ctx, http.MethodGet, endpoint, "/readyz?strong="+strong)
+	_, err := operations.Ask(ctx, http.MethodGet, endpoint, "/readyz?check=restart&strong="+strong)
 	var refused *operations.Refusal
 	if errors.As(err, &refused) && refused.Code != http.StatusNotFound {
 		return fmt.Errorf("%s is not ready: %s", endpoint, refused.Text)

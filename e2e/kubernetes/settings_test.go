@@ -56,10 +56,18 @@ func TestStartupProbeOutlastsAVerification(t *testing.T) {
 	}
 }
 
+// A node that restarts within its container answers nothing for 15 seconds.
+func TestLivenessProbeOutlastsASlowStart(t *testing.T) {
+	p := helmTemplate(t, "roundtable", "eu", "").node(t).Liveness
+	if seconds := p.Period * (p.Failures - 1); seconds < 2*15 || p.Get.Path != "/healthz" {
+		t.Errorf("a node is killed after failing %s for %d s", p.Get.Path, seconds)
+	}
+}
+
 func TestStrongReadiness(t *testing.T) {
 	for value, want := range map[string]string{"null": "startup", "startup": "startup", "require": "require", "ignore": "ignore"} {
 		got := helmTemplate(t, "roundtable", "eu", "strongReadiness: "+value).node(t).Readiness.Get.Path
-		if got != "/readyz?strong="+want {
+		if got != "/readyz?strong="+want+"&check=kubernetes" {
 			t.Errorf("strongReadiness %s probes %s", value, got)
 		}
 	}

@@ -28,6 +28,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/internal/feature/slowrequests"
 	"github.com/roundtabledb/roundtable/region/internal/feature/tablemetrics"
 	"github.com/roundtabledb/roundtable/region/internal/feature/throttling"
+	"github.com/roundtabledb/roundtable/region/internal/feature/traffic"
 	"github.com/roundtabledb/roundtable/region/internal/feature/upgrade"
 	"github.com/roundtabledb/roundtable/region/internal/feature/vectors"
 	"github.com/roundtabledb/roundtable/region/internal/service"
@@ -56,6 +57,7 @@ func (p *Process) features() []service.Feature {
 		p.limitsFeature,
 		replicationmetrics.Feature,
 		failover.Feature(c.Tuning.WatermarkInterval),
+		traffic.Feature,
 		outage.Feature,
 		attributes.Feature,
 		upgrade.Feature,

@@ -273,6 +273,8 @@ func (p *Process) Start(ctx context.Context) error {
 		Profile:         p.config.Profile,
 		Ready:           p.ready,
 		RegionReady:     p.regionReady,
+		Serving:         p.Serving,
+		PodReady:        p.traffic().CheckPod,
 		TrafficReady:    p.services.TrafficReady,
 		Nodes:           operator{p},
 		CheckStop:       operator{p}.CheckStop,
@@ -384,6 +386,7 @@ func (p *Process) ReopenAudit() error {
 // Retire makes the node look not ready, so that load balancers send no more
 // requests. It goes on answering until Drain.
 func (p *Process) Retire() {
+	p.traffic().Retire()
 	if p.server != nil {
 		p.server.Drain()
 	}

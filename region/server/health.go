@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"io"
 	"net/http"
 
@@ -37,34 +38,72 @@ func serveLiveness(w http.ResponseWriter, _ *http.Request) {
 	_, _ = io.WriteString(w, "ok\n")
 }
 
-// serveReadiness answers /readyz. Strong tables depend on other regions, and a load balancer that
-// dropped every node of an isolated region would stop its other tables, too. So ?strong=ignore
-// leaves them out, and ?strong=startup counts them only until the node has been ready once, which
-// is enough to pace a rolling restart.
+// serveReadiness answers /readyz. Load balancers are configured with ?strong=ignore, so that selects
+// the traffic check unless ?check names another.
 func (s *Server) serveReadiness(w http.ResponseWriter, r *http.Request) {
-	var strong bool
-	switch r.URL.Query().Get("strong") {
-	case "", "require":
-		strong = true
-	case "startup":
-		strong = !s.wasReady.Load()
-	case "ignore":
-	default:
+	if r.URL.Query().Get("strong") == "ignore" {
+		s.serveCheck(w, r, "traffic")
+	} else {
+		s.serveCheck(w, r, "restart")
+	}
+}
+
+func (s *Server) serveCheck(w http.ResponseWriter, r *http.Request, defaultCheck string) {
+	query := r.URL.Query()
+	strong := cmp.Or(query.Get("strong"), "require")
+	if strong != "require" && strong != "startup" && strong != "ignore" {
 		http.Error(w, "strong must be require, startup or ignore", http.StatusBadRequest)
 		return
 	}
-	ready := s.ready
-	if !strong && s.regionReady != nil {
-		ready = s.regionReady
+	var err error
+	switch cmp.Or(query.Get("check"), defaultCheck) {
+	case "restart":
+		err = s.checkRestart(strong)
+	case "traffic":
+		err = s.checkTraffic(true)
+	case "kubernetes":
+		err = s.checkPod(strong)
+	default:
+		http.Error(w, "check must be restart, traffic or kubernetes", http.StatusBadRequest)
+		return
 	}
-	if err := s.check(ready); err != nil {
+	if err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return
 	}
-	if strong {
+	_, _ = io.WriteString(w, "ok\n")
+}
+
+// checkRestart returns why the next node should not restart yet. Strong tables depend on other
+// regions, so "ignore" leaves them out, and "startup" counts them only until the node has been ready once.
+func (s *Server) checkRestart(strong string) error {
+	if s.regionReady != nil && (strong == "ignore" || strong == "startup" && s.wasReady.Load()) {
+		return s.check(s.regionReady)
+	}
+	err := s.notReady()
+	if err == nil {
 		s.wasReady.Store(true)
 	}
-	_, _ = io.WriteString(w, "ok\n")
+	return err
+}
+
+// checkTraffic returns why the node should get no requests.
+func (s *Server) checkTraffic(strong bool) error {
+	if s.getsTraffic == nil {
+		return s.checkRestart("ignore")
+	}
+	return s.check(func() error { return s.getsTraffic(strong) })
+}
+
+// checkPod combines both checks, because a pod has only one readiness.
+func (s *Server) checkPod(strong string) error {
+	if err := s.checkTraffic(strong != "ignore"); err != nil {
+		return err
+	}
+	if s.podReady == nil || strong == "require" {
+		return s.checkRestart(strong)
+	}
+	return s.podReady(s.checkRestart(strong))
 }
 
 const trafficPath = "/readyz/traffic"
@@ -77,5 +116,5 @@ func (s *Server) serveTrafficReadiness(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	s.serveReadiness(w, r)
+	s.serveCheck(w, r, "restart") // another region can help with a fault that all nodes here share
 }

@@ -64,6 +64,7 @@ func TestReadinessModesForStrongTables(t *testing.T) {
 	}{
 		{false, "ignore", 200}, {false, "startup", 503}, {true, "startup", 200},
 		{false, "startup", 200}, {false, "require", 503}, {false, "", 503}, {true, "other", 400},
+		{true, "ignore&check=other", 400}, {false, "require&check=traffic", 200}, {false, "require&check=kubernetes", 503},
 	} {
 		up.Store(step.up)
 		if status, body := get(t, client, "/readyz?strong="+step.mode); status != step.want {

@@ -57,12 +57,7 @@ func (s *Server) routingMiddleware(o Options) (func(local http.Handler) http.Han
 }
 
 // preferred reports whether other regions should forward to this node rather than to another.
-func (s *Server) preferred() bool {
-	if s.regionReady == nil {
-		return s.notReady() == nil
-	}
-	return s.check(s.regionReady) == nil
-}
+func (s *Server) preferred() bool { return s.checkTraffic(true) == nil }
 
 // warnOfMisdirectedChanges logs control-plane changes that are signed for a linked region, whether
 // they are executed or refused. It wraps only those operations, so others parse no credential scope.

@@ -153,7 +153,8 @@ spec:
           # probe must outlast those, because a node restarts itself within its container.
           startupProbe: {httpGet: {path: /healthz, port: operations, scheme: {{ upper $opsScheme }}}, periodSeconds: 1, failureThreshold: 86400}
           livenessProbe: {httpGet: {path: /healthz, port: operations, scheme: {{ upper $opsScheme }}}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
-          readinessProbe: {httpGet: {path: "/readyz?strong={{ .Values.strongReadiness | default "startup" }}", port: operations, scheme: {{ upper $opsScheme }}}, periodSeconds: 2, timeoutSeconds: 2}
+          # Earlier images ignore the parameter check, and run the strict check for restarts.
+          readinessProbe: {httpGet: {path: "/readyz?strong={{ .Values.strongReadiness | default "startup" }}&check=kubernetes", port: operations, scheme: {{ upper $opsScheme }}}, periodSeconds: 2, timeoutSeconds: 2}
           resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /data}

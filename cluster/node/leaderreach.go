@@ -1,0 +1,13 @@
+package node
+
+import "github.com/roundtabledb/roundtable/cluster/internal/readiness"
+
+// LeaderReach counts the groups whose leaders a node does not reach.
+type LeaderReach = readiness.LeaderReach
+
+// ProbeLeaders starts a probe of all leaders, and returns the result of the earlier ones without
+// waiting. It expects a single caller, once a second.
+func (n *Node) ProbeLeaders() LeaderReach { return n.leaderProbe.Probe() }
+
+// CheckSplitBrain returns an error if the node's region was bootstrapped more than once.
+func (n *Node) CheckSplitBrain() error { return n.gate.CheckSplitBrain(n.catalog.State()) }

@@ -1,0 +1,84 @@
+package traffic
+
+import (
+	"errors"
+	"testing"
+	"time"
+)
+
+var errLag = errors.New("lagging")
+
+func repeat(s *state, rounds int, o observation) *state {
+	o.uptime = time.Minute
+	for range rounds {
+		s.advance(o)
+	}
+	return s
+}
+
+func running() *state { return repeat(new(state), 1, observation{}) }
+
+func TestCheck(t *testing.T) {
+	healthy := []report{{Available: true, Ready: true, InService: time.Hour}}
+	for name, c := range map[string]struct {
+		from   *state
+		rounds int
+		seen   observation
+		passes bool
+	}{
+		"own fault":            {running(), 3, observation{lost: counts{1, 0}, others: healthy}, false},
+		"brief fault":          {running(), 2, observation{lost: counts{1, 0}, others: healthy}, true},
+		"elections":            {running(), 99, observation{notReady: errLag, unconfirmed: counts{5, 5}, others: healthy}, true},
+		"better node drains":   {running(), 99, observation{lost: counts{1, 0}, others: []report{{Ready: true}}}, true},
+		"minority":             {running(), 3, observation{catalogLost: true, absent: 2}, false},
+		"minority has catalog": {running(), 99, observation{absent: 3, others: healthy}, true},
+		"catching up":          {repeat(running(), 3, observation{catalogLost: true, absent: 2}), 99, observation{notReady: errLag, others: healthy}, false},
+		"all catching up":      {repeat(running(), 3, observation{catalogLost: true, absent: 2}), 1, observation{notReady: errLag, others: []report{{}}}, true},
+		"split brain":          {running(), 1, observation{broken: errLag}, false},
+		"rolling restart":      {new(state), 99, observation{notReady: errLag, others: healthy}, false},
+		"cold start":           {new(state), 5, observation{notReady: errLag, others: []report{{Available: true, InService: time.Second}}}, true},
+		"upgrade, not ready":   {new(state), 99, observation{notReady: errLag, others: []report{{olderRelease: true}}}, false},
+		"upgrade, ready":       {new(state), 99, observation{catalogLost: true, absent: 2, others: []report{{olderRelease: true}}}, true},
+	} {
+		if err := repeat(c.from, c.rounds, c.seen).check(true); (err == nil) != c.passes {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestComparisonNeverFailsAllNodes(t *testing.T) {
+	for combination := range 9 * 9 * 9 {
+		var all []report
+		for rest := combination; len(all) < 3; rest /= 9 {
+			all = append(all, report{Available: true, Unconfirmed: counts{rest % 3, rest / 3 % 3}})
+		}
+		passes := false
+		for _, r := range all {
+			passes = passes || repeat(running(), 9, observation{lost: r.Unconfirmed, others: all}).check(true) == nil
+		}
+		if !passes {
+			t.Fatalf("no node passes: %+v", all)
+		}
+	}
+}
+
+func TestPod(t *testing.T) {
+	ready, waived := []report{{Available: true, Ready: true}}, []report{{Available: true}}
+	s := running()
+	for _, step := range []struct {
+		name    string
+		seen    observation
+		restart error
+		passes  bool
+	}{
+		{"a restarted pod has no waiver", observation{absent: 1, others: ready}, errLag, false},
+		{"it waits for pods that have one", observation{absent: 1, others: waived}, nil, false},
+		{"ready", observation{absent: 1, others: ready}, nil, true},
+		{"another pod blocks evictions", observation{absent: 1, others: waived}, errLag, true},
+		{"no other pod blocks evictions", observation{others: waived}, errLag, false},
+	} {
+		if err := repeat(s, 1, step.seen).checkPod(step.restart); (err == nil) != step.passes {
+			t.Errorf("%s: %v", step.name, err)
+		}
+	}
+}

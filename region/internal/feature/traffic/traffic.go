@@ -1,0 +1,183 @@
+// Package traffic decides whether a load balancer should send requests to this node. A node gets them
+// unless another node of its region would serve them better. Whether the next node may restart is
+// another question, which Node.Ready answers. See docs/design/health-checks.md.
+package traffic
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/errcode"
+	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/region/internal/service"
+)
+
+const (
+	roundInterval = time.Second
+	callTimeout   = 5 * time.Second
+	// reportRounds is for how many rounds another node's report counts.
+	reportRounds = 3
+	// wholeCluster is the count for a multi-region cluster of which a node reaches no leader. The
+	// node may not know how many there are.
+	wholeCluster = 1 << 20
+)
+
+// Monitor compares this node with the others of its region.
+type Monitor struct {
+	env     *service.Env
+	node    *node.Node
+	started time.Time
+
+	mu      sync.Mutex
+	state   state
+	reports map[cluster.NodeID]*received
+}
+
+type received struct {
+	report
+	age int
+}
+
+// Feature exports a Monitor.
+func Feature(env *service.Env) (service.Service, error) {
+	m := &Monitor{env: env, node: env.Node(), started: time.Now(), reports: map[cluster.NodeID]*received{}}
+	m.node.Transport().Handle(transport.TrafficReport, m.serve)
+	return service.Service{Run: m.run, Exports: []any{m}}, nil
+}
+
+// Check returns why the node should get no traffic, or nil. strong includes strong tables in the comparison.
+func (m *Monitor) Check(strong bool) error {
+	notReady := m.node.Ready()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.state.noteReadiness(notReady)
+	return m.state.check(strong)
+}
+
+// CheckPod returns why a Kubernetes pod that passes Check is not ready, given the result of the restart check.
+func (m *Monitor) CheckPod(restart error) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.state.checkPod(restart)
+}
+
+// Retire fails the check for good, so that no other node leaves its traffic to this one.
+func (m *Monitor) Retire() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.state.retired = true
+}
+
+func (m *Monitor) run(ctx context.Context) {
+	for failing := false; ctx.Err() == nil; duty.Sleep(ctx, roundInterval) {
+		err := m.round()
+		if err != nil && !failing {
+			m.env.Logger.Warn("failing the load balancer's health check", "reason", err)
+		} else if err == nil && failing {
+			m.env.Logger.Info("the node reaches leaders as well as the others again")
+		}
+		failing = err != nil
+	}
+}
+
+// round judges the answers so far and asks again. It returns the network fault that fails the check, if any.
+func (m *Monitor) round() error {
+	s := m.node.Catalog().State()
+	o := m.observe(s)
+	for _, id := range s.NodeIDs() {
+		if id == m.node.ID() {
+			continue
+		}
+		if r, ok := m.useReport(id); ok {
+			o.others = append(o.others, r)
+		} else if s.Leaving(id) == nil {
+			o.absent++
+		}
+		m.ask(id)
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for id := range m.reports {
+		if _, member := s.Nodes[id]; !member {
+			delete(m.reports, id)
+		}
+	}
+	m.state.advance(o)
+	return cmp.Or(m.state.isolated.err(), m.state.worse.err())
+}
+
+func (m *Monitor) observe(s *catalog.State) observation {
+	reach := m.node.ProbeLeaders()
+	o := observation{
+		uptime: time.Since(m.started), notReady: m.node.Ready(), broken: cmp.Or(m.node.Damage(), m.node.CheckSplitBrain()),
+		catalogLost: reach.CatalogLost, lost: counts{Regional: reach.Lost}, unconfirmed: counts{Regional: reach.Unconfirmed},
+	}
+	for _, c := range m.env.Clusters()[1:] {
+		if !servesTablesOf(s, m.env.Region, c.Name()) {
+			continue
+		}
+		var strong node.LeaderReach
+		if n := c.Node(); n != nil {
+			strong = n.ProbeLeaders()
+		}
+		o.lost.Strong += weigh(strong.Lost, strong.Groups)
+		o.unconfirmed.Strong += weigh(strong.Unconfirmed, strong.Groups)
+	}
+	return o
+}
+
+func weigh(missing, all int) int {
+	if missing == all {
+		return wholeCluster
+	}
+	return missing
+}
+
+// servesTablesOf reports whether a region's clients can use a table of a multi-region cluster.
+func servesTablesOf(s *catalog.State, region, name string) bool {
+	for _, t := range s.Tables {
+		if !t.Local() && t.Strong.Union == name && t.Strong.Serves(region) {
+			return true
+		}
+	}
+	return false
+}
+
+// useReport returns a node's last report unless it is too old, and ages it by a round.
+func (m *Monitor) useReport(id cluster.NodeID) (report, bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	r := m.reports[id]
+	if r == nil || r.age >= reportRounds {
+		return report{}, false
+	}
+	r.age++
+	return r.report, true
+}
+
+func (m *Monitor) ask(id cluster.NodeID) {
+	m.node.Transport().Call(id, transport.Control, transport.TrafficReport, cluster.CatalogGroup, nil, callTimeout, func(body []byte, err error) {
+		r := report{node: id, olderRelease: errors.Is(err, errcode.UnknownMethod)}
+		if !r.olderRelease && (err != nil || json.Unmarshal(body, &r) != nil) {
+			return
+		}
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.reports[id] = &received{report: r}
+	})
+}
+
+func (m *Monitor) serve(_ cluster.NodeID, _ cluster.GroupID, _ []byte, reply transport.Reply) {
+	m.mu.Lock()
+	r := m.state.report()
+	m.mu.Unlock()
+	reply(json.Marshal(r))
+}
