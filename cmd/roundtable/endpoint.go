@@ -119,7 +119,9 @@ func trustOf(cmd *cobra.Command) (trust operations.Trust) {
 
 // apiFlags adds the flags of a client of the API port. It wraps cmd.RunE.
 func apiFlags(cmd *cobra.Command, e *migrate.Endpoint) {
-	allowFailover(cmd)
+	if cmd.Name() != "copy" { // its checkpoint is valid only for one URL
+		allowFailover(cmd)
+	}
 	declareEndpoint(cmd, &e.URL, "API port of a node, as URL or HOST:PORT (default: the local serve or dev on port 8000)")
 	cmd.Flag("endpoint-url").Annotations = nil // with both variables set, each command finds its port
 	signingFlags(cmd, e)

@@ -64,4 +64,14 @@ func TestEndpointFailover(t *testing.T) {
 			t.Errorf("%s: reached another node: %v; %v\n%s", name, reached.Load(), err, stderr)
 		}
 	}
+
+	t.Chdir(t.TempDir())
+	t.Setenv("ROUNDTABLE_ENDPOINT_URL", dead)
+	t.Setenv(failoverAPIVariable, dead+","+good)
+	for command, moves := range map[string]bool{"compare": true, "copy": false} {
+		_, stderr, err := runCommand(t, command+" orders")
+		if err == nil || !strings.Contains(err.Error(), "--source is required") || strings.Contains(stderr, "using "+good) != moves {
+			t.Errorf("%s: %v\n%s", command, err, stderr)
+		}
+	}
 }

@@ -18,7 +18,6 @@ import (
 
 // The manual's load balancer and the administrator's profile keep working while a region loses its nodes.
 func TestHAProxy(t *testing.T) {
-	needClients(t)
 	program, err := exec.LookPath("haproxy")
 	if err != nil {
 		if program, err = exec.LookPath("/usr/sbin/haproxy"); err != nil {
