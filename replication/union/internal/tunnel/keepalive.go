@@ -34,8 +34,14 @@ type route struct {
 	// tunnels counts the open ones. failed says that the last attempt to open one has failed.
 	tunnels atomic.Int64
 	failed  atomic.Bool
-	// dials counts the attempts to connect.
-	dials atomic.Int64
+	// calls counts the other calls in progress, and dials the attempts to connect.
+	calls, dials atomic.Int64
+}
+
+func (rt *route) countCall(ctx context.Context, method string, request, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+	rt.calls.Add(1)
+	defer rt.calls.Add(-1)
+	return invoke(ctx, method, request, reply, conn, opts...)
 }
 
 // watchedConn ends its keepalive when it is closed.
@@ -90,7 +96,7 @@ func (r *Pool) watch(ctx context.Context, rt *route, k keepalive, usable, progre
 		if failures++; !idle || !rt.failed.Load() {
 			failures = 0
 		}
-		if progress() || idle && rt.to.Node != "" {
+		if progress() || idle && rt.calls.Load() == 0 {
 			misses = 0
 		} else if misses++; misses == 1 {
 			r.tasks.Go(func() { rt.probe(ctx, k) })

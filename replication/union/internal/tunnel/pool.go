@@ -120,7 +120,7 @@ func (r *Pool) route(to Address) (*route, error) {
 	}
 	var err error
 	soon := grpc.ConnectParams{Backoff: backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 2, MaxDelay: time.Second}, MinConnectTimeout: 3 * AddressTimeout}
-	if rt.conn, err = grpc.NewClient("passthrough:///"+to.String(), append(link.DialOptions(dial), grpc.WithConnectParams(soon))...); err != nil {
+	if rt.conn, err = grpc.NewClient("passthrough:///"+to.String(), append(link.DialOptions(dial), grpc.WithConnectParams(soon), grpc.WithUnaryInterceptor(rt.countCall))...); err != nil {
 		return nil, fmt.Errorf("union: %w", err)
 	}
 	r.mu.routes[to] = rt
