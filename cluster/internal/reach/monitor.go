@@ -40,6 +40,7 @@ type Options struct {
 	Nodes     func() []cluster.NodeID
 	Transport Transport
 	// Pad makes probes large, so that a path that drops large packets is found before clients use it.
+	// Otherwise they are large only while some link has a fault, which is when leaders may move.
 	Pad bool
 }
 
@@ -155,7 +156,7 @@ func (m *Monitor) round(now time.Time, others []cluster.NodeID, regions map[stri
 	v.add(m.opts.ID, own)
 	m.view.Store(v)
 	m.body, _ = json.Marshal(own) // maps of strings and numbers always encode
-	if m.opts.Pad {
+	if m.opts.Pad || len(v.faults) > 0 {
 		m.body = append(m.body, bytes.Repeat([]byte{' '}, max(paddedBytes-len(m.body), 0))...)
 	}
 	return m.body
