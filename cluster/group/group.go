@@ -79,6 +79,8 @@ type Options struct {
 	// SlowDisk reports whether a node is known to have a slow disk, which rules it out as the target
 	// of a transfer. It may be nil.
 	SlowDisk func(cluster.NodeID) bool
+	// CutOff reports whether broken links rule a node out as the target of a transfer. It may be nil.
+	CutOff func(node cluster.NodeID, voters []cluster.NodeID) bool
 	// Announce sends a request of this leader's to another peer, and lets nobody
 	// wait for the answer. It is how followers learn soon of the last commit
 	// before a pause; without it they do after Tuning.CommitTimeout.

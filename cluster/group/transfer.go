@@ -129,8 +129,18 @@ func (g *Group) upToDate(ctx context.Context, want cluster.PeerID) (cluster.Peer
 			return cluster.PeerID{}, err
 		}
 		candidates, slow := 0, 0
+		var voters []cluster.NodeID
+		for _, m := range members {
+			if m.Voter {
+				voters = append(voters, m.Peer.Node)
+			}
+		}
 		for _, m := range members {
 			if !m.Voter || m.Peer == g.opts.Peer || (want != (cluster.PeerID{}) && m.Peer != want) {
+				continue
+			}
+			// A peer may answer although it cannot ask for votes. It would depose this leader and lose.
+			if g.opts.CutOff != nil && g.opts.CutOff(m.Peer.Node, voters) {
 				continue
 			}
 			candidates++

@@ -78,6 +78,8 @@ type Options struct {
 	Doubtful func() bool
 	// IsSystem reports whether a group stores the system table. It must not block.
 	IsSystem func(cluster.GroupID) bool
+	// CutOff is group.Options.CutOff.
+	CutOff func(node cluster.NodeID, voters []cluster.NodeID) bool
 	// IsRetired reports whether the children of a group have been published. It must not block.
 	IsRetired func(cluster.GroupID) bool
 	// Suspect reports whether the local peer of a group has keys in a file that cannot be read. It may

@@ -211,6 +211,7 @@ func (h *Host) start(p prepared) error {
 		Checkpoint: h.checkpoints.next,
 		Progress:   h.progressOf(p.id),
 		SlowDisk:   h.SlowNode,
+		CutOff:     h.opts.CutOff,
 		Announce:   facade.Announce,
 		Deposed:    facade.Deposed,
 		Removed:    facade.Removed,

@@ -258,6 +258,7 @@ func (n *Node) openGroups() error {
 		Doubtful:        n.detector.Suspected,
 		IsSystem:        func(id cluster.GroupID) bool { return n.catalog.State().IsSystemGroup(id) },
 		IsRetired:       n.isRetired,
+		CutOff:          n.reach.CutOff,
 		Suspect:         n.peerRepairs.Suspect,
 		Replaced:        n.replaced,
 		OnStart:         n.vectors.PeerStarted,

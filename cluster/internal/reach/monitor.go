@@ -89,6 +89,11 @@ func (m *Monitor) WatchRegions(f func() map[string]bool) { m.regionsFunc.Store(&
 // View returns the findings of the last round.
 func (m *Monitor) View() *View { return m.view.Load() }
 
+// CutOff reports whether a node has said that it reaches no majority of a group's voters.
+func (m *Monitor) CutOff(id cluster.NodeID, voters []cluster.NodeID) bool {
+	return !m.View().hasQuorum(id, voters)
+}
+
 // Run probes until ctx ends. It counts rounds instead of time, so a pause of this process breaks no link.
 func (m *Monitor) Run(ctx context.Context) {
 	for running := true; running; running = duty.Sleep(ctx, probeInterval) {

@@ -168,6 +168,16 @@ func TestLeaderReturnsLaterAfterEachOutage(t *testing.T) {
 	})
 }
 
+func TestCutOff(t *testing.T) {
+	run(t, func(t *testing.T, n *network) {
+		n.set("b>a", "b>c", "c>b")
+		time.Sleep(6 * time.Second)
+		if a := n.monitors["a"]; !a.CutOff("b", voters) || a.CutOff("c", voters) {
+			t.Error("b answers but cannot ask for votes, whereas c can ask a")
+		}
+	})
+}
+
 func TestBrokenLinks(t *testing.T) {
 	run(t, func(t *testing.T, n *network) {
 		n.set("old c")

@@ -137,8 +137,8 @@ func (lb *LeaderBalancer) remoteRegions(s *catalog.State, p *catalog.Partition) 
 	return regions
 }
 
-// worseConnected reports whether a node should not take a group from this one because of its links.
-func (lb *LeaderBalancer) worseConnected(s *catalog.State, p *catalog.Partition, id cluster.NodeID) bool {
+// WorseConnected reports whether a node should not take a group from this one because of its links.
+func (lb *LeaderBalancer) WorseConnected(s *catalog.State, p *catalog.Partition, id cluster.NodeID) bool {
 	return lb.opts.Links().Worse(id, lb.remoteRegions(s, p))
 }
 
@@ -174,7 +174,7 @@ func (lb *LeaderBalancer) healthySuccessor(ctx context.Context, s *catalog.State
 			continue
 		}
 		quorum--
-		if !lb.opts.Host.TightNode(m.Peer.Node) && !s.AvoidsLeading(m.Peer.Node, p) && !lb.worseConnected(s, p, m.Peer.Node) {
+		if !lb.opts.Host.TightNode(m.Peer.Node) && !s.AvoidsLeading(m.Peer.Node, p) && !lb.WorseConnected(s, p, m.Peer.Node) {
 			candidates = append(candidates, m.Peer)
 		}
 	}

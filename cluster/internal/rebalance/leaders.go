@@ -105,7 +105,7 @@ func (lb *LeaderBalancer) balance(ctx context.Context) {
 			continue
 		}
 		candidates := slices.DeleteFunc(p.Nodes(), func(id cluster.NodeID) bool {
-			return !up[id] || lb.opts.Host.TightNode(id) || lb.opts.Host.SlowNode(id) || s.AvoidsLeading(id, p) || lb.worseConnected(s, p, id)
+			return !up[id] || lb.opts.Host.TightNode(id) || lb.opts.Host.SlowNode(id) || s.AvoidsLeading(id, p) || lb.WorseConnected(s, p, id)
 		})
 		l := lb.groups[g.ID()]
 		to, why, move := l.leading.Look(now, l.requests, p.Home(), candidates)

@@ -48,6 +48,7 @@ type Topology interface {
 // Leaders is the part of rebalance.LeaderBalancer that this package uses.
 type Leaders interface {
 	Demand(id cluster.GroupID) (requests uint64, followed bool)
+	WorseConnected(s *catalog.State, p *catalog.Partition, id cluster.NodeID) bool
 }
 
 // Versions is the part of version.Manager that this package uses.

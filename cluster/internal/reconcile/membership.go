@@ -3,6 +3,7 @@ package reconcile
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
@@ -121,7 +122,7 @@ func (rec *Reconciler) replaceVoter(ctx context.Context, s *catalog.State, g *gr
 	// A leader does not remove itself, so it steps down first. If it cannot, the move still goes on.
 	if !slices.Contains(p.Peers, g.Peer()) {
 		next, ok := rec.successor(s, p, current)
-		if ok && rec.answers(ctx, g.ID(), next) && g.TransferLeadershipTo(ctx, next) == nil {
+		if ok && !rec.opts.Leaders.WorseConnected(s, p, next.Node) && rec.answers(ctx, g.ID(), next) && g.TransferLeadershipTo(ctx, next) == nil {
 			return nil
 		}
 	}
@@ -136,7 +137,7 @@ func (rec *Reconciler) replaceVoter(ctx context.Context, s *catalog.State, g *gr
 		return err
 	}
 	// This leader may have taken over from the old peer, in another region than the clients'.
-	if _, followed := rec.opts.Leaders.Demand(g.ID()); peer.Node == p.Home() && !followed && !s.AvoidsLeading(peer.Node, p) {
+	if _, followed := rec.opts.Leaders.Demand(g.ID()); peer.Node == p.Home() && !followed && !s.AvoidsLeading(peer.Node, p) && !rec.opts.Leaders.WorseConnected(s, p, peer.Node) {
 		_ = g.TransferLeadershipTo(ctx, peer) // the leader balancer tries again
 	}
 	return nil
@@ -166,14 +167,19 @@ func replacedBy(peer cluster.PeerID, current group.Configuration, want []cluster
 }
 
 // successor returns the first assigned peer that is up, has a vote and is not known to have a slow
-// disk, if possible not in a witness or evacuated region.
+// disk. If possible, it is as well connected as this node, and not in a witness or evacuated region.
 func (rec *Reconciler) successor(s *catalog.State, p *catalog.Partition, current group.Configuration) (next cluster.PeerID, ok bool) {
-	up := rec.opts.Discovery.Up()
+	up, connected := rec.opts.Discovery.Up(), false
 	for _, peer := range p.Peers {
 		if !up[peer.Node] || rec.opts.Host.SlowNode(peer.Node) || !slices.Contains(current.Members, group.Member{Peer: peer, Voter: true}) {
 			continue
 		}
-		if next, ok = peer, true; !s.AvoidsLeading(peer.Node, p) {
+		if rec.opts.Leaders.WorseConnected(s, p, peer.Node) {
+			// The choice varies, because some of these peers may be unable to win an election.
+			if !ok || !connected && rand.IntN(2) == 0 {
+				next, ok = peer, true
+			}
+		} else if next, ok, connected = peer, true, true; !s.AvoidsLeading(peer.Node, p) {
 			break
 		}
 	}
