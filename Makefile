@@ -46,7 +46,7 @@ build: ## build .roundtable/bin/roundtable
 	CGO_ENABLED=0 $(GO) build $(TAGS) -trimpath -ldflags "$(LDFLAGS)" -o $(BINARY) ./cmd/roundtable
 
 # Each package with tests is in one of three tiers. The slowest start first, so that they do not run alone at the end.
-INTEGRATION := $(addprefix e2e/,sim released process terraform clients testkit console manual model iofault lost compose destinations backup failover kubernetes)
+INTEGRATION := $(addprefix e2e/,sim released process terraform clients testkit console manual model iofault lost compose destinations backup failover kubernetes alerts)
 # A test binary that starts whole regions takes seconds to compile and link, so most of them are left to `make test-features`.
 FEATURES     = $(SLOW_FEATURES) $(filter-out $(SLOW_FEATURES) $(SLOW_CORE) $(INTEGRATION),$(call tested,/e2e/processtest))
 CORE         = $(SLOW_CORE) $(filter-out $(SLOW_CORE) $(FEATURES) $(INTEGRATION),$(call tested,))
@@ -104,6 +104,7 @@ setup: ## install the clients, servers, Helm, OpenTofu, Chromium and Docker for 
 setup-apt:
 	@e2e/compose/setup.sh || { echo "Docker is not available: the container tests cannot run"; [ "$$CI" != true ]; }
 	@e2e/clients/setup.sh
+	@e2e/alerts/setup.sh
 	@e2e/destinations/setup.sh
 	@e2e/console/setup.sh
 	@e2e/testkit/setup.sh

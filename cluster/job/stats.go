@@ -12,6 +12,8 @@ type KindStats struct {
 	Active, Retrying int64
 	// The rest are totals since the node started.
 	Succeeded, Failed, Canceled, Steps, Retries int64
+	// LastFailure is when a job last failed, by this machine's clock.
+	LastFailure time.Time
 }
 
 // Stats is the source of a node's job metrics.
@@ -43,6 +45,7 @@ func (s *KindStats) countOutcome(state State) {
 		s.Succeeded++
 	case Failed:
 		s.Failed++
+		s.LastFailure = time.Now()
 	case Canceled:
 		s.Canceled++
 	}

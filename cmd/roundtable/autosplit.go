@@ -65,21 +65,14 @@ func (b *partitionBytes) Set(value string) error {
 	return nil
 }
 
-// showSplits prints the splits in progress, the partitions that wait for one, and hot keys.
+// showSplits prints the splits in progress, and hot keys.
 func showSplits(w io.Writer, s process.Status, now time.Time) {
 	if len(s.Splits) > 0 {
 		fmt.Fprintln(w, "\nSPLITTING TABLE\tGROUP\tINTO\tREASON\tFOR")
 	}
-	splitting := map[string]bool{}
 	for _, split := range s.Splits {
-		splitting[split.Table+split.Group.String()] = true
 		age := max(now.Sub(split.Began), 0).Round(time.Second)
 		fmt.Fprintf(w, "%s\t%s\t%s %s\t%s\t%s\n", split.Table, split.Group, split.Children[0], split.Children[1], split.Reason, age)
-	}
-	for _, p := range s.Oversized {
-		if p.Waiting != "" && !splitting[p.Table+p.Group.String()] {
-			fmt.Fprintf(w, "\nPartition %s of table %s has %s and is waiting to split: %s\n", p.Group, p.Table, humanize.Bytes(uint64(p.Bytes)), p.Waiting)
-		}
 	}
 	if len(s.HotKeys) == 0 {
 		return
@@ -92,5 +85,4 @@ func showSplits(w io.Writer, s process.Status, now time.Time) {
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%.0f%%\t%s\t%s\n", key.Table, key.Group, key.Hash, 100*key.Share, key.Reason, isolated)
 	}
-	fmt.Fprintln(w, "Splits cannot spread the load of one key. roundtable top shows which key it is.")
 }

@@ -9,11 +9,9 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/roundtabledb/roundtable/cluster/clock"
 	"github.com/roundtabledb/roundtable/cluster/node"
 )
 
@@ -82,22 +80,4 @@ func resetVersions(ctx context.Context, endpoint, table string, out, progress io
 		return object{"table": table, "scanned": total.Scanned, "renewed": total.Renewed, "yielded": total.Yielded}, err
 	}
 	return nil, fmt.Errorf("table %s still gets future versions after %d passes: check the clocks in roundtable status, and repeat", table, maxResetPasses)
-}
-
-// showClocks is the part of "roundtable status" about clocks that disagree between regions.
-func showClocks(w io.Writer, r node.ClockReport) {
-	for _, region := range slices.Sorted(maps.Keys(r.Remotes)) {
-		switch ahead := r.Remotes[region].Ahead; {
-		case ahead > clock.Tolerance:
-			fmt.Fprintf(w, "\nWarning: the time of %s is %v ahead of this region's: check NTP in both\n", region, ahead.Round(time.Second))
-		case ahead < -clock.Tolerance:
-			fmt.Fprintf(w, "\nWarning: the time of %s is %v behind this region's, which delays TTL: check NTP in both\n", region, -ahead.Round(time.Second))
-		}
-	}
-	for _, table := range slices.Sorted(maps.Keys(r.TTLSuspended)) {
-		fmt.Fprintf(w, "\nTTL of table %s is suspended: %s\n", table, r.TTLSuspended[table])
-	}
-	for _, table := range slices.Sorted(maps.Keys(r.VersionsAhead)) {
-		fmt.Fprintf(w, "\nTable %s issues versions %v in the future: run roundtable replication reset-versions %s\n", table, r.VersionsAhead[table].Round(time.Second), table)
-	}
 }

@@ -166,7 +166,11 @@ func TestReferenceCoversScrape(t *testing.T) {
 				labels = append(labels, m[1])
 			}
 		}
-		if m := declared[name]; m.kind != kind || !slices.Equal(m.labels, labels) {
+		m := declared[name]
+		if name == "roundtable_problems" { // its series have only the labels that apply
+			m.labels = slices.DeleteFunc(m.labels, func(l string) bool { return !slices.Contains(labels, l) })
+		}
+		if m.kind != kind || !slices.Equal(m.labels, labels) {
 			t.Errorf("%s is a %s with labels %v, but the reference has %+v", name, kind, labels, m)
 		}
 	}

@@ -89,7 +89,7 @@ func TestShowRedundancy(t *testing.T) {
 			Partitions: 5, Unknown: unknown,
 		},
 		"degraded, 2 partitions checked\nUnder-replicated: 1 partition\n  g7 of orders: voters a, b, c (down or behind)\n" +
-			"Warning: losing zone z would stop 1 partition: g7 of orders\n": {
+			"Losing zone z would stop 1 partition: g7 of orders\n": {
 			Partitions: 2, UnderReplicated: one, CriticalZones: []node.Critical{{Name: "z", Partitions: one}},
 		},
 	} {

@@ -28,8 +28,8 @@ func statusCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show the status of regions",
-		Long: `Shows a region's nodes, tables, partitions, leaders, redundancy, integrity checks and
-replication lag. One node collects the status from the others. The endpoint is the operations
+		Long: `Shows a region's problems, nodes, tables, partitions, leaders, redundancy, integrity checks
+and replication lag. One node collects the status from the others. The endpoint is the operations
 port for serve, and the API port for dev and demo.`,
 		Example: `  roundtable status
   roundtable status --endpoint http://10.0.1.5:8080 --check
@@ -43,6 +43,7 @@ port for serve, and the API port for dev and demo.`,
 				if err != nil {
 					return fmt.Errorf("%s: %w", e, err)
 				}
+				s.Problems = problemsOf(s) // for --json
 				all = append(all, s)
 			}
 			if production {
@@ -51,7 +52,7 @@ port for serve, and the API port for dev and demo.`,
 			if err := printResult(cmd, all, showRegions); err != nil || !check {
 				return err
 			}
-			return checkRegions(all, time.Now())
+			return checkRegions(all)
 		},
 	}
 	readEndpointFlag(cmd, &endpoints)
@@ -84,13 +85,11 @@ func ask(ctx context.Context, endpoint string) (process.Status, error) {
 func show(out io.Writer, s process.Status) error {
 	w := tabwriter.NewWriter(out, 2, 4, 2, ' ', 0)
 	fmt.Fprintf(w, "REGION %s\treported by node %s\n\n", s.Region, s.Node)
+	showProblems(w, problemsOf(s))
 	if s.Waiting != "" {
-		fmt.Fprintf(w, "Waiting: %s\n", s.Waiting)
-		showIntegrityWarnings(w, s)
 		return w.Flush()
 	}
-	showEvacuations(w, s.Evacuations)
-	fmt.Fprintln(w, "NODE\tZONE\tADDRESS\tSTATE\tPEERS\tLEADS\tDISK\tCLOCK\tVERSION")
+	fmt.Fprintln(w, "\nNODE\tZONE\tADDRESS\tSTATE\tPEERS\tLEADS\tDISK\tCLOCK\tVERSION")
 	for _, n := range s.Nodes {
 		state, leads := "up", 0
 		if why, not := s.NotReady[n.ID]; not {
@@ -117,8 +116,6 @@ func show(out io.Writer, s process.Status) error {
 	}
 	showClusterVersion(w, s.ClusterVersion, s.VersionHeld, s.Nodes)
 	showRedundancy(w, s.Redundancy, "zone")
-	fmt.Fprint(w, moveWaits(s.Nodes, ""))
-	showPeerLimits(w, s)
 	fmt.Fprintln(w, "\nTABLE\tSTATUS\tGROUP\tLEADER\tPEERS\tITEMS\tBYTES")
 	system := process.TableStatus{Name: catalog.SystemTableName, Status: catalog.Active, Partitions: s.System}
 	for _, t := range append([]process.TableStatus{system}, s.Tables...) {
@@ -140,7 +137,6 @@ func show(out io.Writer, s process.Status) error {
 	showSplits(w, s, time.Now())
 	showIndexes(w, s)
 	showVectorIndexes(w, s)
-	showClocks(w, s.Clocks)
 	showRetained(w, s)
 	showObjectStore(w, s)
 	showPITR(w, s)
@@ -150,10 +146,6 @@ func show(out io.Writer, s process.Status) error {
 	for _, c := range s.StrongClusters {
 		showStrongCluster(w, c)
 	}
-	if len(s.Plain) > 0 {
-		fmt.Fprintf(w, "\nWarning: node %s is reachable from other machines without TLS (%s): see roundtable cert --help\n", s.Node, strings.Join(s.Plain, ", "))
-	}
-	showCertificateProblems(w, s.CertificateProblems)
 	showRemotes(w, s)
 	showWatermarks(w, s.Watermarks)
 	showReplicaWaits(w, s)
@@ -164,12 +156,6 @@ func showConversions(w io.Writer, s process.Status) {
 	for _, t := range s.Tables {
 		if m := t.Move; m != nil {
 			fmt.Fprintf(w, "\nTable %s is moving into this region and still needs the others: %d%% copied\n", t.Name, m.Percent)
-			if m.Stalled != "" {
-				fmt.Fprintf(w, "The move is stalled: %s\n", m.Stalled)
-			}
-		}
-		if t.ConversionError != "" {
-			fmt.Fprintf(w, "\nConversion of table %s to STRONG was rolled back: %s\n", t.Name, t.ConversionError)
 		}
 	}
 }
@@ -212,10 +198,6 @@ func showStrongCluster(w io.Writer, c hosted.Status) {
 	}
 	showClusterVersion(w, c.ClusterVersion, false, c.Nodes)
 	showRedundancy(w, c.Redundancy, "region")
-	fmt.Fprint(w, moveWaits(c.Nodes, ""))
-	if len(c.Misplaced) > 0 {
-		fmt.Fprintf(w, "Warning: the quorum of %s is in one region. This is repaired once all three regions are up and upgraded.\n", plural(len(c.Misplaced), "group"))
-	}
 }
 
 // showClusterVersion prints the cluster version, and what keeps it from rising.

@@ -7,11 +7,10 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/gsi"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
-// showIndexes prints the partitioned indexes, and suggests them where they would help.
+// showIndexes prints the partitioned indexes.
 func showIndexes(w io.Writer, s process.Status) {
 	if len(s.PartitionedIndexes) > 0 {
 		fmt.Fprintln(w, "\nPARTITIONED INDEX\tPHASE\tPARTITIONS\tENTRIES\tBYTES\tLAG\tNOTES")
@@ -35,10 +34,6 @@ func showIndexes(w io.Writer, s process.Status) {
 		fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%d\t%s\t%s\n", catalog.IndexTableName(x.Table, x.Index), phase, len(x.Partitions), entries, bytes,
 			x.Lag.Round(time.Millisecond), orDash(strings.Join(notes, "; ")))
 	}
-	if len(s.FanOutTables) > 0 {
-		fmt.Fprintf(w, "\nHint: a GSI query asks every partition of these tables, which have more than %d: %s\n", gsi.MaxColocated, strings.Join(s.FanOutTables, ", "))
-		fmt.Fprintf(w, "If their GSIs may lag, as on AWS, run all nodes with --partitioned-indexes or set the tag %s=on.\n", catalog.PartitionedIndexesTag)
-	}
 }
 
 func showVectorIndexes(w io.Writer, s process.Status) {
@@ -56,7 +51,7 @@ func vectorIndexState(x process.VectorIndexStatus) string {
 		return "backfilling"
 	}
 	state := "active"
-	if x.Lag > maxVectorIndexLag {
+	if x.Stale() {
 		state += ", stale"
 	}
 	if x.Undercached {

@@ -21,7 +21,7 @@ func allNodes(s process.Status) []node.NodeStatus {
 	return nodes
 }
 
-// showIntegrity prints when each node last checked its data, and what needs attention.
+// showIntegrity prints when each node last checked its data, and its latest repair.
 func showIntegrity(w io.Writer, s process.Status, now time.Time) {
 	fmt.Fprintln(w, "\nINTEGRITY\tLAST SCRUB\tLAST COMPARISON\tFINDINGS")
 	for _, n := range allNodes(s) {
@@ -31,29 +31,11 @@ func showIntegrity(w io.Writer, s process.Status, now time.Time) {
 			fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", n.ID, checkState(i.Scrub, now), checkState(i.Comparison, now), countFindings(i.Findings))
 		}
 	}
-	showIntegrityWarnings(w, s)
-}
-
-func showIntegrityWarnings(w io.Writer, s process.Status) {
 	for _, n := range allNodes(s) {
-		if n.Disk.Slow {
-			fmt.Fprintf(w, "Warning: node %s has a slow disk (latest fsync: %d ms), and leads only partitions that lack a quorum of healthy disks. Check or replace the disk.\n", n.ID, n.Disk.SyncMillis)
-		}
-		if why := n.Integrity.Scrub.Incomplete; why != "" {
-			fmt.Fprintf(w, "Warning: the last scrub of node %s was incomplete: %s\n", n.ID, oneLine(why))
-		}
-		if why := n.Integrity.Comparison.Incomplete; why != "" {
-			fmt.Fprintf(w, "Warning: the last comparison of node %s was incomplete: %s\n", n.ID, oneLine(why))
-		}
 		var repaired node.Finding
 		for _, f := range n.Integrity.Findings {
-			if strings.Contains(s.Waiting, f.Remedy) {
-				f.Remedy = "" // already printed
-			}
 			if f.State == node.Repaired {
 				repaired = f
-			} else {
-				fmt.Fprintln(w, "Warning:", describeFinding(f))
 			}
 		}
 		if repaired.State != "" {

@@ -24,17 +24,12 @@ func leavingState(n node.NodeStatus) string {
 	return "drained"
 }
 
-// moveWaits has a line for each reason why peers of a cluster cannot move. If only is set, it is limited
-// to the peers of that node.
+// moveWaits has a line for each reason why the peers of one node cannot move.
 func moveWaits(nodes []node.NodeStatus, only cluster.NodeID) string {
 	var lines strings.Builder
 	for _, n := range nodes {
 		for _, w := range n.MoveWaits {
-			switch {
-			case only != "" && w.Node != only:
-			case w.Node == "":
-				fmt.Fprintf(&lines, "Waiting to restore the copies or zones of %s: %s\n", plural(w.Groups, "partition"), w.Reason)
-			default:
+			if w.Node == only {
 				fmt.Fprintf(&lines, "Waiting to move %s off node %s: %s\n", plural(w.Groups, "partition"), w.Node, w.Reason)
 			}
 		}

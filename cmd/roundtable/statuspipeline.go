@@ -32,7 +32,7 @@ func showPITR(w io.Writer, s process.Status) {
 			if !gap.To.IsZero() {
 				end = gap.To.UTC().Format(time.RFC3339)
 			}
-			fmt.Fprintf(w, "Warning: table %s cannot be restored to a time between %s and %s: %s\n", t.Table, gap.From.UTC().Format(time.RFC3339), end, gap.Reason)
+			fmt.Fprintf(w, "Table %s cannot be restored to a time between %s and %s: %s\n", t.Table, gap.From.UTC().Format(time.RFC3339), end, gap.Reason)
 		}
 	}
 }
@@ -51,33 +51,13 @@ func pitrState(t backup.TableStats) string {
 	return "ok"
 }
 
-// showArchiveHealth prints what the verification and cleanup of backups have found.
+// showArchiveHealth prints how many backups have been verified.
 func showArchiveHealth(w io.Writer, h *backup.Health) {
-	if h == nil || h.Archives == 0 && len(h.Errors) == 0 {
+	if h == nil || h.Archives == 0 {
 		return
 	}
 	fmt.Fprintln(w, "\nBACKUPS AND ARCHIVES\tUNUSABLE\tNEVER VERIFIED\tLONGEST UNVERIFIED")
 	fmt.Fprintf(w, "%d\t%d\t%d\t%s\n", h.Archives, h.Unusable, h.Unverified, h.Age.Round(time.Second))
-	for _, f := range h.Findings {
-		subject := "the PITR archive of table " + f.Table
-		if f.Backup != "" {
-			subject = fmt.Sprintf("backup %s of table %s", f.Backup, f.Table)
-		}
-		if f.Unusable {
-			fmt.Fprintf(w, "Warning: %s cannot be restored: %s\n", subject, oneLine(f.Damage))
-		} else if f.Damage != "" {
-			fmt.Fprintf(w, "Warning: %s has lost data: %s\n", subject, oneLine(f.Damage))
-		}
-		if f.Error != "" {
-			fmt.Fprintf(w, "Warning: %s cannot be verified: %s\n", subject, oneLine(f.Error))
-		}
-	}
-	for _, failure := range h.Errors {
-		fmt.Fprintf(w, "Warning: backup maintenance failed to %s\n", oneLine(failure))
-	}
-	if h.Overdue() {
-		fmt.Fprintln(w, "Warning: verification is over a week behind: check --object-store-verify-bandwidth")
-	}
 }
 
 // showActiveJobs prints how many jobs of each kind are unfinished.

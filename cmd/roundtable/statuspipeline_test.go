@@ -46,7 +46,7 @@ func TestStatusShowsBackups(t *testing.T) {
 		"fine 35 12s 0 ok",
 		"late 7 1h0m0s 1 failing: disk full",
 		"new 1 - - not yet reported by the catalog leader",
-		"Warning: table late cannot be restored to a time between 2026-01-02T03:00:00Z and now: overflow",
+		"Table late cannot be restored to a time between 2026-01-02T03:00:00Z and now: overflow",
 		"backup 2 1",
 		"integration sales fine 20s ok",
 		"trigger id late 1m0s failing: run roundtable trigger describe id",
@@ -59,10 +59,10 @@ func TestStatusShowsBackups(t *testing.T) {
 
 func TestShowArchiveHealth(t *testing.T) {
 	var out strings.Builder
-	showArchiveHealth(&out, &backup.Health{Archives: 2, Age: 200 * time.Hour, Errors: []string{"clean up: denied"}, Findings: []backup.Finding{
+	showProblems(&out, problemsOf(process.Status{Archive: &backup.Health{Archives: 2, Age: 200 * time.Hour, Errors: []string{"clean up: denied"}, Findings: []backup.Finding{
 		{Table: "a", Backup: "1", Unusable: true, Damage: "x"}, {Table: "b", Damage: "y", Error: "z"},
-	}})
-	for _, want := range []string{"backup 1 of table a cannot be restored: x", "b has lost data: y", "b cannot be verified: z", "clean up: denied", "a week behind"} {
+	}}}))
+	for _, want := range []string{"backup 1 of table a cannot be restored: x", "b has lost data: y", "cannot be verified (table b): the PITR archive of table b: z", "clean up: denied", "a week behind"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%q is missing from:\n%s", want, &out)
 		}

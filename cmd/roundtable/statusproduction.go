@@ -50,12 +50,9 @@ func checkProduction(cmd *cobra.Command, endpoints []string, statuses []process.
 
 func productionResultOf(ctx context.Context, endpoint string, s process.Status) productionResult {
 	r := productionResult{Region: s.Region, Checked: []cluster.NodeID{}, Findings: []process.ProductionFinding{}, Unchecked: []process.ProductionFinding{}}
-	if degraded := checkRegions([]process.Status{s}, time.Now()); degraded != nil {
-		for _, cause := range strings.Split(degraded.Error(), "\n")[1:] {
-			r.Findings = append(r.Findings, process.ProductionFinding{
-				Check: "health", Problem: strings.TrimPrefix(strings.TrimSpace(cause), s.Region+": "),
-				Remedy: "see the details in roundtable status, and docs/troubleshooting.md",
-			})
+	for _, p := range problemsOf(s) {
+		if p.Degrades() {
+			r.Findings = append(r.Findings, process.ProductionFinding{Check: "health", Problem: describeProblem(p), Remedy: describeRemedy(p)})
 		}
 	}
 	for _, c := range s.CertificateProblems {

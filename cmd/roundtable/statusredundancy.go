@@ -57,10 +57,10 @@ func showCritical(w io.Writer, kind string, all []node.Critical) {
 		if more := c.Partitions.Count - len(names); more > 0 {
 			names = append(names, fmt.Sprintf("and %d more", more))
 		}
-		fmt.Fprintf(w, "Warning: losing %s %s would stop %s: %s\n", kind, c.Name, plural(c.Partitions.Count, "partition"), strings.Join(names, ", "))
+		fmt.Fprintf(w, "Losing %s %s would stop %s: %s\n", kind, c.Name, plural(c.Partitions.Count, "partition"), strings.Join(names, ", "))
 	}
 	if more := len(all) - shown; more > 0 {
-		fmt.Fprintf(w, "Warning: so would losing %s; see --json\n", plural(more, "other "+kind))
+		fmt.Fprintf(w, "So would losing %s; see --json\n", plural(more, "other "+kind))
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 
 	"github.com/spf13/pflag"
@@ -103,17 +102,4 @@ func setGossipKeys(g *node.Gossip, primary, secondary string) (err error) {
 		return fmt.Errorf("--%s has %d bytes, expected 16, 24 or 32", secondaryGossipKeyFlag, len(secondary))
 	}
 	return nil
-}
-
-func showCertificateProblems(w io.Writer, problems []process.CertificateProblem) {
-	if len(problems) > 0 {
-		fmt.Fprintln(w)
-	}
-	for _, p := range problems {
-		severity := "Error"
-		if p.Warning {
-			severity = "Warning"
-		}
-		fmt.Fprintf(w, "%s: %s\n", severity, oneLine(p.String()))
-	}
 }

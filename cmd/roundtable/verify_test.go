@@ -150,7 +150,7 @@ func TestStatusShowsIntegrity(t *testing.T) {
 			Comparison: node.CheckStatus{IntervalSeconds: 60, Completed: foundAt, Due: time.Unix(1, 0), Incomplete: "g7 has no leader"},
 		}}}}},
 	}
-	const blocked = "Warning: damaged file 1.sst on node a (blocked): bad checksum\n restore a backup\n"
+	const blocked = "CRITICAL: damaged file 1.sst on node a (blocked): bad checksum [repair_blocked]\n Remedy: restore a backup."
 	for waiting, lines := range map[string][]string{
 		"for a quorum": {blocked},
 		"": {
@@ -158,8 +158,8 @@ func TestStatusShowsIntegrity(t *testing.T) {
 			"\na never, not scheduled never, not scheduled 1 blocked, 1 repaired\n",
 			"\nb not reported not reported not reported\n",
 			"\na@eu never, running 25% 2026-01-02T03:00:00Z, overdue none\n",
-			"up, slow disk", "node b has a slow disk (latest fsync: 1200 ms)",
-			"comparison of node a@eu was incomplete: g7 has no leader",
+			"up, slow disk", "node b has a slow disk: its latest fsync took 1200 ms",
+			"comparison of node a@eu is overdue: g7 has no leader",
 			"Latest repair, found at 2026-01-02T03:00:00Z: divergent peer of partition g7 on node b",
 		},
 	} {

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { renameSync, rmSync, writeFileSync } from "node:fs";
+import { readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { addNode, eventually, openPage, screenshots, startRegions } from "./harness.js";
@@ -66,6 +66,7 @@ test("500 tables in trouble make a few findings, and all background work shows i
     ],
     replication: [{ region: "eu-west-1", linked: 1, pending: 0, lagNanos: 0 }],
     tables: [],
+    problems: [],
   };
   const jobs = [];
   const page = await openPage(t, us, "#/nowhere");
@@ -86,7 +87,25 @@ test("500 tables in trouble make a few findings, and all background work shows i
   status.tables[1].replicas = { "eu-west-1": "CREATING" };
   Object.assign(status.replication[0], { copied: { "t-1": 0.4 }, paused: ["t-2"] });
   status.splits = [{ table: "t-3", group: 9, reason: "size", began: new Date().toISOString() }];
-  status.destinations = [{ kind: "trigger", name: "<b>mail</b>", table: "t-4", lag: 9e10, failing: true }];
+  const problem = { severity: "warning", subject: { kind: "export" }, remedy: "Act.", manual: "problems.md" };
+  status.problems = [
+    {
+      ...problem,
+      code: "no_leader",
+      message: "partitions without a leader",
+      tables: status.tables.slice(1).map(({ name }) => name),
+    },
+    { ...problem, code: "new_code", message: "trigger <b>mail</b> is failing", effects: [{ message: "it lags" }] },
+    { ...problem, code: "job_failed", message: "a job has failed" },
+  ];
+  jobs.push({
+    kind: "export",
+    state: "FAILED",
+    created: new Date(),
+    ended: new Date(),
+    error: "no such bucket",
+    progress: {},
+  });
   jobs.push({ kind: "export", subject: "t-5", state: "RUNNING", created: new Date(), progress: { done: 3, total: 5 } });
   await page.reload();
   for (const [kind, progress] of Object.entries({
@@ -98,14 +117,44 @@ test("500 tables in trouble make a few findings, and all background work shows i
   }
   await row(page, "Running jobs", "Split").getByText("Partition g9").waitFor();
   const titles = await panel(page, "Needs attention").locator("strong").allTextContents();
-  assert.deepEqual(titles, [
-    "499 partitions without a leader",
-    "Trigger <b>mail</b> is failing",
-    "Replication with eu-west-1 is paused",
-  ]);
+  assert.deepEqual(titles, ["Partitions without a leader", "Trigger <b>mail</b> is failing", "A job has failed"]);
+  await finding(page, "is failing").getByText("Effect: it lags").waitFor();
+  await finding(page, "job_failed").getByText("no such bucket").waitFor();
   await screenshots(page, "overview-busy");
   await page.getByRole("button", { name: "Show 494 more" }).click();
   await finding(page, "without a leader").getByRole("link", { name: "t-499" }).waitFor();
+});
+
+test("the command, the console and the gauge all show a destroyed backup", async (t) => {
+  await us.createTable("vault");
+  await us.dynamodb("PutItem", { TableName: "vault", Item: { pk: { S: "a" } } });
+  const created = await eventually(() => us.dynamodb("CreateBackup", { TableName: "vault", BackupName: "only" }));
+  const { BackupArn } = created.BackupDetails;
+  await eventually(async () => {
+    const { BackupDescription } = await us.dynamodb("DescribeBackup", { BackupArn });
+    return BackupDescription.BackupDetails.BackupStatus === "AVAILABLE";
+  });
+  await eventually(() => us.command("status", "--check").status === 0);
+
+  const objects = join(us.dir, "objects");
+  const snapshots = readdirSync(objects, { recursive: true }).filter((name) => name.endsWith("/snapshots"));
+  assert.equal(snapshots.length, 1);
+  rmSync(join(objects, snapshots[0]), { recursive: true });
+  // A reader that misses an object starts the verification at once.
+  await us.dynamodb("RestoreTableFromBackup", { BackupArn, TargetTableName: "restored" });
+
+  const page = await openPage(t, us);
+  const item = finding(page, "backup_unusable");
+  const message = await item.locator("strong").textContent();
+  assert.match(message, /^Backup \S+ of table vault cannot be restored$/);
+  await item.getByText("Critical").waitFor();
+  await screenshots(page, "overview-backup");
+  const { status, stdout, stderr } = us.command("status", "--check");
+  assert.equal(status, 69);
+  assert.match(stdout, new RegExp(`CRITICAL: ${message}`, "i"));
+  assert.match(stderr, new RegExp(message, "i"));
+  const metrics = await (await fetch(`${us.url}/metrics`)).text();
+  assert.match(metrics, /^roundtable_problems\{code="backup_unusable",severity="critical",table="vault"\} 1$/m);
 });
 
 test("a backup is listed while the object store fails", async (t) => {
@@ -132,7 +181,7 @@ test("a region and a node that are down come first, and stale data is marked", a
   const [second] = await Promise.all([
     addNode(us, "node-9"),
     finding(page, "Region eu-west-1 is unreachable")
-      .getByText(/Backlog: [1-9]/)
+      .getByText(/[1-9]\d* pending change/)
       .waitFor(),
   ]);
   await row(page, "Regions", "eu-west-1").getByText("Unreachable").waitFor();

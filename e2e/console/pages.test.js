@@ -102,14 +102,14 @@ test("a table that is being restored shows the progress", async (t) => {
   await page.getByText("Restoring into").waitFor();
 });
 
-test("without leaders, the overview names the catalog and marks its totals as incomplete", async (t) => {
+test("without leaders, the overview marks its totals as incomplete, and without a list it claims no health", async (t) => {
   const status = await node.operator("GET", "/status");
-  for (const peer of status.nodes[0].peers) peer.leads = false;
+  status.problems = undefined;
   for (const { partitions } of status.tables) for (const partition of partitions) partition.leader = undefined;
   const page = await openPage(t, node, "#/nowhere", { user: admin });
   await page.route("**/status", (route) => route.fulfill({ json: status }));
   await page.goto("./#/");
-  await panel(page, "Needs attention").getByRole("listitem").first().getByText("The catalog has no leader").waitFor();
+  await page.getByText("The health of us-east-1 is unknown").waitFor();
   await page.getByText("≥ 0 B").waitFor();
 });
 

@@ -51,7 +51,7 @@ func TestPlannedFailover(t *testing.T) {
 	must(t, harness.Kill(eu.Nodes[0]))
 	must(t, eu.Nodes[0].Restart(r.ctx))
 	r.run(eu, "replication wait orders --to eu-west-1", 0)
-	r.run(eu, "status", 0, "Warning: .*evacuat", `COMPLETE THROUGH.*\norders +us-east-1`)
+	r.run(eu, "status", 0, "WARNING: .*evacuat", `COMPLETE THROUGH.*\norders +us-east-1`)
 	r.run(eu, "status --check", 69, "evacuat")
 	r.traffic(eu, http.StatusServiceUnavailable)
 	r.run(eu, "region resume eu-west-1", 0, "region eu-west-1 is resumed")

@@ -29,7 +29,8 @@ func Feature(c warehouse.Config) service.Feature {
 			Destinations: func() (all []service.Destination) {
 				for _, i := range s.Stats() {
 					lag := time.Duration(i.LagSeconds * float64(time.Second))
-					all = append(all, service.Destination{Kind: "integration", Name: i.Name, Table: i.Table, Lag: lag, Failing: i.Failing})
+					loading := i.State == warehouse.Loading || i.State == warehouse.Reloading
+					all = append(all, service.Destination{Kind: "integration", Name: i.Name, Table: i.Table, Lag: lag, Failing: i.Failing, Loading: loading})
 				}
 				return all
 			},

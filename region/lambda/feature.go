@@ -7,6 +7,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
+	"github.com/roundtabledb/roundtable/region/internal/problem"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/pipeline/function"
 	"github.com/roundtabledb/roundtable/region/pipeline/trigger"
@@ -35,6 +36,13 @@ func Feature(c function.Config) service.Feature {
 					}
 				}
 				return all
+			},
+			Problems: func(l *problem.List) {
+				for _, m := range s.Stats() {
+					if m.HeldBytes > 256<<20 {
+						l.Add(problem.TriggerNearLimit, problem.Subject{Mapping: m.UUID}, "a partition keeps over 256 MiB of expired records for trigger %s", m.UUID).Tables(m.Table)
+					}
+				}
 			},
 			Metrics: observeTriggers(env.Meters, s.Stats),
 			Close:   func() error { functions.Close(); return nil },

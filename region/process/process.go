@@ -36,6 +36,8 @@ import (
 	"github.com/roundtabledb/roundtable/region/internal/feature/events"
 	"github.com/roundtabledb/roundtable/region/internal/feature/nodestats"
 	"github.com/roundtabledb/roundtable/region/internal/indexdelay"
+	"github.com/roundtabledb/roundtable/region/internal/metrics"
+	"github.com/roundtabledb/roundtable/region/internal/problem"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/pipeline"
 	"github.com/roundtabledb/roundtable/region/server"
@@ -65,6 +67,7 @@ type Process struct {
 	events     events.Log
 	env        service.Env
 	services   service.Registry
+	problems   *metrics.Set // the gauge, which reads all services
 	buckets    *quota.Limiter
 	indexDelay *indexdelay.Tracker // nil for none
 	// missing is what the node waits for while it joins its region, nil at other times.
@@ -172,7 +175,15 @@ func (p *Process) open() error {
 	p.unions.Register(p.node.Server())
 	p.node.Describe(p.report)
 	p.env = p.newEnv()
-	return p.services.Open(&p.env, p.features()...)
+	return p.openFeatures()
+}
+
+func (p *Process) openFeatures() error {
+	if err := p.services.Open(&p.env, p.features()...); err != nil {
+		return err
+	}
+	p.problems = problem.Observe(p.env.Meters, p.scrapeProblems)
+	return p.problems.Err()
 }
 
 func (p *Process) newEnv() service.Env {
@@ -420,6 +431,9 @@ func (p *Process) Close() error {
 				_ = l.Close() // drained, or never served
 			}
 		}
+	}
+	if p.problems != nil {
+		errs = append(errs, p.problems.Unregister())
 	}
 	errs = append(errs, p.services.Close())
 	if p.buckets != nil {

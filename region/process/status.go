@@ -34,6 +34,8 @@ type Status struct {
 	VersionHeld bool `json:"versionHeld,omitempty"`
 	// Node is the node that says so.
 	Node cluster.NodeID `json:"node"`
+	// Problems is all that is wrong, the most severe first. It is nil only if an older release has answered.
+	Problems []Problem `json:"problems"`
 	// Plain is where others reach that node without TLS: api, peers, gossip.
 	Plain []string `json:"plain,omitempty"`
 	// CertificateProblems is what the nodes find wrong with their certificates, in order of node.
@@ -184,6 +186,10 @@ type report struct {
 	LinkDetails linkReport `json:"linkDetails,omitzero"`
 
 	Clocks node.ClockReport `json:"clocks,omitzero"`
+
+	// Problems is those of the features. Incomplete says that a section could not be encoded.
+	Problems   []Problem `json:"problems,omitempty"`
+	Incomplete bool      `json:"incomplete,omitempty"`
 }
 
 type outgoing struct {
@@ -228,9 +234,11 @@ func (p *Process) report() any {
 	if err := p.ready(); err != nil {
 		r.NotReady = err.Error()
 	}
+	r.Problems = p.services.Problems()
 	all, err := p.services.Report(r)
 	if err != nil {
 		p.env.Logger.Error("failed to report a part of the status", "error", err)
+		all["incomplete"] = json.RawMessage("true")
 	}
 	return all
 }
@@ -238,7 +246,15 @@ func (p *Process) report() any {
 // Status asks every node of the region.
 func (p *Process) Status(ctx context.Context) Status {
 	clusters := p.Clusters()
-	statuses := clusters.Status(ctx)
+	return p.assembleStatus(clusters, clusters.Status(ctx))
+}
+
+// assembleStatus merges the reports of each cluster's nodes. It sends no requests.
+func (p *Process) assembleStatus(clusters hosted.List, statuses []hosted.Status) Status {
+	statuses = slices.Clone(statuses)
+	for i := range statuses {
+		statuses[i].Nodes = slices.Clone(statuses[i].Nodes) // scrapes share them, and fields are cleared below
+	}
 	s := Status{
 		Region:  p.node.Region(),
 		Cluster: p.config.Cluster,
@@ -296,6 +312,7 @@ func (p *Process) Status(ctx context.Context) Status {
 			s.NotReady[id] = r.NotReady
 		}
 	}
+	s.Problems = findProblems(&s, reportedProblems(s.Nodes, reports), p.now())
 	return s
 }
 

@@ -1,5 +1,5 @@
 // Starts real nodes from ROUNDTABLE_BINARY.
-import { spawn } from "node:child_process";
+import { spawn, spawnSync } from "node:child_process";
 import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -76,6 +76,12 @@ export class Node extends Client {
   async stop() {
     this.child?.kill("SIGKILL");
     await this.exited;
+  }
+
+  /** Runs an operator command against the node. @param {string[]} args */
+  command(...args) {
+    const env = { HOME: this.dir, AWS_EC2_METADATA_DISABLED: "true" };
+    return spawnSync(binary, [...args, `--endpoint=${this.url}`], { env, encoding: "utf8", timeout });
   }
 
   /** The events in the audit log of a `serve` node. */

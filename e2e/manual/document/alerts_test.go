@@ -2,7 +2,6 @@ package document
 
 import (
 	"os"
-	"os/exec"
 	"path"
 	"strings"
 	"testing"
@@ -38,15 +37,5 @@ func TestEveryAlertHasSeverityAndRemedy(t *testing.T) {
 				t.Errorf("the runbook_url of %s must lead to a heading of that name in the manual: %q", rule.Alert, link)
 			}
 		}
-	}
-}
-
-func TestAlertsFire(t *testing.T) {
-	promtool, err := exec.LookPath("promtool")
-	if err != nil {
-		t.Skip("promtool is not installed")
-	}
-	if out, err := exec.CommandContext(t.Context(), promtool, "test", "rules", "testdata/alerts_test.yaml").CombinedOutput(); err != nil {
-		t.Errorf("%v\n%s", err, out)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/access"
 	"github.com/roundtabledb/roundtable/region/control"
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
+	"github.com/roundtabledb/roundtable/region/internal/problem"
 	"github.com/roundtabledb/roundtable/region/opsguard"
 	"github.com/roundtabledb/roundtable/region/pipeline"
 	"github.com/roundtabledb/roundtable/region/telemetry"
@@ -45,6 +46,9 @@ type Service struct {
 
 	// Status is the feature's section of /status.
 	Status Section
+	// Problems adds what this node finds wrong and the status does not otherwise show. It is called for
+	// every report and scrape, so it must read only memory.
+	Problems func(*problem.List)
 	// Destinations returns this node's share of the deliveries to external systems.
 	Destinations func() []Destination
 	Metrics      *metrics.Set

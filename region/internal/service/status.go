@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/region/internal/problem"
 )
 
 // Section is a part of /status. Every node reports its share, and the node that was asked merges them.
@@ -82,6 +83,17 @@ func (r *Registry) Status(reports map[cluster.NodeID]Report) map[string]any {
 	return all
 }
 
+// Problems returns what the services find wrong on this node.
+func (r *Registry) Problems() []problem.Problem {
+	var l problem.List
+	for _, s := range r.services {
+		if s.Problems != nil {
+			s.Problems(&l)
+		}
+	}
+	return l.Problems()
+}
+
 // Destination is the progress of a delivery to an external system. It has no error text, because
 // the status is public and an error may quote an item.
 type Destination struct {
@@ -91,6 +103,8 @@ type Destination struct {
 	Table   string        `json:"table"`
 	Lag     time.Duration `json:"lag"`
 	Failing bool          `json:"failing,omitempty"`
+	// Loading is set while an integration copies its whole table.
+	Loading bool `json:"loading,omitempty"`
 }
 
 func (r *Registry) destinations() (all []Destination) {
@@ -108,6 +122,7 @@ func worstDestinations(reports map[cluster.NodeID][]Destination) []Destination {
 		for _, d := range share {
 			key := [3]string{d.Kind, d.Name, d.Table}
 			d.Lag, d.Failing = max(d.Lag, worst[key].Lag), d.Failing || worst[key].Failing
+			d.Loading = d.Loading || worst[key].Loading
 			worst[key] = d
 		}
 	}

@@ -3,6 +3,9 @@ package jobs
 
 import (
 	"context"
+	"maps"
+	"slices"
+	"time"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
@@ -10,6 +13,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/job"
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
+	"github.com/roundtabledb/roundtable/region/internal/problem"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 )
 
@@ -23,9 +27,10 @@ func Feature(concurrency int, requests func() uint64) service.Feature {
 		// All tasks together get half as much as the storage engine.
 		env.MemoryBudget = max(env.NodeMemory/2/int64(env.Jobs.Concurrency()), minTaskMemory)
 		return service.Service{
-			Run:     env.Jobs.Run,
-			Status:  service.NewSection("jobs", func() map[string]Count { return countJobs(env.Jobs.Stats()) }, activeJobs),
-			Metrics: observeJobs(env.Meters, env.Jobs.Stats),
+			Run:      env.Jobs.Run,
+			Status:   service.NewSection("jobs", func() map[string]Count { return countJobs(env.Jobs.Stats()) }, activeJobs),
+			Problems: func(l *problem.List) { addFailures(l, env.Jobs.Stats()) },
+			Metrics:  observeJobs(env.Meters, env.Jobs.Stats),
 		}, nil
 	}
 }
@@ -45,6 +50,15 @@ func countJobs(stats job.Stats) map[string]Count {
 		}
 	}
 	return counts
+}
+
+// addFailures names neither a job nor its error, which need the ListJobs permission.
+func addFailures(l *problem.List, stats job.Stats) {
+	for _, kind := range slices.Sorted(maps.Keys(stats.Kinds)) {
+		if time.Since(stats.Kinds[kind].LastFailure) < 15*time.Minute {
+			l.Add(problem.JobFailed, problem.Subject{Kind: kind}, "a job of kind %s has failed in the last 15 minutes", kind)
+		}
+	}
 }
 
 // activeJobs takes the maximum, because a deposed coordinator may report the same jobs.

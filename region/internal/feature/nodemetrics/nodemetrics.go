@@ -20,6 +20,7 @@ import (
 )
 
 // Feature takes the version of the binary, the ports without TLS, and the earliest expiry of a certificate.
+// It exports the *Surveys.
 func Feature(version string, plain func() []string, expires func() time.Time) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
 		m := observeNode(env.Meters, func() nodeFacts {
@@ -29,12 +30,13 @@ func Feature(version string, plain func() []string, expires func() time.Time) se
 		})
 		observeAutoSplit(m, env)
 		observeSplits(m, env)
-		observeRedundancy(m, env)
+		surveys := newSurveys(env.Clusters)
+		observeRedundancy(m, surveys)
 		observeRetained(m, env)
 		observeCapacity(m, env)
 		observeClocks(m, env)
 		observeBackground(m, env)
-		return service.Service{Metrics: m}, nil
+		return service.Service{Metrics: m, Problems: conflictProblems(env), Close: surveys.close, Exports: []any{surveys}}, nil
 	}
 }
 

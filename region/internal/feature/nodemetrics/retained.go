@@ -9,6 +9,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
+	"github.com/roundtabledb/roundtable/region/internal/problem"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/storage/journal"
 )
@@ -48,6 +49,16 @@ func droppedConflicts(env *service.Env) map[string]journal.Dropped {
 		}
 	}
 	return sums
+}
+
+func conflictProblems(env *service.Env) func(*problem.List) {
+	return func(l *problem.List) {
+		for table, dropped := range droppedConflicts(env) {
+			if dropped.Count > 0 {
+				l.Add(problem.ConflictRecordsDropped, problem.Subject{}, "the conflict log was full, and lacks some lost writes").Tables(table)
+			}
+		}
+	}
 }
 
 // observeRetained exports retainedStreams and droppedConflicts.

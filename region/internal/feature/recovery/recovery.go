@@ -14,6 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
+	"github.com/roundtabledb/roundtable/region/internal/problem"
 	"github.com/roundtabledb/roundtable/region/internal/route"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/opsguard"
@@ -37,6 +38,11 @@ func Feature(env *service.Env) (service.Service, error) {
 				return s.RestoreResources(ctx, archive.Dir{Region: q.Get("source-region"), RegionID: q.Get("source-region-id")}, q["table-id"])
 			}),
 		}},
+		Problems: func(l *problem.List) {
+			if s.RecordFailing() {
+				l.Add(problem.ResourceBackupFailing, problem.Subject{}, "triggers and other resources are not being backed up")
+			}
+		},
 		Metrics: observe(env.Meters, s),
 		Exports: []any{s},
 	}, nil

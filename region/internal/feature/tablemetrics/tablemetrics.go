@@ -11,7 +11,9 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/region/history"
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
+	"github.com/roundtabledb/roundtable/region/internal/problem"
 	"github.com/roundtabledb/roundtable/region/internal/service"
+	"github.com/roundtabledb/roundtable/storage/command"
 )
 
 // historyFlushTimeout bounds how long a shutdown waits for a system table without a quorum.
@@ -41,6 +43,7 @@ func Feature(collector *history.Collector, keepHistory bool) service.Feature {
 			Observer: collector,
 			Run:      r.Run,
 			Metrics:  new(metrics.Set).Adopt(env.Telemetry.ObserveTables(o.Catalog, collector, r.Backlog)),
+			Problems: r.problems,
 			Flush:    r.flush,
 			Exports:  []any{r.Recorder},
 		}, nil
@@ -53,6 +56,12 @@ type recorder struct {
 	env         *service.Env
 	node        *node.Node
 	flushFailed bool
+}
+
+func (r *recorder) problems(l *problem.List) {
+	if minutes, _ := r.Backlog(); minutes > 10 && r.node.Level() >= command.LevelMetricHistory {
+		l.Add(problem.MetricHistoryBehind, problem.Subject{Node: r.node.ID()}, "node %s cannot store its metric history", r.node.ID())
+	}
 }
 
 func (r *recorder) askForMetrics(ctx context.Context, to cluster.NodeID, request []byte) ([]byte, error) {

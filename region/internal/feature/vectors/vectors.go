@@ -39,6 +39,9 @@ type Status struct {
 	Undercached bool `json:"undercached,omitempty"`
 }
 
+// Stale reports whether the lag is a problem.
+func (s Status) Stale() bool { return s.Lag > 10*time.Second }
+
 // Feature adds the status section and the metrics.
 func Feature(env *service.Env) (service.Service, error) {
 	indexes := func() []Status { all, _, _ := read(env); return all }

@@ -1,22 +1,19 @@
-import { config, now, operator } from "../../lib/api.js";
+import { config, operator } from "../../lib/api.js";
 import { bytes, count, time } from "../../lib/format.js";
 import { useLoad } from "../../lib/load.js";
 import { html, useRef } from "../../lib/preact.js";
 import { tableHref } from "../../lib/route.js";
-import { Badge, ErrorNotice, ManualLink, Notice, Panel } from "../../lib/ui.js";
+import { ErrorNotice, ManualLink, Notice, Panel } from "../../lib/ui.js";
 import { EvacuateButton, Evacuations, useEvacuationAction } from "./evacuation.js";
-import { findingsOf } from "./findings.js";
 import { Integrity } from "./integrity.js";
 import { Jobs } from "./jobs.js";
 import { DiskUse, Nodes } from "./nodes.js";
+import { Problems } from "./problems.js";
 import { Regions } from "./regions.js";
 import { sum } from "./status.js";
-import { TableLinks } from "./table-links.js";
 import { Watermarks } from "./watermarks.js";
 
 /** @typedef {import("./status.js").Status} Status */
-
-const severities = { bad: "Critical", warn: "Warning", neutral: "Note" };
 
 /**
  * Has a timeout, because a node that hangs must not look healthy.
@@ -25,25 +22,6 @@ const severities = { bad: "Critical", warn: "Warning", neutral: "Note" };
  */
 function get(path, signal) {
   return operator("GET", path, { signal: AbortSignal.any([signal, AbortSignal.timeout(15_000)]) });
-}
-
-/** @param {{findings: import("./findings.js").Finding[]}} props */
-function Findings({ findings }) {
-  return html`<${Panel} title="Needs attention">
-    <ul class="overview-findings">
-      ${findings.map(
-        ({ tone, title, detail, tables, tab, manual }) => html`<li key=${`${title} ${tables?.[0]}`}>
-          <${Badge} tone=${tone}>${severities[tone]}<//>
-          <div>
-            <strong>${title}</strong>
-            <p class="muted">${detail}</p>
-            ${tables && html`<${TableLinks} names=${tables} tab=${tab} />`}
-          </div>
-          <${ManualLink} page=${manual}>What to do<//>
-        </li>`,
-      )}
-    </ul>
-  <//>`;
 }
 
 /** @param {{status: Status}} props */
@@ -130,7 +108,6 @@ export default function Overview() {
       : html`<p class="muted loading" aria-busy="true">Loading…</p>`;
   }
   refresh.current = sum(status.tables, (table) => table.partitions.length) > 200 ? 10_000 : 2000;
-  const findings = findingsOf(status, jobs.data ?? [], now());
   const regionActions = html`
     ${config.routing && html`<${ConflictHint} status=${status} />`}
     <${EvacuateButton} status=${status} action=${evacuation} />
@@ -145,7 +122,7 @@ export default function Overview() {
     }
     <div class="stack ${error ? "overview-stale" : ""}">
       <${Evacuations} status=${status} action=${evacuation} />
-      ${findings.length > 0 ? html`<${Findings} findings=${findings} />` : !error && !status.evacuations?.length && html`<${Notice} tone="ok">No problems found in ${status.region}.<//>`}
+      <${Problems} status=${status} jobs=${jobs.data ?? []} stale=${!!error} />
       ${
         !status.waiting &&
         html`

@@ -1,20 +1,21 @@
 import { count, duration, time } from "../../lib/format.js";
 import { html } from "../../lib/preact.js";
 import { Badge, DataTable, ManualLink, Panel } from "../../lib/ui.js";
-import { isLagging, millis } from "./status.js";
+import { millis } from "./status.js";
 import { TableLinks } from "./table-links.js";
 
 /** @typedef {import("./status.js").Remote} Remote */
 
-/** @param {{remote: Remote, reachable: number}} props */
-function LinkState({ remote, reachable }) {
+/** @param {{remote: Remote, reachable: number, problems?: import("./status.js").Problem[]}} props */
+function LinkState({ remote, reachable, problems }) {
   if (remote.linked === 0) {
     return html`<${Badge} tone="bad">Unreachable<//>`;
   }
   if (remote.linked < reachable) {
     return html`<${Badge} tone="warn">Partly connected<//>`;
   }
-  return isLagging(remote) ? html`<${Badge} tone="warn">Behind<//>` : html`<${Badge} tone="ok">Connected<//>`;
+  const behind = problems?.some((p) => p.code === "replication_lag" && p.subject.remoteRegion === remote.region);
+  return behind ? html`<${Badge} tone="warn">Behind<//>` : html`<${Badge} tone="ok">Connected<//>`;
 }
 
 /** @param {{status: import("./status.js").Status, actions: import("../../lib/preact.js").Children}} props */
@@ -31,7 +32,10 @@ export function Regions({ status, actions }) {
         ${bandwidthBytesPerSecond && html`<div class="muted">Capped at ${bandwidthBytesPerSecond / 1e6} MB/s</div>`}
       `,
     },
-    { title: "State", cell: (remote) => html`<${LinkState} remote=${remote} reachable=${reachable} />` },
+    {
+      title: "State",
+      cell: (remote) => html`<${LinkState} problems=${status.problems} remote=${remote} reachable=${reachable} />`,
+    },
     { title: "Lag", numeric: true, cell: (remote) => duration(millis(remote.lagNanos)) },
     { title: "Backlog", numeric: true, cell: (remote) => count(remote.pending) },
     { title: "Connected nodes", numeric: true, cell: (remote) => `${remote.linked} of ${nodes.length}` },

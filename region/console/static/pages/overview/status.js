@@ -29,12 +29,10 @@
  * @property {string} [leaving]
  * @property {number} assigned
  * @property {{max: number, used: number, reached?: boolean}} [peerLimit]
- * @property {string} [peerLimitWait]
  * @property {{known: boolean, offNanos: number}} [clock]
  * @property {{freeBytes: number, totalBytes: number, room?: string, slow?: boolean, syncMillis?: number, usage?: DiskUsage}} disk
  * @property {{scrub?: Check, comparison?: Check, findings?: Damage[]}} [integrity]
  * @property {{group: number, leads?: boolean}[]} [peers]
- * @property {{node?: string, groups: number, reason: string}[]} [moveWaits]
  */
 
 /**
@@ -63,19 +61,17 @@
 
 /** @typedef {{table: string, source: string, state: string, completeThrough?: string, staleness?: number, stored?: boolean, refilling?: string, unknownFor?: number, reason?: string}} Watermark */
 
-/** @typedef {{count: number, first?: {group: number, table?: string, reason?: string}[]}} PartitionList */
-
-/** @typedef {{name: string, unavoidable?: boolean, partitions: PartitionList}} Critical */
-
 /**
- * @typedef {object} Redundancy
- * @property {string} [unchecked]
- * @property {PartitionList} leaderless
- * @property {PartitionList} unknown
- * @property {PartitionList} underReplicated
- * @property {PartitionList} misplaced
- * @property {Critical[]} [criticalNodes]
- * @property {Critical[]} [criticalZones]
+ * @typedef {object} Problem
+ * @property {string} code
+ * @property {string} severity
+ * @property {{remoteRegion?: string, kind?: string}} subject
+ * @property {string[]} [tables]
+ * @property {string} message
+ * @property {string} [detail]
+ * @property {string} remedy
+ * @property {string} manual
+ * @property {{message: string, detail?: string}[]} [effects]
  */
 
 /**
@@ -84,19 +80,15 @@
  * @property {string} node
  * @property {number} [clusterVersion]
  * @property {boolean} [versionHeld]
- * @property {string[]} [plain]
- * @property {{node: string, kind: string, message: string, warning?: boolean}[]} [certificateProblems]
+ * @property {Problem[]} [problems] an older release has no list
  * @property {string} [waiting]
  * @property {Node[] | null} nodes
  * @property {Record<string, string>} [notReady]
  * @property {Record<string, string[]>} [exhausted]
- * @property {{regions: string[], clusterVersion?: number, notReady?: string, misplaced?: unknown[], redundancy?: Redundancy, nodes: Node[] | null}[]} [strongClusters]
- * @property {Redundancy} [redundancy]
+ * @property {{regions: string[], clusterVersion?: number, nodes: Node[] | null}[]} [strongClusters]
  * @property {Table[]} tables
  * @property {Partition[]} [system]
  * @property {{table: string, index: string, phase: string, percent?: number, lagNanos: number, damage?: string, partitions: Partition[] | null}[]} [partitionedIndexes]
- * @property {string[]} [fanOutTables]
- * @property {string[]} [blockedIndexTables]
  * @property {{table: string, group: number, reason: string, began: string}[]} [splits]
  * @property {{table: string}[]} [hotKeys]
  * @property {{table: string, group: number, waiting?: string}[]} [oversized]
@@ -148,11 +140,6 @@ export function indexBackfill(partitions) {
   return left > 0 ? { left, fraction: 1 - left / Math.max(items, left) } : undefined;
 }
 
-/** @param {Remote} remote */
-export function isLagging(remote) {
-  return millis(remote.lagNanos) > 60_000;
-}
-
 /**
  * Tells a disk that refuses writes ("bad") from one that soon will ("warn").
  * @param {Node["disk"]} disk
@@ -167,13 +154,4 @@ export function diskTone({ room }) {
  */
 export function allNodes({ nodes, strongClusters = [] }) {
   return [...(nodes ?? []), ...strongClusters.flatMap((cluster) => cluster.nodes ?? [])];
-}
-
-/**
- * Mirrors Check.Overdue in Go.
- * @param {Check} check
- * @param {number} now
- */
-export function isOverdue({ intervalSeconds = 0, due }, now) {
-  return intervalSeconds > 0 && due !== undefined && now - Date.parse(due) > Math.max(intervalSeconds, 3600) * 1000;
 }

@@ -1,5 +1,5 @@
 # Unit tests of alerts, for "promtool test rules".
-rule_files: [../../../../deploy/prometheus/alerts.yaml]
+rule_files: [../../../deploy/prometheus/alerts.yaml]
 evaluation_interval: 1m
 tests:
   - name: a healthy node, one failover of many partitions, and planned transfers
@@ -37,19 +37,6 @@ tests:
           - {labels: '{alertname="RoundtableProposalsSlow",severity="warning"}', value: 1}
           - {labels: '{alertname="RoundtableCompactionBehind",severity="warning"}', value: 2}
           - {labels: '{alertname="RoundtableWritesStalled",severity="critical"}', value: 1}
-  - name: a forgotten hold, and one that no upgrade has followed
-    interval: 4m
-    input_series:
-      - {series: 'roundtable_cluster_version{region="eu",instance="a"}', values: 8x2600}
-      - {series: 'roundtable_cluster_version{region="us",instance="b"}', values: 9x2600}
-      - {series: 'roundtable_cluster_version_supported{region="eu",instance="a"}', values: 9x2600}
-      - {series: 'roundtable_cluster_version_supported{region="us",instance="b"}', values: 9x2600}
-      - {series: 'roundtable_cluster_version_held{region="eu",instance="a"}', values: 1x2600}
-      - {series: 'roundtable_cluster_version_held{region="us",instance="b"}', values: 1x2600}
-    promql_expr_test:
-      - expr: count by (alertname, region) (ALERTS{alertstate="firing"})
-        eval_time: 7d1h
-        exp_samples: [{labels: '{alertname="RoundtableUpgradeNotFinalized",region="eu"}', value: 1}]
   - name: a stale and an undercached vector index
     interval: 1m
     input_series:

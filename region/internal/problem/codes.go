@@ -1,0 +1,114 @@
+package problem
+
+// Code is a kind of problem. Its name is a stable interface, and has a row in docs/problems.md.
+type Code struct {
+	name, severity string
+	scope          scope
+	manual, remedy string
+}
+
+// scope says which nodes export a code in the gauge.
+type scope int
+
+const (
+	// Every node exports local codes from its own report, so they need no quorum.
+	local scope = iota
+	// The catalog's leader exports the codes that need the reports of all nodes.
+	surveyed
+)
+
+var codes []*Code
+
+func define(name, severity string, scope scope, manual, remedy string) *Code {
+	c := &Code{name, severity, scope, manual, remedy}
+	codes = append(codes, c)
+	return c
+}
+
+// Nodes.
+var (
+	StatusIncomplete    = define("status_incomplete", warning, local, "troubleshooting.md#nodes", "Read the node's log, and check again.")
+	NodeNotJoined       = define("node_not_joined", critical, local, "troubleshooting.md#nodes", "Start the missing nodes, and check --seeds and the network.")
+	NodeUnreachable     = define("node_unreachable", critical, surveyed, "troubleshooting.md#nodes", "Start the node, repair its network or replace it. Stop no other node meanwhile.")
+	LinkDown            = define("link_down", warning, local, "troubleshooting.md#broken-links", "Check the routes, firewalls and MTU between the two ends.")
+	NodeNotReady        = define("node_not_ready", warning, local, "troubleshooting.md#roundtablenodenotready", "Wait if the node is catching up. Otherwise read its log.")
+	NodeOverloaded      = define("node_overloaded", warning, local, "overload.md", "Reduce the load, or add that resource.")
+	DiskFull            = define("disk_full", critical, local, "troubleshooting.md#roundtabledisknearlyfull", "Add disk space, purge streams, or delete items or tables.")
+	DiskLow             = define("disk_low", warning, local, "troubleshooting.md#roundtabledisknearlyfull", "Add disk space before writes are refused.")
+	DiskFilling         = define("disk_filling", notice, local, "troubleshooting.md#roundtabledisknearlyfull", "Plan for more disk space.")
+	DiskSlow            = define("disk_slow", warning, local, "data-integrity.md#slow-disks", "Check or replace the disk.")
+	ClockWrong          = define("clock_wrong", warning, local, "troubleshooting.md#roundtableclockwrong", "Fix NTP on that machine.")
+	CertificateInvalid  = define("certificate_invalid", critical, local, "encryption.md#certificate-problems", "Correct the certificate files. Restart no node until then.")
+	CertificateWarning  = define("certificate_warning", notice, local, "encryption.md#certificate-problems", "Check the certificate, and renew it with roundtable cert --renew.")
+	TLSDisabled         = define("tls_disabled", notice, local, "encryption.md#tls", "Give the node a certificate: see roundtable cert --help.")
+	VersionHeld         = define("version_held", notice, local, "upgrades.md#cluster-version-and-rollback", "Upgrade the nodes, then run roundtable upgrade finalize.")
+	UpgradeNotFinalized = define("upgrade_not_finalized", notice, local, "troubleshooting.md#roundtableupgradenotfinalized", "Upgrade all nodes and run roundtable upgrade finalize, or roll back.")
+	UpgradeIncomplete   = define("upgrade_incomplete", notice, surveyed, "upgrades.md#rolling-upgrade", "Upgrade the remaining nodes.")
+	MetricHistoryBehind = define("metric_history_behind", notice, local, "troubleshooting.md#roundtablemetrichistorybehind", "Restore the quorum of the system table, or free space on its nodes.")
+)
+
+// Partitions and indexes.
+var (
+	NoLeader                 = define("no_leader", critical, local, "troubleshooting.md#roundtablepartitionswithoutleader", "Start the nodes that are down, and check the network between the nodes.")
+	SinglePointOfFailure     = define("single_point_of_failure", critical, surveyed, "troubleshooting.md#roundtablesinglepointoffailure", "Keep the named nodes or zones running until redundancy is restored.")
+	UnderReplicated          = define("under_replicated", warning, surveyed, "troubleshooting.md#roundtablepartitionsunderreplicated", "Start the missing nodes, or wait until the peers are rebuilt.")
+	Misplaced                = define("misplaced", warning, surveyed, "troubleshooting.md#roundtablepartitionsmisplaced", "Give every zone a running node with free space.")
+	StrongTableMisplaced     = define("strong_table_misplaced", warning, local, "troubleshooting.md#roundtablestrongtablemisplaced", "Bring all three regions up, and finish their upgrades.")
+	RedundancyUnknown        = define("redundancy_unknown", warning, surveyed, "troubleshooting.md#roundtableredundancyunknown", "Check again. If it lasts, check the leaders of these partitions.")
+	PeerMoveWaiting          = define("peer_move_waiting", notice, local, "monitoring.md#redundancy", "Add a node or free space, as the reason suggests.")
+	PartitionLimit           = define("partition_limit", warning, local, "sizing.md#partitions-per-node", "Raise --memory-mb, add nodes or delete tables.")
+	SplitStuck               = define("split_stuck", warning, local, "troubleshooting.md#roundtablesplitstuck", "Start the partition's nodes, and read the log of its leader.")
+	PartitionOversized       = define("partition_oversized", notice, local, "troubleshooting.md#roundtablepartitionoversized", "If it lasts, remove what the split is waiting for.")
+	HotKey                   = define("hot_key", notice, local, "hot-keys.md#watch-a-table", "Find the key with roundtable top. Splits cannot spread its load.")
+	RepairBlocked            = define("repair_blocked", critical, local, "data-integrity.md#when-a-repair-is-blocked", "Repair the node as the manual describes.")
+	DataDamaged              = define("data_damaged", warning, local, "data-integrity.md#repair", "Wait for the repair, and check the machine's disk and memory.")
+	DataRepaired             = define("data_repaired", notice, local, "data-integrity.md#repair", "Check the machine's disk and memory.")
+	IntegrityCheckOverdue    = define("integrity_check_overdue", warning, local, "troubleshooting.md#roundtableintegritycheckoverdue", "Fix the cause, then run roundtable verify.")
+	IntegrityCheckIncomplete = define("integrity_check_incomplete", notice, local, "data-integrity.md#checks", "Fix the cause, then run roundtable verify.")
+	IndexRebuilding          = define("index_rebuilding", warning, local, "partitioned-indexes.md#failures", "Wait for the rebuild.")
+	IndexBehind              = define("index_behind", warning, local, "partitioned-indexes.md#monitor", "Check the leaders and the load of the index's partitions.")
+	IndexFanOut              = define("index_fan_out", notice, local, "partitioned-indexes.md#turn-them-on", "If the GSIs may lag, as on AWS, run all nodes with --partitioned-indexes, or tag the table.")
+	VectorIndexStale         = define("vector_index_stale", warning, local, "troubleshooting.md#roundtablevectorindexstale", "If the lag keeps growing, write more slowly or add nodes.")
+	VectorIndexUndercached   = define("vector_index_undercached", warning, local, "troubleshooting.md#roundtablevectorindexundercached", "Raise --memory-mb.")
+)
+
+// Other regions.
+var (
+	RegionUnreachable      = define("region_unreachable", critical, surveyed, "troubleshooting.md#roundtableregionunreachable", "Check that region and the network to it. Changes are kept until it is back.")
+	ClaimantRefused        = define("claimant_refused", warning, local, "troubleshooting.md#roundtableclaimantrefused", "Stop or detach the node if it is a copy. Otherwise correct the link's addresses.")
+	ReplicationLag         = define("replication_lag", warning, local, "troubleshooting.md#roundtablereplicationlag", "Check the link's bandwidth, and the other region's leaders and clocks.")
+	ReplicationPaused      = define("replication_paused", warning, local, "global-tables.md#pause-replication", "Run roundtable replication resume. The replicas diverge until then.")
+	ReplicaStale           = define("replica_stale", warning, surveyed, "failover.md#unplanned-failover", "Check the other region's replication. If that region is lost, fail over.")
+	ReplicaDelayed         = define("replica_delayed", notice, surveyed, "failover.md#watermarks", "Wait for the other region to report.")
+	ReplicaBackfilling     = define("replica_backfilling", warning, local, "failover.md#watermarks", "Wait for the backfill before you fail over to that replica.")
+	ReplicaDisabled        = define("replica_disabled", critical, local, "troubleshooting.md#replication", "Link the region again, or delete the replica.")
+	TableDiverged          = define("table_diverged", critical, local, "disaster-recovery.md#a-table-that-no-longer-replicates", "Compare the tables, then keep one of them or remove the tag.")
+	ItemsRestored          = define("items_restored", notice, local, "troubleshooting.md#roundtableitemsgivenback", "Check this region's disks. The log gives the time and the table.")
+	ConflictRecordsDropped = define("conflict_records_dropped", notice, local, "troubleshooting.md#roundtableconflictrecordsdropped", "Raise the limit of the conflict log.")
+	Evacuated              = define("evacuated", warning, local, "failover.md#planned-failover", "Run roundtable region evacuate to confirm that other regions have its writes, or roundtable region resume to end it.")
+	RegionClocksDisagree   = define("region_clocks_disagree", warning, local, "troubleshooting.md#roundtableregionclocksdisagree", "Fix NTP in both regions.")
+	TTLSuspended           = define("ttl_suspended", warning, local, "troubleshooting.md#roundtablettlsuspended", "Fix NTP, or the links to the other regions.")
+	FutureVersions         = define("future_versions", critical, local, "troubleshooting.md#roundtablefutureversions", "Correct the clocks, then run roundtable replication reset-versions on each table.")
+	TableMoveStalled       = define("table_move_stalled", warning, local, "strong-tables.md#delete-replicas", "Keep the other regions running until the move has finished.")
+	ConversionRolledBack   = define("conversion_rolled_back", notice, local, "strong-tables.md#create", "Fix the cause, and convert the table again.")
+)
+
+// Backups, jobs and destinations.
+var (
+	ObjectStoreFailing       = define("object_store_failing", warning, local, "troubleshooting.md#roundtableobjectstorefailing", "Repair the store, or the node's access to it.")
+	ObjectStoreMissing       = define("object_store_missing", warning, surveyed, "object-store.md", "Set --object-store on every node.")
+	BackupUnusable           = define("backup_unusable", critical, local, "disaster-recovery.md#damaged-backups", "Put the lost objects back, or take a new backup and delete the damaged one.")
+	ArchiveIncomplete        = define("archive_incomplete", notice, local, "backups.md#verification", "Put the lost objects back if you need the times that depend on them.")
+	BackupMaintenanceFailing = define("backup_maintenance_failing", warning, local, "troubleshooting.md#roundtablearchivemaintenancefailing", "Check that the nodes may list, read and delete objects.")
+	ResourceBackupFailing    = define("resource_backup_failing", warning, local, "troubleshooting.md#roundtableresourcebackupfailing", "Read the log of the catalog's leader.")
+	PITRBehind               = define("pitr_behind", critical, local, "troubleshooting.md#roundtablepitrbehind", "Fix the cause before the backlog overflows. It is usually the object store.")
+	PITRUnreported           = define("pitr_unreported", warning, surveyed, "monitoring.md#backups-and-jobs", "Check again once the catalog has a leader.")
+	PITRInterrupted          = define("pitr_interrupted", critical, local, "troubleshooting.md#roundtablepitrgap", "Keep the object store available until a new snapshot is complete.")
+	PITRGap                  = define("pitr_gap", notice, local, "troubleshooting.md#roundtablepitrgap", "Restore to a time before or after the gap.")
+	JobRetrying              = define("job_retrying", warning, local, "troubleshooting.md#roundtablejobstuck", "Run roundtable jobs for the error.")
+	JobFailed                = define("job_failed", notice, local, "troubleshooting.md#roundtablejobfailed", "Run roundtable jobs for the error, fix its cause and repeat the request.")
+	DestinationFailing       = define("destination_failing", warning, local, "troubleshooting.md#streams-and-destinations", "Read the nodes' logs for the error.")
+	DestinationBehind        = define("destination_behind", warning, local, "troubleshooting.md#streams-and-destinations", "Check the destination's capacity, and the nodes' logs.")
+	IntegrationLoading       = define("integration_loading", warning, local, "zero-etl.md#failures", "Wait for the load.")
+	TriggerNearLimit         = define("trigger_near_limit", warning, local, "troubleshooting.md#roundtabletriggernearlimit", "Fix, enable or delete the trigger. Records are dropped at 1 GiB.")
+)

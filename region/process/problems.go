@@ -1,0 +1,136 @@
+package process
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/hosted"
+	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/region/internal/feature/nodemetrics"
+	"github.com/roundtabledb/roundtable/region/internal/problem"
+	"github.com/roundtabledb/roundtable/region/internal/service"
+)
+
+// Problem is an entry in a region's list of problems. See docs/problems.md.
+type Problem = problem.Problem
+
+type subject = problem.Subject
+
+// FindProblems applies the rules of this release to a status. It is for the status of an older node,
+// whose Problems is nil.
+func FindProblems(s Status, now time.Time) []Problem { return findProblems(&s, nil, now) }
+
+// rules decides what is wrong with a region. It reads nothing but a status.
+type rules struct {
+	problem.List
+	s   *Status
+	now time.Time
+	// silent has the problem that explains why a node did not answer, and lost that of each unreachable region.
+	silent map[cluster.NodeID]*problem.Entry
+	lost   map[string]*problem.Entry
+	// links has the problem that names or explains each broken link.
+	links map[linkEnds]*problem.Entry
+}
+
+// findProblems also takes the problems that the nodes have reported themselves.
+func findProblems(s *Status, reported []Problem, now time.Time) []Problem {
+	r := rules{s: s, now: now, silent: map[cluster.NodeID]*problem.Entry{}, lost: map[string]*problem.Entry{}, links: map[linkEnds]*problem.Entry{}}
+	var joining *problem.Entry
+	if s.Waiting != "" {
+		joining = r.Add(problem.NodeNotJoined, subject{Node: s.Node}, "node %s has not joined its region", s.Node).Detail(s.Waiting)
+	}
+	clusters := append([]hosted.Status{{Name: s.Region, Nodes: s.Nodes, ClusterVersion: s.ClusterVersion, Redundancy: s.Redundancy}}, s.StrongClusters...)
+	r.checkRegionLinks(joining)
+	for _, c := range clusters {
+		r.checkNodeLinks(c)
+		r.checkReachability(c, joining)
+		r.checkLeaders(c, joining)
+		r.checkRedundancy(c, joining)
+		r.checkVersions(c)
+		for _, n := range c.Nodes {
+			r.checkNode(n)
+			r.checkIntegrity(n)
+		}
+	}
+	r.checkTLS()
+	r.checkReplication()
+	r.checkWatermarks()
+	r.checkClocks()
+	r.checkTables()
+	r.checkSplits()
+	r.checkIndexes()
+	r.checkBackups()
+	r.checkPITR()
+	r.checkDeliveries()
+	for _, p := range reported {
+		r.Merge(p)
+	}
+	return r.Problems()
+}
+
+// reportedProblems returns what the features of each node have found, and names the reports that are incomplete.
+func reportedProblems(nodes []node.NodeStatus, reports map[cluster.NodeID]report) (all []Problem) {
+	var incomplete problem.List
+	for _, n := range nodes {
+		r, ok := reports[n.ID]
+		if n.Reachable && (!ok || r.Incomplete) {
+			incomplete.Add(problem.StatusIncomplete, subject{Node: n.ID}, "the status of node %s is incomplete, so problems may be missing", n.ID)
+		}
+		all = append(all, r.Problems...)
+	}
+	return append(all, incomplete.Problems()...)
+}
+
+// scrapeProblems sends no requests of its own: it shares the surveys of the redundancy metrics.
+func (p *Process) scrapeProblems(ctx context.Context) problem.Scrape {
+	surveys := service.Use[*nodemetrics.Surveys](&p.env).Latest(ctx)
+	clusters := p.Clusters()
+	statuses := make([]hosted.Status, len(clusters))
+	for i, c := range clusters {
+		statuses[i] = hosted.Status{Name: c.Name(), Regions: c.Regions()}
+		if s, n := &statuses[i], c.Node(); n != nil {
+			s.Nodes, s.Misplaced, s.ClusterVersion = []node.NodeStatus{n.Status()}, n.Misplaced(), n.Level()
+			s.Redundancy = n.Redundancy(s.Nodes)
+		}
+	}
+	statuses[0].Nodes[0].PeerLimit.Reached = p.node.BlockedByPeerLimit() // a node's own report lacks its limit
+	scrape := problem.Scrape{Region: p.node.Region(), Own: p.assembleStatus(clusters, statuses).Problems}
+	for i := range statuses {
+		if survey, ok := surveys[statuses[i].Name]; ok {
+			statuses[i].Nodes, statuses[i].Redundancy = survey.Nodes, survey.Redundancy
+			scrape.Clusters = append(scrape.Clusters, statuses[i].Name)
+		}
+	}
+	if len(scrape.Clusters) > 0 {
+		scrape.Surveyed = p.assembleStatus(clusters, statuses).Problems
+	}
+	return scrape
+}
+
+func plural(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
+
+// abridge joins the first few of total names.
+func abridge(names []string, total int) string {
+	shown := min(len(names), 5)
+	if total > shown && shown > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), total-shown)
+	}
+	return strings.Join(names[:shown], ", ")
+}
+
+func timestamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+
+func clockOffset(ahead time.Duration) string {
+	if ahead < 0 {
+		return (-ahead).String() + " behind"
+	}
+	return ahead.String() + " ahead"
+}

@@ -1,0 +1,129 @@
+package process
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/hosted"
+	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/region/internal/problem"
+)
+
+// regionOf returns the region of a node, or of a member of a multi-region cluster.
+func (r *rules) regionOf(id cluster.NodeID) string {
+	if at := strings.LastIndexByte(string(id), '@'); at >= 0 {
+		return string(id[at+1:])
+	}
+	return r.s.Region
+}
+
+// linkEnds names a link by two nodes in order, or by a node and a region.
+type linkEnds struct {
+	node, other cluster.NodeID
+	region      string
+}
+
+func (r *rules) endsOf(a, b cluster.NodeID) linkEnds {
+	a, b = r.hostOf(a), r.hostOf(b)
+	return linkEnds{node: min(a, b), other: max(a, b)}
+}
+
+func (r *rules) checkRegionLinks(joining *problem.Entry) {
+	for _, remote := range r.s.Replication {
+		region, answered, named := remote.Region, 0, 0
+		if remote.Linked == 0 {
+			backlog := plural(int(remote.Pending), "pending change")
+			if len(remote.Uncounted) > 0 {
+				backlog = "an unknown number of pending changes"
+			}
+			r.lost[region] = r.Add(problem.RegionUnreachable, subject{RemoteRegion: region}, "region %s is unreachable from %s", region, r.s.Region).
+				Detail(strings.TrimSuffix(backlog+"; "+remote.LinkProblem, "; ")).EffectOf(joining)
+		}
+		for _, n := range r.s.Nodes {
+			if n.Reachable {
+				answered++
+			}
+			if i := slices.IndexFunc(n.BrokenLinks, func(l node.BrokenLink) bool { return l.Region == region && l.Partial }); i >= 0 {
+				named++
+				r.links[linkEnds{node: n.ID, region: region}] = r.Add(problem.LinkDown, subject{Node: n.ID, RemoteRegion: region},
+					"the link between node %s and region %s is down", n.ID, region).Detail("since " + timestamp(n.BrokenLinks[i].Since)).EffectOf(r.lost[region])
+			}
+		}
+		if remote.Linked > 0 && remote.Linked+named < answered { // older releases do not report their broken links
+			r.Add(problem.LinkDown, subject{RemoteRegion: region}, "only %d of %d nodes are linked to %s", remote.Linked, answered, region).Detail(remote.LinkProblem)
+		}
+	}
+}
+
+// regionLinkProblem returns the problem that keeps a node of this region from another node's region, or nil.
+func (r *rules) regionLinkProblem(from, to cluster.NodeID) *problem.Entry {
+	if r.regionOf(from) != r.s.Region {
+		return nil
+	}
+	return cmp.Or(r.lost[r.regionOf(to)], r.links[linkEnds{node: r.hostOf(from), region: r.regionOf(to)}])
+}
+
+// checkNodeLinks reports the broken links between running nodes. Those between the same two regions are one problem.
+func (r *rules) checkNodeLinks(c hosted.Status) {
+	var groups [][]node.BrokenLink
+	byRegions := map[[2]string]int{}
+	for _, n := range c.Nodes {
+		for _, l := range n.BrokenLinks {
+			ends, from, to := r.endsOf(l.From, l.To), r.regionOf(l.From), r.regionOf(l.To)
+			if _, seen := r.links[ends]; seen || l.To == "" || !l.Partial {
+				continue
+			}
+			if r.links[ends] = cmp.Or(r.regionLinkProblem(l.From, l.To), r.regionLinkProblem(l.To, l.From)); r.links[ends] != nil {
+				continue
+			}
+			regions := [2]string{min(from, to), max(from, to)}
+			if i, ok := byRegions[regions]; ok && from != to {
+				groups[i] = append(groups[i], l)
+			} else {
+				byRegions[regions], groups = len(groups), append(groups, []node.BrokenLink{l})
+			}
+		}
+	}
+	for _, links := range groups {
+		found := r.addLinks(links)
+		for _, l := range links {
+			r.links[r.endsOf(l.From, l.To)] = found
+		}
+	}
+}
+
+func (r *rules) addLinks(links []node.BrokenLink) *problem.Entry {
+	from, to := r.hostOf(links[0].From), r.hostOf(links[0].To)
+	if len(links) == 1 {
+		return r.Add(problem.LinkDown, subject{Node: from, RemoteNode: to}, "the link between nodes %s and %s is down", from, to).Detail("since " + timestamp(links[0].Since))
+	}
+	if r.regionOf(to) == r.s.Region {
+		from, to = to, from
+	}
+	var names []string
+	for _, l := range links {
+		names = append(names, fmt.Sprintf("%s to %s", l.From, l.To))
+	}
+	return r.Add(problem.LinkDown, subject{RemoteRegion: r.regionOf(to)}, "%d links between regions %s and %s are down", len(links), r.regionOf(from), r.regionOf(to)).
+		Detail(abridge(names, len(names)))
+}
+
+// checkReachability finds one cause for each node that did not answer.
+func (r *rules) checkReachability(c hosted.Status, joining *problem.Entry) {
+	for _, n := range c.Nodes {
+		if n.Reachable || n.Leaving != "" && n.Assigned == 0 {
+			continue
+		}
+		cause := cmp.Or(r.silent[r.hostOf(n.ID)], r.regionLinkProblem(r.s.Node, n.ID))
+		if link := r.links[r.endsOf(r.s.Node, n.ID)]; cause == nil && link != nil {
+			cause = r.Add(problem.StatusIncomplete, subject{Node: n.ID}, "the status of node %s is missing: ask another node", n.ID).EffectOf(link)
+		} else if cause == nil {
+			cause = r.Add(problem.NodeUnreachable, subject{Node: n.ID, Cluster: c.Name}, "node %s is unreachable", n.ID).
+				Detail("it does not answer at " + n.Address).EffectOf(joining)
+		}
+		r.silent[n.ID] = cause
+	}
+}
