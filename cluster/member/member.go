@@ -245,6 +245,19 @@ func (m *Members) Nodes() []Meta {
 	return nodes
 }
 
+// Addresses returns the gossip addresses of the other live nodes, in order.
+func (m *Members) Addresses() (all []string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, s := range m.mu.alive {
+		if s.meta.NodeID != m.options.Self.NodeID {
+			all = append(all, s.addr)
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
 // Runs reports whether a node is believed alive on a disk. Stranger may ask it.
 func (m *Members) Runs(id cluster.NodeID, store string) bool {
 	m.mu.Lock()

@@ -257,3 +257,26 @@ func TestRestartsOfACopyDoNotHideThatItIsOutdated(t *testing.T) {
 		}
 	}
 }
+
+func TestSeedlessNodeRejoinsAtANewAddressButItsCopyDoesNot(t *testing.T) {
+	if len(datadir.Fingerprints(os.DirFS("/"), t.TempDir())) == 0 {
+		t.Skip("this system cannot tell a directory from its copy")
+	}
+	withOutdatedCopy(t, func(r *region, _ string) {
+		r.stop("c")
+		original := r.dirs["c"]
+		r.configure = func(c *node.Config) { c.Host, c.Gossip.Seeds = "host", nil }
+		r.dirs["c"] = r.copyDirOf("c")
+		for _, r.places["c"] = range []string{"x", "y"} { // a second start must not trust the first
+			r.start(3, "c")
+			time.Sleep(10 * time.Second)
+			if address, _ := r.nodes["a"].AddressOf("c"); address != "c:7000" {
+				r.t.Errorf("the copy has joined at %s", address)
+			}
+			r.stop("c")
+		}
+		r.dirs["c"], r.places["c"] = original, "z"
+		r.start(3, "c")
+		r.put("c", "orders", "other", "after the move")
+	})
+}

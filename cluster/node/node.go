@@ -402,8 +402,8 @@ func (n *Node) start(ctx context.Context) error {
 		return err
 	}
 	if !registered {
-		n.task(func(ctx context.Context) { n.joiner.RegisterLate(ctx, n.copyGuard.Accept) })
-	} else if err := n.copyGuard.Accept(); err != nil {
+		n.task(func(ctx context.Context) { n.joiner.RegisterLate(ctx, n.acceptDirectory) })
+	} else if err := n.acceptDirectory(); err != nil {
 		return err
 	}
 	n.task(n.reconciler.Run)
@@ -443,7 +443,7 @@ func (n *Node) gossip() member.Options {
 		},
 		Region:        n.config.Region,
 		Stranger:      n.gate.AdmitGossip,
-		Seeds:         n.config.Gossip.Seeds,
+		Seeds:         n.seeds(),
 		BindAddr:      n.config.Gossip.Bind,
 		AdvertiseAddr: n.config.Gossip.Advertise,
 		SecretKey:     n.config.Gossip.Key,

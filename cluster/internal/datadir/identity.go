@@ -84,6 +84,8 @@ type Record struct {
 	Catalog []cluster.PeerID `json:"catalog,omitempty"`
 	// Addresses lets nodes find each other without gossip after all have restarted.
 	Addresses map[cluster.NodeID]string `json:"addresses,omitempty"`
+	// Seeds let a node without configured seeds rejoin at a new address.
+	Seeds Seeds `json:"seeds,omitzero"`
 	// Location is where the directory was when it last counted as the node's.
 	Location Location `json:"location,omitzero"`
 	// MovedAfter is the last Boot at that location, once the directory has been opened at another.

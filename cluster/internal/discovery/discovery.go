@@ -48,7 +48,7 @@ type Directory struct {
 func New(o Options) *Directory {
 	dir := &Directory{opts: o}
 	if previous := dir.MovedFrom(); previous != "" && len(o.Identity.Read().Addresses) > 1 {
-		o.Logger.Warn("this data directory was used at another address, so the node finds others only through --seeds; if it is a copy, stop it and run roundtable detach", "address", previous)
+		o.Logger.Warn("this data directory was used at another address, so the node finds others only through --seeds, unless it has none and is still on the same machine; if it is a copy, stop it and run roundtable detach", "address", previous)
 	}
 	return dir
 }
