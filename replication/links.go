@@ -171,6 +171,7 @@ func (s *linkSet) dial(region string, addresses []string) (*link.Link, error) {
 		Addresses: addresses,
 		Registry:  registryOf(c),
 		Members:   c.members(),
+		Inbound:   slices.Contains(c.InboundRemotes, region),
 		Dial:      func(ctx context.Context, address string) (net.Conn, error) { return s.connect(ctx, region, address) },
 		Throttle:  s.throttle(region),
 		Lanes:     c.Lanes,

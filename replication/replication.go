@@ -81,6 +81,8 @@ type Config struct {
 	Catalog *catalog.Catalog
 	// Remotes is the addresses of nodes in each other region. The links in the catalog override it.
 	Remotes map[string][]string
+	// InboundRemotes names the linked regions that may send although this node cannot reach them.
+	InboundRemotes []string
 	// Buckets enforces the links' bandwidth caps across the region. Without it there are no caps.
 	Buckets *quota.Limiter
 	// Dial opens a connection to an address in a region. Default: TCP.

@@ -9,6 +9,8 @@ import (
 	"net"
 	"os"
 	"os/signal"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -47,6 +49,7 @@ type serveSettings struct {
 	seeds                         []string
 	expect                        int
 	remotes, consoleURLs          []string
+	inboundRemotes                []string
 	admissionControl              bool
 	metricHistory                 bool
 	partitionedIndexes            bool
@@ -167,6 +170,7 @@ func (s *serveSettings) flags(cmd *cobra.Command) {
 	f.StringSliceVar(&s.seeds, "seeds", nil, "gossip addresses of other nodes of the region")
 	f.IntVar(&s.expect, "expect", 0, "number of nodes needed to bootstrap the region (default: 1 without seeds, 3 with seeds)")
 	f.BoolVar(&s.noBootstrap, "no-bootstrap", false, "never start a new region, but wait for the one at --seeds; for nodes that are added later")
+	f.StringSliceVar(&s.inboundRemotes, "inbound-remotes", nil, "linked regions that can only dial out: accept their writes without calling back, which weakens the check for copies")
 	f.StringArrayVar(&s.remotes, "remotes", nil, "peer address of a node in another region, as region=host:port (repeatable); \"roundtable region\" overrides it")
 	f.BoolVar(&s.holdVersion, "hold-version", false, "after an upgrade, keep the cluster version until \"roundtable upgrade finalize\", so that a rollback stays possible")
 	f.StringVar(&s.credentials, "credentials", "", "file with access keys in the format of ~/.aws/credentials, or with users and IAM policies in JSON")
@@ -368,6 +372,8 @@ func (s *serveSettings) validate() error {
 		return errors.New("a node needs --node-id, --region and --data-dir; see roundtable serve --help")
 	case s.credentials == "" && !s.anyCredentials:
 		return errors.New("no credentials configured: set --credentials to a file of access keys, or --any-credentials to disable authentication")
+	case slices.ContainsFunc(s.inboundRemotes, func(r string) bool { return r == "" || r == s.region || strings.ContainsAny(r, "=: ") }):
+		return errors.New("--inbound-remotes takes only the names of other regions, without addresses")
 	case s.slowRequest < 0:
 		return errors.New("--slow-request-threshold must not be negative; 0 disables the log")
 	}
@@ -398,8 +404,8 @@ func (s *serveSettings) config(logger *slog.Logger) (process.Config, error) {
 	tuning := s.group
 	tuning.HibernateAfter = cmp.Or(s.hibernateAfter, -1)
 	c = process.Config{
-		Cluster:       s.cluster,
-		Remotes:       regions,
+		Cluster: s.cluster,
+		Remotes: regions, InboundRemotes: s.inboundRemotes,
 		MaxSkew:       s.maxSkew,
 		Credentials:   s.credentials,
 		AuditLog:      s.auditLog,

@@ -32,6 +32,8 @@ type rivals struct {
 	unreachable atomic.Bool
 	// redirected makes new connections to eu reach the rival, as a load balancer might.
 	redirected atomic.Bool
+	// inbound is the InboundRemotes of the nodes that start from now on.
+	inbound []string
 }
 
 func withRival(t *testing.T, others map[string][]string, test func(*rivals)) {
@@ -56,6 +58,7 @@ func (r *rivals) configure(c *process.Config) {
 	}
 	delete(c.Remotes, "rival")
 	delete(c.Remotes, c.Node.Region)
+	c.InboundRemotes = r.inbound
 	dial := c.DialRemote
 	c.ObjectStore, c.CompareEvery = objstore.Config{}, -1
 	c.DialRemote = func(ctx context.Context, region, address string) (net.Conn, error) {

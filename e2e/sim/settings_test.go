@@ -12,7 +12,7 @@ var unsetSettings = map[string]string{
 	"serve's default has the same effect": `MaxSkew CompareEvery IdleTimeout Node.AutoSplit Node.Throttling Node.ReplaceAfter Node.Leaders Node.Group
 		Node.CheckpointEvery Node.SnapshotBandwidth Node.Integrity Node.Clock Node.LogBudgetBytes Node.Address`,
 	"init does not set it": `ObjectStore Destinations Routing RoutingListen OperationsOnAPI RemoteOperators ConsoleRouting ConsoleURLs InPlaceOfLocal
-		Profile Prompt IndexDelay PretendKeys Node.InMemory Node.SearchAwaitsWrites Node.HoldTable Node.Level Node.HoldVersion Node.Faults`,
+		InboundRemotes Profile Prompt IndexDelay PretendKeys Node.InMemory Node.SearchAwaitsWrites Node.HoldTable Node.Level Node.HoldVersion Node.Faults`,
 	"it is set when a node opens": `API Node.Listener Node.Cluster Node.Lent Node.ServerOptions Node.JoinOnly Node.Requests Node.RequestTime
 		Node.BackgroundBudget Node.Home Node.Passed Node.ServingMemory Node.Expired Node.Hooks Node.Tracer Node.Logger`,
 	"only a bug report shows it":            `Settings SecretSettings`,

@@ -30,6 +30,8 @@ type Config struct {
 	Cluster string
 	// Remotes is addresses of nodes in each other region. The links in the catalog override it.
 	Remotes map[string][]string
+	// InboundRemotes names the linked regions that may send although this node cannot reach them.
+	InboundRemotes []string
 	// DialRemote opens connections to them; the default dials TCP.
 	DialRemote func(ctx context.Context, region, address string) (net.Conn, error)
 	// MaxSkew is how far clocks of other regions may be ahead of this node's.

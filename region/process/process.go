@@ -132,7 +132,7 @@ func (p *Process) open() error {
 		Cluster: p.regional,
 		Self:    link.Identity{Region: p.node.Region(), Cluster: p.config.Cluster, Node: string(p.node.ID())},
 		Catalog: p.node.Catalog(),
-		Remotes: p.config.Remotes,
+		Remotes: p.config.Remotes, InboundRemotes: p.config.InboundRemotes,
 		Buckets: p.buckets,
 		Dial:    p.config.DialRemote,
 		Peers:   p.config.Node.Peers,

@@ -51,8 +51,10 @@ type ruling struct {
 	claim
 	// confirmed is false if the claim was accepted because nodes of an earlier release cannot check it.
 	confirmed bool
-	err       error
-	at        time.Time
+	// inbound says that no address has answered, and that the operator allows that.
+	inbound bool
+	err     error
+	at      time.Time
 }
 
 type claimCheck struct {
@@ -75,7 +77,9 @@ type claims struct {
 	checks   map[claim]*claimCheck
 	refusals map[claim]refusal
 	// streams counts the open ones from the known cluster.
-	streams int
+	streams map[claim]int
+	// copies has the processes that stay refused while no address answers.
+	copies map[claim]bool
 }
 
 func (c *claims) acceptLocked(r ruling) {
@@ -109,13 +113,17 @@ func (l *Link) meetDialed(ctx context.Context, peer Identity) error {
 func (l *Link) verify(ctx context.Context, c claim) ruling {
 	newcomer := l.isNewcomer(c)
 	connected := newcomer && l.connectedTo(l.options.Registry.Known(l.options.Remote))
+	reachable := l.options.Inbound && l.Up()
 	l.claims.Lock()
 	defer l.claims.Unlock()
 	r, ok := l.claims.accepted[c.node]
-	if newcomer || !ok || r.claim != c {
+	if newcomer || !ok || r.claim != c || r.inbound && reachable {
 		r = l.awaitCheckLocked(ctx, c)
 	}
-	if r.err == nil && newcomer && (connected || l.claims.streams > 0) { // a load balancer may hide it from the lookup
+	if r.err == nil && r.inbound {
+		r.err = l.checkInboundLocked(c)
+	}
+	if r.err == nil && newcomer && (connected || len(l.claims.streams) > 0) { // a load balancer may hide it from the lookup
 		r.err = l.errIncumbent(c)
 	}
 	return r
@@ -127,10 +135,12 @@ func (l *Link) connectedTo(regionID string) bool {
 	return slices.ContainsFunc(l.mu.sessions, func(s *session) bool { return s.peer.RegionID == regionID })
 }
 
-func (c *claims) addStreams(n int) {
+func (c *claims) addStreams(of claim, n int) {
 	c.Lock()
 	defer c.Unlock()
-	c.streams += n
+	if c.streams[of] += n; c.streams[of] == 0 {
+		delete(c.streams, of)
+	}
 }
 
 // forgetUnconfirmed has a claim checked again, because the nodes that could not may have been upgraded.
@@ -161,11 +171,17 @@ func (l *Link) awaitCheckLocked(ctx context.Context, c claim) ruling {
 		l.done.Go(func() {
 			r := l.checkClaim(c)
 			newcomer := l.isNewcomer(c)
-			if r.confirmed && !newcomer {
+			if r.confirmed && !r.inbound && !newcomer {
 				l.disconnectPredecessor(c)
 			}
 			l.claims.Lock()
 			defer l.claims.Unlock()
+			switch {
+			case r.inbound:
+				r.err = l.checkInboundLocked(c)
+			case storage.KindOf(r.err) == storage.Validation && !newcomer:
+				l.claims.markCopyLocked(c)
+			}
 			if r.claim, r.at = c, time.Now(); r.err == nil && !newcomer {
 				l.claims.acceptLocked(r)
 			}
@@ -211,6 +227,8 @@ func (l *Link) checkClaim(c claim) ruling {
 	case denied:
 		return ruling{err: storage.Validationf(`another cluster answers at the addresses that %[1]s has for %[2]s. `+
 			`Stop this one, or if the region has moved, run "roundtable region link %[2]s HOST:PORT..." in %[1]s`, l.options.Self.Region, l.options.Remote)}
+	case l.options.Inbound && unknown == "" && l.ctx.Err() == nil:
+		return ruling{confirmed: true, inbound: true}
 	}
 	return ruling{err: l.errUnconfirmed(c, cmp.Or(unknown, failure))}
 }

@@ -107,6 +107,8 @@ type Options struct {
 	Registry Registry
 	// Members, with Self.Process, makes regions check each other's processes. Default: they do not.
 	Members Members
+	// Inbound accepts the known cluster's processes unconfirmed while none of the addresses answers.
+	Inbound bool
 	// Dial opens a connection to an address.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 	// Lanes is how many connections the link keeps. They share the addresses
@@ -223,6 +225,7 @@ func Open(o Options) (*Link, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	l.ctx, l.cancel = ctx, cancel
 	l.claims.accepted, l.claims.checks, l.claims.refusals = map[string]ruling{}, map[claim]*claimCheck{}, map[claim]refusal{}
+	l.claims.streams, l.claims.copies = map[claim]int{}, map[claim]bool{}
 	for i := range o.Lanes {
 		ln := &lane{link: l, index: i}
 		l.done.Go(func() { ln.run(ctx) })

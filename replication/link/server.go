@@ -283,8 +283,8 @@ func (v service) Ship(stream grpc.BidiStreamingServer[pb.ShipRequest, pb.ShipRep
 			s.leave(in)
 			return err
 		}
-		l.claims.addStreams(1)
-		defer l.claims.addStreams(-1)
+		l.claims.addStreams(claimOf(peer), 1)
+		defer l.claims.addStreams(claimOf(peer), -1)
 	}
 	// Recv returns when the stream breaks and not before, and a server breaks
 	// a stream by returning from here. So reading has a goroutine of its own,
