@@ -20,7 +20,7 @@ To create or restore a single backup, use the DynamoDB API.`,
   roundtable backup drill Orders
   roundtable backup restore`,
 	}
-	cmd.AddCommand(listBackupsCommand(), verifyBackupsCommand(), backupKeysCommand(), backupDrillCommand(), restoreRegionCommand())
+	cmd.AddCommand(listBackupsCommand(), verifyBackupsCommand(), backupKeysCommand(), backupDrillCommand(), restoreRegionCommand(), confirmMoveCommand())
 	return cmd
 }
 

@@ -30,6 +30,7 @@ type archiveRow struct {
 	Name         string       `json:"name,omitempty"`
 	ARN          string       `json:"arn,omitempty"`
 	Directory    string       `json:"directory"`
+	Move         string       `json:"move,omitempty"`
 	Earliest     time.Time    `json:"earliest,omitzero"`
 	Latest       time.Time    `json:"latest,omitzero"`
 	Expires      time.Time    `json:"expires,omitzero"`
@@ -72,7 +73,7 @@ func showArchiveTime(t time.Time) string {
 func newArchiveRow(e archive.Entry) *archiveRow {
 	m := e.Manifest
 	r := &archiveRow{Region: e.Dir.Region, RegionID: e.Dir.RegionID, TableID: e.Dir.TableID, Directory: e.Dir.String(), TableDeleted: e.Deleted, manifest: m}
-	if e.Err != nil {
+	if r.Move = e.Dir.Move(); e.Err != nil {
 		r.Problems = []string{e.Err.Error()}
 		return r
 	}
@@ -108,8 +109,12 @@ func archiveRows(ctx context.Context, a *archive.Archive, region, table string) 
 	if err != nil {
 		return nil, err
 	}
+	branches, err := a.BranchInventory(ctx, archive.Dir{Region: region})
+	if err != nil {
+		return nil, err
+	}
 	rows, names := []*archiveRow{}, map[string]string{}
-	for _, e := range entries {
+	for _, e := range append(entries, branches...) {
 		r := newArchiveRow(e)
 		rows, names[r.TableID] = append(rows, r), cmp.Or(r.Table, names[r.TableID])
 	}
@@ -155,6 +160,9 @@ func (r *archiveRow) listed() string {
 		notes = append(notes, "unreadable")
 	case r.Latest.IsZero():
 		notes = append(notes, "no snapshot yet")
+	}
+	if r.Move != "" {
+		notes = append(notes, "unconfirmed move")
 	}
 	if r.TableDeleted {
 		notes = append(notes, "table deleted")

@@ -73,6 +73,7 @@ to restore.`,
 	f.StringVar(&r.at, "time", "", "time to restore, as in 2026-03-01T14:30:00Z (default: the newest that the tables have in common)")
 	f.BoolVar(&r.AcceptInexact, "accept-inexact", false, "give a table that cannot reach --time, or whose newest state is damaged, an earlier state, or skip it")
 	f.StringVar(&r.Archive, "archive", "", "restore only this backup or PITR archive, of any region; see backup list")
+	f.StringVar(&r.Move, "move", "", `history to restore if the region had an unconfirmed move or a copy: the name of the move, or "none"`)
 	f.StringVar(&r.TargetTable, "target-table", "", "name of the table that --archive creates (default: the original's)")
 	f.BoolVar(&r.SkipResources, "skip-resources", false, "only list triggers, Kinesis destinations, integrations, auto scaling and Contributor Insights")
 	f.BoolVar(&r.Latest, "latest", false, "restore each table to its own latest time, which may split transactions")
@@ -92,6 +93,9 @@ func (r *regionRestore) run(cmd *cobra.Command, region regionrestore.Region) err
 	}
 	if r.Archive != "" && p.Archive == "" {
 		return errors.New("the node is too old for --archive: upgrade it")
+	}
+	if r.Move != p.Move {
+		return errors.New("the node is too old for --move: upgrade it")
 	}
 	if err = r.check(p); err != nil {
 		err = fmt.Errorf("nothing was changed: %w", err)

@@ -45,6 +45,9 @@ type Archive struct {
 	memoryBytes int64
 	pace        func(context.Context) error
 	onLoss      func(context.Context, Dir, string)
+	// moveOf and confirmed are nil without SetRegion.
+	moveOf    func(context.Context, Dir) (string, error)
+	confirmed func(context.Context) bool
 	// blockBytes and pageRefs are smaller in tests.
 	blockBytes, pageRefs int
 }
@@ -91,7 +94,12 @@ func (d Dir) String() string {
 }
 
 // in returns the prefix of the directory's objects in an area. The store rejects it if a field is empty.
-func (d Dir) in(area string) string { return area + d.String() + "/" }
+func (d Dir) in(area string) string {
+	if d.Move() != "" {
+		return d.inBranch(area)
+	}
+	return area + d.String() + "/"
+}
 
 // filter returns the prefix of all directories that share d's leading non-empty fields.
 func (d Dir) filter(area string) string {

@@ -19,9 +19,8 @@ func (a *Archive) WriteResolved(ctx context.Context, m *Manifest) error {
 	return err
 }
 
-// ReadManifest returns a directory's current manifest, or ErrNotFound. If that manifest is missing
-// or damaged it returns an *ObjectError, never an older version.
-func (a *Archive) ReadManifest(ctx context.Context, dir Dir) (*Manifest, error) {
+// readCurrent returns the current manifest of exactly this directory or branch.
+func (a *Archive) readCurrent(ctx context.Context, dir Dir) (*Manifest, error) {
 	// The heartbeat is read first, so it is either for this manifest or older.
 	var beat heartbeat
 	if err := a.getJSON(ctx, dir.heartbeat(), nil, &beat); Permanent(err) {

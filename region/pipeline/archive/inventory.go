@@ -76,7 +76,7 @@ func (a *Archive) inventory(ctx context.Context, filter Dir, trim func(*Manifest
 				e.Manifest, e.Err = a.readVersion(ctx, dir, dir.in(manifestArea)+newest[dir])
 			}
 			if amended[dir] || errors.Is(e.Err, ErrMissing) { // a writer may have replaced it
-				e.Manifest, e.Err = a.ReadManifest(ctx, dir)
+				e.Manifest, e.Err = a.readCurrent(ctx, dir)
 			}
 			if e.Err == nil {
 				trim(e.Manifest)

@@ -32,6 +32,8 @@ type archiveKey struct {
 	sealer  *seal.Sealer
 	wrapped []byte
 	checked time.Time
+	// created says that this process has generated the key.
+	created bool
 }
 
 func (key archiveKey) fresh() bool { return time.Since(key.checked) < keyCheckInterval }
@@ -85,7 +87,11 @@ func (k *keyring) current(ctx context.Context, region string) (key archiveKey, e
 		}
 	}
 	// Nodes that a rolling restart has not reached yet know only the older operator keys.
-	for _, operator := range k.keys {
+	operators := k.keys
+	if confirmed := k.archive.confirmed; len(operators) > 1 && !key.created && confirmed != nil && !confirmed(ctx) {
+		operators = operators[:1] // a key that a copy has added must not open the original's objects
+	}
+	for _, operator := range operators {
 		if err := k.wrap(ctx, key, operator); err != nil {
 			return key, err
 		}
@@ -109,7 +115,7 @@ func (k *keyring) findOrCreate(ctx context.Context, region string) (archiveKey, 
 		}
 	}
 	sealer, wrapped, err := seal.New(k.keys[0])
-	return archiveKey{id: prefix + uniqueName(), sealer: sealer, wrapped: wrapped}, err
+	return archiveKey{id: prefix + uniqueName(), sealer: sealer, wrapped: wrapped, created: true}, err
 }
 
 func (k *keyring) list(ctx context.Context, prefix string) (ids []string, err error) {

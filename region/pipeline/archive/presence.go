@@ -31,3 +31,21 @@ func (a *Archive) ReadPresence(ctx context.Context, region Dir) (counter int64, 
 func (a *Archive) DeletePresence(ctx context.Context, region Dir) error {
 	return a.store.Delete(ctx, region.presence())
 }
+
+func (d Dir) confirmation() string {
+	return presenceArea + escape(d.Region) + "/" + escape(d.RegionID) + "/confirmed"
+}
+
+// WriteConfirmation stores the number of the operator's latest confirmation, which earlier disks do not know.
+func (a *Archive) WriteConfirmation(ctx context.Context, region Dir, number int64) error {
+	_, err := a.putWith(ctx, archiveKey{}, region.confirmation(), strconv.AppendInt(nil, number, 10))
+	return err
+}
+
+// ReadConfirmation returns that number, or 0 if it is missing or damaged.
+func (a *Archive) ReadConfirmation(ctx context.Context, region Dir) (number int64, err error) {
+	if err = a.getJSON(ctx, region.confirmation(), nil, &number); Permanent(err) {
+		return 0, nil
+	}
+	return number, err
+}

@@ -92,7 +92,7 @@ func (a *Archive) RegionsWithResources(ctx context.Context, name string) (region
 
 // OutdatedBy reports whether m belongs to a PITR archive that has replaced the listed one of its table.
 func (r *Resources) OutdatedBy(m *Manifest) bool {
-	return m.Dir.Name > r.Tables[m.Dir.TableID].Archive && m.Resolved > r.Time
+	return m.Dir.Branch("").Name > r.Tables[m.Dir.TableID].Archive && m.Resolved > r.Time
 }
 
 // WriteResources replaces a region's list.

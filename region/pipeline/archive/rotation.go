@@ -134,6 +134,16 @@ const KeyUseWindow = 30 * time.Minute
 // checkUnused names the running regions whose newest key is operatorID. Regions of one name share
 // their archive keys, but each keeps rewriting its own list of resources, whose header names its key.
 func (a *Archive) checkUnused(ctx context.Context, region, operatorID string, lostIDs []string) error {
+	branches, err := a.Branches(ctx, Dir{Region: region})
+	if err != nil {
+		return err
+	}
+	for _, d := range branches {
+		if !slices.Contains(lostIDs, d.RegionID) { // its list of resources speaks for at most one of its copies
+			return fmt.Errorf("region %s with ID %s has moved or was copied, and may still need key %s: run roundtable backup confirm-move "+
+				"in the original and retry after a minute, or, if it is gone for good, pass --lost-region-id %[2]s", d.Region, d.RegionID, operatorID)
+		}
+	}
 	var users []error
 	for listed, err := range objstore.All(ctx, a.store, Dir{Region: region}.filter(resourceArea)) {
 		if err != nil {

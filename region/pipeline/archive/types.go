@@ -183,6 +183,9 @@ type Manifest struct {
 	Partitions []Partition `json:"partitions,omitempty"`
 	Gaps       []Gap       `json:"gaps,omitempty"`
 
+	// Moves is set in a branch. It lists the moves that have led to it, and ends with its own.
+	Moves []Move `json:"moves,omitempty"`
+
 	// WriterState is what the next writer needs to continue. Readers ignore it.
 	WriterState json.RawMessage `json:"writerState,omitempty"`
 

@@ -133,17 +133,17 @@ func (a *archiver) round(ctx context.Context, t *catalog.Table) error {
 			return err
 		}
 	}
-	if a.line == nil {
-		if err := a.takeOver(ctx, t); err != nil {
-			return err
-		}
-	}
-	if err := cmp.Or(a.owner.mayWrite(ctx), a.location.checkLocation(ctx)); err != nil {
+	if err := a.prepareTimeline(ctx, t); err != nil {
 		a.line = nil
 		return err
 	}
 	a.adoptCheck()
-	if a.line.Backup != nil {
+	// Only a confirmed region ends an archive, because that marks its table as deleted.
+	unconfirmed := a.line.Move() != ""
+	switch {
+	case a.line.Backup != nil && unconfirmed:
+		return cmp.Or(a.location.checkLocation(ctx), errUnconfirmed)
+	case a.line.Backup != nil:
 		return a.release(ctx, t)
 	}
 	a.line.RecoveryDays = t.PITR.Days
@@ -151,6 +151,9 @@ func (a *archiver) round(ctx context.Context, t *catalog.Table) error {
 		Since: t.PITR.SinceMillis, Table: t.Table, Policy: policyOf(t), StreamPolicy: archive.StreamPolicy(t.Table), Replicas: a.otherReplicas(t),
 	}}
 	if t.Status == catalog.Deleting {
+		if unconfirmed {
+			return cmp.Or(a.update(ctx, t), a.location.checkLocation(ctx))
+		}
 		return a.finalRound(ctx, t)
 	}
 	if t.Moving() != nil {
@@ -158,6 +161,26 @@ func (a *archiver) round(ctx context.Context, t *catalog.Table) error {
 		_ = a.captures.flush(ctx, t, a.line.capture(), a.now().UnixMilli())
 	}
 	return a.update(ctx, t)
+}
+
+// prepareTimeline takes the archive over if necessary, and chooses the branch to write.
+func (a *archiver) prepareTimeline(ctx context.Context, t *catalog.Table) error {
+	fresh := a.line == nil
+	if fresh {
+		if err := a.takeOver(ctx, t); err != nil {
+			return err
+		}
+	}
+	moves, err := a.location.pendingMoves(ctx)
+	if err = cmp.Or(a.owner.mayWrite(ctx), err); err != nil {
+		return err
+	}
+	if !fresh && !slices.Equal(moves, a.line.Moves) {
+		a.line = nil // another branch needs a new epoch
+		return a.prepareTimeline(ctx, t)
+	}
+	a.line.Moves = moves
+	return nil
 }
 
 // adoptCheck gives the timeline the verifier's findings, and has a lost manifest written again.
@@ -187,6 +210,9 @@ func (a *archiver) takeOver(ctx context.Context, t *catalog.Table) error {
 		return err
 	}
 	a.resolved = sum.Resolved
+	if err := a.location.readConfirmation(ctx); err != nil {
+		return err
+	}
 	switch m, err := a.readToTakeOver(ctx, sum.Intent); {
 	case errors.Is(err, archive.ErrNotFound) && sum.Resolved == 0:
 		a.line = newTimeline(a.dir, t.PITR.SinceMillis)
@@ -323,6 +349,9 @@ func (a *archiver) publish(ctx context.Context) error {
 		a.summarizedAt = time.Now()
 		err = a.summaries.update(ctx, a.dir.Name, func(sum *summary) error {
 			sum.capture, sum.Earliest, sum.Resolved, sum.Gaps = l.capture(), l.Earliest, l.Resolved, l.gaps()
+			if sum.Intent.Epoch == l.Epoch { // otherwise a successor may have left this branch
+				sum.Move = l.Move()
+			}
 			if sum.Lost = lost; changed {
 				sum.Check.Unusable = "" // there is a new manifest
 			}
@@ -347,13 +376,17 @@ func (a *archiver) write(ctx context.Context, changed bool) error {
 	if err := a.recordIntent(ctx, next); err != nil {
 		return err
 	}
-	return store(ctx, a.line.Manifest)
+	m := *a.line.Manifest
+	m.Dir = a.dir.Branch(m.Move())
+	err := store(ctx, &m)
+	a.line.Sequence = m.Sequence
+	return err
 }
 
 // collect expires history and deletes garbage when due. Listing a large archive takes long, so
 // that runs beside the rounds, on the stored manifest.
 func (a *archiver) collect(ctx context.Context, t *catalog.Table) {
-	if a.now().Sub(a.collectedAt) < collectInterval || a.collecting.Load() {
+	if a.now().Sub(a.collectedAt) < collectInterval || a.collecting.Load() || a.line.Move() != "" {
 		return
 	}
 	err := within(ctx, requestTimeout, func(ctx context.Context) error {
@@ -380,6 +413,10 @@ func (a *archiver) collect(ctx context.Context, t *catalog.Table) {
 func (a *archiver) collectionTask() string { return "delete expired objects of " + a.dir.String() }
 
 func (a *archiver) deleteGarbage(ctx context.Context) error {
+	others, err := a.location.otherMoves(ctx, a.dir)
+	if err = cmp.Or(err, a.location.checkConfirmed(ctx)); err != nil || len(others) > 0 {
+		return ignore(err, errUnconfirmed) // more frequent tasks report both reasons
+	}
 	m, err := a.env.Archive.ReadManifest(ctx, a.dir)
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"testing"
 	"time"
@@ -84,4 +85,12 @@ func set[T any](t *testing.T, variable *T, value T) {
 	old := *variable
 	*variable = value
 	t.Cleanup(func() { *variable = old })
+}
+
+// Override returns the object that an operator can create instead of calling ConfirmMove.
+func (s *Service) Override(ctx context.Context) string {
+	own, _ := s.location.ownLocation(ctx)
+	writer, _ := s.owner.conflicts.get(ctx, conflictKey)
+	present, _ := s.presence.presence.get(ctx, presenceKey)
+	return "_roundtable/archive/overrides/" + cmp.Or(own.Override, cmp.Or(writer, new(conflict)).Override, cmp.Or(present, new(presence)).Override)
 }

@@ -45,6 +45,9 @@ func (f *archiveFinder) resolveRemote(ctx context.Context, region, table string,
 		return Point{}, ErrTableNotFound
 	case there.TableID == "":
 		m, err := f.searchArchive(ctx, region, table)
+		if err == nil {
+			err = f.checkUnbranched(ctx, m.Dir, table)
+		}
 		if err != nil {
 			return Point{}, err
 		}
@@ -53,6 +56,9 @@ func (f *archiveFinder) resolveRemote(ctx context.Context, region, table string,
 		return Point{}, ErrPITRDisabled
 	}
 	dir := archive.Dir{Region: region, RegionID: there.ArchiveRegionID, TableID: there.TableID, Name: there.Archive}
+	if err := f.checkUnbranched(ctx, dir, table); err != nil {
+		return Point{}, err
+	}
 	// The first snapshot of a small table takes moments, but longer than an SDK's retries.
 	pause := duty.Backoff{Min: 4 * minPause, Max: time.Second}
 	for began := time.Now(); ; {
@@ -61,6 +67,16 @@ func (f *archiveFinder) resolveRemote(ctx context.Context, region, table string,
 			return p, err
 		}
 	}
+}
+
+// checkUnbranched refuses to guess which of a table's histories is its region's.
+func (f *archiveFinder) checkUnbranched(ctx context.Context, dir archive.Dir, table string) error {
+	branches, err := f.archive.Branches(ctx, dir)
+	if err != nil || len(branches) == 0 {
+		return storeError(err)
+	}
+	return storage.Validationf("Region %s has moved or was copied, so table %s may have several histories. Run roundtable backup confirm-move "+
+		"there and retry after two minutes, or choose one with roundtable backup restore --archive", dir.Region, table)
 }
 
 func notArchivedYet(region, table string) error {
@@ -107,6 +123,10 @@ func (f *archiveFinder) searchArchive(ctx context.Context, region, table string)
 	if len(found) == 0 {
 		return nil, cmp.Or(err, ErrTableNotFound)
 	}
+	all := slices.Clone(found)
+	found = slices.DeleteFunc(found, func(m *archive.Manifest) bool {
+		return slices.ContainsFunc(all, func(other *archive.Manifest) bool { return other.Outlives(m) })
+	})
 	// Names sort by the time at which PITR was enabled.
 	m := slices.MaxFunc(found, func(a, b *archive.Manifest) int { return cmp.Compare(a.Dir.Name, b.Dir.Name) })
 	if slices.ContainsFunc(found, func(other *archive.Manifest) bool { return other.Dir.RegionID != m.Dir.RegionID }) {

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 )
@@ -31,6 +32,8 @@ type Health struct {
 	Findings []Finding `json:"findings,omitempty"`
 	// Errors names up to 100 background tasks, such as deletions, whose last attempt failed.
 	Errors []string `json:"errors,omitempty"`
+	// Unconfirmed repeats one of them, with its remedy, while the region waits for an operator to confirm a move.
+	Unconfirmed string `json:"unconfirmed,omitempty"`
 }
 
 // Finding is a backup or PITR archive that has lost an object or cannot be verified.
@@ -86,6 +89,9 @@ func (ht *healthTracker) report() *Health {
 		return nil
 	}
 	h := &Health{Archives: len(ht.targets), Errors: slices.Sorted(maps.Values(ht.failures))}
+	if i := slices.IndexFunc(h.Errors, func(e string) bool { return strings.Contains(e, confirmRemedy) }); i >= 0 {
+		h.Unconfirmed = h.Errors[i]
+	}
 	h.Errors = h.Errors[:min(len(h.Errors), maxFindings)]
 	for _, name := range slices.Sorted(maps.Keys(ht.targets)) {
 		t := ht.targets[name]

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -33,7 +34,7 @@ const (
 	confirmationTime = 3 * locationInterval
 )
 
-var errUnconfirmed = errors.New("point-in-time recovery and the deletion of backups are paused")
+var errUnconfirmed = errors.New("the expiry and deletion of backups are paused")
 
 type locations map[cluster.NodeID]nodeLocation
 
@@ -43,6 +44,18 @@ type nodeLocation struct {
 	Override string `json:"override,omitempty"`
 	// SinceMillis is when the node was first seen at an unconfirmed location.
 	SinceMillis int64 `json:"sinceMillis,omitempty"`
+	// Superseded is the number of the confirmation of other disks that has made this location unconfirmed.
+	Superseded int64 `json:"superseded,omitempty"`
+}
+
+// rename gives the unconfirmed nodes one name for their move, so that the branch does not depend on which leads.
+func (all locations) rename(override string) {
+	for id, l := range all {
+		if l.Override != "" {
+			l.Override = override
+			all[id] = l
+		}
+	}
 }
 
 // locationGuard refuses changes in the store while this node's location is unconfirmed.
@@ -54,11 +67,12 @@ type locationGuard struct {
 	logger    *slog.Logger
 	summaries records[summary]
 	reviews   records[review]
+	moves     records[moveHistory]
 	registry  *backupRegistry
 	health    *healthTracker
 
-	// confirmed is set once this node's location is known to be the region's.
-	confirmed atomic.Bool
+	// recordedAt is when this process first recorded its location, in Unix milliseconds, or 0.
+	recordedAt atomic.Int64
 }
 
 // updateLocations writes the record only if change has changed it.
@@ -87,17 +101,25 @@ func (g *locationGuard) tracksLocation() bool {
 
 // ownLocation records this node's location. The result has no Override if that is confirmed.
 func (g *locationGuard) ownLocation(ctx context.Context) (own nodeLocation, _ error) {
-	if g.confirmed.Load() || !g.tracksLocation() {
+	if !g.tracksLocation() {
 		return own, nil
+	}
+	id, here := g.node().ID(), g.node().Location()
+	if g.recordedAt.Load() != 0 {
+		if err := g.updateLocations(ctx, func(all locations) { own = all[id] }); err != nil || own.Known() && own.Override == "" {
+			return own, err
+		}
 	}
 	inherits, err := g.usesStore(ctx)
 	if err != nil {
 		return own, err
 	}
-	id, here := g.node().ID(), g.node().Location()
 	err = g.updateLocations(ctx, func(all locations) {
 		if own = all[id]; len(all) > 0 && !own.Matches(here) {
 			own = nodeLocation{Override: rand.Text(), SinceMillis: g.now().UnixMilli()}
+			if g.usesBranches() {
+				all.rename(own.Override)
+			}
 		}
 		if own.Override != "" && !inherits && g.storeIsEmpty(ctx) {
 			own = nodeLocation{}
@@ -105,8 +127,8 @@ func (g *locationGuard) ownLocation(ctx context.Context) (own nodeLocation, _ er
 		own.Location = here
 		all[id] = own
 	})
-	if err == nil && own.Override == "" {
-		g.confirmed.Store(true)
+	if err == nil {
+		g.recordedAt.CompareAndSwap(0, g.now().UnixMilli())
 	}
 	return own, err
 }
@@ -135,9 +157,15 @@ func (g *locationGuard) storeIsEmpty(ctx context.Context) bool {
 
 // pendingOverride returns the override that this node waits for, or "" if it is confirmed.
 func (g *locationGuard) pendingOverride(ctx context.Context) (string, error) {
+	if err := g.readConfirmation(ctx); err != nil {
+		return "", err
+	}
 	own, err := g.ownLocation(ctx)
 	if err == nil && own.Override != "" && g.expectsConfirmation(own) {
 		err = job.Waiting(errors.New("another node has yet to confirm this node's new location"))
+	}
+	if err == nil && own.Override != "" {
+		_, err = g.recordMove(ctx, own.Override)
 	}
 	return own.Override, err
 }
@@ -147,8 +175,12 @@ func (g *locationGuard) checkLocation(ctx context.Context) error {
 	return g.mayChange(ctx, archive.Dir{})
 }
 
-// mayChange is checkLocation, but allows the on-demand backups that were started at this location.
+// mayChange is checkLocation, but allows the on-demand backups that were started at this location, and
+// new data for the branch of a PITR archive.
 func (g *locationGuard) mayChange(ctx context.Context, dir archive.Dir) error {
+	if strings.HasPrefix(dir.Name, pitrPrefix) && g.usesBranches() {
+		return nil
+	}
 	own, err := g.ownLocation(ctx)
 	if err != nil || own.Override == "" {
 		return err
@@ -156,11 +188,21 @@ func (g *locationGuard) mayChange(ctx context.Context, dir archive.Dir) error {
 	if id, ok := strings.CutPrefix(dir.Name, backupPrefix); ok && id >= fmt.Sprintf("%014d", own.SinceMillis) {
 		return nil
 	}
+	return g.refusal(own)
+}
+
+func (g *locationGuard) refusal(own nodeLocation) error {
 	if g.expectsConfirmation(own) {
 		return storage.Errorf(storage.Unavailable, "%w until another node has confirmed this node's new location", errUnconfirmed)
 	}
-	return storage.Errorf(storage.Validation, "%w: all running nodes have moved, so this region may be a copy. Detach a copy. "+
-		"If this is the original, create the empty object %s", errUnconfirmed, objstore.ArchivePrefix+archive.OverrideKey(own.Override))
+	also, cause := "", "all running nodes have moved"
+	if !g.usesBranches() {
+		also = ", as is point-in-time recovery"
+	}
+	if own.Superseded != 0 {
+		cause = "these disks predate a confirmed move"
+	}
+	return storage.Errorf(storage.Validation, "%w%s: %s, so this region may be a copy. %s", errUnconfirmed, also, cause, confirmRemedy)
 }
 
 func (g *locationGuard) expectsConfirmation(own nodeLocation) bool {
@@ -177,35 +219,42 @@ func (g *locationGuard) runLocations(ctx context.Context) {
 	}
 }
 
-// confirmLocations confirms all nodes if this one is confirmed or has the operator's override.
+// confirmLocations confirms all nodes if this one is confirmed, or if the operator has created its override.
 func (g *locationGuard) confirmLocations(ctx context.Context) error {
 	own, err := g.ownLocation(ctx)
-	if err != nil {
+	switch {
+	case err != nil && g.recordedAt.Load() == 0:
+		return err
+	case err != nil || own.Override == "":
+		_ = g.confirmAll(ctx, "") // only an unconfirmed node is affected, and it reports that
+		return nil
+	case g.expectsConfirmation(own):
+		return nil
+	}
+	if found, err := g.archive.HasOverride(ctx, own.Override); !found {
+		return errors.Join(g.refusal(own), err)
+	}
+	// Later disks of the region may have written the override, which then gives these another name.
+	if err := g.readConfirmation(ctx); err != nil {
 		return err
 	}
-	if own.Override != "" {
-		if g.expectsConfirmation(own) {
-			return nil
-		}
-		if found, err := g.archive.HasOverride(ctx, own.Override); !found {
-			return errors.Join(g.checkLocation(ctx), err)
-		}
-		// The confirmation holds only for this store, which may be a copy of the original'g.
-		if err := g.stores.ReplaceMarker(ctx, own.Override); err != nil {
-			return err
-		}
-		g.logger.Info("confirming the region's new location at the operator's request")
+	if current, err := g.ownLocation(ctx); err != nil || current != own {
+		return cmp.Or(err, g.checkLocation(ctx))
 	}
+	return g.confirm(ctx, own, nil)
+}
+
+// confirmAll confirms all nodes, provided that this one still has the given override.
+func (g *locationGuard) confirmAll(ctx context.Context, override string) error {
 	n := g.node()
-	err = g.updateLocations(ctx, func(all locations) {
+	return g.updateLocations(ctx, func(all locations) {
+		if own, ok := all[n.ID()]; !ok || own.Override != override {
+			return
+		}
 		maps.DeleteFunc(all, func(id cluster.NodeID, _ nodeLocation) bool { return n.Catalog().State().Nodes[id] == nil })
 		for id, l := range all {
 			all[id] = nodeLocation{Location: l.Location}
 		}
 		all[n.ID()] = nodeLocation{Location: n.Location()}
 	})
-	if g.confirmed.Load() {
-		return nil // only an unconfirmed node is affected, and it reports that
-	}
-	return err
 }

@@ -3,6 +3,7 @@ package backup_test
 import (
 	"os"
 	"path"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -15,7 +16,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/seal"
 )
 
-const confirmText = "If this is the original, create the empty object "
+const movedText = "all running nodes have moved"
 
 func TestCopyOfAStoppedRegionChangesNothingInherited(t *testing.T) {
 	shortHour(t)
@@ -31,6 +32,7 @@ func TestCopyOfAStoppedRegionChangesNothingInherited(t *testing.T) {
 		r.healStore()
 		c.copyDisk(r)
 
+		inherited := r.objects("")
 		staging := r.start("clone")
 		staging.put(5, "staging")
 		staging.deleteBackup(b)
@@ -42,11 +44,12 @@ func TestCopyOfAStoppedRegionChangesNothingInherited(t *testing.T) {
 		staging.deleteTable()
 		time.Sleep(30 * time.Second)
 		for _, key := range c.changes() {
-			if strings.Contains(key, "/eu/") && !strings.Contains(key, own.ID) && !strings.Contains(key, "/presence/") {
+			added := !slices.Contains(inherited, key) && strings.Contains(key, "/pitr-") && (strings.Contains(key, "/data/") || strings.Contains(key, "/branches/"))
+			if !added && strings.Contains(key, "/eu/") && !strings.Contains(key, own.ID) && !strings.Contains(key, "/presence/") {
 				r.Errorf("the copy changed %s", key)
 			}
 		}
-		override := staging.awaitError(confirmText)
+		override := staging.awaitUnconfirmed(movedText)
 		entries, err := archive.New(archive.Config{Store: objstore.Over(r.d.Store).Archive()}).Outline(r.ctx, staging.service().RegionDir())
 		r.must(err)
 		for _, e := range entries {
@@ -95,14 +98,18 @@ func TestMovedNodesAreConfirmed(t *testing.T) {
 		move(all...)
 		paused := r.mark()
 		leader, _ := r.catalogLeader(all...)
-		if got := leader.archiveError(); !strings.Contains(got, "are paused") { // what the alert is based on
+		if got := leader.archiveError(); got != "" {
 			r.Errorf("PITR reports %q", got)
 		}
-		r.must(objstore.PutBytes(r.ctx, r.d.Store, leader.awaitError(confirmText), nil))
+		r.checkStored(paused.want)
+		r.must(objstore.PutBytes(r.ctx, r.d.Store, leader.awaitUnconfirmed(movedText), nil))
 		r.check(paused, r.mark())
 		time.Sleep(20 * time.Second)
 		r.checkStored(paused.want)
 		r.checkNoGaps()
+		if move := r.manifest().Move(); move != "" {
+			r.Errorf("the archive is still in branch %s", move)
+		}
 	})
 }
 
@@ -113,7 +120,7 @@ func TestCopyFromBeforeTheFirstBackupIsUnconfirmedAndWrapsNoKey(t *testing.T) {
 		r.finished(r.create())
 		r.d.Stop("eu")
 		c.keys = []seal.Key{{2}, {1}}
-		r.start("clone").awaitError(confirmText)
+		r.start("clone").awaitUnconfirmed(movedText)
 		time.Sleep(6 * time.Second)
 		if changed := c.changes(); len(changed) > 0 {
 			r.Errorf("the copy changed %v", changed)
@@ -145,7 +152,7 @@ func TestConfirmationHoldsForOneStore(t *testing.T) {
 		markers, err := r.d.Store.List(r.ctx, "_roundtable/markers/", "", 1)
 		r.must(err)
 		r.must(objstore.PutBytes(r.ctx, c.Store, markers[0].Key, nil))
-		r.must(objstore.PutBytes(r.ctx, c.Store, r.start("clone").awaitError(confirmText), nil))
+		r.must(objstore.PutBytes(r.ctx, c.Store, r.start("clone").awaitUnconfirmed(movedText), nil))
 		time.Sleep(11 * time.Second)
 		r.must(r.at("clone").service().CheckWriter(r.ctx))
 

@@ -12,7 +12,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/systable"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
-	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -59,8 +58,7 @@ type conflict struct {
 }
 
 func (c *conflict) err() error {
-	return storage.Validationf("Another running copy of this region was found writing its backups, so this one has stopped using them. "+
-		"To resume, stop the other or change --object-store, then create the empty object %s", objstore.ArchivePrefix+archive.OverrideKey(c.Override))
+	return storage.Validationf("Another running copy of this region was found writing its backups, so this one has stopped using them. %s", confirmRemedy)
 }
 
 // ownerGuard refuses changes in the store while another copy of the region may be writing its archives.
@@ -225,7 +223,7 @@ func (a *archiver) recordIntent(ctx context.Context, next position) error {
 
 // checkWriter returns an error while another copy of the region may be using the store.
 func (g *ownerGuard) checkWriter(ctx context.Context) error {
-	return cmp.Or(g.checkOwner(ctx), g.location.checkLocation(ctx))
+	return cmp.Or(g.checkOwner(ctx), g.location.checkConfirmed(ctx))
 }
 
 // checkOwner precedes cleanup. It also checks the archives that have no archiver, since a copy may

@@ -105,12 +105,11 @@ func (r *rig) archiveError() string {
 	return "no archiver"
 }
 
-// awaitConflict returns the object that the status tells the operator to create.
+// awaitConflict returns the object that ends the conflict.
 func (r *rig) awaitConflict() (override string) {
 	r.Helper()
 	r.d.Await("the other copy to be reported", func() bool { return strings.Contains(r.archiveError(), "Another running copy") })
-	_, override, _ = strings.Cut(r.archiveError(), "create the empty object ")
-	return override
+	return r.service().Override(r.ctx)
 }
 
 func (r *rig) manifest() *archive.Manifest {

@@ -26,6 +26,8 @@ type summary struct {
 	Resolved archive.Time  `json:"resolved,omitempty"`
 	Earliest archive.Time  `json:"earliest,omitempty"`
 	Gaps     []archive.Gap `json:"gaps,omitempty"`
+	// Move names the branch that has the manifest, if it was written at an unconfirmed location.
+	Move string `json:"move,omitempty"`
 	// Intent is the last write to the store that the region has begun.
 	Intent intent `json:"intent,omitzero"`
 	// Lost is the periods that Check.Damage keeps from being restored.
@@ -54,7 +56,7 @@ func (s *Service) EnablePITR(ctx context.Context, table string, days int) (Windo
 	if err := ignore(s.owner.mayWrite(ctx), errWatching); err != nil {
 		return Window{}, err
 	}
-	if err := s.location.checkLocation(ctx); storage.KindOf(err) == storage.Validation { // other errors are transient
+	if err := s.location.mayChange(ctx, archive.Dir{Name: pitrPrefix}); storage.KindOf(err) == storage.Validation { // other errors are transient
 		return Window{}, err
 	}
 	var fresh *catalog.PITR

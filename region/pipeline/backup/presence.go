@@ -3,16 +3,13 @@ package backup
 import (
 	"context"
 	"crypto/rand"
-	"encoding/json"
 	"fmt"
 	"log/slog"
 	mathrand "math/rand/v2"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/systable"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
-	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
@@ -51,9 +48,8 @@ func (p *presence) conflict() error {
 	if p.Override == "" {
 		return nil
 	}
-	return fmt.Errorf("deletions are stopped: another copy of this region used the object store at %s. "+
-		"Stop the copy for good or detach it; then, for the original only, create the empty object %s",
-		p.Behind.UTC().Format(time.RFC3339), objstore.ArchivePrefix+archive.OverrideKey(p.Override))
+	return fmt.Errorf("deletions are stopped: another copy of this region used the object store at %s. %s",
+		p.Behind.UTC().Format(time.RFC3339), confirmRemedy)
 }
 
 func (r localRegion) tracksPresence() bool {
@@ -73,18 +69,8 @@ type presenceGuard struct {
 	writer string
 }
 
-func (g *presenceGuard) updatePresence(ctx context.Context, change func(*presence)) (p *presence, err error) {
-	_, err = g.presence.table.Update(ctx, g.presence.space, presenceKey, func(rec *systable.Record) (err error) {
-		if p = new(presence); rec.Revision != 0 {
-			if p, err = decode[presence](rec.Value); err != nil {
-				return err
-			}
-		}
-		change(p)
-		rec.Value, err = json.Marshal(p)
-		return err
-	})
-	return p, err
+func (g *presenceGuard) updatePresence(ctx context.Context, change func(*presence)) (*presence, error) {
+	return g.presence.upsert(ctx, presenceKey, change)
 }
 
 // checkPresence compares the store's counter with the record, and applies the operator's override.
@@ -113,6 +99,9 @@ func (g *presenceGuard) checkPresence(ctx context.Context) (*presence, error) {
 func (g *presenceGuard) mayDelete(ctx context.Context) error {
 	if !g.tracksPresence() {
 		return nil
+	}
+	if err := g.owner.location.checkBranches(ctx); err != nil {
+		return err
 	}
 	p, err := g.checkPresence(ctx)
 	if err != nil {

@@ -24,15 +24,19 @@ func (r *rig) deleteBackup(b *backup.Backup) {
 	r.must(err)
 }
 
-// awaitError returns what follows a text in the error of a background task.
-func (r *rig) awaitError(text string) (rest string) {
+// awaitError waits for a text in the error of a background task.
+func (r *rig) awaitError(text string) {
 	r.Helper()
-	r.awaitHealth(text, func(h *backup.Health) (found bool) {
-		_, rest, found = strings.Cut(strings.Join(h.Errors, "\n"), text)
-		return found
+	r.awaitHealth(text, func(h *backup.Health) bool { return strings.Contains(strings.Join(h.Errors, "\n"), text) })
+}
+
+// awaitUnconfirmed waits until the status asks for a confirmation, and returns the object that gives it.
+func (r *rig) awaitUnconfirmed(cause string) (override string) {
+	r.Helper()
+	r.awaitHealth(cause, func(h *backup.Health) bool {
+		return h.Degraded() && strings.Contains(h.Unconfirmed, cause) && strings.Contains(h.Unconfirmed, "backup confirm-move")
 	})
-	rest, _, _ = strings.Cut(rest, "\n")
-	return rest
+	return r.service().Override(r.ctx)
 }
 
 func (r *rig) awaitRemoved(b *backup.Backup) {
@@ -65,7 +69,7 @@ func TestCopyDeletesNoOnDemandBackup(t *testing.T) {
 				staging.deleteBackup(b)
 				staging.deleteTable()
 				staging.awaitError("deletions are stopped")
-				override := r.awaitError("create the empty object ")
+				override := r.awaitUnconfirmed("deletions are stopped")
 				r.expect("a new backup of the original", r.readBackup(r.create()), want)
 
 				// Neither a restart, nor a long outage of the original, nor its override frees the copy.

@@ -20,6 +20,7 @@ type spaces struct {
 	pins      records[pin]
 	conflicts records[conflict]
 	presence  records[presence]
+	moves     records[moveHistory]
 
 	handovers     records[handovers]
 	handoverParts records[handoverPart]
@@ -35,6 +36,7 @@ func newSpaces(system *systable.Table) spaces {
 		pins:          records[pin]{system, "backup-pins"},
 		conflicts:     records[conflict]{system, "backup-conflicts"},
 		presence:      records[presence]{system, "backup-presence"},
+		moves:         records[moveHistory]{system, "backup-moves"},
 		handovers:     records[handovers]{system, "backup-handovers"},
 		handoverParts: records[handoverPart]{system, "backup-handover-parts"},
 		sources:       records[archive.Dir]{system, "backup-sources"},
@@ -91,6 +93,21 @@ func (r records[T]) update(ctx context.Context, key string, change func(*T) erro
 		return err
 	})
 	return err
+}
+
+// upsert changes a record atomically, beginning with the zero value, and returns the result.
+func (r records[T]) upsert(ctx context.Context, key string, change func(*T)) (v *T, err error) {
+	_, err = r.table.Update(ctx, r.space, key, func(rec *systable.Record) (err error) {
+		if v = new(T); rec.Revision != 0 {
+			if v, err = decode[T](rec.Value); err != nil {
+				return err
+			}
+		}
+		change(v)
+		rec.Value, err = json.Marshal(v)
+		return err
+	})
+	return v, err
 }
 
 func (r records[T]) delete(ctx context.Context, key string) error {

@@ -74,6 +74,7 @@ func New(env pipeline.Env) *Service {
 	s := assemble(env)
 	if env.Archive != nil {
 		env.Archive.OnLoss(s.verifier.suspect)
+		env.Archive.SetRegion(s.location.moveOf, s.location.mayShareKeys)
 	}
 	env.Feed.Handle(consumerKind, feed.Handler{Open: s.openSink, Wanted: s.captures.consumerWanted, Interval: archiveInterval, KeepDrained: true})
 	env.Jobs.Register(job.Kind{Name: backupJob, Plan: s.scanner.planScan, Step: s.scanner.stepScan, Finish: s.finishBackup, Cleanup: s.cleanUpBackup, MaxActive: job.MaxActive / 2})
@@ -98,7 +99,7 @@ func assemble(env pipeline.Env) *Service {
 	s.pins = &pinTracker{localRegion: local, jobs: env.Jobs, records: sp.pins}
 	s.location = &locationGuard{
 		localRegion: local, system: env.System, archive: env.Archive, stores: env.Stores, logger: env.Logger,
-		summaries: sp.summaries, reviews: sp.reviews, registry: s.registry, health: s.health,
+		summaries: sp.summaries, reviews: sp.reviews, moves: sp.moves, registry: s.registry, health: s.health,
 	}
 	s.owner = &ownerGuard{
 		localRegion: local, archive: env.Archive, logger: env.Logger,
@@ -166,7 +167,7 @@ func (s *Service) every(ctx context.Context, interval time.Duration, name string
 func (s *Service) rewrap(ctx context.Context) {
 	for len(s.env.Keys) > 1 {
 		// The key of a copy must not open the original's backups. runLocations reports the error.
-		for within(ctx, requestTimeout, s.location.checkLocation) != nil {
+		for within(ctx, requestTimeout, s.location.checkConfirmed) != nil {
 			if !duty.Sleep(ctx, locationInterval) {
 				return
 			}

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/job"
@@ -39,10 +40,20 @@ type sweeper struct {
 // sweep deletes only directories that the system table names. One that it does not know may be
 // all that is left of a region's data.
 func (s *sweeper) sweep(ctx context.Context) error {
-	if err := s.owner.checkWriter(ctx); err != nil {
+	location, check := s.owner.location, s.owner.checkWriter
+	branches := location.usesBranches()
+	if branches {
+		var err error
+		if branches, err = location.usesStore(ctx); err != nil {
+			return err
+		} else if !branches { // a region without backups sends the store no requests
+			check = func(ctx context.Context) error { return cmp.Or(s.owner.checkOwner(ctx), location.checkLocation(ctx)) }
+		}
+	}
+	if err := check(ctx); err != nil {
 		return ignore(err, errUnconfirmed) // runLocations reports it
 	}
-	return errors.Join(
+	err := errors.Join(
 		s.pins.records.sweep(ctx, systable.Range{}, s.sweepPin),
 		s.reviews.sweep(ctx, systable.Range{Before: reviewKey(s.now(), "")}, s.sweepBackup),
 		s.sweepHolds(ctx),
@@ -51,6 +62,10 @@ func (s *sweeper) sweep(ctx context.Context) error {
 		s.handoverParts.sweep(ctx, systable.Range{}, s.sweepHandoverPart),
 		s.sources.sweep(ctx, systable.Range{}, s.sweepSource),
 	)
+	if branches {
+		return cmp.Or(within(ctx, 5*time.Minute, location.sweepBranches), err)
+	}
+	return err
 }
 
 func (s *sweeper) sweepPin(ctx context.Context, p *pin) (bool, error) {
@@ -157,6 +172,9 @@ func (s *sweeper) sweepArchive(ctx context.Context, sum *summary) (bool, error) 
 			return s.deleteDir(ctx, sum.Dir)
 		}
 		m.Backup, m.Epoch = s.registry.systemBackup(m, latest), m.Epoch+1
+		if len(m.Moves) > 0 {
+			m.Moves, m.Epoch = nil, max(m.Epoch, uint64(s.now().UnixMilli())) // the branch replaces the manifest
+		}
 		if err := s.archive.MarkDeleted(ctx, m.Dir); err != nil {
 			return false, err
 		}

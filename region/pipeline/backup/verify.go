@@ -121,7 +121,7 @@ func (v *verifier) saveCheck(ctx context.Context, t *target) error {
 
 // verify runs one step on a directory, and stores the outcome in its record and then in the store.
 func (v *verifier) verify(ctx context.Context, t *target, scrubber *archive.Scrubber, step func(*check) error) error {
-	if err := cmp.Or(v.loadCheck(ctx, t), v.owner.mayWrite(ctx), v.location.mayChange(ctx, t.dir)); err != nil {
+	if err := cmp.Or(v.loadCheck(ctx, t), v.owner.mayWrite(ctx)); err != nil {
 		return err
 	}
 	before, err := t.check, scrubber.Open(ctx, t.dir)
@@ -144,13 +144,21 @@ func (v *verifier) verify(ctx context.Context, t *target, scrubber *archive.Scru
 		v.logger.Error("the backup archive has lost data", "table", t.table, "backup", t.backupID, "error", t.finding().Damage)
 	}
 	if m != nil && !slices.Equal(m.Damage, t.Damage) {
-		err = cmp.Or(err, v.archive.WriteDamage(ctx, t.dir, t.Damage))
+		err = cmp.Or(err, v.storeDamage(ctx, t))
 	}
 	if err != nil && t.Error == "" {
 		t.Error = errorText(err)
 		return cmp.Or(v.saveCheck(ctx, t), err)
 	}
 	return err
+}
+
+// storeDamage waits while the region may be a copy, whose findings would replace the original's.
+func (v *verifier) storeDamage(ctx context.Context, t *target) error {
+	if err := v.location.checkConfirmed(ctx); err != nil {
+		return err
+	}
+	return v.archive.WriteDamage(ctx, t.dir, t.Damage)
 }
 
 func names(d archive.Damage, object string) bool {

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
-	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 )
 
 // overrideOf returns the override that a backup needs to count as the region's, or "".
@@ -47,7 +46,7 @@ func withoutUnconfirmed(entries []archive.Entry) (kept []archive.Entry, warnings
 	}
 	for _, name := range slices.Sorted(maps.Keys(newest)) {
 		warnings = append(warnings, fmt.Sprintf("backups that a possible copy of the region made until %s are left out. "+
-			"If it was the original, first create the empty object %s", formatTime(newest[name]), objstore.ArchivePrefix+archive.OverrideKey(name)))
+			"If it was the original, pass --move %s", formatTime(newest[name]), name))
 	}
 	return kept, warnings
 }

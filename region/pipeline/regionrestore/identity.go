@@ -14,7 +14,7 @@ import (
 
 // findArchive returns the directory that r.Archive names, of any region.
 func (s *Service) findArchive(ctx context.Context, r Request) (archive.Dir, []archive.Entry, error) {
-	dirs, err := s.env.Archive.List(ctx, archive.Dir{Region: r.Region})
+	dirs, err := s.listWithBranches(ctx, archive.Dir{Region: r.Region})
 	if err != nil {
 		return archive.Dir{}, nil, err
 	}

@@ -18,7 +18,7 @@ func (t *lostTable) lostPITR(list *archive.Resources, limit archive.Time) bool {
 	}
 	listed := list.Tables[t.id]
 	return listed.PITR && listed.ArchiveSince <= limit && !slices.ContainsFunc(t.manifests, func(m *archive.Manifest) bool {
-		return isPITR(m) && (listed.Archive == "" || m.Dir.Name == listed.Archive || list.OutdatedBy(m))
+		return isPITR(m) && (listed.Archive == "" || m.Dir.Branch("").Name == listed.Archive || list.OutdatedBy(m))
 	})
 }
 

@@ -38,7 +38,7 @@ func groupTables(entries []archive.Entry) []*lostTable {
 		}
 		if t := tables[len(tables)-1]; e.Err != nil {
 			t.unreadable = append(t.unreadable, e)
-		} else {
+		} else if t.pitr() == nil || !t.pitr().Outlives(e.Manifest) {
 			t.manifests = append(t.manifests, e.Manifest)
 		}
 	}

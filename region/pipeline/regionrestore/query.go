@@ -24,6 +24,9 @@ func (r Request) Query() string {
 		"replicas-lost": {strconv.FormatBool(r.ReplicasLost)}, "accept-inexact": {strconv.FormatBool(r.AcceptInexact)},
 		"skip-resources": {strconv.FormatBool(r.SkipResources)}, "archive": {r.Archive}, "target-table": {r.TargetTable},
 	}
+	if r.Move != "" {
+		q.Set("move", r.Move)
+	}
 	if !r.Time.IsZero() {
 		q.Set("time", r.Time.UTC().Format(TimeLayout))
 	}
@@ -36,7 +39,7 @@ func ParseRequest(q url.Values) (r Request, err error) {
 		Region: q.Get("source-region"), RegionID: q.Get("source-region-id"), Tables: q["only"],
 		Latest: q.Get("latest") == "true", SkipPolicies: q.Get("skip-policies") == "true", ReplicasLost: q.Get("replicas-lost") == "true",
 		AcceptInexact: q.Get("accept-inexact") == "true", SkipResources: q.Get("skip-resources") == "true",
-		Archive: q.Get("archive"), TargetTable: q.Get("target-table"),
+		Archive: q.Get("archive"), TargetTable: q.Get("target-table"), Move: q.Get("move"),
 	}
 	if q.Has("time") {
 		r.Time, err = ParseTime(q.Get("time"))

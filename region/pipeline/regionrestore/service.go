@@ -124,11 +124,12 @@ func (s *Service) Plan(ctx context.Context, r Request) (*Plan, error) {
 	if unreadable != nil && !archive.Permanent(unreadable) {
 		return nil, final(unreadable)
 	}
+	warnings = append(warnings, relist(list, entries)...)
 	p, err := newPlan(lost, all, list, r)
 	if err != nil {
 		return nil, err
 	}
-	p.Target, p.Warnings = s.env.Region, append(p.Warnings, warnings...)
+	p.Target, p.Move, p.Warnings = s.env.Region, r.Move, append(p.Warnings, warnings...)
 	manifests := map[archive.Dir]*archive.Manifest{}
 	for _, e := range entries {
 		manifests[e.Dir] = e.Manifest

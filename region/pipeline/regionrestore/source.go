@@ -28,7 +28,7 @@ func (s *Service) source(ctx context.Context, state *catalog.State, r Request) (
 		}
 		return s.findArchive(ctx, r)
 	}
-	dirs, err := s.env.Archive.List(ctx, archive.Dir{})
+	dirs, err := s.listWithBranches(ctx, archive.Dir{})
 	if err != nil {
 		return archive.Dir{}, nil, err
 	}
@@ -48,14 +48,11 @@ func (s *Service) source(ctx context.Context, state *catalog.State, r Request) (
 			return lost, nil, err
 		}
 	}
-	entries, err := s.env.Archive.Outline(ctx, lost)
-	if err == nil {
-		err = s.applyOverrides(ctx, entries)
-	}
+	entries, err := s.history(ctx, lost, r.Move)
 	if err != nil || r.namesSource() {
 		return lost, entries, err
 	}
-	growing, err := s.growing(ctx, lost, lastTime(entries))
+	growing, err := s.growing(ctx, lost, r.Move, lastTime(entries))
 	if growing {
 		err = s.refuse(ctx, fmt.Sprintf("another region named %s is still archiving, so it is not lost", lost.Region), regions)
 	}
@@ -137,7 +134,7 @@ func firstCreated(entries []archive.Entry) archive.Time {
 
 // growing reports whether a region's archive advances beyond last. Only waiting tells a running
 // region from one that was lost moments ago.
-func (s *Service) growing(ctx context.Context, region archive.Dir, last archive.Time) (bool, error) {
+func (s *Service) growing(ctx context.Context, region archive.Dir, move string, last archive.Time) (bool, error) {
 	wait := timeOf(last).Add(liveLag).Sub(s.env.Node().Now())
 	if wait <= 0 {
 		return false, nil
@@ -145,7 +142,7 @@ func (s *Service) growing(ctx context.Context, region archive.Dir, last archive.
 	if !duty.Sleep(ctx, min(wait, liveLag)) {
 		return false, ctx.Err()
 	}
-	entries, err := s.env.Archive.Outline(ctx, region)
+	entries, err := s.history(ctx, region, move)
 	return lastTime(entries) > last, err
 }
 

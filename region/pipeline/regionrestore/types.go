@@ -48,6 +48,8 @@ type Request struct {
 	// Archive selects one backup or PITR archive of any region, by the name or the path of its
 	// directory. TargetTable may then name the new table.
 	Archive, TargetTable string
+	// Move selects the history of an unconfirmed move by its name, or the confirmed one with "none".
+	Move string
 }
 
 func (r Request) validate() error {
@@ -56,6 +58,8 @@ func (r Request) validate() error {
 		return storage.Validationf("specify --time or --latest, not both")
 	case r.Archive != "" && len(r.Tables) > 0:
 		return storage.Validationf("specify --archive or --table, not both")
+	case r.Archive != "" && r.Move != "":
+		return storage.Validationf("specify --archive or --move, not both")
 	case r.Archive == "" && r.TargetTable != "":
 		return storage.Validationf("--target-table needs --archive")
 	}
@@ -81,6 +85,8 @@ type Plan struct {
 	Warnings []string  `json:"warnings,omitempty"`
 	// Archive is the directory that Request.Archive selected.
 	Archive string `json:"archive,omitempty"`
+	// Move repeats Request.Move.
+	Move string `json:"move,omitempty"`
 	// Complete says that Tables includes those that had neither PITR nor a backup.
 	Complete  bool       `json:"complete,omitempty"`
 	Resources []Resource `json:"resources,omitempty"`

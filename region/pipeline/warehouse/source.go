@@ -49,7 +49,15 @@ func (r *runner) readSource(ctx context.Context) (final bool, err error) {
 	if end := time.UnixMilli(r.manifest.Resolved); r.now().Sub(end) > staleArchive {
 		r.stale = fmt.Errorf("the point-in-time archive ends at %s: see roundtable status", end.UTC().Format(time.RFC3339))
 	}
-	return false, nil
+	return false, r.checkConfirmed()
+}
+
+// checkConfirmed keeps a copy of the region from overwriting the original's target with its own writes.
+func (r *runner) checkConfirmed() error {
+	if r.manifest.Move() == "" {
+		return nil
+	}
+	return errors.New("the region has moved and may be a copy: if it is the original, run roundtable backup confirm-move")
 }
 
 // readFinalManifest reads the archive of a deleted table, which has its last writes and is kept as
@@ -63,7 +71,7 @@ func (r *runner) readFinalManifest(ctx context.Context) (err error) {
 	} else if err != nil {
 		return fmt.Errorf("read the archive of the deleted table: %w", err)
 	}
-	return nil
+	return r.checkConfirmed()
 }
 
 // exhausted reports whether the warehouse is known to have all that the manifest offers.

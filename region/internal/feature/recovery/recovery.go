@@ -24,19 +24,28 @@ import (
 	"github.com/roundtabledb/roundtable/region/pipeline/restore"
 )
 
-// Feature is the restore of a lost region. It exports the *regionrestore.Service.
+// Feature is the restore of a lost region, and the confirmation of a moved one. It exports the *regionrestore.Service.
 func Feature(env *service.Env) (service.Service, error) {
-	s := regionrestore.New(env.Env, service.Use[*backup.Service](env), service.Use[*restore.Service](env))
+	backups := service.Use[*backup.Service](env)
+	s := regionrestore.New(env.Env, backups, service.Use[*restore.Service](env))
 	s.Handle(triggers(env), kinesisDestinations(env), integrations(env), scalingTargets(env), contributorInsights(env), throttlingModes())
+	cluster := func(*http.Request) string { return arn.Format(opsguard.Service, env.Region, env.Account, "cluster") }
+	confirm := route.JSON(45*time.Second, http.StatusBadRequest, func(ctx context.Context, r *http.Request) (any, error) {
+		return backups.ConfirmMove(ctx, r.Method != http.MethodPost)
+	})
 	return service.Service{
 		Run: s.Record,
 		Routes: []opsguard.Route{{
 			Pattern: "POST " + regionrestore.ResourcesPath, Class: opsguard.Operator, Action: "RestoreRegion",
-			Resource: func(*http.Request) string { return arn.Format(opsguard.Service, env.Region, env.Account, "cluster") },
+			Resource: cluster,
 			Handler: route.JSON(5*time.Minute, http.StatusBadRequest, func(ctx context.Context, r *http.Request) (any, error) {
 				q := r.URL.Query()
 				return s.RestoreResources(ctx, archive.Dir{Region: q.Get("source-region"), RegionID: q.Get("source-region-id")}, q["table-id"])
 			}),
+		}, {
+			Pattern: "GET /backups/move", Class: opsguard.Operator, Action: "DescribeMove", Resource: cluster, Handler: confirm,
+		}, {
+			Pattern: "POST /backups/move/confirm", Class: opsguard.Operator, Action: "ConfirmMove", Resource: cluster, Handler: confirm,
 		}},
 		Problems: func(l *problem.List) {
 			if s.RecordFailing() {

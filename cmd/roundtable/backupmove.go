@@ -1,0 +1,62 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+
+	"github.com/spf13/cobra"
+
+	"github.com/roundtabledb/roundtable/region/pipeline/backup"
+)
+
+func confirmMoveCommand() *cobra.Command {
+	var endpoint string
+	var yes bool
+	cmd := &cobra.Command{
+		Use:   "confirm-move",
+		Short: "Confirm that a region is the original, after it has moved or was copied",
+		Long: `A region whose nodes have all moved cannot tell that it is not a copy, so it deletes nothing
+from the object store. Neither does a region whose copy has used its store. This command ends that.
+
+Run it only for the original, once every copy is detached or stopped for good. It shows what it
+has found, and asks for the region's name.`,
+		Example: "  roundtable backup confirm-move",
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			var c backup.Confirmation
+			if err := read(cmd.Context(), http.MethodGet, endpoint, "/backups/move", &c); err != nil {
+				return err
+			}
+			if c.Needed() {
+				showMove(cmd.ErrOrStderr(), c)
+				if err := confirmRegion(c.Region, yes, cmd.InOrStdin(), cmd.ErrOrStderr()); err != nil {
+					return err
+				}
+				if err := read(cmd.Context(), http.MethodPost, endpoint, "/backups/move/confirm", &c); err != nil {
+					return fmt.Errorf("the confirmation may be incomplete, so run the command again: %w", err)
+				}
+			}
+			if !c.Confirmed {
+				return printOutcome(cmd, c, "Region %s has nothing to confirm.", c.Region)
+			}
+			return printOutcome(cmd, c, "Region %s is confirmed as the original. Its cleanup resumes within a minute.", c.Region)
+		},
+	}
+	endpointFlag(cmd, &endpoint)
+	cmd.Flags().BoolVar(&yes, "yes", false, "skip the confirmation prompt")
+	jsonFlag(cmd)
+	return cmd
+}
+
+func showMove(out io.Writer, c backup.Confirmation) {
+	if c.Moved {
+		fmt.Fprintf(out, "Region %s is at an unconfirmed location. Its PITR history will replace what other disks have archived since it moved.\n", c.Region)
+	}
+	if c.Conflict {
+		fmt.Fprintf(out, "Another copy of %s was seen running. Make sure that it has stopped, and that it is not the original.\n", c.Region)
+	}
+	for _, move := range c.Discards {
+		fmt.Fprintf(out, "The PITR history that other disks of %s have archived as move %s will be deleted.\n", c.Region, move)
+	}
+}

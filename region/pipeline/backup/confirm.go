@@ -1,0 +1,100 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"time"
+)
+
+// confirmRemedy ends each error that ConfirmMove resolves.
+const confirmRemedy = `Stop or detach every copy; then, for the original only, run "roundtable backup confirm-move"`
+
+// Confirmation says what ConfirmMove has found.
+type Confirmation struct {
+	Region string `json:"region"`
+	// Moved says that the region's location was unconfirmed, and Conflict that it had seen a running copy.
+	Moved    bool `json:"moved"`
+	Conflict bool `json:"conflict"`
+	// Discards names the moves of other copies, whose PITR history is deleted.
+	Discards []string `json:"discards,omitempty"`
+	// Confirmed is false after a dry run, and if there was nothing to confirm.
+	Confirmed bool `json:"confirmed"`
+}
+
+// Needed reports whether there was anything to confirm.
+func (c Confirmation) Needed() bool { return c.Moved || c.Conflict || len(c.Discards) > 0 }
+
+// ConfirmMove records the operator's statement that this is the region, and that its copies have stopped for good.
+// It may be repeated after an error.
+func (s *Service) ConfirmMove(ctx context.Context, dryRun bool) (c Confirmation, _ error) {
+	if err := cmp.Or(s.available("Confirming a move"), s.location.readConfirmation(ctx)); err != nil {
+		return c, err
+	}
+	own, err := s.location.ownLocation(ctx)
+	if err != nil {
+		return c, err
+	}
+	writer, err := s.owner.conflicts.get(ctx, conflictKey)
+	if ignore(err, ErrNotFound) != nil {
+		return c, err
+	}
+	present, err := s.presence.presence.get(ctx, presenceKey)
+	if ignore(err, ErrNotFound) != nil {
+		return c, err
+	}
+	writing, running := writer != nil && writer.Override != "", present != nil && present.Override != ""
+	c = Confirmation{Region: s.region, Moved: own.Override != "", Conflict: writing || running}
+	if c.Discards, err = s.location.otherMoves(ctx, s.regionDir()); err != nil || dryRun || !c.Needed() {
+		return c, err
+	}
+	err = s.location.confirm(ctx, own, c.Discards)
+	if err == nil && writing {
+		err = s.owner.conflicts.delete(ctx, conflictKey)
+	}
+	if err == nil && s.tracksPresence() {
+		err = s.presence.forgetCopies(ctx)
+	}
+	c.Confirmed = err == nil
+	return c, err
+}
+
+// forgetCopies resumes deletions until another history raises the counter again.
+func (g *presenceGuard) forgetCopies(ctx context.Context) error {
+	stored, err := g.archive.ReadPresence(ctx, g.regionDir())
+	if err == nil {
+		_, err = g.updatePresence(ctx, func(p *presence) { p.Counter, p.Override, p.Behind = max(p.Counter, stored), "", time.Time{} })
+	}
+	return err
+}
+
+// confirm makes this history the region's. The number goes first, so that no other disks take an override for theirs.
+func (g *locationGuard) confirm(ctx context.Context, own nodeLocation, discards []string) error {
+	if g.usesBranches() {
+		h, err := g.moves.upsert(ctx, movesKey, func(h *moveHistory) { h.Confirmation = max(h.Confirmation+1, g.now().UnixMilli()) })
+		if err == nil {
+			err = g.archive.WriteConfirmation(ctx, g.regionDir(), h.Confirmation)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if own.Override != "" {
+		// The confirmation holds only for this store, which may be a copy of the original's.
+		if err := cmp.Or(g.stores.ReplaceMarker(ctx, own.Override), g.writeOverride(ctx, own.Override)); err != nil {
+			return err
+		}
+		if err := g.confirmAll(ctx, own.Override); err != nil {
+			return err
+		}
+	}
+	if err := g.settleOwnMoves(ctx); err != nil {
+		return err
+	}
+	g.logger.Info("the operator has confirmed that this region is not a copy", "discarded_moves", discards)
+	_, err := g.moves.upsert(ctx, movesKey, func(h *moveHistory) {
+		for _, move := range discards {
+			h.settle(move)
+		}
+	})
+	return err
+}

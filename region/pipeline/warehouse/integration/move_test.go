@@ -1,0 +1,34 @@
+package integration_test
+
+import (
+	"os"
+	"testing"
+	"time"
+
+	"github.com/roundtabledb/roundtable/e2e/processtest"
+	"github.com/roundtabledb/roundtable/region/process"
+)
+
+func TestPossibleCopyDoesNotWriteToTheTarget(t *testing.T) {
+	dir, moved := t.TempDir(), t.TempDir()
+	configure := func(c *process.Config) { c.Node.Host, c.Node.Dir = "host", dir }
+	run(t, processtest.Options{Durable: true, Configure: configure}, func(r *rig) {
+		r.enablePITR()
+		r.must(r.create("copy"))
+		r.sync()
+		r.d.Stop("eu")
+		r.must(os.CopyFS(moved, os.DirFS(dir)))
+		dir = moved
+		r.d.Start("eu")
+		r.put("moved", "a")
+		time.Sleep(40 * time.Second)
+		if d := r.awaitError("confirm-move"); d.Rows != 0 {
+			r.Errorf("%d rows were written", d.Rows)
+		}
+		_, err := r.node.Backups().ConfirmMove(r.Context(), false)
+		r.must(err)
+		if d := r.sync(); d.ReloadReason != "" {
+			r.Errorf("the target was reloaded: %s", d.ReloadReason)
+		}
+	})
+}
