@@ -49,23 +49,13 @@ func (r *partialRun) prepare(ctx context.Context) error {
 			Call: func(ctx context.Context, operation, body string, out any) error {
 				return p.post(ctx, dynamoDB+operation, body, out)
 			},
-			Serving: func(context.Context) error { return p.serving(true) },
+			Serving: func(context.Context) error { return p.server.Serving(true) },
 		})
 	}
 	if err := inOrder(ctx, r.Calm, r.test.Prepare); err != nil {
 		return err
 	}
 	return r.retry(ctx, r.readyForFault)
-}
-
-func (p *Process) serving(strong bool) error {
-	if s, ok := any(p.server).(interface{ Serving(bool) error }); ok {
-		return s.Serving(strong)
-	}
-	if strong {
-		return p.server.Clusters().Ready()
-	}
-	return p.Node.Ready()
 }
 
 // readyForFault checks that the clients reach every partition, and that the scenario's conditions hold.
