@@ -338,7 +338,7 @@ groups:
           summary: "the triggers and other resources of {{ $labels.region }} are not being backed up: see the log of the catalog leader"
           runbook_url: https://github.com/roundtabledb/roundtable/blob/main/docs/troubleshooting.md#roundtableresourcebackupfailing
       - alert: RoundtableArchiveMaintenanceFailing
-        expr: max by (region) (roundtable_problems{code="backup_maintenance_failing"} > 0
+        expr: max by (region) (roundtable_problems{code=~"backup_maintenance_failing|move_unconfirmed"} > 0
           or (roundtable_archive_failing > 0 or roundtable_archive_unverified_seconds > 7 * 86400) unless on (region, instance) roundtable_problems)
         for: 90m
         labels: {severity: warning}

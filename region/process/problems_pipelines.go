@@ -52,8 +52,13 @@ func (r *rules) checkBackups() {
 	if h.Failing > 0 {
 		unverifiable()
 	}
+	if h.Unconfirmed != "" {
+		r.Add(problem.MoveUnconfirmed, subject{}, "the region may be a copy, and waits for confirmation").Detail(h.Unconfirmed)
+	}
 	for _, failure := range h.Errors {
-		r.Add(problem.BackupMaintenanceFailing, subject{}, "backup maintenance failed to %s", failure)
+		if failure != h.Unconfirmed {
+			r.Add(problem.BackupMaintenanceFailing, subject{}, "backup maintenance failed to %s", failure)
+		}
 	}
 	if h.Overdue() {
 		r.Add(problem.BackupMaintenanceFailing, subject{}, "the verification of backups is over a week behind").Remedy("Raise --object-store-verify-bandwidth.")

@@ -91,6 +91,7 @@ var problemCases = [][2]string{
 
 	{`"objectStore": {"a": {"state": "failing"}, "b": {"state": "failing"}}`, "object_store_failing"},
 	{`"archive": {"unusable": 1, "findings": [{"unusable": true}, {"damage": "x"}]}`, "backup_unusable archive_incomplete"},
+	{`"archive": {"unconfirmed": "x", "errors": ["x", "y"]}`, "move_unconfirmed backup_maintenance_failing"},
 	{`"archive": {"failing": 1}`, "backup_maintenance_failing"},
 	{`"pitr": [{"archived": "~11:55:00Z", "lagNanos": 300e9, "gaps": [{"to": "~11:00:00Z"}]}]`, "pitr_gap"},
 	{`"pitr": [{"archived": "~11:54:00Z", "lagNanos": 360e9, "gaps": [{}]}]`, "pitr_behind pitr_interrupted"},

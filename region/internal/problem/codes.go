@@ -100,6 +100,7 @@ var (
 	BackupUnusable           = define("backup_unusable", critical, local, "disaster-recovery.md#damaged-backups", "Put the lost objects back, or take a new backup and delete the damaged one.")
 	ArchiveIncomplete        = define("archive_incomplete", notice, local, "backups.md#verification", "Put the lost objects back if you need the times that depend on them.")
 	BackupMaintenanceFailing = define("backup_maintenance_failing", warning, local, "troubleshooting.md#roundtablearchivemaintenancefailing", "Check that the nodes may list, read and delete objects.")
+	MoveUnconfirmed          = define("move_unconfirmed", warning, local, "disaster-recovery.md#confirm-a-move", "Stop or detach every copy. Then run roundtable backup confirm-move, for the original only.")
 	ResourceBackupFailing    = define("resource_backup_failing", warning, local, "troubleshooting.md#roundtableresourcebackupfailing", "Read the log of the catalog's leader.")
 	PITRBehind               = define("pitr_behind", critical, local, "troubleshooting.md#roundtablepitrbehind", "Fix the cause before the backlog overflows. It is usually the object store.")
 	PITRUnreported           = define("pitr_unreported", warning, surveyed, "monitoring.md#backups-and-jobs", "Check again once the catalog has a leader.")
