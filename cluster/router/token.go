@@ -100,6 +100,9 @@ func (r *Router) ReplayOrCancel(ctx context.Context, cmds []TableCommand, token 
 
 // replayUnlessLocked is what can be done of ReplayOrCancel without a write.
 func (r *Router) replayUnlessLocked(ctx context.Context, cmds []TableCommand, token *command.Txn) (res command.Result, found bool, err error) {
+	if r.catalog.State().Region.Level < command.LevelTransactions {
+		return res, false, nil // there are no locks yet, and an older node would not know the call that reads them
+	}
 	// The lock comes first, because a commit replaces it with the token.
 	if err := r.checkNotInProgress(ctx, []TableCommand{cmds[Primary(cmds)]}, token); err != nil {
 		return res, false, err

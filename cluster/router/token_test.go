@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/dispatch"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
 // inBank runs a test on virtual time, with a node that has no faults.
@@ -197,5 +199,23 @@ func TestRetryOnFullDisks(t *testing.T) {
 		b.wantKind("before the commit", send(), storage.TransactionInProgress)
 		b.must(resume())
 		b.must(send())
+	})
+}
+
+// withoutGetAll is a region whose leaders predate transactions.
+type withoutGetAll struct{ *region }
+
+func (withoutGetAll) GetAll(context.Context, dispatch.Target, [][]byte) ([]machine.Stored, error) {
+	return nil, storage.Errorf(storage.Unavailable, "unknown method")
+}
+
+func TestRefusalBeforeTransactionsReadsNoLocks(t *testing.T) {
+	inBank(t, command.FirstLevel, func(t *testing.T, b *bank, r *Router) {
+		b.update(func(x *catalog.Txn) { x.PutNode(&catalog.Node{ID: "old", Level: command.FirstLevel}) })
+		r.dispatcher = withoutGetAll{b.region}
+		err := failure(r.Transact(t.Context(), b.move(0, 5, 1), testToken()))
+		if storage.KindOf(err) != storage.Validation || !strings.Contains(err.Error(), "Upgrade these nodes: old.") {
+			t.Errorf("got %v, want the name of the outdated node", err)
+		}
 	})
 }
