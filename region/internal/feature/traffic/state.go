@@ -38,18 +38,20 @@ type report struct {
 	// InService is the time since the node finished starting.
 	InService   time.Duration `json:"inService,omitempty"`
 	Unconfirmed counts        `json:"unconfirmed"`
+	Pod         podState      `json:"pod,omitempty"`
 }
 
 // observation is what a node knows in one round.
 type observation struct {
+	self   cluster.NodeID
 	uptime time.Duration
 	// notReady is the result of the restart check. broken is a fault that rules out all traffic.
 	notReady, broken  error
 	lost, unconfirmed counts
 	catalogLost       bool
-	// others are the reports of the nodes that answer, and absent counts the rest.
+	// others are the reports of the nodes that answer, and absent are the rest.
 	others []report
-	absent int
+	absent []cluster.NodeID
 }
 
 // find returns an available node that matches.
@@ -67,8 +69,8 @@ func (o *observation) mixedReleases() bool {
 }
 
 func (o *observation) isolation() error {
-	if reached := len(o.others) + 1; o.catalogLost && reached <= o.absent {
-		return fmt.Errorf("the node is cut off from its region: it reaches neither the catalog's leader nor %d of the %d nodes", o.absent, reached+o.absent)
+	if reached, absent := len(o.others)+1, len(o.absent); o.catalogLost && reached <= absent {
+		return fmt.Errorf("the node is cut off from its region: it reaches neither the catalog's leader nor %d of the %d nodes", absent, reached+absent)
 	}
 	return nil
 }
@@ -112,13 +114,17 @@ type state struct {
 	observation
 	isolated, worse, worseInRegion fault
 
-	// inService is when the node finished starting. coldStart is set if it was not ready then.
+	// inService is when the node finished starting.
 	inService time.Time
-	coldStart bool
 	// waited counts the rounds toward a cold start, and fewest is the lowest unconfirmed count in them.
 	waited, fewest int
 
-	catchingUp, retired, podWasReady bool
+	catchingUp, retired bool
+
+	// podFails is the result of the restart check in the last probe of the pod. podRounds counts the
+	// rounds for which the pod has passed both checks, up to waiverRounds.
+	podFails  bool
+	podRounds int
 }
 
 func (s *state) noteReadiness(notReady error) {
@@ -138,6 +144,7 @@ func (s *state) advance(o observation) {
 	if s.inService.IsZero() {
 		s.awaitColdStart()
 	}
+	s.advancePod()
 }
 
 // awaitColdStart ends the start of a node that is not ready, if no node was in service before it and
@@ -152,7 +159,7 @@ func (s *state) awaitColdStart() {
 		s.waited, s.fewest = 0, s.unconfirmed.Regional
 	}
 	if s.waited++; s.waited >= coldStartRounds {
-		s.inService, s.coldStart = time.Now(), true
+		s.inService = time.Now()
 	}
 }
 
@@ -178,26 +185,9 @@ func (s *state) check(strong bool) error {
 	return s.worseInRegion.err()
 }
 
-// checkPod waives the restart check only while another node is out of service, which blocks evictions
-// by itself. A rolling update waits for the pod that it has restarted, so that pod gets no waiver, and
-// also waits for the pods that have one.
-func (s *state) checkPod(restart error) error {
-	degraded := s.absent > 0 || slices.ContainsFunc(s.others, func(r report) bool { return !r.Available })
-	if degraded && !s.mixedReleases() {
-		if s.podWasReady || s.coldStart {
-			return nil
-		}
-		if id, ok := s.find(func(r report) bool { return !r.Ready }); ok && restart == nil {
-			return fmt.Errorf("a node is out of service, and node %s is not ready", id)
-		}
-	}
-	s.podWasReady = s.podWasReady || restart == nil
-	return restart
-}
-
 func (s *state) report() report {
 	if s.inService.IsZero() {
 		return report{}
 	}
-	return report{Available: s.unavailable() == nil, Ready: s.notReady == nil, InService: time.Since(s.inService), Unconfirmed: s.unconfirmed}
+	return report{Available: s.unavailable() == nil, Ready: s.notReady == nil, InService: time.Since(s.inService), Unconfirmed: s.unconfirmed, Pod: s.pod()}
 }

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"testing"
 	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
 )
 
 var errLag = errors.New("lagging")
@@ -30,15 +32,15 @@ func TestCheck(t *testing.T) {
 		"brief fault":          {running(), 2, observation{lost: counts{1, 0}, others: healthy}, true},
 		"elections":            {running(), 99, observation{notReady: errLag, unconfirmed: counts{5, 5}, others: healthy}, true},
 		"better node drains":   {running(), 99, observation{lost: counts{1, 0}, others: []report{{Ready: true}}}, true},
-		"minority":             {running(), 3, observation{catalogLost: true, absent: 2}, false},
-		"minority has catalog": {running(), 99, observation{absent: 3, others: healthy}, true},
-		"catching up":          {repeat(running(), 3, observation{catalogLost: true, absent: 2}), 99, observation{notReady: errLag, others: healthy}, false},
-		"all catching up":      {repeat(running(), 3, observation{catalogLost: true, absent: 2}), 1, observation{notReady: errLag, others: []report{{}}}, true},
+		"minority":             {running(), 3, observation{catalogLost: true, absent: make([]cluster.NodeID, 2)}, false},
+		"minority has catalog": {running(), 99, observation{absent: make([]cluster.NodeID, 3), others: healthy}, true},
+		"catching up":          {repeat(running(), 3, observation{catalogLost: true, absent: make([]cluster.NodeID, 2)}), 99, observation{notReady: errLag, others: healthy}, false},
+		"all catching up":      {repeat(running(), 3, observation{catalogLost: true, absent: make([]cluster.NodeID, 2)}), 1, observation{notReady: errLag, others: []report{{}}}, true},
 		"split brain":          {running(), 1, observation{broken: errLag}, false},
 		"rolling restart":      {new(state), 99, observation{notReady: errLag, others: healthy}, false},
 		"cold start":           {new(state), 5, observation{notReady: errLag, others: []report{{Available: true, InService: time.Second}}}, true},
 		"upgrade, not ready":   {new(state), 99, observation{notReady: errLag, others: []report{{olderRelease: true}}}, false},
-		"upgrade, ready":       {new(state), 99, observation{catalogLost: true, absent: 2, others: []report{{olderRelease: true}}}, true},
+		"upgrade, ready":       {new(state), 99, observation{catalogLost: true, absent: make([]cluster.NodeID, 2), others: []report{{olderRelease: true}}}, true},
 	} {
 		if err := repeat(c.from, c.rounds, c.seen).check(true); (err == nil) != c.passes {
 			t.Errorf("%s: %v", name, err)
@@ -58,27 +60,6 @@ func TestComparisonNeverFailsAllNodes(t *testing.T) {
 		}
 		if !passes {
 			t.Fatalf("no node passes: %+v", all)
-		}
-	}
-}
-
-func TestPod(t *testing.T) {
-	ready, waived := []report{{Available: true, Ready: true}}, []report{{Available: true}}
-	s := running()
-	for _, step := range []struct {
-		name    string
-		seen    observation
-		restart error
-		passes  bool
-	}{
-		{"a restarted pod has no waiver", observation{absent: 1, others: ready}, errLag, false},
-		{"it waits for pods that have one", observation{absent: 1, others: waived}, nil, false},
-		{"ready", observation{absent: 1, others: ready}, nil, true},
-		{"another pod blocks evictions", observation{absent: 1, others: waived}, errLag, true},
-		{"no other pod blocks evictions", observation{others: waived}, errLag, false},
-	} {
-		if err := repeat(s, 1, step.seen).checkPod(step.restart); (err == nil) != step.passes {
-			t.Errorf("%s: %v", step.name, err)
 		}
 	}
 }

@@ -99,7 +99,7 @@ func (m *Monitor) round() error {
 		if r, ok := m.useReport(id); ok {
 			o.others = append(o.others, r)
 		} else if s.Leaving(id) == nil {
-			o.absent++
+			o.absent = append(o.absent, id)
 		}
 		m.ask(id)
 	}
@@ -117,7 +117,7 @@ func (m *Monitor) round() error {
 func (m *Monitor) observe(s *catalog.State) observation {
 	reach := m.node.ProbeLeaders()
 	o := observation{
-		uptime: time.Since(m.started), notReady: m.node.Ready(), broken: cmp.Or(m.node.Damage(), m.node.CheckSplitBrain()),
+		self: m.node.ID(), uptime: time.Since(m.started), notReady: m.node.Ready(), broken: cmp.Or(m.node.Damage(), m.node.CheckSplitBrain()),
 		catalogLost: reach.CatalogLost, lost: counts{Regional: reach.Lost}, unconfirmed: counts{Regional: reach.Unconfirmed},
 	}
 	for _, c := range m.env.Clusters()[1:] {

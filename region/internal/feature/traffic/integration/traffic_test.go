@@ -58,7 +58,8 @@ func TestPowerCutAndRollingRestart(t *testing.T) {
 		d.Start("eu-1", "eu-2")
 		time.Sleep(15 * time.Second)
 		expect(t, d, balancer, true, 2, "eu-1", "eu-2")
-		expect(t, d, pod, true, 0, "eu-1", "eu-2")
+		expect(t, d, pod, true, 0, "eu-1")
+		expect(t, d, pod, false, 0, "eu-2") // a rolling update would go on to restart eu-1
 		for _, path := range []string{"/readyz", restart, "/readyz?strong=startup", "/readyz?strong=require&check=kubernetes"} {
 			expect(t, d, path, false, 0, "eu-1", "eu-2")
 		}
@@ -99,7 +100,10 @@ func TestFaultsWithinARegion(t *testing.T) {
 		left := slices.DeleteFunc(slices.Clone(all), func(n string) bool { return slices.Contains(down, n) })
 		d.Stop(down...)
 		expect(t, d, balancer, true, 20, left...)
-		expect(t, d, pod, true, 0, left...)
+		expect(t, d, pod, true, 0, left[:2]...)
+		// Unless a higher pod is down, the last one must hold back a rolling update.
+		restartable, _ := ask(d, left[2], restart)
+		expect(t, d, pod, restartable || slices.Max(down) > left[2], 0, left[2])
 		expect(t, d, restart, false, 0, string(peers[2].Node))
 	})
 }
