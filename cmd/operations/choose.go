@@ -11,8 +11,8 @@ import (
 )
 
 // Choose returns the first of a region's endpoints whose node gets traffic, or else the first that
-// can report its state, or else the first. skipped is why it did not choose the first. It only reads.
-func Choose(ctx context.Context, endpoints []string) (chosen string, skipped error) {
+// answers fallbackPath, or else the first. skipped is why it did not choose the first. It only reads.
+func Choose(ctx context.Context, endpoints []string, fallbackPath string) (chosen string, skipped error) {
 	const trafficCheck = "/readyz?strong=ignore"
 	if skipped = try(ctx, endpoints[0], trafficCheck); skipped == nil {
 		return endpoints[0], nil
@@ -20,8 +20,7 @@ func Choose(ctx context.Context, endpoints []string) (chosen string, skipped err
 	if i := firstToAnswer(ctx, endpoints[1:], trafficCheck); i >= 0 {
 		return endpoints[1+i], skipped
 	}
-	// Unlike /healthz, this fails while a node opens its files. Unlike /status, it asks no other node.
-	if i := firstToAnswer(ctx, endpoints, "/metrics"); i > 0 {
+	if i := firstToAnswer(ctx, endpoints, fallbackPath); i > 0 {
 		return endpoints[i], skipped
 	}
 	return endpoints[0], nil

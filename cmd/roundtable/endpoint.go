@@ -119,9 +119,7 @@ func trustOf(cmd *cobra.Command) (trust operations.Trust) {
 
 // apiFlags adds the flags of a client of the API port. It wraps cmd.RunE.
 func apiFlags(cmd *cobra.Command, e *migrate.Endpoint) {
-	if cmd.Name() != "copy" { // its checkpoint is valid only for one URL
-		allowFailover(cmd)
-	}
+	allowFailover(cmd)
 	declareEndpoint(cmd, &e.URL, "API port of a node, as URL or HOST:PORT (default: the local serve or dev on port 8000)")
 	cmd.Flag("endpoint-url").Annotations = nil // with both variables set, each command finds its port
 	signingFlags(cmd, e)
@@ -142,7 +140,12 @@ func apiFlags(cmd *cobra.Command, e *migrate.Endpoint) {
 			cmd.PrintErrf("roundtable: %s is an operations port, so using %s\n", variable("endpoint"), defaultAPI)
 			e.URL = defaultAPI
 		}
-		return failOver(cmd, "endpoint", failoverAPIVariable)
+		first := e.URL
+		err := failOver(cmd, "endpoint", failoverAPIVariable)
+		if e.URL != first {
+			e.InsteadOf = first
+		}
+		return err
 	})
 }
 

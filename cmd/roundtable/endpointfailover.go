@@ -58,7 +58,12 @@ func failOver(cmd *cobra.Command, flag, listVariable string) error {
 			return fmt.Errorf("%s: %q is not an http or https URL", listVariable, endpoint)
 		}
 	}
-	chosen, skipped := operations.Choose(cmd.Context(), endpoints)
+	// Unlike /healthz, these fail while a node opens its files. Unlike /status, they ask no other node.
+	fallbackPath := "/metrics"
+	if listVariable == failoverAPIVariable {
+		fallbackPath = "/"
+	}
+	chosen, skipped := operations.Choose(cmd.Context(), endpoints, fallbackPath)
 	if skipped == nil {
 		return nil
 	}

@@ -1,11 +1,15 @@
 package main
 
 import (
+	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 func TestEndpointFailover(t *testing.T) {
@@ -64,14 +68,31 @@ func TestEndpointFailover(t *testing.T) {
 			t.Errorf("%s: reached another node: %v; %v\n%s", name, reached.Load(), err, stderr)
 		}
 	}
+}
 
-	t.Chdir(t.TempDir())
-	t.Setenv("ROUNDTABLE_ENDPOINT_URL", dead)
-	t.Setenv(failoverAPIVariable, dead+","+good)
-	for command, moves := range map[string]bool{"compare": true, "copy": false} {
-		_, stderr, err := runCommand(t, command+" orders")
-		if err == nil || !strings.Contains(err.Error(), "--source is required") || strings.Contains(stderr, "using "+good) != moves {
-			t.Errorf("%s: %v\n%s", command, err, stderr)
+// A checkpoint names the profile's first node, whichever node the copy uses.
+func TestCopyKeepsItsCheckpointAtAnotherNode(t *testing.T) {
+	dead := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
+	defer dead.Close()
+	// An API port of a region without a majority.
+	spare := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/" {
+			w.WriteHeader(http.StatusServiceUnavailable)
 		}
+		fmt.Fprint(w, `{"Table":{"TableName":"orders","TableStatus":"ACTIVE","KeySchema":[{"AttributeName":"k","KeyType":"HASH"}],
+			"AttributeDefinitions":[{"AttributeName":"k","AttributeType":"S"}]}}`)
+	}))
+	defer spare.Close()
+	t.Chdir(t.TempDir())
+	t.Setenv("AWS_ACCESS_KEY_ID", "test")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "test")
+	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
+	t.Setenv("ROUNDTABLE_ENDPOINT_URL", dead.URL)
+	t.Setenv(failoverAPIVariable, dead.URL+","+spare.URL)
+	checkpoint := fmt.Sprintf(`{"version":2,"segments":[{}],"completed":"orders at %s to orders at %s"}`, spare.URL, dead.URL)
+	must.Succeed(t, os.WriteFile("copy.json", []byte(checkpoint), 0o600))
+	_, stderr, err := runCommand(t, "copy orders --checkpoint copy.json --source "+spare.URL)
+	if err == nil || !strings.Contains(err.Error(), "this copy was cut over") || !strings.Contains(stderr, "using "+spare.URL) {
+		t.Errorf("%v\n%s", err, stderr)
 	}
 }

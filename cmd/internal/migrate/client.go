@@ -32,6 +32,8 @@ type Client struct {
 	outages atomic.Int64
 	// streamsURL is set for AWS, which serves the Streams API at another address.
 	streamsURL string
+	// name is the URL under which checkpoints know the endpoint.
+	name string
 }
 
 func (c *Client) isAWS() bool { return c.streamsURL != "" }

@@ -34,6 +34,8 @@ const MaxParallel = 256
 // Endpoint describes how to reach a DynamoDB API. Only URL is required.
 type Endpoint struct {
 	URL, Region, Profile, CAFile string
+	// InsteadOf is the URL of a node that is out of service, if URL is another node of its region.
+	InsteadOf string
 	// IgnoreDefaultKeys is set when the default credentials belong to another endpoint.
 	IgnoreDefaultKeys bool
 }
@@ -77,6 +79,7 @@ func (e Endpoint) Connect(ctx context.Context) (*Client, error) {
 		URL: strings.TrimRight(e.URL, "/"), Region: cmp.Or(region, "us-east-1"),
 		Client: &http.Client{Transport: &c.clock, Timeout: time.Minute, CheckRedirect: noRedirect},
 	}
+	c.name = cmp.Or(strings.TrimRight(e.InsteadOf, "/"), c.endpoint.URL)
 	if onAWS {
 		c.streamsURL, err = awsStreamsURL(ctx, c.endpoint)
 	}
