@@ -1,15 +1,19 @@
 package manual
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/certs"
 	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/manual/document"
@@ -30,12 +34,15 @@ func TestHAProxy(t *testing.T) {
 	m.startHAProxy(program, filepath.Join(term.tree, "deployment/clients"))
 	awaitBackend := func(backend, up string) {
 		t.Helper()
-		term.run(m.here(fmt.Sprintf(`until [ "$(curl -s 'http://10.1.0.10:8080/;csv' | awk -F, '$1 == "%s" && $2 != "BACKEND" && $18 ~ /^UP/ { printf "%%s", $2 }')" = "%s" ]; do sleep 0.3; done`, backend, up)))
+		term.run(m.here(fmt.Sprintf(`until [ "$(curl -s 'http://10.1.0.10:8080/;csv' | awk -F, '$1 == "%s" && length($2) == 1 && $18 ~ /^UP/ { printf "%%s", $2 }')" = "%s" ]; do sleep 0.3; done`, backend, up)))
 	}
 	call := func(operation, body string) string {
 		t.Helper()
 		return term.run(m.here(`until curl -fsS --cacert "$AWS_CA_BUNDLE" --aws-sigv4 aws:amz:eu:dynamodb --user "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY" ` +
 			`-H 'Content-Type: application/x-amz-json-1.0' -H 'X-Amz-Target: DynamoDB_20120810.` + operation + `' -d '{"TableName":"orders",` + body + `}' https://10.1.0.10:8000/; do sleep 0.3; done`))
+	}
+	restart := func(name string) {
+		nodes[name] = m.serve(filepath.Join(term.tree, "deployment/nodes/eu", name, "node.yaml"))
 	}
 	awaitBackend("serving", "abc")
 	call("CreateTable", `"BillingMode":"PAY_PER_REQUEST","AttributeDefinitions":[{"AttributeName":"id","AttributeType":"S"}],"KeySchema":[{"AttributeName":"id","KeyType":"HASH"}]`)
@@ -49,20 +56,33 @@ func TestHAProxy(t *testing.T) {
 	// Two nodes return after a power cut.
 	must.Succeed(t, errors.Join(nodes["a"].Kill(), nodes["b"].Kill(), nodes["c"].Kill()))
 	awaitBackend("serving", "")
-	for _, name := range []string{"b", "c"} {
-		nodes[name] = m.serve(filepath.Join(term.tree, "deployment/nodes/eu", name, "node.yaml"))
-	}
+	restart("b")
+	restart("c")
 	awaitBackend("serving", "bc")
 	term.run(m.here("if roundtable health --strong ignore --endpoint 10.1.0.12:8080; then false; fi"))
 	call("PutItem", `"Item":{"id":{"S":"after"}}`)
 	term.run("until roundtable status 2>notice; do sleep 0.3; done; grep 'is out of service' notice")
 	term.run("until roundtable advise orders --sample 0; do sleep 0.3; done")
 
-	// The last node fails the check, and serves reads through the fallback.
+	// The last node fails the check, and serves reads through the fallback. A node that cannot join gets none.
 	must.Succeed(t, nodes["b"].Kill())
 	awaitBackend("serving", "")
+	term.run("rm -r deployment/nodes/eu/a/data")
+	restart("a")
+	term.run(m.here("until curl -s 'http://10.1.0.10:8080/;csv' | grep ^running,a, | grep L7STS,503; do sleep 0.3; done"))
 	if out := call("GetItem", `"Key":{"id":{"S":"before"}}`); !strings.Contains(out, `"Item"`) {
 		t.Errorf("the last node answers %s", out)
+	}
+
+	// No client stays with a node of the fallback, which may be cut off, once a node passes.
+	roots := must.Get(certs.ReadRoots(filepath.Join(term.tree, "deployment/clients/ca.pem")))
+	pooled := must.Get(tls.Dial("tcp", m.here("10.1.0.10:8000"), &tls.Config{RootCAs: roots}))
+	defer pooled.Close()
+	must.Get(io.WriteString(pooled, "GET / HTTP/1.1\r\nHost: balancer\r\n\r\n"))
+	restart("b")
+	must.Succeed(t, pooled.SetDeadline(time.Now().Add(2*time.Minute)))
+	if out, err := io.ReadAll(pooled); errors.Is(err, os.ErrDeadlineExceeded) || !strings.Contains(string(out), "healthy") {
+		t.Errorf("a connection through the fallback: %v: %s", err, out)
 	}
 }
 
