@@ -8,6 +8,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/cluster/internal/reach"
 )
 
 const (
@@ -189,7 +190,17 @@ func (r peerReport) is(voter cluster.PeerID, p *catalog.Partition) bool {
 	return !ok || assigned == voter
 }
 
-// quorateWithout reports whether the live voters on the nodes that are not lost form a quorum.
-func (c copies) quorateWithout(lost func(cluster.NodeID) bool) bool {
-	return c.FormedBy(func(voter cluster.PeerID) bool { return !lost(voter.Node) && slices.Contains(c.live, voter) })
+// quorateWithout reports whether one of the live voters on the nodes that are not lost reaches a quorum of them.
+func (c *census) quorateWithout(of copies, lost func(cluster.NodeID) bool) bool {
+	remains := func(voter cluster.PeerID) bool { return !lost(voter.Node) && slices.Contains(of.live, voter) }
+	return slices.ContainsFunc(of.live, func(leader cluster.PeerID) bool {
+		return remains(leader) && of.FormedBy(func(voter cluster.PeerID) bool {
+			return remains(voter) && c.reaches(leader.Node, voter.Node) && c.reaches(voter.Node, leader.Node)
+		})
+	})
+}
+
+// reaches reports whether a node that has answered reports no broken link to another.
+func (c *census) reaches(from, to cluster.NodeID) bool {
+	return !slices.ContainsFunc(c.reachable[from].BrokenLinks, func(l reach.BrokenLink) bool { return l.To == to })
 }

@@ -165,12 +165,12 @@ func (c *census) redundancy(multiRegion bool) (r Redundancy) {
 			r.Misplaced.add(c.state, p, found)
 		}
 		for _, voter := range found.live {
-			if !found.quorateWithout(func(id cluster.NodeID) bool { return id == voter.Node }) {
+			if !c.quorateWithout(found, func(id cluster.NodeID) bool { return id == voter.Node }) {
 				nodes.of(string(voter.Node)).add(c.state, p, found)
 			}
 		}
 		for _, zone := range c.zonesOf(found.live) {
-			if zone != "" && len(l.zones) > 1 && !found.quorateWithout(func(id cluster.NodeID) bool { return c.zoneOf(id) == zone }) {
+			if zone != "" && len(l.zones) > 1 && !c.quorateWithout(found, func(id cluster.NodeID) bool { return c.zoneOf(id) == zone }) {
 				zones.of(zone).add(c.state, p, found)
 			}
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/internal/reach"
 )
 
 // fixture is a catalog and the reports of its nodes. A node's zone is its name without the last letter.
@@ -114,6 +115,8 @@ func TestVotersAreJudgedByTheirReports(t *testing.T) {
 			f.peer("a1").CountMismatch, f.peer("b1").CountMismatch, f.peer("c1").CountMismatch = true, true, true
 		}, "", "", ""},
 		{"cut off from the leader", func(f *fixture) { f.peer("c1").Leader = "" }, lacksC1, needsBoth, ""},
+		{"link between the followers down", func(f *fixture) { f.node("c1").BrokenLinks = []reach.BrokenLink{{To: "b1"}} }, "a1 a", "a1", ""},
+		{"links to no voter down", func(f *fixture) { f.node("c1").BrokenLinks = []reach.BrokenLink{{To: "a2"}, {Region: "b1"}} }, "", "", ""},
 		{"slightly behind", func(f *fixture) { f.peer("c1").Applied -= maxLag }, "", "", ""},
 		{"far behind", func(f *fixture) { f.peer("c1").Applied -= maxLag + 1 }, lacksC1, needsBoth, ""},
 		{"needs a snapshot", func(f *fixture) { f.peer("c1").Applied, f.peer("a1").LogStart = 9_900, 9_902 }, lacksC1, needsBoth, ""},

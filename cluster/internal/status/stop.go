@@ -49,7 +49,7 @@ func (c *census) checkStop(id cluster.NodeID) (check StopCheck) {
 			}
 		} else if slices.Contains(nodesOf(found.Voters), id) {
 			check.Partitions++
-			if !found.quorateWithout(func(other cluster.NodeID) bool { return other == id }) {
+			if !c.quorateWithout(found, func(other cluster.NodeID) bool { return other == id }) {
 				check.Unsafe.add(c.state, p, found)
 			}
 		}
