@@ -65,6 +65,8 @@ func (o *observation) unreadyPods() []cluster.NodeID {
 // checkPod waives the restart check where its failure would block nothing more. Two unready pods block
 // all evictions, and an unready pod with a higher ordinal stops a rolling update before this pod could.
 func (s *state) checkPod(restart error) error {
+	// Both ends of a broken link may be current, but they are no quorum without the node between them.
+	restart = cmp.Or(restart, s.unlinked.err())
 	if s.podFails = restart != nil; s.mixedReleases() {
 		return restart
 	}

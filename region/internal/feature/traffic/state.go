@@ -49,6 +49,8 @@ type observation struct {
 	notReady, broken  error
 	lost, unconfirmed counts
 	catalogLost       bool
+	// brokenLink names a running node of the region that this one cannot reach.
+	brokenLink error
 	// others are the reports of the nodes that answer, and absent are the rest.
 	others []report
 	absent []cluster.NodeID
@@ -112,7 +114,7 @@ func (f *fault) err() error {
 // state turns a node's observations into the results of its checks.
 type state struct {
 	observation
-	isolated, worse, worseInRegion fault
+	isolated, worse, worseInRegion, unlinked fault
 
 	// inService is when the node finished starting.
 	inService time.Time
@@ -139,6 +141,7 @@ func (s *state) advance(o observation) {
 	s.isolated.observe(o.isolation())
 	s.worse.observe(o.compare(true))
 	s.worseInRegion.observe(o.compare(false))
+	s.unlinked.observe(o.brokenLink)
 	_, anotherIsReady := o.find(func(r report) bool { return r.Ready })
 	s.catchingUp = s.isolated.err() != nil || s.catchingUp && o.notReady != nil && anotherIsReady
 	if s.inService.IsZero() {

@@ -8,6 +8,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
@@ -119,6 +120,11 @@ func (m *Monitor) observe(s *catalog.State) observation {
 	o := observation{
 		self: m.node.ID(), uptime: time.Since(m.started), notReady: m.node.Ready(), broken: cmp.Or(m.node.Damage(), m.node.CheckSplitBrain()),
 		catalogLost: reach.CatalogLost, lost: counts{Regional: reach.Lost}, unconfirmed: counts{Regional: reach.Unconfirmed},
+	}
+	for _, l := range m.node.BrokenLinks() {
+		if l.To != "" && l.Partial {
+			o.brokenLink = fmt.Errorf("the node cannot reach node %s, which is running", l.To)
+		}
 	}
 	for _, c := range m.env.Clusters()[1:] {
 		if !servesTablesOf(s, m.env.Region, c.Name()) {

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 )
@@ -105,6 +107,34 @@ func TestFaultsWithinARegion(t *testing.T) {
 		restartable, _ := ask(d, left[2], restart)
 		expect(t, d, pod, restartable || slices.Max(down) > left[2], 0, left[2])
 		expect(t, d, restart, false, 0, string(peers[2].Node))
+	})
+}
+
+func TestBrokenLinkProtectsTheNodeBetweenItsEnds(t *testing.T) {
+	processtest.Run(t, processtest.Options{Regions: map[string]int{"eu": 3}, Durable: true}, func(t *testing.T, d *processtest.Deployment) {
+		d.At("eu").CreateTable("orders")
+		awaitReady(d)
+		verdict := func(node cluster.NodeID) hosted.Verdict {
+			return must.Get(d.At("eu-1").Clusters().CheckStop(t.Context(), node)).Verdict
+		}
+		cut(d, "eu-2", "eu-3")
+		expect(t, d, pod, true, 30, "eu-1")
+		expect(t, d, balancer, true, 0, d.NodesOf("eu")...)
+		expect(t, d, pod, false, 5, "eu-2", "eu-3")
+		if between, end := verdict("eu-1"), verdict("eu-2"); between != hosted.Unsafe || end != hosted.Safe {
+			t.Errorf("stopping the node between the ends is %s, and stopping an end is %s", between, end)
+		}
+
+		d.Net.HealAll()
+		awaitReady(d)
+		if got := verdict("eu-1"); got != hosted.Safe {
+			t.Errorf("after healing, stopping eu-1 is %s", got)
+		}
+		// A restart breaks no link.
+		d.Stop("eu-3")
+		expect(t, d, pod, true, 20, "eu-1", "eu-2")
+		d.Start("eu-3")
+		expect(t, d, pod, true, 20, "eu-1", "eu-2")
 	})
 }
 
