@@ -40,7 +40,7 @@ type Options struct {
 	Nodes     func() []cluster.NodeID
 	Transport Transport
 	// Pad makes probes large, so that a path that drops large packets is found before clients use it.
-	// Otherwise they are large only while some link has a fault, which is when leaders may move.
+	// Otherwise they are large only while some link to a live node has a fault, which is when leaders may move.
 	Pad bool
 }
 
@@ -127,7 +127,7 @@ func (m *Monitor) round(now time.Time, others []cluster.NodeID, regions map[stri
 	for _, id := range others {
 		p := m.peers[id]
 		if p == nil {
-			p = &peer{link: newLink(nodeFailures, now)}
+			p = &peer{link: newLink(nodeFailures, minConfirm, now)}
 			m.peers[id] = p
 		} else if !p.answered {
 			p.fail(now)
@@ -146,7 +146,7 @@ func (m *Monitor) round(now time.Time, others []cluster.NodeID, regions map[stri
 	for _, name := range slices.Sorted(maps.Keys(regions)) {
 		l := m.regions[name]
 		if l == nil {
-			l = newLink(regionFailures, now)
+			l = newLink(regionFailures, confirmAfter, now)
 			m.regions[name] = l
 		}
 		if regions[name] {
@@ -161,7 +161,7 @@ func (m *Monitor) round(now time.Time, others []cluster.NodeID, regions map[stri
 	v.add(m.opts.ID, own)
 	m.view.Store(v)
 	m.body, _ = json.Marshal(own) // maps of strings and numbers always encode
-	if m.opts.Pad || len(v.faults) > 0 {
+	if m.opts.Pad || v.hasPartialFault() {
 		m.body = append(m.body, bytes.Repeat([]byte{' '}, max(paddedBytes-len(m.body), 0))...)
 	}
 	return m.body

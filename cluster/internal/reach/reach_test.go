@@ -144,6 +144,45 @@ func TestSharedFailureMovesNoLeader(t *testing.T) {
 	})
 }
 
+// The tunnels from b and c to d lead through a, so they fail too until they have found another route.
+func TestBriefOutageOfOthersHardlyDelaysHandover(t *testing.T) {
+	run(t, func(t *testing.T, n *network) {
+		n.set(withoutD...)
+		time.Sleep(5 * time.Second)
+		n.set("a>d", "d>a")
+		time.Sleep(5 * time.Second)
+		if got := n.view("a").Better(voters, nil); len(got) != 2 {
+			t.Errorf("better than a: %v, want b and c", got)
+		}
+	})
+}
+
+func TestProbesArePaddedOnlyForPartialFaults(t *testing.T) {
+	run(t, func(t *testing.T, n *network) {
+		a := n.monitors["a"]
+		a.mu.Lock()
+		a.opts.Pad = false
+		a.mu.Unlock()
+		for _, step := range []struct {
+			faults []string
+			padded bool
+		}{
+			{nil, false},
+			{withoutD, false},
+			{append([]string{"b>c", "c>b"}, withoutD...), true},
+			{[]string{"a>d", "d>a"}, true},
+		} {
+			n.set(step.faults...)
+			time.Sleep(6 * time.Second)
+			a.Serve("b", 0, nil, func(body []byte, _ error) {
+				if padded := len(body) >= paddedBytes; padded != step.padded {
+					t.Errorf("with %v, a probe has %d bytes", step.faults, len(body))
+				}
+			})
+		}
+	})
+}
+
 func TestLeaderReturnsLaterAfterEachOutage(t *testing.T) {
 	run(t, func(t *testing.T, n *network) {
 		outage := func(want time.Duration, afterwards ...string) {

@@ -134,6 +134,25 @@ func (v *View) hasQuorum(id cluster.NodeID, voters []cluster.NodeID) bool {
 	return 2*reached > len(voters)
 }
 
+// hasPartialFault reports whether a link between nodes has a state, apart from those to nodes that are down.
+func (v *View) hasPartialFault() bool {
+	reported := map[cluster.NodeID]int{}
+	for _, r := range v.reports {
+		for to, s := range r.Nodes {
+			if s&Broken == 0 {
+				return true
+			}
+			reported[to]++
+		}
+	}
+	for _, count := range reported {
+		if count < len(v.reports) {
+			return true
+		}
+	}
+	return false
+}
+
 // add takes in a report. It combines both directions of a link: they use separate connections, and a leader needs both.
 func (v *View) add(from cluster.NodeID, r *report) {
 	v.reports[from] = r
