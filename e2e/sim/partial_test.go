@@ -13,7 +13,14 @@ import (
 )
 
 // defaultPartialScenarios are those that the gate runs.
-var defaultPartialScenarios = []string{}
+var defaultPartialScenarios = []string{
+	"regional-3-lan-down",
+	"regional-3-lan-large",
+	"global-3x3-nowan-down",
+	"global-3x3-nolan-down-burst",
+	"strong-1x1x1-wan-down",
+	"witness-1x1x1-wan-flap",
+}
 
 // TestPartialFailures runs the scenarios whose names match the regular expression SIM_SCENARIO, or else the default ones.
 // SIM_STORM says for how many seconds each fault lasts after recovery was due. With SIM_LOG, it also saves the logs of runs that pass.
