@@ -94,7 +94,7 @@ func untilSuccess(c client) client {
 func (t *Test) recorded(h *history, s *series, do func(context.Context) error) client {
 	return func(ctx context.Context) bool {
 		began := h.now()
-		err := t.attempt(ctx, do)
+		err := attempt(ctx, t.Timeout, do)
 		h.record(ctx, s, began, err)
 		return err == nil
 	}
@@ -119,7 +119,7 @@ func (t *Test) replicationTo(h *history, table Table, region string) client {
 	return func(ctx context.Context) bool {
 		var items map[string]storedItem
 		began := h.now()
-		unread := t.attempt(ctx, func(ctx context.Context) (err error) {
+		unread := attempt(ctx, t.Timeout, func(ctx context.Context) (err error) {
 			items, err = table.scan(ctx, observer)
 			return err
 		})
@@ -167,7 +167,7 @@ func (t *Test) attractLeader(ctx context.Context, w *writer) {
 	body := w.table.request(w.key, "")
 	for range duty.Ticks(ctx, hotInterval) {
 		running.Go(func() {
-			_ = t.attempt(ctx, func(ctx context.Context) error { return w.node.Call(ctx, "UpdateItem", body, nil) })
+			_ = attempt(ctx, t.Timeout, func(ctx context.Context) error { return w.node.Call(ctx, "UpdateItem", body, nil) })
 		})
 	}
 }

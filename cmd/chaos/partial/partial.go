@@ -24,6 +24,8 @@ const Limit = 15 * time.Second
 const (
 	// warmUp is how long busy clients work before the fault.
 	warmUp = 2 * time.Second
+	// compareTimeout bounds one comparison of a table's replicas. It reads every partition in every region, in turn.
+	compareTimeout = 30 * time.Second
 	// settleTimeout bounds the wait for a deployment without a fault.
 	settleTimeout = 2 * time.Minute
 )
@@ -143,23 +145,28 @@ func (t *Test) settle(ctx context.Context) error {
 		}
 	}
 	return errors.Join(duty.Map(t.Tables, func(table Table) error {
-		return t.retry(ctx, func(ctx context.Context) error { return t.converged(ctx, table) })
+		return retryWithin(ctx, compareTimeout, func(ctx context.Context) error { return t.converged(ctx, table) })
 	})...)
 }
 
 // retry repeats an attempt until it succeeds or ctx ends.
 func (t *Test) retry(ctx context.Context, do func(context.Context) error) error {
-	err := t.attempt(ctx, do)
+	return retryWithin(ctx, t.Timeout, do)
+}
+
+// retryWithin is retry with another limit for each attempt.
+func retryWithin(ctx context.Context, timeout time.Duration, do func(context.Context) error) error {
+	err := attempt(ctx, timeout, do)
 	for err != nil && duty.Sleep(ctx, time.Second) {
-		if next := t.attempt(ctx, do); next == nil || ctx.Err() == nil { // the deadline must not hide the reason
+		if next := attempt(ctx, timeout, do); next == nil || ctx.Err() == nil { // the deadline must not hide the reason
 			err = next
 		}
 	}
 	return err
 }
 
-func (t *Test) attempt(ctx context.Context, do func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
+func attempt(ctx context.Context, timeout time.Duration, do func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return do(ctx)
 }

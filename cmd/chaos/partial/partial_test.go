@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
@@ -139,6 +140,23 @@ func TestRule(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A scan of a strong table takes round trips between regions for each partition.
+func TestComparisonMayTakeLongerThanARequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		test := new(fake).test()
+		for _, n := range test.Nodes {
+			call := n.Call
+			n.Call = func(ctx context.Context, operation, body string, out any) error {
+				if operation == "Scan" && out != nil && !duty.Sleep(ctx, 2*test.Timeout) {
+					return ctx.Err()
+				}
+				return call(ctx, operation, body, out)
+			}
+		}
+		must.Succeed(t, test.Prepare(t.Context()))
+	})
 }
 
 func TestLinks(t *testing.T) {
