@@ -29,5 +29,6 @@ func (n *Node) Reaches(id cluster.NodeID) bool { return n.reach.View().Reaches(i
 func (n *Node) Isolated() bool { return n.reach.View().Isolated() }
 
 // WatchRegions sets the function that says of each linked region whether it responds to this node.
-// The leaders of global tables move to the nodes that reach their regions.
-func (n *Node) WatchRegions(f func() map[string]bool) { n.reach.WatchRegions(f) }
+// The leaders of global tables move to the nodes that reach their regions. f also has the links to the
+// suspects tested with large packets.
+func (n *Node) WatchRegions(f func(suspects []string) map[string]bool) { n.reach.WatchRegions(f) }

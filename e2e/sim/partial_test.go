@@ -18,6 +18,7 @@ var defaultPartialScenarios = []string{
 	"regional-3-lan-large",
 	"global-3x3-nowan-down",
 	"global-3x3-nolan-down-burst",
+	"global-3x3x3-wan-large",
 	"strong-1x1x1-wan-down",
 	"witness-1x1x1-wan-flap",
 }

@@ -78,12 +78,7 @@ func (s *session) expectHeartbeat() error {
 	}
 	if s.missed++; s.missed == 1 && !s.suspect {
 		// If the path drops large packets, the other connections would stall too, one after the other.
-		for _, other := range l.mu.sessions {
-			if other != s && other.bytes < len(liveness.Padding()) {
-				other.suspect = true
-				duty.Signal(other.suspected)
-			}
-		}
+		l.suspectLocked(s)
 	}
 	// The interval in which the ping was sent counts too.
 	if s.watched && s.missed+1 >= s.patience && slices.ContainsFunc(l.mu.sessions, func(other *session) bool { return other.missed == 0 }) {

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/liveness"
 	pb "github.com/roundtabledb/roundtable/proto/replication"
 )
@@ -48,13 +49,32 @@ func (s *session) ping(ctx context.Context, large bool) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s.hearLocked()
-	s.pinging, s.suspect = false, s.suspect && !large
+	if s.pinging, s.suspect = false, s.suspect && !large; s.suspect {
+		duty.Signal(s.suspected)
+	}
 	l.mu.nodes[s.address] = s.peer.Node
 	if reply.GetIsolated() && slices.ContainsFunc(l.mu.sessions, func(other *session) bool { return other != s && !other.leaving }) {
 		s.leaving = true
 		return errIsolated
 	}
 	return nil
+}
+
+// Suspect has the connections send a large ping. Until its answer, they do not count as responsive.
+func (l *Link) Suspect() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.suspectLocked(nil)
+}
+
+// suspectLocked leaves out the connections whose batches are large enough for a test.
+func (l *Link) suspectLocked(except *session) {
+	for _, s := range l.mu.sessions {
+		if s != except && s.bytes < len(liveness.Padding()) {
+			s.suspect = true
+			duty.Signal(s.suspected)
+		}
+	}
 }
 
 // Responsive reports whether a connection is answering now. Up stays true until the last one has timed out.

@@ -65,10 +65,12 @@ func New(n *node.Node) *Node {
 // Serve makes the node tell the others how far a replicator is, and which regions it reaches.
 func (r *Node) Serve(replicator *replication.Replicator) {
 	r.replicator.Store(replicator)
-	r.node.WatchRegions(func() map[string]bool {
+	r.node.WatchRegions(func(suspects []string) map[string]bool {
 		regions := map[string]bool{}
 		for name, l := range replicator.Links() {
-			regions[name] = l.Responsive()
+			if regions[name] = l.Responsive(); slices.Contains(suspects, name) {
+				l.Suspect()
+			}
 		}
 		return regions
 	})

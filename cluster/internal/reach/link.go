@@ -44,6 +44,8 @@ type link struct {
 	hold              time.Duration
 	// worked is false until the first success. A start is no outage.
 	worked bool
+	// failingElsewhere counts the other nodes whose link to the same region was unconfirmed in the last round.
+	failingElsewhere int
 }
 
 func newLink(limit int, confirm time.Duration, now time.Time) *link {

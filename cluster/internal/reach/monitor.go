@@ -67,7 +67,7 @@ type peer struct {
 type Monitor struct {
 	opts        Options
 	view        atomic.Pointer[View]
-	regionsFunc atomic.Pointer[func() map[string]bool]
+	regionsFunc atomic.Pointer[RegionsFunc]
 
 	mu      sync.Mutex
 	peers   map[cluster.NodeID]*peer
@@ -83,8 +83,11 @@ func New(o Options) *Monitor {
 	return m
 }
 
-// WatchRegions sets the function that says of each linked region whether it responds.
-func (m *Monitor) WatchRegions(f func() map[string]bool) { m.regionsFunc.Store(&f) }
+// RegionsFunc says of each linked region whether it responds. It then tests the suspects with large packets.
+type RegionsFunc = func(suspects []string) map[string]bool
+
+// WatchRegions sets the function that each round calls.
+func (m *Monitor) WatchRegions(f RegionsFunc) { m.regionsFunc.Store(&f) }
 
 // View returns the findings of the last round.
 func (m *Monitor) View() *View { return m.view.Load() }
@@ -100,7 +103,7 @@ func (m *Monitor) Run(ctx context.Context) {
 		others := slices.DeleteFunc(m.opts.Nodes(), func(id cluster.NodeID) bool { return id == m.opts.ID })
 		var regions map[string]bool
 		if f := m.regionsFunc.Load(); f != nil {
-			regions = (*f)()
+			regions = (*f)(m.newSuspects(time.Now()))
 		}
 		body := m.round(time.Now(), others, regions)
 		for _, id := range others {
@@ -114,6 +117,26 @@ func (m *Monitor) Run(ctx context.Context) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.body = nil
+}
+
+// newSuspects lists the regions whose link seems to work here, but has just failed at another node. This node
+// may get that node's leaders, and an idle link does not show that it drops large packets.
+func (m *Monitor) newSuspects(now time.Time) (suspects []string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for name, l := range m.regions {
+		failing := 0
+		for _, p := range m.peers {
+			if p.report != nil && p.report.Regions[name]&Unconfirmed != 0 {
+				failing++
+			}
+		}
+		if failing > l.failingElsewhere && l.state(now)&Unconfirmed == 0 {
+			suspects = append(suspects, name)
+		}
+		l.failingElsewhere = failing
+	}
+	return suspects
 }
 
 // round evaluates the last probes, publishes a View, and returns the body of the next probes.

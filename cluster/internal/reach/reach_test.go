@@ -20,6 +20,7 @@ var (
 )
 
 // network has the voters and d. Its faults are "a>b" for calls from a to b, "a>eu", "old a" and "restarted a".
+// "large a>eu" shows only once a tests that link.
 type network struct {
 	monitors map[cluster.NodeID]*Monitor
 	mu       sync.Mutex
@@ -69,7 +70,12 @@ func run(t *testing.T, f func(*testing.T, *network)) {
 		n := &network{monitors: map[cluster.NodeID]*Monitor{}}
 		for _, id := range nodes() {
 			n.monitors[id] = New(Options{ID: id, Nodes: nodes, Transport: endpoint{n, id}, Pad: true})
-			n.monitors[id].WatchRegions(func() map[string]bool { return map[string]bool{"eu": !n.has(id + ">eu")} })
+			stalled := false
+			n.monitors[id].WatchRegions(func(suspects []string) map[string]bool {
+				responds := !stalled && !n.has(id+">eu")
+				stalled = (stalled || suspects != nil) && n.has("large "+id+">eu")
+				return map[string]bool{"eu": responds}
+			})
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
@@ -98,6 +104,7 @@ func TestBetter(t *testing.T) {
 		"link between followers":           {faults: []string{"b>c", "c>b"}},
 		"link beside a dead node":          {faults: append([]string{"a>b", "b>a"}, withoutD...), want: []cluster.NodeID{"c"}},
 		"region of a global table":         {faults: []string{"a>eu", "b>eu"}, regions: eu, want: []cluster.NodeID{"c"}},
+		"idle links drop large packets":    {faults: []string{"a>eu", "large b>eu"}, regions: eu, want: []cluster.NodeID{"c"}},
 		"region that the table lacks":      {faults: []string{"a>eu"}},
 		"region before a node":             {faults: []string{"a>eu", "b>d", "c>eu"}, regions: eu, want: []cluster.NodeID{"b"}},
 		"earlier release, and a dead node": {faults: append([]string{"old c"}, withoutD...)},
