@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 )
 
@@ -79,13 +80,18 @@ func TestProblemsOfAFailingRegion(t *testing.T) {
 		d.Net.Cut("a", "b")
 		awaitProblems(t, d, "c", "the link between nodes a and b is down")
 		awaitProblems(t, d, "b", "the link between nodes b and a is down")
-		awaitSeries(t, d, []string{"a"}, `code="link_down",remote_node="b"`)
+		awaitSeries(t, d, []string{"a"}, `code="link_down",node_id="a",remote_node="b"`)
 		d.Net.HealAll()
 		awaitProblems(t, d, "a", "")
 
 		d.Net.Cut("a", "x")
 		awaitProblems(t, d, "b", "the link between node a and region us is down")
-		awaitSeries(t, d, []string{"a"}, `code="link_down",remote_region="us"`)
+		awaitSeries(t, d, []string{"a"}, `code="link_down",node_id="a",remote_region="us"`)
+		for began := time.Now(); !slices.Equal(d.At("b").Status(t.Context()).Replication[1].Unlinked, []cluster.NodeID{"a"}); time.Sleep(time.Second) {
+			if time.Since(began) > time.Minute {
+				t.Fatal("the status does not name the node without a link")
+			}
+		}
 		d.Net.Cut("b", "x")
 		d.Net.Cut("c", "x")
 		awaitProblems(t, d, "b", "region us is unreachable from eu")

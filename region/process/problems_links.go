@@ -46,13 +46,17 @@ func (r *rules) checkRegionLinks(joining *problem.Entry) {
 			if n.Reachable {
 				answered++
 			}
+			var detail string
 			if i := slices.IndexFunc(n.BrokenLinks, func(l node.BrokenLink) bool { return l.Region == region && l.Partial }); i >= 0 {
-				named++
-				r.links[linkEnds{node: n.ID, region: region}] = r.Add(problem.LinkDown, subject{Node: n.ID, RemoteRegion: region},
-					"the link between node %s and region %s is down", n.ID, region).Detail("since " + timestamp(n.BrokenLinks[i].Since)).EffectOf(r.lost[region])
+				detail = "since " + timestamp(n.BrokenLinks[i].Since)
+			} else if remote.Linked == 0 || !slices.Contains(remote.Unlinked, n.ID) { // older releases have no BrokenLinks
+				continue
 			}
+			named++
+			r.links[linkEnds{node: n.ID, region: region}] = r.Add(problem.LinkDown, subject{Node: n.ID, RemoteRegion: region},
+				"the link between node %s and region %s is down", n.ID, region).Detail(detail).EffectOf(r.lost[region])
 		}
-		if remote.Linked > 0 && remote.Linked+named < answered { // older releases do not report their broken links
+		if remote.Linked > 0 && remote.Linked+named < answered { // an older release has assembled the status
 			r.Add(problem.LinkDown, subject{RemoteRegion: region}, "only %d of %d nodes are linked to %s", remote.Linked, answered, region).Detail(remote.LinkProblem)
 		}
 	}
@@ -103,11 +107,15 @@ func (r *rules) addLinks(links []node.BrokenLink) *problem.Entry {
 	if r.regionOf(to) == r.s.Region {
 		from, to = to, from
 	}
+	at := subject{Node: from, RemoteRegion: r.regionOf(to)}
 	var names []string
 	for _, l := range links {
 		names = append(names, fmt.Sprintf("%s to %s", l.From, l.To))
+		if r.hostOf(l.From) != from && r.hostOf(l.To) != from {
+			at.Node = ""
+		}
 	}
-	return r.Add(problem.LinkDown, subject{RemoteRegion: r.regionOf(to)}, "%d links between regions %s and %s are down", len(links), r.regionOf(from), r.regionOf(to)).
+	return r.Add(problem.LinkDown, at, "%d links between regions %s and %s are down", len(links), r.regionOf(from), r.regionOf(to)).
 		Detail(abridge(names, len(names)))
 }
 

@@ -2,6 +2,7 @@ package process_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -100,6 +101,26 @@ var problemCases = [][2]string{
 	{`"destinations": [{"kind": "kinesis", "lag": 301e9}, {"kind": "integration", "lag": 121e9}]`, "destination_behind destination_behind"},
 	{`"destinations": [{"kind": "trigger", "lag": 901e9, "failing": true}]`, "destination_failing(destination_behind)"},
 	{`"destinations": [{"loading": true, "lag": 900e9}, {"loading": true, "lag": 901e9}]`, "integration_loading"},
+}
+
+func TestBrokenLinksHaveTwoEnds(t *testing.T) {
+	strong := func(links string) string {
+		return `"strongClusters": [{"nodes": [{"id": "a@eu", "reachable": true, "brokenLinks": [` + links + `]}]}]`
+	}
+	const first = `{"from": "a@eu", "to": "x@us", "partial": true}`
+	for change, want := range map[string]string{
+		`"replication": [{"linked": 1, "unlinked": ["b"]}]`:      "link_down b/us",
+		`"replication": [{"linked": 0, "unlinked": ["a", "b"]}]`: "region_unreachable /us",
+		strong(first): "link_down a/x@us",
+		strong(first + `, {"from": "y@us", "to": "a@eu", "partial": true}`): "link_down a/us",
+		strong(first + `, {"from": "b@eu", "to": "x@us", "partial": true}`): "link_down /us",
+	} {
+		problems := problemsAfter(t, change)
+		at := problems[0].Subject
+		if got := fmt.Sprintf("%s %s/%s%s", codesOf(problems), at.Node, at.RemoteNode, at.RemoteRegion); got != want {
+			t.Errorf("%s: got %q, want %q", change, got, want)
+		}
+	}
 }
 
 func TestProblemRules(t *testing.T) {

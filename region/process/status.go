@@ -148,6 +148,8 @@ type RemoteStatus struct {
 	Region string `json:"region"`
 	// Linked is how many nodes of this region have a working link to it.
 	Linked int `json:"linked"`
+	// Unlinked lists the nodes that have answered and have none. Older releases omit it.
+	Unlinked []cluster.NodeID `json:"unlinked,omitempty"`
 	// LinkProblem is why the reporting node has none.
 	LinkProblem string `json:"linkProblem,omitempty"`
 	// Claimants is the processes that connect in its name, and are refused.
@@ -481,6 +483,11 @@ func (p *Process) remotes(reports map[cluster.NodeID]report) []RemoteStatus {
 	}
 	list := []RemoteStatus{}
 	for _, s := range all {
+		for _, id := range slices.Sorted(maps.Keys(reports)) {
+			if !reports[id].Links[s.Region] {
+				s.Unlinked = append(s.Unlinked, id)
+			}
+		}
 		list = append(list, *s)
 	}
 	slices.SortFunc(list, func(a, b RemoteStatus) int { return strings.Compare(a.Region, b.Region) })

@@ -51,8 +51,9 @@ func (s Scrape) counts() map[series]int64 {
 			if p.Code != c.name || c.scope == surveyed && !slices.Contains(s.Clusters, cmp.Or(p.Subject.Cluster, s.Region)) {
 				continue
 			}
-			if c.scope == local {
-				p.Subject.Node = "" // the scrape target names it
+			// The scrape target names the node. RoundtableProblem drops the target's labels, so its codes keep theirs.
+			if c.scope == local && c != LinkDown && c != StatusIncomplete {
+				p.Subject.Node = ""
 			}
 			if len(p.Tables) == 0 {
 				p.Tables = []string{""}

@@ -86,12 +86,13 @@ func TestListAndGaugeAreBounded(t *testing.T) {
 func TestGaugeHasOnlyWhatTheNodeCanJudge(t *testing.T) {
 	var l List
 	l.Add(DiskSlow, Subject{Node: "a"}, "")
+	l.Add(LinkDown, Subject{Node: "a", RemoteNode: "b"}, "")
 	l.Add(UnderReplicated, Subject{Cluster: "eu"}, "").EffectOf(l.Add(NodeUnreachable, Subject{Node: "b"}, ""))
 	l.Add(UnderReplicated, Subject{Cluster: "strong"}, "")
 	for leads, want := range map[string]string{
-		"":       "[disk_slow:]",
-		"eu":     "[disk_slow: node_unreachable:b under_replicated:eu]",
-		"strong": "[disk_slow: under_replicated:strong]",
+		"":       "[disk_slow: link_down:a]",
+		"eu":     "[disk_slow: link_down:a node_unreachable:b under_replicated:eu]",
+		"strong": "[disk_slow: link_down:a under_replicated:strong]",
 	} {
 		counts := Scrape{Region: "eu", Own: l.Problems(), Surveyed: l.Problems(), Clusters: strings.Fields(leads)}.counts()
 		var got []string
