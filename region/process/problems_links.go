@@ -122,7 +122,7 @@ func (r *rules) addLinks(links []node.BrokenLink) *problem.Entry {
 // checkReachability finds one cause for each node that did not answer.
 func (r *rules) checkReachability(c hosted.Status, joining *problem.Entry) {
 	for _, n := range c.Nodes {
-		if n.Reachable || n.Leaving != "" && n.Assigned == 0 {
+		if n.Reachable {
 			continue
 		}
 		cause := cmp.Or(r.silent[r.hostOf(n.ID)], r.regionLinkProblem(r.s.Node, n.ID))
@@ -131,6 +131,9 @@ func (r *rules) checkReachability(c hosted.Status, joining *problem.Entry) {
 		} else if cause == nil {
 			cause = r.Add(problem.NodeUnreachable, subject{Node: n.ID, Cluster: c.Name}, "node %s is unreachable", n.ID).
 				Detail("it does not answer at " + n.Address).EffectOf(joining)
+			if n.Leaving != "" && n.Assigned == 0 {
+				cause.Remedy("It has no peers, but is still a member. Start it, or run roundtable node remove in its region.")
+			}
 		}
 		r.silent[n.ID] = cause
 	}

@@ -41,7 +41,7 @@ var problemCases = [][2]string{
 	{`"waiting": "a seed", "notReady": {"a": "a seed"}, "redundancy": {"partitions": 0}`, "node_not_joined(redundancy_unknown)"},
 	{`"notReady": {"b": "behind"}, "exhausted": {"a": ["cpu"]}`, "node_overloaded node_not_ready"},
 	{nodeB(`"reachable": false, "leaving": "drained", "assigned": 1`), "node_unreachable"},
-	{nodeB(`"reachable": false, "leaving": "drained"`), ""},
+	{nodeB(`"reachable": false, "leaving": "drained"`), "node_unreachable"},
 	{nodeB(`"reachable": false`) + `, "replication": [{"linked": 1}], "strongClusters": [{"nodes": [{"id": "b@eu"}]}]`, "node_unreachable"},
 	{nodeB(`"reachable": false`) + `, "redundancy": {"underReplicated": {"count": 1, "first": [{"voters": ["a", "b"]}]}}`, "node_unreachable(under_replicated)"},
 	{nodeB(`"reachable": false`) + `, "redundancy": {"underReplicated": {"count": 1, "first": [{"voters": ["a"]}]}}`, "node_unreachable under_replicated"},
