@@ -20,14 +20,22 @@ type Problem = problem.Problem
 type subject = problem.Subject
 
 // FindProblems applies the rules of this release to a status. It is for the status of an older node,
-// whose Problems is nil.
-func FindProblems(s Status, now time.Time) []Problem { return findProblems(&s, nil, now) }
+// whose Problems is nil. That status lacks some problems, so the result names the node as older.
+func FindProblems(s Status, now time.Time) []Problem {
+	reports := map[cluster.NodeID]report{}
+	for _, n := range s.Nodes {
+		reports[n.ID] = report{Problems: []Problem{}}
+	}
+	reports[s.Node] = report{}
+	return findProblems(&s, reports, now)
+}
 
-// rules decides what is wrong with a region. It reads nothing but a status.
+// rules decides what is wrong with a region. It reads nothing but a status and the nodes' reports.
 type rules struct {
 	problem.List
-	s   *Status
-	now time.Time
+	s       *Status
+	reports map[cluster.NodeID]report
+	now     time.Time
 	// silent has the problem that explains why a node did not answer, and lost that of each unreachable region.
 	silent map[cluster.NodeID]*problem.Entry
 	lost   map[string]*problem.Entry
@@ -36,8 +44,8 @@ type rules struct {
 }
 
 // findProblems also takes the problems that the nodes have reported themselves.
-func findProblems(s *Status, reported []Problem, now time.Time) []Problem {
-	r := rules{s: s, now: now, silent: map[cluster.NodeID]*problem.Entry{}, lost: map[string]*problem.Entry{}, links: map[linkEnds]*problem.Entry{}}
+func findProblems(s *Status, reports map[cluster.NodeID]report, now time.Time) []Problem {
+	r := rules{s: s, reports: reports, now: now, silent: map[cluster.NodeID]*problem.Entry{}, lost: map[string]*problem.Entry{}, links: map[linkEnds]*problem.Entry{}}
 	var joining *problem.Entry
 	if s.Waiting != "" {
 		joining = r.Add(problem.NodeNotJoined, subject{Node: s.Node}, "node %s has not joined its region", s.Node).Detail(s.Waiting)
@@ -65,23 +73,21 @@ func findProblems(s *Status, reported []Problem, now time.Time) []Problem {
 	r.checkBackups()
 	r.checkPITR()
 	r.checkDeliveries()
-	for _, p := range reported {
-		r.Merge(p)
-	}
+	r.checkReports()
 	return r.Problems()
 }
 
-// reportedProblems returns what the features of each node have found, and names the reports that are incomplete.
-func reportedProblems(nodes []node.NodeStatus, reports map[cluster.NodeID]report) (all []Problem) {
-	var incomplete problem.List
-	for _, n := range nodes {
-		r, ok := reports[n.ID]
-		if n.Reachable && (!ok || r.Incomplete) {
-			incomplete.Add(problem.StatusIncomplete, subject{Node: n.ID}, "the status of node %s is incomplete, so problems may be missing", n.ID)
+// checkReports adds what the features of each node have found, and names the reports that are incomplete.
+func (r *rules) checkReports() {
+	for _, n := range r.s.Nodes {
+		report, ok := r.reports[n.ID]
+		if n.Reachable && (!ok || report.Incomplete) {
+			r.Add(problem.StatusIncomplete, subject{Node: n.ID}, "the status of node %s is incomplete, so problems may be missing", n.ID)
 		}
-		all = append(all, r.Problems...)
+		for _, p := range report.Problems {
+			r.Merge(p)
+		}
 	}
-	return append(all, incomplete.Problems()...)
 }
 
 // scrapeProblems sends no requests of its own: it shares the surveys of the redundancy metrics.

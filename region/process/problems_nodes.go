@@ -101,11 +101,12 @@ func (r *rules) checkVersions(c hosted.Status) {
 	}
 	var outdated []string
 	for _, n := range c.Nodes {
-		if n.Reachable && n.MaxClusterVersion < newest {
+		// Releases with the same cluster version can differ in what they report.
+		if report, ok := r.reports[n.ID]; n.Reachable && (n.MaxClusterVersion < newest || ok && report.Problems == nil) {
 			outdated = append(outdated, string(n.ID))
 		}
 	}
 	if len(outdated) > 0 {
-		r.Add(problem.UpgradeIncomplete, subject{Cluster: c.Name}, "some nodes run an older release").Detail(abridge(outdated, len(outdated))).EffectOf(held)
+		r.Add(problem.UpgradeIncomplete, subject{Cluster: c.Name}, "some nodes run an older release, which may not report all problems").Detail(abridge(outdated, len(outdated))).EffectOf(held)
 	}
 }

@@ -25,6 +25,9 @@ func (r *rules) checkBackups() {
 	}
 	h := r.s.Archive
 	if h == nil {
+		if len(r.s.ObjectStore) > 0 && len(r.s.System) > 0 { // the first backup creates the system table at the latest
+			r.Add(problem.BackupsUnreported, subject{}, "the state of the backups is not yet reported by the catalog leader")
+		}
 		return
 	}
 	unverifiable := func() *problem.Entry {

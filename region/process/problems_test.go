@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -31,7 +32,7 @@ func problemsAfter(t *testing.T, change string) []process.Problem {
 			t.Fatalf("%s: %v", change, err)
 		}
 	}
-	return process.FindProblems(s, time.Date(2025, 3, 1, 12, 0, 0, 0, time.UTC))
+	return process.ProblemsOfReports(s, time.Date(2025, 3, 1, 12, 0, 0, 0, time.UTC), `{"problems": []}`)
 }
 
 func nodeB(fields string) string { return `"nodes": [{}, {` + fields + `}]` }
@@ -91,6 +92,9 @@ var problemCases = [][2]string{
 	{`"tables": [{"move": {"stalled": "x"}, "conversionError": "x"}]`, "table_move_stalled conversion_rolled_back"},
 
 	{`"objectStore": {"a": {"state": "failing"}, "b": {"state": "failing"}}`, "object_store_failing"},
+	{`"objectStore": {"a": {}, "b": {}}`, ""},
+	{`"objectStore": {"a": {}, "b": {}}, "system": [{}]`, "backups_unreported"},
+	{`"objectStore": {"a": {}, "b": {}}, "system": [{}], "archive": {}`, ""},
 	{`"archive": {"unusable": 1, "findings": [{"unusable": true}, {"damage": "x"}]}`, "backup_unusable archive_incomplete"},
 	{`"archive": {"unconfirmed": "x", "errors": ["x", "y"]}`, "move_unconfirmed backup_maintenance_failing"},
 	{`"archive": {"failing": 1}`, "backup_maintenance_failing"},
@@ -120,6 +124,23 @@ func TestBrokenLinksHaveTwoEnds(t *testing.T) {
 		if got := fmt.Sprintf("%s %s/%s%s", codesOf(problems), at.Node, at.RemoteNode, at.RemoteRegion); got != want {
 			t.Errorf("%s: got %q, want %q", change, got, want)
 		}
+	}
+}
+
+func TestListIsNotEmptyIfReportsAreLacking(t *testing.T) {
+	s := process.Status{Node: "a", Nodes: []node.NodeStatus{{ID: "a", Reachable: true}}, Redundancy: node.Redundancy{Partitions: 1}}
+	for report, want := range map[string]string{
+		`{"problems": []}`:                     "",
+		`{}`:                                   "upgrade_incomplete",
+		`{"problems": [], "incomplete": true}`: "status_incomplete",
+		`unreadable`:                           "status_incomplete",
+	} {
+		if got := codesOf(process.ProblemsOfReports(s, time.Time{}, report)); got != want {
+			t.Errorf("%s: got %q, want %q", report, got, want)
+		}
+	}
+	if older := process.FindProblems(s, time.Time{}); codesOf(older) != "upgrade_incomplete" || older[0].Degrades() {
+		t.Errorf("a healthy node of an older release has %+v", older)
 	}
 }
 

@@ -189,8 +189,8 @@ type report struct {
 
 	Clocks node.ClockReport `json:"clocks,omitzero"`
 
-	// Problems is those of the features. Incomplete says that a section could not be encoded.
-	Problems   []Problem `json:"problems,omitempty"`
+	// Problems is those of the features, or nil from an older release. Incomplete says that a section could not be encoded.
+	Problems   []Problem `json:"problems"`
 	Incomplete bool      `json:"incomplete,omitempty"`
 }
 
@@ -314,7 +314,7 @@ func (p *Process) assembleStatus(clusters hosted.List, statuses []hosted.Status)
 			s.NotReady[id] = r.NotReady
 		}
 	}
-	s.Problems = findProblems(&s, reportedProblems(s.Nodes, reports), p.now())
+	s.Problems = findProblems(&s, reports, p.now())
 	return s
 }
 

@@ -1,0 +1,15 @@
+package process
+
+import (
+	"slices"
+	"time"
+)
+
+// ProblemsOfReports applies the rules to a status whose nodes have all sent the same report.
+func ProblemsOfReports(s Status, now time.Time, encoded string) []Problem {
+	nodes := slices.Clone(s.Nodes)
+	for i := range nodes {
+		nodes[i].Extra = []byte(encoded)
+	}
+	return findProblems(&s, reportsOf[report](nodes), now)
+}
