@@ -46,7 +46,7 @@ func (s Scrape) counts() map[series]int64 {
 		if c.scope == local || slices.Contains(s.Clusters, s.Region) {
 			counts[series{code: c}] = 0
 		}
-		limit := len(counts) + maxPerCode
+		seriesByKind := map[string]int{}
 		for _, p := range problems[c.scope] {
 			if p.Code != c.name || c.scope == surveyed && !slices.Contains(s.Clusters, cmp.Or(p.Subject.Cluster, s.Region)) {
 				continue
@@ -60,8 +60,10 @@ func (s Scrape) counts() map[series]int64 {
 			}
 			for _, table := range p.Tables {
 				key := series{c, p.Subject, table}
-				if counts[key] == 0 && len(counts) >= limit {
-					key = series{code: c}
+				if kind := p.Subject.Kind; counts[key] == 0 {
+					if seriesByKind[kind]++; seriesByKind[kind] > maxPerCode {
+						key = series{code: c, subject: Subject{Kind: kind}}
+					}
 				}
 				counts[key]++
 			}

@@ -12,7 +12,8 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 )
 
-// maxPerCode bounds the entries of one code in a list, and its series in the gauge.
+// maxPerCode bounds the entries of one code and Kind in a list, and their series in the gauge. Kinds are
+// few, and alerts select them, so many problems of one must not hide another.
 const maxPerCode = 100
 
 // The severities. Only a notice leaves a region healthy.
@@ -64,7 +65,7 @@ func (p Problem) Degrades() bool { return p.Severity != notice }
 // List collects problems, and merges those with the same code, subject and message. The zero value is empty.
 type List struct {
 	entries []*Entry
-	byCode  map[string][]*Entry
+	byCode  map[[2]string][]*Entry // and by Kind
 }
 
 // Entry is a problem in a List.
@@ -82,7 +83,8 @@ func (l *List) Add(c *Code, subject Subject, format string, args ...any) *Entry 
 
 // Merge is Add for a problem that another node has reported. Its code may be unknown to this release.
 func (l *List) Merge(p Problem) *Entry {
-	listed := l.byCode[p.Code]
+	key := [2]string{p.Code, p.Subject.Kind}
+	listed := l.byCode[key]
 	for _, e := range listed {
 		if e.problem.Subject == p.Subject && e.problem.Message == p.Message {
 			return e.Tables(p.Tables...)
@@ -92,13 +94,13 @@ func (l *List) Merge(p Problem) *Entry {
 		return listed[maxPerCode].Tables(p.Tables...)
 	}
 	if len(listed) == maxPerCode {
-		p.Subject, p.Message = Subject{}, fmt.Sprintf("there are more problems of this kind than the %d that are listed", maxPerCode)
+		p.Subject, p.Message = Subject{Kind: p.Subject.Kind}, fmt.Sprintf("there are more problems of this kind than the %d that are listed", maxPerCode)
 	}
 	if l.byCode == nil {
-		l.byCode = map[string][]*Entry{}
+		l.byCode = map[[2]string][]*Entry{}
 	}
 	e := &Entry{problem: p}
-	l.entries, l.byCode[p.Code] = append(l.entries, e), append(listed, e)
+	l.entries, l.byCode[key] = append(l.entries, e), append(listed, e)
 	return e
 }
 

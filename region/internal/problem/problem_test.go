@@ -83,6 +83,19 @@ func TestListAndGaugeAreBounded(t *testing.T) {
 	}
 }
 
+func TestManyProblemsOfOneKindHideNoOther(t *testing.T) {
+	var l List
+	for i := range 1000 {
+		l.Add(DestinationBehind, Subject{Kind: "kinesis"}, "stream %d", i).Tables(fmt.Sprint(i))
+	}
+	trigger := Subject{Kind: "trigger", Mapping: "m"}
+	l.Add(DestinationBehind, trigger, "trigger").Tables("t")
+	counts := Scrape{Own: l.Problems()}.counts()
+	if counts[series{DestinationBehind, trigger, "t"}] != 1 || counts[series{DestinationBehind, Subject{Kind: "kinesis"}, ""}] != 1000-maxPerCode {
+		t.Errorf("counts = %v", counts)
+	}
+}
+
 func TestGaugeHasOnlyWhatTheNodeCanJudge(t *testing.T) {
 	var l List
 	l.Add(DiskSlow, Subject{Node: "a"}, "")
