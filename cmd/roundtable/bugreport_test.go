@@ -8,11 +8,13 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -21,10 +23,12 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
+	"github.com/spf13/pflag"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	deployment "github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/must"
+	"github.com/roundtabledb/roundtable/region/process"
 )
 
 // startWithSecrets starts a node in which every secret, key and value has the word "planted".
@@ -113,6 +117,18 @@ func TestBugReportHasNoSecretsOrItems(t *testing.T) {
 				t.Errorf("%s lacks %s:\n%.3000s", name, text, files[name])
 			}
 		}
+	}
+}
+
+// The value of a secret setting is removed from every file, so a region's name must not count as one.
+func TestOnlySecretSettingsAreHidden(t *testing.T) {
+	flags := serveCommand(nil).Flags()
+	flags.VisitAll(func(f *pflag.Flag) { f.Changed = true })
+	var c process.Config
+	reportSettings(&c, flags)
+	const want = "[encryption-key-command function gossip-key gossip-secondary-key warehouse]"
+	if got := fmt.Sprint(slices.Sorted(maps.Keys(c.SecretSettings))); got != want {
+		t.Errorf("secret settings: %s, want %s; add the others to reportedText", got, want)
 	}
 }
 
