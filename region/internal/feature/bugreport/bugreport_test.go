@@ -101,7 +101,7 @@ func TestLogIsBoundedAndKeepsWarnings(t *testing.T) {
 func TestCollectorIsolatesFiles(t *testing.T) {
 	c := newCollector(func(ctx context.Context, r request, w io.Writer) error {
 		switch r.File {
-		case "hangs":
+		case "hangs", settingsFile:
 			<-ctx.Done()
 		case "panics":
 			panic("planted")
@@ -120,6 +120,9 @@ func TestCollectorIsolatesFiles(t *testing.T) {
 	}
 	must.Succeed(t, c.start(request{"hangs", maxProfile}, func([]byte, error) {}))
 	expect("hangs", "another report")
+	for range 2 { // or concurrent reports would leave out the whole node
+		must.Succeed(t, c.start(request{settingsFile, maxProfile}, func([]byte, error) {}))
+	}
 	expect("panics", "panic: [redacted]")
 	expect("large", "exceeds 4 MiB")
 	expect("small", "<nil>")

@@ -28,8 +28,8 @@ type request struct {
 	Duration time.Duration `json:"duration,omitempty"`
 }
 
-// collector makes this node's files, with at most one goroutine for each. A file that hangs, as
-// the status may in a deadlock, does not hold up the others.
+// collector makes this node's files, with at most one goroutine for each but the settings. A file that
+// hangs, as the status may in a deadlock, does not hold up the others.
 type collector struct {
 	write   func(context.Context, request, io.Writer) error
 	ctx     context.Context
@@ -63,7 +63,7 @@ func (c *collector) start(r request, reply transport.Reply) error {
 	switch {
 	case c.ctx.Err() != nil:
 		return errors.New("the node is shutting down")
-	case c.busy[r.File]:
+	case c.busy[r.File] && r.File != settingsFile: // it cannot hang, and a report leaves out a node that refuses it
 		return errors.New("the node is still collecting this file for another report")
 	}
 	c.busy[r.File] = true
