@@ -19,7 +19,7 @@ const (
 // join keeps contacting nodes that are missing from the member list, until this node leaves or closes.
 func (m *Members) join() {
 	backoff := duty.Backoff{Min: firstRejoin, Max: lastRejoin}
-	for ; m.ctx.Err() == nil; duty.Wait(m.ctx, backoff.Next(), m.left) {
+	for ; m.ctx.Err() == nil; duty.Wait(m.ctx, backoff.Next(), m.seeded) {
 		select {
 		case <-m.left:
 			return
@@ -42,6 +42,14 @@ func (m *Members) join() {
 			}
 		}
 	}
+}
+
+// SetSeeds replaces Options.Seeds, and tries the new ones at once.
+func (m *Members) SetSeeds(seeds []string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.options.Seeds = seeds
+	duty.Signal(m.seeded)
 }
 
 // missing returns the addresses to join: seeds that belong to no known live node, and those of lost nodes.

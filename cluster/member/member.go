@@ -76,8 +76,8 @@ type Members struct {
 	name    string // in memberlist
 	port    int    // where this node gossips
 	list    gossiper
-	// changed and announce have room for one signal each.
-	changed, announce chan struct{}
+	// changed, announce and seeded have room for one signal each.
+	changed, announce, seeded chan struct{}
 	// ctx ends with Close, and left is closed by Leave.
 	ctx     context.Context
 	cancel  context.CancelFunc
@@ -133,6 +133,7 @@ func Start(o Options) (*Members, error) {
 		name:     fmt.Sprintf("%s#%d.%.8s", o.Self.NodeID, o.Self.Boot, o.Self.Store),
 		changed:  make(chan struct{}, 1),
 		announce: make(chan struct{}, 1),
+		seeded:   make(chan struct{}, 1),
 		left:     make(chan struct{}),
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())

@@ -280,3 +280,26 @@ func TestSeedlessNodeRejoinsAtANewAddressButItsCopyDoesNot(t *testing.T) {
 		r.put("c", "orders", "other", "after the move")
 	})
 }
+
+// Here the directory stands for a clone that has its original's fingerprints. If it joined while b is down,
+// the original and b could later form a quorum that knows nothing of the clone's writes.
+func TestSeedlessNodeRejoinsOnlyOnceAllOthersRun(t *testing.T) {
+	if len(datadir.Fingerprints(os.DirFS("/"), t.TempDir())) == 0 {
+		t.Skip("this system cannot tell a directory from its copy")
+	}
+	withOutdatedCopy(t, func(r *region, _ string) {
+		r.stop("c")
+		r.stop("b")
+		seeded := r.configure
+		r.places["c"], r.configure = "x", func(c *node.Config) { c.Host, c.Gossip.Seeds = "host", nil }
+		r.launch("c")
+		time.Sleep(20 * time.Second)
+		if address, _ := r.nodes["a"].AddressOf("c"); address != "c:7000" {
+			r.t.Errorf("the node has joined at %s", address)
+		}
+		r.configure = seeded
+		r.start(3, "b")
+		time.Sleep(10 * time.Second)
+		r.put("c", "orders", "other", "after the move")
+	})
+}

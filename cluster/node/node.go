@@ -371,6 +371,7 @@ func (n *Node) start(ctx context.Context) error {
 			return fmt.Errorf("gossip: %w", err)
 		}
 		n.members.Store(members)
+		n.task(n.useStoredSeeds)
 	}
 	n.task(func(context.Context) {
 		if n.clock.Await(n.ctx) == nil {
@@ -443,7 +444,7 @@ func (n *Node) gossip() member.Options {
 		},
 		Region:        n.config.Region,
 		Stranger:      n.gate.AdmitGossip,
-		Seeds:         n.seeds(),
+		Seeds:         n.config.Gossip.Seeds,
 		BindAddr:      n.config.Gossip.Bind,
 		AdvertiseAddr: n.config.Gossip.Advertise,
 		SecretKey:     n.config.Gossip.Key,

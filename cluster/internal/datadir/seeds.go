@@ -13,7 +13,9 @@ import (
 // Seeds are the gossip addresses of other nodes, as this one last saw them.
 type Seeds struct {
 	Addresses []string `json:"addresses"`
-	RegionID  string   `json:"regionId"`
+	// Peers are the peer addresses of all other nodes of the region, including those that were down.
+	Peers    []string `json:"peers"`
+	RegionID string   `json:"regionId"`
 	// Fingerprints identify the directory that may use them. A copy must not find the original's nodes.
 	Fingerprints []string `json:"fingerprints"`
 }
