@@ -51,3 +51,16 @@ func TestCopyOfAnInboundRegionStaysRefused(t *testing.T) {
 		})
 	}
 }
+
+// Otherwise the first cluster to connect would become the region, and lock the real one out.
+func TestInboundRegionMustHaveBeenReachedOnce(t *testing.T) {
+	withRival(t, map[string][]string{"us": {"us"}}, func(r *rivals) {
+		r.Stop("eu", "us")
+		r.Wipe("us")
+		r.inbound = []string{"eu"}
+		r.Start("us", "rival")
+		r.awaitRefusal("rival", "has never reached them")
+		r.Start("eu")
+		r.awaitRefusal("rival", "another cluster answers")
+	})
+}

@@ -178,7 +178,9 @@ func (l *Link) awaitCheckLocked(ctx context.Context, c claim) ruling {
 			defer l.claims.Unlock()
 			switch {
 			case r.inbound:
-				r.err = l.checkInboundLocked(c)
+				if r.err = l.checkInboundLocked(c); r.err == nil && l.claims.accepted[c.node].claim != c {
+					l.reportInbound(c)
+				}
 			case storage.KindOf(r.err) == storage.Validation && !newcomer:
 				l.claims.markCopyLocked(c)
 			}
