@@ -86,10 +86,9 @@ func (k *keyring) current(ctx context.Context, region string) (key archiveKey, e
 			return key, err
 		}
 	}
-	// Nodes that a rolling restart has not reached yet know only the older operator keys.
-	operators := k.keys
-	if confirmed := k.archive.confirmed; len(operators) > 1 && !key.created && confirmed != nil && !confirmed(ctx) {
-		operators = operators[:1] // a key that a copy has added must not open the original's objects
+	operators, err := k.operatorsFor(ctx, region, key)
+	if err != nil {
+		return key, err
 	}
 	for _, operator := range operators {
 		if err := k.wrap(ctx, key, operator); err != nil {
@@ -99,6 +98,23 @@ func (k *keyring) current(ctx context.Context, region string) (key archiveKey, e
 	key.checked = time.Now()
 	k.writing.Store(region, key)
 	return key, nil
+}
+
+// operatorsFor returns the operator keys that are to open an archive key. Nodes that a rolling restart has not
+// reached yet know only the older ones. But a key that a copy has added must not open the original's objects,
+// and the original may come to use an archive key that the copy has created.
+func (k *keyring) operatorsFor(ctx context.Context, region string, key archiveKey) ([]seal.Key, error) {
+	if confirmed := k.archive.confirmed; len(k.keys) == 1 || confirmed == nil || confirmed(ctx) {
+		return k.keys, nil
+	}
+	if !key.created {
+		return k.keys[:1], nil
+	}
+	copies, err := listNames(ctx, k.archive.store, KeyPrefix(region))
+	return slices.DeleteFunc(slices.Clone(k.keys), func(operator seal.Key) bool {
+		id := operator.ID()
+		return id != k.keys[0].ID() && !slices.ContainsFunc(copies, func(name string) bool { return path.Base(name) == id })
+	}), err
 }
 
 // findOrCreate ignores archive keys created under older operator keys, so that rotating the

@@ -177,3 +177,24 @@ func TestRetireSparesARunningRegionOfTheSameName(t *testing.T) {
 		})
 	}
 }
+
+// The original is stopped, and rotates to the same key as its copy, which has added a further one.
+func TestKeyThatACopyHasAddedOpensNothingOfTheOriginal(t *testing.T) {
+	store := objstore.NewMemory()
+	write := func(a *Archive, name string) { must.Get(a.put(t.Context(), "eu", name, nil)) }
+	opens := func(key seal.Key, name string) bool {
+		_, _, err := open(store, key).get(t.Context(), name, nil)
+		return err == nil
+	}
+	write(open(store, oldKey), "before")
+	copied := open(store, newKey, otherKey, oldKey)
+	copied.SetRegion(nil, func(context.Context) bool { return false })
+	write(copied, "copy")
+	if !opens(oldKey, "copy") {
+		t.Error("the copy's nodes that still have the old key are locked out")
+	}
+	write(open(store, newKey, oldKey), "after")
+	if opens(otherKey, "before") || opens(otherKey, "after") {
+		t.Error("the copy's key opens an object of the original")
+	}
+}
