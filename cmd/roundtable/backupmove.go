@@ -20,7 +20,7 @@ func confirmMoveCommand() *cobra.Command {
 from the object store. Neither does a region whose copy has used its store. This command ends that.
 
 Run it only for the original, once every copy is detached or stopped for good. It shows what it
-has found, and asks for the region's name.`,
+has found, and asks for the region's name. It refuses while other disks are still archiving.`,
 		Example: "  roundtable backup confirm-move",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -55,6 +55,9 @@ func showMove(out io.Writer, c backup.Confirmation) {
 	}
 	if c.Conflict {
 		fmt.Fprintf(out, "Another copy of %s was seen running. Make sure that it has stopped, and that it is not the original.\n", c.Region)
+	}
+	if !c.OtherArchived.IsZero() {
+		fmt.Fprintf(out, "Other disks of %s have archived until %s. Their writes can no longer be restored after the confirmation.\n", c.Region, showArchiveTime(c.OtherArchived))
 	}
 	for _, move := range c.Discards {
 		fmt.Fprintf(out, "The PITR history that other disks of %s have archived as move %s will be deleted.\n", c.Region, move)

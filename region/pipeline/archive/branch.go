@@ -75,6 +75,14 @@ func (a *Archive) ReadManifest(ctx context.Context, dir Dir) (*Manifest, error) 
 			return nil, err
 		}
 		m, err := a.readCurrent(ctx, dir.Branch(move))
+		if move != "" && errors.Is(err, ErrNotFound) {
+			// Disks that were restored from before the confirmation still name the deleted branch.
+			if confirmed, err := a.HasOverride(ctx, move); err != nil {
+				return nil, err
+			} else if confirmed {
+				return a.readCurrent(ctx, dir)
+			}
+		}
 		if err == nil {
 			m.Dir = dir
 		}
@@ -105,6 +113,12 @@ func (a *Archive) BranchInventory(ctx context.Context, filter Dir) ([]Entry, err
 	if err != nil {
 		return nil, err
 	}
+	return a.ReadManifests(ctx, dirs...)
+}
+
+// ReadManifests reads exactly the given directories or branches, and leaves out those without a manifest.
+// It returns an error only if the store fails.
+func (a *Archive) ReadManifests(ctx context.Context, dirs ...Dir) ([]Entry, error) {
 	entries := make([]Entry, len(dirs))
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(maxRequests)

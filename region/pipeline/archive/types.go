@@ -185,6 +185,9 @@ type Manifest struct {
 
 	// Moves is set in a branch. It lists the moves that have led to it, and ends with its own.
 	Moves []Move `json:"moves,omitempty"`
+	// Replaced lists the periods for which other disks had archived their changes before a confirmation.
+	// A reader whose position is in one may have applied those.
+	Replaced []Gap `json:"replaced,omitempty"`
 
 	// WriterState is what the next writer needs to continue. Readers ignore it.
 	WriterState json.RawMessage `json:"writerState,omitempty"`

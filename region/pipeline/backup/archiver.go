@@ -179,8 +179,24 @@ func (a *archiver) prepareTimeline(ctx context.Context, t *catalog.Table) error 
 		a.line = nil // another branch needs a new epoch
 		return a.prepareTimeline(ctx, t)
 	}
+	if len(moves) == 0 && len(a.line.Moves) > 0 {
+		if err := a.noteReplaced(ctx); err != nil {
+			return err
+		}
+	}
 	a.line.Moves = moves
 	return nil
+}
+
+// noteReplaced records what other disks have archived in the manifest that a confirmed branch is about to replace.
+func (a *archiver) noteReplaced(ctx context.Context) error {
+	entries, err := a.env.Archive.ReadManifests(ctx, a.dir)
+	for _, e := range entries {
+		if since := a.line.Moves[0].Since; e.Manifest != nil && e.Manifest.Resolved > since {
+			a.line.Replaced = append(a.line.Replaced, archive.Gap{From: since, To: e.Manifest.Resolved})
+		}
+	}
+	return err
 }
 
 // adoptCheck gives the timeline the verifier's findings, and has a lost manifest written again.
@@ -248,7 +264,8 @@ func (a *archiver) update(ctx context.Context, t *catalog.Table) error {
 		a.captures.unregister(ctx, t, ended)
 		err = a.follow(ctx, t)
 	}
-	if err = cmp.Or(err, a.publish(ctx)); err != nil || a.adopted == nil {
+	// A release without branches continues the directory's own manifest, and needs the drained partitions for that.
+	if err = cmp.Or(err, a.publish(ctx)); err != nil || a.adopted == nil || a.line.Move() != "" {
 		return err
 	}
 	return a.releaseDrained(ctx, t, a.adopted)

@@ -4,7 +4,13 @@ import (
 	"cmp"
 	"context"
 	"time"
+
+	"github.com/roundtabledb/roundtable/region/pipeline/archive"
+	"github.com/roundtabledb/roundtable/storage"
 )
+
+// quietTime is how long other disks must not have archived before a confirmation. A running archive trails by less.
+const quietTime = 6 * archiveInterval
 
 // confirmRemedy ends each error that ConfirmMove resolves.
 const confirmRemedy = `Stop or detach every copy; then, for the original only, run "roundtable backup confirm-move"`
@@ -17,6 +23,8 @@ type Confirmation struct {
 	Conflict bool `json:"conflict"`
 	// Discards names the moves of other copies, whose PITR history is deleted.
 	Discards []string `json:"discards,omitempty"`
+	// OtherArchived is the end of the PITR history of other disks that is replaced or deleted, if there is any.
+	OtherArchived time.Time `json:"otherArchived,omitzero"`
 	// Confirmed is false after a dry run, and if there was nothing to confirm.
 	Confirmed bool `json:"confirmed"`
 }
@@ -44,8 +52,18 @@ func (s *Service) ConfirmMove(ctx context.Context, dryRun bool) (c Confirmation,
 	}
 	writing, running := writer != nil && writer.Override != "", present != nil && present.Override != ""
 	c = Confirmation{Region: s.region, Moved: own.Override != "", Conflict: writing || running}
-	if c.Discards, err = s.location.otherMoves(ctx, s.regionDir()); err != nil || dryRun || !c.Needed() {
+	if c.Discards, err = s.location.otherMoves(ctx, s.regionDir()); err != nil || !c.Needed() {
 		return c, err
+	}
+	if c.OtherArchived, err = s.location.otherArchived(ctx); err != nil {
+		return c, err
+	}
+	if s.now().Sub(c.OtherArchived).Abs() < quietTime {
+		return c, storage.Validationf("Other disks of region %s were still archiving at %s, and a confirmation would discard their PITR history. "+
+			"If they are a copy, stop it and retry after a minute", s.region, c.OtherArchived.Format(time.RFC3339))
+	}
+	if dryRun {
+		return c, nil
 	}
 	err = s.location.confirm(ctx, own, c.Discards)
 	if err == nil && writing {
@@ -56,6 +74,32 @@ func (s *Service) ConfirmMove(ctx context.Context, dryRun bool) (c Confirmation,
 	}
 	c.Confirmed = err == nil
 	return c, err
+}
+
+// otherArchived returns Confirmation.OtherArchived.
+func (g *locationGuard) otherArchived(ctx context.Context) (last time.Time, _ error) {
+	h, err := g.history(ctx)
+	if err != nil {
+		return last, err
+	}
+	dirs, err := g.archive.Branches(ctx, g.regionDir())
+	if err != nil {
+		return last, err
+	}
+	for _, branch := range dirs {
+		if h.isAt(branch.Move()) {
+			dirs = append(dirs, branch.Branch(""))
+		}
+	}
+	entries, err := g.archive.ReadManifests(ctx, dirs...)
+	var end archive.Time
+	for _, e := range entries {
+		if e.Manifest != nil && e.Manifest.Resolved > h.left(e.Dir.Move()) {
+			end = max(end, e.Manifest.Resolved)
+			last = time.UnixMilli(end).UTC()
+		}
+	}
+	return last, err
 }
 
 // forgetCopies resumes deletions until another history raises the counter again.

@@ -94,3 +94,13 @@ func (s *Service) Override(ctx context.Context) string {
 	present, _ := s.presence.presence.get(ctx, presenceKey)
 	return "_roundtable/archive/overrides/" + cmp.Or(own.Override, cmp.Or(writer, new(conflict)).Override, cmp.Or(present, new(presence)).Override)
 }
+
+// RecordLocationsAsBefore rewrites the locations as a release without branches does.
+func (s *Service) RecordLocationsAsBefore(ctx context.Context) error {
+	return s.location.updateLocations(ctx, func(all locations) {
+		for id, l := range all {
+			l.Branches = false
+			all[id] = l
+		}
+	})
+}

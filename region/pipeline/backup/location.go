@@ -46,6 +46,20 @@ type nodeLocation struct {
 	SinceMillis int64 `json:"sinceMillis,omitempty"`
 	// Superseded is the number of the confirmation of other disks that has made this location unconfirmed.
 	Superseded int64 `json:"superseded,omitempty"`
+	// Branches says that the node ran a release with branches at the last confirmed location. Earlier
+	// releases drop it whenever they write the record.
+	Branches bool `json:"branches,omitempty"`
+}
+
+// knowBranches reports whether no node, here or on the disks that were left behind, would take a
+// branch's data for garbage.
+func (all locations) knowBranches() bool {
+	for _, l := range all {
+		if !l.Branches {
+			return false
+		}
+	}
+	return true
 }
 
 // rename gives the unconfirmed nodes one name for their move, so that the branch does not depend on which leads.
@@ -106,7 +120,7 @@ func (g *locationGuard) ownLocation(ctx context.Context) (own nodeLocation, _ er
 	}
 	id, here := g.node().ID(), g.node().Location()
 	if g.recordedAt.Load() != 0 {
-		if err := g.updateLocations(ctx, func(all locations) { own = all[id] }); err != nil || own.Known() && own.Override == "" {
+		if err := g.updateLocations(ctx, func(all locations) { own = all[id] }); err != nil || own.Known() && own.Override == "" && own.Branches {
 			return own, err
 		}
 	}
@@ -124,7 +138,7 @@ func (g *locationGuard) ownLocation(ctx context.Context) (own nodeLocation, _ er
 		if own.Override != "" && !inherits && g.storeIsEmpty(ctx) {
 			own = nodeLocation{}
 		}
-		own.Location = here
+		own.Location, own.Branches = here, own.Override == "" || all.knowBranches()
 		all[id] = own
 	})
 	if err == nil {
@@ -151,8 +165,11 @@ func (g *locationGuard) storeIsEmpty(ctx context.Context) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	dirs, err := g.archive.List(ctx, g.regionDir())
-	return err == nil && len(dirs) == 0
+	if dirs, err := g.archive.List(ctx, g.regionDir()); err != nil || len(dirs) > 0 {
+		return false
+	}
+	branches, err := g.archive.Branches(ctx, g.regionDir())
+	return err == nil && len(branches) == 0
 }
 
 // pendingOverride returns the override that this node waits for, or "" if it is confirmed.
@@ -178,11 +195,8 @@ func (g *locationGuard) checkLocation(ctx context.Context) error {
 // mayChange is checkLocation, but allows the on-demand backups that were started at this location, and
 // new data for the branch of a PITR archive.
 func (g *locationGuard) mayChange(ctx context.Context, dir archive.Dir) error {
-	if strings.HasPrefix(dir.Name, pitrPrefix) && g.usesBranches() {
-		return nil
-	}
 	own, err := g.ownLocation(ctx)
-	if err != nil || own.Override == "" {
+	if err != nil || own.Override == "" || strings.HasPrefix(dir.Name, pitrPrefix) && g.mayBranch(own) {
 		return err
 	}
 	if id, ok := strings.CutPrefix(dir.Name, backupPrefix); ok && id >= fmt.Sprintf("%014d", own.SinceMillis) {
@@ -196,7 +210,7 @@ func (g *locationGuard) refusal(own nodeLocation) error {
 		return storage.Errorf(storage.Unavailable, "%w until another node has confirmed this node's new location", errUnconfirmed)
 	}
 	also, cause := "", "all running nodes have moved"
-	if !g.usesBranches() {
+	if !g.mayBranch(own) {
 		also = ", as is point-in-time recovery"
 	}
 	if own.Superseded != 0 {
@@ -253,8 +267,8 @@ func (g *locationGuard) confirmAll(ctx context.Context, override string) error {
 		}
 		maps.DeleteFunc(all, func(id cluster.NodeID, _ nodeLocation) bool { return n.Catalog().State().Nodes[id] == nil })
 		for id, l := range all {
-			all[id] = nodeLocation{Location: l.Location}
+			all[id] = nodeLocation{Location: l.Location, Branches: l.Branches}
 		}
-		all[n.ID()] = nodeLocation{Location: n.Location()}
+		all[n.ID()] = nodeLocation{Location: n.Location(), Branches: true}
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -17,7 +18,7 @@ import (
 // See "Copies of a region" in docs/design/backups.md.
 
 const (
-	// levelBranches is cluster version 12. Earlier releases would drop summary.Move.
+	// levelBranches is cluster version 12. Its first release lacks branches: see nodeLocation.Branches.
 	levelBranches = command.LevelCanceledTokens
 	movesKey      = "region"
 	// maxMoves and maxSettled bound the lists of a moveHistory.
@@ -42,6 +43,19 @@ func (h *moveHistory) isAt(move string) bool {
 	return len(h.Own) > 0 && h.Own[len(h.Own)-1].Name == move
 }
 
+// left returns the time at which this history stopped writing under a move's name, or under none. Anything
+// later is another's. It is 0 for another's move, and math.MaxInt64 for a current or settled one.
+func (h *moveHistory) left(move string) archive.Time {
+	next := slices.IndexFunc(h.Own, func(m archive.Move) bool { return m.Name == move }) + 1
+	switch {
+	case move != "" && !h.knows(move):
+		return 0
+	case next == len(h.Own) || slices.Contains(h.Settled, move):
+		return math.MaxInt64
+	}
+	return h.Own[next].Since
+}
+
 func (h *moveHistory) settle(move string) {
 	h.Own = slices.DeleteFunc(h.Own, func(m archive.Move) bool { return m.Name == move })
 	if !slices.Contains(h.Settled, move) {
@@ -52,6 +66,9 @@ func (h *moveHistory) settle(move string) {
 func (g *locationGuard) usesBranches() bool {
 	return g.archive != nil && g.tracksLocation() && g.catalog().State().Region.Level >= levelBranches
 }
+
+// mayBranch reports whether PITR continues at an unconfirmed location.
+func (g *locationGuard) mayBranch(own nodeLocation) bool { return own.Branches && g.usesBranches() }
 
 func (g *locationGuard) history(ctx context.Context) (*moveHistory, error) {
 	h, err := g.moves.get(ctx, movesKey)
@@ -76,7 +93,7 @@ func (g *locationGuard) pendingMoves(ctx context.Context) ([]archive.Move, error
 	switch {
 	case err != nil || own.Override == "":
 		return nil, err
-	case !g.usesBranches() || g.expectsConfirmation(own):
+	case !g.mayBranch(own) || g.expectsConfirmation(own):
 		return nil, g.refusal(own)
 	}
 	return g.recordMove(ctx, own.Override)
@@ -121,7 +138,7 @@ func (g *locationGuard) readConfirmation(ctx context.Context) error {
 	err = g.updateLocations(ctx, func(all locations) {
 		for id, l := range all {
 			if l.Superseded != stored {
-				all[id] = nodeLocation{Location: l.Location, Override: name, SinceMillis: g.recordedAt.Load(), Superseded: stored}
+				all[id] = nodeLocation{Location: l.Location, Override: name, SinceMillis: g.recordedAt.Load(), Superseded: stored, Branches: l.Branches}
 			}
 		}
 	})
@@ -146,7 +163,7 @@ func (g *locationGuard) mayShareKeys(ctx context.Context) bool {
 
 // otherMoves returns the moves of other histories that have a branch under filter.
 func (g *locationGuard) otherMoves(ctx context.Context, filter archive.Dir) (moves []string, _ error) {
-	if !g.usesBranches() {
+	if g.archive == nil || !g.tracksLocation() { // the other history may have a later cluster version
 		return nil, nil
 	}
 	branches, err := g.archive.Branches(ctx, filter)

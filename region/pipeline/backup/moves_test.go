@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
@@ -24,14 +25,16 @@ type mover struct {
 	*rig
 	dir  string
 	keys []seal.Key
+	// level is the highest cluster version of the next start.
+	level command.Level
 }
 
 // runMover leaves the region "other" stopped. A day lasts 40 s.
 func runMover(t *testing.T, level command.Level, test func(*mover)) {
 	backup.ShortenDays(t, 40*time.Second)
-	m := &mover{dir: t.TempDir(), keys: []seal.Key{{1}}}
+	m := &mover{dir: t.TempDir(), keys: []seal.Key{{1}}, level: level}
 	configure := func(c *process.Config) {
-		c.Remotes, c.Node.Host, c.Node.Keys, c.Node.Level = nil, "host", m.keys, level
+		c.Remotes, c.Node.Host, c.Node.Keys, c.Node.Level = nil, "host", m.keys, m.level
 		if c.Node.Region == "eu" {
 			c.Node.Dir = m.dir
 		}
@@ -77,8 +80,13 @@ func (m *mover) write(n int, value string) moment {
 
 func (m *mover) confirm(discards int) {
 	m.Helper()
-	if c := must.Get(m.service().ConfirmMove(m.ctx, false)); !c.Confirmed || len(c.Discards) != discards {
-		m.Fatalf("got %+v", c)
+	c, err := m.service().ConfirmMove(m.ctx, false)
+	if err != nil && !c.OtherArchived.IsZero() { // the other disks have only just stopped
+		time.Sleep(time.Until(c.OtherArchived.Add(time.Minute + time.Second)))
+		c, err = m.service().ConfirmMove(m.ctx, false)
+	}
+	if err != nil || !c.Confirmed || len(c.Discards) != discards {
+		m.Fatalf("got %+v, %v", c, err)
 	}
 	m.d.Await("the branches to go", func() bool { return len(m.objects("/branches/")) == 0 })
 	m.awaitHealth("no errors", func(h *backup.Health) bool { return !h.Degraded() })
@@ -240,5 +248,91 @@ func TestConfirmationEndsAConflictWithARunningCopy(t *testing.T) {
 		r.d.Stop("eu")
 		moved.confirm(0)
 		moved.checkStored(moved.write(2, "moved").want)
+	})
+}
+
+func TestConfirmationIsRefusedWhileOtherDisksArchive(t *testing.T) {
+	runWithCloneOn(t, "host", func(r *rig, c *clone) {
+		r.enable(0)
+		r.d.Stop("eu")
+		c.copyDisk(r)
+		moved := &mover{rig: r.start("clone")}
+		moved.write(2, "moved")
+		old := &mover{rig: r.start("eu")}
+		old.write(1, "stale")
+		for name, m := range map[string]*mover{"moved": moved, "old": old} {
+			if c, err := m.service().ConfirmMove(r.ctx, false); err == nil || c.Confirmed || !strings.Contains(err.Error(), "still archiving") {
+				r.Fatalf("at the %s disks: got %+v, %v", name, c, err)
+			}
+		}
+		r.d.Stop("eu")
+		time.Sleep(time.Minute)
+		if c := must.Get(moved.service().ConfirmMove(r.ctx, false)); !c.Confirmed || c.OtherArchived.IsZero() {
+			r.Errorf("got %+v", c)
+		}
+	})
+}
+
+// The old machines may start again with their release, which would collect a branch's data.
+func TestMoveFromAnEarlierReleaseWritesNoBranch(t *testing.T) {
+	runMover(t, 0, func(m *mover) {
+		m.write(1, "before")
+		m.must(m.service().RecordLocationsAsBefore(m.ctx))
+		m.moveTo(m.TempDir())
+		m.put(3, "paused")
+		paused := m.mark()
+		m.d.Await("PITR to pause", func() bool { return strings.Contains(m.archiveError(), "as is point-in-time recovery") })
+		m.confirm(0)
+		m.moveTo(m.TempDir())
+		m.check(paused, m.write(1, "moved again"))
+	})
+}
+
+func TestOldDisksAtAnEarlierVersionLeaveABranchAlone(t *testing.T) {
+	runMover(t, command.EleventhLevel, func(m *mover) {
+		m.write(3, "before")
+		m.level = 0
+		old := m.moveTo(m.TempDir())
+		m.write(5, "moved")
+		data := m.objects("/data/")
+		m.level = command.EleventhLevel
+		m.switchTo(old)
+		time.Sleep(100 * time.Second) // two collections
+		m.checkKept(data)
+	})
+}
+
+func TestRollbackToBeforeTheConfirmationKeepsTheArchive(t *testing.T) {
+	runMover(t, 0, func(m *mover) {
+		before, snapshot := m.write(3, "before"), m.TempDir()
+		m.moveTo(m.TempDir())
+		moved := m.write(2, "moved")
+		m.d.Stop("eu")
+		m.must(os.CopyFS(snapshot, os.DirFS(m.dir)))
+		m.d.Start("eu")
+		m.confirm(0)
+		m.d.Stop("eu")
+		m.must(os.RemoveAll(m.dir))
+		m.must(os.Rename(snapshot, m.dir))
+		m.d.Start("eu")
+		m.check(before, moved, m.write(1, "restored"))
+	})
+}
+
+// After a rollback to a release without branches, only the parents link the manifest to their children.
+func TestUnconfirmedRegionKeepsSplitPartitions(t *testing.T) {
+	runMover(t, 0, func(m *mover) {
+		m.moveTo(m.TempDir())
+		m.node.Split(orders)
+		m.write(3, "split")
+		time.Sleep(30 * time.Second)
+		if !slices.ContainsFunc(m.node.Node().Host().Groups(), func(g *group.Group) bool {
+			s := g.Machine().Journal()
+			return s.Retired() && len(s.Consumers) > 0
+		}) {
+			m.Error("the parents were released")
+		}
+		m.confirm(0)
+		m.awaitParentsReleased()
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -222,6 +223,8 @@ func (r *runner) nextPeriod(ctx context.Context, limit int64) (period, error) {
 		return period{reload: "the target table was dropped or restored"}, nil
 	case s.Archive != m.Dir.Name:
 		return period{reload: "point-in-time recovery was disabled and enabled again, or the region was restored"}, nil
+	case slices.ContainsFunc(m.Replaced, func(g archive.Gap) bool { return g.From < s.Watermark && s.Watermark <= g.To }):
+		return period{reload: "other disks of the region wrote to the target before its move was confirmed"}, nil
 	case m.Resolved <= s.Watermark:
 		return period{until: s.Watermark}, nil
 	}

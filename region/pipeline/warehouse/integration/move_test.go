@@ -32,3 +32,32 @@ func TestPossibleCopyDoesNotWriteToTheTarget(t *testing.T) {
 		}
 	})
 }
+
+func TestTargetIsReloadedIfOldDisksHaveWrittenToIt(t *testing.T) {
+	old, moved := t.TempDir(), t.TempDir()
+	dir := old
+	configure := func(c *process.Config) { c.Node.Host, c.Node.Dir = "host", dir }
+	run(t, processtest.Options{Durable: true, Configure: configure}, func(r *rig) {
+		switchTo := func(next string) {
+			r.d.Stop("eu")
+			dir = next
+			r.d.Start("eu")
+		}
+		r.enablePITR()
+		r.must(r.create("copy"))
+		r.sync()
+		r.d.Stop("eu")
+		r.must(os.CopyFS(moved, os.DirFS(old)))
+		switchTo(moved)
+		r.put("moved", "a")
+		r.awaitError("confirm-move")
+		switchTo(old)
+		r.put("stale", "b")
+		r.sync()
+		switchTo(moved)
+		time.Sleep(time.Minute)
+		_, err := r.node.Backups().ConfirmMove(r.Context(), false)
+		r.must(err)
+		r.syncAfterReload("other disks")
+	})
+}
