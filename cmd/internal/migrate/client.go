@@ -32,9 +32,12 @@ type Client struct {
 	outages atomic.Int64
 	// streamsURL is set for AWS, which serves the Streams API at another address.
 	streamsURL string
-	// name is the URL under which checkpoints know the endpoint.
-	name string
+	// insteadOf is Endpoint.InsteadOf.
+	insteadOf string
 }
+
+// name is the URL under which checkpoints know the endpoint.
+func (c *Client) name() string { return cmp.Or(c.insteadOf, c.endpoint.URL) }
 
 func (c *Client) isAWS() bool { return c.streamsURL != "" }
 

@@ -79,7 +79,7 @@ func (e Endpoint) Connect(ctx context.Context) (*Client, error) {
 		URL: strings.TrimRight(e.URL, "/"), Region: cmp.Or(region, "us-east-1"),
 		Client: &http.Client{Transport: &c.clock, Timeout: time.Minute, CheckRedirect: noRedirect},
 	}
-	c.name = cmp.Or(strings.TrimRight(e.InsteadOf, "/"), c.endpoint.URL)
+	c.insteadOf = strings.TrimRight(e.InsteadOf, "/")
 	if onAWS {
 		c.streamsURL, err = awsStreamsURL(ctx, c.endpoint)
 	}

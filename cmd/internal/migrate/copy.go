@@ -108,7 +108,7 @@ func samePath(a, b string) bool {
 }
 
 func (c Copy) route() string {
-	return fmt.Sprintf("%s at %s to %s at %s", c.Table, c.Source.name, c.TargetTable, c.Target.name)
+	return fmt.Sprintf("%s at %s to %s at %s", c.Table, c.Source.name(), c.TargetTable, c.Target.name())
 }
 
 func (c Copy) reversed() Copy {
