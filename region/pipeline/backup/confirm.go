@@ -3,6 +3,8 @@ package backup
 import (
 	"cmp"
 	"context"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
@@ -55,7 +57,7 @@ func (s *Service) ConfirmMove(ctx context.Context, dryRun bool) (c Confirmation,
 	if c.Discards, err = s.location.otherMoves(ctx, s.regionDir()); err != nil || !c.Needed() {
 		return c, err
 	}
-	if c.OtherArchived, err = s.location.otherArchived(ctx); err != nil {
+	if c.OtherArchived, err = s.location.otherArchived(ctx, own); err != nil {
 		return c, err
 	}
 	if s.now().Sub(c.OtherArchived).Abs() < quietTime {
@@ -77,7 +79,7 @@ func (s *Service) ConfirmMove(ctx context.Context, dryRun bool) (c Confirmation,
 }
 
 // otherArchived returns Confirmation.OtherArchived.
-func (g *locationGuard) otherArchived(ctx context.Context) (last time.Time, _ error) {
+func (g *locationGuard) otherArchived(ctx context.Context, own nodeLocation) (last time.Time, _ error) {
 	h, err := g.history(ctx)
 	if err != nil {
 		return last, err
@@ -86,15 +88,21 @@ func (g *locationGuard) otherArchived(ctx context.Context) (last time.Time, _ er
 	if err != nil {
 		return last, err
 	}
-	for _, branch := range dirs {
-		if h.isAt(branch.Move()) {
-			dirs = append(dirs, branch.Branch(""))
+	if own.Override != "" { // then only other disks write the directories' own manifests
+		all, err := g.archive.List(ctx, g.regionDir())
+		if err != nil {
+			return last, err
 		}
+		dirs = append(dirs, slices.DeleteFunc(all, func(d archive.Dir) bool { return !strings.HasPrefix(d.Name, pitrPrefix) })...)
 	}
 	entries, err := g.archive.ReadManifests(ctx, dirs...)
 	var end archive.Time
 	for _, e := range entries {
-		if e.Manifest != nil && e.Manifest.Resolved > h.left(e.Dir.Move()) {
+		left := h.left(e.Dir.Move())
+		if e.Dir.Move() == "" {
+			left = min(left, own.SinceMillis) // a history without a branch may not have recorded its move
+		}
+		if e.Manifest != nil && e.Manifest.Resolved > left {
 			end = max(end, e.Manifest.Resolved)
 			last = time.UnixMilli(end).UTC()
 		}

@@ -245,6 +245,9 @@ func TestConfirmationEndsAConflictWithARunningCopy(t *testing.T) {
 		if branches := r.objects("/branches/"); len(branches) > 0 {
 			r.Errorf("the copy of a running region wrote %v", branches)
 		}
+		if c, err := moved.service().ConfirmMove(r.ctx, false); err == nil || !strings.Contains(err.Error(), "still archiving") {
+			r.Fatalf("while the original runs: got %+v, %v", c, err)
+		}
 		r.d.Stop("eu")
 		moved.confirm(0)
 		moved.checkStored(moved.write(2, "moved").want)
