@@ -186,6 +186,7 @@ func (d *demo) startNode(ctx context.Context, at place) error {
 func (d *demo) fail(err error) {
 	select {
 	case d.failed <- err:
+		d.logger.Error("a node has failed", "error", err) // a shutdown that times out returns no error
 	default:
 	}
 }
