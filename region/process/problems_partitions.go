@@ -110,7 +110,7 @@ func (r *rules) checkCritical(c hosted.Status, kind string, all []node.Critical)
 	}
 	if len(names) > 0 {
 		r.Add(problem.SinglePointOfFailure, at, "%s would not survive the loss of one %s", r.titleOf(c), kind).
-			Detail("a quorum needs " + abridge(names, len(names))).EffectOf(r.silentVoter(partitions))
+			Detail("a quorum needs " + abridge(names, len(names))).EffectOf(cmp.Or(r.silentVoter(partitions), r.brokenLink(partitions)))
 	}
 }
 
@@ -122,6 +122,23 @@ func (r *rules) silentVoter(partitions []node.PartitionVoters) (cause *problem.E
 			return nil
 		}
 		cause = cmp.Or(cause, r.silent[p.Voters[i]])
+	}
+	return cause
+}
+
+// brokenLink returns the problem of a link, if each partition has voters at both ends of a broken one.
+func (r *rules) brokenLink(partitions []node.PartitionVoters) (cause *problem.Entry) {
+	for _, p := range partitions {
+		var found *problem.Entry
+		for _, from := range p.Voters {
+			for _, to := range p.Voters {
+				found = cmp.Or(found, r.links[r.endsOf(from, to)])
+			}
+		}
+		if found == nil {
+			return nil
+		}
+		cause = cmp.Or(cause, found)
 	}
 	return cause
 }
