@@ -120,6 +120,8 @@ func TestLogIsKeptForAnAbsentPeer(t *testing.T) {
 				if got := down.host.SnapshotStats().Installed; (got > 0) != c.snapshot {
 					t.Errorf("%d snapshots", got)
 				}
+				// One write causes one attempt to truncate, for which the other follower must have reconnected too.
+				time.Sleep(2 * time.Second)
 				r.leader(g1).mustPut(g1, "k", "v")
 				time.Sleep(15 * time.Second)
 				for _, n := range r.nodes {
