@@ -21,7 +21,7 @@ func forget(t *testing.T, dir string, facts ...string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	all := map[string]any{}
+	all := map[string]json.RawMessage{} // a float64 would round the process IDs, which looks like a disk rollback
 	if err := json.Unmarshal(text, &all); err != nil {
 		t.Fatal(err)
 	}
