@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -64,6 +65,10 @@ func (s *Service) ConfirmMove(ctx context.Context, dryRun bool) (c Confirmation,
 		return c, storage.Validationf("Other disks of region %s were still archiving at %s, and a confirmation would discard their PITR history. "+
 			"If they are a copy, stop it and retry after a minute", s.region, c.OtherArchived.Format(time.RFC3339))
 	}
+	// A manifest trails its writer, so that of a running original can end before this copy has started.
+	if errors.Is(s.owner.mayWrite(ctx), errWatching) {
+		return c, storage.Validationf("Region %s cannot be confirmed yet, because %v. Retry after a minute", s.region, errWatching)
+	}
 	if dryRun {
 		return c, nil
 	}
@@ -98,9 +103,10 @@ func (g *locationGuard) otherArchived(ctx context.Context, own nodeLocation) (la
 	entries, err := g.archive.ReadManifests(ctx, dirs...)
 	var end archive.Time
 	for _, e := range entries {
-		left := h.left(e.Dir.Move())
-		if e.Dir.Move() == "" {
-			left = min(left, own.SinceMillis) // a history without a branch may not have recorded its move
+		move := e.Dir.Move()
+		left := h.left(move)
+		if move == "" || h.isAt(move) && own.Override != "" && own.Override != move {
+			left = min(left, own.SinceMillis) // the copy of a running region has not recorded its move
 		}
 		if e.Manifest != nil && e.Manifest.Resolved > left {
 			end = max(end, e.Manifest.Resolved)

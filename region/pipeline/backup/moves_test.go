@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/group"
@@ -251,6 +252,42 @@ func TestConfirmationEndsAConflictWithARunningCopy(t *testing.T) {
 		r.d.Stop("eu")
 		moved.confirm(0)
 		moved.checkStored(moved.write(2, "moved").want)
+	})
+}
+
+// Such a copy inherits the name of the branch that the original is still writing.
+func TestConfirmationIsRefusedAtTheCopyOfAnUnconfirmedRegion(t *testing.T) {
+	runWithCloneOn(t, "host", func(r *rig, c *clone) {
+		r.enable(0)
+		r.d.Stop("eu")
+		c.copyDisk(r)
+		original := &mover{rig: r.start("clone")}
+		original.write(2, "moved")
+		synctest.Wait()
+		r.must(os.RemoveAll(c.source))
+		r.must(os.CopyFS(c.source, os.DirFS(c.dir)))
+		copied := r.start("eu")
+		copied.awaitConflict()
+		original.write(1, "later")
+		if c, err := copied.service().ConfirmMove(r.ctx, false); err == nil || !strings.Contains(err.Error(), "still archiving") {
+			r.Fatalf("while the original runs: got %+v, %v", c, err)
+		}
+		original.confirm(0)
+	})
+}
+
+// The original's manifest trails, so at first it ends before the copy has started.
+func TestConfirmationIsRefusedAtACopyThatHasJustStarted(t *testing.T) {
+	runWithCloneOn(t, "host", func(r *rig, c *clone) {
+		r.enable(0)
+		c.copyDisk(r)
+		time.Sleep(25 * time.Second)
+		(&mover{rig: r}).write(1, "later")
+		copied := r.start("clone")
+		r.d.Await("the copy to read the archive", func() bool { return strings.Contains(copied.archiveError(), "ahead of this region's disks") })
+		if c, err := copied.service().ConfirmMove(r.ctx, false); err == nil || c.Confirmed {
+			r.Errorf("while the original runs: got %+v, %v", c, err)
+		}
 	})
 }
 
