@@ -37,6 +37,12 @@ func problemsAfter(t *testing.T, change string) []process.Problem {
 
 func nodeB(fields string) string { return `"nodes": [{}, {` + fields + `}]` }
 
+// storeAtVersion gives the region an object store, a system table and a cluster version.
+func storeAtVersion(v int) string {
+	return fmt.Sprintf(`"objectStore": {"a": {}, "b": {}}, "system": [{}], "clusterVersion": %d,
+		"nodes": [{"maxClusterVersion": %[1]d}, {"maxClusterVersion": %[1]d}]`, v)
+}
+
 var problemCases = [][2]string{
 	{``, ""},
 	{`"waiting": "a seed", "notReady": {"a": "a seed"}, "redundancy": {"partitions": 0}`, "node_not_joined(redundancy_unknown)"},
@@ -93,8 +99,9 @@ var problemCases = [][2]string{
 
 	{`"objectStore": {"a": {"state": "failing"}, "b": {"state": "failing"}}`, "object_store_failing"},
 	{`"objectStore": {"a": {}, "b": {}}`, ""},
-	{`"objectStore": {"a": {}, "b": {}}, "system": [{}]`, "backups_unreported"},
-	{`"objectStore": {"a": {}, "b": {}}, "system": [{}], "archive": {}`, ""},
+	{storeAtVersion(9), "backups_unreported"},
+	{storeAtVersion(8), ""},
+	{storeAtVersion(9) + `, "archive": {}`, ""},
 	{`"archive": {"unusable": 1, "findings": [{"unusable": true}, {"damage": "x"}]}`, "backup_unusable archive_incomplete"},
 	{`"archive": {"unconfirmed": "x", "errors": ["x", "y"]}`, "move_unconfirmed backup_maintenance_failing"},
 	{`"archive": {"failing": 1}`, "backup_maintenance_failing"},
@@ -141,6 +148,14 @@ func TestListIsNotEmptyIfReportsAreLacking(t *testing.T) {
 	}
 	if older := process.FindProblems(s, time.Time{}); codesOf(older) != "upgrade_incomplete" || older[0].Degrades() {
 		t.Errorf("a healthy node of an older release has %+v", older)
+	}
+}
+
+// A destroyed backup must not pass the check while a new catalog leader lists the backups.
+func TestUnreportedBackupsDegradeARegion(t *testing.T) {
+	problems := problemsAfter(t, storeAtVersion(9))
+	if len(problems) != 1 || !problems[0].Degrades() {
+		t.Errorf("got %+v", problems)
 	}
 }
 

@@ -98,7 +98,7 @@ var (
 	ObjectStoreFailing       = define("object_store_failing", warning, local, "troubleshooting.md#roundtableobjectstorefailing", "Repair the store, or the node's access to it.")
 	ObjectStoreMissing       = define("object_store_missing", warning, surveyed, "object-store.md", "Set --object-store on every node.")
 	BackupUnusable           = define("backup_unusable", critical, local, "disaster-recovery.md#damaged-backups", "Put the lost objects back, or take a new backup and delete the damaged one.")
-	BackupsUnreported        = define("backups_unreported", notice, surveyed, "backups.md#verification", "Check again in a minute. Backups are verified from cluster version 9.")
+	BackupsUnreported        = define("backups_unreported", warning, surveyed, "backups.md#verification", "Check again in a minute.")
 	ArchiveIncomplete        = define("archive_incomplete", notice, local, "backups.md#verification", "Put the lost objects back if you need the times that depend on them.")
 	BackupMaintenanceFailing = define("backup_maintenance_failing", warning, local, "troubleshooting.md#roundtablearchivemaintenancefailing", "Check that the nodes may list, read and delete objects.")
 	MoveUnconfirmed          = define("move_unconfirmed", warning, local, "disaster-recovery.md#confirm-a-move", "Stop or detach every copy. Then run roundtable backup confirm-move, for the original only.")
