@@ -45,25 +45,28 @@ func packetScenarios() map[string]packetScenario {
 // TestDroppedPackets checks the recovery from partial network failures with the kernel's TCP. It runs the
 // scenarios whose names match the regular expression PACKETS.
 func TestDroppedPackets(t *testing.T) {
+	for _, name := range chosenPacketScenarios(t) {
+		t.Run(name, func(t *testing.T) {
+			inPrivateNetwork(t, 10*time.Minute, func(t *testing.T) { packetScenarios()[name].run(t, startBridged(t, 3)) })
+		})
+	}
+}
+
+func chosenPacketScenarios(t *testing.T) []string {
 	if os.Getenv("PACKETS") == "" {
 		t.Skip("set PACKETS=. or run make soak ONLY=packets")
 	}
 	pattern, err := regexp.Compile(os.Getenv("PACKETS"))
 	must(t, err)
-	scenarios := packetScenarios()
-	names := slices.Sorted(maps.Keys(scenarios))
+	names := slices.Sorted(maps.Keys(packetScenarios()))
 	if !slices.ContainsFunc(names, pattern.MatchString) {
 		t.Fatalf("PACKETS=%s matches none of %v", pattern, names)
 	}
-	for _, name := range names {
-		if pattern.MatchString(name) {
-			t.Run(name, func(t *testing.T) { inPrivateNetwork(t, scenarios[name].run) })
-		}
-	}
+	return slices.DeleteFunc(names, func(name string) bool { return !pattern.MatchString(name) })
 }
 
-// inPrivateNetwork runs a subtest in a child process, whose network namespace has no route to anything else.
-func inPrivateNetwork(t *testing.T, test func(*testing.T)) {
+// inPrivateNetwork runs a test in a child process, whose network namespace has no route to anything else.
+func inPrivateNetwork(t *testing.T, timeout time.Duration, test func(*testing.T)) {
 	const parentVariable = "_PACKETS_PARENT"
 	if os.Getenv(parentVariable) == fmt.Sprint(os.Getppid()) {
 		must(t, exec.Command("ip", "link", "set", "lo", "up").Run())
@@ -73,20 +76,33 @@ func inPrivateNetwork(t *testing.T, test func(*testing.T)) {
 	if out, err := exec.Command("unshare", "--net", "sh", "-ec", "ip link add lan type bridge; nft list ruleset; nsenter -V").CombinedOutput(); err != nil {
 		harness.Missing(t, "network namespaces need root, ip, nft, unshare and nsenter: %v: %s", err, out)
 	}
-	child := exec.CommandContext(t.Context(), "unshare", "--net", os.Args[0], "-test.timeout=10m", "-test.run=^"+strings.ReplaceAll(t.Name(), "/", "$/^")+"$")
+	child := exec.CommandContext(t.Context(), "unshare", "--net", os.Args[0], "-test.timeout="+timeout.String(), "-test.run=^"+strings.ReplaceAll(t.Name(), "/", "$/^")+"$")
 	child.Env = append(os.Environ(), fmt.Sprint(parentVariable, "=", os.Getpid()), "NO_PROXY=*")
 	child.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	child.Stdout, child.Stderr = t.Output(), t.Output()
 	must(t, child.Run())
 }
 
-func (s packetScenario) run(t *testing.T) {
+// bridged is a deployment in network namespaces, with a global and a strong table.
+type bridged struct {
+	*harness.Deployment
+	network *bridge
+	test    *partial.Test
+}
+
+func startBridged(t *testing.T, partitions int) bridged {
 	d := harness.New(t, harness.Options{Regions: 3, Nodes: 1, NodesIn: map[string]int{local.Regions[0]: 3}})
-	network := newBridge(t, d)
+	network := newBridge(t, d, partitions)
 	ctx := within(t, 5*time.Minute)
 	must(t, d.Start(ctx))
 	test, err := sdk.NewPartialTest(ctx, d.Regions, "packets", network)
 	must(t, err)
+	return bridged{d, network, test}
+}
+
+func (s packetScenario) run(t *testing.T, d bridged) {
+	ctx, test, network := within(t, 5*time.Minute), d.test, d.network
+	network.dropped = false
 	must(t, test.Prepare(ctx))
 
 	// Every node leads a part of the global table, so prefer one that also leads a part of the strong table.
@@ -120,7 +136,7 @@ type bridge struct {
 }
 
 // newBridge gives the nodes of a deployment that has not started their namespaces, and direct connections instead of proxies.
-func newBridge(t *testing.T, d *harness.Deployment) *bridge {
+func newBridge(t *testing.T, d *harness.Deployment, partitions int) *bridge {
 	b := &bridge{ip: map[string]string{}, pid: map[string]int{}}
 	configure := func(pid int, format string, args ...any) {
 		_, err := runInNamespace(pid, fmt.Sprintf(format, args...))
@@ -142,7 +158,7 @@ func newBridge(t *testing.T, d *harness.Deployment) *bridge {
 			n.Args = []string{
 				"--node-id", n.ID, "--region", r.Name, "--data-dir", n.Dir, "--expect", fmt.Sprint(len(r.Nodes)),
 				"--api-listen", n.API, "--ops-listen", n.Operations, "--peer-listen", n.Peer, "--gossip-listen", n.Gossip,
-				"--any-credentials", "--memory-mb", "256", "--partitions", "3",
+				"--any-credentials", "--memory-mb", "256", "--partitions", fmt.Sprint(partitions),
 				"--admission-control=false", // the nodes share their CPUs
 			}
 			for _, other := range d.Nodes() {

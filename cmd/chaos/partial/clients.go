@@ -120,7 +120,7 @@ func (t *Test) replicationTo(h *history, table Table, region string) client {
 		var items map[string]storedItem
 		began := h.now()
 		unread := attempt(ctx, t.Timeout, func(ctx context.Context) (err error) {
-			items, err = table.scan(ctx, observer)
+			items, err = t.itemsAt(ctx, table, observer)
 			return err
 		})
 		var failures error

@@ -151,7 +151,40 @@ func (w *writer) containedIn(it storedItem, by time.Time) error {
 	return nil
 }
 
-// scan returns the items by key, without their padding.
+// itemsAt returns the writers' items by key, without their padding. A scan also finds deleted items that have returned.
+func (t *Test) itemsAt(ctx context.Context, table Table, n *Node) (map[string]storedItem, error) {
+	if !table.Filled {
+		return table.scan(ctx, n)
+	}
+	const maxBatchKeys = 100
+	items := map[string]storedItem{}
+	for writers := range slices.Chunk(t.writersOf(table), maxBatchKeys) {
+		var keys []string
+		for _, w := range writers {
+			keys = append(keys, fmt.Sprintf(`{%q: {"S": %q}}`, table.Key, w.key))
+		}
+		var out struct {
+			Responses       map[string][]storedItem
+			UnprocessedKeys map[string]any
+		}
+		body := fmt.Sprintf(`{"RequestItems": {%q: {%s, "Keys": [%s]}}}`, table.Name, table.readParameters(), strings.Join(keys, ","))
+		if err := n.Call(ctx, "BatchGetItem", body, &out); err != nil {
+			return nil, fmt.Errorf("read of %s at %s: %w", table.Name, n.Name, err)
+		}
+		if len(out.UnprocessedKeys) > 0 {
+			return nil, fmt.Errorf("read of %s at %s: some keys were not processed", table.Name, n.Name)
+		}
+		for _, it := range out.Responses[table.Name] {
+			items[it[table.Key].S] = it
+		}
+	}
+	return items, nil
+}
+
+func (t Table) readParameters() string {
+	return fmt.Sprintf(`"ConsistentRead": true, "ProjectionExpression": "#k, serials", "ExpressionAttributeNames": {"#k": %q}`, t.Key)
+}
+
 func (t Table) scan(ctx context.Context, n *Node) (map[string]storedItem, error) {
 	items := map[string]storedItem{}
 	for from := ""; ; {
@@ -159,7 +192,7 @@ func (t Table) scan(ctx context.Context, n *Node) (map[string]storedItem, error)
 			Items            []storedItem
 			LastEvaluatedKey storedItem
 		}
-		body := fmt.Sprintf(`{"TableName": %q, "ConsistentRead": true, "ProjectionExpression": "#k, serials", "ExpressionAttributeNames": {"#k": %q}%s}`, t.Name, t.Key, from)
+		body := fmt.Sprintf(`{"TableName": %q, %s%s}`, t.Name, t.readParameters(), from)
 		if err := n.Call(ctx, "Scan", body, &out); err != nil {
 			return nil, fmt.Errorf("scan of %s at %s: %w", t.Name, n.Name, err)
 		}
@@ -177,7 +210,7 @@ func (t Table) scan(ctx context.Context, n *Node) (map[string]storedItem, error)
 func (t *Test) converged(ctx context.Context, table Table) error {
 	replicas := map[string]map[string]string{}
 	for _, region := range table.Regions {
-		items, err := table.scan(ctx, t.nodesIn(region)[0])
+		items, err := t.itemsAt(ctx, table, t.nodesIn(region)[0])
 		if err != nil {
 			return err
 		}

@@ -41,13 +41,15 @@ type Node struct {
 	Serving func(context.Context) error
 }
 
-// Table is an empty table whose only key attribute is the string Key. Its partitions have equal ranges.
+// Table is a table whose only key attribute is the string Key. Its partitions have equal ranges.
 type Table struct {
 	Name, Key  string
 	Partitions int
 	// Regions have a replica.
 	Regions []string
 	Strong  bool
+	// Filled says that the table has other items, so that it is not scanned.
+	Filled bool
 }
 
 // Partition names a region's partition with an index, in key order.
