@@ -1,6 +1,7 @@
 package backup_test
 
 import (
+	"cmp"
 	"os"
 	"path"
 	"slices"
@@ -108,6 +109,9 @@ func (m *mover) checkKept(objects []string) {
 func (m *mover) checkRestore(move string, want moment) {
 	m.Helper()
 	other := m.start("other")
+	m.d.Await("the new region's cluster version", func() bool {
+		return other.node.Node().Catalog().State().Region.Level == cmp.Or(m.level, command.NewestLevel)
+	})
 	s := other.node.RegionRestore()
 	_, planErr := s.Plan(m.ctx, regionrestore.Request{Region: "eu"})
 	_, timeErr := other.service().ResolveTime(m.ctx, "eu", orders, time.Time{})
