@@ -46,8 +46,8 @@ type nodeLocation struct {
 	SinceMillis int64 `json:"sinceMillis,omitempty"`
 	// Superseded is the number of the confirmation of other disks that has made this location unconfirmed.
 	Superseded int64 `json:"superseded,omitempty"`
-	// Branches says that the node ran a release with branches at the last confirmed location. Earlier
-	// releases drop it whenever they write the record.
+	// Branches says that no release without branches can run the disk at the last confirmed location.
+	// Earlier releases drop it whenever they write the record.
 	Branches bool `json:"branches,omitempty"`
 }
 
@@ -120,7 +120,7 @@ func (g *locationGuard) ownLocation(ctx context.Context) (own nodeLocation, _ er
 	}
 	id, here := g.node().ID(), g.node().Location()
 	if g.recordedAt.Load() != 0 {
-		if err := g.updateLocations(ctx, func(all locations) { own = all[id] }); err != nil || own.Known() && own.Override == "" && own.Branches {
+		if err := g.updateLocations(ctx, func(all locations) { own = all[id] }); err != nil || own.Known() && own.Override == "" && own.Branches == g.hasBranchLevel() {
 			return own, err
 		}
 	}
@@ -138,7 +138,7 @@ func (g *locationGuard) ownLocation(ctx context.Context) (own nodeLocation, _ er
 		if own.Override != "" && !inherits && g.storeIsEmpty(ctx) {
 			own = nodeLocation{}
 		}
-		own.Location, own.Branches = here, own.Override == "" || all.knowBranches()
+		own.Location, own.Branches = here, g.hasBranchLevel() && (own.Override == "" || all.knowBranches())
 		all[id] = own
 	})
 	if err == nil {
@@ -269,6 +269,6 @@ func (g *locationGuard) confirmAll(ctx context.Context, override string) error {
 		for id, l := range all {
 			all[id] = nodeLocation{Location: l.Location, Branches: l.Branches}
 		}
-		all[n.ID()] = nodeLocation{Location: n.Location(), Branches: true}
+		all[n.ID()] = nodeLocation{Location: n.Location(), Branches: g.hasBranchLevel()}
 	})
 }

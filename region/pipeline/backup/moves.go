@@ -64,7 +64,11 @@ func (h *moveHistory) settle(move string) {
 }
 
 func (g *locationGuard) usesBranches() bool {
-	return g.archive != nil && g.tracksLocation() && g.catalog().State().Region.Level >= levelBranches
+	return g.archive != nil && g.tracksLocation() && g.hasBranchLevel()
+}
+
+func (g *locationGuard) hasBranchLevel() bool {
+	return g.catalog().State().Region.Level >= levelBranches
 }
 
 // mayBranch reports whether PITR continues at an unconfirmed location.

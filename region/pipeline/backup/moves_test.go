@@ -332,17 +332,30 @@ func TestMoveFromAnEarlierReleaseWritesNoBranch(t *testing.T) {
 	})
 }
 
-func TestOldDisksAtAnEarlierVersionLeaveABranchAlone(t *testing.T) {
+// An earlier release can still open the old disks, and would collect a branch's data.
+func TestPITRPausesIfTheOldDisksHaveAnEarlierVersion(t *testing.T) {
 	runMover(t, command.EleventhLevel, func(m *mover) {
 		m.write(3, "before")
 		m.level = 0
 		old := m.moveTo(m.TempDir())
-		m.write(5, "moved")
+		m.put(5, "moved")
+		moved := m.mark()
+		time.Sleep(time.Minute)
+		if branches := m.objects("/branches/"); len(branches) > 0 || !strings.Contains(m.archiveError(), "as is point-in-time recovery") {
+			m.Fatalf("got the branches %v, and the error %q", branches, m.archiveError())
+		}
 		data := m.objects("/data/")
 		m.level = command.EleventhLevel
-		m.switchTo(old)
+		current := m.switchTo(old)
 		time.Sleep(100 * time.Second) // two collections
 		m.checkKept(data)
+		m.level = 0
+		m.switchTo(current)
+		time.Sleep(time.Minute)
+		m.confirm(0)
+		m.check(moved, m.write(1, "confirmed"))
+		m.moveTo(m.TempDir())
+		m.check(m.write(1, "moved again"))
 	})
 }
 
