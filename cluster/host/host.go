@@ -29,7 +29,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -218,7 +217,7 @@ func Open(o Options) (*Host, error) {
 		registry:   registry,
 		sending:    newSnapshotSlots(),
 		receiving:  newSnapshotSlots(),
-		catchingUp: make(chan struct{}, max(4, 2*runtime.GOMAXPROCS(0))),
+		catchingUp: make(chan struct{}, max(4, 2*duty.CPUs())),
 	}
 	h.guards.init()
 	h.adoptions.init()

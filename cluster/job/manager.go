@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"runtime"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -52,7 +51,7 @@ type Manager struct {
 
 // New returns a Manager. It is idle until the system table exists.
 func New(o Options) *Manager {
-	o.Concurrency = cmp.Or(o.Concurrency, min(max(runtime.GOMAXPROCS(0)/2, 2), 4))
+	o.Concurrency = cmp.Or(o.Concurrency, min(max(duty.CPUs()/2, 2), 4))
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	m := &Manager{opts: o, store: store{o.Table}, kinds: map[string]*Kind{}, submitting: make(chan struct{}, 1)}
 	m.budget.node, m.budget.requests, m.budget.sampled = o.Node.BackgroundBudget(), o.Requests, time.Now()

@@ -5,12 +5,12 @@ import (
 	"context"
 	"log/slog"
 	"net"
-	"runtime"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/roundtabledb/roundtable/cluster/certs"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/gsi"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/region/pipeline/function"
@@ -135,7 +135,7 @@ type Tuning struct {
 	Indexes     gsi.Tuning
 	// JobConcurrency replaces the default, which depends on the number of CPUs.
 	JobConcurrency int
-	// CPUs replaces GOMAXPROCS in the limits on requests.
+	// CPUs replaces the number of CPUs in the limits on requests.
 	CPUs int
 	// CPUBusy replaces admission control's measurement of the real CPU. StorageDebt, from 0 to 1, is
 	// a lower bound on the debt that it measures.
@@ -147,7 +147,7 @@ type Tuning struct {
 	Tracers trace.TracerProvider
 }
 
-func (t *Tuning) cpus() int { return cmp.Or(t.CPUs, runtime.GOMAXPROCS(0)) }
+func (t *Tuning) cpus() int { return cmp.Or(t.CPUs, duty.CPUs()) }
 
 func tuned[T any](tune func(*T), options T) T {
 	if tune != nil {

@@ -14,7 +14,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -114,7 +113,7 @@ type peer struct {
 
 // Open reads which indexes the node has stored. It must precede the start of the peers.
 func Open(o Options) (*Service, error) {
-	s := &Service{opts: o, cache: ann.NewCache(o.MemoryBytes - o.MemoryBytes/queueShare), slots: make(chan struct{}, 4*runtime.GOMAXPROCS(0))}
+	s := &Service{opts: o, cache: ann.NewCache(o.MemoryBytes - o.MemoryBytes/queueShare), slots: make(chan struct{}, 4*duty.CPUs())}
 	s.mu.peers, s.mu.indexes = map[uint64]*peer{}, map[indexID]*derived{}
 	stored, err := loadProgress(o.Engine)
 	if errors.Is(err, engine.ErrDamagePending) {
