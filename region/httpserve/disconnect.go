@@ -3,17 +3,26 @@ package httpserve
 import (
 	"context"
 	"crypto/tls"
+	"net"
 	"syscall"
 )
 
 // Disconnected reports whether a request has ended, or its client has closed the connection or the
 // sending half of it. It costs a system call. The fast path detects a disconnect only on Linux.
-func Disconnected(ctx context.Context) (closed bool) {
+// A disconnect counts toward Server.Pace.
+func Disconnected(ctx context.Context) bool {
 	r, ok := ctx.Value(requestKey{}).(*requestContext)
 	if !ok || ctx.Err() != nil {
 		return ctx.Err() != nil
 	}
-	conn := r.conn.rwc
+	if !closedByPeer(r.conn.rwc) {
+		return false
+	}
+	r.conn.server.timeouts.addRemote(r.conn.rwc.RemoteAddr().String())
+	return true
+}
+
+func closedByPeer(conn net.Conn) (closed bool) {
 	if secure, ok := conn.(*tls.Conn); ok {
 		conn = secure.NetConn()
 	}

@@ -2,4 +2,9 @@
 
 package httpserve
 
+import "net"
+
 func hungUp(uintptr) bool { return false }
+
+// paced does nothing, because only Linux tells which clients have gone.
+func (*Server) paced(l net.Listener, _ Pacing) net.Listener { return l }

@@ -32,10 +32,12 @@ package httpserve
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"log"
 	"net"
 	"net/http"
+	"runtime"
 	"runtime/pprof"
 	"sync"
 	"sync/atomic"
@@ -59,6 +61,10 @@ type Server struct {
 	waiting, waited atomic.Int64
 	room            chan struct{}
 	closed          chan struct{}
+
+	// delayed counts the connections that Pace has delayed.
+	delayed  atomic.Int64
+	timeouts timeouts
 
 	// running counts the goroutines of this package: one for each listener and
 	// one for each connection.
@@ -118,6 +124,10 @@ func (s *Server) Serve(l net.Listener) error {
 				s.start(rwc)
 			} else {
 				_ = rwc.Close()
+			}
+			// A thousand runnable handshakes would delay everything else by a second, also Raft's heartbeats.
+			if _, secure := rwc.(*tls.Conn); secure {
+				runtime.Gosched()
 			}
 			continue
 		}

@@ -75,6 +75,9 @@ func (s *Server) serveLent(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Connection", "close")
 	}
 	s.handler.ServeHTTP(w, r)
+	if r.Context().Err() != nil && r.ProtoMajor == 1 {
+		s.timeouts.addRemote(r.RemoteAddr)
+	}
 }
 
 // tellRoom wakes makeRoom.

@@ -6,8 +6,8 @@ import "sync"
 type Stats struct {
 	// Open is the current number, and Limit the maximum, 0 for none.
 	Open, Limit int64
-	// Waited counts the connections that had to wait at the limit.
-	Waited int64
+	// Waited counts the connections that had to wait at the limit, and Paced those that Server.Pace delayed.
+	Waited, Paced int64
 }
 
 // Monitor adds up the Stats of servers. The zero value is ready, and safe for concurrent use.
@@ -34,6 +34,7 @@ func (m *Monitor) Stats() (total Stats) {
 		total.Open += int64(s.open())
 		total.Limit += int64(s.maxConns)
 		total.Waited += s.waited.Load()
+		total.Paced += s.delayed.Load()
 	}
 	return total
 }
