@@ -199,6 +199,7 @@ func (p *Process) config() process.Config {
 		},
 	}
 	c.Tuning.CPUs, c.Tuning.CPUBusy, c.Tuning.StorageDebt = 2, n.overloaded.Load, n.load
+	c.Tuning.AdmissionWait = admissionWait
 	if o.Compare {
 		c.CompareEvery = compareEvery
 	}

@@ -19,8 +19,8 @@ const (
 	burstWrites, burstPause, burstPadding = 100, 30 * time.Millisecond, 96 << 10
 	// burstOpening is how many of them are sent at once, which makes the node measure its load.
 	burstOpening = 20
-	// burstTimeout is that of most of them. A node sheds load only once clients give up.
-	burstTimeout = 200 * time.Millisecond
+	// A quarter of them give up after burstTimeout. The others are rejected if they wait for admissionWait.
+	burstTimeout, admissionWait = 200 * time.Millisecond, 700 * time.Millisecond
 )
 
 // overload makes the first region's nodes report a saturated CPU and storage debt, and sends one a burst of writes.
@@ -74,7 +74,7 @@ func (s *simulation) sendBurst(ctx context.Context, writes *outcomeLog) int {
 	for i := 0; i < burstOpening || i < burstWrites && duty.Sleep(ctx, burstPause); i++ {
 		clients.Go(func() {
 			name, timeout := fmt.Sprint("burst ", i), burstTimeout
-			if i%4 == 0 {
+			if i%4 != 0 {
 				timeout = clientTimeout
 			}
 			ctx, cancel := context.WithTimeout(ctx, timeout)

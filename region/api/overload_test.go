@@ -69,11 +69,6 @@ func TestRejectedWritesChangeNothing(t *testing.T) {
 		rejected("BatchExecuteStatement", `{"Statements":[`+insert+`]}`)
 		rejected("ExecuteTransaction", `{"TransactStatements":[`+insert+`]}`)
 
-		for range 600 {
-			go controller.Admit(t.Context(), huge)
-		}
-		time.Sleep(time.Second)
-		rejected("PutItem", `{"Item":"not parsed while shedding","TableName":"crowd"}`)
 		if status, text := apitest.Call(t, c.handler, "GetItem", get); status != http.StatusOK || text != "{}" {
 			t.Errorf("GetItem: %d %s", status, text)
 		}

@@ -141,6 +141,8 @@ type Tuning struct {
 	// a lower bound on the debt that it measures.
 	CPUBusy     func() bool
 	StorageDebt func() float64
+	// AdmissionWait replaces the longest wait in a queue of admission control.
+	AdmissionWait time.Duration
 	// WatermarkInterval is how often other regions are asked for their watermarks. Default: a second.
 	WatermarkInterval time.Duration
 	// Tracers, if set, receives the spans, whatever the environment says.

@@ -70,8 +70,9 @@ func (p *Process) features() []service.Feature {
 		indexes.Feature(c.PartitionedIndexes, c.Tuning.Indexes),
 		vectors.Feature,
 
-		overload.Feature(c.AdmissionControl, overload.Machine{CPUs: c.Tuning.cpus(), Busy: c.Tuning.CPUBusy, Debt: c.Tuning.StorageDebt},
-			p.memoryShortage, p.connectionShortage),
+		overload.Feature(c.AdmissionControl, overload.Machine{
+			CPUs: c.Tuning.cpus(), Busy: c.Tuning.CPUBusy, Debt: c.Tuning.StorageDebt, MaxWait: c.Tuning.AdmissionWait,
+		}, p.memoryShortage, p.connectionShortage),
 		throttling.Feature(p.buckets),
 		tablemetrics.Feature(p.collector, c.MetricHistory),
 		cloudwatch.Feature,

@@ -39,6 +39,7 @@ func (p *Process) limitsFeature(env *service.Env) (service.Service, error) {
 	open := m.IntGauge("roundtable.client.connections", "{connection}", "Open connections of the API port and the routing endpoint.")
 	maxOpen := m.IntGauge("roundtable.client.connections.limit", "{connection}", "Maximum number of client connections, or 0 for no limit.")
 	waited := m.IntCounter("roundtable.client.connections.waited", "{connection}", "New client connections that had to wait at the limit.")
+	paced := m.IntCounter("roundtable.client.connections.paced", "{connection}", "New client connections that were delayed, because the CPUs were saturated and clients at their address were timing out.")
 	m.OnScrape(func(_ context.Context, o metric.Observer) {
 		memory, conns := p.shares.Stats(), p.connections.Stats()
 		o.ObserveInt64(reserved, memory.Reserved)
@@ -48,6 +49,7 @@ func (p *Process) limitsFeature(env *service.Env) (service.Service, error) {
 		o.ObserveInt64(open, conns.Open)
 		o.ObserveInt64(maxOpen, conns.Limit)
 		o.ObserveInt64(waited, conns.Waited)
+		o.ObserveInt64(paced, conns.Paced)
 	})
 	return service.Service{Metrics: m}, nil
 }

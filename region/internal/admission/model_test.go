@@ -2,6 +2,7 @@ package admission
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"testing"
@@ -74,7 +75,8 @@ func (m *model) checkIdle() {
 	m.locked(func() { m.expect(m.samples == 0, "samples on an idle node", m.samples) })
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.expect(m.waiting == 0 && len(m.backlog) == 0 && !m.Shedding(), "waiting", m.waiting)
+	contended, queued := m.Load()
+	m.expect(len(m.backlog) == 0 && !contended && !queued, "backlog, contended, queued", len(m.backlog), contended, queued)
 	for id, t := range m.tables {
 		m.expect(t.requests.held() == 0 && t.scans.held() == 0, "slots are left", id)
 	}
@@ -109,7 +111,7 @@ type load struct {
 	rejected, lateRejected, queued int
 }
 
-const warmUp, measured = 4 * time.Second, 2 * time.Second
+const warmUp, measured = 4 * time.Second, 4 * time.Second
 
 func (l *load) goodput() int { return len(l.latencies) * max(1, l.items) / int(measured.Seconds()) }
 
@@ -180,8 +182,8 @@ func TestOverload(t *testing.T) {
 			m.locked(func() { m.remote = remote })
 			heavy, light := &load{table: "a", perSecond: 3000, timeout: 500 * ms}, &load{table: "b", perSecond: 20}
 			m.run(heavy, light)
-			m.expect(heavy.goodput() > 900 && heavy.percentile(99) < 100*ms, "heavy table", heavy.goodput(), heavy.percentile(99))
-			m.expect(light.queued == 0 && light.percentile(99) < 10*ms, "light table", light.queued, light.percentile(99))
+			m.expect(heavy.goodput() > 850 && heavy.percentile(50) < 200*ms, "heavy table", heavy.goodput(), heavy.percentile(50))
+			m.expect(light.queued+light.rejected == 0 && light.percentile(99) < 200*ms, "light table", light.queued, light.rejected, light.percentile(99))
 			s := m.Stats(CPU)
 			m.expect(s.Exhausted && s.Rejected == int64(heavy.rejected) && !m.Stats(Storage).Exhausted, "stats", s)
 
@@ -195,14 +197,16 @@ func TestOverload(t *testing.T) {
 		m.run(l)
 		m.expect(l.goodput() > 900, "goodput", l.goodput())
 	})
-	simulate(t, "is shed before clients time out", func(m *model) {
+	simulate(t, "spares the patient clients of the same table", func(m *model) {
+		heavy, patient := &load{table: "a", perSecond: 3000, timeout: 500 * ms}, &load{table: "a", perSecond: 20}
+		m.run(heavy, patient)
+		m.expect(patient.rejected == 0 && patient.percentile(99) < 3*time.Second, "rejected, latency", patient.rejected, patient.percentile(99))
+	})
+	simulate(t, "rejects patient clients after ten seconds", func(m *model) {
 		l := &load{table: "a", perSecond: 3000}
-		time.AfterFunc(450*ms, func() { m.expect(m.Stats(CPU).Rejected > 0, "no rejection yet") })
-		for range 1500 {
-			m.clients.Go(func() { m.request(l, time.Time{}) })
-			time.Sleep(time.Second / time.Duration(l.perSecond))
-		}
-		m.clients.Wait()
+		time.AfterFunc(10*time.Second, func() { m.expect(m.Stats(CPU).Rejected == 0, "rejected early") })
+		m.run(l)
+		m.expect(l.rejected > 0 && l.goodput() > 990, "rejected, goodput", l.rejected, l.goodput())
 	})
 	simulate(t, "drops requests that were abandoned before they arrived", func(m *model) {
 		m.locked(func() { m.noisy = true })
@@ -250,6 +254,30 @@ func TestNoOverload(t *testing.T) {
 		l := &load{table: "a", perSecond: 500, wait: 5 * time.Second}
 		m.run(l)
 		m.expect(l.queued == 0, "queued", l.queued)
+	})
+	simulate(t, "a burst of 3,000 clients", func(m *model) {
+		l := &load{table: "a", clients: 3000}
+		m.run(l)
+		m.expect(l.rejected == 0 && l.goodput() > 990, "rejected, goodput", l.rejected, l.goodput())
+	})
+	for _, timeout := range []time.Duration{5 * ms, 100 * ms, 400 * ms} {
+		simulate(t, fmt.Sprint("beside a client with a timeout of ", timeout), func(m *model) {
+			patient, hasty := &load{table: "a", clients: 500}, &load{table: "a", perSecond: 300, timeout: timeout}
+			m.run(patient, hasty)
+			m.expect(patient.rejected == 0 && patient.percentile(99) < 2*time.Second, "rejected, latency", patient.rejected, patient.percentile(99))
+			m.expect(patient.goodput()+hasty.goodput() > 850, "goodput", patient.goodput(), hasty.goodput())
+		})
+	}
+	simulate(t, "a distant quorum on a busy machine", func(m *model) {
+		m.locked(func() { m.noisy = true })
+		l := &load{table: "a", perSecond: 800, wait: 100 * ms}
+		m.run(l)
+		m.expect(l.rejected == 0 && l.percentile(99) < 110*ms, "rejected, latency", l.rejected, l.percentile(99))
+	})
+	simulate(t, "a very slow disk", func(m *model) {
+		l := &load{table: "a", clients: 2000, wait: 400 * ms}
+		m.run(l)
+		m.expect(l.rejected == 0 && l.goodput() > 850, "rejected, goodput", l.rejected, l.goodput())
 	})
 	simulate(t, "the burst after a pause", func(m *model) {
 		l := &load{table: "a", perSecond: 400}

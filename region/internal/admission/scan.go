@@ -59,9 +59,9 @@ func (c *Controller) BeginScan(ctx context.Context, table string, k *Ticket) (*S
 		t.adjustScans(Pressure{Shared: true}, totals{cpus: c.opts.CPUs})
 	}
 	t.scanUntil = c.now + shortMemory
-	switch l, v := c.passLocked(ctx, t, scanGate, 0); v {
+	switch p := c.passLocked(ctx, t, scanGate, 0); p.verdict {
 	case admitted:
-		return &Scan{Paced: t.scanTime.perSecond > 0, controller: c, table: t, lease: l, began: time.Now()}, nil
+		return &Scan{Paced: t.scanTime.perSecond > 0, controller: c, table: t, lease: p.lease, began: time.Now()}, nil
 	case timedOut:
 		return nil, nil
 	default:

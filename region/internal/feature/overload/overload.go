@@ -23,11 +23,12 @@ import (
 // Shortage reports whether clients wait for a resource now, and how many it has turned away in total.
 type Shortage func() (waiting bool, refused int64)
 
-// Machine is what a node runs on. Only simulations set Busy and Debt: see process.Tuning.
+// Machine is what a node runs on. Only simulations set Busy, Debt and MaxWait: see process.Tuning.
 type Machine struct {
-	CPUs int
-	Busy func() bool
-	Debt func() float64
+	CPUs    int
+	Busy    func() bool
+	Debt    func() float64
+	MaxWait time.Duration
 }
 
 func (m Machine) busy() func(late time.Duration) bool {
@@ -50,7 +51,7 @@ func Feature(enabled bool, m Machine, memory, connections Shortage) service.Feat
 		peers := &signals{env: env, machine: m, received: map[cluster.NodeID]signal{}}
 		env.TableDebt = func(id string) float64 { return peers.pressure([]string{id})[id].Debt }
 		c := admission.New(admission.Options{
-			CPUs: m.CPUs, Busy: m.busy(), Pressure: peers.pressure, Disconnected: httpserve.Disconnected,
+			CPUs: m.CPUs, MaxWait: m.MaxWait, Busy: m.busy(), Pressure: peers.pressure, Disconnected: httpserve.Disconnected,
 		})
 		r := &resources{controller: c, watches: map[admission.Resource]*watch{
 			admission.Memory: {read: memory}, admission.Connections: {read: connections},
