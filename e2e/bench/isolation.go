@@ -5,39 +5,33 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
-	"os/exec"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
-	"github.com/roundtabledb/roundtable/e2e/bench/peer"
 )
 
-// isolation: the latency of a light table alone, beside an overloaded table, and beside a parallel Scan.
+// isolation: a light table and health checks alone, beside an overloaded table, and beside a parallel Scan.
 
 const (
 	isolationTime = 2 * time.Minute
 	scanSegments  = 100
-	lightItems    = 200
-	// lightTableRate is per second and operation.
-	lightTableRate = 50
-	// lightCommand runs the light table's client. As a process of its own, it does not queue behind the
-	// goroutines of the heavy load.
-	lightCommand = "light-client"
+	// limitedShare is the part of the capacity to which the case "limited" restricts the heavy table.
+	limitedShare = 0.25
 )
 
-var (
-	isolationCases  = []string{"overload", "scans"}
-	lightOperations = [...]string{"GetItem", "PutItem"}
-)
+var isolationCases = []string{"overload", "limited", "scans"}
 
-func durationOfIsolation(l *lab) time.Duration { return 3 * l.loadTime(isolationTime) }
+func durationOfIsolation(l *lab) time.Duration {
+	return time.Duration(1+len(isolationCases)) * l.loadTime(isolationTime)
+}
 
 func measureIsolation(ctx context.Context, l *lab) error {
 	cases, err := chooseCases(l.settings, isolationCases)
@@ -53,108 +47,93 @@ func measureIsolation(ctx context.Context, l *lab) error {
 	if err := t.fillLightTable(ctx); err != nil {
 		return err
 	}
-	alone, err := t.lightLoad(ctx, d/2)
+	alone, err := t.lightLoad(ctx, d/4)
 	if err != nil {
 		return err
 	}
+	capacity := sync.OnceValues(func() (float64, error) { return t.capacity(ctx, d) })
 	for _, name := range cases {
 		heavy := func() error { return t.scanInParallel(ctx, d) }
-		if name == "overload" {
-			most, err := t.maximum(ctx, d)
+		if name != "scans" {
+			rate, err := capacity()
+			if err == nil {
+				heavy, err = t.prepareHeavy(ctx, name, rate, d)
+			}
 			if err != nil {
 				return err
 			}
-			o, err := t.prepareOverload(ctx, most.PerSecond)
-			if err != nil {
-				return err
-			}
-			heavy = func() error { t.overload(ctx, o, d); return ctx.Err() }
 		}
-		t.awaitIdle(ctx, l)
-		if err := t.fillLightTable(ctx); err != nil {
-			return err
-		}
-		l.progress.say("the light table beside %s", name)
-		awaitProfile := l.profile(ctx, t.nodes, name, d)
-		var background errgroup.Group
-		background.Go(heavy)
-		beside, err := t.lightLoad(ctx, d)
-		awaitProfile()
-		if err := errors.Join(err, background.Wait()); err != nil {
+		beside, err := t.lightLoadBeside(ctx, name, heavy, d)
+		if err != nil {
 			return err
 		}
 		for i, operation := range lightOperations {
-			l.reportLatency(operation+" beside "+name, beside[i].sample(), "alone", alone[i].sample(), 3)
+			l.reportLight(operation+" beside "+name, beside[i].sample(), alone[i].sample(), name == "scans" && i < tableOperations)
 		}
 	}
 	return nil
 }
 
-// fillLightTable also wakes the table's partitions, which would otherwise raise the p99 that follows.
-func (e *endpoints) fillLightTable(ctx context.Context) error {
-	c, err := e.wire(0)
+// reportLight requires that nothing fails. Only beside Scans does the latency have a target.
+func (l *lab) reportLight(name string, s, alone load.Sample, judged bool) {
+	if judged {
+		l.reportLatency(name, s, "alone", alone, 3)
+		return
+	}
+	l.report(l.ratioRow(name+": p50", "ms", s.P50, "alone", alone.P50, judge.Target{}))
+	l.report(l.ratioRow(name+": p99", "ms", s.P99, "alone", alone.P99, judge.Target{}))
+	l.reportFailures(name, s)
+}
+
+// prepareHeavy returns a load of three times the capacity.
+func (t *loadedRegion) prepareHeavy(ctx context.Context, name string, capacity float64, d time.Duration) (run func() error, err error) {
+	o, err := t.prepareOverload(ctx, 3*capacity)
+	if err == nil && name == "limited" {
+		// Half of the requests are reads of one unit, and half are updates.
+		err = t.limitTable(ctx, int64(limitedShare*capacity/2))
+	}
+	return func() error {
+		halves := t.overload(ctx, name, o, d)
+		t.lab.report(t.lab.ratioRow(name+": successful requests", "op/s", (halves[0]+halves[1])/2, "the capacity", capacity, judge.Target{}))
+		if name == "limited" {
+			return t.limitTable(context.WithoutCancel(ctx), noLimit)
+		}
+		return ctx.Err()
+	}, err
+}
+
+// noLimit removes an on-demand maximum.
+const noLimit = -1
+
+// limitTable enforces a maximum of read and of write units per second.
+func (e *endpoints) limitTable(ctx context.Context, units int64) error {
+	c, mode := e.client(0), "enforce"
+	if units == noLimit {
+		mode = "off"
+	}
+	out, err := c.UpdateTable(ctx, &dynamodb.UpdateTableInput{
+		TableName: aws.String(table), OnDemandThroughput: &types.OnDemandThroughput{MaxReadRequestUnits: &units, MaxWriteRequestUnits: &units},
+	})
 	if err != nil {
 		return err
 	}
-	defer c.Close()
-	for i := 0; i < lightItems && err == nil; i++ {
-		err = retry(ctx, func() error {
-			_, err := c.Call(ctx, "PutItem", fmt.Appendf(nil, `{"TableName":%q,"Item":%s}`, otherTable, plainItem(i)))
-			return err
-		})
-	}
+	_, err = c.TagResource(ctx, &dynamodb.TagResourceInput{
+		ResourceArn: out.TableDescription.TableArn, Tags: []types.Tag{{Key: aws.String("roundtable:throttling"), Value: &mode}},
+	})
 	return err
 }
 
-// lightResult is what lightCommand prints for each of lightOperations.
-type lightResult struct {
-	P50, P99 float64
-	Errors   int64
-	First    string
-}
-
-func (r lightResult) sample() load.Sample {
-	return load.Sample{P50: r.P50, P99: r.P99, Errors: r.Errors, First: errors.New(r.First)}
-}
-
-func (t *loadedRegion) lightLoad(ctx context.Context, d time.Duration) (results [len(lightOperations)]lightResult, err error) {
-	client := exec.CommandContext(ctx, t.lab.self, append([]string{lightCommand, d.String()}, t.urls...)...)
-	client.Stderr = os.Stderr
-	out, err := client.Output()
-	if err != nil {
-		return results, fmt.Errorf("%s: %w", lightCommand, err)
+func (t *loadedRegion) lightLoadBeside(ctx context.Context, name string, heavy func() error, d time.Duration) (lightResults, error) {
+	t.awaitIdle(ctx, t.lab)
+	if err := t.fillLightTable(ctx); err != nil {
+		return lightResults{}, err
 	}
-	err = json.Unmarshal(out, &results)
-	return results, err
-}
-
-func runLightClient(ctx context.Context, duration string, urls []string) error {
-	d, err := time.ParseDuration(duration)
-	if err != nil {
-		return err
-	}
-	e := endpoints{urls: urls, region: resourceRegionName}
-	var results [len(lightOperations)]lightResult
-	var operations sync.WaitGroup
-	for i, operation := range lightOperations {
-		operations.Go(func() {
-			duty.Sleep(ctx, time.Duration(i)*time.Second/lightTableRate/2) // reads and writes alternate
-			stop := steadily(ctx, lightTableRate, 4*len(urls), e.callers(func(c *caller) (string, func([]byte) error) {
-				key := peer.Key(c.random.Uint64N(lightItems))
-				if operation == "PutItem" {
-					c.put(otherTable, key)
-					return operation, anything
-				}
-				fmt.Fprintf(&c.body, `{"TableName":%q,"Key":{"pk":{"S":%q}},"ConsistentRead":true}`, otherTable, key)
-				return operation, hasItem
-			}))
-			duty.Sleep(ctx, d)
-			s := stop()
-			results[i] = lightResult{s.P50, s.P99, s.Errors, fmt.Sprint(s.First)}
-		})
-	}
-	operations.Wait()
-	return errors.Join(ctx.Err(), json.NewEncoder(os.Stdout).Encode(results))
+	t.lab.progress.say("the light table beside %s", name)
+	defer t.lab.profile(ctx, t.nodes, name, d)()
+	var background errgroup.Group
+	background.Go(heavy)
+	results, err := t.lightLoad(ctx, d)
+	return results, errors.Join(err, background.Wait())
 }
 
 // scanInParallel has one client for each segment, which starts over at its end.

@@ -87,7 +87,7 @@ func goals() []goal {
 		{34, "attribute-merge", "the cost of attribute-level merge", durationOfAttributeMerge, measureAttributeMerge},
 		{35, "vector-search", "vector search beside pgvector", durationOfVectorSearch, measureVectorSearch},
 		{36, "compaction", "write amplification and CPU per put beside an earlier release", durationOfCompaction, measureCompaction},
-		{37, "overload", "YCSB A at three times its maximum rate", durationOfOverload, measureOverload},
+		{37, "overload", "YCSB A at 3 and 1.5 times the capacity", durationOfOverload, measureOverload},
 		{38, "isolation", "a light table beside an overloaded one, and beside Scans", durationOfIsolation, measureIsolation},
 		{39, "request-memory", "memory under the largest requests of 500 clients", durationOfRequestMemory, measureRequestMemory},
 		{40, "disk-use", "disk use under overwrites, shrinking and deletions", durationOfDiskUse, measureDiskUse},
@@ -104,6 +104,7 @@ func goals() []goal {
 		{51, "reference-queue", "the head of a queue in the reference deployment", referenceDuration(10 * time.Minute), measureReferenceQueue},
 		{52, "reference-outage", "a node of the reference deployment that is down for five minutes", referenceDuration(6 * time.Minute), measureReferenceOutage},
 		{53, "reference-operations", "start, verify, backup and node replacement in the reference deployment", referenceDuration(90 * time.Minute), measureReferenceOperations},
+		{54, "bursts", "bursts, a failover, slow syncs and a distant quorum, none of which is overload", durationOfBursts, measureBursts},
 	}
 }
 
@@ -126,8 +127,8 @@ func run(ctx context.Context, arguments []string) error {
 	if len(arguments) == 2 && arguments[0] == "echo" {
 		return peer.ServeEcho(arguments[1])
 	}
-	if len(arguments) > 2 && arguments[0] == lightCommand {
-		return runLightClient(ctx, arguments[1], arguments[2:])
+	if len(arguments) == 1 && arguments[0] == lightCommand {
+		return runLightClient(ctx)
 	}
 	var s settings
 	f := flag.NewFlagSet("bench", flag.ContinueOnError)
@@ -141,7 +142,7 @@ func run(ctx context.Context, arguments []string) error {
 	f.IntVar(&s.rounds, "rounds", 0, "rounds over everything (default: 5, quick 3; for the large-table benchmarks 3, quick 1)")
 	f.DurationVar(&s.duration, "duration", 0, "how long to measure each time (default: 3s, quick 0.8s; longer for overload, isolation, request-memory, disk-use and the large-table benchmarks)")
 	f.Float64Var(&s.scale, "scale", 1, "fraction of the full duration and data size for production, partitions, replication, growth, memory, large-items, flow-control, backups, pitr, split, load-split, snapshot, catalog, warehouse-lag, warehouse-load, warehouse-report, migration, migration-memory, integrity, compaction, vector-search, vector-filters, overload, isolation, request-memory, disk-use, and the large-table and reference benchmarks")
-	f.StringVar(&s.cases, "cases", "", "comma-separated cases of one benchmark: flow-control (backfill, backlog, long-link), isolation (overload, scans), request-memory (operations), disk-use (4, 256), large-table (latency, maximum, small, mongodb), large-table-background (backup, verify, index, expiry, replica), reference-operations (start, verify, backup, replacement) or large-table-slow-disk (ycsb-b, updates) (default: all)")
+	f.StringVar(&s.cases, "cases", "", "comma-separated cases of one benchmark: flow-control (backfill, backlog, long-link), overload (3x, 1.5x), isolation (overload, limited, scans), bursts (puts, batches, failover, slow-syncs, strong), request-memory (operations), disk-use (4, 256), large-table (latency, maximum, small, mongodb), large-table-background (backup, verify, index, expiry, replica), reference-operations (start, verify, backup, replacement) or large-table-slow-disk (ycsb-b, updates) (default: all)")
 	f.IntVar(&s.items, "items", 0, "how many items each case of flow-control transfers, or the table of overload, isolation, disk-use or the large-table and reference benchmarks has (default: depends on the case and on -quick)")
 	f.DurationVar(&s.limit, "limit", jobTimeout, "how long the work of each case of large-table-background may take")
 	f.IntVar(&s.nodes, "nodes", 1, "how many nodes each region of attribute-merge and reference-delete has")
@@ -202,6 +203,10 @@ func checkCases(chosen []goal, s settings) (err error) {
 		switch g.name {
 		case "flow-control":
 			_, err = chooseFlowCases(s)
+		case "overload":
+			_, err = chooseCases(s, overloadCases)
+		case "bursts":
+			_, err = chooseCases(s, burstCases)
 		case "isolation":
 			_, err = chooseCases(s, isolationCases)
 		case "request-memory":

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -13,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/roundtabledb/roundtable/cmd/bench/wire"
+	"github.com/roundtabledb/roundtable/e2e/bench/load"
 )
 
 // errNotSent marks a request whose timeout passed before the load generator got to it.
@@ -81,6 +83,31 @@ func (c *caller) send(ctx context.Context) error {
 	return check(answer)
 }
 
+// senders adapts the result of endpoints.callers.
+func senders(callers func(int) (load.Client, error)) func(node int) (sender, error) {
+	return func(node int) (sender, error) {
+		c, err := callers(node)
+		if err != nil {
+			return nil, err
+		}
+		return c.(*caller), nil
+	}
+}
+
+// scheduled is one request. Its timeout closes the connection only counting from started.
+type scheduled struct {
+	node         int
+	due, started time.Time
+}
+
+// connector makes the first request of new connections at less cost than a sender.
+type connector interface {
+	start(scheduled) error
+	// poll reports the requests that have failed, and those that a node has begun to answer, with a sender
+	// that finishes them. Those started by the given time fail. It returns whether any are left.
+	poll(startedBy time.Time, ended func(scheduled, sender, error)) (waiting bool)
+}
+
 // offeredLoad starts requests on a fixed schedule, however many are in flight. Like an SDK, it reuses the
 // most recent idle connection, opens one if there is none, and closes one whose request times out.
 // Latencies and timeouts count from the scheduled time. But a connection is closed only after the node
@@ -90,6 +117,8 @@ type offeredLoad struct {
 	timeout time.Duration
 	nodes   int
 	open    func(node int) (sender, error)
+	// connector replaces open during the run, unless it is nil.
+	connector connector
 
 	outcomes
 	// latency is of successful requests. delay is the part of any request's latency before it is sent.
@@ -100,8 +129,8 @@ type offeredLoad struct {
 
 	mu struct {
 		sync.Mutex
-		// idle has a stack of connections for each node. Each waits for its next scheduled time.
-		idle [][]chan time.Time
+		// idle has a stack of connections for each node. Each waits for its next request.
+		idle [][]chan scheduled
 	}
 }
 
@@ -125,32 +154,50 @@ func (o *offeredLoad) connect(ctx context.Context) error {
 
 // run offers the load for d, and returns when every request has ended.
 func (o *offeredLoad) run(ctx context.Context, d time.Duration) {
-	o.latency, o.delay, o.mu.idle = newRecorder(), newRecorder(), make([][]chan time.Time, o.nodes)
+	o.latency, o.delay, o.mu.idle = newRecorder(), newRecorder(), make([][]chan scheduled, o.nodes)
 	var requests, workers sync.WaitGroup
+	serve := func(c sender) chan scheduled {
+		next := make(chan scheduled, 1)
+		workers.Go(func() { o.work(ctx, c, next, requests.Done) })
+		return next
+	}
+	opened := func(r scheduled, c sender, err error) {
+		if err != nil {
+			o.count(err)
+			return
+		}
+		requests.Add(1)
+		serve(c) <- r
+	}
+	poll := func() bool { return o.connector != nil && o.connector.poll(time.Now().Add(-o.timeout), opened) }
 	for n, c := range o.pool {
-		node, next := n%o.nodes, make(chan time.Time, 1)
-		o.mu.idle[node] = append(o.mu.idle[node], next)
-		workers.Go(func() { o.work(ctx, c, node, next, requests.Done) })
+		o.mu.idle[n%o.nodes] = append(o.mu.idle[n%o.nodes], serve(c))
 	}
 	begin := time.Now()
 	for n := 0; n < int(o.rate*d.Seconds()) && ctx.Err() == nil; n++ {
-		due, node := begin.Add(time.Duration(float64(n)*float64(time.Second)/o.rate)), n%o.nodes
-		if early := time.Until(due); early > 0 {
-			time.Sleep(max(early, time.Millisecond)) // one wake-up starts several requests
-		}
-		next := o.takeIdle(node)
-		if next == nil {
-			c, err := o.open(node)
-			if err != nil {
-				o.count(err)
-				continue
+		r := scheduled{node: n % o.nodes, due: begin.Add(time.Duration(float64(n) * float64(time.Second) / o.rate))}
+		if early := time.Until(r.due); early > 0 || n%32 == 0 {
+			poll()
+			if runtime.Gosched(); early > 0 {
+				time.Sleep(max(early, time.Millisecond)) // one wake-up starts several requests
 			}
-			next = make(chan time.Time, 1)
-			o.connections++
-			workers.Go(func() { o.work(ctx, c, node, next, requests.Done) })
 		}
-		requests.Add(1)
-		next <- due
+		r.started = time.Now()
+		delay := r.started.Sub(r.due)
+		if o.delay.record(delay, nil); delay >= o.timeout {
+			o.count(errNotSent)
+		} else if next := o.takeIdle(r.node); next != nil {
+			requests.Add(1)
+			next <- r
+		} else if o.connections++; o.connector == nil {
+			c, err := o.open(r.node)
+			opened(r, c, err)
+		} else if err := o.connector.start(r); err != nil {
+			o.count(err)
+		}
+	}
+	for poll() {
+		time.Sleep(time.Millisecond)
 	}
 	requests.Wait()
 	for _, next := range slices.Concat(o.mu.idle...) {
@@ -159,7 +206,7 @@ func (o *offeredLoad) run(ctx context.Context, d time.Duration) {
 	workers.Wait()
 }
 
-func (o *offeredLoad) takeIdle(node int) (next chan time.Time) {
+func (o *offeredLoad) takeIdle(node int) (next chan scheduled) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if idle := o.mu.idle[node]; len(idle) > 0 {
@@ -169,33 +216,29 @@ func (o *offeredLoad) takeIdle(node int) (next chan time.Time) {
 }
 
 // work serves one connection until a request times out or next is closed. It calls done after each request.
-func (o *offeredLoad) work(ctx context.Context, c sender, node int, next chan time.Time, done func()) {
+func (o *offeredLoad) work(ctx context.Context, c sender, next chan scheduled, done func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	interrupt := func() { cancel(); c.Interrupt() }
 	defer interrupt()
 	timer := time.AfterFunc(time.Hour, interrupt)
 	defer timer.Stop()
-	for due := range next {
-		err, delay := errNotSent, time.Since(due)
-		o.delay.record(delay, nil)
-		if delay < o.timeout {
-			timer.Reset(o.timeout)
-			err = c.send(ctx)
-			took := time.Since(due)
-			if !timer.Stop() {
-				o.count(context.DeadlineExceeded)
-				done()
-				return
-			}
-			if took > o.timeout {
-				err = context.DeadlineExceeded
-			} else if err == nil {
-				o.latency.record(took, nil)
-			}
+	for r := range next {
+		timer.Reset(o.timeout - time.Since(r.started))
+		err := c.send(ctx)
+		took := time.Since(r.due)
+		if !timer.Stop() {
+			o.count(context.DeadlineExceeded)
+			done()
+			return
+		}
+		if took > o.timeout {
+			err = context.DeadlineExceeded
+		} else if err == nil {
+			o.latency.record(took, nil)
 		}
 		o.count(err)
 		o.mu.Lock()
-		o.mu.idle[node] = append(o.mu.idle[node], next)
+		o.mu.idle[r.node] = append(o.mu.idle[r.node], next)
 		o.mu.Unlock()
 		done()
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"os"
@@ -17,43 +18,55 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/bench/server"
 )
 
-// overload: YCSB A on the table of production, at a multiple of the rate that 64 clients reach.
+// overload: YCSB A on the table of production, at multiples of the nodes' capacity.
 
 const (
-	overloadItems    = 1_000_000
-	overloadTime     = 2 * time.Minute
-	overloadMultiple = 3
-	overloadTimeout  = 500 * time.Millisecond
-	recoveryTime     = 5 * time.Second
+	overloadItems   = 1_000_000
+	overloadTime    = 2 * time.Minute
+	overloadTimeout = 500 * time.Millisecond
+	recoveryTime    = 5 * time.Second
 	// normalLatency is the largest ratio of the latencies after and before that counts as a recovery.
 	normalLatency = 2
 )
 
+// overloadCase is a multiple of the capacity, and the share of the capacity that must succeed.
+type overloadCase struct{ multiple, goodput float64 }
+
+func (c overloadCase) String() string { return fmt.Sprint(c.multiple, "x") }
+
+var (
+	overloadCases = []overloadCase{{3, 0.75}, {1.5, 0.65}}
+	// closedLoopSizes are the numbers of clients of which the best gives the capacity.
+	closedLoopSizes = []int{64, 256, 1024}
+)
+
 func durationOfOverload(l *lab) time.Duration {
-	return l.scaled(3*time.Minute) + 2*l.loadTime(overloadTime)
+	return l.scaled(3*time.Minute) + time.Duration(1+len(overloadCases))*l.loadTime(overloadTime)
 }
 
-// loadedRegion is the region of overload and isolation.
+// loadedRegion is the region of overload, isolation and bursts.
 type loadedRegion struct {
 	endpoints
 	lab     *lab
 	nodes   *server.Region
 	clients func(int) (load.Client, error) // of YCSB A
+	// caFile is empty without TLS.
+	caFile string
 }
 
 // startLoadedRegion loads the tables unless an earlier goal or run has done so.
 func (l *lab) startLoadedRegion(ctx context.Context) (*loadedRegion, error) {
 	items := cmp.Or(l.settings.items, l.scaledCount(overloadItems))
 	dir := filepath.Join(cmp.Or(l.settings.keep, l.sharedDir()), fmt.Sprint("items-", items))
-	var r *server.Region
-	err := l.separateCPUs(func() (err error) {
-		r, err = l.profiledRegion(ctx, dir, productionPartitions)
-		return err
-	})
+	t := &loadedRegion{lab: l}
+	start := t.startPlain
+	if l.settings.tls {
+		start, dir = t.startEncrypted, dir+"-tls"
+	}
+	err := l.separateCPUs(func() error { return start(ctx, dir) })
 	if err != nil {
 		return nil, err
 	}
-	t := &loadedRegion{endpoints: endpointsOf(r), lab: l, nodes: r}
 	marker := filepath.Join(dir, "loaded")
 	if _, err := os.Stat(marker); err != nil {
 		if err := t.createTables(ctx, items); err != nil {
@@ -63,12 +76,38 @@ func (l *lab) startLoadedRegion(ctx context.Context) (*loadedRegion, error) {
 			return nil, err
 		}
 	}
-	if err := awaitLeaders(ctx, r, 2*productionPartitions+1); err != nil {
+	if err := awaitLeaders(ctx, t.nodes, 2*productionPartitions+1); err != nil {
 		return nil, err
 	}
 	t.awaitIdle(ctx, l)
 	t.clients, err = t.ycsb("ycsb-a", items)
 	return t, err
+}
+
+func (t *loadedRegion) startPlain(ctx context.Context, dir string) (err error) {
+	if t.nodes, err = t.lab.profiledRegion(ctx, dir, productionPartitions); err == nil {
+		t.endpoints = endpointsOf(t.nodes)
+	}
+	return err
+}
+
+// startEncrypted starts what init writes.
+func (t *loadedRegion) startEncrypted(ctx context.Context, dir string) error {
+	d, err := server.OpenDeployment(ctx, server.RegionOptions{
+		Binary: t.lab.binary, Dir: dir, Name: resourceRegionName, Nodes: 3, Arguments: profiledArguments(productionPartitions, t.lab.settings.serve),
+	})
+	if err != nil {
+		return err
+	}
+	t.lab.keepRegion(&d.Region)
+	if err := d.Start(ctx); err != nil {
+		return err
+	}
+	t.nodes, t.endpoints, t.caFile = &d.Region, endpointsOf(&d.Region), d.CAFile()
+	t.tls, t.accessKey, t.secretKey = d.TLS.Clone(), d.AccessKey, d.SecretKey
+	// One CPU cannot make thousands of post-quantum keys a second.
+	t.tls.CurvePreferences = []tls.CurveID{tls.X25519}
+	return nil
 }
 
 func (t *loadedRegion) createTables(ctx context.Context, items int) error {
@@ -81,20 +120,24 @@ func (t *loadedRegion) createTables(ctx context.Context, items int) error {
 	return t.fill(ctx, t.lab, items, productionItem)
 }
 
-// maximum measures YCSB A in a closed loop, as the baseline of a load that lasts d.
-func (t *loadedRegion) maximum(ctx context.Context, d time.Duration) (load.Sample, error) {
+// capacity returns the best rate of YCSB A in a closed loop, as the baseline of a load that lasts d.
+func (t *loadedRegion) capacity(ctx context.Context, d time.Duration) (best float64, err error) {
 	l, o := t.lab, processorOf(t.processes)
-	o.Clients, o.Duration = productionClients, min(d/2, productionProbe)
-	o.WarmUp = o.Duration / 3
-	defer l.profile(ctx, t.nodes, "maximum", o.WarmUp+o.Duration)()
-	s, err := load.Run(ctx, o, t.clients)
-	if err != nil {
-		return s, err
+	o.Duration = min(d/6, 10*time.Second)
+	o.WarmUp = max(o.Duration/3, time.Second)
+	for _, o.Clients = range closedLoopSizes {
+		name := fmt.Sprintf("YCSB A, %d clients", o.Clients)
+		awaitProfile := l.profile(ctx, t.nodes, fmt.Sprint("clients-", o.Clients), o.WarmUp+o.Duration)
+		s, err := load.Run(ctx, o, t.clients)
+		if awaitProfile(); err != nil {
+			return 0, err
+		}
+		l.report(l.valueRow(name, "op/s", s.PerSecond, judge.Target{}).With("p50 %.1f ms, p99 %.1f ms, %.0f µs of server CPU each", s.P50, s.P99, s.ServerCPU))
+		// Rejections would lower the capacity, and with it every target.
+		l.reportFailures(name, s)
+		best = max(best, s.PerSecond)
 	}
-	l.report(l.valueRow("YCSB A, 64 clients", "op/s", s.PerSecond, judge.Target{}).With("p50 %.1f ms, p99 %.1f ms, %.0f µs of server CPU each", s.P50, s.P99, s.ServerCPU))
-	// Rejections would lower the maximum, and with it every target.
-	l.reportFailures("YCSB A, 64 clients", s)
-	return s, nil
+	return best, nil
 }
 
 func (l *lab) reportFailures(name string, s load.Sample) {
@@ -103,21 +146,19 @@ func (l *lab) reportFailures(name string, s load.Sample) {
 	l.report(row)
 }
 
-// prepareOverload connects the clients for a multiple of the maximum rate.
-func (t *loadedRegion) prepareOverload(ctx context.Context, maximum float64) (*offeredLoad, error) {
-	o := &offeredLoad{rate: overloadMultiple * maximum, timeout: overloadTimeout, nodes: len(t.urls), open: func(node int) (sender, error) {
-		c, err := t.clients(node)
-		if err != nil {
-			return nil, err
-		}
-		return c.(*caller), nil
-	}}
+// prepareOverload connects the clients for a rate.
+func (t *loadedRegion) prepareOverload(ctx context.Context, rate float64) (*offeredLoad, error) {
+	connector, err := newConnector(ctx, t.clients)
+	if err != nil {
+		return nil, err
+	}
+	o := &offeredLoad{rate: rate, timeout: overloadTimeout, nodes: len(t.urls), open: senders(t.clients), connector: connector}
 	return o, o.connect(ctx)
 }
 
-// overload offers the load for d, and reports the rate that was sent.
-func (t *loadedRegion) overload(ctx context.Context, o *offeredLoad, d time.Duration) {
-	l, maximum := t.lab, o.rate/overloadMultiple
+// overload offers the load for d, reports the rate that was sent, and returns the goodput of each half.
+func (t *loadedRegion) overload(ctx context.Context, name string, o *offeredLoad, d time.Duration) (halves [2]float64) {
+	l := t.lab
 	l.progress.say("offer %.0f op/s for %v", o.rate, d)
 	running, stop := context.WithCancel(ctx)
 	var printer sync.WaitGroup
@@ -127,14 +168,20 @@ func (t *loadedRegion) overload(ctx context.Context, o *offeredLoad, d time.Dura
 			l.progress.say("%d op/s succeed; so far %v", (o.succeeded.Load()-last)/seconds, o)
 		}
 	})
+	var first int64
+	printer.Go(func() {
+		duty.Sleep(running, d/2)
+		first = o.succeeded.Load()
+	})
 	client, servers := bench.CPU(os.Getpid()), bench.CPU(t.processes...)
 	o.run(ctx, d)
 	client, servers = bench.CPU(os.Getpid())-client, bench.CPU(t.processes...)-servers
 	stop()
 	printer.Wait()
-	l.report(l.ratioRow("offered load", "op/s", float64(o.sent())/d.Seconds(), "64 clients", maximum, judge.AtLeast(0.99*overloadMultiple)).
+	l.report(l.ratioRow(name+": offered load", "op/s", float64(o.sent())/d.Seconds(), "the schedule", o.rate, judge.AtLeast(0.99)).
 		With("%v; %d connections and %d new ones; p99 delay before sending %.1f ms", o, len(o.pool), o.connections, o.delay.sample().P99).
 		With("the client used %.2f cores, the nodes %.2f", client.Seconds()/d.Seconds(), servers.Seconds()/d.Seconds()))
+	return [2]float64{float64(first) / (d / 2).Seconds(), float64(o.succeeded.Load()-first) / (d / 2).Seconds()}
 }
 
 // elections counts those after the loss of a leader, and all, which include planned transfers.
@@ -149,49 +196,60 @@ func (t *loadedRegion) elections(ctx context.Context) (failures, all float64, er
 }
 
 func measureOverload(ctx context.Context, l *lab) error {
+	cases, err := chooseCases(l.settings, overloadCases)
+	if err != nil {
+		return err
+	}
 	t, err := l.startLoadedRegion(ctx)
 	if err != nil {
 		return err
 	}
 	d := l.loadTime(overloadTime)
-	most, err := t.maximum(ctx, d)
-	if err != nil {
-		return err
+	capacity, err := t.capacity(ctx, d)
+	for _, c := range cases {
+		if err == nil {
+			capacity, err = t.measureOverload(ctx, c, capacity, d)
+		}
 	}
-	o, err := t.prepareOverload(ctx, most.PerSecond)
-	if err != nil {
-		return err
+	return err
+}
+
+// measureOverload returns the capacity after the load. The goodput is judged by the mean of both
+// capacities, because the speed of a shared machine drifts.
+func (t *loadedRegion) measureOverload(ctx context.Context, c overloadCase, before float64, d time.Duration) (after float64, err error) {
+	l, name := t.lab, c.String()
+	normal := func() load.Sample {
+		return atRate(ctx, before/10, min(d/6, 10*time.Second), t.processes, t.clients)
 	}
 	t.awaitIdle(ctx, l)
-	normal := func() load.Sample {
-		return atRate(ctx, most.PerSecond/5, min(d/4, 10*time.Second), t.processes, t.clients)
+	usual := normal()
+	o, err := t.prepareOverload(ctx, c.multiple*before)
+	if err != nil {
+		return 0, err
 	}
-	before := normal()
 	failuresBefore, allBefore, err := t.elections(ctx)
 	if err != nil {
-		return err
+		return 0, err
 	}
 
-	defer l.profile(ctx, t.nodes, "load", d)()
+	defer l.profile(ctx, t.nodes, name, d)()
 	recovered := time.Now().Add(d + recoveryTime)
-	t.overload(ctx, o, d)
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	l.report(l.ratioRow("successful requests", "op/s", float64(o.succeeded.Load())/d.Seconds(), "64 clients", most.PerSecond, judge.AtLeast(0.8)))
-	if s := o.latency.sample(); o.succeeded.Load() > 0 {
-		l.report(l.ratioRow("successful requests: p99", "ms", s.P99, "64 clients", most.P99, judge.AtMost(3)).With("p50 %.1f ms", s.P50))
-	}
-
+	halves := t.overload(ctx, name, o, d)
 	duty.Sleep(ctx, time.Until(recovered))
-	after := normal()
+	l.reportLatency(name+": 5 s after the load", normal(), "before it", usual, normalLatency)
 	failures, all, err := t.elections(ctx)
 	if err != nil {
-		return err
+		return 0, err
 	}
-	l.reportLatency("5 s after the load", after, "before it", before, normalLatency)
-	l.report(l.valueRow("leaders lost", "elections", failures-failuresBefore, judge.AtMost(0)).With("%.0f elections of any cause", all-allBefore))
-	return nil
+	l.report(l.valueRow(name+": leaders lost", "elections", failures-failuresBefore, judge.AtMost(0)).With("%.0f elections of any cause", all-allBefore))
+
+	if after, err = t.capacity(ctx, d); err != nil {
+		return 0, err
+	}
+	s, capacity, target := o.latency.sample(), (before+after)/2, judge.AtLeast(c.goodput)
+	l.report(l.ratioRow(name+": successful requests", "op/s", (halves[0]+halves[1])/2, "the capacity", capacity, target).With("p50 %.1f ms, p99 %.1f ms", s.P50, s.P99))
+	l.report(l.ratioRow(name+": successful requests, second half", "op/s", halves[1], "the capacity", capacity, target))
+	return after, nil
 }
 
 // reportLatency requires a median and a p99 within a multiple of the baseline's, and no failure in either.

@@ -26,6 +26,7 @@ const resourceRegionName = "local-1"
 type resourceSettings struct {
 	keep, profiles  string
 	serve           []string
+	tls             bool
 	memoryMB, walMB int
 	clients         int
 	writeMB         float64
@@ -40,6 +41,7 @@ func (s *resourceSettings) register(f *flag.FlagSet) {
 		s.serve = append(s.serve, argument)
 		return nil
 	})
+	f.BoolVar(&s.tls, "tls", false, "run overload, isolation and bursts on what init writes, with TLS and encryption at rest")
 	f.IntVar(&s.memoryMB, "memory-mb", 0, "the nodes' --memory-mb in request-memory (default: 256, then 1024)")
 	f.IntVar(&s.clients, "clients", requestMemoryClients, "the number of clients in request-memory")
 	f.IntVar(&s.walMB, "wal-mb", 128, "the nodes' --wal-mb in disk-use; 0 omits the flag and allows for the largest default")
@@ -96,10 +98,13 @@ func (l *lab) profiledRegion(ctx context.Context, dir string, partitions int, ar
 }
 
 func newProfiledRegion(binary, dir string, partitions int, arguments []string) (*server.Region, error) {
-	common := []string{"--pprof", fmt.Sprint("--partitions=", partitions), noLoadSplits, "--partition-bytes=0"}
 	return server.NewRegion(server.RegionOptions{
-		Binary: binary, Dir: dir, Name: resourceRegionName, Nodes: 3, Arguments: append(common, arguments...),
+		Binary: binary, Dir: dir, Name: resourceRegionName, Nodes: 3, Arguments: profiledArguments(partitions, arguments),
 	})
+}
+
+func profiledArguments(partitions int, more []string) []string {
+	return append([]string{"--pprof", fmt.Sprint("--partitions=", partitions), noLoadSplits, "--partition-bytes=0"}, more...)
 }
 
 // profile records the first node's CPU profile for up to 30 s in the middle of the next d, and its heap

@@ -6,6 +6,7 @@ package wire
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -36,6 +37,9 @@ type Options struct {
 // Client has one connection and sends one request at a time.
 type Client struct {
 	Options
+	// Conn, if set, is used in place of the next TCP connection.
+	Conn net.Conn
+
 	signer signer
 
 	socket *socket
@@ -123,7 +127,7 @@ func (c *Client) connect(ctx context.Context) error {
 	if c.mu.conn != nil { // nobody else changes it
 		return nil
 	}
-	conn, err := dial(ctx, c.URL, c.TLS)
+	conn, err := c.dial(ctx)
 	if err != nil {
 		return err
 	}
@@ -141,6 +145,19 @@ func (c *Client) connect(ctx context.Context) error {
 		c.in.Reset(c.socket)
 	}
 	return nil
+}
+
+func (c *Client) dial(ctx context.Context) (net.Conn, error) {
+	conn := c.Conn
+	if c.Conn = nil; conn == nil {
+		return dial(ctx, c.URL, c.TLS)
+	}
+	if c.URL.Scheme != "https" {
+		return conn, nil
+	}
+	secure := cmp.Or(c.TLS, new(tls.Config)).Clone()
+	secure.ServerName = cmp.Or(secure.ServerName, c.URL.Hostname())
+	return tls.Client(conn, secure), nil
 }
 
 func dial(ctx context.Context, u *url.URL, secure *tls.Config) (net.Conn, error) {

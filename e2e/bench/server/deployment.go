@@ -66,6 +66,9 @@ func OpenDeployment(ctx context.Context, o RegionOptions) (*Deployment, error) {
 	return d, nil
 }
 
+// CAFile is the path of the deployment's CA certificate.
+func (d *Deployment) CAFile() string { return d.caFile }
+
 // NodeID returns the name of the node at an index of Nodes.
 func NodeID(index int) string { return fmt.Sprint("node-", index+1) }
 

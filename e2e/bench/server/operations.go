@@ -19,11 +19,14 @@ func (n *Node) url(address string) string {
 	return "http://" + address
 }
 
+// OperationsURL is the URL of the operations port.
+func (n *Node) OperationsURL() string { return n.url(n.Operations) }
+
 // Get returns the response of a route on the operations port.
 func (n *Node) Get(ctx context.Context, path string, timeout time.Duration) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, n.url(n.Operations)+path, nil)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, n.OperationsURL()+path, nil)
 	if err != nil {
 		return nil, err
 	}
