@@ -128,6 +128,8 @@ func (b *builder) set(key string, rec *record) {
 		b.Region = *cmp.Or(decode[Region](b, key, rec), &Region{Level: command.FirstLevel})
 	case holdKey:
 		b.VersionHeld = rec != nil
+	case backgroundKey:
+		b.BackgroundShare = decode[BackgroundShare](b, key, rec)
 	case indexNodesKey:
 		b.IndexNodes = *cmp.Or(decode[[]cluster.NodeID](b, key, rec), new([]cluster.NodeID))
 	case nodePrefix:

@@ -80,6 +80,8 @@ type State struct {
 	Region Region
 	// VersionHeld says that the cluster version does not rise until an operator finalizes the upgrade.
 	VersionHeld bool
+	// BackgroundShare is nil unless an operator has set one.
+	BackgroundShare *BackgroundShare
 	// Nodes, by id.
 	Nodes map[cluster.NodeID]*Node
 	// Remotes, by the names of their regions.

@@ -255,4 +255,6 @@ const (
 	LevelNullFilters = TwelfthLevel
 	// LevelExactFilters says that all nodes test numbers for equality exactly in the conditions of vector searches.
 	LevelExactFilters = TwelfthLevel
+	// LevelBackgroundShare lets an operator bound the share of background work.
+	LevelBackgroundShare = TwelfthLevel
 )
