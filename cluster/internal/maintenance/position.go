@@ -7,8 +7,9 @@ import (
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
-// savePositionEvery bounds the work that a backfill repeats under another leader.
-const savePositionEvery = 5 * time.Second
+// These bound the work that a backfill repeats under another leader: to savePositionEvery, and to
+// 1/savedFraction of the stored items, or one full step if that is more.
+const savePositionEvery, savedFraction = 5 * time.Second, 4
 
 // position returns how far the backfill has come. A shortened key only repeats some items.
 func (w *worker) position() command.BackfillPosition {
@@ -31,7 +32,8 @@ func (w *worker) resumeBackfill(stored command.BackfillPosition) {
 func (w *worker) savePosition(ctx context.Context, stored command.BackfillPosition) error {
 	s := w.want
 	s.Backfill = w.position()
-	due := s.Backfill.Done || time.Since(w.backfill.saved) >= savePositionEvery
+	advanced := s.Backfill.Items >= stored.Items+max(stepItems, stored.Items/savedFraction)
+	due := s.Backfill.Done || advanced || time.Since(w.backfill.saved) >= savePositionEvery
 	if !due || !s.Backfill.After(stored) || w.opts.Level() < command.LevelBackfillPositions {
 		return nil
 	}

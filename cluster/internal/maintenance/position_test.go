@@ -51,6 +51,20 @@ func TestAnotherLeaderResumesABackfill(t *testing.T) {
 	}
 }
 
+func TestFastBackfillStoresMostOfItsProgress(t *testing.T) {
+	withRig(t, command.LevelBackfillPositions, func(t *testing.T, r *rig) {
+		const items = 12 * stepItems
+		r.fill(items, 0)
+		r.change(addIndex)
+		r.until("most steps", func() bool { return r.tended.Load() >= 8*stepItems })
+		r.following.Store(true)
+		time.Sleep(pollInterval)
+		if s, done := r.meta().Settings, r.tended.Load(); s.Noted || int64(s.Backfill.Items) < done*3/4 {
+			t.Errorf("the position has %d of %d items; the backfill is complete: %t", s.Backfill.Items, done, s.Noted)
+		}
+	})
+}
+
 func TestPositionAppliesOnlyToItsEpoch(t *testing.T) {
 	withRig(t, command.LevelBackfillPositions, func(t *testing.T, r *rig) {
 		r.following.Store(true)
