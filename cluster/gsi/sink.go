@@ -128,7 +128,7 @@ func (k *sink) deliver(ctx context.Context, x partitionedIndex, b *feed.Batch) (
 	if start := time.Now(); backfilling && !start.Before(k.nextScan) && k.scans.TryAcquire(1) {
 		budget, step := k.node.BackgroundBudget(), machine.PageRequest{Limit: updateChanges, MaxBytes: updateBytes}
 		charged, meta := step.Limit, peer.Machine().Meta()
-		if items, size := k.pass.Earned(meta.Items, meta.Bytes); budget.Busy() {
+		if items, size := k.pass.Earned(meta.Items, meta.Bytes); budget.Paced() {
 			charged = background.SliceItems
 			step.Limit, step.MaxBytes = min(charged+items, updateChanges), min(background.SliceBytes+size, updateBytes)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/internal/background"
 	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
@@ -36,6 +37,38 @@ func TestClientsOfOneNodeSlowTheBackgroundWorkOfAll(t *testing.T) {
 				}
 			}
 		}
+	})
+}
+
+func TestClientsThatQueueTakeTheIdleTimeOfOtherNodes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRegion(t)
+		defer r.stopAll()
+		var saturated atomic.Bool
+		began := time.Now()
+		r.configure = func(c *node.Config) {
+			c.InMemory, c.Requests = true, func() uint64 { return 0 }
+			c.IdleCPU = func() (idle, all float64) { return 1000, 1000 }
+			if c.ID == "a" {
+				c.Requests = func() uint64 { return uint64(time.Since(began).Milliseconds()) }
+				c.RequestTime = func() time.Duration { return 10_000 * time.Since(began) }
+				c.IdleCPU = func() (idle, all float64) { return map[bool]float64{false: 1}[saturated.Load()], 1 }
+			}
+		}
+		r.start(3, "a", "b", "c")
+		expect := func(when string, want bool) {
+			if pause := r.nodes["b"].BackgroundBudget().Charge(background.Tombstones, time.Second, 0); (pause > 0) != want {
+				t.Errorf("%s, a second of work on node b is followed by a pause of %v", when, pause)
+			}
+		}
+		for _, queue := range []bool{false, true, false} {
+			saturated.Store(queue)
+			time.Sleep(time.Minute)
+			expect(fmt.Sprint("with clients that queue: ", queue), queue)
+		}
+		r.nodes["c"].Transport().Call("b", transport.Control, transport.Busy, 0, nil, time.Second, func([]byte, error) {})
+		time.Sleep(2 * background.AnnounceEvery)
+		expect("with clients on a node of an earlier release", true)
 	})
 }
 

@@ -107,6 +107,9 @@ type Config struct {
 	// CPU returns the fraction of the node's CPU that is in use, or 0 if that is unknown. Without it,
 	// partitions do not split by load.
 	CPU func() float64
+	// IdleCPU returns how many CPUs were idle since its last call, and how many the process may use.
+	// Without it, background work gets only its floor while the region has clients.
+	IdleCPU func() (idle, all float64)
 	// Requests, if set, counts the requests of the node's clients. The background work of all nodes of
 	// the region slows down while it grows.
 	Requests func() uint64

@@ -411,7 +411,7 @@ func (n *Node) start(ctx context.Context) error {
 	n.task(n.joiner.MaintainRecords)
 	n.task(n.jobs.Run)
 	n.task(n.autoSplit.Run)
-	n.task(n.announceClients)
+	n.task(n.watchClients)
 	n.task(n.maintenance.Run)
 	n.task(n.splitter.Run)
 	n.task(n.readiness.Run)

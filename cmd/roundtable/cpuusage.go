@@ -71,9 +71,23 @@ func (m *cpuMeter) machineTicks() (busy, total float64) {
 // rounded up, and the node changes it.
 func (m *cpuMeter) cores() float64 {
 	cores := float64(runtime.NumCPU())
-	limit := func(quota []float64) {
+	for _, q := range m.quotas() {
+		cores = min(cores, q.cores)
+	}
+	return cores
+}
+
+// cpuQuota is the limit of a cgroup. dir is its path below the root of the hierarchy.
+type cpuQuota struct {
+	dir   string
+	cores float64
+}
+
+// quotas lists the limits that apply to the process, in cgroup v1 and v2.
+func (m *cpuMeter) quotas() (quotas []cpuQuota) {
+	limit := func(dir string, quota []float64) {
 		if len(quota) == 2 && quota[0] > 0 && quota[1] > 0 {
-			cores = min(cores, quota[0]/quota[1])
+			quotas = append(quotas, cpuQuota{dir, quota[0] / quota[1]})
 		}
 	}
 	memberships, _ := fs.ReadFile(m.root, "proc/self/cgroup") // missing on other systems
@@ -85,14 +99,14 @@ func (m *cpuMeter) cores() float64 {
 		// A quota may be on any ancestor, and a container sees its own cgroup as the root.
 		for dir := path.Clean("/" + fields[2]); ; dir = path.Dir(dir) {
 			v1 := path.Join("sys/fs/cgroup/cpu", dir)
-			limit(append(m.numbers(v1+"/cpu.cfs_quota_us"), m.numbers(v1+"/cpu.cfs_period_us")...))
-			limit(m.numbers(path.Join("sys/fs/cgroup", dir, "cpu.max")))
+			limit(dir, append(m.numbers(v1+"/cpu.cfs_quota_us"), m.numbers(v1+"/cpu.cfs_period_us")...))
+			limit(dir, m.numbers(path.Join("sys/fs/cgroup", dir, "cpu.max")))
 			if dir == "/" {
 				break
 			}
 		}
 	}
-	return cores
+	return quotas
 }
 
 // numbers returns the fields of a file's first line, with 0 for words. It is empty if the file is missing.

@@ -430,7 +430,7 @@ func (s *serveSettings) config(logger *slog.Logger) (process.Config, error) {
 			Address: s.peerAdvertise, Expect: s.expect, Partitions: s.partitions, ReplaceAfter: cmp.Or(s.replaceAfter, -1),
 			Group: tuning, CheckpointEvery: s.checkpointEvery, Throttling: s.throttling, HoldVersion: s.holdVersion,
 			Integrity: node.IntegrityConfig{ScrubEvery: cmp.Or(s.scrubEvery, -1), ComparePeersEvery: cmp.Or(s.comparePeersEvery, -1)},
-			AutoSplit: s.splits.config(), CPU: newCPUMeter().Usage,
+			AutoSplit: s.splits.config(), CPU: newCPUMeter().Usage, IdleCPU: newIdleMeter().Idle,
 			Gossip: &node.Gossip{
 				Bind: s.gossipListen, Advertise: s.gossipAdvertise,
 				Seeds: splitList(s.seeds...), NoBootstrap: s.noBootstrap,

@@ -25,6 +25,7 @@ var productionSettings = &workloadKind{
 			c.RequestMemory, c.MaxConns = 32<<20, 512
 			c.Node.Zone, c.Node.LogCacheBytes, c.Node.MaxPeers = p.node.host, 16<<20, 384
 			c.Node.CPU = p.node.load
+			c.Node.IdleCPU = func() (idle, all float64) { return 2 * (1 - p.node.load()), 2 }
 		}}
 	},
 }

@@ -2,8 +2,9 @@
 // queue behind it.
 //
 // Work pays after each short slice, by pausing. While the region has clients, the classes that have work
-// divide the budget equally, and the goroutines of a class take turns. Flushes, the WAL, freeing a full
-// disk and anything that a request or Raft waits for must not use the budget.
+// divide a floor equally, and get the CPU time that is idle unless clients queue. The goroutines of a
+// class take turns. Flushes, the WAL, freeing a full disk and anything that a request or Raft waits for
+// must not use the budget.
 package background
 
 import (
@@ -39,10 +40,12 @@ const (
 )
 
 const (
-	// busyShare is the fraction of the processors that all work without urgency gets beside clients.
-	busyShare = 1.0 / 16
-	// idleIntegrityShare applies without clients. Other classes then have no limit, but nobody waits for a scrub.
+	// DefaultFloor is the fraction of the processors that all work without urgency gets, however busy the node is.
+	DefaultFloor = 1.0 / 16
+	// idleIntegrityShare limits the idle time of that class. Others have no limit, but nobody waits for a scrub.
 	idleIntegrityShare = 1.0 / 4
+	// noLimit is more processors than any work can take.
+	noLimit = 1e9
 	// leastProcessors keeps work moving on the smallest nodes.
 	leastProcessors = 2
 
@@ -96,9 +99,24 @@ type Budget struct {
 	processors float64
 
 	mu       sync.Mutex
+	bounds   func() Bounds
 	clients  clients
+	idle     idleTime
 	accounts [classCount]account
 }
+
+// Bounds are an operator's limits for all work together, as fractions of the processors. Min is the
+// floor, and must be positive. A Max of 1 is no limit. Neither slows compactions or urgent work down.
+type Bounds struct{ Min, Max float64 }
+
+// UseBounds makes the budget follow a setting. bounds must not block.
+func (b *Budget) UseBounds(bounds func() Bounds) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.bounds = bounds
+}
+
+func defaultBounds() Bounds { return Bounds{Min: DefaultFloor, Max: 1} }
 
 type account struct {
 	// paidAt is when the work so far is paid for.
@@ -128,7 +146,7 @@ func NewBudget(o Options) *Budget {
 		o.Processors = max(processors, leastProcessors)
 	}
 	c := clients{requests: o.Requests, requestTime: o.RequestTime, sampled: time.Now()}
-	return &Budget{processors: float64(o.Processors), clients: c}
+	return &Budget{processors: float64(o.Processors), bounds: defaultBounds, clients: c, idle: idleTime{ceiling: noLimit}}
 }
 
 // Start returns a function for one goroutine to call between slices of work, each of which is charged
@@ -174,22 +192,23 @@ func (b *Budget) Charge(c Class, work time.Duration, urgency float64) time.Durat
 	defer b.mu.Unlock()
 	now, a := time.Now(), &b.accounts[c]
 	a.worked += work
-	share := b.shareLocked(c, now)
-	if share == 1 {
-		a.waited -= a.owed(now)
-		a.paidAt = time.Time{}
-		return 0
-	}
-	if urgency = max(urgency, classes[c].urgency); urgency >= 1 {
-		return 0
-	}
+	urgency = max(urgency, classes[c].urgency)
 	// Urgent work waits for all slices of its class, so they inherit its urgency. The compactions
 	// of a store all have the same.
 	inherits := c != Compaction && urgency < a.urgency && now.Before(a.urgentUntil)
 	if inherits {
 		urgency = a.urgency
 	}
-	cost := time.Duration(float64(work) / (b.processors * math.Pow(share, 1-urgency)))
+	rate := b.rateLocked(c, min(urgency, 1), now)
+	if rate == noLimit {
+		a.waited -= a.owed(now)
+		a.paidAt = time.Time{}
+		return 0
+	}
+	if urgency >= 1 {
+		return 0
+	}
+	cost := time.Duration(float64(work) / rate)
 	owed := a.owed(now)
 	a.paidAt = now.Add(max(a.paidAt.Sub(now), -classes[c].credit) + cost)
 	a.waited += a.owed(now) - owed
@@ -201,17 +220,8 @@ func (b *Budget) Charge(c Class, work time.Duration, urgency float64) time.Durat
 
 func (a *account) owed(now time.Time) time.Duration { return max(0, a.paidAt.Sub(now)) }
 
-// shareLocked returns the fraction of the processors that a class gets now. 1 is no limit.
-func (b *Budget) shareLocked(c Class, now time.Time) float64 {
-	switch {
-	case b.clients.busy(now):
-	case c == Compaction:
-		return busyShare // the engine knows when it is idle, and then passes full urgency
-	case c == Integrity:
-		return idleIntegrityShare
-	default:
-		return 1
-	}
+// rateLocked returns how many processors a class gets now.
+func (b *Budget) rateLocked(c Class, urgency float64, now time.Time) float64 {
 	// A class takes part until it has saved up all its credit.
 	active := 1.0
 	for other, a := range b.accounts {
@@ -219,7 +229,27 @@ func (b *Budget) shareLocked(c Class, now time.Time) float64 {
 			active++
 		}
 	}
-	return busyShare / active
+	bounds, idle := b.bounds(), b.idle.granted(now)
+	if !b.clients.busy(now) {
+		if idle = noLimit; c == Compaction {
+			active = 1 // no other class takes from the floor
+		}
+	}
+	switch {
+	case c == Compaction:
+		// Nobody waits for a compaction until it is urgent, and a later one merges more. The engine
+		// knows when it is idle, and then passes full urgency.
+		bounds, idle = defaultBounds(), 0
+	case urgency > 0:
+		bounds = Bounds{Min: max(bounds.Min, DefaultFloor), Max: 1}
+	}
+	if c == Integrity {
+		idle = min(idle, b.processors*math.Pow(idleIntegrityShare, 1-urgency))
+	}
+	if bounds.Max < 1 {
+		idle = min(idle, b.processors*bounds.Max/active)
+	}
+	return max(idle, b.processors*math.Pow(bounds.Min/active, 1-urgency))
 }
 
 // Stats describes one class.

@@ -1,11 +1,6 @@
 package background
 
-import (
-	"context"
-	"time"
-
-	"github.com/roundtabledb/roundtable/cluster/duty"
-)
+import "time"
 
 const (
 	// BusyRate is the number of client requests per second that makes a node busy.
@@ -33,12 +28,19 @@ type clients struct {
 	localUntil, remoteUntil time.Time
 }
 
+func (c *clients) totals() (count uint64, waited time.Duration) {
+	if c.requests != nil {
+		count = c.requests()
+	}
+	if c.requestTime != nil {
+		waited = c.requestTime()
+	}
+	return count, waited
+}
+
 func (c *clients) busyHere(now time.Time) bool {
-	if elapsed := now.Sub(c.sampled); c.requests != nil && elapsed >= sampleEvery {
-		count, waited := c.requests(), c.waited
-		if c.requestTime != nil {
-			waited = c.requestTime()
-		}
+	if elapsed := now.Sub(c.sampled); elapsed >= sampleEvery {
+		count, waited := c.totals()
 		if float64(count-c.count) >= BusyRate*elapsed.Seconds() || float64(waited-c.waited) >= busyWait*float64(elapsed) {
 			c.localUntil = now.Add(BusyFor)
 		}
@@ -49,7 +51,7 @@ func (c *clients) busyHere(now time.Time) bool {
 
 func (c *clients) busy(now time.Time) bool { return c.busyHere(now) || now.Before(c.remoteUntil) }
 
-// Busy reports whether the region has clients. Work then takes the shortest slices that it can.
+// Busy reports whether the region has clients.
 func (b *Budget) Busy() bool {
 	if b == nil {
 		return false
@@ -59,23 +61,22 @@ func (b *Budget) Busy() bool {
 	return b.clients.busy(time.Now())
 }
 
+// Paced reports whether the region has clients, or an operator has set a maximum. Work then takes the
+// shortest slices that it can, and pauses between them.
+func (b *Budget) Paced() bool {
+	if b == nil {
+		return false
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.clients.busy(time.Now()) || b.bounds().Max < 1
+}
+
 // NoteBusy treats the region as busy for at least d.
 func (b *Budget) NoteBusy(d time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if until := time.Now().Add(d); until.After(b.clients.remoteUntil) {
 		b.clients.remoteUntil = until
-	}
-}
-
-// Watch samples the requests until ctx ends, and calls announce while this node is busy.
-func (b *Budget) Watch(ctx context.Context, announce func()) {
-	for range duty.Ticks(ctx, AnnounceEvery) {
-		b.mu.Lock()
-		busy := b.clients.busyHere(time.Now())
-		b.mu.Unlock()
-		if busy {
-			announce()
-		}
 	}
 }

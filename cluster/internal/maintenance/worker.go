@@ -171,7 +171,7 @@ type turn struct {
 func (w *worker) takeTurn(ctx context.Context, t task, at *turn) (more bool, err error) {
 	began := time.Now()
 	// A partition that refuses growth only makes steps that free space.
-	paced := w.opts.Budget.Busy() && w.group.TakesGrowth()
+	paced := w.opts.Budget.Paced() && w.group.TakesGrowth()
 	if paced && began.Before(at.due) {
 		return true, nil
 	}
