@@ -11,6 +11,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/insights"
 	"github.com/roundtabledb/roundtable/region/integrations"
 	"github.com/roundtabledb/roundtable/region/internal/feature/attributes"
+	"github.com/roundtabledb/roundtable/region/internal/feature/background"
 	"github.com/roundtabledb/roundtable/region/internal/feature/bulkput"
 	"github.com/roundtabledb/roundtable/region/internal/feature/certificates"
 	"github.com/roundtabledb/roundtable/region/internal/feature/consumers"
@@ -61,6 +62,7 @@ func (p *Process) features() []service.Feature {
 		outage.Feature,
 		attributes.Feature,
 		upgrade.Feature,
+		background.Feature,
 		production.Feature(p.productionSettings()),
 		p.store.feature,
 
