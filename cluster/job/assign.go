@@ -56,7 +56,7 @@ func (d *driver) runTasks(term, work context.Context, j *jobRecord) error {
 	if err := context.Cause(work); err != nil {
 		return err
 	}
-	return d.transition(work, Running, Finishing, d.status.fill)
+	return d.transition(work, Running, Finishing, d.fill)
 }
 
 // runTask repeats attempts until the task is done or fails permanently, or work ends.

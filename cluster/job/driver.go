@@ -41,7 +41,7 @@ type driver struct {
 func (d *driver) drive(ctx context.Context) {
 	var tries retries
 	for ctx.Err() == nil {
-		j, err := d.store.updateJob(ctx, d.id, d.status.fill)
+		j, err := d.store.updateJob(ctx, d.id, d.fill)
 		if errors.Is(err, ErrNotFound) || err == nil && !j.Active() {
 			// Normally the marker is gone, but the repair of a disk rollback can bring it back.
 			_ = d.store.CompareAndDelete(ctx, activeSpace, d.id, d.marker) // else the next scan retries
@@ -118,7 +118,7 @@ func (d *driver) advance(ctx context.Context, j *jobRecord) error {
 // publish stores the job's progress until the job leaves a state, as it does when canceled.
 func (d *driver) publish(ctx context.Context, state State) {
 	for duty.Wait(ctx, publishInterval, d.wake) {
-		if j, err := d.store.updateJob(ctx, d.id, d.status.fill); err == nil && j.State != state {
+		if j, err := d.store.updateJob(ctx, d.id, d.fill); err == nil && j.State != state {
 			return
 		}
 	}

@@ -112,6 +112,7 @@ type Job struct {
 	Tasks     int       `json:"tasks"`
 	TasksDone int       `json:"tasksDone"`
 	Progress  Progress  `json:"progress"`
+	Rate      Rate      `json:"rate,omitzero"`
 	// Nodes are those that have tasks of the job.
 	Nodes []cluster.NodeID `json:"nodes,omitempty"`
 	// Error is why the job failed, and Code what was passed to Fail.

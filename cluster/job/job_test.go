@@ -288,6 +288,24 @@ func TestJobsSlowDownBesideClients(t *testing.T) {
 	})
 }
 
+func TestOnlyRunningJobsHaveAnExpectedEnd(t *testing.T) {
+	run(t, func(t *testing.T, f *fixture) {
+		f.startCounting(threeNodes, 3, 100, time.Second)
+		f.submit("a")
+		end := time.Now().Add(100 * time.Second)
+		time.Sleep(50 * time.Second)
+		if j, err := f.manager().Get(t.Context(), "a"); err != nil || j.Rate.ExpectedEnd.Sub(end).Abs() > 10*time.Second {
+			t.Errorf("got %+v and %v, want an end near %v", j, err, end)
+		}
+		if err := f.manager().Cancel(t.Context(), "a"); err != nil {
+			t.Fatal(err)
+		}
+		if j, err := f.manager().Get(t.Context(), "a"); err != nil || j.Rate != (job.Rate{}) {
+			t.Errorf("after the cancellation: %+v, %v", j, err)
+		}
+	})
+}
+
 func TestSlowSetUpIsNotRepeatedForEveryStep(t *testing.T) {
 	run(t, func(t *testing.T, f *fixture) {
 		var setUps atomic.Int64

@@ -62,7 +62,7 @@ func (m *Manager) Stats() Stats {
 	if c := m.coordinator.Load(); c != nil {
 		for _, d := range c.drivers.All() {
 			var j jobRecord
-			d.status.fill(&j)
+			d.fill(&j)
 			s := stats.Kinds[d.kind]
 			if s.Active++; j.Retrying != "" {
 				s.Retrying++

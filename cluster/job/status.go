@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
 )
@@ -17,6 +18,7 @@ type status struct {
 	tasks  []taskStatus // nil until loaded
 	errors map[int]string
 	waits  map[int]string
+	meter  rateMeter
 }
 
 type taskStatus struct {
@@ -28,7 +30,7 @@ type taskStatus struct {
 func (s *status) load(tasks []taskStatus) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.tasks, s.errors, s.waits = tasks, nil, nil
+	s.tasks, s.errors, s.waits, s.meter = tasks, nil, nil, rateMeter{}
 }
 
 func (s *status) setTask(index int, t taskStatus) {
@@ -68,10 +70,12 @@ func firstText(texts map[int]string) string {
 }
 
 // fill copies the status into a job's record.
-func (s *status) fill(j *jobRecord) {
+func (d *driver) fill(j *jobRecord) { d.status.fill(j, d.opts.Node.Now()) }
+
+func (s *status) fill(j *jobRecord, regionTime time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	j.Retrying, j.Waiting, j.Nodes = firstText(s.errors), firstText(s.waits), nil
+	j.Retrying, j.Waiting, j.Nodes, j.Rate = firstText(s.errors), firstText(s.waits), nil, Rate{}
 	if s.tasks == nil || j.State == Finishing || j.State == Succeeded {
 		return // the record's totals are newer, or final
 	}
@@ -85,4 +89,7 @@ func (s *status) fill(j *jobRecord) {
 		}
 	}
 	slices.Sort(j.Nodes)
+	if j.State == Running {
+		j.Rate = s.meter.observe(j.Progress, regionTime)
+	}
 }

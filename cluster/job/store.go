@@ -70,7 +70,11 @@ func unpack(value []byte, header any, spec, state *[]byte) error {
 
 func decodeJob(r systable.Record) (*jobRecord, error) {
 	j := &jobRecord{revision: r.Revision}
-	return j, unpack(r.Value, j, &j.Spec, &j.Result)
+	err := unpack(r.Value, j, &j.Spec, &j.Result)
+	if j.State != Running {
+		j.Rate = Rate{}
+	}
+	return j, err
 }
 
 func (j *jobRecord) encode() (systable.Record, error) {

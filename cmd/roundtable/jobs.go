@@ -7,9 +7,11 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"text/tabwriter"
 	"time"
 
+	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cluster/job"
@@ -22,7 +24,10 @@ func jobsCommand() *cobra.Command {
 		Use:   "jobs",
 		Short: "List or cancel backups, restores, exports and imports in progress",
 		Long: `Lists the region's background jobs with their progress and errors: first the active ones,
-then those that ended recently. Jobs resume by themselves after a node fails.`,
+then those that ended recently. Jobs resume by themselves after a node fails.
+
+A running job shows its rate over the last minute, and when it will end at that rate. Both
+are omitted while they are unknown. "roundtable background" changes how fast jobs may run.`,
 		Example: `  roundtable jobs
   roundtable jobs --active --json`,
 		Args: cobra.NoArgs,
@@ -68,7 +73,7 @@ func showJobs(out io.Writer, jobs []job.Job) error {
 		return err
 	}
 	w := tabwriter.NewWriter(out, 2, 4, 2, ' ', 0)
-	fmt.Fprintln(w, "ID\tKIND\tSUBJECT\tSTATE\tPROGRESS\tTASKS\tITEMS\tCREATED\tERROR")
+	fmt.Fprintln(w, "ID\tKIND\tSUBJECT\tSTATE\tPROGRESS\tTASKS\tITEMS\tRATE\tCREATED\tEXPECTED END\tERROR")
 	for _, j := range jobs {
 		state, problem := string(j.State), "-"
 		if j.State == job.Succeeded && j.Progress.Skipped > 0 {
@@ -87,8 +92,25 @@ func showJobs(out io.Writer, jobs []job.Job) error {
 		} else if j.Progress.Skipped > 0 {
 			problem = fmt.Sprintf("items skipped: %d", j.Progress.Skipped)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d%%\t%d/%d\t%d\t%s\t%s\n", j.ID, j.Kind, orDash(j.Subject), state,
-			int(100*j.Fraction()), j.TasksDone, j.Tasks, j.Progress.Items, j.Created.Format(time.RFC3339), problem)
+		end := "-"
+		if !j.Rate.ExpectedEnd.IsZero() {
+			end = j.Rate.ExpectedEnd.Format(time.RFC3339)
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d%%\t%d/%d\t%d\t%s\t%s\t%s\t%s\n", j.ID, j.Kind, orDash(j.Subject), state,
+			int(100*j.Fraction()), j.TasksDone, j.Tasks, j.Progress.Items, jobRate(j.Rate), j.Created.Format(time.RFC3339), end, problem)
 	}
 	return w.Flush()
+}
+
+func jobRate(r job.Rate) string {
+	var parts []string
+	if r.ItemsPerSecond >= 10 {
+		parts = append(parts, fmt.Sprintf("%.0f items/s", r.ItemsPerSecond))
+	} else if r.ItemsPerSecond > 0 {
+		parts = append(parts, fmt.Sprintf("%.2g items/s", r.ItemsPerSecond))
+	}
+	if r.BytesPerSecond >= 1 {
+		parts = append(parts, humanize.Bytes(uint64(r.BytesPerSecond))+"/s")
+	}
+	return orDash(strings.Join(parts, ", "))
 }

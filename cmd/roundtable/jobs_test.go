@@ -35,15 +35,16 @@ func TestJobsShowsProgress(t *testing.T) {
 	created := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	node := serveJobs(
 		job.Job{ID: "a", Kind: "import", Subject: "orders", State: job.Running, Created: created, Tasks: 4, TasksDone: 1,
-			Progress: job.Progress{Done: 3, Total: 8, Items: 70}, Retrying: "bad\nline"},
+			Progress: job.Progress{Done: 3, Total: 8, Items: 70}, Retrying: "bad\nline",
+			Rate: job.Rate{ItemsPerSecond: 12.4, BytesPerSecond: 2500, ExpectedEnd: created.Add(time.Hour)}},
 		job.Job{ID: "b", Kind: "export", State: job.Canceled, Created: created},
 		job.Job{ID: "c", Kind: "restore", Subject: "users", State: job.Failed, Created: created, Ended: created, Error: "damaged"},
 	)
 	out, err := runJobs(t, node)
-	want := `ID  KIND     SUBJECT  STATE                  PROGRESS  TASKS  ITEMS  CREATED               ERROR
-a   import   orders   RUNNING, retrying      37%       1/4    70     2026-01-02T03:04:05Z  "bad\nline"
-b   export   -        CANCELED, cleaning up  0%        0/0    0      2026-01-02T03:04:05Z  -
-c   restore  users    FAILED                 0%        0/0    0      2026-01-02T03:04:05Z  "damaged"
+	want := `ID  KIND     SUBJECT  STATE                  PROGRESS  TASKS  ITEMS  RATE                  CREATED               EXPECTED END          ERROR
+a   import   orders   RUNNING, retrying      37%       1/4    70     12 items/s, 2.5 kB/s  2026-01-02T03:04:05Z  2026-01-02T04:04:05Z  "bad\nline"
+b   export   -        CANCELED, cleaning up  0%        0/0    0      -                     2026-01-02T03:04:05Z  -                     -
+c   restore  users    FAILED                 0%        0/0    0      -                     2026-01-02T03:04:05Z  -                     "damaged"
 `
 	if err != nil || out != want {
 		t.Errorf("got %v:\n%s", err, out)

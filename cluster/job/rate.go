@@ -1,0 +1,67 @@
+package job
+
+import (
+	"math"
+	"time"
+)
+
+const (
+	// A rate covers the last rateWindow, or the last step if that took longer. It is unknown until it
+	// covers leastRateWindow, because the tasks of a job store their first steps at different times.
+	rateWindow, leastRateWindow = time.Minute, 5 * time.Second
+	// maxForecast keeps the end of a job that barely moves within the range of time.Duration.
+	maxForecast = 10 * 365 * 24 * time.Hour
+)
+
+// Rate is the recent speed of a running job. A field is zero if it is unknown.
+type Rate struct {
+	ItemsPerSecond float64 `json:"itemsPerSecond,omitempty"`
+	BytesPerSecond float64 `json:"bytesPerSecond,omitempty"`
+	// ExpectedEnd is when the tasks will be done at that speed, in region time.
+	ExpectedEnd time.Time `json:"expectedEnd,omitzero"`
+}
+
+// rateMeter derives a Rate from a job's progress. The Rate changes only with the progress, or to
+// unknown, so that a stalled job causes no writes.
+type rateMeter struct {
+	samples []progressSample
+	rate    Rate
+}
+
+type progressSample struct {
+	at time.Time
+	Progress
+}
+
+// observe returns the rate, given the progress and the region's time now.
+func (m *rateMeter) observe(p Progress, regionTime time.Time) Rate {
+	now := time.Now()
+	if len(m.samples) == 0 || p != m.samples[len(m.samples)-1].Progress {
+		m.samples = append(m.samples, progressSample{now, p})
+		for len(m.samples) > 2 && now.Sub(m.samples[1].at) >= rateWindow {
+			m.samples = m.samples[1:]
+		}
+		m.rate = rateBetween(m.samples[0], m.samples[len(m.samples)-1], regionTime)
+	}
+	first, last := m.samples[0].at, m.samples[len(m.samples)-1].at
+	if now.Sub(last) > max(rateWindow, last.Sub(first)) {
+		m.rate = Rate{}
+	} else if regionTime.After(m.rate.ExpectedEnd) {
+		m.rate.ExpectedEnd = time.Time{}
+	}
+	return m.rate
+}
+
+func rateBetween(first, last progressSample, regionTime time.Time) (r Rate) {
+	elapsed := last.at.Sub(first.at)
+	if elapsed < leastRateWindow {
+		return r
+	}
+	perSecond := func(from, to int64) float64 { return float64(max(0, to-from)) / elapsed.Seconds() }
+	r.ItemsPerSecond, r.BytesPerSecond = perSecond(first.Items, last.Items), perSecond(first.Bytes, last.Bytes)
+	// Total may be unknown, or an estimate that the job has passed.
+	if left := float64(last.Total-last.Done) / perSecond(first.Done, last.Done); left > 0 && left < maxForecast.Seconds() {
+		r.ExpectedEnd = regionTime.UTC().Truncate(time.Second).Add(time.Duration(math.Ceil(left)) * time.Second)
+	}
+	return r
+}

@@ -1,0 +1,49 @@
+package job
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestRate(t *testing.T) {
+	type phase struct{ seconds, perSecond, every int64 }
+	for name, c := range map[string]struct {
+		total  int64
+		phases []phase
+		rate   float64
+		left   time.Duration // 0 is unknown
+	}{
+		"just begun":        {1000, []phase{{4, 10, 1}}, 0, 0},
+		"steady":            {1000, []phase{{10, 10, 1}}, 10, 90 * time.Second},
+		"slowed down":       {10_000, []phase{{60, 100, 1}, {100, 10, 1}}, 10, 300 * time.Second},
+		"with long steps":   {1000, []phase{{500, 1, 200}}, 1, 500 * time.Second},
+		"without a total":   {0, []phase{{10, 10, 1}}, 10, 0},
+		"beyond its total":  {50, []phase{{10, 10, 1}}, 10, 0},
+		"overdue":           {110, []phase{{10, 10, 1}, {5, 0, 1}}, 10, 0},
+		"stalled":           {10_000, []phase{{10, 10, 1}, {61, 0, 1}}, 0, 0},
+		"that barely moves": {1 << 62, []phase{{10, 1, 1}}, 1, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var m rateMeter
+			p := Progress{Total: c.total}
+			got := m.observe(p, time.Now())
+			for _, ph := range c.phases {
+				for second := range ph.seconds {
+					time.Sleep(time.Second)
+					if n := ph.perSecond * ph.every; (second+1)%ph.every == 0 {
+						p = p.plus(Progress{Done: n, Items: n, Bytes: 100 * n})
+					}
+					got = m.observe(p, time.Now())
+				}
+			}
+			want := Rate{ItemsPerSecond: c.rate, BytesPerSecond: 100 * c.rate}
+			if c.left > 0 {
+				want.ExpectedEnd = time.Now().Add(c.left).UTC()
+			}
+			if got != want {
+				t.Errorf("a job %s: got %+v, want %+v", name, got, want)
+			}
+		})
+	}
+}
