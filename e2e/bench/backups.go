@@ -161,6 +161,10 @@ func (r *bulkRun) backUp(ctx context.Context) (err error) {
 
 // createBackup returns once the backup is available.
 func (e *endpoints) createBackup(ctx context.Context) (arn *string, err error) {
+	return e.createBackupOf(ctx, table)
+}
+
+func (e *endpoints) createBackupOf(ctx context.Context, table string) (arn *string, err error) {
 	c := e.client(0)
 	created, err := c.CreateBackup(ctx, &dynamodb.CreateBackupInput{TableName: aws.String(table), BackupName: aws.String("bench")})
 	if err != nil {

@@ -176,7 +176,14 @@ func (r *backgroundRun) awaitDescription(ctx context.Context, what string, done 
 // addIndex indexes an attribute that every item has and no update changes, so that only the backfill adds work.
 func (r *backgroundRun) addIndex(ctx context.Context) error {
 	const index = "by-pk"
-	_, err := r.client(0).UpdateTable(ctx, &dynamodb.UpdateTableInput{
+	if _, err := r.client(0).UpdateTable(ctx, addKeysOnlyIndex(table, index)); err != nil {
+		return err
+	}
+	return r.awaitDescription(ctx, "the index", func(t *types.TableDescription) bool { return indexIsActive(t, index) })
+}
+
+func addKeysOnlyIndex(table, index string) *dynamodb.UpdateTableInput {
+	return &dynamodb.UpdateTableInput{
 		TableName:            aws.String(table),
 		AttributeDefinitions: []types.AttributeDefinition{{AttributeName: aws.String("pk"), AttributeType: types.ScalarAttributeTypeS}},
 		GlobalSecondaryIndexUpdates: []types.GlobalSecondaryIndexUpdate{{Create: &types.CreateGlobalSecondaryIndexAction{
@@ -184,18 +191,16 @@ func (r *backgroundRun) addIndex(ctx context.Context) error {
 			KeySchema:  []types.KeySchemaElement{{AttributeName: aws.String("pk"), KeyType: types.KeyTypeHash}},
 			Projection: &types.Projection{ProjectionType: types.ProjectionTypeKeysOnly},
 		}}},
-	})
-	if err != nil {
-		return err
 	}
-	return r.awaitDescription(ctx, "the index", func(t *types.TableDescription) bool {
-		for _, i := range t.GlobalSecondaryIndexes {
-			if aws.ToString(i.IndexName) == index {
-				return i.IndexStatus == types.IndexStatusActive && !aws.ToBool(i.Backfilling)
-			}
+}
+
+func indexIsActive(t *types.TableDescription, index string) bool {
+	for _, i := range t.GlobalSecondaryIndexes {
+		if aws.ToString(i.IndexName) == index {
+			return i.IndexStatus == types.IndexStatusActive && !aws.ToBool(i.Backfilling)
 		}
-		return false
-	})
+	}
+	return false
 }
 
 // expire enables TTL, and waits until only the lasting items remain.

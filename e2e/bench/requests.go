@@ -155,6 +155,10 @@ func putRequests(item func(i int) string) func(int) string {
 
 // writeRange sends the write requests from first to n-1 in batches.
 func (e *endpoints) writeRange(ctx context.Context, l *lab, first, n int, request func(i int) string) error {
+	return e.writeRangeOf(ctx, l, table, first, n, request)
+}
+
+func (e *endpoints) writeRangeOf(ctx context.Context, l *lab, table string, first, n int, request func(i int) string) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var next atomic.Int64
@@ -175,7 +179,7 @@ func (e *endpoints) writeRange(ctx context.Context, l *lab, first, n int, reques
 				if from%(40*batchItems) == 0 {
 					l.progress.tick("%s: write item %d of %d", e.name, from, n)
 				}
-				if err := writeBatch(ctx, wire, from, min(n, from+batchItems), request); err != nil {
+				if err := writeBatch(ctx, wire, table, from, min(n, from+batchItems), request); err != nil {
 					cancel(fmt.Errorf("%s: fill: %w", e.name, err))
 				}
 			}
@@ -185,7 +189,7 @@ func (e *endpoints) writeRange(ctx context.Context, l *lab, first, n int, reques
 	return context.Cause(ctx)
 }
 
-func writeBatch(ctx context.Context, c *wire.Client, from, to int, request func(i int) string) error {
+func writeBatch(ctx context.Context, c *wire.Client, table string, from, to int, request func(i int) string) error {
 	var body bytes.Buffer
 	fmt.Fprintf(&body, `{"RequestItems":{%q:[`, table)
 	for i := from; i < to; i++ {
