@@ -10,7 +10,6 @@ package background
 import (
 	"context"
 	"math"
-	"runtime"
 	"sync"
 	"time"
 
@@ -137,13 +136,10 @@ type Options struct {
 	Processors int
 }
 
-// processors is read at the start, because the process changes GOMAXPROCS with its load.
-var processors = runtime.GOMAXPROCS(0)
-
 // NewBudget returns a budget for one node.
 func NewBudget(o Options) *Budget {
 	if o.Processors == 0 {
-		o.Processors = max(processors, leastProcessors)
+		o.Processors = max(duty.CPUs(), leastProcessors)
 	}
 	c := clients{requests: o.Requests, requestTime: o.RequestTime, sampled: time.Now()}
 	return &Budget{processors: float64(o.Processors), bounds: defaultBounds, clients: c, idle: idleTime{ceiling: noLimit}}
