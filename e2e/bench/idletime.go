@@ -144,7 +144,10 @@ func (r *idleTimeRun) besideLightLoad(ctx context.Context, name string, work fun
 
 func (r *idleTimeRun) atHalfLoad(ctx context.Context, name string, work func(context.Context) error) error {
 	l := r.lab
-	capacity, err := r.capacity(ctx)
+	if err := r.settle(ctx); err != nil {
+		return err
+	}
+	capacity, err := l.bestRate(ctx, r.nodes, r.clients, l.duration)
 	if err != nil {
 		return err
 	}
@@ -165,24 +168,6 @@ func (r *idleTimeRun) atHalfLoad(ctx context.Context, name string, work func(con
 	l.report(l.compare(fmt.Sprintf("%s: p99 at half load, %.0f op/s", name, rate), "ms", during, without, series.p99, judge.AtMost(3)))
 	l.report(l.valueRow(name+" at half load", "s", took.Seconds(), judge.Target{}))
 	return nil
-}
-
-// capacity is the rate of the best number of clients.
-func (r *idleTimeRun) capacity(ctx context.Context) (best float64, _ error) {
-	if err := r.settle(ctx); err != nil {
-		return 0, err
-	}
-	for _, clients := range []int{16, 64, 256, 512} {
-		o := processorOf(r.processes)
-		o.Clients, o.WarmUp, o.Duration = clients, r.lab.warmUp, r.lab.duration
-		s, err := load.Run(ctx, o, r.clients)
-		if err != nil {
-			return 0, err
-		}
-		r.lab.progress.print("%d clients: %.0f op/s", clients, s.PerSecond)
-		best = max(best, s.PerSecond)
-	}
-	return best, nil
 }
 
 func (r *idleTimeRun) nextName() *string {

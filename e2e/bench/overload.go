@@ -120,15 +120,20 @@ func (t *loadedRegion) createTables(ctx context.Context, items int) error {
 	return t.fill(ctx, t.lab, items, productionItem)
 }
 
-// capacity returns the best rate of YCSB A in a closed loop, as the baseline of a load that lasts d.
-func (t *loadedRegion) capacity(ctx context.Context, d time.Duration) (best float64, err error) {
-	l, o := t.lab, processorOf(t.processes)
-	o.Duration = min(d/6, 10*time.Second)
+// capacity is the baseline of a load that lasts d.
+func (t *loadedRegion) capacity(ctx context.Context, d time.Duration) (float64, error) {
+	return t.lab.bestRate(ctx, t.nodes, t.clients, min(d/6, 10*time.Second))
+}
+
+// bestRate runs YCSB A in a closed loop, for d with each number of clients.
+func (l *lab) bestRate(ctx context.Context, nodes *server.Region, clients func(int) (load.Client, error), d time.Duration) (best float64, err error) {
+	o := processorOf(nodes.Processes())
+	o.Duration = d
 	o.WarmUp = max(o.Duration/3, time.Second)
 	for _, o.Clients = range closedLoopSizes {
 		name := fmt.Sprintf("YCSB A, %d clients", o.Clients)
-		awaitProfile := l.profile(ctx, t.nodes, fmt.Sprint("clients-", o.Clients), o.WarmUp+o.Duration)
-		s, err := load.Run(ctx, o, t.clients)
+		awaitProfile := l.profile(ctx, nodes, fmt.Sprint("clients-", o.Clients), o.WarmUp+o.Duration)
+		s, err := load.Run(ctx, o, clients)
 		if awaitProfile(); err != nil {
 			return 0, err
 		}
