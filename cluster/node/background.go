@@ -77,7 +77,7 @@ func (n *Node) watchClients(ctx context.Context) {
 			}
 		}
 	}
-	n.BackgroundBudget().Watch(ctx, background.Node{
+	n.BackgroundBudget().WatchNode(ctx, background.Node{
 		IdleCPU:         n.config.IdleCPU,
 		Behind:          func() bool { return n.StorageDebt() > 0 },
 		AnnounceClients: func() { announce(hasClients) },
