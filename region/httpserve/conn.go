@@ -147,6 +147,9 @@ func (c *conn) shakeHands() bool {
 	}
 	c.reads.after(c.accepted, c.server.headerTimeout())
 	err := secure.HandshakeContext(c.ctx)
+	if err != nil && closedByPeer(c.rwc) {
+		c.server.timeouts.addWasted(c.template.RemoteAddr)
+	}
 	state := secure.ConnectionState()
 	if err != nil || state.NegotiatedProtocol == "h2" {
 		c.lent = true

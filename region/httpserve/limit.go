@@ -76,7 +76,7 @@ func (s *Server) serveLent(w http.ResponseWriter, r *http.Request) {
 	}
 	s.handler.ServeHTTP(w, r)
 	if r.Context().Err() != nil && r.ProtoMajor == 1 {
-		s.timeouts.addRemote(r.RemoteAddr)
+		s.timeouts.addWasted(r.RemoteAddr)
 	}
 }
 

@@ -4,25 +4,23 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
-// Pacing configures Server.Pace.
-type Pacing struct {
-	CPUs int
-	TLS  bool
-	// Load reports whether the CPUs are busy, and whether requests queue for them. It must not block.
-	Load func() (busy, queued bool)
-}
-
 // Pace returns a listener for Serve that delays new connections from the addresses of clients that time out,
 // while the CPUs are busy. Such clients reconnect, which costs about as much as a request, so an overload would
-// sustain itself. l must not have TLS yet. Only TCP on Linux is paced.
-func (s *Server) Pace(l net.Listener, p Pacing) net.Listener { return s.paced(l, p) }
+// sustain itself. l must not have TLS yet, and busy must not block. Only TCP on Linux is paced.
+func (s *Server) Pace(l net.Listener, cpus int, busy func() bool) net.Listener {
+	return s.paced(l, cpus, busy)
+}
 
 // timeouts counts the clients that have closed their connection before the response, by address. The counts
 // halve every second. It is safe for concurrent use.
 type timeouts struct {
+	// wasted counts those whose connection had been started, and does not decay.
+	wasted atomic.Int64
+
 	mu     sync.Mutex
 	counts map[netip.Addr]int
 	total  int
@@ -49,8 +47,9 @@ func (t *timeouts) add(from netip.Addr) {
 	t.total++
 }
 
-// addRemote takes an http.Request.RemoteAddr.
-func (t *timeouts) addRemote(remote string) {
+// addWasted takes an http.Request.RemoteAddr.
+func (t *timeouts) addWasted(remote string) {
+	t.wasted.Add(1)
 	if from, err := netip.ParseAddrPort(remote); err == nil {
 		t.add(from.Addr())
 	}

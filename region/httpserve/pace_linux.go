@@ -12,30 +12,39 @@ import (
 	"time"
 )
 
+// These are per CPU.
 const (
-	// Pacing begins at timeoutsPerCPU recent timeouts. It starts at least pacedPerCPU connections a second.
-	timeoutsPerCPU, pacedPerCPU = 25, 50
-	// It accepts up to backlogPerCPU every paceTick, since even unread ones cost about 30 µs. The kernel
-	// ignores further attempts, which their clients repeat after a second.
-	backlogPerCPU, paceTick = 64, 25 * time.Millisecond
+	// Pacing begins at manyTimeouts recent ones. It then starts as many connections a second as it can while
+	// only wastedRate of them time out, but at least minRate.
+	manyTimeouts, wastedRate, minRate = 25, 50, 25
+	// It accepts maxRate a second, since even unread ones cost about 30 µs. The kernel ignores attempts
+	// beyond shortBacklog, which their clients repeat after a second.
+	maxRate, shortBacklog = 2000, 256
+)
+
+const (
+	paceTick = 25 * time.Millisecond
+	// gain doubles the rate in half a second. A higher one would overshoot, because timeouts come late.
+	gain = 1.5
 )
 
 // pacedListener keeps delayed connections as bare file descriptors, because a net.Conn costs several system
 // calls more. In the kernel's backlog they would delay all addresses alike.
 type pacedListener struct {
 	*net.TCPListener
-	Pacing
 	raw     syscall.RawConn
 	server  *Server
+	cpus    int
+	busy    func() bool
 	backlog int // 0 is the original one
 
 	mu             sync.Mutex
 	ready, delayed []bareConn // oldest first
-	// next is the earliest start of a delayed connection.
-	next, swept time.Time
+	// rate is in starts per second and CPU. starts is how many are due.
+	rate, starts                 float64
+	collected, swept, tookNewest time.Time
 	// timeout is the least age at which one was found closed since the last sweep, or 0.
-	timeout    time.Duration
-	tookOldest bool
+	timeout time.Duration
 }
 
 type bareConn struct {
@@ -46,10 +55,10 @@ type bareConn struct {
 
 func (c bareConn) close() bool { _ = syscall.Close(c.fd); return true }
 
-func (s *Server) paced(l net.Listener, p Pacing) net.Listener {
+func (s *Server) paced(l net.Listener, cpus int, busy func() bool) net.Listener {
 	if tcp, ok := l.(*net.TCPListener); ok {
 		if raw, err := tcp.SyscallConn(); err == nil {
-			return &pacedListener{TCPListener: tcp, Pacing: p, raw: raw, server: s}
+			return &pacedListener{TCPListener: tcp, raw: raw, server: s, cpus: cpus, busy: busy, rate: maxRate}
 		}
 	}
 	return l
@@ -70,9 +79,10 @@ func (l *pacedListener) Accept() (net.Conn, error) {
 			l.setBacklog(0)
 			return l.TCPListener.Accept()
 		}
-		l.setBacklog(backlogPerCPU * l.CPUs)
+		l.setBacklog(shortBacklog * l.cpus)
 		time.Sleep(paceTick)
-		if err := l.raw.Control(l.collect); err != nil {
+		open := l.server.open() // not in Control, because the server closes its listeners under that lock
+		if err := l.raw.Control(func(fd uintptr) { l.collect(int(fd), open) }); err != nil {
 			return nil, err
 		}
 	}
@@ -94,18 +104,6 @@ func (l *pacedListener) Close() error {
 	return err
 }
 
-// pause is the time between two starts. More clients make larger batches, so it is shorter while no request
-// queues. Starting all at once on idle CPUs would renew the overload after every short stall.
-func (p Pacing) pause(busy, queued bool) time.Duration {
-	perCPU := 20 * pacedPerCPU
-	if busy && (queued || p.TLS) {
-		perCPU = pacedPerCPU
-	} else if busy || p.TLS {
-		perCPU = 5 * pacedPerCPU
-	}
-	return time.Second / time.Duration(perCPU*p.CPUs)
-}
-
 // take returns a connection that may start now, or else -1 and whether new ones have to be paced.
 func (l *pacedListener) take() (fd int, pacing bool) {
 	l.mu.Lock()
@@ -114,26 +112,22 @@ func (l *pacedListener) take() (fd int, pacing bool) {
 		fd, l.ready = l.ready[0].fd, l.ready[1:]
 		return fd, true
 	}
-	busy, queued := l.Load()
-	total, _ := l.server.timeouts.of(netip.Addr{})
-	busy = busy && total >= timeoutsPerCPU*l.CPUs
-	for now := time.Now(); len(l.delayed) > 0 && !now.Before(l.next); {
+	for now := time.Now(); len(l.delayed) > 0 && l.starts >= 1; {
+		// The oldest goes first if it has outlived others, as that of a patient client or a health check does.
+		// The newest has the most time left, and gets some turns in any case.
+		i := 0
 		if l.closeIfGoneLocked(l.delayed[0]) {
 			l.delayed = l.delayed[1:]
 			continue
-		}
-		// The newest has the most time left. But every other turn belongs to the oldest if that has
-		// outlived the others, as that of a patient client or a health check does.
-		i := len(l.delayed) - 1
-		if l.tookOldest = !l.tookOldest && now.Sub(l.delayed[0].since) >= l.timeout*5/4; l.tookOldest {
-			i = 0
+		} else if now.Sub(l.delayed[0].since) < l.timeout*5/4 || now.Sub(l.tookNewest) > 2*time.Second/minRate {
+			i, l.tookNewest = len(l.delayed)-1, now
 		}
 		fd = l.delayed[i].fd
-		l.delayed = slices.Delete(l.delayed, i, i+1)
-		l.next = now.Add(max(l.next.Sub(now), -4*paceTick) + l.pause(busy, queued))
+		l.delayed, l.starts = slices.Delete(l.delayed, i, i+1), l.starts-1
 		return fd, true
 	}
-	return -1, busy || len(l.delayed) > 0
+	total, _ := l.server.timeouts.of(netip.Addr{})
+	return -1, len(l.delayed) > 0 || total >= manyTimeouts*l.cpus && l.busy()
 }
 
 func (l *pacedListener) closeIfGoneLocked(c bareConn) bool {
@@ -145,21 +139,35 @@ func (l *pacedListener) closeIfGoneLocked(c bareConn) bool {
 	return c.close()
 }
 
-// collect moves connections out of the kernel's backlog, as far as the server's limit allows.
-func (l *pacedListener) collect(listener uintptr) {
+// adjustLocked sets the rate and the starts of a tick.
+func (l *pacedListener) adjustLocked(elapsed time.Duration) {
+	wasted := float64(l.server.timeouts.wasted.Swap(0)) / float64(l.cpus)
+	if !l.busy() {
+		wasted = 0
+	}
+	l.rate = min(max(l.rate*math.Exp(gain*(elapsed.Seconds()-wasted/wastedRate)), minRate), maxRate)
+	l.starts = min(l.starts, 1) + l.rate*float64(l.cpus)*elapsed.Seconds()
+}
+
+// collect moves connections out of the kernel's backlog. A server that is at its limit makes room only
+// for those that it has accepted, so they may exceed the limit by an eighth.
+func (l *pacedListener) collect(listener, open int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	// A server that is at its limit makes room only for a connection that it has accepted.
 	s, now := l.server, time.Now()
-	limit := max(1, cmp.Or(s.maxConns, 1<<14)-s.open())
+	elapsed, maxConns := min(now.Sub(l.collected), 8*paceTick), cmp.Or(s.maxConns, 1<<14)
+	l.collected = now
+	l.adjustLocked(elapsed)
+	limit := max(maxConns-open, 1+maxConns/8)
 	if now.Sub(l.swept) >= time.Second {
 		l.swept, l.timeout = now, 0
-		if l.delayed = slices.DeleteFunc(l.delayed, l.closeIfGoneLocked); len(l.delayed) >= limit {
+		// Some clients keep a connection whose request has timed out. They must not lock other addresses out.
+		if l.delayed = slices.DeleteFunc(l.delayed, l.closeIfGoneLocked); len(l.delayed) >= max(limit, maxConns/2) {
 			l.delayed = slices.DeleteFunc(l.delayed, func(c bareConn) bool { return now.Sub(c.since) >= time.Second && c.close() })
 		}
 	}
-	for n := 0; n <= l.backlog && len(l.delayed)+len(l.ready) < limit; n++ {
-		fd, from, err := syscall.Accept4(int(listener), syscall.SOCK_NONBLOCK|syscall.SOCK_CLOEXEC)
+	for n := maxRate * float64(l.cpus) * elapsed.Seconds(); n > 0 && len(l.delayed)+len(l.ready) < limit; n-- {
+		fd, from, err := syscall.Accept4(listener, syscall.SOCK_NONBLOCK|syscall.SOCK_CLOEXEC)
 		if err != nil {
 			return // until the next tick
 		}

@@ -3,6 +3,7 @@ package httpserve
 import (
 	"errors"
 	"io"
+	"math"
 	"net"
 	"net/http"
 	"net/netip"
@@ -20,6 +21,7 @@ type pacing struct {
 	*testing.T
 	*pacedListener
 	saturated bool
+	open      int
 }
 
 func newPacing(t *testing.T) *pacing {
@@ -28,8 +30,7 @@ func newPacing(t *testing.T) *pacing {
 		t.Fatal(err)
 	}
 	p := &pacing{T: t, saturated: true}
-	p.pacedListener = New(&http.Server{}).Pace(l, Pacing{CPUs: 1, Load: func() (bool, bool) { return p.saturated, true }}).(*pacedListener)
-	p.setBacklog(backlogPerCPU)
+	p.pacedListener = New(&http.Server{}).Pace(l, 1, func() bool { return p.saturated }).(*pacedListener)
 	t.Cleanup(func() { _ = p.Close() })
 	return p
 }
@@ -55,7 +56,7 @@ func (p *pacing) dial(from netip.Addr, id byte) net.Conn {
 	}
 	collected := func() int { return int(p.server.delayed.Load()) + len(p.ready) }
 	for before := collected(); err == nil && collected() == before; {
-		err = p.raw.Control(p.collect)
+		err = p.raw.Control(func(fd uintptr) { p.collect(int(fd), p.open) })
 	}
 	if err != nil {
 		p.Fatal(err)
@@ -72,13 +73,9 @@ func (p *pacing) hangUp(c net.Conn, index int) {
 
 // started returns the IDs of the connections that start within so many turns.
 func (p *pacing) started(turns int) (ids []byte) {
-	for p.next = time.Now().Add(time.Hour); ; {
+	for p.starts = float64(turns); ; {
+		p.tookNewest = time.Now().Add(time.Hour)
 		fd, _ := p.take()
-		if fd < 0 && turns > 0 {
-			p.next, turns = time.Time{}, turns-1
-			fd, _ = p.take()
-			p.next = time.Now().Add(time.Hour)
-		}
 		if fd < 0 {
 			return ids
 		}
@@ -108,7 +105,7 @@ func TestPacingNeedsSaturationAndManyTimeouts(t *testing.T) {
 	}
 	p.giveUp(hasty, 3)
 	check("after a few timeouts", false)
-	p.giveUp(hasty, pacedPerCPU)
+	p.giveUp(hasty, 2*manyTimeouts)
 	check("after many timeouts", true)
 	p.saturated = false
 	check("once the CPUs are idle", false)
@@ -119,7 +116,7 @@ func TestPacingNeedsSaturationAndManyTimeouts(t *testing.T) {
 
 func TestPacingSparesOtherAddresses(t *testing.T) {
 	p := newPacing(t)
-	p.giveUp(hasty, pacedPerCPU)
+	p.giveUp(hasty, 2*manyTimeouts)
 	for id := range byte(10) {
 		p.dial(hasty, id)
 	}
@@ -131,9 +128,13 @@ func TestPacingSparesOtherAddresses(t *testing.T) {
 	p.dial(other, 102)
 	p.expect(0, 102)
 
-	p.giveUp(other, pacedPerCPU)
+	p.giveUp(other, 2*manyTimeouts)
 	p.dial(other, 103)
-	p.expect(3, 0, 103, 1)
+	p.expect(2, 0, 1)
+	p.starts, p.tookNewest = 1, time.Time{}
+	if fd, _ := p.take(); syscall.Close(fd) != nil || p.delayed[len(p.delayed)-1].from != hasty {
+		t.Error("the newest connection got no turn")
+	}
 	var m Monitor
 	if m.Add(p.server); m.Stats().Paced != 11 {
 		t.Errorf("got the statistics %+v", m.Stats())
@@ -142,7 +143,7 @@ func TestPacingSparesOtherAddresses(t *testing.T) {
 
 func TestPacingStartsTheNewestAndThePatient(t *testing.T) {
 	p := newPacing(t)
-	p.giveUp(hasty, pacedPerCPU)
+	p.giveUp(hasty, 2*manyTimeouts)
 	var conns []net.Conn
 	for id := range byte(6) {
 		conns = append(conns, p.dial(hasty, id))
@@ -158,21 +159,49 @@ func TestPacingStartsTheNewestAndThePatient(t *testing.T) {
 	}
 }
 
-func TestPacingRate(t *testing.T) {
+func TestPacingRateFollowsTheWaste(t *testing.T) {
+	p := newPacing(t)
+	// after returns the rate once a share of the starts has timed out for ten seconds, half a second later each.
+	after := func(share float64) float64 {
+		var starts []float64
+		for wasted := 0.0; len(starts) < 400; starts = append(starts, p.rate*paceTick.Seconds()) {
+			if len(starts) >= 20 {
+				wasted += share * starts[len(starts)-20]
+			}
+			p.server.timeouts.wasted.Store(int64(wasted))
+			wasted -= float64(int64(wasted))
+			p.adjustLocked(paceTick)
+		}
+		return p.rate
+	}
 	for _, c := range []struct {
-		tls, saturated, queued bool
-		perSecond              time.Duration
-	}{{false, true, true, 100}, {false, true, false, 500}, {false, false, false, 2000}, {true, true, false, 100}, {true, false, false, 500}} {
-		if got := time.Second / (Pacing{CPUs: 2, TLS: c.tls}).pause(c.saturated, c.queued); got != c.perSecond {
-			t.Errorf("%+v: %d a second", c, got)
+		saturated   bool
+		share, want float64
+	}{{true, 1, wastedRate}, {true, 0.1, 10 * wastedRate}, {true, 10, minRate}, {true, 0, maxRate}, {false, 1, maxRate}} {
+		if p.saturated = c.saturated; math.Abs(after(c.share)/c.want-1) > 0.1 {
+			t.Errorf("%+v: %.0f starts a second", c, p.rate)
 		}
 	}
+}
+
+func TestPacingClosesNothingThatWaitsForServedConnections(t *testing.T) {
+	p := newPacing(t)
+	p.server.MaxConns(16)
+	p.giveUp(hasty, 2*manyTimeouts)
+	p.open = 16
+	for id := range byte(3) {
+		p.dial(hasty, id)
+		p.delayed[id].since = time.Now().Add(-time.Hour)
+	}
+	p.swept = time.Time{}
+	_ = p.raw.Control(func(fd uintptr) { p.collect(int(fd), p.open) })
+	p.expect(3, 0, 1, 2)
 }
 
 func TestPacingKeepsTheConnectionLimit(t *testing.T) {
 	p := newPacing(t)
 	p.server.MaxConns(3)
-	p.giveUp(hasty, pacedPerCPU)
+	p.giveUp(hasty, 2*manyTimeouts)
 	oldest, gone := p.dial(hasty, 0), p.dial(hasty, 1)
 	p.dial(hasty, 2)
 	p.hangUp(gone, 1)
@@ -195,7 +224,7 @@ func TestPacingKeepsTheConnectionLimit(t *testing.T) {
 
 func TestCloseEndsDelayedConnections(t *testing.T) {
 	p := newPacing(t)
-	p.giveUp(hasty, pacedPerCPU)
+	p.giveUp(hasty, 2*manyTimeouts)
 	conns := []net.Conn{p.dial(hasty, 0), p.dial(other, 1)}
 	if err := p.Close(); err != nil {
 		t.Fatal(err)
@@ -227,7 +256,7 @@ func TestPacedServer(t *testing.T) {
 				}
 				_, _ = io.WriteString(w, "ok")
 			})})
-			l = s.Pace(l, Pacing{CPUs: 1, Load: func() (bool, bool) { return true, true }})
+			l = s.Pace(l, 1, func() bool { return true })
 			var serving sync.WaitGroup
 			serving.Go(func() { _ = s.Serve(l) })
 			defer serving.Wait()

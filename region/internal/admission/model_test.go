@@ -73,10 +73,10 @@ func (m *model) checkIdle() {
 	m.locked(func() { m.samples = 0 })
 	time.Sleep(time.Minute)
 	m.locked(func() { m.expect(m.samples == 0, "samples on an idle node", m.samples) })
+	m.expect(!m.Contended() && !m.Shedding(), "contended, shedding", m.Contended(), m.Shedding())
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	contended, queued := m.Load()
-	m.expect(len(m.backlog) == 0 && !contended && !queued, "backlog, contended, queued", len(m.backlog), contended, queued)
+	m.expect(len(m.backlog) == 0, "backlog", len(m.backlog))
 	for id, t := range m.tables {
 		m.expect(t.requests.held() == 0 && t.scans.held() == 0, "slots are left", id)
 	}
