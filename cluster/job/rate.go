@@ -38,7 +38,7 @@ func (m *rateMeter) observe(p Progress, regionTime time.Time) Rate {
 	now := time.Now()
 	if len(m.samples) == 0 || p != m.samples[len(m.samples)-1].Progress {
 		m.samples = append(m.samples, progressSample{now, p})
-		for len(m.samples) > 2 && now.Sub(m.samples[1].at) >= rateWindow {
+		for len(m.samples) > 2 && m.firstIsOutdated(now) {
 			m.samples = m.samples[1:]
 		}
 		m.rate = rateBetween(m.samples[0], m.samples[len(m.samples)-1], regionTime)
@@ -50,6 +50,12 @@ func (m *rateMeter) observe(p Progress, regionTime time.Time) Rate {
 		m.rate.ExpectedEnd = time.Time{}
 	}
 	return m.rate
+}
+
+// firstIsOutdated reports whether the other samples cover the window, or enough of the time after a stall.
+func (m *rateMeter) firstIsOutdated(now time.Time) bool {
+	covered := now.Sub(m.samples[1].at)
+	return covered >= rateWindow || covered >= leastRateWindow && m.samples[1].at.Sub(m.samples[0].at) >= rateWindow
 }
 
 func rateBetween(first, last progressSample, regionTime time.Time) (r Rate) {

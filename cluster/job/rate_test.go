@@ -47,3 +47,19 @@ func TestRate(t *testing.T) {
 		})
 	}
 }
+
+func TestRateForgetsAStall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var m rateMeter
+		var rate Rate
+		for step := range int64(20) {
+			if time.Sleep(time.Second); step == 10 {
+				time.Sleep(time.Hour)
+			}
+			rate = m.observe(Progress{Items: 100 * step}, time.Now())
+		}
+		if rate.ItemsPerSecond != 100 {
+			t.Errorf("got %+v after a stall, want 100 items a second", rate)
+		}
+	})
+}
