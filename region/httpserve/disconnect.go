@@ -18,7 +18,7 @@ func Disconnected(ctx context.Context) bool {
 	if !closedByPeer(r.conn.rwc) {
 		return false
 	}
-	r.conn.server.timeouts.addWasted(r.conn.rwc.RemoteAddr().String())
+	r.conn.server.timeouts.addWasted(r.conn.template.RemoteAddr)
 	return true
 }
 

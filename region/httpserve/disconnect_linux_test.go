@@ -3,6 +3,7 @@ package httpserve
 import (
 	"io"
 	"net"
+	"net/http"
 	"testing"
 )
 
@@ -21,7 +22,7 @@ func TestDisconnected(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer server.Close()
-	ctx := &requestContext{scope: scope{Context: t.Context()}, conn: &conn{server: new(Server), rwc: server}}
+	ctx := &requestContext{scope: scope{Context: t.Context()}, conn: &conn{server: new(Server), rwc: server, template: new(http.Request)}}
 	if _, err := io.WriteString(client, "POST"); err != nil || Disconnected(ctx) {
 		t.Errorf("a client that sends its next request counts as disconnected (error: %v)", err)
 	}

@@ -16,7 +16,7 @@ import (
 const (
 	// Pacing begins at manyTimeouts recent ones. It then starts as many connections a second as it can while
 	// only wastedRate of them time out, but at least minRate.
-	manyTimeouts, wastedRate, minRate = 25, 50, 25
+	manyTimeouts, wastedRate, minRate, firstRate = 25, 50, 25, 200
 	// It accepts maxRate a second, since even unread ones cost about 30 µs. The kernel ignores attempts
 	// beyond shortBacklog, which their clients repeat after a second.
 	maxRate, shortBacklog = 2000, 256
@@ -58,7 +58,7 @@ func (c bareConn) close() bool { _ = syscall.Close(c.fd); return true }
 func (s *Server) paced(l net.Listener, cpus int, busy func() bool) net.Listener {
 	if tcp, ok := l.(*net.TCPListener); ok {
 		if raw, err := tcp.SyscallConn(); err == nil {
-			return &pacedListener{TCPListener: tcp, raw: raw, server: s, cpus: cpus, busy: busy, rate: maxRate}
+			return &pacedListener{TCPListener: tcp, raw: raw, server: s, cpus: cpus, busy: busy}
 		}
 	}
 	return l
@@ -71,10 +71,14 @@ func (l *pacedListener) Accept() (net.Conn, error) {
 		case fd >= 0:
 			file := os.NewFile(uintptr(fd), "")
 			conn, err := net.FileConn(file)
-			if _ = file.Close(); err == nil {
+			if _ = file.Close(); err != nil {
+				l.server.logf("http: cannot start a paced connection: %v", err)
+			} else if conn.RemoteAddr() == nil { // it has been reset
+				_ = conn.Close()
+			} else {
 				return conn, nil
 			}
-			l.server.logf("http: cannot start a paced connection: %v", err)
+			continue
 		case !pacing:
 			l.setBacklog(0)
 			return l.TCPListener.Accept()
@@ -156,6 +160,10 @@ func (l *pacedListener) collect(listener, open int) {
 	defer l.mu.Unlock()
 	s, now := l.server, time.Now()
 	elapsed, maxConns := min(now.Sub(l.collected), 8*paceTick), cmp.Or(s.maxConns, 1<<14)
+	if now.Sub(l.collected) > time.Second { // pacing begins
+		s.timeouts.wasted.Store(0)
+		l.rate = firstRate
+	}
 	l.collected = now
 	l.adjustLocked(elapsed)
 	limit := max(maxConns-open, 1+maxConns/8)

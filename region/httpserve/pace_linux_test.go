@@ -239,6 +239,34 @@ func TestCloseEndsDelayedConnections(t *testing.T) {
 	}
 }
 
+// A connection that was reset has no remote address, which handlers rely on.
+func TestPacingSkipsResetConnections(t *testing.T) {
+	p := newPacing(t)
+	p.giveUp(hasty, 2*manyTimeouts)
+	reset, next := p.dial(other, 0), p.dial(other, 1)
+	_ = reset.(*net.TCPConn).SetLinger(0)
+	for _ = reset.Close(); !hungUp(uintptr(p.ready[0].fd)); {
+		time.Sleep(time.Millisecond)
+	}
+	c, err := p.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	if c.RemoteAddr() == nil || c.RemoteAddr().String() != next.LocalAddr().String() {
+		t.Errorf("started the connection from %v", c.RemoteAddr())
+	}
+}
+
+func TestPacingForgetsOldWaste(t *testing.T) {
+	p := newPacing(t)
+	p.server.timeouts.wasted.Store(1e6)
+	_ = p.raw.Control(func(fd uintptr) { p.collect(int(fd), 0) })
+	if p.rate < firstRate {
+		t.Errorf("pacing begins with %.0f starts a second", p.rate)
+	}
+}
+
 // The server learns of the timeouts by itself, from both kinds of connection, and still answers a patient client.
 func TestPacedServer(t *testing.T) {
 	for name, request := range map[string]string{
