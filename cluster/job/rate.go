@@ -9,6 +9,9 @@ const (
 	// A rate covers the last rateWindow, or the last step if that took longer. It is unknown until it
 	// covers leastRateWindow, because the tasks of a job store their first steps at different times.
 	rateWindow, leastRateWindow = time.Minute, 5 * time.Second
+	// afterStall is how long a job must run again before its rate leaves a stall out. It exceeds one turn
+	// in a shared slot, because the wait for the next turn is part of the job's speed.
+	afterStall = 2 * timeSlice
 	// maxForecast keeps the end of a job that barely moves within the range of time.Duration.
 	maxForecast = 10 * 365 * 24 * time.Hour
 )
@@ -55,7 +58,7 @@ func (m *rateMeter) observe(p Progress, regionTime time.Time) Rate {
 // firstIsOutdated reports whether the other samples cover the window, or enough of the time after a stall.
 func (m *rateMeter) firstIsOutdated(now time.Time) bool {
 	covered := now.Sub(m.samples[1].at)
-	return covered >= rateWindow || covered >= leastRateWindow && m.samples[1].at.Sub(m.samples[0].at) >= rateWindow
+	return covered >= rateWindow || covered >= afterStall && m.samples[1].at.Sub(m.samples[0].at) >= rateWindow
 }
 
 func rateBetween(first, last progressSample, regionTime time.Time) (r Rate) {

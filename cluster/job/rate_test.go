@@ -52,7 +52,7 @@ func TestRateForgetsAStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var m rateMeter
 		var rate Rate
-		for step := range int64(20) {
+		for step := range int64(45) {
 			if time.Sleep(time.Second); step == 10 {
 				time.Sleep(time.Hour)
 			}
@@ -60,6 +60,27 @@ func TestRateForgetsAStall(t *testing.T) {
 		}
 		if rate.ItemsPerSecond != 100 {
 			t.Errorf("got %+v after a stall, want 100 items a second", rate)
+		}
+	})
+}
+
+// A job that shares a slot with many others is fast during its turn, and then waits for minutes.
+func TestRateIncludesTheWaitForASlot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const jobs, perSecond = 10, 100
+		var m rateMeter
+		var p Progress
+		rate := m.observe(p, time.Now())
+		for turn := range 3 {
+			time.Sleep((jobs - 1) * timeSlice)
+			for range timeSlice / time.Second {
+				time.Sleep(time.Second)
+				p.Items += perSecond
+				rate = m.observe(p, time.Now())
+			}
+			if rate.ItemsPerSecond != perSecond/jobs {
+				t.Errorf("got %+v after turn %d, want %d items a second", rate, turn, perSecond/jobs)
+			}
 		}
 	})
 }
