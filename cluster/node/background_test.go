@@ -44,7 +44,7 @@ func TestClientsThatQueueTakeTheIdleTimeOfOtherNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRegion(t)
 		defer r.stopAll()
-		var saturated atomic.Bool
+		var saturated, admissionQueue atomic.Bool
 		began := time.Now()
 		r.configure = func(c *node.Config) {
 			c.InMemory, c.Requests = true, func() uint64 { return 0 }
@@ -53,6 +53,7 @@ func TestClientsThatQueueTakeTheIdleTimeOfOtherNodes(t *testing.T) {
 				c.Requests = func() uint64 { return uint64(time.Since(began).Milliseconds()) }
 				c.RequestTime = func() time.Duration { return 10_000 * time.Since(began) }
 				c.IdleCPU = func() (idle, all float64) { return map[bool]float64{false: 1}[saturated.Load()], 1 }
+				c.RequestsWait = admissionQueue.Load
 			}
 		}
 		r.start(3, "a", "b", "c")
@@ -65,6 +66,11 @@ func TestClientsThatQueueTakeTheIdleTimeOfOtherNodes(t *testing.T) {
 			saturated.Store(queue)
 			time.Sleep(time.Minute)
 			expect(fmt.Sprint("with clients that queue: ", queue), queue)
+		}
+		for _, queue := range []bool{true, false} {
+			admissionQueue.Store(queue)
+			time.Sleep(time.Minute)
+			expect(fmt.Sprint("with requests that wait for admission: ", queue), queue)
 		}
 		r.nodes["c"].Transport().Call("b", transport.Control, transport.Busy, 0, nil, time.Second, func([]byte, error) {})
 		time.Sleep(2 * background.AnnounceEvery)

@@ -115,6 +115,8 @@ type Config struct {
 	Requests func() uint64
 	// RequestTime, if set, adds up their durations, so that a few slow requests count too.
 	RequestTime func() time.Duration
+	// RequestsWait, if set, reports whether requests wait for the CPU before RequestTime begins to count them.
+	RequestsWait func() bool
 	// BackgroundBudget is that of the host if this is an embedded node. The default is a new one.
 	BackgroundBudget *BackgroundBudget
 	// Throttling is the mode of the tables that this node creates. Empty means off.

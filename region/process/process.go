@@ -73,7 +73,8 @@ type Process struct {
 	// missing is what the node waits for while it joins its region, nil at other times.
 	missing atomic.Pointer[string]
 
-	shares      *fair.Shares // nil without limits
+	admission   *admission.Controller // nil if it is turned off
+	shares      *fair.Shares          // nil without limits
 	connections httpserve.Monitor
 }
 
@@ -122,6 +123,7 @@ func (p *Process) open() error {
 	p.config.Node.Expired = p.collector.ObserveExpired
 	p.config.Node.Hooks = p.stats.Hooks(p.events.Add)
 	clients := measureClients(&p.config.Node)
+	p.config.Node.RequestsWait = func() bool { return p.admission.WaitsForCPU() }
 	p.limitRequestMemory()
 	if p.node, err = node.New(p.config.Node); err != nil {
 		return err
@@ -182,6 +184,7 @@ func (p *Process) openFeatures() error {
 	if err := p.services.Open(&p.env, p.features()...); err != nil {
 		return err
 	}
+	p.admission = service.Use[*admission.Controller](&p.env)
 	p.problems = problem.Observe(p.env.Meters, p.scrapeProblems)
 	return p.problems.Err()
 }
@@ -264,7 +267,7 @@ func (p *Process) Start(ctx context.Context) error {
 		Store:           p.store,
 		StreamReads:     p.collector.ObserveStreamRead,
 		Observers:       p.services.Observers,
-		Admission:       service.Use[*admission.Controller](&p.env),
+		Admission:       p.admission,
 		Throttle:        service.Use[*throttle.Limiter](&p.env),
 		Tables:          tables{p.node, p.unions},
 		Control:         p.env.Tables,

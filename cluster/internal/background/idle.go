@@ -25,7 +25,7 @@ type Node struct {
 	// IdleCPU returns how many CPUs were idle since its last call, and how many the process may use.
 	// If it is nil, work gets no idle time.
 	IdleCPU func() (idle, all float64)
-	// Behind reports whether the storage has fallen behind, so that writes are slowed down.
+	// Behind reports whether the node holds requests back, because its storage or its CPUs have fallen behind.
 	Behind func() bool
 	// AnnounceClients has the other nodes call NoteBusy, and AnnounceQueue has them call BackOff.
 	AnnounceClients, AnnounceQueue func()

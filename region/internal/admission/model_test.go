@@ -271,6 +271,7 @@ func TestNoOverload(t *testing.T) {
 	simulate(t, "a distant quorum on a busy machine", func(m *model) {
 		m.locked(func() { m.noisy = true })
 		l := &load{table: "a", perSecond: 800, wait: 100 * ms}
+		time.AfterFunc(warmUp, func() { m.expect(!m.WaitsForCPU(), "waits for the CPU") })
 		m.run(l)
 		m.expect(l.rejected == 0 && l.percentile(99) < 110*ms, "rejected, latency", l.rejected, l.percentile(99))
 	})
@@ -328,6 +329,15 @@ func TestScans(t *testing.T) {
 			scan, _ := m.BeginScan(m.Context(), "a", new(Ticket))
 			m.expect(scan.Paced == (since < shortMemory), "paced", scan.Paced)
 			scan.End()
+		})
+	}
+	for name, busy := range map[string]bool{"wait for the CPU on a busy machine": true, "wait only for their share on an idle machine": false} {
+		simulate(t, name, func(m *model) {
+			m.locked(func() { m.noisy, m.remote = busy, true })
+			time.AfterFunc(warmUp, func() {
+				m.expect(m.Shedding() && m.WaitsForCPU() == busy, "queued, for the CPU", m.Shedding(), m.WaitsForCPU())
+			})
+			m.run(scans("a", 100), &load{table: "b", perSecond: 47})
 		})
 	}
 	simulate(t, "overlap their waits", func(m *model) {
