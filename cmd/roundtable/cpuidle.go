@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/duty"
 )
 
 // clockTicks is the unit of /proc/stat, per second. Linux fixes it at 100 on all supported platforms.
@@ -22,7 +24,10 @@ type idleMeter struct {
 	counters map[string]float64
 }
 
-func newIdleMeter() *idleMeter { return &idleMeter{files: newCPUMeter(), cpus: runtime.NumCPU()} }
+// newIdleMeter counts only as many CPUs as the GOMAXPROCS variable allows.
+func newIdleMeter() *idleMeter {
+	return &idleMeter{files: newCPUMeter(), cpus: min(runtime.NumCPU(), duty.CPUs())}
+}
 
 // Idle returns how many CPUs were idle since the last call, and how many the process may use. It takes
 // the least of what the CPUs of its affinity and each quota leave. Where a file cannot be read, it
