@@ -35,7 +35,7 @@ func Feature(env *service.Env) (service.Service, error) {
 			Resource: func(*http.Request) string { return arn.Format(opsguard.Service, env.Region, env.Account, "cluster") },
 			Handler: route.JSON(requestTimeout, http.StatusBadRequest, func(ctx context.Context, r *http.Request) (any, error) {
 				if err := n.Catalog().Refresh(ctx); err != nil {
-					return nil, fmt.Errorf("node %s cannot reach a quorum of its region, so nothing was changed; see roundtable status (%w)", n.ID(), err)
+					return nil, fmt.Errorf("node %s cannot reach a quorum of its region; see roundtable status (%w)", n.ID(), err)
 				}
 				if change != nil {
 					if err := n.Catalog().Update(ctx, func(t *catalog.Txn) error { return change(t, r) }); err != nil {
