@@ -82,7 +82,7 @@ func (r *idleTimeRun) start(ctx context.Context) error {
 		return err
 	}
 	arguments = append(arguments, fmt.Sprint("--partitions=", idleTimePartitions), noLoadSplits, "--partition-bytes=0")
-	if err := l.separateCPUs(func() (err error) { r.nodes, err = l.region(ctx, 3, arguments...); return err }); err != nil {
+	if err := l.separateCPUs(func() (err error) { r.nodes, err = l.region(ctx, l.settings.nodes, arguments...); return err }); err != nil {
 		return err
 	}
 	r.endpoints = endpointsOf(r.nodes)

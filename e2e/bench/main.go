@@ -146,7 +146,7 @@ func run(ctx context.Context, arguments []string) error {
 	f.StringVar(&s.cases, "cases", "", "comma-separated cases of one benchmark: flow-control (backfill, backlog, long-link), overload (3x, 1.5x), isolation (overload, limited, scans), bursts (puts, batches, failover, slow-syncs, strong), request-memory (operations), disk-use (4, 256), large-table (latency, maximum, small, mongodb), large-table-background (backup, verify, index, expiry, replica), background (backfill, backup, restore, verify), reference-operations (start, verify, backup, replacement) or large-table-slow-disk (ycsb-b, updates) (default: all)")
 	f.IntVar(&s.items, "items", 0, "how many items each case of flow-control transfers, or the table of overload, isolation, disk-use, background or the large-table and reference benchmarks has (default: depends on the case and on -quick)")
 	f.DurationVar(&s.limit, "limit", jobTimeout, "how long the work of each case of large-table-background may take")
-	f.IntVar(&s.nodes, "nodes", 1, "how many nodes each region of attribute-merge and reference-delete has")
+	f.IntVar(&s.nodes, "nodes", 1, "how many nodes each region of attribute-merge, background and reference-delete has")
 	f.BoolVar(&s.consume, "consume", false, "let reference-delete destroy the kept data, instead of a copy")
 	f.BoolVar(&s.alone, "alone", false, "run vector-search and vector-filters without pgvector")
 	s.resourceSettings.register(f)
