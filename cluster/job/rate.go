@@ -6,7 +6,7 @@ import (
 )
 
 const (
-	// A rate covers the last rateWindow, or the last step if that took longer. It is unknown until it
+	// A rate covers the last rateWindow, or more if the job has had long waits. It is unknown until it
 	// covers leastRateWindow, because the tasks of a job store their first steps at different times.
 	rateWindow, leastRateWindow = time.Minute, 5 * time.Second
 	// afterStall is how long a job must run again before its rate leaves a stall out. It exceeds one turn
@@ -41,9 +41,7 @@ func (m *rateMeter) observe(p Progress, regionTime time.Time) Rate {
 	now := time.Now()
 	if len(m.samples) == 0 || p != m.samples[len(m.samples)-1].Progress {
 		m.samples = append(m.samples, progressSample{now, p})
-		for len(m.samples) > 2 && m.firstIsOutdated(now) {
-			m.samples = m.samples[1:]
-		}
+		m.samples = m.samples[m.outdated():]
 		m.rate = rateBetween(m.samples[0], m.samples[len(m.samples)-1], regionTime)
 	}
 	first, last := m.samples[0].at, m.samples[len(m.samples)-1].at
@@ -55,10 +53,22 @@ func (m *rateMeter) observe(p Progress, regionTime time.Time) Rate {
 	return m.rate
 }
 
-// firstIsOutdated reports whether the other samples cover the window, or enough of the time after a stall.
-func (m *rateMeter) firstIsOutdated(now time.Time) bool {
-	covered := now.Sub(m.samples[1].at)
-	return covered >= rateWindow || covered >= afterStall && m.samples[1].at.Sub(m.samples[0].at) >= rateWindow
+// outdated returns how many samples precede the window, or a stall that is over. A long wait takes only a
+// little of the window, so that the rate of a job that shares a slot covers several turns.
+func (m *rateMeter) outdated() int {
+	var covered time.Duration
+	waited := false
+	for i := len(m.samples) - 1; i > 0; i-- {
+		step := m.samples[i].at.Sub(m.samples[i-1].at)
+		if covered >= rateWindow || step >= rateWindow && !waited && covered >= afterStall {
+			return i
+		}
+		if step >= rateWindow {
+			step, waited = leastRateWindow, true
+		}
+		covered += step
+	}
+	return 0
 }
 
 func rateBetween(first, last progressSample, regionTime time.Time) (r Rate) {

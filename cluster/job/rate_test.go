@@ -71,14 +71,17 @@ func TestRateIncludesTheWaitForASlot(t *testing.T) {
 		var m rateMeter
 		var p Progress
 		rate := m.observe(p, time.Now())
-		for turn := range 3 {
+		for turn := range 10 {
 			time.Sleep((jobs - 1) * timeSlice)
 			for range timeSlice / time.Second {
 				time.Sleep(time.Second)
 				p.Items += perSecond
 				rate = m.observe(p, time.Now())
+				if turn > 0 && (rate.ItemsPerSecond < 0.5*perSecond/jobs || rate.ItemsPerSecond > 1.5*perSecond/jobs) {
+					t.Errorf("got %+v during turn %d, want about %d items a second", rate, turn, perSecond/jobs)
+				}
 			}
-			if rate.ItemsPerSecond != perSecond/jobs {
+			if turn < 3 && rate.ItemsPerSecond != perSecond/jobs {
 				t.Errorf("got %+v after turn %d, want %d items a second", rate, turn, perSecond/jobs)
 			}
 		}
