@@ -79,7 +79,8 @@ func (n *Node) watchClients(ctx context.Context) {
 	}
 	n.BackgroundBudget().WatchNode(ctx, background.Node{
 		IdleCPU:         n.config.IdleCPU,
-		Behind:          func() bool { return n.StorageDebt() > 0 || n.config.RequestsWait != nil && n.config.RequestsWait() },
+		Behind:          func() bool { return n.StorageDebt() > 0 },
+		RequestsWait:    n.config.RequestsWait,
 		AnnounceClients: func() { announce(hasClients) },
 		AnnounceQueue:   func() { announce(clientsQueue) },
 	})

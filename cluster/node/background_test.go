@@ -44,7 +44,8 @@ func TestClientsThatQueueTakeTheIdleTimeOfOtherNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRegion(t)
 		defer r.stopAll()
-		var saturated, admissionQueue atomic.Bool
+		var admissionQueue atomic.Bool
+		var idlePercent atomic.Int64
 		began := time.Now()
 		r.configure = func(c *node.Config) {
 			c.InMemory, c.Requests = true, func() uint64 { return 0 }
@@ -52,7 +53,7 @@ func TestClientsThatQueueTakeTheIdleTimeOfOtherNodes(t *testing.T) {
 			if c.ID == "a" {
 				c.Requests = func() uint64 { return uint64(time.Since(began).Milliseconds()) }
 				c.RequestTime = func() time.Duration { return 10_000 * time.Since(began) }
-				c.IdleCPU = func() (idle, all float64) { return map[bool]float64{false: 1}[saturated.Load()], 1 }
+				c.IdleCPU = func() (idle, all float64) { return float64(idlePercent.Load()) / 100, 1 }
 				c.RequestsWait = admissionQueue.Load
 			}
 		}
@@ -62,15 +63,14 @@ func TestClientsThatQueueTakeTheIdleTimeOfOtherNodes(t *testing.T) {
 				t.Errorf("%s, a second of work on node b is followed by a pause of %v", when, pause)
 			}
 		}
-		for _, queue := range []bool{false, true, false} {
-			saturated.Store(queue)
+		for _, c := range []struct {
+			idlePercent           int64
+			admissionQueue, pause bool
+		}{{100, false, false}, {0, false, true}, {100, false, false}, {30, true, true}, {30, false, false}, {70, true, false}} {
+			idlePercent.Store(c.idlePercent)
+			admissionQueue.Store(c.admissionQueue)
 			time.Sleep(time.Minute)
-			expect(fmt.Sprint("with clients that queue: ", queue), queue)
-		}
-		for _, queue := range []bool{true, false} {
-			admissionQueue.Store(queue)
-			time.Sleep(time.Minute)
-			expect(fmt.Sprint("with requests that wait for admission: ", queue), queue)
+			expect(fmt.Sprintf("with %+v", c), c.pause)
 		}
 		r.nodes["c"].Transport().Call("b", transport.Control, transport.Busy, 0, nil, time.Second, func([]byte, error) {})
 		time.Sleep(2 * background.AnnounceEvery)

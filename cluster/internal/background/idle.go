@@ -25,8 +25,10 @@ type Node struct {
 	// IdleCPU returns how many CPUs were idle since its last call, and how many the process may use.
 	// If it is nil, work gets no idle time.
 	IdleCPU func() (idle, all float64)
-	// Behind reports whether the node holds requests back, because its storage or its CPUs have fallen behind.
+	// Behind reports whether the storage has fallen behind, so that writes are slowed down.
 	Behind func() bool
+	// RequestsWait, if set, reports whether requests wait for the CPU before Options.RequestTime counts them.
+	RequestsWait func() bool
 	// AnnounceClients has the other nodes call NoteBusy, and AnnounceQueue has them call BackOff.
 	AnnounceClients, AnnounceQueue func()
 }
@@ -108,7 +110,8 @@ func (w *watcher) sample() {
 	if w.node.IdleCPU != nil {
 		idle, all = w.node.IdleCPU() // without the lock, because it reads files
 	}
-	behind := w.node.Behind()
+	// While half of the CPUs are idle, requests wait for a limit of their own, and not for background work.
+	behind := w.node.Behind() || idle < all/2 && w.node.RequestsWait != nil && w.node.RequestsWait()
 
 	w.mu.Lock()
 	now := w.readLocked()
