@@ -13,7 +13,7 @@ var unsetSettings = map[string]string{
 		Node.CheckpointEvery Node.SnapshotBandwidth Node.Integrity Node.Clock Node.LogBudgetBytes Node.Address`,
 	"init does not set it": `ObjectStore Destinations Routing RoutingListen OperationsOnAPI RemoteOperators ConsoleRouting ConsoleURLs InPlaceOfLocal
 		InboundRemotes Profile Prompt IndexDelay PretendKeys Node.InMemory Node.SearchAwaitsWrites Node.HoldTable Node.Level Node.HoldVersion Node.Faults`,
-	"it is set when a node opens": `API Node.Listener Node.Cluster Node.Lent Node.ServerOptions Node.JoinOnly Node.Requests Node.RequestTime
+	"it is set when a node opens": `API Node.Listener Node.Cluster Node.Lent Node.ServerOptions Node.JoinOnly Node.Requests Node.RequestTime Node.RequestsWait
 		Node.BackgroundBudget Node.Home Node.Passed Node.ServingMemory Node.Expired Node.Hooks Node.Tracer Node.Logger`,
 	"only a bug report shows it":            `Settings SecretSettings`,
 	"only the status shows it":              `SecretFiles CAFile Warnings Node.Version`,
