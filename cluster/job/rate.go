@@ -6,12 +6,14 @@ import (
 )
 
 const (
-	// A rate covers the last rateWindow, or more if the job has had long waits. It is unknown until it
-	// covers leastRateWindow, because the tasks of a job store their first steps at different times.
-	rateWindow, leastRateWindow = time.Minute, 5 * time.Second
-	// afterStall is how long a job must run again before its rate leaves a stall out. It exceeds one turn
-	// in a shared slot, because the wait for the next turn is part of the job's speed.
-	afterStall = 2 * timeSlice
+	// A rate covers the last rateSteps changes of progress, and the waits between them. That is at least
+	// two turns of a job that shares a slot, because changes are at least publishInterval apart.
+	rateSteps = int(2 * timeSlice / publishInterval)
+	// A rate is unknown until it covers leastRateWindow, because the tasks of a job store their first steps
+	// at different times.
+	leastRateWindow = 5 * time.Second
+	// A rate is unknown again after staleRate without progress, or twice the longest wait that it covers.
+	staleRate = time.Minute
 	// maxForecast keeps the end of a job that barely moves within the range of time.Duration.
 	maxForecast = 10 * 365 * 24 * time.Hour
 )
@@ -39,13 +41,11 @@ type progressSample struct {
 // observe returns the rate, given the progress and the region's time now.
 func (m *rateMeter) observe(p Progress, regionTime time.Time) Rate {
 	now := time.Now()
-	if len(m.samples) == 0 || p != m.samples[len(m.samples)-1].Progress {
-		m.samples = append(m.samples, progressSample{now, p})
-		m.samples = m.samples[m.outdated():]
+	if n := len(m.samples); n == 0 || p != m.samples[n-1].Progress && now.Sub(m.samples[n-1].at) >= publishInterval {
+		m.samples = append(m.samples[max(0, n-rateSteps):], progressSample{now, p})
 		m.rate = rateBetween(m.samples[0], m.samples[len(m.samples)-1], regionTime)
 	}
-	first, last := m.samples[0].at, m.samples[len(m.samples)-1].at
-	if now.Sub(last) > max(rateWindow, last.Sub(first)) {
+	if now.Sub(m.samples[len(m.samples)-1].at) > max(staleRate, 2*m.longestWait()) {
 		m.rate = Rate{}
 	} else if regionTime.After(m.rate.ExpectedEnd) {
 		m.rate.ExpectedEnd = time.Time{}
@@ -53,22 +53,11 @@ func (m *rateMeter) observe(p Progress, regionTime time.Time) Rate {
 	return m.rate
 }
 
-// outdated returns how many samples precede the window, or a stall that is over. A long wait takes only a
-// little of the window, so that the rate of a job that shares a slot covers several turns.
-func (m *rateMeter) outdated() int {
-	var covered time.Duration
-	waited := false
-	for i := len(m.samples) - 1; i > 0; i-- {
-		step := m.samples[i].at.Sub(m.samples[i-1].at)
-		if covered >= rateWindow || step >= rateWindow && !waited && covered >= afterStall {
-			return i
-		}
-		if step >= rateWindow {
-			step, waited = leastRateWindow, true
-		}
-		covered += step
+func (m *rateMeter) longestWait() (longest time.Duration) {
+	for i, s := range m.samples[1:] {
+		longest = max(longest, s.at.Sub(m.samples[i].at))
 	}
-	return 0
+	return longest
 }
 
 func rateBetween(first, last progressSample, regionTime time.Time) (r Rate) {

@@ -22,6 +22,7 @@ func TestRate(t *testing.T) {
 		"beyond its total":  {50, []phase{{10, 10, 1}}, 10, 0},
 		"overdue":           {110, []phase{{10, 10, 1}, {5, 0, 1}}, 10, 0},
 		"stalled":           {10_000, []phase{{10, 10, 1}, {61, 0, 1}}, 0, 0},
+		"stuck later":       {10_000, []phase{{2000, 1, 100}, {201, 0, 1}}, 0, 0},
 		"that barely moves": {1 << 62, []phase{{10, 1, 1}}, 1, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -64,26 +65,48 @@ func TestRateForgetsAStall(t *testing.T) {
 	})
 }
 
-// A job that shares a slot with many others is fast during its turn, and then waits for minutes.
+// A job that shares a slot is fast during its turn, and then waits for the others.
 func TestRateIncludesTheWaitForASlot(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const jobs, perSecond = 10, 100
-		var m rateMeter
-		var p Progress
-		rate := m.observe(p, time.Now())
-		for turn := range 10 {
-			time.Sleep((jobs - 1) * timeSlice)
-			for range timeSlice / time.Second {
-				time.Sleep(time.Second)
-				p.Items += perSecond
-				rate = m.observe(p, time.Now())
-				if turn > 0 && (rate.ItemsPerSecond < 0.5*perSecond/jobs || rate.ItemsPerSecond > 1.5*perSecond/jobs) {
-					t.Errorf("got %+v during turn %d, want about %d items a second", rate, turn, perSecond/jobs)
+	for jobs := 2; jobs <= 10; jobs++ {
+		synctest.Test(t, func(t *testing.T) {
+			const perSecond = 2520 // a multiple of each number of jobs
+			var m rateMeter
+			var p Progress
+			rate, want := m.observe(p, time.Now()), float64(perSecond/jobs)
+			for turn := range 10 {
+				for range time.Duration(jobs-1) * timeSlice / time.Second {
+					time.Sleep(time.Second)
+					if got := m.observe(p, time.Now()); got != rate {
+						t.Fatalf("%d jobs: got %+v before turn %d, want %+v as before", jobs, got, turn, rate)
+					}
+				}
+				for range timeSlice / time.Second {
+					time.Sleep(time.Second)
+					p.Items += perSecond
+					rate = m.observe(p, time.Now())
+					if turn > 0 && (rate.ItemsPerSecond < 0.5*want || rate.ItemsPerSecond > want) {
+						t.Errorf("%d jobs: got %+v during turn %d, want about %v items a second", jobs, rate, turn, want)
+					}
+				}
+				if rate.ItemsPerSecond != want {
+					t.Errorf("%d jobs: got %+v after turn %d, want %v items a second", jobs, rate, turn, want)
 				}
 			}
-			if turn < 3 && rate.ItemsPerSecond != perSecond/jobs {
-				t.Errorf("got %+v after turn %d, want %d items a second", rate, turn, perSecond/jobs)
-			}
+		})
+	}
+}
+
+// Metrics and finished tasks also read the progress, at any time.
+func TestFrequentReadingsDoNotShortenTheRateWindow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var m rateMeter
+		var rate Rate
+		for step := range int64(1001) {
+			time.Sleep(10 * time.Millisecond)
+			rate = m.observe(Progress{Items: step}, time.Now())
+		}
+		if rate.ItemsPerSecond != 100 {
+			t.Errorf("got %+v, want 100 items a second", rate)
 		}
 	})
 }
