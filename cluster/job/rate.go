@@ -12,8 +12,8 @@ const (
 	// A rate is unknown until it covers leastRateWindow, because the tasks of a job store their first steps
 	// at different times.
 	leastRateWindow = 5 * time.Second
-	// A rate is unknown again after staleRate without progress, or twice the longest wait that it covers.
-	staleRate = time.Minute
+	// A rate is unknown again after twice the longest wait that it covers without progress, within these bounds.
+	minStale, maxStale = time.Minute, 10 * time.Minute
 	// maxForecast keeps the end of a job that barely moves within the range of time.Duration.
 	maxForecast = 10 * 365 * 24 * time.Hour
 )
@@ -45,7 +45,7 @@ func (m *rateMeter) observe(p Progress, regionTime time.Time) Rate {
 		m.samples = append(m.samples[max(0, n-rateSteps):], progressSample{now, p})
 		m.rate = rateBetween(m.samples[0], m.samples[len(m.samples)-1], regionTime)
 	}
-	if now.Sub(m.samples[len(m.samples)-1].at) > max(staleRate, 2*m.longestWait()) {
+	if now.Sub(m.samples[len(m.samples)-1].at) > min(max(minStale, 2*m.longestWait()), maxStale) {
 		m.rate = Rate{}
 	} else if regionTime.After(m.rate.ExpectedEnd) {
 		m.rate.ExpectedEnd = time.Time{}

@@ -23,6 +23,7 @@ func TestRate(t *testing.T) {
 		"overdue":           {110, []phase{{10, 10, 1}, {5, 0, 1}}, 10, 0},
 		"stalled":           {10_000, []phase{{10, 10, 1}, {61, 0, 1}}, 0, 0},
 		"stuck later":       {10_000, []phase{{2000, 1, 100}, {201, 0, 1}}, 0, 0},
+		"stalled twice":     {10_000, []phase{{10, 10, 1}, {3600, 0, 1}, {5, 10, 1}, {601, 0, 1}}, 0, 0},
 		"that barely moves": {1 << 62, []phase{{10, 1, 1}}, 1, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -26,8 +26,8 @@ func jobsCommand() *cobra.Command {
 		Long: `Lists the region's background jobs with their progress and errors: first the active ones,
 then those that ended recently. Jobs resume by themselves after a node fails.
 
-A running job shows its rate over the last minute, and when it will end at that rate. Both
-are omitted while they are unknown. "roundtable background" changes how fast jobs may run.`,
+A running job shows its recent rate, and when it will end at that rate. Both are
+omitted while they are unknown. "roundtable background" changes how fast jobs may run.`,
 		Example: `  roundtable jobs
   roundtable jobs --active --json`,
 		Args: cobra.NoArgs,
