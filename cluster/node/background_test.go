@@ -66,7 +66,7 @@ func TestClientsThatQueueTakeTheIdleTimeOfOtherNodes(t *testing.T) {
 		for _, c := range []struct {
 			idlePercent           int64
 			admissionQueue, pause bool
-		}{{100, false, false}, {0, false, true}, {100, false, false}, {30, true, true}, {30, false, false}, {70, true, false}} {
+		}{{100, false, false}, {0, false, true}, {100, false, false}, {30, true, true}, {30, false, false}, {50, true, true}, {70, true, false}} {
 			idlePercent.Store(c.idlePercent)
 			admissionQueue.Store(c.admissionQueue)
 			time.Sleep(time.Minute)

@@ -110,8 +110,8 @@ func (w *watcher) sample() {
 	if w.node.IdleCPU != nil {
 		idle, all = w.node.IdleCPU() // without the lock, because it reads files
 	}
-	// While half of the CPUs are idle, requests wait for a limit of their own, and not for background work.
-	behind := w.node.Behind() || idle < all/2 && w.node.RequestsWait != nil && w.node.RequestsWait()
+	// While most CPUs are idle, requests wait for a limit of their own, and not for background work.
+	behind := w.node.Behind() || idle <= all/2 && w.node.RequestsWait != nil && w.node.RequestsWait()
 
 	w.mu.Lock()
 	now := w.readLocked()
