@@ -66,6 +66,7 @@ type committer struct {
 	number  uint64   // of the next frame
 	piece   *piece   // what the next frame is built in, if it fits
 	frame   frame
+	pages   pageWriter
 	head    []byte     // scratch
 	taken   []*request // scratch
 
@@ -267,7 +268,7 @@ func (c *committer) flush() error {
 		panic("raftlog: a change is larger than it said")
 	}
 	record.SealFrame(f.buf[f.header:], f.seed, c.number)
-	if _, err := c.segment.file.WriteAt(f.buf, c.offset); err != nil {
+	if err := c.pages.write(c.segment, f.buf, c.offset); err != nil {
 		return diskFailed(err)
 	}
 	if l.options.Sync {

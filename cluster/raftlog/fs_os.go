@@ -93,7 +93,7 @@ type osFile struct {
 // about 30 µs longer, which a client that is alone with its one small write would
 // notice, and its wait disturbs nobody where there is another processor. What comes from many clients at once is
 // larger, and the processor time matters more.
-const smallSync = 2 << 10
+var smallSync = int(pageBytes) + 1
 
 // WriteAt writes to the file.
 func (f *osFile) WriteAt(b []byte, offset int64) (int, error) {
