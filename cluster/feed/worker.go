@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/bits"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -84,6 +85,9 @@ func (w *worker) step(ctx context.Context) error {
 	}
 	w.last = time.Now()
 	w.due = w.last.Add(w.kind.Interval)
+	if s, c, err := w.current(); err == nil && s.Backlog(c) < w.kind.BatchBytes {
+		w.due = w.last.Add(untilPhase(uint64(w.peer.ID()), w.last, w.kind.Interval))
+	}
 	if w.node.Now().UnixMilli()-w.peer.Machine().Journal().Resolved > tickAfter.Milliseconds() {
 		if err := w.tick(ctx); err != nil {
 			return err
@@ -98,6 +102,18 @@ func (w *worker) step(ctx context.Context) error {
 		w.kind.records.Add(uint64(records))
 	}
 	return err
+}
+
+// untilPhase returns the time until a partition's next turn, which is at most interval. Each partition has its
+// own phase, because uploads that began together would otherwise stay together, and delay clients.
+func untilPhase(group uint64, now time.Time, interval time.Duration) time.Duration {
+	const goldenRatio = 0x9E3779B97F4A7C15 // spreads consecutive numbers evenly
+	phase, _ := bits.Mul64(group*goldenRatio, uint64(interval))
+	wait := interval - (time.Duration(uint64(now.UnixNano())%uint64(interval))+interval-time.Duration(phase))%interval
+	if wait < interval/32 { // this delivery is that turn's, and only a little early
+		return interval
+	}
+	return wait
 }
 
 // current returns the journal and the consumer at the local peer.
