@@ -15,8 +15,22 @@ type Batch struct {
 // slices: the buffer moves when it grows.
 type operation struct {
 	start, split, end int
-	deleted           bool
+	kind              opKind
+	// removed is the size that Remove was given.
+	removed uint32
 }
+
+// opKind is the method of Batch that has made a write.
+type opKind uint8
+
+const (
+	opPut opKind = iota
+	opInsert
+	opDelete
+	opRemove
+)
+
+func (k opKind) deletes() bool { return k >= opDelete }
 
 // Put sets key to the concatenation of parts. It returns the number of the
 // write, for Value.
@@ -33,10 +47,28 @@ func (b *Batch) Put(key []byte, parts ...[]byte) int {
 	return len(b.ops) - 1
 }
 
+// Insert is Put for a key that does not exist. If the key is deleted before the next flush, it then costs
+// no lookup.
+//
+// The caller must be certain. If the key does exist, such a deletion may bring its earlier value back.
+func (b *Batch) Insert(key []byte, parts ...[]byte) int {
+	n := b.Put(key, parts...)
+	b.ops[n].kind = opInsert
+	return n
+}
+
+// Remove is Delete for a key that exists, with a value of about size bytes. It saves the flush a lookup.
+// A mistake costs only some space, or frees it later.
+func (b *Batch) Remove(key []byte, size int) int {
+	n := b.Delete(key)
+	b.ops[n].kind, b.ops[n].removed = opRemove, uint32(min(max(size, 0), MaxValueSize))
+	return n
+}
+
 // Delete removes key. It returns the number of the write.
 func (b *Batch) Delete(key []byte) int {
 	op := b.begin(key)
-	op.deleted = true
+	op.kind = opDelete
 	b.ops = append(b.ops, op)
 	return len(b.ops) - 1
 }
@@ -57,7 +89,7 @@ func (b *Batch) Key(n int) []byte { return b.key(b.ops[n]) }
 // later writes leave it as it is.
 func (b *Batch) Value(n int) ([]byte, bool) {
 	op := b.ops[n]
-	return b.value(op), !op.deleted
+	return b.value(op), !op.kind.deletes()
 }
 
 func (b *Batch) key(op operation) []byte   { return b.buf[op.start:op.split:op.split] }

@@ -25,7 +25,7 @@ func (e *Engine) writeBulk(b *Batch) error {
 	out := writer{engine: e}
 	defer out.discard()
 	for _, op := range b.ops {
-		w := write{key: string(b.key(op)), value: b.value(op), deleted: op.deleted}
+		w := write{key: string(b.key(op)), value: b.value(op), deleted: op.kind.deletes()}
 		e.cache.replace(&w)
 		if err := out.write(&w); err != nil {
 			return e.fail(convert("engine.CommitBulk", err))

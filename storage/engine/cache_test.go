@@ -1,10 +1,11 @@
 package engine
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"maps"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -18,7 +19,7 @@ func TestReadersNeverGoBack(t *testing.T) {
 	e := inMemory(t)
 	e.plan.delta = 40 * 16 * writeOverhead // a flush every few commits
 	// Room for a few values: they come and go.
-	e.cache.init(16 * 3 * (entryOverhead + 32))
+	e.cache.init(16 * 3 * (hashEntryBytes + 24))
 	key := func(i uint64) []byte { return fmt.Appendf(nil, "key%d", i) }
 	const keys, commits = 16, 600
 	write := func(n uint64) {
@@ -141,9 +142,10 @@ func TestCacheIsBounded(t *testing.T) {
 	var bytes, counted int64
 	for i := range e.cache.shards {
 		s := &e.cache.shards[i]
-		bytes += s.bytes
-		for key, value := range s.values {
-			counted += entrySize(len(key), len(value))
+		bytes += s.bytesLocked()
+		counted += int64(len(s.byHash)) * hashEntryBytes
+		for _, chunk := range s.chunks {
+			counted += int64(cap(chunk.entries))
 		}
 	}
 	if bytes != counted || bytes > limit || bytes < limit/2 {
@@ -180,11 +182,72 @@ func TestFindSaysHowDeep(t *testing.T) {
 func TestCacheDoesNotRetainCommits(t *testing.T) {
 	var c cache
 	c.init(1 << 20)
-	c.fill([]byte("key"), nil, 0)
+	c.fill([]byte("key"), nil, c.freezes.Load())
 	w := write{key: strings.Repeat("key", 1000)[:3], value: []byte("value")}
 	c.replace(&w)
-	keys := slices.Collect(maps.Keys(c.shard([]byte("key")).values))
-	if len(keys) != 1 || unsafe.StringData(keys[0]) == unsafe.StringData(w.key) {
-		t.Errorf("the cache has the keys %q, want one in memory of its own", keys)
+	shard, hash := c.shard("key")
+	if _, entry := shard.entryLocked(hash); string(entry.key()) != "key" || &entry.key()[0] == unsafe.StringData(w.key) || &entry.value()[0] == &w.value[0] {
+		t.Errorf("the cache has the entry %q, want one in memory of its own", entry)
+	}
+}
+
+// The cache may forget anything, but must not return a wrong value, change one that it has returned, or exceed its limit.
+func TestCacheAgainstAMap(t *testing.T) {
+	for _, limit := range []int64{0, 1 << 10, 100 << 10, 20 << 20} {
+		var c cache
+		c.init(limit)
+		chance := rand.New(rand.NewPCG(uint64(limit), 0))
+		stored := map[string][]byte{}
+		var returned, copies [][]byte
+		for n := range 30_000 {
+			key := fmt.Sprint(chance.IntN(3000))
+			switch value, ok := c.find([]byte(key)); {
+			case !ok:
+				c.fill([]byte(key), stored[key], c.freezes.Load())
+			case !bytes.Equal(value, stored[key]) || (value == nil) != (stored[key] == nil):
+				t.Fatalf("key %s has %d bytes, want %d", key, len(value), len(stored[key]))
+			case n%100 == 0:
+				returned, copies = append(returned, value), append(copies, bytes.Clone(value))
+			}
+			w := write{key: key, deleted: chance.IntN(8) == 0}
+			if stored[key] = nil; !w.deleted {
+				size := []int{0, 10, 1000, maxCached, maxCached + 1}[chance.IntN(5)]
+				w.value = bytes.Repeat([]byte{byte(n)}, size)
+				stored[key] = w.value
+			}
+			if c.replace(&w); n%10_000 == 9999 {
+				limit /= 2
+				c.resize(limit)
+			}
+			if s, _ := c.shard(key); s.bytesLocked() > limit/int64(len(c.shards)) {
+				t.Fatalf("a shard of a cache of %d bytes has %d", limit, s.bytesLocked())
+			}
+		}
+		if !slices.EqualFunc(returned, copies, bytes.Equal) {
+			t.Error("a value has changed after it was returned")
+		}
+	}
+}
+
+func TestUpdatesDoNotEvictFromACacheWithRoom(t *testing.T) {
+	const limit, size = 16 << 20, 1000
+	const keys = limit / 2 / size
+	var c cache
+	c.init(limit)
+	value, chance := make([]byte, size), rand.New(rand.NewPCG(1, 2))
+	for i := range keys {
+		c.fill(fmt.Append(nil, i), value, c.freezes.Load())
+	}
+	for range 20 * keys {
+		c.replace(&write{key: fmt.Sprint(chance.IntN(keys / 4)), value: value})
+	}
+	missing := 0
+	for i := range keys {
+		if _, ok := c.find(fmt.Append(nil, i)); !ok {
+			missing++
+		}
+	}
+	if missing > keys/10 {
+		t.Errorf("%d of %d keys were evicted from a cache that they half fill", missing, keys)
 	}
 }

@@ -53,7 +53,8 @@ func (e *Engine) runCleanup() {
 
 func (e *Engine) cleanUpIfDue() error {
 	e.mu.RLock()
-	flushCost := cleanupCost + flushedKeyCost*int64(len(e.mu.active.byKey)) + e.mu.active.bytes/bytesPerSkip
+	active := e.deltas.Load().active
+	flushCost := cleanupCost + flushedKeyCost*int64(active.written) + active.bytes/bytesPerSkip
 	e.mu.RUnlock()
 	ranges, unflushed := e.skips.counts(e.cache.freezes.Load())
 	due := e.dueRanges(ranges, flushCost)
@@ -77,9 +78,7 @@ func (e *Engine) dueRanges(ranges []skippedRange, flushCost int64) (due []lsm.Ke
 	if e.tree == nil { // Badger cannot compact a range
 		return nil
 	}
-	e.views.Lock()
-	oldestView := e.oldestViewLocked()
-	e.views.Unlock()
+	oldestView := e.views.oldest()
 	var excess int64
 	for _, r := range ranges {
 		if cost := mergeCost(e.tree.RangeInput(r.keys)); r.skips > cost && r.hiddenAt <= oldestView {

@@ -293,7 +293,7 @@ func TestHoleBetweenMemtables(t *testing.T) {
 			t.Fatal(err)
 		}
 		e.mu.Lock()
-		for e.mu.frozen != nil { // or the flush could fill and remove the newer log while it is copied
+		for e.deltas.Load().frozen != nil { // or the flush could fill and remove the newer log while it is copied
 			e.room.Wait()
 		}
 		e.mu.Unlock()

@@ -58,8 +58,8 @@ func (f *fraction) set(x, lo, hi int64) {
 // updateDeltaDebtLocked is called while a delta is frozen. A flush is paced until the active delta is
 // half full, so only the last quarter counts.
 func (e *Engine) updateDeltaDebtLocked() {
-	if from := e.plan.delta * 3 / 4; e.mu.active.bytes > from {
-		e.debt.delta.set(e.mu.active.bytes, from, e.plan.delta)
+	if bytes, from := e.deltas.Load().active.bytes, e.plan.delta*3/4; bytes > from {
+		e.debt.delta.set(bytes, from, e.plan.delta)
 	}
 }
 

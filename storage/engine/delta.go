@@ -1,66 +1,56 @@
 package engine
 
 import (
-	"strings"
+	"encoding/binary"
+	"iter"
 	"sync/atomic"
-
-	"github.com/tidwall/btree"
 )
 
-// delta is what was committed since the state in Badger: the newest write of
-// each key, which hides what Badger has of it. Once frozen, nothing changes it.
+// delta is what was committed since the state in Badger. The newest write of a key hides what Badger has of it.
 //
-// It is kept twice over: byKey finds one key in a fraction of the time that a
-// tree takes, and order, whose copies are made by sharing, lets a View walk over
-// the keys that there were. Both hold the same slots.
+// A commit has two steps. Staging copies its writes and adds its keys, beside other commits and without any
+// visible effect. Publishing, under the engine's lock, numbers the commit and links each write to its key.
+// Readers take no part in that lock: they pass over the writes of commits that are later than theirs.
+//
+// Keys and writes are in arenas, so a delta has only a few pointers for the garbage collector to follow.
 type delta struct {
-	byKey map[string]*slot
-	order slotTree
-	// commits counts what was applied, and viewed is how many there were when
-	// the last View was opened.
-	commits, viewed uint64
-	// bytes is the memory of all writes, replaced ones included: what one
-	// commit brought lies together and goes together.
-	bytes int64
+	keys   keySet
+	writes arena
+	// commits counts the published commits.
+	commits atomic.Uint64
+	// written counts the keys with a published write, and bytes is the memory as of the last commit.
+	// Both change only under the engine's lock, and not once the delta is frozen.
+	written int
+	bytes   int64
 }
 
-// slotTree and slotIterator keep btree's generic types out of Engine, or every importer would compile
-// them again: see "Build time" in CONTRIBUTING.md.
-type slotTree interface {
-	Len() int
-	Get(*slot) (*slot, bool)
-	Set(*slot) (*slot, bool)
-	Scan(func(*slot) bool)
+// deltas is the engine's current deltas. It is replaced as a whole.
+type deltas struct {
+	active *delta
+	frozen *delta // nil while nothing is to be flushed
 }
 
-type slotIterator interface {
-	Seek(*slot) bool
-	Last() bool
-	Next() bool
-	Prev() bool
-	Item() *slot
-}
+// writeRecord is a write in a delta. It does not change once it is published.
+//
+//	commit u64 | address of the key's previous write | size u32 | kind u8 | value
+//
+// size is the length of the value, or for opRemove that of the deleted value.
+type writeRecord []byte
 
-func asBTree(t slotTree) *btree.BTreeG[*slot] { return t.(*btree.BTreeG[*slot]) }
+const (
+	previousOffset, sizeOffset, kindOffset, valueOffset = 8, 16, 20, 21
+)
 
-// slot is the place of a key. It stays where it is when the key is written
-// again: the way through a tree is by some fifteen comparisons that each miss
-// the processor's caches, and most writes are of keys that are there.
-type slot struct {
-	key string
-	// newest is replaced under the delta's lock, and read by views without.
-	newest atomic.Pointer[write]
-}
+func (r writeRecord) commit() uint64    { return binary.LittleEndian.Uint64(r) }
+func (r writeRecord) previous() address { return binary.LittleEndian.Uint64(r[previousOffset:]) }
+func (r writeRecord) size() int         { return int(binary.LittleEndian.Uint32(r[sizeOffset:])) }
+func (r writeRecord) kind() opKind      { return opKind(r[kindOffset]) }
 
-// write is a key's new value, or its deletion. Nothing of it ever changes.
+// write is a key's new value, or its deletion. If it comes from a delta, it shares the memory of other writes.
 type write struct {
 	key     string
 	value   []byte
 	deleted bool
-	// commit is the number of the commit that brought it.
-	commit uint64
-	// older is the newest write before this one that a View may see.
-	older *write
 }
 
 // result is what the write left, which is not nil, or ErrNotFound.
@@ -71,117 +61,114 @@ func (w *write) result() ([]byte, error) {
 	return w.value, nil
 }
 
-// writeOverhead is about what a write takes beside its key and value: itself,
-// its slot, and its place in the map and in the tree, both partly empty.
-const writeOverhead = 64 + 24 + 48 + 24
-
-// newDelta returns a delta whose map need not grow until it has so many keys.
+// newDelta returns a delta whose maps need not grow until it has so many keys.
 func newDelta(keys int) *delta {
-	return &delta{
-		byKey: make(map[string]*slot, keys),
-		order: btree.NewBTreeGOptions(func(a, b *slot) bool { return a.key < b.key },
-			btree.Options{NoLocks: true}),
-	}
+	d := new(delta)
+	d.keys.init(keys)
+	return d
 }
 
-// copyWrites returns what batches hold, in memory of its own, and how much that
-// takes. It is a few large pieces instead of three for each write: cheaper to
-// make and less for the garbage collector to follow.
-func copyWrites(batches []*Batch) (writes []write, bytes int64) {
-	var n, size, keySize int
-	for _, b := range batches {
-		n += len(b.ops)
-		size += len(b.buf)
-		for _, op := range b.ops {
-			keySize += op.split - op.start
-		}
-	}
-	if n == 0 {
-		return nil, 0
-	}
-	var keys strings.Builder
-	keys.Grow(keySize)
+type stagedWrite struct {
+	slot   slot
+	record writeRecord
+	at     address
+}
+
+// stage copies the writes of batches into the delta, and appends them to dst.
+func (d *delta) stage(dst []stagedWrite, batches []*Batch) []stagedWrite {
 	for _, b := range batches {
 		for _, op := range b.ops {
-			keys.Write(b.key(op))
+			at, r := d.writes.allocate(valueOffset + len(b.value(op)))
+			size := copy(r[valueOffset:], b.value(op))
+			if op.kind == opRemove {
+				size = int(op.removed)
+			}
+			binary.LittleEndian.PutUint32(r[sizeOffset:], uint32(size))
+			r[kindOffset] = byte(op.kind)
+			dst = append(dst, stagedWrite{d.keys.add(b.key(op)), r, at})
 		}
 	}
-	rest := keys.String()
-	values := make([]byte, 0, size-keySize) // not nil, so that an empty value is not nil either
-	writes = make([]write, 0, n)
-	for _, b := range batches {
-		for _, op := range b.ops {
-			start := len(values)
-			values = append(values, b.value(op)...)
-			writes = append(writes, write{
-				key: rest[:op.split-op.start], value: values[start:len(values):len(values)], deleted: op.deleted,
-			})
-			rest = rest[op.split-op.start:]
+	return dst
+}
+
+// publish makes writes that were staged in this delta visible, all at once. It needs the engine's lock.
+func (d *delta) publish(writes []stagedWrite) {
+	commit := d.commits.Load() + 1
+	for _, w := range writes {
+		previous := w.slot.newest().Load()
+		if previous == 0 {
+			d.written++
 		}
+		binary.LittleEndian.PutUint64(w.record, commit)
+		binary.LittleEndian.PutUint64(w.record[previousOffset:], previous)
+		w.slot.newest().Store(w.at)
 	}
-	// Go rounds what it gives out up, by an eighth at most.
-	return writes, int64(size + size/8 + n*writeOverhead)
+	d.commits.Store(commit)
+	d.bytes = d.keys.arena.size() + d.writes.size() + int64(d.written)*hashEntryBytes
 }
 
-// apply takes in a commit of so many bytes. It keeps what it replaces only where
-// a View may need it.
-func (d *delta) apply(writes []write, bytes int64) {
-	d.commits++
-	for i := range writes {
-		w := &writes[i]
-		w.commit = d.commits
-		s := d.byKey[w.key]
-		if s == nil {
-			s = &slot{key: w.key}
-			d.byKey[w.key] = s
-			d.order.Set(s)
-		} else if old := s.newest.Load(); old.commit <= d.viewed {
-			w.older = old
-		} else {
-			w.older = old.older // no View was opened since old came
-		}
-		s.newest.Store(w)
+// first returns the oldest write of a slot that has one.
+func (d *delta) first(s slot) writeRecord {
+	r := writeRecord(d.writes.at(s.newest().Load()))
+	for r.previous() != 0 {
+		r = d.writes.at(r.previous())
 	}
-	d.bytes += bytes
+	return r
 }
 
-// find returns the newest write of key, nil if there is none.
-func (d *delta) find(key []byte) *write {
-	if d == nil {
-		return nil
-	}
-	if s := d.byKey[string(key)]; s != nil {
-		return s.newest.Load()
-	}
-	return nil
-}
-
-// layer is a delta as it was after some commits.
+// layer is a delta as it was after some commits. The zero layer is empty.
 type layer struct {
-	order   slotTree
+	delta   *delta
 	commits uint64
 }
 
-// layer returns the delta as it is now, nil if it is empty. Its owner must keep
-// others from it meanwhile, readers too, unless it is frozen.
-func (d *delta) layer(frozen bool) *layer {
-	switch {
-	case d == nil || d.order.Len() == 0:
-		return nil
-	case frozen:
-		return &layer{order: d.order, commits: d.commits}
-	default:
-		d.viewed = d.commits
-		return &layer{order: asBTree(d.order).Copy(), commits: d.commits}
+// layer returns the delta, which may be nil, as it is now.
+func (d *delta) layer() layer {
+	if d == nil {
+		return layer{}
 	}
+	return layer{d, d.commits.Load()}
 }
 
-// at returns the newest write of a slot of the layer that the layer knows of.
-// There is one, or the slot would not be in it.
-func (l *layer) at(s *slot) *write {
-	w := s.newest.Load()
-	for w.commit > l.commits {
-		w = w.older
+// find returns the layer's newest write of a key.
+func (l layer) find(key []byte) (w write, ok bool) {
+	if l.commits == 0 {
+		return w, false
 	}
-	return w
+	if s := l.delta.keys.find(key); s != nil {
+		return l.at(s)
+	}
+	return w, false
+}
+
+// at returns the layer's newest write of a slot. There is none if a later commit has added the slot.
+func (l layer) at(s slot) (w write, ok bool) {
+	r := writeRecord(l.delta.writes.at(s.newest().Load()))
+	for r != nil && r.commit() > l.commits {
+		r = l.delta.writes.at(r.previous())
+	}
+	if r == nil {
+		return w, false
+	}
+	if w = (write{key: asString(s.key()), deleted: r.kind().deletes()}); !w.deleted {
+		end := valueOffset + r.size()
+		w.value = r[valueOffset:end:end]
+	}
+	return w, true
+}
+
+// all returns the slots and their newest writes, in key order.
+func (l layer) all() iter.Seq2[slot, write] {
+	return l.from(l.delta.keys.after(l.delta.keys.slot(l.delta.keys.head)))
+}
+
+// from is all, beginning at a slot.
+func (l layer) from(start slot) iter.Seq2[slot, write] {
+	return func(yield func(slot, write) bool) {
+		for s := start; s != nil; s = l.delta.keys.after(s) {
+			if w, ok := l.at(s); ok && !yield(s, w) {
+				return
+			}
+		}
+	}
 }

@@ -24,8 +24,8 @@
 // each would be copied into a memtable and its log, into a table, and again by
 // compactions.
 //
-// A commit costs no more than that its writes are copied into the active delta.
-// When that is full, or a checkpoint is asked for, it is frozen and another
+// A commit only copies its writes into the active delta, and takes the engine's lock only to publish them.
+// When the delta is full, or a checkpoint is asked for, it is frozen and another
 // takes its place. The flusher, the only goroutine that writes to Badger, writes
 // the frozen delta in the order of its keys, as transactions or whole SSTables at
 // growing timestamps; then, in one step, visible moves to the last of them and the delta
@@ -110,16 +110,15 @@ type Engine struct {
 	debt          debt
 	pacing        pacing
 
-	mu struct {
+	// deltas is replaced under mu. Readers do not take that lock.
+	deltas atomic.Pointer[deltas]
+	mu     struct {
 		sync.RWMutex
-		active  *delta
-		frozen  *delta // nil while nothing is to be flushed
-		waiting int    // commits that wait for frozen to go
+		waiting int // commits that wait for the frozen delta to go
 	}
 	// room is where Commit waits for the frozen delta to go. Its lock is mu.
 	room *sync.Cond
-	// visible is the timestamp at which Badger is read. It moves under mu,
-	// together with the frozen delta that goes.
+	// visible is the timestamp at which Badger is read. A flush moves it before the frozen delta goes.
 	visible atomic.Uint64
 
 	// values is the value log, nil for a store in memory. The flusher's goroutine
@@ -137,14 +136,11 @@ type Engine struct {
 	readDelay  atomic.Int64
 	prefetches prefetches
 
-	// views is the timestamps of open views, and is locked before mu.
-	views struct {
-		sync.Mutex
-		open map[uint64]int
-	}
+	views openViews
 	// discarded is the timestamp up to which Badger may drop versions that a
 	// newer one, also up to it, has replaced.
-	discarded atomic.Uint64
+	discarded  atomic.Uint64
+	discarding sync.Mutex
 	// ingesting admits one ingestion at a time, which bounds their memory. ingestions counts the finished ones.
 	ingesting  chan struct{}
 	ingestions atomic.Uint64
@@ -191,9 +187,8 @@ func Open(opts Options) (*Engine, error) {
 	e.compactors.init()
 	e.skips.noted = make(chan struct{}, 1)
 	e.initStall()
-	e.mu.active = newDelta(0)
+	e.deltas.Store(&deltas{active: newDelta(0)})
 	e.room = sync.NewCond(&e.mu)
-	e.views.open = make(map[uint64]int)
 	e.cache.init(e.plan.cache)
 	e.prefetches.init(opts.MemoryBudget)
 	covered, report, err := e.prepare()
@@ -344,7 +339,8 @@ func (e *Engine) Commit(batches ...*Batch) error {
 	if err := e.failure(); err != nil {
 		return err
 	}
-	writes, bytes := copyWrites(batches)
+	target := e.deltas.Load().active
+	writes := target.stage(make([]stagedWrite, 0, 16), batches)
 	if len(writes) == 0 {
 		return nil
 	}
@@ -353,10 +349,14 @@ func (e *Engine) Commit(batches ...*Batch) error {
 	if err := e.makeRoomLocked(); err != nil {
 		return err
 	}
-	e.mu.active.apply(writes, bytes)
-	if e.mu.frozen != nil {
+	d := e.deltas.Load()
+	if d.active != target { // it was frozen meanwhile
+		writes = d.active.stage(writes[:0], batches)
+	}
+	d.active.publish(writes)
+	if d.frozen != nil {
 		e.updateDeltaDebtLocked()
-	} else if e.mu.active.bytes >= e.plan.delta {
+	} else if d.active.bytes >= e.plan.delta {
 		e.freezeFullLocked()
 	}
 	return nil
@@ -366,11 +366,11 @@ func (e *Engine) Commit(batches ...*Batch) error {
 // to wait for a flush. Commits of any size then fit: one alone may exceed the
 // limit.
 func (e *Engine) makeRoomLocked() error {
-	for e.mu.active.bytes >= e.plan.delta {
+	for e.deltas.Load().active.bytes >= e.plan.delta {
 		if err := e.failure(); err != nil {
 			return err
 		}
-		if e.mu.frozen == nil {
+		if e.deltas.Load().frozen == nil {
 			e.freezeFullLocked()
 			return nil
 		}
@@ -384,7 +384,8 @@ func (e *Engine) makeRoomLocked() error {
 }
 
 // Get returns the value that the newest commit left at key, or ErrNotFound. The
-// value must not be changed: others may be given the same.
+// value must not be changed: others may be given the same. It may keep 64 KiB of other
+// values in memory, so a caller that retains it must copy it.
 func (e *Engine) Get(key []byte) ([]byte, error) {
 	value, _, err := e.Find(key)
 	return value, err
@@ -422,16 +423,16 @@ func (e *Engine) Find(key []byte) (value []byte, deep bool, err error) {
 // ErrNotFound if it was deleted, or else what the cache must be told if the value
 // is then read from Badger.
 func (e *Engine) findInDeltas(key []byte) (value []byte, freezes uint64, err error) {
-	e.mu.RLock()
-	defer e.mu.RUnlock()
-	w := e.mu.active.find(key)
-	if w == nil {
-		w = e.mu.frozen.find(key)
+	freezes = e.cache.freezes.Load() // first, so that it is outdated once the active delta below is flushed
+	d := e.deltas.Load()
+	w, ok := d.active.layer().find(key)
+	if !ok {
+		w, ok = d.frozen.layer().find(key)
 	}
-	if w != nil {
+	if ok {
 		value, err = w.result()
 	}
-	return value, e.cache.freezes.Load(), err
+	return value, freezes, err
 }
 
 // read returns a copy of the value that Badger has of key, which is not nil.
@@ -540,13 +541,11 @@ func (e *Engine) failure() error {
 }
 
 // moveDiscard lets Badger drop versions up to ts that newer ones have replaced,
-// as far as no open view needs them.
+// as far as no open view needs them. ts must be visible already.
 func (e *Engine) moveDiscard(ts uint64) {
-	e.views.Lock()
-	defer e.views.Unlock()
-	for view := range e.views.open {
-		ts = min(ts, view)
-	}
+	e.discarding.Lock()
+	defer e.discarding.Unlock()
+	ts = min(ts, e.views.oldest())
 	if ts > e.discarded.Load() {
 		e.discarded.Store(ts)
 	}

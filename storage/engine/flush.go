@@ -126,10 +126,11 @@ func (e *Engine) failIfStopping(err error) {
 // freezeLocked makes the active delta the frozen one, of which there must be
 // none.
 func (e *Engine) freezeLocked() {
-	if e.mu.frozen != nil {
+	d := e.deltas.Load()
+	if d.frozen != nil {
 		panic("engine: a delta that was not flushed would be lost")
 	}
-	e.mu.frozen, e.mu.active = e.mu.active, newDelta(len(e.mu.active.byKey))
+	e.deltas.Store(&deltas{active: newDelta(d.active.written), frozen: d.active})
 	e.cache.freezes.Add(1)
 }
 
@@ -146,7 +147,7 @@ func (e *Engine) flushAll() error {
 	}
 	e.mu.Lock()
 	// A commit may have frozen the active delta since. Then all is in there.
-	if e.mu.frozen == nil && len(e.mu.active.byKey) > 0 {
+	if d := e.deltas.Load(); d.frozen == nil && d.active.written > 0 {
 		e.freezeLocked()
 	}
 	e.mu.Unlock()
@@ -154,11 +155,11 @@ func (e *Engine) flushAll() error {
 }
 
 // flush writes the frozen delta to Badger, if there is one. No reader sees any
-// of that before all is there: then, in one step, the timestamp moves at which
-// they read Badger, and the delta goes.
+// of that before all is there: then the timestamp moves at which they read Badger,
+// and the delta goes.
 func (e *Engine) flush() error {
-	e.mu.RLock()
-	frozen := e.mu.frozen
+	e.mu.RLock() // so that the cache knows of the freeze
+	frozen := e.deltas.Load().frozen
 	e.mu.RUnlock()
 	if frozen == nil {
 		return nil
@@ -173,7 +174,7 @@ func (e *Engine) flush() error {
 	}
 	e.mu.Lock()
 	e.visible.Store(e.next - 1)
-	e.mu.frozen = nil
+	e.deltas.Store(&deltas{active: e.deltas.Load().active})
 	e.debt.delta.clear()
 	e.mu.Unlock()
 	e.room.Broadcast()
@@ -204,30 +205,31 @@ func (e *Engine) writeOut(d *delta) (err error) {
 		}
 	}
 	work, deleted := 0, deletions{engine: e, delta: d}
-	d.order.Scan(func(s *slot) bool {
-		w, needed := s.newest.Load(), true
-		e.cache.replace(w)
+	for s, w := range d.layer().all() {
+		needed := true
+		e.cache.replace(&w)
 		if len(w.value) >= e.opts.large {
 			background.begin(e)
 		}
 		if w.deleted {
 			needed, err = deleted.note(s)
-			work += lookupCost
+			work += deleted.cost(s)
 		}
 		if needed && err == nil {
-			err = out.write(w)
+			err = out.write(&w)
+		}
+		if err != nil {
+			return err
 		}
 		if work += len(w.key) + len(w.value) + writeOverhead; work >= writerBytes {
 			work = 0
 			e.pause()
 		}
-		return err == nil
-	})
-	if err == nil && out.table != nil {
-		err = e.reclaimer.save(&out) // so that the next checkpoint needs no commit of its own
 	}
-	if err != nil {
-		return err
+	if out.table != nil {
+		if err := e.reclaimer.save(&out); err != nil { // so that the next checkpoint needs no commit of its own
+			return err
+		}
 	}
 	background.begin(e)
 	return out.commit()
@@ -243,16 +245,16 @@ func (e *Engine) tableBytes(d *delta) int {
 		return 0
 	}
 	size, deletions, memtable := 0, 0, int(e.plan.badger.MemTableSize)
-	d.order.Scan(func(s *slot) bool {
-		if w := s.newest.Load(); len(w.value) >= e.opts.large {
+	for s, w := range d.layer().all() {
+		switch {
+		case len(w.value) >= e.opts.large:
 			size += len(w.key) + pointerSize + tableOverhead
-		} else if w.deleted { // most are of keys that Badger never had, and are not written
-			deletions += len(w.key) + tableOverhead
-		} else {
+		case !w.deleted:
 			size += len(w.key) + len(w.value) + tableOverhead
+		case d.first(s).kind() != opInsert:
+			deletions += len(w.key) + tableOverhead
 		}
-		return true
-	})
+	}
 	afterLarge := e.flusher.large
 	if e.flusher.large = size >= cmp.Or(e.opts.largeDelta, memtable/4); !e.flusher.large && !afterLarge {
 		return 0
@@ -297,7 +299,7 @@ func (e *Engine) addToLevel0(add func() error) error {
 // flusher does.
 func (e *Engine) pause() {
 	e.mu.RLock()
-	urgent := e.mu.active.bytes > e.plan.delta/2
+	urgent := e.deltas.Load().active.bytes > e.plan.delta/2
 	e.mu.RUnlock()
 	if !urgent {
 		e.opts.Pause()

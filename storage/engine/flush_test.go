@@ -99,9 +99,11 @@ func TestCommitsWaitForTheFlush(t *testing.T) {
 			})
 		}
 		synctest.Wait()
-		_, one := copyWrites([]*Batch{batchOf("0/00", strings.Repeat("x", size))})
-		if most := 2 * (e.plan.delta + one); e.mu.active.bytes+e.mu.frozen.bytes > most {
-			t.Errorf("%d and %d bytes are in memory, at most %d may be", e.mu.active.bytes, e.mu.frozen.bytes, most)
+		single := newDelta(0)
+		single.publish(single.stage(nil, []*Batch{batchOf("0/00", strings.Repeat("x", size))}))
+		// The commits of the other writers may have been copied already.
+		if most := 2 * (e.plan.delta + writers*single.bytes); e.deltas.Load().active.bytes+e.deltas.Load().frozen.bytes > most {
+			t.Errorf("%d and %d bytes are in memory, at most %d may be", e.deltas.Load().active.bytes, e.deltas.Load().frozen.bytes, most)
 		}
 		if n := done.Load(); n < 18 || n >= writers*commits {
 			t.Errorf("%d commits went through", n)
@@ -154,9 +156,9 @@ func TestDeltaCountsItsMemory(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if took := heap() - before; took > e.mu.active.bytes*110/100 || took < e.mu.active.bytes/2 {
+			if took := heap() - before; took > e.deltas.Load().active.bytes*110/100 || took < e.deltas.Load().active.bytes/2 {
 				t.Errorf("values of %d bytes, %d a commit: %d bytes are counted, %d are taken",
-					size, perBatch, e.mu.active.bytes, took)
+					size, perBatch, e.deltas.Load().active.bytes, took)
 			}
 		}
 	}
@@ -189,13 +191,14 @@ func TestCrashBetweenTransactionsOfAFlush(t *testing.T) {
 	// What the flusher does, as far as it comes.
 	out := writer{engine: e}
 	begun, writes := e.next, 0
-	e.mu.active.order.Scan(func(s *slot) bool {
-		if err := out.write(s.newest.Load()); err != nil {
+	for _, w := range e.deltas.Load().active.layer().all() {
+		if err := out.write(&w); err != nil {
 			t.Fatal(err)
 		}
-		writes++
-		return writes < 70
-	})
+		if writes++; writes == 70 {
+			break
+		}
+	}
 	if e.next < begun+2 {
 		t.Fatalf("%d transactions prove nothing", e.next-begun)
 	}

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"math"
 
-	"github.com/tidwall/btree"
-
 	"github.com/roundtabledb/roundtable/storage/engine/internal/lsm"
 )
 
@@ -40,10 +38,10 @@ func (v *View) IteratePage(lo, hi []byte, reverse bool, maxSkipped int) *Iterato
 		return &Iterator{}
 	}
 	i := &Iterator{engine: v.engine, ts: v.ts, lo: lo, hi: hi, reverse: reverse, maxSkipped: maxSkipped}
-	for _, l := range v.layers {
-		c := newCursor(l)
-		if c.seek(i); c.at != nil {
-			i.cursors = append(i.cursors, c)
+	for n, l := range v.layers {
+		if c := &i.cursors[n]; l.commits > 0 {
+			c.layer = l
+			c.seek(i)
 		}
 	}
 	i.base = v.engine.scan(lsm.Scan{Lo: lo, Hi: hi, Timestamp: v.ts, Reverse: reverse})
@@ -66,7 +64,7 @@ func (e *Engine) scan(s lsm.Scan) lsm.Iterator {
 //	for it.Next() { … it.Key() … }
 //	return it.Err()
 //
-// It merges the flushed versions with a cursor in each layer that has anything in the range.
+// It merges the flushed versions with a cursor in each layer.
 type Iterator struct {
 	engine  *Engine
 	ts      uint64
@@ -84,7 +82,7 @@ type Iterator struct {
 	stored  lsm.Entry
 	inBase  bool
 	started bool
-	cursors []*cursor // the newest layer first
+	cursors [2]cursor // the newest layer first
 	// current is the write that the iterator stands at, nil if it stands where
 	// base does.
 	current *write
@@ -124,13 +122,13 @@ func (i *Iterator) step() bool {
 		i.leave()
 	}
 	i.current = nil
-	for _, c := range i.cursors {
-		switch {
-		case c.at == nil:
+	for n := range i.cursors {
+		switch c := &i.cursors[n]; {
+		case !c.valid:
 		case i.current == nil,
 			i.reverse && c.at.key > i.current.key,
 			!i.reverse && c.at.key < i.current.key:
-			i.current = c.at
+			i.current = &c.at
 		}
 	}
 	if i.current != nil && i.inBase {
@@ -149,11 +147,12 @@ func (i *Iterator) leave() {
 		i.nextBase()
 		return
 	}
-	if i.inBase && string(i.stored.Key) == i.current.key {
+	key := i.current.key // a cursor overwrites current when it moves
+	if i.inBase && string(i.stored.Key) == key {
 		i.nextBase()
 	}
-	for _, c := range i.cursors {
-		if c.at != nil && c.at.key == i.current.key {
+	for n := range i.cursors {
+		if c := &i.cursors[n]; c.valid && c.at.key == key {
 			c.next(i)
 		}
 	}
@@ -239,55 +238,5 @@ func (i *Iterator) Close() {
 		i.endRun()
 		i.base.Close()
 		i.base = nil
-	}
-}
-
-// cursor walks over the part of a layer that is in an iterator's range.
-type cursor struct {
-	layer *layer
-	iter  slotIterator
-	at    *write // nil after the last
-}
-
-func newCursor(l *layer) *cursor {
-	var c struct { // one allocation
-		cursor cursor
-		iter   btree.IterG[*slot]
-	}
-	c.iter.Init(asBTree(l.order), false)
-	c.cursor = cursor{layer: l, iter: &c.iter}
-	return &c.cursor
-}
-
-// seek finds the first write.
-func (c *cursor) seek(i *Iterator) {
-	if !i.reverse {
-		c.settle(c.iter.Seek(&slot{key: string(i.lo)}), i)
-		return
-	}
-	if c.iter.Seek(&slot{key: string(i.hi)}) {
-		c.settle(c.iter.Prev(), i)
-	} else {
-		c.settle(c.iter.Last(), i)
-	}
-}
-
-func (c *cursor) next(i *Iterator) {
-	if i.reverse {
-		c.settle(c.iter.Prev(), i)
-	} else {
-		c.settle(c.iter.Next(), i)
-	}
-}
-
-// settle sets at if the tree's iterator stands at a key of the range.
-func (c *cursor) settle(found bool, i *Iterator) {
-	c.at = nil
-	if !found {
-		return
-	}
-	s := c.iter.Item()
-	if i.reverse && s.key >= string(i.lo) || !i.reverse && s.key < string(i.hi) {
-		c.at = c.layer.at(s)
 	}
 }

@@ -44,7 +44,7 @@ func (e *Engine) Load(b *Batch) error {
 		switch {
 		case i > 0 && bytes.Compare(b.key(b.ops[i-1]), b.key(op)) >= 0:
 			return e.commitInParts(b, b.ops)
-		case op.deleted || len(b.value(op)) >= e.opts.large:
+		case op.kind.deletes() || len(b.value(op)) >= e.opts.large:
 			rest = append(rest, op)
 		default:
 			small, size = append(small, op), size+op.end-op.start
@@ -111,7 +111,11 @@ func (e *Engine) ingest(b *Batch) error {
 	for _, op := range b.ops {
 		w := write{key: string(b.key(op)), value: b.value(op)}
 		e.cache.replace(&w)
-		table.Set(w.key, w.value, 0)
+		if table.Set(w.key, w.value, 0); table.SpillDue() {
+			if err := e.tree.Spill(table, func() {}); err != nil {
+				return err
+			}
+		}
 	}
 	defer e.ingestions.Add(1)
 	return e.tree.Ingest(table, lsm.KeyRange{First: first, Last: last})

@@ -119,14 +119,24 @@ func (m *model) commit(t *rapid.T) {
 		batches[i] = new(Batch)
 		for range rapid.IntRange(0, 6).Draw(t, "writes") {
 			key := drawKey(t, "key")
+			_, exists := m.now[key]
+			hint := rapid.Bool().Draw(t, "hint")
 			if rapid.IntRange(0, 2).Draw(t, "delete") == 0 {
-				batches[i].Delete([]byte(key))
+				if hint { // which may be wrong
+					batches[i].Remove([]byte(key), len(m.now[key]))
+				} else {
+					batches[i].Delete([]byte(key))
+				}
 				delete(m.now, key)
 				continue
 			}
 			size := rapid.OneOf(rapid.IntRange(0, 20), rapid.IntRange(0, 40<<10)).Draw(t, "size")
 			value := bytes.Repeat([]byte{byte(rapid.IntRange('a', 'z').Draw(t, "fill"))}, size)
-			batches[i].Put([]byte(key), value)
+			if hint && !exists {
+				batches[i].Insert([]byte(key), value)
+			} else {
+				batches[i].Put([]byte(key), value)
+			}
 			m.now[key] = string(value)
 		}
 	}

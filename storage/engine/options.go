@@ -197,8 +197,8 @@ type plan struct {
 }
 
 // plan scales the store to the budget. An eighth of it goes to each of the two
-// deltas, a quarter to the cache of values, and another to the memtable and the SSTable that a
-// flush builds. The rest is for compactions and the sparse indexes of the SSTables.
+// deltas, a quarter to the cache of values, and a sixteenth to the memtable. The rest is for
+// flushes, compactions and the sparse indexes of the SSTables.
 //
 // SSTables are not compressed, so the page cache is their only cache.
 func (o *Options) plan() plan {

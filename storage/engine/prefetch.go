@@ -37,7 +37,7 @@ func (e *Engine) Prefetch(key []byte) {
 
 // Prefetch is Engine.Prefetch for the view's Get.
 func (v *View) Prefetch(key []byte) {
-	if !v.closed && v.findInLayers(key) == nil {
+	if _, found := v.findInLayers(key); !found && !v.closed {
 		v.engine.prefetch(v.ts, key)
 	}
 }

@@ -97,21 +97,10 @@ func (r *reclaimer) update(urgent, pinned bool) {
 
 // viewPersists is called at each checkpoint, and reports whether a View seems to be open since the last one.
 func (e *Engine) viewPersists() bool {
-	e.views.Lock()
-	defer e.views.Unlock()
 	r := &e.reclaimer
-	persists := e.views.open[r.oldestView] > 0
-	r.oldestView = e.oldestViewLocked()
-	return persists
-}
-
-// oldestViewLocked returns the timestamp of the oldest View, or the greatest one if none is open.
-func (e *Engine) oldestViewLocked() uint64 {
-	oldest := uint64(math.MaxUint64)
-	for ts := range e.views.open {
-		oldest = min(oldest, ts)
-	}
-	return oldest
+	last := r.oldestView
+	r.oldestView = e.views.oldest()
+	return r.oldestView == last && last != math.MaxUint64
 }
 
 // idle reports whether the store has been quiet for long enough to rewrite mostly live data.

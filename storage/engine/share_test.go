@@ -23,7 +23,7 @@ func TestShareShrinksAndRestores(t *testing.T) {
 		}
 		used, limit := 2*e.plan.delta, int64(c.fraction*float64(e.Needs().Elastic))
 		for i := range e.cache.shards {
-			used += e.cache.shards[i].bytes
+			used += e.cache.shards[i].bytesLocked()
 		}
 		if _, room, _ := e.Space(); room != c.room || used > limit || used < limit*9/10 {
 			t.Errorf("%+v: the disk is %v, and %d of %d bytes are used", c, room, used, limit)

@@ -226,7 +226,7 @@ func (e *Engine) visitPointers(from, to []byte, progress lsm.Progress, visit fun
 func (e *Engine) visitSomePointers(from, to []byte, visit func(key []byte, p valuelog.Pointer) error) (next []byte, err error) {
 	view := e.View()
 	defer view.Close()
-	view.layers, view.discards = nil, nil
+	view.layers, view.discards = [2]layer{}, nil
 	it := view.Iterate(from, to, false)
 	defer it.Close()
 	for n := 0; it.Next(); n++ {

@@ -8,7 +8,8 @@ import "bytes"
 type View struct {
 	engine *Engine
 	// layers are of the deltas, the newest first. Each hides what is below.
-	layers   []*layer
+	layers   [2]layer
+	shard    *viewShard
 	ts       uint64
 	discards *discard
 	closed   bool
@@ -22,20 +23,20 @@ func (e *Engine) View() *View {
 	}
 	e.pacing.noteUse()
 	v := &View{engine: e, discards: e.discards.Load()}
-	// The lock makes reading visible and registering it one step: discarding,
-	// under the same lock, sees the view or is not beyond it.
-	e.views.Lock()
-	e.mu.Lock()
-	v.ts = e.visible.Load()
-	for _, l := range [...]*layer{e.mu.active.layer(false), e.mu.frozen.layer(true)} {
-		if l != nil {
-			v.layers = append(v.layers, l)
+	v.shard = e.views.add(v.takeSnapshot)
+	return v
+}
+
+// takeSnapshot sets the layers and the timestamp, which it returns.
+func (v *View) takeSnapshot() uint64 {
+	for e := v.engine; ; {
+		d := e.deltas.Load()
+		v.layers, v.ts = [...]layer{d.active.layer(), d.frozen.layer()}, e.visible.Load()
+		// Otherwise the timestamp may cover a flush of the active delta, with later commits.
+		if e.deltas.Load() == d {
+			return v.ts
 		}
 	}
-	e.mu.Unlock()
-	e.views.open[v.ts]++
-	e.views.Unlock()
-	return v
 }
 
 // Close ends the view. Its iterators must be closed before.
@@ -44,14 +45,9 @@ func (v *View) Close() {
 		return
 	}
 	v.closed = true
-	v.layers = nil
-	e := v.engine
-	e.views.Lock()
-	if e.views.open[v.ts]--; e.views.open[v.ts] == 0 {
-		delete(e.views.open, v.ts)
-	}
-	e.views.Unlock()
-	e.release()
+	v.layers = [2]layer{}
+	v.shard.remove(v.ts)
+	v.engine.release()
 }
 
 // Get returns a copy of the value at key, or ErrNotFound.
@@ -59,7 +55,7 @@ func (v *View) Get(key []byte) ([]byte, error) {
 	if v.closed {
 		return nil, ErrClosed
 	}
-	if w := v.findInLayers(key); w != nil {
+	if w, ok := v.findInLayers(key); ok {
 		value, err := w.result()
 		return bytes.Clone(value), err
 	}
@@ -70,12 +66,10 @@ func (v *View) Get(key []byte) ([]byte, error) {
 	return value, v.engine.observe(err)
 }
 
-// findInLayers returns the newest write of a key that is not in Badger yet, or nil.
-func (v *View) findInLayers(key []byte) *write {
-	for _, l := range v.layers {
-		if s, ok := l.order.Get(&slot{key: string(key)}); ok {
-			return l.at(s)
-		}
+// findInLayers returns the newest write of a key that is not in Badger yet.
+func (v *View) findInLayers(key []byte) (w write, ok bool) {
+	if w, ok = v.layers[0].find(key); !ok {
+		w, ok = v.layers[1].find(key)
 	}
-	return nil
+	return w, ok
 }

@@ -16,6 +16,8 @@ const (
 	writerBytes = 64 << 10
 	// tableOverhead is about what an SSTable needs per key, beside the key and its value.
 	tableOverhead = 20
+	// writeOverhead is the cost of flushing a write, beyond its key and value, in bytes.
+	writeOverhead = 160
 )
 
 // writer writes to Badger in commits of bounded size, each at the next timestamp. It belongs to the
@@ -54,6 +56,9 @@ func (o *writer) write(w *write) error {
 	}
 	if o.bytes >= cmp.Or(o.tableBytes, writerBytes) {
 		return o.commit()
+	}
+	if e := o.engine; o.table != nil && o.table.SpillDue() {
+		return e.timed(func() error { return e.tree.Spill(o.table, e.pause) })
 	}
 	return nil
 }

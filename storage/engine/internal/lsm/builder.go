@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync"
 
 	"github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/badger/v4/fb"
@@ -37,6 +38,8 @@ type TableBuilder struct {
 
 	index  indexBuilder
 	hashes []uint32
+	// pooled says that Close returns the builder's memory to builderPool.
+	pooled bool
 }
 
 // ErrKeyRegistry says that a new encryption key could not be stored. The store must be reopened.
@@ -55,9 +58,36 @@ func newBuilderWithKey(o *badger.Options, key *pb.DataKey, size int64) *TableBui
 	return &TableBuilder{opts: o, dataKey: key, cipher: newCipher(key.GetData()), buf: make([]byte, 0, size+size/16), index: newIndexBuilder()}
 }
 
+// builderMemory is the buffers of a TableBuilder that spills. They would be a quarter of all that a busy node allocates.
+type builderMemory struct {
+	buf    []byte
+	hashes []uint32
+	index  indexBuilder
+}
+
+var builderPool sync.Pool
+
+// maxPooledBytes leaves room for the index behind the last blocks.
+const maxPooledBytes = 4 * spillBytes
+
+// newSpillingBuilder begins an SSTable whose blocks go to its file as it grows. size is about that of the SSTable.
+func (t *Tree) newSpillingBuilder(size int64) (*TableBuilder, error) {
+	b, err := newBuilder(&t.badger, t.keys, 0)
+	if err != nil {
+		return nil, err
+	}
+	if m, ok := builderPool.Get().(*builderMemory); ok {
+		m.index.buffer.Reset()
+		b.buf, b.hashes, b.index = m.buf[:0], m.hashes[:0], indexBuilder{buffer: m.index.buffer, entries: m.index.entries[:0]}
+	}
+	b.buf, b.pooled = slices.Grow(b.buf, int(min(size, spillBytes)*9/8)), true
+	return b, nil
+}
+
 // NewTable begins an SSTable whose keys have one version, and take about size bytes with their values.
+// The caller must Spill it whenever that is due.
 func (t *Tree) NewTable(version uint64, size int) (*TableBuilder, error) {
-	b, err := newBuilder(&t.badger, t.keys, int64(size))
+	b, err := t.newSpillingBuilder(int64(size))
 	if err == nil {
 		b.version = version
 	}
@@ -145,12 +175,15 @@ func (b *TableBuilder) finish() []byte {
 	return b.buf
 }
 
-// Close removes the file of an unfinished SSTable.
+// Close removes the file of an unfinished SSTable. The result of finish is no longer valid.
 func (b *TableBuilder) Close() {
 	if b.file != nil {
 		b.file.abandon()
 	}
-	b.file, b.buf = nil, nil
+	if b.pooled && cap(b.buf) <= maxPooledBytes {
+		builderPool.Put(&builderMemory{b.buf, b.hashes, b.index})
+	}
+	b.file, b.buf, b.hashes, b.index.buffer, b.pooled = nil, nil, nil, nil, false
 }
 
 // appendIndex completes the file of an SSTable. key is nil without encryption.

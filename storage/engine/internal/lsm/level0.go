@@ -17,7 +17,7 @@ func (t *Tree) MemtableBytes() int64 {
 
 // FlushMemtable writes the memtable to level 0, and replaces it and its log with empty ones.
 func (t *Tree) FlushMemtable(pause func()) error {
-	b, err := newBuilder(&t.badger, t.keys, t.MemtableBytes())
+	b, err := t.newSpillingBuilder(t.MemtableBytes())
 	if err != nil {
 		return err
 	}
@@ -27,7 +27,11 @@ func (t *Tree) FlushMemtable(pause func()) error {
 	work := 0
 	for it.Rewind(); it.Valid(); it.Next() {
 		value := it.Value()
-		b.add(it.Key(), value)
+		if b.add(it.Key(), value); b.SpillDue() {
+			if err := t.Spill(b, pause); err != nil {
+				return err
+			}
+		}
 		if work += keyCost + len(value.Value); work >= sliceBytes {
 			pause()
 			work = 0

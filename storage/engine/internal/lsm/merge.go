@@ -15,7 +15,7 @@ import (
 // pauses. A key takes about as long as keyCost bytes.
 const paceBytes, sliceBytes, keyCost = 256 << 10, 96 << 10, 256
 
-// spillBytes is how much of its output a merge writes at a time, which bounds its memory.
+// spillBytes is how much of its output a flush or merge writes at a time, which bounds its memory.
 const spillBytes = 2 << 20
 
 // merge writes the output of a compaction, which the caller must commit. After an error there is none.
@@ -130,8 +130,6 @@ type output struct {
 	builder *TableBuilder
 	// end is the key before which the builder's SSTable must end, or nil.
 	end []byte
-	// buf is the memory of the previous builder.
-	buf []byte
 }
 
 func (o *output) beginKey(key []byte) (err error) {
@@ -143,14 +141,12 @@ func (o *output) beginKey(key []byte) (err error) {
 		return err
 	}
 	o.end = o.endFor(key)
-	if o.builder, err = newBuilder(&o.tree.badger, o.tree.keys, 0); err == nil {
-		o.builder.buf = slices.Grow(o.buf[:0], int(min(o.fileSize, spillBytes)*9/8))
-	}
+	o.builder, err = o.tree.newSpillingBuilder(o.fileSize)
 	return err
 }
 
 func (o *output) spill() error {
-	if o.builder.blockStart < spillBytes {
+	if !o.builder.SpillDue() {
 		return nil
 	}
 	done, err := o.reserve(spillBytes)
@@ -158,7 +154,7 @@ func (o *output) spill() error {
 		return err
 	}
 	defer done()
-	return o.tree.spill(o.builder, spillBytes, o.pause)
+	return o.tree.Spill(o.builder, o.pause)
 }
 
 // endFor returns the key before which an output that begins at first must end, or nil.
@@ -183,13 +179,13 @@ func (o *output) endTable() error {
 		return nil
 	}
 	defer o.closeBuilder()
-	o.buf = o.builder.finish()
-	done, err := o.reserve(int64(len(o.buf)))
+	rest := o.builder.finish()
+	done, err := o.reserve(int64(len(rest)))
 	if err != nil {
 		return err
 	}
 	defer done()
-	written, err := o.tree.writeTable(o.builder, o.buf, o.pause)
+	written, err := o.tree.writeTable(o.builder, rest, o.pause)
 	if err == nil {
 		o.tables = append(o.tables, written)
 	}

@@ -84,13 +84,16 @@ func (t *Tree) ensureFile(b *TableBuilder) (err error) {
 	return err
 }
 
-// spill moves the first n bytes of a builder's finished blocks from its memory to its file.
-func (t *Tree) spill(b *TableBuilder, n int, pause func()) error {
+// SpillDue reports whether the builder has enough finished blocks for Spill.
+func (b *TableBuilder) SpillDue() bool { return b.blockStart >= spillBytes }
+
+// Spill moves finished blocks from a builder's memory to its file. After an error, the builder can only be closed.
+func (t *Tree) Spill(b *TableBuilder, pause func()) error {
 	if err := t.ensureFile(b); err != nil {
 		return err
 	}
-	defer b.forget(n)
-	return b.file.append(b.buf[:n], pause)
+	defer b.forget(spillBytes)
+	return b.file.append(b.buf[:spillBytes], pause)
 }
 
 // writeTable writes the rest of a finished builder's SSTable, and syncs and opens it. Releasing it deletes it.
