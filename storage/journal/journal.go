@@ -45,6 +45,8 @@ type recordInfo struct {
 	millis, size int64
 	// compact says that a stream record has a single part.
 	compact bool
+	// head is the length of a stream record's first part.
+	head int
 }
 
 // infoCache holds what trimming needs to know about the records of one log.

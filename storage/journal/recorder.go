@@ -44,6 +44,9 @@ type Recorder struct {
 	block     *[]byte
 	blockSize uint64
 	counters  []byte // reused by Save
+	// firstBytes estimates Offset.Bytes at FirstBlock, if firstKnown. It is not part of the state.
+	firstBytes uint64
+	firstKnown bool
 }
 
 // OpenRecorder loads the state of the change journal.
@@ -133,7 +136,7 @@ func (w *Recorder) closeBlock(b *engine.Batch) {
 	if w.blockSize == 0 {
 		return
 	}
-	b.Put(w.journal.key(partBlocks, w.End.Block), *w.block)
+	b.Insert(w.journal.key(partBlocks, w.End.Block), *w.block)
 	w.End.Block++
 	w.End.Bytes += w.blockSize
 	w.trimLimit += 2
@@ -157,10 +160,25 @@ func (w *Recorder) Finish(b *engine.Batch, extra int, resolved func() int64) {
 			w.drop(c, command.GapOverflow)
 		}
 	}
-	for range min(w.Consumed(), w.trimLimit+uint64(extra)) {
-		b.Delete(w.journal.key(partBlocks, w.FirstBlock))
+	w.deleteConsumed(b, w.trimLimit+uint64(extra))
+}
+
+// deleteConsumed deletes up to limit blocks that no consumer needs.
+func (w *Recorder) deleteConsumed(b *engine.Batch, limit uint64) {
+	needed := w.needed()
+	for range min(w.Consumed(), limit) {
+		if key := w.journal.key(partBlocks, w.FirstBlock); w.firstKnown {
+			size := (needed.Bytes - w.firstBytes) / (needed.Block - w.FirstBlock)
+			b.Remove(key, int(size))
+			w.firstBytes += size
+		} else {
+			b.Delete(key)
+		}
 		w.FirstBlock++
 		w.countersDirty = true
+	}
+	if w.FirstBlock == needed.Block {
+		w.firstBytes, w.firstKnown = needed.Bytes, true
 	}
 }
 

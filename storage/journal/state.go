@@ -107,12 +107,17 @@ func (s *State) OldImages() bool {
 }
 
 // Consumed returns how many stored blocks no consumer needs.
-func (s *State) Consumed() uint64 {
-	needed := s.End.Block
+func (s *State) Consumed() uint64 { return s.needed().Block - s.FirstBlock }
+
+// needed returns the earliest cursor, or the end.
+func (s *State) needed() Offset {
+	needed := s.End
 	for i := range s.Consumers {
-		needed = min(needed, s.Consumers[i].Cursor.Block)
+		if cursor := s.Consumers[i].Cursor; cursor.Block < needed.Block {
+			needed = cursor
+		}
 	}
-	return needed - s.FirstBlock
+	return needed
 }
 
 // A State is stored in two parts, because its counters change with every entry and the rest rarely.

@@ -141,8 +141,10 @@ func (w *Writer) AppendEvent(b *engine.Batch, m *layout.Meta, level command.Leve
 	if info.compact {
 		w.buf[0] = compactFormat
 		b.Put(layout.StreamKey(ks, group, number, partHead), w.buf, after)
+		info.head = len(w.buf) + len(after)
 	} else {
 		b.Put(layout.StreamKey(ks, group, number, partHead), w.buf, key)
+		info.head = len(w.buf) + len(key)
 		if before != nil {
 			b.Put(layout.StreamKey(ks, group, number, partOld), before)
 		}
@@ -175,7 +177,7 @@ func (w *Writer) DeleteEvents(b *engine.Batch, m *layout.Meta, now, keep int64, 
 }
 
 func (w *Writer) deleteOldest(b *engine.Batch, m *layout.Meta, info recordInfo) {
-	b.Delete(layout.StreamKey(w.ks, w.group, m.FirstEvent, partHead))
+	b.Remove(layout.StreamKey(w.ks, w.group, m.FirstEvent, partHead), info.head)
 	if !info.compact {
 		b.Delete(layout.StreamKey(w.ks, w.group, m.FirstEvent, partOld))
 		b.Delete(layout.StreamKey(w.ks, w.group, m.FirstEvent, partNew))
@@ -241,5 +243,5 @@ func (w *Writer) readInfo(number uint64) (recordInfo, error) {
 
 func decodeInfo(number uint64, record []byte) (recordInfo, error) {
 	e, size, err := decodeHead(number, record)
-	return recordInfo{millis: e.Millis, size: size, compact: err == nil && record[0] == compactFormat}, err
+	return recordInfo{millis: e.Millis, size: size, compact: err == nil && record[0] == compactFormat, head: len(record)}, err
 }

@@ -536,7 +536,11 @@ func (a *applier) write(key []byte, old *Stored, v version.Version, e effect) {
 // but GCFloor.
 func (a *applier) remove(key []byte, old *Stored, v version.Version) {
 	a.moveTTLEntry(key, old.Expires, 0)
-	a.overlay[string(key)] = a.batch.Delete(a.itemKey(key))
+	if old.Exists || old.Tombstone {
+		a.overlay[string(key)] = a.batch.Remove(a.itemKey(key), max(len(old.Item), old.Size)+len(old.Metadata))
+	} else {
+		a.overlay[string(key)] = a.batch.Delete(a.itemKey(key))
+	}
 	a.meta.GCFloor = max(a.meta.GCFloor, v.Time)
 	a.p.deletions.record(key, a.meta.GCFloor)
 }

@@ -58,7 +58,7 @@ func (a *applier) flushChanges() {
 }
 
 func (a *applier) putChanges(r changeRecord, record ...[]byte) {
-	r.write = a.batch.Put(layout.ChangeKey(a.p.ks, a.p.group, r.first), record...)
+	r.write = a.batch.Insert(layout.ChangeKey(a.p.ks, a.p.group, r.first), record...)
 	a.fresh = append(a.fresh, r)
 	a.logged++
 }

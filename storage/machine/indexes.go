@@ -14,8 +14,8 @@ import (
 	"github.com/roundtabledb/roundtable/storage/layout"
 )
 
-// reindex updates an item's index entries from one state to another. If count is set, it also
-// adjusts the index counts. It charges the index writes to meter, unless that is zero.
+// reindex updates an item's index entries from one state to another. count is set unless from only stands in
+// for an item that is backfilled, and adjusts the index counts. It charges the index writes to meter, unless that is zero.
 func (a *applier) reindex(key []byte, from, to *Stored, count bool, meter indexMeter) error {
 	for i := range a.meta.Settings.Indexes {
 		d := &a.meta.Settings.Indexes[i]
@@ -51,14 +51,30 @@ func (a *applier) reindex(key []byte, from, to *Stored, count bool, meter indexM
 		if !moved && a.meta.Settings.Noted {
 			continue // during a backfill, an unchanged entry may not exist yet
 		}
-		if moved && storable(old) && !a.faults.LeaveEntries {
-			a.batch.Delete(old)
+		if !moved {
+			old = nil
 		}
-		if storable(next) {
-			a.batch.Put(next)
-		}
+		a.moveEntry(old, next, count && a.meta.Settings.Noted)
 	}
 	return nil
+}
+
+// moveEntry replaces an index entry. Either may be nil. exact says that the old one exists and the next one does not.
+func (a *applier) moveEntry(old, next []byte, exact bool) {
+	switch {
+	case !storable(old) || a.faults.LeaveEntries:
+	case exact:
+		a.batch.Remove(old, 0)
+	default:
+		a.batch.Delete(old)
+	}
+	switch {
+	case !storable(next):
+	case exact:
+		a.batch.Insert(next)
+	default:
+		a.batch.Put(next)
+	}
 }
 
 // checkIndexable rejects the result of an Update if an index key is invalid. The item of a Put is

@@ -12,6 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/change"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/index"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/version"
@@ -483,9 +484,24 @@ func TestModel(t *testing.T) {
 			if rapid.IntRange(0, 5).Draw(t, "reopen") == 0 {
 				r.reopen()
 			}
+			if rapid.IntRange(0, 3).Draw(t, "flush") == 0 {
+				flushAndCompare(t, e, ks)
+			}
 			m.compare(t, r.p)
 		}
+		flushAndCompare(t, e, ks)
 	})
+}
+
+// flushAndCompare fails if a flush revives a deleted key, which follows from a wrong Batch.Insert.
+func flushAndCompare(t *rapid.T, e *engine.Engine, ks Keyspace) {
+	before := dump(t, e, ks)
+	if err := e.Checkpoint(); err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(before, dump(t, e, ks)); diff != "" {
+		t.Fatalf("a flush has changed the partition (-before +after):\n%s", diff)
+	}
 }
 
 // compare compares everything that can be read.

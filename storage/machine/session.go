@@ -236,7 +236,7 @@ func (t *sessions) flush(b *engine.Batch, ks Keyspace, group, index uint64) {
 	var record []byte
 	var part uint16
 	put := func() {
-		b.Put(layout.SessionKey(ks, group, index, part), record)
+		b.Insert(layout.SessionKey(ks, group, index, part), record)
 		part++
 		record = record[:0]
 	}

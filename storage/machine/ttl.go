@@ -85,10 +85,10 @@ func (a *applier) moveTTLEntry(key []byte, from, to int64) {
 		return
 	}
 	if from != 0 {
-		a.batch.Delete(layout.TTLKey(a.p.ks, from, key))
+		a.batch.Remove(layout.TTLKey(a.p.ks, from, key), 0)
 	}
 	if to != 0 {
-		a.batch.Put(layout.TTLKey(a.p.ks, to, key))
+		a.batch.Insert(layout.TTLKey(a.p.ks, to, key))
 		if a.earliestExpiry == 0 || to < a.earliestExpiry {
 			a.earliestExpiry = to
 		}

@@ -230,8 +230,12 @@ func (a *applier) lock(c *command.Command, old *Stored, e effect, res *command.R
 		i.others, i.token, i.digest = command.AppendPlaces(nil, t.Others), slices.Clone(t.Token), slices.Clone(t.Digest)
 	}
 	res.Millis = i.millis
+	if _, locked := a.locks.items[string(c.Key)]; locked {
+		a.batch.Put(layout.LockKey(a.p.ks, c.Key), i.append(nil))
+	} else {
+		a.batch.Insert(layout.LockKey(a.p.ks, c.Key), i.append(nil))
+	}
 	a.locks.items[string(c.Key)], a.locks.dirty = i, true
-	a.batch.Put(layout.LockKey(a.p.ks, c.Key), i.append(nil))
 	if e.action != nothing {
 		res.NewSize = e.size
 		a.meterItem(e.item, e.size, res)
