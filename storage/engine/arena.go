@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"slices"
 	"sync"
 	"sync/atomic"
 	"unsafe"
@@ -22,9 +21,8 @@ type arena struct {
 	// chunks is replaced under mu. Chunk 0 is empty.
 	chunks atomic.Pointer[[][]byte]
 	// free is where the unused part of the current chunk begins.
-	free     atomic.Uint64
-	capacity atomic.Int64
-	mu       sync.Mutex
+	free atomic.Uint64
+	mu   sync.Mutex
 }
 
 // address locates a record in an arena: the number of its chunk, and its offset. 0 is no record.
@@ -38,16 +36,10 @@ func (a *arena) at(record address) []byte {
 	return (*a.chunks.Load())[record>>32][uint32(record):]
 }
 
-// size is the memory of the arena, without the unused part of the current chunk.
-func (a *arena) size() int64 {
-	unused := len(a.at(a.free.Load()))
-	return a.capacity.Load() - int64(unused)
-}
-
 // allocate returns n zeroed bytes, aligned for word.
 func (a *arena) allocate(n int) (address, []byte) {
 	if n = alignWord(n); n > maxSharedRecord {
-		chunk := slices.Grow([]byte(nil), n)[:n] // unlike make, it reveals by how much Go rounds up
+		chunk := make([]byte, n)
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		return a.addLocked(chunk), chunk
@@ -78,9 +70,11 @@ func (a *arena) addLocked(chunk []byte) address {
 	}
 	chunks = append(chunks, chunk)
 	a.chunks.Store(&chunks)
-	a.capacity.Add(int64(cap(chunk)))
 	return address(len(chunks)-1) << 32
 }
+
+// arenaBytes is about the memory of a record of n bytes, with its share of the unused ends of chunks.
+func arenaBytes(n int) int64 { return int64(n + n/8) }
 
 func alignWord(n int) int { return (n + wordSize - 1) &^ (wordSize - 1) }
 

@@ -56,7 +56,7 @@ const (
 	admitEvery = 8
 	// A shard has at least leastChunks, unless entries are larger than those.
 	leastChunks, offsetBits = 16, 16
-	// An eviction takes the emptiest of so many random chunks.
+	// An eviction chooses among so many random chunks.
 	evictionSample = 8
 )
 
@@ -223,6 +223,14 @@ func (s *shard) appendLocked(hash uint64, key string, value []byte) {
 	s.live += int64(size)
 }
 
+// evictsBefore prefers the emptier of two chunks if it is at most half full, and otherwise the older one.
+func (s *shard) evictsBefore(a, b uint64) bool {
+	if x, y := s.chunks[a].live, s.chunks[b].live; min(x, y) <= s.chunkSize()/2 {
+		return x < y
+	}
+	return a < b
+}
+
 // evictedEntries is the entries that were current in an evicted chunk.
 type evictedEntries struct {
 	entries []cacheEntry
@@ -232,8 +240,8 @@ type evictedEntries struct {
 // evictLocked removes a chunk, of which there must be one. It takes the last one only if there is no other.
 func (s *shard) evictLocked(seed maphash.Seed) (evicted evictedEntries) {
 	number, sampled := s.last, 0
-	for n, chunk := range s.chunks { // from a random place on
-		if n != s.last && (number == s.last || chunk.live < s.chunks[number].live) {
+	for n := range s.chunks { // from a random place on
+		if n != s.last && (number == s.last || s.evictsBefore(n, number)) {
 			number = n
 		}
 		if sampled++; sampled == evictionSample {

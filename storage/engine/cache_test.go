@@ -229,6 +229,32 @@ func TestCacheAgainstAMap(t *testing.T) {
 	}
 }
 
+// Small entries fill their chunks better, which must not keep them once they are cold.
+func TestCacheAdaptsToNewKeys(t *testing.T) {
+	const limit = 16 << 20
+	var c cache
+	c.init(limit)
+	read := func(size, keys int) (misses int) {
+		value := make([]byte, size)
+		for i := range keys {
+			key := fmt.Append(nil, size, "/", i)
+			if _, ok := c.find(key); !ok {
+				misses++
+				c.fill(key, value, c.freezes.Load())
+			}
+		}
+		return misses
+	}
+	read(100, limit/100)
+	const size, keys = 4200, limit * 3 / 4 / 4200
+	for range 4 * admitEvery {
+		read(size, keys)
+	}
+	if misses := read(size, keys); misses > keys/10 {
+		t.Errorf("%d of %d hot keys are not cached", misses, keys)
+	}
+}
+
 func TestUpdatesDoNotEvictFromACacheWithRoom(t *testing.T) {
 	const limit, size = 16 << 20, 1000
 	const keys = limit / 2 / size

@@ -18,7 +18,7 @@ type delta struct {
 	writes arena
 	// commits counts the published commits.
 	commits atomic.Uint64
-	// written counts the keys with a published write, and bytes is the memory as of the last commit.
+	// written counts the keys with a published write, and bytes is the memory of those and of all their writes.
 	// Both change only under the engine's lock, and not once the delta is frozen.
 	written int
 	bytes   int64
@@ -98,13 +98,14 @@ func (d *delta) publish(writes []stagedWrite) {
 		previous := w.slot.newest().Load()
 		if previous == 0 {
 			d.written++
+			d.bytes += arenaBytes(w.slot.keyEnd()) + slotOverhead
 		}
+		d.bytes += arenaBytes(len(w.record))
 		binary.LittleEndian.PutUint64(w.record, commit)
 		binary.LittleEndian.PutUint64(w.record[previousOffset:], previous)
 		w.slot.newest().Store(w.at)
 	}
 	d.commits.Store(commit)
-	d.bytes = d.keys.arena.size() + d.writes.size() + int64(d.written)*hashEntryBytes
 }
 
 // first returns the oldest write of a slot that has one.
@@ -122,9 +123,9 @@ type layer struct {
 	commits uint64
 }
 
-// layer returns the delta, which may be nil, as it is now.
+// layer returns the delta, which may be nil, as it is now. It keeps all of the delta in memory, later writes too.
 func (d *delta) layer() layer {
-	if d == nil {
+	if d == nil || d.commits.Load() == 0 {
 		return layer{}
 	}
 	return layer{d, d.commits.Load()}
@@ -159,6 +160,9 @@ func (l layer) at(s slot) (w write, ok bool) {
 
 // all returns the slots and their newest writes, in key order.
 func (l layer) all() iter.Seq2[slot, write] {
+	if l.commits == 0 {
+		return l.from(nil)
+	}
 	return l.from(l.delta.keys.after(l.delta.keys.slot(l.delta.keys.head)))
 }
 

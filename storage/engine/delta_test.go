@@ -12,8 +12,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
-	"time"
 )
 
 func apply(t testing.TB, e *Engine, fill func(*Batch)) {
@@ -168,13 +166,12 @@ func TestCollectorDoesNotScanDeltasOrTheCache(t *testing.T) {
 	runtime.KeepAlive(&c)
 }
 
-// A lookup takes a second here, so the time of a flush counts them.
 func TestHintsSaveTheLookupsOfAFlush(t *testing.T) {
 	key, value := []byte("key"), []byte("value")
 	for name, c := range map[string]struct {
 		flushed bool
 		writes  func(*Batch)
-		lookups time.Duration
+		lookups int64
 		// stored says that Badger gets a deletion, and freed is what it counts for.
 		stored bool
 		freed  int
@@ -190,29 +187,25 @@ func TestHintsSaveTheLookupsOfAFlush(t *testing.T) {
 		"Delete, Insert, Remove": {true, func(b *Batch) { b.Delete(key); b.Insert(key); b.Remove(key, 0) }, 1, true, 8},
 	} {
 		t.Run(name, func(t *testing.T) {
-			dir := t.TempDir()
-			synctest.Test(t, func(t *testing.T) {
-				e := open(t, Options{Dir: dir})
-				if c.flushed {
-					commit(t, e, string(key), string(value))
-					checkpoint(t, e)
-				}
-				apply(t, e, c.writes)
-				e.InjectReadDelay(time.Second)
-				began := time.Now()
-				if err := e.onFlusher(e.flushAll); err != nil {
-					t.Fatal(err)
-				}
-				if got := time.Since(began) / time.Second; got != c.lookups {
-					t.Errorf("got %d lookups, want %d", got, c.lookups)
-				}
-				if got := stored(e); (got != "") != c.stored || e.reclaimer.deleted != int64(c.freed) {
-					t.Errorf("Badger has %q, and %d bytes count as deleted", got, e.reclaimer.deleted)
-				}
-				if _, err := e.Get(key); !errors.Is(err, ErrNotFound) {
-					t.Errorf("got %v for the deleted key", err)
-				}
-			})
+			e := onDisk(t)
+			if c.flushed {
+				commit(t, e, string(key), string(value))
+				checkpoint(t, e)
+			}
+			apply(t, e, c.writes)
+			before := e.Stats().Lookups
+			if err := e.onFlusher(e.flushAll); err != nil {
+				t.Fatal(err)
+			}
+			if got := e.Stats().Lookups - before; got != c.lookups {
+				t.Errorf("got %d lookups, want %d", got, c.lookups)
+			}
+			if got := stored(e); (got != "") != c.stored || e.reclaimer.deleted != int64(c.freed) {
+				t.Errorf("Badger has %q, and %d bytes count as deleted", got, e.reclaimer.deleted)
+			}
+			if _, err := e.Get(key); !errors.Is(err, ErrNotFound) {
+				t.Errorf("got %v for the deleted key", err)
+			}
 		})
 	}
 }

@@ -57,6 +57,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -135,6 +136,7 @@ type Engine struct {
 	reads      diskread.Monitor
 	readDelay  atomic.Int64
 	prefetches prefetches
+	lookups    atomic.Int64
 
 	views openViews
 	// discarded is the timestamp up to which Badger may drop versions that a
@@ -339,11 +341,14 @@ func (e *Engine) Commit(batches ...*Batch) error {
 	if err := e.failure(); err != nil {
 		return err
 	}
-	target := e.deltas.Load().active
-	writes := target.stage(make([]stagedWrite, 0, 16), batches)
-	if len(writes) == 0 {
+	if !slices.ContainsFunc(batches, func(b *Batch) bool { return b.Len() > 0 }) {
 		return nil
 	}
+	if err := e.awaitRoom(); err != nil {
+		return err
+	}
+	target := e.deltas.Load().active
+	writes := target.stage(make([]stagedWrite, 0, 16), batches)
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if err := e.makeRoomLocked(); err != nil {
@@ -360,6 +365,16 @@ func (e *Engine) Commit(batches ...*Batch) error {
 		e.freezeFullLocked()
 	}
 	return nil
+}
+
+// awaitRoom keeps a commit from staging its writes in a delta that is known to be full.
+func (e *Engine) awaitRoom() error {
+	if e.debt.delta.load() < 1 {
+		return nil
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.makeRoomLocked()
 }
 
 // makeRoomLocked makes sure that the active delta is not full, which may mean
@@ -482,6 +497,7 @@ func (e *Engine) resolve(key, stored []byte, isPointer bool) ([]byte, error) {
 // lookUp returns a copy of what Badger stores for a key, or badger.ErrKeyNotFound. On damage it
 // fails instead of returning an older version.
 func (e *Engine) lookUp(ts uint64, key []byte) (stored []byte, isPointer bool, err error) {
+	e.lookups.Add(1)
 	e.delayRead()
 	if e.readsTree() {
 		stored, meta, found, err := e.tree.Get(key, ts)

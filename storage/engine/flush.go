@@ -14,6 +14,9 @@ const lookForRoom = time.Second
 // lookupCost is how many bytes a flush writes in the time that it takes to look up a deleted key.
 const lookupCost = 1 << 10
 
+// measuredKeys is how many keys tableBytes passes in the time that a flush takes for writerBytes.
+const measuredKeys = 2000
+
 // flusher is the one goroutine that writes to Badger, between Open and Close.
 // It writes frozen deltas and makes checkpoints.
 type flusher struct {
@@ -245,7 +248,11 @@ func (e *Engine) tableBytes(d *delta) int {
 		return 0
 	}
 	size, deletions, memtable := 0, 0, int(e.plan.badger.MemTableSize)
+	keys := 0
 	for s, w := range d.layer().all() {
+		if keys++; keys%measuredKeys == 0 {
+			e.pause()
+		}
 		switch {
 		case len(w.value) >= e.opts.large:
 			size += len(w.key) + pointerSize + tableOverhead

@@ -101,8 +101,7 @@ func TestCommitsWaitForTheFlush(t *testing.T) {
 		synctest.Wait()
 		single := newDelta(0)
 		single.publish(single.stage(nil, []*Batch{batchOf("0/00", strings.Repeat("x", size))}))
-		// The commits of the other writers may have been copied already.
-		if most := 2 * (e.plan.delta + writers*single.bytes); e.deltas.Load().active.bytes+e.deltas.Load().frozen.bytes > most {
+		if most := 2 * (e.plan.delta + single.bytes); e.deltas.Load().active.bytes+e.deltas.Load().frozen.bytes > most {
 			t.Errorf("%d and %d bytes are in memory, at most %d may be", e.deltas.Load().active.bytes, e.deltas.Load().frozen.bytes, most)
 		}
 		if n := done.Load(); n < 18 || n >= writers*commits {

@@ -77,8 +77,10 @@ func (e *Engine) estimateGarbage() {
 	s.running.Store(true)
 	e.reclaimer.done.Go(func() {
 		defer s.running.Store(false)
+		paced := throttle{engine: e}
+		defer paced.unthrottled.finish()
 		var err error
-		next.garbage, err = e.tree.Garbage(storeSamples)
+		next.garbage, err = e.tree.Garbage(storeSamples, func() { paced.pause(false) })
 		_ = e.observe(err) // after an error the estimate is too low
 		s.last.Store(&next)
 	})

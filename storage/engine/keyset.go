@@ -15,6 +15,8 @@ const (
 	keyShards = 64
 	// hashEntryBytes is about what a map takes for one of its entries, with its empty places.
 	hashEntryBytes = 32
+	// slotOverhead is the mean size of a slot's padding, its links and its entry in a map.
+	slotOverhead = 2*wordSize + hashEntryBytes
 )
 
 // keySet has the keys of a delta, each in a slot. A skip list orders them, and hash maps find one in a

@@ -12,6 +12,8 @@ type Stats struct {
 	CompactionDebt int64
 	// Level0Fill is the number of SSTables in level 0, relative to the number at which flushes wait.
 	Level0Fill float64
+	// Lookups counts the keys that were looked up in the SSTables since Open, for requests and for background work.
+	Lookups int64
 }
 
 // Stats returns the current figures without reading the disk. They are 0 for a closed store, and
@@ -21,6 +23,7 @@ func (e *Engine) Stats() (s Stats) {
 		return s
 	}
 	defer e.release()
+	s.Lookups = e.lookups.Load()
 	shape := e.shape()
 	levels := shape.Levels
 	for i, l := range levels {

@@ -30,10 +30,10 @@ func (e *Engine) View() *View {
 // takeSnapshot sets the layers and the timestamp, which it returns.
 func (v *View) takeSnapshot() uint64 {
 	for e := v.engine; ; {
-		d := e.deltas.Load()
-		v.layers, v.ts = [...]layer{d.active.layer(), d.frozen.layer()}, e.visible.Load()
-		// Otherwise the timestamp may cover a flush of the active delta, with later commits.
-		if e.deltas.Load() == d {
+		d, ts := e.deltas.Load(), e.visible.Load()
+		v.layers, v.ts = [...]layer{d.active.layer(), d.frozen.layer()}, ts
+		// Otherwise the timestamp and the layers may be of different moments.
+		if e.deltas.Load() == d && e.visible.Load() == ts {
 			return v.ts
 		}
 	}

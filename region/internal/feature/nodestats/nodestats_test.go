@@ -20,7 +20,7 @@ func TestExportedSeries(t *testing.T) {
 	}
 	defer measured.Close()
 	var r Recorder
-	if err := r.observe(measured, func() engine.Stats { return engine.Stats{Bytes: 9, CompactionDebt: 7, Level0Fill: 0.5} }).Err(); err != nil {
+	if err := r.observe(measured, func() engine.Stats { return engine.Stats{Bytes: 9, Lookups: 11, CompactionDebt: 7, Level0Fill: 0.5} }).Err(); err != nil {
 		t.Fatal(err)
 	}
 	hooks := r.Hooks(nil)
@@ -43,6 +43,7 @@ func TestExportedSeries(t *testing.T) {
 		`roundtable_storage_compaction_debt_bytes 7`,
 		`roundtable_storage_level0_fill_ratio 0.5`,
 		`roundtable_storage_size_bytes 9`,
+		`roundtable_storage_lookups_total 11`,
 	} {
 		if !strings.Contains(w.Body.String(), want+"\n") {
 			t.Errorf("the scrape lacks %s", want)
@@ -96,7 +97,7 @@ func TestSamplerKeepsAnHour(t *testing.T) {
 		s := &sampler{
 			recorder: new(Recorder),
 			publish:  func(context.Context, Sample) {},
-			storage:  func() engine.Stats { return engine.Stats{Bytes: 9, CompactionDebt: 7} },
+			storage:  func() engine.Stats { return engine.Stats{Bytes: 9, Lookups: 11, CompactionDebt: 7} },
 			requests: func() int64 { return 5 * int64(time.Since(start)/time.Second) },
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Hour)

@@ -16,7 +16,7 @@ const (
 )
 
 // Garbage estimates how many bytes of the SSTables no read can see any more, from so many samples.
-func (t *Tree) Garbage(samples int) (garbage int64, err error) {
+func (t *Tree) Garbage(samples int, pause func()) (garbage int64, err error) {
 	var tables []*table.Table
 	t.mu.Lock()
 	t.each(func(s *table.Table) {
@@ -29,7 +29,7 @@ func (t *Tree) Garbage(samples int) (garbage int64, err error) {
 	for _, s := range tables {
 		if unsampled += s.Size(); unsampled >= stride && err == nil {
 			var dead int
-			dead, err = t.sample(s, int(unsampled/stride), math.MaxUint64)
+			dead, err = t.sample(s, int(unsampled/stride), math.MaxUint64, pause)
 			garbage += int64(dead) * stride
 			unsampled %= stride
 		}
@@ -45,13 +45,13 @@ func (t *Tree) GarbageWithin(id uint64, samples int) (float64, error) {
 		return 0, nil
 	}
 	defer t.release(s)
-	dead, err := t.sample(s, samples, s.MaxVersion())
+	dead, err := t.sample(s, samples, s.MaxVersion(), noPause)
 	return float64(dead) / float64(samples), err
 }
 
 // sample returns how many of n entries of an SSTable are deletions, or hidden by a version up to ts.
 // The same SSTable always gives the same entries.
-func (t *Tree) sample(s *table.Table, n int, ts uint64) (dead int, err error) {
+func (t *Tree) sample(s *table.Table, n int, ts uint64, pause func()) (dead int, err error) {
 	if t.opts.Damage(s.Filename()) != nil {
 		return 0, nil
 	}
@@ -59,6 +59,7 @@ func (t *Tree) sample(s *table.Table, n int, ts uint64) (dead int, err error) {
 	defer c.Close()
 	random := rand.New(rand.NewPCG(s.ID(), 0))
 	for i := 0; i < n && err == nil && c.openTable(0); i++ {
+		pause()
 		blocks := c.reader.index.blocks
 		start := (i*blocks + random.IntN(blocks)) / n
 		skip := random.Int64N(min(s.Size(), int64(sampleBlocks*t.badger.BlockSize)))
