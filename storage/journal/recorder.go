@@ -163,17 +163,20 @@ func (w *Recorder) Finish(b *engine.Batch, extra int, resolved func() int64) {
 	w.deleteConsumed(b, w.trimLimit+uint64(extra))
 }
 
+// smallBlockBytes is the mean size up to which deleted blocks count as that size. Larger ones are few, and worth a lookup.
+const smallBlockBytes = 4 << 10
+
 // deleteConsumed deletes up to limit blocks that no consumer needs.
 func (w *Recorder) deleteConsumed(b *engine.Batch, limit uint64) {
 	needed := w.needed()
 	for range min(w.Consumed(), limit) {
-		if key := w.journal.key(partBlocks, w.FirstBlock); w.firstKnown {
-			size := (needed.Bytes - w.firstBytes) / (needed.Block - w.FirstBlock)
+		size := (needed.Bytes - w.firstBytes) / (needed.Block - w.FirstBlock)
+		if key := w.journal.key(partBlocks, w.FirstBlock); w.firstKnown && size <= smallBlockBytes {
 			b.Remove(key, int(size))
-			w.firstBytes += size
 		} else {
 			b.Delete(key)
 		}
+		w.firstBytes += size
 		w.FirstBlock++
 		w.countersDirty = true
 	}

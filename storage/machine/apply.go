@@ -537,7 +537,8 @@ func (a *applier) write(key []byte, old *Stored, v version.Version, e effect) {
 func (a *applier) remove(key []byte, old *Stored, v version.Version) {
 	a.moveTTLEntry(key, old.Expires, 0)
 	if old.Exists || old.Tombstone {
-		a.overlay[string(key)] = a.batch.Remove(a.itemKey(key), max(len(old.Item), old.Size)+len(old.Metadata))
+		a.scratch = layout.AppendRecord(a.scratch[:0], old)
+		a.overlay[string(key)] = a.batch.Remove(a.itemKey(key), len(a.scratch)+max(len(old.Item), old.Size))
 	} else {
 		a.overlay[string(key)] = a.batch.Delete(a.itemKey(key))
 	}

@@ -88,7 +88,7 @@ func (a *applier) moveTTLEntry(key []byte, from, to int64) {
 		a.batch.Remove(layout.TTLKey(a.p.ks, from, key), 0)
 	}
 	if to != 0 {
-		a.batch.Insert(layout.TTLKey(a.p.ks, to, key))
+		a.batch.Put(layout.TTLKey(a.p.ks, to, key)) // not Insert: a lost item leaves its entry, and nothing repairs that
 		if a.earliestExpiry == 0 || to < a.earliestExpiry {
 			a.earliestExpiry = to
 		}
