@@ -2,6 +2,7 @@ package duty
 
 import (
 	"context"
+	"math/bits"
 	"math/rand/v2"
 	"time"
 )
@@ -46,6 +47,14 @@ func receive[T any](ctx context.Context, c <-chan T) bool {
 	case <-ctx.Done():
 	}
 	return ctx.Err() == nil
+}
+
+// Phase returns an offset within an interval for the periodic work of a partition, so that not all do theirs
+// at once. It spreads consecutive numbers evenly.
+func Phase(number uint64, interval time.Duration) time.Duration {
+	const goldenRatio = 0x9E3779B97F4A7C15
+	phase, _ := bits.Mul64(number*goldenRatio, uint64(interval))
+	return time.Duration(phase)
 }
 
 // Poll calls done at once and after each interval, until it reports true or an error, or ctx ends.

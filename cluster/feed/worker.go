@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/bits"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -107,9 +106,7 @@ func (w *worker) step(ctx context.Context) error {
 // untilPhase returns the time until a partition's next turn, which is at most interval. Each partition has its
 // own phase, because uploads that began together would otherwise stay together, and delay clients.
 func untilPhase(group uint64, now time.Time, interval time.Duration) time.Duration {
-	const goldenRatio = 0x9E3779B97F4A7C15 // spreads consecutive numbers evenly
-	phase, _ := bits.Mul64(group*goldenRatio, uint64(interval))
-	wait := interval - (time.Duration(uint64(now.UnixNano())%uint64(interval))+interval-time.Duration(phase))%interval
+	wait := interval - (time.Duration(uint64(now.UnixNano())%uint64(interval))+interval-duty.Phase(group, interval))%interval
 	if wait < interval/32 { // this delivery is that turn's, and only a little early
 		return interval
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/internal/background"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
@@ -32,6 +33,34 @@ func TestBackfillWaitsForTheBudgetAndNothingElseDoes(t *testing.T) {
 			t.Errorf("%d items were backfilled, want one slice", got)
 		}
 		r.until("the backfill on an idle node", func() bool { return r.tended.Load() == items })
+	})
+}
+
+func TestPolledWorkWaitsForItsPhaseOnlyBesideClients(t *testing.T) {
+	withRig(t, command.NewestLevel, func(t *testing.T, r *rig) {
+		began, phase := time.Now(), duty.Phase(2, pollInterval*3/4)
+		r.change(enableTTL)
+		r.until("the backfill", func() bool { return r.meta().Settings.Noted })
+		// afterPoll returns how long after the next poll something is done.
+		afterPoll := func(prepare, await func()) time.Duration {
+			time.Sleep(2*pollInterval - time.Since(began)%pollInterval - time.Millisecond)
+			prepare()
+			time.Sleep(2 * time.Millisecond)
+			await()
+			return time.Since(began) % pollInterval
+		}
+		fill := func() { r.fill(1, 0) }
+		expired := func() { r.until("expiry", func() bool { return r.meta().Items == 0 }) }
+		if took := afterPoll(fill, expired); took > phase/4 {
+			t.Errorf("an idle node expired an item %v after the poll", took)
+		}
+		r.opts.Budget.NoteBusy(time.Hour)
+		if took := afterPoll(fill, expired); took < phase || took > phase*5/4 {
+			t.Errorf("a busy node expired an item %v after the poll, want %v", took, phase)
+		}
+		if took := afterPoll(func() {}, func() { r.change(enableStream) }); took > phase/4 {
+			t.Errorf("new settings waited for %v", took)
+		}
 	})
 }
 

@@ -116,8 +116,9 @@ func (s *Scheduler) Run(ctx context.Context) {
 	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()
 	changed, seen := s.opts.Catalog.Changed(), s.opts.Catalog.State()
-	s.poll(ctx)
+	s.poll(ctx, 0)
 	for {
+		var spread time.Duration
 		select {
 		case id := <-s.elected:
 			s.pollOne(ctx, id)
@@ -126,7 +127,9 @@ func (s *Scheduler) Run(ctx context.Context) {
 		case <-s.wake:
 			seen = nil
 		case <-ticker.C:
-			seen = nil
+			if seen = nil; s.opts.Budget.Busy() {
+				spread = pollInterval * 3 / 4
+			}
 		case <-ctx.Done():
 			return
 		}
@@ -134,7 +137,7 @@ func (s *Scheduler) Run(ctx context.Context) {
 		state := s.opts.Catalog.State()
 		changes := state.ChangesSince(seen).WithTablePartitions()
 		if seen = state; changes.All {
-			s.poll(ctx)
+			s.poll(ctx, spread)
 		}
 		for _, id := range changes.Groups {
 			s.pollOne(ctx, id)
@@ -151,17 +154,18 @@ func (s *Scheduler) pollOne(ctx context.Context, id cluster.GroupID) {
 	}
 	table := state.TableOf(p.TableID)
 	if g, ok := s.opts.Group(id); ok && table != nil && g.IsLeader() {
-		s.schedule(ctx, state, table, id, g)
+		s.schedule(ctx, state, table, id, g, 0)
 	}
 }
 
-// poll reads only memory, so a slow partition cannot delay the others.
-func (s *Scheduler) poll(ctx context.Context) {
+// poll reads only memory, so a slow partition cannot delay the others. The workers begin at different
+// times within spread, so that clients do not wait for the first steps of all.
+func (s *Scheduler) poll(ctx context.Context, spread time.Duration) {
 	state := s.opts.Catalog.State()
 	for table := range state.AllTables {
 		for _, p := range table.AllPartitions() {
 			if g, ok := s.opts.Group(p.Group); ok && g.IsLeader() {
-				s.schedule(ctx, state, table, p.Group, g)
+				s.schedule(ctx, state, table, p.Group, g, duty.Phase(uint64(p.Group), spread))
 			}
 		}
 	}
@@ -181,7 +185,7 @@ func (s *Scheduler) poll(ctx context.Context) {
 	maps.DeleteFunc(s.mu.applied, func(id cluster.GroupID, _ uint64) bool { return state.Groups[id] == nil })
 }
 
-func (s *Scheduler) schedule(ctx context.Context, state *catalog.State, table *catalog.Table, id cluster.GroupID, g Group) {
+func (s *Scheduler) schedule(ctx context.Context, state *catalog.State, table *catalog.Table, id cluster.GroupID, g Group, delay time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	w := s.mu.workers[id]
@@ -200,9 +204,16 @@ func (s *Scheduler) schedule(ctx context.Context, state *catalog.State, table *c
 	}
 	if w.running {
 		w.rerun = true
+		duty.Signal(w.hurry)
 	} else if w.refresh(state) && w.mayHaveWork() {
-		w.running = true
-		s.tasks.Go(func() { s.work(ctx, w) })
+		hurry := make(chan struct{}, 1)
+		w.running, w.hurry = true, hurry
+		s.tasks.Go(func() {
+			if delay > 0 {
+				duty.Wait(ctx, delay, hurry)
+			}
+			s.work(ctx, w)
+		})
 	}
 }
 

@@ -47,6 +47,8 @@ type worker struct {
 	// These are guarded by the scheduler's lock. rerun is set by a poll during a run, which may
 	// have been about to return without seeing a change.
 	running, rerun, resolving bool
+	// hurry ends the wait before the current run.
+	hurry chan struct{}
 
 	// The rest belongs to the worker's goroutine while running is set, and otherwise to poll.
 
