@@ -40,7 +40,7 @@ type checkpointer struct {
 
 var errCheckpointerClosed = errors.New("host: closed before the checkpoint")
 
-func newCheckpointer(every time.Duration, phase float64, checkpoint func() error, groups func() []*group.Group, fatal func(error)) *checkpointer {
+func newCheckpointer(every time.Duration, phase func() float64, checkpoint func() error, groups func() []*group.Group, fatal func(error)) *checkpointer {
 	c := &checkpointer{
 		every: every, checkpoint: checkpoint, groups: groups, fatal: fatal,
 		demand: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{}),
@@ -69,8 +69,8 @@ func untilCheckpoint(now time.Time, every time.Duration, phase float64) time.Dur
 	return every - every/4
 }
 
-func (c *checkpointer) run(phase float64) {
-	timer := time.NewTimer(untilCheckpoint(time.Now(), c.every, phase))
+func (c *checkpointer) run(phase func() float64) {
+	timer := time.NewTimer(untilCheckpoint(time.Now(), c.every, phase()))
 	defer timer.Stop()
 	for {
 		select {
@@ -85,7 +85,7 @@ func (c *checkpointer) run(phase float64) {
 			<-c.stop
 			return
 		}
-		timer.Reset(untilCheckpoint(time.Now(), c.every, phase))
+		timer.Reset(untilCheckpoint(time.Now(), c.every, phase()))
 	}
 }
 

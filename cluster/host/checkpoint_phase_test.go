@@ -18,7 +18,7 @@ func TestCheckpointsReturnToTheirPhase(t *testing.T) {
 			time.Sleep(time.Second)
 			return nil
 		}
-		c := newCheckpointer(10*time.Second, 0.5, record, func() []*group.Group { return nil }, func(err error) { t.Error(err) })
+		c := newCheckpointer(10*time.Second, func() float64 { return 0.5 }, record, func() []*group.Group { return nil }, func(err error) { t.Error(err) })
 		time.Sleep(20 * time.Second)
 		if err := c.now(t.Context()); err != nil {
 			t.Error(err)

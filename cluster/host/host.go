@@ -61,6 +61,8 @@ type Options struct {
 	CheckpointEvery time.Duration
 	// CheckpointPhase shifts checkpoints by a fraction of that interval, so that nodes do not flush together.
 	CheckpointPhase float64
+	// CurrentPhase, if set, replaces CheckpointPhase with a value that may change. It must not block.
+	CurrentPhase func() float64
 	// SnapshotBandwidth limits snapshot transfers. The default is no limit.
 	SnapshotBandwidth *Bandwidth
 	// Fatal is told of an error after which the node must end. It must not
@@ -224,7 +226,11 @@ func Open(o Options) (*Host, error) {
 	h.mu.running = make(map[cluster.GroupID]*group.Group)
 	h.mu.slots = make(map[cluster.GroupID]*slot)
 	h.sweeps = newSweeper(registry.Registry, o.Logger, o.Fatal)
-	h.checkpoints = newCheckpointer(o.CheckpointEvery, o.CheckpointPhase, h.checkpoint, h.Groups, o.Fatal)
+	phase := o.CurrentPhase
+	if phase == nil {
+		phase = func() float64 { return o.CheckpointPhase }
+	}
+	h.checkpoints = newCheckpointer(o.CheckpointEvery, phase, h.checkpoint, h.Groups, o.Fatal)
 	h.beats = newBeater(o.Tuning.WithDefaults().HeartbeatInterval, h.Groups)
 	h.hibernator = newHibernator(h)
 	h.reads = newConfirmer(o.Node, h.Group, o.Transport, o.Tuning)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/fnv"
 	"io"
 	"log/slog"
 	"math/rand/v2"
@@ -250,7 +249,7 @@ func (n *Node) openGroups() error {
 		Transport:       n.transport,
 		Fatal:           n.config.Fatal,
 		CheckpointEvery: n.config.CheckpointEvery,
-		CheckpointPhase: float64(staggerOf(n.config.ID)) / (engine.MaxStagger + 1),
+		CurrentPhase:    func() float64 { return checkpointPhase(n.config.ID, n.catalog.State().Nodes) },
 		Now:             n.time.stamp,
 		TellTime:        n.clock.Answer,
 		Level:           n.versions.Current,
@@ -570,13 +569,6 @@ func (n *Node) closeParts() error {
 		errs = append(errs, n.engine.Close(), n.disk.EndRun())
 	}
 	return errors.Join(errs...)
-}
-
-// staggerOf tells nodes apart that flush the same writes.
-func staggerOf(id cluster.NodeID) int {
-	h := fnv.New32a()
-	_, _ = io.WriteString(h, string(id))
-	return int(h.Sum32() % (engine.MaxStagger + 1))
 }
 
 // refused receives a final refusal from another node's handshake.
