@@ -61,8 +61,10 @@ type keptTable struct {
 	endpoints
 	build             build
 	items, partitions int
-	dir               string
-	nodes             *server.Region
+	// size is the number of nodes, and memory their --memory-mb.
+	size, memory int
+	dir          string
+	nodes        *server.Region
 }
 
 func (l *lab) keptDir(name string) string {
@@ -71,7 +73,7 @@ func (l *lab) keptDir(name string) string {
 
 func (l *lab) keptTableOf(b build, items, partitions int) *keptTable {
 	dir := l.keptDir(fmt.Sprintf("large-%s-%d-%d", b.folder, items, partitions))
-	return &keptTable{build: b, items: items, partitions: partitions, dir: dir}
+	return &keptTable{build: b, items: items, partitions: partitions, size: 3, memory: largeTableMemory, dir: dir}
 }
 
 func isLoaded(dir string) bool {
@@ -95,8 +97,8 @@ func (t *keptTable) item(i int) string {
 
 // prepare creates the nodes without starting them. They end with the goal.
 func (t *keptTable) prepare(l *lab) (err error) {
-	arguments := append([]string{fmt.Sprint("--memory-mb=", largeTableMemory)}, t.build.arguments...)
-	if t.nodes, err = newProfiledRegion(t.build.binary, t.dir, t.partitions, arguments); err == nil {
+	arguments := append([]string{fmt.Sprint("--memory-mb=", t.memory)}, t.build.arguments...)
+	if t.nodes, err = newProfiledRegion(t.build.binary, t.dir, t.size, t.partitions, arguments); err == nil {
 		l.keepRegion(t.nodes)
 	}
 	return err

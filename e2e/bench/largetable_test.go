@@ -28,6 +28,16 @@ func TestMachineCounters(t *testing.T) {
 	}
 }
 
+func TestMarkMillis(t *testing.T) {
+	const log = `gc 1 @0.016s 3%: 0.040+1.5+0.004 ms clock, 0.081+0.31/0.21/0+0.008 ms cpu, 3->4->1 MB, 4 MB goal, 2 P
+level=INFO msg=ready
+gc 2 @31.2s 0%: 0.1+120+0.02 ms clock, 0.2+3/60/50+0.04 ms cpu, 290->295->130 MB, 300 MB goal, 2 P
+`
+	if got := markMillis([]byte(log)); got != 121.5 {
+		t.Errorf("got %v ms, want 121.5", got)
+	}
+}
+
 func TestOnlyLastItemsExpire(t *testing.T) {
 	table := keptTable{items: 10}
 	for i := range table.items {

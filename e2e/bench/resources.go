@@ -83,7 +83,7 @@ func (l *lab) ratioRow(name, unit string, value float64, baseline string, base f
 
 // profiledRegion starts three nodes that serve profiles and do not split. dir may hold their earlier data.
 func (l *lab) profiledRegion(ctx context.Context, dir string, partitions int, arguments ...string) (*server.Region, error) {
-	r, err := newProfiledRegion(l.binary, dir, partitions, slices.Concat(arguments, l.settings.serve))
+	r, err := newProfiledRegion(l.binary, dir, 3, partitions, slices.Concat(arguments, l.settings.serve))
 	if err != nil {
 		return nil, err
 	}
@@ -97,9 +97,9 @@ func (l *lab) profiledRegion(ctx context.Context, dir string, partitions int, ar
 	return r, nil
 }
 
-func newProfiledRegion(binary, dir string, partitions int, arguments []string) (*server.Region, error) {
+func newProfiledRegion(binary, dir string, nodes, partitions int, arguments []string) (*server.Region, error) {
 	return server.NewRegion(server.RegionOptions{
-		Binary: binary, Dir: dir, Name: resourceRegionName, Nodes: 3, Arguments: profiledArguments(partitions, arguments),
+		Binary: binary, Dir: dir, Name: resourceRegionName, Nodes: nodes, Arguments: profiledArguments(partitions, arguments),
 	})
 }
 
