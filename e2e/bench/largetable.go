@@ -169,7 +169,12 @@ func (l *lab) alternate(ctx context.Context, what string, systems []system, meas
 func (l *lab) compare(name, unit string, ours, theirs turns, value func(series) []float64, target judge.Target) judge.Row {
 	row := judge.Beside(l.goal, name, unit, value(ours.samples), theirs.name, value(theirs.samples), target).
 		With("stolen CPU time %s against %s", strings.Join(ours.stolen, " "), strings.Join(theirs.stolen, " "))
-	for _, t := range []turns{ours, theirs} {
+	return unlessFailed(row, ours, theirs)
+}
+
+// unlessFailed withdraws the verdict if a request has failed.
+func unlessFailed(row judge.Row, all ...turns) judge.Row {
+	for _, t := range all {
 		if failures := t.samples.errors(); failures != "" {
 			row = row.With("not judged: %s: %.300s", t.name, failures)
 			row.Met = nil

@@ -12,9 +12,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
-
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
@@ -29,6 +26,8 @@ const (
 	singleNodeMemory = 2048
 	// pitrRate leaves the CPUs mostly idle, so that the uploads are the only cause of queues.
 	pitrRate = 400
+	// lastUploads is how long PITR uploads after the last write. That must not fall into another turn.
+	lastUploads = 11 * time.Second
 )
 
 var tailCases = []string{"half", "small", "pitr", "single"}
@@ -44,8 +43,7 @@ func measureTail(ctx context.Context, l *lab) error {
 	if err != nil {
 		return err
 	}
-	// That release rejects requests at half load, which would hide the slowest ones.
-	builds := []build{l.thisBuild(), {name: name, binary: binary, folder: tailRelease, arguments: []string{"--admission-control=false"}}}
+	builds := []build{l.thisBuild(), {name: name, binary: binary, folder: tailRelease}}
 	// The nodes inherit it, and then log each garbage collection.
 	debug := os.Getenv("GODEBUG")
 	if err := os.Setenv("GODEBUG", debug+",gctrace=1"); err != nil {
@@ -69,6 +67,9 @@ func (l *lab) compareAtHalfRate(ctx context.Context, builds []build, single bool
 	var both []system
 	start := func() error {
 		for _, b := range builds {
+			if b.folder == tailRelease { // it rejects requests at half load, which would hide the slowest ones
+				b.arguments = []string{"--admission-control=false"}
+			}
 			t := l.keptTableOf(b, items, productionPartitions)
 			if single {
 				t.dir, t.size, t.memory = t.dir+"-single", 1, singleNodeMemory
@@ -118,13 +119,14 @@ func (l *lab) compareAtHalfRate(ctx context.Context, builds []build, single bool
 	l.report(l.compare(name+": p99", "ms", taken[0], taken[1], series.p99, tail))
 	l.report(l.compare(name+": p99.9", "ms", taken[0], taken[1], series.p999, tail))
 	l.report(l.compare(name+": CPU per request", "µs", taken[0], taken[1], series.serverCPU, judge.Target{}))
+	report := func(row judge.Row) { l.report(unlessFailed(row, taken...)) }
 	if single {
-		l.report(judge.Alone(l.goal, name+": p99 of this build", "ms", taken[0].samples.p99(), judge.Below(10)))
+		report(judge.Alone(l.goal, name+": p99 of this build", "ms", taken[0].samples.p99(), judge.Below(10)))
 	}
 	ours, theirs := costs[both[0].name], costs[both[1].name]
-	l.report(judge.Beside(l.goal, name+": time in GC mark phases", "ms/s", ours.marking, both[1].name, theirs.marking, tail))
-	l.report(judge.Beside(l.goal, name+": read from the disk per request", "bytes", ours.read, both[1].name, theirs.read, judge.Target{}))
-	l.report(judge.Alone(l.goal, name+": SSTable lookups per request", "lookups", ours.lookups, judge.Below(1)))
+	report(judge.Beside(l.goal, name+": time in GC mark phases", "ms/s", ours.marking, both[1].name, theirs.marking, tail))
+	report(judge.Beside(l.goal, name+": read from the disk per request", "bytes", ours.read, both[1].name, theirs.read, judge.Target{}))
+	report(judge.Alone(l.goal, name+": SSTable lookups per request", "lookups", ours.lookups, judge.Below(1)))
 	return nil
 }
 
@@ -147,10 +149,15 @@ type tailCosts struct{ marking, read, lookups []float64 }
 
 // during adds a round at a rate, with its warm-up.
 func (c *tailCosts) during(ctx context.Context, t *keptTable, rate float64, measure func() (load.Sample, error)) (load.Sample, error) {
+	var failures error
 	totals := func() (marking, read, lookups float64) {
 		for i, n := range t.nodes.Nodes {
-			log, _ := os.ReadFile(filepath.Join(t.dir, server.NodeID(i)+".log"))
-			count, _ := n.Metric(ctx, "roundtable_storage_lookups_total") // earlier releases lack it
+			log, logErr := os.ReadFile(filepath.Join(t.dir, server.NodeID(i)+".log"))
+			count, err := n.Metric(ctx, "roundtable_storage_lookups_total")
+			if t.build.folder == tailRelease { // it lacks the metric
+				err = nil
+			}
+			failures = errors.Join(failures, logErr, err)
 			marking, lookups = marking+markMillis(log)/float64(len(t.nodes.Nodes)), lookups+count
 		}
 		return marking, float64(bytesRead(t.processes)), lookups
@@ -163,7 +170,7 @@ func (c *tailCosts) during(ctx context.Context, t *keptTable, rate float64, meas
 	c.marking = append(c.marking, (marked-marking)/seconds)
 	c.read = append(c.read, (readAfter-read)/seconds/rate)
 	c.lookups = append(c.lookups, (lookupsAfter-lookups)/seconds/rate)
-	return sample, err
+	return sample, errors.Join(err, failures)
 }
 
 var gcTraceLine = regexp.MustCompile(`(?m)^gc \d+ @\S+ \d+%: [\d.]+\+([\d.]+)\+[\d.]+ ms clock`)
@@ -191,7 +198,8 @@ func (l *lab) compareWithPITR(ctx context.Context) error {
 	if err := copied.enablePITR(ctx); err != nil {
 		return err
 	}
-	if err := copied.awaitRestorable(ctx); err != nil {
+	l.progress.say("export the table, which waits for the first snapshot of PITR")
+	if err := (&bulkRun{endpoints: copied.endpoints}).export(ctx); err != nil {
 		return err
 	}
 	if err := plain.start(ctx, l); err != nil {
@@ -201,7 +209,7 @@ func (l *lab) compareWithPITR(ctx context.Context) error {
 	with.name, without.name = "with PITR", "without PITR"
 	name := fmt.Sprintf("YCSB A at %d op/s with PITR", pitrRate)
 	taken, err := l.alternate(ctx, name, []system{with, without}, func(s system) (load.Sample, error) {
-		defer duty.Sleep(ctx, d/8) // the last uploads must not fall into the other's turn
+		defer duty.Sleep(ctx, lastUploads)
 		return l.scheduled(ctx, s, pitrRate, d)
 	})
 	if err != nil {
@@ -210,13 +218,4 @@ func (l *lab) compareWithPITR(ctx context.Context) error {
 	l.report(l.compare(name+": p99", "ms", taken[0], taken[1], series.p99, judge.Target{}))
 	l.report(l.compare(name+": p99.9", "ms", taken[0], taken[1], series.p999, judge.AtMost(1.5)))
 	return nil
-}
-
-// awaitRestorable waits until PITR has its first copy of the table.
-func (r *backgroundRun) awaitRestorable(ctx context.Context) error {
-	c := r.client(0)
-	return r.await(ctx, "the first copy of the table", func() (bool, error) {
-		out, err := c.DescribeContinuousBackups(ctx, &dynamodb.DescribeContinuousBackupsInput{TableName: aws.String(table)})
-		return err == nil && out.ContinuousBackupsDescription.PointInTimeRecoveryDescription.LatestRestorableDateTime != nil, err
-	})
 }
