@@ -119,6 +119,7 @@ func (s *Scheduler) Run(ctx context.Context) {
 	s.poll(ctx, 0)
 	for {
 		var spread time.Duration
+		before := seen
 		select {
 		case id := <-s.elected:
 			s.pollOne(ctx, id)
@@ -135,6 +136,9 @@ func (s *Scheduler) Run(ctx context.Context) {
 		}
 		changed = s.opts.Catalog.Changed()
 		state := s.opts.Catalog.State()
+		if state != before { // a change must not wait, even if it comes with a tick
+			spread = 0
+		}
 		changes := state.ChangesSince(seen).WithTablePartitions()
 		if seen = state; changes.All {
 			s.poll(ctx, spread)
