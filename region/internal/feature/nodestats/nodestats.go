@@ -76,7 +76,7 @@ func (r *Recorder) observe(t *telemetry.Telemetry, storage func() engine.Stats) 
 	level0 := m.FloatGauge("roundtable.storage.level0.fill", "1", "SSTables in level 0, relative to the number at which flushes wait for a compaction.")
 	stalled := m.FloatCounter("roundtable.storage.write.stall", "s", "Time during which a write has waited for the storage engine to flush its memory, including a stall in progress.")
 	size := m.IntGauge("roundtable.storage.size", "By", "Size of the node's SSTables, value log and write-ahead log. 0 for an in-memory node.")
-	lookups := m.IntCounter("roundtable.storage.lookups", "{key}", "Keys that were looked up in the SSTables, because they were neither recently written nor cached.")
+	lookups := m.IntCounter("roundtable.storage.lookups", "{key}", "Lookups of single keys in the SSTables. Reads of key ranges are not counted.")
 	histograms := &latencies{r,
 		prometheus.NewDesc("roundtable_wal_fsync_duration_seconds",
 			"Duration of the fsyncs of the write-ahead log. An idle node measures one every few seconds.", nil, nil),
