@@ -94,3 +94,26 @@ func TestCasesContinueAfterFailure(t *testing.T) {
 		t.Errorf("%d cases: %v", measured, err)
 	}
 }
+
+func TestHighestRate(t *testing.T) {
+	at := func(rate float64, p99 ...float64) (t turns) {
+		for _, ms := range p99 {
+			t.samples = append(t.samples, load.Sample{PerSecond: rate, P99: ms})
+		}
+		return t
+	}
+	failed := at(200, 1)
+	failed.samples[0].Errors, failed.samples[0].First = 1, errors.New("rejected")
+	for name, c := range map[string]struct {
+		taken []turns
+		want  float64
+	}{
+		"one slow round":            {[]turns{at(100, 3, 3, 3), at(200, 5, 40, 6), at(300, 10, 12, 9)}, 200},
+		"a slower rate is too slow": {[]turns{at(100, 11), at(200, 5)}, 0},
+		"a failure":                 {[]turns{at(100, 3), failed, at(300, 3)}, 100},
+	} {
+		if got := highestRate(c.taken, 10); got != c.want {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}

@@ -73,7 +73,6 @@ func measureLatency(ctx context.Context, l *lab) error {
 	return l.plotLatency(targets, taken)
 }
 
-// plotLatency writes latency.svg beside the JSON results.
 func (l *lab) plotLatency(targets []putTarget, taken map[string]series) error {
 	plot := chart.Chart{
 		Title: "Durable puts on three nodes: Roundtable and etcd " + peer.EtcdVersion, X: "puts per second", Y: "latency, ms",
@@ -92,9 +91,14 @@ func (l *lab) plotLatency(targets []putTarget, taken map[string]series) error {
 			plot.Series = append(plot.Series, line)
 		}
 	}
+	return l.writePlot("latency.svg", plot)
+}
+
+// writePlot writes a file beside the JSON results.
+func (l *lab) writePlot(name string, plot chart.Chart) error {
 	var svg bytes.Buffer
 	if err := cmp.Or(plot.Write(&svg), l.write()); err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(filepath.Dir(l.settings.json), "latency.svg"), svg.Bytes(), 0o644)
+	return os.WriteFile(filepath.Join(filepath.Dir(l.settings.json), name), svg.Bytes(), 0o644)
 }

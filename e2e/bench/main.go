@@ -107,6 +107,7 @@ func goals() []goal {
 		{54, "bursts", "bursts, a failover, slow syncs and a distant quorum, none of which is overload", durationOfBursts, measureBursts},
 		{55, "background", "backfill, backup, restore and verify beside a light load and at half load", durationOfIdleTime, measureIdleTime},
 		{56, "large-table-tail", "tail latency at half load and with PITR, beside an earlier release", durationOfTail, measureTail},
+		{57, "reference-latency", "latency against rate in the reference deployment", durationOfReferenceLatency, measureReferenceLatency},
 	}
 }
 

@@ -200,9 +200,20 @@ func (r *reference) overwriteSteadily(ctx context.Context) (stop func() load.Sam
 	e := r.endpoints
 	e.urls = e.urls[:max(1, len(e.urls)-1)]
 	return steadily(ctx, referenceWriteRate, 16, e.callers(func(c *caller) (string, func([]byte) error) {
-		fmt.Fprintf(&c.body, `{"TableName":%q,"Item":%s}`, table, r.item(c.random.IntN(r.items), c.value(referenceValueBytes)))
-		return "PutItem", anything
+		return r.overwrite(c, c.random.IntN(r.items))
 	}))
+}
+
+// overwrite builds a request that gives an item a new value.
+func (r *reference) overwrite(c *caller, i int) (string, func([]byte) error) {
+	fmt.Fprintf(&c.body, `{"TableName":%q,"Item":%s}`, table, r.item(i, c.value(referenceValueBytes)))
+	return "PutItem", anything
+}
+
+// get builds a consistent read of an item.
+func (r *reference) get(c *caller, i int) (string, func([]byte) error) {
+	fmt.Fprintf(&c.body, `{"TableName":%q,"Key":{%s},"ConsistentRead":true}`, table, r.key(i))
+	return "GetItem", hasItem
 }
 
 // requireWrites does not count a target as met if overwriteSteadily fell short of its rate.

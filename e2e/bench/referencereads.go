@@ -104,8 +104,7 @@ func (r *reference) readers(read string) func(int) (load.Client, error) {
 		i, want := c.random.IntN(r.items), 1
 		switch read {
 		case "GetItem":
-			fmt.Fprintf(&c.body, `{"TableName":%q,"Key":{%s},"ConsistentRead":true}`, table, r.key(i))
-			return read, hasItem
+			return r.get(c, i)
 		case "Query":
 			fmt.Fprintf(&c.body, "{%s}", queryMembers(false, r.partitionKey(i)))
 			want = collectionItems
@@ -140,13 +139,18 @@ func (r *reference) closedLoop(ctx context.Context, name string, open func(int) 
 	return s, err
 }
 
-// readCached also returns the bytes per request that came from disk nevertheless.
-func (r *reference) readCached(ctx context.Context, read string) (load.Sample, float64, error) {
+// cache reads the stores into the page cache.
+func (r *reference) cache() error {
 	err := fs.ErrNotExist
 	for try := 0; try < 3 && errors.Is(err, fs.ErrNotExist); try++ { // a compaction may delete a file
 		err = readIntoCache(r.dir, ".sst")
 	}
-	if err != nil {
+	return err
+}
+
+// readCached also returns the bytes per request that came from disk nevertheless.
+func (r *reference) readCached(ctx context.Context, read string) (load.Sample, float64, error) {
+	if err := r.cache(); err != nil {
 		return load.Sample{}, 0, err
 	}
 	before := bytesRead(r.processes)
