@@ -191,6 +191,8 @@ func (l *lab) scheduledDuring(ctx context.Context, s system, rate float64, work 
 	if err != nil {
 		return load.Sample{}, err
 	}
+	open, closeAll := reuseClients(open)
+	defer closeAll()
 	atRate(ctx, rate, 3*l.warmUp, nil, open)
 	began := time.Now()
 	sample := atRateDuring(ctx, rate, s.processes, open, func() { err = work() })

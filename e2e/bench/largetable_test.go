@@ -5,7 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
@@ -115,5 +117,25 @@ func TestHighestRate(t *testing.T) {
 		if got := highestRate(c.taken, 10); got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
+	}
+}
+
+type countedClient struct{ open *atomic.Int64 }
+
+func (countedClient) Do(context.Context) error { return nil }
+func (c countedClient) Close()                 { c.open.Add(-1) }
+
+func TestWarmUpKeepsItsConnections(t *testing.T) {
+	var opened, open atomic.Int64
+	reuse, closeAll := reuseClients(func(int) (load.Client, error) {
+		opened.Add(1)
+		open.Add(1)
+		return countedClient{&open}, nil
+	})
+	for range 2 {
+		atRate(t.Context(), 1000, time.Millisecond, nil, reuse)
+	}
+	if closeAll(); opened.Load() != scheduledClients || open.Load() != 0 {
+		t.Errorf("%d clients were opened, and %d are still open", opened.Load(), open.Load())
 	}
 }

@@ -84,6 +84,29 @@ func (e *endpoints) awaitCompactions(ctx context.Context, l *lab) {
 	}
 }
 
+// reuseClients keeps clients open between calls of atRate. The TLS handshakes of new ones would be the
+// slowest requests of a measurement.
+func reuseClients(open func(int) (load.Client, error)) (reuse func(int) (load.Client, error), closeAll func()) {
+	kept := make([]load.Client, scheduledClients)
+	reuse = func(n int) (load.Client, error) {
+		if kept[n] == nil {
+			c, err := open(n)
+			if err != nil {
+				return nil, err
+			}
+			kept[n] = c
+		}
+		return load.Func(kept[n].Do), nil
+	}
+	return reuse, func() {
+		for _, c := range kept {
+			if c != nil {
+				c.Close()
+			}
+		}
+	}
+}
+
 // scheduledClients bounds the requests in flight of atRate.
 const scheduledClients = 256
 
