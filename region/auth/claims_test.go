@@ -92,6 +92,17 @@ func TestEarlierReleaseCannotIgnoreSessionPolicy(t *testing.T) {
 	}
 }
 
+func TestSessionPolicyWithForeignKeysNeedsClusterVersion12(t *testing.T) {
+	const text = `{"Statement": {"Effect": "Allow", "Action": "*", "Resource": "*", "Condition": {"Null": {"aws:SourceVpce": true, "aws:TagKeys": true}}}}`
+	for version, accepted := range map[command.Level]bool{command.EleventhLevel: false, command.TwelfthLevel: true} {
+		v := claimsVerifier(t, Options{ClusterVersion: func() command.Level { return version }})
+		_, err := v.BeginFor(new(policy.Principal), "staff", "s1", text, time.Now())
+		if (err == nil) != accepted || err != nil && !strings.Contains(err.Error(), "requires cluster version 12") {
+			t.Errorf("version %d: %v", version, err)
+		}
+	}
+}
+
 func TestSessionPolicyWithTagsNeedsClusterVersion11(t *testing.T) {
 	const text = `{"Statement": {"Effect": "Allow", "Action": "*", "Resource": "*", "Condition": {"StringEquals": {"aws:ResourceTag/team": "shop"}}}}`
 	for version, accepted := range map[command.Level]bool{command.TenthLevel: false, command.EleventhLevel: true} {

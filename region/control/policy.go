@@ -46,6 +46,8 @@ func (a *Control) normalizePolicy(text string, ofStream bool) (string, error) {
 func (a *Control) checkPolicyVersion(text string) error {
 	switch d, err := policy.ParseResource([]byte(text)); {
 	case err != nil || a.requireUpgrade == nil:
+	case d.UsesForeignKeys():
+		return a.requireUpgrade(command.LevelForeignConditions, "A policy with "+policy.ForeignKeys)
 	case d.UsesTags():
 		return a.requireUpgrade(command.LevelTagConditions, "A policy with aws:ResourceTag, aws:RequestTag or aws:TagKeys")
 	case d.UsesBulkActions():

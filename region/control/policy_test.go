@@ -55,7 +55,15 @@ func TestPolicyRevisions(t *testing.T) {
 }
 
 func TestPolicyWithTagsNeedsClusterVersion11(t *testing.T) {
-	version := command.TenthLevel
+	expectPolicyNeeds(t, "aws:ResourceTag/frozen", command.EleventhLevel)
+}
+
+func TestPolicyWithForeignKeysNeedsClusterVersion12(t *testing.T) {
+	expectPolicyNeeds(t, "aws:SourceVpce", command.TwelfthLevel)
+}
+
+func expectPolicyNeeds(t *testing.T, conditionKey string, required command.Level) {
+	version := required - 1
 	c := control.New(control.Options{Region: apitest.Region, Tables: apitest.New(t), RequireUpgrade: func(level command.Level, feature string) error {
 		if level > version {
 			return awsjson.Validationf("%s requires version %d", feature, level)
@@ -68,14 +76,14 @@ func TestPolicyWithTagsNeedsClusterVersion11(t *testing.T) {
 	}
 	// The action alone would need only version 10.
 	text := strconv.Quote(`{"Statement": {"Effect": "Deny", "Principal": "*", "Action": "dynamodb:BulkPutItems", "Resource": "*",
-		"Condition": {"Null": {"aws:ResourceTag/frozen": false}}}}`)
-	for _, version = range []command.Level{command.TenthLevel, command.EleventhLevel} {
+		"Condition": {"Null": {"` + conditionKey + `": false}}}}`)
+	for _, version = range []command.Level{required - 1, required} {
 		for operation, body := range map[string]string{
 			"PutResourcePolicy": `{"ResourceArn":"` + c.TableARN("orders") + `","Policy":` + text + `}`,
 			"CreateTable":       `{"TableName":"invoices","ResourcePolicy":` + text + `,` + rest,
 		} {
 			status, answer := apitest.Call(t, handler, operation, body)
-			if held := version == command.TenthLevel; held != strings.Contains(answer, "requires version 11") || held == (status == http.StatusOK) {
+			if held := version < required; held != strings.Contains(answer, "requires version "+strconv.Itoa(int(required))) || held == (status == http.StatusOK) {
 				t.Errorf("%s at version %d: %s", operation, version, answer)
 			}
 		}

@@ -68,8 +68,8 @@ func readKey(name string) (string, error) {
 	known := func(k string) bool {
 		return k == key && k[len(k)-1] != '/' || k[len(k)-1] == '/' && strings.HasPrefix(key, k) && len(key) > len(k)
 	}
-	if !slices.ContainsFunc(keys, known) && !slices.Contains(positionalKeys, key) && !isClaim(key) {
-		return "", fmt.Errorf("the condition key %q is not known", name)
+	if !slices.ContainsFunc(keys, known) && !slices.Contains(positionalKeys, key) && !isForeignKey(key) && !isClaim(key) {
+		return "", unknownKeyError(name)
 	}
 	if tagKind(key) != "" {
 		return lowerTagKey(name), nil
@@ -190,4 +190,21 @@ func (c *condition) tests(r *Request) (tests []test, complete bool, err error) {
 		complete = complete && ok
 	}
 	return tests, complete, nil
+}
+
+// usesKey reports whether the statement has a certain kind of condition key or variable. It examines the text,
+// because a compiled condition does not expose its variables.
+func (t *statementText) usesKey(isKind func(key string) bool) bool {
+	hasVariable := func(text string) bool {
+		p, err := readPattern(text, false, true)
+		return err == nil && slices.ContainsFunc(p, func(x piece) bool { return x.variable != nil && isKind(x.variable.key) })
+	}
+	for _, byKey := range t.Condition {
+		for key, values := range byKey {
+			if isKind(strings.ToLower(key)) || slices.ContainsFunc(values, func(v scalar) bool { return hasVariable(string(v)) }) {
+				return true
+			}
+		}
+	}
+	return slices.ContainsFunc(slices.Concat(t.Resource, t.NotResource), hasVariable)
 }

@@ -29,6 +29,9 @@ type statement struct {
 	actions, resources patterns
 	conditions         []condition
 	usesTags           bool
+	usesForeignKeys    bool
+	// ignored marks a statement that has a condition key of a service that is not served.
+	ignored bool
 }
 
 // Parse parses an identity-based policy.
@@ -159,10 +162,14 @@ func (t *documentText) compile(k kind) (*Document, error) {
 	for i := range t.Statement {
 		text := &t.Statement[i]
 		s, err := text.compile(k, t.Version == versions[2])
+		if key, ok := errors.AsType[unknownKeyError](err); ok && key.ofOtherService() && !s.isServed() {
+			s, err = statement{allow: s.allow, ignored: true}, nil // without actions, it matches nothing
+		}
 		if err != nil {
 			return nil, fmt.Errorf("statement %s: %w", text.name(i), err)
 		}
-		s.name, s.usesTags = cmp.Or(text.Sid, fmt.Sprint(i+1)), text.usesTags()
+		s.name, s.usesTags = cmp.Or(text.Sid, fmt.Sprint(i+1)), text.usesKey(isTagKey)
+		s.usesForeignKeys = s.ignored || text.usesKey(isForeignKey)
 		d.statements = append(d.statements, s)
 	}
 	return d, nil

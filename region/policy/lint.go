@@ -42,6 +42,9 @@ func (d *Document) Lint(scope Scope) []Finding {
 }
 
 func (s *statement) lint(k kind, scope *Scope) string {
+	if s.ignored && s.allow { // AWS's managed policies have such statements. A Deny may have a misspelt service.
+		return ""
+	}
 	if s.principals != nil && !slices.ContainsFunc(s.principals, func(name string) bool { return scope.lintPrincipal(k, name) == "" }) {
 		return scope.lintPrincipal(k, s.principals[0])
 	}
@@ -105,6 +108,9 @@ func (scope *Scope) provides(key string, sources []string) bool {
 	if kind := tagKind(key); kind != "" {
 		return slices.Contains(sources, kind)
 	}
+	if absentKeys[key] {
+		return false
+	}
 	if key == "aws:username" {
 		return !scope.OnlyRoles
 	}
@@ -121,6 +127,10 @@ func (scope *Scope) resolves(p pattern, sources []string) bool {
 // domain returns all values that a condition key can have, or nil if they cannot be listed.
 func (scope *Scope) domain(key string) []string {
 	switch key {
+	case "aws:principaltype":
+		return []string{"User", "AssumedRole"}
+	case "aws:principalisawsservice", "aws:viaawsservice":
+		return []string{"false"}
 	case "aws:principalaccount":
 		return []string{scope.Account}
 	case "aws:principalarn":

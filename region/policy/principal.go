@@ -44,6 +44,15 @@ func (p *Principal) Account() string {
 	return accountOf(p.ARN)
 }
 
+// UserID returns a user's name, or ROLE:SESSION for an assumed role.
+func (p *Principal) UserID() string {
+	if p.Role == "" {
+		return p.User
+	}
+	_, rest, _ := strings.Cut(p.ARN, "/")
+	return strings.Replace(rest, "/", ":", 1)
+}
+
 func isProvider(arn string) bool { return strings.Contains(arn, ":oidc-provider/") }
 
 // accountOf returns the account number in an IAM or STS ARN, or in an account principal.

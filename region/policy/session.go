@@ -46,6 +46,9 @@ func claimProvider(key string) (string, bool) {
 
 // values returns the values of a condition key. Claims come from the caller.
 func (r *Request) values(key string) ([]string, error) {
+	if isForeignKey(key) {
+		return r.foreignValues(key)
+	}
 	provider, ok := claimProvider(key)
 	switch p := r.Caller; {
 	case !ok || p == nil:

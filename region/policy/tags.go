@@ -40,22 +40,7 @@ func (d *Document) UsesTags() bool {
 	return slices.ContainsFunc(d.statements, func(s statement) bool { return s.usesTags }) || d.session != nil && d.session.UsesTags()
 }
 
-// usesTags examines the text, because a compiled condition does not expose its variables.
-func (t *statementText) usesTags() bool {
-	for _, byKey := range t.Condition {
-		for key, values := range byKey {
-			if tagKind(strings.ToLower(key)) != "" || slices.ContainsFunc(values, hasTagVariable[scalar]) {
-				return true
-			}
-		}
-	}
-	return slices.ContainsFunc(slices.Concat(t.Resource, t.NotResource), hasTagVariable[string])
-}
-
-func hasTagVariable[T ~string](text T) bool {
-	p, err := readPattern(string(text), false, true)
-	return err == nil && slices.ContainsFunc(p, func(x piece) bool { return x.variable != nil && tagKind(x.variable.key) != "" })
-}
+func isTagKey(key string) bool { return tagKind(key) != "" }
 
 var (
 	// taggedTemplates are the resource types that have tags. An index has those of its table.

@@ -162,18 +162,9 @@ type identity struct {
 func (h *Handler) identify(r *awsjson.Request) any {
 	out := identity{Arn: arn.IAM(h.Account, "root"), UserID: h.Account, Account: h.Account, RequestID: r.ID}
 	if p := r.Caller; p != nil {
-		out.Arn, out.UserID = p.ARN, userID(p)
+		out.Arn, out.UserID = p.ARN, p.UserID()
 	}
 	return out
-}
-
-// userID returns a user's name, or ROLE:SESSION for an assumed role.
-func userID(p *policy.Principal) string {
-	if p.Role == "" {
-		return p.User
-	}
-	_, rest, _ := strings.Cut(p.ARN, "/")
-	return strings.Replace(rest, "/", ":", 1)
 }
 
 // assumed describes a new role session.
@@ -234,7 +225,7 @@ func (h *Handler) begin(r *awsjson.Request, form url.Values) (*assumed, error) {
 		return nil, err
 	}
 	return &assumed{
-		Arn: key.Principal.ARN, ID: userID(key.Principal), KeyID: key.ID, Secret: key.Secret, Token: key.SessionToken,
+		Arn: key.Principal.ARN, ID: key.Principal.UserID(), KeyID: key.ID, Secret: key.Secret, Token: key.SessionToken,
 		Expires: until.UTC().Format(time.RFC3339),
 	}, nil
 }

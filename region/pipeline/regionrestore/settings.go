@@ -28,8 +28,16 @@ func (s *Service) define(settings *archive.Manifest, src Source) (schema.Table, 
 // checkPolicyVersion refuses a resource policy that some node of the region could not parse.
 func checkPolicyVersion(state *catalog.State, t *schema.Table) error {
 	for _, p := range t.Policies {
-		if d, err := policy.ParseResource([]byte(p.Text)); err == nil && d.UsesTags() {
-			return state.RequireUpgrade(command.LevelTagConditions, "Restoring a policy with aws:ResourceTag, aws:RequestTag or aws:TagKeys")
+		var err error
+		switch d, invalid := policy.ParseResource([]byte(p.Text)); {
+		case invalid != nil:
+		case d.UsesForeignKeys():
+			err = state.RequireUpgrade(command.LevelForeignConditions, "Restoring a policy with "+policy.ForeignKeys)
+		case d.UsesTags():
+			err = state.RequireUpgrade(command.LevelTagConditions, "Restoring a policy with aws:ResourceTag, aws:RequestTag or aws:TagKeys")
+		}
+		if err != nil {
+			return err
 		}
 	}
 	return nil

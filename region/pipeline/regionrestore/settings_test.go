@@ -23,3 +23,17 @@ func TestPolicyWithTagsNeedsClusterVersion11(t *testing.T) {
 		}
 	}
 }
+
+func TestPolicyWithForeignKeysNeedsClusterVersion12(t *testing.T) {
+	table := &schema.Table{Policies: map[string]schema.Policy{
+		"":       {Text: `{"Statement": {"Effect": "Deny", "Principal": "*", "Action": "*", "Resource": "*", "Condition": {"Null": {"aws:TagKeys": true}}}}`},
+		"stream": {Text: `{"Statement": {"Effect": "Deny", "Principal": "*", "Action": "*", "Resource": "*", "Condition": {"Null": {"aws:SourceVpc": true}}}}`},
+	}}
+	old := &catalog.State{Region: catalog.Region{Level: 11}, Nodes: map[cluster.NodeID]*catalog.Node{"a": {Region: "eu", Level: 11}}}
+	if checkPolicyVersion(old, table) == nil {
+		t.Error("version 11 accepts the policy")
+	}
+	if err := checkPolicyVersion(&catalog.State{Region: catalog.Region{Level: 12}}, table); err != nil {
+		t.Error(err)
+	}
+}
