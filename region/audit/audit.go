@@ -3,15 +3,18 @@
 //
 // An event is written before its request is answered, and never contains item data. If it cannot be written, it is
 // lost and the request is still answered. Lost events are counted, and the node logs the failure once until a write
-// succeeds again.
+// succeeds again. Failed requests that repeat are counted instead of written, and the counts follow within a minute.
 package audit
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"sync"
 	"time"
 )
@@ -43,6 +46,9 @@ type Event struct {
 	EventSource string `json:"eventSource,omitempty"`
 	// Truncated marks an event with a field that was cut to its size limit.
 	Truncated bool `json:"truncated,omitempty"`
+	// Count is set if the event stands for that many failed requests without events of their own. Time is
+	// that of the last one.
+	Count int64 `json:"count,omitempty"`
 }
 
 // StandardError is the file name that selects standard error.
@@ -58,6 +64,13 @@ type Log struct {
 		// torn means that the last line is incomplete, and failing that the last event was lost.
 		torn, failing bool
 		lost          int64
+		// fileLimit is the size of a full file, or 0. oversized means that the last rotation failed.
+		fileLimit int64
+		oversized bool
+		// The failures of callers without a valid signature have limits of their own, so that they hide no others.
+		anonymous, signed repeats
+		// periodEnd is nil while no failure has been counted.
+		periodEnd *time.Timer
 	}
 }
 
@@ -67,8 +80,35 @@ func Open(name string, logger *slog.Logger) (*Log, error) {
 	return l, l.Reopen()
 }
 
+// Check returns an error if a file of that name could not be opened. It creates nothing, and so does not find
+// out whether a directory is writable.
+func Check(name string) error {
+	if name == "" || name == StandardError {
+		return nil
+	}
+	info, err := os.Stat(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		_, err = os.Stat(filepath.Dir(name))
+	} else if err == nil && (info.Mode().IsRegular() || info.IsDir()) {
+		var f *os.File
+		if f, err = os.OpenFile(name, os.O_APPEND|os.O_RDWR, 0); err == nil {
+			return closed(f)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("audit log: %w", err)
+	}
+	return nil
+}
+
 // Reopen opens the file by name again, for log rotation. If that fails, the log keeps writing to the old file.
 func (l *Log) Reopen() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.reopenLocked()
+}
+
+func (l *Log) reopenLocked() error {
 	to, torn := io.WriteCloser(standardError{}), false
 	if l.name != StandardError {
 		f, err := os.OpenFile(l.name, os.O_APPEND|os.O_CREATE|os.O_RDWR, 0o600)
@@ -77,10 +117,8 @@ func (l *Log) Reopen() error {
 		}
 		to, torn = f, isTorn(f)
 	}
-	l.mu.Lock()
 	old := l.mu.to
 	l.mu.to, l.mu.torn = to, torn
-	l.mu.Unlock()
 	return closed(old)
 }
 
@@ -111,15 +149,46 @@ func closed(c io.Closer) error {
 	return nil
 }
 
-// Write writes an event.
+// Write writes an event, or counts it if it is one of many failures.
 func (l *Log) Write(e Event) {
 	e.truncate()
-	line, err := json.Marshal(e)
-	if err != nil {
-		panic(err) // an event has only strings, a bool and a time
-	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if e.Outcome != "success" {
+		if l.mu.periodEnd == nil {
+			l.mu.periodEnd = time.AfterFunc(repeatPeriod, l.endPeriod)
+		}
+		r, limit := &l.mu.signed, maxSigned
+		if e.Principal == "" {
+			r, limit = &l.mu.anonymous, maxAnonymous
+		}
+		if !r.admit(e, limit) {
+			return
+		}
+	}
+	l.writeLocked(e)
+}
+
+// endPeriod writes the counts of the omitted failures.
+func (l *Log) endPeriod() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.mu.periodEnd == nil {
+		return
+	}
+	l.mu.periodEnd.Stop()
+	l.mu.periodEnd = nil
+	for _, e := range append(l.mu.anonymous.take(), l.mu.signed.take()...) {
+		l.writeLocked(e)
+	}
+}
+
+func (l *Log) writeLocked(e Event) {
+	line, err := json.Marshal(e)
+	if err != nil {
+		panic(err) // an event has only strings, a number, a bool and a time
+	}
+	l.makeRoomLocked(len(line) + len("\n\n"))
 	if l.mu.torn {
 		line = append([]byte{'\n'}, line...)
 	}
@@ -129,7 +198,7 @@ func (l *Log) Write(e Event) {
 		return
 	}
 	l.mu.torn = l.mu.torn || n > 0
-	l.mu.lost++
+	l.mu.lost += max(e.Count, 1)
 	if !l.mu.failing {
 		l.mu.failing = true
 		l.logger.Error("failed to write the audit log; events are lost until the file is writable", "file", l.name, "error", err)
@@ -143,5 +212,8 @@ func (l *Log) Lost() int64 {
 	return l.mu.lost
 }
 
-// Close closes the file. Nothing may be written after it.
-func (l *Log) Close() error { return closed(l.mu.to) }
+// Close writes the counts of failures and closes the file. Nothing may be written after it.
+func (l *Log) Close() error {
+	l.endPeriod()
+	return closed(l.mu.to)
+}

@@ -16,9 +16,13 @@ func (e *Event) SetCaller(p *policy.Principal) {
 	}
 }
 
+func (e *Event) fields() []*string {
+	return []*string{&e.Region, &e.Node, &e.Principal, &e.AccessKey, &e.Provider, &e.Subject, &e.Source, &e.Operation, &e.Resource, &e.RelatedResource, &e.Request, &e.Outcome}
+}
+
 // truncate bounds every field, because even unauthenticated callers choose some of them.
 func (e *Event) truncate() {
-	for _, field := range []*string{&e.Region, &e.Node, &e.Principal, &e.AccessKey, &e.Provider, &e.Subject, &e.Source, &e.Operation, &e.Resource, &e.RelatedResource, &e.Request, &e.Outcome} {
+	for _, field := range e.fields() {
 		size := 0
 		for i, r := range *field {
 			if size += encodedSize(r); size > maxField {
