@@ -67,6 +67,8 @@ type Verifier struct {
 	mu sync.Mutex
 	// text is the credentials file as it was read last, and seen as Refresh last saw it.
 	text, seen []byte
+	// unreadable counts the calls of Refresh in a row that could not read the file.
+	unreadable int
 }
 
 // state is what a credentials file said, and what follows from it. Reload
@@ -127,7 +129,13 @@ func (v *Verifier) Refresh() error {
 	defer v.mu.Unlock()
 	settled := bytes.Equal(text, v.seen)
 	v.seen = text
-	if err != nil || !settled || bytes.Equal(text, v.text) {
+	if err != nil {
+		if v.unreadable++; v.unreadable == 2 { // the first time, the file may just be being replaced
+			return fmt.Errorf("credentials: %w", err)
+		}
+		return nil
+	}
+	if v.unreadable = 0; !settled || bytes.Equal(text, v.text) {
 		return nil
 	}
 	return v.read(text)

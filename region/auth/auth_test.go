@@ -522,6 +522,8 @@ func TestReload(t *testing.T) {
 	if err := os.Remove(path); err != nil {
 		t.Fatal(err)
 	}
+	refresh(false) // it may be being replaced
+	refresh(true)
 	refresh(false)
 	c.credentials.SecretAccessKey = app.SecretAccessKey
 	expect(t, verify(), "", "")

@@ -26,6 +26,8 @@ type contents struct {
 	findings []finding
 	// sessionKeys are the secrets behind seals.
 	sessionKeys []string
+	// digest identifies the contents.
+	digest string
 }
 
 // ParseKeys returns the keys of a file, and the names of the profiles without one. The file is either JSON with
@@ -50,10 +52,17 @@ func parse(file []byte) (contents, error) {
 		return contents{}, err
 	}
 	if strings.HasPrefix(strings.TrimSpace(text), "{") {
-		return parseUsers(text)
+		c, err := parseUsers(text)
+		if err == nil {
+			c.digest, err = digestOfUsers(text)
+		}
+		return c, err
 	}
-	keys, without, err := parseProfiles(text)
-	return contents{keys: keys, without: without}, err
+	var c contents
+	if c.keys, c.without, err = parseProfiles(text); err == nil {
+		c.digest, err = digestOfProfiles(c.keys)
+	}
+	return c, err
 }
 
 func parseProfiles(text string) (keys Keys, without []string, err error) {
