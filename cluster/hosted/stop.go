@@ -31,6 +31,8 @@ type StopReport struct {
 	// Certificates lists the certificate problems that would keep the node from rejoining. CheckStop
 	// leaves it to its caller.
 	Certificates []string `json:"certificates,omitempty"`
+	// NextStart says why the node might not start again. CheckStop leaves it to its caller too.
+	NextStart string `json:"nextStart,omitempty"`
 }
 
 // ClusterStopCheck is the part of a StopReport that concerns one cluster.

@@ -266,8 +266,8 @@ var (
 	lentName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9._-]{0,62}@[a-zA-Z0-9._-]{1,63}$`)
 )
 
-// complete fills in defaults and reports what is wrong.
-func (c *Config) complete() error {
+// Check reports what is wrong with the settings that an operator chooses.
+func (c *Config) Check() error {
 	if !name.MatchString(string(c.ID)) && !(c.Lent && lentName.MatchString(string(c.ID))) {
 		return fmt.Errorf("node id %q: use 1 to 63 letters, digits, '.', '_' and '-'", c.ID)
 	}
@@ -277,20 +277,11 @@ func (c *Config) complete() error {
 	if c.Dir == "" && !c.InMemory {
 		return errors.New("no data directory given")
 	}
-	if c.Listener == nil {
-		return errors.New("no listener for other nodes given")
-	}
 	if c.Expect < 0 || c.Partitions < 0 {
 		return errors.New("the number of initial nodes and of partitions must not be negative")
 	}
 	if c.Throttling != "" && !c.Throttling.Valid() {
 		return fmt.Errorf("throttling mode %q: use off, observe or enforce", c.Throttling)
-	}
-	if c.Expect == 0 {
-		c.Expect = 1
-		if c.Gossip != nil && len(c.Gossip.Seeds) > 0 {
-			c.Expect = 3
-		}
 	}
 	if c.Expect == 1 && c.Gossip != nil && slices.ContainsFunc(c.Gossip.Seeds, func(seed string) bool {
 		return seed != c.Gossip.Advertise && seed != c.Gossip.Bind
@@ -302,6 +293,23 @@ func (c *Config) complete() error {
 	}
 	if c.Expect > 1 && c.Gossip == nil {
 		return errors.New("a region of several nodes needs gossip")
+	}
+	return nil
+}
+
+// complete fills in defaults and reports what is wrong.
+func (c *Config) complete() error {
+	if err := c.Check(); err != nil {
+		return err
+	}
+	if c.Listener == nil {
+		return errors.New("no listener for other nodes given")
+	}
+	if c.Expect == 0 {
+		c.Expect = 1
+		if c.Gossip != nil && len(c.Gossip.Seeds) > 0 {
+			c.Expect = 3
+		}
 	}
 	if c.Address == "" {
 		c.Address = c.Listener.Addr().String()

@@ -157,6 +157,8 @@ const (
 	Busy Method = 92
 	// Reach probes a link, and exchanges what the two nodes know of their other links.
 	Reach Method = 93
+	// NextStart asks a node whether it could start again with its current settings and files.
+	NextStart Method = 114
 	// FirstTestMethod and the numbers above are never used outside tests.
 	FirstTestMethod Method = 240
 )

@@ -28,11 +28,7 @@ func reportSettings(c *process.Config, flags *pflag.FlagSet) {
 		return
 	}
 	flags.VisitAll(func(f *pflag.Flag) {
-		values := []string{f.Value.String()}
-		if list, ok := f.Value.(pflag.SliceValue); ok {
-			values = list.GetSlice()
-		}
-		switch {
+		switch values := flagValues(f); {
 		case f.Name == "help":
 		case !f.Changed, slices.Contains(reportedTypes, f.Value.Type()), slices.Contains(reportedText, f.Name):
 			c.Settings[f.Name] = values
@@ -40,6 +36,13 @@ func reportSettings(c *process.Config, flags *pflag.FlagSet) {
 			c.SecretSettings[f.Name] = values
 		}
 	})
+}
+
+func flagValues(f *pflag.Flag) []string {
+	if list, ok := f.Value.(pflag.SliceValue); ok {
+		return list.GetSlice()
+	}
+	return []string{f.Value.String()}
 }
 
 // reportSettings includes the values that the node has detected.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"regexp"
@@ -111,19 +112,18 @@ func settings(flags *pflag.FlagSet) string {
 	return strings.Join(names, ", ")
 }
 
+// configPath returns the path of the configuration file of a command that has the flag, or "".
+func configPath(cmd *cobra.Command) string {
+	return cmp.Or(cmd.Flag(configFlag).Value.String(), strings.TrimSpace(os.Getenv(variable(configFlag))))
+}
+
 // readConfig reads the configuration file that a command was given, if any.
 func readConfig(cmd *cobra.Command) (map[string]yaml.Node, string, error) {
 	flags := cmd.Flags()
 	if flags.Lookup(configFlag) == nil {
 		return nil, "", nil
 	}
-	path, err := flags.GetString(configFlag)
-	if err != nil {
-		return nil, "", err
-	}
-	if path == "" {
-		path = strings.TrimSpace(os.Getenv(variable(configFlag)))
-	}
+	path := configPath(cmd)
 	if path == "" {
 		return nil, "", nil
 	}

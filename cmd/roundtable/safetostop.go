@@ -26,7 +26,8 @@ func safeToStopCommand() *cobra.Command {
 		Short: "Check that all partitions keep a quorum without a node",
 		Long: `Checks that every partition with a voter on a node, including those of strong tables, has a
 quorum of running, up-to-date voters without it. It reserves nothing: stop one node at a time.
-A node is also unsafe to stop if a certificate problem would keep it from rejoining.
+A node is also unsafe to stop if it could not start again with its current settings and files,
+or if a certificate problem would keep it from rejoining.
 
 The exit status is 0 if the node is safe to stop, 69 if it is not, 75 if some partitions could
 not be checked, and 1 for other errors, such as an unknown node or an unreachable endpoint.`,
@@ -75,6 +76,9 @@ func showStopReport(w io.Writer, id string, report hosted.StopReport) {
 		fmt.Fprintf(w, "node %s is not safe to stop\n", id)
 	default:
 		fmt.Fprintf(w, "cannot tell whether node %s is safe to stop\n", id)
+	}
+	if report.NextStart != "" {
+		fmt.Fprintf(w, "At its next start: %s\n", oneLine(report.NextStart))
 	}
 	for _, problem := range report.Certificates {
 		fmt.Fprintf(w, "It could not rejoin: %s\n", oneLine(problem))

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"maps"
 	"os"
 	"strings"
@@ -19,7 +18,7 @@ func (s *serveSettings) secretFiles(cmd *cobra.Command) (map[string]string, erro
 		name, path, _ := strings.Cut(setting, "=")
 		files["warehouse-password-file "+name] = path
 	}
-	path := cmp.Or(cmd.Flag(configFlag).Value.String(), strings.TrimSpace(os.Getenv(variable(configFlag))))
+	path := configPath(cmd)
 	// A pipe, such as that of a process substitution, cannot be read again.
 	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
 		values, _, err := readConfig(cmd)

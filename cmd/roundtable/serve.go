@@ -55,6 +55,7 @@ type serveSettings struct {
 	partitionedIndexes            bool
 	holdVersion                   bool
 	credentials, auditLog         string
+	auditLogMB                    int64
 	anyCredentials                bool
 	tls                           tlsSettings
 	partitions                    int
@@ -80,11 +81,14 @@ type serveSettings struct {
 	secrets map[string]string
 	// parsed has all settings, for bug reports.
 	parsed *pflag.FlagSet
+	// commandLine has the values of the flags that were given as arguments.
+	commandLine map[string][]string
 }
 
 const (
 	serveName         = "serve"
 	defaultDeployment = "roundtable"
+	maxAuditLogMB     = 1 << 30
 )
 
 // serveCommand is the verb that runs a node, which reads its credentials again
@@ -129,6 +133,7 @@ restarted. Other errors exit with status 1.`,
     us-east-1: [10.1.1.5:7000, 10.1.1.6:7000]`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			s.commandLine = givenFlags(cmd.Flags())
 			warnings, err := loadSettings(cmd)
 			if err != nil {
 				return err
@@ -178,6 +183,7 @@ func (s *serveSettings) flags(cmd *cobra.Command) {
 	f.BoolVar(&s.admissionControl, "admission-control", true, "queue and reject the requests of the busiest tables when CPU or storage is overloaded")
 	f.BoolVar(&s.metricHistory, "metric-history", true, metricHistoryUsage)
 	f.StringVar(&s.auditLog, "audit-log", "", "file that records table management and denied requests as JSON lines; - for standard error")
+	f.Int64Var(&s.auditLogMB, "audit-log-mb", 1024, "disk budget of the audit log in MiB, beyond which its older half is deleted; 0 disables the limit")
 	s.tls.flags(f)
 	nodeStoreFlags(f, &s.objectStore)
 	destinationFlags(f, &s.destinations)
@@ -238,7 +244,7 @@ func serve(ctx context.Context, s serveSettings, hangups <-chan os.Signal) error
 	if err := s.try(ctx, &config); err != nil {
 		return err
 	}
-	config.Node.Keys = keys
+	config.Node.Keys, config.CheckNextStart = keys, s.checkNextStart
 	config.Node.Fatal = endAtOnce(ctx, logger)
 	endAfter(ctx, s.shutdownDelay+s.drainTimeout+closeTimeout, logger)
 	keepPrivate()
@@ -374,6 +380,8 @@ func (s *serveSettings) validate() error {
 		return errors.New("no credentials configured: set --credentials to a file of access keys, or --any-credentials to disable authentication")
 	case slices.ContainsFunc(s.inboundRemotes, func(r string) bool { return r == "" || r == s.region || strings.ContainsAny(r, "=: ") }):
 		return errors.New("--inbound-remotes takes only the names of other regions, without addresses")
+	case s.auditLogMB < 0 || s.auditLogMB > maxAuditLogMB:
+		return fmt.Errorf("--audit-log-mb must be between 0 and %d", maxAuditLogMB)
 	case s.slowRequest < 0:
 		return errors.New("--slow-request-threshold must not be negative; 0 disables the log")
 	}
@@ -382,8 +390,16 @@ func (s *serveSettings) validate() error {
 
 // config makes listeners and the configuration of a process.
 func (s *serveSettings) config(logger *slog.Logger) (process.Config, error) {
+	c, err := s.configWithoutListeners(logger)
+	if err != nil {
+		return c, err
+	}
+	return c, s.listen(&c)
+}
+
+func (s *serveSettings) configWithoutListeners(logger *slog.Logger) (process.Config, error) {
 	var c process.Config
-	warnings := append(s.warnings, s.encryption.warnings...)
+	warnings := slices.Concat(s.warnings, s.encryption.warnings)
 	for _, w := range warnings {
 		logger.Warn("check the configuration", "problem", w)
 	}
@@ -406,9 +422,9 @@ func (s *serveSettings) config(logger *slog.Logger) (process.Config, error) {
 	c = process.Config{
 		Cluster: s.cluster,
 		Remotes: regions, InboundRemotes: s.inboundRemotes,
-		MaxSkew:       s.maxSkew,
-		Credentials:   s.credentials,
-		AuditLog:      s.auditLog,
+		MaxSkew:     s.maxSkew,
+		Credentials: s.credentials,
+		AuditLog:    s.auditLog, AuditLogBytes: s.auditLogMB << 20,
 		MetricHistory: s.metricHistory, AdmissionControl: s.admissionControl,
 
 		PartitionedIndexes: s.partitionedIndexes,
@@ -459,7 +475,7 @@ func (s *serveSettings) config(logger *slog.Logger) (process.Config, error) {
 		return c, err
 	}
 	s.reportSettings(&c)
-	return c, s.listen(&c)
+	return c, nil
 }
 
 // listen opens the listeners, all or none.

@@ -8,7 +8,6 @@ import (
 	"sync"
 
 	"github.com/roundtabledb/roundtable/cluster/certs"
-	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/region/internal/feature/certificates"
 )
 
@@ -51,16 +50,4 @@ func (p *Process) dialTarget(ctx context.Context, t certs.Target) (net.Conn, err
 		return c.DialRemote(ctx, t.Region, t.Address)
 	}
 	return new(net.Dialer).DialContext(ctx, "tcp", t.Address)
-}
-
-// checkRestart makes a report unsafe if certificates would keep its node from rejoining.
-func (p *Process) checkRestart(ctx context.Context, report *hosted.StopReport) {
-	if p.config.Node.Peers == nil && p.config.Certificate == nil {
-		return
-	}
-	for _, problem := range p.Status(ctx).CertificateProblems {
-		if problem.PreventsRestart(report.Node) {
-			report.Verdict, report.Certificates = hosted.Unsafe, append(report.Certificates, problem.String())
-		}
-	}
 }

@@ -84,6 +84,11 @@ type Config struct {
 	// AuditLog is the file that hears who changes tables and who is refused, "-" for standard
 	// error. Empty is none.
 	AuditLog string
+	// AuditLogBytes limits the disk space of that file and of its predecessor. 0 is no limit.
+	AuditLogBytes int64
+	// CheckNextStart, if set, returns the error with which the program would fail to start again. diskKey is
+	// the ID of the key of the data directory, if that is encrypted.
+	CheckNextStart func(diskKey string) error
 	// SecretFiles are the paths of the files that not every user may read, by the name of their setting.
 	// CAFile is that of the CA's certificate, and Warnings are the likely mistakes in the settings.
 	// All three are only for the production check.

@@ -64,6 +64,7 @@ func (p *Process) features() []service.Feature {
 		upgrade.Feature,
 		background.Feature,
 		production.Feature(p.productionSettings()),
+		p.nextStartFeature,
 		p.store.feature,
 
 		jobs.Feature(c.Tuning.JobConcurrency, p.store.requests.Load),

@@ -64,6 +64,7 @@ func findProblems(s *Status, reports map[cluster.NodeID]report, now time.Time) [
 		}
 	}
 	r.checkTLS()
+	r.checkSettings()
 	r.checkReplication()
 	r.checkWatermarks()
 	r.checkClocks()

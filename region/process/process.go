@@ -233,6 +233,7 @@ func (p *Process) openAudit() (err error) {
 		if p.audit, err = audit.Open(p.config.AuditLog, p.config.Logger); err != nil {
 			return err
 		}
+		p.audit.LimitSize(p.config.AuditLogBytes)
 		lost = p.audit.Lost
 	}
 	return telemetry.ObserveAudit(p.telemetry.Meters(), lost)

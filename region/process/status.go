@@ -189,6 +189,8 @@ type report struct {
 
 	Clocks node.ClockReport `json:"clocks,omitzero"`
 
+	Settings sharedSettings `json:"settings,omitzero"`
+
 	// Problems is those of the features, or nil from an older release. Incomplete says that a section could not be encoded.
 	Problems   []Problem `json:"problems"`
 	Incomplete bool      `json:"incomplete,omitempty"`
@@ -232,7 +234,7 @@ func (p *Process) report() any {
 		}
 	}
 	r.LinkDetails = p.linkReport()
-	r.Clocks = p.node.ClockReport()
+	r.Clocks, r.Settings = p.node.ClockReport(), p.sharedSettings()
 	if err := p.ready(); err != nil {
 		r.NotReady = err.Error()
 	}

@@ -91,7 +91,7 @@ routing:
 # Other settings of "roundtable serve", by the names of its flags: {log-level: debug}
 # Flags that the chart manages are refused: identity, addresses, credentials, key and certificate
 # files, memory and shutdown timing. ops-tls needs tls.clients. audit-log is "-" for the pod's log,
-# or /data/NAME.log or /data/NAME.jsonl, which is neither rotated nor encrypted.
+# or /data/NAME.log or /data/NAME.jsonl, which is limited by audit-log-mb and not encrypted.
 # throttling is the mode of new tables: "off" (quote it), observe or enforce. metric-history: false
 # turns off the metric history, which the CloudWatch API and auto scaling need.
 # partition-bytes is the size at which a partition splits, such as 20GB, or 0 for never.

@@ -55,7 +55,7 @@ type Subject struct {
 	Mapping     string `json:"mapping,omitempty"`
 	Check       string `json:"check,omitempty"`
 	Resource    string `json:"resource,omitempty"`
-	// Kind is that of a job, a destination, a certificate problem or a failure domain.
+	// Kind is that of a job, a destination, a certificate problem or a failure domain, or the name of a setting.
 	Kind string `json:"kind,omitempty"`
 }
 

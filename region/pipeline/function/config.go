@@ -8,10 +8,12 @@ package function
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -38,6 +40,12 @@ type Config struct {
 	Timeout time.Duration
 	// Transport replaces the network in tests.
 	Transport http.RoundTripper
+}
+
+// Names lists the functions of a valid configuration that have a URL, in no order.
+func (c Config) Names() []string {
+	urls, _ := parseSettings("--function", "URL", c.URLs)
+	return slices.Collect(maps.Keys(urls))
 }
 
 // parseSettings reads the NAME=VALUE settings of a flag. An environment variable cannot be

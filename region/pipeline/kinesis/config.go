@@ -30,7 +30,8 @@ var (
 
 func (c *Config) configured() bool { return c.Endpoint != "" || c.Client != nil }
 
-func (c *Config) validate() error {
+// Check returns the error with which the service would fail to start.
+func (c *Config) Check() error {
 	if c.Endpoint != "" {
 		// The error does not repeat the URL, which may contain a password.
 		u, err := url.Parse(c.Endpoint)

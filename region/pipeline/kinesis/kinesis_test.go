@@ -198,13 +198,13 @@ func TestConfig(t *testing.T) {
 		{Endpoint: "127.0.0.1:1"}, {Endpoint: "ftp://127.0.0.1"}, {Endpoint: "http://user:hunter2@127.0.0.1"}, {Endpoint: endpoint + "?key=hunter2"},
 		{Streams: []string{"a"}}, {Endpoint: endpoint, Streams: []string{"[a"}}, {Endpoint: endpoint, Streams: []string{""}},
 	} {
-		if err := c.validate(); err == nil || strings.Contains(err.Error(), "hunter2") {
+		if err := c.Check(); err == nil || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}
 	c := Config{Endpoint: endpoint, Streams: []string{"audit", "orders-*"}}
 	for name, want := range map[string]error{"audit": nil, "orders-eu": nil, "audits": ErrStreamNotAllowed, "audit/x": ErrStreamNotAllowed} {
-		if err := errors.Join(c.validate(), c.permit(streamName(kinesistest.ARNPrefix+name))); !errors.Is(err, want) {
+		if err := errors.Join(c.Check(), c.permit(streamName(kinesistest.ARNPrefix+name))); !errors.Is(err, want) {
 			t.Errorf("%s: %v, want %v", name, err, want)
 		}
 	}

@@ -56,7 +56,7 @@ type Service struct {
 
 // New returns a Service, and lets env.Feed deliver to it.
 func New(env pipeline.Env, c Config) (*Service, error) {
-	if err := c.validate(); err != nil {
+	if err := c.Check(); err != nil {
 		return nil, err
 	}
 	s := &Service{env: env, config: c, client: &lazyClient{config: c, region: env.Region}}

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/roundtabledb/roundtable/region/pipeline/warehouse/sqldb"
@@ -36,6 +38,18 @@ type Target interface {
 	Publish(ctx context.Context, from sqldb.State, at sqldb.Position, rows int64) (sqldb.State, error)
 	Release(ctx context.Context, dropTable bool) error
 	Close()
+}
+
+// Check returns the error with which the service would fail to start.
+func (c Config) Check() error {
+	_, err := c.open()
+	return err
+}
+
+// Names lists the warehouses of a valid configuration that have a URL, in no order.
+func (c Config) Names() []string {
+	urls, _ := parsePairs(c.URLs)
+	return slices.Collect(maps.Keys(urls))
 }
 
 // open checks the configuration without connecting. Its errors quote only valid names.

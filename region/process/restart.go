@@ -1,0 +1,69 @@
+package process
+
+import (
+	"context"
+	"slices"
+
+	"github.com/roundtabledb/roundtable/cluster/hosted"
+	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/region/audit"
+	"github.com/roundtabledb/roundtable/region/auth"
+	"github.com/roundtabledb/roundtable/region/internal/feature/nextstart"
+	"github.com/roundtabledb/roundtable/region/internal/service"
+	"github.com/roundtabledb/roundtable/region/pipeline/function"
+	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
+)
+
+// Check returns the error with which a process would refuse these settings or the files that they name. It does
+// not look at the data directory, changes nothing, and connects to nothing.
+func (c *Config) Check() error {
+	if err := c.Node.Check(); err != nil {
+		return err
+	}
+	if _, err := objstore.Open(c.ObjectStore); err != nil {
+		return err
+	}
+	if err := audit.Check(c.AuditLog); err != nil {
+		return err
+	}
+	if _, err := auth.New(auth.Options{File: c.Credentials, AcceptAny: c.Credentials == ""}); err != nil {
+		return err
+	}
+	if _, err := function.New(c.Destinations.Functions); err != nil {
+		return err
+	}
+	if err := c.Destinations.Kinesis.Check(); err != nil {
+		return err
+	}
+	return c.Destinations.Warehouses.Check()
+}
+
+func (p *Process) nextStartFeature(env *service.Env) (service.Service, error) {
+	var check func() error
+	if c := p.config.CheckNextStart; c != nil {
+		check = func() error { return c(p.node.Encryption()) }
+	}
+	return nextstart.Feature(check)(env)
+}
+
+// checkRestart makes a report unsafe if its node could not start again, or could not rejoin.
+func (p *Process) checkRestart(ctx context.Context, report *hosted.StopReport) {
+	s := p.Status(ctx)
+	for _, problem := range s.CertificateProblems {
+		if problem.PreventsRestart(report.Node) {
+			report.Verdict, report.Certificates = hosted.Unsafe, append(report.Certificates, problem.String())
+		}
+	}
+	if !slices.ContainsFunc(s.Nodes, func(n node.NodeStatus) bool { return n.ID == report.Node && n.Reachable }) {
+		return
+	}
+	switch fails, err := service.Use[*nextstart.Checker](&p.env).Fails(ctx, report.Node); {
+	case fails:
+		report.Verdict, report.NextStart = hosted.Unsafe, "it would refuse its settings or one of their files; its log has the error"
+	case err != nil:
+		report.NextStart = "its settings and files could not be checked: " + err.Error()
+		if report.Verdict == hosted.Safe {
+			report.Verdict = hosted.Unknown
+		}
+	}
+}
