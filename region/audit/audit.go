@@ -68,7 +68,7 @@ type Log struct {
 		fileLimit int64
 		oversized bool
 		// The failures of callers without a valid signature have limits of their own, so that they hide no others.
-		anonymous, signed repeats
+		anonymous, signed *repeats
 		// periodEnd is nil while no failure has been counted.
 		periodEnd *time.Timer
 	}
@@ -77,6 +77,7 @@ type Log struct {
 // Open opens the named file for appending. Failures to write are reported to logger.
 func Open(name string, logger *slog.Logger) (*Log, error) {
 	l := &Log{name: name, logger: logger}
+	l.mu.anonymous, l.mu.signed = new(repeats), new(repeats)
 	return l, l.Reopen()
 }
 
@@ -158,9 +159,9 @@ func (l *Log) Write(e Event) {
 		if l.mu.periodEnd == nil {
 			l.mu.periodEnd = time.AfterFunc(repeatPeriod, l.endPeriod)
 		}
-		r, limit := &l.mu.signed, maxSigned
+		r, limit := l.mu.signed, maxSigned
 		if e.Principal == "" {
-			r, limit = &l.mu.anonymous, maxAnonymous
+			r, limit = l.mu.anonymous, maxAnonymous
 		}
 		if !r.admit(e, limit) {
 			return
