@@ -42,7 +42,7 @@ func TestProductionCheck(t *testing.T) {
 		t.Fatal(err)
 	}
 	d := m.startNewNodes(term)["d"]
-	expect(69, "1 finding on 4 nodes", "FAILED placeholder-secret on d: .* admin, orders")
+	expect(69, "2 findings on 4 nodes", "FAILED placeholder-secret on d: .* admin, orders", "node d differs from node a in the setting credentials")
 	if !strings.Contains(d.Output(), "is a published example") {
 		t.Errorf("the log does not report the placeholder:\n%s", d.Output())
 	}
