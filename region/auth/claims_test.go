@@ -92,7 +92,7 @@ func TestEarlierReleaseCannotIgnoreSessionPolicy(t *testing.T) {
 	}
 }
 
-func TestSessionPolicyWithForeignKeysNeedsClusterVersion12(t *testing.T) {
+func TestSessionPolicyWithOtherKeysNeedsClusterVersion12(t *testing.T) {
 	const text = `{"Statement": {"Effect": "Allow", "Action": "*", "Resource": "*", "Condition": {"Null": {"aws:SourceVpce": true, "aws:TagKeys": true}}}}`
 	for version, accepted := range map[command.Level]bool{command.EleventhLevel: false, command.TwelfthLevel: true} {
 		v := claimsVerifier(t, Options{ClusterVersion: func() command.Level { return version }})

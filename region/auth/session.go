@@ -120,12 +120,10 @@ func (v *Verifier) BeginFor(caller *policy.Principal, role, name, sessionPolicy 
 // checkVersion refuses a session policy that another node of the region might not be able to read.
 func (v *Verifier) checkVersion(sessionPolicy string) error {
 	feature, required := "A session policy", command.LevelSessionClaims
-	switch d, err := policy.ParseSession([]byte(sessionPolicy)); {
-	case err != nil:
-	case d.UsesForeignKeys():
-		feature, required = "A session policy with "+policy.ForeignKeys, command.LevelForeignConditions
-	case d.UsesTags():
-		feature, required = "A session policy with aws:ResourceTag, aws:RequestTag or aws:TagKeys", command.LevelTagConditions
+	if d, err := policy.ParseSession([]byte(sessionPolicy)); err == nil {
+		if version, reason := d.RequiredVersion(); version > required {
+			feature, required = feature+" "+reason, version
+		}
 	}
 	if v.o.ClusterVersion() < required {
 		return awsjson.NewException("ValidationError", "%s requires cluster version %d. Upgrade all nodes of the region.", feature, required)

@@ -15,7 +15,6 @@ import (
 	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/policy"
 	"github.com/roundtabledb/roundtable/storage"
-	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/limits"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
@@ -44,16 +43,10 @@ func (a *Control) normalizePolicy(text string, ofStream bool) (string, error) {
 
 // checkPolicyVersion refuses a policy that another node of the region could not parse.
 func (a *Control) checkPolicyVersion(text string) error {
-	switch d, err := policy.ParseResource([]byte(text)); {
-	case err != nil || a.requireUpgrade == nil:
-	case d.UsesForeignKeys():
-		return a.requireUpgrade(command.LevelForeignConditions, "A policy with "+policy.ForeignKeys)
-	case d.UsesTags():
-		return a.requireUpgrade(command.LevelTagConditions, "A policy with aws:ResourceTag, aws:RequestTag or aws:TagKeys")
-	case d.UsesBulkActions():
-		return a.requireUpgrade(command.LevelBulkPut, "A policy that names BulkPutItems or StartBulkOperation")
-	case d.UsesPositionalKeys():
-		return a.requireUpgrade(command.LevelPositionalKeyConditions, "A condition on an attribute of the partition key by its position")
+	if d, err := policy.ParseResource([]byte(text)); err == nil && a.requireUpgrade != nil {
+		if version, reason := d.RequiredVersion(); version > 0 {
+			return a.requireUpgrade(version, "A policy "+reason)
+		}
 	}
 	return nil
 }

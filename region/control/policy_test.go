@@ -58,7 +58,7 @@ func TestPolicyWithTagsNeedsClusterVersion11(t *testing.T) {
 	expectPolicyNeeds(t, "aws:ResourceTag/frozen", command.EleventhLevel)
 }
 
-func TestPolicyWithForeignKeysNeedsClusterVersion12(t *testing.T) {
+func TestPolicyWithOtherKeysNeedsClusterVersion12(t *testing.T) {
 	expectPolicyNeeds(t, "aws:SourceVpce", command.TwelfthLevel)
 }
 

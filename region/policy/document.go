@@ -29,7 +29,7 @@ type statement struct {
 	actions, resources patterns
 	conditions         []condition
 	usesTags           bool
-	usesForeignKeys    bool
+	usesOtherKeys      bool
 	// ignored marks a statement that has a condition key of a service that is not served.
 	ignored bool
 }
@@ -169,7 +169,7 @@ func (t *documentText) compile(k kind) (*Document, error) {
 			return nil, fmt.Errorf("statement %s: %w", text.name(i), err)
 		}
 		s.name, s.usesTags = cmp.Or(text.Sid, fmt.Sprint(i+1)), text.usesKey(isTagKey)
-		s.usesForeignKeys = s.ignored || text.usesKey(isForeignKey)
+		s.usesOtherKeys = s.ignored || text.usesKey(isOtherKey)
 		d.statements = append(d.statements, s)
 	}
 	return d, nil

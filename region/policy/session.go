@@ -46,8 +46,8 @@ func claimProvider(key string) (string, bool) {
 
 // values returns the values of a condition key. Claims come from the caller.
 func (r *Request) values(key string) ([]string, error) {
-	if isForeignKey(key) {
-		return r.foreignValues(key)
+	if isOtherKey(key) {
+		return r.otherValues(key)
 	}
 	provider, ok := claimProvider(key)
 	switch p := r.Caller; {

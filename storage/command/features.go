@@ -257,7 +257,7 @@ const (
 	LevelExactFilters = TwelfthLevel
 	// LevelBackgroundShare lets an operator bound the share of background work.
 	LevelBackgroundShare = TwelfthLevel
-	// LevelForeignConditions lets resource and session policies have all of AWS's global condition keys, and
+	// LevelOtherConditionKeys lets resource and session policies have all of AWS's global condition keys, and
 	// those of services that are not served.
-	LevelForeignConditions = TwelfthLevel
+	LevelOtherConditionKeys = TwelfthLevel
 )

@@ -12,7 +12,6 @@ import (
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/policy"
 	"github.com/roundtabledb/roundtable/storage"
-	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
@@ -28,16 +27,14 @@ func (s *Service) define(settings *archive.Manifest, src Source) (schema.Table, 
 // checkPolicyVersion refuses a resource policy that some node of the region could not parse.
 func checkPolicyVersion(state *catalog.State, t *schema.Table) error {
 	for _, p := range t.Policies {
-		var err error
-		switch d, invalid := policy.ParseResource([]byte(p.Text)); {
-		case invalid != nil:
-		case d.UsesForeignKeys():
-			err = state.RequireUpgrade(command.LevelForeignConditions, "Restoring a policy with "+policy.ForeignKeys)
-		case d.UsesTags():
-			err = state.RequireUpgrade(command.LevelTagConditions, "Restoring a policy with aws:ResourceTag, aws:RequestTag or aws:TagKeys")
-		}
+		d, err := policy.ParseResource([]byte(p.Text))
 		if err != nil {
-			return err
+			continue
+		}
+		if version, reason := d.RequiredVersion(); version > 0 {
+			if err := state.RequireUpgrade(version, "Restoring a policy "+reason); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

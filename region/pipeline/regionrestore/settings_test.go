@@ -24,7 +24,7 @@ func TestPolicyWithTagsNeedsClusterVersion11(t *testing.T) {
 	}
 }
 
-func TestPolicyWithForeignKeysNeedsClusterVersion12(t *testing.T) {
+func TestPolicyWithOtherKeysNeedsClusterVersion12(t *testing.T) {
 	table := &schema.Table{Policies: map[string]schema.Policy{
 		"":       {Text: `{"Statement": {"Effect": "Deny", "Principal": "*", "Action": "*", "Resource": "*", "Condition": {"Null": {"aws:TagKeys": true}}}}`},
 		"stream": {Text: `{"Statement": {"Effect": "Deny", "Principal": "*", "Action": "*", "Resource": "*", "Condition": {"Null": {"aws:SourceVpc": true}}}}`},

@@ -10,6 +10,11 @@ import (
 
 const allowAll = `{"Effect": "Allow", "Action": "dynamodb:*", "Resource": "*"}`
 
+func needsVersion12(d *policy.Document) bool {
+	version, _ := d.RequiredVersion()
+	return version == 12
+}
+
 func TestConditionsOfOtherServices(t *testing.T) {
 	for _, tc := range []struct {
 		elements, key string
@@ -45,8 +50,8 @@ func TestConditionsOfOtherServices(t *testing.T) {
 					t.Errorf("%s of %s: %s gets %v, %v", effect, tc.elements, action, got, err)
 				}
 			}
-			if got := d.Lint(policy.Scope{Account: "000000000000"}); len(got) != findings || !d.UsesForeignKeys() {
-				t.Errorf("%s of %s: findings %v; uses foreign keys: %t", effect, tc.elements, got, d.UsesForeignKeys())
+			if got := d.Lint(policy.Scope{Account: "000000000000"}); len(got) != findings || !needsVersion12(d) {
+				t.Errorf("%s of %s: findings %v; needs version 12: %t", effect, tc.elements, got, needsVersion12(d))
 			}
 		}
 	}
@@ -85,11 +90,11 @@ func TestOtherGlobalKeys(t *testing.T) {
 				t.Errorf("%s: %s gets %v, %v", tc.condition, caller.ARN, got, err)
 			}
 		}
-		if got := d.Lint(policy.Scope{Account: "000000000000"}); (len(got) > 0) != tc.neverMatchesHere || !d.UsesForeignKeys() {
-			t.Errorf("%s: findings %v; uses foreign keys: %t", tc.condition, got, d.UsesForeignKeys())
+		if got := d.Lint(policy.Scope{Account: "000000000000"}); (len(got) > 0) != tc.neverMatchesHere || !needsVersion12(d) {
+			t.Errorf("%s: findings %v; needs version 12: %t", tc.condition, got, needsVersion12(d))
 		}
 	}
-	if read(t, `{"Effect": "Deny", "Action": "iam:PassRole", "Resource": "*", "Condition": {"Null": {"aws:username": true}}}`).UsesForeignKeys() {
+	if version, _ := read(t, `{"Effect": "Deny", "Action": "iam:PassRole", "Resource": "*", "Condition": {"Null": {"aws:username": true}}}`).RequiredVersion(); version != 0 {
 		t.Error("a policy that every release can parse needs a newer one")
 	}
 }

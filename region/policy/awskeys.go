@@ -33,10 +33,11 @@ func setOf(words string) map[string]bool {
 	return set
 }
 
-func isForeignKey(key string) bool { return absentKeys[key] || impliedKeys[key] }
+// isOtherKey reports whether a key is one of the two kinds above.
+func isOtherKey(key string) bool { return absentKeys[key] || impliedKeys[key] }
 
-// foreignValues returns the values of a key for which isForeignKey is true.
-func (r *Request) foreignValues(key string) ([]string, error) {
+// otherValues returns the values of a key for which isOtherKey is true.
+func (r *Request) otherValues(key string) ([]string, error) {
 	switch {
 	case absentKeys[key]:
 		return nil, nil
@@ -79,13 +80,4 @@ func (s *statement) isServed() bool {
 		slices.ContainsFunc(actionGroups, func(g actionGroup) bool {
 			return slices.ContainsFunc(g.actions, func(a string) bool { return s.covers(g.service + ":" + a) })
 		})
-}
-
-// ForeignKeys describes what UsesForeignKeys finds, for messages.
-const ForeignKeys = "one of AWS's other condition keys, such as aws:SourceVpce,"
-
-// UsesForeignKeys reports whether d has a global condition key that nodes below cluster version 12 cannot
-// parse, or a key of a service that is not served.
-func (d *Document) UsesForeignKeys() bool {
-	return slices.ContainsFunc(d.statements, func(s statement) bool { return s.usesForeignKeys }) || d.session != nil && d.session.UsesForeignKeys()
 }

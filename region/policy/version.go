@@ -1,0 +1,25 @@
+package policy
+
+import (
+	"slices"
+
+	"github.com/roundtabledb/roundtable/storage/command"
+)
+
+// RequiredVersion returns the cluster version from which all nodes can parse d, or 0 if any can. The reason
+// completes a message that starts with "A policy".
+func (d *Document) RequiredVersion() (version command.Level, reason string) {
+	switch {
+	case d.session != nil:
+		return d.session.RequiredVersion()
+	case slices.ContainsFunc(d.statements, func(s statement) bool { return s.usesOtherKeys }):
+		return command.LevelOtherConditionKeys, "with one of AWS's other condition keys, such as aws:SourceVpce,"
+	case d.UsesTags():
+		return command.LevelTagConditions, "with aws:ResourceTag, aws:RequestTag or aws:TagKeys"
+	case d.UsesBulkActions():
+		return command.LevelBulkPut, "that names BulkPutItems or StartBulkOperation"
+	case d.UsesPositionalKeys():
+		return command.LevelPositionalKeyConditions, "with a condition on an attribute of the partition key by its position"
+	}
+	return 0, ""
+}

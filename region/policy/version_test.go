@@ -1,0 +1,29 @@
+package policy_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/roundtabledb/roundtable/region/policy"
+	"github.com/roundtabledb/roundtable/storage/command"
+)
+
+func TestRequiredVersion(t *testing.T) {
+	for elements, want := range map[string]command.Level{
+		`"Action": "dynamodb:*"`: 0,
+		`"Action": "*", "Condition": {"Null": {"dynamodb:FirstPartitionKeyValues": true}}`:                     9,
+		`"Action": "dynamodb:BulkPutItems", "Condition": {"Null": {"dynamodb:FirstPartitionKeyValues": true}}`: 10,
+		`"Action": "dynamodb:BulkPutItems", "Condition": {"Null": {"aws:TagKeys": true}}`:                      11,
+		`"Action": "*", "Condition": {"Null": {"aws:TagKeys": true, "aws:SourceVpce": true}}`:                  12,
+	} {
+		for _, parse := range []func([]byte) (*policy.Document, error){policy.Parse, policy.ParseSession} {
+			d, err := parse(fmt.Appendf(nil, `{"Statement": {"Effect": "Deny", "Resource": "*", %s}}`, elements))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got, reason := d.RequiredVersion(); got != want || (reason == "") != (want == 0) {
+				t.Errorf("%s: version %d (%q), want %d", elements, got, reason, want)
+			}
+		}
+	}
+}
