@@ -16,6 +16,7 @@ package auth
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/hmac"
 	"crypto/sha256"
 	"crypto/subtle"
@@ -29,6 +30,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/policy"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
@@ -46,6 +48,10 @@ type Options struct {
 	File string
 	// Region is the region that requests must be signed for. Empty means any.
 	Region string
+	// Account is the account ID in the ARNs of users and roles. Empty means 000000000000.
+	Account string
+	// AccountAliases are other IDs that policies may use for it.
+	AccountAliases []string
 	// AcceptAny lets everybody in, signed or not, and needs no File. It is for
 	// development.
 	AcceptAny bool
@@ -89,8 +95,9 @@ func New(o Options) (*Verifier, error) {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
+	o.Account = cmp.Or(o.Account, arn.DefaultAccount)
 	v := &Verifier{o: o}
-	v.state.Store(&state{})
+	v.state.Store(&state{contents: contents{account: v.Account()}})
 	if o.AcceptAny {
 		return v, nil
 	}
@@ -98,6 +105,11 @@ func New(o Options) (*Verifier, error) {
 		return nil, err
 	}
 	return v, nil
+}
+
+// Account returns the account of all users and roles.
+func (v *Verifier) Account() policy.Account {
+	return policy.Account{ID: v.o.Account, Aliases: v.o.AccountAliases}
 }
 
 // AcceptsAny reports whether any credentials are accepted.
@@ -143,7 +155,7 @@ func (v *Verifier) Refresh() error {
 
 func (v *Verifier) read(text []byte) error {
 	v.text = text
-	read, err := parse(text)
+	read, err := parse(text, v.Account())
 	if err != nil {
 		return fmt.Errorf("credentials file %s: %w", v.o.File, err)
 	}

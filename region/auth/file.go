@@ -9,12 +9,15 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/roundtabledb/roundtable/region/internal/arn"
+	"github.com/roundtabledb/roundtable/region/policy"
 	"github.com/roundtabledb/roundtable/storage/textfile"
 )
 
 // contents is a parsed credentials file.
 type contents struct {
-	keys Keys
+	account policy.Account
+	keys    Keys
 	// without lists the profiles that have no key.
 	without []string
 	// roles holds the roles by name. seals encrypt and decrypt the tokens of their sessions.
@@ -24,6 +27,8 @@ type contents struct {
 	providers []*provider
 	// findings are the policy statements that can never match.
 	findings []finding
+	// weakened has an error for each policy that another account's ID makes weaker than it reads.
+	weakened []error
 	// sessionKeys are the secrets behind seals.
 	sessionKeys []string
 	// digest identifies the contents.
@@ -42,31 +47,31 @@ type contents struct {
 // and no key, such as one for single sign-on. An empty profile, an incomplete key and a key that appears in two
 // profiles are errors, because they are typos that would lock callers out.
 func ParseKeys(file []byte) (keys Keys, without []string, err error) {
-	c, err := parse(file)
+	c, err := parse(file, policy.Account{ID: arn.DefaultAccount})
 	return c.keys, c.without, err
 }
 
-func parse(file []byte) (contents, error) {
+func parse(file []byte, account policy.Account) (contents, error) {
 	text, err := decode(file)
 	if err != nil {
 		return contents{}, err
 	}
 	if strings.HasPrefix(strings.TrimSpace(text), "{") {
-		c, err := parseUsers(text)
+		c, err := parseUsers(text, account)
 		if err == nil {
 			c.digest, err = digestOfUsers(text)
 		}
 		return c, err
 	}
-	var c contents
-	if c.keys, c.without, err = parseProfiles(text); err == nil {
+	c := contents{account: account}
+	if c.keys, c.without, err = parseProfiles(text, account.ID); err == nil {
 		c.digest, err = digestOfProfiles(c.keys)
 	}
 	return c, err
 }
 
-func parseProfiles(text string) (keys Keys, without []string, err error) {
-	p := parser{keys: Keys{}}
+func parseProfiles(text, account string) (keys Keys, without []string, err error) {
+	p := parser{account: account, keys: Keys{}}
 	number := 0
 	for line := range strings.Lines(text) {
 		number++
@@ -91,6 +96,7 @@ func decode(file []byte) (string, error) {
 
 // parser holds the state of a partly parsed file.
 type parser struct {
+	account string
 	keys    Keys
 	without []string
 	// current is the profile that is being parsed, or nil before the first. others counts its settings that are not
@@ -179,7 +185,7 @@ func (p *parser) finish() error {
 	if other, ok := p.keys[k.ID]; ok {
 		return fmt.Errorf("profiles %q and %q have the same aws_access_key_id", other.Profile, k.Profile)
 	}
-	k.Principal = k.principal()
+	k.Principal = k.principal(p.account)
 	k.Principal.Unlimited = true
 	p.keys[k.ID] = *k
 	return nil

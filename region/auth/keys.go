@@ -23,11 +23,8 @@ type Key struct {
 	Principal *policy.Principal
 }
 
-// account is the number in the ARNs of users.
-const account = arn.DefaultAccount
-
 // principal is whoever has the key: a user, without policies yet.
-func (k *Key) principal() *policy.Principal {
+func (k *Key) principal(account string) *policy.Principal {
 	return &policy.Principal{ARN: arn.IAM(account, "user/"+k.Profile), User: k.Profile, Key: k.ID}
 }
 

@@ -15,9 +15,13 @@ type finding struct {
 	policy.Finding
 }
 
-// lint checks every policy of a valid file once.
-func (f *usersText) lint(c *contents) []finding {
-	scope := policy.Scope{Account: account}
+// WeakenedPolicies returns an error for each policy of the credentials file that another account's ID makes
+// weaker than it reads. Such a file is loaded, because an existing region may depend on it.
+func (v *Verifier) WeakenedPolicies() []error { return slices.Clone(v.state.Load().weakened) }
+
+// lint checks every policy of a valid file once, and adds the results to c.
+func (f *usersText) lint(c *contents) {
+	scope := policy.Scope{Account: f.account.ID}
 	for _, key := range c.keys {
 		scope.Principals = append(scope.Principals, key.Principal.ARN)
 	}
@@ -51,12 +55,13 @@ func (f *usersText) lint(c *contents) []finding {
 		attach("Roles."+name, role.Policies, ofRoles)
 		documents["Roles."+name+".AssumeRolePolicyDocument"] = &role.Trust.Document
 	}
-	var findings []finding
 	for _, path := range slices.Sorted(maps.Keys(documents)) {
 		scope.OnlyUsers, scope.OnlyRoles = ofUsers[path] && !ofRoles[path], ofRoles[path] && !ofUsers[path]
 		for _, found := range documents[path].Lint(scope) {
-			findings = append(findings, finding{path, found})
+			c.findings = append(c.findings, finding{path, found})
+		}
+		if err := f.account.Check(documents[path]); err != nil {
+			c.weakened = append(c.weakened, fmt.Errorf("%s: %w", path, err))
 		}
 	}
-	return findings
 }

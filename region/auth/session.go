@@ -98,7 +98,7 @@ func (v *Verifier) Begin(role, name string, until time.Time) (Key, error) {
 func (v *Verifier) BeginFor(caller *policy.Principal, role, name, sessionPolicy string, until time.Time) (Key, error) {
 	prefix := ""
 	if sessionPolicy != "" {
-		if err := v.checkVersion(sessionPolicy); err != nil {
+		if err := v.checkSessionPolicy(sessionPolicy); err != nil {
 			return Key{}, err
 		}
 		prefix = restrictedPrefix
@@ -114,14 +114,18 @@ func (v *Verifier) BeginFor(caller *policy.Principal, role, name, sessionPolicy 
 	if err != nil {
 		return Key{}, err
 	}
-	return made.key(s.roles[role], prefix+base64.StdEncoding.EncodeToString(s.seals[0].Seal(nil, nil, text, []byte(prefix))))
+	return made.key(s.account, s.roles[role], prefix+base64.StdEncoding.EncodeToString(s.seals[0].Seal(nil, nil, text, []byte(prefix))))
 }
 
-// checkVersion refuses a session policy that another node of the region might not be able to read.
-func (v *Verifier) checkVersion(sessionPolicy string) error {
+// checkSessionPolicy refuses a session policy that is weaker than it reads, or that another node of the region might
+// not be able to read.
+func (v *Verifier) checkSessionPolicy(sessionPolicy string) error {
 	feature, required := "A session policy", command.LevelSessionClaims
 	if d, err := policy.ParseSession([]byte(sessionPolicy)); err == nil {
-		if version, reason := d.RequiredVersion(); version > required {
+		if err := v.Account().Check(d); err != nil {
+			return awsjson.NewException("MalformedPolicyDocument", "The session policy is weaker than it reads: %v.", err)
+		}
+		if version, reason := v.Account().Resolve(d).RequiredVersion(); version > required {
 			feature, required = feature+" "+reason, version
 		}
 	}
@@ -132,9 +136,9 @@ func (v *Verifier) checkVersion(sessionPolicy string) error {
 }
 
 // key is the key of a session.
-func (s *session) key(role *Role, token string) (Key, error) {
+func (s *session) key(account policy.Account, role *Role, token string) (Key, error) {
 	p := role.principal
-	p.ARN, p.Role, p.Key = arn.Format("sts", "", account, "assumed-role/"+s.Role+"/"+s.Name), role.ARN, s.Key
+	p.ARN, p.Role, p.Key = arn.Format("sts", "", account.ID, "assumed-role/"+s.Role+"/"+s.Name), role.ARN, s.Key
 	if o := s.Origin; o != nil {
 		p.Provider, p.Subject, p.Audience, p.Chained = o.Provider, o.Subject, o.Audience, o.Chained
 	}
@@ -143,7 +147,7 @@ func (s *session) key(role *Role, token string) (Key, error) {
 		if err != nil {
 			return Key{}, fmt.Errorf("auth: session policy: %w", err)
 		}
-		p.Policies = append(slices.Clip(p.Policies), d)
+		p.Policies = append(slices.Clip(p.Policies), account.Resolve(d))
 	}
 	return Key{Profile: s.Role, ID: s.Key, Secret: s.Secret, SessionToken: token, Principal: &p}, nil
 }
@@ -173,7 +177,7 @@ func (s *state) session(key, token string, now time.Time, version command.Level)
 		case now.Unix() >= said.Expires:
 			return Key{}, false, awsjson.NewException("ExpiredTokenException", "The security token included in the request is expired")
 		}
-		opened, err := said.key(role, token)
+		opened, err := said.key(s.account, role, token)
 		if err != nil {
 			return Key{}, false, err
 		}

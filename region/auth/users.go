@@ -49,6 +49,8 @@ type usersText struct {
 	Roles       map[string]roleText
 	SessionKeys []string
 	Providers   map[string]providerText `json:"OpenIDConnectProviders"`
+
+	account policy.Account
 }
 
 type userText struct {
@@ -86,12 +88,14 @@ func (p *userPolicy) UnmarshalJSONFrom(dec *jsontext.Decoder) error {
 
 var isName = regexp.MustCompile(`^[A-Za-z0-9_+=,.@-]{1,64}$`).MatchString
 
-func parseUsers(text string) (contents, error) {
+func parseUsers(text string, account policy.Account) (contents, error) {
 	var file usersText
 	if err := policy.Unmarshal([]byte(text), &file); err != nil {
 		return contents{}, err
 	}
-	c := contents{keys: Keys{}, roles: map[string]*Role{}}
+	file.account = account
+	file.resolveAliases()
+	c := contents{account: account, keys: Keys{}, roles: map[string]*Role{}}
 	for _, name := range slices.Sorted(maps.Keys(file.Users)) {
 		if err := file.addUser(c.keys, name); err != nil {
 			return contents{}, fmt.Errorf("user %q: %w", name, err)
@@ -105,7 +109,7 @@ func parseUsers(text string) (contents, error) {
 		c.roles[name] = role
 	}
 	for _, issuer := range slices.Sorted(maps.Keys(file.Providers)) {
-		p, err := newProvider(issuer, file.Providers[issuer])
+		p, err := newProvider(account.ID, issuer, file.Providers[issuer])
 		if err != nil {
 			return contents{}, fmt.Errorf("provider %q: %w", issuer, err)
 		}
@@ -117,10 +121,32 @@ func parseUsers(text string) (contents, error) {
 	if len(c.roles) > 0 && len(file.SessionKeys) == 0 {
 		return contents{}, errors.New("SessionKeys is required to assume roles")
 	}
-	c.findings, c.sessionKeys = file.lint(&c), file.SessionKeys
+	file.lint(&c)
+	c.sessionKeys = file.SessionKeys
 	var err error
 	c.seals, err = newSeals(file.SessionKeys)
 	return c, err
+}
+
+// resolveAliases applies the account's aliases to every policy of the file.
+func (f *usersText) resolveAliases() {
+	resolveInline := func(policies []userPolicy) {
+		for i := range policies {
+			policies[i].document = f.account.Resolve(policies[i].document)
+		}
+	}
+	for name, d := range f.Policies {
+		f.Policies[name] = f.account.Resolve(d)
+	}
+	for _, user := range f.Users {
+		resolveInline(user.Policies)
+	}
+	for _, role := range f.Roles {
+		resolveInline(role.Policies)
+		if role.Trust != nil {
+			role.Trust.Document = *f.account.Resolve(&role.Trust.Document)
+		}
+	}
 }
 
 // principal builds the principal of a user or role, with its permissions.
@@ -164,7 +190,7 @@ func (f *usersText) addUser(keys Keys, name string) error {
 			return fmt.Errorf("an AccessKeyId is already used by user %q", other.Profile)
 		}
 		key := Key{Profile: name, ID: k.ID, Secret: k.Secret}
-		key.Principal = key.principal()
+		key.Principal = key.principal(f.account.ID)
 		key.Principal.Tags, key.Principal.Policies = p.Tags, p.Policies
 		keys[k.ID] = key
 	}
@@ -177,7 +203,7 @@ func (f *usersText) role(name string) (*Role, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Role{ARN: arn.IAM(account, "role/"+name), principal: *p, MaxDuration: time.Duration(text.MaxDuration) * time.Second}
+	r := &Role{ARN: arn.IAM(f.account.ID, "role/"+name), principal: *p, MaxDuration: time.Duration(text.MaxDuration) * time.Second}
 	switch {
 	case text.Trust == nil:
 		return nil, errors.New("AssumeRolePolicyDocument is required")

@@ -24,12 +24,13 @@ import (
 type provider struct {
 	// name is the issuer URL without its scheme, as in condition keys and ARNs.
 	name      string
+	account   string
 	issuer    string
 	audiences []string
 	keys      *keyCache
 }
 
-func (p *provider) arn() string { return arn.IAM(account, "oidc-provider/"+p.name) }
+func (p *provider) arn() string { return arn.IAM(p.account, "oidc-provider/"+p.name) }
 
 // providerText is a provider's entry in a users file: the accepted audiences, and its public keys as an inline
 // JWKS, a file name or a URL.
@@ -44,7 +45,7 @@ var algorithms = []string{oidc.RS256, oidc.RS384, oidc.RS512, oidc.PS256, oidc.P
 // maxSubject is the limit of OpenID Connect and STS. It bounds session tokens and audit events.
 const maxSubject = 255
 
-func newProvider(issuer string, text providerText) (*provider, error) {
+func newProvider(account, issuer string, text providerText) (*provider, error) {
 	u, err := url.Parse(issuer)
 	if err != nil || u.Scheme != "https" || u.Host == "" {
 		return nil, errors.New("the name must be the issuer URL (the iss claim of its tokens), starting with https://")
@@ -58,7 +59,7 @@ func newProvider(issuer string, text providerText) (*provider, error) {
 	}
 	return &provider{
 		name: strings.TrimPrefix(issuer, "https://"), audiences: text.Audiences,
-		issuer: issuer, keys: keys,
+		account: account, issuer: issuer, keys: keys,
 	}, nil
 }
 

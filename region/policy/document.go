@@ -17,11 +17,17 @@ import (
 type Document struct {
 	kind       kind
 	statements []statement
+	// variables is set if the policy's version supports them.
+	variables bool
+	// usesAliases is set if Account.Resolve has found one.
+	usesAliases bool
 	// session is set, in place of statements, by ParseSession.
 	session *Document
 }
 
 type statement struct {
+	// text is the statement as it was written, in which Account looks for IDs.
+	text  *statementText
 	name  string
 	allow bool
 	// principals is the Principal element. It is nil in an identity-based policy.
@@ -158,17 +164,17 @@ func (t *documentText) compile(k kind) (*Document, error) {
 	if len(t.Statement) == 0 {
 		return nil, errors.New("a policy needs a Statement")
 	}
-	d := &Document{kind: k}
+	d := &Document{kind: k, variables: t.Version == versions[2]}
 	for i := range t.Statement {
 		text := &t.Statement[i]
-		s, err := text.compile(k, t.Version == versions[2])
+		s, err := text.compile(k, d.variables)
 		if key, ok := errors.AsType[unknownKeyError](err); ok && key.ofOtherService() && !s.isServed() {
 			s, err = statement{allow: s.allow, ignored: true}, nil // without actions, it matches nothing
 		}
 		if err != nil {
 			return nil, fmt.Errorf("statement %s: %w", text.name(i), err)
 		}
-		s.name, s.usesTags = cmp.Or(text.Sid, fmt.Sprint(i+1)), text.usesKey(isTagKey)
+		s.text, s.name, s.usesTags = text, cmp.Or(text.Sid, fmt.Sprint(i+1)), text.usesKey(isTagKey)
 		s.usesOtherKeys = s.ignored || text.usesKey(isOtherKey)
 		d.statements = append(d.statements, s)
 	}
@@ -200,8 +206,9 @@ func (t *statementText) compile(k kind, variables bool) (s statement, err error)
 	if err := t.fit(k); err != nil {
 		return s, err
 	}
+	resources := t.Resource
 	if k == ofRole {
-		t.Resource = list[string]{"*"}
+		resources = list[string]{"*"}
 	}
 	if k == ofResource {
 		t.Effect = normalEffect(t.Effect) // DynamoDB ignores its case, but IAM does not
@@ -213,7 +220,7 @@ func (t *statementText) compile(k kind, variables bool) (s statement, err error)
 	if s.actions, err = readActions(t.Action, t.NotAction); err != nil {
 		return s, err
 	}
-	if s.resources, err = readResources(t.Resource, t.NotResource, variables); err != nil {
+	if s.resources, err = readResources(resources, t.NotResource, variables); err != nil {
 		return s, err
 	}
 	s.addUnpadded()

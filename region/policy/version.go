@@ -6,7 +6,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
-// RequiredVersion returns the cluster version from which all nodes can parse d, or 0 if any can. The reason
+// RequiredVersion returns the cluster version from which all nodes can parse and enforce d, or 0 if any can. The reason
 // completes a message that starts with "A policy".
 func (d *Document) RequiredVersion() (version command.Level, reason string) {
 	switch {
@@ -14,6 +14,8 @@ func (d *Document) RequiredVersion() (version command.Level, reason string) {
 		return d.session.RequiredVersion()
 	case slices.ContainsFunc(d.statements, func(s statement) bool { return s.usesOtherKeys }):
 		return command.LevelOtherConditionKeys, "with one of AWS's other condition keys, such as aws:SourceVpce,"
+	case d.usesAliases: // an older node would take the alias for another account
+		return command.LevelOtherConditionKeys, "that names an alias of the account ID"
 	case d.UsesTags():
 		return command.LevelTagConditions, "with aws:ResourceTag, aws:RequestTag or aws:TagKeys"
 	case d.UsesBulkActions():

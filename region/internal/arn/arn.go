@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// DefaultAccount is the account of every deployment.
+// DefaultAccount is the account of a deployment that has not chosen one.
 const DefaultAccount = "000000000000"
 
 // ARN is an Amazon Resource Name in parts: arn:aws:dynamodb:eu-1:0123:table/t.
