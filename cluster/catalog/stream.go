@@ -83,7 +83,7 @@ func (t *Table) StreamOver(s *schema.Stream, nowMillis int64) bool {
 	return s.ClosedMillis != 0 && nowMillis-s.ClosedMillis > t.StreamsKeep()
 }
 
-// PruneStreams removes the streams whose retention has ended, and their policies. The latest
+// PruneStreams removes the streams whose retention has ended, with their policies and tags. The latest
 // stays: DescribeTable shows it, and the next stream's ID follows from it.
 func (t *Table) PruneStreams(nowMillis int64) {
 	t.Streams = slices.DeleteFunc(slices.Clone(t.Streams), func(s schema.Stream) bool {
@@ -92,7 +92,7 @@ func (t *Table) PruneStreams(nowMillis int64) {
 	t.PrunePolicies(nowMillis)
 }
 
-// PrunePolicies removes the policies of streams that clients no longer see.
+// PrunePolicies removes the policies and tags of streams that clients no longer see.
 func (t *Table) PrunePolicies(nowMillis int64) {
 	keep := map[string]bool{"": true}
 	if s, _ := t.ShownStream(); s != nil {
@@ -105,4 +105,11 @@ func (t *Table) PrunePolicies(nowMillis int64) {
 	}
 	t.Policies = maps.Clone(t.Policies)
 	maps.DeleteFunc(t.Policies, func(label string, _ schema.Policy) bool { return !keep[label] })
+	for _, sets := range [...]*schema.TagSets{&t.StreamTags, &t.InheritedTags} {
+		for label := range *sets {
+			if !keep[label] {
+				*sets = sets.With(label, nil)
+			}
+		}
+	}
 }

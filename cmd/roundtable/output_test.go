@@ -135,6 +135,7 @@ func TestJSONOfRealNodes(t *testing.T) {
 	call("PutResourcePolicy", fmt.Sprintf(`{"ResourceArn":%q,"Policy":%q}`, arn,
 		`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"000000000000"},"Action":"dynamodb:GetItem","Resource":"`+arn+`"}]}`))
 	expectJSON(t, "policy remove orders --yes", 0, `"removed":true`, `"table":"orders"`)
+	expectJSON(t, "policy inherited-tags orders", 0, `{"tags":[]}`)
 
 	expectJSON(t, "region link "+other.Region+" --bandwidth 10MB", 0, `"linked":"`+other.Region+`"`, ":10000000")
 	call("UpdateTable", `{"TableName":"orders","ReplicaUpdates":[{"Create":{"RegionName":"`+other.Region+`"}}]}`)

@@ -43,9 +43,9 @@ It needs a local caller or the roundtable:RemoveResourcePolicy action, and is au
 	remove.Flags().BoolVar(&yes, "yes", false, "confirm the removal")
 	cmd := &cobra.Command{
 		Use:   "policy",
-		Short: "Recover from a resource policy lockout",
-		Long:  "Manages resource policies through the operations port, where they cannot deny access.",
+		Short: "Recover from a policy lockout, and list inherited tags",
+		Long:  "Removes resource policies and lists inherited tags. Resource policies cannot deny these commands.",
 	}
-	cmd.AddCommand(remove)
+	cmd.AddCommand(remove, inheritedTagsCommand())
 	return cmd
 }

@@ -84,7 +84,7 @@ var Notes = map[string]Note{
 	"DescribeTable": {Differs, "item counts and sizes are updated within a minute (DynamoDB: six hours)", ""},
 	"DeleteTable":   {Differs, "a replica stays `DELETING` until another replica has all its writes; a `CREATING` replica can be deleted; the source of a new replica can be deleted at any time (DynamoDB: after a day)", ""},
 
-	"TagResource":                  {Differs, "changes are visible immediately; streams cannot be tagged; [conditions on tags](access-control.md#tags) are always enabled; tags that begin with `roundtable:` configure [streams](streams.md#retention), [conflict logs](CONFLICTS.md#dropped-records), [read-only replicas](global-tables.md#read-only-replicas), [throttling](throttling.md) and [partitioned indexes](partitioned-indexes.md)", ""},
+	"TagResource":                  {Differs, "changes are visible immediately; a new replica [inherits](access-control.md#inherited-tags) tags that only restrict access; [conditions on tags](access-control.md#tags) are always enabled; tags that begin with `roundtable:` configure [streams](streams.md#retention), [conflict logs](CONFLICTS.md#dropped-records), [read-only replicas](global-tables.md#read-only-replicas), [throttling](throttling.md) and [partitioned indexes](partitioned-indexes.md)", ""},
 	"UntagResource":                {Differs, "changes are visible immediately", ""},
 	"ListTagsOfResource.NextToken": {Differs, "ignored: all tags fit in one response", ""},
 

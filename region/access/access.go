@@ -67,8 +67,8 @@ type Need struct {
 	// SetTags and RemoveTags are the request's changes of tags, for aws:RequestTag and aws:TagKeys.
 	SetTags    map[string]string
 	RemoveTags []string
-	// ResourceTags supplies aws:ResourceTag. nil means the current tags of a table or an index, and
-	// none for any other resource.
+	// ResourceTags supplies aws:ResourceTag. nil means the current tags of a table, an index or a
+	// stream, and none for any other resource.
 	ResourceTags TagSource
 }
 
@@ -151,8 +151,11 @@ func (g *Guard) decide(r *awsjson.Request, n *Need) error {
 	if n.Objects != nil {
 		return g.decideObjects(r, n)
 	}
-	e := g.evaluate(r, n, n.service()+":"+n.Action, g.arn(n))
-	request := &e.Request
+	return g.evaluate(r, n, n.service()+":"+n.Action, g.arn(n)).permits((*evaluation).decide)
+}
+
+func (e *evaluation) decide() error {
+	g, r, n, request := e.call.guard, e.call.request, e.need, &e.Request
 	caller, err := policy.Decide(r.Caller.Policies, request)
 	if err != nil {
 		return err

@@ -55,17 +55,19 @@ func CheckCopy(ctx context.Context, source Source) error {
 }
 
 // CheckReplication refuses new replicas of t if a Deny by tags keeps the caller from reading any part
-// of it, here or in one of their regions. They start without its tags, so they would reveal the items.
-// Other Denies do not count: as in DynamoDB, a replica needs no permission to read its source.
+// of it, here or in one of their regions. A region of an older release would not inherit the tags, and
+// would reveal the items. Other Denies do not count: as in DynamoDB, a replica needs no permission to read its source.
 func CheckReplication(ctx context.Context, t *catalog.Table, regions []string) error {
 	c, restricted := ctx.Value(callKey{}).(call)
 	if !restricted || len(regions) == 0 {
 		return nil
 	}
 	for _, region := range append([]string{""}, regions...) {
-		need := Need{Resource: "table/" + t.Name, Region: region, Table: t, TagDenyOnly: true, ResourceTags: KnownTags(t.Tags)}
-		if err := c.checkFullRead(need, "a new replica"); err != nil {
-			return err
+		for _, tags := range tagsOfSource(&t.Table) {
+			need := Need{Resource: "table/" + t.Name, Region: region, Table: t, TagDenyOnly: true, ResourceTags: tags}
+			if err := c.checkFullRead(need, "a new replica"); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
@@ -89,7 +91,7 @@ func (g *Guard) tagSourcesOf(source Source) ([]TagSource, error) {
 	if source.Definition == nil {
 		return []TagSource{nil}, nil
 	}
-	sources := []TagSource{KnownTags(source.Definition.Tags)}
+	sources := tagsOfSource(source.Definition)
 	if !g.seesTablesOf(source.Region) {
 		return append(sources, func() (map[string]string, error) { return nil, policy.ErrUnknownValue }), nil
 	}
@@ -99,7 +101,7 @@ func (g *Guard) tagSourcesOf(source Source) ([]TagSource, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	return append(sources, KnownTags(t.Tags)), nil
+	return append(sources, tagsOfSource(&t.Table)...), nil
 }
 
 // fullRead returns the condition values of a read of a whole table.

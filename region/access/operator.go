@@ -12,14 +12,17 @@ func (g *Guard) Operate(r *awsjson.Request, action, resource string) error {
 	if r.Caller.Unlimited {
 		return nil
 	}
-	var n Need
+	var tagged Need
 	if table, ok := arn.Parse(resource); ok && table.Service == awsjson.DynamoDB.Name {
-		n.ResourceTags = func() (map[string]string, error) {
-			return g.tagsOf(&Need{Resource: table.Resource, Region: table.Region})
-		}
+		tagged = Need{Resource: table.Resource, Region: table.Region}
 	}
-	e := g.evaluate(r, &n, action, resource)
-	request := &e.Request
+	e := g.evaluate(r, &Need{}, action, resource)
+	e.tagged = &tagged
+	return e.permits((*evaluation).operate)
+}
+
+func (e *evaluation) operate() error {
+	r, request := e.call.request, &e.Request
 	switch decision, err := policy.Decide(r.Caller.Policies, request); {
 	case err != nil:
 		return err
@@ -28,5 +31,5 @@ func (g *Guard) Operate(r *awsjson.Request, action, resource string) error {
 	case decision == policy.Denied:
 		return refuse(r, request, policy.ExplainDenial(request)+e.tagHint())
 	}
-	return refuse(r, request, " because no identity-based policy allows the "+action+" action"+e.tagHint())
+	return refuse(r, request, " because no identity-based policy allows the "+request.Action+" action"+e.tagHint())
 }

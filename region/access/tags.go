@@ -5,9 +5,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/policy"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 // TagSource reads the tags of a resource. It is called only if a policy refers to one.
@@ -24,15 +26,30 @@ type evaluation struct {
 	policy.Request
 	call call
 	need *Need
+	// tagged names the resource whose tags count.
+	tagged *Need
 
 	tagsRead bool
 	tags     map[string]string
 	tagsErr  error
+	// allTags includes the inherited tags, if there are any. inheriting says that it has replaced tags.
+	allTags    map[string]string
+	inheriting bool
+}
+
+// permits runs a check, and repeats it with the inherited tags if a policy has looked at the tags of a
+// resource that has some. Both must pass, so inherited tags can take access away but never grant it.
+func (e *evaluation) permits(check func(*evaluation) error) error {
+	if err := check(e); err != nil || e.allTags == nil {
+		return err
+	}
+	e.tags, e.inheriting = e.allTags, true
+	return check(e)
 }
 
 // evaluate returns the evaluation of an action on a resource, whose condition keys come from r and n.
 func (g *Guard) evaluate(r *awsjson.Request, n *Need, action, resource string) *evaluation {
-	e := &evaluation{call: call{g, r}, need: n}
+	e := &evaluation{call: call{g, r}, need: n, tagged: n}
 	e.Request = policy.Request{
 		Action: action, Resource: resource, Caller: r.Caller, AllItems: n.AllItems, Values: e.values,
 		DenyOnly: n.DenyOnly || n.TagDenyOnly, OnlyTagStatements: n.TagDenyOnly,
@@ -43,7 +60,7 @@ func (g *Guard) evaluate(r *awsjson.Request, n *Need, action, resource string) *
 func (e *evaluation) values(key string) ([]string, error) {
 	if name, ok := strings.CutPrefix(key, policy.ResourceTagPrefix); ok {
 		if !e.tagsRead {
-			e.tags, e.tagsErr = e.call.guard.tagsOf(e.need)
+			e.tags, e.allTags, e.tagsErr = e.call.guard.tagsOf(e.tagged)
 			e.tagsRead = true
 		}
 		return tagValues(e.tags, name), e.tagsErr
@@ -57,8 +74,11 @@ func (e *evaluation) values(key string) ([]string, error) {
 	return e.call.guard.values(e.call.request, e.need, key)
 }
 
-// tagHint explains a denial that may be due to unknown tags.
+// tagHint explains a denial that may be due to unknown or inherited tags.
 func (e *evaluation) tagHint() string {
+	if e.inheriting {
+		return " (due to a tag that this replica has inherited; roundtable policy inherited-tags lists them)"
+	}
 	if e.tagsErr == nil {
 		return ""
 	}
@@ -77,26 +97,68 @@ func tagValues(tags map[string]string, name string) (values []string) {
 	return values
 }
 
-// tagsOf returns the tags of a need's resource. As in DynamoDB, an index has those of its table, and
-// a stream, a backup, an export or an import does not. Each replica has its own tags, so those in
-// another region are unknown.
-func (g *Guard) tagsOf(n *Need) (map[string]string, error) {
+// tagsOf returns the tags of a need's resource. all is nil unless the resource has inherited some, and
+// then has both kinds. As in DynamoDB, an index has the tags of its table, a stream has its own, and a
+// backup, an export or an import has none. Each replica has its own tags, so those in another region are unknown.
+func (g *Guard) tagsOf(n *Need) (own, all map[string]string, err error) {
 	if n.ResourceTags != nil {
-		return n.ResourceTags()
+		own, err = n.ResourceTags()
+		return own, nil, err
 	}
 	path, ok := strings.CutPrefix(n.Resource, "table/")
 	name, part, _ := strings.Cut(path, "/")
-	if !ok || n.service() != awsjson.DynamoDB.Name || name == "*" || part != "" && !strings.HasPrefix(part, "index/") {
-		return nil, nil
+	kind, label, _ := strings.Cut(part, "/")
+	isStream := kind == "stream" && label != "" && label != "*"
+	if !ok || n.service() != awsjson.DynamoDB.Name || name == "*" || part != "" && kind != "index" && !isStream {
+		return nil, nil, nil
 	}
 	if !g.seesTablesOf(n.Region) {
-		return nil, policy.ErrUnknownValue
+		return nil, nil, policy.ErrUnknownValue
 	}
 	t, err := g.tableOf(n, name)
 	if storage.KindOf(err) == storage.ResourceNotFound {
-		return nil, nil
+		t = nil
 	} else if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return t.Tags, nil
+	if !isStream {
+		label = ""
+	} else if t == nil || !hasStream(t, label) {
+		// Deleted tables are read second, so that a concurrent deletion cannot hide a table from both.
+		t = g.deletedTableWith(name, label)
+	}
+	if t == nil {
+		return nil, nil, nil
+	}
+	if len(t.InheritedTags[label]) > 0 {
+		all = t.AllTags(label)
+	}
+	return t.OwnTags(label), all, nil
+}
+
+func hasStream(t *catalog.Table, label string) bool {
+	shown, _ := t.ShownStream()
+	return shown != nil && shown.Label() == label || slices.ContainsFunc(t.Streams, func(s schema.Stream) bool { return s.Label() == label })
+}
+
+// deletedTableWith returns the newest deleted table with a name and a stream, or nil. Successive replicas
+// of a strong table share their streams.
+func (g *Guard) deletedTableWith(name, label string) (newest *catalog.Table) {
+	if g.PastTables == nil {
+		return nil
+	}
+	for _, t := range g.PastTables() {
+		if t.Name == name && hasStream(t, label) && (newest == nil || t.CreatedMillis > newest.CreatedMillis) {
+			newest = t
+		}
+	}
+	return newest
+}
+
+// tagsOfSource returns each set of tags under which a request on t must be permitted.
+func tagsOfSource(t *schema.Table) []TagSource {
+	if len(t.InheritedTags[""]) == 0 {
+		return []TagSource{KnownTags(t.Tags)}
+	}
+	return []TagSource{KnownTags(t.Tags), KnownTags(t.AllTags(""))}
 }

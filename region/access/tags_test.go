@@ -9,6 +9,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/access"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/policy"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 const allowAll = `{"Effect": "Allow", "Action": "*", "Resource": "*"}`
@@ -111,5 +112,29 @@ func TestUnreadableTagsFailTheRequest(t *testing.T) {
 	n := access.Need{ResourceTags: func() (map[string]string, error) { return nil, failure }}
 	if err := authorize(t, n, allowAll, conditional("Deny", `"StringEquals": {"aws:ResourceTag/class": "secret"}`)); !errors.Is(err, failure) {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestInheritedTagsRestrictOperatorsAndCopies(t *testing.T) {
+	replica := schema.Table{InheritedTags: schema.TagSets{"": {"class": "secret"}}}
+	guard := newGuard(nil)
+	guard.Tables = cachedTables{"replica": {Table: replica}, "plain": {}}
+	for class, denied := range map[string]bool{"secret": true, "public": false} {
+		d, err := policy.Parse([]byte(`{"Statement": [` + allowAll + "," + conditional("Deny", `"StringEquals": {"aws:ResourceTag/class": "`+class+`"}`) + `]}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := &awsjson.Request{Caller: &policy.Principal{Policies: []*policy.Document{d}}}
+		ctx := guard.WithCaller(t.Context(), r)
+		for name, err := range map[string]error{
+			"an operator action":          guard.Operate(r, "roundtable:ReadHotKeys", "arn:aws:dynamodb:eu-1:000000000000:table/replica"),
+			"an export":                   access.CheckCopy(ctx, access.Source{Table: "replica"}),
+			"a backup with the tag":       access.CheckCopy(ctx, access.Source{Table: "plain", Definition: &replica}),
+			"a backup of a table with it": access.CheckCopy(ctx, access.Source{Table: "replica", Definition: &schema.Table{}}),
+		} {
+			if (err != nil) != denied {
+				t.Errorf("%s under a Deny of %s: %v", name, class, err)
+			}
+		}
 	}
 }

@@ -51,7 +51,7 @@ func (a *Control) checkPolicyVersion(text string) error {
 	return nil
 }
 
-// governed is a table or stream to which a resource policy can be attached.
+// governed is a table or stream to which a resource policy or tags can be attached.
 type governed struct {
 	arn   string
 	table *catalog.Table

@@ -80,7 +80,7 @@ func (a *Control) updateTableNeeds(in *UpdateTableInput) (needs []access.Need, e
 	require := func(regions []string, actions ...string) {
 		needs = append(needs, inRegions(in.TableName, regions, actions...)...)
 	}
-	// A witness, or a replica that does not exist yet, is known to have no tags.
+	// A witness, or a replica that does not exist yet, is known to have no tags of its own.
 	requireUntagged := func(regions []string, actions ...string) {
 		for _, n := range inRegions(in.TableName, regions, actions...) {
 			n.ResourceTags = access.KnownTags(nil)

@@ -51,9 +51,13 @@ func (a *Control) tagChangeNeeds(resourceARN *string, change access.Need) ([]acc
 }
 
 // authorizeTagChange repeats the authorization of a change against the record that it edits. The table
-// may have been created, or its tags changed, since the request was first authorized.
-func authorizeTagChange(ctx context.Context, t *catalog.Table, change access.Need) error {
+// may have been created, or its tags changed, since the request was first authorized. label is empty
+// unless the tags are those of a stream.
+func authorizeTagChange(ctx context.Context, t *catalog.Table, label string, change access.Need) error {
 	change.Resource, change.Table = "table/"+t.Name, t
+	if label != "" {
+		change.Resource += "/stream/" + label
+	}
 	return access.Require(ctx, change)
 }
 

@@ -105,27 +105,41 @@ func isTagText(s string, least, most int) bool {
 	return true
 }
 
-// taggedTable finds the table that a tag operation names by its ARN.
-func (a *Control) taggedTable(resource *string) (*catalog.Table, error) {
+// tagged finds the table or stream that a tag operation names by its ARN.
+func (a *Control) tagged(resource *string) (governed, error) {
 	if aws.ToString(resource) == "" {
-		return nil, awsjson.Validationf("Invalid TableArn")
+		return governed{}, awsjson.Validationf("Invalid TableArn")
 	}
 	if !arn.Is(*resource) {
-		return nil, awsjson.Validationf(invalid+"ARNs must start with 'arn:': %s", *resource)
+		return governed{}, awsjson.Validationf(invalid+"ARNs must start with 'arn:': %s", *resource)
 	}
 	arn, ok := constraint.ParseARN(*resource)
 	kind, name, _ := strings.Cut(arn.Resource, "/")
 	switch {
 	case ok && !a.home.Owns(arn):
-		return nil, constraint.AccessDenied()
+		return governed{}, constraint.AccessDenied()
 	case !ok || arn.Service != "dynamodb" || kind != "table" || strings.Contains(name, "/backup/"):
-		return nil, awsjson.Validationf(invalid+"Provided Arn is not a DynamoDB resource arn: %s", *resource)
+		return governed{}, awsjson.Validationf(invalid+"Provided Arn is not a DynamoDB resource arn: %s", *resource)
 	case strings.Contains(name, "/index/"):
-		return nil, awsjson.Validationf(invalid+"Invalid resource arn provided, only table or stream is accepted. Provided resource arn: %s", *resource)
+		return governed{}, awsjson.Validationf(invalid+"Invalid resource arn provided, only table or stream is accepted. Provided resource arn: %s", *resource)
 	case a.home.Region != "" && arn.Region != a.home.Region, len(name) < 3:
-		return nil, awsjson.Validationf("Invalid TableArn: Invalid ResourceArn provided as input %s", *resource)
+		return governed{}, awsjson.Validationf("Invalid TableArn: Invalid ResourceArn provided as input %s", *resource)
 	}
-	return a.lookupSettings(name, storage.Errorf(storage.ResourceNotFound, "Requested resource not found: ResourceArn: %s not found", *resource))
+	name, label, isStream := strings.Cut(name, "/stream/")
+	t, err := a.lookupSettings(name, noTaggedResource(*resource))
+	if err == nil && isStream && !a.showsStream(t, label) {
+		err = noTaggedResource(*resource)
+	}
+	return governed{arn: *resource, table: t, label: label}, err
+}
+
+func noTaggedResource(arn string) error {
+	return storage.Errorf(storage.ResourceNotFound, "Requested resource not found: ResourceArn: %s not found", arn)
+}
+
+// dropInheritedTags ends the effect of the inherited tags whose keys a change sets or removes.
+func dropInheritedTags(t *catalog.Table, label string, change access.Need) {
+	t.InheritedTags = t.InheritedTags.Without(label, slices.AppendSeq(slices.Clone(change.RemoveTags), maps.Keys(change.SetTags))...)
 }
 
 func (a *Control) tagResource(ctx context.Context, in *dynamodb.TagResourceInput) error {
@@ -140,8 +154,13 @@ func (a *Control) tagResource(ctx context.Context, in *dynamodb.TagResourceInput
 	if err := checkTags(in.Tags); err != nil {
 		return err
 	}
-	t, err := a.taggedTable(in.ResourceArn)
-	_, extensions := requestTags(in.Tags)[catalog.StrongExtensionsTag]
+	change := access.Need{Action: "TagResource", SetTags: requestTags(in.Tags)}
+	g, err := a.tagged(in.ResourceArn)
+	if err == nil && g.label != "" {
+		return a.tagStream(ctx, g, change)
+	}
+	t := g.table
+	_, extensions := change.SetTags[catalog.StrongExtensionsTag]
 	if err == nil && extensions {
 		err = a.syncStrong(ctx, t)
 	}
@@ -149,7 +168,7 @@ func (a *Control) tagResource(ctx context.Context, in *dynamodb.TagResourceInput
 		return err
 	}
 	t, err = a.tables.UpdateTable(ctx, t.Name, func(t *catalog.Table) error {
-		if err := authorizeTagChange(ctx, t, access.Need{Action: "TagResource", SetTags: requestTags(in.Tags)}); err != nil {
+		if err := authorizeTagChange(ctx, t, "", change); err != nil {
 			return err
 		}
 		if err := alive(t); err != nil {
@@ -171,6 +190,7 @@ func (a *Control) tagResource(ctx context.Context, in *dynamodb.TagResourceInput
 		if err := a.checkMergeTags(&t.Table, t.Strong != nil, t.Tags, tags); err != nil {
 			return err
 		}
+		dropInheritedTags(t, "", change)
 		if a.setTags(t, tags); extensions {
 			return a.setExtensions(t, true)
 		}
@@ -211,7 +231,12 @@ func (a *Control) untagResource(ctx context.Context, in *dynamodb.UntagResourceI
 			return err
 		}
 	}
-	t, err := a.taggedTable(in.ResourceArn)
+	change := access.Need{Action: "UntagResource", RemoveTags: in.TagKeys}
+	g, err := a.tagged(in.ResourceArn)
+	if err == nil && g.label != "" {
+		return a.changeStreamTags(ctx, g, change)
+	}
+	t := g.table
 	extensions := slices.Contains(in.TagKeys, catalog.StrongExtensionsTag)
 	if err == nil && extensions {
 		err = a.syncStrong(ctx, t)
@@ -220,7 +245,7 @@ func (a *Control) untagResource(ctx context.Context, in *dynamodb.UntagResourceI
 		return err
 	}
 	t, err = a.tables.UpdateTable(ctx, t.Name, func(t *catalog.Table) error {
-		if err := authorizeTagChange(ctx, t, access.Need{Action: "UntagResource", RemoveTags: in.TagKeys}); err != nil {
+		if err := authorizeTagChange(ctx, t, "", change); err != nil {
 			return err
 		}
 		if err := alive(t); err != nil {
@@ -228,6 +253,7 @@ func (a *Control) untagResource(ctx context.Context, in *dynamodb.UntagResourceI
 		}
 		tags := maps.Clone(t.Tags)
 		maps.DeleteFunc(tags, func(key, _ string) bool { return slices.Contains(in.TagKeys, key) })
+		dropInheritedTags(t, "", change)
 		if a.setTags(t, tags); extensions {
 			return a.setExtensions(t, false)
 		}
@@ -241,17 +267,18 @@ func (a *Control) untagResource(ctx context.Context, in *dynamodb.UntagResourceI
 
 // listTags answers with all tags at once: there are few.
 func (a *Control) listTags(ctx context.Context, in *dynamodb.ListTagsOfResourceInput) (*dynamodb.ListTagsOfResourceOutput, error) {
-	t, err := a.taggedTable(in.ResourceArn)
+	g, err := a.tagged(in.ResourceArn)
 	if err != nil {
 		return nil, err
 	}
-	if t.Status != catalog.Creating && (t.Merge.Enabled || t.Global.MergeUsed()) {
+	t, tags := g.table, g.table.OwnTags(g.label)
+	if g.label == "" && t.Status != catalog.Creating && (t.Merge.Enabled || t.Global.MergeUsed()) {
 		// A client that sees another region's change expects its next write to follow it.
 		_ = a.awaitSettings(ctx, t, aMoment)
 	}
 	out := &dynamodb.ListTagsOfResourceOutput{Tags: []types.Tag{}}
-	for _, key := range slices.Sorted(maps.Keys(t.Tags)) {
-		out.Tags = append(out.Tags, types.Tag{Key: aws.String(key), Value: aws.String(t.Tags[key])})
+	for _, key := range slices.Sorted(maps.Keys(tags)) {
+		out.Tags = append(out.Tags, types.Tag{Key: aws.String(key), Value: aws.String(tags[key])})
 	}
 	return out, nil
 }

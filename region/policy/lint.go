@@ -60,7 +60,7 @@ func (s *statement) lint(k kind, scope *Scope) string {
 			reason = "its actions and resources do not apply to " + scope.Resource
 		}
 		if slices.ContainsFunc(scope.templates(g), s.resources.mayMatch) {
-			sources = append(append(sources, g.service), s.tagKinds(g, scope)...)
+			sources = append(append(sources, g.service), s.tagKinds(g)...)
 		}
 	}
 	if len(sources) == 0 {

@@ -44,21 +44,21 @@ func isTagKey(key string) bool { return tagKind(key) != "" }
 
 var (
 	// taggedTemplates are the resource types that have tags. An index has those of its table.
-	taggedTemplates = []string{tableTemplate, "scalable-target/#", "event-source-mapping:#", "role/#"}
-	// untaggedActions are DynamoDB's actions that never apply to an existing table or index.
+	taggedTemplates = []string{tableTemplate, streamTemplate, "scalable-target/#", "event-source-mapping:#", "role/#"}
+	// untaggedActions are DynamoDB's actions that never apply to an existing table, index or stream.
 	untaggedActions = strings.Fields(`createtable createtablereplica importtable describeimport describeexport
 		describebackup deletebackup listbackups restoretablefrombackup
 		describebulkoperation cancelbulkoperation listbulkoperations
-		describeglobaltable describeglobaltablesettings listglobaltables listtables describeendpoints describelimits
+		describeglobaltable describeglobaltablesettings listglobaltables liststreams listtables describeendpoints describelimits
 		getabacstatus updateabacstatus describereservedcapacity describereservedcapacityofferings purchasereservedcapacityofferings`)
 	// taggingActions are the actions whose requests can set tags.
 	taggingActions = strings.Fields("createtable createeventsourcemapping registerscalabletarget tagresource")
 )
 
 // tagKinds returns the kinds of tag keys that can have a value when s applies to an action of g.
-func (s *statement) tagKinds(g actionGroup, scope *Scope) (kinds []string) {
+func (s *statement) tagKinds(g actionGroup) (kinds []string) {
 	covers := func(action string) bool { return slices.Contains(g.actions, action) && s.covers(g.service+":"+action) }
-	if !scope.isStream() && slices.ContainsFunc(g.templates, func(t string) bool { return slices.Contains(taggedTemplates, t) }) &&
+	if slices.ContainsFunc(g.templates, func(t string) bool { return slices.Contains(taggedTemplates, t) }) &&
 		slices.ContainsFunc(g.actions, func(a string) bool { return !slices.Contains(untaggedActions, a) && covers(a) }) {
 		kinds = append(kinds, ResourceTagPrefix)
 	}

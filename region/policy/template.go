@@ -62,7 +62,7 @@ func groupActions() []actionGroup {
 		{"roundtable", strings.Fields("createtrigger listtriggers describetrigger updatetrigger deletetrigger listintegrations"), []string{"cluster"}},
 		{"roundtable", strings.Fields("createintegration describeintegration deleteintegration"), []string{"integration/#"}},
 		{"roundtable", strings.Fields(`readconflicts purgerecords pausereplication resumereplication forcedeletereplica
-			canceldeletereplica verifyindexes verifyreplicas removeresourcepolicy readhotkeys getadvice listpartitions splitpartition
+			canceldeletereplica verifyindexes verifyreplicas removeresourcepolicy listinheritedtags readhotkeys getadvice listpartitions splitpartition
 			verifydata keepcopy resetversions acceptincompletereplica drillrestore`), []string{tableTemplate}},
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/internal/feature/drill"
 	"github.com/roundtabledb/roundtable/region/internal/feature/failover"
 	"github.com/roundtabledb/roundtable/region/internal/feature/indexes"
+	"github.com/roundtabledb/roundtable/region/internal/feature/inheritedtags"
 	"github.com/roundtabledb/roundtable/region/internal/feature/jobs"
 	"github.com/roundtabledb/roundtable/region/internal/feature/nodemetrics"
 	"github.com/roundtabledb/roundtable/region/internal/feature/objectstore"
@@ -61,6 +62,7 @@ func (p *Process) features() []service.Feature {
 		traffic.Feature,
 		outage.Feature,
 		attributes.Feature,
+		inheritedtags.Feature,
 		upgrade.Feature,
 		background.Feature,
 		production.Feature(p.productionSettings()),

@@ -21,6 +21,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/control"
 	"github.com/roundtabledb/roundtable/region/policy"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 const (
@@ -47,7 +48,10 @@ func TestEveryOperationSeesItsResourceTags(t *testing.T) {
 			}
 			if resource := cmp.Or(c.resource, "$arn"); resource != "$arn" && !strings.HasPrefix(resource, "$arn/index/") {
 				f.expect("no identity-based policy", target, c.body, ifTeam("Allow", "*", "shop"))
-				return
+				if resource != "$stream" {
+					return
+				}
+				f.must("TagResource", `{"ResourceArn": "$stream", "Tags": [`+shopTag+`]}`)
 			}
 			f.expect("no identity-based policy", target, c.body, ifTeam("Allow", "*", "staff"))
 			f.expect("explicit deny", target, c.body, allowAll, ifTeam("Deny", "*", "shop"))
@@ -97,6 +101,33 @@ func TestTagsInResourcePolicies(t *testing.T) {
 	create := `{"TableName": "other", ` + newTableKeys + `, "ResourcePolicy": ` + forEverybody(ifTeam("Deny", "dynamodb:*", "shop"))
 	f.expect("will not allow you to update", "CreateTable", create+`, "Tags": [`+shopTag+`]}`, allowAll)
 	f.expect("", "CreateTable", create+`}`, allowAll)
+}
+
+func TestStreamTagsInResourcePolicies(t *testing.T) {
+	f, describe := newTaggedFixture(t), `{"StreamArn": "$stream"}`
+	text := policyOf(strings.Replace(ifTeam("Allow", "dynamodb:DescribeStream", "shop"), "{", `{"Principal": "*", `, 1))
+	f.must("PutResourcePolicy", `{"ResourceArn": "$stream", "Policy": `+strconv.Quote(text)+`}`)
+	f.expect("no identity-based policy", streamsAPI+"DescribeStream", describe)
+	f.must("TagResource", `{"ResourceArn": "$stream", "Tags": [`+shopTag+`]}`)
+	f.expect("", streamsAPI+"DescribeStream", describe)
+}
+
+func TestInheritedTagsOnlyRestrict(t *testing.T) {
+	for name, c := range operationCases {
+		if c.resource != "" {
+			continue
+		}
+		t.Run(name, func(t *testing.T) {
+			f := newIAMFixture(t)
+			f.change(func(t *catalog.Table) { t.InheritedTags = schema.TagSets{"": {"team": "shop"}} })
+			f.expect("has inherited", name, c.body, allowAll, ifTeam("Deny", "*", "shop"))
+			f.expect("no identity-based policy", name, c.body, ifTeam("Allow", "*", "shop"))
+			f.expect("", name, c.body, allowAll, ifTeam("Deny", "*", "staff"))
+		})
+	}
+	f := newIAMFixture(t)
+	f.change(func(t *catalog.Table) { t.InheritedTags = schema.TagSets{"": {"team": "shop"}} })
+	f.expect("a new replica copies", "UpdateTable", `{$table, "ReplicaUpdates": [{"Create": {"RegionName": "new"}}]}`, allowAll, ifTeam("Deny", "dynamodb:Scan", "shop"))
 }
 
 func TestTagsOfOtherReplicasAreUnknown(t *testing.T) {
@@ -162,12 +193,13 @@ func TestNewTableIsNotJudgedByItsPredecessor(t *testing.T) {
 	f.expect("", "CreateTable", strings.Replace(create, shopTag, `{"Key": "team", "Value": "staff"}`, 1), allowAll, ifTeam("Deny", "*", "shop"))
 }
 
-// lateTags gives the table its tag only as an update begins, after the request was authorized.
+// lateTags gives the table and its stream their tag only as an update begins, after the request was authorized.
 type lateTags struct{ *apitest.Store }
 
 func (s lateTags) UpdateTable(ctx context.Context, name string, change func(*catalog.Table) error) (*catalog.Table, error) {
 	return s.Store.UpdateTable(ctx, name, func(t *catalog.Table) error {
 		t.Tags = map[string]string{"team": "shop"}
+		t.StreamTags = schema.TagSets{t.LatestStream().Label(): t.Tags}
 		return change(t)
 	})
 }
@@ -189,12 +221,14 @@ func TestTagChangeIsAuthorizedAgainstTheEditedRecord(t *testing.T) {
 			t.Fatal(err)
 		}
 		for operation, change := range map[string]string{"TagResource": `"Tags": [{"Key": "team", "Value": "staff"}]`, "UntagResource": `"TagKeys": ["team"]`} {
-			r := &awsjson.Request{
-				Target: awsjson.TargetPrefix + operation, Operation: operation, Caller: &policy.Principal{Policies: []*policy.Document{d}},
-				Body: []byte(`{"ResourceArn": "` + gamesARN + `", ` + change + `}`),
-			}
-			if _, err := targets[r.Target](t.Context(), r, nil); !strings.Contains(fmt.Sprint(err), "not authorized to perform: dynamodb:"+operation) {
-				t.Errorf("%s under %s: %v", operation, statements, err)
+			for _, arn := range []string{gamesARN, strings.NewReplacer(f.variables...).Replace("$stream")} {
+				r := &awsjson.Request{
+					Target: awsjson.TargetPrefix + operation, Operation: operation, Caller: &policy.Principal{Policies: []*policy.Document{d}},
+					Body: []byte(`{"ResourceArn": "` + arn + `", ` + change + `}`),
+				}
+				if _, err := targets[r.Target](t.Context(), r, nil); !strings.Contains(fmt.Sprint(err), "not authorized to perform: dynamodb:"+operation) {
+					t.Errorf("%s of %s under %s: %v", operation, arn, statements, err)
+				}
 			}
 		}
 	}

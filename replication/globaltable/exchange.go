@@ -29,6 +29,8 @@ type record struct {
 	// Replaced says that the sender first met the recipient's current cluster within restoreWindow, and
 	// knew another one before. Older releases omit it.
 	Replaced bool `json:"replaced,omitempty"`
+	// Tags are the sender's, in case the recipient has to create the table. Older releases omit them.
+	Tags inheritance `json:"tags,omitzero"`
 }
 
 // restoreWindow is ample time for a region that was bootstrapped again to hear of all its tables.
@@ -37,9 +39,10 @@ const restoreWindow = time.Hour
 // recordOf leaves out what every region has for itself. A new replica takes the hash seed, so that
 // anti-entropy repair can compare it range by range.
 func recordOf(t *catalog.Table, region string) record {
-	r := record{Table: *withoutOverrides(t, region), Global: t.Global, Each: t.Global.Each}
+	r := record{Table: *withoutOverrides(t, region), Global: t.Global, Each: t.Global.Each, Tags: inheritanceOf(t)}
 	r.Table.ID, r.Table.CreatedMillis = "", 0
 	r.Table.Tags, r.Table.DeletionProtection = nil, false
+	r.Table.StreamTags, r.Table.InheritedTags = nil, nil
 	return r
 }
 
@@ -271,6 +274,7 @@ func (m *Manager) create(ctx context.Context, r record) error {
 	t.Global.Members[m.options.Self] = self
 	applySettings(&t, m.options.Self, m.options.Now().UnixMilli())
 	t.Tags = m.tags.reconciledTags(&t)
+	inheritTags(&t, m.options.Self, r.Tags, m.options.Now().UnixMilli())
 	m.vectors.syncVectorIndexes(&t)
 	m.options.Logger.Info("globaltable: creating replica", "table", t.Name, "id", t.Global.ID)
 	if _, err := m.createSized(ctx, &t, r.Size); err != nil {

@@ -70,6 +70,7 @@ func (m *Manager) AddReplica(ctx context.Context, table, region string, own sche
 			clearOverrides(t.Global, m.options.Self, t.Global.Next(m.options.Self, now)) // the table is what it is here
 		}
 		m.updater.date(t)
+		offerTags(t, region, t.Global.Next(m.options.Self, now))
 		t.Global.Invite(region, m.options.Self, now)
 		clearOverrides(t.Global, region, t.Global.Next(m.options.Self, now))
 		m.scaling.shareScaling(t, region)

@@ -112,6 +112,8 @@ func checkSettings(each map[string]catalog.Setting) error {
 			into = overrideTarget(name)
 		case name == streamSetting, strings.HasPrefix(name, tagSetting):
 			into = new(string)
+		case strings.HasPrefix(name, inheritSetting):
+			into = new(inheritance)
 		case strings.HasPrefix(name, indexSetting):
 			into = new(schema.Index)
 		case strings.HasPrefix(name, unitsSetting), strings.HasPrefix(name, warmSetting):

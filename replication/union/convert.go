@@ -245,7 +245,7 @@ func (c *converter) create(ctx context.Context, t *catalog.Table, l *embedded.No
 		return waitError{errors.New("not all regions have joined the multi-region cluster")}
 	}
 	there := &catalog.Table{Table: sharedFields(&t.Table), Strong: t.Strong.Clone(), Epoch: t.Epoch}
-	there.ID = t.Strong.ID
+	there.ID, there.InheritedTags = t.Strong.ID, t.InheritableTags() // see adoptTable
 	if streams {
 		like, err := c.withClosedShards(ctx, hosted.Located{Table: t, Node: c.home})
 		if err != nil {

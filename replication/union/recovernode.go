@@ -216,6 +216,7 @@ func restoreTable(txn *catalog.Txn, home map[string]*catalog.Table) (changed boo
 		}
 		// The cluster's table job makes it ACTIVE once every partition has its indexes and stream.
 		there = &catalog.Table{Table: sharedFields(&t.Table), Strong: t.Strong.Clone(), Epoch: t.Epoch, Status: catalog.Updating}
+		there.InheritedTags = t.InheritableTags()
 		there.ID, there.CreatedMillis = id, t.CreatedMillis
 		txn.PutTable(there)
 		return true

@@ -205,6 +205,7 @@ func (r *replicas) adoptTable(ctx context.Context, there *catalog.Table, l *embe
 		return r.refuseReplica(ctx, there, named, l)
 	}
 	replica := &catalog.Table{Table: sharedFields(&there.Table), Strong: there.Strong.Clone(), Epoch: there.Epoch}
+	replica.InheritedTags = there.InheritedTags
 	applyCapacity(replica, r.region)
 	showExtensions(replica)
 	_, err := r.home.EnterTable(ctx, replica)

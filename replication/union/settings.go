@@ -17,14 +17,14 @@ import (
 func sharedFields(t *schema.Table) schema.Table {
 	c := *t
 	c.ID, c.CreatedMillis, c.DeletionProtection, c.Disassociable = "", 0, false, false
-	c.Tags, c.Policies = nil, nil
+	c.Tags, c.StreamTags, c.InheritedTags, c.Policies = nil, nil, nil, nil
 	return c
 }
 
 // withLocalFields combines the shared definition c with the region-local fields of own.
 func withLocalFields(c schema.Table, own *schema.Table) schema.Table {
 	c.ID, c.CreatedMillis, c.DeletionProtection, c.Disassociable = own.ID, own.CreatedMillis, own.DeletionProtection, own.Disassociable
-	c.Tags, c.Policies = own.Tags, own.Policies
+	c.Tags, c.StreamTags, c.InheritedTags, c.Policies = own.Tags, own.StreamTags, own.InheritedTags, own.Policies
 	return c
 }
 
@@ -107,12 +107,12 @@ func (r *replicas) updateTable(ctx context.Context, name string, change func(*ca
 		}
 		now.Strong.SetExtensions(changed.Strong.Extensions)
 		copyCapacity(now.Strong, changed.Strong)
-		id, created := now.ID, now.CreatedMillis
+		id, created, inherited := now.ID, now.CreatedMillis, now.InheritedTags
 		now.Table, now.Epoch = sharedFields(&changed.Table), changed.Epoch
 		if changed.Status != before.Status { // auto scaling also changes tables that are not ACTIVE here
 			now.Status = changed.Status
 		}
-		now.ID, now.CreatedMillis = id, created
+		now.ID, now.CreatedMillis, now.InheritedTags = id, created, inherited
 		r.shareRetention(changed, now, l)
 		changed.Epoch = now.Epoch
 		return nil
@@ -126,6 +126,7 @@ func (r *replicas) updateTable(ctx context.Context, name string, change func(*ca
 		copyCapacity(now.Strong, changed.Strong)
 		applyCapacity(now, r.region)
 		now.Tags, now.Policies = patch(now.Tags, t.Tags, changed.Tags), patch(now.Policies, t.Policies, changed.Policies)
+		now.InheritedTags = now.InheritedTags.With("", patch(now.InheritedTags[""], t.InheritedTags[""], changed.InheritedTags[""]))
 		now.Strong.SetExtensions(changed.Strong.Extensions)
 		showExtensions(now)
 		if changed.DeletionProtection != t.DeletionProtection {

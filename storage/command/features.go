@@ -260,4 +260,6 @@ const (
 	// LevelOtherConditionKeys lets resource and session policies have all of AWS's global condition keys, and
 	// those of services that are not served.
 	LevelOtherConditionKeys = TwelfthLevel
+	// LevelStreamTags adds the tags of streams.
+	LevelStreamTags = TwelfthLevel
 )

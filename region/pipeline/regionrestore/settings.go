@@ -12,6 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/policy"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
@@ -21,7 +22,16 @@ func (s *Service) define(settings *archive.Manifest, src Source) (schema.Table, 
 	if err != nil {
 		return t, err
 	}
-	return t, checkPolicyVersion(s.env.Node().Catalog().State(), &t)
+	state := s.env.Node().Catalog().State()
+	return t, cmp.Or(checkPolicyVersion(state, &t), checkStreamTagsVersion(state, &t))
+}
+
+// checkStreamTagsVersion refuses tags that some node of the region would ignore.
+func checkStreamTagsVersion(state *catalog.State, t *schema.Table) error {
+	if len(t.StreamTags) == 0 {
+		return nil
+	}
+	return state.RequireUpgrade(command.LevelStreamTags, "Restoring the tags of a stream")
 }
 
 // checkPolicyVersion refuses a resource policy that some node of the region could not parse.
@@ -51,7 +61,8 @@ func newTable(settings *archive.Manifest, target string, src Source, now time.Ti
 	if c.Name(control.Text(&t.Name), "targetTable"); c.Err() != nil {
 		return t, storage.Validationf("%v", c.Err())
 	}
-	t.Streams, t.Policies = nil, nil
+	t.Streams, t.StreamTags, t.Policies = nil, nil, nil
+	t.InheritedTags = schema.TagSets(nil).With("", t.InheritedTags[""])
 	t.Indexes = slices.Clone(t.Indexes)
 	for i := range t.Indexes {
 		t.Indexes[i].Building = false // loading fills all indexes
@@ -64,7 +75,10 @@ func newTable(settings *archive.Manifest, target string, src Source, now time.Ti
 	if stream := lost.Table.OpenStream(); stream != nil {
 		// A new label makes consumers notice that their checkpoints are void.
 		t.StartStream(stream.View, now.UnixMilli())
-		texts[t.OpenStream().Label()] = lost.StreamPolicy
+		label := t.OpenStream().Label()
+		texts[label] = lost.StreamPolicy
+		t.StreamTags = t.StreamTags.With(label, lost.Table.StreamTags[stream.Label()])
+		t.InheritedTags = t.InheritedTags.With(label, lost.Table.InheritedTags[stream.Label()])
 	}
 	for label, text := range texts {
 		if text == "" || src.SkipPolicies {

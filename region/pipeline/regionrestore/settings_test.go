@@ -1,10 +1,14 @@
 package regionrestore
 
 import (
+	"errors"
+	"reflect"
 	"testing"
+	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
@@ -34,6 +38,30 @@ func TestPolicyWithOtherKeysNeedsClusterVersion12(t *testing.T) {
 		t.Error("version 11 accepts the policy")
 	}
 	if err := checkPolicyVersion(&catalog.State{Region: catalog.Region{Level: 12}}, table); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestRestoredStreamKeepsItsTags(t *testing.T) {
+	lost, tags := schema.Table{Name: "orders"}, map[string]string{"team": "shop"}
+	lost.StartStream("KEYS_ONLY", 1)
+	lost.StopStream(2)
+	lost.StartStream("KEYS_ONLY", 3)
+	lost.StreamTags = schema.TagSets{lost.Streams[0].Label(): {"team": "staff"}, lost.Streams[1].Label(): tags}
+	lost.InheritedTags = lost.StreamTags.With("", tags)
+	table, err := newTable(&archive.Manifest{Schemas: []archive.Schema{{Table: lost}}}, "us", Source{}, time.UnixMilli(4))
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := schema.TagSets{table.OpenStream().Label(): tags}
+	if !reflect.DeepEqual(table.StreamTags, want) || !reflect.DeepEqual(table.InheritedTags, want.With("", tags)) {
+		t.Errorf("the stream has the tags %v, and the inherited ones are %v", table.StreamTags, table.InheritedTags)
+	}
+	old := &catalog.State{Region: catalog.Region{Level: 11}, Nodes: map[cluster.NodeID]*catalog.Node{"a": {Region: "eu", Level: 11}}}
+	if checkStreamTagsVersion(old, &table) == nil {
+		t.Error("version 11 accepts the tags")
+	}
+	if err := errors.Join(checkStreamTagsVersion(old, &schema.Table{}), checkStreamTagsVersion(&catalog.State{Region: catalog.Region{Level: 12}}, &table)); err != nil {
 		t.Error(err)
 	}
 }
