@@ -236,6 +236,7 @@ func (n *Node) wireMembership() {
 		Expect:      n.config.Expect,
 		JoinOnly:    n.config.JoinOnly,
 		NoBootstrap: n.config.Gossip != nil && n.config.Gossip.NoBootstrap,
+		Check:       n.config.CheckBootstrap,
 		Replacing:   n.disk.StandIn(),
 		Identity:    n.identity,
 		Catalog:     n.catalog,

@@ -48,6 +48,9 @@ type Config struct {
 	// Cluster is the name that the regions of a deployment share. The default is
 	// "roundtable".
 	Cluster string
+	// Account is the account ID that the nodes of a deployment share. It cannot change once the node has joined.
+	// The default is cluster.DefaultAccount.
+	Account string
 	// Lent says that the region is a union, to which another region lends this node: ID is
 	// followed by @ and that region's name.
 	Lent bool
@@ -99,6 +102,8 @@ type Config struct {
 	Expect int
 	// JoinOnly says that the cluster exists, so the node takes no part in bootstrapping one.
 	JoinOnly bool
+	// CheckBootstrap, if set, may refuse to create the region. Start then returns its error.
+	CheckBootstrap func() error
 	// Partitions is how many partitions a new table has; 0 means as many as
 	// placement.Partitions says.
 	Partitions int
@@ -322,6 +327,9 @@ func (c *Config) complete() error {
 	}
 	if c.Cluster == "" {
 		c.Cluster = defaultCluster
+	}
+	if c.Account == cluster.DefaultAccount {
+		c.Account = "" // as older releases store and send it
 	}
 	if c.ReplaceAfter == 0 {
 		c.ReplaceAfter = defaultReplaceAfter

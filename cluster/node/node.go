@@ -132,7 +132,7 @@ func newNode(c Config, lock io.Closer) *Node {
 
 func (c *Config) dirOptions() *datadir.Options {
 	return &datadir.Options{
-		ID: c.ID, Region: c.Region, Cluster: c.Cluster,
+		ID: c.ID, Region: c.Region, Cluster: c.Cluster, Account: c.Account,
 		Dir: c.Dir, InMemory: c.InMemory, Keys: c.Keys, LogFS: c.LogFS,
 		Recovering: c.survive != nil, Logger: c.Logger,
 	}

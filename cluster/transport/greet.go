@@ -21,6 +21,8 @@ type Greeting struct {
 	Node cluster.NodeID
 	// Cluster and Region are names, which are not unique across deployments.
 	Cluster, Region string
+	// Account is the deployment's account ID, or empty for the default one.
+	Account string
 	// RegionID identifies the region uniquely. It is empty for a node that has not joined one yet.
 	RegionID string
 	// Store identifies the node's disk, and Boot counts the starts from that disk.
@@ -85,7 +87,7 @@ func (t *Transport) hello(to cluster.NodeID) *peer.Hello {
 	g := t.options.Greeting()
 	return &peer.Hello{
 		From: string(t.options.Self), To: string(to), Instance: t.instance,
-		Cluster: g.Cluster, Region: g.Region, RegionId: g.RegionID,
+		Cluster: g.Cluster, Region: g.Region, RegionId: g.RegionID, Account: g.Account,
 		Store: g.Store, Boot: g.Boot, Level: uint32(g.Level), Address: g.Address,
 		Position: t.options.Position(), Recalled: t.options.Recall(to).message(),
 	}
@@ -94,7 +96,7 @@ func (t *Transport) hello(to cluster.NodeID) *peer.Hello {
 func greetingOf(h *peer.Hello) Greeting {
 	return Greeting{
 		Node: cluster.NodeID(h.From), Instance: h.Instance,
-		Cluster: h.Cluster, Region: h.Region, RegionID: h.RegionId,
+		Cluster: h.Cluster, Region: h.Region, RegionID: h.RegionId, Account: h.Account,
 		Store: h.Store, Boot: h.Boot, Level: uint8(min(h.Level, 0xff)), Address: h.Address,
 		Position: h.Position, Recalled: lifeOf(h.Recalled),
 	}
@@ -125,6 +127,7 @@ func (t *Transport) greet(ctx context.Context, conn *grpc.ClientConn, to cluster
 	}
 	g := greetingOf(h)
 	if err := t.options.Admit(g); err != nil {
+		t.tellRefused(g, err) // a node of an older release may not know the reason
 		return Greeting{}, storage.Errorf(storage.KindOf(err), "%v", err)
 	}
 	t.hear(g)

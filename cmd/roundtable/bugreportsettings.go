@@ -13,7 +13,7 @@ import (
 // reportedText lists the settings of free text that a bug report shows, without the credentials
 // of any URL. All others count as secrets, so a new one cannot leak.
 var reportedText = strings.Fields(`
-	config node-id region regions zone kubernetes-node cluster data data-dir log-level log-format trial throttling
+	config node-id region regions zone kubernetes-node cluster account-id account-id-aliases data data-dir log-level log-format trial throttling
 	listen api-listen routing-listen peer-listen peer-advertise gossip-listen gossip-advertise ops-listen console-url seeds remotes inbound-remotes
 	credentials audit-log encryption-key-file tls-ca tls-cert tls-key api-tls-cert api-tls-key partition-bytes snapshot-bandwidth
 	object-store object-store-endpoint object-store-region object-store-buckets object-store-verify-bandwidth

@@ -39,6 +39,7 @@ type devSettings struct {
 	data     string
 	inMemory bool
 	region   string
+	account  accountSettings
 	logLevel string
 	store    objstore.Config
 	// destinations receive the changes of tables.
@@ -93,6 +94,9 @@ and -version. "-jar DynamoDBLocal.jar" and JVM options before it are ignored.`,
 			if s.inMemory && s.local && cmd.Flags().Changed("data") {
 				return errors.New("specify -inMemory or -dbPath, not both")
 			}
+			if err := s.account.check(); err != nil {
+				return err
+			}
 			s.parsed = cmd.Flags()
 			ctx := cmd.Context()
 			if s.exitOnStdinClose {
@@ -110,6 +114,7 @@ and -version. "-jar DynamoDBLocal.jar" and JVM options before it are ignored.`,
 	f.StringVar(&s.data, "data", "", "data directory (default .roundtable/dev)")
 	f.BoolVar(&s.inMemory, "in-memory", false, "keep data in memory only")
 	f.StringVar(&s.region, "region", "us-east-1", "region name used in ARNs")
+	s.account.flags(f)
 	f.StringVar(&s.logLevel, "log-level", "warn", "log level: debug, info, warn or error, which is the default with --regions")
 	f.BoolVar(&s.delay, "delay-transient-statuses", false, "keep a GSI in CREATING or DELETING for "+transientIndexDelay.String()+"; without options of DynamoDB Local, also answer before a table's change is complete")
 	f.StringSliceVar(&s.regions, "regions", nil, "run these regions, linked and in memory, and print their endpoints as JSON")
@@ -145,6 +150,7 @@ func (s *devSettings) configure(c *process.Config) {
 	}
 	c.InPlaceOfLocal, c.MetricHistory, c.RemoteOperators = s.local, s.metricHistory, s.remoteOperators
 	c.Destinations, c.Node.Throttling, c.Node.Version = s.destinations, s.throttling, version()
+	c.Account, c.AccountAliases = s.account.id, splitList(s.account.aliases...)
 	reportSettings(c, s.parsed)
 }
 

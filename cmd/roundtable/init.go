@@ -9,13 +9,14 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cmd/internal/install"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 )
 
 func initCommand() *cobra.Command {
 	var o install.Options
-	var store string
+	var store, account string
 	var settings []string
 	cmd := &cobra.Command{
 		Use:   "init REGION/ZONE/NAME=HOST[:PORT]...",
@@ -54,6 +55,9 @@ overwritten, and nothing is changed if the command fails.`,
 			if cmd.Flags().Changed("object-store") {
 				settings = append(settings, "object-store="+store)
 			}
+			if cmd.Flags().Changed("account-id") {
+				settings = append(settings, "account-id="+account)
+			}
 			if o.Settings, err = parseNodeSettings(settings); err != nil {
 				return err
 			}
@@ -67,6 +71,7 @@ overwritten, and nothing is changed if the command fails.`,
 	f := cmd.Flags()
 	f.StringVar(&o.Dir, "dir", "deployment", "folder of the deployment")
 	f.StringVar(&store, "object-store", "", "object store for backups: s3://bucket/prefix, or file:///path shared by all nodes")
+	f.StringVar(&account, "account-id", cluster.DefaultAccount, "account ID in ARNs, such as that of your AWS account; it cannot change later")
 	f.StringSliceVar(&o.Hosts, "host", nil, "further host names and IP addresses that clients connect to, such as a load balancer's")
 	f.StringArrayVar(&settings, "set", nil, "further setting of roundtable serve for the new nodes, as NAME=VALUE (repeatable)")
 	f.BoolVar(&o.InPlace, "in-place", false, "run each node from its folder and keep its data there, as for several nodes on one machine")
@@ -107,6 +112,9 @@ func parseNodeSettings(pairs []string) (map[string][]string, error) {
 		if _, err := shareMemory(s.memoryMB); err != nil {
 			return nil, err
 		}
+	}
+	if err := s.account.check(); err != nil {
+		return nil, err
 	}
 	if _, err := newLogger(s.logLevel, s.logFormat); err != nil {
 		return nil, err

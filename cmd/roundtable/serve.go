@@ -35,6 +35,7 @@ const metricHistoryUsage = "keep 14 days of table metrics for the CloudWatch API
 // serveSettings is what `roundtable serve` can be told.
 type serveSettings struct {
 	nodeID, region, zone, cluster string
+	account                       accountSettings
 	kubernetesNode                string
 	dataDir                       string
 	encryption                    encryptionSettings
@@ -158,6 +159,7 @@ func (s *serveSettings) flags(cmd *cobra.Command) {
 	f.StringVar(&s.zone, "zone", "", "failure domain of the node, such as a rack or an availability zone")
 	f.StringVar(&s.kubernetesNode, "kubernetes-node", "", "in a pod without --zone: the Kubernetes Node whose label "+zoneLabel+" is the zone")
 	f.StringVar(&s.cluster, "cluster", defaultDeployment, "deployment name, the same in all regions")
+	s.account.flags(f)
 	f.StringVar(&s.dataDir, "data-dir", "", "data directory (required)")
 	s.encryption.flags(f)
 	f.StringVar(&s.apiListen, "api-listen", ":8000", "listen address for the DynamoDB API")
@@ -385,7 +387,7 @@ func (s *serveSettings) validate() error {
 	case s.slowRequest < 0:
 		return errors.New("--slow-request-threshold must not be negative; 0 disables the log")
 	}
-	return nil
+	return s.account.check()
 }
 
 // config makes listeners and the configuration of a process.
@@ -420,7 +422,7 @@ func (s *serveSettings) configWithoutListeners(logger *slog.Logger) (process.Con
 	tuning := s.group
 	tuning.HibernateAfter = cmp.Or(s.hibernateAfter, -1)
 	c = process.Config{
-		Cluster: s.cluster,
+		Cluster: s.cluster, Account: s.account.id, AccountAliases: splitList(s.account.aliases...),
 		Remotes: regions, InboundRemotes: s.inboundRemotes,
 		MaxSkew:     s.maxSkew,
 		Credentials: s.credentials,

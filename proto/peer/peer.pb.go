@@ -59,6 +59,8 @@ type Hello struct {
 	// recalled is the latest that the sender remembers of the receiver's disk. A disk
 	// that is behind it was put back to an earlier copy.
 	Recalled *Life `protobuf:"bytes,14,opt,name=recalled,proto3" json:"recalled,omitempty"`
+	// account is the deployment's account ID. Empty means 000000000000.
+	Account string `protobuf:"bytes,15,opt,name=account,proto3" json:"account,omitempty"`
 	// padding makes a handshake fail on a path that drops large packets.
 	Padding       []byte `protobuf:"bytes,100,opt,name=padding,proto3" json:"padding,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -191,6 +193,13 @@ func (x *Hello) GetRecalled() *Life {
 		return x.Recalled
 	}
 	return nil
+}
+
+func (x *Hello) GetAccount() string {
+	if x != nil {
+		return x.Account
+	}
+	return ""
 }
 
 func (x *Hello) GetPadding() []byte {
@@ -521,7 +530,7 @@ var File_peer_peer_proto protoreflect.FileDescriptor
 
 const file_peer_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x0fpeer/peer.proto\x12\x12roundtable.peer.v1\"\x8a\x03\n" +
+	"\x0fpeer/peer.proto\x12\x12roundtable.peer.v1\"\xa4\x03\n" +
 	"\x05Hello\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x12\n" +
@@ -538,6 +547,7 @@ const file_peer_peer_proto_rawDesc = "" +
 	"\aaddress\x18\f \x01(\tR\aaddress\x12\x1a\n" +
 	"\bposition\x18\r \x01(\x04R\bposition\x124\n" +
 	"\brecalled\x18\x0e \x01(\v2\x18.roundtable.peer.v1.LifeR\brecalled\x12\x18\n" +
+	"\aaccount\x18\x0f \x01(\tR\aaccount\x12\x18\n" +
 	"\apadding\x18d \x01(\fR\apadding\"h\n" +
 	"\x04Life\x12\x12\n" +
 	"\x04boot\x18\x01 \x01(\x04R\x04boot\x12\x1a\n" +

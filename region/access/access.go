@@ -92,7 +92,9 @@ func Decoded[In any](needs func(*In) ([]Need, error)) func(body []byte) ([]Need,
 // Guard authorizes the operations of a region. It is safe for concurrent use.
 type Guard struct {
 	Region, Account string
-	Needs           Needs
+	// AccountAliases are other IDs that resource policies may use for Account.
+	AccountAliases []string
+	Needs          Needs
 	// Tables have policies and tags. nil means that none has a policy, and that tags are unknown.
 	Tables Tables
 	// PastTables returns the deleted tables whose streams are still readable. nil means none.

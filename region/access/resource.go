@@ -65,7 +65,7 @@ func (g *Guard) decideByResource(n *Need, request *policy.Request) (policy.Decis
 		return policy.Unmentioned, nil
 	}
 	if n.Policy != "" {
-		former, err := g.parsed.read(request.Resource, n.Policy)
+		former, err := g.parsed.read(g.account(), request.Resource, n.Policy)
 		if err != nil {
 			return policy.Denied, err
 		}
@@ -96,7 +96,7 @@ func outlivesTable(resource string) bool {
 // has none.
 func (g *Guard) policiesOf(n *Need) ([]*policy.Document, error) {
 	if n.Proposed != nil {
-		return []*policy.Document{n.Proposed}, nil
+		return []*policy.Document{g.account().Resolve(n.Proposed)}, nil
 	}
 	name, ok := strings.CutPrefix(n.Resource, "table/")
 	if !ok || !g.seesTablesOf(n.Region) {
@@ -124,7 +124,7 @@ func (g *Guard) policiesOf(n *Need) ([]*policy.Document, error) {
 	var documents []*policy.Document
 	for _, t := range tables {
 		if p, ok := t.Policies[label]; ok {
-			d, err := g.parsed.read(fmt.Sprintf("%s/%s/%d", t.ID, label, p.Millis), p.Text)
+			d, err := g.parsed.read(g.account(), fmt.Sprintf("%s/%s/%d", t.ID, label, p.Millis), p.Text)
 			if err != nil {
 				return nil, err
 			}
@@ -134,8 +134,12 @@ func (g *Guard) policiesOf(n *Need) ([]*policy.Document, error) {
 	return documents, nil
 }
 
+func (g *Guard) account() policy.Account {
+	return policy.Account{ID: g.Account, Aliases: g.AccountAliases}
+}
+
 // read parses a policy, unless it is cached under name.
-func (c *parsed) read(name, text string) (*policy.Document, error) {
+func (c *parsed) read(account policy.Account, name, text string) (*policy.Document, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if d, ok := c.policies[name]; ok && d.text == text {
@@ -148,6 +152,7 @@ func (c *parsed) read(name, text string) (*policy.Document, error) {
 	if c.policies == nil || len(c.policies) >= maxParsed {
 		c.policies = map[string]parsedPolicy{}
 	}
+	d = account.Resolve(d)
 	c.policies[name] = parsedPolicy{text, d}
 	return d, nil
 }

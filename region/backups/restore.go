@@ -80,7 +80,8 @@ func (a *API) parseSourceARN(text string) (backup.Ref, error) {
 	if !ok || arn.Region == "" || !strings.HasPrefix(arn.Resource, "table/") {
 		return backup.Ref{}, invalidRequest("sourceTableArn is not a valid ARN")
 	}
-	anyRegion := constraint.Home{Account: a.tables.Home().Account}
+	anyRegion := a.tables.Home()
+	anyRegion.Region = ""
 	table, err := anyRegion.Table(control.Text(&text), "sourceTableArn")
 	return backup.Ref{Region: arn.Region, Table: table}, err
 }

@@ -2,6 +2,7 @@ package constraint
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"unicode/utf16"
 
@@ -10,7 +11,11 @@ import (
 )
 
 // Home is the region and the account that ARNs name. The zero Home takes any.
-type Home struct{ Region, Account string }
+type Home struct {
+	Region, Account string
+	// Aliases are other IDs of the account, separated by spaces so that Home stays comparable.
+	Aliases string
+}
 
 // ARN is an Amazon Resource Name in parts: arn:aws:dynamodb:eu-1:0123:table/t.
 type ARN = arn.ARN
@@ -56,7 +61,7 @@ func (h Home) Check(s string) error {
 // Owns reports whether an ARN names something of this account. What belongs to no
 // account, as buckets do, belongs to another.
 func (h Home) Owns(a ARN) bool {
-	return a.Account != "" && (h.Account == "" || h.Account == a.Account)
+	return a.Account != "" && (h.Account == "" || h.Account == a.Account || slices.Contains(strings.Fields(h.Aliases), a.Account))
 }
 
 // AccessDenied refuses what belongs to another account.

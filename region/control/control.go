@@ -89,6 +89,8 @@ type Options struct {
 	Region string
 	// Account is the account number in ARNs. Empty means 000000000000.
 	Account string
+	// AccountAliases are other IDs that policies may use for it.
+	AccountAliases []string
 	// Home is the region and account that ARNs must name. The zero Home takes
 	// any.
 	Home constraint.Home
@@ -139,6 +141,7 @@ type Options struct {
 // Control carries out the operations. It is safe for concurrent use.
 type Control struct {
 	region, account string
+	accountAliases  []string
 	home            constraint.Home
 	tables          Tables
 	tableSize       func(t *catalog.Table) (items, bytes int64)
@@ -162,7 +165,8 @@ type Control struct {
 // New makes a Control.
 func New(o Options) *Control {
 	a := &Control{
-		region: o.Region, account: o.Account, home: o.Home, requireUpgrade: o.RequireUpgrade, configure: o.ApplySettings, indexDelay: o.IndexDelay,
+		region: o.Region, account: o.Account, accountAliases: o.AccountAliases, home: o.Home,
+		requireUpgrade: o.RequireUpgrade, configure: o.ApplySettings, indexDelay: o.IndexDelay,
 		tables: o.Tables, tableSize: o.TableSize, indexSize: o.IndexSize, vectorSizes: o.VectorIndexSizes, replicas: o.Replicas, unions: o.Unions,
 		changed: o.Changed, awaitTTL: o.AwaitTTL, refresh: o.Refresh, prompt: o.Prompt, encrypted: o.Encrypted, pretendKeys: o.PretendKeys, log: o.Logger, now: o.Now,
 	}

@@ -45,7 +45,7 @@ func (a *Control) Describe(t *catalog.Table) *types.TableDescription {
 
 // DescribeSchema is Describe for a table that need not exist. Its counts are zero.
 func (a *Control) DescribeSchema(t *schema.Table) *types.TableDescription {
-	offline := New(Options{Region: a.region, Account: a.account, Encrypted: a.encrypted, PretendKeys: a.pretendKeys, Now: a.now})
+	offline := New(Options{Region: a.region, Account: a.account, AccountAliases: a.accountAliases, Encrypted: a.encrypted, PretendKeys: a.pretendKeys, Now: a.now})
 	return offline.Describe(&catalog.Table{Table: *t, Status: catalog.Active})
 }
 

@@ -38,17 +38,27 @@ func (a *Control) normalizePolicy(text string, ofStream bool) (string, error) {
 	if err != nil {
 		return "", awsjson.Validationf(invalid+"Invalid policy document: %v", err)
 	}
-	return text, a.checkPolicyVersion(text)
+	return text, a.checkEnforceable(text)
 }
 
-// checkPolicyVersion refuses a policy that another node of the region could not parse.
-func (a *Control) checkPolicyVersion(text string) error {
-	if d, err := policy.ParseResource([]byte(text)); err == nil && a.requireUpgrade != nil {
-		if version, reason := d.RequiredVersion(); version > 0 {
-			return a.requireUpgrade(version, "A policy "+reason)
-		}
+// checkEnforceable refuses a policy that is weaker than it reads, or that another node of the region could not parse.
+func (a *Control) checkEnforceable(text string) error {
+	d, err := policy.ParseResource([]byte(text))
+	if err != nil {
+		return err
+	}
+	account := a.policyAccount()
+	if err := account.Check(d); err != nil {
+		return awsjson.Validationf(invalid+"The policy is weaker than it reads: %v", err)
+	}
+	if version, reason := account.Resolve(d).RequiredVersion(); version > 0 && a.requireUpgrade != nil {
+		return a.requireUpgrade(version, "A policy "+reason)
 	}
 	return nil
+}
+
+func (a *Control) policyAccount() policy.Account {
+	return policy.Account{ID: a.account, Aliases: a.accountAliases}
 }
 
 // governed is a table or stream to which a resource policy or tags can be attached.

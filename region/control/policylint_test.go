@@ -17,7 +17,7 @@ func TestUnmatchableResourcePolicyIsLogged(t *testing.T) {
 	c := control.New(control.Options{Region: apitest.Region, Tables: apitest.New(t), Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	handler := awsjson.NewHandler(awsjson.Options{Region: apitest.Region, Targets: c.Targets()})
 	arn := "arn:aws:dynamodb:" + apitest.Region + ":000000000000:table/orders"
-	text := strconv.Quote(`{"Statement": {"Sid": "Partner", "Effect": "Deny", "Principal": {"AWS": "111122223333"}, "Action": "*", "Resource": "*"}}`)
+	text := strconv.Quote(`{"Statement": {"Sid": "Partner", "Effect": "Allow", "Principal": {"AWS": "111122223333"}, "Action": "*", "Resource": "*"}}`)
 	for _, call := range [][2]string{
 		{"CreateTable", `{"TableName":"orders","BillingMode":"PAY_PER_REQUEST","ResourcePolicy":` + text + `,
 			"AttributeDefinitions":[{"AttributeName":"pk","AttributeType":"S"}],"KeySchema":[{"AttributeName":"pk","KeyType":"HASH"}]}`},

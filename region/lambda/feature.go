@@ -24,7 +24,10 @@ func Feature(c function.Config) service.Feature {
 			return service.Service{}, err
 		}
 		s := trigger.New(trigger.Options{Env: env.Env, Functions: functions, MemoryBytes: max(env.NodeMemory/8, minTriggerMemory)})
-		api := New(Options{Region: env.Region, Account: env.Account, Triggers: s, Lookup: env.Node().Lookup, Refresh: env.Node().Catalog().Refresh})
+		api := New(Options{
+			Region: env.Region, Account: env.Account, AccountAliases: env.AccountAliases,
+			Triggers: s, Lookup: env.Node().Lookup, Refresh: env.Node().Catalog().Refresh,
+		})
 		return service.Service{
 			Operations: api.Operations(),
 			Routes:     api.Routes(),

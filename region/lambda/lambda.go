@@ -9,6 +9,7 @@ package lambda
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
@@ -34,7 +35,9 @@ type Triggers interface {
 type Options struct {
 	// Region and Account are those of ARNs.
 	Region, Account string
-	Triggers        Triggers
+	// AccountAliases are other IDs that requests may use for Account.
+	AccountAliases []string
+	Triggers       Triggers
 	// Lookup returns a table from the node's catalog, and Refresh brings that catalog up to date.
 	Lookup  func(table string) (*catalog.Table, error)
 	Refresh func(ctx context.Context) error
@@ -111,7 +114,7 @@ func (a *API) functionARN(nameOrARN string) (string, error) {
 	if err != nil {
 		return "", awsjson.Validationf("FunctionName: %v", err)
 	}
-	if name.Region != "" && name.Region != a.o.Region || name.Account != "" && name.Account != a.o.Account {
+	if name.Region != "" && name.Region != a.o.Region || name.Account != "" && name.Account != a.o.Account && !slices.Contains(a.o.AccountAliases, name.Account) {
 		return "", invalidf("The function's ARN must be in region %s and account %s. Use its name, %s, instead", a.o.Region, a.o.Account, name)
 	}
 	return name.ARN(a.o.Region, a.o.Account), nil
@@ -121,6 +124,10 @@ func (a *API) functionARN(nameOrARN string) (string, error) {
 type streamName struct{ table, label string }
 
 func (a *API) streamPrefix() string { return arn.Table(a.o.Region, a.o.Account, "") }
+
+func (a *API) resolveAlias(text string) string {
+	return arn.ResolveAlias(text, a.o.Account, a.o.AccountAliases)
+}
 
 func (a *API) parseStream(arn string) (streamName, error) {
 	rest, ours := strings.CutPrefix(arn, a.streamPrefix())

@@ -145,11 +145,11 @@ func widen(n *int32) *int {
 
 // createRequest converts the input of a new mapping.
 func (a *API) createRequest(in *CreateInput) (trigger.CreateRequest, error) {
-	req := trigger.CreateRequest{EventSourceARN: in.EventSourceArn, StartingPosition: trigger.StartingPosition(in.StartingPosition)}
+	req := trigger.CreateRequest{EventSourceARN: a.resolveAlias(in.EventSourceArn), StartingPosition: trigger.StartingPosition(in.StartingPosition)}
 	if in.FunctionName == nil {
 		return req, awsjson.Validationf("FunctionName is required")
 	}
-	if _, err := a.parseStream(in.EventSourceArn); err != nil {
+	if _, err := a.parseStream(req.EventSourceARN); err != nil {
 		return req, err
 	}
 	if req.StartingPosition != trigger.TrimHorizon && req.StartingPosition != trigger.Latest {

@@ -25,6 +25,9 @@ import (
 type Env struct {
 	// Region is the region's name.
 	Region string
+	// Account is the account ID in ARNs, and AccountAliases are its other IDs. Empty means 000000000000.
+	Account        string
+	AccountAliases []string
 	// Remotes are the names of the other regions in the configuration.
 	Remotes []string
 	// LinkedRegions returns the regions that are linked now, in order.

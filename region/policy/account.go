@@ -21,6 +21,22 @@ type Account struct {
 
 func (a Account) id() string { return cmp.Or(a.ID, arn.DefaultAccount) }
 
+var isAccountID = regexp.MustCompile(`^[0-9]{12}$`).MatchString
+
+// Validate returns an error that names the setting if an ID is malformed.
+func (a Account) Validate() error {
+	const rule = "it must have 12 digits, with any leading zeros and without hyphens"
+	if !isAccountID(a.id()) {
+		return fmt.Errorf("--account-id %q is not an account ID: %s", a.ID, rule)
+	}
+	for _, alias := range a.Aliases {
+		if !isAccountID(alias) {
+			return fmt.Errorf("%q in --account-id-aliases is not an account ID: %s", alias, rule)
+		}
+	}
+	return nil
+}
+
 // Resolve returns a document in which whatever d says about an alias also applies to the account. It returns d
 // itself if d names no alias.
 func (a Account) Resolve(d *Document) *Document {

@@ -17,6 +17,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/pipeline/kinesis"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/region/pipeline/warehouse"
+	"github.com/roundtabledb/roundtable/region/policy"
 	"github.com/roundtabledb/roundtable/replication"
 	"github.com/roundtabledb/roundtable/replication/union"
 )
@@ -28,6 +29,11 @@ type Config struct {
 	// Cluster is the name that all regions of the deployment share. The default
 	// is "roundtable".
 	Cluster string
+	// Account is the account ID in ARNs, which all regions share. It is fixed when the deployment is created. The
+	// default is 000000000000.
+	Account string
+	// AccountAliases are other IDs that policies and requests may use for the account.
+	AccountAliases []string
 	// Remotes is addresses of nodes in each other region. The links in the catalog override it.
 	Remotes map[string][]string
 	// InboundRemotes names the linked regions that may send although this node cannot reach them.
@@ -122,6 +128,10 @@ type Config struct {
 	Tuning Tuning
 
 	Logger *slog.Logger
+}
+
+func (c *Config) account() policy.Account {
+	return policy.Account{ID: c.Account, Aliases: c.AccountAliases}
 }
 
 // Destinations are the external systems that may receive the changes of tables. API callers select

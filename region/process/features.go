@@ -10,6 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/imports"
 	"github.com/roundtabledb/roundtable/region/insights"
 	"github.com/roundtabledb/roundtable/region/integrations"
+	"github.com/roundtabledb/roundtable/region/internal/feature/accountid"
 	"github.com/roundtabledb/roundtable/region/internal/feature/attributes"
 	"github.com/roundtabledb/roundtable/region/internal/feature/background"
 	"github.com/roundtabledb/roundtable/region/internal/feature/bulkput"
@@ -67,6 +68,7 @@ func (p *Process) features() []service.Feature {
 		background.Feature,
 		production.Feature(p.productionSettings()),
 		p.nextStartFeature,
+		accountid.Feature(p.verifier),
 		p.store.feature,
 
 		jobs.Feature(c.Tuning.JobConcurrency, p.store.requests.Load),

@@ -25,6 +25,7 @@ func (p *Process) sharedSettings() sharedSettings {
 	c, d := &p.config, &p.config.Destinations
 	s := sharedSettings{HasStore: p.env.Stores != nil, Values: map[string]string{
 		"credentials":          p.verifier.Digest(),
+		"account-id-aliases":   canonicalList(c.AccountAliases),
 		"object-store-buckets": canonicalList(c.ObjectStore.Buckets),
 		"metric-history":       fmt.Sprint(c.MetricHistory),
 		"partitioned-indexes":  fmt.Sprint(c.PartitionedIndexes),

@@ -6,6 +6,7 @@
 package process
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -33,6 +35,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/insights"
 	"github.com/roundtabledb/roundtable/region/internal/admission"
 	"github.com/roundtabledb/roundtable/region/internal/arn"
+	"github.com/roundtabledb/roundtable/region/internal/feature/accountid"
 	"github.com/roundtabledb/roundtable/region/internal/feature/events"
 	"github.com/roundtabledb/roundtable/region/internal/feature/nodestats"
 	"github.com/roundtabledb/roundtable/region/internal/indexdelay"
@@ -84,6 +87,7 @@ func New(c Config) (*Process, error) {
 	if c.Cluster == "" {
 		c.Cluster = "roundtable"
 	}
+	c.Account = cmp.Or(c.Account, arn.DefaultAccount)
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -95,7 +99,11 @@ func New(c Config) (*Process, error) {
 		p.indexDelay = indexdelay.New(c.IndexDelay)
 		p.config.Node.HoldTable = p.indexDelay.Holds
 	}
-	if err := p.open(); err != nil {
+	err := c.account().Validate()
+	if err == nil {
+		err = p.open()
+	}
+	if err != nil {
 		return nil, errors.Join(err, p.Close())
 	}
 	return p, nil
@@ -108,7 +116,7 @@ func (p *Process) open() error {
 	}
 	p.verifier, err = auth.New(auth.Options{
 		File: p.config.Credentials, Region: p.config.Node.Region, AcceptAny: p.anybody(), Now: p.now, Logger: p.config.Logger,
-		ClusterVersion: func() command.Level { return p.node.Level() },
+		Account: p.config.Account, AccountAliases: p.config.AccountAliases, ClusterVersion: func() command.Level { return p.node.Level() },
 	})
 	if err != nil {
 		return err
@@ -125,14 +133,14 @@ func (p *Process) open() error {
 	clients := measureClients(&p.config.Node)
 	p.config.Node.RequestsWait = func() bool { return p.admission.WaitsForCPU() }
 	p.limitRequestMemory()
-	if p.node, err = node.New(p.config.Node); err != nil {
+	if p.node, err = node.New(p.regionalNodeConfig()); err != nil {
 		return err
 	}
 	p.regional = regional.New(p.node)
 	p.buckets = quota.New(quota.Options{Self: p.node.ID(), Nodes: p.node.LiveNodes, Transport: p.node.Transport()})
 	p.replicator, err = replication.Start(tuned(p.config.Tuning.Replication, replication.Config{
 		Cluster: p.regional,
-		Self:    link.Identity{Region: p.node.Region(), Cluster: p.config.Cluster, Node: string(p.node.ID())},
+		Self:    link.Identity{Region: p.node.Region(), Cluster: p.config.Cluster, Account: p.config.Account, Node: string(p.node.ID())},
 		Catalog: p.node.Catalog(),
 		Remotes: p.config.Remotes, InboundRemotes: p.config.InboundRemotes,
 		Buckets: p.buckets,
@@ -180,6 +188,13 @@ func (p *Process) open() error {
 	return p.openFeatures()
 }
 
+// regionalNodeConfig adds what embedded nodes do not inherit. The links between their regions compare the account.
+func (p *Process) regionalNodeConfig() node.Config {
+	c := p.config.Node
+	c.Account, c.CheckBootstrap = p.config.Account, func() error { return accountid.CheckNewRegion(p.verifier, p.config.Credentials) }
+	return c
+}
+
 func (p *Process) openFeatures() error {
 	if err := p.services.Open(&p.env, p.features()...); err != nil {
 		return err
@@ -193,21 +208,22 @@ func (p *Process) newEnv() service.Env {
 	c := &p.config
 	var home constraint.Home
 	if !p.anybody() {
-		home = constraint.Home{Region: p.node.Region(), Account: arn.DefaultAccount}
+		home = constraint.Home{Region: p.node.Region(), Account: c.Account, Aliases: strings.Join(c.AccountAliases, " ")}
 	}
 	env := service.Env{
 		Env: pipeline.Env{
 			Region: p.node.Region(), Remotes: slices.Sorted(maps.Keys(c.Remotes)), LinkedRegions: p.replicator.LinkedRegions,
-			Clusters: p.Clusters, System: systable.New(p.node), Keys: c.Node.Keys,
+			Account: c.Account, AccountAliases: c.AccountAliases, Clusters: p.Clusters, System: systable.New(p.node), Keys: c.Node.Keys,
 			Meters: p.telemetry.Meters(), Tracer: c.Node.Tracer, Logger: c.Logger.With("region", p.node.Region(), "node", p.node.ID()),
 		},
 		Tables: control.New(control.Options{
-			Region: p.node.Region(), Home: home, Tables: tables{p.node, p.unions}, Replicas: p.replicator.Tables(), Unions: p.unions,
+			Region: p.node.Region(), Account: c.Account, AccountAliases: c.AccountAliases, Home: home,
+			Tables: tables{p.node, p.unions}, Replicas: p.replicator.Tables(), Unions: p.unions,
 			TableSize: p.store.TableSize, IndexSize: p.store.IndexSize, VectorIndexSizes: p.store.VectorIndexSizes, ApplySettings: p.node.ApplySettings,
 			Changed: p.node.Catalog().Changed, Refresh: p.node.Catalog().Refresh, AwaitTTL: p.awaitTTL, RequireUpgrade: p.requireUpgrade,
 			Prompt: c.Prompt, IndexDelay: p.indexDelay, Encrypted: p.node.Encryption() != "", PretendKeys: c.PretendKeys, Logger: c.Logger, Now: p.now,
 		}),
-		Account: arn.DefaultAccount, Store: p.store.Store, Replicator: p.replicator, Telemetry: p.telemetry, NodeMemory: c.Node.MemoryBudget,
+		Account: c.Account, Store: p.store.Store, Replicator: p.replicator, Telemetry: p.telemetry, NodeMemory: c.Node.MemoryBudget,
 	}
 	if !c.Node.InMemory {
 		env.Dir = c.Node.Dir
@@ -250,8 +266,22 @@ func (p *Process) anybody() bool { return p.config.Credentials == "" }
 // clients when the node can answer them. Until then they hear what it waits for. It returns then, or with ctx.
 func (p *Process) Start(ctx context.Context) error {
 	var err error
-	p.server, err = server.Prepare(server.Options{
+	if p.server, err = server.Prepare(p.serverOptions()); err != nil {
+		return fmt.Errorf("start the API server: %w", err)
+	}
+	if err := p.joinAndDiagnose(ctx); err != nil {
+		return err
+	}
+	p.services.Start()
+	p.server.Open()
+	return nil
+}
+
+func (p *Process) serverOptions() server.Options {
+	return server.Options{
 		Region:          p.node.Region(),
+		Account:         p.config.Account,
+		AccountAliases:  p.config.AccountAliases,
 		AnyHome:         p.anybody(),
 		Node:            string(p.node.ID()),
 		API:             p.config.API,
@@ -317,16 +347,7 @@ func (p *Process) Start(ctx context.Context) error {
 		AcceptIncomplete:  p.replicator.Tables().AcceptIncomplete,
 		RefreshPartitions: p.refreshPartitions,
 		RequireUpgrade:    p.requireUpgrade,
-	})
-	if err != nil {
-		return fmt.Errorf("start the API server: %w", err)
 	}
-	if err := p.joinAndDiagnose(ctx); err != nil {
-		return err
-	}
-	p.services.Start()
-	p.server.Open()
-	return nil
 }
 
 func (p *Process) console() *server.Console {

@@ -20,6 +20,9 @@ func (c *Config) Check() error {
 	if err := c.Node.Check(); err != nil {
 		return err
 	}
+	if err := c.account().Validate(); err != nil {
+		return err
+	}
 	if _, err := objstore.Open(c.ObjectStore); err != nil {
 		return err
 	}

@@ -38,7 +38,7 @@ type advisor struct {
 }
 
 func newAdvisor(o Options, api http.Handler) http.Handler {
-	guard := &access.Guard{Region: o.Region, Account: o.Account, Tables: o.Tables, Now: o.Now}
+	guard := &access.Guard{Region: o.Region, Account: o.Account, AccountAliases: o.AccountAliases, Tables: o.Tables, Now: o.Now}
 	a := &advisor{o: o, api: api, guard: guard, slots: make(chan struct{}, adviceSlots)}
 	return route.JSON(0, http.StatusBadRequest, a.serve)
 }

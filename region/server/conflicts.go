@@ -88,7 +88,7 @@ func conflictOf(t *catalog.Table, c *link.Conflict) Conflict {
 
 // readConflicts serves a table's conflict log.
 func readConflicts(o Options) http.HandlerFunc {
-	guard := &access.Guard{Region: o.Region, Account: o.Account, Tables: o.Tables, Now: o.Now}
+	guard := &access.Guard{Region: o.Region, Account: o.Account, AccountAliases: o.AccountAliases, Tables: o.Tables, Now: o.Now}
 	return route.JSON(changeTimeout, http.StatusBadRequest, func(ctx context.Context, r *http.Request) (any, error) {
 		table, region := r.PathValue("table"), cmp.Or(r.URL.Query().Get("region"), o.Region)
 		if err := checkItemAccess(r, guard, table, region); err != nil {

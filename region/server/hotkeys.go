@@ -15,7 +15,7 @@ type HotKeysFunc func(ctx context.Context, table string, q insights.Query) (*ins
 
 // readHotKeys serves GET /hot-keys/{table}, with an insights.Query.
 func readHotKeys(o Options) http.HandlerFunc {
-	guard := &access.Guard{Region: o.Region, Account: o.Account, Tables: o.Tables, Now: o.Now}
+	guard := &access.Guard{Region: o.Region, Account: o.Account, AccountAliases: o.AccountAliases, Tables: o.Tables, Now: o.Now}
 	return route.JSON(0, http.StatusBadRequest, func(ctx context.Context, r *http.Request) (any, error) {
 		q, err := insights.ParseQuery(r.URL.RawQuery)
 		if err != nil {

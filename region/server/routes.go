@@ -16,7 +16,7 @@ import (
 // operationsHandler builds the only handler through which operator routes are served.
 func (s *Server) operationsHandler(o Options) (*opsguard.Guard, error) {
 	o.Account = cmp.Or(o.Account, defaultAccount)
-	policies := &access.Guard{Region: o.Region, Account: o.Account, Tables: o.Tables, Now: o.Now}
+	policies := &access.Guard{Region: o.Region, Account: o.Account, AccountAliases: o.AccountAliases, Tables: o.Tables, Now: o.Now}
 	guard := opsguard.Options{Region: o.Region, Authorize: policies.Operate, ChecksCredentials: o.checksCredentials()}
 	guard.RemoteOperators = o.RemoteOperators
 	if o.Sessions != nil {
@@ -34,7 +34,7 @@ func (s *Server) operationsHandler(o Options) (*opsguard.Guard, error) {
 // withCallers returns o.Routes with handlers that can check more permissions of a signed caller, as
 // operations of the API do.
 func withCallers(o Options) []opsguard.Route {
-	guard := &access.Guard{Region: o.Region, Account: o.Account, Tables: o.Tables, PastTables: o.PastTables, Now: o.Now}
+	guard := &access.Guard{Region: o.Region, Account: o.Account, AccountAliases: o.AccountAliases, Tables: o.Tables, PastTables: o.PastTables, Now: o.Now}
 	routes := slices.Clone(o.Routes)
 	for i, route := range o.Routes {
 		routes[i].Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -198,7 +198,7 @@ func (h *Handler) assumeRole(r *awsjson.Request, form url.Values) (any, error) {
 // been validated.
 func (h *Handler) begin(r *awsjson.Request, form url.Values) (*assumed, error) {
 	session := form.Get("RoleSessionName")
-	r.Resource = form.Get("RoleArn")
+	r.Resource = arn.ResolveAlias(form.Get("RoleArn"), h.Account, h.Verifier.Account().Aliases)
 	name, ok := strings.CutPrefix(r.Resource, arn.IAM(h.Account, "role/"))
 	role := h.Verifier.Role(name)
 	if !ok || role == nil {

@@ -41,6 +41,8 @@ type Identity struct {
 	Region string
 	// Cluster is the name that all regions of one deployment share.
 	Cluster string
+	// Account is the deployment's account ID. Empty means cluster.DefaultAccount.
+	Account string
 	// Node is the speaking node.
 	Node string
 	// RegionID tells the region of another speaker from all others of its name. It is

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/roundtabledb/roundtable/cluster"
 	pb "github.com/roundtabledb/roundtable/proto/replication"
 	"github.com/roundtabledb/roundtable/replication/internal/flow"
 	"github.com/roundtabledb/roundtable/storage"
@@ -130,11 +131,15 @@ func (l *Link) check(h *pb.Hello) (Identity, error) {
 }
 
 func helloMessage(id Identity) *pb.Hello {
-	return &pb.Hello{Region: id.Region, Cluster: id.Cluster, Node: id.Node, Process: id.Process, Protocol: Protocol, MaxItemBytes: limits.MaxItemBytes}
+	return &pb.Hello{
+		Region: id.Region, Cluster: id.Cluster, Account: id.Account, Node: id.Node, Process: id.Process,
+		Protocol: Protocol, MaxItemBytes: limits.MaxItemBytes,
+	}
 }
 
 // parseHello reads a hello and makes sure that the speaker belongs here.
 func parseHello(h *pb.Hello, self Identity) (Identity, error) {
+	here, there := cmp.Or(self.Account, cluster.DefaultAccount), cmp.Or(h.GetAccount(), cluster.DefaultAccount)
 	switch {
 	case h == nil:
 		return Identity{}, fmt.Errorf("link: missing handshake")
@@ -142,9 +147,13 @@ func parseHello(h *pb.Hello, self Identity) (Identity, error) {
 		return Identity{}, fmt.Errorf("link: region %s speaks protocol %d, this is %d", h.GetRegion(), h.GetProtocol(), Protocol)
 	case h.GetCluster() != self.Cluster:
 		return Identity{}, fmt.Errorf("link: region %s belongs to cluster %q, this is %q", h.GetRegion(), h.GetCluster(), self.Cluster)
+	case here != there:
+		return Identity{}, fmt.Errorf("link: region %s has account ID %s, but region %s has %s: create the new region with the --account-id of the existing one",
+			h.GetRegion(), there, self.Region, here)
 	}
 	return Identity{
-		Region: h.GetRegion(), Cluster: h.GetCluster(), Node: h.GetNode(), RegionID: h.GetRegionId(), Knows: h.GetKnowsId(), Process: h.GetProcess(),
+		Region: h.GetRegion(), Cluster: h.GetCluster(), Account: h.GetAccount(), Node: h.GetNode(),
+		RegionID: h.GetRegionId(), Knows: h.GetKnowsId(), Process: h.GetProcess(),
 	}, nil
 }
 

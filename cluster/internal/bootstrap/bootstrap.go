@@ -30,18 +30,24 @@ func (j *Joiner) visibleNodes() []cluster.NodeID {
 
 // bootstrap creates the region once exactly the expected number of nodes is visible. The first of
 // them runs a two-phase commit. Each node durably accepts only one member set, so there are never
-// two catalogs.
-func (j *Joiner) bootstrap(ctx context.Context) {
+// two catalogs. It returns only the error of Options.Check.
+func (j *Joiner) bootstrap(ctx context.Context) error {
 	members := j.visibleNodes()
 	if j.opts.JoinOnly || j.opts.NoBootstrap || len(members) != j.opts.Expect || members[0] != j.opts.ID {
-		return
+		return nil
 	}
 	region := uuid.NewString()
 	for _, commit := range []bool{false, true} {
+		// Only the first phase proves that the region does not exist yet.
+		if commit && j.opts.Check != nil {
+			if err := j.opts.Check(); err != nil {
+				return err
+			}
+		}
 		for _, id := range members {
 			if err := j.send(ctx, id, request{InitialMembers: members, RegionID: region, Commit: commit}); err != nil {
 				j.opts.Logger.Info("failed to bootstrap the region; will retry", "peer_node", id, "error", err)
-				return
+				return nil
 			}
 		}
 	}
@@ -49,6 +55,7 @@ func (j *Joiner) bootstrap(ctx context.Context) {
 	if g, ok := j.opts.Host.Group(cluster.CatalogGroup); ok {
 		_ = g.Campaign() // only saves an election timeout
 	}
+	return nil
 }
 
 // request proposes the initial members or, with Commit, creates the region.

@@ -52,6 +52,8 @@ type Options struct {
 	// NoBootstrap forbids starting a bootstrap. Unlike JoinOnly, it lets the node take part in that of
 	// another node, which a refusal would bind to a member set that can never commit.
 	NoBootstrap bool
+	// Check, if set, may refuse a bootstrap that this node coordinates.
+	Check func() error
 	// Replacing forbids joining as a new node: the disk must take the place of a registered one.
 	Replacing bool
 	Identity  *datadir.Identity
@@ -86,7 +88,9 @@ func New(o Options) *Joiner {
 // error, there was no quorum and the caller must run RegisterLate.
 func (j *Joiner) Join(ctx context.Context) (registered bool, err error) {
 	for len(j.opts.Discovery.CatalogPeers()) == 0 {
-		j.bootstrap(ctx)
+		if err := j.bootstrap(ctx); err != nil {
+			return false, err
+		}
 		if len(j.opts.Discovery.CatalogPeers()) > 0 {
 			break
 		}

@@ -24,14 +24,16 @@ import (
 type Options struct {
 	ID              cluster.NodeID
 	Region, Cluster string
-	Dir             string
+	// Account is the account ID, or empty for the default one.
+	Account string
+	Dir     string
 	// InMemory ignores Dir and writes no files.
 	InMemory bool
 	// Keys encrypt the directory, newest first.
 	Keys []seal.Key
 	// LogFS holds the log instead of Dir, if it is set.
 	LogFS raftlog.FS
-	// Recovering allows an interrupted recovery and a different cluster name.
+	// Recovering allows an interrupted recovery and a different cluster name, and ignores Account.
 	Recovering bool
 	Logger     *slog.Logger
 }
@@ -55,6 +57,8 @@ type Record struct {
 	// Cluster is the name of the deployment, empty until the region's nodes are known
 	// to agree on it.
 	Cluster string `json:"cluster,omitempty"`
+	// Account is the deployment's account ID, or empty for the default one. It is fixed once the node has joined.
+	Account string `json:"account,omitempty"`
 	// RegionID is empty until the node has joined. Only recovery changes it.
 	RegionID string `json:"regionId,omitempty"`
 	// Recovering is the new region id while a recovery is in progress.
@@ -101,6 +105,12 @@ type Record struct {
 	History
 }
 
+// HasJoined reports whether the node is a member of a region. The first releases stored no RegionID.
+func (f Record) HasJoined() bool { return f.RegionID != "" || len(f.Catalog) > 0 }
+
+// AccountID returns an account ID for a message.
+func AccountID(account string) string { return cmp.Or(account, cluster.DefaultAccount) }
+
 const identityFile = "node.json"
 
 // ErrDetaching refuses a directory that may still refer to the deployment that it was copied from.
@@ -135,6 +145,13 @@ func NewIdentity(c *Options, f Record) (*Identity, error) {
 			return nil, fmt.Errorf("%s was detached, and does not belong to cluster %s: start the node with --cluster %s", c.Dir, c.Cluster, f.Cluster)
 		}
 		return nil, fmt.Errorf("%s belongs to cluster %s, not to cluster %s: start the node with the name that it has had", c.Dir, f.Cluster, c.Cluster)
+	}
+	if f.Account != c.Account && !c.Recovering {
+		if f.HasJoined() {
+			return nil, fmt.Errorf("%s belongs to a deployment with account ID %s, which cannot change to %s: start the node with --account-id %[2]s. "+
+				"To let policies and requests use another ID too, add it to --account-id-aliases", c.Dir, AccountID(f.Account), AccountID(c.Account))
+		}
+		f.Account = c.Account
 	}
 	if f.Store == "" {
 		f.Store = uuid.NewString()

@@ -136,7 +136,7 @@ func (r *Repair) Finish() {
 // successor keeps what a disk knows of its region, and nothing of its own data.
 func successor(f Record, store string) Record {
 	return Record{
-		Node: f.Node, Region: f.Region, Cluster: f.Cluster, RegionID: f.RegionID, Left: f.Left, Store: store, Boot: f.Boot,
+		Node: f.Node, Region: f.Region, Cluster: f.Cluster, Account: f.Account, RegionID: f.RegionID, Left: f.Left, Store: store, Boot: f.Boot,
 		Level: f.Level, Catalog: f.Catalog, Addresses: f.Addresses, Encrypted: f.Encrypted,
 		History: History{Incarnations: f.Incarnations},
 	}

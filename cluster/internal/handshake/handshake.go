@@ -57,6 +57,7 @@ func (gate *Gate) Greeting() transport.Greeting {
 	f := gate.opts.Identity.Read()
 	return transport.Greeting{
 		Cluster:  gate.opts.Cluster,
+		Account:  f.Account,
 		Region:   gate.opts.Region,
 		RegionID: gate.opts.Discovery.RegionID(),
 		Store:    f.Store,
@@ -73,9 +74,9 @@ func (gate *Gate) Admit(g transport.Greeting) error {
 		if gate.allHandshake(s) || len(gate.opts.Identity.Read().Left) > 0 {
 			return fmt.Errorf("node %s runs a release without the region handshake, which region %s requires: upgrade it to the version that the other nodes run", g.Node, gate.opts.Region)
 		}
-		return nil
+		return gate.checkAccount(g)
 	}
-	if err := cmp.Or(gate.checkFormerMember(g.Node, g.RegionID, g.Store), gate.checkOrigin(g.Node, origin{g.Cluster, g.Region, g.RegionID})); err != nil {
+	if err := cmp.Or(gate.checkFormerMember(g.Node, g.RegionID, g.Store), gate.checkOrigin(g.Node, origin{g.Cluster, g.Region, g.RegionID}), gate.checkAccount(g)); err != nil {
 		return err
 	}
 	if known, ok := s.Nodes[g.Node]; ok && known.Store != g.Store {
@@ -155,6 +156,21 @@ func (gate *Gate) checkClusterName(id cluster.NodeID, name string) error {
 	}
 	return storage.Validationf("region %s belongs to cluster %s, but node %s has --cluster %s: restart it with the same name as the other nodes",
 		gate.opts.Region, gate.opts.Cluster, id, name)
+}
+
+// checkAccount refuses a node with another account ID, under which policies would match other requests. The
+// refusal is final only once this node has joined, because until then its own ID may be the wrong one.
+func (gate *Gate) checkAccount(g transport.Greeting) error {
+	f := gate.opts.Identity.Read()
+	here, there := datadir.AccountID(f.Account), datadir.AccountID(g.Account)
+	switch {
+	case here == there:
+		return nil
+	case !f.HasJoined():
+		return fmt.Errorf("node %s has account ID %s, but this node has %s: all nodes of region %s need the same --account-id", g.Node, there, here, gate.opts.Region)
+	}
+	return storage.Validationf("region %s has account ID %s, but node %s has %s: restart it with --account-id %[2]s, in a release that has this flag",
+		gate.opts.Region, here, g.Node, there)
 }
 
 // PinClusterName persists the cluster name once a majority uses it. Older directories have none,

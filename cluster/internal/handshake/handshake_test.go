@@ -9,8 +9,10 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
+	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
 	"github.com/roundtabledb/roundtable/cluster/member"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
@@ -45,6 +47,31 @@ func TestAdmit(t *testing.T) {
 			g := transport.Greeting{Node: "b", Cluster: "prod", Region: "eu", RegionID: "one", Store: "disk-b", Boot: 1, Level: 3}
 			change(&g)
 			clustertest.WantError(t, newGate(t, c).Admit(g), want)
+		}
+	})
+}
+
+func TestAdmitComparesAccounts(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
+		const id = "111122223333"
+		for _, tt := range []struct {
+			here, there, joined string
+			level               uint8
+			want                string
+		}{
+			{here: id, there: id, joined: "one", level: 12},
+			{joined: "one", level: 11},
+			{here: id, joined: "one", level: 11, want: "node b has 000000000000: restart it"},
+			{there: id, joined: "one", level: 12, want: "restart it with --account-id 000000000000"},
+			{here: id, level: 11, want: "need the same --account-id"},
+		} {
+			gate := newGate(t, c)
+			clustertest.Must(t, gate.opts.Identity.Update(func(f *datadir.Record) { f.Account, f.RegionID = tt.here, tt.joined }))
+			err := gate.checkAccount(transport.Greeting{Node: "b", Account: tt.there, Level: tt.level})
+			clustertest.WantError(t, err, tt.want)
+			if final := storage.KindOf(err) == storage.Validation; err != nil && final != (tt.joined != "") {
+				t.Errorf("%+v: only a member of the region may stop another node", tt)
+			}
 		}
 	})
 }

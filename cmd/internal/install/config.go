@@ -181,6 +181,7 @@ type member struct {
 	Name           string `yaml:"node-id"`
 	Region         string `yaml:"region"`
 	Cluster        string `yaml:"cluster"`
+	Account        string `yaml:"account-id"`
 	Peer           string `yaml:"peer-advertise"`
 	Gossip         string `yaml:"gossip-advertise"`
 	API            string `yaml:"api-listen"`

@@ -1,6 +1,7 @@
 package install
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -10,6 +11,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/roundtabledb/roundtable/cluster"
 )
 
 // Node is a node to generate.
@@ -166,6 +169,9 @@ func (g *generator) checkAdditions() error {
 		g.InPlace = first.inPlace()
 		if name := g.Settings["cluster"]; name != nil && name[0] != g.cluster() {
 			return fmt.Errorf("the cluster in %s is named %s, not %s", g.Dir, g.cluster(), name[0])
+		}
+		if id, has := g.Settings["account-id"], cmp.Or(first.Account, cluster.DefaultAccount); id != nil && id[0] != has {
+			return fmt.Errorf("the deployment in %s has account ID %s, which cannot change to %s: to accept both, set account-id-aliases on all nodes", g.Dir, has, id[0])
 		}
 	}
 	names, addresses, hosts := map[string]bool{}, map[string]string{}, map[string]string{}

@@ -99,6 +99,7 @@ routing:
 # partitioned-indexes: true is recommended: the GSIs of tables with more than eight partitions get
 # their own, and then lag as on AWS.
 # scrub-every and compare-peers-every are the intervals of the data integrity checks, or 0 for never.
+# account-id, in quotes, is the account in ARNs, such as that of your AWS account. It cannot change later.
 settings: {}
 
 # More environment variables: [{name: OTEL_EXPORTER_OTLP_ENDPOINT, value: "http://collector:4318"}]

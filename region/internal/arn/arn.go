@@ -3,11 +3,23 @@ package arn
 
 import (
 	"cmp"
+	"slices"
 	"strings"
+
+	"github.com/roundtabledb/roundtable/cluster"
 )
 
 // DefaultAccount is the account of a deployment that has not chosen one.
-const DefaultAccount = "000000000000"
+const DefaultAccount = cluster.DefaultAccount
+
+// ResolveAlias returns s with account in place of an alias. Any other text is returned unchanged.
+func ResolveAlias(s, account string, aliases []string) string {
+	a, ok := Parse(s)
+	if !ok || !slices.Contains(aliases, a.Account) {
+		return s
+	}
+	return strings.Join([]string{"arn", a.Partition, a.Service, a.Region, account, a.Resource}, ":")
+}
 
 // ARN is an Amazon Resource Name in parts: arn:aws:dynamodb:eu-1:0123:table/t.
 type ARN struct {

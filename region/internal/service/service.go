@@ -71,7 +71,7 @@ type Service struct {
 // Env is what a process gives to its features. The first features complete the pipeline.Env.
 type Env struct {
 	pipeline.Env
-	// Account is the account in ARNs.
+	// Account is the account in ARNs, as in pipeline.Env.
 	Account    string
 	Tables     *control.Control
 	Store      *union.Store

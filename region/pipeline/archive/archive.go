@@ -22,6 +22,8 @@ const BlockBytes = 4 << 20
 
 // Config configures an Archive.
 type Config struct {
+	// Account is recorded in each manifest that has none.
+	Account string
 	// Store is rooted at the archive.
 	Store objstore.Store
 	// Keys are the operator's keys, newest first. Without keys, new objects are not encrypted.
@@ -39,6 +41,7 @@ type Config struct {
 // Archive reads and writes the archives of all regions in a store. It is safe for concurrent use.
 type Archive struct {
 	store       objstore.Store
+	account     string
 	keys        *keyring
 	zstd        compressor
 	scratchDir  string
@@ -55,7 +58,7 @@ type Archive struct {
 // New returns an Archive. It does no I/O.
 func New(c Config) *Archive {
 	a := &Archive{
-		store: c.Store, zstd: newCompressor(),
+		store: c.Store, account: c.Account, zstd: newCompressor(),
 		scratchDir: c.ScratchDir, memoryBytes: cmp.Or(c.MemoryBytes, 32<<20),
 		blockBytes: BlockBytes, pageRefs: 256,
 	}

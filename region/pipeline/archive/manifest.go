@@ -2,6 +2,7 @@ package archive
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -32,6 +33,7 @@ func (a *Archive) WriteManifest(ctx context.Context, m *Manifest) error {
 	if err := m.validate(); err != nil {
 		return invalid("manifest of %s: %v", m.Dir, err)
 	}
+	m.Account = cmp.Or(m.Account, a.account)
 	m.Sequence++
 	version := fmt.Sprintf("%016x-%016x-%s", m.Epoch, m.Sequence, uniqueName())
 	if _, err := a.putJSON(ctx, m.Dir.Region, m.Dir.in(manifestArea)+version, m); err != nil {

@@ -163,6 +163,8 @@ type Backup struct {
 // Manifest describes a directory. Its size does not depend on the number of segments.
 type Manifest struct {
 	Dir Dir `json:"dir"`
+	// Account is the account ID of the table's deployment. Empty means 000000000000.
+	Account string `json:"account,omitempty"`
 	// Epoch and Sequence order manifests. A writer that takes over uses a higher Epoch than its
 	// predecessors. WriteManifest increments Sequence.
 	Epoch    uint64 `json:"epoch"`

@@ -340,7 +340,7 @@ func (s *Service) request(ctx context.Context, src Source, settings *archive.Man
 		Region: m.Dir.Region, RegionID: m.Dir.RegionID, Archive: m.Dir.Name,
 		Table: items.Table, Bytes: items.Snapshot.Bytes, Time: timeOf(src.Time),
 	}
-	r.SourceARN, r.BackupARN = tableARN(m.Dir.Region, items.Table.Name), BackupARN(m)
+	r.SourceARN, r.BackupARN = sourceARN(m, items.Table.Name), BackupARN(m)
 	r.Table, err = s.define(settings, src)
 	return r, err
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/constraint"
 	"github.com/roundtabledb/roundtable/region/control"
+	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/policy"
 	"github.com/roundtabledb/roundtable/storage"
@@ -18,12 +19,13 @@ import (
 
 // define returns the table that a restore creates, if this region can store it.
 func (s *Service) define(settings *archive.Manifest, src Source) (schema.Table, error) {
-	t, err := newTable(settings, s.env.Region, src, s.env.Node().Now())
+	account := policy.Account{ID: cmp.Or(s.env.Account, arn.DefaultAccount), Aliases: s.env.AccountAliases}
+	t, err := newTable(settings, s.env.Region, account, src, s.env.Node().Now())
 	if err != nil {
 		return t, err
 	}
 	state := s.env.Node().Catalog().State()
-	return t, cmp.Or(checkPolicyVersion(state, &t), checkStreamTagsVersion(state, &t))
+	return t, cmp.Or(checkPolicyVersion(state, account, &t), checkStreamTagsVersion(state, &t))
 }
 
 // checkStreamTagsVersion refuses tags that some node of the region would ignore.
@@ -35,13 +37,13 @@ func checkStreamTagsVersion(state *catalog.State, t *schema.Table) error {
 }
 
 // checkPolicyVersion refuses a resource policy that some node of the region could not parse.
-func checkPolicyVersion(state *catalog.State, t *schema.Table) error {
+func checkPolicyVersion(state *catalog.State, account policy.Account, t *schema.Table) error {
 	for _, p := range t.Policies {
 		d, err := policy.ParseResource([]byte(p.Text))
 		if err != nil {
 			continue
 		}
-		if version, reason := d.RequiredVersion(); version > 0 {
+		if version, reason := account.Resolve(d).RequiredVersion(); version > 0 {
 			if err := state.RequireUpgrade(version, "Restoring a policy "+reason); err != nil {
 				return err
 			}
@@ -53,7 +55,7 @@ func checkPolicyVersion(state *catalog.State, t *schema.Table) error {
 // newTable returns a lost table's definition for the target region. Unlike DynamoDB's restores it
 // keeps tags, TTL, deletion protection, the stream and the resource policies: applications expect
 // the table as it was. All are part of the table from its creation, so it is never unprotected.
-func newTable(settings *archive.Manifest, target string, src Source, now time.Time) (schema.Table, error) {
+func newTable(settings *archive.Manifest, target string, account policy.Account, src Source, now time.Time) (schema.Table, error) {
 	lost := definition(settings)
 	t := lost.Table
 	t.Name = src.tableName(settings)
@@ -84,7 +86,7 @@ func newTable(settings *archive.Manifest, target string, src Source, now time.Ti
 		if text == "" || src.SkipPolicies {
 			continue
 		}
-		moved, err := policy.Move(text, placeOf(settings.Dir.Region, &lost.Table), placeOf(target, &t))
+		moved, err := movePolicy(text, settings, account, target, &t)
 		if err != nil {
 			return t, storage.Validationf("a resource policy cannot be restored: %v. Restore the table with --skip-policies, and attach a new policy before clients connect", err)
 		}
@@ -96,8 +98,30 @@ func newTable(settings *archive.Manifest, target string, src Source, now time.Ti
 	return t, nil
 }
 
-func placeOf(region string, t *schema.Table) policy.Place {
-	arn := tableARN(region, t.Name)
+// movePolicy adapts a resource policy of the lost table to t. It must apply as before under each ID of the account.
+func movePolicy(text string, settings *archive.Manifest, account policy.Account, target string, t *schema.Table) (moved string, err error) {
+	lost := definition(settings)
+	for _, id := range append([]string{account.ID}, account.Aliases...) {
+		if moved, err = policy.Move(text, placeOf(settings.Dir.Region, id, &lost.Table), placeOf(target, id, t)); err != nil {
+			return "", err
+		}
+	}
+	if sourceAccount(settings) == account.ID {
+		return moved, nil // a policy that was weak before must not hold up a recovery
+	}
+	d, err := policy.ParseResource([]byte(moved))
+	if err != nil {
+		return "", err
+	}
+	if account.Check(d) != nil {
+		return "", fmt.Errorf("it was written for account %s, and would deny less in account %s, unless all nodes have %[1]s in --account-id-aliases",
+			sourceAccount(settings), account.ID)
+	}
+	return moved, nil
+}
+
+func placeOf(region, account string, t *schema.Table) policy.Place {
+	arn := arn.Table(region, account, t.Name)
 	p := policy.Place{Region: region, Table: t.Name, ARNs: []string{arn}}
 	for _, index := range t.Indexes {
 		p.ARNs = append(p.ARNs, fmt.Sprintf("%s/index/%s", arn, index.Name))

@@ -2,13 +2,16 @@ package regionrestore
 
 import (
 	"errors"
+	"fmt"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
+	"github.com/roundtabledb/roundtable/region/policy"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
@@ -19,10 +22,10 @@ func TestPolicyWithTagsNeedsClusterVersion11(t *testing.T) {
 		table := &schema.Table{Policies: map[string]schema.Policy{"": {
 			Text: `{"Statement": {"Effect": "Deny", "Principal": "*", "Action": "*", "Resource": "*", "Condition": {"Null": {"` + key + `": true}}}}`,
 		}}}
-		if err := checkPolicyVersion(old, table); (err != nil) != refused {
+		if err := checkPolicyVersion(old, policy.Account{}, table); (err != nil) != refused {
 			t.Errorf("%s at version 10: %v", key, err)
 		}
-		if err := checkPolicyVersion(current, table); err != nil {
+		if err := checkPolicyVersion(current, policy.Account{}, table); err != nil {
 			t.Errorf("%s at version 11: %v", key, err)
 		}
 	}
@@ -34,10 +37,10 @@ func TestPolicyWithOtherKeysNeedsClusterVersion12(t *testing.T) {
 		"stream": {Text: `{"Statement": {"Effect": "Deny", "Principal": "*", "Action": "*", "Resource": "*", "Condition": {"Null": {"aws:SourceVpc": true}}}}`},
 	}}
 	old := &catalog.State{Region: catalog.Region{Level: 11}, Nodes: map[cluster.NodeID]*catalog.Node{"a": {Region: "eu", Level: 11}}}
-	if checkPolicyVersion(old, table) == nil {
+	if checkPolicyVersion(old, policy.Account{}, table) == nil {
 		t.Error("version 11 accepts the policy")
 	}
-	if err := checkPolicyVersion(&catalog.State{Region: catalog.Region{Level: 12}}, table); err != nil {
+	if err := checkPolicyVersion(&catalog.State{Region: catalog.Region{Level: 12}}, policy.Account{}, table); err != nil {
 		t.Error(err)
 	}
 }
@@ -49,7 +52,7 @@ func TestRestoredStreamKeepsItsTags(t *testing.T) {
 	lost.StartStream("KEYS_ONLY", 3)
 	lost.StreamTags = schema.TagSets{lost.Streams[0].Label(): {"team": "staff"}, lost.Streams[1].Label(): tags}
 	lost.InheritedTags = lost.StreamTags.With("", tags)
-	table, err := newTable(&archive.Manifest{Schemas: []archive.Schema{{Table: lost}}}, "us", Source{}, time.UnixMilli(4))
+	table, err := newTable(&archive.Manifest{Schemas: []archive.Schema{{Table: lost}}}, "us", policy.Account{}, Source{}, time.UnixMilli(4))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,5 +66,29 @@ func TestRestoredStreamKeepsItsTags(t *testing.T) {
 	}
 	if err := errors.Join(checkStreamTagsVersion(old, &schema.Table{}), checkStreamTagsVersion(&catalog.State{Region: catalog.Region{Level: 12}}, &table)); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestPolicyIsRestoredOnlyIfItsAccountStillMatches(t *testing.T) {
+	const aws, other = "111122223333", "000000000042"
+	for name, tc := range map[string]struct {
+		source, region string
+		target         policy.Account
+		want           string
+	}{
+		"the same account":      {source: aws, region: "eu", target: policy.Account{ID: aws}},
+		"an alias":              {source: aws, region: "eu", target: policy.Account{ID: other, Aliases: []string{aws}}},
+		"weak before":           {region: "eu", target: policy.Account{ID: "000000000000"}},
+		"another account":       {source: aws, region: "eu", target: policy.Account{ID: other}, want: "written for account " + aws},
+		"an alias's own region": {source: other, region: "e*", target: policy.Account{ID: other, Aliases: []string{aws}}, want: "would not apply in us"},
+	} {
+		m := &archive.Manifest{Dir: archive.Dir{Region: "eu"}, Account: tc.source, Schemas: []archive.Schema{{
+			Table:  schema.Table{Name: "orders"},
+			Policy: `{"Statement": {"Effect": "Deny", "Principal": "*", "Action": "*", "Resource": "arn:aws:dynamodb:` + tc.region + `:` + aws + `:table/orders"}}`,
+		}}}
+		_, err := newTable(m, "us", tc.target, Source{}, time.Now())
+		if (err != nil) != (tc.want != "") || !strings.Contains(fmt.Sprint(err), tc.want) {
+			t.Errorf("%s: got %v, want %q", name, err, tc.want)
+		}
 	}
 }

@@ -6,6 +6,7 @@
 package regionrestore
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"time"
@@ -146,17 +147,19 @@ type Status struct {
 	Earlier bool `json:"earlier,omitempty"`
 }
 
-// account is the account of all ARNs.
-const account = arn.DefaultAccount
+// sourceAccount returns the account ID of the deployment that wrote a manifest.
+func sourceAccount(m *archive.Manifest) string { return cmp.Or(m.Account, arn.DefaultAccount) }
 
-func tableARN(region, table string) string { return arn.Table(region, account, table) }
+func sourceARN(m *archive.Manifest, table string) string {
+	return arn.Table(m.Dir.Region, sourceAccount(m), table)
+}
 
 // BackupARN returns the ARN of the backup that a manifest describes, or "".
 func BackupARN(m *archive.Manifest) string {
 	if m.Backup == nil {
 		return ""
 	}
-	return tableARN(m.Dir.Region, definition(m).Table.Name) + "/backup/" + m.Backup.ID
+	return sourceARN(m, definition(m).Table.Name) + "/backup/" + m.Backup.ID
 }
 
 // TimeLayout shows times with the archive's precision.

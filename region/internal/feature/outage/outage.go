@@ -29,7 +29,7 @@ type reporter struct {
 
 // Feature adds the routes of the report.
 func Feature(env *service.Env) (service.Service, error) {
-	guard := &access.Guard{Region: env.Region, Account: env.Account, Tables: env.Node(), Now: env.Node().Now}
+	guard := &access.Guard{Region: env.Region, Account: env.Account, AccountAliases: env.AccountAliases, Tables: env.Node(), Now: env.Node().Now}
 	s := &reporter{env, service.Use[*failover.Service](env), guard}
 	return service.Service{Routes: []opsguard.Route{
 		s.route("GET /outage/{table}", s.plan),

@@ -1,0 +1,4 @@
+package cluster
+
+// DefaultAccount is the account ID of a deployment that has not chosen one.
+const DefaultAccount = "000000000000"
