@@ -282,6 +282,11 @@ func (r *Replicator) Register(s grpc.ServiceRegistrar) {
 	r.server.RegisterWatermarks(s, r.tableWatermarks)
 }
 
+// RegisterIAM offers the other end of link.Link.ExchangeIAM on a gRPC server.
+func (r *Replicator) RegisterIAM(s grpc.ServiceRegistrar, answer func(ctx context.Context, from string, body []byte) ([]byte, error)) {
+	r.server.RegisterIAM(s, answer)
+}
+
 // ServeRequests sets the handler of client requests that other regions forward to this one.
 func (r *Replicator) ServeRequests(h link.RequestHandler) { r.server.ServeRequests(h) }
 

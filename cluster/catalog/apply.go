@@ -130,6 +130,8 @@ func (b *builder) set(key string, rec *record) {
 		b.VersionHeld = rec != nil
 	case backgroundKey:
 		b.BackgroundShare = decode[BackgroundShare](b, key, rec)
+	case identityStoreKey:
+		b.IdentityStore = decode[IdentityStore](b, key, rec)
 	case indexNodesKey:
 		b.IndexNodes = *cmp.Or(decode[[]cluster.NodeID](b, key, rec), new([]cluster.NodeID))
 	case nodePrefix:

@@ -82,6 +82,8 @@ type State struct {
 	VersionHeld bool
 	// BackgroundShare is nil unless an operator has set one.
 	BackgroundShare *BackgroundShare
+	// IdentityStore is nil until the IAM API is enabled.
+	IdentityStore *IdentityStore
 	// Nodes, by id.
 	Nodes map[cluster.NodeID]*Node
 	// Remotes, by the names of their regions.

@@ -47,6 +47,8 @@ type Range struct {
 	Reverse       bool
 	// Limit is the maximum number of records, if positive.
 	Limit int
+	// Stale reads whatever copy is available, which needs no quorum.
+	Stale bool
 }
 
 func (r Range) request(space string) (machine.PageRequest, error) {
@@ -97,7 +99,7 @@ func (t *Table) All(ctx context.Context, space string, r Range) iter.Seq2[Record
 // Spaces lists the spaces that have records, which may have expired.
 func (t *Table) Spaces(ctx context.Context) (spaces []string, _ error) {
 	for req := (machine.PageRequest{Limit: 1}); ; {
-		page, err := t.page(ctx, req)
+		page, err := t.page(ctx, req, true)
 		if err != nil || len(page.Items) == 0 && !page.More {
 			return spaces, err
 		}
@@ -124,7 +126,7 @@ func (t *Table) scan(ctx context.Context, space string, r Range, visit func(Reco
 		return err
 	}
 	for count := 0; bytes.Compare(req.Lo, req.Hi) < 0; {
-		page, err := t.page(ctx, req)
+		page, err := t.page(ctx, req, !r.Stale)
 		if err != nil {
 			return err
 		}
@@ -153,7 +155,7 @@ func (t *Table) scan(ctx context.Context, space string, r Range, visit func(Reco
 	return nil
 }
 
-func (t *Table) page(ctx context.Context, req machine.PageRequest) (machine.Page, error) {
+func (t *Table) page(ctx context.Context, req machine.PageRequest, consistent bool) (machine.Page, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	table, err := t.lookup(ctx)
@@ -161,6 +163,6 @@ func (t *Table) page(ctx context.Context, req machine.PageRequest) (machine.Page
 		return machine.Page{}, err
 	}
 	req.MaxGarbage = machine.MaxPageGarbage
-	page, err := t.node.Router().Page(ctx, table, req, true)
+	page, err := t.node.Router().Page(ctx, table, req, consistent)
 	return page, t.explain(err)
 }

@@ -3,7 +3,7 @@
 //
 // The system table starts as one ordinary partition, created by the first write, and splits like any
 // table. It is not among the catalog's named tables, so the API, table limits and replication never
-// see it. Records are grouped in spaces and ordered by key within each. All reads are consistent.
+// see it. Records are grouped in spaces and ordered by key within each. Reads are consistent by default.
 package systable
 
 import (

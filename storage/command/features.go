@@ -262,4 +262,6 @@ const (
 	LevelOtherConditionKeys = TwelfthLevel
 	// LevelStreamTags adds the tags of streams.
 	LevelStreamTags = TwelfthLevel
+	// LevelIdentityStore lets a region store users, roles, policies and access keys.
+	LevelIdentityStore = TwelfthLevel
 )

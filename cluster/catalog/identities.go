@@ -1,0 +1,41 @@
+package catalog
+
+import (
+	"regexp"
+
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
+)
+
+// identityStoreKey is a record of its own, which older releases keep and ignore.
+const identityStoreKey = "identities"
+
+// IdentityStore says that the region stores users and roles. They are in the system table.
+type IdentityStore struct {
+	// Name must be the same in linked regions for them to share identities.
+	Name string `json:"name"`
+	// Disabled turns off the IAM API and all stored identities. Changes are still exchanged.
+	Disabled bool `json:"disabled,omitempty"`
+}
+
+var isStoreName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,63}$`).MatchString
+
+// Validate returns a Validation error unless the record can be stored.
+func (s IdentityStore) Validate() error {
+	if !isStoreName(s.Name) {
+		return storage.Validationf("the name of an identity store must have 1 to 64 letters, digits or _.-, and start with a letter or a digit; %q does not", s.Name)
+	}
+	return nil
+}
+
+// PutIdentityStore writes the record.
+func (t *Txn) PutIdentityStore(s IdentityStore) error {
+	if err := s.Validate(); err != nil {
+		return err
+	}
+	if err := t.state.RequireLevel(command.LevelIdentityStore, "The IAM API"); err != nil {
+		return err
+	}
+	t.writes[identityStoreKey] = &s
+	return nil
+}
