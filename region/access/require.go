@@ -1,6 +1,18 @@
 package access
 
-import "context"
+import (
+	"context"
+
+	"github.com/roundtabledb/roundtable/region/awsjson"
+)
+
+// Authorize checks one need of a request that is not among the guarded Operations.
+func (g *Guard) Authorize(r *awsjson.Request, n Need) error {
+	if r.Caller == nil || r.Caller.Unlimited {
+		return nil
+	}
+	return g.decide(r, &n)
+}
 
 // Require checks needs that an operation knows only after it has read stored state. ctx is the
 // operation's own.

@@ -12,7 +12,7 @@ import (
 // values of condition keys, which are in lower case. Only a tag of the role can have an empty value.
 func (g *Guard) Assume(r *awsjson.Request, role string, trust *policy.Document, said map[string]string) error {
 	request := policy.Request{Action: "sts:" + r.Operation, Resource: role, Caller: r.Caller, Values: func(key string) ([]string, error) {
-		if value, ok := said[strings.ToLower(key)]; value != "" || ok && strings.HasPrefix(key, policy.ResourceTagPrefix) {
+		if value, ok := said[strings.ToLower(key)]; value != "" || ok && (strings.HasPrefix(key, policy.ResourceTagPrefix) || strings.HasPrefix(key, policy.IAMResourceTagPrefix)) {
 			return known(value, true)
 		}
 		if key == "aws:principalaccount" && r.Caller.Account() == "" {

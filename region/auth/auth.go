@@ -24,6 +24,7 @@ import (
 	"log/slog"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -31,6 +32,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/internal/arn"
+	"github.com/roundtabledb/roundtable/region/internal/identity"
 	"github.com/roundtabledb/roundtable/region/policy"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
@@ -69,6 +71,8 @@ type Options struct {
 type Verifier struct {
 	o     Options
 	state atomic.Pointer[state]
+	// stored is nil unless UseStored has been called.
+	stored func() (*identity.Directory, bool)
 
 	mu sync.Mutex
 	// text is the credentials file as it was read last, and seen as Refresh last saw it.
@@ -97,7 +101,7 @@ func New(o Options) (*Verifier, error) {
 	}
 	o.Account = cmp.Or(o.Account, arn.DefaultAccount)
 	v := &Verifier{o: o}
-	v.state.Store(&state{contents: contents{account: v.Account()}})
+	v.state.Store(&state{contents: contents{account: v.Account(), file: describeProfiles(nil, v.Account())}})
 	if o.AcceptAny {
 		return v, nil
 	}
@@ -189,8 +193,9 @@ func (v *Verifier) VerifyFor(service string, r *http.Request, body []byte) (*pol
 		return &policy.Principal{Key: c.scope.accessKey}, err
 	}
 	derived, cached := c.state.cache.find(c.scope)
-	if !cached {
+	if cached = cached && derived.secret == c.key.Secret; !cached {
 		derived = newSigningKey(deriveKey(c.key.Secret, c.scope))
+		derived.secret = c.key.Secret
 	}
 	if !verify(derived, c.authorization, r, body) {
 		return &policy.Principal{Key: c.scope.accessKey}, invalidSignature("The request signature we calculated does not match the signature you provided. Check your AWS Secret Access Key and signing method. Consult the service documentation for details.")
@@ -234,12 +239,15 @@ func (v *Verifier) claim(service string, r *http.Request) (claim, error) {
 	if err := v.checkScope(service, a); err != nil {
 		return said, err
 	}
-	s := v.state.Load()
-	key, ok := s.keys[a.scope.accessKey]
+	s := v.view()
+	key, ok := s.key(a.scope.accessKey)
 	if !ok && a.token != "" {
 		if key, ok, err = s.session(a.scope.accessKey, a.token, v.o.Now(), v.o.ClusterVersion()); err != nil {
 			return said, err
 		}
+	}
+	if !ok && s.unread() != nil {
+		return said, s.unread()
 	}
 	if !ok || a.token == "" && key.SessionToken != "" {
 		return said, unrecognized("The security token included in the request is invalid.")
@@ -248,14 +256,14 @@ func (v *Verifier) claim(service string, r *http.Request) (claim, error) {
 		// Without the full stop: DynamoDB looks at tokens in another place.
 		return said, unrecognized("The security token included in the request is invalid")
 	}
-	return claim{authorization: a, key: key, state: s}, nil
+	return claim{authorization: a, key: key, state: s.state}, nil
 }
 
 // checkScope checks what a request is signed for. All that is wrong is told
 // together.
 func (v *Verifier) checkScope(service string, a authorization) error {
 	var wrong strings.Builder
-	if v.o.Region != "" && a.scope.region != v.o.Region {
+	if v.o.Region != "" && a.scope.region != v.o.Region && (service != IAMService || !slices.Contains(globalRegions, a.scope.region)) {
 		wrong.WriteString("Credential should be scoped to a valid region. ")
 	}
 	if a.scope.service != service {

@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/roundtabledb/roundtable/region/internal/arn"
+	"github.com/roundtabledb/roundtable/region/internal/identity"
 	"github.com/roundtabledb/roundtable/region/policy"
 	"github.com/roundtabledb/roundtable/storage/textfile"
 )
@@ -31,6 +32,8 @@ type contents struct {
 	weakened []error
 	// sessionKeys are the secrets behind seals.
 	sessionKeys []string
+	// file is what the IAM API lists and imports.
+	file *identity.File
 	// digest identifies the contents.
 	digest string
 }
@@ -61,10 +64,14 @@ func parse(file []byte, account policy.Account) (contents, error) {
 		if err == nil {
 			c.digest, err = digestOfUsers(text)
 		}
+		if err == nil {
+			c.file, err = identity.ParseFile(text, account)
+		}
 		return c, err
 	}
 	c := contents{account: account}
 	if c.keys, c.without, err = parseProfiles(text, account.ID); err == nil {
+		c.file = describeProfiles(c.keys, account)
 		c.digest, err = digestOfProfiles(c.keys)
 	}
 	return c, err

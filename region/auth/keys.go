@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/roundtabledb/roundtable/region/internal/arn"
+	"github.com/roundtabledb/roundtable/region/internal/identity"
 	"github.com/roundtabledb/roundtable/region/policy"
 )
 
@@ -25,7 +26,7 @@ type Key struct {
 
 // principal is whoever has the key: a user, without policies yet.
 func (k *Key) principal(account string) *policy.Principal {
-	return &policy.Principal{ARN: arn.IAM(account, "user/"+k.Profile), User: k.Profile, Key: k.ID}
+	return &policy.Principal{ARN: arn.IAM(account, "user/"+k.Profile), User: k.Profile, Key: k.ID, Origin: identity.Fingerprint(k.ID, k.Secret)}
 }
 
 // Keys is keys by their ids.
@@ -33,7 +34,11 @@ type Keys map[string]Key
 
 // signingKey signs for one scope. It keeps the state that the key brings an HMAC
 // into, which is half of the work of a short text.
-type signingKey struct{ macs sync.Pool }
+type signingKey struct {
+	macs sync.Pool
+	// secret is what it was derived from. A stored key's ID may be imported again with another.
+	secret string
+}
 
 func newSigningKey(key []byte) *signingKey {
 	return &signingKey{macs: sync.Pool{New: func() any { return hmac.New(sha256.New, key) }}}
@@ -56,7 +61,7 @@ type signingKeys struct {
 }
 
 // maxSigningKeys bounds the memory. Beyond it, all is derived anew.
-const maxSigningKeys = 4096
+const maxSigningKeys = 32768
 
 func (c *signingKeys) find(s scope) (*signingKey, bool) {
 	c.mu.RLock()

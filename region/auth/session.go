@@ -15,6 +15,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/internal/arn"
+	"github.com/roundtabledb/roundtable/region/internal/identity"
 	"github.com/roundtabledb/roundtable/region/policy"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
@@ -29,16 +30,18 @@ type Role struct {
 	principal   policy.Principal
 	// federated says that Trust may admit web identities.
 	federated bool
+	// id is empty for a role in the credentials file.
+	id string
 }
 
 // Tags returns the role's tags, by their keys in lower case. The caller must not change them.
 func (r *Role) Tags() map[string]string { return r.principal.Tags }
 
 // Role finds a role by its name, nil if there is none.
-func (v *Verifier) Role(name string) *Role { return v.state.Load().roles[name] }
+func (v *Verifier) Role(name string) *Role { return v.view().role(name) }
 
 // session is the content of a session token, which only nodes can decrypt. Every node with the same credentials
-// file, in any region, therefore accepts a session without storing it. The role's permissions are those in the file
+// file, in any region, therefore accepts a session without storing it. The role's permissions are those that it has
 // when the token is used.
 type session struct {
 	Role string `json:"r"`
@@ -51,6 +54,9 @@ type session struct {
 	Origin *origin `json:"o,omitempty"`
 	// Policy is the session policy.
 	Policy []byte `json:"p,omitempty"`
+	// RoleID is that of a stored role, and Source is the caller's policy.Principal.Origin.
+	RoleID string `json:"i,omitempty"`
+	Source string `json:"f,omitempty"`
 }
 
 // origin records who started a session: see policy.Principal.
@@ -64,6 +70,9 @@ type origin struct {
 // restrictedPrefix starts a token that has a session policy, and is its associated data. A release
 // that would ignore the policy cannot open such a token, even with the prefix removed.
 const restrictedPrefix = "v2."
+
+// revocablePrefix does the same for a token of a stored role or key, whose revocation an earlier release would miss.
+const revocablePrefix = "v3."
 
 // minSessionKey is the minimum length of a session key.
 const minSessionKey = 32
@@ -103,18 +112,25 @@ func (v *Verifier) BeginFor(caller *policy.Principal, role, name, sessionPolicy 
 		}
 		prefix = restrictedPrefix
 	}
-	s := v.state.Load()
-	if s.roles[role] == nil || len(s.seals) == 0 {
+	s := v.view()
+	assumed := s.role(role)
+	if assumed == nil {
 		return Key{}, errors.New("auth: the role no longer exists")
+	}
+	if len(s.seals) == 0 {
+		return Key{}, awsjson.NewException("ValidationError", "Roles cannot be assumed until the nodes' credentials file has SessionKeys.")
+	}
+	if assumed.id != "" || identity.IsStored(caller.Origin) {
+		prefix = revocablePrefix
 	}
 	made := session{Role: role, Name: name, Key: "ASIA" + rand.Text()[:16], Secret: rand.Text() + rand.Text()[:14], Expires: until.Unix()}
 	made.Origin = &origin{Provider: caller.Provider, Subject: caller.Subject, Audience: caller.Audience, Chained: caller.Role != ""}
-	made.Policy = []byte(sessionPolicy)
+	made.Policy, made.RoleID, made.Source = []byte(sessionPolicy), assumed.id, caller.Origin
 	text, err := json.Marshal(made)
 	if err != nil {
 		return Key{}, err
 	}
-	return made.key(s.account, s.roles[role], prefix+base64.StdEncoding.EncodeToString(s.seals[0].Seal(nil, nil, text, []byte(prefix))))
+	return made.key(s.account, assumed, prefix+base64.StdEncoding.EncodeToString(s.seals[0].Seal(nil, nil, text, []byte(prefix))))
 }
 
 // checkSessionPolicy refuses a session policy that is weaker than it reads, or that another node of the region might
@@ -139,6 +155,7 @@ func (v *Verifier) checkSessionPolicy(sessionPolicy string) error {
 func (s *session) key(account policy.Account, role *Role, token string) (Key, error) {
 	p := role.principal
 	p.ARN, p.Role, p.Key = arn.Format("sts", "", account.ID, "assumed-role/"+s.Role+"/"+s.Name), role.ARN, s.Key
+	p.Origin = s.Source
 	if o := s.Origin; o != nil {
 		p.Provider, p.Subject, p.Audience, p.Chained = o.Provider, o.Subject, o.Audience, o.Chained
 	}
@@ -152,16 +169,19 @@ func (s *session) key(account policy.Account, role *Role, token string) (Key, er
 	return Key{Profile: s.Role, ID: s.Key, Secret: s.Secret, SessionToken: token, Principal: &p}, nil
 }
 
-// session decrypts a token. It reports false if the token was not issued under this file, or belongs to another
-// access key.
-func (s *state) session(key, token string, now time.Time, version command.Level) (Key, bool, error) {
-	encoded := strings.TrimPrefix(token, restrictedPrefix)
+// session decrypts a token. It reports false if the token was not issued under this file, belongs to another
+// access key, or has been revoked.
+func (w view) session(key, token string, now time.Time, version command.Level) (Key, bool, error) {
+	encoded, restricted := strings.CutPrefix(token, restrictedPrefix)
+	if !restricted {
+		encoded = strings.TrimPrefix(token, revocablePrefix)
+	}
 	prefix := []byte(token[:len(token)-len(encoded)])
 	sealed, err := base64.StdEncoding.DecodeString(encoded)
 	if err != nil {
 		return Key{}, false, nil
 	}
-	for _, seal := range s.seals {
+	for _, seal := range w.seals {
 		text, err := seal.Open(nil, nil, sealed, prefix)
 		if err != nil {
 			continue
@@ -170,14 +190,14 @@ func (s *state) session(key, token string, now time.Time, version command.Level)
 		if err := json.Unmarshal(text, &said); err != nil {
 			return Key{}, false, err // the token is authentic, so a node produced it
 		}
-		role := s.roles[said.Role]
+		role := w.sessionRole(&said)
 		switch {
-		case role == nil || said.Key != key:
+		case role == nil || said.Key != key || !w.admits(said.Source):
 			return Key{}, false, nil
 		case now.Unix() >= said.Expires:
 			return Key{}, false, awsjson.NewException("ExpiredTokenException", "The security token included in the request is expired")
 		}
-		opened, err := said.key(s.account, role, token)
+		opened, err := said.key(w.account, role, token)
 		if err != nil {
 			return Key{}, false, err
 		}

@@ -21,17 +21,18 @@ func TestConditionsOfOtherServices(t *testing.T) {
 		accepted      bool
 	}{
 		{`"Action": "iam:PassRole"`, "iam:PassedToService", true},
+		{`"Action": "iam:*"`, "iam:PassedToServise", false},
 		{`"Action": ["kms:GenerateDataKey", "ec2:*"]`, "kms:ViaService", true},
 		{`"Action": "dax:GetItem"`, "dax:EnclosingOperation", true},
 		{`"Action": "iam:PassRole"`, "aws:SourceVcp", false},
 		{`"Action": "iam:PassRole"`, "dynamodb:LeadingKey", false},
 		{`"Action": "iam:PassRole"`, "PassedToService", false},
-		{`"Action": ["iam:PassRole", "dynamodb:DeleteTable"]`, "iam:PassedToService", false},
+		{`"Action": ["iam:PassRole", "dynamodb:DeleteTable"]`, "ec2:InstanceType", false},
 		{`"Action": "kms:*"`, "kms:ViaService", false},
-		{`"Action": "*"`, "iam:PassedToService", false},
-		{`"Action": "dynamo*:*Table"`, "iam:PassedToService", false},
-		{`"Action": "roundtable:OfALaterRelease"`, "iam:PassedToService", false},
-		{`"NotAction": "iam:PassRole"`, "iam:PassedToService", false},
+		{`"Action": "*"`, "ec2:InstanceType", false},
+		{`"Action": "dynamo*:*Table"`, "ec2:InstanceType", false},
+		{`"Action": "roundtable:OfALaterRelease"`, "ec2:InstanceType", false},
+		{`"NotAction": "iam:PassRole"`, "ec2:InstanceType", false},
 	} {
 		for effect, findings := range map[string]int{"Allow": 0, "Deny": 1} {
 			d, err := policy.Parse(fmt.Appendf(nil, `{"Statement": [%s, {"Effect": %q, %s, "Resource": "*", "Condition": {"StringNotLike": {%q: "x"}}}]}`,

@@ -68,7 +68,7 @@ func readKey(name string) (string, error) {
 	known := func(k string) bool {
 		return k == key && k[len(k)-1] != '/' || k[len(k)-1] == '/' && strings.HasPrefix(key, k) && len(key) > len(k)
 	}
-	if !slices.ContainsFunc(keys, known) && !slices.Contains(positionalKeys, key) && !isOtherKey(key) && !isClaim(key) {
+	if !slices.ContainsFunc(keys, known) && !slices.Contains(positionalKeys, key) && !isOtherKey(key) && !isIAMKey(key) && !isClaim(key) {
 		return "", unknownKeyError(name)
 	}
 	if tagKind(key) != "" {

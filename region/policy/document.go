@@ -168,14 +168,16 @@ func (t *documentText) compile(k kind) (*Document, error) {
 	for i := range t.Statement {
 		text := &t.Statement[i]
 		s, err := text.compile(k, d.variables)
-		if key, ok := errors.AsType[unknownKeyError](err); ok && key.ofOtherService() && !s.isServed() {
+		key, unknown := errors.AsType[unknownKeyError](err)
+		usesIAMKeys := err == nil && text.usesKey(isIAMKey)
+		if (unknown && key.ofOtherService() || usesIAMKeys) && !s.isServed() {
 			s, err = statement{allow: s.allow, ignored: true}, nil // without actions, it matches nothing
 		}
 		if err != nil {
 			return nil, fmt.Errorf("statement %s: %w", text.name(i), err)
 		}
 		s.text, s.name, s.usesTags = text, cmp.Or(text.Sid, fmt.Sprint(i+1)), text.usesKey(isTagKey)
-		s.usesOtherKeys = s.ignored || text.usesKey(isOtherKey)
+		s.usesOtherKeys = s.ignored || usesIAMKeys || text.usesKey(isOtherKey)
 		d.statements = append(d.statements, s)
 	}
 	return d, nil
@@ -188,6 +190,8 @@ func (t *statementText) fit(k kind) error {
 		return errors.New("Principal is required")
 	case k == ofUsers && t.Principal != nil:
 		return errors.New("an identity-based policy cannot have a Principal")
+	case k == ofResource && slices.ContainsFunc(t.Principal, isService):
+		return errors.New("only a trust policy can have Principal.Service")
 	case k == ofRole && len(t.Resource)+len(t.NotResource) > 0:
 		return errors.New("a trust policy cannot have a Resource")
 	}

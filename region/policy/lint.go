@@ -88,6 +88,8 @@ func (scope *Scope) lintPrincipal(k kind, name string) string {
 	}
 	switch {
 	case name == "*":
+	case isService(name):
+		return fmt.Sprintf("principal %s is an AWS service", strings.TrimPrefix(name, servicePrefix))
 	case accountOf(name) != scope.Account:
 		return fmt.Sprintf("principal %s is not in account %s", name, scope.Account)
 	case k == ofResource && isProvider(name):
@@ -108,8 +110,11 @@ func (scope *Scope) provides(key string, sources []string) bool {
 	if kind := tagKind(key); kind != "" {
 		return slices.Contains(sources, kind)
 	}
-	if absentKeys[key] {
+	if absentKeys[key] || absentIAMKeys[key] {
 		return false
+	}
+	if strings.HasPrefix(key, IAMResourceTagPrefix) && slices.Contains(sources, "sts") {
+		return true
 	}
 	if key == "aws:username" {
 		return !scope.OnlyRoles

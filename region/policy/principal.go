@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -34,6 +35,11 @@ type Principal struct {
 	// UnknownClaims marks a session that may belong to a web identity, but whose issuer did not
 	// record claims. A test of a claim then matches in a Deny and fails in an Allow.
 	UnknownClaims bool
+	// ID is the unique ID of a user or role that the IAM API has created. It is empty for any other.
+	ID string
+	// Origin identifies the long-term key that signed the request, or that started its session. It is empty
+	// for a web identity.
+	Origin string
 }
 
 // Account returns the principal's account number. A web identity has none until it assumes a role.
@@ -44,13 +50,14 @@ func (p *Principal) Account() string {
 	return accountOf(p.ARN)
 }
 
-// UserID returns a user's name, or ROLE:SESSION for an assumed role.
+// UserID returns a user's ID, or ROLE:SESSION for an assumed role. The name stands in for a missing ID.
 func (p *Principal) UserID() string {
 	if p.Role == "" {
-		return p.User
+		return cmp.Or(p.ID, p.User)
 	}
 	_, rest, _ := strings.Cut(p.ARN, "/")
-	return strings.Replace(rest, "/", ":", 1)
+	role, session, _ := strings.Cut(rest, "/")
+	return cmp.Or(p.ID, role) + ":" + session
 }
 
 func isProvider(arn string) bool { return strings.Contains(arn, ":oidc-provider/") }
@@ -72,9 +79,9 @@ var (
 	isPrincipalARN = regexp.MustCompile(`^arn:aws:(iam|sts)::[0-9]{12}:(user|role|assumed-role|oidc-provider)/[^*?]+$`).MatchString
 )
 
-// UnmarshalJSONFrom reads "*", or {"AWS": [...]} and {"Federated": [...]}.
+// UnmarshalJSONFrom reads "*", or {"AWS": [...]}, {"Federated": [...]} and {"Service": [...]}.
 func (p *principals) UnmarshalJSONFrom(dec *jsontext.Decoder) error {
-	var of struct{ AWS, Federated list[string] }
+	var of struct{ AWS, Federated, Service list[string] }
 	var err error
 	if dec.PeekKind() == '"' {
 		of.AWS = list[string]{""}
@@ -89,13 +96,16 @@ func (p *principals) UnmarshalJSONFrom(dec *jsontext.Decoder) error {
 		return err
 	}
 	names := principals(slices.Concat(of.AWS, of.Federated))
-	if len(names) == 0 {
+	if len(names)+len(of.Service) == 0 {
 		return errors.New("at least one principal is required")
 	}
 	for _, name := range names {
 		if name != "*" && !isAccount(name) && !isPrincipalARN(name) {
 			return fmt.Errorf("%q is not a principal such as arn:aws:iam::000000000000:user/orders", name)
 		}
+	}
+	for _, name := range of.Service {
+		names = append(names, servicePrefix+name)
 	}
 	*p = names
 	return nil

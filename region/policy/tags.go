@@ -44,7 +44,7 @@ func isTagKey(key string) bool { return tagKind(key) != "" }
 
 var (
 	// taggedTemplates are the resource types that have tags. An index has those of its table.
-	taggedTemplates = []string{tableTemplate, streamTemplate, "scalable-target/#", "event-source-mapping:#", "role/#"}
+	taggedTemplates = []string{tableTemplate, streamTemplate, "scalable-target/#", "event-source-mapping:#", "role/*", "user/*", "policy/*"}
 	// untaggedActions are DynamoDB's actions that never apply to an existing table, index or stream.
 	untaggedActions = strings.Fields(`createtable createtablereplica importtable describeimport describeexport
 		describebackup deletebackup listbackups restoretablefrombackup
@@ -52,7 +52,7 @@ var (
 		describeglobaltable describeglobaltablesettings listglobaltables liststreams listtables describeendpoints describelimits
 		getabacstatus updateabacstatus describereservedcapacity describereservedcapacityofferings purchasereservedcapacityofferings`)
 	// taggingActions are the actions whose requests can set tags.
-	taggingActions = strings.Fields("createtable createeventsourcemapping registerscalabletarget tagresource")
+	taggingActions = strings.Fields("createtable createeventsourcemapping registerscalabletarget tagresource createuser createrole createpolicy taguser tagrole tagpolicy")
 )
 
 // tagKinds returns the kinds of tag keys that can have a value when s applies to an action of g.
@@ -64,7 +64,7 @@ func (s *statement) tagKinds(g actionGroup) (kinds []string) {
 	}
 	if slices.ContainsFunc(taggingActions, covers) {
 		kinds = append(kinds, RequestTagPrefix, TagKeys)
-	} else if covers("untagresource") {
+	} else if slices.ContainsFunc([]string{"untagresource", "untaguser", "untagrole", "untagpolicy"}, covers) {
 		kinds = append(kinds, TagKeys)
 	}
 	return kinds

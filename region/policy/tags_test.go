@@ -31,7 +31,7 @@ func TestInvalidTagKeys(t *testing.T) {
 	for condition, want := range map[string]string{
 		`"aws:ResourceTag": "a"`:           "is not known",
 		`"aws:ResourceTag/": "a"`:          "is not known",
-		`"iam:ResourceTag/a": "a"`:         "is not known",
+		`"ec2:ResourceTag/a": "a"`:         "is not known",
 		`"aws:TagKeys/a": "a"`:             "is not known",
 		`"dynamodb:ResourceTag/a": "a"`:    "is not known",
 		`"aws:username": "${aws:TagKeys}"`: "multivalued",

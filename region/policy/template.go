@@ -22,7 +22,7 @@ type actionGroup struct {
 	actions, templates []string
 }
 
-var actionGroups = groupActions()
+var actionGroups = append(groupActions(), iamGroups...)
 
 func groupActions() []actionGroup {
 	items := strings.Fields("getitem putitem updateitem deleteitem conditioncheckitem batchgetitem batchwriteitem partiqlinsert partiqlupdate partiqldelete")
@@ -49,7 +49,7 @@ func groupActions() []actionGroup {
 		{"kms", []string{"describekey"}, []string{"key/#"}},
 		{"s3", []string{"listbucket"}, []string{"#"}},
 		{"s3", []string{"getobject", "putobject"}, []string{"#/*"}},
-		{"sts", []string{"assumerole", "assumerolewithwebidentity"}, []string{"role/#"}},
+		{"sts", []string{"assumerole", "assumerolewithwebidentity"}, []string{"role/*"}},
 		{"roundtable", strings.Fields("drainnode removenode keepnode checknodestop profile"), []string{"node/#"}},
 		{"roundtable", strings.Fields("listjobs canceljob restoreregion describerecovery recoverstrongtables listregions verifydata keepcopy"), []string{"cluster"}},
 		{"roundtable", strings.Fields("listevents getnodemetrics listslowrequests createbugreport checkproduction"), []string{"cluster"}},
@@ -57,6 +57,7 @@ func groupActions() []actionGroup {
 		{"roundtable", strings.Fields("evacuateregion resumeregion readwatermarks"), []string{tableTemplate}},
 		{"roundtable", strings.Fields("describeupgrade holdupgrade finalizeupgrade"), []string{"cluster"}},
 		{"roundtable", strings.Fields("describebackgroundshare updatebackgroundshare"), []string{"cluster"}},
+		{"roundtable", strings.Fields("describeidentitystore updateidentitystore importidentities"), []string{"cluster"}},
 		{"roundtable", strings.Fields("describemove confirmmove"), []string{"cluster"}},
 		{"roundtable", strings.Fields("linkregion unlinkregion"), []string{"link/#"}},
 		{"roundtable", strings.Fields("createtrigger listtriggers describetrigger updatetrigger deletetrigger listintegrations"), []string{"cluster"}},
@@ -77,7 +78,7 @@ func (scope *Scope) templates(g actionGroup) []string {
 		return []string{"arn:aws:s3:::" + g.templates[0]}
 	case g.service == "kinesis": // the stream belongs to the operator's AWS account
 		return []string{prefix + "#:" + g.templates[0]}
-	case g.service == "sts":
+	case g.service == "sts", g.service == "iam":
 		prefix = "arn:aws:iam::"
 	case slices.Contains(g.templates, tableTemplate):
 		prefix = "arn:aws:dynamodb:#:"

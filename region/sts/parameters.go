@@ -4,7 +4,6 @@ import (
 	"net/url"
 	"regexp"
 	"slices"
-	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -64,15 +63,4 @@ func validate(form url.Values, extra string) error {
 		}
 	}
 	return nil
-}
-
-// parseForm returns the parameters in the URL and the body, without those of a signature.
-func parseForm(query string, body []byte) (url.Values, error) {
-	form, err := url.ParseQuery(string(body) + "&" + query)
-	for name := range form {
-		if strings.HasPrefix(name, "X-Amz-") {
-			delete(form, name)
-		}
-	}
-	return form, err
 }

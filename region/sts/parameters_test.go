@@ -2,8 +2,12 @@ package sts
 
 import (
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"github.com/roundtabledb/roundtable/region/internal/awsquery"
 )
 
 func TestParameters(t *testing.T) {
@@ -19,7 +23,8 @@ func TestParameters(t *testing.T) {
 		"Tags.member.1.Key=a":                 "does not support",
 		"SerialNumber=123456789":              "does not support",
 	} {
-		form, err := parseForm(query, []byte("RoleArn=arn:aws:iam::000000000000:role/r&RoleSessionName=s1"))
+		body := strings.NewReader("RoleArn=arn:aws:iam::000000000000:role/r&RoleSessionName=s1")
+		_, form, err := awsquery.Read(nil, httptest.NewRequest(http.MethodPost, "/?"+query, body), maxBody)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -6,9 +6,7 @@
 package sts
 
 import (
-	"cmp"
 	"encoding/xml"
-	"io"
 	"log/slog"
 	"mime"
 	"net/http"
@@ -23,11 +21,14 @@ import (
 	"github.com/roundtabledb/roundtable/region/auth"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/internal/arn"
+	"github.com/roundtabledb/roundtable/region/internal/awsquery"
 	"github.com/roundtabledb/roundtable/region/policy"
 )
 
 // service is the service name in a signature's credential scope.
 const service = "sts"
+
+const namespace = "https://sts.amazonaws.com/doc/2011-06-15/"
 
 // maxBody is the size limit of a request body, in bytes.
 const maxBody = 64 << 10
@@ -71,29 +72,18 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	status := http.StatusOK
 	if err != nil {
-		status, answer = h.failure(r, request.ID, err)
+		status, answer = awsquery.Failure(h.Logger, r, namespace, request.ID, err)
 		if request.Operation == webIdentity && exception == "ExpiredTokenException" {
 			status = http.StatusBadRequest // a parameter has expired, not the caller's credentials
 		}
 	}
-	text, err := xml.Marshal(answer)
-	if err != nil {
-		panic(err) // the responses contain only strings
-	}
-	w.Header().Set("Content-Type", "text/xml")
-	w.Header().Set("X-Amzn-Requestid", request.ID)
-	w.WriteHeader(status)
-	_, _ = w.Write(text) // a failure means that the client has disconnected
+	awsquery.Write(w, status, request.ID, answer)
 }
 
 func (h *Handler) call(w http.ResponseWriter, r *http.Request, request *awsjson.Request) (any, error) {
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBody))
+	body, form, err := awsquery.Read(w, r, maxBody)
 	if err != nil {
-		return nil, invalid("the request cannot be read: %v", err)
-	}
-	form, err := parseForm(r.URL.RawQuery, body)
-	if err != nil {
-		return nil, invalid("the request is not valid form data: %v", err)
+		return nil, err
 	}
 	request.Operation = form.Get("Action")
 	if request.Operation == webIdentity {
@@ -112,43 +102,7 @@ func (h *Handler) call(w http.ResponseWriter, r *http.Request, request *awsjson.
 	}
 }
 
-func invalid(format string, args ...any) error {
-	return awsjson.NewException("ValidationError", format, args...)
-}
-
-// codes maps DynamoDB's exception names to the STS error codes. All but InternalFailure have status 403.
-var codes = map[string]string{
-	"AccessDeniedException":               "AccessDenied",
-	"ExpiredTokenException":               "ExpiredTokenException",
-	"IncompleteSignatureException":        "IncompleteSignature",
-	"InvalidSignatureException":           "SignatureDoesNotMatch",
-	"MissingAuthenticationTokenException": "MissingAuthenticationToken",
-	"UnrecognizedClientException":         "InvalidClientTokenId",
-	"InternalServerError":                 "InternalFailure",
-}
-
-type errorResponse struct {
-	XMLName   xml.Name `xml:"https://sts.amazonaws.com/doc/2011-06-15/ ErrorResponse"`
-	Type      string   `xml:"Error>Type"`
-	Code      string   `xml:"Error>Code"`
-	Message   string   `xml:"Error>Message"`
-	RequestID string   `xml:"RequestId"`
-}
-
-func (h *Handler) failure(r *http.Request, id string, err error) (int, any) {
-	x := awsjson.ExceptionOf(err)
-	out := errorResponse{Type: "Sender", Code: cmp.Or(codes[x.Name], x.Name), Message: x.Message, RequestID: id}
-	switch {
-	case x.Status >= http.StatusInternalServerError:
-		h.Logger.LogAttrs(r.Context(), slog.LevelError, "operation failed", slog.String("request", id), awsjson.TraceID(r), slog.Any("err", err))
-		out.Type = "Receiver"
-		return x.Status, out
-	case codes[x.Name] != "":
-		return http.StatusForbidden, out
-	default:
-		return http.StatusBadRequest, out
-	}
-}
+func invalid(format string, args ...any) error { return awsquery.Invalid(format, args...) }
 
 type identity struct {
 	XMLName   xml.Name `xml:"https://sts.amazonaws.com/doc/2011-06-15/ GetCallerIdentityResponse"`
@@ -199,15 +153,15 @@ func (h *Handler) assumeRole(r *awsjson.Request, form url.Values) (any, error) {
 func (h *Handler) begin(r *awsjson.Request, form url.Values) (*assumed, error) {
 	session := form.Get("RoleSessionName")
 	r.Resource = arn.ResolveAlias(form.Get("RoleArn"), h.Account, h.Verifier.Account().Aliases)
-	name, ok := strings.CutPrefix(r.Resource, arn.IAM(h.Account, "role/"))
+	name := r.Resource[strings.LastIndexByte(r.Resource, '/')+1:]
 	role := h.Verifier.Role(name)
-	if !ok || role == nil {
+	if role == nil || role.ARN != r.Resource {
 		// Deny access as if the role existed. Only those who may assume a role should learn whether it does.
 		return nil, awsjson.NewException("AccessDeniedException", "User: %s is not authorized to perform: sts:%s on resource: %s", r.Caller.ARN, r.Operation, r.Resource)
 	}
 	said := map[string]string{"sts:rolesessionname": session, "sts:externalid": form.Get("ExternalId")}
 	for key, value := range role.Tags() {
-		said[policy.ResourceTagPrefix+key] = value
+		said[policy.ResourceTagPrefix+key], said[policy.IAMResourceTagPrefix+key] = value, value
 	}
 	if err := h.Guard.Assume(r, role.ARN, role.Trust, said); err != nil {
 		return nil, err

@@ -1,0 +1,139 @@
+package auth
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/internal/identity"
+	"github.com/roundtabledb/roundtable/region/policy"
+)
+
+// This file combines the credentials file with the identities that the IAM API stores. A name or an access key ID in
+// the file wins, but a key that the API has revoked is refused even there.
+
+// IAMService is the IAM API's name in the scope of signatures.
+const IAMService = "iam"
+
+// globalRegions are those for which clients sign requests to IAM, which has no regions on AWS.
+var globalRegions = []string{"us-east-1", "aws-global"}
+
+// view is what one request is checked against.
+type view struct {
+	*state
+	// stored is nil if the region has no identity store, or if this node has not read it yet.
+	stored  *identity.Directory
+	enabled bool
+}
+
+// UseStored makes the Verifier accept stored identities too. current returns them, or nil, and whether they may
+// be used. It is called for each request. UseStored must be called before the first.
+func (v *Verifier) UseStored(current func() (d *identity.Directory, enabled bool)) {
+	v.stored = current
+}
+
+func (v *Verifier) view() view {
+	w := view{state: v.state.Load()}
+	if v.stored != nil {
+		w.stored, w.enabled = v.stored()
+	}
+	return w
+}
+
+// File returns the users and roles of the credentials file.
+func (v *Verifier) File() *identity.File { return v.state.Load().file }
+
+// IdentityManagers returns, in order, the ARNs of the file's users and roles that may be allowed to change identities.
+func (v *Verifier) IdentityManagers() (arns []string) {
+	s := v.state.Load()
+	add := func(arn string, p *policy.Principal) {
+		if p.Unlimited || slices.ContainsFunc(p.Policies, (*policy.Document).MayChangeIdentities) {
+			arns = append(arns, arn)
+		}
+	}
+	for _, key := range s.keys {
+		add(key.Principal.ARN, key.Principal)
+	}
+	for _, role := range s.roles {
+		add(role.ARN, &role.principal)
+	}
+	slices.Sort(arns)
+	return slices.Compact(arns)
+}
+
+func (w view) serves() bool { return w.enabled && w.stored != nil }
+
+// unread returns an error if a key that seems unknown may be in the identity store. Clients retry it.
+func (w view) unread() error {
+	if !w.enabled || w.stored != nil {
+		return nil
+	}
+	x := awsjson.NewException("ServiceUnavailable", "This node has not been able to read the stored users yet.")
+	x.Status = http.StatusServiceUnavailable
+	return x
+}
+
+// key returns a long-term key.
+func (w view) key(id string) (Key, bool) {
+	if key, ok := w.keys[id]; ok {
+		return key, w.admits(key.Principal.Origin)
+	}
+	if !w.serves() {
+		return Key{}, false
+	}
+	c := w.stored.Credential(id)
+	if !w.usable(c) {
+		return Key{}, false
+	}
+	return Key{Profile: c.Principal.User, ID: id, Secret: c.Secret, Principal: c.Principal}, true
+}
+
+func (w view) usable(c *identity.Credential) bool {
+	return c != nil && w.file.Directory().ByName(identity.User, c.Principal.User) == nil
+}
+
+// admits reports whether the key with a policy.Principal.Origin has not been revoked.
+func (w view) admits(origin string) bool {
+	if identity.IsStored(origin) {
+		return w.serves() && w.usable(w.stored.Origin(origin))
+	}
+	return w.stored == nil || !w.stored.Revoked(origin)
+}
+
+// role returns a role, or nil.
+func (w view) role(name string) *Role {
+	if role := w.roles[name]; role != nil || !w.serves() || w.file.Directory().ByName(identity.Role, name) != nil {
+		return role
+	}
+	e := w.stored.ByName(identity.Role, name)
+	if e == nil {
+		return nil
+	}
+	p, err := w.stored.Principal(e)
+	if err != nil || !strings.HasSuffix(p.ARN, "/"+name) {
+		return nil // the status reports the former
+	}
+	role := &Role{ARN: p.ARN, principal: *p, id: e.ID()}
+	role.Trust, role.MaxDuration = e.Trust()
+	return role
+}
+
+// sessionRole returns the role of a session, or nil. A session of a role in the file outlives the role's import.
+// One of a stored role does not pass to another of the same name.
+func (w view) sessionRole(s *session) *Role {
+	role := w.role(s.Role)
+	if role == nil || s.RoleID != role.id && (s.RoleID != "" || role.principal.ID != "") {
+		return nil
+	}
+	return role
+}
+
+// describeProfiles lists the keys of an INI file for the IAM API.
+func describeProfiles(keys Keys, account policy.Account) *identity.File {
+	profiles := map[string][]identity.AccessKey{}
+	for _, k := range keys {
+		profiles[k.Profile] = append(profiles[k.Profile], identity.AccessKey{ID: k.ID, Secret: k.Secret})
+	}
+	return identity.ProfileFile(profiles, account)
+}

@@ -1,0 +1,58 @@
+package identity
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"time"
+)
+
+const (
+	readStreams = "dynamodb:DescribeStream dynamodb:GetRecords dynamodb:GetShardIterator dynamodb:ListStreams "
+	writeLogs   = "logs:CreateLogGroup logs:CreateLogStream logs:PutLogEvents "
+	readRelated = `application-autoscaling:DescribeScalableTargets application-autoscaling:DescribeScalingActivities
+		application-autoscaling:DescribeScalingPolicies cloudwatch:GetMetricData cloudwatch:GetMetricStatistics
+		cloudwatch:GetInsightRuleReport iam:ListRoles kms:DescribeKey kinesis:DescribeStream kinesis:ListStreams
+		lambda:ListEventSourceMappings `
+	scale = `application-autoscaling:DeleteScalingPolicy application-autoscaling:DeregisterScalableTarget
+		application-autoscaling:PutScalingPolicy application-autoscaling:RegisterScalableTarget `
+)
+
+// builtIn has the AWS managed policies that can be attached, by ID. Each is reduced to one statement, with the
+// actions that have an effect here. An ID depends on the name alone, and is stored in attachments.
+var builtIn = builtInPolicies(map[string]string{
+	"/AdministratorAccess": "*",
+	"/AmazonDynamoDBFullAccess": "dynamodb:* " + readRelated + scale +
+		"cloudwatch:ListMetrics iam:GetRole lambda:CreateEventSourceMapping lambda:DeleteEventSourceMapping",
+	"/AmazonDynamoDBFullAccess_v2": "dynamodb:* " + readRelated + scale,
+	"/AmazonDynamoDBReadOnlyAccess": `dynamodb:BatchGetItem dynamodb:Describe* dynamodb:GetAbacStatus dynamodb:GetItem
+		dynamodb:GetResourcePolicy dynamodb:List* dynamodb:PartiQLSelect dynamodb:Query dynamodb:Scan ` + readRelated +
+		"cloudwatch:ListMetrics iam:GetRole",
+	"/AWSLambdaInvocation-DynamoDB":                readStreams + "lambda:InvokeFunction",
+	"/IAMFullAccess":                               "iam:*",
+	"/IAMReadOnlyAccess":                           "iam:Get* iam:List*",
+	"/service-role/AWSLambdaBasicExecutionRole":    writeLogs,
+	"/service-role/AWSLambdaDynamoDBExecutionRole": readStreams + writeLogs,
+})
+
+func builtInPolicies(actions map[string]string) map[string]*Entity {
+	all, epoch := map[string]*Entity{}, time.Unix(0, 0)
+	for pathAndName, words := range actions {
+		split := strings.LastIndexByte(pathAndName, '/') + 1
+		e := newWithID(derivedID(Policy, "aws:"+pathAndName[split:]), epoch).Edit(epoch, func(d *Draft) {
+			d.Set(Path, pathAndName[:split])
+			d.Set(Name, pathAndName[split:])
+			d.SetDefault(d.AddVersion(allowing(strings.Fields(words)...)))
+		})
+		all[e.ID()] = e
+	}
+	return all
+}
+
+func allowing(actions ...string) string {
+	list, _ := json.Marshal(actions) // strings cannot fail
+	return fmt.Sprintf(`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":%s,"Resource":"*"}]}`, list)
+}
+
+// BuiltIn reports whether e is an AWS managed policy.
+func (e *Entity) BuiltIn() bool { return builtIn[e.ID()] != nil }
