@@ -87,6 +87,9 @@ type Config struct {
 	// Credentials is the file of access keys or users. Empty lets everybody in, and takes
 	// requests and ARNs of any region for this one's.
 	Credentials string
+	// IdentityStore, if set, enables the IAM API with a store of this name, unless an operator has enabled or
+	// disabled it before. Linked regions share their stores if the names are the same.
+	IdentityStore string
 	// AuditLog is the file that hears who changes tables and who is refused, "-" for standard
 	// error. Empty is none.
 	AuditLog string

@@ -99,6 +99,7 @@ func (p *Process) features() []service.Feature {
 		kinesisdest.Feature(c.Destinations.Kinesis),
 
 		recovery.Feature,
+		p.identitiesFeature,
 		drill.Feature,
 		p.bugReportFeature,
 	}

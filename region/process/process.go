@@ -37,6 +37,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/internal/feature/accountid"
 	"github.com/roundtabledb/roundtable/region/internal/feature/events"
+	"github.com/roundtabledb/roundtable/region/internal/feature/identities"
 	"github.com/roundtabledb/roundtable/region/internal/feature/nodestats"
 	"github.com/roundtabledb/roundtable/region/internal/indexdelay"
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
@@ -272,6 +273,9 @@ func (p *Process) Start(ctx context.Context) error {
 	if err := p.joinAndDiagnose(ctx); err != nil {
 		return err
 	}
+	if err := p.services.Prepare(ctx); err != nil {
+		return err
+	}
 	p.services.Start()
 	p.server.Open()
 	return nil
@@ -308,6 +312,7 @@ func (p *Process) serverOptions() server.Options {
 		Authenticate:    p.verifier.Verify,
 		Plausible:       p.verifier.Plausible,
 		Sessions:        p.verifier,
+		Identities:      service.Use[*identities.Service](&p.env),
 		Audit:           p.audit,
 		Shares:          p.shares,
 		Connections:     &p.connections,

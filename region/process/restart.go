@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/region/audit"
@@ -22,6 +23,11 @@ func (c *Config) Check() error {
 	}
 	if err := c.account().Validate(); err != nil {
 		return err
+	}
+	if c.IdentityStore != "" {
+		if err := (catalog.IdentityStore{Name: c.IdentityStore}).Validate(); err != nil {
+			return err
+		}
 	}
 	if _, err := objstore.Open(c.ObjectStore); err != nil {
 		return err

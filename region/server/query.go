@@ -7,7 +7,6 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/fair"
 )
 
@@ -18,11 +17,11 @@ const queryRefusal = `<ErrorResponse xmlns="http://monitoring.amazonaws.com/doc/
 	`<Code>InvalidAction</Code><Message>Roundtable does not support CloudWatch's Query (XML) protocol. ` +
 	`Upgrade to an AWS SDK or CLI that uses JSON or CBOR for CloudWatch.</Message></Error></ErrorResponse>`
 
-// isCloudWatchQuery reports whether a form is for CloudWatch. Older SDKs call it in the same
-// protocol as STS. The signature tells them apart, or else the form's Version.
-func isCloudWatchQuery(r *http.Request) bool {
+// isQueryFor reports whether a form is for a service. STS shares its protocol with IAM, and with CloudWatch
+// in older SDKs. The signature tells them apart, or else the form's Version.
+func isQueryFor(r *http.Request, signingName, version string) bool {
 	if signature := r.Header.Get("Authorization"); signature != "" {
-		return strings.Contains(signature, "/"+awsjson.CloudWatch.SigningName+"/aws4_request")
+		return strings.Contains(signature, "/"+signingName+"/aws4_request")
 	}
 	// Whoever reads the rest of the body gets any error again.
 	start, _ := io.ReadAll(io.LimitReader(r.Body, fair.SmallBody))
@@ -31,7 +30,7 @@ func isCloudWatchQuery(r *http.Request) bool {
 		io.Closer
 	}{io.MultiReader(bytes.NewReader(start), r.Body), r.Body}
 	form, _ := url.ParseQuery(string(start))
-	return form.Get("Version") == cloudWatchVersion
+	return form.Get("Version") == version
 }
 
 func refuseCloudWatchQuery(w http.ResponseWriter) {

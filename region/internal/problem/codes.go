@@ -42,6 +42,8 @@ var (
 	CertificateWarning  = define("certificate_warning", notice, local, "encryption.md#certificate-problems", "Check the certificate, and renew it with roundtable cert --renew.")
 	SettingsDiffer      = define("settings_differ", warning, surveyed, "machines.md#settings-that-must-agree", "Give all nodes the same value or file, and reload or restart them.")
 	PolicyWeakened      = define("policy_weakened", warning, local, "access-control.md#account-id", "Correct the policy, or add the ID to --account-id-aliases on all nodes.")
+	IdentitiesBehind    = define("identities_behind", warning, local, "iam.md#failures", "Restore the system table's quorum, or the link. roundtable iam shows the error.")
+	IdentityConflict    = define("identity_conflict", warning, local, "iam.md#several-regions", "Run roundtable iam, which lists them.")
 	TLSDisabled         = define("tls_disabled", notice, local, "encryption.md#tls", "Give the node a certificate: see roundtable cert --help.")
 	VersionHeld         = define("version_held", notice, local, "upgrades.md#cluster-version-and-rollback", "Upgrade the nodes, then run roundtable upgrade finalize.")
 	UpgradeNotFinalized = define("upgrade_not_finalized", notice, local, "troubleshooting.md#roundtableupgradenotfinalized", "Upgrade all nodes and run roundtable upgrade finalize, or roll back.")

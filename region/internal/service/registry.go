@@ -59,6 +59,16 @@ func (r *Registry) Open(env *Env, features ...Feature) error {
 	return r.Operations.Validate()
 }
 
+// Prepare calls Service.Prepare. It fails only if ctx ends meanwhile.
+func (r *Registry) Prepare(ctx context.Context) error {
+	for _, s := range r.services {
+		if s.Prepare != nil {
+			s.Prepare(ctx)
+		}
+	}
+	return ctx.Err()
+}
+
 // Start starts the background work, unless Close has been called.
 func (r *Registry) Start() {
 	r.mu.Lock()

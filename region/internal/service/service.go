@@ -41,6 +41,8 @@ type Service struct {
 	// region. It does not affect /readyz.
 	TrafficReady func(*http.Request) error
 
+	// Prepare is called once the node has joined, before it serves clients. It must return within seconds.
+	Prepare func(ctx context.Context)
 	// Run is the background work. It starts once the node has joined, and returns when ctx ends.
 	Run func(ctx context.Context)
 

@@ -21,6 +21,8 @@ type Resources struct {
 	Tables map[string]TableResources `json:"tables"`
 	// Links are those in the region's catalog, in order of region.
 	Links []Link `json:"links,omitempty"`
+	// Identities is the region's identity store, if it has one. It includes the secrets of access keys.
+	Identities json.RawMessage `json:"identities,omitempty"`
 	// Unauthenticated is as in Manifest.
 	Unauthenticated bool `json:"-"`
 	// OtherKey says that the writer's newest operator key was not the reader's. The region must then

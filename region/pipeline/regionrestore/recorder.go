@@ -1,6 +1,7 @@
 package regionrestore
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -112,7 +113,8 @@ func (r *recorder) update(ctx context.Context) error {
 		return err
 	}
 	if r.stored != nil && !r.stored.OtherKey && timeOf(current.Time).Sub(timeOf(r.stored.Time)).Abs() < rewriteInterval &&
-		reflect.DeepEqual(current.Tables, r.stored.Tables) && slices.EqualFunc(current.Links, r.stored.Links, archive.Link.Equal) {
+		reflect.DeepEqual(current.Tables, r.stored.Tables) && slices.EqualFunc(current.Links, r.stored.Links, archive.Link.Equal) &&
+		bytes.Equal(current.Identities, r.stored.Identities) {
 		return nil
 	}
 	if err := r.backups.CheckWriter(ctx); err != nil {
@@ -128,6 +130,11 @@ func (s *Service) listResources(ctx context.Context) (*archive.Resources, error)
 		return nil, err
 	}
 	all := &archive.Resources{Time: s.env.Node().Now().UnixMilli(), Tables: map[string]archive.TableResources{}, Links: listLinks(state)}
+	if s.identities.save != nil {
+		if all.Identities, err = s.identities.save(ctx); err != nil {
+			return nil, fmt.Errorf("list the stored users: %w", err)
+		}
+	}
 	tables := map[string]*catalog.Table{}
 	for _, name := range state.TableNames() {
 		if t := state.Tables[name]; t.Status != catalog.Deleting && t.Loading == nil && !restore.IsDrill(t) {

@@ -132,6 +132,10 @@ func (s *Service) RestoreResources(ctx context.Context, lost archive.Dir, tableI
 		return nil, final(err)
 	}
 	for _, lost.TableID = range tableIDs {
+		if lost.TableID == identitiesID {
+			results = append(results, s.restoreIdentities(ctx, list))
+			continue
+		}
 		table := list.Tables[lost.TableID]
 		t := state.Tables[table.Name]
 		back, err := s.succeeds(ctx, t, lost)

@@ -53,10 +53,11 @@ func (r *record) owns(t *catalog.Table) bool {
 
 // Service implements Region. Its methods work on every node.
 type Service struct {
-	env      pipeline.Env
-	backups  *backup.Service
-	restores *restore.Service
-	kinds    []Kind
+	env        pipeline.Env
+	backups    *backup.Service
+	restores   *restore.Service
+	kinds      []Kind
+	identities identityHooks
 
 	recordFailing atomic.Bool
 }
@@ -162,6 +163,7 @@ func (p *Plan) addListed(state *catalog.State, list *archive.Resources, entries 
 	}
 	if p.Complete = r.Archive == "" && len(r.Tables) == 0; p.Complete {
 		p.addLinks(state, list.Links)
+		p.addIdentities(list, r)
 	}
 	p.addResources(list, r)
 }

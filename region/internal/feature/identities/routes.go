@@ -1,0 +1,152 @@
+package identities
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/region/internal/arn"
+	"github.com/roundtabledb/roundtable/region/internal/identity"
+	"github.com/roundtabledb/roundtable/region/internal/route"
+	"github.com/roundtabledb/roundtable/region/opsguard"
+	"github.com/roundtabledb/roundtable/storage"
+)
+
+const routeTimeout = 2 * time.Minute
+
+// description is the response of all routes but the import. It has no secrets.
+type description struct {
+	Enabled bool   `json:"enabled"`
+	Store   string `json:"store,omitempty"`
+	// Counts are those of stored entities, by the word for their kind.
+	Counts map[string]int `json:"counts,omitempty"`
+	// Managers are the users and roles in the credentials file whose policies may allow changes.
+	Managers  []string      `json:"managers"`
+	Regions   []regionState `json:"regions,omitempty"`
+	Conflicts []string      `json:"conflicts,omitempty"`
+}
+
+// regionState is the outcome of an exchange with a linked region.
+type regionState struct {
+	Region string `json:"region"`
+	// State is "current", "not shared" or "failed".
+	State string `json:"state"`
+	Error string `json:"error,omitempty"`
+}
+
+func (s *Service) routes() []opsguard.Route {
+	serve := func(pattern, action string, f route.Func) opsguard.Route {
+		return opsguard.Route{
+			Pattern: pattern, Class: opsguard.Operator, Action: action,
+			Resource: func(*http.Request) string {
+				return arn.Format(opsguard.Service, s.env.Region, s.env.Account, "cluster")
+			},
+			Handler: route.JSON(routeTimeout, http.StatusBadRequest, func(ctx context.Context, r *http.Request) (any, error) {
+				refresh, cancel := context.WithTimeout(ctx, 2*startTimeout)
+				defer cancel()
+				if err := s.env.Node().Catalog().Refresh(refresh); err != nil {
+					return nil, fmt.Errorf("node %s cannot reach a quorum of its region; see roundtable status (%w)", s.env.Node().ID(), err)
+				}
+				return f(ctx, r)
+			}),
+		}
+	}
+	return []opsguard.Route{
+		serve("GET /iam", "DescribeIdentityStore", func(ctx context.Context, _ *http.Request) (any, error) { return s.describe(ctx) }),
+		serve("POST /iam/enable", "UpdateIdentityStore", s.enable),
+		serve("POST /iam/disable", "UpdateIdentityStore", s.disable),
+		serve("GET /iam/import", "ImportIdentities", s.importFile),
+		serve("POST /iam/import", "ImportIdentities", s.importFile),
+	}
+}
+
+func (s *Service) describe(ctx context.Context) (*description, error) {
+	out := &description{Managers: append([]string{}, s.Verifier.IdentityManagers()...)}
+	record := s.record()
+	if record == nil {
+		return out, nil
+	}
+	out.Enabled, out.Store = !record.Disabled, record.Name
+	out.Regions = duty.Map(s.env.LinkedRegions(), func(region string) regionState {
+		ctx, cancel := context.WithTimeout(ctx, 2*startTimeout)
+		defer cancel()
+		switch err := s.exchange(ctx, region); {
+		case errors.Is(err, errNotShared):
+			return regionState{Region: region, State: "not shared"}
+		case err != nil:
+			return regionState{Region: region, State: "failed", Error: err.Error()}
+		}
+		return regionState{Region: region, State: "current"}
+	})
+	d, err := s.store.read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	out.Counts, out.Conflicts = countByKind(d), d.Conflicts(s.Verifier.File())
+	return out, nil
+}
+
+func countByKind(d *identity.Directory) map[string]int {
+	counts := map[string]int{}
+	for e := range d.All() {
+		if !e.Deleted() {
+			counts[e.Kind().String()]++
+		}
+	}
+	return counts
+}
+
+func (s *Service) enable(ctx context.Context, r *http.Request) (any, error) {
+	err := s.env.Node().Catalog().Update(ctx, func(t *catalog.Txn) error {
+		old := cmp.Or(t.State().IdentityStore, &catalog.IdentityStore{Name: t.State().Region.ID})
+		return t.PutIdentityStore(catalog.IdentityStore{Name: cmp.Or(r.URL.Query().Get("store"), old.Name)})
+	})
+	if err != nil {
+		return nil, err
+	}
+	return s.describe(ctx)
+}
+
+// disable needs only the catalog, so it also works while the store cannot be read or written.
+func (s *Service) disable(ctx context.Context, _ *http.Request) (any, error) {
+	out := new(description)
+	return out, s.env.Node().Catalog().Update(ctx, func(t *catalog.Txn) error {
+		old := t.State().IdentityStore
+		if old == nil {
+			return nil
+		}
+		out.Store = old.Name
+		return t.PutIdentityStore(catalog.IdentityStore{Name: old.Name, Disabled: true})
+	})
+}
+
+// importFile stores the users and roles of this node's credentials file. A GET only says what that would do.
+func (s *Service) importFile(ctx context.Context, r *http.Request) (any, error) {
+	dryRun, keep := r.Method != http.MethodPost, r.URL.Query()["keep"]
+	if _, enabled := s.current(); !enabled && !dryRun {
+		return nil, storage.Validationf("the IAM API is turned off: run roundtable iam enable --import")
+	}
+	// An outdated file may have a key that has been removed from the others.
+	if err := s.FilesAgree(ctx); err != nil {
+		return nil, storage.Validationf("nothing was imported: %v", err)
+	}
+	var result identity.Imported
+	err := s.store.update(ctx, func(d *identity.Directory) (changes []*identity.Entity, err error) {
+		if changes, result, err = s.Verifier.File().Import(d, keep, s.env.Node().Now()); err != nil {
+			return nil, storage.Validationf("nothing was imported: %v", err)
+		}
+		if dryRun {
+			return nil, nil
+		}
+		return changes, nil
+	})
+	if err != nil && storage.KindOf(err) != storage.Validation {
+		err = fmt.Errorf("the import may be incomplete, so run it again: %w", err)
+	}
+	return result, err
+}

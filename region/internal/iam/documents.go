@@ -1,0 +1,50 @@
+package iam
+
+import (
+	"unicode"
+
+	"github.com/roundtabledb/roundtable/region/internal/identity"
+	"github.com/roundtabledb/roundtable/region/policy"
+)
+
+// IAM's limits on policies, in characters other than white space. An adjustable one has its highest value.
+const (
+	maxManagedSize = 6144
+	maxTrustSize   = 8192
+)
+
+// maxInlineSize limits all inline policies of a user or a role together.
+var maxInlineSize = map[identity.Kind]int{identity.User: 2048, identity.Role: 10240}
+
+// document returns a parameter's policy in the form in which it is stored.
+func (c *call) document(parameter string, parse func(string) (*policy.Document, error)) (string, error) {
+	d, err := parse(c.form.Get(parameter))
+	if err != nil {
+		return "", malformed("The policy is invalid: %v", err)
+	}
+	if err := c.stored.Account().Check(d); err != nil {
+		return "", malformed("The policy is weaker than it reads: %v.", err)
+	}
+	return identity.Compact(c.form.Get(parameter)), nil
+}
+
+// permissionsPolicy returns the request's PolicyDocument.
+func (c *call) permissionsPolicy() (string, error) {
+	return c.document("PolicyDocument", func(text string) (*policy.Document, error) { return policy.Parse([]byte(text)) })
+}
+
+func sizeOf(document string) (size int) {
+	for _, r := range document {
+		if !unicode.IsSpace(r) {
+			size++
+		}
+	}
+	return size
+}
+
+func checkSize(quota string, limit int, document string) error {
+	if sizeOf(document) > limit {
+		return limitExceeded("Cannot exceed quota for %s: %d", quota, limit)
+	}
+	return nil
+}

@@ -1,0 +1,27 @@
+package process
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/roundtabledb/roundtable/region/internal/feature/identities"
+	"github.com/roundtabledb/roundtable/region/internal/service"
+)
+
+func (p *Process) identitiesFeature(env *service.Env) (service.Service, error) {
+	return identities.Feature(identities.Options{StoreName: p.config.IdentityStore, Verifier: p.verifier, FilesAgree: p.credentialsAgree})(env)
+}
+
+// credentialsAgree returns an error unless every node of the region reports the same credentials as this one.
+func (p *Process) credentialsAgree(ctx context.Context) error {
+	reports := reportsOf[report](p.Clusters()[:1].Status(ctx)[0].Nodes)
+	for _, id := range p.node.Catalog().State().NodeIDs() {
+		switch report, ok := reports[id]; {
+		case !ok:
+			return fmt.Errorf("node %s is unreachable, so its credentials file cannot be compared", id)
+		case report.Settings.Values["credentials"] != p.verifier.Digest():
+			return fmt.Errorf("nodes %s and %s have loaded different credentials files", id, p.node.ID())
+		}
+	}
+	return nil
+}
