@@ -151,6 +151,7 @@ func (s *devSettings) configure(c *process.Config) {
 	c.InPlaceOfLocal, c.MetricHistory, c.RemoteOperators = s.local, s.metricHistory, s.remoteOperators
 	c.Destinations, c.Node.Throttling, c.Node.Version = s.destinations, s.throttling, version()
 	c.Account, c.AccountAliases = s.account.id, splitList(s.account.aliases...)
+	c.IdentityStore = "dev"
 	reportSettings(c, s.parsed)
 }
 

@@ -37,6 +37,7 @@ type serveSettings struct {
 	nodeID, region, zone, cluster string
 	account                       accountSettings
 	kubernetesNode                string
+	identityStore                 string
 	dataDir                       string
 	encryption                    encryptionSettings
 	objectStore                   objstore.Config
@@ -181,6 +182,7 @@ func (s *serveSettings) flags(cmd *cobra.Command) {
 	f.StringArrayVar(&s.remotes, "remotes", nil, "peer address of a node in another region, as region=host:port (repeatable); \"roundtable region\" overrides it")
 	f.BoolVar(&s.holdVersion, "hold-version", false, "after an upgrade, keep the cluster version until \"roundtable upgrade finalize\", so that a rollback stays possible")
 	f.StringVar(&s.credentials, "credentials", "", "file with access keys in the format of ~/.aws/credentials, or with users and IAM policies in JSON")
+	f.StringVar(&s.identityStore, "identity-store", "", "turn on the IAM API with a store of this name, unless roundtable iam has set one; linked regions with the same name share users")
 	f.BoolVar(&s.anyCredentials, "any-credentials", false, "accept any credentials; for tests only")
 	f.BoolVar(&s.admissionControl, "admission-control", true, "queue and reject the requests of the busiest tables when CPU or storage is overloaded")
 	f.BoolVar(&s.metricHistory, "metric-history", true, metricHistoryUsage)
@@ -425,8 +427,8 @@ func (s *serveSettings) configWithoutListeners(logger *slog.Logger) (process.Con
 		Cluster: s.cluster, Account: s.account.id, AccountAliases: splitList(s.account.aliases...),
 		Remotes: regions, InboundRemotes: s.inboundRemotes,
 		MaxSkew:     s.maxSkew,
-		Credentials: s.credentials,
-		AuditLog:    s.auditLog, AuditLogBytes: s.auditLogMB << 20,
+		Credentials: s.credentials, IdentityStore: s.identityStore,
+		AuditLog: s.auditLog, AuditLogBytes: s.auditLogMB << 20,
 		MetricHistory: s.metricHistory, AdmissionControl: s.admissionControl,
 
 		PartitionedIndexes: s.partitionedIndexes,

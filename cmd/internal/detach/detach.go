@@ -222,7 +222,7 @@ func removeFences(ctx context.Context, n *node.Node, t *catalog.Table) error {
 // keptSpaces lists the spaces of the system table that a copy keeps, up to their first slash. Any
 // other, including that of a later feature, may name objects or jobs of the original. A drill's
 // record only deletes its temporary table.
-var keptSpaces = []string{"autoscaling", "drills", "integrations", "metrics", "triggers"}
+var keptSpaces = []string{"autoscaling", "drills", "identities", "integrations", "metrics", "triggers"}
 
 func clearSystem(ctx context.Context, system *systable.Table) error {
 	spaces, err := system.Spaces(ctx)

@@ -79,6 +79,8 @@ type generator struct {
 	// root is Dir as an absolute path, and scratch a folder in it that is removed at the end.
 	root, scratch string
 	existing      []member
+	// identityStore is the name that the regions of a new deployment share.
+	identityStore string
 	changes       changes
 	result        Result
 }
@@ -89,7 +91,7 @@ func Generate(o Options) (_ Result, err error) {
 	if err := o.validate(); err != nil {
 		return Result{}, err
 	}
-	g := &generator{Options: o}
+	g := &generator{Options: o, identityStore: "store-" + randomHex(12)}
 	if g.root, err = filepath.Abs(o.Dir); err != nil {
 		return Result{}, err
 	}

@@ -1,0 +1,218 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// identityStore is the response of the routes under /iam.
+type identityStore struct {
+	Enabled  bool           `json:"enabled"`
+	Store    string         `json:"store,omitempty"`
+	Counts   map[string]int `json:"counts,omitempty"`
+	Managers []string       `json:"managers"`
+	Regions  []struct {
+		Region string `json:"region"`
+		State  string `json:"state"`
+		Error  string `json:"error,omitempty"`
+	} `json:"regions,omitempty"`
+	Conflicts []string `json:"conflicts,omitempty"`
+	// Imported is added by the command.
+	Imported *importedIdentities `json:"imported,omitempty"`
+}
+
+// importedIdentities is the response of /iam/import.
+type importedIdentities struct {
+	Users    []string `json:"users"`
+	Roles    []string `json:"roles"`
+	Policies []string `json:"policies"`
+	Kept     []string `json:"kept"`
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+func iamCommand() *cobra.Command {
+	var endpoint string
+	cmd := &cobra.Command{
+		Use:   "iam",
+		Short: "Show, enable or disable the IAM API",
+		Long: `The IAM API stores users, roles, policies and access keys in the region. Manage them with
+aws iam, an SDK, OpenTofu or the console.
+
+Without a subcommand, this exchanges changes with each linked region and shows the result. It
+exits with status 1 if an exchange fails or a stored identity needs attention.`,
+		Example: `  roundtable iam
+  roundtable iam enable --store shop --import --keep admin --yes`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			var s identityStore
+			if err := callIAM(cmd.Context(), http.MethodGet, endpoint, "", nil, &s); err != nil {
+				return err
+			}
+			if err := printResult(cmd, s, showIdentityStore); err != nil {
+				return err
+			}
+			return s.check()
+		},
+	}
+	endpointFlag(cmd, &endpoint)
+	jsonFlag(cmd)
+	cmd.AddCommand(enableIAMCommand(), disableIAMCommand())
+	return cmd
+}
+
+func callIAM(ctx context.Context, method, endpoint, path string, query url.Values, into any) error {
+	if err := read(ctx, method, endpoint, strings.TrimSuffix("/iam"+path+"?"+query.Encode(), "?"), into); err != nil {
+		return fmt.Errorf("%s: %w", endpoint, err)
+	}
+	return nil
+}
+
+// iamEnabler has the flags of "iam enable".
+type iamEnabler struct {
+	endpoint, store string
+	importFile, yes bool
+	keep            []string
+}
+
+func enableIAMCommand() *cobra.Command {
+	var e iamEnabler
+	cmd := &cobra.Command{
+		Use:   "enable",
+		Short: "Turn on the IAM API in a region, and import its credentials file",
+		Long: `Without --yes, this changes nothing, and lists the users and roles that could then manage
+identities. Any policy that allows the action "*" allows iam:* too.
+
+Linked regions share their identities if their stores have the same name. Run the command in each.
+
+--import copies the file's users, roles and policies, with the same keys. The file wins until you
+remove them from it. The users in --keep stay in the file only, as a way back in.`,
+		Example: `  roundtable iam enable --store shop
+  roundtable iam enable --store shop --import --keep admin --yes`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return e.run(cmd) },
+	}
+	endpointFlag(cmd, &e.endpoint)
+	jsonFlag(cmd)
+	cmd.Flags().StringVar(&e.store, "store", "", "name of the identity store (default: its current name, or one that no other region has)")
+	cmd.Flags().BoolVar(&e.importFile, "import", false, "copy the users, roles and policies of the nodes' credentials file into the store")
+	cmd.Flags().StringArrayVar(&e.keep, "keep", nil, "a user that --import leaves out; may be repeated")
+	cmd.MarkFlagsRequiredTogether("import", "keep")
+	cmd.Flags().BoolVar(&e.yes, "yes", false, "confirm the change")
+	return cmd
+}
+
+func (e *iamEnabler) run(cmd *cobra.Command) error {
+	ctx, keep := cmd.Context(), url.Values{"keep": e.keep}
+	var s identityStore
+	var imported *importedIdentities
+	if e.importFile { // a file that cannot be imported must leave the API as it is
+		if err := callIAM(ctx, http.MethodGet, e.endpoint, "/import", keep, &imported); err != nil {
+			return err
+		}
+	}
+	if !e.yes {
+		if err := callIAM(ctx, http.MethodGet, e.endpoint, "", nil, &s); err != nil {
+			return err
+		}
+		return fmt.Errorf("nothing was changed.\n%s%sAdd --yes to confirm", describeManagers(s.Managers), imported.describe("Would import"))
+	}
+	if err := callIAM(ctx, http.MethodPost, e.endpoint, "/enable", url.Values{"store": {e.store}}, &s); err != nil {
+		return err
+	}
+	if e.importFile {
+		if err := callIAM(ctx, http.MethodPost, e.endpoint, "/import", keep, &imported); err != nil {
+			return fmt.Errorf("the IAM API is enabled, but: %w", err)
+		}
+		s = identityStore{Imported: imported}
+		if err := callIAM(ctx, http.MethodGet, e.endpoint, "", nil, &s); err != nil {
+			return fmt.Errorf("the file is imported, but: %w", err)
+		}
+	}
+	return printResult(cmd, s, showIdentityStore)
+}
+
+func disableIAMCommand() *cobra.Command {
+	var endpoint string
+	var yes bool
+	cmd := &cobra.Command{
+		Use:   "disable",
+		Short: "Turn off the IAM API and all stored users in a region",
+		Long: `Only the credentials file then gives access to this region. The stored users are kept, and work
+again after "roundtable iam enable".`,
+		Example: `  roundtable iam disable --yes`,
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if !yes {
+				return errors.New("this locks out every user and role that is not in the credentials file: add --yes to confirm")
+			}
+			var s identityStore
+			if err := callIAM(cmd.Context(), http.MethodPost, endpoint, "/disable", nil, &s); err != nil {
+				return err
+			}
+			return printOutcome(cmd, object{"enabled": false, "store": s.Store}, "the IAM API is turned off in this region")
+		},
+	}
+	endpointFlag(cmd, &endpoint)
+	jsonFlag(cmd)
+	cmd.Flags().BoolVar(&yes, "yes", false, "confirm the change")
+	return cmd
+}
+
+func (s identityStore) check() error {
+	for _, r := range s.Regions {
+		if r.Error != "" {
+			return fmt.Errorf("region %s may not have the latest changes", r.Region)
+		}
+	}
+	if len(s.Conflicts) > 0 {
+		return errors.New("some stored identities need attention")
+	}
+	return nil
+}
+
+func describeManagers(arns []string) string {
+	if len(arns) == 0 {
+		return "No user in the credentials file may manage identities. Allow an administrator iam:* there.\n"
+	}
+	return "These users and roles of the credentials file may manage identities, and so gain any access:\n  " + strings.Join(arns, "\n  ") + "\n"
+}
+
+func (i *importedIdentities) describe(verb string) string {
+	if i == nil {
+		return ""
+	}
+	list := func(names []string) string { return orDash(strings.Join(names, ", ")) }
+	text := fmt.Sprintf("%s:\n  users: %s\n  roles: %s\n  policies: %s\nOnly in the file: %s\n", verb, list(i.Users), list(i.Roles), list(i.Policies), list(i.Kept))
+	for _, warning := range i.Warnings {
+		text += "Warning: " + warning + ".\n"
+	}
+	return text
+}
+
+func showIdentityStore(w io.Writer, s identityStore) error {
+	var b strings.Builder
+	fmt.Fprintf(&b, "The IAM API is %s.\n", map[bool]string{true: "on", false: "off"}[s.Enabled])
+	if s.Store != "" {
+		fmt.Fprintf(&b, "Store %s: %d users, %d access keys, %d roles, %d policies\n", s.Store, s.Counts["user"], s.Counts["access key"], s.Counts["role"], s.Counts["policy"])
+	}
+	for _, r := range s.Regions {
+		fmt.Fprintln(&b, strings.TrimSuffix(fmt.Sprintf("Region %s: %s: %s", r.Region, r.State, r.Error), ": "))
+	}
+	b.WriteString(describeManagers(s.Managers))
+	for _, conflict := range s.Conflicts {
+		fmt.Fprintf(&b, "Attention: %s.\n", conflict)
+	}
+	if s.Imported != nil {
+		b.WriteString(s.Imported.describe("Imported"))
+		b.WriteString("Now remove the imported users and roles from the credentials file on all nodes. Until then, the API cannot change them.\n")
+	}
+	_, err := io.WriteString(w, b.String())
+	return err
+}
