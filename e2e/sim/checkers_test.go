@@ -65,6 +65,11 @@ func TestWorkloadCheckersNotice(t *testing.T) {
 		"removed node":             {checkRemoved(placed, "b"), ""},
 		"removed node with a peer": {checkRemoved(placed, "a"), "was removed while"},
 
+		"keys":             {errors.Join(checkKey(check.Refused, []bool{true}), checkKey(check.Unknown, []bool{true}), checkKey(check.Done, []bool{false})), ""},
+		"lost key":         {checkKey(check.Refused, []bool{false, false}), "its revocation"},
+		"revived key":      {checkKey(check.Done, []bool{true, true}), "its revocation"},
+		"half-revoked key": {checkKey(check.Unknown, []bool{true, false}), "its revocation"},
+
 		"wallets":                  {wallets(30, 170), ""},
 		"half a transfer":          {wallets(30, 100), TotalKept},
 		"overdrawn wallet":         {wallets(-1, 201), TotalKept},

@@ -21,7 +21,6 @@ var productionSettings = &workloadKind{
 		return workload{configure: func(p *Process, c *process.Config) {
 			c.MetricHistory, c.Console, c.SlowRequestThreshold = true, true, 500*time.Millisecond
 			c.PartitionedIndexes = s.plan.Indexes == nil // that workload decides when indexes migrate
-			c.IdentityStore = "simulation"
 			c.CompareEvery, c.Tuning.WatermarkInterval = max(c.CompareEvery, 0), 0
 			c.RequestMemory, c.MaxConns = 32<<20, 512
 			c.Node.Zone, c.Node.LogCacheBytes, c.Node.MaxPeers = p.node.host, 16<<20, 384

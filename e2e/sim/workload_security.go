@@ -81,7 +81,8 @@ const (
 			{"Effect": "Deny", "Action": "dynamodb:DescribeLimits", "Resource": "*"}]}}}`
 )
 
-// authentication makes the nodes verify signatures, evaluate IAM policies and write an audit log.
+// authentication makes the nodes verify signatures, evaluate IAM policies and write an audit log. It also creates
+// and revokes stored keys.
 var authentication = &workloadKind{
 	name: "IAM", percent: 20,
 	build: func(s *simulation) workload {
@@ -90,11 +91,17 @@ var authentication = &workloadKind{
 		if err := os.WriteFile(file, []byte(credentialsFile), 0o600); err != nil {
 			s.unexpected(err)
 		}
+		keys := &keyClients{simulation: s}
 		return workload{
 			configure: func(p *Process, c *process.Config) {
+				c.IdentityStore = "simulation"
 				c.Credentials, c.AuditLog = file, filepath.Join(s.options.Dir, p.node.host+"-audit.log")
 			},
+			run: keys.run,
 			check: func(ctx context.Context) error {
+				if err := keys.check(ctx); err != nil {
+					return err
+				}
 				return s.retry(ctx, func(ctx context.Context) error {
 					if err := s.Regions[0].request(ctx, dynamoDB+"DescribeLimits", "{}", nil); !isException(err, "AccessDeniedException") {
 						return fmt.Errorf("a request that the policy denies got %v", err)
@@ -102,6 +109,7 @@ var authentication = &workloadKind{
 					return nil
 				})
 			},
+			report: func() int { return len(keys.keys) },
 		}
 	},
 }
