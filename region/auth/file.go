@@ -28,6 +28,8 @@ type contents struct {
 	providers []*provider
 	// findings are the policy statements that can never match.
 	findings []finding
+	// findingsWithStore are those that remain if any user or role may be stored.
+	findingsWithStore []finding
 	// weakened has an error for each policy that another account's ID makes weaker than it reads.
 	weakened []error
 	// sessionKeys are the secrets behind seals.

@@ -60,6 +60,11 @@ func (f *usersText) lint(c *contents) {
 		for _, found := range documents[path].Lint(scope) {
 			c.findings = append(c.findings, finding{path, found})
 		}
+		anyPrincipals := scope
+		anyPrincipals.Principals = nil
+		for _, found := range documents[path].Lint(anyPrincipals) {
+			c.findingsWithStore = append(c.findingsWithStore, finding{path, found})
+		}
 		if err := f.account.Check(documents[path]); err != nil {
 			c.weakened = append(c.weakened, fmt.Errorf("%s: %w", path, err))
 		}

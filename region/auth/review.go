@@ -29,6 +29,9 @@ func (v *Verifier) Review(isWeak func(secret string) bool) Review {
 	}
 	slices.Sort(r.WeakUsers)
 	r.WeakUsers = slices.Compact(r.WeakUsers)
+	if v.view().enabled {
+		c.findings = c.findingsWithStore
+	}
 	for _, f := range c.findings {
 		r.DeadStatements = append(r.DeadStatements, fmt.Sprintf("statement %v of %s: %s", f.Statement, f.path, f.Reason))
 	}

@@ -2,6 +2,7 @@ package identities_test
 
 import (
 	"fmt"
+	"net/http"
 	"net/url"
 	"os"
 	"strings"
@@ -171,6 +172,17 @@ func TestRoleForAnAWSService(t *testing.T) {
 		must.Get(c.UpdateRole(ctx, &iam.UpdateRoleInput{RoleName: name, Description: new("<é>"), MaxSessionDuration: new(int32(7200))}))
 		role := must.Get(c.GetRole(ctx, &iam.GetRoleInput{RoleName: name})).Role
 		w.want(fmt.Sprint(*role.Description, *role.MaxSessionDuration), "<é>7200")
+	})
+}
+
+func TestFilePoliciesMayNameStoredUsers(t *testing.T) {
+	file := fileWith(0, `"Roles": {"ops": {"AssumeRolePolicyDocument": `+*trusting(`{"AWS":"`+arnPrefix+`user/app"}`)+`}}, `)
+	run(t, processtest.Options{}, file, func(w *world) {
+		w.want(outcome(w.assume("eu", w.addUser("eu", "app", allow("dynamodb:Scan")), "role/ops")), ok)
+		warns := func() bool { return strings.Contains(w.operate("eu", http.MethodGet, "/production"), "does not exist") }
+		enabled := warns()
+		w.operate("eu", http.MethodPost, "/iam/disable")
+		w.want(fmt.Sprint(enabled, warns()), "false true")
 	})
 }
 
