@@ -108,6 +108,7 @@ func goals() []goal {
 		{55, "background", "backfill, backup, restore and verify beside a light load and at half load", durationOfIdleTime, measureIdleTime},
 		{56, "large-table-tail", "tail latency at half load and with PITR, beside an earlier release", durationOfTail, measureTail},
 		{57, "reference-latency", "latency against rate in the reference deployment", durationOfReferenceLatency, measureReferenceLatency},
+		{58, "identities", "the cost of 10,000 stored access keys", durationOfIdentities, measureIdentities},
 	}
 }
 

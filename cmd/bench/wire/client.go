@@ -73,6 +73,12 @@ func New(o Options) *Client {
 	}
 }
 
+// UseKey signs the following requests with another key.
+func (c *Client) UseKey(accessKey, secret string) {
+	s := &c.signer
+	s.accessKey, s.secret, s.second, s.mac = accessKey, secret, 0, nil
+}
+
 // Close ends the connection. The next request makes a new one.
 func (c *Client) Close() {
 	c.mu.Lock()
