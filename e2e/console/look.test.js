@@ -11,9 +11,11 @@ const [us] = regions;
 // A name of the greatest length, without a place to break the line.
 const longName = "W".repeat(255);
 const longKey = "K".repeat(128);
+const longUser = "U".repeat(64);
 await Promise.all([
   us.createTable(longName, { Tags: [{ Key: longKey, Value: longName }] }),
   createProducts(),
+  createUser(),
   createOrders(regions).then(() => loseWrites(regions, [1, 2])),
 ]);
 
@@ -29,6 +31,21 @@ async function createProducts() {
   await us.createTable("products", { VectorIndexes: [index] });
   const Item = { pk: { S: "kettle" }, embedding: { L: [{ N: "0.6" }, { N: "0.8" }] } };
   await us.dynamodb("PutItem", { TableName: "products", Item });
+}
+
+async function createUser() {
+  const UserName = longUser;
+  const PolicyDocument = JSON.stringify({ Statement: [{ Effect: "Deny", Action: "*", Resource: "*" }] });
+  await us.operator("POST", "/iam/enable");
+  await us.iam("CreateUser", {
+    UserName,
+    Path: `/${longName}/`,
+    "Tags.member.1.Key": longKey,
+    "Tags.member.1.Value": longName,
+  });
+  await us.iam("CreateAccessKey", { UserName });
+  await us.iam("PutUserPolicy", { UserName, PolicyName: longKey, PolicyDocument });
+  await us.iam("AttachUserPolicy", { UserName, PolicyArn: "arn:aws:iam::aws:policy/AmazonDynamoDBReadOnlyAccess" });
 }
 
 const button = (page, name) => page.getByRole("button", { name, exact: typeof name === "string" });
@@ -112,6 +129,10 @@ const views = [
       await text(page, "order-1003");
     },
   ],
+  ["users", "#/users", (page) => text(page, longUser)],
+  ["user", `#/users/${longUser}`, (page) => button(page, /^Deactivate/).waitFor()],
+  ["edit-policy", `#/users/${longUser}`, (page) => openDialog(page, /^Edit the policy/)],
+  ["new-key", `#/users/${longUser}`, (page) => openDialog(page, "Create access key")],
   ["nodes", "#/nodes", (page) => panel(page, "Memory").locator("canvas").waitFor()],
   ["events", "#/events", (page) => page.getByRole("table", { name: "Events" }).waitFor()],
   ["slow", "#/slow", (page) => page.getByText("A node records at most").waitFor()],
@@ -177,6 +198,11 @@ test("every page fits and is accessible at 400 and 1,600 px, light and dark", as
     }
   }
   assert.equal(faults.length, 0, faults.join("\n"));
+});
+
+test("the header fits just above the width at which it becomes compact", async (t) => {
+  const page = await openPage(t, us, "#/users", { user: admin, width: 641 });
+  assert.deepEqual(await page.evaluate(findOverflow), []);
 });
 
 const hasFocus = (locator) => locator.evaluate((element) => element === document.activeElement);

@@ -14,6 +14,7 @@ function actionsToView() {
 
 const allow = (Action) => [{ Effect: "Allow", Action, Resource: "*" }];
 const node = await startServe({ users: { viewer: allow(actionsToView()), restorer: allow("dynamodb:*") } });
+await node.operator("POST", "/iam/enable");
 const name = "n".repeat(255);
 const table = await node.createTable(name, {
   GlobalSecondaryIndexes: [
@@ -33,6 +34,8 @@ test("the manual's permissions are enough to view the pages, and the longest nam
     nodes: "Memory",
     events: "Recent events in us-east-1",
     slow: "Slow requests in us-east-1",
+    users: "Users in us-east-1",
+    "users/admin": "Inline policies",
     tables: "Tables in us-east-1",
     [`tables/${name}/details`]: "Tags",
     [`tables/${name}/metrics`]: "Requests",

@@ -57,6 +57,13 @@ export class Client {
     return this.call("dynamodb", `DynamoDBStreams_20120810.${operation}`, input);
   }
 
+  /** Returns the response's XML. @param {string} action @param {Record<string, string>} parameters */
+  iam(action, parameters = {}) {
+    const headers = { "content-type": "application/x-www-form-urlencoded" };
+    const form = new URLSearchParams({ Action: action, Version: "2010-05-08", ...parameters });
+    return this.send("iam", "POST", new URL(this.api), headers, form.toString());
+  }
+
   /** @param {string} service @param {string} target @param {object} input @param {string} version */
   call(service, target, input, version = "1.0") {
     const headers = { "content-type": `application/x-amz-json-${version}`, "x-amz-target": target };

@@ -18,6 +18,7 @@ const sections = [
   { path: "", page: "overview", title: "Overview" },
   { path: "tables", page: "tables", title: "Tables" },
   { path: "partiql", page: "partiql", title: "PartiQL" },
+  { path: "users", page: "users", title: "Users" },
   { path: "nodes", page: "nodes", title: "Nodes" },
   { path: "events", page: "events", title: "Events" },
   { path: "slow", page: "slow", title: "Slow requests" },
@@ -37,6 +38,10 @@ function viewOf({ path, query }) {
   if (first === "tables" && tabs.has(tab) && path.length <= 3) {
     const content = html`<${TableFrame} key=${name} name=${name} tab=${tab} query=${query} />`;
     return { section: first, title: `${tabs.get(tab)} · ${name}`, content };
+  }
+  if (first === "users" && path.length === 2) {
+    const content = html`<${Page} key=${name} name="users" props=${{ name }} />`;
+    return { section: first, title: `${name} · Users`, content };
   }
   return { title: "Page not found", content: html`<h1>Page not found</h1><p><a href="#/">Go to the overview</a>.</p>` };
 }

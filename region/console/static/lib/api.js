@@ -105,21 +105,23 @@ const entities = new Map([
   ["&amp;", "&"],
   ["&#34;", '"'],
   ["&#39;", "'"],
+  ["&#x9;", "\t"],
   ["&#xA;", "\n"],
+  ["&#xD;", "\r"],
 ]);
 
 /**
- * Returns the text of an element in a response of STS. The Content-Security-Policy rules out DOMParser.
+ * Returns the text of an element in a response of STS or IAM. The Content-Security-Policy rules out DOMParser.
  * @param {string} xml
  * @param {string} name
  */
-function xmlField(xml, name) {
+export function xmlField(xml, name) {
   const text = new RegExp(`<${name}>([^<]*)<`).exec(xml)?.[1] ?? "";
   return text.replace(/&[#\w]+;/g, (entity) => entities.get(entity) ?? entity);
 }
 
 /**
- * Reads an error in any of the node's formats: JSON, STS's XML, or an operator route's text.
+ * Reads an error in any of the node's formats: JSON, the XML of STS and IAM, or an operator route's text.
  * @param {Response} response
  * @param {string} text
  */
@@ -215,17 +217,36 @@ export function operator(method, path, { query = {}, body, signal, credentials }
 }
 
 /**
+ * Returns a request of the Query protocol.
+ * @param {Record<string, string>} parameters
+ */
+function formRequest(parameters) {
+  return {
+    method: "POST",
+    url: new URL("/console/api", location.origin),
+    headers: { "content-type": "application/x-www-form-urlencoded" },
+    body: new URLSearchParams(parameters).toString(),
+  };
+}
+
+/**
+ * @param {string} action
+ * @param {Record<string, string>} parameters
+ * @param {AbortSignal} [signal]
+ * @returns {Promise<string>} XML
+ */
+export function iam(action, parameters, signal) {
+  const request = formRequest({ Action: action, Version: "2010-05-08", ...parameters });
+  return send(request, { service: "iam", signal, writes: !/^(List|Get)/.test(action) });
+}
+
+/**
  * Checks credentials with STS and returns the ARN of their user.
  * @param {Credentials} credentials
  * @param {AbortSignal} [signal]
  */
 export async function callerIdentity(credentials, signal) {
-  const request = {
-    method: "POST",
-    url: new URL("/console/api", location.origin),
-    headers: { "content-type": "application/x-www-form-urlencoded" },
-    body: "Action=GetCallerIdentity&Version=2011-06-15",
-  };
+  const request = formRequest({ Action: "GetCallerIdentity", Version: "2011-06-15" });
   return xmlField(await send(request, { service: "sts", credentials, signal }), "Arn");
 }
 

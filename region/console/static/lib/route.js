@@ -10,6 +10,11 @@ export function tableHref(name, tab = "details", query = {}) {
   return `#/tables/${encodeURIComponent(name)}/${tab}${search && `?${search}`}`;
 }
 
+/** @param {string} name */
+export function userHref(name) {
+  return `#/users/${encodeURIComponent(name)}`;
+}
+
 /** @param {string} href such as "#/tables" */
 export function navigate(href) {
   location.hash = href;
