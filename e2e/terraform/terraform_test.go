@@ -1,5 +1,5 @@
-// Package terraform_test manages global tables with OpenTofu and the AWS provider, through the
-// routing endpoint of three regions of real processes.
+// Package terraform_test runs OpenTofu and the AWS provider against real processes. It manages global
+// tables through the routing endpoint of three regions, and identities with the IAM API.
 package terraform_test
 
 import (
@@ -25,6 +25,7 @@ func TestTerraform(t *testing.T) {
 	scenarios.Go(func() { t.Run("example", d.testExample) })
 	scenarios.Go(func() { t.Run("create replica blocks", d.testCreateBlocks) })
 	scenarios.Go(func() { t.Run("change replica blocks", d.testChangeBlocks) })
+	scenarios.Go(func() { t.Run("iam", testIAM) })
 	scenarios.Wait()
 }
 
