@@ -150,13 +150,13 @@ func (g *Guard) audit(route Route, r *http.Request, call *awsjson.Request, code 
 	g.o.Audit(e)
 }
 
-// operation names a request in the audit log. It omits cursors, presigned credentials and
-// parameters that the resource already shows.
+// operation names a request in the audit log. It omits cursors, presigned credentials, the name of
+// an identity store and parameters that the resource already shows.
 func operation(r *http.Request) string {
 	var kept []string
 	for parameter := range strings.SplitSeq(r.URL.RawQuery, "&") {
 		switch name, _, _ := strings.Cut(parameter, "="); name {
-		case "", "from", "run", "table", "region":
+		case "", "from", "run", "table", "region", "store":
 		default:
 			if !strings.HasPrefix(name, "X-Amz-") {
 				kept = append(kept, parameter)

@@ -166,7 +166,7 @@ func matcher(text string) func(string) bool {
 }
 
 // accountKeys are the condition keys whose value is the account or one of its ARNs.
-var accountKeys = setOf("aws:principalaccount aws:principalarn aws:resourceaccount lambda:functionarn")
+var accountKeys = setOf("aws:principalaccount aws:principalarn aws:resourceaccount iam:policyarn lambda:functionarn")
 
 // clone copies what editAccountLists changes.
 func (t *statementText) clone() *statementText {

@@ -10,6 +10,8 @@ import (
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/roundtabledb/roundtable/region/internal/arn"
 )
 
 // Principal is the identity of a caller.
@@ -60,7 +62,11 @@ func (p *Principal) UserID() string {
 	return cmp.Or(p.ID, role) + ":" + session
 }
 
-func isProvider(arn string) bool { return strings.Contains(arn, ":oidc-provider/") }
+// isProvider looks at the start of the ARN's resource, because a user's path may have any text.
+func isProvider(name string) bool {
+	a, _ := arn.Parse(name)
+	return strings.HasPrefix(a.Resource, "oidc-provider/")
+}
 
 // accountOf returns the account number in an IAM or STS ARN, or in an account principal.
 func accountOf(name string) string {

@@ -53,6 +53,25 @@ func Validate(text string, ofStream bool) error {
 	return err
 }
 
+// ParseNew is Parse for an identity-based policy that is about to be stored. It also refuses likely mistakes.
+func ParseNew(text string) (*Document, error) {
+	d, err := Parse([]byte(text))
+	if err != nil {
+		return nil, err
+	}
+	names := map[string]bool{}
+	for _, s := range d.statements {
+		if sid := s.text.Sid; sid != "" && names[sid] {
+			return nil, iamError("Statement IDs (SID) in a single policy must be unique.")
+		}
+		if err := s.text.checkDeniedServices(); err != nil {
+			return nil, err
+		}
+		names[s.text.Sid] = true
+	}
+	return d, nil
+}
+
 func (t *statementText) missingField() string {
 	switch {
 	case t.Effect == "":

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/routing"
 )
 
 // startTime is how long a starting node delays requests instead of refusing them.
@@ -42,5 +43,5 @@ func (s *Server) refuse(w http.ResponseWriter, r *http.Request) {
 		reason = err.Error()
 	}
 	w.Header().Set("Connection", "close")
-	awsjson.WriteException(w, r, &awsjson.Exception{Status: http.StatusServiceUnavailable, Name: "ServiceUnavailable", Message: "The node is not ready: " + reason})
+	routing.WriteException(w, r, &awsjson.Exception{Status: http.StatusServiceUnavailable, Name: "ServiceUnavailable", Message: "The node is not ready: " + reason})
 }
