@@ -87,6 +87,9 @@ func (s *serveSettings) checkNextStart(diskKey string) error {
 	if next.nodeID != s.nodeID || next.region != s.region {
 		return fmt.Errorf("the data directory belongs to node %s of region %s", s.nodeID, s.region)
 	}
+	if next.account.id != s.account.id {
+		return fmt.Errorf("the data directory belongs to a deployment with account ID %s, which cannot change", s.account.id)
+	}
 	return next.encryption.checkKeys(&diskKey)
 }
 

@@ -59,6 +59,8 @@ func TestCheckNextStart(t *testing.T) {
 		{"node.yaml", config + "warehouse: [nothing]\n", "--warehouse"},
 		{"node.yaml", config + "kinesis-region: eu\n", "--kinesis-endpoint"},
 		{"node.yaml", without("node-id: a\n") + "node-id: b\n", "belongs to node a"},
+		{"node.yaml", config + "account-id: '111122223333'\n", "account ID 000000000000"},
+		{"node.yaml", config + "account-id-aliases: ['111122223333']\n", ""},
 		{"node.yaml", without("encryption-key-file: key\n"), "lacks the key"},
 		{"node.yaml", without("encryption-key-file: key\n") + "encryption-key-command: exit 1\n", ""},
 		{"node.yaml", strings.Replace(without("encryption-key-file: key\n"), "data-dir: data", "data-dir: data2", 1), ""},
