@@ -1,7 +1,9 @@
 package catalog
 
 import (
+	"crypto/rand"
 	"regexp"
+	"strings"
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -16,7 +18,12 @@ type IdentityStore struct {
 	Name string `json:"name"`
 	// Disabled turns off the IAM API and all stored identities. Changes are still exchanged.
 	Disabled bool `json:"disabled,omitempty"`
+	// SharedWith lists the regions that have shared the store since it was last enabled.
+	SharedWith []string `json:"sharedWith,omitempty"`
 }
+
+// NewIdentityStoreName returns a name that no other region can guess.
+func NewIdentityStoreName() string { return "store-" + strings.ToLower(rand.Text()) }
 
 var isStoreName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,63}$`).MatchString
 

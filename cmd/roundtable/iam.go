@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -48,17 +49,14 @@ aws iam, an SDK, OpenTofu or the console.
 Without a subcommand, this exchanges changes with each linked region and shows the result. It
 exits with status 1 if an exchange fails or a stored identity needs attention.`,
 		Example: `  roundtable iam
-  roundtable iam enable --store shop --import --keep admin --yes`,
+  roundtable iam enable --import --keep admin --yes`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var s identityStore
 			if err := callIAM(cmd.Context(), http.MethodGet, endpoint, "", nil, &s); err != nil {
 				return err
 			}
-			if err := printResult(cmd, s, showIdentityStore); err != nil {
-				return err
-			}
-			return s.check()
+			return s.show(cmd)
 		},
 	}
 	endpointFlag(cmd, &endpoint)
@@ -76,9 +74,9 @@ func callIAM(ctx context.Context, method, endpoint, path string, query url.Value
 
 // iamEnabler has the flags of "iam enable".
 type iamEnabler struct {
-	endpoint, store string
-	importFile, yes bool
-	keep            []string
+	endpoint, store         string
+	importFile, rename, yes bool
+	keep                    []string
 }
 
 func enableIAMCommand() *cobra.Command {
@@ -89,18 +87,20 @@ func enableIAMCommand() *cobra.Command {
 		Long: `Without --yes, this changes nothing, and lists the users and roles that could then manage
 identities. Any policy that allows the action "*" allows iam:* too.
 
-Linked regions share their identities if their stores have the same name. Run the command in each.
+Linked regions share their identities if their stores have the same name. Enable the first region,
+and pass the name that it prints to the others.
 
 --import copies the file's users, roles and policies, with the same keys. The file wins until you
 remove them from it. The users in --keep stay in the file only, as a way back in.`,
-		Example: `  roundtable iam enable --store shop
-  roundtable iam enable --store shop --import --keep admin --yes`,
+		Example: `  roundtable iam enable --import --keep admin
+  roundtable iam enable --store "$NAME" --yes`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return e.run(cmd) },
 	}
 	endpointFlag(cmd, &e.endpoint)
 	jsonFlag(cmd)
-	cmd.Flags().StringVar(&e.store, "store", "", "name of the identity store (default: its current name, or one that no other region has)")
+	cmd.Flags().StringVar(&e.store, "store", "", "name of the identity store (default: its current name, or a random one)")
+	cmd.Flags().BoolVar(&e.rename, "rename", false, "let --store change the name of an existing store, and with it the regions that share it")
 	cmd.Flags().BoolVar(&e.importFile, "import", false, "copy the users, roles and policies of the nodes' credentials file into the store")
 	cmd.Flags().StringArrayVar(&e.keep, "keep", nil, "a user that --import leaves out; may be repeated")
 	cmd.MarkFlagsRequiredTogether("import", "keep")
@@ -121,9 +121,13 @@ func (e *iamEnabler) run(cmd *cobra.Command) error {
 		if err := callIAM(ctx, http.MethodGet, e.endpoint, "", nil, &s); err != nil {
 			return err
 		}
-		return fmt.Errorf("nothing was changed.\n%s%sAdd --yes to confirm", describeManagers(s.Managers), imported.describe("Would import"))
+		plan := describeManagers(s.Managers) + imported.describe("Would import")
+		if e.store != "" && s.Store != "" && e.store != s.Store {
+			plan += "The store " + s.Store + " would be renamed, which changes the regions that share it, and needs --rename.\n"
+		}
+		return fmt.Errorf("nothing was changed.\n%sAdd --yes to confirm", plan)
 	}
-	if err := callIAM(ctx, http.MethodPost, e.endpoint, "/enable", url.Values{"store": {e.store}}, &s); err != nil {
+	if err := callIAM(ctx, http.MethodPost, e.endpoint, "/enable", url.Values{"store": {e.store}, "rename": {strconv.FormatBool(e.rename)}}, &s); err != nil {
 		return err
 	}
 	if e.importFile {
@@ -135,7 +139,7 @@ func (e *iamEnabler) run(cmd *cobra.Command) error {
 			return fmt.Errorf("the file is imported, but: %w", err)
 		}
 	}
-	return printResult(cmd, s, showIdentityStore)
+	return s.show(cmd)
 }
 
 func disableIAMCommand() *cobra.Command {
@@ -165,7 +169,11 @@ again after "roundtable iam enable".`,
 	return cmd
 }
 
-func (s identityStore) check() error {
+// show prints s, and fails if something in it needs attention.
+func (s identityStore) show(cmd *cobra.Command) error {
+	if err := printResult(cmd, s, showIdentityStore); err != nil {
+		return err
+	}
 	for _, r := range s.Regions {
 		if r.Error != "" {
 			return fmt.Errorf("region %s may not have the latest changes", r.Region)
@@ -200,7 +208,7 @@ func showIdentityStore(w io.Writer, s identityStore) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "The IAM API is %s.\n", map[bool]string{true: "on", false: "off"}[s.Enabled])
 	if s.Store != "" {
-		fmt.Fprintf(&b, "Store %s: %d users, %d access keys, %d roles, %d policies\n", s.Store, s.Counts["user"], s.Counts["access key"], s.Counts["role"], s.Counts["policy"])
+		fmt.Fprintf(&b, "Store: %s\nUsers: %d, access keys: %d, roles: %d, policies: %d\n", s.Store, s.Counts["user"], s.Counts["access key"], s.Counts["role"], s.Counts["policy"])
 	}
 	for _, r := range s.Regions {
 		fmt.Fprintln(&b, strings.TrimSuffix(fmt.Sprintf("Region %s: %s: %s", r.Region, r.State, r.Error), ": "))

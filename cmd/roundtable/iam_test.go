@@ -66,11 +66,13 @@ func TestIAMCommands(t *testing.T) {
 	expectText(t, "iam enable --import --keep absent --yes", 1, "nothing was imported", "absent")
 	expectJSON(t, "iam", 0, `{"enabled":false,"managers":["`+admin+`"]}`)
 
-	expectText(t, "iam enable --store shop --yes", 0, "The IAM API is on.", "Store shop: 0 users", managers)
+	expectText(t, "iam enable --store shop --yes", 0, "The IAM API is on.", "Store: shop\nUsers: 0,", managers)
 	expectText(t, "iam enable --import --keep admin", 1, "nothing was changed")
-	expectText(t, "iam", 0, "Store shop: 0 users")
+	expectText(t, "iam enable --store typo", 1, "shop would be renamed")
+	expectText(t, "iam enable --store typo --yes", 1, "--rename")
+	expectText(t, "iam", 0, "Store: shop\nUsers: 0,")
 	expectJSON(t, "iam enable --import --keep admin --yes", 0, `"enabled":true,"store":"shop"`, `"user":1`, `"imported":{"users":["orders"]`, `"kept":["admin"]`)
-	if out := expectText(t, "iam enable --import --keep admin --yes", 0, "1 users, 1 access keys", "Now remove the imported"); strings.Contains(out, "secret-of") {
+	if out := expectText(t, "iam enable --import --keep admin --yes", 0, "Users: 1, access keys: 1", "Now remove the imported"); strings.Contains(out, "secret-of") {
 		t.Errorf("a secret is shown:\n%s", out)
 	}
 
@@ -78,7 +80,7 @@ func TestIAMCommands(t *testing.T) {
 	expectJSON(t, "iam", 0, `"enabled":true`)
 	expectJSON(t, "iam disable --yes", 0, `{"enabled":false,"store":"shop"}`)
 	expectText(t, "iam", 0, "The IAM API is off.")
-	expectText(t, "iam enable --yes", 0, "The IAM API is on.", "Store shop: 1 users")
+	expectText(t, "iam enable --yes", 0, "The IAM API is on.", "Store: shop\nUsers: 1,")
 }
 
 // Conflicts need regions that were cut off from each other, so the node is a fake.

@@ -112,6 +112,9 @@ func rewrite(ctx context.Context, c node.Config, n *node.Node, report *Report) e
 	if err := union.Detach(ctx, c, n); err != nil {
 		return err
 	}
+	if err := disableIdentities(ctx, n.Catalog()); err != nil {
+		return fmt.Errorf("disable the stored users: %w", err)
+	}
 	system := systable.New(n)
 	if err := clearSystem(ctx, system); err != nil {
 		return fmt.Errorf("forget backups and jobs: %w", err)
@@ -131,6 +134,16 @@ func rewrite(ctx context.Context, c node.Config, n *node.Node, report *Report) e
 		report.Disabled = append(report.Disabled, "integration "+name)
 	}
 	return nil
+}
+
+// disableIdentities keeps the original's keys from working in the copy, which learns of no revocation.
+func disableIdentities(ctx context.Context, c *catalog.Catalog) error {
+	if c.State().IdentityStore == nil {
+		return nil
+	}
+	return c.Update(ctx, func(txn *catalog.Txn) error {
+		return txn.PutIdentityStore(catalog.IdentityStore{Name: catalog.NewIdentityStoreName(), Disabled: true})
+	})
 }
 
 // unlinkRegions keeps only the names of the other regions, so that nodes ignore them in --remotes.

@@ -69,6 +69,7 @@ func inWorld(t *testing.T, regions map[string]int, test func(*testing.T, *world)
 		c.Node.Keys, c.Destinations.Kinesis.Client = keys, &w.kinesis
 		c.Destinations.Warehouses.Custom = map[string]warehouse.Warehouse{"reports": connect}
 		c.Destinations.Functions = function.Config{URLs: []string{"notify=http://127.0.0.1/"}, Transport: &w.down}
+		c.IdentityStore = "production"
 		if string(c.Node.ID) == w.renamed {
 			c.Cluster = "staging"
 		}
@@ -264,7 +265,7 @@ func TestArchiveAndDestinations(t *testing.T) {
 		})
 
 		report, err := w.detach("eu", false)
-		if w.must(nil, err); len(report.Disabled) != 4 {
+		if w.must(nil, err); len(report.Disabled) != 5 {
 			t.Errorf("disabled: %q", report.Disabled)
 		}
 		w.startCopy("eu")
@@ -277,6 +278,9 @@ func TestArchiveAndDestinations(t *testing.T) {
 		}
 		if all, _, err := eu.Backups().List(ctx, backup.Filter{Limit: 10}); err != nil || len(all) != 1 || all[0].Status != backup.Available {
 			t.Errorf("the copy's backups: %+v, %v", all, err)
+		}
+		if store := eu.Node().Catalog().State().IdentityStore; !store.Disabled || store.Name == "production" {
+			t.Errorf("the copy has the identity store %+v", store)
 		}
 		if after, err := eu.Warehouses().Describe(ctx, "sales"); err != nil || after.State != warehouse.Disabled || after.Target.Owner == before.Target.Owner {
 			t.Errorf("the copy's integration: %+v, %v", after, err)

@@ -54,6 +54,9 @@ func describe(c node.Config, deployment string, disk *node.Remains) (*Report, er
 			r.addTable(t, partitions[name])
 		}
 	}
+	if s.IdentityStore != nil {
+		r.Disabled = append(r.Disabled, "the IAM API and the stored users, whose keys work again after roundtable iam enable")
+	}
 	r.count("the system table (triggers, integrations, scaling policies, metrics)", partitions[catalog.SystemTableName])
 	slices.SortStableFunc(r.Tables, func(a, b Table) int { return strings.Compare(a.Name, b.Name) })
 	return r, nil

@@ -19,6 +19,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
 )
 
 // Options say what to generate.
@@ -91,7 +93,7 @@ func Generate(o Options) (_ Result, err error) {
 	if err := o.validate(); err != nil {
 		return Result{}, err
 	}
-	g := &generator{Options: o, identityStore: "store-" + randomHex(12)}
+	g := &generator{Options: o, identityStore: catalog.NewIdentityStoreName()}
 	if g.root, err = filepath.Abs(o.Dir); err != nil {
 		return Result{}, err
 	}

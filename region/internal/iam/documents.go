@@ -30,7 +30,7 @@ func (c *call) document(parameter string, parse func(string) (*policy.Document, 
 
 // permissionsPolicy returns the request's PolicyDocument.
 func (c *call) permissionsPolicy() (string, error) {
-	return c.document("PolicyDocument", func(text string) (*policy.Document, error) { return policy.Parse([]byte(text)) })
+	return c.document("PolicyDocument", policy.ParseNew)
 }
 
 func sizeOf(document string) (size int) {

@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/google/uuid"
@@ -39,8 +40,9 @@ const (
 type Store interface {
 	// Enabled reports whether an operator has turned the API on.
 	Enabled(ctx context.Context) bool
-	// Update calls change with the current directory, and stores its result. It may call change again. The
-	// Verifier has seen that directory by then.
+	// Read returns the current directory. The Verifier has seen it by then.
+	Read(ctx context.Context) (*identity.Directory, error)
+	// Update calls change with such a directory, and stores its result. It may call change again.
 	Update(ctx context.Context, change func(*identity.Directory) ([]*identity.Entity, error)) error
 }
 
@@ -54,6 +56,9 @@ type Handler struct {
 	// Now returns the region time.
 	Now    func() time.Time
 	Logger *slog.Logger
+
+	// reading lets listings, which sort all entities, take one CPU at most.
+	reading sync.Mutex
 }
 
 // action is an operation of the API.
@@ -113,7 +118,7 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, request *awsjson
 		return nil, err
 	}
 	var refusal error
-	err = h.Store.Update(ctx, func(stored *identity.Directory) ([]*identity.Entity, error) {
+	attempt := func(stored *identity.Directory) ([]*identity.Entity, error) {
 		// This node may just have learned that the key is revoked, which must not create another.
 		if refusal = authenticate(); refusal != nil {
 			return nil, refusal
@@ -126,11 +131,30 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, request *awsjson
 			refusal = limitExceeded("The change is refused, because %v.", err)
 		}
 		return c.changes, refusal
-	})
-	if err != nil && !errors.Is(err, refusal) {
+	}
+	if err = h.execute(ctx, request.Operation, attempt); err != nil && !errors.Is(err, refusal) {
 		return nil, serviceFailure(err)
 	}
 	return result, err
+}
+
+// execute makes a first attempt outside the store's lock, so that reads and refused requests delay no revocation.
+func (h *Handler) execute(ctx context.Context, operation string, attempt func(*identity.Directory) ([]*identity.Entity, error)) error {
+	stored, err := h.Store.Read(ctx)
+	if err != nil {
+		return err
+	}
+	if strings.HasPrefix(operation, "Get") || strings.HasPrefix(operation, "List") {
+		h.reading.Lock()
+		defer h.reading.Unlock()
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+	}
+	if changes, err := attempt(stored); err != nil || len(stored.Changes(changes)) == 0 {
+		return err
+	}
+	return h.Store.Update(ctx, attempt)
 }
 
 func (h *Handler) actionOf(ctx context.Context, form url.Values) (action, error) {

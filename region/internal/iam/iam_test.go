@@ -34,6 +34,8 @@ type memoryStore struct{ *identity.Directory }
 
 func (s *memoryStore) Enabled(context.Context) bool { return true }
 
+func (s *memoryStore) Read(context.Context) (*identity.Directory, error) { return s.Directory, nil }
+
 func (s *memoryStore) Update(_ context.Context, change func(*identity.Directory) ([]*identity.Entity, error)) error {
 	changes, err := change(s.Directory)
 	if err == nil {
@@ -143,7 +145,7 @@ func TestInvalidParametersChangeNothing(t *testing.T) {
 		"Action=CreateUser", create + "&UserName=v", create + strings.Repeat("u", 64), create + "%0A", create + "&Path=/a", create + "&Path=/a%20b/",
 		create + "&Tags=x", create + "&Tags.member.2.Key=k", create + "&Tags.member.1.Key=", create + "&Tags.member.1.Key=k&Tags.member.1.Value=%FF",
 		create + manyTags + "&Tags.member.51.Key=k", create + "&Path=" + strings.Repeat("x", maxBody),
-		"Action=ListUsers&MaxItems=0", "Action=ListUsers&Marker=a", "Action=GetPolicy&PolicyArn=arn:aws:iam::000000000000:user/u",
+		create + "&Tags.member.1.Key=t%C4%B0er", "Action=ListUsers&MaxItems=0", "Action=ListUsers&Marker=a", "Action=GetPolicy&PolicyArn=arn:aws:iam::000000000000:user/u",
 	} {
 		if got := send(t, h, "all", body); got != "ValidationError" || store.Size() > 0 {
 			t.Errorf("%.100s: %q", body, got)

@@ -2,6 +2,7 @@ package iam
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/roundtabledb/roundtable/region/internal/identity"
 )
@@ -40,7 +41,7 @@ func createKey(c *call, user target) ([]element, error) {
 
 func (c *call) describeKey(user target, key *identity.Entity) []element {
 	status := "Active"
-	if !key.Active() || c.stored.Revoked(key.ID()) { // the latter for a key in the file
+	if !key.Active() || user.in == c.file && c.stored.Revoked(key.ID()) {
 		status = "Inactive"
 	}
 	return []element{text("UserName", user.name()), text("AccessKeyId", key.Get(identity.AccessKeyID)), text("Status", status), date("CreateDate", key.Created())}
@@ -59,7 +60,7 @@ func onKey(parameters string, change func(*call, *identity.Entity) *identity.Ent
 			if c.file.ByID(key.ID()) != nil { // under another user's name
 				return nil, unmodifiable("The access key %s is also in the nodes' credentials file. Remove it there first.", id)
 			}
-			c.changes, c.request.RelatedResource = append(c.changes, change(c, key)), id
+			c.changes, c.request.RelatedResource = append(c.changes, change(c, key)), strings.TrimSpace(id+" "+c.form.Get("Status"))
 		}
 		return nil, nil
 	})

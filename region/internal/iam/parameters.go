@@ -56,7 +56,7 @@ var constraints = map[string]constraint{
 	"PolicyUsageFilter":  oneOf("PermissionsPolicy PermissionsBoundary"),
 	"EntityFilter":       oneOf("User Role Group LocalManagedPolicy AWSManagedPolicy"),
 	"AssignmentStatus":   oneOf("Assigned Unassigned Any"),
-	"OnlyAttached":       oneOf("true false"), "SetAsDefault": oneOf("true false"),
+	"OnlyAttached":       oneOf("true false"), "SetAsDefault": oneOf("true false"), "AllUsers": oneOf("true false"),
 	// A list appears under its own name only if it is empty.
 	"Tags": matching(0, 0, ``), "TagKeys": matching(0, 0, ``),
 }

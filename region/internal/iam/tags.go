@@ -70,8 +70,12 @@ func tagEntity(c *call, t target) ([]element, error) {
 }
 
 func untagEntity(c *call, t target) ([]element, error) {
+	keys := members(c.form, "TagKeys", "")
+	if len(keys) > maxTags || slices.ContainsFunc(keys, func(key string) bool { return !identity.IsTagKey(key) }) {
+		return nil, violates("TagKeys", "have up to 50 keys of 1 to 128 letters, digits, spaces or _.:/=+-@")
+	}
 	c.edit(t, func(d *identity.Draft) {
-		for _, key := range members(c.form, "TagKeys", "") {
+		for _, key := range keys {
 			d.Untag(key)
 		}
 	})

@@ -80,7 +80,7 @@ func addEmptyListings(all map[string]action) {
 	all["ListMFADevices"] = of(identity.User, "UserName", "MFADevices")
 	all["ListSSHPublicKeys"] = of(identity.User, "UserName", "SSHPublicKeys")
 	all["ListSigningCertificates"] = of(identity.User, "UserName", "Certificates")
-	all["ListServiceSpecificCredentials"] = of(identity.User, "UserName ServiceName", "ServiceSpecificCredentials")
+	all["ListServiceSpecificCredentials"] = of(identity.User, "UserName ServiceName AllUsers", "ServiceSpecificCredentials")
 	all["ListInstanceProfilesForRole"] = of(identity.Role, "", "InstanceProfiles")
 	all["ListGroups"] = action{"PathPrefix" + paged, func(c *call) ([]element, error) { return empty("Groups"), c.authorizeListing("group") }}
 	all["ListVirtualMFADevices"] = action{"AssignmentStatus" + paged, func(c *call) ([]element, error) {

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
-	"time"
 )
 
 const (
@@ -36,7 +35,7 @@ var builtIn = builtInPolicies(map[string]string{
 })
 
 func builtInPolicies(actions map[string]string) map[string]*Entity {
-	all, epoch := map[string]*Entity{}, time.Unix(0, 0)
+	all := map[string]*Entity{}
 	for pathAndName, words := range actions {
 		split := strings.LastIndexByte(pathAndName, '/') + 1
 		e := newWithID(derivedID(Policy, "aws:"+pathAndName[split:]), epoch).Edit(epoch, func(d *Draft) {

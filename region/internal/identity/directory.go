@@ -18,14 +18,6 @@ import (
 // Buckets is the number of parts in which two directories are compared.
 const Buckets = 256
 
-// The limits on writes through the API. Changes from other regions, deletions and deactivations are exempt.
-const (
-	// MaxBytes bounds the stored form of a directory, which each node keeps in memory.
-	MaxBytes = 32 << 20
-	// MaxEntityBytes leaves room in a record for the concurrent changes of other regions.
-	MaxEntityBytes = 96 << 10
-)
-
 // Directory is an immutable set of entities. It is safe for concurrent use.
 type Directory struct {
 	account  policy.Account
@@ -135,7 +127,7 @@ func (d *Directory) indexKey(key *Entity) {
 func (d *Directory) indexName(e *Entity) {
 	key := nameKey{e.Kind(), strings.ToLower(e.Get(Name))}
 	if other := d.byName[key]; other != nil {
-		if cmp.Or(cmp.Compare(other.state.Attributes[Name].Version, e.state.Attributes[Name].Version), cmp.Compare(other.ID(), e.ID())) < 0 {
+		if cmp.Or(other.changed(Name).Compare(e.changed(Name)), cmp.Compare(other.ID(), e.ID())) < 0 {
 			e, other = other, e
 		}
 		d.displaced[other.ID()] = true
@@ -240,27 +232,6 @@ func (d *Directory) All() iter.Seq[*Entity] { return maps.Values(d.entities) }
 
 // Size returns the length of the stored form of all entities.
 func (d *Directory) Size() int { return d.size }
-
-// CheckLimits returns an error if changes would grow an entity or the directory beyond its limit.
-func (d *Directory) CheckLimits(changes []*Entity) error {
-	size := d.size
-	for _, e := range changes {
-		before := 0
-		if old := d.entities[e.ID()]; old != nil {
-			if e.Kind() == Key || e.Deleted() {
-				continue
-			}
-			before = old.size
-		}
-		if size += e.size - before; e.size > max(before, MaxEntityBytes) {
-			return fmt.Errorf("%s %s would take more than %d KiB, which includes the names of its removed tags and policies", e.Kind(), e.Get(Name), MaxEntityBytes>>10)
-		}
-	}
-	if size > max(d.size, MaxBytes) {
-		return fmt.Errorf("users, roles, policies and keys would take more than %d MiB", MaxBytes>>20)
-	}
-	return nil
-}
 
 // Bucket returns the part of a directory that has the entity.
 func (e *Entity) Bucket() int { return int(xxhash.Sum64String(e.ID()) % Buckets) }

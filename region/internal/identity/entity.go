@@ -49,7 +49,8 @@ const (
 	Inline   = "inline/"
 	Attached = "attached/"
 
-	created  = "created"
+	created = "created"
+	// imported has a hash of the definition in a credentials file, a space, and the region that imported it.
 	imported = "imported"
 	tag      = "tag/"
 )
@@ -166,6 +167,11 @@ func (e *Entity) All(prefix string) map[string]string {
 func (e *Entity) Created() time.Time {
 	seconds, _ := strconv.ParseInt(e.Get(created), 10, 64)
 	return time.Unix(seconds, 0)
+}
+
+// changed returns when an attribute was written.
+func (e *Entity) changed(name string) time.Time {
+	return time.UnixMicro(max(e.state.Attributes[name].Version, e.Created().UnixMicro())) // an import's version is 0
 }
 
 // Tags returns the tags.

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
@@ -66,7 +65,6 @@ func (f *File) Directory() *Directory { return f.directory }
 
 func (f *File) indexed(account policy.Account) *File {
 	var all []*Entity
-	epoch := time.Unix(0, 0)
 	for kind, definitions := range map[Kind]map[string]Definition{User: f.Users, Role: f.Roles} {
 		for name, def := range definitions {
 			e := newWithID(derivedID(kind, "file:"+name), epoch).Edit(epoch, func(d *Draft) {

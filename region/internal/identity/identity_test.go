@@ -102,20 +102,33 @@ func TestBuiltInPoliciesAreValid(t *testing.T) {
 }
 
 func TestLimitsNeverPreventARevocation(t *testing.T) {
-	sized := func(e *Entity, bytes int) *Entity {
-		return e.Edit(start, func(d *Draft) { d.Set(Description, strings.Repeat("x", bytes)) })
-	}
-	user := named(User, "app")
+	edit := func(e *Entity, change func(*Draft)) *Entity { return e.Edit(start, change) }
+	user := edit(named(User, "app"), func(d *Draft) { d.Set(Attached+"ANPA1", "") })
 	key := NewKey(user, start)
 	d := empty().With(user, key)
-	if d.CheckLimits([]*Entity{sized(user, MaxEntityBytes-1000)}) != nil || d.CheckLimits([]*Entity{sized(user, MaxEntityBytes)}) == nil {
-		t.Error("the limit of an entity is wrong")
+	for i := 0; ; i++ {
+		churned := edit(user, func(d *Draft) { d.Tag(fmt.Sprintf("%0128d", i), ""); d.Untag(fmt.Sprintf("%0128d", i)) })
+		if d.CheckLimits([]*Entity{churned}) != nil {
+			break
+		} else if i > 1000 {
+			t.Fatal("removed tags have no limit")
+		}
+		user = churned
 	}
-	full := d.With(sized(user, MaxBytes))
-	user = full.ByID(user.ID())
+	withPolicy := func(bytes int) *Entity {
+		return edit(user, func(d *Draft) { d.Set(Inline+"p", strings.Repeat("x", bytes)) })
+	}
+	if d.CheckLimits([]*Entity{withPolicy(maxOtherBytes - 1000)}) != nil || d.CheckLimits([]*Entity{withPolicy(maxOtherBytes)}) == nil {
+		t.Error("the limit on policies is wrong")
+	}
+	user = withPolicy(MaxBytes)
+	full := d.With(user)
 	for want, changes := range map[bool][]*Entity{
-		false: {NewKey(user, start), named(Role, "r"), user.Edit(start, func(d *Draft) { d.Tag("k", "v") })},
-		true:  {key.Delete(), key.Edit(start, func(d *Draft) { d.Deactivate("eu") }), user.Delete(), sized(user, MaxBytes-1)},
+		false: {NewKey(user, start), named(Role, "r")},
+		true: {
+			key.Delete(), edit(key, func(d *Draft) { d.Deactivate("eu") }), user.Delete(),
+			edit(user, func(d *Draft) { d.Remove(Attached + "ANPA1") }), edit(user, func(d *Draft) { d.Set(Inline+"p", "{}") }),
+		},
 	} {
 		for i, e := range changes {
 			if err := full.CheckLimits([]*Entity{e}); (err == nil) != want {
@@ -125,12 +138,55 @@ func TestLimitsNeverPreventARevocation(t *testing.T) {
 	}
 }
 
+func TestImportNeverUndoesAChange(t *testing.T) {
+	const allow = `{"Statement":{"Effect":"Allow","Action":"*","Resource":"*"}}`
+	importInto := func(d *Directory, region, tag string, now time.Time) (*Directory, error) {
+		file := must.Get(ParseFile(`{"Policies": {"all": `+allow+`}, "Users": {"admin": {}, "gone": {},
+			"app": {"AccessKeys": [{"AccessKeyId": "APP", "SecretAccessKey": "s"}], "Tags": {"k": "`+tag+`"}, "Policies": ["all"]}}}`, policy.Account{}))
+		changes, _, err := file.Import(d, region, []string{"admin"}, now)
+		return d.With(changes...), err
+	}
+	later := start.Add(time.Hour)
+	fresh := must.Get(importInto(empty(), "eu", "a", start))
+	app := fresh.ByName(User, "app")
+	key := NewKey(app, start)
+	changed := fresh.With(key, fresh.ByName(User, "gone").Delete(), app.Edit(start, func(d *Draft) { d.Remove(Attached + fresh.ByName(Policy, "all").ID()) }))
+	for name, d := range map[string]*Directory{
+		"again":             must.Get(importInto(changed, "eu", "a", later)),
+		"in another region": must.Get(importInto(changed, "us", "a", later)),
+		"while cut off":     merged(changed, must.Get(importInto(empty(), "us", "a", later))),
+	} {
+		if c := d.Credential(key.Get(AccessKeyID)); c == nil || len(c.Principal.Policies) > 0 || len(d.List(User)) != 1 {
+			t.Errorf("%s: %d users, and the new key is %+v", name, len(d.List(User)), c)
+		}
+	}
+
+	edited := must.Get(importInto(fresh, "eu", "b", later))
+	if got := edited.Credential("APP").Principal.Tags["k"]; got != "b" {
+		t.Errorf("after a change of the file, the tag is %q", got)
+	}
+	deleted := edited.With(app.Delete())
+	if must.Get(importInto(deleted, "us", "b", later)).ByName(User, "app") != nil {
+		t.Error("a deleted user is back")
+	}
+	if _, err := importInto(fresh, "us", "b", later); !strings.Contains(fmt.Sprint(err), "region eu has imported another") {
+		t.Errorf("another region's user: %v", err)
+	}
+	if _, err := importInto(changed, "eu", "b", later); !strings.Contains(fmt.Sprint(err), "changed both") {
+		t.Errorf("changed on both sides: %v", err)
+	}
+	if both := merged(fresh, must.Get(importInto(empty(), "us", "b", later))); len(both.Conflicts(ProfileFile(nil, policy.Account{}))) != 1 {
+		t.Error("two regions' users of one name were merged")
+	}
+}
+
 func TestImportRefusals(t *testing.T) {
 	const allow = `{"Statement":{"Effect":"Allow","Action":"*","Resource":"*"}}`
 	owner := named(User, "taken")
 	stored := empty().With(owner, newKey("TAKEN", "s", owner, start), named(Policy, "taken").Edit(start, func(d *Draft) { d.SetDefault(d.AddVersion("{}")) }))
 	for users, want := range map[string]string{
 		`"a": {"Policies": ["fine"]}`:  "<nil>",
+		`"a": {"Tags": {"tİer": ""}}`:  "tag",
 		`"taken": {}`:                  "created with the IAM API",
 		`"a": {}, "A": {}`:             "differs only in case",
 		`"Admin": {}`:                  "differs only in case",
@@ -141,7 +197,7 @@ func TestImportRefusals(t *testing.T) {
 		`"a": {"Policies": [{"Statement":{"Effect":"Deny","Action":"*","Resource":"arn:aws:iam::111122223333:user/a"}}]}`: "has no effect",
 	} {
 		file := must.Get(ParseFile(`{"Users": {"admin": {}, `+users+`}, "Policies": {"fine": `+allow+`, "taken": `+allow+`, "a b": `+allow+`}}`, policy.Account{}))
-		if _, _, err := file.Import(stored, []string{"admin"}, start); !strings.Contains(fmt.Sprint(err), want) {
+		if _, _, err := file.Import(stored, "eu", []string{"admin"}, start); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: got %v, want %s", users, err, want)
 		}
 	}

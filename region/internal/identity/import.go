@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"maps"
@@ -13,12 +14,12 @@ import (
 // minAccessKeyID is the shortest ID that AWS's clients send to IAM.
 const minAccessKeyID = 16
 
-var (
-	isPolicyName = regexp.MustCompile(`^[\w+=,.@-]{1,128}$`).MatchString
-	// IsTagKey and IsTagValue apply IAM's rules.
-	IsTagKey   = regexp.MustCompile(`^[\p{L}\p{Z}\p{N}_.:/=+\-@]{1,128}$`).MatchString
-	IsTagValue = regexp.MustCompile(`^[\p{L}\p{Z}\p{N}_.:/=+\-@]{0,256}$`).MatchString
-)
+var isPolicyName = regexp.MustCompile(`^[\w+=,.@-]{1,128}$`).MatchString
+
+// epoch is the time of the attributes of a first import, so that any change through the API beats them.
+var epoch = time.Unix(0, 0)
+
+var errCase = errors.New("the file has another whose name differs only in case, which IAM does not allow")
 
 // Imported describes an import. It has no secrets.
 type Imported struct {
@@ -33,6 +34,7 @@ type Imported struct {
 type importer struct {
 	file    *File
 	into    *Directory
+	region  string
 	now     time.Time
 	changes []*Entity
 	// policies has the IDs of the shared policies so far, by name.
@@ -40,9 +42,10 @@ type importer struct {
 	result   Imported
 }
 
-// Import returns the changes that copy the file's roles, and its users other than keep, into a directory. What
-// an earlier import stored is made to match the file, but a revoked key stays revoked.
-func (f *File) Import(into *Directory, keep []string, now time.Time) ([]*Entity, Imported, error) {
+// Import returns the changes that copy the file's roles, and its users other than keep, into a directory. It never
+// undoes a change that was made through the API, even one that this region does not know of yet. It only replaces
+// what this region has imported earlier, if the file has changed since and the copy has not.
+func (f *File) Import(into *Directory, region string, keep []string, now time.Time) ([]*Entity, Imported, error) {
 	if f.fullAccess {
 		return nil, Imported{}, errors.New("only a JSON credentials file can be imported. Create users with the IAM API instead")
 	}
@@ -54,7 +57,7 @@ func (f *File) Import(into *Directory, keep []string, now time.Time) ([]*Entity,
 			return nil, Imported{}, fmt.Errorf("the credentials file has no user %q to keep: name one with --keep", name)
 		}
 	}
-	im := importer{file: f, into: into, now: now, policies: map[string]string{}}
+	im := importer{file: f, into: into, region: region, now: now, policies: map[string]string{}}
 	im.result = Imported{Users: []string{}, Roles: []string{}, Policies: []string{}, Kept: keep}
 	for _, name := range slices.Sorted(maps.Keys(f.Users)) {
 		if !slices.Contains(keep, name) {
@@ -72,10 +75,69 @@ func (f *File) Import(into *Directory, keep []string, now time.Time) ([]*Entity,
 	return changes, im.result, into.CheckLimits(changes)
 }
 
-func (im *importer) add(k Kind, name string, def Definition, names *[]string) error {
-	if defined := im.file.directory.ByName(k, name); im.file.directory.Displaced(defined) != nil {
-		return errors.New("the file has another whose name differs only in case, which IAM does not allow")
+// definition returns a hash of what a user or role may do and how it signs in, whether its policies are inline or
+// managed. keyAttribute is what identifies a key, or "" for its fingerprint.
+func (d *Directory) definition(e *Entity, keyAttribute string) string {
+	documents := slices.Collect(maps.Values(e.All(Inline)))
+	managed, _ := d.Policies(e)
+	for _, p := range managed {
+		documents = append(documents, p.DefaultVersion().Document)
 	}
+	var keys []string
+	for _, key := range d.Keys(e) {
+		if keyAttribute != "" {
+			keys = append(keys, key.Get(keyAttribute))
+		} else if key.Active() {
+			keys = append(keys, key.ID())
+		}
+	}
+	slices.Sort(documents)
+	slices.Sort(keys)
+	text := fmt.Appendf(nil, "%q %q %q %q %q %q %q", e.Get(Name), e.Get(Path), e.Get(Trust), e.Get(MaxDuration), e.Tags(), documents, keys)
+	return fmt.Sprintf("%.16x", sha256.Sum256(text))
+}
+
+func (im *importer) add(k Kind, name string, def Definition, names *[]string) error {
+	file := im.file.directory
+	defined := file.ByName(k, name)
+	if file.Displaced(defined) != nil {
+		return errCase
+	}
+	// Regions that import the same definition derive the same ID. It is public, so it must not depend on a secret.
+	id, wanted := derivedID(k, "import:"+file.definition(defined, AccessKeyID)), file.definition(defined, "")
+	stored, known := im.into.ByName(k, name), im.into.entities[id] != nil
+	if stored == nil && known {
+		im.warn("%s %s was imported before, and has been deleted or renamed since. It is left out", k, name)
+		return nil
+	}
+	*names = append(*names, name)
+	if stored == nil {
+		return im.store(newWithID(id, im.now), epoch, name, def, wanted)
+	}
+	switch source, region, _ := strings.Cut(stored.Get(imported), " "); {
+	case source == wanted: // its keys are missing if the import was interrupted
+		return im.addKeys(stored, def.AccessKeys)
+	case source == "":
+		return errors.New("one of that name was created with the IAM API. Rename the one in the file")
+	case region != im.region:
+		return fmt.Errorf("region %s has imported another of that name. Leave it out with --keep, or rename it", region)
+	case source != im.into.definition(stored, ""):
+		return errors.New("it has changed both in the file and through the IAM API since its import. Remove it from the file, and change it with the API")
+	}
+	if !known { // so that no region imports this definition again after a deletion
+		im.changes = append(im.changes, newEntity(state{ID: id, Deleted: true}))
+	}
+	for _, key := range im.into.Keys(stored) {
+		if file.ByID(key.ID()) == nil {
+			im.changes = append(im.changes, key.Delete())
+			im.warn("the stored key %s of user %s is not in the file, and is deleted", key.Get(AccessKeyID), name)
+		}
+	}
+	return im.store(stored, im.now, name, def, wanted)
+}
+
+// store makes an entity match a definition.
+func (im *importer) store(e *Entity, at time.Time, name string, def Definition, source string) error {
 	for key, value := range def.Tags {
 		if !IsTagKey(key) || !IsTagValue(value) {
 			return fmt.Errorf("tag %q is too long, or has a character that IAM does not allow", key)
@@ -88,30 +150,15 @@ func (im *importer) add(k Kind, name string, def Definition, names *[]string) er
 			}
 		}
 	}
-	e := im.find(k, name)
-	if !e.Has(imported) {
-		return errors.New("one of that name was created with the IAM API. Rename the one in the file")
-	}
-	e = e.Edit(im.now, func(d *Draft) {
+	e = e.Edit(at, func(d *Draft) {
+		d.Set(imported, source+" "+im.region)
 		def.describe(d, name, func(shared string) (string, string) { return Attached + im.policies[shared], "" })
 	})
 	if err := e.Check(im.into.account); err != nil {
 		return err
 	}
-	im.changes, *names = append(im.changes, e), append(*names, name)
+	im.changes = append(im.changes, e)
 	return im.addKeys(e, def.AccessKeys)
-}
-
-// find returns the stored entity with a name, or a new one. Regions that import the same file derive the same ID.
-func (im *importer) find(k Kind, name string) *Entity {
-	if e := im.into.ByName(k, name); e != nil {
-		return e
-	}
-	for n := 0; ; n++ {
-		if id := derivedID(k, fmt.Sprint("import:", n, ":", name)); im.into.entities[id] == nil {
-			return newWithID(id, im.now).Edit(im.now, func(d *Draft) { d.Set(imported, "") })
-		}
-	}
 }
 
 func (im *importer) addPolicy(name string) error {
@@ -119,39 +166,35 @@ func (im *importer) addPolicy(name string) error {
 		return errors.New("the name of a managed policy must have 1 to 128 characters: letters, digits and _+=,.@-")
 	}
 	if slices.ContainsFunc(im.result.Policies, func(other string) bool { return strings.EqualFold(other, name) }) {
-		return errors.New("the file has another whose name differs only in case, which IAM does not allow")
+		return errCase
 	}
-	e, document := im.find(Policy, name), Compact(string(im.file.Policies[name]))
-	if !e.Has(Name) {
-		e = e.Edit(im.now, func(d *Draft) {
-			d.Set(Name, name)
-			d.Set(Path, "/")
-			d.SetDefault(d.AddVersion(document))
-		})
+	e, document := im.into.ByName(Policy, name), Compact(string(im.file.Policies[name]))
+	for n := 0; e == nil; n++ { // a policy gives nobody access, so a deleted one may be imported again
+		if id := derivedID(Policy, fmt.Sprint("import:", n, ":", name, ":", document)); im.into.entities[id] == nil {
+			e = newWithID(id, im.now).Edit(epoch, func(d *Draft) {
+				d.Set(Name, name)
+				d.Set(Path, "/")
+				d.SetDefault(d.AddVersion(document))
+			})
+		}
 	}
 	if e.DefaultVersion().Document != document {
-		return errors.New("a managed policy of that name has another document. Change one of them, or rename the one in the file")
+		return errors.New("a managed policy of that name has another document. Rename the one in the file")
 	}
 	im.changes, im.policies[name], im.result.Policies = append(im.changes, e), e.ID(), append(im.result.Policies, name)
 	return e.Check(im.into.account)
 }
 
 func (im *importer) addKeys(user *Entity, keys []AccessKey) error {
-	for _, stored := range im.into.Keys(user) {
-		if im.file.directory.ByID(stored.ID()) == nil {
-			im.changes = append(im.changes, stored.Delete())
-			im.warn("the stored key %s of user %s is not in the file, and is deleted", stored.Get(AccessKeyID), user.Get(Name))
-		}
-	}
 	for _, k := range keys {
 		key := newKey(k.ID, k.Secret, user, im.now)
 		if other, taken := im.into.byAccessKey[k.ID]; taken && (other == nil || other.Get(Owner) != user.ID()) {
 			return fmt.Errorf("another stored user has the access key ID %s", k.ID)
 		}
-		switch {
-		case im.into.Revoked(key.ID()):
+		switch stored := im.into.entities[key.ID()]; {
+		case stored != nil && !stored.Active():
 			im.warn("the key %s of user %s was revoked, and stays so", k.ID, user.Get(Name))
-		case !slices.ContainsFunc(im.into.Keys(user), func(stored *Entity) bool { return stored.ID() == key.ID() }):
+		case stored == nil || stored.Get(Owner) != user.ID():
 			im.changes = append(im.changes, key)
 		}
 		if len(k.ID) < minAccessKeyID {

@@ -62,14 +62,16 @@ func (d *Draft) Activate() {
 
 // origin returns the policy.Principal.Origin of a stored key. It changes with each deactivation, so the
 // sessions that one has ended stay ended.
-func (e *Entity) origin() string {
-	var sum uint64
+func (e *Entity) origin() string { return fmt.Sprintf("%s/%x", e.ID(), e.deactivations()) }
+
+// deactivations returns a number that each deactivation and activation of a key increases.
+func (e *Entity) deactivations() (sum uint64) {
 	for name, a := range e.state.Attributes {
 		if strings.HasPrefix(name, inactive) {
 			sum += uint64(a.Version)
 		}
 	}
-	return fmt.Sprintf("%s/%x", e.ID(), sum)
+	return sum
 }
 
 // IsStored reports whether a policy.Principal.Origin is that of a stored key. That of a key in the

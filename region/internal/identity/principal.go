@@ -56,10 +56,11 @@ func (d *Directory) Origin(origin string) *Credential {
 	return nil
 }
 
-// Revoked reports whether the key with a Fingerprint has been deleted or deactivated.
+// Revoked reports whether the key with a Fingerprint has ever been deleted or deactivated. An activation counts
+// only for the stored key, because it must not revive the sessions that the key started from a credentials file.
 func (d *Directory) Revoked(fingerprint string) bool {
 	key := d.entities[fingerprint]
-	return key != nil && !key.Active()
+	return key != nil && (key.Deleted() || key.deactivations() != 0)
 }
 
 // Principal returns the permissions of a user or a role. After an error it has none, because a Deny may be missing.
@@ -167,13 +168,10 @@ func (d *Directory) conflict(e *Entity, file *File) string {
 	if err := e.Check(d.account); err != nil {
 		return "has a faulty policy: " + err.Error()
 	}
-	if defined := file.Directory().ByName(e.Kind(), e.Get(Name)); defined != nil {
-		for _, key := range d.Keys(e) {
-			if key.Active() && file.Directory().ByID(key.ID()) == nil {
-				return fmt.Sprintf("is hidden by the credentials file, and has the key %s, which the file lacks. "+
-					"The key will work once the user leaves the file. Import the file again", key.Get(AccessKeyID))
-			}
-		}
+	defined := file.directory.ByName(e.Kind(), e.Get(Name))
+	if defined != nil && file.directory.definition(defined, "") != d.definition(e, "") {
+		return "is hidden by the credentials file, which has other keys or policies for it. The stored ones apply once it leaves the file. " +
+			"To keep the file's, import it again"
 	}
 	return ""
 }

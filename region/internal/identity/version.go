@@ -34,14 +34,14 @@ func versionNumber(id string) int {
 // DefaultVersion returns the version of a managed policy that is in effect.
 func (e *Entity) DefaultVersion() Version {
 	id, document, _ := strings.Cut(e.Get(defaultVersion), " ")
-	return Version{ID: id, Document: document, Created: time.UnixMicro(e.state.Attributes[version+id].Version), Default: true}
+	return Version{ID: id, Document: document, Created: e.changed(version + id), Default: true}
 }
 
 // Versions returns the versions of a managed policy, newest first.
 func (e *Entity) Versions() []Version {
 	all := map[string]Version{}
 	for id, document := range e.All(version) {
-		all[id] = Version{ID: id, Document: document, Created: time.UnixMicro(e.state.Attributes[version+id].Version)}
+		all[id] = Version{ID: id, Document: document, Created: e.changed(version + id)}
 	}
 	current := e.DefaultVersion()
 	all[current.ID] = current

@@ -87,6 +87,8 @@ func TestVersionsOfAManagedPolicy(t *testing.T) {
 		c, ctx := w.iam("eu"), w.t.Context()
 		key := w.addUser("eu", "app", allow("sts:AssumeRole"))
 		for document, want := range map[*string]string{
+			policyOf(statement("Deny", "dynamdb:Scan", "*", "")): "MalformedPolicyDocument",
+			policyOf(statement("Deny", "iam:Attach*", "*", `,"Condition":{"ArnEquals":{"iam:PolicyARN":"arn:aws:iam::111122223333:policy/p"}}`)): "MalformedPolicyDocument",
 			new("{"): "MalformedPolicyDocument", allow("dynamodb:Scn"): "MalformedPolicyDocument",
 			policyOf(statement("Deny", "iam:DeleteUser", "arn:aws:iam::111122223333:user/app", "")): "MalformedPolicyDocument",
 			policyOf(statement("Allow", "*", "arn:aws:s3:::"+strings.Repeat("x", 6144), "")):        "LimitExceeded",
@@ -161,6 +163,15 @@ func TestLimitedKeys(t *testing.T) {
 	})
 }
 
+func TestPathDoesNotHideTheAccount(t *testing.T) {
+	run(t, processtest.Options{}, onlyAdmin, func(w *world) {
+		w.addRole("eu", "/", "ops") // it trusts the account
+		key := w.addUser("eu", "app", allow("*"))
+		must.Get(w.iam("eu").UpdateUser(w.t.Context(), &iam.UpdateUserInput{UserName: new("app"), NewPath: new("/x:oidc-provider/")}))
+		w.want(outcome(w.assume("eu", key, "role/ops")), ok)
+	})
+}
+
 func TestRoleForAnAWSService(t *testing.T) {
 	run(t, processtest.Options{}, onlyAdmin, func(w *world) {
 		c, ctx, name := w.iam("eu"), w.t.Context(), new("function")
@@ -176,7 +187,7 @@ func TestRoleForAnAWSService(t *testing.T) {
 }
 
 func TestFilePoliciesMayNameStoredUsers(t *testing.T) {
-	file := fileWith(0, `"Roles": {"ops": {"AssumeRolePolicyDocument": `+*trusting(`{"AWS":"`+arnPrefix+`user/app"}`)+`}}, `)
+	file := fileWith(0, `"Roles": {"ops": {"AssumeRolePolicyDocument": `+*trusting(`{"AWS":"` + arnPrefix + `user/app"}`)+`}}, `)
 	run(t, processtest.Options{}, file, func(w *world) {
 		w.want(outcome(w.assume("eu", w.addUser("eu", "app", allow("dynamodb:Scan")), "role/ops")), ok)
 		warns := func() bool { return strings.Contains(w.operate("eu", http.MethodGet, "/production"), "does not exist") }

@@ -25,7 +25,7 @@ type backup struct {
 
 // encodedBackup saves encoding an unchanged store again.
 type encodedBackup struct {
-	store     catalog.IdentityStore
+	store     *catalog.IdentityStore
 	directory *identity.Directory
 	encoded   []byte
 }
@@ -40,13 +40,13 @@ func (s *Service) save(ctx context.Context) ([]byte, error) {
 	if err != nil || d.Size() == 0 {
 		return nil, err
 	}
-	if last := s.backup.Load(); last != nil && last.directory == d && last.store == *record {
+	if last := s.backup.Load(); last != nil && last.directory == d && last.store == record {
 		return last.encoded, nil
 	}
 	byID := func(a, b *identity.Entity) int { return strings.Compare(a.ID(), b.ID()) }
-	encoded, err := json.Marshal(backup{Store: *record, Entities: slices.SortedFunc(d.All(), byID)})
+	encoded, err := json.Marshal(backup{Store: catalog.IdentityStore{Name: record.Name, Disabled: record.Disabled}, Entities: slices.SortedFunc(d.All(), byID)})
 	if err == nil {
-		s.backup.Store(&encodedBackup{*record, d, encoded})
+		s.backup.Store(&encodedBackup{record, d, encoded})
 	}
 	return encoded, err
 }
@@ -65,21 +65,30 @@ func (s *Service) restore(ctx context.Context, encoded []byte) (regionrestore.St
 	if err := s.createRecord(ctx, lost.Store); err != nil {
 		return regionrestore.Failed, "", err
 	}
-	own := *s.record()
+	d, err := s.store.read(ctx)
+	if err != nil {
+		return regionrestore.Failed, "", err
+	}
+	empty := len(countByKind(d)) == 0
 	note := fmt.Sprintf("%d users, %d roles", countOf(lost.Entities, identity.User), countOf(lost.Entities, identity.Role))
-	if own.Name != lost.Store.Name {
-		remedy := "roundtable iam enable --store " + lost.Store.Name
-		if ok, err := s.beginForeignRestore(ctx, lost.Store.Name); err != nil {
+	if s.record().Name != lost.Store.Name {
+		remedy := "roundtable iam enable --yes --rename --store " + lost.Store.Name
+		if ok, err := s.beginForeignRestore(ctx, lost.Store.Name, empty); err != nil {
 			return regionrestore.Failed, "", err
 		} else if !ok {
 			return regionrestore.Failed, "this region has users of its own. To add the lost ones, run " + remedy + " and restore again", nil
 		}
 		note += ". To share them with the lost region's surviving regions, run " + remedy
 	}
+	if empty && lost.Store.Disabled { // an operator had locked these users out
+		if err := s.setDisabled(ctx); err != nil {
+			return regionrestore.Failed, "", err
+		}
+	}
 	if err := s.store.merge(ctx, lost.Entities); err != nil {
 		return regionrestore.Failed, "", err
 	}
-	if own.Disabled {
+	if s.record().Disabled {
 		return regionrestore.Disabled, note + ". They work after roundtable iam enable", nil
 	}
 	return regionrestore.Restored, note, nil
@@ -87,12 +96,12 @@ func (s *Service) restore(ctx context.Context, encoded []byte) (regionrestore.St
 
 // beginForeignRestore reports whether another store's entities may be restored: only into an empty store, so that
 // the users of one deployment do not get access to another by mistake.
-func (s *Service) beginForeignRestore(ctx context.Context, store string) (bool, error) {
+func (s *Service) beginForeignRestore(ctx context.Context, store string, empty bool) (bool, error) {
 	if _, err := s.env.System.Get(ctx, metaSpace, restoredPrefix+store); !errors.Is(err, systable.ErrNotFound) {
 		return err == nil, err
 	}
-	if d, err := s.store.read(ctx); err != nil || len(countByKind(d)) > 0 {
-		return false, err
+	if !empty {
+		return false, nil
 	}
 	return true, s.env.System.Put(ctx, metaSpace, systable.Record{Key: restoredPrefix + store})
 }

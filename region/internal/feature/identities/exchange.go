@@ -36,6 +36,9 @@ type message struct {
 // errNotShared says that another region has another identity store, or none.
 var errNotShared = errors.New("the region does not share this identity store")
 
+// errNoLongerShared is errNotShared for a region that used to share the store.
+var errNoLongerShared = errors.New("the region has stopped sharing this identity store: give both stores one name, or run roundtable iam enable --yes here to accept that")
+
 func decodeMessage(body []byte) (m message, err error) {
 	if json.Unmarshal(body, &m) != nil || slices.Contains(m.Entities, nil) || m.From < 0 || len(m.Digests) != 0 && len(m.Digests) != identity.Buckets {
 		err = errors.New("a message about identities is damaged")

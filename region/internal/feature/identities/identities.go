@@ -5,6 +5,7 @@ package identities
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -101,6 +102,9 @@ func (s *Service) Enabled(ctx context.Context) bool {
 	_, enabled := s.current()
 	return enabled
 }
+
+// Read implements iam.Store.
+func (s *Service) Read(ctx context.Context) (*identity.Directory, error) { return s.store.read(ctx) }
 
 // Update implements iam.Store.
 func (s *Service) Update(ctx context.Context, change func(*identity.Directory) ([]*identity.Entity, error)) error {
@@ -212,8 +216,9 @@ func (s *Service) share(ctx context.Context, region string) {
 	}
 }
 
+// exchange returns errNotShared only for a region that is not expected to share the store.
 func (s *Service) exchange(ctx context.Context, region string) error {
-	return s.exchanger.exchange(ctx, remote{region, func(ctx context.Context, body []byte) ([]byte, error) {
+	err := s.exchanger.exchange(ctx, remote{region, func(ctx context.Context, body []byte) ([]byte, error) {
 		l := s.env.Replicator.Link(region)
 		if l == nil {
 			return nil, errNotShared
@@ -222,13 +227,33 @@ func (s *Service) exchange(ctx context.Context, region string) error {
 		defer cancel()
 		return l.ExchangeIAM(ctx, body)
 	}})
+	switch record := s.record(); {
+	case errors.Is(err, errNotShared) && slices.Contains(record.SharedWith, region):
+		return errNoLongerShared
+	case err == nil && !slices.Contains(record.SharedWith, region):
+		s.rememberSharing(ctx, record.Name, region)
+	}
+	return err
+}
+
+func (s *Service) rememberSharing(ctx context.Context, store, region string) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	_ = s.env.Node().Catalog().Update(ctx, func(t *catalog.Txn) error { // the next exchange tries again
+		r := *t.State().IdentityStore
+		if r.Name != store || slices.Contains(r.SharedWith, region) {
+			return nil
+		}
+		r.SharedWith = append(slices.Clip(r.SharedWith), region)
+		return t.PutIdentityStore(r)
+	})
 }
 
 // exchangeOnceLinked retries until ctx ends, because the links of a node that starts are not up yet.
 func (s *Service) exchangeOnceLinked(ctx context.Context, region string) error {
 	for {
 		err := s.exchange(ctx, region)
-		if err == nil || errors.Is(err, errNotShared) || !duty.Sleep(ctx, 100*time.Millisecond) {
+		if err == nil || errors.Is(err, errNotShared) || errors.Is(err, errNoLongerShared) || !duty.Sleep(ctx, 100*time.Millisecond) {
 			return err
 		}
 	}

@@ -198,6 +198,24 @@ func TestOnlyStoresOfOneNameAreShared(t *testing.T) {
 		w.wantText(w.operate("eu", http.MethodPost, "/iam/enable"), `"store":"shop"`)
 		w.wantAt(key, unknown, "eu")
 		w.wantAt(second, ok, "eu")
+
+		w.wantText(w.operate("ap", http.MethodPost, "/iam/enable?store=typo"), "400 ", "--rename")
+		w.wantText(w.operate("ap", http.MethodPost, "/iam/enable?store=typo&rename=true"), "200 ")
+		time.Sleep(15 * time.Second)
+		w.want(w.problems("eu"), "identities_behind ap")
+		w.wantText(w.operate("eu", http.MethodGet, "/iam"), "stopped sharing")
+		w.operate("eu", http.MethodPost, "/iam/enable")
+		time.Sleep(2 * time.Second)
+		w.want(w.problems("eu")+w.problems("ap"), "")
+	})
+}
+
+func TestDefaultNameIsNotKnownToOtherRegions(t *testing.T) {
+	run(t, processtest.Options{Configure: func(c *process.Config) { c.IdentityStore = "" }}, onlyAdmin, func(w *world) {
+		got := w.operate("eu", http.MethodPost, "/iam/enable")
+		if !strings.Contains(got, `"store":"store-`) || strings.Contains(got, w.At("eu").Pipeline().RegionID()) {
+			w.t.Error(got)
+		}
 	})
 }
 
@@ -267,6 +285,10 @@ func TestImportMovesUsersOutOfTheFile(t *testing.T) {
 			w.wantAt(c, want, "eu-1", "eu-2")
 		}
 		w.want(w.problems("eu-1"), "")
+		w.setActive("eu-1", "app0", keyOf(0), false)
+		w.setActive("eu-1", "app0", keyOf(0), true)
+		w.wantAt(keyOf(0), ok, "eu-1")
+		w.wantAt(session, unknown, "eu-1")
 		w.want(w.deleteKey("eu-1", "app0", keyOf(0)), ok)
 		w.Start("eu-3") // with the old file
 		w.wantAt(keyOf(0), unknown, "eu-3")

@@ -64,8 +64,15 @@ func TestRestoreOfARegionRestoresItsUsers(t *testing.T) {
 		w.addUser("eu", "own", allow("*"))
 		w.want(w.restore(lost), "FAILED")
 		w.wantAt(kept, unknown, "eu")
-		w.operate("eu", http.MethodPost, "/iam/enable?store=shop")
+		w.operate("eu", http.MethodPost, "/iam/enable?store=shop&rename=true")
 		w.want(w.restore(lost), "RESTORED")
 		w.wantAt(kept, ok, "eu")
+
+		w.operate("eu", http.MethodPost, "/iam/disable")
+		time.Sleep(25 * time.Second)
+		lost.RegionID = w.At("eu").Pipeline().RegionID()
+		replace("shop")
+		w.want(w.restore(lost), "DISABLED")
+		w.wantAt(kept, unknown, "eu")
 	})
 }

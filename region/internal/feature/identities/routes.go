@@ -15,6 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/internal/route"
 	"github.com/roundtabledb/roundtable/region/opsguard"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
 )
 
 const routeTimeout = 2 * time.Minute
@@ -103,8 +104,13 @@ func countByKind(d *identity.Directory) map[string]int {
 
 func (s *Service) enable(ctx context.Context, r *http.Request) (any, error) {
 	err := s.env.Node().Catalog().Update(ctx, func(t *catalog.Txn) error {
-		old := cmp.Or(t.State().IdentityStore, &catalog.IdentityStore{Name: t.State().Region.ID})
-		return t.PutIdentityStore(catalog.IdentityStore{Name: cmp.Or(r.URL.Query().Get("store"), old.Name)})
+		old := cmp.Or(t.State().IdentityStore, &catalog.IdentityStore{})
+		name := cmp.Or(r.URL.Query().Get("store"), old.Name, catalog.NewIdentityStoreName())
+		if old.Name != "" && name != old.Name && r.URL.Query().Get("rename") != "true" {
+			return storage.Validationf("the region's store has another name. With --rename, it stops sharing users with the regions that have that name, " +
+				"and merges its users with those of the regions that have the new one")
+		}
+		return t.PutIdentityStore(catalog.IdentityStore{Name: name})
 	})
 	if err != nil {
 		return nil, err
@@ -114,14 +120,20 @@ func (s *Service) enable(ctx context.Context, r *http.Request) (any, error) {
 
 // disable needs only the catalog, so it also works while the store cannot be read or written.
 func (s *Service) disable(ctx context.Context, _ *http.Request) (any, error) {
-	out := new(description)
-	return out, s.env.Node().Catalog().Update(ctx, func(t *catalog.Txn) error {
-		old := t.State().IdentityStore
-		if old == nil {
+	if err := s.setDisabled(ctx); err != nil {
+		return nil, err
+	}
+	return description{Store: cmp.Or(s.record(), &catalog.IdentityStore{}).Name}, nil
+}
+
+func (s *Service) setDisabled(ctx context.Context) error {
+	return s.env.Node().Catalog().Update(ctx, func(t *catalog.Txn) error {
+		if t.State().IdentityStore == nil {
 			return nil
 		}
-		out.Store = old.Name
-		return t.PutIdentityStore(catalog.IdentityStore{Name: old.Name, Disabled: true})
+		r := *t.State().IdentityStore
+		r.Disabled = true
+		return t.PutIdentityStore(r)
 	})
 }
 
@@ -131,13 +143,16 @@ func (s *Service) importFile(ctx context.Context, r *http.Request) (any, error) 
 	if _, enabled := s.current(); !enabled && !dryRun {
 		return nil, storage.Validationf("the IAM API is turned off: run roundtable iam enable --import")
 	}
+	if err := s.env.Node().Catalog().State().RequireUpgrade(command.LevelIdentityStore, "The IAM API"); err != nil {
+		return nil, err
+	}
 	// An outdated file may have a key that has been removed from the others.
 	if err := s.FilesAgree(ctx); err != nil {
 		return nil, storage.Validationf("nothing was imported: %v", err)
 	}
 	var result identity.Imported
 	err := s.store.update(ctx, func(d *identity.Directory) (changes []*identity.Entity, err error) {
-		if changes, result, err = s.Verifier.File().Import(d, keep, s.env.Node().Now()); err != nil {
+		if changes, result, err = s.Verifier.File().Import(d, s.env.Region, keep, s.env.Node().Now()); err != nil {
 			return nil, storage.Validationf("nothing was imported: %v", err)
 		}
 		if dryRun {

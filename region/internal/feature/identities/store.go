@@ -39,9 +39,14 @@ type store struct {
 	current   atomic.Pointer[identity.Directory]
 	confirmed atomic.Pointer[time.Time]
 
-	// lock guards log. It is a channel, so that a wait can end.
+	// begun counts the calls of catchUp.
+	begun atomic.Uint64
+
+	// lock guards the rest. It is a channel, so that a wait can end.
 	lock chan struct{}
 	log  log
+	// finished is the number of the last catchUp, or 0 if that has failed.
+	finished uint64
 }
 
 // log is what a node has read of entitySpace.
@@ -63,13 +68,29 @@ func (s *store) emptyLog() log {
 	return log{positions: map[string]uint64{}, directory: identity.NewDirectory(s.account)}
 }
 
-// read returns the directory with every change that was acknowledged in this region before the call.
-func (s *store) read(ctx context.Context) (current *identity.Directory, _ error) {
-	err := s.update(ctx, func(d *identity.Directory) ([]*identity.Entity, error) {
-		current = d
-		return nil, nil
-	})
-	return current, err
+func (s *store) acquire(ctx context.Context) error {
+	select {
+	case s.lock <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return fmt.Errorf("wait for the identity store: %w", ctx.Err())
+	}
+}
+
+// read returns the directory with every change that was acknowledged in this region before the call. Concurrent
+// calls share a request.
+func (s *store) read(ctx context.Context) (*identity.Directory, error) {
+	earlier := s.begun.Load()
+	if err := s.acquire(ctx); err != nil {
+		return nil, err
+	}
+	defer func() { <-s.lock }()
+	if s.finished <= earlier {
+		if err := s.catchUp(ctx); err != nil {
+			return nil, fmt.Errorf("read the identity store: %w", err)
+		}
+	}
+	return s.log.directory, nil
 }
 
 // merge stores whatever entities add to the directory.
@@ -80,12 +101,10 @@ func (s *store) merge(ctx context.Context, entities []*identity.Entity) error {
 // update merges the result of change into the current directory, and starts over if another node writes meanwhile.
 // Only a result that fits into one batch is stored atomically.
 func (s *store) update(ctx context.Context, change func(*identity.Directory) ([]*identity.Entity, error)) error {
-	select {
-	case s.lock <- struct{}{}:
-		defer func() { <-s.lock }()
-	case <-ctx.Done():
-		return fmt.Errorf("wait for the identity store: %w", ctx.Err())
+	if err := s.acquire(ctx); err != nil {
+		return err
 	}
+	defer func() { <-s.lock }()
 	for {
 		if err := s.catchUp(ctx); err != nil {
 			return fmt.Errorf("read the identity store: %w", err)
@@ -101,7 +120,8 @@ func (s *store) update(ctx context.Context, change func(*identity.Directory) ([]
 }
 
 func (s *store) catchUp(ctx context.Context) error {
-	began := time.Now()
+	began, number := time.Now(), s.begun.Add(1)
+	s.finished = 0
 	head, err := s.system.Get(ctx, metaSpace, headKey)
 	if err != nil && !errors.Is(err, systable.ErrNotFound) {
 		return err
@@ -119,6 +139,7 @@ func (s *store) catchUp(ctx context.Context) error {
 	}
 	s.publish(s.log.directory)
 	s.confirmed.Store(&began)
+	s.finished = number
 	return nil
 }
 

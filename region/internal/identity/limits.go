@@ -1,0 +1,64 @@
+package identity
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+)
+
+// The limits on writes through the API. Changes from other regions, and any that only take access away, are exempt.
+const (
+	// MaxBytes bounds the stored form of a directory, which each node keeps in memory.
+	MaxBytes = 32 << 20
+	// An entity's tags have a limit of their own, so that they cannot leave a Deny without room. Both limits together
+	// leave room in a record for the concurrent changes of other regions.
+	maxTagBytes   = 40 << 10
+	maxOtherBytes = 64 << 10
+)
+
+var (
+	isTagKey = regexp.MustCompile(`^[\p{L}\p{Z}\p{N}_.:/=+\-@]{1,128}$`).MatchString
+	// IsTagValue applies IAM's rule.
+	IsTagValue = regexp.MustCompile(`^[\p{L}\p{Z}\p{N}_.:/=+\-@]{0,256}$`).MatchString
+)
+
+// IsTagKey applies IAM's rule. It also refuses a letter such as U+0130, whose lower case is not the same to a
+// condition that ignores case: the tag could replace one that a Deny protects.
+func IsTagKey(key string) bool { return isTagKey(key) && strings.EqualFold(key, strings.ToLower(key)) }
+
+// usage estimates the bytes of an entity's tags and of its other attributes. A removal never increases them.
+func (e *Entity) usage() (tags, others int) {
+	const overhead = len(`"":{"t":1800000000000000,"x":true},`)
+	for name, a := range e.state.Attributes {
+		if size := overhead + len(name) + len(a.Value); strings.HasPrefix(name, tag) {
+			tags += size
+		} else {
+			others += size
+		}
+	}
+	return tags, others
+}
+
+// CheckLimits returns an error if changes would grow an entity or the directory beyond its limit.
+func (d *Directory) CheckLimits(changes []*Entity) error {
+	growth := 0
+	for _, e := range changes {
+		var oldTags, oldOthers int
+		if old := d.entities[e.ID()]; old != nil && e.Kind() == Key {
+			continue
+		} else if old != nil {
+			oldTags, oldOthers = old.usage()
+		}
+		tags, others := e.usage()
+		switch growth += tags + others - oldTags - oldOthers; {
+		case tags > max(oldTags, maxTagBytes):
+			return fmt.Errorf("the tags of %s %s, with the keys of those that were removed, would take more than %d KiB", e.Kind(), e.Get(Name), maxTagBytes>>10)
+		case others > max(oldOthers, maxOtherBytes):
+			return fmt.Errorf("the policies of %s %s, with the names of those that were removed, would take more than %d KiB", e.Kind(), e.Get(Name), maxOtherBytes>>10)
+		}
+	}
+	if growth > 0 && d.size+growth > MaxBytes {
+		return fmt.Errorf("users, roles, policies and keys would take more than %d MiB", MaxBytes>>20)
+	}
+	return nil
+}
