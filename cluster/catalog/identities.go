@@ -18,7 +18,7 @@ type IdentityStore struct {
 	Name string `json:"name"`
 	// Disabled turns off the IAM API and all stored identities. Changes are still exchanged.
 	Disabled bool `json:"disabled,omitempty"`
-	// SharedWith lists the regions that have shared the store since it was last enabled.
+	// SharedWith lists the regions that have shared the store under this name.
 	SharedWith []string `json:"sharedWith,omitempty"`
 }
 

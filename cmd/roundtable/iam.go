@@ -74,9 +74,9 @@ func callIAM(ctx context.Context, method, endpoint, path string, query url.Value
 
 // iamEnabler has the flags of "iam enable".
 type iamEnabler struct {
-	endpoint, store         string
-	importFile, rename, yes bool
-	keep                    []string
+	endpoint, store                         string
+	importFile, rename, acceptUnshared, yes bool
+	keep                                    []string
 }
 
 func enableIAMCommand() *cobra.Command {
@@ -101,6 +101,7 @@ remove them from it. The users in --keep stay in the file only, as a way back in
 	jsonFlag(cmd)
 	cmd.Flags().StringVar(&e.store, "store", "", "name of the identity store (default: its current name, or a random one)")
 	cmd.Flags().BoolVar(&e.rename, "rename", false, "let --store change the name of an existing store, and with it the regions that share it")
+	cmd.Flags().BoolVar(&e.acceptUnshared, "accept-unshared", false, "stop reporting the regions that no longer share the store")
 	cmd.Flags().BoolVar(&e.importFile, "import", false, "copy the users, roles and policies of the nodes' credentials file into the store")
 	cmd.Flags().StringArrayVar(&e.keep, "keep", nil, "a user that --import leaves out; may be repeated")
 	cmd.MarkFlagsRequiredTogether("import", "keep")
@@ -127,7 +128,8 @@ func (e *iamEnabler) run(cmd *cobra.Command) error {
 		}
 		return fmt.Errorf("nothing was changed.\n%sAdd --yes to confirm", plan)
 	}
-	if err := callIAM(ctx, http.MethodPost, e.endpoint, "/enable", url.Values{"store": {e.store}, "rename": {strconv.FormatBool(e.rename)}}, &s); err != nil {
+	options := url.Values{"store": {e.store}, "rename": {strconv.FormatBool(e.rename)}, "accept-unshared": {strconv.FormatBool(e.acceptUnshared)}}
+	if err := callIAM(ctx, http.MethodPost, e.endpoint, "/enable", options, &s); err != nil {
 		return err
 	}
 	if e.importFile {

@@ -64,12 +64,19 @@ func ParseNew(text string) (*Document, error) {
 		if sid := s.text.Sid; sid != "" && names[sid] {
 			return nil, iamError("Statement IDs (SID) in a single policy must be unique.")
 		}
-		if err := s.text.checkDeniedServices(); err != nil {
-			return nil, err
+		if i := slices.IndexFunc(s.text.Action, isMistypedDynamoDB); i >= 0 && !s.allow {
+			return nil, iamError("The following action names are invalid: " + strconv.Quote(s.text.Action[i]))
 		}
 		names[s.text.Sid] = true
 	}
 	return d, nil
+}
+
+// isMistypedDynamoDB is narrower than checkDeniedServices, because an identity-based policy may be about any service.
+func isMistypedDynamoDB(action string) bool {
+	service, _, _ := strings.Cut(strings.ToLower(action), ":")
+	service = strings.TrimSpace(service)
+	return service != "dynamodb" && !strings.ContainsAny(service, "*?") && (strings.HasPrefix(service, "dyn") || strings.HasSuffix(service, "modb"))
 }
 
 func (t *statementText) missingField() string {

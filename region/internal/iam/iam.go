@@ -57,8 +57,9 @@ type Handler struct {
 	Now    func() time.Time
 	Logger *slog.Logger
 
-	// reading lets listings, which sort all entities, take one CPU at most.
-	reading sync.Mutex
+	// scanning lets the actions that visit all entities take one CPU at most. The others let one change of their
+	// kind wait for the store, so that no flood of changes delays a revocation or the store's own work.
+	scanning, deletingKey, updatingKey, changing serializer
 }
 
 // action is an operation of the API.
@@ -144,17 +145,36 @@ func (h *Handler) execute(ctx context.Context, operation string, attempt func(*i
 	if err != nil {
 		return err
 	}
-	if strings.HasPrefix(operation, "Get") || strings.HasPrefix(operation, "List") {
-		h.reading.Lock()
-		defer h.reading.Unlock()
-		if err := ctx.Err(); err != nil {
-			return err
-		}
+	queue := &h.changing
+	switch operation {
+	case "ListUsers", "ListRoles", "ListPolicies", "ListEntitiesForPolicy", "GetPolicy":
+		return h.scanning.do(ctx, func() error { _, err := attempt(stored); return err })
+	case "DeleteAccessKey":
+		queue = &h.deletingKey
+	case "UpdateAccessKey":
+		queue = &h.updatingKey
 	}
 	if changes, err := attempt(stored); err != nil || len(stored.Changes(changes)) == 0 {
 		return err
 	}
-	return h.Store.Update(ctx, attempt)
+	return queue.do(ctx, func() error { return h.Store.Update(ctx, attempt) })
+}
+
+// serializer runs one function at a time, in order. The zero value is ready.
+type serializer struct {
+	once sync.Once
+	slot chan struct{}
+}
+
+func (s *serializer) do(ctx context.Context, f func() error) error {
+	s.once.Do(func() { s.slot = make(chan struct{}, 1) })
+	select {
+	case s.slot <- struct{}{}:
+		defer func() { <-s.slot }()
+		return f()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 func (h *Handler) actionOf(ctx context.Context, form url.Values) (action, error) {

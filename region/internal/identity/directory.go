@@ -50,8 +50,8 @@ func NewDirectory(account policy.Account) *Directory {
 // Account returns the account of all entities.
 func (d *Directory) Account() policy.Account { return d.account }
 
-// Changes merges entities with their states in d, and returns those that then differ from d. A policy
-// precedes those that may have it, and a user precedes its keys, so any prefix can be applied alone.
+// Changes merges entities with their states in d, and returns those that then differ from d. Deleted
+// keys come first, a policy precedes those that may have it, and a user precedes its keys, so any prefix can be applied alone.
 func (d *Directory) Changes(entities []*Entity) []*Entity {
 	changed := map[string]*Entity{}
 	for _, e := range entities {
@@ -63,7 +63,7 @@ func (d *Directory) Changes(entities []*Entity) []*Entity {
 	}
 	rank := func(e *Entity) int {
 		if e.Deleted() {
-			return 0
+			return map[Kind]int{Key: -3}[e.Kind()]
 		}
 		return map[Kind]int{Policy: -2, User: -1, Role: -1}[e.Kind()]
 	}

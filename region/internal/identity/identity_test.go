@@ -165,8 +165,7 @@ func TestImportNeverUndoesAChange(t *testing.T) {
 	if got := edited.Credential("APP").Principal.Tags["k"]; got != "b" {
 		t.Errorf("after a change of the file, the tag is %q", got)
 	}
-	deleted := edited.With(app.Delete())
-	if must.Get(importInto(deleted, "us", "b", later)).ByName(User, "app") != nil {
+	if must.Get(importInto(fresh.With(app.Delete()), "us", "b", later)).ByName(User, "app") != nil {
 		t.Error("a deleted user is back")
 	}
 	if _, err := importInto(fresh, "us", "b", later); !strings.Contains(fmt.Sprint(err), "region eu has imported another") {
@@ -175,7 +174,8 @@ func TestImportNeverUndoesAChange(t *testing.T) {
 	if _, err := importInto(changed, "eu", "b", later); !strings.Contains(fmt.Sprint(err), "changed both") {
 		t.Errorf("changed on both sides: %v", err)
 	}
-	if both := merged(fresh, must.Get(importInto(empty(), "us", "b", later))); len(both.Conflicts(ProfileFile(nil, policy.Account{}))) != 1 {
+	both := merged(fresh, must.Get(importInto(empty(), "us", "b", later)))
+	if len(both.Conflicts(ProfileFile(nil, policy.Account{}))) != 1 || both.Credential("APP").Principal.Tags["k"] != "a" {
 		t.Error("two regions' users of one name were merged")
 	}
 }

@@ -105,27 +105,29 @@ func (im *importer) add(k Kind, name string, def Definition, names *[]string) er
 	}
 	// Regions that import the same definition derive the same ID. It is public, so it must not depend on a secret.
 	id, wanted := derivedID(k, "import:"+file.definition(defined, AccessKeyID)), file.definition(defined, "")
-	stored, known := im.into.ByName(k, name), im.into.entities[id] != nil
-	if stored == nil && known {
+	// A deleted entity records that the name has been imported, with whatever definition.
+	record := newEntity(state{ID: derivedID(k, "imported:"+strings.ToLower(name)), Deleted: true})
+	stored := im.into.ByName(k, name)
+	if stored == nil && (im.into.entities[record.ID()] != nil || im.into.entities[id] != nil) {
 		im.warn("%s %s was imported before, and has been deleted or renamed since. It is left out", k, name)
 		return nil
 	}
-	*names = append(*names, name)
+	*names, im.changes = append(*names, name), append(im.changes, record)
 	if stored == nil {
 		return im.store(newWithID(id, im.now), epoch, name, def, wanted)
 	}
 	switch source, region, _ := strings.Cut(stored.Get(imported), " "); {
-	case source == wanted: // its keys are missing if the import was interrupted
-		return im.addKeys(stored, def.AccessKeys)
+	case source == wanted:
+		if im.into.definition(stored, "") != wanted {
+			im.warn("%s %s was imported before, and keeps any changes that the IAM API has made since", k, name)
+		}
+		return im.addKeys(stored, def.AccessKeys) // they are missing if that import was interrupted
 	case source == "":
 		return errors.New("one of that name was created with the IAM API. Rename the one in the file")
 	case region != im.region:
 		return fmt.Errorf("region %s has imported another of that name. Leave it out with --keep, or rename it", region)
 	case source != im.into.definition(stored, ""):
 		return errors.New("it has changed both in the file and through the IAM API since its import. Remove it from the file, and change it with the API")
-	}
-	if !known { // so that no region imports this definition again after a deletion
-		im.changes = append(im.changes, newEntity(state{ID: id, Deleted: true}))
 	}
 	for _, key := range im.into.Keys(stored) {
 		if file.ByID(key.ID()) == nil {
@@ -192,10 +194,10 @@ func (im *importer) addKeys(user *Entity, keys []AccessKey) error {
 			return fmt.Errorf("another stored user has the access key ID %s", k.ID)
 		}
 		switch stored := im.into.entities[key.ID()]; {
-		case stored != nil && !stored.Active():
-			im.warn("the key %s of user %s was revoked, and stays so", k.ID, user.Get(Name))
-		case stored == nil || stored.Get(Owner) != user.ID():
+		case stored == nil:
 			im.changes = append(im.changes, key)
+		case !stored.Active() || stored.Get(Owner) != user.ID():
+			im.warn("the key %s of user %s was revoked, and stays so", k.ID, user.Get(Name))
 		}
 		if len(k.ID) < minAccessKeyID {
 			im.warn("the key ID %s of user %s is too short for AWS's clients to name it. Revoke it in the console", k.ID, user.Get(Name))

@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
+	"math"
 	"strings"
 	"time"
 )
@@ -34,7 +35,8 @@ func newKey(accessKeyID, secret string, user *Entity, now time.Time) *Entity {
 	return newWithID(Fingerprint(accessKeyID, secret), now).Edit(now, func(d *Draft) {
 		d.Set(AccessKeyID, accessKeyID)
 		d.Set(Secret, secret)
-		d.Set(Owner, user.ID())
+		// If two regions import a key for different users, the first wins, as it does for their name.
+		d.put(Owner, attribute{Value: user.ID(), Version: math.MaxInt64/2 - now.UnixMicro()})
 	})
 }
 

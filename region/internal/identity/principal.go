@@ -171,7 +171,7 @@ func (d *Directory) conflict(e *Entity, file *File) string {
 	defined := file.directory.ByName(e.Kind(), e.Get(Name))
 	if defined != nil && file.directory.definition(defined, "") != d.definition(e, "") {
 		return "is hidden by the credentials file, which has other keys or policies for it. The stored ones apply once it leaves the file. " +
-			"To keep the file's, import it again"
+			"If you have edited the file, import it again first"
 	}
 	return ""
 }

@@ -95,6 +95,7 @@ func TestVersionsOfAManagedPolicy(t *testing.T) {
 		} {
 			w.want(outcome(c.CreatePolicy(ctx, &iam.CreatePolicyInput{PolicyName: new("p"), PolicyDocument: document})), want)
 		}
+		must.Get(c.CreatePolicy(ctx, &iam.CreatePolicyInput{PolicyName: new("dax"), PolicyDocument: policyOf(statement("Deny", "dax:Scan", "*", ""))}))
 		arn := must.Get(c.CreatePolicy(ctx, &iam.CreatePolicyInput{PolicyName: new("p"), Path: new("/a/"), PolicyDocument: allow("dynamodb:Scan")})).Policy.Arn
 		must.Get(c.AttachUserPolicy(ctx, &iam.AttachUserPolicyInput{UserName: new("app"), PolicyArn: arn}))
 		add := func(asDefault bool) string {

@@ -88,6 +88,9 @@ func (s *Service) restore(ctx context.Context, encoded []byte) (regionrestore.St
 	if err := s.store.merge(ctx, lost.Entities); err != nil {
 		return regionrestore.Failed, "", err
 	}
+	if lost.Store.Disabled && !s.record().Disabled {
+		note += ". The lost region had disabled them, but they work here: see roundtable iam disable"
+	}
 	if s.record().Disabled {
 		return regionrestore.Disabled, note + ". They work after roundtable iam enable", nil
 	}

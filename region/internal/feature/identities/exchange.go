@@ -37,7 +37,7 @@ type message struct {
 var errNotShared = errors.New("the region does not share this identity store")
 
 // errNoLongerShared is errNotShared for a region that used to share the store.
-var errNoLongerShared = errors.New("the region has stopped sharing this identity store: give both stores one name, or run roundtable iam enable --yes here to accept that")
+var errNoLongerShared = errors.New("the region has stopped sharing this identity store: give both stores one name, or run roundtable iam enable --accept-unshared here")
 
 func decodeMessage(body []byte) (m message, err error) {
 	if json.Unmarshal(body, &m) != nil || slices.Contains(m.Entities, nil) || m.From < 0 || len(m.Digests) != 0 && len(m.Digests) != identity.Buckets {

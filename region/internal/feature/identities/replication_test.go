@@ -204,7 +204,8 @@ func TestOnlyStoresOfOneNameAreShared(t *testing.T) {
 		time.Sleep(15 * time.Second)
 		w.want(w.problems("eu"), "identities_behind ap")
 		w.wantText(w.operate("eu", http.MethodGet, "/iam"), "stopped sharing")
-		w.operate("eu", http.MethodPost, "/iam/enable")
+		w.wantText(w.operate("eu", http.MethodPost, "/iam/enable"), "stopped sharing")
+		w.operate("eu", http.MethodPost, "/iam/enable?accept-unshared=true")
 		time.Sleep(2 * time.Second)
 		w.want(w.problems("eu")+w.problems("ap"), "")
 	})
@@ -215,6 +216,31 @@ func TestDefaultNameIsNotKnownToOtherRegions(t *testing.T) {
 		got := w.operate("eu", http.MethodPost, "/iam/enable")
 		if !strings.Contains(got, `"store":"store-`) || strings.Contains(got, w.At("eu").Pipeline().RegionID()) {
 			w.t.Error(got)
+		}
+	})
+}
+
+func TestOtherChangesDoNotDelayARevocation(t *testing.T) {
+	run(t, processtest.Options{Regions: map[string]int{"eu": 3}}, onlyAdmin, func(w *world) {
+		key := w.addUser("eu-1", "app", allow("*"))
+		for _, a := range w.NodesOf("eu") {
+			for _, b := range w.NodesOf("eu") {
+				if a != b {
+					w.Net.SetDelay(a, b, 10*time.Millisecond, 0)
+				}
+			}
+		}
+		var flood sync.WaitGroup
+		defer flood.Wait()
+		for i := range 100 {
+			flood.Go(func() {
+				w.want(outcome(w.iam("eu-1").TagUser(w.t.Context(), &iam.TagUserInput{UserName: new("app"), Tags: tags("k", fmt.Sprint(i))})), ok)
+			})
+		}
+		time.Sleep(500 * time.Millisecond)
+		began := time.Now() // virtual time
+		if w.want(w.deleteKey("eu-1", "app", key), ok); time.Since(began) > time.Second {
+			w.t.Errorf("the revocation took %v", time.Since(began))
 		}
 	})
 }
@@ -305,12 +331,14 @@ func TestManyUsersReachARegionThatLostItsDisks(t *testing.T) {
 	const users = 2500 // several messages
 	run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Durable: true}, fileWith(users, ""), func(w *world) {
 		w.separate("eu", "us")
+		w.wantText(w.operate("eu", http.MethodPost, "/iam/import?keep=admin"), "400 ", "the users of region us are not known")
+		w.heal()
 		for _, region := range []string{"eu", "us"} {
 			w.wantText(w.operate(region, http.MethodPost, "/iam/import?keep=admin"), "200 ")
 			w.replaceFile(onlyAdmin, region+"-1")
 		}
-		w.heal()
-		w.want(w.problems("eu"), "") // both imports derived the same IDs
+		time.Sleep(2 * time.Second)
+		w.want(w.problems("eu"), "")
 		w.Wipe("us")
 		w.Start("us-1")
 		time.Sleep(time.Minute)

@@ -73,7 +73,17 @@ func (s *Service) describe(ctx context.Context) (*description, error) {
 		return out, nil
 	}
 	out.Enabled, out.Store = !record.Disabled, record.Name
-	out.Regions = duty.Map(s.env.LinkedRegions(), func(region string) regionState {
+	out.Regions = s.exchangeWithAll(ctx)
+	d, err := s.store.read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	out.Counts, out.Conflicts = countByKind(d), d.Conflicts(s.Verifier.File())
+	return out, nil
+}
+
+func (s *Service) exchangeWithAll(ctx context.Context) []regionState {
+	return duty.Map(s.env.LinkedRegions(), func(region string) regionState {
 		ctx, cancel := context.WithTimeout(ctx, 2*startTimeout)
 		defer cancel()
 		switch err := s.exchange(ctx, region); {
@@ -84,12 +94,6 @@ func (s *Service) describe(ctx context.Context) (*description, error) {
 		}
 		return regionState{Region: region, State: "current"}
 	})
-	d, err := s.store.read(ctx)
-	if err != nil {
-		return nil, err
-	}
-	out.Counts, out.Conflicts = countByKind(d), d.Conflicts(s.Verifier.File())
-	return out, nil
 }
 
 func countByKind(d *identity.Directory) map[string]int {
@@ -110,7 +114,11 @@ func (s *Service) enable(ctx context.Context, r *http.Request) (any, error) {
 			return storage.Validationf("the region's store has another name. With --rename, it stops sharing users with the regions that have that name, " +
 				"and merges its users with those of the regions that have the new one")
 		}
-		return t.PutIdentityStore(catalog.IdentityStore{Name: name})
+		next := catalog.IdentityStore{Name: name}
+		if name == old.Name && r.URL.Query().Get("accept-unshared") != "true" {
+			next.SharedWith = old.SharedWith
+		}
+		return t.PutIdentityStore(next)
 	})
 	if err != nil {
 		return nil, err
@@ -149,6 +157,13 @@ func (s *Service) importFile(ctx context.Context, r *http.Request) (any, error) 
 	// An outdated file may have a key that has been removed from the others.
 	if err := s.FilesAgree(ctx); err != nil {
 		return nil, storage.Validationf("nothing was imported: %v", err)
+	}
+	if s.record() != nil { // another region may have deleted some of the file's users
+		for _, r := range s.exchangeWithAll(ctx) {
+			if r.Error != "" {
+				return nil, storage.Validationf("nothing was imported, because the users of region %s are not known: %s", r.Region, r.Error)
+			}
+		}
 	}
 	var result identity.Imported
 	err := s.store.update(ctx, func(d *identity.Directory) (changes []*identity.Entity, err error) {
