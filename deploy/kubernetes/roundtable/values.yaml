@@ -100,6 +100,7 @@ routing:
 # their own, and then lag as on AWS.
 # scrub-every and compare-peers-every are the intervals of the data integrity checks, or 0 for never.
 # account-id, in quotes, is the account in ARNs, such as that of your AWS account. It cannot change later.
+# identity-store, a long random name, turns on the IAM API. Linked regions with the same name share their users.
 settings: {}
 
 # More environment variables: [{name: OTEL_EXPORTER_OTLP_ENDPOINT, value: "http://collector:4318"}]
