@@ -96,7 +96,7 @@ func TestTableLife(t *testing.T) {
 	l.ask("DeleteTable", `{$T}`, 200, `{"TableDescription":{"TableStatus":"DELETING","TableName":"conf-table-life","TableId":"$any","TableArn":"$any",
 		"ItemCount":"$any","TableSizeBytes":"$any","ProvisionedThroughput":{"NumberOfDecreasesToday":0,"ReadCapacityUnits":0,"WriteCapacityUnits":0},
 		"BillingModeSummary":{"BillingMode":"PAY_PER_REQUEST","LastUpdateToPayPerRequestDateTime":"$any"},
-		"CreationDateTime":null,"KeySchema":null,"AttributeDefinitions":null,"GlobalSecondaryIndexes":null,"LocalSecondaryIndexes":null}}`)
+		"CreationDateTime":null,"KeySchema":null,"AttributeDefinitions":null,"GlobalSecondaryIndexes":null,"LocalSecondaryIndexes":null,"WarmThroughput":null}}`)
 	l.ask("DescribeTable", `{$T}`, 400, `{"type":"ResourceNotFoundException","message":"Requested resource not found: Table: conf-table-life not found"}`)
 	l.ask("DeleteTable", `{$T}`, 400, `{"type":"ResourceNotFoundException","message":"Requested resource not found: Table: conf-table-life not found"}`)
 }

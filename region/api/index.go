@@ -215,6 +215,9 @@ func (in *pageRequest) indexRange(v view, condition *expr.KeyCondition) (query.R
 		return query.Range{}, err
 	}
 	keys, err := v.entries(values, terms)
+	if err == nil {
+		err = checkSortSize(terms...)
+	}
 	if err != nil || !in.startKey.Set {
 		return keys, err
 	}

@@ -80,6 +80,24 @@ func (v view) entries(partition []item.Value, terms []expr.KeyTerm) (query.Range
 	return query.Entries(d.Prefix(partition), terms), nil
 }
 
+// checkSortSize refuses the conditions of a Query on a sort key if their values are longer than such a key can be.
+// The attributes of a multi-attribute key count together, and each bound of BETWEEN on its own.
+func checkSortSize(terms ...expr.KeyTerm) error {
+	size := 0
+	for _, t := range terms {
+		longest := t.Value.Size()
+		if t.Op == expr.KeyBetween {
+			longest = max(longest, t.High.Size())
+		}
+		size += longest
+	}
+	if size > limits.MaxSortKeySize {
+		return awsjson.Validationf("One or more parameter values were invalid: "+
+			"Aggregated size of all range keys has exceeded the size limit of %d bytes", limits.MaxSortKeySize)
+	}
+	return nil
+}
+
 // footprint is what an item of a size counts towards the memory of an answer. For most items
 // that is the size. One with many small elements takes up to twelve times as much as JSON,
 // which is about twice the overhead of its encoding.

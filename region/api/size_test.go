@@ -125,8 +125,10 @@ func TestReadsWithOversizedKeys(t *testing.T) {
 	for _, c := range []sized{
 		{"Query", query("g = :g", `":g":`+stringOf(2048)) + `}`, 200, `"Count":0`},
 		{"Query", query("g = :g", `":g":`+stringOf(2049)) + `}`, 400, "Size of hashkey"},
-		{"Query", query("g = :g AND r < :r", values) + `,"ScanIndexForward":false}`, 200, `"Count":1`},
-		{"Query", query("g = :g AND begins_with(r, :r)", values) + `}`, 200, `"Count":0`},
+		{"Query", query("g = :g AND r < :r", values) + `,"ScanIndexForward":false}`, 400, "size of all range keys"},
+		{"Query", query("g = :g AND begins_with(r, :r)", values) + `}`, 400, "size of all range keys"},
+		{"ExecuteStatement", `{"Statement":"SELECT * FROM indexed.byG WHERE g = 'x' AND r < ?","Parameters":[` + long + `]}`, 200, `"pk":{"S":"a"}`},
+		{"ExecuteStatement", `{"Statement":"SELECT * FROM indexed.byG WHERE g = 'x' AND begins_with(r, ?)","Parameters":[` + long + `]}`, 200, `"Items":[]`},
 		{"Query", query("g = :g", `":g":{"S":"x"}`) + `,` + start, 400, "starting key is invalid"},
 		{"Scan", from + start, 400, "starting key is invalid"},
 		{"Scan", `{"TableName":"indexed","ExclusiveStartKey":{"pk":` + long + `}}`, 400, "starting key is invalid"},

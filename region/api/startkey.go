@@ -58,6 +58,9 @@ func (in *pageRequest) queryRange(t *schema.Table, condition *expr.KeyCondition)
 		return query.Range{}, err
 	}
 	keys, err := query.Keys(t, value, term)
+	if err == nil && term != nil {
+		err = checkSortSize(*term)
+	}
 	if err != nil || start == nil {
 		return keys, err
 	}

@@ -114,7 +114,7 @@ func (a *Control) deleteTable(ctx context.Context, in *dynamodb.DeleteTableInput
 	d := a.describe(a.finish(ctx, t))
 	d.TableStatus = types.TableStatusDeleting
 	// The answer says less than DescribeTable would.
-	d.CreationDateTime, d.KeySchema, d.AttributeDefinitions = nil, nil, nil
+	d.CreationDateTime, d.KeySchema, d.AttributeDefinitions, d.WarmThroughput = nil, nil, nil, nil
 	d.GlobalSecondaryIndexes, d.LocalSecondaryIndexes, d.VectorIndexes = nil, nil, nil
 	return &tableOutput{TableDescription: d}, nil
 }
