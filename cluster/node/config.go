@@ -128,6 +128,9 @@ type Config struct {
 	Throttling catalog.ThrottlingMode
 	// HoldTable, if set, keeps a table from becoming ACTIVE while it returns true.
 	HoldTable func(*catalog.Table) bool
+	// ExpiryLag, if set, returns how long a table keeps items after their TTL has passed. It is for tests of
+	// applications, and embedded nodes ignore it.
+	ExpiryLag func(table string) time.Duration
 
 	// ReplaceAfter is how long another node may be away before its peers are built anew
 	// elsewhere, where that is possible. The default is 15 minutes; less than 0 is never.

@@ -20,6 +20,7 @@ func (n *Node) newMaintenance() *maintenance.Scheduler {
 		Expired:       n.config.Expired,
 		Now:           n.clock.Now,
 		Passed:        n.time.passed,
+		ExpiryLag:     n.expiryLag,
 		Level:         n.Level,
 		Budget:        n.BackgroundBudget(),
 		CrossRegion:   n.config.Group.CrossRegion,
@@ -31,6 +32,13 @@ func (n *Node) newMaintenance() *maintenance.Scheduler {
 		}
 	})
 	return s
+}
+
+func (n *Node) expiryLag(table string) time.Duration {
+	if n.config.ExpiryLag == nil || n.config.Lent {
+		return 0
+	}
+	return n.config.ExpiryLag(table)
 }
 
 // ApplySettings returns nil once every partition of a table has committed the table's settings.

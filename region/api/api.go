@@ -53,8 +53,11 @@ var _ Store = (*router.Router)(nil)
 // API carries out the operations. It is safe for concurrent use.
 type API struct {
 	store Store
-	home  constraint.Home
-	sizes *itemSizes
+	// items reads and writes items. It is store, unless there is an interceptor.
+	items       Store
+	interceptor Interceptor
+	home        constraint.Home
+	sizes       *itemSizes
 	// activations limits how long requests wait for a new replica's table.
 	activations *activations
 	// Region names this region among the replicas of global tables.
@@ -76,14 +79,14 @@ type API struct {
 
 // New makes an API. home is the region and account that ARNs must name.
 func New(store Store, home constraint.Home) *API {
-	return &API{store: store, home: home, sizes: new(itemSizes), activations: new(activations), Now: time.Now}
+	return &API{store: store, items: store, home: home, sizes: new(itemSizes), activations: new(activations), Now: time.Now}
 }
 
 // Operations returns the operations with their permissions. Both parse a request with the same
 // code, so they cannot disagree on what it does.
 func (a *API) Operations() access.Operations {
 	declare := func(name string, permissions access.Permissions, h handler) access.Operation {
-		return access.DynamoDB(name, permissions, a.metered(name, h)).AsDataEvent()
+		return access.DynamoDB(name, permissions, a.intercepted(name, a.metered(name, h))).AsDataEvent()
 	}
 	return access.Operations{
 		declare("PutItem", a.itemNeeds(putItem), writing(putItem)),

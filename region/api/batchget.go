@@ -261,6 +261,7 @@ func (a *apiCall) batchGetItem(ctx context.Context, r *awsjson.Request, dst []by
 	if err := a.admitGets(gets); err != nil {
 		return dst, err
 	}
+	a.announceBatch(ctx, gets)
 	unprocessed, err := cutOff(gets, a.getFitting(ctx, r.Use, gets))
 	for i := range gets {
 		switch g := &gets[i]; {

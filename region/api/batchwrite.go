@@ -300,7 +300,7 @@ func (a *apiCall) executeAll(ctx context.Context, cmds []router.TableCommand) ([
 	if len(admitted) == 0 {
 		return nil, xs[0].Exception(a.ARNPrefix)
 	}
-	outcomes := a.store.ExecuteAll(ctx, admitted)
+	outcomes := a.items.ExecuteAll(ctx, admitted)
 	for i := range xs {
 		if xs[i].Rejected {
 			outcomes = slices.Insert(outcomes, i, router.Outcome{Err: errThrottled})

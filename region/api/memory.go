@@ -90,7 +90,7 @@ type sizedItem struct {
 
 // readItem returns an item and its footprint, which the caller must charge.
 func (a *API) readItem(ctx context.Context, t *catalog.Table, key []byte, consistent bool) (found sizedItem, bytes int, err error) {
-	found.item, err = a.store.Get(ctx, t, key, consistent)
+	found.item, err = a.items.Get(ctx, t, key, consistent)
 	if err != nil || found.item == nil {
 		return sizedItem{}, 0, err
 	}
@@ -133,7 +133,7 @@ func (a *apiCall) getAtomically(ctx context.Context, keys []router.TableKey) ([]
 		return nil, err
 	}
 	return budget.Read(ctx, a.memory, func() (found []machine.Stored, total int, err error) {
-		found, err = a.store.GetAll(budget.WithAccount(ctx, a.memory), keys)
+		found, err = a.items.GetAll(budget.WithAccount(ctx, a.memory), keys)
 		for i, s := range found {
 			bytes := footprint(s.Item, s.Size)
 			a.sizes.observe(keys[i].Table, bytes)
@@ -149,7 +149,7 @@ func (a *apiCall) chargedPage(ctx context.Context, t *catalog.Table, req machine
 		ctx = budget.WithAccount(ctx, a.memory)
 	}
 	return budget.Read(ctx, a.memory, func() (machine.Page, int, error) {
-		page, err := a.store.Page(ctx, t, req, consistent)
+		page, err := a.items.Page(ctx, t, req, consistent)
 		return page, pageFootprint(&page), err
 	})
 }

@@ -282,7 +282,7 @@ func (a *API) activating(t *catalog.Table) bool {
 
 // execute carries out a write that was admitted. Its error is the partition's, too.
 func (a *apiCall) execute(ctx context.Context, x *throttle.Access) (command.Result, error) {
-	res, err := a.store.Execute(ctx, x.Table, x.Command)
+	res, err := a.items.Execute(ctx, x.Table, x.Command)
 	a.recordWrite(x, &res, err)
 	if err == nil && res.Err != nil {
 		return res, res.Err

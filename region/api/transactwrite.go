@@ -167,7 +167,7 @@ func (a *apiCall) transact(ctx context.Context, in *transactWriteRequest, cmds [
 		}
 		return in.uses(&res, counts, true)
 	}
-	res, err := a.store.Transact(router.WithArrival(ctx, a.request.Arrived), cmds, token)
+	res, err := a.items.Transact(router.WithArrival(ctx, a.request.Arrived), cmds, token)
 	repeated := token != nil && res.Err == nil && !res.Applied
 	a.recordTransaction(xs, &res, err, repeated)
 	switch {

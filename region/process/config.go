@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"net/http"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -13,6 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/gsi"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/region/api"
 	"github.com/roundtabledb/roundtable/region/pipeline/function"
 	"github.com/roundtabledb/roundtable/region/pipeline/kinesis"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
@@ -113,6 +115,10 @@ type Config struct {
 	// IndexDelay is the least time for which a GSI that UpdateTable creates or deletes stays CREATING
 	// or DELETING. It is for tests, and works only in a region of one node.
 	IndexDelay time.Duration
+	// Interceptor, if set, wraps the operations on items, and WrapAPI the handler of the API port. They let a
+	// development server inject faults, and no setting of a production server reaches them.
+	Interceptor api.Interceptor
+	WrapAPI     func(http.Handler) http.Handler
 	// PretendKeys takes tables that are to be encrypted with a key of the key
 	// management service, as many templates ask for, and shows the key. Nothing is
 	// encrypted with it.

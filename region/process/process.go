@@ -300,6 +300,8 @@ func (p *Process) serverOptions() server.Options {
 		ConsoleURLs:     p.config.ConsoleURLs,
 		InPlaceOfLocal:  p.config.InPlaceOfLocal,
 		Store:           p.store,
+		Interceptor:     p.config.Interceptor,
+		WrapAPI:         p.config.WrapAPI,
 		StreamReads:     p.collector.ObserveStreamRead,
 		Observers:       p.services.Observers,
 		Admission:       p.admission,

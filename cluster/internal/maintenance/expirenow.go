@@ -14,7 +14,7 @@ func (s *Scheduler) ExpireNow(ctx context.Context, at time.Time) (pending []stri
 	s.Wake()
 	for name, table := range s.opts.Catalog.State().Tables {
 		for _, p := range table.AllPartitions() {
-			if g, ok := s.opts.Group(p.Group); ok && g.IsLeader() && (s.trimNow(ctx, g, at) || hasExpired(table, g, at)) {
+			if g, ok := s.opts.Group(p.Group); ok && g.IsLeader() && (s.trimNow(ctx, g, at) || hasExpired(table, g, s.opts.lagged(table, at))) {
 				pending = append(pending, name)
 				break
 			}

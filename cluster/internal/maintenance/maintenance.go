@@ -50,7 +50,7 @@ type Catalog interface {
 	Changed() <-chan struct{}
 }
 
-// Options connects a Scheduler to its node. AdmitBackfill, Expired and Budget may be nil.
+// Options connects a Scheduler to its node. AdmitBackfill, Expired, ExpiryLag and Budget may be nil.
 type Options struct {
 	Catalog Catalog
 	// Group returns the node's peer of a partition, if it has one.
@@ -65,6 +65,8 @@ type Options struct {
 	Expired func(table string, items int)
 	// Passed returns the time up to which a table's items may expire, or why none may.
 	Passed func(*catalog.Table) (t time.Time, whyNot string)
+	// ExpiryLag returns how long a table keeps items after their TTL has passed.
+	ExpiryLag func(table string) time.Duration
 	// Now returns the region's time, and Level its cluster version.
 	Now   func() (time.Time, error)
 	Level func() command.Level

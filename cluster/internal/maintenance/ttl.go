@@ -2,6 +2,7 @@ package maintenance
 
 import (
 	"context"
+	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -21,7 +22,7 @@ func (w *worker) expire(ctx context.Context) (bool, error) {
 		return false, nil // the node's status has the reason
 	}
 	tend := w.tend()
-	due, err := w.group.Machine().Due(passed.UnixMilli(), w.maxItems)
+	due, err := w.group.Machine().Due(w.opts.lagged(w.table, passed).UnixMilli(), w.maxItems)
 	if err != nil {
 		return false, err
 	}
@@ -49,10 +50,18 @@ func (w *worker) tend() command.Command {
 	if w.opts.Level() >= command.LevelBoundedExpiry {
 		cmd.ExpireUntil = 1 // nothing expires
 		if passed, whyNot := w.opts.Passed(w.table); whyNot == "" && !frozen(w.table) {
-			cmd.ExpireUntil = max(passed.UnixMilli(), 1)
+			cmd.ExpireUntil = max(w.opts.lagged(w.table, passed).UnixMilli(), 1)
 		}
 	}
 	return cmd
+}
+
+// lagged returns the latest TTL of the items that a table deletes at a time.
+func (o *Options) lagged(table *catalog.Table, at time.Time) time.Time {
+	if o.ExpiryLag == nil {
+		return at
+	}
+	return at.Add(-o.ExpiryLag(table.Name))
 }
 
 // frozen reports whether items must not expire, because a backup would be wrong. A deleted table is
