@@ -295,6 +295,7 @@ func (p *stepReader) actions() map[string]func(*yaml.Node) (action, error) {
 		"expect":      p.readExpect,
 		"wait":        p.readWait,
 		"clock":       p.readClock,
+		"fault":       p.readFault,
 	}
 	for _, operation := range operations {
 		all[operation] = func(n *yaml.Node) (action, error) { return p.readOperation(operation, n) }

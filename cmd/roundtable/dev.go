@@ -51,6 +51,7 @@ type devSettings struct {
 	local, delay bool
 
 	metricHistory bool
+	faultSeed     int64
 
 	regions          []string
 	isolate          bool
@@ -76,6 +77,9 @@ With --regions it runs one node per region, linked and in memory, and prints the
 endpoints as one line of JSON. The main endpoint sends each request to the region that
 it is signed for. Routes under /dev cut, heal and delay links, wait for convergence,
 advance time and delete all data.
+
+--fault-seed injects faults that DynamoDB may show: short pages, unprocessed items, stale
+reads, throttling and more. POST /dev/inject-fault asks for a single one.
 
 DynamoDB Local's options are accepted with one dash or two: -port, -inMemory, -dbPath,
 -sharedDb, -cors, -delayTransientStatuses, -optimizeDbBeforeStartup, -disableTelemetry
@@ -122,6 +126,7 @@ and -version. "-jar DynamoDBLocal.jar" and JVM options before it are ignored.`,
 	f.BoolVar(&s.remoteOperators, "allow-remote-operators", false, "let other machines use the operator and /dev routes, as from outside a container")
 	f.BoolVar(&s.exitOnStdinClose, "exit-on-stdin-close", false, "exit when standard input is closed, so that a killed test runner leaves no process")
 	addThrottlingFlag(f, &s.throttling)
+	s.faultFlags(f)
 	f.BoolVar(&s.metricHistory, "metric-history", true, metricHistoryUsage)
 	localStoreFlags(f, &s.store)
 	destinationFlags(f, &s.destinations)
@@ -184,6 +189,10 @@ func (s *devSettings) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	faults, err := s.faultOptions()
+	if err != nil {
+		return err
+	}
 	address, err := s.address()
 	if err != nil {
 		return err
@@ -212,6 +221,7 @@ func (s *devSettings) run(ctx context.Context) error {
 	endAfter(ctx, devDrain+closeTimeout, logger)
 	c := testkit.NodeConfig(s.region, dir, peer)
 	s.configure(&c)
+	s.allowFaults(&c, faults)
 	c.API, c.MaxConns, c.ObjectStore, c.Logger = api, maxConnections(1024), s.store, logger
 	c.Node.Background, c.Node.Fatal = procs.background, endAtOnce(ctx, logger)
 	p, err := newProcess(c)

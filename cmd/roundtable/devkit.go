@@ -69,6 +69,9 @@ func (s *devSettings) kitOptions(cmd *cobra.Command) (o testkit.Options, err err
 	if o.Address, err = s.address(); err != nil {
 		return o, err
 	}
+	if o.Faults, err = s.faultOptions(); err != nil {
+		return o, err
+	}
 	if len(o.Regions) > 0 && !cmd.Flags().Changed("log-level") {
 		s.logLevel = "error" // every cut would cause warnings
 	}

@@ -32,13 +32,17 @@ func written(t *testing.T, scenario string) string {
 	return file
 }
 
-// Each built-in scenario meets its expectations, and shows a lost write first.
+// Each built-in scenario meets its expectations, and first shows a write that is lost or counts twice.
 func TestShippedScenarios(t *testing.T) {
 	for _, name := range lab.Shipped() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			said, err := replay(t, &labSettings{}, name)
-			if err != nil || !strings.Contains(said, "LOST") || !strings.Contains(said, "What survives") {
+			harm := "LOST"
+			if name == "retry" {
+				harm = "{owner: ann, balance: 40}"
+			}
+			if err != nil || !strings.Contains(said, harm) || !strings.Contains(said, "What survives") {
 				t.Errorf("%v\n%s", err, said)
 			}
 			checkMerges(t, name, said)

@@ -15,6 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/clock"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cmd/dynamo"
+	"github.com/roundtabledb/roundtable/cmd/internal/faults"
 	"github.com/roundtabledb/roundtable/cmd/internal/testkit"
 	"github.com/roundtabledb/roundtable/cmd/lab"
 	"github.com/roundtabledb/roundtable/region/process"
@@ -27,6 +28,7 @@ type labRegions struct {
 	*testkit.Regions
 	dir     string
 	regions map[string]*labRegion
+	faults  *faults.Injector
 }
 
 // labRegion is one of them. Its address stays when it is stopped.
@@ -36,7 +38,10 @@ type labRegion struct {
 	ahead atomic.Int64
 }
 
-var _ lab.Control = (*labRegions)(nil)
+var (
+	_ lab.Control = (*labRegions)(nil)
+	_ lab.Faults  = (*labRegions)(nil)
+)
 
 // labClock has regions follow their clocks at once. A wait moves them one region at a time, also
 // across a cut, which other regions would veto.
@@ -48,7 +53,7 @@ func startLabRegions(ctx context.Context, names []string, failed context.CancelC
 	if err != nil {
 		return nil, err
 	}
-	l := &labRegions{dir: dir, regions: map[string]*labRegion{}}
+	l := &labRegions{dir: dir, regions: map[string]*labRegion{}, faults: faults.New(faults.Options{Logger: logger}, time.Now)}
 	for _, name := range names {
 		l.regions[name] = &labRegion{api: "127.0.0.1:0"}
 	}
@@ -56,6 +61,7 @@ func startLabRegions(ctx context.Context, names []string, failed context.CancelC
 		r := l.regions[c.Node.Region]
 		c.Logger, c.Node.Fatal, c.Node.Version = logger, failed, version()
 		c.Node.Now, c.Node.Clock = r.now, labClock
+		l.faults.Configure(c)
 		if c.API, err = net.Listen("tcp", r.api); err == nil {
 			r.api = c.API.Addr().String()
 		}
@@ -101,6 +107,11 @@ func (l *labRegions) SetClock(ctx context.Context, region string, ahead time.Dur
 		}
 	}
 	return nil
+}
+
+// InjectFault gives a fault to the next request for an operation.
+func (l *labRegions) InjectFault(kind, operation, table string) error {
+	return l.faults.Add(faults.Rule{Kind: faults.Kind(kind), Operation: operation, Table: table})
 }
 
 // Stored reads an item's state directly from its partition.

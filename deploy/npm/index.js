@@ -232,6 +232,19 @@ class Roundtable {
     await this.#post("advance-time", { by: duration(byMs) });
   }
 
+  /**
+   * @param {import("./types.d.ts").FaultKind} kind
+   * @param {import("./types.d.ts").FaultOptions} [options]
+   */
+  async injectFault(kind, { delayMs = 0, ...options } = {}) {
+    // The application may have its own credentials.
+    await this.#post("inject-fault", { ...options, kind, delay: duration(delayMs), anyAccessKey: true });
+  }
+
+  async clearFaults() {
+    await this.#post("clear-faults", {});
+  }
+
   async now() {
     return new Date(JSON.parse(await this.#request("now", "GET", `/dev?accessKeyId=${ACCESS_KEY}`)).time);
   }

@@ -35,6 +35,10 @@ export interface Roundtable extends AsyncDisposable {
   converge(timeoutMs?: number): Promise<void>;
   /** Moves the clocks of all regions forward, and waits until expired items are deleted. */
   advanceTime(byMs: number): Promise<void>;
+  /** Gives a fault to the next request that can have it, in any region. */
+  injectFault(kind: FaultKind, options?: FaultOptions): Promise<void>;
+  /** Removes the faults that `injectFault` has asked for and that are left. `reset` does that too. */
+  clearFaults(): Promise<void>;
   /** The time of the regions, from which to compute TTL values. */
   now(): Promise<Date>;
   /** Deletes all data, heals all links and resets the time. The endpoints stay the same. */
@@ -57,4 +61,28 @@ export class RoundtableError extends Error {
   constructor(message: string, status?: number);
   /** The HTTP status of a refusal, such as 504 if `converge` timed out. */
   readonly status: number | undefined;
+}
+
+/** A way in which a request may go wrong on DynamoDB. */
+export type FaultKind =
+  | "short-page"
+  | "empty-page"
+  | "unprocessed"
+  | "reorder"
+  | "stale-read"
+  | "throttle"
+  | "conflict"
+  | "delay"
+  | "error-after-write"
+  | "late-expiry";
+
+export interface FaultOptions {
+  /** Restricts the fault to an operation, such as "PutItem". */
+  operation?: string;
+  /** Restricts the fault to a table. */
+  table?: string;
+  /** How many requests get it, by default one. Each retry of an SDK is a request. */
+  count?: number;
+  /** The duration of a "delay", at most 15 seconds. */
+  delayMs?: number;
 }

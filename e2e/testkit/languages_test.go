@@ -43,7 +43,7 @@ func TestJavaScript(t *testing.T) {
 		released(t, "roundtabletest-1.2.3-rc.1.tgz"))
 
 	t.Run("node --test", func(t *testing.T) {
-		t.Log(run(t, dir, forbiddenProxy(t), "node", "--test", "--test-reporter", "spec", "example.test.js", "package.test.js"))
+		t.Log(run(t, dir, forbiddenProxy(t), "node", "--test", "--test-reporter", "spec", "example.test.js", "faults.test.js", "package.test.js"))
 	})
 	// One run checks the tests against the installed declarations, and the package's source against its own.
 	t.Run("tsc", func(t *testing.T) {

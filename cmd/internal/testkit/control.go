@@ -109,6 +109,9 @@ func (k *Kit) Converge(ctx context.Context, accessKey string, timeout time.Durat
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	for _, d := range k.selected(accessKey) {
+		d.faults.Converge()
+	}
 	return k.each(ctx, accessKey, func(ctx context.Context, r *Regions) error { return r.converge(ctx) })
 }
 
@@ -137,8 +140,8 @@ func (k *Kit) AdvanceTime(ctx context.Context, accessKey string, by time.Duratio
 	})
 }
 
-// Reset replaces the regions by empty ones, with healed links and the machine's time. Those of an
-// isolated access key start again only when the key is next used.
+// Reset replaces the regions by empty ones, with healed links, no faults but the seed's, and the machine's time.
+// Those of an isolated access key start again only when the key is next used.
 func (k *Kit) Reset(ctx context.Context, accessKey string) error {
 	ids, err := k.resetIDs(accessKey)
 	if err != nil {
@@ -185,6 +188,8 @@ type State struct {
 	// Time is that of the regions, and TimeOffset how far it has been advanced.
 	Time       time.Time `json:"time"`
 	TimeOffset string    `json:"timeOffset"`
+	// Faults are those that have been asked for and are left.
+	Faults []PendingFault `json:"faults"`
 }
 
 // LinkState is the state of the link between two regions.
@@ -205,6 +210,9 @@ func (k *Kit) State(accessKey string) State {
 		offset, regions = time.Duration(d.offset.Load()), d.lookup("")
 	}
 	s := State{Endpoints: k.endpoints, Links: []LinkState{}, Time: time.Now().Add(offset).UTC(), TimeOffset: offset.String()}
+	if s.Faults = []PendingFault{}; d != nil {
+		s.Faults = pendingFaults(d.faults, accessKey)
+	}
 	for _, link := range pairs(k.o.Regions, nil) {
 		cut, delay := false, time.Duration(0)
 		if regions != nil {

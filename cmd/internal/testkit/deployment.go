@@ -17,6 +17,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/clock"
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cmd/internal/faults"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/region/process"
 )
@@ -37,6 +38,7 @@ type deployment struct {
 	// offset is how far its time is ahead of the machine's.
 	offset  atomic.Int64
 	objects *objstore.Memory
+	faults  *faults.Injector
 
 	// users is held for reading by each request. stop cancels ctx, and then waits for them.
 	users  sync.RWMutex
@@ -75,6 +77,7 @@ func (k *Kit) deployment(id string, limited bool) (*deployment, error) {
 		return nil, k.errLimit()
 	}
 	d := &deployment{kit: k, id: id, objects: objstore.NewMemory(), gone: make(chan struct{}), started: map[string]*Regions{}}
+	d.faults = faults.New(k.o.Faults, d.now)
 	d.ctx, d.cancel = context.WithCancelCause(k.ctx)
 	k.deployments[id] = d
 	return d, nil
@@ -186,6 +189,7 @@ func (d *deployment) configure(c *process.Config) error {
 	}
 	// All nodes share one clock. A reading from before a step would make a region seem behind.
 	c.Node.Now, c.Node.Clock = d.now, clock.Tuning{Virtual: true, IgnoreRegions: true}
+	d.faults.Configure(c)
 	if o.Configure != nil {
 		o.Configure(c)
 	}

@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cmd/internal/faults"
 	"github.com/roundtabledb/roundtable/region/auth"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/console"
@@ -55,6 +56,8 @@ type Options struct {
 	MaxConns int
 	// ObjectStore is shared by all access keys if it has a URL. Otherwise each has its own.
 	ObjectStore objstore.Config
+	// Faults configures the faults of each access key's regions. Its Logger defaults to the one below.
+	Faults faults.Options
 	// Configure may change the configuration of each node.
 	Configure func(*process.Config)
 	// Fatal is called when a node has failed for good.
@@ -114,6 +117,7 @@ func (o *Options) complete() error {
 			return err
 		}
 	}
+	o.Faults.Logger = cmp.Or(o.Faults.Logger, o.Logger)
 	o.Address, o.maxNodes = cmp.Or(o.Address, anyLocalPort), cmp.Or(o.maxNodes, defaultMaxNodes)
 	return checkRegions(o.Regions, o.Regions)
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cmd/internal/days"
+	"github.com/roundtabledb/roundtable/cmd/internal/faults"
 	"github.com/roundtabledb/roundtable/region/opsguard"
 )
 
@@ -46,6 +47,7 @@ type request struct {
 	accessKey          string
 	regions            []string
 	delay, timeout, by time.Duration
+	fault              faults.Rule
 }
 
 // route is a POST route. Besides accessKeyId, it takes only the fields that it lists.
@@ -70,7 +72,24 @@ var routes = map[string]route{
 	"advance-time": {required: []string{"by"}, serve: func(ctx context.Context, k *Kit, r request) error {
 		return k.AdvanceTime(ctx, r.accessKey, r.by)
 	}},
-	"reset": {serve: func(ctx context.Context, k *Kit, r request) error { return k.Reset(ctx, r.accessKey) }},
+	"reset":        {serve: func(ctx context.Context, k *Kit, r request) error { return k.Reset(ctx, r.accessKey) }},
+	"inject-fault": kitFaultRoutes["inject-fault"],
+	"clear-faults": kitFaultRoutes["clear-faults"],
+}
+
+// controller serves control routes.
+type controller struct {
+	routes map[string]route
+	// kit is passed to the routes. It is nil for a node without one.
+	kit *Kit
+	// state returns the answer to a request that has succeeded.
+	state           func(accessKey string) any
+	remoteOperators bool
+}
+
+func (k *Kit) serveControl(w http.ResponseWriter, r *http.Request) {
+	c := controller{routes, k, func(accessKey string) any { return k.State(accessKey) }, k.o.RemoteOperators}
+	c.serve(w, r)
 }
 
 // isControl leaves API requests alone, because their clients may use any path.
@@ -78,26 +97,26 @@ func isControl(r *http.Request) bool {
 	return (r.URL.Path == controlPath || strings.HasPrefix(r.URL.Path, controlPath+"/")) && r.Header.Get("X-Amz-Target") == ""
 }
 
-func (k *Kit) serveControl(w http.ResponseWriter, r *http.Request) {
+func (c *controller) serve(w http.ResponseWriter, r *http.Request) {
 	var result any
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
-	if accessKey, err := k.control(w, r); err != nil {
+	if accessKey, err := c.control(w, r); err != nil {
 		result = map[string]string{"message": err.Error()}
 		w.WriteHeader(statusOf(err))
 	} else {
-		result = k.State(accessKey)
+		result = c.state(accessKey)
 	}
 	_ = json.NewEncoder(w).Encode(result) // the client may have gone
 }
 
 // control executes a request, and returns the access key that it names.
-func (k *Kit) control(w http.ResponseWriter, r *http.Request) (accessKey string, err error) {
-	if err := k.admit(r); err != nil {
+func (c *controller) control(w http.ResponseWriter, r *http.Request) (accessKey string, err error) {
+	if err := c.admit(r); err != nil {
 		return "", err
 	}
 	name := strings.TrimPrefix(strings.TrimPrefix(r.URL.Path, controlPath), "/")
-	route, known := routes[name]
+	route, known := c.routes[name]
 	method, query := http.MethodPost, r.URL.Query()
 	if name == "" {
 		method, known, accessKey = http.MethodGet, true, query.Get("accessKeyId")
@@ -106,7 +125,7 @@ func (k *Kit) control(w http.ResponseWriter, r *http.Request) (accessKey string,
 	switch {
 	case !known:
 		return "", &statusError{http.StatusNotFound, fmt.Sprintf("unknown route %.80q: under %s are %s",
-			r.URL.Path, controlPath, strings.Join(slices.Sorted(maps.Keys(routes)), ", "))}
+			r.URL.Path, controlPath, strings.Join(slices.Sorted(maps.Keys(c.routes)), ", "))}
 	case r.Method != method:
 		w.Header().Set("Allow", method)
 		return "", &statusError{http.StatusMethodNotAllowed, fmt.Sprintf("%s takes %s", r.URL.Path, method)}
@@ -126,17 +145,17 @@ func (k *Kit) control(w http.ResponseWriter, r *http.Request) (accessKey string,
 	// The server's timeouts are shorter than a wait may be. Every connection supports deadlines.
 	deadline, connection := time.Now().Add(maxTimeout+time.Minute), http.NewResponseController(w)
 	_, _ = connection.SetReadDeadline(deadline), connection.SetWriteDeadline(deadline)
-	return request.accessKey, route.serve(r.Context(), k, request)
+	return request.accessKey, route.serve(r.Context(), c.kit, request)
 }
 
 // admit applies the rules of the operator routes, none of which depends on a signature here.
-func (k *Kit) admit(r *http.Request) error {
+func (c *controller) admit(r *http.Request) error {
 	// The standard check exempts GET.
 	asPost := &http.Request{Method: http.MethodPost, Host: r.Host, URL: r.URL, Header: r.Header}
 	if new(http.CrossOriginProtection).Check(asPost) != nil || opsguard.MayBeRebound(r) {
 		return &statusError{http.StatusForbidden, "cross-site requests are not allowed"}
 	}
-	if !k.o.RemoteOperators && !opsguard.IsLocal(r) {
+	if !c.remoteOperators && !opsguard.IsLocal(r) {
 		return &statusError{http.StatusForbidden,
 			"call this route from the same machine with localhost or 127.0.0.1 as the host, or start dev with --allow-remote-operators"}
 	}
@@ -159,6 +178,12 @@ func (rt route) parse(body []byte) (request, error) {
 		"delay":       {(*duration)(&r.delay), durationForm},
 		"timeout":     {(*duration)(&r.timeout), durationForm},
 		"by":          {(*duration)(&r.by), durationForm},
+
+		"kind":         {&r.fault.Kind, `the name of a fault, such as "throttle"`},
+		"operation":    {&r.fault.Operation, "a string"},
+		"table":        {&r.fault.Table, "a string"},
+		"count":        {(*positive)(&r.fault.Count), "a positive whole number"},
+		"anyAccessKey": {&r.fault.AnyAccessKey, "true or false"},
 	}
 	allowed := slices.Concat(rt.required, rt.optional, []string{"accessKeyId"})
 	for _, name := range slices.Sorted(maps.Keys(fields)) {

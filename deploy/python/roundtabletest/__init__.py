@@ -7,6 +7,6 @@ Under pytest, use the `roundtable` fixture instead.
 """
 
 from ._process import RoundtableError
-from ._roundtable import DEFAULT_REGIONS, ClientConfig, Roundtable, start
+from ._roundtable import DEFAULT_REGIONS, ClientConfig, FaultKind, Roundtable, start
 
-__all__ = ["DEFAULT_REGIONS", "ClientConfig", "Roundtable", "RoundtableError", "start"]
+__all__ = ["DEFAULT_REGIONS", "ClientConfig", "FaultKind", "Roundtable", "RoundtableError", "start"]

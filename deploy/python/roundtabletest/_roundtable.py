@@ -8,7 +8,7 @@ import json
 from collections.abc import Sequence
 from datetime import datetime, timedelta, timezone
 from functools import cached_property
-from typing import TYPE_CHECKING, TypedDict
+from typing import TYPE_CHECKING, Literal, TypedDict
 from urllib.parse import urlsplit
 
 from ._process import Process, RoundtableError
@@ -20,6 +20,19 @@ if TYPE_CHECKING:
     from types_boto3_dynamodb import DynamoDBClient, DynamoDBServiceResource
 
 DEFAULT_REGIONS = ("us-east-1", "eu-west-1")
+
+FaultKind = Literal[
+    "short-page",
+    "empty-page",
+    "unprocessed",
+    "reorder",
+    "stale-read",
+    "throttle",
+    "conflict",
+    "delay",
+    "error-after-write",
+    "late-expiry",
+]
 
 _ACCESS_KEY = "test"
 _REQUEST_SECONDS = 120
@@ -127,6 +140,26 @@ class Roundtable:
     def advance_time(self, by: float | timedelta) -> None:
         """Moves the clocks of all regions forward, and waits until expired items are deleted."""
         self._post("advance-time", {"by": _duration(by)})
+
+    def inject_fault(
+        self,
+        kind: FaultKind,
+        *,
+        operation: str | None = None,
+        table: str | None = None,
+        count: int | None = None,
+        delay: float | timedelta = 0,
+    ) -> None:
+        """Gives a fault to the next request that can have it, or to the next `count`, in any region.
+
+        `operation`, such as "PutItem", and `table` restrict it. `delay` is the duration of a "delay".
+        """
+        body = {"kind": kind, "operation": operation, "table": table, "count": count, "delay": _duration(delay)}
+        self._post("inject-fault", {**body, "anyAccessKey": True})  # the application may have its own credentials
+
+    def clear_faults(self) -> None:
+        """Removes the faults that `inject_fault` has asked for and that are left. `reset` does that too."""
+        self._post("clear-faults", {})
 
     def now(self) -> datetime:
         """The time of the regions, from which to compute TTL values."""

@@ -1,0 +1,204 @@
+package faults_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cmd/internal/faults"
+	"github.com/roundtabledb/roundtable/e2e/must"
+)
+
+// reads are paginated requests of every shape, as an operation and the members of its body.
+var reads = func() (all [][2]string) {
+	const table, a = `"TableName":"orders"`, `,"ExpressionAttributeValues":{":v":{"S":"a"}`
+	for _, query := range []string{
+		table + `,"KeyConditionExpression":"p = :v"` + a + `}`,
+		table + `,"KeyConditionExpression":"p = :v AND begins_with(s, :s)","Limit":3` + a + `,":s":{"S":"order#"}}`,
+		table + `,"KeyConditionExpression":"p = :v","FilterExpression":"n > :n","ProjectionExpression":"n"` + a + `,":n":{"N":"4"}}`,
+		table + `,"KeyConditionExpression":"p = :v","IndexName":"by-n"` + a + `}`,
+		table + `,"KeyConditionExpression":"g = :v","IndexName":"by-g","Limit":2` + a + `}`,
+		`"TableName":"numbers","KeyConditionExpression":"p = :v","ExpressionAttributeValues":{":v":{"B":"AQ=="}}`,
+	} {
+		all = append(all, [2]string{"Query", query}, [2]string{"Query", query + `,"ScanIndexForward":false`})
+	}
+	return append(all, [][2]string{
+		{"Scan", table}, {"Scan", table + `,"IndexName":"by-g"`}, {"Scan", table + `,"Segment":0,"TotalSegments":1,"Limit":4`},
+		{"Scan", `"TableName":"simple"`},
+		{"ExecuteStatement", `"Statement":"SELECT * FROM orders WHERE p IN ['a', 'b']"`},
+		{"ExecuteStatement", `"Statement":"SELECT * FROM orders.\"by-g\""`},
+	}...)
+}()
+
+// readAll returns the items of all pages, and the size of each page.
+func (f *fixture) readAll(read [2]string) (items []string, sizes []int) {
+	f.t.Helper()
+	from, to := "LastEvaluatedKey", "ExclusiveStartKey"
+	if read[0] == "ExecuteStatement" {
+		from, to = "NextToken", "NextToken"
+	}
+	for start, seen := "", map[string]bool{}; !seen[start]; {
+		seen[start] = true
+		answer := f.call(read[0], "{"+read[1]+start+"}")
+		var page []json.RawMessage
+		must.Succeed(f.t, json.Unmarshal(answer["Items"], &page))
+		for _, it := range page {
+			items = append(items, string(it))
+		}
+		if sizes = append(sizes, len(page)); answer[from] == nil {
+			return items, sizes
+		}
+		start = fmt.Sprintf(`,%q:%s`, to, answer[from])
+	}
+	f.t.Fatalf("%s does not progress", read)
+	return nil, nil
+}
+
+func startWithTables(t *testing.T) *fixture {
+	f := start(t, nil)
+	f.call("CreateTable", `{"TableName":"simple","BillingMode":"PAY_PER_REQUEST","KeySchema":[{"AttributeName":"p","KeyType":"HASH"}],
+		"AttributeDefinitions":[{"AttributeName":"p","AttributeType":"N"}]}`)
+	f.call("CreateTable", `{"TableName":"numbers","BillingMode":"PAY_PER_REQUEST",
+		"KeySchema":[{"AttributeName":"p","KeyType":"HASH"},{"AttributeName":"s","KeyType":"RANGE"}],
+		"AttributeDefinitions":[{"AttributeName":"p","AttributeType":"B"},{"AttributeName":"s","AttributeType":"N"}]}`)
+	return f
+}
+
+// change makes random writes of every kind. padding makes the items large.
+func (f *fixture) change(random *rand.Rand, n, padding int) {
+	for range n {
+		key := fmt.Sprintf(`"p":{"S":"%c"},"s":{"S":"order#%d"}`, 'a'+random.IntN(2), random.IntN(20))
+		rest := fmt.Sprintf(`,"g":{"S":"%c"},"n":{"N":"%d"},"pad":{"S":%q}`, 'a'+random.IntN(2), random.IntN(10), strings.Repeat("x", padding))
+		switch i := random.IntN(20); random.IntN(5) {
+		case 0:
+			f.call("DeleteItem", `{"TableName":"orders","Key":{`+key+`}}`)
+		case 1:
+			f.call("UpdateItem", `{"TableName":"orders","Key":{`+key+`},"UpdateExpression":"REMOVE g"}`)
+		case 2:
+			f.call("TransactWriteItems", `{"TransactItems":[{"Put":{"TableName":"orders","Item":{`+key+rest+`}}}]}`)
+		default:
+			f.call("BatchWriteItem", fmt.Sprintf(`{"RequestItems":{"orders":[{"PutRequest":{"Item":{%s}}}],
+				"simple":[{"PutRequest":{"Item":{"p":{"N":"%d"}}}}],"numbers":[{"PutRequest":{"Item":{"p":{"B":"AQ=="},"s":{"N":"%[2]d"}}}}]}}`, key+rest, i))
+		}
+	}
+}
+
+func TestShortAndEmptyPagesLoseNothing(t *testing.T) {
+	t.Parallel()
+	f := startWithTables(t)
+	f.change(rand.New(rand.NewPCG(1, 1)), 80, 0)
+	for _, read := range reads {
+		want, whole := f.readAll(read)
+		for _, kind := range []faults.Kind{faults.ShortPage, faults.EmptyPage} {
+			f.inject(faults.Rule{Kind: kind, Count: 8})
+			got, sizes := f.readAll(read)
+			f.kit.ClearFaults("")
+			if !slices.Equal(got, want) {
+				t.Errorf("%s %s:\n%s, want\n%s", kind, read, got, want)
+			}
+			if sizes[0] >= whole[0] || kind == faults.EmptyPage && sizes[0] > 0 {
+				t.Errorf("%s %s: pages of %v items, and of %v without the fault", kind, read, sizes, whole)
+			}
+		}
+	}
+}
+
+func TestStaleReadsSeeTheEarlierTable(t *testing.T) {
+	t.Parallel()
+	for _, padding := range []int{0, 50_000} { // the second makes pages end at their size limit
+		f, random := startWithTables(t), rand.New(rand.NewPCG(2, 2))
+		f.change(random, 60, padding)
+		var before [][]string
+		for _, read := range reads {
+			items, _ := f.readAll(read)
+			before = append(before, items)
+		}
+		f.inject(faults.Rule{Kind: faults.StaleRead, Count: 1000})
+		f.change(random, 40, padding)
+		for i, read := range reads {
+			if got, _ := f.readAll(read); !slices.Equal(got, before[i]) {
+				t.Errorf("%s:\n%.100s, want\n%.100s", read, got, before[i])
+			}
+		}
+		consistent, _ := f.readAll([2]string{"Scan", `"TableName":"orders","ConsistentRead":true`})
+		f.kit.ClearFaults("")
+		if now, _ := f.readAll([2]string{"Scan", `"TableName":"orders"`}); !slices.Equal(consistent, now) {
+			t.Error("a consistent read is stale")
+		}
+	}
+}
+
+func TestStalenessOfTheMixtureEnds(t *testing.T) {
+	t.Parallel()
+	f := start(t, new(int64(1)))
+	for i, end := range []func() error{
+		func() error { return f.kit.AdvanceTime(t.Context(), "", time.Second) },
+		func() error { return f.kit.Converge(t.Context(), "", time.Minute) },
+	} {
+		f.put(order(i))
+		must.Succeed(t, end())
+		for range 20 {
+			if f.get(i, false) == nil {
+				t.Fatalf("read %d is stale", i)
+			}
+		}
+	}
+}
+
+func TestErrors(t *testing.T) {
+	t.Parallel()
+	f := start(t, nil)
+	const (
+		key      = `{"p":{"S":"a"},"s":{"S":"b"}}`
+		put      = `{"TableName":"orders","Item":` + key + `}`
+		get      = `{"TableName":"orders","Key":` + key + `}`
+		update   = `{"Statement":"UPDATE orders SET x = 1 WHERE p = 'a' AND s = 'b'"}`
+		transact = `{"ClientRequestToken":"t","TransactItems":[{"Put":` + put + `}]}`
+	)
+	f.call("PutItem", put)
+	for _, c := range []struct {
+		kind                  faults.Kind
+		operation, body, want string
+	}{
+		{faults.Throttle, "PutItem", put, "TableWriteKeyRangeThroughputExceeded"},
+		{faults.Throttle, "BatchGetItem", `{"RequestItems":{"orders":{"Keys":[` + key + `]}}}`, "TableReadKeyRangeThroughputExceeded"},
+		{faults.Throttle, "BatchWriteItem", `{"RequestItems":{"orders":[{"PutRequest":{"Item":` + key + `}}]}}`, "ThrottlingException"},
+		{faults.Throttle, "ExecuteStatement", update, "ThrottlingException"},
+		{faults.Throttle, "ExecuteTransaction", `{"TransactStatements":[` + update + `]}`, "ThrottlingException"},
+		{faults.Conflict, "PutItem", put, "TransactionConflictException"},
+		{faults.Conflict, "ExecuteStatement", update, "TransactionConflictException"},
+		{faults.Conflict, "TransactGetItems", `{"TransactItems":[{"Get":` + get + `}]}`, "[TransactionConflict]"},
+		{faults.Conflict, "ExecuteTransaction", `{"TransactStatements":[` + update + `]}`, "[TransactionConflict]"},
+		{faults.ErrorAfterWrite, "BatchExecuteStatement", `{"Statements":[` + update + `]}`, "InternalServerError"},
+		{faults.Conflict, "TransactWriteItems", transact, "[TransactionConflict]"},
+	} {
+		f.inject(faults.Rule{Kind: c.kind, Operation: c.operation, Table: "orders"})
+		if _, answer := f.try(c.operation, c.body); !strings.Contains(fmt.Sprintf("%s", answer), c.want) {
+			t.Errorf("%s in %s: %s, want %s", c.kind, c.operation, answer, c.want)
+		}
+		f.call(c.operation, c.body)
+	}
+
+	// None of these requests can have its fault, so none uses it up.
+	for _, kind := range []faults.Kind{faults.Conflict, faults.Unprocessed} {
+		f.inject(faults.Rule{Kind: kind})
+	}
+	f.inject(faults.Rule{Kind: faults.Throttle, Table: "others"})
+	f.inject(faults.Rule{Kind: faults.Throttle, Operation: "DeleteItem"})
+	f.inject(faults.Rule{Kind: faults.Throttle, AccessKey: "other"})
+	f.call("TransactWriteItems", transact) // it has committed
+	f.call("BatchWriteItem", `{"RequestItems":{"orders":[{"PutRequest":{"Item":`+key+`}}]}}`)
+	if status, _ := f.try("DeleteItem", `{"TableName":"orders","Key":{}}`); status != http.StatusBadRequest || len(f.kit.State("").Faults) != 5 {
+		t.Errorf("status %d, and the faults %v are left", status, f.kit.State("").Faults)
+	}
+	f.kit.ClearFaults("")
+	f.inject(faults.Rule{Kind: faults.ErrorAfterWrite})
+	if _, answer := f.try("DeleteItem", `{"TableName":"orders","Key":`+key+`,"ConditionExpression":"attribute_not_exists(p)"}`); len(f.kit.State("").Faults) != 1 {
+		t.Errorf("a write without effect has used the fault up: %s", answer)
+	}
+}
