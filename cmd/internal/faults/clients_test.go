@@ -87,7 +87,12 @@ var bugs = map[string]bug{
 		return openOrders(f) == 5
 	}, func(f *fixture) bool {
 		f.put(order(4))
-		return openOrders(f) == 5 || openOrders(f) == 5 || openOrders(f) == 5
+		for range 3 {
+			if openOrders(f) == 5 {
+				return true
+			}
+		}
+		return false
 	}},
 	"no retry after throttling": {faults.Rule{Kind: faults.Throttle, Count: 2}, func(f *fixture) bool {
 		_, err := f.Query(f.t.Context(), allOrders(), func(o *dynamodb.Options) { o.Retryer = aws.NopRetryer{} })

@@ -89,7 +89,8 @@ func (in *Injector) record(s oldState) {
 
 // oldItems returns, by key, what a stale read sees of the items that have been written since. The fault of a rule
 // sees the table as it was when the rule was added, so that a test does not depend on the machine's speed.
-func (in *Injector) oldItems(region *store, t *catalog.Table, fault *pending) map[string]item.Encoded {
+// only is the one key that is wanted, or nil for all.
+func (in *Injector) oldItems(region *store, t *catalog.Table, fault *pending, only []byte) map[string]item.Encoded {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	since, after := fault.since, time.Time{}
@@ -101,7 +102,7 @@ func (in *Injector) oldItems(region *store, t *catalog.Table, fault *pending) ma
 		if s.position < since || !s.until.After(after) {
 			break
 		}
-		if s.region == region && s.table == t.ID {
+		if s.region == region && s.table == t.ID && (only == nil || s.key == string(only)) {
 			old[s.key] = s.item
 		}
 	}
@@ -117,7 +118,7 @@ func (s *store) stalePage(ctx context.Context, t *catalog.Table, req machine.Pag
 	if err != nil {
 		return current, err
 	}
-	old, read := in.oldItems(s, t, fault), query.Range{Lo: req.Lo, Hi: req.Hi}
+	old, read := in.oldItems(s, t, fault, nil), query.Range{Lo: req.Lo, Hi: req.Hi}
 	unread := read.After(current.Last, req.Reverse)
 	rows := slices.DeleteFunc(current.Stored, func(row machine.Stored) bool {
 		_, changed := old[string(itemKey(row.Key, &req))]

@@ -106,7 +106,7 @@ func (s *store) Get(ctx context.Context, t *catalog.Table, key []byte, consisten
 	}
 	found, err := s.Store.Get(ctx, t, key, consistent)
 	if err == nil && fault.Kind == StaleRead {
-		if old, changed := c.in.oldItems(s, t, &fault)[string(key)]; changed {
+		if old, changed := c.in.oldItems(s, t, &fault, key)[string(key)]; changed {
 			return old, nil
 		}
 	}
