@@ -29,6 +29,9 @@ func pageOf(v view, from []byte, scan, consistent bool) throttle.Access {
 
 // takeCapacity admits all accesses or none. It may wait for another node's lease.
 func (a *apiCall) takeCapacity(xs []throttle.Access) bool {
+	if throttle.IsExempt(a.ctx, xs) {
+		return true
+	}
 	wait := trace.BeginWait(a.ctx, trace.Throttle)
 	if !a.Throttle.Admit(&a.buffer, xs) {
 		wait.End(capacityExceeded)

@@ -56,6 +56,15 @@ func detectCompression(head []byte) Compression {
 	return None
 }
 
+// Text returns a file's content as a Reader would see it: decompressed, and in UTF-8.
+func Text(file io.Reader) (io.Reader, error) {
+	content, err := decompress(&Buffers{input: bufio.NewReader(file)}, Options{})
+	if err != nil {
+		return nil, err
+	}
+	return decodeText(content)
+}
+
 func decompress(buffers *Buffers, o Options) (io.Reader, error) {
 	r := buffers.input
 	head, _ := r.Peek(4) // the source repeats its error

@@ -1,0 +1,297 @@
+package project
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/pipeline/format"
+	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/textfile"
+)
+
+const (
+	// headBytes is how much of a file decides on its format.
+	headBytes = 256 << 10
+	// maxFileBytes limits the files that are read into memory.
+	maxFileBytes = 256 << 20
+)
+
+// Items reads the items of one file. Its methods are those of format.Reader.
+type Items interface {
+	Next() (item.Encoded, error)
+	Line() int64
+	Skipped() string
+	Close()
+}
+
+// Selection says whose items to take from a file that names tables.
+type Selection struct {
+	Table string
+	// Quiet leaves out the warning about the file's other tables, which the caller reads too.
+	Quiet bool
+}
+
+// OpenItems reads an array or lines of JSON objects, the input of batch-write-item, a Workbench model, or any
+// file of package format. o.Keys is required.
+//
+// The partition key tells plain JSON from DynamoDB JSON. A key cannot be a map, so an item is in DynamoDB JSON
+// exactly if its key is an object. In a plain item, {"S":"a"} is a map.
+func OpenItems(file io.Reader, o format.Options, s Selection) (Items, error) {
+	in := bufio.NewReaderSize(file, headBytes)
+	head, err := in.Peek(headBytes)
+	if err != nil && err != io.EOF {
+		return nil, err
+	}
+	key := o.Keys[0].Name
+	if o.Format != "" && o.Format != format.JSON || !isSeedJSON(decodeHead(head), key) {
+		return format.NewReader(in, o)
+	}
+	text, err := decodeAll(in)
+	if err != nil {
+		return nil, err
+	}
+	return &jsonItems{parser: newJSONParser("", text), key: key, selection: s}, nil
+}
+
+// decodeHead returns as much text as the start of a file yields. Reading the whole file reports any error.
+func decodeHead(head []byte) []byte {
+	r, err := format.Text(bytes.NewReader(head))
+	if err != nil {
+		return nil
+	}
+	text, _ := io.ReadAll(io.LimitReader(r, headBytes))
+	return bytes.TrimLeft(text, "\ufeff")
+}
+
+func decodeAll(file io.Reader) ([]byte, error) {
+	r, err := format.Text(file)
+	if err != nil {
+		return nil, err
+	}
+	text, err := io.ReadAll(io.LimitReader(r, maxFileBytes+1))
+	if err != nil {
+		return nil, err
+	} else if len(text) > maxFileBytes {
+		return nil, fmt.Errorf("the file has more than %d MiB, the limit for its format: split it", maxFileBytes>>20)
+	}
+	return textfile.Decode(text)
+}
+
+// envelopes are the members with which a record of an export or the output of Scan can begin.
+var envelopes = []string{
+	"Item", "Keys", "NewImage", "OldImage", "Metadata", "Record", "Items", "Count", "ScannedCount", "ConsumedCapacity", "LastEvaluatedKey", "NextToken",
+}
+
+// isSeedJSON reports whether a text is JSON other than that of package format.
+func isSeedJSON(head []byte, key string) bool {
+	if !jsonStart.Match(head) {
+		return false
+	}
+	first, _ := newJSONParser("", head).value(0) // the head may end inside it
+	if first.is(listKind) {
+		return true
+	} else if len(first.names()) == 0 {
+		return false
+	}
+	return !slices.Contains(envelopes, first.keys[0].text) || first.get(key) != nil && !slices.Contains(envelopes, key) || isBatch(first) ||
+		first.get(key).is(stringKind)
+}
+
+// section is the items of one table, in a file that names tables.
+type section struct {
+	name  *node
+	items []*node
+}
+
+func isBatch(root *node) bool { return batchSections(root) != nil }
+
+// batchSections reads the argument of --request-items, or a whole request. It returns nil for anything else.
+func batchSections(root *node) (sections []section) {
+	if requests := root.get("RequestItems"); requests.is(mapKind) {
+		root = requests
+	}
+	found := false
+	for i, name := range root.names() {
+		list := root.children[i]
+		if !list.is(listKind) {
+			return nil
+		}
+		found = found || len(list.children) > 0 && (list.children[0].get("PutRequest").is(mapKind) || list.children[0].get("DeleteRequest").is(mapKind))
+		sections = append(sections, section{name, list.children})
+	}
+	if !found {
+		return nil
+	}
+	return sections
+}
+
+// jsonItems reads a sequence of JSON values, each an item, an array of items, or a document with sections.
+type jsonItems struct {
+	parser    *jsonParser
+	key       string
+	selection Selection
+
+	inArray bool
+	pending []*node
+	line    int
+	notes   []string
+}
+
+func (j *jsonItems) Line() int64     { return int64(j.line) }
+func (j *jsonItems) Skipped() string { return strings.Join(j.notes, "; ") }
+func (j *jsonItems) Close()          {}
+
+func (j *jsonItems) Next() (it item.Encoded, err error) {
+	n, err := j.next()
+	if err == nil {
+		j.line = n.Line
+		it, err = j.encode(n)
+	}
+	if e, ok := errors.AsType[*Error](err); ok {
+		return nil, &format.Error{Line: int64(e.Line), Message: e.Cause, Skippable: n != nil}
+	}
+	return it, err
+}
+
+func (j *jsonItems) next() (*node, error) {
+	for p := j.parser; len(j.pending) == 0; {
+		if !j.inArray && len(p.rest()) == 0 {
+			return nil, io.EOF
+		}
+		if j.inArray && !p.More() || !j.inArray && p.rest()[0] == '[' {
+			if _, _, err := p.token(); err != nil {
+				return nil, err
+			}
+			j.inArray = !j.inArray
+			continue
+		}
+		n, err := p.value(0)
+		if err == nil {
+			j.pending, err = j.itemsOf(n)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	n := j.pending[0]
+	j.pending = j.pending[1:]
+	return n, nil
+}
+
+func (j *jsonItems) itemsOf(n *node) (items []*node, _ error) {
+	sections := batchSections(n)
+	if isWorkbench(n) && n.get(j.key) == nil {
+		for _, table := range n.get("DataModel").children {
+			sections = append(sections, section{table.get("TableName"), workbenchItems(table)})
+		}
+	}
+	if sections == nil {
+		return []*node{n}, nil
+	}
+	var others []string
+	for _, s := range sections {
+		if s.name.str() == j.selection.Table {
+			items = append(items, s.items...)
+		} else {
+			others = append(others, s.name.str())
+		}
+	}
+	note := "skipped the items for " + strings.Join(others, ", ")
+	switch {
+	case len(others) == 0 || j.selection.Quiet:
+		return items, nil
+	case len(sections) == 1:
+		items, note = sections[0].items, "its items are meant for the table "+others[0]
+	case len(others) == len(sections):
+		return nil, n.errorf("the file has items for %s, but not for %s", strings.Join(others, ", "), j.selection.Table)
+	}
+	if !slices.Contains(j.notes, note) {
+		j.notes = append(j.notes, note)
+	}
+	return items, nil
+}
+
+func (j *jsonItems) encode(n *node) (item.Encoded, error) {
+	for len(n.keys) == 1 && n.keys[0].text != j.key && n.children[0].is(mapKind) {
+		if name := n.keys[0].text; name == "DeleteRequest" {
+			return nil, n.errorf("a DeleteRequest cannot be loaded")
+		} else if name != "PutRequest" && name != "Item" {
+			break
+		}
+		n = n.children[0]
+	}
+	if !n.is(mapKind) {
+		return nil, n.mismatch("an item", "an object")
+	} else if n.get(j.key) == nil {
+		return nil, n.errorf("the item lacks the partition key %q", j.key)
+	}
+	typed := n.get(j.key).is(mapKind)
+	text, err := appendJSON(nil, n, !typed)
+	if err != nil {
+		return nil, err
+	}
+	it, err := awsjson.EncodeItem(text)
+	if err != nil && typed {
+		return nil, n.errorf("the key %q is an object, so the item must be DynamoDB JSON: %.200s", j.key, awsjson.ExceptionOf(err).Message)
+	} else if err != nil {
+		return nil, n.errorf("%.200s", awsjson.ExceptionOf(err).Message)
+	}
+	if size, _ := it.Size(); size > item.MaxSize {
+		return nil, n.errorf("%s (400 KB)", item.TooLarge().Message)
+	}
+	return it, nil
+}
+
+// appendJSON writes a value. With addTypes, it turns the plain children of n into DynamoDB JSON.
+func appendJSON(text []byte, n *node, addTypes bool) (_ []byte, err error) {
+	switch {
+	case n.kind == invalidKind:
+		return nil, n.errorf("%s", n.text)
+	case n.kind == stringKind, n.kind == numberKind && addTypes:
+		return awsjson.AppendString(text, n.text), nil
+	case n.kind == nullKind && addTypes:
+		return append(text, "true"...), nil
+	case n.kind == nullKind:
+		return append(text, "null"...), nil
+	case n.scalar():
+		return append(text, n.text...), nil
+	}
+	brackets, seen := "[]", map[string]bool{}
+	if n.kind == mapKind {
+		brackets = "{}"
+	}
+	text = append(text, brackets[0])
+	for i, child := range n.children {
+		if i > 0 {
+			text = append(text, ',')
+		}
+		if n.kind == mapKind {
+			key := n.keys[i]
+			if seen[key.text] {
+				return nil, key.errorf("the member %.60q appears twice", key.text)
+			}
+			if text, err = appendJSON(text, key, false); err != nil {
+				return nil, err
+			}
+			text, seen[key.text] = append(text, ':'), true
+		}
+		if addTypes {
+			text = append(text, `{"`+typeNames[child.kind]+`":`...)
+		}
+		if text, err = appendJSON(text, child, addTypes); err != nil {
+			return nil, err
+		}
+		if addTypes {
+			text = append(text, '}')
+		}
+	}
+	return append(text, brackets[1]), nil
+}
+
+var typeNames = map[kind]string{nullKind: "NULL", stringKind: "S", numberKind: "N", boolKind: "BOOL", listKind: "L", mapKind: "M"}

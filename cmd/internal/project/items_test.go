@@ -1,0 +1,91 @@
+package project
+
+import (
+	"bytes"
+	"compress/gzip"
+	"io"
+	"strings"
+	"testing"
+
+	"golang.org/x/text/encoding/unicode"
+
+	"github.com/roundtabledb/roundtable/e2e/must"
+	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/pipeline/format"
+	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/schema"
+)
+
+// readItems returns the items of the table orders as DynamoDB JSON, followed by the warning or the first error.
+func readItems(text string) string {
+	keys := []schema.KeyAttribute{{Name: "id", Kind: item.S}}
+	r, err := OpenItems(strings.NewReader(text), format.Options{Keys: keys, Attributes: keys}, Selection{Table: "orders"})
+	var out []byte
+	for err == nil {
+		var it item.Encoded
+		if it, err = r.Next(); err == nil {
+			out = awsjson.AppendItem(out, it)
+		} else if err == io.EOF {
+			return string(out) + r.Skipped()
+		}
+	}
+	return string(out) + err.Error()
+}
+
+func TestItems(t *testing.T) {
+	const a, put = `{"id":{"S":"a"}}`, `[{"PutRequest":{"Item":{"id":{"S":"a"}}}}]`
+	for text, want := range map[string]string{
+		`[{"id":"a","n":12345678901234567890.123456789}]`: `{"id":{"S":"a"},"n":{"N":"12345678901234567890.123456789"}}`,
+		`{"id":"a","l":[null,false,"1",{}]}`:              `{"id":{"S":"a"},"l":{"L":[{"NULL":true},{"BOOL":false},{"S":"1"},{"M":{}}]}}`,
+		"{\"id\":\"a\"}\n\n[{\"id\":\"a\"}]\n[]":          a + a,
+
+		// The key decides whether a value has a type.
+		`{"id":"a","size":{"S":"small"}}`: `{"id":{"S":"a"},"size":{"M":{"S":{"S":"small"}}}}`,
+		`[{"id":{"S":"a"}}]`:              a,
+		`{"Items":[],"id":"a"}`:           `{"Items":{"L":[]},"id":{"S":"a"}}`,
+		`{"Item":{"id":"b"},"id":"a"}`:    `{"Item":{"M":{"id":{"S":"b"}}},"id":{"S":"a"}}`,
+
+		`{"Item":` + a + `}`:                               a,
+		`{"Items":[` + a + `],"Count":1}`:                  a,
+		"id\na":                                            a,
+		`{"RequestItems":{"orders":` + put + `}}`:          a,
+		`{"orders":` + put + `,"b":` + put + `}`:           a + "skipped the items for b",
+		`{"b":` + put + `}`:                                a + "its items are meant for the table b",
+		`{"b":` + put + `,"c":` + put + `}`:                "line 1: the file has items for b, c, but not for orders",
+		`{"orders":[{"DeleteRequest":{"Key":` + a + `}}]}`: "line 1: a DeleteRequest cannot be loaded",
+
+		"[{\"id\":\"a\"},\n{\"ID\":\"b\"}]": a + `line 2: the item lacks the partition key "id"`,
+		"[{\"id\":\"a\"},\n7]":              a + `line 2: an item must be an object, not "7"`,
+		"[{\"id\":\"a\"}\n":                 a + "line 1: invalid JSON: the file ends inside a value",
+		"[{\"id\":\"a\"},\n]":               a + "line 2: invalid JSON: invalid character ']' looking for beginning of value",
+		`{"id":"a","id":"b"}`:               `line 1: the member "id" appears twice`,
+		"{\"id\":\"caf\xe9\"}":              "line 1: " + notText,
+		`{"id":"\ud83d"}`:                   "line 1: " + notText,
+		`{"id":"\uFFFD"}`:                   "{\"id\":{\"S\":\"\ufffd\"}}",
+	} {
+		if got := readItems(text); got != want {
+			t.Errorf("%s:\n got %s\nwant %s", text, got, want)
+		}
+	}
+	for _, text := range []string{`{"id":{"S":"a"},"n":1}`, `{"id":"a","n":1` + strings.Repeat("1", 38) + `}`, `{"id":"` + strings.Repeat("a", item.MaxSize) + `"}`} {
+		if got := readItems(text); !strings.HasPrefix(got, "line 1: ") {
+			t.Errorf("%.60s: %.200s", text, got)
+		}
+	}
+}
+
+func TestItemsFromAnyEditor(t *testing.T) {
+	const text = "[\r\n\t{\"id\": \"é\"}\r\n]"
+	wide, err := unicode.UTF16(unicode.BigEndian, unicode.UseBOM).NewEncoder().String(text)
+	must.Succeed(t, err)
+	var compressed bytes.Buffer
+	w := gzip.NewWriter(&compressed)
+	_, err = io.WriteString(w, text)
+	must.Succeed(t, err)
+	must.Succeed(t, w.Close())
+	for _, file := range []string{"\ufeff" + text, wide, compressed.String()} {
+		if got := readItems(file); got != `{"id":{"S":"é"}}` {
+			t.Errorf("%q: %s", file, got)
+		}
+	}
+}

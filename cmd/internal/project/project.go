@@ -1,0 +1,207 @@
+// Package project reads the table definitions and seed files that an application already has: CloudFormation and
+// SAM templates, CDK's output, serverless.yml, NoSQL Workbench models, and the JSON of the AWS CLI.
+//
+// It resolves parameters and simple functions, but it is no CloudFormation engine. It only reads local files, and
+// never runs or fetches anything. Whatever it leaves out of a table is named in a warning, and every error in a
+// file's content has a position.
+package project
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+)
+
+// Options supply what a deployment to AWS would.
+type Options struct {
+	// Parameters override those of templates, pseudo parameters, and the variables of serverless.yml.
+	Parameters map[string]string
+	// Region is AWS::Region, by default us-east-1. Account is AWS::AccountId.
+	Region, Account string
+}
+
+// Project is the content of some files.
+type Project struct {
+	Tables   []*Table
+	Seeds    []Seed
+	Warnings []string
+}
+
+// Seed is a file or an export with items for a table.
+type Seed struct {
+	Table, Path string
+	// Section is the table's name within the file, if the file names tables.
+	Section string
+}
+
+type reader struct {
+	Project
+	o Options
+	// used has the parameters that were asked for, and seen the files that were read.
+	used, seen map[string]bool
+	// depth and steps count the references that are being resolved, and those that have been.
+	depth, steps int
+}
+
+const endless = "the value refers to itself, or has too many references"
+
+// enter reports whether another reference may be followed. The caller must leave in either case.
+func (r *reader) enter() bool {
+	r.depth, r.steps = r.depth+1, r.steps+1
+	return r.depth <= maxDepth && r.steps <= maxSteps/10
+}
+
+func (r *reader) leave() { r.depth-- }
+
+func (r *reader) warnf(at Position, format string, args ...any) {
+	if warning := at.errorf(format, args...).Error(); !slices.Contains(r.Warnings, warning) {
+		r.Warnings = append(r.Warnings, warning)
+	}
+}
+
+func (r *reader) parameter(name string) (string, bool) {
+	value, given := r.o.Parameters[name]
+	r.used[name] = true
+	return value, given
+}
+
+func (r *reader) region() string { return cmp.Or(r.o.Region, "us-east-1") }
+
+// ParseParameters reads arguments of the form NAME=VALUE.
+func ParseParameters(arguments []string) (map[string]string, error) {
+	parameters := map[string]string{}
+	for _, argument := range arguments {
+		name, value, ok := strings.Cut(argument, "=")
+		if !ok || name == "" {
+			return nil, fmt.Errorf("invalid --parameter %q: use NAME=VALUE", argument)
+		}
+		parameters[name] = value
+	}
+	return parameters, nil
+}
+
+// Read reads the definitions in files and folders, and finds the table of each seed. An argument of the form
+// TABLE=PATH names that table. Even after an error, the result has the warnings so far.
+func Read(arguments []string, o Options) (Project, error) {
+	r, seeds, err := readDefinitions(arguments, o)
+	if err != nil {
+		return r.Project, err
+	}
+	for _, t := range r.Tables {
+		if t.Name == "" {
+			return r.Project, t.errorf("the table has no TableName")
+		}
+	}
+	for _, f := range seeds {
+		if err := r.assign(f); err != nil {
+			return r.Project, err
+		}
+	}
+	for _, s := range r.Seeds {
+		if info, err := os.Stat(s.Path); err == nil && !info.IsDir() && !info.Mode().IsRegular() {
+			return r.Project, fmt.Errorf("%s: a seed is read twice, so it cannot be a pipe or device", s.Path)
+		}
+	}
+	if len(r.Tables) == 0 {
+		err = fmt.Errorf("found no table in %s", strings.Join(arguments, ", "))
+	}
+	return r.Project, err
+}
+
+// ReadTable returns the definition with a name or logical ID, or else the only one in a file or folder.
+func ReadTable(path, name string, o Options) (_ *Table, warnings []string, _ error) {
+	r, _, err := readDefinitions([]string{path}, o)
+	if err != nil {
+		return nil, r.Warnings, err
+	}
+	t := r.find(name)
+	switch {
+	case len(r.Tables) == 0:
+		err = fmt.Errorf("%s: expected the JSON that describe-table prints or that create-table accepts, or a template or model with a table", path)
+	case len(r.Tables) == 1:
+		t = r.Tables[0]
+	case t == nil:
+		err = fmt.Errorf("%s defines %s, but not %s", path, r.tableNames(), name)
+	}
+	return t, r.Warnings, err
+}
+
+// readDefinitions also returns the files that are no definitions.
+func readDefinitions(arguments []string, o Options) (r *reader, others []file, err error) {
+	r = &reader{o: o, used: map[string]bool{}, seen: map[string]bool{}}
+	var files []file
+	for _, argument := range arguments {
+		found, err := list(argument)
+		if err != nil {
+			return r, nil, err
+		}
+		files = append(files, found...)
+	}
+	slices.SortStableFunc(files, func(a, b file) int { return cmp.Compare(a.rank(), b.rank()) })
+	for _, f := range files {
+		if id := identity(f.path); f.table != "" {
+			others, r.seen[id] = append(others, f), true
+		} else if !r.seen[id] {
+			r.seen[id] = true
+			if defined, err := r.readFile(&f); err != nil {
+				return r, nil, err
+			} else if !defined {
+				others = append(others, f)
+			}
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(o.Parameters)) {
+		if !r.used[name] {
+			r.Warnings = append(r.Warnings, fmt.Sprintf("no table uses the parameter %s", name))
+		}
+	}
+	return r, others, r.removeDuplicates()
+}
+
+// removeDuplicates allows a table to be defined twice in the same way, as in two stages of an application.
+func (r *reader) removeDuplicates() error {
+	var unique []*Table
+	for _, t := range r.Tables {
+		i := slices.IndexFunc(unique, func(u *Table) bool { return u.Name == t.Name })
+		if i < 0 {
+			unique = append(unique, t)
+			continue
+		}
+		same := *t
+		same.Position, same.LogicalID = unique[i].Position, unique[i].LogicalID
+		if !reflect.DeepEqual(&same, unique[i]) {
+			return t.errorf("the table %s has another definition at %s: load only one of them", t.Name, same.Position)
+		}
+	}
+	r.Tables = unique
+	return nil
+}
+
+// find returns the table with a name, or else the only one with such a name or alias in any case.
+func (r *reader) find(name string) (found *Table) {
+	matches := 0
+	for _, t := range r.Tables {
+		if t.Name == name {
+			return t
+		}
+		if slices.ContainsFunc(append(t.aliases(), t.Name), func(alias string) bool { return alias != "" && strings.EqualFold(alias, name) }) {
+			found, matches = t, matches+1
+		}
+	}
+	if matches > 1 {
+		return nil
+	}
+	return found
+}
+
+func (r *reader) tableNames() string {
+	var names []string
+	for _, t := range r.Tables {
+		names = append(names, t.Name)
+	}
+	return cmp.Or(strings.Join(names, ", "), "no table")
+}
