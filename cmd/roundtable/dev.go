@@ -52,6 +52,7 @@ type devSettings struct {
 
 	metricHistory bool
 	faultSeed     int64
+	load          devLoad
 
 	regions          []string
 	isolate          bool
@@ -86,6 +87,7 @@ DynamoDB Local's options are accepted with one dash or two: -port, -inMemory, -d
 and -version. "-jar DynamoDBLocal.jar" and JVM options before it are ignored.`,
 		Example: `  roundtable dev
   roundtable dev --port 9000 --in-memory
+  roundtable dev --load template.yaml --load seeds
   roundtable dev --listen 0.0.0.0
   roundtable dev --regions us-east-1,eu-west-1
   roundtable dev --isolate-access-keys --in-memory
@@ -106,6 +108,9 @@ and -version. "-jar DynamoDBLocal.jar" and JVM options before it are ignored.`,
 			if s.exitOnStdinClose {
 				ctx = untilStdinCloses(ctx)
 			}
+			if err := s.readLoad(ctx); err != nil {
+				return err
+			}
 			if cmd.Flags().Changed("regions") || s.isolate {
 				return s.runKit(ctx, cmd)
 			}
@@ -119,6 +124,7 @@ and -version. "-jar DynamoDBLocal.jar" and JVM options before it are ignored.`,
 	f.BoolVar(&s.inMemory, "in-memory", false, "keep data in memory only")
 	f.StringVar(&s.region, "region", "us-east-1", "region name used in ARNs")
 	s.account.flags(f)
+	s.load.flags(f)
 	f.StringVar(&s.logLevel, "log-level", "warn", "log level: debug, info, warn or error, which is the default with --regions")
 	f.BoolVar(&s.delay, "delay-transient-statuses", false, "keep a GSI in CREATING or DELETING for "+transientIndexDelay.String()+"; without options of DynamoDB Local, also answer before a table's change is complete")
 	f.StringSliceVar(&s.regions, "regions", nil, "run these regions, linked and in memory, and print their endpoints as JSON")
@@ -224,12 +230,16 @@ func (s *devSettings) run(ctx context.Context) error {
 	s.allowFaults(&c, faults)
 	c.API, c.MaxConns, c.ObjectStore, c.Logger = api, maxConnections(1024), s.store, logger
 	c.Node.Background, c.Node.Fatal = procs.background, endAtOnce(ctx, logger)
+	load := s.load.hold(&c)
 	p, err := newProcess(c)
 	if err != nil {
 		restartIfAsked(ctx, logger, err)
 		return inUse(err, dir, "or choose another --data directory")
 	}
-	if err := p.Start(ctx); err != nil {
+	if err = p.Start(ctx); err == nil {
+		err = load(ctx, p)
+	}
+	if err != nil {
 		if ctx.Err() != nil {
 			return p.Close() // it was stopped before it was ready; the log names any damage
 		}

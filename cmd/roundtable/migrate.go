@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cmd/internal/migrate"
+	"github.com/roundtabledb/roundtable/cmd/internal/project"
 	"github.com/roundtabledb/roundtable/region/pipeline/format"
 )
 
@@ -95,16 +96,28 @@ is complete. It is not a snapshot: writes during the scan may or may not be incl
 	return cmd
 }
 
+func readSchema(path string, parameters []string, job migrate.Import) (_ *project.Table, err error) {
+	o := project.Options{Region: job.Target.SDKConfig().Region}
+	if o.Parameters, err = project.ParseParameters(parameters); err != nil {
+		return nil, err
+	}
+	table, warnings, err := project.ReadTable(path, job.Table, o)
+	job.Console.Warn(warnings)
+	return table, err
+}
+
 func importCommand() *cobra.Command {
 	var job migrate.Import
 	var endpoint migrate.Endpoint
 	var formatName, delimiter, partitionKey, sortKey, schemaFile string
+	var parameters []string
 	cmd := &cobra.Command{
 		Use:   "import TABLE PATH...",
 		Short: "Load local files into a table",
-		Long: `Load CSV, DynamoDB JSON, Ion text or the output of "aws dynamodb scan", plain or
-compressed with gzip or zstd. A path is a file, a folder, a downloaded export, or "-"
-for standard input. All input is checked first: if any is invalid, nothing changes.`,
+		Long: `Load CSV, plain JSON, DynamoDB JSON, Ion text, the output of "aws dynamodb scan" or
+the input of "batch-write-item", uncompressed or compressed with gzip or zstd. A path
+is a file, a folder, a downloaded export, or "-" for standard input. All input is
+checked first: if any is invalid, nothing changes.`,
 		Example: `  roundtable import orders orders.csv --partition-key customer --sort-key number:N
   roundtable import orders ./AWSDynamoDB --schema describe-table.json`,
 		Args: cobra.MinimumNArgs(2),
@@ -115,8 +128,9 @@ for standard input. All input is checked first: if any is invalid, nothing chang
 				job.Definition, err = migrate.ParseKeys(partitionKey, sortKey)
 			case sortKey != "":
 				err = errors.New("--sort-key needs --partition-key")
-			case schemaFile != "":
-				job.Definition, err = migrate.ReadSchema(schemaFile)
+			}
+			if len(parameters) > 0 && schemaFile == "" {
+				err = errors.New("--parameter needs --schema")
 			}
 			if err != nil {
 				return err
@@ -130,13 +144,19 @@ for standard input. All input is checked first: if any is invalid, nothing chang
 			if job.Target, err = endpoint.Connect(cmd.Context()); err != nil {
 				return err
 			}
+			if schemaFile != "" {
+				if job.Schema, err = readSchema(schemaFile, parameters, job); err != nil {
+					return err
+				}
+			}
 			return job.Run(cmd.Context())
 		},
 	}
 	f := cmd.Flags()
 	f.StringVar(&partitionKey, "partition-key", "", "create the table with this partition key: NAME (a string), NAME:N or NAME:B")
 	f.StringVar(&sortKey, "sort-key", "", "sort key of the new table, in the same form")
-	f.StringVar(&schemaFile, "schema", "", "create the table from this output of describe-table or input of create-table")
+	f.StringVar(&schemaFile, "schema", "", "create the table from this template, model, output of describe-table or input of create-table")
+	parameterFlag(f, &parameters)
 	f.BoolVar(&job.Merge, "merge", false, "add to a table that has items, replacing those with the same key")
 	f.StringVar(&formatName, "format", "", "json, ion or csv (default: detected)")
 	f.StringVar(&delimiter, "delimiter", "", `CSV delimiter: one character or "tab" (default: detected)`)

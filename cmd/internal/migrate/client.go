@@ -34,6 +34,8 @@ type Client struct {
 	streamsURL string
 	// insteadOf is Endpoint.InsteadOf.
 	insteadOf string
+	// inProcess is set if the endpoint has no address that an error could name.
+	inProcess bool
 }
 
 // name is the URL under which checkpoints know the endpoint.
@@ -126,6 +128,9 @@ func (c *Client) call(ctx context.Context, operation string, request []byte) ([]
 		if !b.wait(ctx, c.retryTimeout(operation, err)) {
 			if ctx.Err() != nil {
 				return nil, context.Cause(ctx)
+			}
+			if c.inProcess {
+				return nil, fmt.Errorf("%s: %w", operation, err)
 			}
 			return nil, fmt.Errorf("%s at %s (region %s): %w", operation, endpoint.URL, endpoint.Region, err)
 		}

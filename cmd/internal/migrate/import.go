@@ -14,6 +14,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/roundtabledb/roundtable/cmd/internal/project"
 	"github.com/roundtabledb/roundtable/region/pipeline/format"
 	"github.com/roundtabledb/roundtable/storage/item"
 )
@@ -25,6 +26,8 @@ type Import struct {
 	Paths  []string
 	// Definition creates the table if it does not exist. It may be nil.
 	Definition *dynamodb.CreateTableInput
+	// Schema is a Definition from a file, with TTL and the other settings that CreateTable does not take.
+	Schema *project.Table
 	// Options need no keys or attributes: those come from the table.
 	Options format.Options
 	// Merge allows a table that already has items.
@@ -44,6 +47,10 @@ func (m Import) Run(ctx context.Context) error {
 		}
 		inputs = append(inputs, found...)
 	}
+	if m.Schema != nil {
+		m.Schema = place(m.Schema, Target{Regions: []*Client{m.Target}}, m.warnOfSchema).table
+		m.Definition = &m.Schema.Create
+	}
 	definition, exists, err := m.checkTarget(ctx)
 	if err != nil {
 		return err
@@ -60,14 +67,9 @@ func (m Import) Run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w\nnothing was imported", err)
 	}
-	for _, warning := range staged.warnings {
-		m.Console.printf("warning: %s", warning)
-	}
+	m.Console.Warn(staged.warnings)
 	if !exists {
-		if err := m.Target.create(ctx, m.Table, *definition); err != nil {
-			return err
-		}
-		if _, err := m.Target.awaitActive(ctx, m.Table); err != nil {
+		if err := m.create(ctx); err != nil {
 			return err
 		}
 	}
@@ -76,15 +78,45 @@ func (m Import) Run(ctx context.Context) error {
 	} else if err != nil {
 		return fmt.Errorf("%w\nthe import is incomplete: run it again with --merge", err)
 	}
-	if staged.duplicates > 0 {
-		m.Console.printf("warning: %s repeats a key; later items replaced %s", staged.firstDuplicate, countItems(staged.duplicates))
-	}
+	staged.warnOfDuplicates(m.Console)
 	if staged.count.Load() == 0 {
 		m.Console.printf("warning: the input contains no items")
 	}
 	m.Console.printf("imported %s into %s", countItems(staged.count.Load()-staged.duplicates), m.Table)
 	m.Console.result(Result{"table": m.Table, "items": staged.count.Load() - staged.duplicates, "duplicates": staged.duplicates})
 	return nil
+}
+
+func (m Import) warnOfSchema(format string, args ...any) {
+	m.Console.printf("warning: %s: table %s: %s", m.Schema.Position, m.Table, fmt.Sprintf(format, args...))
+}
+
+func (m Import) create(ctx context.Context) error {
+	if m.Schema == nil {
+		return m.Target.createDefined(ctx, m.Table, &project.Table{Create: *m.Definition})
+	}
+	if err := m.Target.createDefined(ctx, m.Table, &project.Table{Create: m.Schema.Create}); err != nil {
+		return fmt.Errorf("%s: %w", m.Schema.Position, err)
+	}
+	// The items do not depend on these settings, which a server or a policy may refuse.
+	if err := m.Target.enableTTL(ctx, m.Table, m.Schema.TTL); err != nil {
+		m.warnOfSchema("TTL is not applied: %v", err)
+	}
+	if err := m.Target.enableRecovery(ctx, m.Table, m.Schema.Recovery); err != nil {
+		m.warnOfSchema("point-in-time recovery is not applied: %v", err)
+	}
+	return context.Cause(ctx)
+}
+
+// reportDeviations changes nothing, because an import may be aimed at a table in production.
+func (m Import) reportDeviations(ctx context.Context, t *table) {
+	deviations, err := m.Target.deviations(ctx, t, m.Schema)
+	for _, d := range deviations {
+		m.warnOfSchema("%s is not applied, because the table exists", d.text)
+	}
+	if err != nil {
+		m.warnOfSchema("it exists, and not all its settings could be compared: %v", err)
+	}
 }
 
 func (m Import) checkTarget(ctx context.Context) (d *dynamodb.CreateTableInput, exists bool, err error) {
@@ -105,11 +137,14 @@ func (m Import) checkTarget(ctx context.Context) (d *dynamodb.CreateTableInput, 
 			err = fmt.Errorf("table %s is not empty: use --merge to add to it, replacing items with the same key", m.Table)
 		}
 	}
+	if err == nil && m.Schema != nil {
+		m.reportDeviations(ctx, t)
+	}
 	return t.definition, true, err
 }
 
 func (m Import) stage(ctx context.Context, d *dynamodb.CreateTableInput, inputs []input, spool io.Writer) (s *stager, err error) {
-	s = &stager{options: m.Options, stdin: m.Stdin, seen: map[uint64]struct{}{}}
+	s = &stager{table: m.Table, options: m.Options, stdin: m.Stdin, seen: map[uint64]struct{}{}}
 	if s.rules, err = rulesOf(d); err != nil {
 		return nil, err
 	}

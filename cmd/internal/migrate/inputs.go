@@ -16,6 +16,8 @@ import (
 type input struct {
 	path     string
 	manifest *format.DataFile
+	// section is project.Seed.Section.
+	section string
 }
 
 // findInputs expands a path: a file, a folder of files, or a folder that contains one export.
@@ -97,7 +99,7 @@ func exportInputs(dir string) ([]input, error) {
 		if _, err := os.Stat(name); err != nil {
 			return nil, fmt.Errorf("the export is incomplete: %w", err)
 		}
-		inputs, count = append(inputs, input{name, &f}), count+f.ItemCount
+		inputs, count = append(inputs, input{path: name, manifest: &f}), count+f.ItemCount
 	}
 	if count != summary.ItemCount {
 		return nil, fmt.Errorf("the export is incomplete: %s lists %d of its %s", format.FilesName, count, countItems(summary.ItemCount))

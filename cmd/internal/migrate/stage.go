@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"crypto/md5"
 	"encoding/base64"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/roundtabledb/roundtable/cmd/internal/project"
 	"github.com/roundtabledb/roundtable/region/pipeline/format"
 	"github.com/roundtabledb/roundtable/storage/item"
 )
@@ -26,6 +28,7 @@ const (
 // stager validates the input and copies it to a spool. What is loaded is then exactly what was
 // checked, even if the input is a pipe or changes.
 type stager struct {
+	table   string
 	rules   *keyRules
 	options format.Options
 	stdin   io.Reader
@@ -62,7 +65,7 @@ func (s *stager) stageFile(ctx context.Context, in input) error {
 	if in.manifest != nil {
 		file = io.TeeReader(file, digest)
 	}
-	r, err := format.NewReader(file, s.options)
+	r, err := project.OpenItems(file, s.options, project.Selection{Table: cmp.Or(in.section, s.table), Quiet: in.section != ""})
 	if err != nil {
 		return err
 	}
@@ -104,6 +107,12 @@ func (s *stager) add(it item.Encoded, path string, line int64) error {
 	}
 	s.count.Add(1)
 	return s.spool.Write(it)
+}
+
+func (s *stager) warnOfDuplicates(console Console) {
+	if s.duplicates > 0 {
+		console.printf("warning: %s repeats a key; later items replaced %s", s.firstDuplicate, countItems(s.duplicates))
+	}
 }
 
 func (in input) verify(count int64, digest []byte) error {

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -15,11 +14,11 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/roundtabledb/roundtable/cmd/internal/project"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/storage/index"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/schema"
-	"github.com/roundtabledb/roundtable/storage/textfile"
 )
 
 const notFound = "ResourceNotFoundException"
@@ -84,61 +83,14 @@ func (c *Client) describe(ctx context.Context, name string) (*table, error) {
 	return t, nil
 }
 
-// parseDescription relies on DescribeTable and CreateTable naming most members alike.
 func parseDescription(body []byte) (*table, error) {
 	var described struct{ Table *table }
-	var defined struct{ Table *dynamodb.CreateTableInput }
-	if err := cmp.Or(json.Unmarshal(body, &described), json.Unmarshal(body, &defined)); err != nil {
+	definition, err := project.ParseDescription(body)
+	if err = cmp.Or(err, json.Unmarshal(body, &described)); err != nil {
 		return nil, err
 	}
-	t, d := described.Table, defined.Table
-	if t == nil {
-		return nil, errors.New(`no "Table" member`)
-	}
-	onDemand := t.BillingModeSummary.BillingMode == types.BillingModePayPerRequest ||
-		d.ProvisionedThroughput == nil || aws.ToInt64(d.ProvisionedThroughput.ReadCapacityUnits) == 0
-	d = &dynamodb.CreateTableInput{
-		KeySchema: d.KeySchema, AttributeDefinitions: d.AttributeDefinitions,
-		// An empty list would be rejected.
-		GlobalSecondaryIndexes: slices.Concat(d.GlobalSecondaryIndexes), LocalSecondaryIndexes: slices.Concat(d.LocalSecondaryIndexes),
-		VectorIndexes:         slices.Concat(d.VectorIndexes),
-		ProvisionedThroughput: d.ProvisionedThroughput, DeletionProtectionEnabled: d.DeletionProtectionEnabled,
-	}
-	if onDemand {
-		d.BillingMode, d.ProvisionedThroughput = types.BillingModePayPerRequest, nil
-	}
-	for i := range d.GlobalSecondaryIndexes {
-		x := &d.GlobalSecondaryIndexes[i]
-		x.WarmThroughput, x.OnDemandThroughput = nil, nil
-		if onDemand {
-			x.ProvisionedThroughput = nil
-		}
-	}
-	d.TableClass = t.TableClassSummary.TableClass
-	if s := defined.Table.StreamSpecification; s != nil && aws.ToBool(s.StreamEnabled) {
-		d.StreamSpecification = s
-	}
-	t.definition = d
-	return t, nil
-}
-
-// ReadSchema reads the output of "aws dynamodb describe-table" or the input of "create-table".
-func ReadSchema(path string) (*dynamodb.CreateTableInput, error) {
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return nil, err
-	}
-	if text, err = textfile.Decode(text); err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
-	}
-	if t, err := parseDescription(text); err == nil {
-		return t.definition, nil
-	}
-	var d dynamodb.CreateTableInput
-	if awsjson.Unmarshal(text, &d) != nil || d.KeySchema == nil {
-		return nil, fmt.Errorf("%s: expected the JSON that describe-table prints or that create-table accepts", path)
-	}
-	return &d, nil
+	described.Table.definition = definition
+	return described.Table, nil
 }
 
 // ParseKeys defines an on-demand table by its keys, each NAME or NAME:TYPE. sort may be empty.

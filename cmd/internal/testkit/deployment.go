@@ -146,7 +146,7 @@ func (d *deployment) regions(name string) (*Regions, error) {
 	if err := d.kit.reserve(len(names)); err != nil {
 		return nil, err
 	}
-	r, err := StartRegions(d.ctx, names, d.dir("regions"), d.configure)
+	r, err := d.start(names)
 	if err != nil {
 		return nil, errors.Join(cmp.Or(context.Cause(d.ctx), err), d.kit.reserve(-len(names)))
 	}

@@ -60,6 +60,8 @@ type Options struct {
 	Faults faults.Options
 	// Configure may change the configuration of each node.
 	Configure func(*process.Config)
+	// Prepare, if set, is called with regions that have just started, as after a reset. Their requests wait for it.
+	Prepare func(context.Context, *Regions) error
 	// Fatal is called when a node has failed for good.
 	Fatal  func(error)
 	Logger *slog.Logger

@@ -1,0 +1,137 @@
+package migrate
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
+
+	"github.com/roundtabledb/roundtable/cmd/internal/project"
+)
+
+// placement is a definition, fitted to the regions that are available.
+type placement struct {
+	home *Client
+	// table has the settings of the replica at home, and only the other replicas that can be created.
+	table *project.Table
+}
+
+func (t Target) client(region string) *Client {
+	if i := slices.IndexFunc(t.Regions, func(c *Client) bool { return c.endpoint.Region == region }); i >= 0 {
+		return t.Regions[i]
+	}
+	return nil
+}
+
+// place puts a global table into those of its regions that the target has, or else into the target's first.
+func place(definition *project.Table, target Target, warnf func(string, ...any)) placement {
+	t := *definition
+	p := placement{target.Regions[0], &t}
+	isHome := func(r project.Replica) bool { return !r.Witness && target.client(r.Region) != nil }
+	home := slices.IndexFunc(t.Replicas, isHome)
+	if home >= 0 {
+		p.home = target.client(t.Replicas[home].Region)
+	} else if len(t.Replicas) > 0 {
+		home = 0
+	} else {
+		return p
+	}
+	own := t.Replicas[home]
+	t.Create.Tags, t.Replicas = slices.Concat(t.Create.Tags, own.Tags), nil
+	if own.Recovery != nil {
+		t.Recovery = own.Recovery
+	}
+	if own.Protected != nil {
+		t.Create.DeletionProtectionEnabled = own.Protected
+	}
+	if own.Class != "" {
+		t.Create.TableClass = own.Class
+	}
+	var missing []string
+	for i, r := range definition.Replicas {
+		if c := target.client(r.Region); c == nil {
+			missing = append(missing, r.Region)
+		} else if i != home && c != p.home {
+			t.Replicas = append(t.Replicas, r)
+		}
+	}
+	if len(missing) > 0 {
+		warnf("it has no replica in %s, which `roundtable dev --regions` would have to run", strings.Join(missing, ", "))
+	}
+	if t.Strong && len(t.Replicas) != 2 {
+		warnf("strong consistency is not applied, because it needs three regions")
+		t.Strong = false
+	}
+	if !t.Strong {
+		t.Replicas = slices.DeleteFunc(t.Replicas, func(r project.Replica) bool { return r.Witness })
+	}
+	return p
+}
+
+func (p placement) where(target Target) string {
+	if len(target.Regions) == 1 {
+		return ""
+	}
+	regions := []string{p.home.endpoint.Region}
+	for _, r := range p.table.Replicas {
+		regions = append(regions, r.Region)
+	}
+	return " in " + strings.Join(regions, ", ")
+}
+
+func (p placement) create(ctx context.Context, target Target) error {
+	t := p.table
+	if err := p.home.createDefined(ctx, t.Name, t); err != nil {
+		return err
+	}
+	var requests []*dynamodb.UpdateTableInput
+	for _, r := range t.Replicas {
+		if len(requests) == 0 || !t.Strong { // a strong table gets all its regions at once
+			requests = append(requests, &dynamodb.UpdateTableInput{TableName: &t.Name})
+		}
+		in := requests[len(requests)-1]
+		if t.Strong {
+			in.MultiRegionConsistency = types.MultiRegionConsistencyStrong
+		}
+		if r.Witness {
+			in.GlobalTableWitnessUpdates = []types.GlobalTableWitnessGroupUpdate{{Create: &types.CreateGlobalTableWitnessGroupMemberAction{RegionName: &r.Region}}}
+		} else {
+			in.ReplicaUpdates = append(in.ReplicaUpdates, types.ReplicationGroupUpdate{
+				Create: &types.CreateReplicationGroupMemberAction{RegionName: &r.Region, TableClassOverride: r.Class},
+			})
+		}
+	}
+	for _, in := range requests {
+		if err := p.home.update(ctx, in); err != nil {
+			return err
+		}
+		if err := target.Converge(ctx); err != nil {
+			return err
+		}
+	}
+	for _, r := range t.Replicas {
+		if err := target.client(r.Region).configureReplica(ctx, t.Name, r); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *Client) configureReplica(ctx context.Context, name string, r project.Replica) error {
+	if r.Witness {
+		return nil
+	}
+	t, err := c.awaitActive(ctx, name)
+	if err == nil && len(r.Tags) > 0 {
+		err = c.do(ctx, "TagResource", &dynamodb.TagResourceInput{ResourceArn: &t.TableArn, Tags: r.Tags})
+	}
+	if err == nil && r.Protected != nil && *r.Protected {
+		err = c.update(ctx, &dynamodb.UpdateTableInput{TableName: &name, DeletionProtectionEnabled: r.Protected})
+	}
+	if err != nil {
+		return err
+	}
+	return c.enableRecovery(ctx, name, r.Recovery)
+}

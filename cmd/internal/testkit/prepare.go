@@ -1,0 +1,36 @@
+package testkit
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+)
+
+// prepareTimeout bounds each wait for replication while regions are prepared.
+const prepareTimeout = 5 * time.Minute
+
+// start returns new regions once Options.Prepare is done with them.
+func (d *deployment) start(names []string) (*Regions, error) {
+	r, err := StartRegions(d.ctx, names, d.dir("regions"), d.configure)
+	if err != nil || d.kit.o.Prepare == nil {
+		return r, err
+	}
+	if err := d.kit.o.Prepare(d.ctx, r); err != nil {
+		return nil, errors.Join(err, r.Close())
+	}
+	return r, nil
+}
+
+// Names returns the regions in the order given to StartRegions.
+func (r *Regions) Names() []string { return slices.Clone(r.names) }
+
+// InMemory reports whether the regions have started without data, and will leave none.
+func (r *Regions) InMemory() bool { return r.dir == "" }
+
+// Converge waits until all replicas are active and have the writes acknowledged before the call.
+func (r *Regions) Converge(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, prepareTimeout)
+	defer cancel()
+	return r.converge(ctx)
+}
