@@ -338,10 +338,11 @@ function message(answer) {
 async function start(...parameters) {
   const last = parameters.at(-1);
   const hasOptions = typeof last === "object" && !Array.isArray(last);
-  const { args = [], timeoutMs = 60_000 } = hasOptions ? last : {};
+  const { args = [], load = [], timeoutMs = 60_000 } = hasOptions ? last : {};
   const regions = hasOptions ? parameters.slice(0, -1) : parameters;
   const names = (regions.length > 0 ? regions : DEFAULT_REGIONS).join(",");
-  const child = new Process(["dev", "--regions", names, "--exit-on-stdin-close", ...args]);
+  const files = [load].flat().map((file) => `--load=${file}`);
+  const child = new Process(["dev", "--regions", names, "--exit-on-stdin-close", ...files, ...args]);
   try {
     const line = await child.firstLine(timeoutMs);
     try {

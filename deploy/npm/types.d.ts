@@ -11,6 +11,8 @@ export function start(...regionsAndOptions: [...regions: string[], options: Star
 export interface StartOptions {
   /** Further flags of `roundtable dev`. */
   args?: readonly string[];
+  /** Templates, models, seed files or folders. The regions have their tables and items at the start and after each reset. */
+  load?: string | readonly string[];
   /** How long to wait until the regions are ready. The default is one minute. */
   timeoutMs?: number;
 }

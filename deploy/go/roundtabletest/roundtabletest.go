@@ -54,6 +54,9 @@ type Options struct {
 	Binary string
 	// Timeout limits the wait until the regions are ready. The default is one minute.
 	Timeout time.Duration
+	// Load lists templates, models, seed files and folders, as for "roundtable dev --load". The
+	// regions have their tables and items at the start, and again after each Reset.
+	Load []string
 }
 
 // Deployment is a set of linked regions of one node each.
@@ -90,6 +93,9 @@ func StartWith(t testing.TB, o Options) *Deployment {
 		d.check("Start", err)
 	}
 	args := []string{"dev", "--regions", strings.Join(o.Regions, ","), "--exit-on-stdin-close", "--log-level", "warn"}
+	for _, path := range o.Load {
+		args = append(args, "--load="+path)
+	}
 	d.process, err = startProcess(o.Binary, append(args, o.Args...))
 	d.check("Start", err)
 	if err := d.awaitEndpoints(o.Timeout); err != nil {

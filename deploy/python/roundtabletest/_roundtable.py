@@ -8,6 +8,7 @@ import json
 from collections.abc import Sequence
 from datetime import datetime, timedelta, timezone
 from functools import cached_property
+from pathlib import PurePath
 from typing import TYPE_CHECKING, Literal, TypedDict
 from urllib.parse import urlsplit
 
@@ -48,13 +49,21 @@ class ClientConfig(TypedDict):
     config: Config
 
 
-def start(*regions: str, args: Sequence[str] = (), timeout: float | timedelta = 60) -> Roundtable:
+def start(
+    *regions: str,
+    args: Sequence[str] = (),
+    load: str | PurePath | Sequence[str | PurePath] = (),
+    timeout: float | timedelta = 60,
+) -> Roundtable:
     """Starts linked regions with their data in memory, and waits until they are ready.
 
     `args` are further flags of `roundtable dev`. The binary is the one that ROUNDTABLE_BINARY names, or
     else the packaged one, or else `roundtable` on PATH or in Go's bin folder.
+    `load` names templates, models, seed files or folders, whose tables and items the regions have at the
+    start and after each reset.
     Use the result in a `with` statement, or call its `stop`.
     """
+    args = [*(f"--load={path}" for path in ([load] if isinstance(load, (str, PurePath)) else load)), *args]
     process = Process(["dev", "--regions", ",".join(regions or DEFAULT_REGIONS), "--exit-on-stdin-close", *args])
     try:
         line = process.first_line(_seconds(timeout))

@@ -11,6 +11,7 @@ from ._roundtable import DEFAULT_REGIONS, Roundtable, start
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addini("roundtable_regions", "regions of the roundtable fixture", "args", list(DEFAULT_REGIONS))
     parser.addini("roundtable_args", "further flags of `roundtable dev`", "args")
+    parser.addini("roundtable_load", "templates, models, seed files or folders that every test starts with", "paths")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -39,12 +40,15 @@ class _Servers:
 @pytest.fixture(scope="session")
 def _roundtable_servers(pytestconfig: pytest.Config) -> Iterator[_Servers]:
     with contextlib.ExitStack() as cleanup:
-        yield _Servers(pytestconfig.getini("roundtable_args"), cleanup)
+        load = [f"--load={path}" for path in pytestconfig.getini("roundtable_load")]
+        yield _Servers([*load, *pytestconfig.getini("roundtable_args")], cleanup)
 
 
 @pytest.fixture
 def roundtable(request: pytest.FixtureRequest, _roundtable_servers: _Servers) -> Roundtable:
-    """Linked regions without data. The tests of a session or xdist worker share their process.
+    """Linked regions with no data but that of the `roundtable_load` setting.
+
+    The tests of a session or xdist worker share their process.
 
     Choose the regions with the `roundtable_regions` setting or `@pytest.mark.roundtable("eu-west-1", ...)`.
     """

@@ -98,3 +98,12 @@ test("a wrong binary", async (t) => {
   writeFileSync(binary, "#!/bin/sh\necho hello; exec cat\n");
   await assert.rejects(start(), /printed "hello" instead of its endpoints/);
 });
+
+test("load", async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), "roundtable-load-"));
+  t.after(() => rmSync(folder, { recursive: true }));
+  writeFileSync(join(folder, "template.yaml"), "Resources: {Carts: {Type: AWS::Serverless::SimpleTable}}");
+  const loaded = await start(US, { load: folder });
+  t.after(() => loaded.stop());
+  assert.deepEqual((await new DynamoDB(loaded.config(US)).listTables({})).TableNames, [TableName]);
+});

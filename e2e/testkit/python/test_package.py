@@ -129,3 +129,10 @@ def test_wrong_binary(
     monkeypatch.setenv("ROUNDTABLE_BINARY", str(binary))
     with pytest.raises(RoundtableError, match=message):
         start(timeout=timeout)
+
+
+def test_load(tmp_path: Path) -> None:
+    template = tmp_path / "template.yaml"
+    template.write_text("Resources: {Carts: {Type: AWS::Serverless::SimpleTable}}")
+    with start(US, load=template) as roundtable:
+        assert roundtable.client(US).list_tables()["TableNames"] == ["Carts"]
