@@ -61,17 +61,35 @@ func (r *reader) decodeStruct(name string, n *node, v reflect.Value) error {
 	if !n.is(mapKind) {
 		return n.mismatch(name, "an object")
 	}
+	n = r.distinct(n)
 	for i, key := range n.keys {
-		field, known := v.Type().FieldByName(key.text)
-		if n.get(key.text) != n.children[i] {
-			r.warnf(key.Position, "%s is not applied, because it appears again", key.text)
-		} else if !known || !field.IsExported() {
+		if field, known := v.Type().FieldByName(key.text); !known || !field.IsExported() {
 			r.warnf(key.Position, "%s is not applied: %s has no such member", key.text, name)
 		} else if err := r.decodeValue(key.text, n.children[i], v.FieldByIndex(field.Index)); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// distinct warns of the members of an object that later ones replace, and returns it without them.
+func (r *reader) distinct(n *node) *node {
+	if !n.is(mapKind) {
+		return n
+	}
+	last := map[string]*node{}
+	for _, key := range n.keys {
+		last[key.text] = key
+	}
+	rest := &node{Position: n.Position, kind: mapKind}
+	for i, key := range n.keys {
+		if last[key.text] == key {
+			rest.add(key, n.children[i])
+		} else {
+			r.warnf(key.Position, "%s is not applied, because it appears again in line %d", key.text, last[key.text].Line)
+		}
+	}
+	return rest
 }
 
 // skip warns of those members that an object has, and returns it without them.

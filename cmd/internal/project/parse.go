@@ -107,7 +107,7 @@ var (
 
 // parse reads a file of one JSON or YAML document. If more follows a JSON value, it returns that value with the error.
 func parse(file string, text []byte) (*node, error) {
-	if !jsonStart.Match(text) {
+	if !jsonStart.Match(text) && !bytes.HasPrefix(text, []byte("//")) { // a comment is an error of JSON, not of YAML
 		return parseYAML(file, text)
 	}
 	p := newJSONParser(file, text)

@@ -19,7 +19,7 @@ type serverless struct {
 }
 
 func (s *serverless) read() error {
-	parts := []*node{s.expand(s.root.get("resources"))}
+	parts := []*node{s.expand(s.distinct(s.root).get("resources"))}
 	if parts[0].is(listKind) {
 		parts = parts[0].children
 	}
@@ -28,7 +28,7 @@ func (s *serverless) read() error {
 		if !part.absent() && !part.is(mapKind) {
 			return part.mismatch("resources", "an object")
 		}
-		merged = merge(merged, part)
+		merged = merge(merged, s.distinct(part))
 	}
 	s.skip(merged, "extensions")
 	for _, plugin := range []string{"dynamodb", "serverless-dynamodb"} {

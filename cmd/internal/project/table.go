@@ -53,13 +53,16 @@ func (t *Table) aliases() []string {
 // define reads the input of create-table, which may have TTL and point-in-time recovery as in CloudFormation.
 func (r *reader) define(t *Table, n *node) error {
 	const ttlName, recoveryName = "TimeToLiveSpecification", "PointInTimeRecoverySpecification"
-	d := &t.Create
+	d, n := &t.Create, r.distinct(n)
 	if err := r.decode("a table", n.without(ttlName, recoveryName), d); err != nil {
 		return err
 	}
 	t.Name, d.TableName = cmp.Or(aws.ToString(d.TableName), t.LogicalID), nil
 	if len(d.KeySchema) == 0 {
 		return t.errorf("the table has no KeySchema")
+	}
+	if err := checkKeyTypes(n); err != nil {
+		return err
 	}
 	if s := d.StreamSpecification; s != nil && s.StreamEnabled == nil {
 		s.StreamEnabled = aws.Bool(true)
@@ -72,6 +75,25 @@ func (r *reader) define(t *Table, n *node) error {
 		t.TTL = *ttl.AttributeName
 	}
 	t.Recovery = r.recovery(n)
+	return nil
+}
+
+// checkKeyTypes finds the line of a key without a type, for which a server could name only the table.
+func checkKeyTypes(table *node) error {
+	kinds := map[string]*node{}
+	for _, a := range table.get("AttributeDefinitions").elements() {
+		kinds[a.get("AttributeName").str()] = a.get("AttributeType")
+	}
+	for _, owner := range slices.Concat([]*node{table}, table.get("GlobalSecondaryIndexes").elements(), table.get("LocalSecondaryIndexes").elements()) {
+		for _, key := range owner.get("KeySchema").elements() {
+			name := key.get("AttributeName").str()
+			if kind := kinds[name]; kind == nil {
+				return key.errorf("the key attribute %q has no type in AttributeDefinitions", name)
+			} else if !slices.Contains([]string{"S", "N", "B"}, kind.str()) {
+				return kind.mismatch("AttributeType", "S, N or B")
+			}
+		}
+	}
 	return nil
 }
 

@@ -23,7 +23,7 @@ var unsupported = []string{
 }
 
 func (c *template) read() error {
-	resources := c.root.get("Resources")
+	resources := c.distinct(c.distinct(c.root).get("Resources"))
 	if resources.is(invalidKind) {
 		return resources.mismatch("Resources", "an object")
 	}
@@ -53,8 +53,8 @@ func (c *template) read() error {
 		} else if !properties.is(mapKind) {
 			return properties.mismatch("Properties", "an object")
 		}
-		c.checkAttributes(resource)
-		if err := read(t, properties); err != nil {
+		c.checkAttributes(c.distinct(resource))
+		if err := read(t, c.distinct(properties)); err != nil {
 			return err
 		}
 		tables[id.text], c.Tables = t, append(c.Tables, t)
