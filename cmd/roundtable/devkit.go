@@ -22,7 +22,7 @@ func (s *devSettings) runKit(ctx context.Context, cmd *cobra.Command) error {
 	begin := time.Now()
 	running, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	o.Fatal, o.Prepare = fail, s.load.prepareRegions
+	o.Fatal, o.Prepare = fail, s.load.prepare()
 	kit, err := testkit.Start(running, o)
 	if ctx.Err() != nil && err != nil {
 		return nil // it was stopped while it started

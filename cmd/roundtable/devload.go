@@ -25,8 +25,6 @@ type devLoad struct {
 	paths, parameters []string
 	// content is nil without the flag.
 	content *migrate.Load
-	// reported is set once the result of a load has been printed.
-	reported atomic.Bool
 }
 
 func parameterFlag(f *pflag.FlagSet, parameters *[]string) {
@@ -84,16 +82,19 @@ func regionClients(r *testkit.Regions) migrate.Target {
 	return target
 }
 
-// prepareRegions is testkit.Options.Prepare. Regions in memory all start alike, so only the first are reported.
-func (l *devLoad) prepareRegions(ctx context.Context, r *testkit.Regions) error {
+// prepare returns testkit.Options.Prepare. Regions in memory all start alike, so only the first are reported.
+func (l *devLoad) prepare() func(context.Context, *testkit.Regions) error {
 	if l.content == nil {
 		return nil
 	}
-	out := io.Writer(os.Stderr)
-	if l.reported.Swap(true) && r.InMemory() {
-		out = io.Discard
+	var reported atomic.Bool
+	return func(ctx context.Context, r *testkit.Regions) error {
+		out := io.Writer(os.Stderr)
+		if reported.Swap(true) && r.InMemory() {
+			out = io.Discard
+		}
+		return l.content.Apply(ctx, regionClients(r), migrate.NewConsole(out))
 	}
-	return l.content.Apply(ctx, regionClients(r), migrate.NewConsole(out))
 }
 
 // hold keeps the clients of a single node waiting. Once the node has started, load fills it and lets them in.
