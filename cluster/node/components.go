@@ -306,6 +306,7 @@ func (n *Node) wireLeaderBalancer() {
 
 func (n *Node) wireJobs() {
 	n.tables = tables.New(tables.Options{
+		HashSeed:    n.config.HashSeed,
 		Region:      n.config.Region,
 		MultiRegion: n.config.Lent,
 		Throttling:  n.config.Throttling,

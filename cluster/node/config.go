@@ -131,6 +131,9 @@ type Config struct {
 	// ExpiryLag, if set, returns how long a table keeps items after their TTL has passed. It is for tests of
 	// applications, and embedded nodes ignore it.
 	ExpiryLag func(table string) time.Duration
+	// HashSeed, unless it is zero, gives all new tables one order of partition keys, so that tests of applications
+	// repeat. Otherwise each table's is random, and clients cannot choose keys that overload one partition.
+	HashSeed [16]byte
 
 	// ReplaceAfter is how long another node may be away before its peers are built anew
 	// elsewhere, where that is possible. The default is 15 minutes; less than 0 is never.

@@ -3,6 +3,7 @@
 package tables
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -38,6 +39,8 @@ type Options struct {
 	Logger     *slog.Logger
 	// Hold, if set, keeps a table that is ready from becoming ACTIVE while it returns true.
 	Hold func(*catalog.Table) bool
+	// HashSeed, unless it is zero, replaces the random hash seed of new tables.
+	HashSeed [16]byte
 }
 
 // Manager changes table records. Advance must be called from one goroutine.
@@ -77,7 +80,7 @@ func (tm *Manager) CreateAtLeast(ctx context.Context, record *catalog.Table, par
 		}
 		table.CreatedMillis = now.UnixMilli()
 	}
-	if table.HashSeed == [16]byte{} {
+	if table.HashSeed = cmp.Or(table.HashSeed, tm.opts.HashSeed); table.HashSeed == [16]byte{} {
 		if _, err := rand.Read(table.HashSeed[:]); err != nil {
 			return nil, fmt.Errorf("create table %s: hash seed: %w", table.Name, err)
 		}

@@ -8,6 +8,7 @@ package faults
 
 import (
 	"cmp"
+	"encoding/binary"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -72,6 +73,10 @@ func New(o Options, now func() time.Time) *Injector {
 // Configure makes a node inject the faults.
 func (in *Injector) Configure(c *process.Config) {
 	c.Interceptor, c.Node.ExpiryLag = in, in.expiryLag
+	if in.mixture != nil { // the order of a Scan decides which requests an application sends next
+		c.Node.HashSeed = [16]byte{1}
+		binary.BigEndian.PutUint64(c.Node.HashSeed[8:], uint64(in.mixture.seed))
+	}
 }
 
 func (in *Injector) updateLocked() { in.active.Store(in.mixture != nil || len(in.rules) > 0) }

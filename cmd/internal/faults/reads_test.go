@@ -10,6 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
+
 	"github.com/roundtabledb/roundtable/cmd/internal/faults"
 	"github.com/roundtabledb/roundtable/e2e/must"
 )
@@ -200,5 +203,38 @@ func TestErrors(t *testing.T) {
 	f.inject(faults.Rule{Kind: faults.ErrorAfterWrite})
 	if _, answer := f.try("DeleteItem", `{"TableName":"orders","Key":`+key+`,"ConditionExpression":"attribute_not_exists(p)"}`); len(f.kit.State("").Faults) != 1 {
 		t.Errorf("a write without effect has used the fault up: %s", answer)
+	}
+}
+
+func TestSeedFixesTheOrderOfAScan(t *testing.T) {
+	order := func(seed int64) (keys string) {
+		f := start(t, &seed)
+		for i := range 20 {
+			must.Get(f.PutItem(t.Context(), &dynamodb.PutItemInput{TableName: orders, Item: attributes{"p": text(fmt.Sprint(i)), "s": text("s")}}))
+		}
+		for pages := dynamodb.NewScanPaginator(f, &dynamodb.ScanInput{TableName: orders, ConsistentRead: new(true)}); pages.HasMorePages(); {
+			for _, it := range must.Get(pages.NextPage(t.Context())).Items {
+				keys += it["p"].(*types.AttributeValueMemberS).Value + " "
+			}
+		}
+		return keys
+	}
+	if first := order(1); order(1) != first || order(2) == first {
+		t.Errorf("the order %sdoes not follow from the seed", first)
+	}
+}
+
+func TestPageFaultWaitsForAQueryThatCanHaveIt(t *testing.T) {
+	f := start(t, nil)
+	f.call("PutItem", `{"TableName":"orders","Item":{"p":{"S":"a"},"s":{"S":"a"}}}`)
+	f.inject(faults.Rule{Kind: faults.ShortPage})
+	query := func(condition string) map[string]json.RawMessage {
+		return f.call("Query", `{"TableName":"orders","KeyConditionExpression":"`+condition+`","ExpressionAttributeValues":{":a":{"S":"a"}}}`)
+	}
+	if query("p = :a AND s = :a"); len(f.logged()) > 0 {
+		t.Errorf("a fault without an effect was logged: %q", f.logged())
+	}
+	if query("p = :a")["LastEvaluatedKey"] == nil {
+		t.Error("the fault was used up")
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/region/api"
 	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/query"
 	"github.com/roundtabledb/roundtable/region/throttle"
 	"github.com/roundtabledb/roundtable/region/usage"
 	"github.com/roundtabledb/roundtable/storage"
@@ -121,7 +122,8 @@ func (s *store) Page(ctx context.Context, t *catalog.Table, req machine.PageRequ
 	}
 	// DynamoDB documents empty pages only for a filter, and correct code may rely on the first item of a Query.
 	empty := c.drawn.Kind != EmptyPage || req.Filter != nil || c.awaits(EmptyPage, t)
-	fault, err := s.before(ctx, c, []*catalog.Table{t}, nil, slices.Concat([]Kind{ShortPage}, when(empty, EmptyPage), when(!consistent, StaleRead))...)
+	paged := !query.Range{Lo: req.Lo, Hi: req.Hi}.Ends(req.Lo, false) // a Query for one key has no LastEvaluatedKey
+	fault, err := s.before(ctx, c, []*catalog.Table{t}, nil, slices.Concat(when(paged, ShortPage), when(paged && empty, EmptyPage), when(!consistent, StaleRead))...)
 	switch {
 	case err != nil:
 		return machine.Page{}, err
