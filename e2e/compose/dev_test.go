@@ -57,6 +57,7 @@ func TestImages(t *testing.T) {
 	}
 
 	checkDevRegions(t, d, dev)
+	checkDevLoad(t, d, dev)
 
 	serve := project + ":serve"
 	build(serve)
@@ -103,6 +104,35 @@ func checkDevRegions(t *testing.T, d *deployment, image string) {
 			}
 		}
 		d.checkLogs(container)
+	}
+}
+
+// checkDevLoad expects the first answer of a container to include the items of a mounted folder.
+func checkDevLoad(t *testing.T, d *deployment, image string) {
+	folder := t.TempDir()
+	for name, content := range map[string]string{
+		"template.yaml": "Resources:\n  orders:\n    Type: AWS::Serverless::SimpleTable\n",
+		"orders.json":   `[{"id": "1"}, {"id": "2"}]`,
+	} {
+		if err := os.WriteFile(filepath.Join(folder, name), []byte(content), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	container := strings.Join(d.docker("run", "-d", "-p", "127.0.0.1::8000", "-v", folder+":/db", image, "-inMemory", "--load", "/db"), "")
+	t.Cleanup(func() { d.docker("rm", "-f", "-v", container) })
+	e := dynamo.Endpoint{
+		URL: "http://" + strings.Join(d.docker("port", container, "8000"), ""), Region: "us-east-1", Client: http.DefaultClient,
+		Credentials: aws.Credentials{AccessKeyID: "any", SecretAccessKey: "any"},
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	var body []byte
+	err := harness.Until(ctx, "an answer from the container", func(ctx context.Context) (_ bool, err error) {
+		_, body, err = e.Call(ctx, "DynamoDB_20120810.Scan", `{"TableName":"orders"}`)
+		return err == nil, err
+	})
+	if err != nil || !strings.Contains(string(body), `"Count":2`) {
+		t.Errorf("the first Scan got %s, %v\n%s", body, err, d.docker("logs", container))
 	}
 }
 
