@@ -116,6 +116,42 @@ func TestLoadAgainKeepsItems(t *testing.T) {
 	}
 }
 
+func TestLoadAgainNamesChanges(t *testing.T) {
+	const index = "GlobalSecondaryIndexes: [{IndexName: byID, KeySchema: [{AttributeName: id, KeyType: HASH}], Projection: {ProjectionType: ALL}, "
+	const table = "Properties: {KeySchema: [{AttributeName: id, KeyType: HASH}], AttributeDefinitions: [{AttributeName: id, AttributeType: S}], "
+	t.Chdir(t.TempDir())
+	start := func(n int, recovery bool, tags string) loadedDev {
+		writeProject(t, "Table", "", fmt.Sprintf(`OnDemandThroughput: {MaxReadRequestUnits: %[1]d}
+      WarmThroughput: {ReadUnitsPerSecond: 1300%[1]d}
+      PointInTimeRecoverySpecification: {PointInTimeRecoveryEnabled: true, RecoveryPeriodInDays: %[1]d}
+      Tags: [%[3]s]
+      `+index+`OnDemandThroughput: {MaxWriteRequestUnits: %[1]d}, WarmThroughput: {WriteUnitsPerSecond: 500%[1]d}}]
+  fixed: {Type: AWS::DynamoDB::Table, `+table+`ProvisionedThroughput: {ReadCapacityUnits: 1, WriteCapacityUnits: 1},
+    PointInTimeRecoverySpecification: {PointInTimeRecoveryEnabled: %[2]v}, `+index+`ProvisionedThroughput: {ReadCapacityUnits: %[1]d, WriteCapacityUnits: 1}}]}}
+  plain: {Type: AWS::Serverless::SimpleTable}`, n, recovery, tags), `{"id":"a"}`)
+		return startLoaded(t, "--data=data")
+	}
+	const tag, us = "{Key: k, Value: v}", "us-east-1"
+	d := start(5, true, tag)
+	d.expect("k", us, "UpdateTable", `{"TableName":"plain","DeletionProtectionEnabled":true}`, "TableDescription")
+	d.expect("k", us, "UpdateTimeToLive", `{"TableName":"plain","TimeToLiveSpecification":{"AttributeName":"t","Enabled":true}}`, "Enabled")
+	d.expect("k", us, "UpdateContinuousBackups", `{"TableName":"plain","PointInTimeRecoverySpecification":{"PointInTimeRecoveryEnabled":true}}`, "ENABLED")
+	expectParts(t, d.stop(), "created table plain")
+	if log := start(5, true, tag).stop(); strings.Contains(log, "not applied") || strings.Contains(log, "added the") || !strings.Contains(log, "kept table plain") {
+		t.Errorf("the same files:\n%s", log)
+	}
+	expectParts(t, start(7, false, "").stop(), "of MaxReadRequestUnits from 5 to 7", "ReadUnitsPerSecond from 13005 to 13007",
+		"RecoveryPeriodInDays from 5 to 7", "the removal of the tag k=v", "MaxWriteRequestUnits of the index byID from 5 to 7", "byID from 5005 to 5007",
+		"recovery from enabled to disabled", "the capacity of the index byID from 5 RCU")
+}
+
+func TestLoadSplitsBatchesAndItems(t *testing.T) {
+	t.Chdir(t.TempDir())
+	const put = `":[{"PutRequest":{"Item":{"id":{"S":"a"}}}}]}`
+	writeProject(t, "Table", "", "\n  users: {Type: AWS::Serverless::SimpleTable}", `{"orders`+put+`{"id":"b"}[{"users`+put+"]")
+	expectParts(t, startLoaded(t, "--in-memory").stop(), "created table orders with 2 items", "created table users with 1 item")
+}
+
 func TestLoadFillsEveryKeyAndFollowsReset(t *testing.T) {
 	t.Chdir(t.TempDir())
 	writeProject(t, "GlobalTable", "", "Replicas: [{Region: a}, {Region: b, PointInTimeRecoverySpecification: {PointInTimeRecoveryEnabled: true}}, {Region: c}]", `{"id":"seed"}`)

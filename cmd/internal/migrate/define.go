@@ -39,7 +39,7 @@ func (c *Client) enableTTL(ctx context.Context, name, attribute string) error {
 }
 
 func (c *Client) enableRecovery(ctx context.Context, name string, s *types.PointInTimeRecoverySpecification) error {
-	if s == nil {
+	if s == nil || !aws.ToBool(s.PointInTimeRecoveryEnabled) {
 		return nil
 	}
 	for b := (backoff{}); ; { // DynamoDB refuses it for a while after CreateTable
@@ -74,64 +74,156 @@ type deviation struct {
 	repair func(context.Context) error
 }
 
-// deviations compares a table with a definition that has the same key.
-func (c *Client) deviations(ctx context.Context, have *table, want *project.Table) (all []deviation, _ error) {
+type deviationList []deviation
+
+// compare takes "" for a setting that is absent.
+func (l *deviationList) compare(setting, have, want string, repair func(context.Context) error) {
+	if have == "" && want != "" {
+		*l = append(*l, deviation{fmt.Sprintf("%s (%s)", setting, want), repair})
+	} else if have != want {
+		*l = append(*l, deviation{text: fmt.Sprintf("the change of %s from %s to %s", setting, have, cmp.Or(want, "none"))})
+	}
+}
+
+// limits has the members of a described table or index that its definition leaves out.
+type limits struct {
+	IndexName          string
+	OnDemandThroughput types.OnDemandThroughput
+	WarmThroughput     types.WarmThroughput
+}
+
+// compareLimits looks only at the numbers that a file has.
+func (l *deviationList) compareLimits(of string, have limits, onDemand *types.OnDemandThroughput, warm *types.WarmThroughput) {
+	units := func(n *int64) string {
+		if aws.ToInt64(n) <= 0 { // -1 removes a maximum
+			return "none"
+		}
+		return fmt.Sprint(*n)
+	}
+	compare := func(setting string, have, want *int64) {
+		if want != nil {
+			l.compare(setting+of, units(have), units(want), nil)
+		}
+	}
+	if onDemand != nil {
+		compare("MaxReadRequestUnits", have.OnDemandThroughput.MaxReadRequestUnits, onDemand.MaxReadRequestUnits)
+		compare("MaxWriteRequestUnits", have.OnDemandThroughput.MaxWriteRequestUnits, onDemand.MaxWriteRequestUnits)
+	}
+	if warm != nil {
+		compare("the warm ReadUnitsPerSecond", have.WarmThroughput.ReadUnitsPerSecond, warm.ReadUnitsPerSecond)
+		compare("the warm WriteUnitsPerSecond", have.WarmThroughput.WriteUnitsPerSecond, warm.WriteUnitsPerSecond)
+	}
+}
+
+// deviations compares a table with a definition that has the same key. It passes over the settings that the
+// definition does not mention, because the developer may have changed them by hand.
+func (c *Client) deviations(ctx context.Context, have *table, want *project.Table) (all deviationList, _ error) {
 	name, h, w := have.TableName, have.definition, &want.Create
 	var state struct {
-		TimeToLiveDescription        *types.TimeToLiveDescription
-		ContinuousBackupsDescription *types.ContinuousBackupsDescription
-		Tags                         []types.Tag
-	}
-	err := c.do(ctx, "DescribeTimeToLive", &dynamodb.DescribeTimeToLiveInput{TableName: &name}, &state)
-	if err == nil && want.Recovery != nil {
-		err = c.do(ctx, "DescribeContinuousBackups", &dynamodb.DescribeContinuousBackupsInput{TableName: &name}, &state)
-	}
-	if err == nil && len(w.Tags) > 0 {
-		err = c.do(ctx, "ListTagsOfResource", &dynamodb.ListTagsOfResourceInput{ResourceArn: &have.TableArn}, &state)
-	}
-	compare := func(setting, have, want string, repair func(context.Context) error) {
-		if have == "" && want != "" {
-			all = append(all, deviation{fmt.Sprintf("%s (%s)", setting, want), repair})
-		} else if have != want {
-			all = append(all, deviation{text: fmt.Sprintf("the change of %s from %s to %s", setting, have, cmp.Or(want, "none"))})
+		TimeToLiveDescription *types.TimeToLiveDescription
+		Table                 struct {
+			OnDemandThroughput     types.OnDemandThroughput
+			WarmThroughput         types.WarmThroughput
+			GlobalSecondaryIndexes []limits
 		}
 	}
-	compare("the stream", streamView(h), streamView(w), func(ctx context.Context) error {
-		return c.update(ctx, &dynamodb.UpdateTableInput{TableName: &name, StreamSpecification: w.StreamSpecification})
-	})
-	compare("the capacity", capacityOf(h), capacityOf(w), nil)
-	compare("the table class", string(cmp.Or(h.TableClass, types.TableClassStandard)), string(cmp.Or(w.TableClass, types.TableClassStandard)), nil)
-	compare("deletion protection", fmt.Sprint(aws.ToBool(h.DeletionProtectionEnabled)), fmt.Sprint(aws.ToBool(w.DeletionProtectionEnabled)), nil)
+	if w.StreamSpecification != nil {
+		all.compare("the stream", streamView(h), streamView(w), func(ctx context.Context) error {
+			return c.update(ctx, &dynamodb.UpdateTableInput{TableName: &name, StreamSpecification: w.StreamSpecification})
+		})
+	}
+	all.compare("the capacity", capacityOf(h.ProvisionedThroughput), capacityOf(w.ProvisionedThroughput), nil)
 	haveIndexes, wantIndexes := indexesOf(h), indexesOf(w)
 	for _, x := range wantIndexes {
-		var existing string
+		var existing indexShape
 		if i := slices.IndexFunc(haveIndexes, x.sameName); i >= 0 {
-			existing = haveIndexes[i].shape
+			existing = haveIndexes[i]
 		}
-		compare(x.name, existing, x.shape, c.indexRepair(have, w, x.global))
+		all.compare(x.name, existing.shape, x.shape, c.indexRepair(have, w, x.global))
+		if existing.global != nil && existing.global.ProvisionedThroughput != nil && x.global.ProvisionedThroughput != nil {
+			all.compare("the capacity of "+x.name, capacityOf(existing.global.ProvisionedThroughput), capacityOf(x.global.ProvisionedThroughput), nil)
+		}
 	}
 	for _, x := range haveIndexes {
 		if !slices.ContainsFunc(wantIndexes, x.sameName) {
 			all = append(all, deviation{text: "the removal of " + x.name})
 		}
 	}
-	if err != nil {
+	if err := c.do(ctx, "DescribeTable", &dynamodb.DescribeTableInput{TableName: &name}, &state); err != nil {
+		return all, err
+	}
+	all.compareLimits("", limits{"", state.Table.OnDemandThroughput, state.Table.WarmThroughput}, w.OnDemandThroughput, w.WarmThroughput)
+	for _, x := range w.GlobalSecondaryIndexes {
+		for _, existing := range state.Table.GlobalSecondaryIndexes {
+			if existing.IndexName == aws.ToString(x.IndexName) {
+				all.compareLimits(" of the index "+existing.IndexName, existing, x.OnDemandThroughput, x.WarmThroughput)
+			}
+		}
+	}
+	regional, err := c.regionalDeviations(ctx, have, want)
+	if all = append(all, regional...); err != nil || want.TTL == "" && !want.Off.TTL {
+		return all, err
+	}
+	if err := c.do(ctx, "DescribeTimeToLive", &dynamodb.DescribeTimeToLiveInput{TableName: &name}, &state); err != nil {
 		return all, err
 	}
 	var ttl string
 	if d := state.TimeToLiveDescription; d != nil && strings.HasPrefix(string(d.TimeToLiveStatus), "ENABL") {
 		ttl = aws.ToString(d.AttributeName)
 	}
-	compare("TTL", ttl, want.TTL, func(ctx context.Context) error { return c.enableTTL(ctx, name, want.TTL) })
-	if d := state.ContinuousBackupsDescription; d != nil &&
-		(d.PointInTimeRecoveryDescription == nil || d.PointInTimeRecoveryDescription.PointInTimeRecoveryStatus != types.PointInTimeRecoveryStatusEnabled) {
-		all = append(all, deviation{"point-in-time recovery", func(ctx context.Context) error { return c.enableRecovery(ctx, name, want.Recovery) }})
+	all.compare("TTL", ttl, want.TTL, func(ctx context.Context) error { return c.enableTTL(ctx, name, want.TTL) })
+	return all, nil
+}
+
+// regionalDeviations compares the settings that each replica has on its own.
+func (c *Client) regionalDeviations(ctx context.Context, have *table, want *project.Table) (all deviationList, _ error) {
+	name, h, d := have.TableName, have.definition, &want.Create
+	if d.TableClass != "" {
+		all.compare("the table class", string(cmp.Or(h.TableClass, types.TableClassStandard)), string(d.TableClass), nil)
 	}
-	for _, tag := range w.Tags {
+	if d.DeletionProtectionEnabled != nil {
+		all.compare("deletion protection", fmt.Sprint(aws.ToBool(h.DeletionProtectionEnabled)), fmt.Sprint(*d.DeletionProtectionEnabled), nil)
+	}
+	var state struct {
+		ContinuousBackupsDescription struct {
+			PointInTimeRecoveryDescription struct {
+				PointInTimeRecoveryStatus types.PointInTimeRecoveryStatus
+				RecoveryPeriodInDays      int32
+			}
+		}
+		Tags []types.Tag
+	}
+	if w := want.Recovery; w != nil {
+		if err := c.do(ctx, "DescribeContinuousBackups", &dynamodb.DescribeContinuousBackupsInput{TableName: &name}, &state); err != nil {
+			return all, err
+		}
+		r := state.ContinuousBackupsDescription.PointInTimeRecoveryDescription
+		switch is, should := r.PointInTimeRecoveryStatus == types.PointInTimeRecoveryStatusEnabled, aws.ToBool(w.PointInTimeRecoveryEnabled); {
+		case should && !is:
+			all = append(all, deviation{"point-in-time recovery", func(ctx context.Context) error { return c.enableRecovery(ctx, name, w) }})
+		case is && !should:
+			all.compare("point-in-time recovery", "enabled", "disabled", nil)
+		case is && w.RecoveryPeriodInDays != nil:
+			all.compare("RecoveryPeriodInDays", fmt.Sprint(r.RecoveryPeriodInDays), fmt.Sprint(*w.RecoveryPeriodInDays), nil)
+		}
+	}
+	if len(d.Tags) == 0 && !want.Off.Tags {
+		return all, nil
+	}
+	if err := c.do(ctx, "ListTagsOfResource", &dynamodb.ListTagsOfResourceInput{ResourceArn: &have.TableArn}, &state); err != nil {
+		return all, err
+	}
+	for _, tag := range d.Tags {
 		if !slices.ContainsFunc(state.Tags, func(t types.Tag) bool { return describeTag(t) == describeTag(tag) }) {
 			all = append(all, deviation{describeTag(tag), func(ctx context.Context) error {
 				return c.do(ctx, "TagResource", &dynamodb.TagResourceInput{ResourceArn: &have.TableArn, Tags: []types.Tag{tag}})
 			}})
+		}
+	}
+	for _, tag := range state.Tags {
+		key := aws.ToString(tag.Key) // AWS sets those with its prefix
+		if !strings.HasPrefix(key, "aws:") && !slices.ContainsFunc(d.Tags, func(t types.Tag) bool { return aws.ToString(t.Key) == key }) {
+			all = append(all, deviation{text: "the removal of " + describeTag(tag)})
 		}
 	}
 	return all, nil
@@ -148,8 +240,8 @@ func streamView(d *dynamodb.CreateTableInput) string {
 	return ""
 }
 
-func capacityOf(d *dynamodb.CreateTableInput) string {
-	if p := d.ProvisionedThroughput; p != nil {
+func capacityOf(p *types.ProvisionedThroughput) string {
+	if p != nil {
 		return fmt.Sprintf("%d RCU and %d WCU", aws.ToInt64(p.ReadCapacityUnits), aws.ToInt64(p.WriteCapacityUnits))
 	}
 	return "on demand"
@@ -160,7 +252,7 @@ func (c *Client) indexRepair(have *table, want *dynamodb.CreateTableInput, x *ty
 	if x == nil {
 		return nil
 	}
-	action := &types.CreateGlobalSecondaryIndexAction{IndexName: x.IndexName, KeySchema: x.KeySchema, Projection: x.Projection}
+	action := &types.CreateGlobalSecondaryIndexAction{IndexName: x.IndexName, KeySchema: x.KeySchema, Projection: x.Projection, WarmThroughput: x.WarmThroughput}
 	if capacity := have.definition.ProvisionedThroughput; capacity != nil {
 		action.ProvisionedThroughput = cmp.Or(x.ProvisionedThroughput, capacity)
 	} else {

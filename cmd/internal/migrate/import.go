@@ -47,13 +47,23 @@ func (m Import) Run(ctx context.Context) error {
 		}
 		inputs = append(inputs, found...)
 	}
+	global, unplaced := m.Schema, []string(nil)
 	if m.Schema != nil {
-		m.Schema = place(m.Schema, Target{Regions: []*Client{m.Target}}, m.warnOfSchema).table
+		m.Schema = place(m.Schema, Target{Regions: []*Client{m.Target}}, func(format string, args ...any) {
+			unplaced = append(unplaced, fmt.Sprintf(format, args...))
+		}).table
 		m.Definition = &m.Schema.Create
 	}
 	definition, exists, err := m.checkTarget(ctx)
 	if err != nil {
 		return err
+	}
+	if exists && m.Schema != nil {
+		m.reportDeviations(m.Target.replicaDeviations(ctx, m.Table, global))
+	} else {
+		for _, warning := range unplaced {
+			m.warnOfSchema("%s", warning)
+		}
 	}
 	spool, err := os.CreateTemp("", "roundtable-import-*")
 	if err != nil {
@@ -109,8 +119,7 @@ func (m Import) create(ctx context.Context) error {
 }
 
 // reportDeviations changes nothing, because an import may be aimed at a table in production.
-func (m Import) reportDeviations(ctx context.Context, t *table) {
-	deviations, err := m.Target.deviations(ctx, t, m.Schema)
+func (m Import) reportDeviations(deviations deviationList, err error) {
 	for _, d := range deviations {
 		m.warnOfSchema("%s is not applied, because the table exists", d.text)
 	}
@@ -138,7 +147,7 @@ func (m Import) checkTarget(ctx context.Context) (d *dynamodb.CreateTableInput, 
 		}
 	}
 	if err == nil && m.Schema != nil {
-		m.reportDeviations(ctx, t)
+		m.reportDeviations(m.Target.deviations(ctx, t, m.Schema))
 	}
 	return t.definition, true, err
 }

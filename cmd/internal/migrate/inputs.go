@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/roundtabledb/roundtable/cmd/internal/project"
 	"github.com/roundtabledb/roundtable/region/pipeline/format"
 )
 
@@ -16,8 +17,8 @@ import (
 type input struct {
 	path     string
 	manifest *format.DataFile
-	// section is project.Seed.Section.
-	section string
+	// seed is set for the input of a Load.
+	seed project.Seed
 }
 
 // findInputs expands a path: a file, a folder of files, or a folder that contains one export.

@@ -65,7 +65,7 @@ func (t *loadedTable) readSeeds(ctx context.Context, seeds []project.Seed, conso
 			return err
 		}
 		for _, in := range found {
-			in.section = seed.Section
+			in.seed = seed
 			inputs = append(inputs, in)
 		}
 	}

@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -68,6 +69,37 @@ func place(definition *project.Table, target Target, warnf func(string, ...any))
 		t.Replicas = slices.DeleteFunc(t.Replicas, func(r project.Replica) bool { return r.Witness })
 	}
 	return p
+}
+
+// replicaDeviations compares the regions of an existing table with those of a definition, if that lists any.
+// A load needs none of this, because the tables of several regions never outlast the process.
+func (c *Client) replicaDeviations(ctx context.Context, name string, want *project.Table) (all deviationList, _ error) {
+	if len(want.Replicas) == 0 {
+		return nil, nil
+	}
+	var state struct {
+		Table struct {
+			Replicas, GlobalTableWitnesses []struct{ RegionName string }
+			MultiRegionConsistency         types.MultiRegionConsistency
+		}
+	}
+	if err := c.do(ctx, "DescribeTable", &dynamodb.DescribeTableInput{TableName: &name}, &state); err != nil {
+		return nil, err
+	}
+	regions := []string{c.endpoint.Region}
+	for _, h := range slices.Concat(state.Table.Replicas, state.Table.GlobalTableWitnesses) {
+		regions = append(regions, h.RegionName)
+		if h.RegionName != c.endpoint.Region && !slices.ContainsFunc(want.Replicas, func(r project.Replica) bool { return r.Region == h.RegionName }) {
+			all = append(all, deviation{text: "the removal of the replica in " + h.RegionName})
+		}
+	}
+	for _, r := range want.Replicas {
+		if !slices.Contains(regions, r.Region) {
+			all = append(all, deviation{text: "the replica in " + r.Region})
+		}
+	}
+	all.compare("strong consistency", fmt.Sprint(state.Table.MultiRegionConsistency == types.MultiRegionConsistencyStrong), fmt.Sprint(want.Strong), nil)
+	return all, nil
 }
 
 func (p placement) where(target Target) string {

@@ -1,6 +1,7 @@
 package project
 
 import (
+	"math"
 	"reflect"
 	"slices"
 	"strconv"
@@ -47,10 +48,12 @@ func (r *reader) decodeValue(name string, n *node, v reflect.Value) error {
 		}
 	case reflect.Int32, reflect.Int64:
 		number, err := strconv.ParseFloat(n.str(), 64)
-		if err != nil || number != float64(int64(number)) || v.OverflowInt(int64(number)) {
+		if err != nil || math.Trunc(number) != float64(int64(number)) || v.OverflowInt(int64(number)) {
 			return n.mismatch(name, "a whole number")
 		}
-		v.SetInt(int64(number))
+		if v.SetInt(int64(number)); number != math.Trunc(number) {
+			r.warnf(n.Position, "the fraction of %s is not applied: it is %d", name, v.Int())
+		}
 	default:
 		r.warnf(n.Position, "%s is not applied", name)
 	}

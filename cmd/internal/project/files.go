@@ -9,6 +9,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
+
 	"github.com/roundtabledb/roundtable/region/pipeline/format"
 )
 
@@ -22,8 +25,20 @@ type file struct {
 	// inFolder is set unless the user has named the file itself.
 	inFolder bool
 	export   bool
-	// sections is set for the input of batch-write-item.
-	sections []section
+	// ignored is set for what a folder has but cannot be read: a broken link, or an unknown format.
+	ignored bool
+	// sections has the tables that inputs of batch-write-item name, and plain is set if the file has other values.
+	sections []*node
+	plain    bool
+	// doubt is set for JSON that looks like a definition, but yields no table.
+	doubt *doubt
+}
+
+// doubt holds the outcome of reading a definition until all tables are known, because an item can have any members.
+type doubt struct {
+	first    *node
+	warnings []string
+	err      error
 }
 
 func (f file) isServerless() bool { return strings.HasPrefix(filepath.Base(f.path), "serverless.") }
@@ -92,8 +107,8 @@ func listFolder(dir string, inFolder bool) (files []file, _ error) {
 				return nil, err
 			}
 			files = append(files, found...)
-		case fileName.MatchString(name):
-			files = append(files, file{path: path, inFolder: true})
+		default:
+			files = append(files, file{path: path, inFolder: true, ignored: !fileName.MatchString(name) || !exists(path)})
 		}
 	}
 	return files, nil
@@ -139,71 +154,149 @@ func (r *reader) readFile(f *file) (defined bool, _ error) {
 	if err != nil {
 		return false, err
 	}
-	root, err := parse(f.path, text)
-	if err != nil {
-		extension := strings.ToLower(filepath.Ext(f.path))
-		isYAML := extension == ".yaml" || extension == ".yml"
-		if root != nil && root.get("KeySchema") == nil && root.get("Resources") == nil && !isWorkbench(root) {
-			f.sections = batchLines(f.path, text)
-		} else if aboutTables.Match(text) || isYAML && !f.inFolder {
+	extension := strings.ToLower(filepath.Ext(f.path))
+	mustParse := func() bool {
+		return (extension == ".yaml" || extension == ".yml") && !f.inFolder || aboutTables.Match(text)
+	}
+	var outline *node
+	if jsonStart.Match(text) {
+		if outline, err = f.survey(text); err != nil && mustParse() {
 			return false, err
+		} else if err != nil || r.definition(f, outline, text) == nil {
+			return false, nil
 		}
-		return false, nil
 	}
-	r.steps = 0
-	before := len(r.Tables)
-	switch first := append(slices.Clip(root.elements()), root)[0]; {
-	case root.get("service") != nil && (root.get("provider").is(mapKind) || f.isServerless()) || root.get("resources", "Resources").is(mapKind):
-		err = (&serverless{r, root, map[string]*node{}}).read()
-	case strings.HasSuffix(f.path, cdkSuffix) && root.get("Rules", "CheckBootstrapVersion") != nil, // a stack may be empty
-		root.get("Resources").is(mapKind) && root.get("KeySchema") == nil:
-		err = (&template{r, root, "local"}).read()
-	case isWorkbench(root):
-		err = r.workbench(root)
-	case isDescription(root, text):
-		err = r.description(root, text)
-	case first.get("KeySchema") != nil, first.get("AttributeDefinitions") != nil:
-		err = r.createTable(root)
-	default:
-		f.sections = batchSections(root)
+	tables, warnings := len(r.Tables), len(r.Warnings)
+	root, err := parse(f.path, text)
+	if read := r.definition(f, root, text); err != nil && !mustParse() || err == nil && read == nil {
 		return false, nil
+	} else if err == nil {
+		r.steps, r.cost = 0, 0
+		err = read()
 	}
-	if err == nil && len(r.Tables) == before && !f.inFolder {
+	if len(r.Tables) > tables {
+		return true, err
+	}
+	if err == nil && !f.inFolder {
 		r.Warnings = append(r.Warnings, f.path+" defines no table")
 	}
-	return true, err
-}
-
-// batchLines returns the sections of a file with several inputs of batch-write-item.
-func batchLines(path string, text []byte) (sections []section) {
-	for p := newJSONParser(path, text); len(p.rest()) > 0; {
-		n, err := p.value(0)
-		if err != nil || !isBatch(n) { // reading the items reports it
-			break
-		}
-		sections = append(sections, batchSections(n)...)
+	if outline == nil {
+		return true, err
 	}
-	return sections
+	f.doubt, r.Warnings = &doubt{firstOf(outline), slices.Clone(r.Warnings[warnings:]), err}, r.Warnings[:warnings]
+	return false, nil
 }
 
-// assign finds the table of a file that is no definition.
+func firstOf(root *node) *node { return append(slices.Clip(root.elements()), root)[0] }
+
+// definition returns the function that reads a document's tables, or nil if it is no definition.
+func (r *reader) definition(f *file, root *node, text []byte) func() error {
+	switch {
+	case isDescription(root, text):
+		return func() error { return r.description(r.distinct(root), text) }
+	case root.get("KeySchema") != nil: // whatever other members it has
+	case root.get("service") != nil && (root.get("provider").is(mapKind) || f.isServerless()) || root.get("resources", "Resources").is(mapKind):
+		return (&serverless{r, root, map[string]*node{}}).read
+	case strings.HasSuffix(f.path, cdkSuffix) && root.get("Rules", "CheckBootstrapVersion") != nil, // a stack may be empty
+		hasResources(root):
+		return (&template{r, root, "local"}).read
+	case isWorkbench(root):
+		return func() error { return r.workbench(r.distinct(root)) }
+	}
+	if first := firstOf(root); first.get("KeySchema") == nil && first.get("AttributeDefinitions") == nil {
+		return nil
+	}
+	return func() error { return r.createTable(root) }
+}
+
+// hasResources also looks at the members that a later one replaces, so that reading the template warns of them.
+func hasResources(root *node) bool {
+	for i, key := range root.names() {
+		if key.text == "Resources" && root.children[i].is(mapKind) {
+			return true
+		}
+	}
+	return false
+}
+
+// survey finds the sections of a JSON text. It returns the first value with only the first element of each list,
+// which is enough to recognize a definition, and keeps a large seed out of memory.
+func (f *file) survey(text []byte) (outline *node, _ error) {
+	values := jsonValues{parser: newJSONParser(f.path, text)}
+	values.parser.skim = true
+	for {
+		n, err := values.next()
+		if err == io.EOF {
+			return outline, nil
+		} else if err != nil {
+			return nil, err
+		}
+		if outline == nil && values.inArray {
+			outline = &node{Position: n.Position, kind: listKind, children: []*node{n}}
+		} else if outline == nil {
+			outline = n
+		}
+		sections := batchSections(n)
+		f.plain = f.plain || sections == nil
+		for _, s := range sections {
+			if !slices.ContainsFunc(f.sections, func(name *node) bool { return name.text == s.name.text }) {
+				f.sections = append(f.sections, s.name)
+			}
+		}
+	}
+}
+
+// settle reports whether a file in doubt is a seed: it belongs to a table, and has that table's partition key.
+func (r *reader) settle(f file) (isSeed bool, _ error) {
+	t, _ := r.tableOf(f)
+	if t != nil && slices.ContainsFunc(t.Create.KeySchema, func(k types.KeySchemaElement) bool {
+		return k.KeyType == types.KeyTypeHash && f.doubt.first.get(aws.ToString(k.AttributeName)) != nil
+	}) {
+		return true, nil
+	}
+	r.Warnings = append(r.Warnings, f.doubt.warnings...)
+	if t != nil && f.inFolder && f.doubt.err == nil {
+		r.Warnings = append(r.Warnings, fmt.Sprintf("skipped %s: it defines no table, and lacks the partition key of %s", f.path, t.Name))
+	}
+	return false, f.doubt.err
+}
+
+// warnOfIgnored is silent about the many files of an application that have nothing to do with its tables.
+func (r *reader) warnOfIgnored(path string) {
+	name := filepath.Base(path)
+	if fileName.MatchString(name) {
+		r.Warnings = append(r.Warnings, fmt.Sprintf("skipped %s: it is a broken link", path))
+		return
+	}
+	for stem := ""; stem != name; name = strings.TrimSuffix(name, filepath.Ext(name)) {
+		if stem = name; r.find(stem) != nil {
+			r.Warnings = append(r.Warnings, fmt.Sprintf("skipped %s: its extension is unknown; if it has items, load it as TABLE=PATH", path))
+			return
+		}
+	}
+}
+
+// assign finds the tables of a file that is no definition.
 func (r *reader) assign(f file) error {
-	for _, s := range f.sections {
-		t := r.find(s.name.text)
+	for _, name := range f.sections {
+		t := r.find(name.text)
 		if t == nil {
-			return s.name.errorf("the table %s is not defined: the files define %s", s.name.text, r.tableNames())
+			return name.errorf("the table %s is not defined: the files define %s", name.text, r.tableNames())
 		}
-		if seed := (Seed{t.Name, f.path, s.name.text}); !slices.Contains(r.Seeds, seed) {
-			r.Seeds = append(r.Seeds, seed)
-		}
+		r.Seeds = append(r.Seeds, Seed{Table: t.Name, Path: f.path, Section: name.text})
 	}
-	if f.sections != nil {
+	if f.sections != nil && !f.plain {
 		return nil
 	}
 	t, problem := r.tableOf(f)
+	if t == nil && len(f.sections) == 1 {
+		t = r.find(f.sections[0].text)
+	} else if t == nil && f.sections != nil {
+		return fmt.Errorf("%s: it has batches for several tables, and items that name none: move those to a file named after their table", f.path)
+	}
 	switch {
 	case t != nil:
-		r.Seeds = append(r.Seeds, Seed{Table: t.Name, Path: f.path})
+		r.Seeds = append(r.Seeds, Seed{Table: t.Name, Path: f.path, Rest: f.sections != nil})
 	case f.inFolder:
 		r.Warnings = append(r.Warnings, fmt.Sprintf("skipped %s: %s", f.path, problem))
 	default:

@@ -11,12 +11,16 @@ import (
 // for what only a deployment would know.
 func (c *template) resolve(n *node) *node {
 	if !n.is(mapKind) || len(n.keys) != 1 || n.keys[0].text != "Ref" && !strings.HasPrefix(n.keys[0].text, "Fn::") {
-		return n.mapped(c.resolve)
+		return c.copy(n, c.resolve)
 	}
 	defer c.leave()
 	if !c.enter() {
 		return n.invalid(endless)
 	}
+	return c.charge(c.call(n))
+}
+
+func (c *template) call(n *node) *node {
 	name, argument := n.keys[0].text, n.children[0]
 	switch args := argument.elements(); {
 	case argument.is(invalidKind):
@@ -82,7 +86,7 @@ var placeholder = regexp.MustCompile(`\$\{[^}]*\}`)
 
 func (c *template) sub(text, variables *node) *node {
 	parts, end := &node{kind: listKind}, 0
-	for _, m := range placeholder.FindAllStringIndex(text.text, -1) {
+	for _, m := range placeholder.FindAllStringIndex(c.charge(text).text, -1) {
 		var value *node
 		name := strings.TrimSpace(text.text[m[0]+2 : m[1]-1])
 		if literal, escaped := strings.CutPrefix(name, "!"); escaped {
@@ -91,6 +95,9 @@ func (c *template) sub(text, variables *node) *node {
 			value = c.resolve(variable)
 		} else {
 			value = c.ref(text.Position, name)
+		}
+		if c.charge(value); c.cost > maxCost {
+			return text.invalid(endless)
 		}
 		parts.children, end = append(parts.children, text.Position.text(text.text[end:m[0]]), value), m[1]
 	}

@@ -33,8 +33,9 @@ type Items interface {
 // Selection says whose items to take from a file that names tables.
 type Selection struct {
 	Table string
-	// Quiet leaves out the warning about the file's other tables, which the caller reads too.
-	Quiet bool
+	// Section takes only the section called Table, and Rest only the items outside sections. Neither warns of what
+	// it leaves out, which the caller reads too.
+	Section, Rest bool
 }
 
 // OpenItems reads an array or lines of JSON objects, the input of batch-write-item, a Workbench model, or any
@@ -56,7 +57,7 @@ func OpenItems(file io.Reader, o format.Options, s Selection) (Items, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &jsonItems{parser: newJSONParser("", text), key: key, selection: s}, nil
+	return &jsonItems{values: jsonValues{parser: newJSONParser("", text)}, key: key, selection: s}, nil
 }
 
 // decodeHead returns as much text as the start of a file yields. Reading the whole file reports any error.
@@ -100,7 +101,7 @@ func isSeedJSON(head []byte, key string) bool {
 		return false
 	}
 	return !slices.Contains(envelopes, first.keys[0].text) || first.get(key) != nil && !slices.Contains(envelopes, key) || isBatch(first) ||
-		first.get(key).is(stringKind)
+		first.get(key).is(stringKind) || first.get(key).is(numberKind) && !first.get("Items").is(listKind)
 }
 
 // section is the items of one table, in a file that names tables.
@@ -133,11 +134,10 @@ func batchSections(root *node) (sections []section) {
 
 // jsonItems reads a sequence of JSON values, each an item, an array of items, or a document with sections.
 type jsonItems struct {
-	parser    *jsonParser
+	values    jsonValues
 	key       string
 	selection Selection
 
-	inArray bool
 	pending []*node
 	line    int
 	notes   []string
@@ -160,18 +160,8 @@ func (j *jsonItems) Next() (it item.Encoded, err error) {
 }
 
 func (j *jsonItems) next() (*node, error) {
-	for p := j.parser; len(j.pending) == 0; {
-		if !j.inArray && len(p.rest()) == 0 {
-			return nil, io.EOF
-		}
-		if j.inArray && !p.More() || !j.inArray && p.rest()[0] == '[' {
-			if _, _, err := p.token(); err != nil {
-				return nil, err
-			}
-			j.inArray = !j.inArray
-			continue
-		}
-		n, err := p.value(0)
+	for len(j.pending) == 0 {
+		n, err := j.values.next()
 		if err == nil {
 			j.pending, err = j.itemsOf(n)
 		}
@@ -191,7 +181,9 @@ func (j *jsonItems) itemsOf(n *node) (items []*node, _ error) {
 			sections = append(sections, section{table.get("TableName"), workbenchItems(table)})
 		}
 	}
-	if sections == nil {
+	if sections == nil && j.selection.Section || sections != nil && j.selection.Rest {
+		return nil, nil
+	} else if sections == nil {
 		return []*node{n}, nil
 	}
 	var others []string
@@ -204,7 +196,7 @@ func (j *jsonItems) itemsOf(n *node) (items []*node, _ error) {
 	}
 	note := "skipped the items for " + strings.Join(others, ", ")
 	switch {
-	case len(others) == 0 || j.selection.Quiet:
+	case len(others) == 0 || j.selection.Section:
 		return items, nil
 	case len(sections) == 1:
 		items, note = sections[0].items, "its items are meant for the table "+others[0]

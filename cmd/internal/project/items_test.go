@@ -89,3 +89,11 @@ func TestItemsFromAnyEditor(t *testing.T) {
 		}
 	}
 }
+
+func TestKeyNamedCount(t *testing.T) {
+	for text, want := range map[string]bool{`{"Count":1,"a":2}`: true, `{"Count":1,"Items":[{"Count":{"N":"1"}}]}`: false} {
+		if isSeedJSON([]byte(text), "Count") != want {
+			t.Errorf("%s: want %v", text, want)
+		}
+	}
+}

@@ -17,7 +17,9 @@ const (
 	maxDepth = 200
 	// maxSteps bounds the expansion of aliases and variables, which can be exponential.
 	maxSteps = 2_000_000
-	notText  = "the text is not valid Unicode: save the file as UTF-8"
+	// maxCost bounds the bytes of that expansion.
+	maxCost = 32 << 20
+	notText = "the text is not valid Unicode: save the file as UTF-8"
 )
 
 // jsonParser reads a sequence of JSON values. YAML's parser would refuse some of JSON's escapes.
@@ -27,6 +29,8 @@ type jsonParser struct {
 	// at is the position of offset.
 	at     Position
 	offset int
+	// skim keeps only the first element of each list.
+	skim bool
 }
 
 func newJSONParser(file string, text []byte) *jsonParser {
@@ -92,12 +96,35 @@ func (p *jsonParser) children(n *node, depth int) error {
 			n.keys = append(n.keys, key)
 		}
 		child, err := p.value(depth + 1)
-		if n.children = append(n.children, child); err != nil {
+		if !p.skim || n.kind == mapKind || len(n.children) == 0 {
+			n.children = append(n.children, child)
+		}
+		if err != nil {
 			return err
 		}
 	}
 	_, _, err := p.token()
 	return err
+}
+
+// jsonValues reads a sequence of JSON values, and takes the elements of an array one at a time.
+type jsonValues struct {
+	parser  *jsonParser
+	inArray bool
+}
+
+func (v *jsonValues) next() (*node, error) {
+	for p := v.parser; ; v.inArray = !v.inArray {
+		if !v.inArray && len(p.rest()) == 0 {
+			return nil, io.EOF
+		}
+		if v.inArray && p.More() || !v.inArray && p.rest()[0] != '[' {
+			return p.value(0)
+		}
+		if _, _, err := p.token(); err != nil {
+			return nil, err
+		}
+	}
 }
 
 var (

@@ -36,6 +36,8 @@ type Seed struct {
 	Table, Path string
 	// Section is the table's name within the file, if the file names tables.
 	Section string
+	// Rest stands for the items outside the sections of such a file.
+	Rest bool
 }
 
 type reader struct {
@@ -45,6 +47,8 @@ type reader struct {
 	used, seen map[string]bool
 	// depth and steps count the references that are being resolved, and those that have been.
 	depth, steps int
+	// cost estimates the bytes that resolving has scanned and allocated.
+	cost int
 }
 
 const endless = "the value refers to itself, or has too many references"
@@ -52,7 +56,26 @@ const endless = "the value refers to itself, or has too many references"
 // enter reports whether another reference may be followed. The caller must leave in either case.
 func (r *reader) enter() bool {
 	r.depth, r.steps = r.depth+1, r.steps+1
-	return r.depth <= maxDepth && r.steps <= maxSteps/10
+	return r.depth <= maxDepth && r.steps <= maxSteps/10 && r.cost <= maxCost
+}
+
+// charge counts a value that is scanned, copied or built. Steps alone are no bound, because one can copy a large value.
+func (r *reader) charge(n *node) *node {
+	const nodeBytes = 128
+	if n != nil {
+		r.cost += len(n.text) + nodeBytes*len(n.children)
+	}
+	return n
+}
+
+// copy is node.mapped within the limit on the cost.
+func (r *reader) copy(n *node, f func(*node) *node) *node {
+	if !n.is(listKind) && !n.is(mapKind) {
+		return n
+	} else if r.charge(n); r.cost > maxCost {
+		return n.invalid(endless)
+	}
+	return n.mapped(f)
 }
 
 func (r *reader) leave() { r.depth-- }
@@ -143,7 +166,9 @@ func readDefinitions(arguments []string, o Options) (r *reader, others []file, e
 	}
 	slices.SortStableFunc(files, func(a, b file) int { return cmp.Compare(a.rank(), b.rank()) })
 	for _, f := range files {
-		if id := identity(f.path); f.table != "" {
+		if f.ignored {
+			continue
+		} else if id := identity(f.path); f.table != "" {
 			others, r.seen[id] = append(others, f), true
 		} else if !r.seen[id] {
 			r.seen[id] = true
@@ -159,7 +184,27 @@ func readDefinitions(arguments []string, o Options) (r *reader, others []file, e
 			r.Warnings = append(r.Warnings, fmt.Sprintf("no table uses the parameter %s", name))
 		}
 	}
-	return r, others, r.removeDuplicates()
+	if err := r.removeDuplicates(); err != nil {
+		return r, nil, err
+	}
+	var seeds []file
+	for _, f := range others {
+		isSeed := true
+		if f.doubt != nil {
+			if isSeed, err = r.settle(f); err != nil {
+				return r, nil, err
+			}
+		}
+		if isSeed {
+			seeds = append(seeds, f)
+		}
+	}
+	for _, f := range files {
+		if f.ignored && !r.seen[identity(f.path)] {
+			r.warnOfIgnored(f.path)
+		}
+	}
+	return r, seeds, nil
 }
 
 // removeDuplicates allows a table to be defined twice in the same way, as in two stages of an application.
@@ -172,7 +217,7 @@ func (r *reader) removeDuplicates() error {
 			continue
 		}
 		same := *t
-		same.Position, same.LogicalID = unique[i].Position, unique[i].LogicalID
+		same.Position, same.LogicalID, same.Off = unique[i].Position, unique[i].LogicalID, unique[i].Off
 		if !reflect.DeepEqual(&same, unique[i]) {
 			return t.errorf("the table %s has another definition at %s: load only one of them", t.Name, same.Position)
 		}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -194,5 +195,69 @@ func TestReadTableWarnsOfWhatItIgnores(t *testing.T) {
 	table, warnings, err := ReadTable("t.json", "any", Options{})
 	if must.Succeed(t, err); table.Create.BillingMode != "PAY_PER_REQUEST" || len(warnings) != 3 {
 		t.Errorf("%+v, %q", table, warnings)
+	}
+}
+
+func TestFilesThatResembleOthers(t *testing.T) {
+	const tables = `[{"TableName": "ttt", ` + jsonKeys + `}, {"TableName": "uuu", ` + jsonKeys + `}]`
+	batch := func(table string) string { return `{"` + table + `": [{"PutRequest": {"Item": {"id": {"S": "a"}}}}]}` }
+	mixed := batch("ttt") + `{"id": "b"}` + batch("uuu")
+	for _, c := range []struct{ name, text, want string }{
+		{"ttt.json", `{"id": "1", "service": "mail", "provider": {}}`, "ttt.json -> ttt"},
+		{"ttt.json", `{"id": "1", "service": "mail", "provider": {}, "resources": 1}`, "ttt.json -> ttt"},
+		{"ttt.json", `{"id": "1", "Resources": {"cpu": 1}}`, "ttt.json -> ttt"},
+		{"ttt.json", `[{"id": "1", "KeySchema": "x"}]`, "ttt.json -> ttt"},
+		{"ttt.json", `{"Resources": {}}`, "skipped ttt.json: it defines no table, and lacks the partition key of ttt"},
+		{"ttt.json", "[" + batch("uuu") + "]", "ttt.json -> uuu"},
+		{"ttt.json", mixed, "ttt.json -> ttt\nttt.json -> uuu\nttt.json -> ttt"},
+		{"x.json", mixed, "error: x.json: it has batches for several tables, and items that name none: move those to a file named after their table"},
+		{"x.json", `{"TableName": "x", "service": "a", "provider": {}, ` + jsonKeys + "}", "x id:S\nx.json: line 1: service is not applied: a table has no such member\n" +
+			"x.json: line 1: provider is not applied: a table has no such member"},
+		{"x.yaml", resource("Table", "ProvisionedThroughput: {ReadCapacityUnits: 5.5}"), "Orders id:S\nx.yaml: line 5: the fraction of ReadCapacityUnits is not applied: it is 5"},
+		{"x.yaml", resource("Table", "") + "Resources: {}", "x.yaml: line 1: Resources is not applied, because it appears again in line 6"},
+		{"x.yaml", resource("Table", "") + "Resources:", "x.yaml: line 1: Resources is not applied, because it appears again in line 6"},
+		{"ttt.txt.gz", "", "skipped ttt.txt.gz: its extension is unknown; if it has items, load it as TABLE=PATH"},
+		{"notes.txt", "", ""},
+	} {
+		files{"a.json": tables, c.name: c.text}.write(t)
+		if got := strings.TrimSpace(strings.TrimPrefix(summary(Read([]string{"."}, Options{})), "ttt id:S\nuuu id:S")); !strings.HasSuffix(got, c.want) ||
+			got != c.want && !strings.HasPrefix(c.want, "error") {
+			t.Errorf("%s with %s:\n%s\nwant:\n%s", c.name, c.text, got, c.want)
+		}
+	}
+}
+
+func TestBrokenLinkIsSkipped(t *testing.T) {
+	files{"t.yaml": resource("Table", "")}.write(t)
+	must.Succeed(t, os.Symlink("missing", "x.json"))
+	if got := summary(Read([]string{"."}, Options{})); got != "Orders id:S\nskipped x.json: it is a broken link" {
+		t.Error(got)
+	}
+}
+
+func TestRecursionTakesLittleMemory(t *testing.T) {
+	for _, text := range []string{
+		"service: s\nprovider: {}\ncustom:\n  big: " + strings.Repeat("x", 60_000) +
+			"\n  a: ['y${self:custom.big}', '${self:custom.a}', '${self:custom.a}']\nresources: {Resources: '${self:custom.a}'}",
+		"Mappings: {a: {b: {c: [!FindInMap [a, b, c], !FindInMap [a, b, c]" + strings.Repeat(", 1", 5000) + "]}}}\n" + resource("Table", "TableName: !FindInMap [a, b, c]"),
+		"Parameters: {L: {Type: CommaDelimitedList, Default: '" + strings.Repeat(",", 10_000) + "'}}\n" + resource("Table", "TableName: !Sub '"+strings.Repeat("${L}", 1000)+"'"),
+	} {
+		files{"t.yaml": text}.write(t)
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		_, err := Read([]string{"t.yaml"}, Options{})
+		if runtime.ReadMemStats(&after); err == nil || after.TotalAlloc-before.TotalAlloc > 4*maxCost {
+			t.Errorf("%.30q: %v after %d MiB", text, err, (after.TotalAlloc-before.TotalAlloc)>>20)
+		}
+	}
+}
+
+func TestSurveyKeepsOneItem(t *testing.T) {
+	const items = `[{"id": "a"}, {"id": "b"}, {"id": "c"}]`
+	for _, text := range []string{items, `{"Items": ` + items + "}"} {
+		outline, err := new(file).survey([]byte(text))
+		if must.Succeed(t, err); len(outline.elements())+len(outline.get("Items").elements()) != 1 {
+			t.Errorf("%s: %+v", text, outline)
+		}
 	}
 }

@@ -28,7 +28,8 @@ func (s *serverless) read() error {
 		if !part.absent() && !part.is(mapKind) {
 			return part.mismatch("resources", "an object")
 		}
-		merged = merge(merged, s.distinct(part))
+		part = s.distinct(part)
+		merged = merge(merged, part.with("Resources", s.distinct(part.get("Resources"))))
 	}
 	s.skip(merged, "extensions")
 	for _, plugin := range []string{"dynamodb", "serverless-dynamodb"} {
@@ -58,13 +59,13 @@ func merge(a, b *node) *node {
 // expand replaces the variables in a value.
 func (s *serverless) expand(n *node) *node {
 	if !n.is(stringKind) {
-		return n.mapped(s.expand)
+		return s.copy(n, s.expand)
 	}
 	defer s.leave()
 	if !s.enter() {
 		return n.invalid(endless)
 	}
-	return s.interpolate(n).mapped(s.expand)
+	return s.copy(s.interpolate(s.charge(n)), s.expand)
 }
 
 // variableStart tells the framework's variables from the placeholders of Fn::Sub, such as ${AWS::Region}.
@@ -79,14 +80,16 @@ func (s *serverless) interpolate(n *node) *node {
 	if !s.enter() {
 		return n.invalid(endless)
 	}
-	parts, rest := &node{kind: listKind}, n.text
+	parts, rest := &node{kind: listKind}, s.charge(n).text
 	for m := variableStart.FindStringIndex(rest); m != nil; m = variableStart.FindStringIndex(rest) {
 		alternatives, length := splitVariable(rest[m[0]+2:])
 		if length < 0 {
 			return n.invalid("a variable in %.80q has no closing brace", n.text)
 		}
-		value, end := s.variable(n.Position, alternatives), m[0]+2+length
-		if rest[m[0]:end] == n.text {
+		value, end := s.charge(s.variable(n.Position, alternatives)), m[0]+2+length
+		if s.cost > maxCost {
+			return n.invalid(endless)
+		} else if rest[m[0]:end] == n.text {
 			return value
 		}
 		parts.children, rest = append(parts.children, n.Position.text(rest[:m[0]]), value), rest[end:]

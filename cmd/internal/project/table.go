@@ -24,7 +24,9 @@ type Table struct {
 	Create dynamodb.CreateTableInput
 	// TTL is the attribute, or empty.
 	TTL string
-	// Recovery is nil unless point-in-time recovery is enabled.
+	// Off has the settings that the file turns off, as opposed to not mentioning them.
+	Off struct{ TTL, Tags bool }
+	// Recovery is nil unless the file enables or disables point-in-time recovery.
 	Recovery *types.PointInTimeRecoverySpecification
 	// Replicas is empty for a regional table.
 	Replicas []Replica
@@ -68,13 +70,15 @@ func (r *reader) define(t *Table, n *node) error {
 		s.StreamEnabled = aws.Bool(true)
 	}
 	switch ttl := optional[types.TimeToLiveSpecification](r, ttlName, n.get(ttlName)); {
-	case ttl == nil, ttl.Enabled != nil && !*ttl.Enabled:
+	case ttl == nil:
+	case ttl.Enabled != nil && !*ttl.Enabled:
+		t.Off.TTL = true
 	case ttl.Enabled == nil || aws.ToString(ttl.AttributeName) == "":
 		r.warnf(n.get(ttlName).Position, "%s is not applied: it needs AttributeName and Enabled", ttlName)
 	default:
 		t.TTL = *ttl.AttributeName
 	}
-	t.Recovery = r.recovery(n)
+	t.Recovery, t.Off.Tags = r.recovery(n), n.get("Tags").empty()
 	return nil
 }
 
@@ -99,7 +103,7 @@ func checkKeyTypes(table *node) error {
 
 func (r *reader) recovery(parent *node) *types.PointInTimeRecoverySpecification {
 	const name = "PointInTimeRecoverySpecification"
-	if s := optional[types.PointInTimeRecoverySpecification](r, name, parent.get(name)); s != nil && aws.ToBool(s.PointInTimeRecoveryEnabled) {
+	if s := optional[types.PointInTimeRecoverySpecification](r, name, parent.get(name)); s != nil && s.PointInTimeRecoveryEnabled != nil {
 		return s
 	}
 	return nil
