@@ -132,15 +132,17 @@ func TestLoadAgainNamesChanges(t *testing.T) {
 		return startLoaded(t, "--data=data")
 	}
 	const tag, us = "{Key: k, Value: v}", "us-east-1"
+	expectParts(t, start(5, true, tag).stop(), "created table plain")
+	if log := start(5, true, tag).stop(); strings.Contains(log, "not applied") || strings.Contains(log, "added the") || !strings.Contains(log, "kept table plain") {
+		t.Errorf("the same files:\n%s", log)
+	}
 	d := start(5, true, tag)
 	d.expect("k", us, "UpdateTable", `{"TableName":"plain","DeletionProtectionEnabled":true}`, "TableDescription")
 	d.expect("k", us, "UpdateTimeToLive", `{"TableName":"plain","TimeToLiveSpecification":{"AttributeName":"t","Enabled":true}}`, "Enabled")
 	d.expect("k", us, "UpdateContinuousBackups", `{"TableName":"plain","PointInTimeRecoverySpecification":{"PointInTimeRecoveryEnabled":true}}`, "ENABLED")
-	expectParts(t, d.stop(), "created table plain")
-	if log := start(5, true, tag).stop(); strings.Contains(log, "not applied") || strings.Contains(log, "added the") || !strings.Contains(log, "kept table plain") {
-		t.Errorf("the same files:\n%s", log)
-	}
-	expectParts(t, start(7, false, "").stop(), "of MaxReadRequestUnits from 5 to 7", "ReadUnitsPerSecond from 13005 to 13007",
+	d.stop()
+	expectParts(t, start(7, false, "").stop(), "protection from true to false", "TTL from t to none", "table plain: the change of point-in-time",
+		"of MaxReadRequestUnits from 5 to 7", "ReadUnitsPerSecond from 13005 to 13007",
 		"RecoveryPeriodInDays from 5 to 7", "the removal of the tag k=v", "MaxWriteRequestUnits of the index byID from 5 to 7", "byID from 5005 to 5007",
 		"recovery from enabled to disabled", "the capacity of the index byID from 5 RCU")
 }

@@ -115,8 +115,8 @@ func (l *deviationList) compareLimits(of string, have limits, onDemand *types.On
 	}
 }
 
-// deviations compares a table with a definition that has the same key. It passes over the settings that the
-// definition does not mention, because the developer may have changed them by hand.
+// deviations compares a table with a definition that has the same key. As in CloudFormation, a feature that the
+// definition does not mention is off.
 func (c *Client) deviations(ctx context.Context, have *table, want *project.Table) (all deviationList, _ error) {
 	name, h, w := have.TableName, have.definition, &want.Create
 	var state struct {
@@ -127,11 +127,9 @@ func (c *Client) deviations(ctx context.Context, have *table, want *project.Tabl
 			GlobalSecondaryIndexes []limits
 		}
 	}
-	if w.StreamSpecification != nil {
-		all.compare("the stream", streamView(h), streamView(w), func(ctx context.Context) error {
-			return c.update(ctx, &dynamodb.UpdateTableInput{TableName: &name, StreamSpecification: w.StreamSpecification})
-		})
-	}
+	all.compare("the stream", streamView(h), streamView(w), func(ctx context.Context) error {
+		return c.update(ctx, &dynamodb.UpdateTableInput{TableName: &name, StreamSpecification: w.StreamSpecification})
+	})
 	all.compare("the capacity", capacityOf(h.ProvisionedThroughput), capacityOf(w.ProvisionedThroughput), nil)
 	haveIndexes, wantIndexes := indexesOf(h), indexesOf(w)
 	for _, x := range wantIndexes {
@@ -161,7 +159,7 @@ func (c *Client) deviations(ctx context.Context, have *table, want *project.Tabl
 		}
 	}
 	regional, err := c.regionalDeviations(ctx, have, want)
-	if all = append(all, regional...); err != nil || want.TTL == "" && !want.Off.TTL {
+	if all = append(all, regional...); err != nil {
 		return all, err
 	}
 	if err := c.do(ctx, "DescribeTimeToLive", &dynamodb.DescribeTimeToLiveInput{TableName: &name}, &state); err != nil {
@@ -178,12 +176,8 @@ func (c *Client) deviations(ctx context.Context, have *table, want *project.Tabl
 // regionalDeviations compares the settings that each replica has on its own.
 func (c *Client) regionalDeviations(ctx context.Context, have *table, want *project.Table) (all deviationList, _ error) {
 	name, h, d := have.TableName, have.definition, &want.Create
-	if d.TableClass != "" {
-		all.compare("the table class", string(cmp.Or(h.TableClass, types.TableClassStandard)), string(d.TableClass), nil)
-	}
-	if d.DeletionProtectionEnabled != nil {
-		all.compare("deletion protection", fmt.Sprint(aws.ToBool(h.DeletionProtectionEnabled)), fmt.Sprint(*d.DeletionProtectionEnabled), nil)
-	}
+	all.compare("the table class", string(cmp.Or(h.TableClass, types.TableClassStandard)), string(cmp.Or(d.TableClass, types.TableClassStandard)), nil)
+	all.compare("deletion protection", fmt.Sprint(aws.ToBool(h.DeletionProtectionEnabled)), fmt.Sprint(aws.ToBool(d.DeletionProtectionEnabled)), nil)
 	var state struct {
 		ContinuousBackupsDescription struct {
 			PointInTimeRecoveryDescription struct {
@@ -193,22 +187,18 @@ func (c *Client) regionalDeviations(ctx context.Context, have *table, want *proj
 		}
 		Tags []types.Tag
 	}
-	if w := want.Recovery; w != nil {
-		if err := c.do(ctx, "DescribeContinuousBackups", &dynamodb.DescribeContinuousBackupsInput{TableName: &name}, &state); err != nil {
-			return all, err
-		}
-		r := state.ContinuousBackupsDescription.PointInTimeRecoveryDescription
-		switch is, should := r.PointInTimeRecoveryStatus == types.PointInTimeRecoveryStatusEnabled, aws.ToBool(w.PointInTimeRecoveryEnabled); {
-		case should && !is:
-			all = append(all, deviation{"point-in-time recovery", func(ctx context.Context) error { return c.enableRecovery(ctx, name, w) }})
-		case is && !should:
-			all.compare("point-in-time recovery", "enabled", "disabled", nil)
-		case is && w.RecoveryPeriodInDays != nil:
-			all.compare("RecoveryPeriodInDays", fmt.Sprint(r.RecoveryPeriodInDays), fmt.Sprint(*w.RecoveryPeriodInDays), nil)
-		}
+	w := cmp.Or(want.Recovery, &types.PointInTimeRecoverySpecification{})
+	if err := c.do(ctx, "DescribeContinuousBackups", &dynamodb.DescribeContinuousBackupsInput{TableName: &name}, &state); err != nil {
+		return all, err
 	}
-	if len(d.Tags) == 0 && !want.Off.Tags {
-		return all, nil
+	r := state.ContinuousBackupsDescription.PointInTimeRecoveryDescription
+	switch is, should := r.PointInTimeRecoveryStatus == types.PointInTimeRecoveryStatusEnabled, aws.ToBool(w.PointInTimeRecoveryEnabled); {
+	case should && !is:
+		all = append(all, deviation{"point-in-time recovery", func(ctx context.Context) error { return c.enableRecovery(ctx, name, w) }})
+	case is && !should:
+		all.compare("point-in-time recovery", "enabled", "disabled", nil)
+	case is && w.RecoveryPeriodInDays != nil:
+		all.compare("RecoveryPeriodInDays", fmt.Sprint(r.RecoveryPeriodInDays), fmt.Sprint(*w.RecoveryPeriodInDays), nil)
 	}
 	if err := c.do(ctx, "ListTagsOfResource", &dynamodb.ListTagsOfResourceInput{ResourceArn: &have.TableArn}, &state); err != nil {
 		return all, err

@@ -63,8 +63,6 @@ func (n *node) is(k kind) bool { return n != nil && n.kind == k }
 
 func (n *node) absent() bool { return n == nil || n.kind == nullKind }
 
-func (n *node) empty() bool { return (n.is(listKind) || n.is(mapKind)) && len(n.children) == 0 }
-
 func (n *node) scalar() bool { return n.is(stringKind) || n.is(numberKind) || n.is(boolKind) }
 
 // get follows a path of keys. Of duplicate keys, the last one counts.

@@ -217,7 +217,7 @@ func (r *reader) removeDuplicates() error {
 			continue
 		}
 		same := *t
-		same.Position, same.LogicalID, same.Off = unique[i].Position, unique[i].LogicalID, unique[i].Off
+		same.Position, same.LogicalID = unique[i].Position, unique[i].LogicalID
 		if !reflect.DeepEqual(&same, unique[i]) {
 			return t.errorf("the table %s has another definition at %s: load only one of them", t.Name, same.Position)
 		}

@@ -24,8 +24,6 @@ type Table struct {
 	Create dynamodb.CreateTableInput
 	// TTL is the attribute, or empty.
 	TTL string
-	// Off has the settings that the file turns off, as opposed to not mentioning them.
-	Off struct{ TTL, Tags bool }
 	// Recovery is nil unless the file enables or disables point-in-time recovery.
 	Recovery *types.PointInTimeRecoverySpecification
 	// Replicas is empty for a regional table.
@@ -70,15 +68,13 @@ func (r *reader) define(t *Table, n *node) error {
 		s.StreamEnabled = aws.Bool(true)
 	}
 	switch ttl := optional[types.TimeToLiveSpecification](r, ttlName, n.get(ttlName)); {
-	case ttl == nil:
-	case ttl.Enabled != nil && !*ttl.Enabled:
-		t.Off.TTL = true
+	case ttl == nil, ttl.Enabled != nil && !*ttl.Enabled:
 	case ttl.Enabled == nil || aws.ToString(ttl.AttributeName) == "":
 		r.warnf(n.get(ttlName).Position, "%s is not applied: it needs AttributeName and Enabled", ttlName)
 	default:
 		t.TTL = *ttl.AttributeName
 	}
-	t.Recovery, t.Off.Tags = r.recovery(n), n.get("Tags").empty()
+	t.Recovery = r.recovery(n)
 	return nil
 }
 

@@ -57,7 +57,6 @@ func (c *template) read() error {
 		if err := read(t, c.distinct(properties)); err != nil {
 			return err
 		}
-		t.Off.Tags = properties.get("Tags").empty()
 		tables[id.text], c.Tables = t, append(c.Tables, t)
 	}
 	c.customReplicas(resources, tables)
