@@ -65,7 +65,9 @@ func (s *stager) stageFile(ctx context.Context, in input) error {
 	if in.manifest != nil {
 		file = io.TeeReader(file, digest)
 	}
-	r, err := project.OpenItems(file, s.options, project.Selection{Table: cmp.Or(in.seed.Section, s.table), Section: in.seed.Section != "", Rest: in.seed.Rest})
+	r, err := project.OpenItems(file, s.options, project.Selection{
+		Table: cmp.Or(in.seed.Section, s.table), Section: in.seed.Section != "", Rest: in.seed.Rest, Inferred: in.seed.Inferred,
+	})
 	if err != nil {
 		return err
 	}

@@ -56,6 +56,8 @@ var (
 	// fileName splits a name into what may be a table's, and the extensions of the formats.
 	fileName  = regexp.MustCompile(`(?i)^(.+)\.(json|jsonl|ndjson|ion|csv|tsv|yaml|yml|template)(\.gz|\.zst)?$`)
 	onlyItems = regexp.MustCompile(`(?i)\.(ion|csv|tsv)(\.gz|\.zst)?$`)
+	// dataFileName matches other files that may have items, as opposed to source code.
+	dataFileName = regexp.MustCompile(`(?i)^[^.]*$|\.(txt|dat|data|seed|bak|json.*|xml|xlsx?|parquet|zip|gz|zst|bz2|xz)$`)
 	// aboutTables matches a text that is meant for DynamoDB, even if it cannot be parsed.
 	aboutTables = regexp.MustCompile(`AWS::DynamoDB::|AWS::Serverless::SimpleTable|KeySchema|"KeyAttributes"|"PutRequest"|\$\{file\(`)
 )
@@ -249,6 +251,9 @@ func (f *file) survey(text []byte) (outline *node, _ error) {
 // settle reports whether a file in doubt is a seed: it belongs to a table, and has that table's partition key.
 func (r *reader) settle(f file) (isSeed bool, _ error) {
 	t, _ := r.tableOf(f)
+	if f.doubt.err != nil && f.table == "" && !r.isNamedAfterTable(f) {
+		t = nil // more likely a broken definition
+	}
 	if t != nil && slices.ContainsFunc(t.Create.KeySchema, func(k types.KeySchemaElement) bool {
 		return k.KeyType == types.KeyTypeHash && f.doubt.first.get(aws.ToString(k.AttributeName)) != nil
 	}) {
@@ -261,11 +266,19 @@ func (r *reader) settle(f file) (isSeed bool, _ error) {
 	return false, f.doubt.err
 }
 
+func (r *reader) isNamedAfterTable(f file) bool {
+	m := fileName.FindStringSubmatch(filepath.Base(f.path))
+	return m != nil && r.find(m[1]) != nil
+}
+
 // warnOfIgnored is silent about the many files of an application that have nothing to do with its tables.
 func (r *reader) warnOfIgnored(path string) {
 	name := filepath.Base(path)
 	if fileName.MatchString(name) {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("skipped %s: it is a broken link", path))
+		return
+	}
+	if !dataFileName.MatchString(name) {
 		return
 	}
 	for stem := ""; stem != name; name = strings.TrimSuffix(name, filepath.Ext(name)) {
@@ -278,6 +291,11 @@ func (r *reader) warnOfIgnored(path string) {
 
 // assign finds the tables of a file that is no definition.
 func (r *reader) assign(f file) error {
+	isDefined := func(name *node) bool { return r.find(name.text) != nil }
+	if f.inFolder && f.sections != nil && !slices.ContainsFunc(f.sections, isDefined) && !r.isNamedAfterTable(f) {
+		r.Warnings = append(r.Warnings, fmt.Sprintf("skipped %s: the table %s is not defined", f.path, f.sections[0].text))
+		return nil
+	}
 	for _, name := range f.sections {
 		t := r.find(name.text)
 		if t == nil {
@@ -296,7 +314,7 @@ func (r *reader) assign(f file) error {
 	}
 	switch {
 	case t != nil:
-		r.Seeds = append(r.Seeds, Seed{Table: t.Name, Path: f.path, Rest: f.sections != nil})
+		r.Seeds = append(r.Seeds, Seed{Table: t.Name, Path: f.path, Rest: f.sections != nil, Inferred: f.table == ""})
 	case f.inFolder:
 		r.Warnings = append(r.Warnings, fmt.Sprintf("skipped %s: %s", f.path, problem))
 	default:

@@ -36,6 +36,8 @@ type Selection struct {
 	// Section takes only the section called Table, and Rest only the items outside sections. Neither warns of what
 	// it leaves out, which the caller reads too.
 	Section, Rest bool
+	// Inferred refuses the items of other tables, which a large file can have where nobody has looked.
+	Inferred bool
 }
 
 // OpenItems reads an array or lines of JSON objects, the input of batch-write-item, a Workbench model, or any
@@ -198,6 +200,8 @@ func (j *jsonItems) itemsOf(n *node) (items []*node, _ error) {
 	switch {
 	case len(others) == 0 || j.selection.Section:
 		return items, nil
+	case j.selection.Inferred:
+		return nil, n.errorf("the items for %s follow those of %s: move them to a file of their own", strings.Join(others, ", "), j.selection.Table)
 	case len(sections) == 1:
 		items, note = sections[0].items, "its items are meant for the table "+others[0]
 	case len(others) == len(sections):

@@ -97,3 +97,14 @@ func TestKeyNamedCount(t *testing.T) {
 		}
 	}
 }
+
+func TestInferredTableTakesNoOtherBatch(t *testing.T) {
+	keys := []schema.KeyAttribute{{Name: "id", Kind: item.S}}
+	for _, inferred := range []bool{false, true} {
+		batch := strings.NewReader(`{"users": [{"PutRequest": {"Item": {"id": {"S": "a"}}}}]}`)
+		r := must.Get(OpenItems(batch, format.Options{Keys: keys, Attributes: keys}, Selection{Table: "orders", Inferred: inferred}))
+		if _, err := r.Next(); (err != nil) != inferred {
+			t.Errorf("inferred %v: %v", inferred, err)
+		}
+	}
+}

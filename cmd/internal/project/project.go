@@ -38,6 +38,8 @@ type Seed struct {
 	Section string
 	// Rest stands for the items outside the sections of such a file.
 	Rest bool
+	// Inferred says that the user has not named the table.
+	Inferred bool
 }
 
 type reader struct {

@@ -218,12 +218,24 @@ func TestFilesThatResembleOthers(t *testing.T) {
 		{"x.yaml", resource("Table", "") + "Resources:", "x.yaml: line 1: Resources is not applied, because it appears again in line 6"},
 		{"ttt.txt.gz", "", "skipped ttt.txt.gz: its extension is unknown; if it has items, load it as TABLE=PATH"},
 		{"notes.txt", "", ""},
+		{"ttt.test.ts", "", ""},
+		{"events.json", "[" + batch("other") + "]", "skipped events.json: the table other is not defined"},
+		{"ttt.json", batch("other"), "error: ttt.json: line 1: the table other is not defined: the files define ttt, uuu"},
 	} {
 		files{"a.json": tables, c.name: c.text}.write(t)
 		if got := strings.TrimSpace(strings.TrimPrefix(summary(Read([]string{"."}, Options{})), "ttt id:S\nuuu id:S")); !strings.HasSuffix(got, c.want) ||
 			got != c.want && !strings.HasPrefix(c.want, "error") {
 			t.Errorf("%s with %s:\n%s\nwant:\n%s", c.name, c.text, got, c.want)
 		}
+	}
+}
+
+func TestBrokenDefinitionIsNoSeed(t *testing.T) {
+	const keyed = `{"TableName": "%s", "KeySchema": [{"AttributeName": "TableName", "KeyType": "HASH"}],
+		"AttributeDefinitions": [{"AttributeName": "TableName", "AttributeType": "%s"}]}`
+	files{"a.json": fmt.Sprintf(keyed, "ttt", "S"), "b.json": fmt.Sprintf(keyed, "uuu", "X")}.write(t)
+	if _, err := Read([]string{"a.json", "b.json"}, Options{}); !strings.HasPrefix(fmt.Sprint(err), "b.json: line") {
+		t.Errorf("got %v", err)
 	}
 }
 

@@ -30,7 +30,8 @@ const (
 // record tells a table that Start created from any other of its name. It is written first.
 type record struct {
 	Source Source `json:"source"`
-	// HashSeed and Started identify the table until TableID is known. Only restores and replicas share a seed.
+	// HashSeed and Started identify the table until TableID is known. Only restores and replicas share a seed,
+	// unless node.Config.HashSeed is set.
 	Started  time.Time `json:"started"`
 	HashSeed [16]byte  `json:"hashSeed"`
 	TableID  string    `json:"tableId,omitempty"`
