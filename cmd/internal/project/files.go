@@ -30,6 +30,8 @@ type file struct {
 	// sections has the tables that inputs of batch-write-item name, and plain is set if the file has other values.
 	sections []*node
 	plain    bool
+	// array is set if the file begins with one.
+	array bool
 	// doubt is set for JSON that looks like a definition, but yields no table.
 	doubt *doubt
 }
@@ -234,7 +236,7 @@ func (f *file) survey(text []byte) (outline *node, _ error) {
 			return nil, err
 		}
 		if outline == nil && values.inArray {
-			outline = &node{Position: n.Position, kind: listKind, children: []*node{n}}
+			outline, f.array = &node{Position: n.Position, kind: listKind, children: []*node{n}}, true
 		} else if outline == nil {
 			outline = n
 		}
@@ -292,7 +294,8 @@ func (r *reader) warnOfIgnored(path string) {
 // assign finds the tables of a file that is no definition.
 func (r *reader) assign(f file) error {
 	isDefined := func(name *node) bool { return r.find(name.text) != nil }
-	if f.inFolder && f.sections != nil && !slices.ContainsFunc(f.sections, isDefined) && !r.isNamedAfterTable(f) {
+	// An array of batches for other tables is more likely a recording than a seed with a mistyped name.
+	if own, _ := r.tableOf(f); own == nil && f.inFolder && f.array && f.sections != nil && !slices.ContainsFunc(f.sections, isDefined) {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("skipped %s: the table %s is not defined", f.path, f.sections[0].text))
 		return nil
 	}

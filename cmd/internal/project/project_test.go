@@ -220,7 +220,8 @@ func TestFilesThatResembleOthers(t *testing.T) {
 		{"notes.txt", "", ""},
 		{"ttt.test.ts", "", ""},
 		{"events.json", "[" + batch("other") + "]", "skipped events.json: the table other is not defined"},
-		{"ttt.json", batch("other"), "error: ttt.json: line 1: the table other is not defined: the files define ttt, uuu"},
+		{"batch.json", batch("other"), "error: batch.json: line 1: the table other is not defined: the files define ttt, uuu"},
+		{"ttt.json", "[" + batch("other") + "]", "error: ttt.json: line 1: the table other is not defined: the files define ttt, uuu"},
 	} {
 		files{"a.json": tables, c.name: c.text}.write(t)
 		if got := strings.TrimSpace(strings.TrimPrefix(summary(Read([]string{"."}, Options{})), "ttt id:S\nuuu id:S")); !strings.HasSuffix(got, c.want) ||
