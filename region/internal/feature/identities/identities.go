@@ -218,6 +218,7 @@ func (s *Service) share(ctx context.Context, region string) {
 
 // exchange returns errNotShared only for a region that is not expected to share the store.
 func (s *Service) exchange(ctx context.Context, region string) error {
+	name := s.record().Name // a success says nothing about a name that the store gets meanwhile
 	err := s.exchanger.exchange(ctx, remote{region, func(ctx context.Context, body []byte) ([]byte, error) {
 		l := s.env.Replicator.Link(region)
 		if l == nil {
@@ -231,7 +232,7 @@ func (s *Service) exchange(ctx context.Context, region string) error {
 	case errors.Is(err, errNotShared) && slices.Contains(record.SharedWith, region):
 		return errNoLongerShared
 	case err == nil && !slices.Contains(record.SharedWith, region):
-		s.rememberSharing(ctx, record.Name, region)
+		s.rememberSharing(ctx, name, region)
 	}
 	return err
 }
