@@ -24,6 +24,8 @@ type KinesisDestination struct {
 	RequestedMillis int64 `json:"requestedMillis"`
 	// Precision is MILLISECOND, MICROSECOND, or empty if it was never set.
 	Precision string `json:"precision,omitempty"`
+	// Unordered lets the changes of an item share a request. A node that does not know it keeps the order.
+	Unordered bool `json:"unordered,omitempty"`
 	// Failure is why it could not be enabled.
 	Failure string `json:"failure,omitempty"`
 	// Gap is the latest period of which changes may be missing in the stream.

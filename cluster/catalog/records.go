@@ -239,6 +239,9 @@ type Table struct {
 	// Kinesis lists this replica's Kinesis destinations, the newest last. It is replaced, never changed
 	// in place, and requires command.EighthLevel.
 	Kinesis []KinesisDestination `json:"kinesis,omitempty"`
+	// Kafka lists this replica's Kafka destinations. It is replaced, never changed in place, and requires
+	// command.LevelKafka.
+	Kafka []KafkaDestination `json:"kafka,omitempty"`
 	// PolicyDeletions only affects responses, so an older node may drop it.
 	PolicyDeletions PolicyDeletions `json:"policyDeletions,omitzero"`
 	// IndexOf is set in the hidden table of a partitioned index. IndexTables lists those of a base

@@ -264,4 +264,6 @@ const (
 	LevelStreamTags = TwelfthLevel
 	// LevelIdentityStore lets a region store users, roles, policies and access keys.
 	LevelIdentityStore = TwelfthLevel
+	// LevelKafka adds Kafka destinations.
+	LevelKafka = TwelfthLevel
 )
