@@ -57,10 +57,11 @@ type Options struct {
 	// AcceptAny lets everybody in, signed or not, and needs no File. It is for
 	// development.
 	AcceptAny bool
-	// Now is the region's time. The default is time.Now. A signature is good if it is
-	// so by this or by the machine's own clock: where all machines have slept, the region
-	// follows their clocks only after a while.
+	// Now is the region's time, or the Unix epoch while that is unknown. The default is time.Now.
 	Now func() time.Time
+	// Wall is the machine's wall clock. The default is time.Now. It counts only while it is ahead
+	// of Now, and only for callers whose own time is ahead too.
+	Wall func() time.Time
 	// ClusterVersion returns the region's cluster version. The default is the newest.
 	ClusterVersion func() command.Level
 	// Logger hears of what was read. The default discards.
@@ -92,6 +93,9 @@ type state struct {
 func New(o Options) (*Verifier, error) {
 	if o.Now == nil {
 		o.Now = time.Now
+	}
+	if o.Wall == nil {
+		o.Wall = time.Now
 	}
 	if o.ClusterVersion == nil {
 		o.ClusterVersion = func() command.Level { return command.NewestLevel }
@@ -230,7 +234,8 @@ func (v *Verifier) claim(service string, r *http.Request) (claim, error) {
 	if err != nil {
 		return said, err
 	}
-	if err := a.checkTime(v.o.Now()); err != nil && a.checkTime(time.Now()) != nil {
+	now := v.timeFor(a.time)
+	if err := a.checkTime(now); err != nil {
 		return said, err
 	}
 	if err := a.checkSigned(r); err != nil {
@@ -242,7 +247,7 @@ func (v *Verifier) claim(service string, r *http.Request) (claim, error) {
 	s := v.view()
 	key, ok := s.key(a.scope.accessKey)
 	if !ok && a.token != "" {
-		if key, ok, err = s.session(a.scope.accessKey, a.token, v.o.Now(), v.o.ClusterVersion()); err != nil {
+		if key, ok, err = s.session(a.scope.accessKey, a.token, v.sessionCheck(now), v.o.ClusterVersion()); err != nil {
 			return said, err
 		}
 	}

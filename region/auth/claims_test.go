@@ -57,7 +57,7 @@ func TestSessionOfEarlierRelease(t *testing.T) {
 		{"staff", "Scan", command.LevelSessionClaims, policy.Allowed},
 	} {
 		sealed := s.seals[0].Seal(nil, nil, []byte(`{"r":"`+tc.role+`","n":"old","k":"key","s":"secret","e":2}`), nil)
-		key, ok, err := view{state: s}.session("key", base64.StdEncoding.EncodeToString(sealed), time.Unix(1, 0), tc.version)
+		key, ok, err := view{state: s}.session("key", base64.StdEncoding.EncodeToString(sealed), func(time.Time) error { return nil }, tc.version)
 		if !ok {
 			t.Fatal(err)
 		}

@@ -171,7 +171,7 @@ func (s *session) key(account policy.Account, role *Role, token string) (Key, er
 
 // session decrypts a token. It reports false if the token was not issued under this file, belongs to another
 // access key, or has been revoked.
-func (w view) session(key, token string, now time.Time, version command.Level) (Key, bool, error) {
+func (w view) session(key, token string, checkExpiry func(time.Time) error, version command.Level) (Key, bool, error) {
 	encoded, restricted := strings.CutPrefix(token, restrictedPrefix)
 	if !restricted {
 		encoded = strings.TrimPrefix(token, revocablePrefix)
@@ -191,11 +191,11 @@ func (w view) session(key, token string, now time.Time, version command.Level) (
 			return Key{}, false, err // the token is authentic, so a node produced it
 		}
 		role := w.sessionRole(&said)
-		switch {
-		case role == nil || said.Key != key || !w.admits(said.Source):
+		if role == nil || said.Key != key || !w.admits(said.Source) {
 			return Key{}, false, nil
-		case now.Unix() >= said.Expires:
-			return Key{}, false, awsjson.NewException("ExpiredTokenException", "The security token included in the request is expired")
+		}
+		if err := checkExpiry(time.Unix(said.Expires, 0)); err != nil {
+			return Key{}, false, err
 		}
 		opened, err := said.key(w.account, role, token)
 		if err != nil {

@@ -99,7 +99,7 @@ func (v *Verifier) Identify(ctx context.Context, token string) (*WebIdentity, er
 	if err != nil {
 		return nil, awsjson.NewException("IDPCommunicationError", "The keys of the identity provider could not be retrieved. Retry the request.")
 	}
-	claims, err := oidc.NewVerifier(p.issuer, keys, &oidc.Config{SkipClientIDCheck: true, SupportedSigningAlgs: algorithms}).Verify(ctx, token)
+	claims, err := oidc.NewVerifier(p.issuer, keys, &oidc.Config{SkipClientIDCheck: true, SupportedSigningAlgs: algorithms, Now: v.latestTime}).Verify(ctx, token)
 	var expired *oidc.TokenExpiredError
 	switch {
 	case errors.As(err, &expired):

@@ -116,7 +116,8 @@ func (p *Process) open() error {
 		return err
 	}
 	p.verifier, err = auth.New(auth.Options{
-		File: p.config.Credentials, Region: p.config.Node.Region, AcceptAny: p.anybody(), Now: p.now, Logger: p.config.Logger,
+		File: p.config.Credentials, Region: p.config.Node.Region, AcceptAny: p.anybody(), Logger: p.config.Logger,
+		Now: p.now, Wall: p.config.Node.Now,
 		Account: p.config.Account, AccountAliases: p.config.AccountAliases, ClusterVersion: func() command.Level { return p.node.Level() },
 	})
 	if err != nil {

@@ -96,7 +96,7 @@ func (h *Handler) call(w http.ResponseWriter, r *http.Request, request *awsjson.
 	case "GetCallerIdentity":
 		return h.identify(request), nil
 	case "AssumeRole":
-		return h.assumeRole(request, form)
+		return h.assumeRole(request, form, h.Now().Add(h.Verifier.Lead(r)))
 	default:
 		return nil, awsjson.NewException("InvalidAction", "Roundtable supports GetCallerIdentity, AssumeRole and AssumeRoleWithWebIdentity, not %q", request.Operation)
 	}
@@ -137,20 +137,20 @@ type assumeRoleResponse struct {
 	RequestID string   `xml:"ResponseMetadata>RequestId"`
 }
 
-func (h *Handler) assumeRole(r *awsjson.Request, form url.Values) (any, error) {
+func (h *Handler) assumeRole(r *awsjson.Request, form url.Values, now time.Time) (any, error) {
 	if r.Caller == nil {
 		return nil, invalid("roles are unavailable because this node accepts any credentials")
 	}
 	if err := validate(form, "ExternalId"); err != nil {
 		return nil, err
 	}
-	session, err := h.begin(r, form)
+	session, err := h.begin(r, form, now)
 	return assumeRoleResponse{Result: session, RequestID: r.ID}, err
 }
 
 // begin starts a session for the caller of r, if the role's trust policy allows it. The form has
-// been validated.
-func (h *Handler) begin(r *awsjson.Request, form url.Values) (*assumed, error) {
+// been validated. now is the time by which the caller was authenticated.
+func (h *Handler) begin(r *awsjson.Request, form url.Values, now time.Time) (*assumed, error) {
 	session := form.Get("RoleSessionName")
 	r.Resource = arn.ResolveAlias(form.Get("RoleArn"), h.Account, h.Verifier.Account().Aliases)
 	name := r.Resource[strings.LastIndexByte(r.Resource, '/')+1:]
@@ -173,7 +173,7 @@ func (h *Handler) begin(r *awsjson.Request, form url.Values) (*assumed, error) {
 	if r.Caller.Role != "" && duration > maxChainedDuration {
 		return nil, invalid("The requested DurationSeconds exceeds the 1 hour session limit for roles assumed by role chaining.")
 	}
-	until := h.Now().Add(duration)
+	until := now.Add(duration)
 	key, err := h.Verifier.BeginFor(r.Caller, name, session, form.Get("Policy"), until)
 	if err != nil {
 		return nil, err

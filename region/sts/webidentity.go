@@ -33,7 +33,7 @@ func (h *Handler) assumeRoleWithWebIdentity(ctx context.Context, r *awsjson.Requ
 		return nil, err
 	}
 	r.Caller = &policy.Principal{ARN: who.ARN, Provider: who.Provider, Subject: who.Subject, Audience: who.Audience}
-	session, err := h.begin(r, form)
+	session, err := h.begin(r, form, h.Now().Add(h.Verifier.WallLead()))
 	out := webIdentityResponse{RequestID: r.ID}
 	out.Result.assumed, out.Result.Subject, out.Result.Audience, out.Result.Provider = session, who.Subject, who.Audience, who.ARN
 	return out, err
