@@ -43,7 +43,7 @@ type download struct {
 
 func newSource(ctx context.Context, bucket objstore.Store, prefix string, b *batch) *source {
 	s := &source{batch: b, bucket: bucket, prefix: prefix}
-	s.ctx, s.cancel = context.WithCancel(ctx)
+	s.ctx, s.cancel = context.WithCancel(objstore.WithRetries(ctx, job.Pace))
 	return s
 }
 
@@ -89,6 +89,7 @@ func (s *source) prefetch(b *body) {
 // verify lists the batch's objects again, once they have been read.
 func (s *source) verify(ctx context.Context) error {
 	const slack = 100 // for objects that were added since
+	ctx = objstore.WithRetries(ctx, job.Pace)
 	unseen := make(map[object]bool, len(s.Objects))
 	for _, o := range s.Objects {
 		unseen[o] = true
@@ -115,17 +116,16 @@ func (s *source) verify(ctx context.Context) error {
 	return nil
 }
 
-// body reads one object, and fails unless it has the planned size. It continues a broken
-// download where that stopped, which is far cheaper than a replay.
+// body reads one object, and fails unless it has the planned size.
 type body struct {
 	ctx    context.Context
 	bucket objstore.Store
 	key    string
 	size   int64
 
-	content        io.ReadCloser
-	opened, offset int64 // positions of content's first and next byte
-	err            error
+	content io.ReadCloser
+	offset  int64
+	err     error
 }
 
 func (b *body) Read(p []byte) (n int, _ error) {
@@ -137,13 +137,11 @@ func (b *body) Read(p []byte) (n int, _ error) {
 
 func (b *body) read(p []byte) (int, error) {
 	if b.content == nil {
-		content, err := b.bucket.Get(b.ctx, b.key, b.offset, -1)
-		if errors.Is(err, objstore.ErrNotFound) {
-			return 0, changed(b.key)
-		} else if err != nil {
-			return 0, fmt.Errorf("read %s: %w", b.key, err)
+		content, err := b.bucket.Get(b.ctx, b.key, 0, -1)
+		if err != nil {
+			return 0, b.explain(err)
 		}
-		b.content, b.opened = content, b.offset
+		b.content = content
 	}
 	n, err := b.content.Read(p)
 	b.offset += int64(n)
@@ -152,11 +150,15 @@ func (b *body) read(p []byte) (int, error) {
 		return 0, changed(b.key)
 	case err == nil, err == io.EOF:
 		return n, err
-	case b.offset > b.opened:
-		b.close()
-		return n, nil
 	}
-	return n, fmt.Errorf("read %s: %w", b.key, err)
+	return n, b.explain(err)
+}
+
+func (b *body) explain(err error) error {
+	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrReplaced) {
+		return changed(b.key)
+	}
+	return fmt.Errorf("read %s: %w", b.key, err)
 }
 
 func (b *body) close() {

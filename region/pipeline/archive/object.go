@@ -101,6 +101,9 @@ type object struct {
 
 // getObject downloads an object. If sum is not nil, it must be the object's checksum.
 func (a *Archive) getObject(ctx context.Context, name string, sum []byte) (object, error) {
+	if sum != nil { // table data: a task that fails here has to download it again
+		ctx = objstore.WithRetries(ctx, a.pace)
+	}
 	data, err := download(ctx, a.store, name)
 	if err != nil {
 		return object{}, err

@@ -61,7 +61,7 @@ func (s *Stores) Bucket(name, prefix string, o BucketOptions) (Store, error) {
 	} else if o.SSEAlgorithm == "KMS" || o.KMSKeyID != "" {
 		return nil, fmt.Errorf("%w: the object store is a folder, which cannot encrypt with a KMS key", ErrInvalid)
 	}
-	b := &requestBucket{name: name, store: monitored{timed{raw, s.timeout}, s.monitor, s.shared, areaRequest}}
+	b := &requestBucket{name: name, store: resuming{monitored{timed{raw, s.timeout}, s.monitor, s.shared, areaRequest}}}
 	for _, l := range s.allowed {
 		if l.bucket == name || l.bucket == anyBucket {
 			b.allowed = append(b.allowed, l.prefix)

@@ -48,6 +48,7 @@ type fileReader struct {
 	ctx            context.Context
 	slots          chan struct{}
 	file           *os.File
+	tag            string // see version
 	section        io.Reader
 	buffer, unread []byte
 	err            error

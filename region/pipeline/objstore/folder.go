@@ -177,7 +177,7 @@ func publish(root *os.Root, temp, name string) (err error) {
 }
 
 func (f *folder) Get(ctx context.Context, key string, offset, length int64) (io.ReadCloser, error) {
-	return inBucket(ctx, f, key, false, func(root *os.Root, name string) (io.ReadCloser, error) {
+	r, err := inBucket(ctx, f, key, false, func(root *os.Root, name string) (*fileReader, error) {
 		if err := refuseLinks(root, name); err != nil {
 			return nil, err
 		}
@@ -194,10 +194,18 @@ func (f *folder) Get(ctx context.Context, key string, offset, length int64) (io.
 			length = info.Size()
 		}
 		return &fileReader{
-			ctx: ctx, slots: f.slots, file: file,
+			ctx: ctx, slots: f.slots, file: file, tag: fmt.Sprint(info.Size(), info.ModTime().UnixNano()),
 			section: io.NewSectionReader(file, offset, length), buffer: make([]byte, min(length, 128<<10)),
 		}, nil
 	})
+	if err != nil {
+		return nil, err
+	}
+	if err := matchVersion(ctx, key, r.tag); err != nil {
+		r.Close()
+		return nil, err
+	}
+	return r, nil
 }
 
 func (f *folder) Delete(ctx context.Context, key string) error {

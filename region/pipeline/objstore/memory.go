@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -33,12 +34,14 @@ type Fault func(ctx context.Context, op Op, key string) error
 type Memory struct {
 	mu      sync.Mutex
 	objects btree.Map[string, memoryObject]
+	puts    int
 	fault   Fault
 }
 
 type memoryObject struct {
 	data     []byte
 	modified time.Time
+	tag      string
 }
 
 // NewMemory returns an empty store.
@@ -75,7 +78,8 @@ func (m *Memory) Put(ctx context.Context, key string, body io.ReadSeeker) error 
 		return err
 	}
 	m.mu.Lock()
-	m.objects.Set(key, memoryObject{data, time.Now()})
+	m.puts++
+	m.objects.Set(key, memoryObject{data, time.Now(), strconv.Itoa(m.puts)})
 	m.mu.Unlock()
 	return m.inject(ctx, OpPutDone, key)
 }
@@ -90,6 +94,9 @@ func (m *Memory) Get(ctx context.Context, key string, offset, length int64) (io.
 	o, ok := m.objects.Get(key)
 	if !ok {
 		return nil, fmt.Errorf("%w: %s", ErrNotFound, key)
+	}
+	if err := matchVersion(ctx, key, o.tag); err != nil {
+		return nil, err
 	}
 	if length < 0 {
 		length = int64(len(o.data))

@@ -122,7 +122,7 @@ func (m *monitor) record(ctx context.Context, c class, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.used = true
-	if err == nil || errors.Is(err, ErrNotFound) || c.area == areaRequest && Permanent(err) {
+	if err == nil || errors.Is(err, ErrNotFound) || errors.Is(err, ErrReplaced) || c.area == areaRequest && Permanent(err) {
 		m.forget(func(other class, _ failure) bool { return other == c })
 		return
 	}
@@ -229,10 +229,11 @@ func (s monitored) Put(ctx context.Context, key string, body io.ReadSeeker) erro
 	return err
 }
 
-func (s monitored) Get(ctx context.Context, key string, offset, length int64) (io.ReadCloser, error) {
+// open is one request of a download. Only the object is tied to v, not the marker that do may read.
+func (s monitored) open(ctx context.Context, key string, offset, length int64, v *version) (io.ReadCloser, error) {
 	r := &monitoredReader{ctx: ctx, monitor: s.monitor, class: class{s.area, OpGet}}
 	err := s.do(ctx, OpGet, key, func() (err error) {
-		r.body, err = s.store.Get(ctx, key, offset, length)
+		r.body, err = s.store.Get(context.WithValue(ctx, versionKey{}, v), key, offset, length)
 		return err
 	})
 	if err != nil {

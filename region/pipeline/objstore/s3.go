@@ -39,6 +39,7 @@ func (c *s3Client) get(ctx context.Context) (*s3.Client, error) {
 	c.loaded.CompareAndSwap(nil, s3.NewFromConfig(shared, func(o *s3.Options) {
 		o.BaseEndpoint = cmp.Or(optional(c.config.Endpoint), o.BaseEndpoint)
 		o.UsePathStyle = c.config.PathStyle
+		o.HTTPSignerV4 = portableSigner{o.HTTPSignerV4}
 		// Not every server understands the SDK's trailing checksums. Put sends Content-MD5 instead.
 		o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired
 		o.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenRequired
@@ -100,19 +101,34 @@ func (b s3Bucket) Get(ctx context.Context, key string, offset, length int64) (io
 			*in.Range += strconv.FormatInt(offset+max(length, 1)-1, 10)
 		}
 	}
-	out, err := client.GetObject(ctx, in)
-	switch {
-	case errorCode(err) == "InvalidRange":
+	in.IfMatch = optional(requiredVersion(ctx))
+	out, err := getAsStored(ctx, client, in)
+	switch code := errorCode(err); {
+	case code == "InvalidRange" && in.IfMatch != nil: // must not pass for the end of the object
+		return nil, b.translate(key, errRange)
+	case code == "InvalidRange":
 		return http.NoBody, nil
+	case code == "PreconditionFailed" && in.IfMatch != nil:
+		return nil, b.translate(key, ErrReplaced)
 	case err != nil:
 		return nil, b.translate(key, err)
-	case length == 0 || out.ContentLength != nil && *out.ContentLength == 0:
-		return http.NoBody, out.Body.Close()
-	case in.Range != nil && out.ContentRange == nil:
-		out.Body.Close()
-		return nil, fmt.Errorf("s3://%s/%s: the server ignored the Range header", b.name, key)
 	}
-	return out.Body, nil
+	tag := aws.ToString(out.ETag)
+	if strings.HasPrefix(tag, "W/") { // a weak ETag does not promise the same bytes
+		tag = ""
+	}
+	err = matchVersion(ctx, "s3://"+b.name+"/"+key, tag) // a server may ignore If-Match
+	switch {
+	case err != nil:
+	case length == 0 || out.ContentLength != nil && *out.ContentLength == 0 && in.IfMatch == nil:
+		return http.NoBody, out.Body.Close()
+	case in.Range != nil && !strings.HasPrefix(aws.ToString(out.ContentRange), fmt.Sprintf("bytes %d-", offset)):
+		err = b.translate(key, errRange)
+	default:
+		return out.Body, nil
+	}
+	out.Body.Close()
+	return nil, err
 }
 
 func (b s3Bucket) List(ctx context.Context, prefix, after string, limit int) ([]Object, error) {

@@ -129,7 +129,7 @@ func Over(backend Store) *Stores {
 
 // Archive is the store of backups.
 func (s *Stores) Archive() Store {
-	return prefixed{monitored{timed{s.root, s.timeout}, s.monitor, s.shared, areaArchive}, ArchivePrefix}
+	return prefixed{resuming{monitored{timed{s.root, s.timeout}, s.monitor, s.shared, areaArchive}}, ArchivePrefix}
 }
 
 // VerifyBandwidth returns Config.VerifyBandwidth, or its default.

@@ -173,7 +173,7 @@ func TestResumesInsideATask(t *testing.T) {
 			isChunk := op == objstore.OpGet && strings.Contains(key, "/snapshots/") && path.Ext(key) == ""
 			if isChunk && chunks.Add(1) == 12 {
 				failed.Add(1)
-				return errors.New("connection reset")
+				return objstore.ErrReplaced // fails the step: the store does not retry it
 			}
 			return nil
 		})
