@@ -13,6 +13,8 @@ import (
 	"path"
 	"strings"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/storage/seal"
 )
@@ -51,8 +53,9 @@ type Archive struct {
 	// moveOf and confirmed are nil without SetRegion.
 	moveOf    func(context.Context, Dir) (string, error)
 	confirmed func(context.Context) bool
-	// blockBytes and pageRefs are smaller in tests.
-	blockBytes, pageRefs int
+	merges    *semaphore.Weighted
+	// blockBytes, pageRefs and minMerged are smaller in tests.
+	blockBytes, pageRefs, minMerged int
 }
 
 // New returns an Archive. It does no I/O.
@@ -60,7 +63,7 @@ func New(c Config) *Archive {
 	a := &Archive{
 		store: c.Store, account: c.Account, zstd: newCompressor(),
 		scratchDir: c.ScratchDir, memoryBytes: cmp.Or(c.MemoryBytes, 32<<20),
-		blockBytes: BlockBytes, pageRefs: 256,
+		blockBytes: BlockBytes, pageRefs: 256, minMerged: defaultMinMerged, merges: semaphore.NewWeighted(maxMerges),
 	}
 	if a.pace = c.Pace; a.pace == nil {
 		a.pace = context.Context.Err
@@ -145,4 +148,17 @@ func listNames(ctx context.Context, store objstore.Store, prefix string) ([]stri
 		}
 	}
 	return names, nil
+}
+
+// listingAfter is a store whose listings skip the keys up to their prefix followed by start.
+type listingAfter struct {
+	objstore.Store
+	start string
+}
+
+func (s listingAfter) List(ctx context.Context, prefix, after string, limit int) ([]objstore.Object, error) {
+	if after == "" && s.start != "" {
+		after = prefix + s.start
+	}
+	return s.Store.List(ctx, prefix, after, limit)
 }

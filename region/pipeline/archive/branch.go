@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -39,12 +38,15 @@ func (d Dir) Branch(move string) Dir {
 
 // Move returns the name of the move if d is a branch, or "".
 func (d Dir) Move() string {
-	if !strings.HasPrefix(d.Name, "pitr-") {
+	if !d.continuous() {
 		return ""
 	}
 	_, move, _ := strings.Cut(d.Name, ".")
 	return move
 }
+
+// continuous reports whether d is a PITR archive, a branch of one, or the backup that one has become.
+func (d Dir) continuous() bool { return strings.HasPrefix(d.Name, "pitr-") }
 
 // inBranch is Dir.in for a branch.
 func (d Dir) inBranch(area string) string {
@@ -67,20 +69,20 @@ func (a *Archive) SetRegion(moveOf func(context.Context, Dir) (string, error), c
 // or damaged it returns an *ObjectError, never an older version. A region reads its own branch, if it has one.
 func (a *Archive) ReadManifest(ctx context.Context, dir Dir) (*Manifest, error) {
 	if a.moveOf == nil || dir.Move() != "" {
-		return a.readCurrent(ctx, dir)
+		return a.readCurrent(ctx, dir, a.readShared)
 	}
 	for tried := ""; ; {
 		move, err := a.moveOf(ctx, dir)
 		if err != nil {
 			return nil, err
 		}
-		m, err := a.readCurrent(ctx, dir.Branch(move))
+		m, err := a.readCurrent(ctx, dir.Branch(move), a.readShared)
 		if move != "" && errors.Is(err, ErrNotFound) {
 			// Disks that were restored from before the confirmation still name the deleted branch.
 			if confirmed, err := a.HasOverride(ctx, move); err != nil {
 				return nil, err
 			} else if confirmed {
-				return a.readCurrent(ctx, dir)
+				return a.readCurrent(ctx, dir, a.readShared)
 			}
 		}
 		if err == nil {
@@ -119,12 +121,12 @@ func (a *Archive) BranchInventory(ctx context.Context, filter Dir) ([]Entry, err
 // ReadManifests reads exactly the given directories or branches, and leaves out those without a manifest.
 // It returns an error only if the store fails.
 func (a *Archive) ReadManifests(ctx context.Context, dirs ...Dir) ([]Entry, error) {
-	entries := make([]Entry, len(dirs))
+	entries, shared := make([]Entry, len(dirs)), a.readSharedOnce()
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(maxRequests)
 	for i, dir := range dirs {
 		group.Go(func() error {
-			m, err := a.readCurrent(ctx, dir)
+			m, err := a.readCurrent(ctx, dir, shared)
 			if entries[i] = (Entry{Dir: dir, Manifest: m, Err: err}); Permanent(err) {
 				return nil
 			}
@@ -139,7 +141,7 @@ func (a *Archive) ReadManifests(ctx context.Context, dirs ...Dir) ([]Entry, erro
 
 // DeleteBranch removes a branch's manifests. Collect then deletes the data that only they named.
 func (a *Archive) DeleteBranch(ctx context.Context, branch Dir) error {
-	_, err := a.sweep(ctx, branch.in(branchArea), func(string) (bool, error) { return true, nil })
+	_, err := sweep(ctx, a.store, branch.in(branchArea), func(string) (bool, error) { return true, nil })
 	return err
 }
 
@@ -148,7 +150,7 @@ func (a *Archive) DeleteBranch(ctx context.Context, branch Dir) error {
 func (m *Manifest) Outlives(later *Manifest) bool {
 	stalled := len(m.Gaps) > 0 && m.Gaps[len(m.Gaps)-1].To == 0 // as after a clock was set back
 	return m.Backup == nil && later.Backup == nil && m.Dir.table() == later.Dir.table() && m.Dir.Name < later.Dir.Name &&
-		!stalled && m.Resolved > later.Resolved+(30*time.Second).Milliseconds()
+		!stalled && m.Resolved > later.Resolved+max(m.MaxLag(), later.MaxLag()).Milliseconds()
 }
 
 // Move returns the name of the move in whose branch m is stored, or "".

@@ -5,6 +5,7 @@ import (
 	"context"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/roundtabledb/roundtable/storage/codec"
@@ -32,7 +33,12 @@ func (a *Archive) AppendChanges(ctx context.Context, dir Dir, c Chain, changes [
 	if slices.ContainsFunc(changes, func(r Record) bool { return r.Time <= 0 }) {
 		return c, invalid("a change has no commit time")
 	}
-	folder := time.Now().UTC().Format(changeFolderLayout)
+	// Collection skips the folders of expired times, so a slow clock must not choose one of them.
+	hour := time.Now().UnixMilli()
+	for _, r := range changes {
+		hour = max(hour, r.Time)
+	}
+	folder := changeFolder(hour)
 	return a.appendBlocks(ctx, dir, folder, c, changes, func(r Record) uint64 { return uint64(r.Time) })
 }
 
@@ -47,6 +53,8 @@ func (a *Archive) AppendItems(ctx context.Context, dir Dir, snapshotID string, c
 	}
 	return a.appendBlocks(ctx, dir, snapshotFolder(snapshotID), c, items, func(r Record) uint64 { return hashOf(r.Key) })
 }
+
+func changeFolder(t Time) string { return time.UnixMilli(t).UTC().Format(changeFolderLayout) }
 
 func snapshotFolder(id string) string { return "snapshots/" + escape(id) + "/" }
 
@@ -67,8 +75,15 @@ func (a *Archive) appendBlocks(ctx context.Context, dir Dir, folder string, star
 	}
 	payload := make([]byte, 0, min(size, a.blockBytes+a.blockBytes/8))
 	for c = start; len(records) > 0; {
+		previous := c.last()
+		if len(c.Recent) >= maxRecent {
+			if c.Index, previous, err = a.extendIndex(ctx, dir, folder, c); err != nil {
+				return start, err
+			}
+			c.Recent = nil
+		}
 		ref := Ref{ID: folder + uniqueName(), Min: math.MaxUint64}
-		payload = codec.AppendBytes(payload[:0], c.last().ID)
+		payload = codec.AppendBytes(payload[:0], previous.ID)
 		for limit := len(payload) + a.blockBytes; len(records) > 0 && len(payload) < limit; records = records[1:] {
 			payload = appendRecord(payload, records[0])
 			at := position(records[0])
@@ -79,12 +94,6 @@ func (a *Archive) appendBlocks(ctx context.Context, dir Dir, folder string, star
 		if ref.Sum, err = a.put(ctx, dir.Region, dir.in(dataArea)+ref.ID, payload); err != nil {
 			return start, err
 		}
-		if len(c.Recent) >= maxRecent {
-			if c.Index, err = a.extendIndex(ctx, dir, folder, c); err != nil {
-				return start, err
-			}
-			c.Recent = nil
-		}
 		c.Recent = append(slices.Clip(c.Recent), ref)
 		c.Bytes += ref.Bytes
 	}
@@ -93,23 +102,26 @@ func (a *Archive) appendBlocks(ctx context.Context, dir Dir, folder string, star
 
 // extendIndex writes a copy of the newest page with c.Recent added. If that page is full or
 // unreadable, a new page links to it: damage to old data must not stop the archiving of new data.
-func (a *Archive) extendIndex(ctx context.Context, dir Dir, folder string, c Chain) (ref Ref, err error) {
+// It also returns the page's last block, which may be a merged one.
+func (a *Archive) extendIndex(ctx context.Context, dir Dir, folder string, c Chain) (ref, last Ref, err error) {
 	var p page
 	if c.Index.ID != "" {
 		p, err = a.readPage(ctx, dir, c.Index)
 		if Permanent(err) || len(p.Refs) >= a.pageRefs {
 			p = page{Previous: c.Index}
 		} else if err != nil {
-			return ref, err
+			return ref, last, err
 		}
 	}
-	p.Refs = append(p.Refs, c.Recent...)
+	if p.Refs = append(p.Refs, c.Recent...); strings.HasPrefix(folder, changesFolder) {
+		p = a.mergeTail(ctx, dir, folder, p)
+	}
 	ref = Ref{ID: folder + uniqueName() + pageSuffix, Max: c.Index.Max}
 	for _, r := range c.Recent {
 		ref.Max = max(ref.Max, r.Max)
 	}
 	ref.Sum, err = a.putJSON(ctx, dir.Region, dir.in(dataArea)+ref.ID, p)
-	return ref, err
+	return ref, p.Refs[len(p.Refs)-1], err
 }
 
 // walk visits, newest first, the index pages whose Max is at least from and the blocks that they

@@ -72,6 +72,7 @@ func TestReadsGrowLinearly(t *testing.T) {
 func TestOutlineTakesOneRequestPerBackup(t *testing.T) {
 	const backups = 200
 	w := smallWorld(t)
+	check(t, w.store.Delete(t.Context(), w.Dir.heartbeat())) // backups have none
 	for i := range backups - 1 {
 		w.Dir.Name = fmt.Sprint("backup-", i)
 		w.publish()
@@ -92,6 +93,7 @@ func TestScrubTakesOneRequestPerSegment(t *testing.T) {
 	const segments = 1000
 	store, ctx := objstore.NewMemory(), t.Context()
 	a, m := New(Config{Store: store}), &Manifest{Dir: testDir, Resolved: segments, Partitions: []Partition{{}}}
+	a.minMerged = segments
 	for i := range segments {
 		change := testItem(i, "small")
 		change.Time = Time(i + 1)

@@ -103,6 +103,9 @@ func (s idSet) has(id string) bool {
 type candidates struct {
 	Time    time.Time `json:"time"`
 	Objects idSet     `json:"objects"`
+	// EmptyBefore is the folder of changes before which the pass found nothing, and nothing can be added. The next
+	// pass starts there, because in a versioned bucket it would otherwise pass a delete marker for each expired object.
+	EmptyBefore string `json:"emptyBefore,omitempty"`
 }
 
 // maxCandidates keeps the list within maxPayloadBytes.
@@ -130,7 +133,13 @@ func (a *Archive) Collect(ctx context.Context, m *Manifest, grace time.Duration,
 	if err != nil {
 		return 0, err
 	}
-	deleted, err = a.sweep(ctx, m.Dir.in(dataArea), func(id string) (bool, error) {
+	// New changes are later than the start of every snapshot. The margin is for a rollback or a corrected clock.
+	next.EmptyBefore = changeFolder(min(Time(firstChange(m.Snapshots)), time.Now().UnixMilli()) - (24 * time.Hour).Milliseconds())
+	start := strings.TrimSuffix(min(previous.EmptyBefore, next.EmptyBefore), "/")
+	deleted, err = sweep(ctx, listingAfter{a.store, start}, m.Dir.in(dataArea), func(id string) (bool, error) {
+		if strings.HasPrefix(id, changesFolder) {
+			next.EmptyBefore = min(next.EmptyBefore, path.Dir(id)+"/")
+		}
 		if live.has(id) || keep.hasFolderOf(id) {
 			return false, nil
 		}
@@ -216,10 +225,10 @@ func (a *Archive) markManifest(ctx context.Context, m *Manifest, live *idSet, ke
 }
 
 // sweep deletes the objects under a prefix that garbage selects by the rest of their key.
-func (a *Archive) sweep(ctx context.Context, prefix string, garbage func(id string) (bool, error)) (deleted int, err error) {
+func sweep(ctx context.Context, store objstore.Store, prefix string, garbage func(id string) (bool, error)) (deleted int, err error) {
 	group, groupCtx := errgroup.WithContext(ctx)
 	group.SetLimit(maxRequests)
-	for o, err := range objstore.All(groupCtx, a.store, prefix) {
+	for o, err := range objstore.All(groupCtx, store, prefix) {
 		if err != nil {
 			return deleted, errors.Join(group.Wait(), err)
 		}
@@ -227,7 +236,7 @@ func (a *Archive) sweep(ctx context.Context, prefix string, garbage func(id stri
 			return deleted, errors.Join(group.Wait(), err)
 		} else if selected {
 			deleted++
-			group.Go(func() error { return a.store.Delete(groupCtx, o.Key) })
+			group.Go(func() error { return store.Delete(groupCtx, o.Key) })
 		}
 	}
 	return deleted, group.Wait()
@@ -253,7 +262,7 @@ func (a *Archive) Delete(ctx context.Context, dir Dir) error {
 		}
 	}
 	for _, area := range []string{dataArea, garbageArea, heartbeatArea, damageArea, suspectArea} {
-		if _, err := a.sweep(ctx, dir.in(area), func(string) (bool, error) { return true, nil }); err != nil {
+		if _, err := sweep(ctx, a.store, dir.in(area), func(string) (bool, error) { return true, nil }); err != nil {
 			return err
 		}
 	}

@@ -67,6 +67,7 @@ func (a *Archive) inventory(ctx context.Context, filter Dir, trim func(*Manifest
 	}
 	entries, marked := make([]Entry, len(dirs)), make([]Time, len(dirs))
 	firstOfTable := func(i int) bool { return i == 0 || dirs[i-1].table() != dirs[i].table() }
+	shared := a.readSharedOnce()
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(maxRequests)
 	for i, dir := range dirs {
@@ -76,7 +77,7 @@ func (a *Archive) inventory(ctx context.Context, filter Dir, trim func(*Manifest
 				e.Manifest, e.Err = a.readVersion(ctx, dir, dir.in(manifestArea)+newest[dir])
 			}
 			if amended[dir] || errors.Is(e.Err, ErrMissing) { // a writer may have replaced it
-				e.Manifest, e.Err = a.readCurrent(ctx, dir)
+				e.Manifest, e.Err = a.readCurrent(ctx, dir, shared)
 			}
 			if e.Err == nil {
 				trim(e.Manifest)

@@ -2,7 +2,6 @@ package archive
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -24,39 +23,6 @@ import (
 // same name follows each manifest, so that its loss is noticed.
 var versionPattern = regexp.MustCompile(`^[0-9a-f]{16}-[0-9a-f]{16}-[a-z2-7]{20}$`)
 
-// keptManifests lets an operator fall back to an older version by deleting a damaged one.
-const keptManifests = 3
-
-// WriteManifest increments m.Sequence and stores m. It returns ErrSuperseded if readers see
-// another writer's manifest instead.
-func (a *Archive) WriteManifest(ctx context.Context, m *Manifest) error {
-	if err := m.validate(); err != nil {
-		return invalid("manifest of %s: %v", m.Dir, err)
-	}
-	m.Account = cmp.Or(m.Account, a.account)
-	m.Sequence++
-	version := fmt.Sprintf("%016x-%016x-%s", m.Epoch, m.Sequence, uniqueName())
-	if _, err := a.putJSON(ctx, m.Dir.Region, m.Dir.in(manifestArea)+version, m); err != nil {
-		return err
-	}
-	if err := objstore.PutBytes(ctx, a.store, m.Dir.in(commitArea)+version, nil); err != nil {
-		return fmt.Errorf("commit manifest of %s: %w", m.Dir, err)
-	}
-	versions, err := a.versions(ctx, m.Dir)
-	if err != nil {
-		return err
-	}
-	for _, old := range versions[:max(0, len(versions)-keptManifests)] {
-		if a.deleteVersion(ctx, m.Dir, old) != nil {
-			break // the next write tries again
-		}
-	}
-	if len(versions) > 0 && versions[len(versions)-1] > version {
-		return ErrSuperseded
-	}
-	return nil
-}
-
 func (a *Archive) deleteVersion(ctx context.Context, dir Dir, version string) error {
 	if err := a.store.Delete(ctx, dir.in(commitArea)+version); err != nil {
 		return err
@@ -65,9 +31,23 @@ func (a *Archive) deleteVersion(ctx context.Context, dir Dir, version string) er
 }
 
 // versions lists, oldest first, the versions that have a manifest or a commit marker.
-func (a *Archive) versions(ctx context.Context, dir Dir) (versions []string, err error) {
+func (a *Archive) versions(ctx context.Context, dir Dir) ([]string, error) {
+	return a.versionsAfter(ctx, dir, "")
+}
+
+// versionsFrom is versions, but starts at a heartbeat's Oldest unless that would leave none.
+func (a *Archive) versionsFrom(ctx context.Context, dir Dir, oldest string) ([]string, error) {
+	if versionPattern.MatchString(oldest) {
+		if versions, err := a.versionsAfter(ctx, dir, oldest[:strings.LastIndexByte(oldest, '-')]); err != nil || len(versions) > 0 {
+			return versions, err
+		}
+	}
+	return a.versions(ctx, dir)
+}
+
+func (a *Archive) versionsAfter(ctx context.Context, dir Dir, after string) (versions []string, err error) {
 	for _, area := range []string{commitArea, manifestArea} {
-		names, err := listNames(ctx, a.store, dir.in(area))
+		names, err := listNames(ctx, listingAfter{a.store, after}, dir.in(area))
 		if err != nil {
 			return nil, fmt.Errorf("list manifests of %s: %w", dir, err)
 		}
@@ -77,9 +57,9 @@ func (a *Archive) versions(ctx context.Context, dir Dir) (versions []string, err
 	return slices.Compact(versions), nil
 }
 
-func (a *Archive) readManifest(ctx context.Context, dir Dir) (*Manifest, error) {
+func (a *Archive) readManifest(ctx context.Context, dir Dir, oldest string) (*Manifest, error) {
 	for tried := ""; ; {
-		versions, err := a.versions(ctx, dir)
+		versions, err := a.versionsFrom(ctx, dir, oldest)
 		if err != nil {
 			return nil, err
 		}
@@ -99,7 +79,11 @@ func (a *Archive) readManifest(ctx context.Context, dir Dir) (*Manifest, error) 
 // ReadSurvivingManifest returns the newest version of a manifest that is not lost, or ErrNotFound.
 // It may be out of date, so it serves only a writer that can supply what has changed since.
 func (a *Archive) ReadSurvivingManifest(ctx context.Context, dir Dir) (*Manifest, error) {
-	versions, err := a.versions(ctx, dir)
+	beat, err := a.readHeartbeat(ctx, dir)
+	if err != nil {
+		return nil, err
+	}
+	versions, err := a.versionsFrom(ctx, dir, beat.Oldest)
 	if err != nil {
 		return nil, err
 	}

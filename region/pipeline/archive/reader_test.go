@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -82,10 +83,13 @@ func (w *world) compareDiff(a *Archive, m *Manifest, from, to Time) {
 }
 
 func TestReadsMatchTheModel(t *testing.T) {
-	var gaps, splits, snapshots, undone int
-	for seed := range uint64(24) {
+	var gaps, splits, snapshots, undone, merged int
+	for seed := range uint64(32) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w := newWorld(t, seed)
+			if seed >= 24 {
+				w.archive.blockBytes, w.archive.minMerged = 2000, 2
+			}
 			w.run(150)
 			reader := open(w.store)
 			if seed%4 == 0 {
@@ -95,6 +99,9 @@ func TestReadsMatchTheModel(t *testing.T) {
 			gaps, snapshots = gaps+len(w.Gaps), snapshots+len(w.Snapshots)
 			for _, p := range w.Partitions {
 				splits += len(p.Parents)
+				for _, r := range must.Get(w.archive.blocks(t.Context(), w.Dir, p.Changes, firstChange(w.Snapshots), math.MaxUint64)) {
+					merged += int(min(1, r.Merged))
+				}
 			}
 			for _, s := range w.Snapshots {
 				if s.Undo && s.End > s.Start {
@@ -103,8 +110,8 @@ func TestReadsMatchTheModel(t *testing.T) {
 			}
 		})
 	}
-	if min(gaps, splits, snapshots, undone) < 10 {
-		t.Errorf("the histories had only %d gaps, %d split partitions, %d snapshots and %d with undo", gaps, splits, snapshots, undone)
+	if min(gaps, splits, snapshots, undone, merged) < 10 {
+		t.Errorf("the histories had only %d gaps, %d split partitions, %d snapshots, %d with undo and %d merged segments", gaps, splits, snapshots, undone, merged)
 	}
 }
 

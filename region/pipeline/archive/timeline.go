@@ -3,7 +3,18 @@ package archive
 import (
 	"math"
 	"slices"
+	"time"
+
+	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 )
+
+// Interval returns the period at which a running region uploads changes, and at which it updates m.
+func (m *Manifest) Interval() time.Duration {
+	return min(max(time.Duration(m.IntervalMillis)*time.Millisecond, objstore.DefaultPITRInterval), objstore.MaxPITRInterval)
+}
+
+// MaxLag returns the most by which m trails the present while its region and the store are healthy.
+func (m *Manifest) MaxLag() time.Duration { return 3 * m.Interval() }
 
 // SchemaAt returns the definition at a time, or else the oldest one known.
 func (m *Manifest) SchemaAt(t Time) (found Schema) {

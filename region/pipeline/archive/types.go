@@ -68,6 +68,8 @@ type Ref struct {
 	// For an index page, Max covers the page and all earlier pages.
 	Min uint64 `json:"min,omitempty"`
 	Max uint64 `json:"max,omitempty"`
+	// Merged is the number of segments that were merged into this one, or 0.
+	Merged int64 `json:"merged,omitempty"`
 }
 
 func (r Ref) valid() bool { return r.ID != "" && len(r.Sum) == sha256.Size }
@@ -173,6 +175,8 @@ type Manifest struct {
 	// Backup is nil for a continuous archive, which has RecoveryDays instead.
 	Backup       *Backup `json:"backup,omitempty"`
 	RecoveryDays int     `json:"recoveryDays,omitempty"`
+	// IntervalMillis is the writer's Interval, or 0 for the default.
+	IntervalMillis int64 `json:"intervalMillis,omitempty"`
 
 	// Earliest is the start of the retained period. Resolved is the minimum resolved time of
 	// the partitions: their chains hold every change up to it, except in Gaps.

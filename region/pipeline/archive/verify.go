@@ -30,9 +30,15 @@ type Report struct {
 func (a *Archive) Verify(ctx context.Context, m *Manifest) (Report, error) {
 	v := verifier{archive: a, manifest: m, table: m.SchemaAt(m.Resolved).Table}
 	// Readers skip a damaged heartbeat, but it costs them the newest times. A missing one is normal.
-	if err := a.getJSON(ctx, m.Dir.heartbeat(), nil, new(heartbeat)); !isMissing(err, m.Dir.heartbeat()) {
-		if err := v.record(err); err != nil {
-			return v.Report, err
+	heartbeats := []string{m.Dir.heartbeat()}
+	if m.SharesHeartbeat() && m.Backup == nil {
+		heartbeats = append(heartbeats, m.Dir.sharedHeartbeats())
+	}
+	for _, name := range heartbeats {
+		if err := a.getJSON(ctx, name, nil, new(heartbeat)); !isMissing(err, name) {
+			if err := v.record(err); err != nil {
+				return v.Report, err
+			}
 		}
 	}
 	for _, s := range m.Snapshots {

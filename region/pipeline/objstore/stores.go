@@ -23,6 +23,8 @@ const (
 	DefaultTimeout = 30 * time.Second
 	// DefaultVerifyBandwidth is the default of Config.VerifyBandwidth.
 	DefaultVerifyBandwidth = 8 << 20
+	// DefaultPITRInterval is the default and the minimum of Config.PITRInterval, and MaxPITRInterval its maximum.
+	DefaultPITRInterval, MaxPITRInterval = 10 * time.Second, 5 * time.Minute
 )
 
 // Config selects an object store.
@@ -40,6 +42,8 @@ type Config struct {
 	Timeout time.Duration
 	// VerifyBandwidth caps the background verification of the archive, in bytes a second.
 	VerifyBandwidth int64
+	// PITRInterval is the period at which point-in-time recovery uploads changes.
+	PITRInterval time.Duration
 
 	// Registry, Meters and Logger are optional.
 	Registry Registry
@@ -59,6 +63,7 @@ type Stores struct {
 	shared  *sharedCheck
 
 	verifyBandwidth int64
+	pitrInterval    time.Duration
 }
 
 // location is a bucket and a prefix that is empty or ends with a slash.
@@ -74,8 +79,11 @@ func parseLocation(text string) (location, error) {
 func Open(c Config) (*Stores, error) {
 	s := &Stores{url: cmp.Or(c.URL, "memory"), root: c.Backend, timeout: cmp.Or(c.Timeout, DefaultTimeout)}
 	s.verifyBandwidth = cmp.Or(max(0, c.VerifyBandwidth), DefaultVerifyBandwidth)
+	s.pitrInterval = cmp.Or(c.PITRInterval, DefaultPITRInterval)
 	var err error
 	switch {
+	case s.pitrInterval < DefaultPITRInterval || s.pitrInterval > MaxPITRInterval:
+		err = errors.New("--pitr-interval must be between 10s and 5m")
 	case c.Timeout < 0:
 		err = errors.New("--object-store-timeout must be positive")
 	case strings.HasPrefix(c.URL, "s3://"):
@@ -134,6 +142,14 @@ func (s *Stores) Archive() Store {
 
 // VerifyBandwidth returns Config.VerifyBandwidth, or its default.
 func (s *Stores) VerifyBandwidth() int64 { return s.verifyBandwidth }
+
+// PITRInterval returns Config.PITRInterval, or its default. It accepts a nil receiver.
+func (s *Stores) PITRInterval() time.Duration {
+	if s == nil {
+		return DefaultPITRInterval
+	}
+	return s.pitrInterval
+}
 
 // Health describes the store as this node last found it. It does no I/O.
 func (s *Stores) Health() Health {
