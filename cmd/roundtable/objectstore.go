@@ -30,6 +30,8 @@ func nodeStoreFlags(f *pflag.FlagSet, c *objstore.Config) {
 	objectStoreFlags(f, c)
 	f.StringSliceVar(&c.Buckets, "object-store-buckets", nil, "what exports and imports may use: bucket, bucket/prefix or *")
 	f.Var(&verifyBandwidth{"8MiB", &c.VerifyBandwidth}, verifyBandwidthFlag, "cap per second on the background verification of backups, or none; a request counts as 256KiB")
+	f.DurationVar(&c.PITRInterval, "pitr-interval", objstore.DefaultPITRInterval,
+		"how often point-in-time recovery uploads changes, from 10s to 5m; a longer one costs fewer requests, but a lost region loses up to twice as much")
 }
 
 const verifyBandwidthFlag = "object-store-verify-bandwidth"

@@ -22,6 +22,9 @@ var productionSettings = &workloadKind{
 			c.MetricHistory, c.Console, c.SlowRequestThreshold = true, true, 500*time.Millisecond
 			c.PartitionedIndexes = s.plan.Indexes == nil // that workload decides when indexes migrate
 			c.CompareEvery, c.Tuning.WatermarkInterval = max(c.CompareEvery, 0), 0
+			if s.plan.Backups != nil {
+				c.ObjectStore.PITRInterval = 20 * time.Second // it works like init's minute, which would outlast the faults
+			}
 			c.RequestMemory, c.MaxConns = 32<<20, 512
 			c.Node.Zone, c.Node.LogCacheBytes, c.Node.MaxPeers = p.node.host, 16<<20, 384
 			c.Node.CPU = p.node.load

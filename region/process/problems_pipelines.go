@@ -72,13 +72,13 @@ func (r *rules) checkBackups() {
 
 func (r *rules) checkPITR() {
 	for _, t := range r.s.PITR {
-		switch {
+		switch maxLag := max(5*time.Minute, 3*t.Interval); {
 		case t.Error != "":
 			r.Add(problem.PITRBehind, subject{}, "point-in-time recovery is failing").Detail(t.Error).Tables(t.Table)
 		case t.Archived.IsZero():
 			r.Add(problem.PITRUnreported, subject{}, "point-in-time recovery is not yet reported by the catalog leader").Tables(t.Table)
-		case t.Lag > 5*time.Minute:
-			r.Add(problem.PITRBehind, subject{}, "point-in-time recovery is over 5 minutes behind").Tables(t.Table)
+		case t.Lag > maxLag:
+			r.Add(problem.PITRBehind, subject{}, "point-in-time recovery is over %d minutes behind", maxLag/time.Minute).Tables(t.Table)
 		}
 		for _, gap := range slices.Backward(t.Gaps) {
 			code, message, end := problem.PITRInterrupted, "tables cannot be restored to the present", "now"

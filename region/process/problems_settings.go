@@ -29,6 +29,7 @@ func (p *Process) sharedSettings() sharedSettings {
 		"object-store-buckets": canonicalList(c.ObjectStore.Buckets),
 		"metric-history":       fmt.Sprint(c.MetricHistory),
 		"partitioned-indexes":  fmt.Sprint(c.PartitionedIndexes),
+		"pitr-interval":        p.env.Stores.PITRInterval().String(),
 		"throttling":           string(c.Node.Throttling),
 		// Each node may reach a destination at an address of its own.
 		"warehouse":        canonicalList(d.Warehouses.Names()),

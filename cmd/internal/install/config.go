@@ -57,6 +57,7 @@ func (g *generator) config(n Node, model *member, gossipKey string) ([]byte, err
 	if model == nil {
 		s.set("ops-tls", literal("true"))
 		s.set("partitioned-indexes", literal("true"))
+		s.set("pitr-interval", text("1m"))
 		s.set("identity-store", text(g.identityStore))
 	}
 	for _, name := range slices.Sorted(maps.Keys(g.Settings)) {

@@ -98,6 +98,7 @@ routing:
 # load-splits: false turns off splits by load and by throttling.
 # partitioned-indexes: true is recommended: the GSIs of tables with more than eight partitions get
 # their own, and then lag as on AWS.
+# pitr-interval: 1m makes point-in-time recovery on S3 cost a fifth of what the default of 10s does.
 # scrub-every and compare-peers-every are the intervals of the data integrity checks, or 0 for never.
 # account-id, in quotes, is the account in ARNs, such as that of your AWS account. It cannot change later.
 # identity-store, a long random name, turns on the IAM API. Linked regions with the same name share their users.

@@ -33,6 +33,15 @@ type archiver struct {
 
 	// line is nil until the manifest has been read, and after a write of unknown outcome.
 	line *timeline
+	// writer belongs to the epoch of line, and wroteAt is when it last wrote.
+	writer  *archive.ManifestWriter
+	wroteAt time.Time
+	// awaited is a predecessor's last write, after which the archiver may take over at turn.
+	awaited position
+	turn    time.Time
+	// steady says that the rounds follow the interval. unshared is the time that one has left to shareHeartbeat.
+	steady   bool
+	unshared *archive.Manifest
 	// written is the content of the last manifest, and resolved the time that the store has for it.
 	written                   []byte
 	resolved                  archive.Time
@@ -95,25 +104,28 @@ func (s *Service) superviseArchivers(ctx context.Context) {
 func (a *archiver) run(ctx context.Context) {
 	defer a.forgetStats()
 	defer a.collector.Wait()
-	for pause := (duty.Backoff{Min: minPause, Max: archiveInterval}); ; {
-		began, wait := time.Now(), archiveInterval
+	for pause := (duty.Backoff{Min: minPause, Max: retryInterval}); ; {
+		began, wait := time.Now(), retryInterval
 		if t, ok := a.catalog().State().Stored(a.dir.TableID); ok && archivesTo(t, a.dir.Name) {
 			err := a.rounds.do(ctx, requestTimeout, func(ctx context.Context) error { return a.round(ctx, t) })
-			if ctx.Err() != nil {
+			if err = cmp.Or(err, a.shareHeartbeat(ctx)); ctx.Err() != nil {
 				return
 			}
-			a.report(t, err)
-			switch {
+			a.report(t, ignore(err, errAwaitingTurn))
+			switch a.steady = false; {
+			case errors.Is(err, errAwaitingTurn):
+				wait = min(time.Until(a.turn), retryInterval/4)
 			case errors.Is(err, errWatching):
-				wait = archiveInterval / 4
+				wait = retryInterval / 4
 				pause.Reset()
 			case err != nil || t.Status == catalog.Deleting || !a.line.sound() || a.oldImages:
 				wait = pause.Next()
 			case t.Moving() != nil:
 				wait = time.Second
 			default:
-				wait = max(time.Second, archiveInterval-time.Since(began))
+				wait = max(time.Second, a.interval-time.Since(began))
 				pause.Reset()
+				a.steady = true
 				a.collect(ctx, t)
 			}
 		}
@@ -146,7 +158,10 @@ func (a *archiver) round(ctx context.Context, t *catalog.Table) error {
 	case a.line.Backup != nil:
 		return a.release(ctx, t)
 	}
-	a.line.RecoveryDays = t.PITR.Days
+	a.line.RecoveryDays, a.line.IntervalMillis = t.PITR.Days, 0
+	if a.interval != objstore.DefaultPITRInterval {
+		a.line.IntervalMillis = a.interval.Milliseconds()
+	}
 	a.line.Schemas = []archive.Schema{{
 		Since: t.PITR.SinceMillis, Table: t.Table, Policy: policyOf(t), StreamPolicy: archive.StreamPolicy(t.Table), Replicas: a.otherReplicas(t),
 	}}
@@ -226,10 +241,13 @@ func (a *archiver) takeOver(ctx context.Context, t *catalog.Table) error {
 		return err
 	}
 	a.resolved = sum.Resolved
+	if err := a.checkTurn(sum.Intent); err != nil {
+		return err
+	}
 	if err := a.location.readConfirmation(ctx); err != nil {
 		return err
 	}
-	switch m, err := a.readToTakeOver(ctx, sum.Intent); {
+	switch m, err := a.readToTakeOver(ctx); {
 	case errors.Is(err, archive.ErrNotFound) && sum.Resolved == 0:
 		a.line = newTimeline(a.dir, t.PITR.SinceMillis)
 	case archive.IsLoss(err):
@@ -244,7 +262,7 @@ func (a *archiver) takeOver(ctx context.Context, t *catalog.Table) error {
 		}
 	}
 	a.line.Epoch = max(a.line.Epoch+1, sum.Intent.Epoch+1, uint64(a.now().UnixMilli()))
-	a.written, a.lostSince = nil, time.Time{}
+	a.written, a.lostSince, a.writer = nil, time.Time{}, a.env.Archive.NewManifestWriter()
 	return nil
 }
 
@@ -350,22 +368,26 @@ func (a *archiver) pollSnapshot(ctx context.Context, t *catalog.Table) error {
 	return nil
 }
 
-// publish stores what has changed in the timeline. An idle table costs one request.
+// publish stores what has changed in the timeline. An idle table costs at most one request.
 func (a *archiver) publish(ctx context.Context) error {
 	l := a.line
 	content, err := l.content()
 	if err != nil {
 		return err
 	}
-	changed := !bytes.Equal(content, a.written)
-	if changed || l.Resolved > a.resolved {
+	changed, stored := !bytes.Equal(content, a.written), l.Resolved
+	switch a.unshared = nil; {
+	case !changed && l.Resolved <= a.resolved:
+	case !changed && a.sharesHeartbeat():
+		stored, a.unshared = a.resolved, &archive.Manifest{Dir: a.dir, Epoch: l.Epoch, Sequence: l.Sequence, Resolved: l.Resolved}
+	default:
 		err = a.write(ctx, changed)
 	}
 	lost := l.Lost()
-	if err == nil && (changed || !slices.Equal(lost, a.lost) || time.Since(a.summarizedAt) >= summaryInterval) {
+	if err == nil && (changed || !slices.Equal(lost, a.lost) || a.unshared == nil && time.Since(a.summarizedAt) >= summaryInterval) {
 		a.summarizedAt = time.Now()
 		err = a.summaries.update(ctx, a.dir.Name, func(sum *summary) error {
-			sum.capture, sum.Earliest, sum.Resolved, sum.Gaps = l.capture(), l.Earliest, l.Resolved, l.gaps()
+			sum.capture, sum.Earliest, sum.Resolved, sum.Gaps = l.capture(), l.Earliest, stored, l.gaps()
 			if sum.Intent.Epoch == l.Epoch { // otherwise a successor may have left this branch
 				sum.Move = l.Move()
 			}
@@ -379,16 +401,16 @@ func (a *archiver) publish(ctx context.Context) error {
 		a.line = nil
 		return err
 	}
-	a.written, a.resolved, a.lost = content, l.Resolved, lost
+	a.written, a.resolved, a.lost = content, stored, lost
 	return nil
 }
 
 // write stores the manifest if it has changed, and otherwise a heartbeat.
 func (a *archiver) write(ctx context.Context, changed bool) error {
-	next, store := positionOf(a.line.Manifest), a.env.Archive.WriteResolved
+	next, store := positionOf(a.line.Manifest), a.writer.WriteResolved
 	if changed {
 		next.Sequence++
-		store = a.env.Archive.WriteManifest
+		store = a.writer.WriteManifest
 	}
 	if err := a.recordIntent(ctx, next); err != nil {
 		return err
@@ -396,7 +418,7 @@ func (a *archiver) write(ctx context.Context, changed bool) error {
 	m := *a.line.Manifest
 	m.Dir = a.dir.Branch(m.Move())
 	err := store(ctx, &m)
-	a.line.Sequence = m.Sequence
+	a.line.Sequence, a.wroteAt = m.Sequence, time.Now()
 	return err
 }
 

@@ -109,7 +109,7 @@ func (m *captureManager) wanted(ctx context.Context, c capture) (bool, error) {
 // flush waits briefly for the changes up to a time to be uploaded. A lost registration is left for
 // progress to report.
 func (m *captureManager) flush(ctx context.Context, t *catalog.Table, c capture, until archive.Time) error {
-	ctx, cancel := context.WithTimeout(ctx, archiveInterval)
+	ctx, cancel := context.WithTimeout(ctx, retryInterval)
 	defer cancel()
 	if _, err := m.feed.Flush(ctx, t, c.consumer(), until); ignore(err, feed.ErrNotRegistered) != nil {
 		return fmt.Errorf("wait for changes to reach the object store: %w", err)

@@ -13,7 +13,7 @@ import (
 )
 
 // quietTime is how long other disks must not have archived before a confirmation. A running archive trails by less.
-const quietTime = 6 * archiveInterval
+func (r localRegion) quietTime() time.Duration { return max(time.Minute, r.watchTime()) }
 
 // confirmRemedy ends each error that ConfirmMove resolves.
 const confirmRemedy = `Stop or detach every copy; then, for the original only, run "roundtable backup confirm-move"`
@@ -61,13 +61,13 @@ func (s *Service) ConfirmMove(ctx context.Context, dryRun bool) (c Confirmation,
 	if c.OtherArchived, err = s.location.otherArchived(ctx, own); err != nil {
 		return c, err
 	}
-	if s.now().Sub(c.OtherArchived).Abs() < quietTime {
+	if s.now().Sub(c.OtherArchived).Abs() < s.quietTime() {
 		return c, storage.Validationf("Other disks of region %s were still archiving at %s, and a confirmation would discard their PITR history. "+
-			"If they are a copy, stop it and retry after a minute", s.region, c.OtherArchived.Format(time.RFC3339))
+			"If they are a copy, stop it and retry after %v", s.region, c.OtherArchived.Format(time.RFC3339), s.quietTime())
 	}
 	// A manifest trails its writer, so that of a running original can end before this copy has started.
 	if errors.Is(s.owner.mayWrite(ctx), errWatching) {
-		return c, storage.Validationf("Region %s cannot be confirmed yet, because %v. Retry after a minute", s.region, errWatching)
+		return c, storage.Validationf("Region %s cannot be confirmed yet, because %v. Retry after %v", s.region, errWatching, s.quietTime())
 	}
 	if dryRun {
 		return c, nil

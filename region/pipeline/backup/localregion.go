@@ -19,6 +19,8 @@ type localRegion struct {
 	// region is the region's name.
 	region string
 	node   func() *node.Node
+	// interval is the period of both segments and manifests, so an archive trails by about twice as much.
+	interval time.Duration
 }
 
 func (r localRegion) leadsCatalog() bool { return pipeline.LeadsCatalog(r.node()) }

@@ -18,15 +18,18 @@ import (
 // A copy of a region's disks has the region's identity in the store. This file keeps the two from
 // both using it. See "Copies of a region" in docs/design/backups.md.
 
-const (
-	// watchTime is how long an archive must stay unchanged before its unknown writer counts as dead.
-	watchTime = 3 * archiveInterval
-	// overdue is the time after its last write by which a live archiver has written again.
-	overdue     = archiveInterval * 3 / 2
-	conflictKey = "region"
-)
+const conflictKey = "region"
+
+// watchTime is how long an archive must stay unchanged before its unknown writer counts as dead.
+func (r localRegion) watchTime() time.Duration { return 3 * r.interval }
+
+// overdue is the time after its last write by which a live archiver has written again.
+func (r localRegion) overdue() time.Duration { return r.interval * 3 / 2 }
 
 var errWatching = errors.New("the archive is ahead of this region's disks; checking that no other copy of the region is writing it")
+
+// errAwaitingTurn is no failure: see untilTurn.
+var errAwaitingTurn = errors.New("the archive's last writer may still be running")
 
 // position orders the writes to an archive, including heartbeats.
 type position struct {
@@ -81,7 +84,7 @@ func (g *ownerGuard) updateConflict(ctx context.Context, change func(*conflict))
 			}
 		}
 		if change(c); c.Override == "" {
-			rec.Expires = c.Suspected.Add(watchTime)
+			rec.Expires = c.Suspected.Add(g.watchTime())
 		} else {
 			rec.Expires = time.Time{}
 		}
@@ -98,7 +101,7 @@ func (g *ownerGuard) mayWrite(ctx context.Context) error {
 		return ignore(err, ErrNotFound)
 	case c.Override != "":
 		return c.err()
-	case g.now().Sub(c.Suspected).Abs() < watchTime: // the clock may have been set back
+	case g.now().Sub(c.Suspected).Abs() < g.watchTime(): // the clock may have been set back
 		return errWatching
 	}
 	return nil
@@ -126,7 +129,7 @@ func (g *ownerGuard) mayUpload(ctx context.Context, dir archive.Dir) error {
 		sum, err = g.summaries.get(ctx, dir.Name)
 		return err
 	})
-	if err == nil && g.now().Sub(sum.Intent.Time) >= overdue {
+	if err == nil && g.now().Sub(sum.Intent.Time) >= g.overdue() {
 		// The partitions of a copy may start before its archiver has looked at the store.
 		_, err = g.readOwn(ctx, dir, new(watch))
 	}
@@ -162,7 +165,7 @@ func (g *ownerGuard) readOwn(ctx context.Context, dir archive.Dir, w *watch) (*a
 		*w = watch{stored, time.Now()}
 	case stored != w.seen:
 		return nil, g.recordConflict(ctx, dir)
-	case time.Since(w.since) >= watchTime:
+	case time.Since(w.since) >= g.watchTime():
 		return m, nil
 	}
 	return nil, errWatching
@@ -180,21 +183,32 @@ func (g *ownerGuard) recordConflict(ctx context.Context, dir archive.Dir) error 
 	return c.err()
 }
 
-// awaitTurn gives the last writer time for its next round, because a copy of the disks that is only
+// untilTurn gives the last writer time for its next round, because a copy of the disks that is only
 // seconds old looks like a restart. Of two that wait, the one that started first goes first.
-func (g *ownerGuard) awaitTurn(ctx context.Context, last intent) {
-	if age := g.now().Sub(last.Time); last.Writer != g.writer && age < overdue {
-		duty.Sleep(ctx, (overdue-max(age, 0))*3/4)
+func (g *ownerGuard) untilTurn(last intent) time.Duration {
+	if age := g.now().Sub(last.Time); last.Writer != g.writer && age < g.overdue() {
+		return (g.overdue() - max(age, 0)) * 3 / 4
 	}
+	return 0
+}
+
+// checkTurn returns errAwaitingTurn until untilTurn has passed, which may take longer than a round.
+func (a *archiver) checkTurn(last intent) error {
+	if last.position != a.awaited {
+		a.awaited, a.turn = last.position, time.Now().Add(a.owner.untilTurn(last))
+	}
+	if time.Now().Before(a.turn) {
+		return errAwaitingTurn
+	}
+	return nil
 }
 
 // readToTakeOver is readOwn for an archiver, which also holds back the region's other writes.
-func (a *archiver) readToTakeOver(ctx context.Context, last intent) (*archive.Manifest, error) {
+func (a *archiver) readToTakeOver(ctx context.Context) (*archive.Manifest, error) {
 	if err := ignore(a.owner.mayWrite(ctx), errWatching); err != nil {
 		a.watch = watch{}
 		return nil, err
 	}
-	a.owner.awaitTurn(ctx, last)
 	watching := !a.watch.since.IsZero()
 	m, err := a.owner.readOwn(ctx, a.dir, &a.watch)
 	if errors.Is(err, errWatching) && !watching {
@@ -232,24 +246,34 @@ func (g *ownerGuard) checkOwner(ctx context.Context) error {
 	if err := within(ctx, requestTimeout, g.applyOverride); err != nil {
 		return err
 	}
-	var failed error
-	err := g.summaries.sweep(ctx, systable.Range{}, func(ctx context.Context, sum *summary) (bool, error) {
-		if failed == nil && sum.Intent.Writer != g.writer {
-			failed = g.checkArchive(ctx, sum)
+	var inherited []*summary
+	err := g.summaries.sweep(ctx, systable.Range{}, func(_ context.Context, sum *summary) (bool, error) {
+		if sum.Intent.Writer != g.writer {
+			inherited = append(inherited, sum)
 		}
 		return false, nil
 	})
-	return cmp.Or(failed, err, g.mayWrite(ctx))
+	for _, sum := range inherited {
+		if err := within(ctx, g.checkTimeout(), func(ctx context.Context) error { return g.checkArchive(ctx, sum) }); err != nil {
+			return err
+		}
+	}
+	return cmp.Or(err, g.mayWrite(ctx))
+}
+
+// checkTimeout allows for the waits and the requests of checkArchive.
+func (g *ownerGuard) checkTimeout() time.Duration {
+	return g.overdue() + g.watchTime() + 2*requestTimeout
 }
 
 func (g *ownerGuard) checkArchive(ctx context.Context, sum *summary) error {
-	g.awaitTurn(ctx, sum.Intent)
+	duty.Sleep(ctx, g.untilTurn(sum.Intent))
 	for w := new(watch); ; {
 		_, err := g.readOwn(ctx, sum.Dir, w)
 		if archive.Permanent(err) {
 			return nil // a missing or damaged archive says nothing about its writer
 		}
-		if !errors.Is(err, errWatching) || !duty.Sleep(ctx, archiveInterval/2) {
+		if !errors.Is(err, errWatching) || !duty.Sleep(ctx, retryInterval/2) {
 			return err
 		}
 	}

@@ -26,6 +26,7 @@ type clone struct {
 	objstore.Store
 	source, dir string
 	keys        []seal.Key
+	interval    time.Duration
 
 	mu      sync.Mutex
 	changed []string
@@ -59,8 +60,13 @@ func runWithClone(t *testing.T, test func(*rig, *clone)) { runWithCloneOn(t, "",
 
 // runWithCloneOn gives both a host. Without one, their locations do not distinguish them.
 func runWithCloneOn(t *testing.T, host string, test func(*rig, *clone), keys ...seal.Key) {
-	c, dir := &clone{keys: keys}, filepath.Join(t.TempDir(), "clone")
+	(&clone{keys: keys}).run(t, host, test)
+}
+
+func (c *clone) run(t *testing.T, host string, test func(*rig, *clone)) {
+	dir := filepath.Join(t.TempDir(), "clone")
 	configure := func(config *process.Config) {
+		config.ObjectStore.PITRInterval = c.interval
 		config.Remotes, config.Node.Host, config.Node.Keys = nil, host, c.keys
 		if config.Node.ID == "eu-1" {
 			c.source = config.Node.Dir

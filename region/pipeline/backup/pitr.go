@@ -186,7 +186,7 @@ func (s *Service) window(ctx context.Context, t *catalog.Table, sum *summary) (w
 		case broken.intact != nil:
 			latest = max(latest, broken.intact.Resolved)
 		case broken.setBackTo != 0 && broken.setBackTo < latest:
-			sum.Gaps = append(sum.Gaps, repeatedPeriod(broken.setBackTo, s.now().UnixMilli(), latest))
+			sum.Gaps = append(sum.Gaps, repeatedPeriod(broken.setBackTo, s.now().UnixMilli(), latest, s.interval))
 		}
 		if broken != nil && broken.setBackTo == 0 && sum.Resolved != 0 {
 			sum.Gaps = append(sum.Gaps, archive.Gap{From: latest, Reason: broken.reason})

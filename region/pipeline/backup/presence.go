@@ -120,7 +120,7 @@ func (g *presenceGuard) runPresence(ctx context.Context) {
 	for duty.Sleep(ctx, sweepInterval*2/3+mathrand.N(sweepInterval/6)) {
 		var err error
 		if g.leadsCatalog() && g.tracksPresence() {
-			err = within(ctx, watchTime+2*requestTimeout, g.announce)
+			err = within(ctx, g.owner.checkTimeout(), g.announce)
 		}
 		_ = g.health.noteOutcome(ctx, "check for copies of the region", err)
 	}
@@ -152,6 +152,9 @@ func (g *presenceGuard) announce(ctx context.Context) error {
 func (g *presenceGuard) withdraw(ctx context.Context) error {
 	if p, err := g.presence.get(ctx, presenceKey); err != nil || !p.Announced {
 		return ignore(err, ErrNotFound)
+	}
+	if err := g.archive.DeleteSharedHeartbeats(ctx, g.regionDir()); err != nil {
+		return err
 	}
 	if err := g.archive.DeletePresence(ctx, g.regionDir()); err != nil {
 		return err

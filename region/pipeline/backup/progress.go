@@ -152,7 +152,7 @@ func (m *captureManager) catchUp(ctx context.Context, t *catalog.Table, l *timel
 	if t.Status == catalog.Creating {
 		return nil, false, &brokenError{reason: reasonRebuild}
 	}
-	ctx, cancel := context.WithTimeout(ctx, archiveInterval)
+	ctx, cancel := context.WithTimeout(ctx, retryInterval)
 	defer cancel()
 	p, err := m.progress(ctx, t, l.capture(), l.undrainedCursors())
 	if err == nil {

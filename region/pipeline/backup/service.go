@@ -65,6 +65,8 @@ type Service struct {
 	finder   *archiveFinder
 	holds    *holdCopier
 
+	heartbeats *heartbeatWriter
+
 	// rounds limits the archivers that work at a time, and collections those that collect garbage.
 	rounds, collections semaphore
 }
@@ -76,7 +78,7 @@ func New(env pipeline.Env) *Service {
 		env.Archive.OnLoss(s.verifier.suspect)
 		env.Archive.SetRegion(s.location.moveOf, s.location.mayShareKeys)
 	}
-	env.Feed.Handle(consumerKind, feed.Handler{Open: s.openSink, Wanted: s.captures.consumerWanted, Interval: archiveInterval, KeepDrained: true})
+	env.Feed.Handle(consumerKind, feed.Handler{Open: s.openSink, Wanted: s.captures.consumerWanted, Interval: s.interval, KeepDrained: true})
 	env.Jobs.Register(job.Kind{Name: backupJob, Plan: s.scanner.planScan, Step: s.scanner.stepScan, Finish: s.finishBackup, Cleanup: s.cleanUpBackup, MaxActive: job.MaxActive / 2})
 	env.Jobs.Register(job.Kind{Name: snapshotJob, Plan: s.scanner.planScan, Step: s.scanner.stepScan, Finish: s.scanner.finishSnapshot, MaxActive: 64, Retention: day})
 	env.Jobs.Register(job.Kind{Name: systemBackupJob, Step: s.stepSystemBackup, Cleanup: s.cleanUpSystemBackup})
@@ -85,7 +87,7 @@ func New(env pipeline.Env) *Service {
 
 // assemble creates the service and its components, each after those that it uses.
 func assemble(env pipeline.Env) *Service {
-	local, sp, writer := localRegion{region: env.Region, node: env.Node}, newSpaces(env.System), rand.Text()
+	local, sp, writer := localRegion{region: env.Region, node: env.Node, interval: env.Stores.PITRInterval()}, newSpaces(env.System), rand.Text()
 	s := &Service{
 		localRegion: local, env: env, backups: sp.backups, summaries: sp.summaries, sources: sp.sources,
 		rounds: make(semaphore, 64), collections: make(semaphore, 2),
@@ -126,6 +128,7 @@ func assemble(env pipeline.Env) *Service {
 	}
 	s.finder = &archiveFinder{localRegion: local, archive: env.Archive}
 	s.holds = &holdCopier{localRegion: local, clusters: env.Clusters}
+	s.heartbeats = &heartbeatWriter{localRegion: local, archive: env.Archive, wake: make(chan struct{}, 1)}
 	return s
 }
 
@@ -148,6 +151,7 @@ func (s *Service) Run(ctx context.Context) {
 		wg.Go(func() { s.location.runLocations(ctx) })
 		wg.Go(func() { s.rewrap(ctx) })
 		wg.Go(func() { s.verifier.run(ctx) })
+		wg.Go(func() { s.heartbeats.run(ctx) })
 	}
 	s.superviseArchivers(ctx)
 }

@@ -14,9 +14,8 @@ import (
 
 const (
 	consumerKind = "archive"
-	// archiveInterval is the period of both segments and manifests, so the archive trails by at
-	// most twice as much.
-	archiveInterval = 10 * time.Second
+	// retryInterval is the longest pause of work that waits for something, and the timeout of a step that is repeated.
+	retryInterval = 10 * time.Second
 )
 
 // The reasons for a Gap.

@@ -22,6 +22,8 @@ type TableStats struct {
 	// Until that is known, it is when PITR was enabled.
 	Archived time.Time     `json:"archived"`
 	Lag      time.Duration `json:"lagNanos"`
+	// Interval is the period of uploads. A healthy archive trails by less than three.
+	Interval time.Duration `json:"intervalNanos,omitempty"`
 	// Snapshotting says that a snapshot is in progress.
 	Snapshotting bool  `json:"snapshotting,omitempty"`
 	Gaps         []Gap `json:"gaps,omitempty"`
@@ -52,14 +54,14 @@ func (a *archiver) statsAfterRound(stats TableStats, t *catalog.Table, now time.
 		stats.Table = t.Name + systemSuffix // another table may have the name
 	}
 	if l := a.line; l != nil {
-		latest, _ := l.Latest()
+		latest, _ := l.LatestUntil(a.resolved)
 		stats.Archived = time.UnixMilli(max(latest, t.PITR.SinceMillis))
 		if err == nil && interrupted(a.lost) {
 			err = fmt.Errorf("a new snapshot is needed: %s", a.lost[len(a.lost)-1].Reason)
 		}
 		stats.Snapshotting = l.state.Scan != nil
 		// A round has nothing to write, and so succeeds, while the partitions fail to upload.
-		if err == nil && now.Sub(time.UnixMilli(l.Resolved)) > 3*archiveInterval {
+		if err == nil && now.Sub(time.UnixMilli(l.Resolved)) > l.MaxLag() {
 			err = errors.New("changes are not reaching the object store")
 		}
 		stats.Gaps = newWindow(t.PITR.Days, earliest(t.PITR, now), l.Resolved, inOrder(l.gaps(), a.lost)).Gaps
@@ -67,7 +69,7 @@ func (a *archiver) statsAfterRound(stats TableStats, t *catalog.Table, now time.
 	if err != nil && stats.Error == "" {
 		a.env.Logger.Warn("failed to archive table; will retry", "table", t.Name, "error", err)
 	}
-	if stats.Days, stats.Error = t.PITR.Days, ""; err != nil {
+	if stats.Days, stats.Interval, stats.Error = t.PITR.Days, a.interval, ""; err != nil {
 		stats.Error = fmt.Sprintf("%.300s", err)
 	}
 	return stats

@@ -47,7 +47,7 @@ func (a *archiver) prepareDeletion(ctx context.Context, t *catalog.Table) (seale
 		d.submitted = a.submitSystemBackup(ctx, t) == nil // the backup does not depend on it
 	}
 	if d.final == 0 {
-		err = within(ctx, archiveInterval, func(ctx context.Context) error { return a.seal(ctx, t) })
+		err = within(ctx, retryInterval, func(ctx context.Context) error { return a.seal(ctx, t) })
 	}
 	return d.final != 0, a.checkLost(ctx, t, err)
 }
@@ -58,7 +58,7 @@ func (a *archiver) checkLost(ctx context.Context, t *catalog.Table, err error) e
 	if err == nil || time.Since(a.deletion.noticed) < day {
 		return err
 	}
-	if within(ctx, archiveInterval, func(ctx context.Context) error {
+	if within(ctx, retryInterval, func(ctx context.Context) error {
 		_, err := a.env.Feed.Barrier(ctx, t)
 		return err
 	}) == nil {

@@ -14,6 +14,9 @@ import (
 const (
 	// A snapshot is repeated once the changes outweigh both it and minSnapshotChanges, at most hourly.
 	minSnapshotChanges = 16 << 20
+	// smallTableDays is the longest period between the snapshots of a changing table of up to minSnapshotChanges.
+	// Its restore would otherwise consist mostly of requests for tiny segments.
+	smallTableDays = 7
 	// maxGaps bounds the manifest. Beyond it the oldest history expires early.
 	maxGaps = 100
 )
@@ -99,9 +102,9 @@ func inOrder(gaps ...[]archive.Gap) []archive.Gap {
 }
 
 // repeatedPeriod covers the time from a correction of the clock until well after the next round.
-// Partitions notice a correction within archiveInterval.
-func repeatedPeriod(setBackTo, now, resolved archive.Time) archive.Gap {
-	return archive.Gap{From: setBackTo - archiveInterval.Milliseconds(), To: min(now+time.Minute.Milliseconds(), resolved), Reason: reasonClock}
+// Partitions notice a correction within the interval of their uploads.
+func repeatedPeriod(setBackTo, now, resolved archive.Time, interval time.Duration) archive.Gap {
+	return archive.Gap{From: setBackTo - interval.Milliseconds(), To: min(now+time.Minute.Milliseconds(), resolved), Reason: reasonClock}
 }
 
 // extendRepeated is called while the clock is behind the end of the archive.
@@ -109,7 +112,7 @@ func (l *timeline) extendRepeated(now archive.Time) {
 	last := len(l.state.Repeated) - 1
 	if last >= 0 && l.Gaps[len(l.Gaps)-1].Reason == reasonClock {
 		g := &l.state.Repeated[last]
-		g.To = max(g.To, repeatedPeriod(now, now, l.Resolved).To)
+		g.To = max(g.To, repeatedPeriod(now, now, l.Resolved, l.Interval()).To)
 	}
 }
 
@@ -121,7 +124,7 @@ func (l *timeline) interrupt(broken *brokenError) {
 		_, _ = l.advance(broken.intact) // otherwise the gap starts earlier
 	}
 	if at := broken.setBackTo; at != 0 && at < l.Resolved {
-		l.state.Repeated = append(l.state.Repeated, repeatedPeriod(at, at, l.Resolved))
+		l.state.Repeated = append(l.state.Repeated, repeatedPeriod(at, at, l.Resolved, l.Interval()))
 	}
 	reason := broken.reason
 	if l.state.Based {
@@ -164,8 +167,11 @@ func (l *timeline) needsSnapshot() bool {
 	}
 	last := lastSnapshot(l.Manifest)
 	age, changes := time.Duration(l.Resolved-last.End)*time.Millisecond, l.capturedBytes()-l.state.ScannedAt
-	return age >= day/24 && changes > max(last.Bytes, minSnapshotChanges) ||
-		age >= time.Duration(l.RecoveryDays)*day && changes > 0
+	days := l.RecoveryDays
+	if last.Bytes <= minSnapshotChanges {
+		days = min(days, smallTableDays)
+	}
+	return age >= day/24 && changes > max(last.Bytes, minSnapshotChanges) || age >= time.Duration(days)*day && changes > 0
 }
 
 func (l *timeline) beginSnapshot(id string) {

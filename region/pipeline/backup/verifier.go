@@ -88,10 +88,10 @@ func (v *verifierTerm) round(ctx context.Context, woken bool) time.Duration {
 	if age := time.Since(v.discovered); age >= verifyDelay || len(v.targets) == 0 && age >= sweepInterval {
 		v.answered = map[[2]string]bool{}
 		if v.health.noteOutcome(ctx, "list the backups to verify", v.discover(ctx)) != nil {
-			return archiveInterval
+			return retryInterval
 		}
 	}
-	if woken || len(v.targets) > 0 && time.Since(v.polled) >= archiveInterval {
+	if woken || len(v.targets) > 0 && time.Since(v.polled) >= min(v.interval, time.Minute) {
 		v.polled = time.Now()
 		// Failures show in the store's health or in the target.
 		_ = v.archive.Suspects(ctx, v.regionDir(), func(dir archive.Dir, object string) error {
@@ -99,7 +99,7 @@ func (v *verifierTerm) round(ctx context.Context, woken bool) time.Duration {
 		})
 	}
 	if rest := time.Until(v.rested); rest > 0 {
-		return min(rest, archiveInterval)
+		return min(rest, retryInterval)
 	}
 	var next *target
 	now := v.now()
@@ -111,7 +111,7 @@ func (v *verifierTerm) round(ctx context.Context, woken bool) time.Duration {
 		}
 	}
 	if next == nil || v.due(next, now).After(now) {
-		return archiveInterval
+		return retryInterval
 	}
 	err := v.step(ctx, *next, func(ctx context.Context, c *check, s *archive.Scrubber) error {
 		if v.urgent[next.dir.Name] {

@@ -15,7 +15,7 @@ import (
 
 // maxLag limits how many writes the common time gives up. An archive that trails the others by
 // more was stalled, and must not hold them back.
-const maxLag = 5 * time.Minute
+func maxLag(m *archive.Manifest) archive.Time { return max(5*time.Minute, m.MaxLag()).Milliseconds() }
 
 // lostTable is what the archive has of one table.
 type lostTable struct {
@@ -70,7 +70,7 @@ func markReplaced(tables []*lostTable) {
 
 // outlived reports whether t was still being archived well after other's archive ended.
 func (t *lostTable) outlived(other *lostTable) bool {
-	return !t.deleted() && t.lastSeen() > other.newest().Resolved+maxLag.Milliseconds()
+	return !t.deleted() && t.lastSeen() > other.newest().Resolved+maxLag(other.newest())
 }
 
 func definition(m *archive.Manifest) archive.Schema {
@@ -165,19 +165,20 @@ func (t *lostTable) damageAfter(at, limit archive.Time) error {
 // commonTime returns the newest of the recent times that serve the most tables, or 0.
 func commonTime(tables []*lostTable) (best archive.Time) {
 	var candidates []archive.Time
+	var lag archive.Time
 	for _, t := range tables {
 		if t.pitr() == nil || t.deleted() {
 			continue
 		}
 		if latest, ok := t.pitr().Latest(); ok && t.damageAfter(latest, math.MaxInt64) == nil {
-			candidates = append(candidates, latest)
+			candidates, lag = append(candidates, latest), max(lag, maxLag(t.pitr()))
 		}
 	}
 	if len(candidates) == 0 {
 		return 0
 	}
 	slices.Sort(candidates)
-	recent, _ := slices.BinarySearch(candidates, candidates[len(candidates)-1]-maxLag.Milliseconds())
+	recent, _ := slices.BinarySearch(candidates, candidates[len(candidates)-1]-lag)
 	candidates = candidates[recent:]
 	// steps[i] is how many more tables candidate i serves than the one before it.
 	steps := make([]int, len(candidates)+1)

@@ -86,7 +86,7 @@ func (r *recorder) takeOver(ctx context.Context) error {
 }
 
 func (r *recorder) update(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	ctx, cancel := context.WithTimeout(ctx, 6*r.env.Stores.PITRInterval()) // CheckWriter waits for several
 	defer cancel()
 	if err := r.takeOver(ctx); err != nil {
 		return err

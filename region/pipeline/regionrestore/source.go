@@ -16,8 +16,8 @@ import (
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
-// liveLag is the most by which the PITR archive of a healthy region trails the present.
-const liveLag = 30 * time.Second
+// maxWatch is the longest that a request waits to see whether a region is still archiving.
+const maxWatch = 3 * time.Minute
 
 // source returns the lost region and its entries. A refusal lists the regions to choose from.
 func (s *Service) source(ctx context.Context, state *catalog.State, r Request) (archive.Dir, []archive.Entry, error) {
@@ -52,7 +52,11 @@ func (s *Service) source(ctx context.Context, state *catalog.State, r Request) (
 	if err != nil || r.namesSource() {
 		return lost, entries, err
 	}
-	growing, err := s.growing(ctx, lost, r.Move, lastTime(entries))
+	wait := s.watchTime(entries)
+	if wait > maxWatch {
+		return lost, entries, s.refuse(ctx, fmt.Sprintf("a region named %s has archived so recently that it may not be lost", lost.Region), regions)
+	}
+	growing, err := s.growing(ctx, lost, r.Move, lastTime(entries), wait)
 	if growing {
 		err = s.refuse(ctx, fmt.Sprintf("another region named %s is still archiving, so it is not lost", lost.Region), regions)
 	}
@@ -132,14 +136,23 @@ func firstCreated(entries []archive.Entry) archive.Time {
 	return first
 }
 
+// watchTime returns the time within which a running region would advance one of its archives.
+func (s *Service) watchTime(entries []archive.Entry) (wait time.Duration) {
+	for _, e := range entries {
+		if m := e.Manifest; m != nil {
+			wait = max(wait, min(timeOf(m.Resolved).Add(m.MaxLag()).Sub(s.env.Node().Now()), m.MaxLag()))
+		}
+	}
+	return wait
+}
+
 // growing reports whether a region's archive advances beyond last. Only waiting tells a running
 // region from one that was lost moments ago.
-func (s *Service) growing(ctx context.Context, region archive.Dir, move string, last archive.Time) (bool, error) {
-	wait := timeOf(last).Add(liveLag).Sub(s.env.Node().Now())
+func (s *Service) growing(ctx context.Context, region archive.Dir, move string, last archive.Time, wait time.Duration) (bool, error) {
 	if wait <= 0 {
 		return false, nil
 	}
-	if !duty.Sleep(ctx, min(wait, liveLag)) {
+	if !duty.Sleep(ctx, wait) {
 		return false, ctx.Err()
 	}
 	entries, err := s.history(ctx, region, move)

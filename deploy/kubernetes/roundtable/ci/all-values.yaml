@@ -15,7 +15,7 @@ drainedTo: 5
 regionsService: {type: LoadBalancer, allowPlaintext: true, annotations: {example.com/internal: "true"}}
 service: {type: LoadBalancer, port: 80, annotations: {example.com/internal: "true"}}
 routing: {enabled: true, port: 81}
-settings: {admission-control: false, cluster: shop, hold-version: true, log-format: json, log-level: debug, max-skew: 1s, partitions: 6, partition-bytes: 20GB, load-splits: false, pprof: true, replace-after: 1h, idle-timeout: 10m, slow-request-threshold: 250ms, compare-every: 2h, scrub-every: 72h, compare-peers-every: 12h, ops-tls: true, audit-log: "-", metric-history: true, partitioned-indexes: true, throttling: observe}
+settings: {admission-control: false, cluster: shop, hold-version: true, log-format: json, log-level: debug, max-skew: 1s, partitions: 6, partition-bytes: 20GB, load-splits: false, pitr-interval: 1m, pprof: true, replace-after: 1h, idle-timeout: 10m, slow-request-threshold: 250ms, compare-every: 2h, scrub-every: 72h, compare-peers-every: 12h, ops-tls: true, audit-log: "-", metric-history: true, partitioned-indexes: true, throttling: observe}
 env: [{name: OTEL_EXPORTER_OTLP_ENDPOINT, value: "http://collector:4318"}]
 resources:
   requests: {cpu: 2, memory: 8Gi}

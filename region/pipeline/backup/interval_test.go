@@ -1,0 +1,175 @@
+package backup_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
+
+	"github.com/roundtabledb/roundtable/e2e/processtest"
+	"github.com/roundtabledb/roundtable/region/pipeline/archive"
+	"github.com/roundtabledb/roundtable/region/pipeline/backup"
+	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
+	"github.com/roundtabledb/roundtable/region/process"
+)
+
+func everyMinute(o processtest.Options) processtest.Options {
+	o.Configure = func(c *process.Config) { c.ObjectStore.PITRInterval = time.Minute }
+	return o
+}
+
+// monthlyCost returns what the requests of a period would cost in 30 days, in dollars at S3's prices.
+func (r *rig) monthlyCost(period time.Duration, during func()) (tables, region float64) {
+	prices := map[objstore.Op]float64{objstore.OpPut: 5e-6, objstore.OpList: 5e-6, objstore.OpGet: 4e-7}
+	var mu sync.Mutex
+	r.d.Store.SetFault(func(_ context.Context, op objstore.Op, key string) error {
+		mu.Lock()
+		defer mu.Unlock()
+		if cost := prices[op] * float64(30*24*time.Hour/period); strings.Contains(key, "/pitr-") {
+			tables += cost
+		} else {
+			region += cost
+		}
+		return nil
+	})
+	for end := time.Now().Add(period); time.Now().Before(end); time.Sleep(20 * time.Second) {
+		during()
+	}
+	r.healStore()
+	mu.Lock()
+	defer mu.Unlock()
+	return tables, region
+}
+
+// checkLags requires that both the store and the status have all tables up to two and a half intervals ago.
+func (r *rig) checkLags(tables int) {
+	r.Helper()
+	const most = 150 * time.Second
+	entries, err := r.node.Pipeline().Archive.Inventory(r.ctx, archive.Dir{})
+	r.must(err)
+	stats := r.service().Stats()
+	if len(entries) != tables || len(stats) != tables {
+		r.Fatalf("%d archives and %d reports, want %d", len(entries), len(stats), tables)
+	}
+	stored := map[string]time.Time{}
+	for _, e := range entries {
+		stored[e.Manifest.Schemas[0].Table.Name] = time.UnixMilli(e.Manifest.Resolved)
+	}
+	for _, s := range stats {
+		if s.Error != "" || s.Lag > most || s.Archived.After(stored[s.Table]) {
+			r.Fatalf("at %v the store ends at %v, and the status is %+v", time.Now(), stored[s.Table], s)
+		}
+	}
+}
+
+func TestRequestCostOfSmallTables(t *testing.T) {
+	run(t, everyMinute(processtest.Options{Partitions: 1}), func(r *rig) {
+		names := []string{orders, "second", "third"}
+		for _, name := range names {
+			if name != orders {
+				r.node.CreateTable(name)
+			}
+			_, err := r.service().EnablePITR(r.ctx, name, 0)
+			r.must(err)
+			time.Sleep(13 * time.Second)
+		}
+		write := func() {
+			for _, name := range names {
+				_, err := r.node.Client.PutItem(r.ctx, &dynamodb.PutItemInput{TableName: &name, Item: itemOf("k", fmt.Sprint(time.Now()))})
+				r.must(err)
+			}
+		}
+		// With 100 tables the shared heartbeats are written every 10 s, for $1.40. Hourly collection adds $2.
+		const unseen = 3.4
+		for _, c := range []struct {
+			name   string
+			during func()
+			most   float64
+		}{{"written", write, 100}, {"idle", func() {}, 10}} {
+			r.monthlyCost(2*time.Minute, c.during)
+			tables, region := r.monthlyCost(20*time.Minute, c.during)
+			total := tables*100/float64(len(names)) + region + unseen
+			if t.Logf("100 %s tables cost $%.2f a month", c.name, total); total > c.most {
+				t.Errorf("want at most $%v", c.most)
+			}
+			for range 7 {
+				r.checkLags(len(names))
+				time.Sleep(10 * time.Second)
+			}
+		}
+		r.check(r.mark())
+	})
+}
+
+func TestLongIntervalThroughARestartAnOutageAndCleanup(t *testing.T) {
+	backup.ShortenDays(t, 24*time.Hour)
+	run(t, everyMinute(processtest.Options{Durable: true}), func(r *rig) {
+		r.enable(0)
+		r.put(3, "a")
+		first := r.mark()
+		r.check(first) // a restore in the region does not wait for the interval
+		if waited := time.Since(first.at); waited > 10*time.Second {
+			t.Errorf("the restore waited for %v", waited)
+		}
+		time.Sleep(150 * time.Second)
+		r.d.Stop("eu")
+		r.d.Start("eu")
+		time.Sleep(5 * time.Second)
+		for range 18 {
+			r.checkLags(1)
+			time.Sleep(10 * time.Second)
+		}
+
+		r.failUploads("/all") // the table then writes its own heartbeats
+		time.Sleep(150 * time.Second)
+		r.checkLags(1)
+		r.failUploads("")
+		time.Sleep(70 * time.Second)
+		if s := r.service().Stats()[0]; s.Error == "" || s.Archived.After(time.UnixMilli(r.manifest().Resolved)) {
+			t.Errorf("the status has no error, or claims more than the store has: %+v", s)
+		}
+		r.healStore()
+		time.Sleep(2 * time.Minute)
+		r.checkLags(1)
+		r.check(first)
+
+		r.must(r.service().DisablePITR(r.ctx, orders))
+		r.awaitClean()
+	})
+}
+
+func TestCopyNoticesAnIdleOriginalWithALongInterval(t *testing.T) {
+	(&clone{interval: time.Minute}).run(t, "", func(r *rig, c *clone) {
+		r.enable(0)
+		r.put(3, "before")
+		time.Sleep(3 * time.Minute)
+		c.copyDisk(r)
+		staging := r.start("clone")
+		time.Sleep(3 * time.Minute)
+		staging.awaitConflict()
+		if keys := c.changes(); len(keys) > 0 {
+			r.Fatalf("the copy changed %v", keys)
+		}
+		r.checkLags(1)
+	})
+}
+
+func TestSmallTableGetsAWeeklySnapshot(t *testing.T) {
+	backup.ShortenDays(t, 10*time.Second)
+	run(t, oneNode, func(r *rig) {
+		r.enable(0)
+		r.put(3, "a")
+		time.Sleep(60 * time.Second)
+		if n := len(r.manifest().Snapshots); n != 1 {
+			t.Fatalf("%d snapshots after six days", n)
+		}
+		time.Sleep(150 * time.Second)
+		if n := len(r.manifest().Snapshots); n != 2 {
+			t.Errorf("%d snapshots after three weeks, of which only the first had changes", n)
+		}
+	})
+}
