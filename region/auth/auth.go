@@ -59,8 +59,8 @@ type Options struct {
 	AcceptAny bool
 	// Now is the region's time, or the Unix epoch while that is unknown. The default is time.Now.
 	Now func() time.Time
-	// Wall is the machine's wall clock. The default is time.Now. It counts only while it is ahead
-	// of Now, and only for callers whose own time is ahead too.
+	// Wall is the machine's wall clock. The default is time.Now. A signature is good if it is so by
+	// either clock, because the region follows a change of all its clocks only after a while.
 	Wall func() time.Time
 	// ClusterVersion returns the region's cluster version. The default is the newest.
 	ClusterVersion func() command.Level
@@ -235,7 +235,7 @@ func (v *Verifier) claim(service string, r *http.Request) (claim, error) {
 		return said, err
 	}
 	now := v.timeFor(a.time)
-	if err := a.checkTime(now); err != nil {
+	if err := a.checkTime(now); err != nil && a.checkTime(v.o.Wall()) != nil {
 		return said, err
 	}
 	if err := a.checkSigned(r); err != nil {

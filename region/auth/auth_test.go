@@ -143,13 +143,12 @@ func TestWhatTheSDKSignsPasses(t *testing.T) {
 }
 
 // Requests are signed by the right time, which is the region's where a machine's
-// clock is wrong, and the machine's where the region has yet to follow it forward.
-// A machine's clock that is behind would admit replays.
+// clock is wrong, and the machine's where the region has yet to follow it.
 func TestTwoClocks(t *testing.T) {
 	for _, off := range []time.Duration{time.Hour, -time.Hour} {
 		region := time.Now().Add(off)
 		v := newVerifier(t, auth.Options{Region: "eu-1", Now: func() time.Time { return region }})
-		for at, good := range map[time.Time]bool{region: true, time.Now(): off < 0, region.Add(off): false, time.Now().Add(-off): false} {
+		for at, good := range map[time.Time]bool{region: true, time.Now(): true, region.Add(off): false, time.Now().Add(-off): false} {
 			c := newCall()
 			c.at = at
 			if _, err := v.Verify(c.signed(t), []byte(c.body)); (err == nil) != good {

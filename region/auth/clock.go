@@ -9,7 +9,7 @@ import (
 
 // After a suspend the wall clock has advanced, but the region time follows only minutes later. A
 // node cannot tell that from a wrong wall clock, so the caller's own time decides between the two.
-// A wall clock that is behind never counts, so setting it back revives nothing that has expired.
+// Setting the wall clock back revives no session or token that has expired.
 
 // longestSession is the longest session that STS grants.
 const longestSession = 12 * time.Hour

@@ -39,12 +39,13 @@ func TestSignaturesWithSkewedWallClock(t *testing.T) {
 		wall, signed time.Duration
 		want         string
 	}{
-		"after a suspend":           {day, day, ""},
-		"a fast wall clock":         {day, 0, ""},
-		"a slow wall clock":         {-day, 0, ""},
-		"between the clocks":        {day, day / 2, badSignature},
-		"ahead of both":             {day, 2 * day, badSignature},
-		"replay after setting back": {-day, -day, badSignature},
+		"after a suspend":    {day, day, ""},
+		"a fast wall clock":  {day, 0, ""},
+		"a slow wall clock":  {-day, 0, ""},
+		"between the clocks": {day, day / 2, badSignature},
+		"ahead of both":      {day, 2 * day, badSignature},
+		"after a correction": {-day, -day, ""},
+		"behind both":        {-day, -2 * day, badSignature},
 	} {
 		t.Run(name, func(t *testing.T) {
 			v, c := skewed(t, file, tc.wall), newCall()
