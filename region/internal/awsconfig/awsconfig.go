@@ -4,13 +4,11 @@ package awsconfig
 
 import (
 	"context"
-	"errors"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/credentials/ec2rolecreds"
-	"github.com/aws/aws-sdk-go-v2/credentials/processcreds"
 	"github.com/aws/aws-sdk-go-v2/feature/ec2/imds"
 	"github.com/aws/smithy-go/logging"
 )
@@ -65,18 +63,8 @@ func Load(ctx context.Context, o Options) (aws.Config, error) {
 	if err != nil || o.Sources == Configured && aws.IsCredentialsProvider(c.Credentials, (*ec2rolecreds.Provider)(nil)) {
 		c.Credentials = nil
 	} else {
-		c.Credentials = redacted{c.Credentials}
+		credentials := wrapCredentials(c.Credentials)
+		c.Credentials, c.APIOptions = credentials, append(c.APIOptions, credentials.watchRejections)
 	}
 	return c, err
-}
-
-// redacted hides the errors of a credential_process, which may quote its output.
-type redacted struct{ provider aws.CredentialsProvider }
-
-func (r redacted) Retrieve(ctx context.Context) (aws.Credentials, error) {
-	keys, err := r.provider.Retrieve(ctx)
-	if errors.As(err, new(*processcreds.ProviderError)) {
-		err = errors.New("the credential_process of the AWS configuration failed or printed invalid credentials")
-	}
-	return keys, err
 }
