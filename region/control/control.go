@@ -192,7 +192,7 @@ func New(o Options) *Control {
 func (a *Control) Operations() access.Operations {
 	return access.Operations{
 		access.DynamoDB("CreateTable", access.Decoded(createTableNeeds), awsjson.Shaped(a.createTable)),
-		access.DynamoDB("DescribeTable", onTable, awsjson.Shaped(a.describeTable)),
+		access.DynamoDB("DescribeTable", onTable, awsjson.Shaped(a.describeWithThrottling)),
 		access.DynamoDB("ListTables", onAllTables, awsjson.Shaped(a.listTables)),
 		access.DynamoDB("UpdateTable", also(onTable, a.updateTableNeeds), awsjson.Shaped(a.updateTable)),
 		access.DynamoDB("DeleteTable", onTable, awsjson.Shaped(a.deleteTable)),

@@ -49,7 +49,31 @@ func tableNotFound(name string) error {
 	return storage.Errorf(storage.ResourceNotFound, "Requested resource not found: Table: %s not found", name)
 }
 
-type describeTableOutput struct{ Table *tableDescription }
+// RoundtableThrottling, which DynamoDB lacks, asks for the table's throttling mode. It tells a client
+// whether the table's capacity limits its requests.
+type (
+	describeTableInput struct {
+		TableName            *string
+		RoundtableThrottling *bool
+	}
+	describeTableOutput struct {
+		Table                *tableDescription
+		RoundtableThrottling *string
+	}
+)
+
+func (a *Control) describeWithThrottling(ctx context.Context, in *describeTableInput) (*describeTableOutput, error) {
+	out, err := a.describeTable(ctx, &dynamodb.DescribeTableInput{TableName: in.TableName})
+	if err != nil || !aws.ToBool(in.RoundtableThrottling) {
+		return out, err
+	}
+	t, err := a.tableOf(in.TableName)
+	if err != nil {
+		return nil, err
+	}
+	out.RoundtableThrottling = aws.String(string(t.ThrottlingMode()))
+	return out, nil
+}
 
 func (a *Control) describeTable(ctx context.Context, in *dynamodb.DescribeTableInput) (*describeTableOutput, error) {
 	t, err := a.tableOf(in.TableName)
