@@ -22,6 +22,7 @@ func (p *endpointPair) addFlags(cmd *cobra.Command, parallel *int, console *migr
 	f.StringVar(&p.source.Region, "source-region", "", "region of the source (default: AWS_REGION or the profile's)")
 	f.StringVar(&p.source.Profile, "source-profile", "", "AWS profile for the source (default for aws: the SDK's credential chain)")
 	f.StringVar(&p.source.CAFile, "source-ca-file", "", "CA certificates for an https source")
+	readCapacityFlag(cmd, &p.target)
 	migrationFlags(cmd, &p.target, parallel, console)
 }
 
@@ -34,6 +35,7 @@ func (p *endpointPair) connect(cmd *cobra.Command) (source, target *migrate.Clie
 	} else {
 		p.source.URL = url
 	}
+	p.source.Reads, p.source.Writes, p.source.Console = p.target.Reads, p.target.Writes, p.target.Console
 	p.target.IgnoreDefaultKeys = p.source.URL == migrate.AWS && p.source.Profile == ""
 	if source, err = p.source.Connect(cmd.Context()); err != nil {
 		return nil, nil, fmt.Errorf("source: %w", err)
@@ -76,6 +78,7 @@ source is only read, except with --reverse.`,
 	f.BoolVar(&job.Follow, "follow", false, "after the scan, apply the source's stream until the cutover")
 	f.BoolVar(&job.CompareEarly, "compare-early", true, "with --follow, compare all items after catching up, before cutover asks for it")
 	f.BoolVar(&job.Reverse, "reverse", false, "after a cutover, apply the target's new changes to the source, without a scan")
+	writeCapacityFlag(cmd, &endpoints.target)
 	endpoints.addFlags(cmd, &job.Parallel, &job.Console)
 	return cmd
 }

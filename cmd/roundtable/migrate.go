@@ -35,11 +35,22 @@ func migrationFlags(cmd *cobra.Command, e *migrate.Endpoint, parallel *int, cons
 	apiFlags(cmd, e)
 	cmd.Flags().IntVar(parallel, "parallel", 8, "number of concurrent requests")
 	beforeRun(cmd, func() error {
+		e.Console = migrate.NewConsole(cmd.ErrOrStderr())
 		if *parallel < 1 || *parallel > migrate.MaxParallel {
 			return fmt.Errorf("--parallel must be between 1 and %d", migrate.MaxParallel)
 		}
 		return nil
 	})
+}
+
+const capacityValues = `: a share such as 50%, units per second, unlimited, or auto (25% of any enforced capacity)`
+
+func readCapacityFlag(cmd *cobra.Command, e *migrate.Endpoint) {
+	cmd.Flags().Var(&e.Reads, "read-capacity", "read capacity to use of each table"+capacityValues)
+}
+
+func writeCapacityFlag(cmd *cobra.Command, e *migrate.Endpoint) {
+	cmd.Flags().Var(&e.Writes, "write-capacity", "write capacity to use of the table and its indexes"+capacityValues)
 }
 
 func parseFileFormat(name string) (format.Format, error) {
@@ -92,6 +103,7 @@ is complete. It is not a snapshot: writes during the scan may or may not be incl
 	}
 	cmd.Flags().StringVar(&formatName, "format", "", "json or ion (default: by the file's extension)")
 	cmd.Flags().BoolVar(&job.Force, "force", false, "replace an existing file")
+	readCapacityFlag(cmd, &endpoint)
 	migrationFlags(cmd, &endpoint, &job.Parallel, &job.Console)
 	return cmd
 }
@@ -162,6 +174,7 @@ checked first: if any is invalid, nothing changes.`,
 	f.StringVar(&delimiter, "delimiter", "", `CSV delimiter: one character or "tab" (default: detected)`)
 	f.StringSliceVar(&job.Options.Header, "header", nil, "column names for CSV without a header row")
 	cmd.MarkFlagsMutuallyExclusive("partition-key", "schema")
+	writeCapacityFlag(cmd, &endpoint)
 	migrationFlags(cmd, &endpoint, &job.Parallel, &job.Console)
 	return cmd
 }

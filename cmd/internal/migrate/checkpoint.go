@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -18,7 +19,7 @@ const (
 )
 
 // checkpoint is the progress of a copy. A cursor advances only after its page is written, so
-// a resumed copy repeats at most one page per segment.
+// a resumed copy repeats at most one page per segment, or with Follow the pages of a second.
 type checkpoint struct {
 	Version int `json:"version"`
 	// Route names both tables. The IDs reveal a table that was deleted and created again.
@@ -59,17 +60,28 @@ type checkpoint struct {
 }
 
 // loadCheckpoint returns nil if there is no such file.
-func loadCheckpoint(path string) (*checkpoint, error) {
+func loadCheckpoint(path string) (*checkpoint, error) { return new(checkpointReader).load(path) }
+
+// checkpointReader polls a checkpoint, which can have megabytes, and parses it only when it has changed.
+type checkpointReader struct {
+	text  []byte
+	state *checkpoint
+}
+
+func (r *checkpointReader) load(path string) (*checkpoint, error) {
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	} else if err != nil {
 		return nil, err
+	} else if r.state != nil && bytes.Equal(text, r.text) {
+		return r.state, nil
 	}
 	c := &checkpoint{path: path}
 	if json.Unmarshal(text, c) != nil || !c.valid() {
 		return nil, fmt.Errorf("%s is not a checkpoint of roundtable copy: choose another file with --checkpoint", path)
 	}
+	r.text, r.state = text, c
 	return c, nil
 }
 
@@ -115,7 +127,9 @@ func (c *checkpoint) advance(segment int, to cursor, skipped []*rejection) error
 			return err
 		}
 	}
-	c.Segments[segment] = to
+	if c.Segments[segment] = to; c.Stream != nil {
+		return nil // the follower saves every second, and thousands of shards would make it slow to do so here
+	}
 	return c.save()
 }
 

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cmd/dynamo"
+	"github.com/roundtabledb/roundtable/cmd/internal/pace"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 )
 
@@ -36,6 +38,17 @@ type Client struct {
 	insteadOf string
 	// inProcess is set if the endpoint has no address that an error could name.
 	inProcess bool
+	console   Console
+
+	// accepted means that a request has succeeded, and awaitsKeys that the credentials have failed since.
+	accepted, awaitsKeys atomic.Bool
+
+	readLimit, writeLimit pace.Limit
+	// meters has a *meter for each table name.
+	meters sync.Map
+	// nextDescribe is the earliest time of the next DescribeStream call.
+	nextDescribe time.Time
+	describing   sync.Mutex
 }
 
 // name is the URL under which checkpoints know the endpoint.
@@ -73,16 +86,23 @@ func isException(err error, names ...string) bool {
 const (
 	outageTimeout   = 2 * time.Minute
 	throttleTimeout = 30 * time.Minute
+	// renewalTimeout leaves time to restart a live copy before its iterators expire, after 15 minutes.
+	renewalTimeout = 5 * time.Minute
 )
+
+func isThrottled(err error) bool {
+	e, answered := errors.AsType[*apiError](err)
+	return answered && e.status == http.StatusTooManyRequests ||
+		isException(err, "ProvisionedThroughputExceededException", "ThrottlingException", "RequestLimitExceeded")
+}
 
 func (c *Client) retryTimeout(operation string, err error) time.Duration {
 	response, answered := errors.AsType[*apiError](err)
 	switch {
-	case isException(err, "ProvisionedThroughputExceededException", "ThrottlingException", "RequestLimitExceeded"),
-		isStreamsOperation(operation) && isException(err, "LimitExceededException"):
+	case isThrottled(err), isStreamsOperation(operation) && isException(err, "LimitExceededException"):
 		return throttleTimeout
 	case isException(err, "TransactionConflictException", "ReplicatedWriteConflictException"),
-		answered && (response.status >= 500 && response.status != http.StatusNotImplemented || response.status == http.StatusTooManyRequests),
+		answered && response.status >= 500 && response.status != http.StatusNotImplemented,
 		!answered && c.reached.Load(): // a mistyped address fails at once
 		return outageTimeout
 	}
@@ -103,38 +123,70 @@ func (b *backoff) wait(ctx context.Context, timeout time.Duration) bool {
 	return time.Since(b.since) < timeout && b.delay.Sleep(ctx)
 }
 
-// call sends a request until it succeeds or fails for good.
+// exclude keeps a time from counting towards the limit.
+func (b *backoff) exclude(d time.Duration) {
+	if !b.since.IsZero() {
+		b.since = b.since.Add(d)
+	}
+}
+
+// call sends a request that uses no capacity until it succeeds or fails for good.
 func (c *Client) call(ctx context.Context, operation string, request []byte) ([]byte, error) {
+	body, _, err := c.callPaced(ctx, operation, request, nil, 0)
+	return body, err
+}
+
+// callPaced is call for a request that costs about so many units. Each attempt waits for the pacer, unless that
+// is nil. The caller settles the reservation.
+func (c *Client) callPaced(ctx context.Context, operation string, request []byte, pacer *pace.Pacer, units float64) (_ []byte, r *pace.Reservation, err error) {
+	endpoint, prefix := c.endpoint, awsjson.TargetPrefix
+	if isStreamsOperation(operation) {
+		endpoint.URL, prefix = cmp.Or(c.streamsURL, endpoint.URL), streamsPrefix
+	}
 	for b := (backoff{}); ; c.retries.Add(1) {
-		endpoint, prefix := c.endpoint, awsjson.TargetPrefix
-		if isStreamsOperation(operation) {
-			endpoint.URL, prefix = cmp.Or(c.streamsURL, endpoint.URL), streamsPrefix
+		if began := time.Now(); pacer != nil {
+			if r, err = pacer.Reserve(ctx, units); err != nil {
+				return nil, nil, err
+			}
+			b.exclude(time.Since(began))
 		}
-		var err error
-		if endpoint.Credentials, err = c.credentials.Retrieve(ctx); err != nil {
-			return nil, fmt.Errorf("credentials for %s: %w", endpoint.URL, err)
-		}
-		status, body, err := endpoint.Call(ctx, prefix+operation, string(request))
-		if (err != nil || status >= http.StatusInternalServerError) && ctx.Err() == nil && !c.isAWS() {
-			c.outages.Add(1)
-		}
+		body, err := c.sendSigned(ctx, endpoint, prefix+operation, request)
 		if err == nil {
-			c.reached.Store(true)
-			if status == http.StatusOK {
-				return body, nil
-			}
-			err = parseError(status, body)
+			return body, r, nil
 		}
-		if !b.wait(ctx, c.retryTimeout(operation, err)) {
-			if ctx.Err() != nil {
-				return nil, context.Cause(ctx)
+		if pacer != nil {
+			if r.Settle(pace.Units{}); isThrottled(err) {
+				r.Throttled()
 			}
-			if c.inProcess {
-				return nil, fmt.Errorf("%s: %w", operation, err)
-			}
-			return nil, fmt.Errorf("%s at %s (region %s): %w", operation, endpoint.URL, endpoint.Region, err)
+		}
+		switch {
+		case errors.Is(err, errCredentials):
+			return nil, nil, err
+		case b.wait(ctx, c.retryTimeout(operation, err)):
+		case ctx.Err() != nil:
+			return nil, nil, context.Cause(ctx)
+		case c.inProcess:
+			return nil, nil, fmt.Errorf("%s: %w", operation, err)
+		default:
+			return nil, nil, fmt.Errorf("%s at %s (region %s): %w", operation, endpoint.URL, endpoint.Region, err)
 		}
 	}
+}
+
+// send makes one attempt.
+func (c *Client) send(ctx context.Context, endpoint dynamo.Endpoint, target string, request []byte) ([]byte, error) {
+	status, body, err := endpoint.Call(ctx, target, string(request))
+	if (err != nil || status >= http.StatusInternalServerError) && ctx.Err() == nil && !c.isAWS() {
+		c.outages.Add(1)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if c.reached.Store(true); status != http.StatusOK {
+		return nil, parseError(status, body)
+	}
+	c.accepted.Store(true)
+	return body, nil
 }
 
 // do is call for the SDK's structs. It decodes the response into each of outputs.

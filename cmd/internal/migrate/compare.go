@@ -52,6 +52,8 @@ type comparer struct {
 	targetTTLs []string
 	// caughtUp, if set, delays each recheck until it returns true.
 	caughtUp func() bool
+	// demands are those of the two scans.
+	demands forecast
 
 	mu       sync.Mutex
 	verdicts map[compare.Kind]int64
@@ -130,7 +132,12 @@ func (c *comparer) prepare(ctx context.Context) (int64, error) {
 	}
 	c.keys = rules.keys
 	c.tables = [2]comparedTable{{c.Source, c.Table, source.identity(), source.ttl}, {c.Target, c.TargetTable, target.identity(), target.ttl}}
-	return source.ItemCount + target.ItemCount, nil
+	sourceUnits, _ := source.unitsAfter(0)
+	targetUnits, _ := target.unitsAfter(0)
+	// A new copy has not reported its size yet.
+	c.demands = forecast{c.Source.readDemand(c.Table, sourceUnits), c.Target.readDemand(c.TargetTable, cmp.Or(targetUnits, sourceUnits))}
+	c.demands[0].what, c.demands[1].what = "reading the source", "reading the target"
+	return source.ItemCount + cmp.Or(target.ItemCount, source.ItemCount), nil
 }
 
 // compareSettings runs last, and fails if the verdicts on the items rest on something that has changed.
@@ -163,7 +170,7 @@ func (c *comparer) scan(ctx context.Context, estimate int64, suspects *suspectFi
 	digests := compare.New()
 	defer digests.Close()
 	var done atomic.Int64
-	defer c.Console.track("comparing", &done, estimate, c.Source, c.Target)()
+	defer c.Console.track("comparing", &done, estimate, c.demands, c.Source, c.Target)()
 	add := func(side compare.Side, it item.Encoded) error {
 		key, err := keyOf(it, c.keys)
 		sum := digest(it)

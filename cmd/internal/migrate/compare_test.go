@@ -3,6 +3,7 @@ package migrate
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -56,23 +57,26 @@ func TestCompareRechecks(t *testing.T) {
 			l.Errorf("%s%v", listed, err)
 		}
 	})
-	runLive(t, "everything differs", func(l *live) {
-		l.from.throttles = true
-		for key := range 500 {
-			l.from.set(key, number(1))
-			l.to.set(key+150, number(2))
-		}
-		began := time.Now()
-		listed, err := l.compare(l.Context())
-		l.expect(err, "150 missing from the target, 150 extra, 350 changed, 0 unverified")
-		if strings.Count(listed, "\n") != 5 || time.Since(began) >= 20*time.Second {
-			l.Errorf("after %v:\n%s", time.Since(began), listed)
-		}
-		ctx, cancel := context.WithTimeout(l.Context(), 5*time.Second)
-		defer cancel()
-		_, err = l.compare(ctx)
-		l.expect(err, "incomplete")
-	})
+	// A source that throttles every batch keeps the comparison at its lowest pace.
+	for throttles, limit := range map[bool]time.Duration{false: 20 * time.Second, true: time.Minute} {
+		runLive(t, fmt.Sprint("everything differs, throttles: ", throttles), func(l *live) {
+			l.from.throttles = throttles
+			for key := range 500 {
+				l.from.set(key, number(1))
+				l.to.set(key+150, number(2))
+			}
+			began := time.Now()
+			listed, err := l.compare(l.Context())
+			l.expect(err, "150 missing from the target, 150 extra, 350 changed, 0 unverified")
+			if strings.Count(listed, "\n") != 5 || time.Since(began) >= limit {
+				l.Errorf("after %v:\n%s", time.Since(began), listed)
+			}
+			ctx, cancel := context.WithTimeout(l.Context(), 5*time.Second)
+			defer cancel()
+			_, err = l.compare(ctx)
+			l.expect(err, "incomplete")
+		})
+	}
 	runLive(t, "one table", func(l *live) {
 		l.job.Target = l.from.client()
 		_, err := l.compare(l.Context())

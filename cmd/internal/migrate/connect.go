@@ -22,6 +22,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/certs"
 	"github.com/roundtabledb/roundtable/cmd/dynamo"
+	"github.com/roundtabledb/roundtable/cmd/internal/pace"
 	"github.com/roundtabledb/roundtable/region/pipeline"
 )
 
@@ -38,6 +39,10 @@ type Endpoint struct {
 	InsteadOf string
 	// IgnoreDefaultKeys is set when the default credentials belong to another endpoint.
 	IgnoreDefaultKeys bool
+	// Reads and Writes limit the capacity that the client uses of each table.
+	Reads, Writes pace.Limit
+	// Console is told when requests wait for new credentials.
+	Console Console
 }
 
 // Connect resolves the endpoint's address and credentials.
@@ -74,7 +79,7 @@ func (e Endpoint) Connect(ctx context.Context) (*Client, error) {
 	}
 	// A redirect would carry the session token to another host.
 	noRedirect := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	c := &Client{credentials: cfg.Credentials, clock: serverClock{transport: transport}}
+	c := &Client{credentials: cfg.Credentials, clock: serverClock{transport: transport}, readLimit: e.Reads, writeLimit: e.Writes, console: e.Console}
 	c.endpoint = dynamo.Endpoint{
 		URL: strings.TrimRight(e.URL, "/"), Region: cmp.Or(region, "us-east-1"),
 		Client: &http.Client{Transport: &c.clock, Timeout: time.Minute, CheckRedirect: noRedirect},

@@ -316,13 +316,19 @@ func (c Copy) copyItems(ctx context.Context, state *checkpoint, source *table) e
 	}
 	var done atomic.Int64
 	done.Store(state.items())
-	defer c.Console.track("copying", &done, source.ItemCount, c.Source, c.Target)()
+	reads, writes := source.unitsAfter(done.Load())
+	demands := forecast{c.Source.readDemand(c.Table, reads), c.Target.writeDemand(c.TargetTable, writes)}
+	defer c.Console.track("copying", &done, source.ItemCount, demands, c.Source, c.Target)()
+	if c.Follow {
+		warnOfSlowScan(c.Console, demands)
+	}
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(c.Parallel) // a resumed copy keeps its segments
 	for segment, at := range state.Segments {
 		group.Go(func() error {
 			for !at.Done {
-				items, err := c.Source.scanPage(ctx, scanRequest{TableName: c.Table, Segment: segment, TotalSegments: len(state.Segments)}, &at)
+				limit := c.Source.meter(c.Table).pageLimit(c.Target.meter(c.TargetTable))
+				items, err := c.Source.scanPage(ctx, scanRequest{TableName: c.Table, Segment: segment, TotalSegments: len(state.Segments), Limit: limit}, &at)
 				if err != nil {
 					return err
 				}

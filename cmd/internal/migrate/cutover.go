@@ -99,6 +99,8 @@ type Cutover struct {
 	// Verify says which items are compared. The default is VerifyAuto.
 	Verify  string
 	Console Console
+
+	reader checkpointReader
 }
 
 func (c Cutover) validate() error {
@@ -109,9 +111,9 @@ func (c Cutover) validate() error {
 }
 
 // inspect returns the checkpoint, which may be nil, and whether a copy was using it just before.
-func (c Cutover) inspect() (state *checkpoint, running bool, err error) {
+func (c *Cutover) inspect() (state *checkpoint, running bool, err error) {
 	if running, err = isLocked(c.Checkpoint); err == nil {
-		state, err = loadCheckpoint(c.Checkpoint)
+		state, err = c.reader.load(c.Checkpoint)
 	}
 	return state, running, err
 }
@@ -291,6 +293,7 @@ func (f *follower) pendingRequestLocked() (request cutoverRequest, _ error) {
 func (f *follower) awaitCutover(ctx context.Context) error {
 	var request cutoverRequest
 	var since time.Time
+	defer f.setUrgent(false)
 	for duty.Sleep(ctx, requestInterval) {
 		pending, err := f.pendingRequest()
 		if err != nil {
@@ -298,6 +301,7 @@ func (f *follower) awaitCutover(ctx context.Context) error {
 		}
 		if pending != request {
 			request, since, f.verifyObstacle = pending, time.Now(), ""
+			f.setUrgent(request != cutoverRequest{})
 		}
 		if request == (cutoverRequest{}) {
 			continue
@@ -333,12 +337,18 @@ func (f *follower) awaitCutover(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
+// setUrgent lifts the pace while the application is stopped for a cutover.
+func (f *follower) setUrgent(urgent bool) {
+	f.Source.meter(f.Table).setUrgent(urgent)
+	f.Target.meter(f.TargetTable).setUrgent(urgent)
+}
+
 // obstacleLocked returns "" if every shard was at its end at least settle after both the request and the last write.
 func (f *follower) obstacleLocked(requested time.Time, settle time.Duration) string {
 	stream := f.state.Stream
 	drained := stream.earliest(func(s *shardPosition) time.Time { return s.drained })
 	switch {
-	case !f.knowsShardsLocked():
+	case !f.shards.isComplete():
 		return "the list of shards is incomplete"
 	case f.applying == 0 && drained.Sub(later(requested, f.lastWrite)) > settle:
 		return ""

@@ -90,7 +90,8 @@ func (e Export) scan(ctx context.Context, w *format.Writer, count *atomic.Int64)
 	if err != nil {
 		return err
 	}
-	defer e.Console.track("exporting", count, t.ItemCount, e.Source)()
+	reads, _ := t.unitsAfter(0)
+	defer e.Console.track("exporting", count, t.ItemCount, forecast{e.Source.readDemand(e.Table, reads)}, e.Source)()
 	var mu sync.Mutex
 	group, ctx := errgroup.WithContext(ctx)
 	for segment := range e.Parallel {

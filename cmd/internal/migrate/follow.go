@@ -13,14 +13,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
-const (
-	saveInterval = time.Second
-	// Shards are listed every listInterval, and every relistInterval after one has ended.
-	listInterval   = 10 * time.Second
-	relistInterval = 500 * time.Millisecond
-	// holeTimeout is how long listings may be inconsistent.
-	holeTimeout = 2 * time.Minute
-)
+const saveInterval = time.Second
 
 // follower scans the source and then applies its stream, with one goroutine per current shard.
 //
@@ -32,8 +25,8 @@ type follower struct {
 	keys  []schema.KeyAttribute
 	group *errgroup.Group
 	// pages limits the pages in memory, and writes the requests that apply them.
-	pages, writes   *semaphore.Weighted
-	scanned, relist chan struct{}
+	pages, writes *semaphore.Weighted
+	scanned       chan struct{}
 	// checking orders the comparisons of the settings, and guards announced, the differences that were printed.
 	checking  *semaphore.Weighted
 	announced differences
@@ -42,11 +35,10 @@ type follower struct {
 
 	// The rest is guarded by state.mu.
 
-	// lastWrite is when the last change that TTL did not cause was applied, and lastEnd when a shard last ended.
-	lastWrite, lastEnd time.Time
-	// listed is when the last listing began. It is zero if that had a hole.
-	listed   time.Time
-	applying int
+	// lastWrite is when the last change that TTL did not cause was applied.
+	lastWrite time.Time
+	shards    discovery
+	applying  int
 	// next is the checkpoint of the opposite direction. Once it is set, nothing more is applied.
 	next *checkpoint
 }
@@ -61,12 +53,14 @@ func (c Copy) follow(ctx context.Context, state *checkpoint, source *table, scan
 		return err
 	}
 	f := &follower{
-		Copy: c, state: state, keys: rules.keys, lastEnd: time.Now(),
+		Copy: c, state: state, keys: rules.keys, shards: discovery{ended: state.Stream.childless()},
 		pages: semaphore.NewWeighted(int64(max(shardRequests, c.Parallel))), writes: semaphore.NewWeighted(int64(c.Parallel)),
-		scanned: make(chan struct{}), relist: make(chan struct{}, 1), checking: semaphore.NewWeighted(1),
+		scanned: make(chan struct{}), checking: semaphore.NewWeighted(1),
 	}
 	f.group, ctx = errgroup.WithContext(ctx)
 	f.group.Go(func() error { return f.watchShards(ctx) })
+	f.group.Go(func() error { f.watchChildren(ctx); return nil })
+	f.group.Go(func() error { f.watchLag(ctx); return nil })
 	f.group.Go(func() error { return f.watchSettings(ctx) })
 	f.group.Go(func() (err error) {
 		for err == nil && duty.Sleep(ctx, saveInterval) {
@@ -137,63 +131,6 @@ func (f *follower) checkTables(ctx context.Context) (*table, error) {
 		err = fmt.Errorf("%w: table %s was replaced", errGap, f.TargetTable)
 	}
 	return target, err
-}
-
-// watchShards starts a reader for each shard whose parent is finished.
-func (f *follower) watchShards(ctx context.Context) error {
-	stream := f.state.Stream
-	for hole, holeSince := "", time.Now(); ; {
-		began := time.Now()
-		if _, err := f.checkTables(ctx); err != nil {
-			return err
-		}
-		listed, err := f.Source.listShards(ctx, stream.ARN)
-		if err != nil {
-			return err
-		}
-		if hole == "" {
-			holeSince = time.Now()
-		}
-		pause := listInterval
-		f.locked(func() {
-			if hole, f.listed = stream.merge(listed, began), began; hole != "" {
-				f.listed = time.Time{}
-			}
-			if !f.knowsShardsLocked() {
-				pause = 0
-			}
-			f.startReadersLocked(ctx)
-		})
-		// While a backlog of shards is read, one hole can follow another.
-		if hole != "" && time.Since(holeSince) > holeTimeout && f.sinceLastEnd() > holeTimeout {
-			return fmt.Errorf("%w: %s, so the stream may have been trimmed past the copy's position", errGap, hole)
-		}
-		if !duty.Sleep(ctx, relistInterval) || !duty.Wait(ctx, pause, f.relist) {
-			return context.Cause(ctx)
-		}
-	}
-}
-
-func (f *follower) sinceLastEnd() (d time.Duration) {
-	f.locked(func() { d = time.Since(f.lastEnd) })
-	return d
-}
-
-// knowsShardsLocked distrusts the first listing after a shard's end, which may have only one of two children.
-func (f *follower) knowsShardsLocked() bool { return f.listed.Sub(f.lastEnd) >= relistInterval }
-
-func (f *follower) startReadersLocked(ctx context.Context) {
-	stream := f.state.Stream
-	for id, s := range stream.Shards {
-		if s.started || s.State != shardReading || !stream.isCurrent(s) {
-			continue
-		}
-		if parent := stream.Shards[s.Parent]; parent != nil && s.Iterator == "" && s.Next == seekAt(s.First) {
-			s.Through, s.NextThrough = parent.Through, parent.Through
-		}
-		s.started = true
-		f.group.Go(func() error { return f.readShard(ctx, id, s) })
-	}
 }
 
 func later(a, b time.Time) time.Time {

@@ -161,7 +161,7 @@ func (m Import) stage(ctx context.Context, d *dynamodb.CreateTableInput, inputs 
 	if s.spool, err = format.NewWriter(spool, format.JSON, format.Zstd); err != nil {
 		return nil, err
 	}
-	defer m.Console.track("checking", &s.count, 0)()
+	defer m.Console.track("checking", &s.count, 0, nil)()
 	// A read of a terminal or pipe cannot be cancelled, so an interrupt abandons it to the exiting process.
 	done := make(chan error, 1)
 	go func() { done <- s.stage(ctx, inputs) }()
@@ -186,7 +186,7 @@ func (m Import) load(ctx context.Context, spool io.ReadSeeker, staged *stager) e
 	}
 	defer r.Close()
 	var done atomic.Int64
-	defer m.Console.track("importing", &done, staged.count.Load(), m.Target)()
+	defer m.Console.track("importing", &done, staged.count.Load(), forecast{m.Target.writeDemand(m.Table, max(1, staged.units))}, m.Target)()
 	group, ctx := errgroup.WithContext(ctx)
 	queues := make([]chan batch, m.Parallel)
 	for i := range queues {

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/storage/item"
@@ -15,6 +16,8 @@ import (
 const (
 	batchItems = 25
 	batchBytes = 4 << 20
+	// fullResponseBytes of items may leave keys unprocessed without any throttling: a partition returns at most 1 MB.
+	fullResponseBytes = 1<<20 - maxItemBytes
 )
 
 // cursor is the position of one segment of a parallel scan.
@@ -28,27 +31,33 @@ type scanRequest struct {
 	TableName              string
 	Segment, TotalSegments int
 	ConsistentRead         bool
+	ReturnConsumedCapacity string
 	Limit                  int             `json:",omitempty"`
 	ExclusiveStartKey      json.RawMessage `json:",omitempty"`
 }
 
 // scanPage returns the page at a cursor and advances the cursor.
 func (c *Client) scanPage(ctx context.Context, request scanRequest, at *cursor) ([]item.Encoded, error) {
-	request.ConsistentRead, request.ExclusiveStartKey = true, at.After
+	m := c.currentMeter(ctx, request.TableName)
+	limit, units := m.planScan(request.Limit)
+	request.ConsistentRead, request.ReturnConsumedCapacity, request.Limit, request.ExclusiveStartKey = true, "TOTAL", limit, at.After
 	body, err := json.Marshal(request)
-	if err == nil {
-		body, err = c.call(ctx, "Scan", body)
+	if err != nil {
+		return nil, err
 	}
+	body, reservation, err := c.callPaced(ctx, "Scan", body, m.reads, units)
 	if err != nil {
 		return nil, err
 	}
 	var items []item.Encoded
-	var after json.RawMessage
+	var after, capacity json.RawMessage
 	r := awsjson.NewReader(body)
 	for r.Struct("ScanOutput") {
 		switch string(r.Name()) {
 		case "Items":
 			items = readItems(r)
+		case "ConsumedCapacity":
+			capacity = r.Raw()
 		case "LastEvaluatedKey":
 			if key := r.Raw(); string(key) != "{}" {
 				after = append(after, key...)
@@ -60,6 +69,12 @@ func (c *Client) scanPage(ctx context.Context, request scanRequest, at *cursor) 
 	if err := r.End(); err != nil {
 		return nil, c.malformed("Scan", err)
 	}
+	bytes := 0
+	for _, it := range items {
+		bytes += sizeOf(it)
+	}
+	m.observe(len(items), bytes)
+	reservation.Settle(consumed(capacity, readUnits(float64(bytes))))
 	*at = cursor{After: after, Done: after == nil, Items: at.Items + int64(len(items))}
 	return items, nil
 }
@@ -91,30 +106,48 @@ func keyOf(it item.Encoded, attributes []schema.KeyAttribute) (item.Encoded, err
 // getAll reads up to 100 distinct keys consistently, and returns the existing items by key.
 func (c *Client) getAll(ctx context.Context, table string, attributes []schema.KeyAttribute, keys []item.Encoded) (map[string]item.Encoded, error) {
 	found := make(map[string]item.Encoded, len(keys))
-	for b := (backoff{}); ; c.retries.Add(1) {
-		items, left, err := c.getBatch(ctx, table, keys)
+	for b := (backoff{}); len(keys) > 0; {
+		m := c.currentMeter(ctx, table)
+		count, units := m.planGet(len(keys))
+		items, left, err := c.getBatch(ctx, table, keys[:count], m, units)
 		for _, it := range items {
 			key, invalid := keyOf(it, attributes)
 			found[string(key)], err = it, cmp.Or(err, invalid)
 		}
-		if keys = left; err != nil || len(left) == 0 {
-			return found, err
+		if keys = append(left, keys[count:]...); err != nil {
+			return nil, err
 		}
-		if !b.wait(ctx, throttleTimeout) {
-			return nil, cmp.Or(context.Cause(ctx), fmt.Errorf("table %s has left %d keys unprocessed for %v", table, len(left), throttleTimeout))
+		if len(left) == 0 {
+			b = backoff{}
+		} else if err := c.awaitRetry(ctx, &b, len(left) < count); err != nil {
+			return nil, fmt.Errorf("table %s has left %d keys unprocessed: %w", table, len(left), err)
 		}
 	}
+	return found, nil
 }
 
-func (c *Client) getBatch(ctx context.Context, table string, keys []item.Encoded) (items, unprocessed []item.Encoded, _ error) {
-	body := append(awsjson.AppendString([]byte(`{"RequestItems":{`), table), `:{"ConsistentRead":true,"Keys":[`...)
+// awaitRetry waits before the unprocessed part of a batch is sent again.
+func (c *Client) awaitRetry(ctx context.Context, b *backoff, progressed bool) error {
+	if progressed {
+		b.exclude(time.Since(b.since))
+	}
+	if !b.wait(ctx, throttleTimeout) {
+		return cmp.Or(context.Cause(ctx), fmt.Errorf("no progress for %v", throttleTimeout))
+	}
+	c.retries.Add(1)
+	return nil
+}
+
+func (c *Client) getBatch(ctx context.Context, table string, keys []item.Encoded, m *meter, units float64) (items, unprocessed []item.Encoded, _ error) {
+	body := append(awsjson.AppendString([]byte(`{"ReturnConsumedCapacity":"TOTAL","RequestItems":{`), table), `:{"ConsistentRead":true,"Keys":[`...)
 	for _, key := range keys {
 		body = append(awsjson.AppendItem(body, key), ',')
 	}
-	body, err := c.call(ctx, "BatchGetItem", append(body[:len(body)-1], "]}}}"...))
+	body, reservation, err := c.callPaced(ctx, "BatchGetItem", append(body[:len(body)-1], "]}}}"...), m.reads, units)
 	if err != nil {
 		return nil, nil, err
 	}
+	var capacity []byte
 	r := awsjson.NewReader(body)
 	for r.Struct("BatchGetItemOutput") {
 		switch string(r.Name()) {
@@ -122,6 +155,8 @@ func (c *Client) getBatch(ctx context.Context, table string, keys []item.Encoded
 			for r.ListMap("AttributeMap") {
 				items = readItems(r)
 			}
+		case "ConsumedCapacity":
+			capacity = r.Raw()
 		case "UnprocessedKeys":
 			for r.Map("KeysAndAttributes") {
 				for r.Struct("KeysAndAttributes") {
@@ -138,6 +173,14 @@ func (c *Client) getBatch(ctx context.Context, table string, keys []item.Encoded
 	}
 	if err := r.End(); err != nil {
 		return nil, nil, c.malformed("BatchGetItem", err)
+	}
+	bytes, estimate := 0, float64(len(keys)-len(unprocessed)-len(items)) // a missing item costs one unit
+	for _, it := range items {
+		bytes, estimate = bytes+sizeOf(it), estimate+readUnits(float64(sizeOf(it)))
+	}
+	m.observe(len(keys)-len(unprocessed), bytes)
+	if reservation.Settle(consumed(capacity, estimate)); len(unprocessed) > 0 && bytes < fullResponseBytes {
+		reservation.Throttled()
 	}
 	return items, unprocessed, nil
 }
@@ -173,12 +216,16 @@ func (c change) appendRequest(body []byte) []byte {
 // write changes items, which must have distinct keys.
 func (c *Client) write(ctx context.Context, table string, items []change) error {
 	for len(items) > 0 {
-		body := append(awsjson.AppendString([]byte(`{"RequestItems":{`), table), ":["...)
-		n := 0
+		body := append(awsjson.AppendString([]byte(`{"ReturnConsumedCapacity":"INDEXES","RequestItems":{`), table), ":["...)
+		n, units, portion := 0, 0.0, c.currentMeter(ctx, table).writes.Portion()
 		for ; n < min(batchItems, len(items)) && len(body) < batchBytes; n++ {
-			body = append(items[n].appendRequest(body), ',')
+			cost := float64(item.WriteUnits(0, sizeOf(items[n].image)))
+			if n > 0 && units+cost > portion {
+				break
+			}
+			body, units = append(items[n].appendRequest(body), ','), units+cost
 		}
-		if err := c.writeBatch(ctx, table, append(body[:len(body)-1], "]}}"...)); err != nil {
+		if err := c.writeBatch(ctx, table, append(body[:len(body)-1], "]}}"...), n, units/float64(n)); err != nil {
 			return err
 		}
 		items = items[n:]
@@ -186,14 +233,17 @@ func (c *Client) write(ctx context.Context, table string, items []change) error 
 	return nil
 }
 
-// writeBatch resends unprocessed items until none is left.
-func (c *Client) writeBatch(ctx context.Context, table string, request []byte) error {
-	for b := (backoff{}); ; c.retries.Add(1) {
-		body, err := c.call(ctx, "BatchWriteItem", request)
+// writeBatch resends unprocessed items until none is left. The request has count items of about unitsEach.
+func (c *Client) writeBatch(ctx context.Context, table string, request []byte, count int, unitsEach float64) error {
+	for b := (backoff{}); ; {
+		body, reservation, err := c.callPaced(ctx, "BatchWriteItem", request, c.meter(table).writes, float64(count)*unitsEach)
 		if err != nil {
 			return err
 		}
-		var response struct{ UnprocessedItems map[string][]json.RawMessage }
+		var response struct {
+			UnprocessedItems map[string][]json.RawMessage
+			ConsumedCapacity json.RawMessage
+		}
 		if err := json.Unmarshal(body, &response); err != nil {
 			return c.malformed("BatchWriteItem", err)
 		}
@@ -201,13 +251,15 @@ func (c *Client) writeBatch(ctx context.Context, table string, request []byte) e
 		for _, requests := range response.UnprocessedItems {
 			left += len(requests)
 		}
-		if left == 0 {
+		if reservation.Settle(consumed(response.ConsumedCapacity, float64(max(0, count-left))*unitsEach)); left == 0 {
 			return nil
 		}
-		if !b.wait(ctx, throttleTimeout) {
-			return cmp.Or(context.Cause(ctx), fmt.Errorf("table %s has left %d items unprocessed for %v", table, left, throttleTimeout))
+		reservation.Throttled()
+		if err := c.awaitRetry(ctx, &b, left < count); err != nil {
+			return fmt.Errorf("table %s has left %d items unprocessed: %w", table, left, err)
 		}
-		if request, err = json.Marshal(map[string]any{"RequestItems": response.UnprocessedItems}); err != nil {
+		count = left
+		if request, err = json.Marshal(map[string]any{"ReturnConsumedCapacity": "INDEXES", "RequestItems": response.UnprocessedItems}); err != nil {
 			return err
 		}
 	}

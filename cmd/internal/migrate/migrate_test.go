@@ -38,11 +38,11 @@ func TestRetries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &script{responses: []string{"", `{"__type":"x#ThrottlingException"}`, "", `{"UnprocessedItems":{"t":[2]}}`, `{}`}}
 		c := &Client{credentials: credentials.NewStaticCredentialsProvider("x", "x", ""), endpoint: dynamo.Endpoint{URL: "http://127.0.0.1", Client: &http.Client{Transport: s}}}
-		write := func() error { return c.writeBatch(t.Context(), "t", []byte(`{"RequestItems":{"t":[1,2]}}`)) }
+		write := func() error { return c.writeBatch(t.Context(), "t", []byte(`{"RequestItems":{"t":[1,2]}}`), 2, 1) }
 		if write() == nil {
 			t.Fatal("an endpoint that never answered was retried")
 		}
-		if err := write(); err != nil || s.requests[4] != `{"RequestItems":{"t":[2]}}` {
+		if err := write(); err != nil || s.requests[4] != `{"RequestItems":{"t":[2]},"ReturnConsumedCapacity":"INDEXES"}` {
 			t.Fatal(err, s.requests)
 		}
 		if began := time.Now(); write() == nil || time.Since(began) < outageTimeout || len(s.requests) > 50 {
@@ -78,11 +78,11 @@ func TestFileCreatedMeanwhileIsKept(t *testing.T) {
 }
 
 func TestProgress(t *testing.T) {
-	for terminal, want := range map[bool]string{false: "copying 50% 50 items, 10/s\n", true: "copying [========        ] 50% 50 items, 10/s\r\x1b[K"} {
+	for terminal, want := range map[bool]string{false: "copying 50% 50 items, 10/s\n", true: "copying [========        ] 50% 50 items, 10/s" + wrap + "\r\x1b[K"} {
 		synctest.Test(t, func(t *testing.T) {
 			var out strings.Builder
 			var done atomic.Int64
-			stop := Console{out: &out, terminal: terminal}.track("copying", &done, 100)
+			stop := Console{out: &out, terminal: terminal}.track("copying", &done, 100, nil)
 			done.Store(50)
 			time.Sleep(5100 * time.Millisecond)
 			if stop(); !strings.HasSuffix(out.String(), want) {

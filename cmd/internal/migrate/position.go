@@ -16,9 +16,9 @@ const (
 	clockMargin = time.Minute
 	// forgetAfter is how long a finished shard is remembered once it is no longer listed. If a stale
 	// listing brought back a forgotten one, its records would be applied again.
-	forgetAfter = 24 * time.Hour
+	forgetAfter = time.Hour
 	// shardRequests is the least number of shards that are read at a time.
-	shardRequests = 64
+	shardRequests = 128
 )
 
 // position is how far a stream has been applied.
@@ -44,7 +44,7 @@ type shardPosition struct {
 	State  shardState `json:"state"`
 	Parent string     `json:"parent,omitempty"`
 	// First is the StartingSequenceNumber when the shard was first listed.
-	First string `json:"first"`
+	First string `json:"first,omitempty"`
 	// Iterator is the position until it expires, and Next afterwards. The API has no sequence number
 	// for the end of an open shard, so Next is zero until a shard that was open at the start has a record.
 	Iterator string `json:"iterator,omitempty"`
@@ -54,20 +54,33 @@ type shardPosition struct {
 	// Through is the local time before which the shard's changes are applied.
 	Through time.Time `json:"through"`
 	// NextThrough is Through as of Next, which empty pages do not advance.
-	NextThrough time.Time `json:"nextThrough"`
+	NextThrough time.Time `json:"nextThrough,omitzero"`
 	Unlisted    time.Time `json:"unlisted,omitzero"`
 
-	closed, started bool
+	started bool
+	// closed is when the shard was first known to be closed, and lookedUp when the last lookup of its children began.
+	closed, lookedUp time.Time
 	// drained is when the last request was sent that found the end of the open shard. Unlike Through,
 	// it does not depend on the source's clock.
 	drained time.Time
+}
+
+func (s *shardPosition) noteClosed() {
+	if s.closed.IsZero() {
+		s.closed = time.Now()
+	}
+}
+
+// retire keeps only what the shard's relatives need, because most shards of a checkpoint are done.
+func (s *shardPosition) retire() {
+	s.State, s.First, s.Next, s.NextThrough, s.Through = shardDone, "", seek{}, time.Time{}, s.Through.Truncate(time.Millisecond)
 }
 
 // streamEnd returns the position after which every later write appears.
 func (c *Client) streamEnd(ctx context.Context, arn string) (*position, error) {
 	now := time.Now()
 	p := &position{ARN: arn, Start: now.Add(c.clock.offset()), Shards: map[string]*shardPosition{}}
-	listed, err := c.listShards(ctx, arn)
+	listed, _, err := c.listShards(ctx, arn, "")
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +89,14 @@ func (c *Client) streamEnd(ctx context.Context, arn string) (*position, error) {
 	group.SetLimit(shardRequests)
 	for _, l := range listed {
 		s := &shardPosition{State: shardDone, Parent: l.ParentShardID, First: l.SequenceNumberRange.StartingSequenceNumber, Through: now, NextThrough: now.Add(-clockMargin)}
-		if p.Shards[l.ShardID] = s; l.SequenceNumberRange.EndingSequenceNumber == "" && !parents[l.ShardID] {
+		switch p.Shards[l.ShardID] = s; {
+		case parents[l.ShardID]:
+			s.retire()
+		case l.SequenceNumberRange.EndingSequenceNumber != "":
+			if c.isAWS() { // it has just rolled over, and its children are not listed yet
+				s.State = shardEnded
+			}
+		default:
 			s.State, open = shardReading, open+1
 			group.Go(func() (err error) {
 				s.Iterator, err = c.shardIterator(ctx, arn, l.ShardID, seek{ShardIteratorType: types.ShardIteratorTypeLatest})
@@ -98,43 +118,19 @@ func parentsOf(listed []listedShard) map[string]bool {
 	return parents
 }
 
-// merge adds the new shards of a listing. It describes a hole in the lineage, if there is one: either
-// the listing is inconsistent, which passes, or a shard was trimmed before it was ever seen.
+// merge adds the new shards of a listing of all shards. It describes a hole in the lineage, if there is one:
+// either the listing is inconsistent, which passes, or a shard was trimmed before it was ever seen.
 func (p *position) merge(listed []listedShard, now time.Time) (hole string) {
-	ancestors, seen, oldest := map[string]bool{}, map[string]bool{}, p.through()
-	for _, s := range p.Shards {
-		ancestors[s.Parent] = true
+	oldest, orphan := p.through(), p.add(listed)
+	if p.Held = (time.Time{}); orphan != "" {
+		p.Held, hole = oldest, fmt.Sprintf("the parent of shard %s is missing", orphan)
 	}
-	for added := true; added; { // a child may be listed before its parent
-		added, hole, p.Held = false, "", time.Time{}
-		for _, l := range listed {
-			seen[l.ShardID] = true
-			s, numbers := p.Shards[l.ShardID], l.SequenceNumberRange
-			if s == nil {
-				s = &shardPosition{State: shardReading, Parent: l.ParentShardID, First: numbers.StartingSequenceNumber, Next: seekAt(numbers.StartingSequenceNumber), Through: oldest}
-				switch parent := p.Shards[s.Parent]; {
-				case ancestors[l.ShardID]: // closed before the start
-					s.State = shardDone
-				case parent != nil:
-					s.Through = parent.Through
-				case s.Parent != "":
-					p.Held, hole = oldest, fmt.Sprintf("the parent of shard %s is missing", l.ShardID)
-					continue
-				}
-				p.Shards[l.ShardID], s.NextThrough, added = s, s.Through, true
-			}
-			s.closed = s.closed || numbers.EndingSequenceNumber != ""
-		}
-	}
-	for _, s := range p.Shards {
-		if parent := p.Shards[s.Parent]; parent != nil && parent.State == shardEnded {
-			parent.State = shardDone
-		}
+	seen := make(map[string]bool, len(listed))
+	for _, l := range listed {
+		seen[l.ShardID] = true
 	}
 	for id, s := range p.Shards {
 		switch {
-		case s.State == shardEnded:
-			hole = fmt.Sprintf("shard %s has ended without a successor", id)
 		case seen[id]:
 			s.Unlisted = time.Time{}
 		case s.Unlisted.IsZero():
@@ -144,6 +140,58 @@ func (p *position) merge(listed []listedShard, now time.Time) (hole string) {
 		}
 	}
 	return hole
+}
+
+// add adds the new shards. It returns one that it had to leave out because its parent is unknown, if there is any.
+func (p *position) add(listed []listedShard) (orphan string) {
+	ancestors, oldest := map[string]bool{}, p.through()
+	for _, s := range p.Shards {
+		ancestors[s.Parent] = true
+	}
+	for added := true; added; { // a child may be listed before its parent
+		added, orphan = false, ""
+		for _, l := range listed {
+			s, numbers := p.Shards[l.ShardID], l.SequenceNumberRange
+			if s == nil {
+				s = &shardPosition{State: shardReading, Parent: l.ParentShardID, First: numbers.StartingSequenceNumber, Next: seekAt(numbers.StartingSequenceNumber), Through: oldest}
+				switch parent := p.Shards[s.Parent]; {
+				case ancestors[l.ShardID]: // closed before the start
+					s.State = shardDone
+				case parent != nil:
+					s.Through = parent.Through
+				case s.Parent != "":
+					orphan = l.ShardID
+					continue
+				}
+				p.Shards[l.ShardID], s.NextThrough, added = s, s.Through, true
+			}
+			if numbers.EndingSequenceNumber != "" {
+				s.noteClosed()
+			}
+		}
+	}
+	return orphan
+}
+
+// retireParents marks the ended shards that have a child as done.
+func (p *position) retireParents() {
+	for _, s := range p.Shards {
+		if parent := p.Shards[s.Parent]; parent != nil && parent.State == shardEnded {
+			parent.retire()
+		}
+	}
+}
+
+// childless returns the shards that have ended and wait for a child, for a copy that starts or resumes.
+func (p *position) childless() map[string]*shardPosition {
+	ended := map[string]*shardPosition{}
+	for id, s := range p.Shards {
+		if s.State == shardEnded {
+			ended[id] = s
+			s.noteClosed()
+		}
+	}
+	return ended
 }
 
 // isCurrent reports whether a shard is the oldest unfinished one of its lineage.

@@ -10,6 +10,11 @@ import (
 	"time"
 )
 
+const clearLine = "\r\x1b[K"
+
+// noWrap and wrap make a terminal cut off a status line that is too long, because it can clear only one row.
+const noWrap, wrap = "\x1b[?7l", "\x1b[?7h"
+
 // Console receives progress and warnings.
 type Console struct {
 	out      io.Writer
@@ -37,26 +42,38 @@ func NewConsole(out io.Writer) Console {
 	return c
 }
 
-func (c Console) printf(format string, args ...any) { fmt.Fprintf(c.out, format+"\n", args...) }
+// printf replaces the bar, if there is one. The zero Console prints nothing.
+func (c Console) printf(format string, args ...any) {
+	if c.terminal {
+		format = clearLine + format
+	}
+	if c.out != nil {
+		fmt.Fprintf(c.out, format+"\n", args...)
+	}
+}
 
-// track shows done until stop is called. total is an estimate, or 0 if there is none.
-func (c Console) track(verb string, done *atomic.Int64, total int64, clients ...*Client) (stop func()) {
+// track shows done until stop is called. total is an estimate, or 0 if there is none. f is nil for local work.
+func (c Console) track(verb string, done *atomic.Int64, total int64, f forecast, clients ...*Client) (stop func()) {
+	f.announce(c)
 	began, initial := time.Now(), done.Load()
 	return c.show(func() string {
 		n, retries := done.Load(), int64(0)
 		for _, client := range clients {
 			retries += client.retries.Load()
 		}
-		return verb + c.status(n, total, float64(n-initial)/time.Since(began).Seconds(), retries)
+		rate := float64(n-initial) / time.Since(began).Seconds()
+		if f == nil {
+			return verb + c.status(n, total, rate, retries)
+		}
+		return verb + c.status(n, total, rate, retries) + f.status(n, total, rate)
 	})
 }
 
 // show prints a status line periodically until stop is called.
 func (c Console) show(status func() string) (stop func()) {
-	const clearLine = "\r\x1b[K"
 	interval, prefix, suffix := 5*time.Second, "", "\n"
 	if c.terminal {
-		interval, prefix, suffix = 200*time.Millisecond, clearLine, ""
+		interval, prefix, suffix = 200*time.Millisecond, clearLine+noWrap, wrap
 	}
 	stopped := make(chan struct{})
 	var wg sync.WaitGroup
@@ -64,7 +81,7 @@ func (c Console) show(status func() string) (stop func()) {
 		for tick := time.Tick(interval); ; {
 			select {
 			case <-stopped:
-				fmt.Fprint(c.out, prefix)
+				fmt.Fprint(c.out, strings.TrimSuffix(prefix, noWrap))
 				return
 			case <-tick:
 			}

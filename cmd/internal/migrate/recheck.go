@@ -36,7 +36,9 @@ const (
 	// A key is read about readsPerPeriod times in each Compare.Recheck, for up to recheckPeriods of them.
 	readsPerPeriod = 10
 	recheckPeriods = 3
-	getItems       = 100
+	// minReads keeps a slow pace from giving up on an item after a single change.
+	minReads = 4
+	getItems = 100
 )
 
 // suspect is a key whose items have differed in every read so far.
@@ -45,6 +47,7 @@ type suspect struct {
 	// Digests are those of both items, unchanged since Since. The times count from the start of the recheck.
 	Digests      []byte
 	First, Since time.Duration
+	Reads        int
 }
 
 // suspectFile is a list in an unlinked temporary file. The zero value is empty.
@@ -68,13 +71,14 @@ func (f *suspectFile) add(s suspect) (err error) {
 	return f.encoder.Encode(s)
 }
 
-func (f *suspectFile) batches(ctx context.Context, each func([]suspect)) error {
+func (f *suspectFile) batches(ctx context.Context, size func() int, each func([]suspect)) error {
 	if err := f.writer.Flush(); err != nil {
 		return err
 	}
 	decoder := gob.NewDecoder(io.NewSectionReader(f.file, 0, math.MaxInt64))
-	for left := f.count; left > 0 && ctx.Err() == nil; left -= getItems {
-		batch := make([]suspect, min(left, getItems))
+	for left := f.count; left > 0 && ctx.Err() == nil; {
+		batch := make([]suspect, min(left, size()))
+		left -= len(batch)
 		for i := range batch {
 			if err := decoder.Decode(&batch[i]); err != nil {
 				return err
@@ -94,14 +98,19 @@ func (f *suspectFile) close() {
 // recheck reads the suspects in rounds until each has a verdict. They all wait at the same time.
 func (c *comparer) recheck(ctx context.Context, suspects *suspectFile) error {
 	var left atomic.Int64
-	defer c.Console.show(func() string { return "rechecking " + countItems(left.Load()) })()
+	defer c.Console.show(func() string {
+		if _, flag, _ := c.demands.left(); flag != "" {
+			return "rechecking " + countItems(left.Load()) + " (" + flag + ")"
+		}
+		return "rechecking " + countItems(left.Load())
+	})()
 	for began := time.Now(); suspects.count > 0; {
 		left.Store(int64(suspects.count))
 		round := *suspects
 		*suspects = suspectFile{}
 		group, reading := errgroup.WithContext(ctx)
 		group.SetLimit(c.Parallel)
-		err := round.batches(reading, func(batch []suspect) {
+		err := round.batches(reading, c.batchSize, func(batch []suspect) {
 			group.Go(func() error { return c.recheckBatch(reading, batch, began, suspects) })
 		})
 		round.close()
@@ -114,6 +123,15 @@ func (c *comparer) recheck(ctx context.Context, suspects *suspectFile) error {
 		}
 	}
 	return nil
+}
+
+// batchSize returns how many keys each table can read in one request, so that both are read at about the same time.
+func (c *comparer) batchSize() int {
+	size := getItems
+	for _, t := range c.tables {
+		size, _ = t.meter(t.name).planGet(size)
+	}
+	return size
 }
 
 func (c *comparer) recheckBatch(ctx context.Context, batch []suspect, began time.Time, again *suspectFile) (err error) {
@@ -154,7 +172,7 @@ func (c *comparer) recheckBatch(ctx context.Context, batch []suspect, began time
 
 // judge updates s with the items that were read between sent and received.
 func (c *comparer) judge(s *suspect, source, target item.Encoded, sent, received time.Duration) compare.Kind {
-	if s.Digests == nil {
+	if s.Reads++; s.Digests == nil {
 		s.First = received
 	}
 	if digests := append(digest(source), digest(target)...); !bytes.Equal(digests, s.Digests) {
@@ -166,7 +184,7 @@ func (c *comparer) judge(s *suspect, source, target item.Encoded, sent, received
 		return equal
 	case source == nil && c.tables[compare.Source].wouldExpire(target), target == nil && c.expiredInTarget(source):
 		return expired
-	case !stable && sent-s.First >= recheckPeriods*c.Recheck:
+	case !stable && s.Reads >= minReads && sent-s.First >= recheckPeriods*c.Recheck:
 		return unverified
 	case !stable:
 		return undecided

@@ -46,7 +46,6 @@ func (f *follower) readShard(ctx context.Context, id string, s *shardPosition) e
 		case err != nil:
 			return err
 		case ended:
-			duty.Signal(f.relist)
 			return nil
 		}
 		interval := idlePollInterval
@@ -106,14 +105,15 @@ func (f *follower) readPage(ctx context.Context, id string, s *shardPosition) (c
 	switch {
 	case len(records) > 0:
 		f.appliedLocked(s, records, sent)
-	case s.closed || next == "": // its children may have changes of any age
+	case !s.closed.IsZero() || next == "": // its children may have changes of any age
 	case f.Source.isAWS() && sent.Sub(s.Through) > emptyPageSpan:
 		s.Through = s.Through.Add(emptyPageSpan)
 	default:
 		s.Through, s.drained = sent, sent
 	}
 	if s.Iterator = next; next == "" {
-		s.State, s.Next, f.lastEnd = shardEnded, seek{}, time.Now()
+		s.State, s.Next, f.shards.ended[id] = shardEnded, seek{}, s
+		s.noteClosed()
 	}
 	return len(records), next == "", nil
 }

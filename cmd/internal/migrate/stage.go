@@ -34,7 +34,9 @@ type stager struct {
 	stdin   io.Reader
 	spool   *format.Writer
 
-	count          atomic.Int64
+	count atomic.Int64
+	// units is the cost of writing the items.
+	units          float64
 	problems       []error
 	warnings       []string
 	seen           map[uint64]struct{}
@@ -108,6 +110,7 @@ func (s *stager) add(it item.Encoded, path string, line int64) error {
 		s.seen[hash] = struct{}{}
 	}
 	s.count.Add(1)
+	s.units += float64(item.WriteUnits(0, sizeOf(it)))
 	return s.spool.Write(it)
 }
 

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -56,9 +57,14 @@ type listedShard struct {
 	SequenceNumberRange    struct{ StartingSequenceNumber, EndingSequenceNumber string }
 }
 
-// listShards returns all shards of an enabled stream. Its pages are not one snapshot.
-func (c *Client) listShards(ctx context.Context, arn string) (shards []listedShard, _ error) {
-	for in := map[string]string{"StreamArn": arn}; ; {
+// listShards returns all shards of an enabled stream, or only the children of parent if that is set.
+// Its pages are not one snapshot.
+func (c *Client) listShards(ctx context.Context, arn, parent string) (shards []listedShard, pages int, _ error) {
+	in := map[string]any{"StreamArn": arn}
+	if parent != "" {
+		in["ShardFilter"] = map[string]any{"Type": types.ShardFilterTypeChildShards, "ShardId": parent}
+	}
+	for pages = 1; ; pages++ {
 		var out struct {
 			StreamDescription struct {
 				StreamStatus         types.StreamStatus
@@ -66,21 +72,33 @@ func (c *Client) listShards(ctx context.Context, arn string) (shards []listedSha
 				LastEvaluatedShardID string
 			}
 		}
+		if !duty.Sleep(ctx, c.describeDelay()) {
+			return nil, 0, context.Cause(ctx)
+		}
 		if err := c.callJSON(ctx, "DescribeStream", in, &out); err != nil {
-			return nil, err
+			return nil, 0, err
 		}
 		d := out.StreamDescription
 		if d.StreamStatus != types.StreamStatusEnabled {
-			return nil, fmt.Errorf("stream %s is %s, not ENABLED", arn, d.StreamStatus)
+			return nil, 0, fmt.Errorf("stream %s is %s, not ENABLED", arn, d.StreamStatus)
+		}
+		if parent != "" && slices.ContainsFunc(d.Shards, func(l listedShard) bool { return l.ParentShardID != parent }) {
+			return nil, 0, errors.New("the source ignores ShardFilter")
 		}
 		if shards = append(shards, d.Shards...); d.LastEvaluatedShardID == "" {
-			return shards, nil
+			return shards, pages, nil
 		}
 		in["ExclusiveStartShardId"] = d.LastEvaluatedShardID
-		if !duty.Sleep(ctx, describeInterval) {
-			return nil, context.Cause(ctx)
-		}
 	}
+}
+
+// describeDelay reserves the next DescribeStream call, and returns the time until then.
+func (c *Client) describeDelay() time.Duration {
+	c.describing.Lock()
+	defer c.describing.Unlock()
+	at := later(time.Now(), c.nextDescribe)
+	c.nextDescribe = at.Add(describeInterval)
+	return time.Until(at)
 }
 
 // seek is a place in a shard, in the terms of GetShardIterator.

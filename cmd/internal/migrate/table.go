@@ -14,6 +14,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cmd/internal/project"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/storage/index"
@@ -31,18 +32,24 @@ type table struct {
 	// CreationDateTime is a number on the wire, but text in the AWS CLI's output.
 	CreationDateTime   json.RawMessage
 	ItemCount          int64
+	TableSizeBytes     int64
 	Replicas           []replica
 	BillingModeSummary struct{ BillingMode types.BillingMode }
 	TableClassSummary  struct{ TableClass types.TableClass }
 
 	GlobalSecondaryIndexes, VectorIndexes []indexState
 
+	offeredUnits
+
 	definition *dynamodb.CreateTableInput
+	// throttling is empty unless the server is a Roundtable node that reports it.
+	throttling catalog.ThrottlingMode
 }
 
 type indexState struct {
 	IndexName   string
 	IndexStatus types.IndexStatus
+	offeredUnits
 }
 
 type replica struct{ ReplicaArn string }
@@ -72,7 +79,11 @@ func (t *table) streamARN() string {
 }
 
 func (c *Client) describe(ctx context.Context, name string) (*table, error) {
-	body, err := c.call(ctx, "DescribeTable", awsjson.AppendShape(nil, &dynamodb.DescribeTableInput{TableName: &name}))
+	request := awsjson.AppendString([]byte(`{"TableName":`), name)
+	if !c.isAWS() {
+		request = append(request, `,"RoundtableThrottling":true`...) // other servers ignore it
+	}
+	body, err := c.call(ctx, "DescribeTable", append(request, '}'))
 	if err != nil {
 		return nil, fmt.Errorf("table %s: %w", name, err)
 	}
@@ -80,16 +91,20 @@ func (c *Client) describe(ctx context.Context, name string) (*table, error) {
 	if err != nil {
 		return nil, c.malformed("DescribeTable", err)
 	}
+	c.noteCapacity(name, t)
 	return t, nil
 }
 
 func parseDescription(body []byte) (*table, error) {
-	var described struct{ Table *table }
+	var described struct {
+		Table                *table
+		RoundtableThrottling catalog.ThrottlingMode
+	}
 	definition, err := project.ParseDescription(body)
 	if err = cmp.Or(err, json.Unmarshal(body, &described)); err != nil {
 		return nil, err
 	}
-	described.Table.definition = definition
+	described.Table.definition, described.Table.throttling = definition, described.RoundtableThrottling
 	return described.Table, nil
 }
 

@@ -202,6 +202,9 @@ func (f *follower) findDifferences(ctx context.Context, c *comparison) error {
 	if _, err := r.prepare(ctx); err != nil {
 		return err
 	}
+	if !c.Paused {
+		r.demands.announce(f.Console)
+	}
 	suspects := &suspectFile{}
 	defer suspects.close()
 	counts, err := r.scan(ctx, 0, suspects)
