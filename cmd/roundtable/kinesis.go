@@ -11,4 +11,5 @@ func kinesisFlags(f *pflag.FlagSet, c *kinesis.Config) {
 	f.StringVar(&c.Region, "kinesis-region", "", "AWS region for which Kinesis requests are signed (default: this region's name)")
 	f.StringSliceVar(&c.Streams, "kinesis-streams", nil, "names of the Kinesis streams that tables may send to, with * as a wildcard (default: all)")
 	f.BoolVar(&c.InstanceRole, "kinesis-instance-role", false, "ask the EC2 instance metadata service for Kinesis credentials if there are no others")
+	f.BoolVar(&c.Unordered, "kinesis-unordered", false, "let Kinesis destinations that are enabled from now on deliver an item's changes in any order, as DynamoDB does, which is faster for hot items")
 }

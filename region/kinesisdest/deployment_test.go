@@ -1,6 +1,7 @@
 package kinesisdest_test
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -14,6 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
+	sdk "github.com/aws/aws-sdk-go-v2/service/kinesis"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/feed"
@@ -364,6 +366,49 @@ func TestDestinationOfOneReplica(t *testing.T) {
 		r.awaitDelivery("of both regions' writes")
 		if all := r.destinations(us); len(all) != 0 {
 			t.Errorf("the other replica has %d destinations", len(all))
+		}
+	})
+}
+
+// distant is a Kinesis service 50 ms away.
+type distant struct{ *kinesistest.Service }
+
+func (d distant) PutRecords(ctx context.Context, in *sdk.PutRecordsInput, _ ...func(*sdk.Options)) (*sdk.PutRecordsOutput, error) {
+	time.Sleep(50 * time.Millisecond)
+	return d.Service.PutRecords(ctx, in)
+}
+
+func TestUnorderedDeliveryOfAHotItem(t *testing.T) {
+	const changes = 250
+	unordered := false
+	configure := func(c *process.Config) {
+		k := &c.Destinations.Kinesis
+		k.Client, k.Unordered = distant{k.Client.(*kinesistest.Service)}, unordered
+	}
+	run(t, processtest.Options{Partitions: 1, Durable: true, Configure: configure}, func(r *rig) {
+		// The time is virtual.
+		deliver := func() time.Duration {
+			for i := range changes {
+				r.n.Put(table, processtest.Item{"pk": processtest.S("hot"), "v": processtest.S(fmt.Sprintf("%4000d", i))})
+			}
+			written := time.Now()
+			for len(r.service.Records(r.stream)) < changes && time.Since(written) < time.Minute {
+				time.Sleep(10 * time.Millisecond)
+			}
+			return time.Since(written)
+		}
+		r.enable("ordered")
+		unordered = true
+		r.d.Stop(r.n.Name)
+		r.d.Start(r.n.Name)
+		if took := deliver(); took < 10*time.Second {
+			r.t.Errorf("an existing destination took %v, so it no longer waits for each change", took)
+		}
+		r.disable()
+		r.enable("unordered")
+		time.Sleep(2 * time.Second) // the node finds the consumer
+		if took := deliver(); took > time.Second {
+			r.t.Errorf("%d changes took %v", changes, took)
 		}
 	})
 }

@@ -32,11 +32,12 @@ func (p *Process) sharedSettings() sharedSettings {
 		"pitr-interval":        p.env.Stores.PITRInterval().String(),
 		"throttling":           string(c.Node.Throttling),
 		// Each node may reach a destination at an address of its own.
-		"warehouse":        canonicalList(d.Warehouses.Names()),
-		"function":         canonicalList(d.Functions.Names()),
-		"lambda-endpoint":  fmt.Sprint(d.Functions.Endpoint != ""),
-		"kinesis-endpoint": fmt.Sprint(d.Kinesis.Endpoint != ""),
-		"kinesis-streams":  canonicalList(d.Kinesis.Streams),
+		"warehouse":         canonicalList(d.Warehouses.Names()),
+		"function":          canonicalList(d.Functions.Names()),
+		"lambda-endpoint":   fmt.Sprint(d.Functions.Endpoint != ""),
+		"kinesis-endpoint":  fmt.Sprint(d.Kinesis.Endpoint != ""),
+		"kinesis-unordered": fmt.Sprint(d.Kinesis.Unordered),
+		"kinesis-streams":   canonicalList(d.Kinesis.Streams),
 	}}
 	for _, key := range c.Node.Keys {
 		s.Keys = append(s.Keys, key.ID())

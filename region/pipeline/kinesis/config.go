@@ -19,6 +19,9 @@ type Config struct {
 	Streams []string
 	// InstanceRole lets the AWS SDK ask the EC2 instance metadata service for credentials.
 	InstanceRole bool
+	// Unordered is recorded with each destination that this node is asked to enable. The changes of an
+	// item then share requests, as in DynamoDB, so the distance to Kinesis does not limit their rate.
+	Unordered bool
 	// Client is used in place of Endpoint.
 	Client Client
 }
@@ -39,8 +42,8 @@ func (c *Config) Check() error {
 			return errors.New("--kinesis-endpoint must be an http or https URL without user, query or fragment")
 		}
 	}
-	if !c.configured() && (c.Region != "" || len(c.Streams) > 0 || c.InstanceRole) {
-		return errors.New("--kinesis-region, --kinesis-streams and --kinesis-instance-role require --kinesis-endpoint")
+	if !c.configured() && (c.Region != "" || len(c.Streams) > 0 || c.InstanceRole || c.Unordered) {
+		return errors.New("--kinesis-region, --kinesis-streams, --kinesis-instance-role and --kinesis-unordered require --kinesis-endpoint")
 	}
 	for _, pattern := range c.Streams {
 		if !streamPattern.MatchString(pattern) {

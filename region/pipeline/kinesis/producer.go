@@ -41,6 +41,8 @@ type producer struct {
 	stream  string
 	encoder encoder
 	stats   *stats
+	// unordered fills each request, whatever the items.
+	unordered bool
 	// done collects the sequence numbers of the records that were accepted or skipped.
 	done map[uint64]bool
 	// skip is called for a record that is too large for the stream.
@@ -75,7 +77,7 @@ func (p *producer) send(ctx context.Context, records []feed.Record) error {
 func (p *producer) nextRequest(pending []*feed.Record, changes map[string]int) (chosen []*feed.Record, entries []types.PutRecordsRequestEntry, err error) {
 	size, taken := 0, map[string]int{}
 	for _, r := range pending {
-		if taken[string(r.Key)]*maxRounds >= changes[string(r.Key)] {
+		if !p.unordered && taken[string(r.Key)]*maxRounds >= changes[string(r.Key)] {
 			continue
 		}
 		entry := p.leftOverEntry

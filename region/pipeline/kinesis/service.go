@@ -89,7 +89,7 @@ func (s *Service) Enable(ctx context.Context, table, arn, precision string) erro
 		}
 		t.Kinesis = slices.DeleteFunc(t.Kinesis, func(d catalog.KinesisDestination) bool { return d.StreamARN == arn })
 		t.Kinesis = append(t.Kinesis[max(0, len(t.Kinesis)+1-maxDestinations):], catalog.KinesisDestination{
-			ID: s.env.NewID(), StreamARN: arn, Status: catalog.KinesisEnabling, Precision: precision,
+			ID: s.env.NewID(), StreamARN: arn, Status: catalog.KinesisEnabling, Precision: precision, Unordered: s.config.Unordered,
 			EnabledMillis: s.nowMillis(), RequestedMillis: s.nowMillis(),
 		})
 		return nil

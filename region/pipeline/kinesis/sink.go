@@ -72,7 +72,7 @@ func (k *sink) send(ctx context.Context, d catalog.KinesisDestination, b *feed.B
 		k.after, k.done = b.After, map[uint64]bool{}
 	}
 	p := producer{
-		client: client, stream: stream, done: k.done, stats: &s.stats,
+		client: client, stream: stream, done: k.done, stats: &s.stats, unordered: d.Unordered,
 		encoder: encoder{region: s.env.Region, table: &t.Table, group: k.source.Partition.Group, precision: d.Precision},
 		skip: func(ctx context.Context, r *feed.Record) error {
 			return s.recordGap(ctx, t, d, catalog.KinesisGap{FromMillis: r.Millis, UntilMillis: r.Millis, Reason: gapTooLarge})
