@@ -240,6 +240,7 @@ func (r *Runner) registrationsAt(peers func(*node.Node) []*group.Group) (all []r
 }
 
 func sourceOf(home *node.Node, c hosted.Cluster, peer *group.Group) (src Source) {
+	src.Node = c.Node()
 	state := c.Node().Catalog().State()
 	if src.Partition = state.GroupOrPending(peer.ID()); src.Partition == nil {
 		return src

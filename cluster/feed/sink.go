@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/internal/background"
+	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/journal"
 	"github.com/roundtabledb/roundtable/storage/limits"
@@ -49,9 +51,13 @@ type Batch struct {
 	Final bool
 	// NextWithin may be set by the sink, to get its next batch that soon even if no record waits.
 	NextWithin time.Duration
+	// Repeat may be set by the sink, to commit only its state and get the records again at once. No
+	// batch that another node has begun can be committed afterwards.
+	Repeat bool
 }
 
-// Sink receives the journal of one partition for one consumer, one batch at a time.
+// Sink receives the journal of one partition for one consumer, one batch at a time. If it is an
+// io.Closer, it is closed when the node stops delivering the partition.
 type Sink interface {
 	// Deliver processes a batch and returns the state to commit with the cursor. It must not retain
 	// the batch. A batch is committed only if nothing else has moved the cursor, so its records may
@@ -76,6 +82,14 @@ type Source struct {
 	Table, Stored *catalog.Table
 	// Partition has the range and the parent. The catalog may not list it in Stored yet.
 	Partition *catalog.Partition
+	// Node is this process's member of the cluster that holds Partition.
+	Node *node.Node
+}
+
+// Charge accounts for a slice of a sink's background work, in the class of jobs. It returns how long
+// the next slice must wait.
+func (s Source) Charge(work time.Duration) time.Duration {
+	return s.Node.BackgroundBudget().Charge(background.Jobs, min(work, background.LocalSlice), 0)
 }
 
 // Handler serves the consumers of one kind. A consumer's kind is its name up to the first slash.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -46,6 +47,11 @@ type worker struct {
 }
 
 func (w *worker) run(ctx context.Context) {
+	defer func() {
+		if closer, ok := w.sink.(io.Closer); ok {
+			_ = closer.Close() // whatever it has not committed is delivered again
+		}
+	}()
 	for retry := (duty.Backoff{Min: firstRetry, Max: maxRetry}); ; {
 		err := w.step(ctx)
 		switch {
@@ -244,6 +250,11 @@ func (w *worker) deliver(ctx context.Context) (advance command.JournalRequest, r
 	}
 	if b.NextWithin > 0 {
 		w.dueBy(time.Now().Add(b.NextWithin))
+	}
+	if b.Repeat {
+		w.due = time.Time{}
+		advance.Op, advance.Cursor, advance.Epoch, advance.Millis = command.JournalAdvance, c.Cursor, b.After.Epoch, c.Resolved
+		return advance, 0, err
 	}
 	return advance, len(page.Records), err
 }
