@@ -6,8 +6,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
@@ -17,6 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
 	"github.com/roundtabledb/roundtable/region/control"
+	"github.com/roundtabledb/roundtable/region/internal/destination"
 	"github.com/roundtabledb/roundtable/region/pipeline/kinesis"
 	"github.com/roundtabledb/roundtable/storage"
 )
@@ -128,11 +127,7 @@ func (a *API) describe(ctx context.Context, in *dynamodb.DescribeKinesisStreamin
 }
 
 func description(d catalog.KinesisDestination) string {
-	if d.Failure != "" || d.Gap == (catalog.KinesisGap{}) {
-		return d.Failure
-	}
-	format := func(millis int64) string { return time.UnixMilli(millis).UTC().Format(time.RFC3339) }
-	return fmt.Sprintf("Changes between %s and %s may be missing: %s", format(d.Gap.FromMillis), format(d.Gap.UntilMillis), d.Gap.Reason)
+	return cmp.Or(d.Failure, destination.DescribeGap(d.Gap))
 }
 
 // validate checks the parameters that the three changing operations share, and returns the table's name.

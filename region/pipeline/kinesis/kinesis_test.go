@@ -18,7 +18,6 @@ import (
 	sdk "github.com/aws/aws-sdk-go-v2/service/kinesis"
 	"github.com/aws/aws-sdk-go-v2/service/kinesis/types"
 
-	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/feed"
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/awsjson"
@@ -61,7 +60,7 @@ func TestRecordFormat(t *testing.T) {
 		{expired, Millisecond, fmt.Sprintf(format, "REMOVE", `{"principalId":"dynamodb.amazonaws.com","type":"Service"}`, 1700000000123,
 			`"OldImage":{"pk":{"S":"a"}},"SizeBytes":6,"ApproximateCreationDateTimePrecision":"MILLISECOND"`)},
 	} {
-		e := encoder{region: "eu", table: orders, group: 7, precision: c.precision}
+		e := encoder{Region: "eu", Table: orders, Group: 7, Precision: c.precision}
 		for range 2 {
 			entry := must.Get(e.entry(&c.record))
 			if got := id.ReplaceAllString(string(entry.Data), "ID"); got != c.want {
@@ -89,7 +88,7 @@ func (c *countingClient) PutRecords(ctx context.Context, in *sdk.PutRecordsInput
 // produce sends records as a sink does, and returns the values of "n" by key, in the stream's order.
 func produce(t *testing.T, client *countingClient, records []feed.Record) (got map[string][]int, skipped []uint64) {
 	p := producer{
-		client: client, stream: "s", encoder: encoder{table: orders}, stats: &stats{}, done: map[uint64]bool{},
+		client: client, stream: "s", encoder: encoder{Table: orders}, stats: &stats{}, done: map[uint64]bool{},
 		skip: func(_ context.Context, r *feed.Record) error { skipped = append(skipped, r.Seq); return nil },
 	}
 	for attempt := 0; p.send(t.Context(), records) != nil; attempt++ {
@@ -175,23 +174,6 @@ func TestRecordThatNoStreamTakesIsNotSent(t *testing.T) {
 	}
 }
 
-func TestMergeGaps(t *testing.T) {
-	gap := func(from, until int64, reason string) catalog.KinesisGap {
-		return catalog.KinesisGap{FromMillis: from, UntilMillis: until, Reason: reason}
-	}
-	for _, c := range [][3]catalog.KinesisGap{
-		{{}, gap(0, 2, "a"), gap(0, 2, "a")},
-		{gap(1, 2, "a"), gap(3, 4, "b"), gap(3, 4, "b")},
-		{gap(3, 4, "a"), gap(1, 2, "b"), gap(1, 4, "b")},
-		{gap(1, 4, "a"), gap(2, 3, "b"), gap(1, 4, "a")},
-		{gap(1, 4, gapTooLarge), gap(2, 3, "b"), gap(1, 4, "b")},
-	} {
-		if got := mergeGaps(c[0], c[1]); got != c[2] {
-			t.Errorf("%v and %v give %v, want %v", c[0], c[1], got, c[2])
-		}
-	}
-}
-
 func TestConfig(t *testing.T) {
 	const endpoint = "http://127.0.0.1:1"
 	for _, c := range []Config{
@@ -248,21 +230,12 @@ func TestErrorsQuoteNoResponse(t *testing.T) {
 			}
 		}))
 		lazy := &lazyClient{config: Config{Endpoint: server.URL}, region: "eu"}
-		p := producer{client: must.Get(lazy.get(t.Context())), stream: "s", encoder: encoder{table: orders}, stats: &stats{}, done: map[uint64]bool{}}
+		p := producer{client: must.Get(lazy.get(t.Context())), stream: "s", encoder: encoder{Table: orders}, stats: &stats{}, done: map[uint64]bool{}}
 		got := fmt.Sprint(p.send(t.Context(), []feed.Record{insertion(1, `{"pk":{"S":"secret"}}`)}))
 		if !strings.Contains(got, want) || strings.Contains(got, "secret") {
 			t.Errorf("got %q, want %q", got, want)
 		}
 		lazy.close()
 		server.Close()
-	}
-}
-
-func TestEventIDNamesRegionAndHistory(t *testing.T) {
-	record, afterRollback := feed.Record{Seq: 1}, feed.Record{Seq: 1, Millis: 1}
-	e := encoder{region: "eu", table: orders}
-	remote, recreated := encoder{region: "us", table: orders}, encoder{region: "eu", table: &schema.Table{Name: orders.Name}}
-	if id := e.eventID(&record); id == e.eventID(&afterRollback) || id == remote.eventID(&record) || id == recreated.eventID(&record) {
-		t.Errorf("different changes have the ID %v", id)
 	}
 }

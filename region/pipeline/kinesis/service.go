@@ -12,8 +12,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/feed"
+	"github.com/roundtabledb/roundtable/region/internal/destination"
 	"github.com/roundtabledb/roundtable/region/pipeline"
-	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
@@ -43,15 +43,14 @@ var (
 	ErrSamePrecision    = errors.New("the precision is unchanged")
 )
 
-// errSuperseded ends a step whose destination or table has changed meanwhile.
-var errSuperseded = errors.New("the Kinesis destination has changed")
-
 // Service manages and delivers the Kinesis destinations of a region. It is safe for concurrent use.
 type Service struct {
-	env    pipeline.Env
-	config Config
-	client *lazyClient
-	stats  stats
+	env      pipeline.Env
+	config   Config
+	client   *lazyClient
+	stats    stats
+	manager  *destination.Manager
+	attempts destination.Attempts
 }
 
 // New returns a Service, and lets env.Feed deliver to it.
@@ -60,8 +59,9 @@ func New(env pipeline.Env, c Config) (*Service, error) {
 		return nil, err
 	}
 	s := &Service{env: env, config: c, client: &lazyClient{config: c, region: env.Region}}
+	s.manager = destination.NewManager(env, s.kind())
 	env.Feed.Handle(consumerKind, feed.Handler{
-		Open: s.openSink, Wanted: s.wanted, Linger: linger, Interval: time.Hour, BatchBytes: batchBytes, MemoryBytes: memoryBytes,
+		Open: s.openSink, Wanted: s.manager.Wanted, Linger: linger, Interval: time.Hour, BatchBytes: batchBytes, MemoryBytes: memoryBytes,
 	})
 	return s, nil
 }
@@ -126,59 +126,10 @@ func (s *Service) changeActive(ctx context.Context, table, arn string, change fu
 
 // changeTable passes change a copy of a table's record, with its own list of destinations.
 func (s *Service) changeTable(ctx context.Context, name string, change func(*catalog.State, *catalog.Table) error) error {
-	// A refusal writes nothing, so nothing else would notice a stale catalog.
-	if err := s.catalog().Refresh(ctx); err != nil {
-		return err
-	}
-	return s.catalog().Update(ctx, func(txn *catalog.Txn) error {
-		t, ok := txn.Table(name)
-		if !ok {
-			return storage.Errorf(storage.ResourceNotFound, "Requested resource not found: Table: %s not found", name)
-		}
+	return s.manager.ChangeTable(ctx, name, func(state *catalog.State, t *catalog.Table) error {
 		t.Kinesis = slices.Clone(t.Kinesis)
-		if err := change(txn.State(), t); err != nil {
-			return err
-		}
-		txn.PutTable(t)
-		return nil
+		return change(state, t)
 	})
-}
-
-// advance changes a destination if it is still the live one of its table, or returns errSuperseded.
-func (s *Service) advance(ctx context.Context, t *catalog.Table, id string, change func(*catalog.Table, *catalog.KinesisDestination) error) error {
-	err := s.changeTable(ctx, t.Name, func(_ *catalog.State, now *catalog.Table) error {
-		if d, live := now.LiveKinesis(); !live || d.ID != id || now.ID != t.ID {
-			return errSuperseded
-		}
-		return change(now, &now.Kinesis[len(now.Kinesis)-1])
-	})
-	if storage.KindOf(err) == storage.ResourceNotFound {
-		return errSuperseded
-	}
-	return err
-}
-
-func consumerName(d catalog.KinesisDestination) string { return consumerKind + "/" + d.ID }
-
-// destinationOf returns the live destination that a consumer belongs to.
-func (s *Service) destinationOf(ctx context.Context, src feed.Source) (d catalog.KinesisDestination, live bool, err error) {
-	find := func() {
-		if t := s.catalog().State().Tables[src.Table.Name]; t != nil && t.ID == src.Table.ID {
-			d, live = t.LiveKinesis()
-			live = live && consumerName(d) == src.Consumer
-		}
-	}
-	if find(); !live { // the consumer may be newer than this node's catalog
-		if err = s.catalog().Refresh(ctx); err == nil {
-			find()
-		}
-	}
-	return d, live, err
-}
-
-func (s *Service) wanted(ctx context.Context, src feed.Source) (bool, error) {
-	_, live, err := s.destinationOf(ctx, src)
-	return live, err
 }
 
 func (s *Service) catalog() *catalog.Catalog { return s.env.Node().Catalog() }

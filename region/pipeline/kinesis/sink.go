@@ -7,6 +7,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/feed"
+	"github.com/roundtabledb/roundtable/region/internal/destination"
 	"github.com/roundtabledb/roundtable/region/pipeline"
 )
 
@@ -30,23 +31,18 @@ func (k *sink) Deliver(ctx context.Context, b *feed.Batch) (_ []byte, err error)
 		return nil, nil
 	}
 	s, t := k.service, k.source.Table
-	d, live, err := s.destinationOf(ctx, k.source)
-	if err != nil || !live {
+	now, delivery, err := s.manager.Of(ctx, k.source)
+	if now == nil {
 		return nil, err
 	}
-	if g := b.Gap; g != nil {
-		gap := catalog.KinesisGap{FromMillis: g.AfterMillis, UntilMillis: g.UntilMillis, Reason: "the journal has a gap: " + g.Reason.String()}
-		if err := s.recordGap(ctx, t, d, gap); err != nil {
-			return nil, fmt.Errorf("record a gap: %w", err)
-		}
+	if err := s.manager.RecordJournalGap(ctx, now, delivery, b.Gap); err != nil || len(b.Records) == 0 {
+		return nil, err
 	}
-	if len(b.Records) == 0 {
-		return nil, nil
-	}
-	s.stats.begin(k, b.Records[0].Millis)
-	defer func() { s.stats.end(k, err != nil) }()
+	d, _ := now.LiveKinesis()
+	s.attempts.Begin(&k.source, b.Records[0].Millis)
+	defer func() { s.attempts.End(&k.source, err) }()
 	ctx, work := s.env.Tracer.BeginWork(ctx)
-	err = k.send(ctx, d, b)
+	err = k.send(ctx, now, delivery, b)
 	if work != nil {
 		work.End("deliver.kinesis", err, pipeline.Delivery{
 			Table: t.Name, Destination: streamName(d.StreamARN), Group: k.source.Partition.Group, Records: len(b.Records),
@@ -59,8 +55,9 @@ func (k *sink) Deliver(ctx context.Context, b *feed.Batch) (_ []byte, err error)
 	return nil, nil
 }
 
-func (k *sink) send(ctx context.Context, d catalog.KinesisDestination, b *feed.Batch) error {
-	s, t, stream := k.service, k.source.Table, streamName(d.StreamARN)
+func (k *sink) send(ctx context.Context, t *catalog.Table, delivery catalog.Delivery, b *feed.Batch) error {
+	d, _ := t.LiveKinesis()
+	s, stream := k.service, streamName(d.StreamARN)
 	if err := s.config.permit(stream); err != nil {
 		return err
 	}
@@ -73,9 +70,9 @@ func (k *sink) send(ctx context.Context, d catalog.KinesisDestination, b *feed.B
 	}
 	p := producer{
 		client: client, stream: stream, done: k.done, stats: &s.stats, unordered: d.Unordered,
-		encoder: encoder{region: s.env.Region, table: &t.Table, group: k.source.Partition.Group, precision: d.Precision},
+		encoder: encoder{Region: s.env.Region, Table: &t.Table, Group: k.source.Partition.Group, Precision: d.Precision},
 		skip: func(ctx context.Context, r *feed.Record) error {
-			return s.recordGap(ctx, t, d, catalog.KinesisGap{FromMillis: r.Millis, UntilMillis: r.Millis, Reason: gapTooLarge})
+			return s.manager.RecordGap(ctx, t, delivery, catalog.KinesisGap{FromMillis: r.Millis, UntilMillis: r.Millis, Reason: destination.GapTooLarge})
 		},
 	}
 	if err = p.send(ctx, b.Records); err == nil {

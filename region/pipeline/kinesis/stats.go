@@ -2,8 +2,6 @@ package kinesis
 
 import (
 	"context"
-	"maps"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -13,10 +11,6 @@ import (
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
-
-// retryWindow is longer than the pause before a failed batch is retried. A sink that has not come
-// back by then has ended.
-const retryWindow = 30 * time.Second
 
 // Stats describes this node's deliveries. The counts are since the process started.
 type Stats struct {
@@ -28,54 +22,13 @@ type Stats struct {
 	Lag time.Duration
 }
 
-type stats struct {
-	sent, rejected, skipped, gaps atomic.Int64
-
-	mu struct {
-		sync.Mutex
-		batches map[*sink]unsentBatch
-	}
-}
-
-type unsentBatch struct {
-	oldestMillis int64
-	// failed is zero during an attempt.
-	failed  time.Time
-	retried bool
-}
-
-func (s *stats) begin(k *sink, oldestMillis int64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.mu.batches == nil {
-		s.mu.batches = map[*sink]unsentBatch{}
-	}
-	s.mu.batches[k] = unsentBatch{oldestMillis: oldestMillis, retried: s.mu.batches[k].retried}
-}
-
-func (s *stats) end(k *sink, failed bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if failed {
-		s.mu.batches[k] = unsentBatch{s.mu.batches[k].oldestMillis, time.Now(), true}
-		s.pruneLocked()
-	} else {
-		delete(s.mu.batches, k)
-	}
-}
-
-func (s *stats) pruneLocked() {
-	maps.DeleteFunc(s.mu.batches, func(_ *sink, b unsentBatch) bool { return !b.failed.IsZero() && time.Since(b.failed) > retryWindow })
-}
+type stats struct{ sent, rejected, skipped atomic.Int64 }
 
 // Stats returns this node's statistics.
 func (s *Service) Stats() Stats {
-	all := Stats{Sent: s.stats.sent.Load(), Rejected: s.stats.rejected.Load(), Skipped: s.stats.skipped.Load(), Gaps: s.stats.gaps.Load()}
-	s.stats.mu.Lock()
-	defer s.stats.mu.Unlock()
-	s.stats.pruneLocked()
-	for _, b := range s.stats.mu.batches {
-		all.Lag = max(all.Lag, time.Duration(s.nowMillis()-b.oldestMillis)*time.Millisecond)
+	all := Stats{Sent: s.stats.sent.Load(), Rejected: s.stats.rejected.Load(), Skipped: s.stats.skipped.Load(), Gaps: s.manager.Gaps()}
+	for _, p := range s.attempts.ByConsumer(s.env.Node().Now()) {
+		all.Lag = max(all.Lag, p.Lag)
 	}
 	return all
 }
@@ -93,19 +46,11 @@ func (s *Service) Deliveries() (all []Delivery) {
 	if s.env.Node().Level() < command.LevelKinesisStatus {
 		return nil // older nodes do not report their share, so a failure could look healthy
 	}
-	byConsumer := map[string]Delivery{}
-	s.stats.mu.Lock()
-	s.stats.pruneLocked()
-	for k, b := range s.stats.mu.batches {
-		worst, lag := byConsumer[k.source.Consumer], time.Duration(s.nowMillis()-b.oldestMillis)*time.Millisecond
-		byConsumer[k.source.Consumer] = Delivery{Lag: max(worst.Lag, lag), Failing: worst.Failing || b.retried}
-	}
-	s.stats.mu.Unlock()
+	byConsumer := s.attempts.ByConsumer(s.env.Node().Now())
 	for name, t := range s.catalog().State().Tables {
 		if d, live := t.LiveKinesis(); live && d.Status != catalog.KinesisEnabling {
-			delivery := byConsumer[consumerName(d)]
-			delivery.Table, delivery.Stream = name, streamName(d.StreamARN)
-			all = append(all, delivery)
+			p := byConsumer[s.manager.Consumer(d.ID)]
+			all = append(all, Delivery{Table: name, Stream: streamName(d.StreamARN), Lag: p.Lag, Failing: p.Err != nil})
 		}
 	}
 	return all

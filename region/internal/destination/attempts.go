@@ -1,0 +1,77 @@
+package destination
+
+import (
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/feed"
+)
+
+// retryWindow is longer than the pause before a failed batch is retried. A sink that has not come
+// back by then has ended.
+const retryWindow = 30 * time.Second
+
+// Attempts tracks the batches that this node's sinks are trying to send. A sink is identified by the
+// address of its Source. The zero value is ready, and safe for concurrent use.
+type Attempts struct {
+	mu      sync.Mutex
+	batches map[*feed.Source]attempt
+}
+
+type attempt struct {
+	oldestMillis int64
+	// failed is zero during an attempt. err is the error of the one before.
+	failed time.Time
+	err    error
+}
+
+// Progress is this node's share of the progress of a destination.
+type Progress struct {
+	// Lag is the age of the oldest change that is being sent.
+	Lag time.Duration
+	// Err is why a batch is being retried.
+	Err error
+}
+
+// Begin notes an attempt to send changes.
+func (a *Attempts) Begin(sink *feed.Source, oldestMillis int64) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.batches == nil {
+		a.batches = map[*feed.Source]attempt{}
+	}
+	a.batches[sink] = attempt{oldestMillis: oldestMillis, err: a.batches[sink].err}
+}
+
+// End notes the result of the attempt.
+func (a *Attempts) End(sink *feed.Source, err error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if err == nil {
+		delete(a.batches, sink)
+		return
+	}
+	a.batches[sink] = attempt{a.batches[sink].oldestMillis, time.Now(), err}
+	a.pruneLocked()
+}
+
+func (a *Attempts) pruneLocked() {
+	maps.DeleteFunc(a.batches, func(_ *feed.Source, b attempt) bool { return !b.failed.IsZero() && time.Since(b.failed) > retryWindow })
+}
+
+// ByConsumer returns the worst progress of each consumer that has an unsent batch.
+func (a *Attempts) ByConsumer(now time.Time) map[string]Progress {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.pruneLocked()
+	all := map[string]Progress{}
+	for sink, b := range a.batches {
+		worst := all[sink.Consumer]
+		if worst.Lag = max(worst.Lag, time.Duration(now.UnixMilli()-b.oldestMillis)*time.Millisecond); b.err != nil {
+			worst.Err = b.err
+		}
+		all[sink.Consumer] = worst
+	}
+	return all
+}

@@ -1,0 +1,147 @@
+// Package destination is what Kinesis and Kafka destinations share: the format of their records, and the
+// life cycle of a journal consumer that belongs to an entry in a table's record. The catalog's leader
+// carries out the changes of state.
+package destination
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/feed"
+	"github.com/roundtabledb/roundtable/region/pipeline"
+	"github.com/roundtabledb/roundtable/storage"
+)
+
+// ErrSuperseded ends a step whose destination or table has changed meanwhile.
+var ErrSuperseded = errors.New("the destination has changed")
+
+// Failure ends enabling at once. Callers see its text.
+type Failure string
+
+func (f Failure) Error() string { return string(f) }
+
+// Kind is how one kind of destination differs from the others. The functions that take an ID get a
+// record of the table that has that destination.
+type Kind struct {
+	// Consumer is the kind of the journal consumers, and Title the name in logs and errors.
+	Consumer, Title string
+	// List returns a table's destinations, in any state.
+	List func(*catalog.Table) []catalog.Delivery
+	// Put replaces a destination in a copy of a table's record, whose lists are still shared.
+	Put func(*catalog.Table, catalog.Delivery)
+	// Target names where the changes go, for logs.
+	Target func(t *catalog.Table, id string) string
+	// Explain tells callers why a destination could not be enabled in time, without naming any host.
+	Explain func(cause error) string
+
+	// The others are optional.
+
+	// Permits reports whether this node has the settings to enable a destination.
+	Permits func(t *catalog.Table, id string) bool
+	// Check precedes the registration of the consumer. Errors other than a Failure are retried.
+	Check func(ctx context.Context, t *catalog.Table, id string) error
+	// State returns the first state of the sinks.
+	State func(t *catalog.Table, id string) []byte
+	// Busy reports whether a sink with that state may be sending although it has no backlog.
+	Busy func(state []byte) bool
+}
+
+// Manager carries out the state changes of one kind of destination. It is safe for concurrent use.
+type Manager struct {
+	env  pipeline.Env
+	kind Kind
+	gaps atomic.Int64
+}
+
+// NewManager returns a Manager. Its work starts with Run.
+func NewManager(env pipeline.Env, kind Kind) *Manager { return &Manager{env: env, kind: kind} }
+
+// Gaps counts the gaps that this node has recorded.
+func (m *Manager) Gaps() int64 { return m.gaps.Load() }
+
+// Consumer returns the name of a destination's journal consumer.
+func (m *Manager) Consumer(id string) string { return m.kind.Consumer + "/" + id }
+
+func (m *Manager) live(t *catalog.Table) []catalog.Delivery {
+	return slices.DeleteFunc(m.kind.List(t), func(d catalog.Delivery) bool { return !d.Live() })
+}
+
+func (m *Manager) find(t *catalog.Table, id string) (catalog.Delivery, bool) {
+	for _, d := range m.live(t) {
+		if d.ID == id {
+			return d, true
+		}
+	}
+	return catalog.Delivery{}, false
+}
+
+// ChangeTable passes change a copy of a table's record, and stores it unless change fails.
+func (m *Manager) ChangeTable(ctx context.Context, name string, change func(*catalog.State, *catalog.Table) error) error {
+	// A refusal writes nothing, so nothing else would notice a stale catalog.
+	if err := m.catalog().Refresh(ctx); err != nil {
+		return err
+	}
+	return m.catalog().Update(ctx, func(txn *catalog.Txn) error {
+		t, ok := txn.Table(name)
+		if !ok {
+			return storage.Errorf(storage.ResourceNotFound, "Requested resource not found: Table: %s not found", name)
+		}
+		if err := change(txn.State(), t); err != nil {
+			return err
+		}
+		txn.PutTable(t)
+		return nil
+	})
+}
+
+// Advance changes a destination if it is still live, or returns ErrSuperseded.
+func (m *Manager) Advance(ctx context.Context, t *catalog.Table, id string, change func(*catalog.Table, *catalog.Delivery) error) error {
+	err := m.ChangeTable(ctx, t.Name, func(_ *catalog.State, now *catalog.Table) error {
+		d, live := m.find(now, id)
+		if !live || now.ID != t.ID {
+			return ErrSuperseded
+		}
+		if err := change(now, &d); err != nil {
+			return err
+		}
+		m.kind.Put(now, d)
+		return nil
+	})
+	if storage.KindOf(err) == storage.ResourceNotFound {
+		return ErrSuperseded
+	}
+	return err
+}
+
+// Of returns the destination that a consumer belongs to, with the current record of its table. The
+// table is nil unless the destination is live.
+func (m *Manager) Of(ctx context.Context, src feed.Source) (*catalog.Table, catalog.Delivery, error) {
+	for refreshed := false; ; refreshed = true {
+		if t := m.catalog().State().Tables[src.Table.Name]; t != nil && t.ID == src.Table.ID {
+			for _, d := range m.live(t) {
+				if m.Consumer(d.ID) == src.Consumer {
+					return t, d, nil
+				}
+			}
+		}
+		if refreshed {
+			return nil, catalog.Delivery{}, nil
+		}
+		// The consumer may be newer than this node's catalog.
+		if err := m.catalog().Refresh(ctx); err != nil {
+			return nil, catalog.Delivery{}, err
+		}
+	}
+}
+
+// Wanted is feed.Handler.Wanted.
+func (m *Manager) Wanted(ctx context.Context, src feed.Source) (bool, error) {
+	t, _, err := m.Of(ctx, src)
+	return t != nil, err
+}
+
+func (m *Manager) catalog() *catalog.Catalog { return m.env.Node().Catalog() }
+func (m *Manager) nowMillis() int64          { return m.env.Node().Now().UnixMilli() }

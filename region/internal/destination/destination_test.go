@@ -1,0 +1,45 @@
+package destination
+
+import (
+	"testing"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/feed"
+	"github.com/roundtabledb/roundtable/storage/schema"
+)
+
+var orders = &schema.Table{Name: "orders", ID: "id"}
+
+func TestMergeGaps(t *testing.T) {
+	gap := func(from, until int64, reason string) catalog.KinesisGap {
+		return catalog.KinesisGap{FromMillis: from, UntilMillis: until, Reason: reason}
+	}
+	for _, c := range [][3]catalog.KinesisGap{
+		{{}, gap(0, 2, "a"), gap(0, 2, "a")},
+		{gap(1, 2, "a"), gap(3, 4, "b"), gap(3, 4, "b")},
+		{gap(3, 4, "a"), gap(1, 2, "b"), gap(1, 4, "b")},
+		{gap(1, 4, "a"), gap(2, 3, "b"), gap(1, 4, "a")},
+		{gap(1, 4, GapTooLarge), gap(2, 3, "b"), gap(1, 4, "b")},
+	} {
+		if got := mergeGaps(c[0], c[1]); got != c[2] {
+			t.Errorf("%v and %v give %v, want %v", c[0], c[1], got, c[2])
+		}
+	}
+}
+
+func TestEventIDNamesRegionAndHistory(t *testing.T) {
+	record, afterRollback := feed.Record{Seq: 1}, feed.Record{Seq: 1, Millis: 1}
+	e := Encoder{Region: "eu", Table: orders}
+	remote, recreated := Encoder{Region: "us", Table: orders}, Encoder{Region: "eu", Table: &schema.Table{Name: orders.Name}}
+	if id := e.eventID(&record); id == e.eventID(&afterRollback) || id == remote.eventID(&record) || id == recreated.eventID(&record) {
+		t.Errorf("different changes have the ID %v", id)
+	}
+}
+
+func TestEventIDOfAnExistingItem(t *testing.T) {
+	e, child := Encoder{Table: orders}, Encoder{Table: orders, Group: 2}
+	a, readLater, b := feed.Record{Key: []byte("a")}, feed.Record{Key: []byte("a"), Millis: 1}, feed.Record{Key: []byte("b")}
+	if id := e.eventID(&a); id != child.eventID(&readLater) || id == e.eventID(&b) {
+		t.Error("the ID does not identify the item and its version")
+	}
+}
