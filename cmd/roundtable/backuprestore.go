@@ -41,8 +41,8 @@ to their newest backup. They keep their indexes, tags, TTL, deletion protection,
 policies and PITR, and get a new stream if they had one. Deleted tables stay deleted, and an
 existing table is never overwritten. If the command is interrupted, run it again.
 
-Triggers, Kinesis destinations and integrations are restored disabled, and listed with the
-commands that enable them.
+Triggers, Kinesis and Kafka destinations and integrations are restored disabled, and listed with
+the commands that enable them.
 
 With --time, every table that existed then gets its state of that time. If one cannot, the
 command names it and changes nothing, unless --accept-inexact is set.
@@ -75,7 +75,7 @@ to restore.`,
 	f.StringVar(&r.Archive, "archive", "", "restore only this backup or PITR archive, of any region; see backup list")
 	f.StringVar(&r.Move, "move", "", `history to restore if the region had an unconfirmed move or a copy: the name of the move, or "none"`)
 	f.StringVar(&r.TargetTable, "target-table", "", "name of the table that --archive creates (default: the original's)")
-	f.BoolVar(&r.SkipResources, "skip-resources", false, "only list triggers, Kinesis destinations, integrations, auto scaling and Contributor Insights")
+	f.BoolVar(&r.SkipResources, "skip-resources", false, "only list triggers, Kinesis and Kafka destinations, integrations, auto scaling and Contributor Insights")
 	f.BoolVar(&r.Latest, "latest", false, "restore each table to its own latest time, which may split transactions")
 	f.StringSliceVar(&r.Tables, "table", nil, "restore only these tables")
 	f.BoolVar(&r.SkipPolicies, "skip-policies", false, "restore tables without their resource policies")

@@ -11,4 +11,5 @@ func destinationFlags(f *pflag.FlagSet, d *process.Destinations) {
 	warehouseFlags(f, &d.Warehouses)
 	functionFlags(f, &d.Functions)
 	kinesisFlags(f, &d.Kinesis)
+	kafkaFlags(f, &d.Kafka)
 }

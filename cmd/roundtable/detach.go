@@ -28,7 +28,7 @@ staging. Run it before the copy's first start, as the node's user. It contacts n
 
 The copy gets a new identity and deployment name, and forgets the original's nodes, links,
 backups and jobs. Global and strong tables become regional. Point-in-time recovery, triggers,
-Kinesis destinations and zero-ETL integrations are disabled.
+Kinesis and Kafka destinations and zero-ETL integrations are disabled.
 
 It cannot tell a copy from the original, so it shows its plan and asks for confirmation.
 If it is interrupted, the node does not start until you have run it again.`,
@@ -67,7 +67,7 @@ This directory will become the only node of deployment %s. This cannot be undone
   - It forgets the other nodes (%s) and regions (%s), and can never rejoin them.
   - Global and strong tables become regional, without the writes that had not reached this disk.
   - It forgets all backups, exports, imports and running jobs. Their objects stay in the store.
-  - Point-in-time recovery, triggers, Kinesis destinations and integrations are disabled.
+  - Point-in-time recovery, triggers, Kinesis and Kafka destinations and integrations are disabled.
 
 Make sure that %s is a COPY: this command cannot tell it from the original.
 `

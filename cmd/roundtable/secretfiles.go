@@ -18,6 +18,7 @@ func (s *serveSettings) secretFiles(cmd *cobra.Command) (map[string]string, erro
 		name, path, _ := strings.Cut(setting, "=")
 		files["warehouse-password-file "+name] = path
 	}
+	maps.Copy(files, s.destinations.Kafka.SecretFiles())
 	path := configPath(cmd)
 	// A pipe, such as that of a process substitution, cannot be read again.
 	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {

@@ -77,7 +77,7 @@ func oneLine(text string) string {
 	return strings.Join(strings.FieldsFunc(text, unicode.IsControl), " ")
 }
 
-// showDestinations prints the lag of each integration, Kinesis destination and enabled trigger.
+// showDestinations prints the lag of each integration, Kafka or Kinesis destination and enabled trigger.
 func showDestinations(w io.Writer, s process.Status) {
 	if len(s.Destinations) == 0 {
 		return
@@ -90,9 +90,11 @@ func showDestinations(w io.Writer, s process.Status) {
 
 func destinationState(d process.DestinationStatus) string {
 	switch {
+	case !d.Failing && d.Kind == "kafka" && d.Loading:
+		return fmt.Sprintf("sending existing items: %d%%", int(100*d.Progress))
 	case !d.Failing:
 		return "ok"
-	case d.Kind == "kinesis":
+	case d.Kind == "kinesis", d.Kind == "kafka":
 		return "failing: see the logs of the nodes"
 	}
 	return fmt.Sprintf("failing: run roundtable %s describe %s", d.Kind, d.Name)

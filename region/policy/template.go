@@ -62,6 +62,8 @@ func groupActions() []actionGroup {
 		{"roundtable", strings.Fields("linkregion unlinkregion"), []string{"link/#"}},
 		{"roundtable", strings.Fields("createtrigger listtriggers describetrigger updatetrigger deletetrigger listintegrations"), []string{"cluster"}},
 		{"roundtable", strings.Fields("createintegration describeintegration deleteintegration"), []string{"integration/#"}},
+		{"roundtable", []string{"listkafkadestinations"}, []string{"cluster"}},
+		{"roundtable", strings.Fields("createkafkadestination describekafkadestination deletekafkadestination"), []string{"kafka-destination/#"}},
 		{"roundtable", strings.Fields(`readconflicts purgerecords pausereplication resumereplication forcedeletereplica
 			canceldeletereplica verifyindexes verifyreplicas removeresourcepolicy listinheritedtags readhotkeys getadvice listpartitions splitpartition
 			verifydata keepcopy resetversions acceptincompletereplica drillrestore`), []string{tableTemplate}},

@@ -149,6 +149,7 @@ type Destinations struct {
 	Warehouses warehouse.Config
 	Functions  function.Config
 	Kinesis    kinesis.Config
+	Kafka      KafkaConfig
 }
 
 // Tuning lets a simulation shorten intervals, shrink batches and replace disks.

@@ -21,6 +21,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/internal/feature/indexes"
 	"github.com/roundtabledb/roundtable/region/internal/feature/inheritedtags"
 	"github.com/roundtabledb/roundtable/region/internal/feature/jobs"
+	"github.com/roundtabledb/roundtable/region/internal/feature/kafka"
 	"github.com/roundtabledb/roundtable/region/internal/feature/nodemetrics"
 	"github.com/roundtabledb/roundtable/region/internal/feature/objectstore"
 	"github.com/roundtabledb/roundtable/region/internal/feature/outage"
@@ -97,6 +98,7 @@ func (p *Process) features() []service.Feature {
 		integrations.Feature(c.Destinations.Warehouses),
 		lambda.Feature(c.Destinations.Functions),
 		kinesisdest.Feature(c.Destinations.Kinesis),
+		kafka.Feature(c.Destinations.Kafka),
 
 		recovery.Feature,
 		p.identitiesFeature,

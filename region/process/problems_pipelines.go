@@ -97,6 +97,8 @@ func (r *rules) checkDeliveries() {
 		switch {
 		case d.Kind == "kinesis":
 			maxLag, remedy = 5*time.Minute, ""
+		case d.Kind == "kafka":
+			at.Resource, maxLag, remedy = d.Name, 5*time.Minute, ""
 		case d.Kind == "trigger":
 			at.Mapping = d.Name
 		case d.Loading:

@@ -33,6 +33,7 @@ func (p *Process) sharedSettings() sharedSettings {
 		"throttling":           string(c.Node.Throttling),
 		// Each node may reach a destination at an address of its own.
 		"warehouse":         canonicalList(d.Warehouses.Names()),
+		"kafka-cluster":     canonicalList(d.Kafka.Names()),
 		"function":          canonicalList(d.Functions.Names()),
 		"lambda-endpoint":   fmt.Sprint(d.Functions.Endpoint != ""),
 		"kinesis-endpoint":  fmt.Sprint(d.Kinesis.Endpoint != ""),

@@ -44,6 +44,9 @@ func (c *Config) Check() error {
 	if err := c.Destinations.Kinesis.Check(); err != nil {
 		return err
 	}
+	if err := c.Destinations.Kafka.Check(); err != nil {
+		return err
+	}
 	return c.Destinations.Warehouses.Check()
 }
 

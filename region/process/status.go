@@ -74,7 +74,7 @@ type Status struct {
 	PITR []backup.TableStats `json:"pitr,omitempty"`
 	// Archive is the verification and cleanup of backups. It is nil unless the catalog leader reports it.
 	Archive *backup.Health `json:"archive,omitempty"`
-	// Destinations is the zero-ETL integrations, Kinesis destinations and enabled triggers.
+	// Destinations is the zero-ETL integrations, Kafka and Kinesis destinations and enabled triggers.
 	Destinations []DestinationStatus `json:"destinations,omitempty"`
 	// Clocks compares the region's time with that of other regions.
 	Clocks node.ClockReport `json:"clocks,omitzero"`

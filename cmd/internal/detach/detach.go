@@ -179,7 +179,7 @@ func otherRegions(s *catalog.State) []string {
 // detachTable rewrites the record of a table, which may be a deleted one.
 func detachTable(ctx context.Context, n *node.Node, old *catalog.Table) error {
 	_, delivers := old.LiveKinesis()
-	if !delivers && !old.Held() && old.Global == nil && old.Loading == nil {
+	if !delivers && len(old.Kafka) == 0 && !old.Held() && old.Global == nil && old.Loading == nil {
 		return nil
 	}
 	t := old.Clone()
@@ -187,6 +187,10 @@ func detachTable(ctx context.Context, n *node.Node, old *catalog.Table) error {
 	if delivers {
 		t.Kinesis = slices.Clone(t.Kinesis)
 		t.Kinesis[len(t.Kinesis)-1].Status = catalog.KinesisDisabled
+	}
+	t.Kafka = slices.Clone(t.Kafka)
+	for i := range t.Kafka {
+		t.Kafka[i].Status = catalog.KinesisDisabled
 	}
 	if t.Loading != nil {
 		t.Status = catalog.Deleting

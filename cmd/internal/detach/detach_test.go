@@ -238,6 +238,10 @@ func TestArchiveAndDestinations(t *testing.T) {
 		w.must(eu.Client.EnableKinesisStreamingDestination(ctx, &dynamodb.EnableKinesisStreamingDestinationInput{
 			TableName: table, StreamArn: aws.String(kinesistest.ARNPrefix + "orders"),
 		}))
+		w.must(eu.Node().UpdateTable(ctx, *table, func(t *catalog.Table) error {
+			t.Kafka = []catalog.KafkaDestination{{Name: "events", Delivery: catalog.Delivery{ID: "1", Status: catalog.KinesisEnabling}}}
+			return nil
+		}))
 		before, err := eu.Warehouses().Create(ctx, warehouse.Request{Name: "sales", Table: *table, Warehouse: "reports"}, func(*catalog.Table) error { return nil })
 		w.must(nil, err)
 		time.Sleep(25 * time.Second)
@@ -275,6 +279,9 @@ func TestArchiveAndDestinations(t *testing.T) {
 		time.Sleep(4 * time.Minute) // for cleanup
 		if calls, records := w.down.calls.Load(), len(w.kinesis.Records("orders")); calls > 0 || records > 0 {
 			t.Errorf("the copy made %d calls and sent %d records", calls, records)
+		}
+		if all := eu.Record(*table).Kafka; len(all) != 1 || all[0].Status != catalog.KinesisDisabled {
+			t.Errorf("the copy's Kafka destinations: %+v", all)
 		}
 		if all, _, err := eu.Backups().List(ctx, backup.Filter{Limit: 10}); err != nil || len(all) != 1 || all[0].Status != backup.Available {
 			t.Errorf("the copy's backups: %+v, %v", all, err)

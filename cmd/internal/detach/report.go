@@ -69,6 +69,11 @@ func (r *Report) addTable(t *catalog.Table, partitions []node.PartitionRemains) 
 	if d, live := t.LiveKinesis(); live {
 		r.Disabled = append(r.Disabled, fmt.Sprintf("Kinesis destination of %s (%s)", t.Name, d.StreamARN))
 	}
+	for _, d := range t.Kafka {
+		if d.Live() {
+			r.Disabled = append(r.Disabled, fmt.Sprintf("Kafka destination %s of %s", d.Name, t.Name))
+		}
+	}
 	if t.Loading != nil {
 		// It has taken no writes, so nothing is missing.
 		r.Disabled = append(r.Disabled, "the unfinished restore or import of "+t.Name+", whose table is deleted")

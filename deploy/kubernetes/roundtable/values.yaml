@@ -165,10 +165,10 @@ objectStore:
   # A Secret whose ca.crt verifies the endpoint.
   caSecret: ""
 
-# Warehouses, functions and Kinesis are configured in settings, for example
+# Warehouses, functions, Kinesis and Kafka are configured in settings, for example
 # {warehouse: [reports=postgres://roundtable@db/reports], warehouse-password-file: [reports=/etc/destinations/reports]}.
 destinations:
-  # A Secret with their passwords and headers. Each key becomes a file in /etc/destinations.
+  # A Secret with their passwords, headers and certificates. Each key becomes a file in /etc/destinations.
   secret: ""
 
 serviceAccount:

@@ -97,14 +97,16 @@ func (r *Registry) Problems() []problem.Problem {
 // Destination is the progress of a delivery to an external system. It has no error text, because
 // the status is public and an error may quote an item.
 type Destination struct {
-	// Kind is "integration", "kinesis" or "trigger".
+	// Kind is "integration", "kafka", "kinesis" or "trigger".
 	Kind    string        `json:"kind"`
 	Name    string        `json:"name"`
 	Table   string        `json:"table"`
 	Lag     time.Duration `json:"lag"`
 	Failing bool          `json:"failing,omitempty"`
-	// Loading is set while an integration copies its whole table.
+	// Loading is set while an integration or a Kafka destination copies its whole table.
 	Loading bool `json:"loading,omitempty"`
+	// Progress is the share of the table that a loading Kafka destination has sent, from 0 to 1.
+	Progress float64 `json:"progress,omitempty"`
 }
 
 func (r *Registry) destinations() (all []Destination) {
@@ -122,7 +124,7 @@ func worstDestinations(reports map[cluster.NodeID][]Destination) []Destination {
 		for _, d := range share {
 			key := [3]string{d.Kind, d.Name, d.Table}
 			d.Lag, d.Failing = max(d.Lag, worst[key].Lag), d.Failing || worst[key].Failing
-			d.Loading = d.Loading || worst[key].Loading
+			d.Loading, d.Progress = d.Loading || worst[key].Loading, max(d.Progress, worst[key].Progress) // one node knows it
 			worst[key] = d
 		}
 	}

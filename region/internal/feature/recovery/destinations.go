@@ -18,6 +18,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/pipeline/trigger"
 	"github.com/roundtabledb/roundtable/region/pipeline/warehouse"
 	"github.com/roundtabledb/roundtable/region/pipeline/warehouse/sqldb"
+	"github.com/roundtabledb/roundtable/storage/command"
 )
 
 type triggerSpec struct {
@@ -118,6 +119,47 @@ func kinesisDestinations(env *service.Env) regionrestore.Kind {
 			if !slices.ContainsFunc(t.Kinesis, func(d catalog.KinesisDestination) bool { return d.StreamARN == spec.StreamARN }) {
 				d := catalog.KinesisDestination{ID: env.NewID(), StreamARN: spec.StreamARN, Precision: spec.Precision, Status: catalog.KinesisDisabled}
 				t.Kinesis = append([]catalog.KinesisDestination{d}, t.Kinesis...) // a live one must stay last
+			}
+		})
+	})
+}
+
+type kafkaSpec struct {
+	Name          string `json:"name"`
+	Cluster       string `json:"cluster"`
+	Topic         string `json:"topic"`
+	ExistingItems bool   `json:"existingItems,omitempty"`
+}
+
+func kafkaDestinations(env *service.Env) regionrestore.Kind {
+	return kind("kafka", func(_ context.Context, all tables, add func(*catalog.Table, string, kafkaSpec)) error {
+		for _, t := range all {
+			for _, d := range t.Kafka {
+				// One that was restored and never enabled must survive the next loss too.
+				if d.Live() && d.Status != catalog.KinesisDisabling || d.EnabledMillis == 0 {
+					add(t, d.Name, kafkaSpec{d.Name, d.Cluster, d.Topic, d.ExistingItems})
+				}
+			}
+		}
+		return nil
+	}, func(ctx context.Context, t *catalog.Table, spec kafkaSpec) (regionrestore.State, string, error) {
+		named := func(d catalog.KafkaDestination) bool { return d.Name == spec.Name }
+		if i := slices.IndexFunc(t.Kafka, named); i >= 0 && t.Kafka[i].Live() {
+			return regionrestore.Skipped, "the table already has this Kafka destination", nil
+		}
+		if err := env.Node().Catalog().State().RequireLevel(command.LevelKafka, "A Kafka destination"); err != nil {
+			return regionrestore.Failed, "", err
+		}
+		note := fmt.Sprintf("roundtable kafka create %s --table %s --to %s --topic %s", spec.Name, t.Name, spec.Cluster, spec.Topic)
+		if spec.ExistingItems {
+			note += " --existing-items"
+		}
+		return regionrestore.Disabled, note, updateTable(ctx, env, t, func(t *catalog.Table) {
+			if !slices.ContainsFunc(t.Kafka, named) {
+				t.Kafka = append(slices.Clone(t.Kafka), catalog.KafkaDestination{
+					Delivery: catalog.Delivery{ID: env.NewID(), Status: catalog.KinesisDisabled},
+					Name:     spec.Name, Cluster: spec.Cluster, Topic: spec.Topic, ExistingItems: spec.ExistingItems,
+				})
 			}
 		})
 	})

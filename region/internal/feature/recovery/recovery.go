@@ -28,7 +28,7 @@ import (
 func Feature(env *service.Env) (service.Service, error) {
 	backups := service.Use[*backup.Service](env)
 	s := regionrestore.New(env.Env, backups, service.Use[*restore.Service](env))
-	s.Handle(triggers(env), kinesisDestinations(env), integrations(env), scalingTargets(env), contributorInsights(env), throttlingModes())
+	s.Handle(triggers(env), kinesisDestinations(env), kafkaDestinations(env), integrations(env), scalingTargets(env), contributorInsights(env), throttlingModes())
 	cluster := func(*http.Request) string { return arn.Format(opsguard.Service, env.Region, env.Account, "cluster") }
 	confirm := route.JSON(45*time.Second, http.StatusBadRequest, func(ctx context.Context, r *http.Request) (any, error) {
 		return backups.ConfirmMove(ctx, r.Method != http.MethodPost)

@@ -72,6 +72,7 @@ func TestResourcesReturnDisabled(t *testing.T) {
 		must.Get(0, d.Kinesis().Enable(ctx, "orders", clicks, "MICROSECOND"))
 		must.Get(d.Client.UpdateContributorInsights(ctx, &dynamodb.UpdateContributorInsightsInput{TableName: new("orders"), IndexName: new("byG"), ContributorInsightsAction: "ENABLE"}))
 		scaled := must.Get(d.Process.Node().UpdateTable(ctx, "orders", func(t *catalog.Table) error {
+			t.Kafka = []catalog.KafkaDestination{{Name: "events", Cluster: "main", Topic: "orders", Delivery: catalog.Delivery{ID: "1", Status: catalog.KinesisEnabling, EnabledMillis: 1}}}
 			t.Throttling = catalog.ThrottlingObserve
 			t.SetScalingTarget(catalog.ScalingTarget{MinUnits: 1, MaxUnits: 9})
 			return nil
@@ -92,12 +93,13 @@ func TestResourcesReturnDisabled(t *testing.T) {
 			t.Error("a skipped trigger was restored")
 		}
 		d.wantResources(d.restore(regionrestore.Request{Region: "eu"}, tables),
-			"trigger:DISABLED kinesis:DISABLED auto-scaling:RESTORED insights:RESTORED throttling:SKIPPED trigger:SKIPPED")
+			"trigger:DISABLED kinesis:DISABLED kafka:DISABLED auto-scaling:RESTORED insights:RESTORED throttling:SKIPPED trigger:SKIPPED")
 		d.Put("orders", processtest.Item{"pk": processtest.S("while disabled")})
 		time.Sleep(5 * time.Second)
 		m, got := d.triggers()[0], d.Record("orders")
 		actions := must.Get(store.New(d.Pipeline().System).Get(ctx, store.TargetsOf(got)[0])).Actions
 		if invoked.Load() > 0 || m.BatchSize != 7 || !strings.Contains(m.Function, ":us:") || got.Kinesis[0].Status != catalog.KinesisDisabled ||
+			got.Kafka[0].Status != catalog.KinesisDisabled || got.Kafka[0].Topic != "orders" ||
 			got.Scaling[0].MaxUnits != 9 || len(actions) != 1 || !got.Insights[0].Enabled || got.Insights[0].Index == 0 {
 			t.Fatalf("%d invocations of %+v, table %+v", invoked.Load(), m, got)
 		}

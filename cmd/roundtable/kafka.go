@@ -1,0 +1,196 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/roundtabledb/roundtable/region/process"
+)
+
+func kafkaFlags(f *pflag.FlagSet, c *process.KafkaConfig) {
+	f.StringArrayVar(&c.URLs, "kafka-cluster", nil, "Kafka cluster that destinations may send to: NAME=kafka://HOST:PORT or NAME=kafka+tls://[USER@]HOST:PORT, with the parameters broker, sasl, ca, cert and key; repeat it for several")
+	f.StringArrayVar(&c.PasswordFiles, "kafka-password-file", nil, "NAME=PATH of a file with the SASL password for a Kafka cluster")
+}
+
+func kafkaCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "kafka",
+		Short: "Send the changes of a table to a Kafka topic",
+		Long: `A Kafka destination sends every change of a table to a topic, at least once and in order for
+each item. The nodes need --kafka-cluster.`,
+		Example: `  roundtable kafka create orders --table Orders --to events --topic orders
+  roundtable kafka describe orders`,
+	}
+	cmd.AddCommand(createKafkaCommand(), listKafkaCommand(), describeKafkaCommand(), deleteKafkaCommand())
+	return cmd
+}
+
+func kafkaPath(name string) string { return "/kafka/" + url.PathEscape(name) }
+
+// kafkaName accepts one argument that can be a segment of a path.
+func kafkaName(cmd *cobra.Command, args []string) error {
+	if len(args) == 1 && strings.Trim(args[0], ".") == "" {
+		return fmt.Errorf("%q is not the name of a Kafka destination", args[0])
+	}
+	return cobra.ExactArgs(1)(cmd, args)
+}
+
+func createKafkaCommand() *cobra.Command {
+	var endpoint, table, cluster, topic string
+	var existing bool
+	cmd := &cobra.Command{
+		Use:   "create NAME",
+		Short: "Start sending a table's changes to a topic",
+		Long: `Checks that the node can produce to the topic, which must exist, and creates the destination.
+Every change after the command has returned is sent.`,
+		Example: `  roundtable kafka create orders --table Orders --to events --topic orders
+  roundtable kafka create orders --table Orders --to events --topic orders --existing-items`,
+		Args: kafkaName,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			// A URL may have a password, which must not reach the audit log.
+			if table == "" || topic == "" || cluster == "" || strings.ContainsAny(cluster, ":@=") {
+				return errors.New("set --table, --topic, and --to to the name of a cluster in the nodes' --kafka-cluster")
+			}
+			query := url.Values{"source": {table}, "to": {cluster}, "topic": {topic}, "existing-items": {strconv.FormatBool(existing)}}
+			var d process.KafkaDestination
+			if err := read(cmd.Context(), http.MethodPost, endpoint, kafkaPath(args[0])+"/create?"+query.Encode(), &d); err != nil {
+				return err
+			}
+			what := "changes"
+			if existing {
+				what = "items and changes"
+			}
+			return printOutcome(cmd, d, "Created Kafka destination %s. Sending the %s of table %s to topic %s.", d.Name, what, d.Table, d.Topic)
+		},
+	}
+	endpointFlag(cmd, &endpoint)
+	jsonFlag(cmd)
+	f := cmd.Flags()
+	f.StringVar(&table, "table", "", "source table")
+	// Not --kafka-cluster, which would take the nodes' URLs from the environment.
+	f.StringVar(&cluster, "to", "", "name of a Kafka cluster that is configured on the nodes")
+	f.StringVar(&topic, "topic", "", "existing topic that receives the records")
+	f.BoolVar(&existing, "existing-items", false, "also send the items that the table already has")
+	return cmd
+}
+
+func listKafkaCommand() *cobra.Command {
+	var endpoint string
+	cmd := &cobra.Command{
+		Use:     "list",
+		Short:   "List the region's Kafka destinations",
+		Long:    `Lists the region's Kafka destinations with their topics and states. roundtable status shows their lag.`,
+		Example: `  roundtable kafka list`,
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			var all []process.KafkaDestination
+			if err := read(cmd.Context(), http.MethodGet, endpoint, "/kafka", &all); err != nil {
+				return err
+			}
+			return printResult(cmd, all, showKafkaDestinations)
+		},
+	}
+	endpointFlag(cmd, &endpoint)
+	jsonFlag(cmd)
+	return cmd
+}
+
+func describeKafkaCommand() *cobra.Command {
+	var endpoint string
+	cmd := &cobra.Command{
+		Use:     "describe NAME",
+		Short:   "Show a Kafka destination's state, backlog and latest gap",
+		Long:    `Shows a Kafka destination's topic, state, backlog and latest gap. roundtable status shows whether it is failing.`,
+		Example: `  roundtable kafka describe orders`,
+		Args:    kafkaName,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var d process.KafkaDestination
+			if err := read(cmd.Context(), http.MethodGet, endpoint, kafkaPath(args[0]), &d); err != nil {
+				return err
+			}
+			return printResult(cmd, d, showKafkaDestination)
+		},
+	}
+	endpointFlag(cmd, &endpoint)
+	jsonFlag(cmd)
+	return cmd
+}
+
+func deleteKafkaCommand() *cobra.Command {
+	var endpoint string
+	cmd := &cobra.Command{
+		Use:   "delete NAME",
+		Short: "Stop sending to a topic",
+		Long: `Delivers the destination's backlog for up to 30 seconds, and deletes the destination. It says if
+changes were left out. The topic and its records are kept.`,
+		Example: `  roundtable kafka delete orders`,
+		Args:    kafkaName,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var d process.KafkaDestination
+			if err := read(cmd.Context(), http.MethodPost, endpoint, kafkaPath(args[0])+"/delete", &d); err != nil {
+				return err
+			}
+			var missing string
+			if d.Loading {
+				missing = " Not all existing items may have been sent."
+			}
+			if d.Gap != "" {
+				missing += " " + d.Gap + "."
+			}
+			return printOutcome(cmd, d, "Deleted Kafka destination %s.%s", d.Name, missing)
+		},
+	}
+	endpointFlag(cmd, &endpoint)
+	jsonFlag(cmd)
+	return cmd
+}
+
+func kafkaState(d process.KafkaDestination) string {
+	switch {
+	case d.Failure != "":
+		return d.State + ": " + d.Failure
+	case d.Loading && d.Backlog != nil:
+		return fmt.Sprintf("%s, sending existing items: %d%%", d.State, int(100*d.Backlog.Progress))
+	case d.Loading && d.State == "ACTIVE":
+		return d.State + ", sending existing items"
+	}
+	return d.State
+}
+
+func showKafkaDestinations(out io.Writer, all []process.KafkaDestination) error {
+	if len(all) == 0 {
+		_, err := fmt.Fprintln(out, "No Kafka destinations.")
+		return err
+	}
+	w := tabwriter.NewWriter(out, 2, 4, 2, ' ', 0)
+	fmt.Fprintln(w, "NAME\tTABLE\tCLUSTER\tTOPIC\tSTATE")
+	for _, d := range all {
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", d.Name, d.Table, d.Cluster, d.Topic, kafkaState(d))
+	}
+	return w.Flush()
+}
+
+func showKafkaDestination(out io.Writer, d process.KafkaDestination) error {
+	var backlog string
+	if d.Backlog != nil {
+		backlog = fmt.Sprintf("%d bytes", d.Backlog.Bytes)
+	} else if d.State == "ACTIVE" {
+		backlog = "unknown: a partition did not answer"
+	}
+	w := tabwriter.NewWriter(out, 2, 4, 2, ' ', 0)
+	for _, line := range [][2]string{
+		{"Name", d.Name}, {"Table", d.Table}, {"Cluster", d.Cluster}, {"Topic", d.Topic}, {"State", kafkaState(d)}, {"Backlog", backlog}, {"Latest gap", d.Gap},
+	} {
+		fmt.Fprintf(w, "%s:\t%s\n", line[0], orDash(line[1]))
+	}
+	return w.Flush()
+}

@@ -1,0 +1,145 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"sync"
+	"time"
+
+	"go.opentelemetry.io/otel/metric"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/region/access"
+	"github.com/roundtabledb/roundtable/region/internal/arn"
+	"github.com/roundtabledb/roundtable/region/internal/destination"
+	"github.com/roundtabledb/roundtable/region/internal/metrics"
+	"github.com/roundtabledb/roundtable/region/internal/problem"
+	"github.com/roundtabledb/roundtable/region/internal/route"
+	"github.com/roundtabledb/roundtable/region/internal/service"
+	"github.com/roundtabledb/roundtable/region/opsguard"
+)
+
+const (
+	// requestTimeout exceeds the time for which a deletion delivers the backlog.
+	requestTimeout = 50 * time.Second
+	// gapReported is how long a gap is a problem.
+	gapReported = 24 * time.Hour
+)
+
+// Feature is Kafka destinations.
+func Feature(c Config) service.Feature {
+	return func(env *service.Env) (service.Service, error) {
+		s, err := newService(env.Env, c)
+		if err != nil {
+			return service.Service{}, err
+		}
+		return service.Service{
+			Routes: s.routes(arn.Format(opsguard.Service, env.Region, env.Account, "")),
+			Run: func(ctx context.Context) {
+				var watcher sync.WaitGroup
+				watcher.Go(func() { s.watchLoads(ctx) })
+				s.manager.Run(ctx)
+				watcher.Wait()
+			},
+			Destinations: s.deliveries, Problems: s.problems, Metrics: s.observe(), HandOver: s.manager.HandOver,
+		}, nil
+	}
+}
+
+// routes take their arguments as query parameters, which the audit log records.
+func (s *Service) routes(prefix string) []opsguard.Route {
+	all := func(*http.Request) string { return prefix + "cluster" }
+	one := func(r *http.Request) string { return prefix + "kafka-destination/" + r.PathValue("name") }
+	declare := func(pattern, action string, resource func(*http.Request) string, serve route.Func) opsguard.Route {
+		return opsguard.Route{Pattern: pattern, Class: opsguard.Operator, Action: action, Resource: resource, Handler: route.JSON(requestTimeout, http.StatusBadRequest, serve)}
+	}
+	return []opsguard.Route{
+		declare("GET /kafka", "ListKafkaDestinations", all, func(ctx context.Context, _ *http.Request) (any, error) {
+			return s.List(ctx)
+		}),
+		declare("GET /kafka/{name}", "DescribeKafkaDestination", one, func(ctx context.Context, r *http.Request) (any, error) {
+			return s.Describe(ctx, r.PathValue("name"))
+		}),
+		declare("POST /kafka/{name}/create", "CreateKafkaDestination", one, func(ctx context.Context, r *http.Request) (any, error) {
+			q := r.URL.Query()
+			existing := q.Get("existing-items")
+			if existing != "" && existing != "true" && existing != "false" {
+				return nil, invalid("existing-items must be true or false")
+			}
+			return s.Create(ctx, Request{
+				Name: r.PathValue("name"), Table: q.Get("source"), Cluster: q.Get("to"), Topic: q.Get("topic"), ExistingItems: existing == "true",
+			}, func(t *catalog.Table) error { return authorizeRead(ctx, t) })
+		}),
+		declare("POST /kafka/{name}/delete", "DeleteKafkaDestination", one, func(ctx context.Context, r *http.Request) (any, error) {
+			return s.Delete(ctx, r.PathValue("name"))
+		}),
+	}
+}
+
+// authorizeRead requires the right to scan all items and attributes, and no Deny of any read.
+func authorizeRead(ctx context.Context, t *catalog.Table) error {
+	if err := access.Require(ctx, access.FullScan(t.Name, " (a Kafka destination receives all items of the table)")); err != nil {
+		return err
+	}
+	return access.CheckCopy(ctx, access.Source{Table: t.Name, Policy: t.Policies[""].Text})
+}
+
+func (s *Service) deliveries() (all []service.Destination) {
+	unsent, progress := s.attempts.ByConsumer(s.env.Node().Now()), *s.progress.Load()
+	for t, d := range s.destinations {
+		if p := unsent[s.manager.Consumer(d.ID)]; d.Live() {
+			row := service.Destination{Kind: consumerKind, Name: d.Name, Table: t.Name, Lag: p.Lag, Failing: p.Err != nil, Loading: d.Loading}
+			if d.Loading {
+				row.Progress = progress[d.ID]
+			}
+			all = append(all, row)
+		}
+	}
+	return all
+}
+
+func (s *Service) problems(l *problem.List) {
+	now := s.env.Node().Now()
+	unsent := s.attempts.ByConsumer(now)
+	for t, d := range s.destinations {
+		if !d.Live() {
+			continue
+		}
+		at := problem.Subject{Kind: consumerKind, Resource: d.Name}
+		switch err := unsent[s.manager.Consumer(d.ID)].Err; {
+		case errors.Is(err, errTopicMissing):
+			l.Add(problem.KafkaTopicMissing, at, "topic %s of Kafka destination %s does not exist", d.Topic, d.Name).Tables(t.Name)
+		case errors.Is(err, errRefused):
+			l.Add(problem.KafkaLoginRefused, at, "Kafka cluster %s refuses destination %s", d.Cluster, d.Name).Detail(err.Error()).Tables(t.Name)
+		}
+		if d.Gap.Reason == "" || now.Sub(time.UnixMilli(d.Gap.UntilMillis)) > gapReported {
+			continue
+		}
+		code, message := problem.KafkaGap, "Kafka destination %s may have missed changes"
+		if d.Gap.Reason == destination.GapTooLarge {
+			code, message = problem.KafkaRecordTooLarge, "Kafka destination %s left out a record that is too large for its topic"
+		}
+		l.Add(code, at, message, d.Name).Detail(destination.DescribeGap(d.Gap)).Tables(t.Name)
+	}
+}
+
+func (s *Service) observe() *metrics.Set {
+	m := metrics.NewSet(s.env.Meters, "kafka")
+	lag := m.FloatGauge("roundtable.kafka.lag", "s", "Age of the oldest change that this node is trying to send to Kafka.")
+	sent := m.IntCounter("roundtable.kafka.sent", "{record}", "Records that this node has committed to Kafka topics, including existing items.")
+	existing := m.IntCounter("roundtable.kafka.existing.items", "{item}", "Existing items that this node has processed for new Kafka destinations.")
+	skipped := m.IntCounter("roundtable.kafka.skipped", "{record}", "Records that were too large for their Kafka topic and were left out.")
+	gaps := m.IntCounter("roundtable.kafka.gaps", "{gap}", "Periods of which changes may be missing in a Kafka topic. Normally 0.")
+	return m.OnScrape(func(_ context.Context, o metric.Observer) {
+		var worst time.Duration
+		for _, p := range s.attempts.ByConsumer(s.env.Node().Now()) {
+			worst = max(worst, p.Lag)
+		}
+		o.ObserveFloat64(lag, worst.Seconds())
+		o.ObserveInt64(sent, s.sent.Load())
+		o.ObserveInt64(existing, s.existing.Load())
+		o.ObserveInt64(skipped, s.skipped.Load())
+		o.ObserveInt64(gaps, s.manager.Gaps())
+	})
+}

@@ -1,0 +1,214 @@
+package kafka
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/feed"
+	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/internal/destination"
+	"github.com/roundtabledb/roundtable/region/pipeline"
+)
+
+// idleTimeout is how long a sink keeps a session that it does not use.
+const idleTimeout = 2 * time.Minute
+
+// existingHeader marks the record of an item that was read from the table.
+var existingHeader = []kgo.RecordHeader{{Key: "roundtable-existing-item", Value: []byte("true")}}
+
+// state is what a sink commits with its cursor:
+//
+//	format u8 | loading u8 | owner u64 | next
+type state struct {
+	// owner is the token of the session that may send.
+	owner uint64
+	// loading says that the existing items from the key next on are yet to be sent.
+	loading bool
+	next    []byte
+}
+
+const stateFormat, stateHeaderBytes = 1, 10
+
+// encode may shorten next, which only repeats items.
+func (s state) encode() []byte {
+	data := []byte{stateFormat, 0}
+	if s.loading {
+		data[1] = 1
+	}
+	return append(binary.BigEndian.AppendUint64(data, s.owner), shorten(s.next)...)
+}
+
+func shorten(key []byte) []byte { return key[:min(len(key), feed.MaxStateBytes-stateHeaderBytes)] }
+
+func decodeState(data []byte) (state, error) {
+	if len(data) < stateHeaderBytes || data[0] != stateFormat {
+		return state{}, errors.New("the state of the Kafka sink has an unknown format")
+	}
+	return state{owner: binary.BigEndian.Uint64(data[2:]), loading: data[1] == 1, next: data[stateHeaderBytes:]}, nil
+}
+
+// sink sends one partition's changes to a destination. docs/design/kafka.md explains why no old record
+// can be the last of its key.
+type sink struct {
+	service *Service
+	source  feed.Source
+	session *session
+	used    time.Time
+	loader  loader
+}
+
+func (s *Service) openSink(_ context.Context, src feed.Source) (feed.Sink, error) {
+	k := &sink{service: s, source: src}
+	k.loader = loader{service: s, source: &k.source}
+	return k, nil
+}
+
+// Close ends the session. The next one aborts its transaction, if it has one.
+func (k *sink) Close() error {
+	if k.loader.discard(); k.session != nil {
+		k.session.close()
+		k.session = nil
+	}
+	return nil
+}
+
+// Deliver implements feed.Sink. Once the existing items are sent, a batch without records does not
+// depend on Kafka.
+func (k *sink) Deliver(ctx context.Context, b *feed.Batch) (_ []byte, err error) {
+	s := k.service
+	t, delivery, err := s.manager.Of(ctx, k.source)
+	if t == nil {
+		return b.State, errors.Join(err, k.Close())
+	}
+	if err := s.manager.RecordJournalGap(ctx, t, delivery, b.Gap); err != nil {
+		return nil, err
+	}
+	st, err := decodeState(b.State)
+	if err != nil {
+		return nil, err
+	}
+	if len(b.Records) == 0 && !st.loading {
+		if time.Since(k.used) >= idleTimeout {
+			return b.State, k.Close()
+		}
+		b.NextWithin = idleTimeout
+		return b.State, nil
+	}
+	d, oldest := byID(t, delivery.ID), b.ResolvedMillis
+	if len(b.Records) > 0 {
+		oldest = b.Records[0].Millis
+	}
+	s.attempts.Begin(&k.source, oldest)
+	ctx, work := s.env.Tracer.BeginWork(ctx)
+	st, err = k.advance(ctx, t, d, b, st)
+	s.attempts.End(&k.source, err)
+	if work != nil {
+		work.End("deliver.kafka", err, pipeline.Delivery{
+			Table: t.Name, Destination: d.Name, Group: k.source.Partition.Group, Records: len(b.Records),
+			Lag: s.env.Node().Now().Sub(time.UnixMilli(oldest)),
+		}.Attributes()...)
+	}
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("send the changes of table %s to Kafka destination %s: %w", t.Name, d.Name, err), k.Close())
+	}
+	k.used = time.Now()
+	return st.encode(), nil
+}
+
+// advance claims the partition for the sink's session, or else sends the batch.
+func (k *sink) advance(ctx context.Context, t *catalog.Table, d catalog.KafkaDestination, b *feed.Batch, st state) (_ state, err error) {
+	s := k.service
+	if !t.CuttingOver() && !s.serves(t, &k.source) {
+		return st, errors.New("the table is served by other partitions")
+	}
+	if k.session == nil {
+		if k.session, err = s.openSession(ctx, d, fmt.Sprint(uint64(k.source.Partition.Group))); err != nil {
+			return st, err
+		}
+	}
+	if st.owner != k.session.token {
+		// A fenced session may have sent more than this batch, and must not commit its cursor any more.
+		k.loader.discard()
+		st.owner, b.Repeat = k.session.token, true
+		return st, nil
+	}
+	b.NextWithin = idleTimeout
+	var items []feed.Record
+	if st.loading {
+		if items, err = k.loader.take(ctx, b, &st); err != nil {
+			return st, fmt.Errorf("read the existing items: %w", err)
+		}
+	}
+	if err := k.send(ctx, t, d, b.Records, items); err != nil {
+		return st, err
+	}
+	if st.loading || k.loader.page != nil {
+		k.loader.settle(b)
+	}
+	return st, nil
+}
+
+// send leaves out the records that are too large, after it has recorded them as a gap.
+func (k *sink) send(ctx context.Context, t *catalog.Table, d catalog.KafkaDestination, changes, items []feed.Record) error {
+	if len(changes)+len(items) == 0 {
+		return nil
+	}
+	s, skipped := k.service, 0
+	encoder := destination.Encoder{Region: s.env.Region, Table: &t.Table, Group: k.source.Partition.Group}
+	count, err := k.session.send(ctx, func(yield func(*kgo.Record, error) bool) {
+		for _, r := range slices.Concat(changes, items) {
+			record, err := k.encode(encoder, &r)
+			if err == nil && !k.session.fits(record) {
+				if skipped++; skipped == 1 {
+					err = k.session.confirmLimit(ctx)
+				}
+				if err == nil {
+					err = k.recordTooLarge(ctx, r.Millis)
+				}
+				if err == nil {
+					continue
+				}
+			}
+			if !yield(record, err) {
+				return
+			}
+		}
+	})
+	if err == nil {
+		s.sent.Add(int64(count))
+		s.skipped.Add(int64(skipped))
+		s.existing.Add(int64(len(items)))
+	}
+	return err
+}
+
+func (k *sink) recordTooLarge(ctx context.Context, millis int64) error {
+	t, d, err := k.service.manager.Of(ctx, k.source)
+	if t == nil {
+		return err
+	}
+	return k.service.manager.RecordGap(ctx, t, d, catalog.KinesisGap{FromMillis: millis, UntilMillis: millis, Reason: destination.GapTooLarge})
+}
+
+// encode keys a record by the DynamoDB JSON of the item's key. That is canonical, because it is
+// decoded from the stored key.
+func (k *sink) encode(encoder destination.Encoder, r *feed.Record) (*kgo.Record, error) {
+	began := time.Now()
+	keys, data, err := encoder.Encode(r)
+	if err != nil {
+		return nil, fmt.Errorf("encode record %d: %w", r.Seq, err)
+	}
+	record := &kgo.Record{Key: awsjson.AppendItem(nil, keys), Value: data}
+	if r.Seq == 0 {
+		record.Headers = existingHeader
+		k.loader.work += time.Since(began)
+	}
+	return record, nil
+}
