@@ -109,6 +109,7 @@ func goals() []goal {
 		{56, "large-table-tail", "tail latency at half load and with PITR, beside an earlier release", durationOfTail, measureTail},
 		{57, "reference-latency", "latency against rate in the reference deployment", durationOfReferenceLatency, measureReferenceLatency},
 		{58, "identities", "the cost of 10,000 stored access keys", durationOfIdentities, measureIdentities},
+		{59, "kafka", "delivery to a Kafka broker that is 50 ms away, at half load", durationOfKafka, measureKafka},
 	}
 }
 
