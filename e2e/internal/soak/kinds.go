@@ -69,6 +69,9 @@ func allKinds(ctx context.Context) ([]*kind, error) {
 		{name: "packets", long: true, step: func(uint64) step {
 			return step{env: "PACKETS=.", flags: "-timeout=2h", tests: "^TestDroppedPackets$", pkg: "./e2e/process", show: "requests recovered in"}
 		}},
+		{name: "kafka", step: func(seed uint64) step {
+			return step{env: fmt.Sprintf("KAFKA_SEED=%d", seed), flags: "-timeout=30m", tests: "^TestKafkaSurvivesCrashes$", pkg: "./e2e/destinations"}
+		}},
 		{name: "collector", step: func(uint64) step { return step{command: "make collector-test"} }},
 		{name: "race", full: len(t.race), step: func(seed uint64) step {
 			s := pick(t.race, seed)
