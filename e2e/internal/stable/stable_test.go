@@ -15,8 +15,9 @@ var release = flag.String("release", "", "write the unreleased part of the API t
 
 // publicPackages names the unreleased packages that are meant for users, each with the reason.
 var publicPackages = map[string]string{
-	"cmd/chaos/partial": "tests any deployment on the caller's network; both cmd and e2e import it, so no internal folder fits",
-	"cluster/liveness":  "both cluster and replication import it, so no internal folder fits",
+	"cmd/chaos/partial":      "tests any deployment on the caller's network; both cmd and e2e import it, so no internal folder fits",
+	"cluster/liveness":       "both cluster and replication import it, so no internal folder fits",
+	"e2e/destinations/topic": "checks a Kafka topic; the tests of both region and e2e import it, so no internal folder fits",
 }
 
 // changingConstants names the constants whose values are not promised, each with the reason.

@@ -145,7 +145,7 @@ func TestStatusMergesTheReportsOfTwoReleases(t *testing.T) {
 	}
 	want := map[string]any{
 		"count":        map[cluster.NodeID]int{"new": 7},
-		"destinations": []Destination{{"kinesis", "s", "a", 0, false, false}, {"kinesis", "s", "b", 0, false, false}, {"trigger", "x", "a", 9, true, false}},
+		"destinations": []Destination{{"kinesis", "s", "a", 0, false, false, 0}, {"kinesis", "s", "b", 0, false, false, 0}, {"trigger", "x", "a", 9, true, false, 0}},
 	}
 	if diff := cmp.Diff(want, r.Status(reports)); diff != "" {
 		t.Errorf("status (-want +got):\n%s", diff)
