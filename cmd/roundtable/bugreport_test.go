@@ -126,7 +126,7 @@ func TestOnlySecretSettingsAreHidden(t *testing.T) {
 	flags.VisitAll(func(f *pflag.Flag) { f.Changed = true })
 	var c process.Config
 	reportSettings(&c, flags)
-	const want = "[encryption-key-command function gossip-key gossip-secondary-key identity-store warehouse]"
+	const want = "[encryption-key-command function gossip-key gossip-secondary-key identity-store kafka-cluster warehouse]"
 	if got := fmt.Sprint(slices.Sorted(maps.Keys(c.SecretSettings))); got != want {
 		t.Errorf("secret settings: %s, want %s; add the others to reportedText", got, want)
 	}

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -144,7 +145,7 @@ func (k *kafkaRun) item(key, padding int) map[string]types.AttributeValue {
 func (k *kafkaRun) command(args ...string) (d process.KafkaDestination) {
 	k.t.Helper()
 	await(k.t, "roundtable kafka "+args[0], func(context.Context) (bool, error) {
-		out, err := roundtable(k.t, append([]string{"kafka", "--json", "--endpoint", k.region.Nodes[0].Operations}, args...)...)
+		out, err := roundtable(k.t, slices.Concat([]string{"kafka"}, args, []string{"--json", "--endpoint", k.region.Nodes[0].Operations})...)
 		return err == nil && json.Unmarshal([]byte(out), &d) == nil, fmt.Errorf("%v: %s", err, out)
 	})
 	return d

@@ -269,7 +269,7 @@ func TestArchiveAndDestinations(t *testing.T) {
 		})
 
 		report, err := w.detach("eu", false)
-		if w.must(nil, err); len(report.Disabled) != 5 {
+		if w.must(nil, err); len(report.Disabled) != 6 {
 			t.Errorf("disabled: %q", report.Disabled)
 		}
 		w.startCopy("eu")
