@@ -25,6 +25,8 @@ type Conn struct {
 	session session
 	dialect *dialect
 	table   Table
+	// bucket is nil unless rows may be loaded with COPY.
+	bucket *Bucket
 }
 
 // Close ends the connection.
@@ -122,12 +124,21 @@ func (x *tx) integer(text []byte) int64 {
 	return n
 }
 
+// encode returns the values for Table.rowColumns, and counts the row.
+func (c *Conn) encode(change Change, markDeleted bool, counts *Counts) ([][]byte, error) {
+	row, altered, err := c.dialect.row(c.table, change)
+	if markDeleted {
+		row = append(row, strconv.AppendBool(nil, change.Item == nil))
+	}
+	if counts.Rows++; altered {
+		counts.Altered++
+	}
+	return row, err
+}
+
 // insert adds a row for each change. With markDeleted, the table has deletedColumn.
 func (x *tx) insert(table string, changes iter.Seq2[Change, error], markDeleted bool) (counts Counts) {
-	columns, types := x.table.columns(), x.dialect.types(x.table)
-	if markDeleted {
-		columns, types = columns+", "+quote(deletedColumn), append(types, boolean)
-	}
+	columns, types := x.table.rowColumns(markDeleted), append(x.dialect.types(x.table), boolean)
 	var params [][]byte
 	var rows []string
 	size := 0
@@ -141,13 +152,8 @@ func (x *tx) insert(table string, changes iter.Seq2[Change, error], markDeleted 
 		if x.fail(err); x.err != nil {
 			break
 		}
-		row, altered, err := x.dialect.row(x.table, change)
-		if x.fail(err); markDeleted {
-			row = append(row, strconv.AppendBool(nil, change.Item == nil))
-		}
-		if counts.Rows++; altered {
-			counts.Altered++
-		}
+		row, err := x.encode(change, markDeleted, &counts)
+		x.fail(err)
 		values := make([]string, len(row))
 		for i, value := range row {
 			values[i], params = x.dialect.bind(types[i], value, params)

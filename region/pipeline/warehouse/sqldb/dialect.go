@@ -13,6 +13,9 @@ import (
 // sqlType is a column's type, and the expression that converts a text parameter to it.
 type sqlType struct{ name, parse string }
 
+// varbyte takes a literal instead of a parameter, because Redshift documents FROM_HEX only for literals.
+var varbyte = sqlType{"VARBYTE(2048)", "FROM_HEX('%s')"}
+
 func cast(name string) sqlType { return sqlType{name, "CAST(%s AS " + name + ")"} }
 
 // dialect is what differs between PostgreSQL and Redshift.
@@ -60,7 +63,7 @@ var postgres = &dialect{
 // redshift does not enforce keys, and its TRUNCATE commits, so nothing relies on either.
 var redshift = &dialect{
 	keys: map[item.Kind]sqlType{
-		item.S: cast("VARCHAR(2048)"), item.N: cast("DECIMAL(38,10)"), item.B: {"VARBYTE(2048)", "FROM_HEX(CAST(%s AS VARCHAR(4096)))"},
+		item.S: cast("VARCHAR(2048)"), item.N: cast("DECIMAL(38,10)"), item.B: varbyte,
 	},
 	value: sqlType{"SUPER", "JSON_PARSE(CAST(%s AS VARCHAR(65535)))"}, hash: cast("CHAR(64)"), text: cast("VARCHAR(65535)"),
 	tableOptions: " DISTKEY (" + quote(hashColumn) + ")",
@@ -92,16 +95,18 @@ func (d *dialect) definition(t Table, extra string) string {
 	return "(" + strings.Join(columns, ", ") + extra + ")" + d.tableOptions
 }
 
-// bind appends a value to params, and returns the expression for it.
+// bind returns the expression for a value, and appends its parameter, if it has one, to params.
 func (d *dialect) bind(typ sqlType, value []byte, params [][]byte) (string, [][]byte) {
+	if typ == varbyte {
+		return fmt.Sprintf(typ.parse, value), params // keyParam has encoded it in hexadecimal
+	}
 	if len(value) <= d.maxText {
 		return fmt.Sprintf(typ.parse, fmt.Sprint("$", len(params)+1)), append(params, value)
 	}
 	// Only an item on Redshift can exceed maxText. JSON_PARSE also takes a VARBYTE, which can be longer.
 	var pieces []string
 	for piece := range slices.Chunk(value, varbytePiece) {
-		params = append(params, hex.AppendEncode(nil, piece))
-		pieces = append(pieces, fmt.Sprintf("FROM_HEX(CAST($%d AS VARCHAR(%d)))", len(params), 2*varbytePiece))
+		pieces = append(pieces, fmt.Sprintf(varbyte.parse, hex.EncodeToString(piece)))
 	}
 	return "JSON_PARSE(" + strings.Join(pieces, " || ") + ")", params
 }

@@ -24,6 +24,7 @@ var urlParameters = []string{"sslmode", "sslrootcert", "sslcert", "sslkey", "pas
 type Endpoint struct {
 	url     string
 	dialect *dialect
+	bucket  *Bucket
 	// PasswordFile is read for each connection, so that the password can be rotated. Without it,
 	// PGPASSWORD and PostgreSQL's password file apply.
 	PasswordFile string
@@ -42,10 +43,11 @@ func ParseEndpoint(text string) (*Endpoint, error) {
 	}
 	known := err == nil
 	for name := range query {
-		known = known && slices.Contains(urlParameters, name)
+		known = known && (slices.Contains(urlParameters, name) || u.Scheme == "redshift" && slices.Contains(stagingParameters, name))
 	}
 	if !known {
-		return nil, errors.New("the URL may only have the parameters " + strings.Join(urlParameters, ", "))
+		return nil, errors.New("the URL may only have the parameters " + strings.Join(urlParameters, ", ") +
+			", and for Redshift " + strings.Join(stagingParameters, ", "))
 	}
 	e, port := &Endpoint{dialect: postgres}, "5432"
 	switch u.Scheme {
@@ -53,6 +55,9 @@ func ParseEndpoint(text string) (*Endpoint, error) {
 	case "redshift":
 		e.dialect, port = redshift, "5439"
 		query.Set("sslmode", cmp.Or(query.Get("sslmode"), "require"))
+		if e.bucket, err = parseBucket(query); err != nil {
+			return nil, err
+		}
 	default:
 		return nil, errors.New("the URL must start with postgres:// or redshift://")
 	}
@@ -61,6 +66,12 @@ func ParseEndpoint(text string) (*Endpoint, error) {
 	e.url = u.String()
 	return e, nil
 }
+
+// Redshift reports whether the database is Redshift.
+func (e *Endpoint) Redshift() bool { return e.dialect == redshift }
+
+// Bucket returns the bucket for COPY, or nil if the URL names none.
+func (e *Endpoint) Bucket() *Bucket { return e.bucket }
 
 // Check reads the files that a connection needs, without connecting.
 func (e *Endpoint) Check() error {
@@ -96,7 +107,7 @@ func (e *Endpoint) Connect(ctx context.Context, t Table) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Conn{session: wire{pg}, dialect: e.dialect, table: t}
+	c := &Conn{session: wire{pg}, dialect: e.dialect, table: t, bucket: e.bucket}
 	if encoding := pg.ParameterStatus("server_encoding"); e.dialect == postgres && encoding != "UTF8" && encoding != "SQL_ASCII" {
 		c.Close()
 		return nil, fmt.Errorf("the database has the encoding %s, which cannot hold all strings: use a UTF8 database", encoding)

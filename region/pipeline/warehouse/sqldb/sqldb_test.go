@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -39,11 +40,13 @@ type recorder struct {
 	largestBytes, largestParams int
 }
 
+var longLiteral = regexp.MustCompile(`('[0-9a-f]{20})[0-9a-f]+`)
+
 func (r *recorder) close() {}
 
 func (r *recorder) run(_ context.Context, sql string, params [][]byte) (result, error) {
 	size := len(sql)
-	fmt.Fprintf(&r.log, "%s;\n", sql)
+	fmt.Fprintf(&r.log, "%s;\n", longLiteral.ReplaceAllString(sql, "$1..."))
 	for i, p := range params {
 		size += len(p)
 		if p == nil {
@@ -75,16 +78,6 @@ func (r *recorder) run(_ context.Context, sql string, params [][]byte) (result, 
 		r.relations["orders"] = true
 	}
 	return result{}, nil
-}
-
-func each(changes ...Change) func(func(Change, error) bool) {
-	return func(yield func(Change, error) bool) {
-		for _, c := range changes {
-			if !yield(c, nil) {
-				return
-			}
-		}
-	}
 }
 
 // stalling is a session on which the statements with a prefix take an hour.
@@ -119,7 +112,7 @@ func TestOnlyBulkStatementsMayTakeLong(t *testing.T) {
 	}
 }
 
-// Redshift cannot run here, so its statements are reviewed in a golden file.
+// The statements without a bucket are reviewed in a golden file. e2e/destinations parses and runs all.
 func TestRedshiftStatements(t *testing.T) {
 	ctx, r := t.Context(), &recorder{relations: map[string]bool{}}
 	c := &Conn{session: r, dialect: redshift, table: tableWith(item.B, item.N)}
@@ -155,7 +148,7 @@ func TestRedshiftStatements(t *testing.T) {
 	if got != string(must.Get(os.ReadFile(golden))) {
 		t.Errorf("the statements differ from %s; review them after -rewrite:\n%s", golden, got)
 	}
-	for _, unsupported := range []string{"COPY", "ON CONFLICT", "jsonb", "TRUNCATE", "INDEX", "FUNCTION", "SET LOCAL", " MODE", "ANALYZE"} {
+	for _, unsupported := range []string{"COPY", "ON CONFLICT", "jsonb", "TRUNCATE", "INDEX", "FUNCTION", "SET LOCAL", " MODE", "ANALYZE", "FROM_HEX(CAST"} {
 		if strings.Contains(got, unsupported) {
 			t.Errorf("a statement uses %s", unsupported)
 		}

@@ -2,7 +2,8 @@
 // nothing of the cluster or the archive.
 //
 // Every change is one transaction that also compares and sets the copy's State, so it takes effect
-// at most once. Item data is sent only as bind parameters. See docs/design/zero-etl.md.
+// at most once. Item data is sent only as bind parameters, hexadecimal literals or staged files.
+// See docs/design/zero-etl.md.
 package sqldb
 
 import (
@@ -131,6 +132,14 @@ func (t Table) keyColumns() string {
 		names = append(names, quote(c.Name))
 	}
 	return strings.Join(names, ", ")
+}
+
+// rowColumns is columns, followed by deletedColumn if markDeleted is set.
+func (t Table) rowColumns(markDeleted bool) string {
+	if markDeleted {
+		return t.columns() + ", " + quote(deletedColumn)
+	}
+	return t.columns()
 }
 
 // columns lists all columns, in the order of a row's values.

@@ -12,6 +12,11 @@ const changesTable = `"` + internalPrefix + `changes"`
 // Apply writes changes to distinct keys and advances the watermark, atomically. changes may be nil.
 // It returns the new state, or ErrConflict if the stored one is not from.
 func (c *Conn) Apply(ctx context.Context, from State, watermark int64, changes iter.Seq2[Change, error]) (State, error) {
+	rows, err := c.prepare(ctx, changes, true, copyFromRows)
+	defer rows.discard(ctx)
+	if err != nil {
+		return from, err
+	}
 	return c.update(ctx, from, func(x *tx, s *State) {
 		t := x.table
 		if x.lockTarget(from).oid != from.oid {
@@ -21,7 +26,7 @@ func (c *Conn) Apply(ctx context.Context, from State, watermark int64, changes i
 			return
 		}
 		x.createChanges()
-		s.Counts = s.plus(x.insert(changesTable, changes, true))
+		s.Counts = s.plus(x.fill(changesTable, rows))
 		x.analyze(changesTable)
 		x.bulk(fmt.Sprintf("DELETE FROM %[1]s USING %[2]s WHERE %[1]s.%[3]s = %[2]s.%[3]s", t.target(), changesTable, quote(hashColumn)))
 		x.bulk(copyRows(t, changesTable) + " WHERE NOT " + quote(deletedColumn))
@@ -68,21 +73,27 @@ type Batch struct {
 // Stage adds a batch to the staging table, unless it is there already. It returns ErrLoadLost once
 // the load has been published, replaced or released.
 func (c *Conn) Stage(ctx context.Context, b Batch, items []Change) error {
+	return c.StageAll(ctx, b, each(items...))
+}
+
+// StageAll is Stage for a batch that need not fit in memory. It may return without reading all items.
+func (c *Conn) StageAll(ctx context.Context, b Batch, items iter.Seq2[Change, error]) error {
+	rows, err := c.prepare(ctx, items, false, 1)
+	defer rows.discard(ctx)
+	if err != nil {
+		return err
+	}
 	return loadError(c.transact(ctx, func(x *tx) {
 		batches := x.table.batches(b.Load)
 		// Of two concurrent attempts, the lock stops one on Redshift and the primary key on PostgreSQL.
-		x.optional(x.dialect.lockBatches, batches)
+		if x.dialect.lockBatches != "" {
+			x.bulk(fmt.Sprintf(x.dialect.lockBatches, batches)) // it waits for the batches of other tasks
+		}
 		if len(x.run("SELECT 1 FROM "+batches+" WHERE task = $1 AND batch = $2", b.Task, b.Number).rows) > 0 {
 			return
 		}
 		x.run("INSERT INTO "+batches+" VALUES ($1, $2)", b.Task, b.Number)
-		x.insert(x.table.staging(b.Load), func(yield func(Change, error) bool) {
-			for _, c := range items {
-				if !yield(c, nil) {
-					return
-				}
-			}
-		}, false)
+		x.fill(x.table.staging(b.Load), rows)
 	}))
 }
 

@@ -53,13 +53,12 @@ SELECT 1 FROM "public"."roundtable_batches_ifirst" WHERE task = $1 AND batch = $
 INSERT INTO "public"."roundtable_batches_ifirst" VALUES ($1, $2);
 --   $1 = "0"
 --   $2 = "0"
-INSERT INTO "public"."roundtable_load_ifirst" ("pk", "sk", "value", "_key_hash", "_altered", "_original") VALUES (FROM_HEX(CAST($1 AS VARCHAR(4096))), CAST($2 AS DECIMAL(38,10)), JSON_PARSE(CAST($3 AS VARCHAR(65535))), CAST($4 AS CHAR(64)), CAST($5 AS BOOLEAN), CAST($6 AS VARCHAR(65535)));
---   $1 = "0001"
---   $2 = "1.5"
---   $3 = "{\"note'; --\":{\"S\":\"a�'b\"},\"pk\":{\"B\":\"AAE=\"},\"sk\":{\"N\":\"1.5\"}}"
---   $4 = "c775608c1d594fc3bfabc70ee8d6cdef1fb6562088631677e18549a796d4a5a4"
---   $5 = "true"
---   $6 = "{\"note'; --\":{\"S\":\"a\\u0000'b\"},\"pk\":{\"B\":\"AAE=\"},\"sk\":{\"N\":\"1.5\"}}"
+INSERT INTO "public"."roundtable_load_ifirst" ("pk", "sk", "value", "_key_hash", "_altered", "_original") VALUES (FROM_HEX('0001'), CAST($1 AS DECIMAL(38,10)), JSON_PARSE(CAST($2 AS VARCHAR(65535))), CAST($3 AS CHAR(64)), CAST($4 AS BOOLEAN), CAST($5 AS VARCHAR(65535)));
+--   $1 = "1.5"
+--   $2 = "{\"note'; --\":{\"S\":\"a�'b\"},\"pk\":{\"B\":\"AAE=\"},\"sk\":{\"N\":\"1.5\"}}"
+--   $3 = "c775608c1d594fc3bfabc70ee8d6cdef1fb6562088631677e18549a796d4a5a4"
+--   $4 = "true"
+--   $5 = "{\"note'; --\":{\"S\":\"a\\u0000'b\"},\"pk\":{\"B\":\"AAE=\"},\"sk\":{\"N\":\"1.5\"}}"
 COMMIT;
 -- end of Stage
 
@@ -115,13 +114,12 @@ SELECT 1 FROM "public"."roundtable_batches_isecond" WHERE task = $1 AND batch = 
 INSERT INTO "public"."roundtable_batches_isecond" VALUES ($1, $2);
 --   $1 = "0"
 --   $2 = "0"
-INSERT INTO "public"."roundtable_load_isecond" ("pk", "sk", "value", "_key_hash", "_altered", "_original") VALUES (FROM_HEX(CAST($1 AS VARCHAR(4096))), CAST($2 AS DECIMAL(38,10)), JSON_PARSE(CAST($3 AS VARCHAR(65535))), CAST($4 AS CHAR(64)), CAST($5 AS BOOLEAN), CAST($6 AS VARCHAR(65535)));
---   $1 = "0001"
---   $2 = "1.5"
---   $3 = "{\"note'; --\":{\"S\":\"a�'b\"},\"pk\":{\"B\":\"AAE=\"},\"sk\":{\"N\":\"1.5\"}}"
---   $4 = "c775608c1d594fc3bfabc70ee8d6cdef1fb6562088631677e18549a796d4a5a4"
---   $5 = "true"
---   $6 = "{\"note'; --\":{\"S\":\"a\\u0000'b\"},\"pk\":{\"B\":\"AAE=\"},\"sk\":{\"N\":\"1.5\"}}"
+INSERT INTO "public"."roundtable_load_isecond" ("pk", "sk", "value", "_key_hash", "_altered", "_original") VALUES (FROM_HEX('0001'), CAST($1 AS DECIMAL(38,10)), JSON_PARSE(CAST($2 AS VARCHAR(65535))), CAST($3 AS CHAR(64)), CAST($4 AS BOOLEAN), CAST($5 AS VARCHAR(65535)));
+--   $1 = "1.5"
+--   $2 = "{\"note'; --\":{\"S\":\"a�'b\"},\"pk\":{\"B\":\"AAE=\"},\"sk\":{\"N\":\"1.5\"}}"
+--   $3 = "c775608c1d594fc3bfabc70ee8d6cdef1fb6562088631677e18549a796d4a5a4"
+--   $4 = "true"
+--   $5 = "{\"note'; --\":{\"S\":\"a\\u0000'b\"},\"pk\":{\"B\":\"AAE=\"},\"sk\":{\"N\":\"1.5\"}}"
 COMMIT;
 -- end of Stage
 
@@ -162,21 +160,19 @@ SELECT c.oid, d.description FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namesp
 --   $1 = "public"
 --   $2 = "orders"
 CREATE TEMPORARY TABLE "roundtable_changes" ("pk" VARBYTE(2048), "sk" DECIMAL(38,10), "value" SUPER, "_key_hash" CHAR(64), "_altered" BOOLEAN, "_original" VARCHAR(65535), "_deleted" BOOLEAN) DISTKEY ("_key_hash");
-INSERT INTO "roundtable_changes" ("pk", "sk", "value", "_key_hash", "_altered", "_original", "_deleted") VALUES (FROM_HEX(CAST($1 AS VARCHAR(4096))), CAST($2 AS DECIMAL(38,10)), JSON_PARSE(CAST($3 AS VARCHAR(65535))), CAST($4 AS CHAR(64)), CAST($5 AS BOOLEAN), CAST($6 AS VARCHAR(65535)), CAST($7 AS BOOLEAN)), (FROM_HEX(CAST($8 AS VARCHAR(4096))), CAST($9 AS DECIMAL(38,10)), JSON_PARSE(CAST($10 AS VARCHAR(65535))), CAST($11 AS CHAR(64)), CAST($12 AS BOOLEAN), CAST($13 AS VARCHAR(65535)), CAST($14 AS BOOLEAN));
---   $1 = "02"
---   $2 = NULL
---   $3 = "{\"pk\":{\"B\":\"Ag==\"},\"sk\":{\"N\":\"1000000000000000000000000000000000000000000000000000000000000000000000"
---   $4 = "fd74ec29b165268f51ab72fee7deff675e91169a4c46994a17bbbfe8caa55873"
---   $5 = "true"
---   $6 = NULL
---   $7 = "false"
---   $8 = "0001"
---   $9 = "1.5"
---   $10 = "{}"
---   $11 = "c775608c1d594fc3bfabc70ee8d6cdef1fb6562088631677e18549a796d4a5a4"
---   $12 = "false"
---   $13 = NULL
---   $14 = "true"
+INSERT INTO "roundtable_changes" ("pk", "sk", "value", "_key_hash", "_altered", "_original", "_deleted") VALUES (FROM_HEX('02'), CAST($1 AS DECIMAL(38,10)), JSON_PARSE(CAST($2 AS VARCHAR(65535))), CAST($3 AS CHAR(64)), CAST($4 AS BOOLEAN), CAST($5 AS VARCHAR(65535)), CAST($6 AS BOOLEAN)), (FROM_HEX('0001'), CAST($7 AS DECIMAL(38,10)), JSON_PARSE(CAST($8 AS VARCHAR(65535))), CAST($9 AS CHAR(64)), CAST($10 AS BOOLEAN), CAST($11 AS VARCHAR(65535)), CAST($12 AS BOOLEAN));
+--   $1 = NULL
+--   $2 = "{\"pk\":{\"B\":\"Ag==\"},\"sk\":{\"N\":\"1000000000000000000000000000000000000000000000000000000000000000000000"
+--   $3 = "fd74ec29b165268f51ab72fee7deff675e91169a4c46994a17bbbfe8caa55873"
+--   $4 = "true"
+--   $5 = NULL
+--   $6 = "false"
+--   $7 = "1.5"
+--   $8 = "{}"
+--   $9 = "c775608c1d594fc3bfabc70ee8d6cdef1fb6562088631677e18549a796d4a5a4"
+--   $10 = "false"
+--   $11 = NULL
+--   $12 = "true"
 DELETE FROM "public"."orders" USING "roundtable_changes" WHERE "public"."orders"."_key_hash" = "roundtable_changes"."_key_hash";
 INSERT INTO "public"."orders" ("pk", "sk", "value", "_key_hash", "_altered", "_original") SELECT "pk", "sk", "value", "_key_hash", "_altered", "_original" FROM "roundtable_changes" WHERE NOT "_deleted";
 DROP TABLE "roundtable_changes";
@@ -200,16 +196,12 @@ SELECT c.oid, d.description FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namesp
 --   $1 = "public"
 --   $2 = "orders"
 CREATE TEMPORARY TABLE "roundtable_changes" ("pk" VARBYTE(2048), "sk" DECIMAL(38,10), "value" SUPER, "_key_hash" CHAR(64), "_altered" BOOLEAN, "_original" VARCHAR(65535), "_deleted" BOOLEAN) DISTKEY ("_key_hash");
-INSERT INTO "roundtable_changes" ("pk", "sk", "value", "_key_hash", "_altered", "_original", "_deleted") VALUES (FROM_HEX(CAST($1 AS VARCHAR(4096))), CAST($2 AS DECIMAL(38,10)), JSON_PARSE(FROM_HEX(CAST($3 AS VARCHAR(64000))) || FROM_HEX(CAST($4 AS VARCHAR(64000))) || FROM_HEX(CAST($5 AS VARCHAR(64000)))), CAST($6 AS CHAR(64)), CAST($7 AS BOOLEAN), CAST($8 AS VARCHAR(65535)), CAST($9 AS BOOLEAN));
---   $1 = "02"
---   $2 = "1"
---   $3 = "7b2261223a7b2253223a22787878787878787878787878787878787878787878787878787878787878787878787878787878"
---   $4 = "7878787878787878787878787878787878787878787878787878787878787878787878787878787878787878787878787878"
---   $5 = "7878787878787878787878787878787878787878787878787878787878787878787878787878787878787878787878787878"
---   $6 = "ead44e6d146e97debc755b7ae10fb27e599dac907ef6edb67933862ebcf04dc1"
---   $7 = "false"
---   $8 = NULL
---   $9 = "false"
+INSERT INTO "roundtable_changes" ("pk", "sk", "value", "_key_hash", "_altered", "_original", "_deleted") VALUES (FROM_HEX('02'), CAST($1 AS DECIMAL(38,10)), JSON_PARSE(FROM_HEX('7b2261223a7b2253223a...') || FROM_HEX('78787878787878787878...') || FROM_HEX('78787878787878787878...')), CAST($2 AS CHAR(64)), CAST($3 AS BOOLEAN), CAST($4 AS VARCHAR(65535)), CAST($5 AS BOOLEAN));
+--   $1 = "1"
+--   $2 = "ead44e6d146e97debc755b7ae10fb27e599dac907ef6edb67933862ebcf04dc1"
+--   $3 = "false"
+--   $4 = NULL
+--   $5 = "false"
 DELETE FROM "public"."orders" USING "roundtable_changes" WHERE "public"."orders"."_key_hash" = "roundtable_changes"."_key_hash";
 INSERT INTO "public"."orders" ("pk", "sk", "value", "_key_hash", "_altered", "_original") SELECT "pk", "sk", "value", "_key_hash", "_altered", "_original" FROM "roundtable_changes" WHERE NOT "_deleted";
 DROP TABLE "roundtable_changes";
