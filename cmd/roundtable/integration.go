@@ -26,12 +26,13 @@ func integrationCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "integration",
 		Short: "Keep a copy of a table in PostgreSQL or Redshift (zero-ETL)",
-		Long: `An integration loads a table into a SQL database, and then applies its changes with a lag of
-under a minute. The table needs point-in-time recovery, and the nodes need --warehouse.`,
+		Long: `An integration loads a table into a SQL database, and then applies its changes continuously
+or at a refresh interval. The table needs point-in-time recovery, and the nodes need --warehouse.`,
 		Example: `  roundtable integration create orders --table Orders --to reports
   roundtable integration describe orders`,
 	}
-	cmd.AddCommand(createIntegrationCommand(), listIntegrationsCommand(), describeIntegrationCommand(), enableIntegrationCommand(), deleteIntegrationCommand())
+	cmd.AddCommand(createIntegrationCommand(), listIntegrationsCommand(), describeIntegrationCommand(),
+		updateIntegrationCommand(), enableIntegrationCommand(), deleteIntegrationCommand())
 	return cmd
 }
 
@@ -48,6 +49,7 @@ func integrationName(cmd *cobra.Command, args []string) error {
 func createIntegrationCommand() *cobra.Command {
 	var endpoint string
 	var r warehouse.Request
+	var interval time.Duration
 	cmd := &cobra.Command{
 		Use:   "create NAME",
 		Short: "Start copying a table to a warehouse",
@@ -66,11 +68,18 @@ that a deleted integration has left.`,
 			if r.ReuseTarget {
 				query.Set("reuse-target", "true")
 			}
+			if cmd.Flags().Changed("refresh-interval") {
+				query.Set("refresh-interval", interval.String())
+			}
 			var d warehouse.Description
 			if err := read(cmd.Context(), http.MethodPost, endpoint, integrationPath(args[0])+"/create?"+query.Encode(), &d); err != nil {
 				return err
 			}
-			return printOutcome(cmd, d, "Created integration %s. Loading table %s into %s of warehouse %s.", d.Name, d.Table, d.Target, d.Warehouse)
+			if interval != 0 && d.RefreshInterval() != interval {
+				return fmt.Errorf("integration %s was created, but the node is too old for a refresh interval: upgrade, and run roundtable integration update", d.Name)
+			}
+			return printOutcome(cmd, d, "Created integration %s. Loading table %s into %s of warehouse %s. Changes are applied %s.",
+				d.Name, d.Table, d.Target, d.Warehouse, refreshSchedule(d.RefreshInterval()))
 		},
 	}
 	endpointFlag(cmd, &endpoint)
@@ -82,7 +91,45 @@ that a deleted integration has left.`,
 	f.StringVar(&r.TargetSchema, "target-schema", warehouse.DefaultSchema, "existing schema of the target table")
 	f.StringVar(&r.TargetTable, "target-table", "", "name of the target table (default: the source's, in lower case)")
 	f.BoolVar(&r.ReuseTarget, "reuse-target", false, "replace the rows of a target table that a deleted integration has left, keeping its views and grants")
+	f.DurationVar(&interval, "refresh-interval", 0, refreshIntervalHelp+" (default: 15m for Redshift, 0 for PostgreSQL)")
 	return cmd
+}
+
+const refreshIntervalHelp = "time between updates of the warehouse, in whole minutes up to 12h; 0 applies changes continuously"
+
+func updateIntegrationCommand() *cobra.Command {
+	var endpoint string
+	var interval time.Duration
+	cmd := &cobra.Command{
+		Use:   "update NAME",
+		Short: "Change an integration's refresh interval",
+		Long: `With a refresh interval, an integration uses its warehouse only at multiples of the interval, and
+only if the table has changed. Changes that are waiting are applied when the interval changes.`,
+		Example: `  roundtable integration update orders --refresh-interval 1h`,
+		Args:    integrationName,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if !cmd.Flags().Changed("refresh-interval") {
+				return errors.New("set --refresh-interval")
+			}
+			query := url.Values{"refresh-interval": {interval.String()}}
+			var d warehouse.Description
+			if err := read(cmd.Context(), http.MethodPost, endpoint, integrationPath(args[0])+"/update?"+query.Encode(), &d); err != nil {
+				return err
+			}
+			return printOutcome(cmd, d, "Updated integration %s. Changes are applied %s.", d.Name, refreshSchedule(d.RefreshInterval()))
+		},
+	}
+	endpointFlag(cmd, &endpoint)
+	jsonFlag(cmd)
+	cmd.Flags().DurationVar(&interval, "refresh-interval", 0, refreshIntervalHelp)
+	return cmd
+}
+
+func refreshSchedule(interval time.Duration) string {
+	if interval == 0 {
+		return "continuously"
+	}
+	return fmt.Sprintf("every %d min", interval/time.Minute)
 }
 
 func listIntegrationsCommand() *cobra.Command {
@@ -202,11 +249,15 @@ func showIntegration(out io.Writer, d warehouse.Description) error {
 	if d.LastError != "" {
 		lastError = d.LastErrorTime.Format(time.RFC3339) + " " + oneLine(d.LastError)
 	}
+	refresh := refreshSchedule(d.RefreshInterval())
+	if d.RefreshSeconds > 0 && d.State == warehouse.Active && !d.NextRefresh.IsZero() {
+		refresh += ", next due at " + d.NextRefresh.Format(time.RFC3339)
+	}
 	w := tabwriter.NewWriter(out, 2, 4, 2, ' ', 0)
 	for _, line := range [][2]string{
 		{"Name", d.Name}, {"Table", d.Table}, {"Warehouse", d.Warehouse}, {"Target", d.Target.String()},
 		{"Key columns", strings.Join(keys, ", ")}, {"State", integrationState(d)}, {"Node", string(d.Node)}, {"Load job", d.Job},
-		{"Watermark", watermark}, {"Lag", integrationLag(d).String()},
+		{"Watermark", watermark}, {"Lag", integrationLag(d).String()}, {"Refresh", refresh},
 		{"Rows written", strconv.FormatInt(d.Rows, 10)}, {"Rows altered", strconv.FormatInt(d.Altered, 10)},
 		{"Last reload", d.ReloadReason}, {"Last error", lastError},
 	} {

@@ -79,11 +79,12 @@ func TestJSONOfFakeNode(t *testing.T) {
 	}))
 	defer node.Close()
 	for args, want := range map[string]string{
-		"integration create a --table t --to w": `:"orders-eu"`,
-		"integration enable a":                  `:"orders-eu"`,
-		"integration delete a --drop-table":     `{"deleted":"a","dropTable":true,"force":false}`,
-		"jobs cancel a":                         `{"canceled":"a"}`,
-		"recover --lost-regions us,ap":          `"started":true`,
+		"integration create a --table t --to w":      `:"orders-eu"`,
+		"integration update a --refresh-interval 1h": `:"orders-eu"`,
+		"integration enable a":                       `:"orders-eu"`,
+		"integration delete a --drop-table":          `{"deleted":"a","dropTable":true,"force":false}`,
+		"jobs cancel a":                              `{"canceled":"a"}`,
+		"recover --lost-regions us,ap":               `"started":true`,
 	} {
 		expectJSON(t, args+" --endpoint "+node.URL, 0, want)
 	}

@@ -92,6 +92,8 @@ func destinationState(d process.DestinationStatus) string {
 	switch {
 	case !d.Failing && d.Kind == "kafka" && d.Loading:
 		return fmt.Sprintf("sending existing items: %d%%", int(100*d.Progress))
+	case !d.Failing && d.RefreshInterval > 0:
+		return "ok, refreshed " + refreshSchedule(d.RefreshInterval)
 	case !d.Failing:
 		return "ok"
 	case d.Kind == "kinesis", d.Kind == "kafka":

@@ -129,7 +129,7 @@ test("the Streams tab shows the integrations of its table", async (t) => {
   await page.route("**/integrations", (route) => route.fulfill({ json: integrations }));
   await page.goto(`./#/tables/${name}/streams`);
   const row = (name) => panel(page, "Zero-ETL integrations").getByRole("row", { name });
-  await row("first LOADING 25% public.orders in reports 1 min 15 s 1,200 None").waitFor();
+  await row("first LOADING 25% public.orders in reports Continuous 1 min 15 s 1,200 None").waitFor();
   await row(/^second ACTIVE, failing .* connection refused$/).waitFor();
   assert.equal(await row("third").count(), 0);
 });

@@ -2,8 +2,10 @@
 package integrations
 
 import (
+	"cmp"
 	"context"
 	"net/http"
+	"net/url"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
@@ -14,6 +16,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/opsguard"
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
 	"github.com/roundtabledb/roundtable/region/pipeline/warehouse"
+	"github.com/roundtabledb/roundtable/storage"
 )
 
 // Feature is zero-ETL integrations. It exports the *warehouse.Service.
@@ -30,7 +33,10 @@ func Feature(c warehouse.Config) service.Feature {
 				for _, i := range s.Stats() {
 					lag := time.Duration(i.LagSeconds * float64(time.Second))
 					loading := i.State == warehouse.Loading || i.State == warehouse.Reloading
-					all = append(all, service.Destination{Kind: "integration", Name: i.Name, Table: i.Table, Lag: lag, Failing: i.Failing, Loading: loading})
+					all = append(all, service.Destination{
+						Kind: "integration", Name: i.Name, Table: i.Table, Lag: lag, Failing: i.Failing, Loading: loading,
+						RefreshInterval: i.RefreshInterval(), ExpectedLag: lag - time.Duration(i.OverdueSeconds*float64(time.Second)),
+					})
 				}
 				return all
 			},
@@ -57,10 +63,21 @@ func Routes(s *warehouse.Service, region, account string) []opsguard.Route {
 		}),
 		declare("POST /integrations/{name}/create", "CreateIntegration", one, func(ctx context.Context, r *http.Request) (any, error) {
 			q := r.URL.Query()
+			interval, err := refreshInterval(q)
+			if err != nil {
+				return nil, err
+			}
 			return s.Create(ctx, warehouse.Request{
-				Name: r.PathValue("name"), Table: q.Get("source"), Warehouse: q.Get("warehouse"),
+				Name: r.PathValue("name"), Table: q.Get("source"), Warehouse: q.Get("warehouse"), RefreshInterval: interval,
 				TargetSchema: q.Get("target-schema"), TargetTable: q.Get("target-table"), ReuseTarget: q.Get("reuse-target") == "true",
 			}, func(t *catalog.Table) error { return authorizeRead(ctx, t) })
+		}),
+		declare("POST /integrations/{name}/update", "UpdateIntegration", one, func(ctx context.Context, r *http.Request) (any, error) {
+			interval, err := refreshInterval(r.URL.Query())
+			if interval == nil {
+				return nil, cmp.Or(err, error(storage.Validationf("refresh-interval is required")))
+			}
+			return s.SetRefreshInterval(ctx, r.PathValue("name"), *interval)
 		}),
 		declare("POST /integrations/{name}/enable", "CreateIntegration", one, func(ctx context.Context, r *http.Request) (any, error) {
 			return s.Enable(ctx, r.PathValue("name"), func(t *catalog.Table) error { return authorizeRead(ctx, t) })
@@ -71,6 +88,18 @@ func Routes(s *warehouse.Service, region, account string) []opsguard.Route {
 			return struct{}{}, s.Delete(ctx, r.PathValue("name"), o)
 		}),
 	}
+}
+
+// refreshInterval returns nil if the query has none.
+func refreshInterval(q url.Values) (*time.Duration, error) {
+	if !q.Has("refresh-interval") {
+		return nil, nil
+	}
+	d, err := time.ParseDuration(q.Get("refresh-interval"))
+	if err != nil {
+		return nil, storage.Validationf("refresh-interval must be a duration, such as 15m")
+	}
+	return &d, nil
 }
 
 // authorizeRead requires the right to scan all items and attributes, and no Deny of any read.

@@ -61,7 +61,7 @@ func groupActions() []actionGroup {
 		{"roundtable", strings.Fields("describemove confirmmove"), []string{"cluster"}},
 		{"roundtable", strings.Fields("linkregion unlinkregion"), []string{"link/#"}},
 		{"roundtable", strings.Fields("createtrigger listtriggers describetrigger updatetrigger deletetrigger listintegrations"), []string{"cluster"}},
-		{"roundtable", strings.Fields("createintegration describeintegration deleteintegration"), []string{"integration/#"}},
+		{"roundtable", strings.Fields("createintegration describeintegration updateintegration deleteintegration"), []string{"integration/#"}},
 		{"roundtable", []string{"listkafkadestinations"}, []string{"cluster"}},
 		{"roundtable", strings.Fields("createkafkadestination describekafkadestination deletekafkadestination"), []string{"kafka-destination/#"}},
 		{"roundtable", strings.Fields(`readconflicts purgerecords pausereplication resumereplication forcedeletereplica

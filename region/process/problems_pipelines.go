@@ -104,7 +104,7 @@ func (r *rules) checkDeliveries() {
 		case d.Loading:
 			at.Integration, behind = d.Name, problem.IntegrationLoading
 		default:
-			at.Integration, maxLag = d.Name, 2*time.Minute
+			at.Integration, maxLag = d.Name, d.ExpectedLag+2*time.Minute
 		}
 		var failing *problem.Entry
 		if d.Failing {

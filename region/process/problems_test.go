@@ -109,6 +109,8 @@ var problemCases = [][2]string{
 	{`"pitr": [{"archived": "~11:54:00Z", "lagNanos": 360e9, "gaps": [{}]}]`, "pitr_behind pitr_interrupted"},
 	{`"pitr": [{"table": "t", "error": "x"}, {"table": "u", "error": "y"}]`, "pitr_behind"},
 	{`"destinations": [{"kind": "trigger", "lag": 900e9}, {"kind": "kinesis", "lag": 300e9}, {"kind": "integration", "lag": 120e9}]`, ""},
+	{`"destinations": [{"kind": "integration", "lag": 1020e9, "expectedLag": 900e9}]`, ""},
+	{`"destinations": [{"kind": "integration", "lag": 1021e9, "expectedLag": 900e9}]`, "destination_behind"},
 	{`"destinations": [{"kind": "kinesis", "lag": 301e9}, {"kind": "integration", "lag": 121e9}]`, "destination_behind destination_behind"},
 	{`"destinations": [{"kind": "trigger", "lag": 901e9, "failing": true}]`, "destination_failing(destination_behind)"},
 	{`"destinations": [{"loading": true, "lag": 900e9}, {"loading": true, "lag": 901e9}]`, "integration_loading"},

@@ -107,6 +107,10 @@ type Destination struct {
 	Loading bool `json:"loading,omitempty"`
 	// Progress is the share of the table that a loading Kafka destination has sent, from 0 to 1.
 	Progress float64 `json:"progress,omitempty"`
+	// RefreshInterval is that of an integration, and ExpectedLag the part of Lag that is due to it and
+	// to the archive's upload interval.
+	RefreshInterval time.Duration `json:"refreshInterval,omitempty"`
+	ExpectedLag     time.Duration `json:"expectedLag,omitempty"`
 }
 
 func (r *Registry) destinations() (all []Destination) {

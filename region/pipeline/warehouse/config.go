@@ -42,7 +42,7 @@ type Target interface {
 
 // Check returns the error with which the service would fail to start.
 func (c Config) Check() error {
-	_, err := c.open()
+	_, err := c.endpoints()
 	return err
 }
 
@@ -52,8 +52,8 @@ func (c Config) Names() []string {
 	return slices.Collect(maps.Keys(urls))
 }
 
-// open checks the configuration without connecting. Its errors quote only valid names.
-func (c Config) open() (map[string]Warehouse, error) {
+// endpoints checks the configuration without connecting. Its errors quote only valid names.
+func (c Config) endpoints() (map[string]*sqldb.Endpoint, error) {
 	urls, err := parsePairs(c.URLs)
 	if err != nil {
 		return nil, fmt.Errorf("--warehouse: %w; expected NAME=URL", err)
@@ -62,7 +62,7 @@ func (c Config) open() (map[string]Warehouse, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--warehouse-password-file: %w; expected NAME=PATH", err)
 	}
-	all := map[string]Warehouse{}
+	all := map[string]*sqldb.Endpoint{}
 	for name, url := range urls {
 		endpoint, err := sqldb.ParseEndpoint(url)
 		if err == nil {
@@ -73,6 +73,18 @@ func (c Config) open() (map[string]Warehouse, error) {
 			return nil, fmt.Errorf("--warehouse %s: %w", name, err)
 		}
 		delete(files, name)
+		all[name] = endpoint
+	}
+	if len(files) > 0 {
+		return nil, errors.New("--warehouse-password-file names a warehouse that --warehouse does not")
+	}
+	return all, nil
+}
+
+// warehouses returns the endpoints and the custom warehouses, which take precedence.
+func (c Config) warehouses(endpoints map[string]*sqldb.Endpoint) map[string]Warehouse {
+	all := map[string]Warehouse{}
+	for name, endpoint := range endpoints {
 		all[name] = func(ctx context.Context, t sqldb.Table) (Target, error) {
 			conn, err := endpoint.Connect(ctx, t)
 			if err != nil {
@@ -81,13 +93,8 @@ func (c Config) open() (map[string]Warehouse, error) {
 			return conn, nil
 		}
 	}
-	if len(files) > 0 {
-		return nil, errors.New("--warehouse-password-file names a warehouse that --warehouse does not")
-	}
-	for name, w := range c.Custom {
-		all[name] = w
-	}
-	return all, nil
+	maps.Copy(all, c.Custom)
+	return all
 }
 
 func parsePairs(entries []string) (map[string]string, error) {

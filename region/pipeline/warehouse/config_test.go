@@ -7,7 +7,7 @@ import (
 
 func TestConfig(t *testing.T) {
 	const a, b = "a=postgres://u@127.0.0.1/d?sslmode=disable", "b=redshift://u@127.0.0.1/d?sslmode=disable"
-	if all, err := (Config{URLs: []string{a + ",\n" + b}}).open(); err != nil || len(all) != 2 {
+	if all, err := (Config{URLs: []string{a + ",\n" + b}}).endpoints(); err != nil || len(all) != 2 {
 		t.Errorf("got %d warehouses, %v", len(all), err)
 	}
 	for _, c := range []Config{
@@ -20,7 +20,7 @@ func TestConfig(t *testing.T) {
 		{URLs: []string{a}, PasswordFiles: []string{"secret"}},
 		{URLs: []string{a}, PasswordFiles: []string{"secret=="}},
 	} {
-		if _, err := c.open(); err == nil || strings.Contains(err.Error(), "secret") {
+		if _, err := c.endpoints(); err == nil || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%v: %v", c, err)
 		}
 	}

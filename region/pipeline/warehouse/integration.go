@@ -41,6 +41,8 @@ type Integration struct {
 	Warehouse string      `json:"warehouse"`
 	Target    sqldb.Table `json:"target"`
 	Created   time.Time   `json:"created"`
+	// RefreshSeconds is the refresh interval. With 0, changes are applied continuously.
+	RefreshSeconds int64 `json:"refreshSeconds,omitempty"`
 	Status
 	// Node runs the integration until LeaseExpires. The lease only avoids duplicate work: the
 	// warehouse rejects the writes of a stale runner.
@@ -53,6 +55,11 @@ type Status struct {
 	State State `json:"state"`
 	// Watermark is the time at which the source equaled the target. It is zero before the first load.
 	Watermark time.Time `json:"watermark,omitzero"`
+	// Stored is the position in the warehouse's state table. The source has no changes between it and
+	// Watermark. It is recorded only with a refresh interval.
+	Stored StoredPosition `json:"stored,omitzero"`
+	// NextRefresh is when changes are next applied. It stays in the past until that has succeeded.
+	NextRefresh time.Time `json:"nextRefresh,omitzero"`
 	sqldb.Counts
 	// Archive is the source's latest archive. The catalog forgets it when the table is deleted.
 	Archive archive.Dir `json:"archive,omitzero"`
@@ -67,11 +74,19 @@ type Status struct {
 	LastErrorTime time.Time `json:"lastErrorTime,omitzero"`
 }
 
+// StoredPosition is sqldb.Position in a record.
+type StoredPosition struct {
+	Archive   string `json:"archive"`
+	Watermark int64  `json:"watermarkMs"`
+}
+
 // Description is an integration at a moment.
 type Description struct {
 	Integration
 	// LagSeconds is the age of the watermark, or of the integration before its first load.
 	LagSeconds float64 `json:"lagSeconds"`
+	// OverdueSeconds is the part of the lag that the intervals of refreshes and of the archive do not explain.
+	OverdueSeconds float64 `json:"overdueSeconds"`
 }
 
 func (i *Integration) id() string { return i.Target.Owner }
@@ -86,7 +101,8 @@ func (i *Integration) describe(now time.Time) Description {
 	if since.IsZero() {
 		since = i.Created
 	}
-	d.LagSeconds = max(0, now.Sub(since).Round(time.Millisecond).Seconds())
+	lag := max(0, now.Sub(since).Round(time.Millisecond))
+	d.LagSeconds, d.OverdueSeconds = lag.Seconds(), i.overdue(now, lag).Round(time.Millisecond).Seconds()
 	if i.State != Deleting && i.State != Disabled && now.After(i.LeaseExpires.Add(lease)) {
 		d.Node = ""
 		d.fail(now, fmt.Errorf("no node is running the integration: set --warehouse %s=URL on the nodes", i.Warehouse))
@@ -114,13 +130,13 @@ func (s *Service) get(ctx context.Context, name string) (*Integration, error) {
 	return decode[Integration](r.Value)
 }
 
-// checkLive returns a not-found error once the deletion of an integration has begun.
-func (s *Service) checkLive(ctx context.Context, i *Integration) error {
+// live returns an integration's current record, or a not-found error once its deletion has begun.
+func (s *Service) live(ctx context.Context, i *Integration) (*Integration, error) {
 	stored, err := s.get(ctx, i.Name)
 	if err == nil && (stored.id() != i.id() || stored.State == Deleting) {
-		return notFound(i.Name)
+		return nil, notFound(i.Name)
 	}
-	return err
+	return stored, err
 }
 
 func (s *Service) list(ctx context.Context) (all []*Integration, _ error) {

@@ -3,7 +3,10 @@ package warehouse
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
+	"iter"
+	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/job"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
@@ -21,6 +24,9 @@ const (
 	maxBatchBytes = 4 << 20
 	// changeBytes estimates the memory of a buffered item besides its data.
 	changeBytes = 400
+	// With COPY, a batch is streamed into files, and is large because each statement takes seconds.
+	// copyRowBytes estimates what a row adds to its item there.
+	copyTaskBytes, copyBatchBytes, copyRowBytes = 256 << 20, 128 << 20, 100
 )
 
 type loadSpec struct {
@@ -67,22 +73,28 @@ func (s *Service) openLoad(ctx context.Context, j *job.Job) (*loadSpec, *archive
 	if err != nil {
 		return nil, nil, job.Permanent(err)
 	}
-	if err := s.checkLive(ctx, &spec.Integration); err != nil {
+	current, err := s.live(ctx, &spec.Integration)
+	if err != nil {
 		return nil, nil, err
 	}
+	spec.Integration.RefreshSeconds = current.RefreshSeconds
 	src, err := s.backups.Source(ctx, j.ID, spec.Point)
 	return spec, src, err
 }
 
 func (s *Service) planLoad(ctx context.Context, j *job.Job) (tasks []job.Task, _ error) {
-	_, src, err := s.openLoad(ctx, j)
+	load, src, err := s.openLoad(ctx, j)
 	if err != nil {
 		return nil, classify(err)
 	}
 	// Half of the budget sorts changes. A batch shares the other half with archive blocks and one statement.
-	parts, err := s.env.Archive.Plan(ctx, src, max(min(s.env.MemoryBudget/2, maxTaskBytes), src.Snapshot.Bytes/maxTasks))
+	taskBytes, spec := min(s.env.MemoryBudget/2, maxTaskBytes), taskSpec{BatchBytes: min(s.env.MemoryBudget/8, maxBatchBytes), ChangeBytes: changeBytes}
+	if s.bucket(&load.Integration) != nil && s.env.Node().Catalog().State().Region.Level >= levelRefresh {
+		taskBytes, spec = copyTaskBytes, taskSpec{BatchBytes: copyBatchBytes, ChangeBytes: copyRowBytes}
+	}
+	parts, err := s.env.Archive.Plan(ctx, src, max(taskBytes, src.Snapshot.Bytes/maxTasks))
 	for _, part := range parts {
-		spec := taskSpec{part.Range, min(s.env.MemoryBudget/8, maxBatchBytes), changeBytes}
+		spec.Range = part.Range
 		tasks = append(tasks, job.Task{Spec: encode(spec), Progress: job.Progress{Total: max(1, part.Bytes)}})
 	}
 	return tasks, classify(err)
@@ -93,8 +105,14 @@ type worker struct {
 	*loadSpec
 	*taskSpec
 	checkpoint
-	records *archive.Iterator
+	records recordReader
 	target  Target
+}
+
+// recordReader is an archive.Iterator.
+type recordReader interface {
+	Next(context.Context) (archive.Record, error)
+	io.Closer
 }
 
 // Close implements io.Closer for job.Task.Local.
@@ -119,6 +137,9 @@ func (s *Service) newWorker(ctx context.Context, j *job.Job, t *job.Task) (*work
 		}
 		w.checkpoint = *stored
 	}
+	if r := s.loadRetries.get(spec.Load); r.paused(s.now(), spec.Integration.RefreshInterval()) {
+		return nil, fmt.Errorf("%w; the next attempt is at %s", r.err, r.until.Format(time.RFC3339))
+	}
 	// On a node without the warehouse this fails, and the task moves to another.
 	if w.target, err = s.connect(ctx, &spec.Integration); err != nil {
 		return nil, err
@@ -136,30 +157,76 @@ func (s *Service) stepLoad(ctx context.Context, j *job.Job, t *job.Task) (done b
 		}
 		t.Local = w
 	}
-	var items []sqldb.Change
-	for size := int64(0); size < w.BatchBytes; {
-		record, err := w.records.Next(ctx)
-		if done = err == io.EOF; done {
-			break
-		}
-		change, err := changeOf(&w.Point.Table, record, err)
-		if err != nil {
-			return false, classify(err)
-		}
-		items, w.After = append(items, change), record.Key
-		size += int64(2*len(record.Key)+len(record.Item)) + w.ChangeBytes
-		t.Progress.Bytes += int64(len(record.Key) + len(record.Item))
+	b := &batch{worker: w, progress: t.Progress}
+	err = b.stage(ctx, sqldb.Batch{Load: w.Load, Task: t.Index, Number: w.Batches})
+	if ctx.Err() == nil && b.err == nil {
+		s.loadRetries.record(w.Load, s.now(), w.Integration.RefreshInterval(), err)
 	}
-	if err := w.target.Stage(ctx, sqldb.Batch{Load: w.Load, Task: t.Index, Number: w.Batches}, items); err != nil {
+	if err != nil {
 		return false, classify(err)
 	}
 	w.Batches++
-	t.Progress.Items += int64(len(items))
+	done, t.Progress = b.last, b.progress
 	if t.Progress.Done = min(t.Progress.Bytes, t.Progress.Total); done {
 		t.Progress.Done = t.Progress.Total
 	}
 	t.Checkpoint = encode(w.checkpoint)
 	return done, nil
+}
+
+// batch reads the items of one step.
+type batch struct {
+	*worker
+	progress job.Progress
+	size     int64
+	// last says that the task has no more items, and err is why they could not be read.
+	last bool
+	err  error
+}
+
+// rest yields the items that have not been read yet.
+func (b *batch) rest(ctx context.Context) iter.Seq2[sqldb.Change, error] {
+	return func(yield func(sqldb.Change, error) bool) {
+		for b.size < b.BatchBytes && !b.last && b.err == nil {
+			record, err := b.records.Next(ctx)
+			if b.last = err == io.EOF; b.last {
+				return
+			}
+			change, err := changeOf(&b.Point.Table, record, err)
+			b.After, b.err = record.Key, err
+			b.size += int64(2*len(record.Key)+len(record.Item)) + b.ChangeBytes
+			b.progress.Bytes += int64(len(record.Key) + len(record.Item))
+			b.progress.Items++
+			if !yield(change, err) {
+				return
+			}
+		}
+	}
+}
+
+// streamer is a Target that stages a batch without holding it in memory.
+type streamer interface {
+	StageAll(context.Context, sqldb.Batch, iter.Seq2[sqldb.Change, error]) error
+}
+
+// stage reads the whole batch, and adds it to the staging table unless it is there already.
+func (b *batch) stage(ctx context.Context, id sqldb.Batch) error {
+	if target, ok := b.target.(streamer); ok && b.BatchBytes > maxBatchBytes {
+		if err := target.StageAll(ctx, id, b.rest(ctx)); err != nil {
+			return err
+		}
+		for range b.rest(ctx) { // a repeated batch may not have been read
+		}
+		return b.err
+	}
+	var items []sqldb.Change
+	for change, err := range b.rest(ctx) {
+		if err != nil {
+			return err
+		}
+		items = append(items, change)
+	}
+	return b.target.Stage(ctx, id, items)
 }
 
 // finishLoad records how many rows the staging table must have.

@@ -98,13 +98,14 @@ func (s *Service) hold(ctx context.Context, i *Integration) {
 	})
 	var watch watchdog
 	for wait := renewInterval; duty.Wait(work, wait, r.changed); {
-		switch _, err := s.renew(ctx, i, lease, watch.status(r)); {
+		switch stored, err := s.renew(ctx, i, lease, watch.status(r)); {
 		case isNotFound(err) || errors.Is(err, errLeased):
 			return
 		case err != nil:
 			wait = time.Second
 		default:
 			wait = renewInterval
+			r.configured.Store(int64(stored.RefreshInterval()))
 		}
 	}
 	// The node is shutting down or giving way. Its successor need not wait for the lease.

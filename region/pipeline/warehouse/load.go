@@ -120,7 +120,7 @@ func (r *runner) continueLoad(ctx context.Context, target Target) (wait time.Dur
 		return 0, err
 	}
 	r.adopt(state)
-	r.status.State = Active
+	r.status.State, r.due = Active, true
 	r.env.Logger.Info("loaded the warehouse table", "integration", r.integration.Name, "rows", *rows)
 	return 0, nil
 }

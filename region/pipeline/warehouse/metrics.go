@@ -13,6 +13,7 @@ import (
 func (s *Service) observe() (metric.Registration, error) {
 	m := metrics.NewSet(s.env.Meters, "warehouse")
 	lag := m.FloatGauge("roundtable.integration.lag", "s", "Age of the table's state in the warehouse, by integration.")
+	overdue := m.FloatGauge("roundtable.integration.overdue", "s", "Part of the lag that the refresh interval and the archive's upload interval do not explain, by integration.")
 	failing := m.IntGauge("roundtable.integration.failing", "", "1 if the last attempt to update the warehouse failed or has stalled, by integration.")
 	loading := m.IntGauge("roundtable.integration.loading", "", "1 during the initial load or a reload, by integration.")
 	rows := m.IntCounter("roundtable.integration.rows", "{row}", "Rows written to or deleted from the warehouse, by integration.")
@@ -22,6 +23,7 @@ func (s *Service) observe() (metric.Registration, error) {
 			d := i.describe(s.now())
 			labels := metric.WithAttributes(attribute.String("integration", d.Name), attribute.String("table", d.Table))
 			o.ObserveFloat64(lag, d.LagSeconds, labels)
+			o.ObserveFloat64(overdue, d.OverdueSeconds, labels)
 			o.ObserveInt64(failing, metrics.Bool(d.Failing), labels)
 			o.ObserveInt64(loading, metrics.Bool(d.State == Loading || d.State == Reloading), labels)
 			o.ObserveInt64(rows, d.Rows, labels)

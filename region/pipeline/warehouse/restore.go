@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"regexp"
+	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
@@ -19,10 +20,22 @@ const Disabled State = "DISABLED"
 // Restore stores a lost region's integration for its restored table, disabled. It keeps the ID that
 // owns the target, so that Enable can take the target over. It is idempotent.
 func (s *Service) Restore(ctx context.Context, t *catalog.Table, name, warehouse string, target sqldb.Table) error {
+	return s.RestoreWithInterval(ctx, t, name, warehouse, target, 0)
+}
+
+// RestoreWithInterval is Restore for an integration with a refresh interval.
+func (s *Service) RestoreWithInterval(ctx context.Context, t *catalog.Table, name, warehouse string, target sqldb.Table, interval time.Duration) error {
 	// The names go into SQL, and the store that they come from may not be authenticated.
 	target, err := sqldb.NewTable(target.Owner, target.Schema, target.Name, &t.Table)
 	if err != nil || !idPattern.MatchString(target.Owner) || !namePattern.MatchString(name) {
 		return storage.Validationf("the record of integration %q is invalid", name)
+	}
+	state, err := s.catalog(ctx)
+	if err != nil {
+		return err
+	}
+	if err := allowInterval(state, interval); err != nil {
+		return err
 	}
 	all, err := s.list(ctx)
 	if err != nil {
@@ -30,6 +43,7 @@ func (s *Service) Restore(ctx context.Context, t *catalog.Table, name, warehouse
 	}
 	restored := &Integration{
 		Name: name, Table: t.Name, TableID: t.ID, Warehouse: warehouse, Target: target, Created: s.now().UTC(), Status: Status{State: Disabled},
+		RefreshSeconds: int64(interval / time.Second),
 	}
 	_, err = s.env.System.Update(ctx, space, name, func(r *systable.Record) error {
 		if r.Revision == 0 && len(all) >= MaxIntegrations {

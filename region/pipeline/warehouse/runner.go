@@ -1,6 +1,7 @@
 package warehouse
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -17,9 +18,10 @@ import (
 )
 
 const (
-	// roundInterval matches the archive's manifests. loadInterval applies while a load is awaited.
+	// roundInterval is the period at which the archive is read. loadInterval applies while a load is awaited.
 	roundInterval, loadInterval = 10 * time.Second, 2 * time.Second
-	// idleInterval is how often the warehouse is checked while the table has no changes.
+	// idleInterval is how often the warehouse is checked while the table has no changes, unless
+	// there is a refresh interval.
 	idleInterval = time.Minute
 	// A backlog is applied in rounds whose changes are limited to a size between these.
 	minRoundBytes, maxRoundBytes = 1 << 20, 128 << 20
@@ -42,6 +44,9 @@ type runner struct {
 	changed  chan struct{}
 	// awaits is a string that names what the runner depends on at the moment.
 	awaits atomic.Value
+	// configured is the refresh interval in the record, and interval the one that the runner follows.
+	configured atomic.Int64
+	interval   time.Duration
 
 	// manifest is the last one that was read, and stale says if it was behind at that time.
 	manifest *archive.Manifest
@@ -53,10 +58,20 @@ type runner struct {
 	checked time.Time
 	// connectFailures counts the consecutive attempts that did not reach the warehouse.
 	connectFailures int
+	retries         retries
+	// pending says that the archive has work for the next refresh, and due that it may begin.
+	pending, due bool
+	// The last sweep of staged files ran in the state sweptIn, and returned unswept.
+	sweptIn   State
+	nextSweep time.Time
+	unswept   error
 }
 
 func newRunner(s *Service, i *Integration) *runner {
 	r := &runner{Service: s, integration: i, status: i.Status, changed: make(chan struct{}, 1), roundBytes: maxRoundBytes}
+	r.interval = i.RefreshInterval()
+	r.configured.Store(int64(r.interval))
+	r.resume()
 	r.reported.Store(new(r.status))
 	r.awaits.Store(awaitsArchive)
 	return r
@@ -70,9 +85,12 @@ func (r *runner) run(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		if err != nil {
-			r.checked, wait = time.Time{}, roundInterval
+		if err != nil && !errors.Is(err, errPostponed) {
+			if wait = roundInterval; r.interval == 0 {
+				r.checked = time.Time{}
+			}
 		}
+		r.sweep(ctx)
 		r.report(err)
 		if r.state.Load != "" {
 			r.awaits.Store("job " + jobID(r.state.Load))
@@ -87,10 +105,8 @@ func (r *runner) run(ctx context.Context) {
 
 func (r *runner) report(err error) {
 	log := r.env.Logger.With("integration", r.integration.Name)
-	if err == nil {
-		err = r.stale
-	}
-	switch {
+	switch err = cmp.Or(err, r.stale, r.unswept); {
+	case errors.Is(err, errPostponed):
 	case errors.Is(err, sqldb.ErrConflict) || isNotFound(err): // it has been taken over or deleted
 	case err != nil:
 		if !r.status.Failing {
@@ -118,10 +134,8 @@ func (r *runner) step(ctx context.Context) (wait time.Duration, err error) {
 	if final && r.exhausted(ctx) {
 		return 0, r.stop()
 	}
-	if !r.checked.IsZero() && time.Since(r.checked) < idleInterval {
-		if wait, ok := r.idle(ctx); ok {
-			return wait, nil
-		}
+	if wait, ok, err := r.skip(ctx); ok {
+		return wait, err
 	}
 	// Waiting with a connection open would use up the warehouse's connections when it is slow.
 	r.awaits.Store("other integrations, which use all connections to the warehouse")
@@ -149,25 +163,15 @@ func (r *runner) step(ctx context.Context) (wait time.Duration, err error) {
 	if r.connectFailures > 0 && ctx.Err() == nil {
 		r.endSpan(connecting, r.status.Watermark, trace.Failure("connection_failed"))
 	}
+	if err == nil {
+		r.retries = retries{}
+		return wait, nil
+	}
+	r.checked = time.Time{}
+	if r.connectFailures == 0 { // an attempt without a connection runs no statement, and is not billed
+		r.retries, r.nextSweep = r.retries.failed(r.now(), r.interval, err), time.Time{}
+	}
 	return wait, err
-}
-
-// idle reports whether the warehouse has nothing to do, and then updates the status without it.
-func (r *runner) idle(ctx context.Context) (wait time.Duration, ok bool) {
-	if r.state.Load != "" {
-		j, err := r.loadJob(ctx)
-		return loadInterval, err == nil && !j.State.Terminal() && j.spec.Point.Archive == r.manifest.Dir.Name
-	}
-	switch p, err := r.nextPeriod(ctx, r.roundBytes); {
-	case err != nil:
-		return 0, false
-	case p.reload != "":
-		return loadInterval, r.status.State != Active && r.loadSource() == nil
-	case p.bytes == 0:
-		r.status.Watermark = time.UnixMilli(p.until).UTC()
-		return roundInterval, true
-	}
-	return 0, false
 }
 
 func (r *runner) readState(ctx context.Context, target Target) error {
@@ -176,7 +180,7 @@ func (r *runner) readState(ctx context.Context, target Target) error {
 	state, err := target.State(ctx)
 	if errors.Is(err, sqldb.ErrUnclaimed) {
 		// Delete drops the state table too, but marks the record first.
-		if err := r.checkLive(ctx, r.integration); err != nil {
+		if _, err := r.live(ctx, r.integration); err != nil {
 			return err
 		}
 		if err := target.Claim(ctx); err != nil {
@@ -194,8 +198,10 @@ func (r *runner) readState(ctx context.Context, target Target) error {
 // adopt records the warehouse's state.
 func (r *runner) adopt(s sqldb.State) {
 	r.state, r.status.Counts = s, s.Counts
-	if s.Archive != "" {
-		r.status.Watermark = time.UnixMilli(s.Watermark).UTC()
+	if r.status.Stored != StoredPosition(s.Position) {
+		if r.status.Stored = (StoredPosition{}); s.Archive != "" {
+			r.status.Watermark = time.UnixMilli(s.Watermark).UTC()
+		}
 	}
 	if s.Load == "" {
 		r.status.Job, r.status.Progress = "", 0
@@ -216,6 +222,7 @@ type period struct {
 
 func (r *runner) nextPeriod(ctx context.Context, limit int64) (period, error) {
 	m, s := r.manifest, r.state
+	s.Watermark = r.start()
 	switch {
 	case s.Archive == "":
 		return period{reload: "the warehouse has no record of a load"}, nil
@@ -257,8 +264,8 @@ func (r *runner) round(ctx context.Context, target Target, limit int64) (wait ti
 		err = r.applyTraced(ctx, target, p)
 		r.resize(p, time.Since(began), err)
 	}
-	if errors.Is(err, archive.ErrMissing) || errors.Is(err, archive.ErrDamaged) {
-		p.reload, err = err.Error(), nil // a later snapshot does not need the object
+	if needsReload(err) {
+		p.reload, err = err.Error(), nil
 	}
 	switch {
 	case err != nil:
@@ -266,10 +273,11 @@ func (r *runner) round(ctx context.Context, target Target, limit int64) (wait ti
 	case p.reload != "":
 		r.markLoading(p.reload)
 		return loadInterval, r.beginLoad(ctx, target)
-	case p.partial:
+	}
+	if r.reach(p.until); p.partial {
 		return 0, nil
 	}
-	return roundInterval, nil
+	return r.untilNextLook(), nil
 }
 
 // resize adapts the size of rounds. A period that is too much for the warehouse would otherwise be

@@ -43,6 +43,9 @@ type Service struct {
 	env        pipeline.Env
 	backups    *backup.Service
 	warehouses map[string]Warehouse
+	// endpoints are the warehouses that have a URL.
+	endpoints   map[string]*sqldb.Endpoint
+	loadRetries loadRetries
 	// rounds has slots for each warehouse, so that a slow one does not delay the others.
 	rounds map[string]roundSlots
 	// wake makes Run look for new integrations.
@@ -53,12 +56,12 @@ type Service struct {
 
 // New checks the configuration and registers the load job. Call it before env.Jobs runs.
 func New(env pipeline.Env, backups *backup.Service, c Config) (*Service, error) {
-	warehouses, err := c.open()
+	endpoints, err := c.endpoints()
 	if err != nil {
 		return nil, err
 	}
-	s := &Service{env: env, backups: backups, warehouses: warehouses, rounds: map[string]roundSlots{}, wake: make(chan struct{}, 1)}
-	for name := range warehouses {
+	s := &Service{env: env, backups: backups, warehouses: c.warehouses(endpoints), endpoints: endpoints, rounds: map[string]roundSlots{}, wake: make(chan struct{}, 1)}
+	for name := range s.warehouses {
 		s.rounds[name] = newRoundSlots()
 	}
 	s.observed.Store(new([]*Integration))
@@ -73,6 +76,9 @@ type Request struct {
 	TargetSchema, TargetTable string
 	// ReuseTarget allows a target table that a deleted integration has left. The load replaces its rows.
 	ReuseTarget bool
+	// RefreshInterval defaults to RedshiftRefreshInterval for Redshift, and otherwise to 0, which applies
+	// changes continuously.
+	RefreshInterval *time.Duration
 }
 
 // claim reserves the request's target.
@@ -101,7 +107,14 @@ func (s *Service) Create(ctx context.Context, r Request, authorize func(*catalog
 	// The outcome must not depend on the caller's patience.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*requestTimeout)
 	defer cancel()
-	err = s.withTarget(ctx, i, requestTimeout, r.claim)
+	err = s.withTarget(ctx, i, requestTimeout, func(ctx context.Context, t Target) error {
+		if bucket := s.bucket(i); bucket != nil {
+			if err := bucket.Check(ctx, i.Target); err != nil {
+				return err
+			}
+		}
+		return r.claim(ctx, t)
+	})
 	if err != nil {
 		// A commit may have succeeded without a reply.
 		_ = s.withTarget(ctx, i, requestTimeout/4, func(ctx context.Context, t Target) error { return t.Release(ctx, false) })
@@ -141,6 +154,10 @@ func (s *Service) prepare(ctx context.Context, r Request, authorize func(*catalo
 	if err != nil {
 		return nil, storage.Validationf("%v", err)
 	}
+	interval, err := s.initialInterval(state, r)
+	if err != nil {
+		return nil, err
+	}
 	if all, err := s.list(ctx); err != nil {
 		return nil, err
 	} else if len(all) >= MaxIntegrations {
@@ -148,7 +165,7 @@ func (s *Service) prepare(ctx context.Context, r Request, authorize func(*catalo
 	}
 	return &Integration{
 		Name: r.Name, Table: t.Name, TableID: t.ID, Warehouse: r.Warehouse, Target: target, Created: s.now().UTC(),
-		Status: Status{State: Loading, Archive: s.archiveOf(t)},
+		RefreshSeconds: int64(interval / time.Second), Status: Status{State: Loading, Archive: s.archiveOf(t)},
 	}, nil
 }
 
@@ -216,6 +233,11 @@ func (s *Service) Delete(ctx context.Context, name string, o DeleteOptions) erro
 		_ = s.env.Jobs.Cancel(ctx, i.Job) // otherwise it fails at its next step
 	}
 	err = s.withTarget(ctx, i, requestTimeout, func(ctx context.Context, t Target) error { return t.Release(ctx, o.DropTable) })
+	if bucket := s.bucket(i); bucket != nil {
+		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+		defer cancel()
+		err = errors.Join(err, bucket.Sweep(ctx, i.Target, 0))
+	}
 	if err != nil && !o.Force {
 		return fmt.Errorf("the integration is stopped, but its cleanup failed: %w; delete it again, or use --force to leave the warehouse as it is", err)
 	} else if err != nil {

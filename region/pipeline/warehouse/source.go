@@ -11,8 +11,9 @@ import (
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 )
 
-// staleArchive is the age at which the archive is reported as the cause of the lag.
-const staleArchive = time.Minute
+// staleArchive is the age at which the archive is reported as the cause of the lag. A healthy one
+// trails by up to two of its upload intervals, which can be five minutes long.
+const staleArchive = 11 * time.Minute
 
 // errNoManifest says that an archive is too new to have a manifest.
 var errNoManifest = errors.New("the archive has no manifest yet")

@@ -50,10 +50,13 @@ type watchdog struct {
 // status returns the runner's last report, marked as failing if it has not advanced for too long.
 func (w *watchdog) status(r *runner) *Status {
 	s := *r.reported.Load()
-	if s.State != w.last.State || !s.Watermark.Equal(w.last.Watermark) || s.Progress != w.last.Progress {
+	interval := time.Duration(r.configured.Load())
+	// A runner that has all that the archive offers moves NextRefresh, however seldom the archive advances.
+	waiting := s.State == Active && (!s.NextRefresh.Equal(w.last.NextRefresh) || interval > 0 && r.now().Before(s.NextRefresh))
+	if waiting || s.State != w.last.State || !s.Watermark.Equal(w.last.Watermark) || s.Progress != w.last.Progress {
 		*w = watchdog{last: s, since: time.Now()}
 	}
-	limit, watched := map[State]time.Duration{Active: stallAfter, Loading: stallLoadAfter, Reloading: stallLoadAfter}[s.State]
+	limit, watched := map[State]time.Duration{Active: max(stallAfter, refreshTime(interval)), Loading: stallLoadAfter, Reloading: stallLoadAfter}[s.State]
 	if stalled := time.Since(w.since); watched && stalled >= limit && !s.Failing {
 		s.fail(r.now(), fmt.Errorf("no progress for %v: waiting for %s", stalled.Round(time.Second), r.awaits.Load()))
 		if !w.logged {

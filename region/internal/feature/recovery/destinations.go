@@ -7,6 +7,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -169,6 +170,8 @@ type integrationSpec struct {
 	Name      string      `json:"name"`
 	Warehouse string      `json:"warehouse"`
 	Target    sqldb.Table `json:"target"`
+	// RefreshSeconds is the refresh interval.
+	RefreshSeconds int64 `json:"refreshSeconds,omitempty"`
 }
 
 func integrations(env *service.Env) regionrestore.Kind {
@@ -177,11 +180,12 @@ func integrations(env *service.Env) regionrestore.Kind {
 		list, err := s.List(ctx)
 		for _, i := range list {
 			if t := all[i.Table]; t != nil && t.ID == i.TableID && i.State != warehouse.Deleting {
-				add(t, i.Name, integrationSpec{i.Name, i.Warehouse, i.Target})
+				add(t, i.Name, integrationSpec{i.Name, i.Warehouse, i.Target, i.RefreshSeconds})
 			}
 		}
 		return err
 	}, func(ctx context.Context, t *catalog.Table, spec integrationSpec) (regionrestore.State, string, error) {
-		return regionrestore.Disabled, "roundtable integration enable " + spec.Name, s.Restore(ctx, t, spec.Name, spec.Warehouse, spec.Target)
+		err := s.RestoreWithInterval(ctx, t, spec.Name, spec.Warehouse, spec.Target, time.Duration(spec.RefreshSeconds)*time.Second)
+		return regionrestore.Disabled, "roundtable integration enable " + spec.Name, err
 	})
 }

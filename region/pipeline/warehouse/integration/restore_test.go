@@ -15,7 +15,7 @@ func TestLostRegionsIntegrationWaitsForEnable(t *testing.T) {
 	run(t, processtest.Options{Durable: true}, func(r *rig) {
 		r.put("old", "a")
 		r.enablePITR()
-		r.must(r.create("copy"))
+		r.must(r.createRefreshed("copy", time.Minute))
 		r.sync()
 		time.Sleep(11 * time.Second)
 		lost := r.node.Pipeline().RegionID()
@@ -43,6 +43,8 @@ func TestLostRegionsIntegrationWaitsForEnable(t *testing.T) {
 		r.refused(err, "denied")
 		_, err = r.node.Warehouses().Enable(r.Context(), "copy", func(*catalog.Table) error { return nil })
 		r.must(err)
-		r.sync()
+		if d := r.sync(); d.RefreshInterval() != time.Minute {
+			r.Errorf("the restored refresh interval is %v", d.RefreshInterval())
+		}
 	})
 }

@@ -38,6 +38,7 @@ import { Badge, DataTable, ManualLink, Panel } from "../../lib/ui.js";
  * @property {{schema: string, name: string}} target
  * @property {string} state
  * @property {number} lagSeconds
+ * @property {number} [refreshSeconds]
  * @property {number} rows
  * @property {number} [progress]
  * @property {boolean} failing
@@ -146,6 +147,7 @@ export function Integrations({ name, tableId }) {
     },
     { title: "State", cell: integrationState },
     { title: "Target", cell: (i) => `${i.target.schema}.${i.target.name} in ${i.warehouse}` },
+    { title: "Refresh", cell: (i) => (i.refreshSeconds ? `Every ${count(i.refreshSeconds / 60)} min` : "Continuous") },
     { title: "Lag", numeric: true, cell: (i) => duration(i.lagSeconds * 1000) },
     { title: "Rows written", numeric: true, cell: (i) => count(i.rows) },
     { title: "Last error", cell: (i) => errorCell(i.lastError, i.lastErrorTime) },
