@@ -148,6 +148,13 @@ collector-test: build ## the export of traces, against an OpenTelemetry Collecto
 	CGO_ENABLED=0 $(GO) -C e2e/collector/otelcol build -trimpath -o $(CURDIR)/$(STATE)/bin/otelcol .
 	OTELCOL=$(CURDIR)/$(STATE)/bin/otelcol ROUNDTABLE_BINARY=$(CURDIR)/$(BINARY) $(TEST) -count 1 -v ./e2e/collector
 
+.PHONY: redshift-test
+redshift-test: export REDSHIFT_TEST_URL = $(URL)
+redshift-test: export REDSHIFT_TEST_SCHEMA = $(SCHEMA)
+redshift-test: ## zero-ETL's SQL, against your own Redshift: URL='redshift://...' [SCHEMA=public]
+	@[ -n "$$REDSHIFT_TEST_URL" ] || { echo "set URL: see docs/zero-etl.md#test-your-cluster"; exit 1; }
+	$(GO) test -count 1 -v -timeout 30m ./e2e/destinations
+
 .PHONY: kubernetes-test
 kubernetes-test: ## the chart, on a real Kubernetes that it installs and starts here; needs root and a conda client
 	@e2e/kubernetes/test.sh

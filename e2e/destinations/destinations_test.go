@@ -4,6 +4,7 @@ package destinations
 
 import (
 	"context"
+	"flag"
 	"os"
 	"testing"
 	"time"
@@ -17,6 +18,12 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	// No other test may run with the user's own AWS credentials.
+	if os.Getenv(redshiftURLVariable) != "" {
+		flag.Parse()
+		must.Get(0, flag.Set("test.run", "^TestRedshiftCluster$"))
+		os.Exit(m.Run())
+	}
 	objstoretest.SetDummyCredentials(func(name, value string) { _ = os.Setenv(name, value) })
 	os.Exit(harness.Main(m))
 }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the servers of the destination tests, unless they are available: Debian's PostgreSQL,
-# and under .roundtable AWS's Lambda runtime interface emulator and kinesalite.
+# and under .roundtable AWS's Lambda runtime interface emulator, kinesalite and the SQL parser sqlfluff.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 state=$PWD/.roundtable
@@ -40,11 +40,20 @@ kinesalite() {
     cp "$source/package-lock.json" "$dir/installed"
 }
 
+sqlfluff() {
+  local dir=$state/sqlfluff pin=sqlfluff==4.6.1
+  [ "$(cat "$dir/installed" 2>/dev/null)" = "$pin" ] && return
+  echo "installing sqlfluff into .roundtable/sqlfluff"
+  python3 -m venv --clear "$dir" || { packages python3-venv && python3 -m venv --clear "$dir"; } || return 1
+  "$dir/bin/pip" install --quiet --disable-pip-version-check --no-compile "$pin" && echo "$pin" >"$dir/installed"
+}
+
 missing=()
 lambda &
 building=$!
 postgres || missing+=(PostgreSQL)
 kinesalite || missing+=(kinesalite)
+sqlfluff || missing+=(sqlfluff)
 wait $building || missing+=("the Lambda emulator")
 
 for server in ${missing[@]+"${missing[@]}"}; do
