@@ -105,7 +105,7 @@ func (i *Integration) overdue(now time.Time, lag time.Duration) time.Duration {
 		return lag
 	}
 	interval := i.RefreshInterval()
-	late := max(now.Sub(i.NextRefresh), lag-interval-staleArchive) - refreshTime(interval)
+	late := max(now.Sub(i.NextRefresh), lag-interval-maxArchiveLag) - refreshTime(interval)
 	return min(max(late, 0), lag)
 }
 

@@ -16,7 +16,7 @@ func TestOverdue(t *testing.T) {
 		"during a refresh":        {60, 75, 10, 0},
 		"missed refresh":          {60, 80, 20, 5},
 		"trailing archive":        {0, 10, 0, 0},
-		"stuck archive":           {0, 15, 0, 4},
+		"stuck archive":           {0, 20, 0, 4},
 		"stuck warehouse":         {0, 4, 3, 3},
 		"runner of an older node": {0, 4, unknown, 4},
 	} {

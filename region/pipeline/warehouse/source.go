@@ -11,9 +11,12 @@ import (
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 )
 
-// staleArchive is the age at which the archive is reported as the cause of the lag. A healthy one
-// trails by up to two of its upload intervals, which can be five minutes long.
-const staleArchive = 11 * time.Minute
+const (
+	// An archive is reported as the cause of the lag once it trails by staleMargin more than a healthy one can.
+	staleMargin = 30 * time.Second
+	// maxArchiveLag exceeds that age for every upload interval.
+	maxArchiveLag = 3*objstore.MaxPITRInterval + time.Minute
+)
 
 // errNoManifest says that an archive is too new to have a manifest.
 var errNoManifest = errors.New("the archive has no manifest yet")
@@ -42,12 +45,12 @@ func (r *runner) readSource(ctx context.Context) (final bool, err error) {
 	} else {
 		r.manifest, err = r.env.Archive.ReadManifest(ctx, r.status.Archive)
 	}
-	if errors.Is(err, archive.ErrNotFound) && r.now().Sub(time.UnixMilli(t.PITR.SinceMillis)) < staleArchive {
+	if errors.Is(err, archive.ErrNotFound) && r.now().Sub(time.UnixMilli(t.PITR.SinceMillis)) < 3*r.env.Stores.PITRInterval()+staleMargin {
 		return false, errNoManifest
 	} else if err != nil {
 		return false, fmt.Errorf("read the point-in-time archive: %w", err)
 	}
-	if end := time.UnixMilli(r.manifest.Resolved); r.now().Sub(end) > staleArchive {
+	if end := time.UnixMilli(r.manifest.Resolved); r.now().Sub(end) > r.manifest.MaxLag()+staleMargin {
 		r.stale = fmt.Errorf("the point-in-time archive ends at %s: see roundtable status", end.UTC().Format(time.RFC3339))
 	}
 	return false, r.checkConfirmed()

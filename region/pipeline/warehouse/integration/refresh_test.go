@@ -195,19 +195,26 @@ func TestRefreshIntervalNeedsAllNodesUpgraded(t *testing.T) {
 }
 
 func TestTrailingArchiveIsNoStall(t *testing.T) {
-	run(t, processtest.Options{Partitions: 1}, func(r *rig) {
+	slow := func(c *process.Config) { c.ObjectStore.PITRInterval = objstore.MaxPITRInterval }
+	run(t, processtest.Options{Partitions: 1, Configure: slow}, func(r *rig) {
 		r.enablePITR()
 		r.must(r.create("copy"))
-		r.sync()
+		r.awaitStatus("the load", func(d *warehouse.Description) bool { return d.State == warehouse.Active && !d.NextRefresh.IsZero() })
+		r.staysHealthy(6 * time.Minute)
+		r.put("new", "a")
+		if d := r.staysHealthy(11 * time.Minute); d.Rows != 1 {
+			r.Fatalf("after two uploads: %+v", d)
+		}
 		r.d.Store.SetFault(func(_ context.Context, op objstore.Op, key string) error {
 			if op == objstore.OpPut {
 				return fmt.Errorf("%s is delayed", key)
 			}
 			return nil
 		})
-		if d := r.staysHealthy(10 * time.Minute); d.LagSeconds < 580 {
+		if d := r.staysHealthy(5 * time.Minute); d.LagSeconds < 280 {
 			r.Fatalf("the lag is %v s", d.LagSeconds)
 		}
+		time.Sleep(10 * time.Minute)
 		r.awaitError("the point-in-time archive ends at")
 	})
 }
