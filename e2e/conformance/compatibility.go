@@ -110,7 +110,7 @@ var Notes = map[string]Note{
 	"DescribeBackup":            {Differs, "waits up to 2 s for a backup that is `CREATING`; one that failed is `DELETED`", ""},
 	"ListBackups.BackupType":    {Supported, "there are no backups of type `AWS_BACKUP`", ""},
 	"UpdateContinuousBackups":   {Supported, "enabling needs an [object store](object-store.md)", ""},
-	"DescribeContinuousBackups": {Differs, "`LatestRestorableDateTime` is seconds behind (DynamoDB: 5 minutes); `DISABLED` without an object store", ""},
+	"DescribeContinuousBackups": {Differs, "`LatestRestorableDateTime` is up to `pitr-interval` behind (DynamoDB: 5 minutes); `DISABLED` without an object store", ""},
 
 	"RestoreTableFromBackup":                                 {Differs, restoreNote, ""},
 	"RestoreTableFromBackup.GlobalSecondaryIndexOverride":    {Differs, warmIndex, ""},
