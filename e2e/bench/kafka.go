@@ -5,14 +5,12 @@ import (
 	"errors"
 	"net"
 	"net/http"
-	"sync/atomic"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"golang.org/x/sync/errgroup"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/server"
@@ -23,12 +21,43 @@ import (
 
 const kafkaRoundTrip = 50 * time.Millisecond
 
-func durationOfKafka(l *lab) time.Duration { return 3*l.durationOf(1)/2 + 15*time.Second }
+// kafkaRound is long enough for many batches.
+func (l *lab) kafkaRound() time.Duration { return max(l.duration, 5*time.Second) }
+
+func durationOfKafka(l *lab) time.Duration {
+	return l.durationOf(1)/2 + time.Duration(l.rounds)*(l.warmUp+l.kafkaRound()) + 10*time.Second
+}
 
 // distantBroker is kfake behind a delay. It counts the records that it receives, and discards them.
 type distantBroker struct {
 	address string
-	records atomic.Int64
+
+	mu      sync.Mutex
+	batches []receivedBatch
+}
+
+type receivedBatch struct {
+	at      time.Time
+	records int
+}
+
+func (b *distantBroker) receive(records int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.batches = append(b.batches, receivedBatch{time.Now(), records})
+}
+
+// recordsSince also forgets all batches so far.
+func (b *distantBroker) recordsSince(t time.Time) (records int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, batch := range b.batches {
+		if batch.at.After(t) {
+			records += batch.records
+		}
+	}
+	b.batches = nil
+	return records
 }
 
 // advertised is a listener that gives the address of its proxy as its own.
@@ -63,7 +92,7 @@ func (l *lab) startDistantBroker() (*distantBroker, error) {
 		for _, t := range req.(*kmsg.ProduceRequest).Topics {
 			for _, p := range t.Partitions {
 				if batch := new(kmsg.RecordBatch); batch.ReadFrom(p.Records) == nil {
-					b.records.Add(int64(batch.NumRecords))
+					b.receive(int(batch.NumRecords))
 				}
 			}
 		}
@@ -97,20 +126,13 @@ func measureKafka(ctx context.Context, l *lab) error {
 	var puts series
 	for n := range l.rounds {
 		l.progress.say("round %d of %d: send %.0f puts/s to Kafka", n+1, l.rounds, rate)
-		var meter errgroup.Group
-		var perSecond float64
-		meter.Go(func() error {
-			duty.Sleep(ctx, l.warmUp)
-			before, began := broker.records.Load(), time.Now()
-			duty.Sleep(ctx, l.duration)
-			perSecond = float64(broker.records.Load()-before) / time.Since(began).Seconds()
-			return nil
-		})
-		s, err := foreground(ctx, l, e, rate, l.duration)
-		ended := time.Now()
-		if err := errors.Join(err, meter.Wait()); err != nil {
+		s, err := foreground(ctx, l, e, rate, l.kafkaRound())
+		if err != nil {
 			return err
 		}
+		// The window leaves out the items that the clients write before they begin.
+		ended := time.Now()
+		perSecond := float64(broker.recordsSince(ended.Add(-l.kafkaRound()))) / l.kafkaRound().Seconds()
 		err = poll(ctx, func() (bool, error) {
 			d = process.KafkaDestination{}
 			err := operations.Read(ctx, http.MethodGet, node, path, &d)
