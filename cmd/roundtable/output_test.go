@@ -83,6 +83,8 @@ func TestJSONOfFakeNode(t *testing.T) {
 		"integration update a --refresh-interval 1h": `:"orders-eu"`,
 		"integration enable a":                       `:"orders-eu"`,
 		"integration delete a --drop-table":          `{"deleted":"a","dropTable":true,"force":false}`,
+		"kafka create a --table t --to k --topic c":  `:"orders-eu"`,
+		"kafka delete a":                             `:"orders-eu"`,
 		"jobs cancel a":                              `{"canceled":"a"}`,
 		"recover --lost-regions us,ap":               `"started":true`,
 	} {

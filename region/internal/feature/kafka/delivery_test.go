@@ -220,15 +220,7 @@ func TestGlobalAndStrongTables(t *testing.T) {
 		r.expectDelivery()
 
 		r.write()
-		must.Get(eu.Client.UpdateTable(r.t.Context(), &dynamodb.UpdateTableInput{TableName: aws.String(table), ReplicaUpdates: []types.ReplicationGroupUpdate{
-			{Delete: &types.DeleteReplicationGroupMemberAction{RegionName: aws.String("us")}},
-			{Delete: &types.DeleteReplicationGroupMemberAction{RegionName: aws.String("ap")}},
-		}}))
-		r.d.Await("the table to be regional", func() bool {
-			r.put("k0", 0)
-			time.Sleep(100 * time.Millisecond)
-			return eu.Record(table).Strong == nil && us.Record(table) == nil
-		})
+		r.makeRegional()
 		r.write()
 		r.expectDelivery()
 
@@ -237,6 +229,52 @@ func TestGlobalAndStrongTables(t *testing.T) {
 		writeInUS()
 		r.expectDelivery()
 	})
+}
+
+// makeRegional moves a strong table to new partitions, while it is written.
+func (r *rig) makeRegional() {
+	must.Get(r.n.Client.UpdateTable(r.t.Context(), &dynamodb.UpdateTableInput{TableName: aws.String(table), ReplicaUpdates: []types.ReplicationGroupUpdate{
+		{Delete: &types.DeleteReplicationGroupMemberAction{RegionName: aws.String("us")}},
+		{Delete: &types.DeleteReplicationGroupMemberAction{RegionName: aws.String("ap")}},
+	}}))
+	r.d.Await("the table to be regional", func() bool {
+		r.put("k0", 0)
+		time.Sleep(100 * time.Millisecond)
+		return r.n.Record(table).Strong == nil && r.d.At("us").Record(table) == nil
+	})
+}
+
+func TestMoveDuringExistingItems(t *testing.T) {
+	for name, outage := range map[string]bool{"slow broker": false, "outage": true} {
+		t.Run(name, func(t *testing.T) {
+			run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}, Partitions: 1}, func(r *rig) {
+				r.n.MakeStrong(table, "us", "ap")
+				for i := range 20 { // five pages
+					r.put(fmt.Sprint("large", i), 300_000)
+				}
+				r.onProduce(func(*kmsg.ProduceRequest) { r.broker.SleepControl(func() { time.Sleep(400 * time.Millisecond) }) })
+				r.create("&existing-items=true")
+				if outage {
+					r.net.cut()
+				}
+				r.makeRegional()
+				if !r.describe().Loading {
+					r.t.Error("the move does not interrupt the existing items")
+				}
+				r.net.down.Store(false)
+				r.write()
+				if !outage {
+					r.expectDelivery()
+					return
+				}
+				r.awaitIdle()
+				must.Succeed(r.t, topic.CheckLast(r.records(), r.values()))
+				if gap := r.describe().Gap; !strings.Contains(gap, "moved to other partitions") {
+					r.t.Errorf("the gap is %q", gap)
+				}
+			})
+		})
+	}
 }
 
 func TestMissingTopicOversizedRecordAndGaps(t *testing.T) {
