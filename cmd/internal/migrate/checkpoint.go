@@ -37,6 +37,8 @@ type checkpoint struct {
 	Changes  int64       `json:"changes,omitempty"`
 	Settings drift       `json:"settings,omitzero"`
 	Sample   writeSample `json:"sample,omitzero"`
+	// Discovering means that so many shards have just closed that a cutover would wait long for their children.
+	Discovering bool `json:"discovering,omitempty"`
 	// Exclusive means that an existing target began without items of its own.
 	Exclusive bool `json:"exclusive,omitempty"`
 	// SourceHasMore marks the way back from a merged table, whose own items are not copied.

@@ -160,6 +160,8 @@ func (c Cutover) AwaitReady(ctx context.Context) error {
 			}
 		case state.Stream.lag() > readyLag:
 			reason = fmt.Errorf("the lag is %v", state.Stream.lag())
+		case state.Discovering:
+			reason = errors.New("shards have just closed, and may get more children")
 		case c.Verify != VerifySample && state.Comparison.failedSince(began):
 			return false, fmt.Errorf("not ready: %v", state.Comparison)
 		case c.Verify != VerifySample && state.Compares && !state.Comparison.satisfiesReady():
@@ -347,10 +349,11 @@ func (f *follower) setUrgent(urgent bool) {
 func (f *follower) obstacleLocked(requested time.Time, settle time.Duration) string {
 	stream := f.state.Stream
 	drained := stream.earliest(func(s *shardPosition) time.Time { return s.drained })
-	switch {
-	case !f.shards.isComplete():
+	f.shards.settled = later(requested, f.lastWrite).Add(settle)
+	switch quiet := f.applying == 0 && drained.After(f.shards.settled); {
+	case !f.shards.isComplete(), quiet && !f.shards.isSettled():
 		return "the list of shards is incomplete"
-	case f.applying == 0 && drained.Sub(later(requested, f.lastWrite)) > settle:
+	case quiet:
 		return ""
 	case stream.lag() <= readyLag && f.lastWrite.After(requested):
 		return errWritten.Error()

@@ -35,6 +35,8 @@ type discovery struct {
 	ended map[string]*shardPosition
 	// unfiltered means that the source cannot list the children of one shard.
 	unfiltered bool
+	// settled is the time after which a cutover needs a lookup of each shard in ended.
+	settled time.Time
 }
 
 // checked returns when the last request began that would have shown a shard's children.
@@ -46,7 +48,8 @@ func (d *discovery) isDue(s *shardPosition) bool {
 	if s.State == shardEnded {
 		longest = childlessInterval
 	}
-	return age < 0 || time.Since(d.checked(s)) >= min(max(2*age, relistInterval), longest)
+	awaited := d.checked(s).Before(d.settled) && time.Now().After(d.settled)
+	return age < 0 || awaited || time.Since(d.checked(s)) >= min(max(2*age, relistInterval), longest)
 }
 
 // due returns the number of lookups that are due, and the most urgent one: a shard without a child, if there is one.
@@ -85,6 +88,21 @@ func (d *discovery) isComplete() bool {
 		}
 	}
 	return !d.listed.IsZero() && d.hole == ""
+}
+
+// isSettled reports whether all shards that may still get another child were looked up after d.settled.
+func (d *discovery) isSettled() bool {
+	for _, s := range d.ended {
+		if d.checked(s).Before(d.settled) {
+			return false
+		}
+	}
+	return true
+}
+
+// isBusy reports whether the lookups that a cutover needs would take longer than readyLag.
+func (d *discovery) isBusy() bool {
+	return time.Duration(min(len(d.ended), d.pages))*describeInterval > readyLag
 }
 
 // lasting describes a hole that has outlived holeTimeout. holeSince is when the listings began to have d.hole.

@@ -64,7 +64,7 @@ func (c Copy) follow(ctx context.Context, state *checkpoint, source *table, scan
 	f.group.Go(func() error { return f.watchSettings(ctx) })
 	f.group.Go(func() (err error) {
 		for err == nil && duty.Sleep(ctx, saveInterval) {
-			f.locked(func() { err = state.save() })
+			f.locked(func() { state.Discovering = f.shards.isBusy(); err = state.save() })
 		}
 		return err
 	})

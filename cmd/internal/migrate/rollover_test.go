@@ -352,3 +352,22 @@ func TestMissingChildEndsTheCopy(t *testing.T) {
 		l.wait("has ended without a successor")
 	})
 }
+
+func TestCutoverFindsALateSibling(t *testing.T) {
+	// The second child is listed between two regular lookups: before the request, or within Settle of it.
+	for _, c := range []struct{ listed, requested time.Duration }{{7 * time.Second, 8 * time.Second}, {3 * time.Second, 1500 * time.Millisecond}} {
+		runLive(t, fmt.Sprint("after ", c.listed), func(l *live) {
+			s := newRollingStream(l, 100)
+			l.start()
+			time.Sleep(5 * time.Second)
+			s.roll(0, 0, c.listed)
+			s.write(0)
+			time.Sleep(c.requested)
+			l.cutover.Verify = VerifySample
+			l.expect(l.cutover.Run(l.Context()), "")
+			if l.wait(""); !maps.Equal(l.from.snapshot(), l.to.snapshot()) {
+				l.Error("the cutover has lost the write to the second child")
+			}
+		})
+	}
+}
