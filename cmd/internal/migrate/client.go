@@ -130,6 +130,16 @@ func (b *backoff) exclude(d time.Duration) {
 	}
 }
 
+// admissionKey holds a context that ends the waits for a pacer earlier than the requests that were admitted.
+type admissionKey struct{}
+
+func admission(ctx context.Context) context.Context {
+	if earlier, ok := ctx.Value(admissionKey{}).(context.Context); ok {
+		return earlier
+	}
+	return ctx
+}
+
 // call sends a request that uses no capacity until it succeeds or fails for good.
 func (c *Client) call(ctx context.Context, operation string, request []byte) ([]byte, error) {
 	body, _, err := c.callPaced(ctx, operation, request, nil, 0)
@@ -145,7 +155,7 @@ func (c *Client) callPaced(ctx context.Context, operation string, request []byte
 	}
 	for b := (backoff{}); ; c.retries.Add(1) {
 		if began := time.Now(); pacer != nil {
-			if r, err = pacer.Reserve(ctx, units); err != nil {
+			if r, err = pacer.Reserve(admission(ctx), units); err != nil {
 				return nil, nil, err
 			}
 			b.exclude(time.Since(began))

@@ -14,6 +14,9 @@ const (
 	// The lag is checked in each lagInterval, and a warning is repeated after lagWarningInterval.
 	lagInterval        = time.Minute
 	lagWarningInterval = 10 * time.Minute
+	// The position moves only after a whole page, which can take minutes at a slow pace. The lag is therefore
+	// judged when it has moved, or after stallTimeout.
+	stallTimeout = time.Hour
 )
 
 // warnOfSlowScan prints a warning if a scan leaves less than half of the retention for catching up.
@@ -27,12 +30,16 @@ func warnOfSlowScan(console Console, f forecast) {
 func (f *follower) watchLag(ctx context.Context) {
 	var last time.Duration
 	var wasScanned bool
-	var warned time.Time
+	var lastAt, lastThrough, warned time.Time
 	for duty.Sleep(ctx, lagInterval) {
 		var lag time.Duration
 		var scanned bool
-		f.locked(func() { lag, scanned = f.state.Stream.lag(), f.state.Scanned })
-		growth := lag - last
+		var through time.Time
+		f.locked(func() { lag, scanned, through = f.state.Stream.lag(), f.state.Scanned, f.state.Stream.through() })
+		if wasScanned && through.Equal(lastThrough) && time.Since(lastAt) < stallTimeout {
+			continue
+		}
+		growth := time.Duration(float64(lag-last) * lagInterval.Seconds() / time.Since(lastAt).Seconds()).Round(time.Second)
 		switch {
 		case time.Since(warned) < lagWarningInterval:
 		case !scanned && lag > streamRetention/2:
@@ -44,7 +51,7 @@ func (f *follower) watchLag(ctx context.Context) {
 			f.Console.printf("warning: the copy is falling behind: its lag is %v and grew by %v in a minute; it fails once that exceeds the stream's retention, and would reach DynamoDB's 24 h in %s%s",
 				lag, growth, approximately(left), f.remedy())
 		}
-		last, wasScanned = lag, scanned
+		last, lastAt, lastThrough, wasScanned = lag, time.Now(), through, scanned
 	}
 }
 

@@ -281,12 +281,51 @@ func TestLiveCopyAtASlowPace(t *testing.T) {
 		}
 		l.expectOutput(&out, "the copy is falling behind", "writing t is limited to 4 units/s (25% of its capacity): raise --write-capacity")
 	})
+	runLive(t, "does not warn while it catches up in long pages", func(l *live) {
+		var out output
+		newMetered(l.to, l.job.Target, 0, 4) // a page of 60 items takes four minutes
+		l.job.Console = NewConsole(&out)
+		l.start()
+		l.stop()
+		for key := range 180 {
+			l.from.set(key, fourKB(key))
+			time.Sleep(20 * time.Second)
+		}
+		l.start()
+		if l.awaitCopy("the backlog", 15*time.Minute); strings.Contains(out.String(), "falling behind") {
+			l.Error("a copy that catches up warns that it is falling behind")
+		}
+	})
+	runLive(t, "starts no write after an interrupt", func(l *live) {
+		newMetered(l.to, l.job.Target, 0, 16)
+		l.start()
+		for key := range 100 {
+			l.from.set(key, fourKB(key))
+		}
+		time.Sleep(10500 * time.Millisecond)
+		before := len(l.to.snapshot())
+		l.expectDuration(0, func(context.Context) error { l.stop(); return nil })
+		if after := len(l.to.snapshot()); after != before {
+			l.Errorf("%d items were written after the interrupt", after-before)
+		}
+		l.start()
+		l.finish()
+	})
 	runLive(t, "warns of a scan that outlasts the stream", func(l *live) {
 		var out output
 		newMetered(l.from, l.job.Source, 1, 4).described["TableSizeBytes"] = 1 << 30
 		l.job.Console = NewConsole(&out)
 		l.start()
 		l.expectOutput(&out, "warning: the scan needs about 3 days")
+	})
+	runLive(t, "names a rate that delays the cutover", func(l *live) {
+		newMetered(l.from, l.job.Source, 190, 0)
+		l.job.Source.readLimit = limitOf("5")
+		l.start()
+		l.expect(Cutover{Checkpoint: l.job.Checkpoint}.AwaitReady(l.Context()), "")
+		l.expect(l.cutover.Run(l.Context()), "--read-capacity limits to 5 units/s: raise --timeout")
+		l.cutover.Timeout = 2 * time.Minute
+		l.finish()
 	})
 	runLive(t, "hurries only for the cutover", func(l *live) {
 		newMetered(l.from, l.job.Source, 200, 4)

@@ -161,7 +161,7 @@ func (f *follower) apply(parent context.Context, records []record, rewound bool)
 		}
 		seen[string(r.key)], latest = true, append(latest, r)
 	}
-	ctx, cancel := context.WithCancel(context.WithoutCancel(parent))
+	ctx, cancel := context.WithCancel(context.WithValue(context.WithoutCancel(parent), admissionKey{}, parent))
 	defer cancel()
 	defer context.AfterFunc(parent, func() { duty.Sleep(ctx, stopGrace); cancel() })()
 	var group errgroup.Group

@@ -240,7 +240,11 @@ func (f *follower) compareFor(ctx context.Context, request cutoverRequest) (_ *c
 
 // verifyItems checks the target's items for a cutover, and records in next what it has checked.
 func (f *follower) verifyItems(ctx context.Context, request cutoverRequest, sourceTTL string, next *checkpoint) error {
-	f.locked(func() { f.state.Obstacle = cmp.Or(f.verifyObstacle, "the sampled items are still being read") })
+	reading := "the sampled items are still being read"
+	if s := f.Source.meter(f.Table).reads.Status(); s.Limited() {
+		reading += fmt.Sprintf(", which the copy's --read-capacity limits to %s: raise --timeout, or restart the copy with a share", unitsPerSecond(s.Rate))
+	}
+	f.locked(func() { f.state.Obstacle = cmp.Or(f.verifyObstacle, reading) })
 	sampled, err := f.checkSample(ctx, sourceTTL)
 	if err == nil {
 		next.Verified = &verification{Sampled: sampled}
