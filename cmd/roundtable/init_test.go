@@ -14,6 +14,8 @@ func TestInitRefusesInvalidSettings(t *testing.T) {
 		"--set memory-mb=much":                  "invalid argument",
 		"--set memory-mb=1":                     "not enough",
 		"--set log-level=loud":                  "--log-level",
+		"--set pitr-interval=1h":                "between 10s and 5m",
+		"--set pitr-interval=0":                 "between 10s and 5m",
 		"--set log-level":                       "needs a value",
 		"--set pprof=yes --set pprof=no":        "set twice",
 		"--object-store /mnt/backups":           "must be s3://",
@@ -39,7 +41,7 @@ func TestServeReadsTheSettingsOfInit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for flag, want := range map[string]string{"node-id": "no", "zone": "1", "scrub-every": "48h0m0s", "console": "false", "remotes": "[us=i:7000]"} {
+	for flag, want := range map[string]string{"node-id": "no", "zone": "1", "scrub-every": "48h0m0s", "console": "false", "pitr-interval": "1m0s", "remotes": "[us=i:7000]"} {
 		if got := cmd.Flag(flag).Value.String(); got != want {
 			t.Errorf("%s is %q, want %q", flag, got, want)
 		}

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -31,7 +32,19 @@ func nodeStoreFlags(f *pflag.FlagSet, c *objstore.Config) {
 	f.StringSliceVar(&c.Buckets, "object-store-buckets", nil, "what exports and imports may use: bucket, bucket/prefix or *")
 	f.Var(&verifyBandwidth{"8MiB", &c.VerifyBandwidth}, verifyBandwidthFlag, "cap per second on the background verification of backups, or none; a request counts as 256KiB")
 	f.DurationVar(&c.PITRInterval, "pitr-interval", objstore.DefaultPITRInterval,
-		"how often point-in-time recovery uploads changes, from 10s to 5m; a longer one costs fewer requests, but a lost region loses up to twice as much")
+		"how often point-in-time recovery uploads changes, from 10s to 5m; a longer one costs fewer requests, but a lost region loses the writes of up to 2.5 intervals")
+	interval := f.Lookup("pitr-interval")
+	interval.Value = pitrInterval{interval.Value}
+}
+
+// pitrInterval checks the range of that flag, also where no store is opened.
+type pitrInterval struct{ pflag.Value }
+
+func (v pitrInterval) Set(text string) error {
+	if d, err := time.ParseDuration(text); err == nil && (d < objstore.DefaultPITRInterval || d > objstore.MaxPITRInterval) {
+		return errors.New("it must be between 10s and 5m")
+	}
+	return v.Value.Set(text)
 }
 
 const verifyBandwidthFlag = "object-store-verify-bandwidth"

@@ -272,6 +272,7 @@ func (a *archiver) update(ctx context.Context, t *catalog.Table) error {
 	if broken, ok := errors.AsType[*brokenError](err); ok {
 		a.env.Logger.Warn("gap in point-in-time recovery; a new snapshot is needed", "table", t.Name, "reason", broken.reason)
 		ended, scan := a.line.capture(), a.line.state.Scan
+		broken.noticed = a.now().UnixMilli()
 		a.line.interrupt(broken)
 		if err := a.publish(ctx); err != nil {
 			return err

@@ -13,7 +13,7 @@ import (
 )
 
 // quietTime is how long other disks must not have archived before a confirmation. A running archive trails by less.
-func (r localRegion) quietTime() time.Duration { return max(time.Minute, r.watchTime()) }
+func quietTime(interval time.Duration) time.Duration { return max(time.Minute, watchTime(interval)) }
 
 // confirmRemedy ends each error that ConfirmMove resolves.
 const confirmRemedy = `Stop or detach every copy; then, for the original only, run "roundtable backup confirm-move"`
@@ -58,16 +58,18 @@ func (s *Service) ConfirmMove(ctx context.Context, dryRun bool) (c Confirmation,
 	if c.Discards, err = s.location.otherMoves(ctx, s.regionDir()); err != nil || !c.Needed() {
 		return c, err
 	}
-	if c.OtherArchived, err = s.location.otherArchived(ctx, own); err != nil {
+	var interval time.Duration
+	if c.OtherArchived, interval, err = s.location.otherArchived(ctx, own); err != nil {
 		return c, err
 	}
-	if s.now().Sub(c.OtherArchived).Abs() < s.quietTime() {
+	quiet := quietTime(max(interval, s.interval))
+	if s.now().Sub(c.OtherArchived).Abs() < quiet {
 		return c, storage.Validationf("Other disks of region %s were still archiving at %s, and a confirmation would discard their PITR history. "+
-			"If they are a copy, stop it and retry after %v", s.region, c.OtherArchived.Format(time.RFC3339), s.quietTime())
+			"If they are a copy, stop it and retry after %v", s.region, c.OtherArchived.Format(time.RFC3339), quiet)
 	}
 	// A manifest trails its writer, so that of a running original can end before this copy has started.
 	if errors.Is(s.owner.mayWrite(ctx), errWatching) {
-		return c, storage.Validationf("Region %s cannot be confirmed yet, because %v. Retry after %v", s.region, errWatching, s.quietTime())
+		return c, storage.Validationf("Region %s cannot be confirmed yet, because %v. Retry after %v", s.region, errWatching, quiet)
 	}
 	if dryRun {
 		return c, nil
@@ -83,20 +85,20 @@ func (s *Service) ConfirmMove(ctx context.Context, dryRun bool) (c Confirmation,
 	return c, err
 }
 
-// otherArchived returns Confirmation.OtherArchived.
-func (g *locationGuard) otherArchived(ctx context.Context, own nodeLocation) (last time.Time, _ error) {
+// otherArchived returns Confirmation.OtherArchived, and the longest interval of those disks.
+func (g *locationGuard) otherArchived(ctx context.Context, own nodeLocation) (last time.Time, interval time.Duration, _ error) {
 	h, err := g.history(ctx)
 	if err != nil {
-		return last, err
+		return last, interval, err
 	}
 	dirs, err := g.archive.Branches(ctx, g.regionDir())
 	if err != nil {
-		return last, err
+		return last, interval, err
 	}
 	if own.Override != "" { // then only other disks write the directories' own manifests
 		all, err := g.archive.List(ctx, g.regionDir())
 		if err != nil {
-			return last, err
+			return last, interval, err
 		}
 		dirs = append(dirs, slices.DeleteFunc(all, func(d archive.Dir) bool { return !strings.HasPrefix(d.Name, pitrPrefix) })...)
 	}
@@ -109,11 +111,11 @@ func (g *locationGuard) otherArchived(ctx context.Context, own nodeLocation) (la
 			left = min(left, own.SinceMillis) // the copy of a running region has not recorded its move
 		}
 		if e.Manifest != nil && e.Manifest.Resolved > left {
-			end = max(end, e.Manifest.Resolved)
+			end, interval = max(end, e.Manifest.Resolved), max(interval, e.Manifest.Interval())
 			last = time.UnixMilli(end).UTC()
 		}
 	}
-	return last, err
+	return last, interval, err
 }
 
 // forgetCopies resumes deletions until another history raises the counter again.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -143,11 +144,12 @@ func TestLongIntervalThroughARestartAnOutageAndCleanup(t *testing.T) {
 }
 
 func TestCopyNoticesAnIdleOriginalWithALongInterval(t *testing.T) {
-	(&clone{interval: time.Minute}).run(t, "", func(r *rig, c *clone) {
+	(&clone{originalInterval: time.Minute}).run(t, "", func(r *rig, c *clone) {
 		r.enable(0)
 		r.put(3, "before")
 		time.Sleep(3 * time.Minute)
 		c.copyDisk(r)
+		time.Sleep(time.Minute)
 		staging := r.start("clone")
 		time.Sleep(3 * time.Minute)
 		staging.awaitConflict()
@@ -172,4 +174,68 @@ func TestSmallTableGetsAWeeklySnapshot(t *testing.T) {
 			t.Errorf("%d snapshots after three weeks, of which only the first had changes", n)
 		}
 	})
+}
+
+func TestTimesThatOccurTwiceBetweenTwoRoundsAreRefused(t *testing.T) {
+	var offset atomic.Int64
+	skewed := func(c *process.Config) {
+		c.Node.Now = func() time.Time { return time.Now().Add(time.Duration(offset.Load())) }
+		c.Node.Clock.Every, c.Node.Clock.Settle = time.Second, time.Second
+		c.ObjectStore.PITRInterval = 5 * time.Minute
+	}
+	run(t, processtest.Options{Configure: skewed, Partitions: 1}, func(r *rig) {
+		jump := func(to time.Duration) {
+			offset.Store(int64(to))
+			r.d.Await("region time to follow", func() bool { return (time.Until(r.node.Node().Now()) - to).Abs() < time.Second })
+		}
+		r.enable(0)
+		time.Sleep(15 * time.Second)
+		jump(4 * time.Minute)
+		r.put(4, "ahead")
+		for time.Until(time.UnixMilli(r.manifest().Resolved)) < 200*time.Second {
+			r.must(r.service().CatchUp(r.ctx, r.node.Record(orders)))
+			time.Sleep(5 * time.Second)
+		}
+		jump(0)
+		r.put(5, "corrected")
+		time.Sleep(90 * time.Second)
+		twice := r.mark()
+		time.Sleep(6 * time.Minute)
+		r.refused(twice.at)
+		r.check(r.mark())
+	})
+}
+
+func TestDeletionAfterAChangeOfLeaderRaisesNoAlarm(t *testing.T) {
+	for name, c := range map[string]struct {
+		options processtest.Options
+		most    time.Duration
+	}{"failover": {threeNodes, 20 * time.Second}, "restart": {processtest.Options{Durable: true}, 80 * time.Second}} {
+		t.Run(name, func(t *testing.T) {
+			run(t, everyMinute(c.options), func(r *rig) {
+				time.Sleep(90 * time.Second)
+				r.enable(0)
+				r.put(3, "a")
+				time.Sleep(5 * time.Second)
+				if c.options.Durable {
+					r.d.Stop("eu")
+					r.d.Start("eu")
+				} else {
+					leader, other := r.catalogLeader("eu-1", "eu-2", "eu-3")
+					r.d.Stop(leader.node.Name)
+					r = other
+					time.Sleep(10 * time.Second)
+				}
+				r.deleteTable()
+				for began := time.Now(); time.Since(began) < 100*time.Second; time.Sleep(time.Second) {
+					if time.Since(began) > c.most && len(r.list(backup.System)) == 0 {
+						t.Fatalf("no system backup after %v", c.most)
+					}
+					if h, j := r.service().Health(), r.job("system-backup"); h.Degraded() || j != nil && j.Error != "" {
+						t.Fatalf("after %v: %+v, %+v", time.Since(began), h, j)
+					}
+				}
+			})
+		})
+	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/systable"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
+	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -20,11 +21,9 @@ import (
 
 const conflictKey = "region"
 
-// watchTime is how long an archive must stay unchanged before its unknown writer counts as dead.
-func (r localRegion) watchTime() time.Duration { return 3 * r.interval }
-
-// overdue is the time after its last write by which a live archiver has written again.
-func (r localRegion) overdue() time.Duration { return r.interval * 3 / 2 }
+// watchTime is how long an archive must stay unchanged before its unknown writer counts as dead. The interval is
+// that writer's, because a copy may have other settings.
+func watchTime(interval time.Duration) time.Duration { return 3 * interval }
 
 var errWatching = errors.New("the archive is ahead of this region's disks; checking that no other copy of the region is writing it")
 
@@ -50,14 +49,24 @@ type intent struct {
 	// Writer identifies the process.
 	Writer string    `json:"writer"`
 	Time   time.Time `json:"time"`
+	// Interval is the writer's, or 0 for the default.
+	Interval time.Duration `json:"interval,omitempty"`
 }
+
+// overdue is the time after the write by which a live archiver has written again.
+func (i intent) overdue() time.Duration { return max(i.Interval, objstore.DefaultPITRInterval) * 3 / 2 }
 
 // conflict stops the region's writes and deletions in the store.
 type conflict struct {
-	// Suspected is when an archiver last began a watch. It has effect for watchTime.
-	Suspected time.Time `json:"suspected,omitzero"`
+	// Suspected is when an archiver last began a watch. It has effect for the watchTime of Interval.
+	Suspected time.Time     `json:"suspected,omitzero"`
+	Interval  time.Duration `json:"interval,omitempty"`
 	// Override is set once another writer has been seen. It names the object that ends the conflict.
 	Override string `json:"override,omitempty"`
+}
+
+func (c *conflict) watchTime() time.Duration {
+	return watchTime(max(c.Interval, objstore.DefaultPITRInterval))
 }
 
 func (c *conflict) err() error {
@@ -73,7 +82,8 @@ type ownerGuard struct {
 	summaries records[summary]
 	location  *locationGuard
 	// writer identifies this process in an intent.
-	writer string
+	writer  string
+	started time.Time
 }
 
 func (g *ownerGuard) updateConflict(ctx context.Context, change func(*conflict)) (c *conflict, err error) {
@@ -84,7 +94,7 @@ func (g *ownerGuard) updateConflict(ctx context.Context, change func(*conflict))
 			}
 		}
 		if change(c); c.Override == "" {
-			rec.Expires = c.Suspected.Add(g.watchTime())
+			rec.Expires = c.Suspected.Add(c.watchTime())
 		} else {
 			rec.Expires = time.Time{}
 		}
@@ -101,7 +111,7 @@ func (g *ownerGuard) mayWrite(ctx context.Context) error {
 		return ignore(err, ErrNotFound)
 	case c.Override != "":
 		return c.err()
-	case g.now().Sub(c.Suspected).Abs() < g.watchTime(): // the clock may have been set back
+	case g.now().Sub(c.Suspected).Abs() < c.watchTime(): // the clock may have been set back
 		return errWatching
 	}
 	return nil
@@ -129,7 +139,7 @@ func (g *ownerGuard) mayUpload(ctx context.Context, dir archive.Dir) error {
 		sum, err = g.summaries.get(ctx, dir.Name)
 		return err
 	})
-	if err == nil && g.now().Sub(sum.Intent.Time) >= g.overdue() {
+	if err == nil && g.now().Sub(sum.Intent.Time) >= sum.Intent.overdue() {
 		// The partitions of a copy may start before its archiver has looked at the store.
 		_, err = g.readOwn(ctx, dir, new(watch))
 	}
@@ -141,8 +151,9 @@ func (g *ownerGuard) mayUpload(ctx context.Context, dir archive.Dir) error {
 
 // watch is the first sight of a write that the region has no record of.
 type watch struct {
-	seen  position
-	since time.Time
+	seen     position
+	since    time.Time
+	interval time.Duration
 }
 
 // readOwn reads a PITR manifest. If another history wrote it, readOwn returns errWatching until it
@@ -162,10 +173,10 @@ func (g *ownerGuard) readOwn(ctx context.Context, dir archive.Dir, w *watch) (*a
 		*w = watch{}
 		return m, nil
 	case w.since.IsZero():
-		*w = watch{stored, time.Now()}
+		*w = watch{stored, time.Now(), m.Interval()}
 	case stored != w.seen:
 		return nil, g.recordConflict(ctx, dir)
-	case time.Since(w.since) >= g.watchTime():
+	case time.Since(w.since) >= watchTime(w.interval):
 		return m, nil
 	}
 	return nil, errWatching
@@ -184,10 +195,11 @@ func (g *ownerGuard) recordConflict(ctx context.Context, dir archive.Dir) error 
 }
 
 // untilTurn gives the last writer time for its next round, because a copy of the disks that is only
-// seconds old looks like a restart. Of two that wait, the one that started first goes first.
+// seconds old looks like a restart. Of two that wait, the one that started first goes first. A copy
+// is older than its processes, so a node that has been running does not wait after a failover.
 func (g *ownerGuard) untilTurn(last intent) time.Duration {
-	if age := g.now().Sub(last.Time); last.Writer != g.writer && age < g.overdue() {
-		return (g.overdue() - max(age, 0)) * 3 / 4
+	if age := max(g.now().Sub(last.Time), time.Since(g.started)); last.Writer != g.writer && age < last.overdue() {
+		return (last.overdue() - age) * 3 / 4
 	}
 	return 0
 }
@@ -212,7 +224,7 @@ func (a *archiver) readToTakeOver(ctx context.Context) (*archive.Manifest, error
 	watching := !a.watch.since.IsZero()
 	m, err := a.owner.readOwn(ctx, a.dir, &a.watch)
 	if errors.Is(err, errWatching) && !watching {
-		if _, err := a.owner.updateConflict(ctx, func(c *conflict) { c.Suspected = a.now() }); err != nil {
+		if _, err := a.owner.updateConflict(ctx, func(c *conflict) { c.Suspected, c.Interval = a.now(), a.watch.interval }); err != nil {
 			a.watch = watch{}
 			return nil, err
 		}
@@ -230,7 +242,7 @@ func (a *archiver) recordIntent(ctx context.Context, next position) error {
 		if a.written != nil {
 			sum.Resolved = a.resolved // what the previous write has stored
 		}
-		sum.Intent = intent{next, a.owner.writer, a.now()}
+		sum.Intent = intent{next, a.owner.writer, a.now(), a.interval}
 		return nil
 	})
 }
@@ -254,17 +266,15 @@ func (g *ownerGuard) checkOwner(ctx context.Context) error {
 		return false, nil
 	})
 	for _, sum := range inherited {
-		if err := within(ctx, g.checkTimeout(), func(ctx context.Context) error { return g.checkArchive(ctx, sum) }); err != nil {
-			return err
+		if err := within(ctx, checkTimeout, func(ctx context.Context) error { return g.checkArchive(ctx, sum) }); ignore(err, ErrNotFound) != nil {
+			return err // an archive that has ended meanwhile has no summary
 		}
 	}
 	return cmp.Or(err, g.mayWrite(ctx))
 }
 
 // checkTimeout allows for the waits and the requests of checkArchive.
-func (g *ownerGuard) checkTimeout() time.Duration {
-	return g.overdue() + g.watchTime() + 2*requestTimeout
-}
+const checkTimeout = 5 * objstore.MaxPITRInterval
 
 func (g *ownerGuard) checkArchive(ctx context.Context, sum *summary) error {
 	duty.Sleep(ctx, g.untilTurn(sum.Intent))

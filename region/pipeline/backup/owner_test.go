@@ -26,7 +26,8 @@ type clone struct {
 	objstore.Store
 	source, dir string
 	keys        []seal.Key
-	interval    time.Duration
+	// originalInterval is the PITR interval of eu-1. The clone has the default.
+	originalInterval time.Duration
 
 	mu      sync.Mutex
 	changed []string
@@ -66,10 +67,9 @@ func runWithCloneOn(t *testing.T, host string, test func(*rig, *clone), keys ...
 func (c *clone) run(t *testing.T, host string, test func(*rig, *clone)) {
 	dir := filepath.Join(t.TempDir(), "clone")
 	configure := func(config *process.Config) {
-		config.ObjectStore.PITRInterval = c.interval
 		config.Remotes, config.Node.Host, config.Node.Keys = nil, host, c.keys
 		if config.Node.ID == "eu-1" {
-			c.source = config.Node.Dir
+			c.source, config.ObjectStore.PITRInterval = config.Node.Dir, c.originalInterval
 		} else if config.Node.Region == "eu" {
 			config.Node.ID, config.Node.Dir, config.ObjectStore.Backend = "eu-1", c.dir, c
 		}

@@ -120,7 +120,7 @@ func (g *presenceGuard) runPresence(ctx context.Context) {
 	for duty.Sleep(ctx, sweepInterval*2/3+mathrand.N(sweepInterval/6)) {
 		var err error
 		if g.leadsCatalog() && g.tracksPresence() {
-			err = within(ctx, g.owner.checkTimeout(), g.announce)
+			err = within(ctx, 3*watchTime(g.interval), g.announce)
 		}
 		_ = g.health.noteOutcome(ctx, "check for copies of the region", err)
 	}

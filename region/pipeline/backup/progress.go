@@ -18,8 +18,8 @@ type brokenError struct {
 	reason string
 	// intact is what was uploaded before the gap, if that is known to be valid.
 	intact *progress
-	// setBackTo is the corrected time, if the reason is reasonClock.
-	setBackTo archive.Time
+	// setBackTo is the corrected time, if the reason is reasonClock. noticed is when the archiver learned of it.
+	setBackTo, noticed archive.Time
 }
 
 func (e *brokenError) Error() string { return "changes were not archived: " + e.reason }

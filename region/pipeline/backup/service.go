@@ -105,7 +105,7 @@ func assemble(env pipeline.Env) *Service {
 	}
 	s.owner = &ownerGuard{
 		localRegion: local, archive: env.Archive, logger: env.Logger,
-		conflicts: sp.conflicts, summaries: sp.summaries, location: s.location, writer: writer,
+		conflicts: sp.conflicts, summaries: sp.summaries, location: s.location, writer: writer, started: time.Now(),
 	}
 	s.presence = &presenceGuard{
 		localRegion: local, archive: env.Archive, logger: env.Logger,

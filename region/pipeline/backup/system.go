@@ -170,7 +170,11 @@ func (s *Service) stepSystemBackup(ctx context.Context, j *job.Job, _ *job.Task)
 		return false, err
 	}
 	if archiving {
-		return false, fmt.Errorf("the last writes to deleted table %s have not reached the object store yet", j.Subject)
+		err := fmt.Errorf("the last writes to deleted table %s have not reached the object store yet", j.Subject)
+		if sum, unknown := s.summaries.get(ctx, dir.Name); unknown == nil && s.owner.untilTurn(sum.Intent) > 0 {
+			err = job.Waiting(err)
+		}
+		return false, err
 	}
 	if s.env.Archive == nil {
 		return false, objstore.ErrNotConfigured

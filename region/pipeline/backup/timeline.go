@@ -124,7 +124,7 @@ func (l *timeline) interrupt(broken *brokenError) {
 		_, _ = l.advance(broken.intact) // otherwise the gap starts earlier
 	}
 	if at := broken.setBackTo; at != 0 && at < l.Resolved {
-		l.state.Repeated = append(l.state.Repeated, repeatedPeriod(at, at, l.Resolved, l.Interval()))
+		l.state.Repeated = append(l.state.Repeated, repeatedPeriod(at, max(at, broken.noticed), l.Resolved, l.Interval()))
 	}
 	reason := broken.reason
 	if l.state.Based {

@@ -17,7 +17,7 @@ import (
 )
 
 // maxWatch is the longest that a request waits to see whether a region is still archiving.
-const maxWatch = 3 * time.Minute
+const maxWatch = 30 * time.Second
 
 // source returns the lost region and its entries. A refusal lists the regions to choose from.
 func (s *Service) source(ctx context.Context, state *catalog.State, r Request) (archive.Dir, []archive.Entry, error) {
@@ -54,7 +54,8 @@ func (s *Service) source(ctx context.Context, state *catalog.State, r Request) (
 	}
 	wait := s.watchTime(entries)
 	if wait > maxWatch {
-		return lost, entries, s.refuse(ctx, fmt.Sprintf("a region named %s has archived so recently that it may not be lost", lost.Region), regions)
+		return lost, entries, s.refuse(ctx, fmt.Sprintf("a region named %s has archived so recently that it may not be lost, which a retry in %v can tell",
+			lost.Region, wait.Round(time.Second)), regions)
 	}
 	growing, err := s.growing(ctx, lost, r.Move, lastTime(entries), wait)
 	if growing {

@@ -10,7 +10,7 @@ import (
 )
 
 func TestIdleTableDoesNotHoldBackTheCommonTimeOfALongInterval(t *testing.T) {
-	for interval, refusal := range map[time.Duration]string{time.Minute: "still archiving", 2 * time.Minute: "may not be lost"} {
+	for interval, refusal := range map[time.Duration]string{11 * time.Second: "still archiving", time.Minute: "may not be lost"} {
 		// "successor" is a separate deployment with the name and the store of eu.
 		configure := func(c *process.Config) {
 			if c.Remotes = nil; c.Node.Region == "eu" {
