@@ -84,10 +84,11 @@ const day = 24 * time.Hour
 type durationValue struct{ pflag.Value }
 
 func (v durationValue) Set(text string) error {
-	if v.Value.Set(days.Expand(text)) != nil {
+	text = days.Expand(text)
+	if _, err := time.ParseDuration(text); err != nil {
 		return errors.New("expected a duration such as 500ms, 30s, 15m, 12h, 7d or 1d12h")
 	}
-	return nil
+	return v.Value.Set(text)
 }
 
 // acceptDays makes every duration flag of cmd and its subcommands a durationValue.
