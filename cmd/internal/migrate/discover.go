@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -18,6 +19,8 @@ const (
 	siblingTimeout = 30 * time.Second
 	// childlessInterval is the longest pause between lookups that have found no child.
 	childlessInterval = 2 * time.Second
+	// quickPages is the most pages that a cutover lists again in any case. They take two seconds.
+	quickPages = 10
 	// holeTimeout is how long the lineage may have a hole.
 	holeTimeout = 2 * time.Minute
 	// discoveryTick is how often the need for a listing or a lookup is checked.
@@ -29,6 +32,8 @@ type discovery struct {
 	// listed is when the last listing of all shards began, and pages how many requests it took.
 	listed time.Time
 	pages  int
+	// first is when the first listing began. A shard that had just closed by then is not in ended.
+	first time.Time
 	// hole describes a shard of that listing whose parent is unknown.
 	hole string
 	// ended has the shards that were read to their end, and may have children that are still unknown.
@@ -76,6 +81,9 @@ func (d *discovery) needsListing() bool {
 			return true
 		}
 	}
+	if d.awaitsListing() && time.Now().After(d.settled) || d.isNew() && time.Since(d.first) >= siblingTimeout {
+		return true
+	}
 	due, _ := d.due()
 	return d.hole != "" || d.prefersListing(due) || time.Since(d.listed) >= max(listInterval, time.Duration(d.pages)*listIntervalPerPage)
 }
@@ -90,6 +98,14 @@ func (d *discovery) isComplete() bool {
 	return !d.listed.IsZero() && d.hole == ""
 }
 
+// isNew reports whether the listings may lack a late child of a shard that closed before the first.
+func (d *discovery) isNew() bool { return d.listed.Sub(d.first) < siblingTimeout }
+
+// awaitsListing reports whether a cutover needs another listing of all shards.
+func (d *discovery) awaitsListing() bool {
+	return d.listed.Before(d.settled) && (d.pages <= quickPages || d.isNew())
+}
+
 // isSettled reports whether all shards that may still get another child were looked up after d.settled.
 func (d *discovery) isSettled() bool {
 	for _, s := range d.ended {
@@ -97,12 +113,16 @@ func (d *discovery) isSettled() bool {
 			return false
 		}
 	}
-	return true
+	return !d.awaitsListing()
 }
 
 // isBusy reports whether the lookups that a cutover needs would take longer than readyLag.
 func (d *discovery) isBusy() bool {
-	return time.Duration(min(len(d.ended), d.pages))*describeInterval > readyLag
+	requests := min(len(d.ended), d.pages)
+	if d.isNew() {
+		requests = d.pages
+	}
+	return time.Duration(requests)*describeInterval > readyLag
 }
 
 // lasting describes a hole that has outlived holeTimeout. holeSince is when the listings began to have d.hole.
@@ -150,6 +170,7 @@ func (f *follower) relist(ctx context.Context, holeSince *time.Time) (err error)
 		if d.hole == "" {
 			*holeSince = began
 		}
+		d.first = cmp.Or(d.first, began)
 		d.listed, d.pages, d.hole = began, pages, f.state.Stream.merge(listed, began)
 		f.startReadersLocked(ctx)
 		if hole := d.lasting(*holeSince); hole != "" {

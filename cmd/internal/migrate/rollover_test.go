@@ -272,10 +272,10 @@ func TestFollowThousandPartitions(t *testing.T) {
 		s.writeAll()
 		l.job.Parallel = 8
 		l.start()
-		time.Sleep(27 * time.Second)
+		time.Sleep(27*time.Second + siblingTimeout)
 		s.writeAll()
 		l.awaitCopy("the start", 10*time.Second)
-		if calls := s.calls(); calls.pages != 2*70 || calls.limited > 0 {
+		if calls := s.calls(); calls.pages != 3*70 || calls.limited > 0 {
 			l.Errorf("the start: %+v", calls)
 		}
 
@@ -354,8 +354,11 @@ func TestMissingChildEndsTheCopy(t *testing.T) {
 }
 
 func TestCutoverFindsALateSibling(t *testing.T) {
-	// The second child is listed between two regular lookups: before the request, or within Settle of it.
-	for _, c := range []struct{ listed, requested time.Duration }{{7 * time.Second, 8 * time.Second}, {3 * time.Second, 1500 * time.Millisecond}} {
+	// The second child is listed between two regular lookups: before the request, or within Settle of it. The
+	// last one comes after the lookups have ended.
+	for _, c := range []struct{ listed, requested time.Duration }{
+		{7 * time.Second, 8 * time.Second}, {3 * time.Second, 1500 * time.Millisecond}, {46 * time.Second, 46500 * time.Millisecond},
+	} {
 		runLive(t, fmt.Sprint("after ", c.listed), func(l *live) {
 			s := newRollingStream(l, 100)
 			l.start()
