@@ -3,6 +3,7 @@ package warehouse
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
@@ -78,12 +79,18 @@ func (r *runner) skip(ctx context.Context) (wait time.Duration, ok bool, err err
 		return roundInterval, r.interval > 0, err
 	case p.reload != "" && r.status.State != Active:
 		return loadInterval, r.loadSource() == nil, nil
-	case p.reload == "" && p.bytes == 0:
+	case p.reload == "" && p.bytes == 0 && !r.mayBeOverwritten():
 		r.reach(p.until)
 		return r.untilNextLook(), true, nil
 	}
 	r.pending = true
 	return min(roundInterval, left), early, nil
+}
+
+// mayBeOverwritten reports whether other disks of the region had the target after the watermark. The
+// archive does not have their changes, so only the warehouse's state can show them.
+func (r *runner) mayBeOverwritten() bool {
+	return slices.ContainsFunc(r.manifest.Replaced, func(g archive.Gap) bool { return r.start() <= g.From })
 }
 
 // untilNextLook returns the time until the archive is read again, which is at the next refresh at the latest.

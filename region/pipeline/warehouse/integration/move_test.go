@@ -61,3 +61,32 @@ func TestTargetIsReloadedIfOldDisksHaveWrittenToIt(t *testing.T) {
 		r.syncAfterReload("other disks")
 	})
 }
+
+// The moved table has no changes, so only the archive can show that the warehouse needs a look.
+func TestIdleTargetIsReloadedIfOldDisksHaveWrittenToIt(t *testing.T) {
+	old, moved := t.TempDir(), t.TempDir()
+	dir := old
+	configure := func(c *process.Config) { c.Node.Host, c.Node.Dir = "host", dir }
+	run(t, processtest.Options{Durable: true, Partitions: 1, Configure: configure}, func(r *rig) {
+		switchTo := func(next string) {
+			r.d.Stop("eu")
+			dir = next
+			r.d.Start("eu")
+		}
+		r.enablePITR()
+		r.must(r.createRefreshed("copy", time.Minute))
+		r.sync()
+		r.d.Stop("eu")
+		r.must(os.CopyFS(moved, os.DirFS(old)))
+		switchTo(moved)
+		r.awaitError("confirm-move")
+		switchTo(old)
+		r.put("stale", "b")
+		r.sync()
+		switchTo(moved)
+		time.Sleep(time.Minute)
+		_, err := r.node.Backups().ConfirmMove(r.Context(), false)
+		r.must(err)
+		r.syncAfterReload("other disks")
+	})
+}
