@@ -43,3 +43,21 @@ func TestIdleTableOutlastsTheRecoveryWindow(t *testing.T) {
 		t.Errorf("a warehouse that was restored to an earlier time: got %+v, %v", p, err)
 	}
 }
+
+func TestPossibleCopySparesStagedFiles(t *testing.T) {
+	for name, tt := range map[string]struct {
+		state    State
+		manifest *archive.Manifest
+		want     time.Duration
+	}{
+		"original":           {Active, &archive.Manifest{}, 0},
+		"load":               {Reloading, &archive.Manifest{}, abandonedAfter},
+		"unconfirmed move":   {Active, &archive.Manifest{Moves: []archive.Move{{Name: "m"}}}, abandonedAfter},
+		"unreadable archive": {Active, nil, abandonedAfter},
+	} {
+		r := runner{status: Status{State: tt.state}, manifest: tt.manifest}
+		if got := r.sweepAge(); got != tt.want {
+			t.Errorf("%s: got %v, want %v", name, got, tt.want)
+		}
+	}
+}

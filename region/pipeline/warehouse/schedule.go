@@ -112,17 +112,23 @@ func (r *runner) sweep(ctx context.Context) {
 	if bucket == nil || time.Now().Before(r.nextSweep) && r.sweptIn == r.status.State {
 		return
 	}
-	var minAge time.Duration
-	if r.sweptIn = r.status.State; r.sweptIn == Loading || r.sweptIn == Reloading {
-		minAge = abandonedAfter
-	}
+	r.sweptIn = r.status.State
 	ctx, cancel := context.WithTimeout(ctx, sweepTimeout)
 	defer cancel()
-	if r.unswept = bucket.Sweep(ctx, r.integration.Target, minAge); r.unswept == nil {
+	if r.unswept = bucket.Sweep(ctx, r.integration.Target, r.sweepAge()); r.unswept == nil {
 		r.nextSweep = time.Now().Add(sweepInterval)
 	} else {
 		r.nextSweep = time.Now().Add(time.Minute)
 	}
+}
+
+// sweepAge returns the age below which a staged file may be in use: by a load, or by the original of
+// a region that may be a copy, which has the same folder.
+func (r *runner) sweepAge() time.Duration {
+	if r.status.State == Loading || r.status.State == Reloading || r.manifest == nil || r.manifest.Move() != "" {
+		return abandonedAfter
+	}
+	return 0
 }
 
 // bucket returns nil unless this node stages files for the integration's warehouse.
