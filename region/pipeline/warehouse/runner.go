@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// roundInterval is the period at which the archive is read. loadInterval applies while a load is awaited.
+	// roundInterval is the period at which the runner looks for work. loadInterval applies while a load is awaited.
 	roundInterval, loadInterval = 10 * time.Second, 2 * time.Second
 	// idleInterval is how often the warehouse is checked while the table has no changes, unless
 	// there is a refresh interval.
@@ -51,6 +51,8 @@ type runner struct {
 	// manifest is the last one that was read, and stale says if it was behind at that time.
 	manifest *archive.Manifest
 	stale    error
+	// polled is when it was read. The archive's last update that the runner saw came after unchanged.
+	polled, unchanged time.Time
 	// roundBytes limits the changes of the next round.
 	roundBytes int64
 	// state is what the warehouse had at checked, which is zero after an error.

@@ -93,7 +93,7 @@ func (r *runner) mayBeOverwritten() bool {
 	return slices.ContainsFunc(r.manifest.Replaced, func(g archive.Gap) bool { return r.start() <= g.From })
 }
 
-// untilNextLook returns the time until the archive is read again, which is at the next refresh at the latest.
+// untilNextLook returns the time until the next step, which is at the next refresh at the latest.
 func (r *runner) untilNextLook() time.Duration {
 	if left := r.status.NextRefresh.Sub(r.now()); r.interval > 0 && left > 0 {
 		return min(roundInterval, left)

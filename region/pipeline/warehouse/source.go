@@ -40,20 +40,61 @@ func (r *runner) readSource(ctx context.Context) (final bool, err error) {
 	if err := r.checkArchived(t); err != nil {
 		return false, err
 	}
-	if r.status.Archive = r.archiveOf(t); r.manifest != nil && r.manifest.Dir == r.status.Archive {
-		r.manifest, err = r.env.Archive.RefreshManifest(ctx, r.manifest)
-	} else {
-		r.manifest, err = r.env.Archive.ReadManifest(ctx, r.status.Archive)
-	}
+	r.status.Archive = r.archiveOf(t)
+	err = r.poll(ctx)
 	if errors.Is(err, archive.ErrNotFound) && r.now().Sub(time.UnixMilli(t.PITR.SinceMillis)) < 3*r.env.Stores.PITRInterval()+staleMargin {
 		return false, errNoManifest
 	} else if err != nil {
 		return false, fmt.Errorf("read the point-in-time archive: %w", err)
 	}
-	if end := time.UnixMilli(r.manifest.Resolved); r.now().Sub(end) > r.manifest.MaxLag()+staleMargin {
-		r.stale = fmt.Errorf("the point-in-time archive ends at %s: see roundtable status", end.UTC().Format(time.RFC3339))
+	if r.isStale(r.now()) {
+		r.stale = fmt.Errorf("the point-in-time archive ends at %s: see roundtable status", time.UnixMilli(r.manifest.Resolved).UTC().Format(time.RFC3339))
 	}
 	return false, r.checkConfirmed()
+}
+
+// isStale reports whether the manifest trails a time by more than a healthy archive can.
+func (r *runner) isStale(at time.Time) bool {
+	return at.Sub(time.UnixMilli(r.manifest.Resolved)) > r.manifest.MaxLag()+staleMargin
+}
+
+// poll updates the manifest, unless the one that the runner has will do.
+func (r *runner) poll(ctx context.Context) (err error) {
+	old, began := r.manifest, time.Now()
+	switch {
+	case old == nil || old.Dir != r.status.Archive:
+		r.manifest, err = r.env.Archive.ReadManifest(ctx, r.status.Archive)
+	case !r.needsPoll():
+		return nil
+	default:
+		if r.manifest, err = r.env.Archive.RefreshManifest(ctx, old); err == nil && r.manifest.Resolved > old.Resolved {
+			r.unchanged = r.polled
+		}
+	}
+	r.polled = began
+	return err
+}
+
+// needsPoll reports whether a newer manifest may exist and would be of use. Each read is billed.
+func (r *runner) needsPoll() bool {
+	// The slack covers the jitter of steps, and a refresh that becomes due during this one.
+	const slack = roundInterval / 2
+	soon, period := r.now().Add(slack), r.manifest.Interval()-slack
+	switch {
+	case r.isStale(soon), r.manifest.Move() != "", time.Duration(r.configured.Load()) != r.interval:
+		return true
+	case r.retries.paused(soon, r.interval):
+		return false
+	case r.state.Load != "": // the job has its own source
+		return time.Since(r.polled) >= period
+	case r.status.State != Active: // a load awaits a snapshot
+		return true
+	case r.interval > 0 && (r.due || !soon.Before(r.status.NextRefresh)):
+		return true
+	case r.interval > 0 && r.pending: // the watermark cannot advance before the refresh
+		return false
+	}
+	return time.Since(r.unchanged) >= period // the next update cannot come earlier
 }
 
 // checkConfirmed keeps a copy of the region from overwriting the original's target with its own writes.
