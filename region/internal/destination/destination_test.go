@@ -20,6 +20,7 @@ func TestMergeGaps(t *testing.T) {
 		{gap(3, 4, "a"), gap(1, 2, "b"), gap(1, 4, "b")},
 		{gap(1, 4, "a"), gap(2, 3, "b"), gap(1, 4, "a")},
 		{gap(1, 4, GapTooLarge), gap(2, 3, "b"), gap(1, 4, "b")},
+		{gap(1, 4, "a"), gap(4, 5, GapTooLarge), gap(1, 5, "a")},
 	} {
 		if got := mergeGaps(c[0], c[1]); got != c[2] {
 			t.Errorf("%v and %v give %v, want %v", c[0], c[1], got, c[2])

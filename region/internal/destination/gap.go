@@ -74,6 +74,9 @@ func mergeGaps(known, gap catalog.KinesisGap) catalog.KinesisGap {
 	case gap.FromMillis >= known.FromMillis && gap.UntilMillis <= known.UntilMillis && (gap.Reason == GapTooLarge || known.Reason != GapTooLarge):
 		return known
 	}
+	if gap.Reason == GapTooLarge {
+		gap.Reason = known.Reason
+	}
 	gap.FromMillis, gap.UntilMillis = min(gap.FromMillis, known.FromMillis), max(gap.UntilMillis, known.UntilMillis)
 	return gap
 }
