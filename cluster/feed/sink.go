@@ -52,7 +52,7 @@ type Batch struct {
 	// NextWithin may be set by the sink, to get its next batch that soon even if no record waits.
 	NextWithin time.Duration
 	// Repeat may be set by the sink, to commit only its state and get the records again at once. No
-	// batch that another node has begun can be committed afterwards.
+	// batch that another node has begun can be committed afterwards. It does not end a series of failures.
 	Repeat bool
 }
 
@@ -71,6 +71,14 @@ type Resumer interface {
 	Sink
 	// Position returns the End of the partition's last batch that took effect, or the zero Position.
 	Position(ctx context.Context) (Position, error)
+}
+
+// Preparer is a Sink with slow work that needs no batch, such as connecting.
+type Preparer interface {
+	Sink
+	// Prepare precedes the delivery of a backlog, and the wait for its memory. The state of the next
+	// batch has been read by then. Deliver must report a failure.
+	Prepare(ctx context.Context)
 }
 
 // Source names what a sink receives.

@@ -42,6 +42,8 @@ type worker struct {
 	failing atomic.Bool
 
 	sink Sink
+	// repeated says that the sink has asked for the last batch again.
+	repeated bool
 	// due is when the next batch is delivered, however small, and last when the previous one was.
 	due, last time.Time
 }
@@ -57,6 +59,8 @@ func (w *worker) run(ctx context.Context) {
 		switch {
 		case ctx.Err() != nil, errors.Is(err, errFinished):
 			return
+		case err == nil && w.repeated:
+			continue
 		case err == nil:
 			if retry.Reset(); w.failing.Swap(false) {
 				w.runner.logger(&w.registration).Info("journal delivery resumed")
@@ -222,6 +226,11 @@ func (w *worker) deliver(ctx context.Context) (advance command.JournalRequest, r
 	if w.kind.MemoryBytes == 0 {
 		size = max(size, w.runner.opts.MemoryBytes/maxDeliveries)
 	}
+	if preparer, ok := w.sink.(Preparer); ok && s.Backlog(c) > 0 {
+		ctx, cancel := context.WithTimeout(ctx, deliverTimeout)
+		preparer.Prepare(ctx)
+		cancel()
+	}
 	if err := w.kind.memory.Acquire(ctx, size); err != nil {
 		return advance, 0, err
 	}
@@ -251,7 +260,7 @@ func (w *worker) deliver(ctx context.Context) (advance command.JournalRequest, r
 	if b.NextWithin > 0 {
 		w.dueBy(time.Now().Add(b.NextWithin))
 	}
-	if b.Repeat {
+	if w.repeated = b.Repeat; b.Repeat {
 		w.due = time.Time{}
 		advance.Op, advance.Cursor, advance.Epoch, advance.Millis = command.JournalAdvance, c.Cursor, b.After.Epoch, c.Resolved
 		return advance, 0, err

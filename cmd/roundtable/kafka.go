@@ -50,7 +50,7 @@ func createKafkaCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "create NAME",
 		Short: "Start sending a table's changes to a topic",
-		Long: `Checks that the node can produce to the topic, which must exist, and creates the destination.
+		Long: `Checks that the node can log in and finds the topic, and creates the destination.
 Every change after the command has returned is sent.`,
 		Example: `  roundtable kafka create orders --table Orders --to events --topic orders
   roundtable kafka create orders --table Orders --to events --topic orders --existing-items`,

@@ -1,6 +1,7 @@
 package destination
 
 import (
+	"cmp"
 	"maps"
 	"sync"
 	"time"
@@ -42,6 +43,14 @@ func (a *Attempts) Begin(sink *feed.Source, oldestMillis int64) {
 		a.batches = map[*feed.Source]attempt{}
 	}
 	a.batches[sink] = attempt{oldestMillis: oldestMillis, err: a.batches[sink].err}
+}
+
+// Wait notes that a sink has changes to send, which it cannot read yet. The lag of a retry is kept.
+func (a *Attempts) Wait(sink *feed.Source, now time.Time) {
+	a.mu.Lock()
+	oldest := cmp.Or(a.batches[sink].oldestMillis, now.UnixMilli())
+	a.mu.Unlock()
+	a.Begin(sink, oldest)
 }
 
 // End notes the result of the attempt.

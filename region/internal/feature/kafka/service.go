@@ -124,7 +124,7 @@ func invalid(format string, args ...any) error {
 }
 
 // Create adds a destination, and returns once it receives every later change. It first checks that this
-// node can produce to the topic. authorize may refuse the table.
+// node can open a session, which does not prove the right to write. authorize may refuse the table.
 func (s *Service) Create(ctx context.Context, r Request, authorize func(*catalog.Table) error) (Description, error) {
 	switch {
 	case !namePattern.MatchString(r.Name):

@@ -60,6 +60,9 @@ type sink struct {
 	service *Service
 	source  feed.Source
 	session *session
+	// opened says that the current batch has tried to open a session, and openErr why that failed.
+	opened  bool
+	openErr error
 	used    time.Time
 	loader  loader
 }
@@ -70,22 +73,57 @@ func (s *Service) openSink(_ context.Context, src feed.Source) (feed.Sink, error
 	return k, nil
 }
 
-// Close ends the session. The next one aborts its transaction, if it has one.
+// Close ends the session, and the sink's share of the status.
 func (k *sink) Close() error {
+	k.disconnect()
+	k.service.attempts.End(&k.source, nil)
+	return nil
+}
+
+// disconnect ends the session. The next one aborts its transaction, if it has one.
+func (k *sink) disconnect() {
 	if k.loader.discard(); k.session != nil {
 		k.session.close()
 		k.session = nil
 	}
-	return nil
+}
+
+// connect tries once for each batch to open a session, unless there is one.
+func (k *sink) connect(ctx context.Context, d catalog.KafkaDestination) error {
+	if k.session == nil && !k.opened {
+		k.opened = true
+		k.session, k.openErr = k.service.openSession(ctx, d, fmt.Sprint(uint64(k.source.Partition.Group)))
+	}
+	return k.openErr
+}
+
+// Prepare implements feed.Preparer, so that a broker that does not answer ties up no memory.
+func (k *sink) Prepare(ctx context.Context) {
+	s := k.service
+	s.attempts.Wait(&k.source, s.env.Node().Now())
+	k.opened, k.openErr = false, nil
+	if t, delivery, _ := s.manager.Of(ctx, k.source); t != nil {
+		_ = k.connect(ctx, byID(t, delivery.ID)) // Deliver meets both errors again
+	}
 }
 
 // Deliver implements feed.Sink. Once the existing items are sent, a batch without records does not
 // depend on Kafka.
 func (k *sink) Deliver(ctx context.Context, b *feed.Batch) (_ []byte, err error) {
-	s := k.service
+	s, oldest := k.service, b.ResolvedMillis
+	if len(b.Records) > 0 {
+		oldest = b.Records[0].Millis
+	}
+	s.attempts.Begin(&k.source, oldest)
+	defer func() {
+		if k.opened, k.openErr = false, nil; !b.Repeat { // a claim does not show that records can be sent
+			s.attempts.End(&k.source, err)
+		}
+	}()
 	t, delivery, err := s.manager.Of(ctx, k.source)
 	if t == nil {
-		return b.State, errors.Join(err, k.Close())
+		k.disconnect()
+		return b.State, err
 	}
 	if err := s.manager.RecordJournalGap(ctx, t, delivery, b.Gap); err != nil {
 		return nil, err
@@ -96,19 +134,15 @@ func (k *sink) Deliver(ctx context.Context, b *feed.Batch) (_ []byte, err error)
 	}
 	if len(b.Records) == 0 && !st.loading {
 		if time.Since(k.used) >= idleTimeout {
-			return b.State, k.Close()
+			k.disconnect()
+			return b.State, nil
 		}
 		b.NextWithin = idleTimeout
 		return b.State, nil
 	}
-	d, oldest := byID(t, delivery.ID), b.ResolvedMillis
-	if len(b.Records) > 0 {
-		oldest = b.Records[0].Millis
-	}
-	s.attempts.Begin(&k.source, oldest)
+	d := byID(t, delivery.ID)
 	ctx, work := s.env.Tracer.BeginWork(ctx)
 	st, err = k.advance(ctx, t, d, b, st)
-	s.attempts.End(&k.source, err)
 	if work != nil {
 		work.End("deliver.kafka", err, pipeline.Delivery{
 			Table: t.Name, Destination: d.Name, Group: k.source.Partition.Group, Records: len(b.Records),
@@ -116,7 +150,8 @@ func (k *sink) Deliver(ctx context.Context, b *feed.Batch) (_ []byte, err error)
 		}.Attributes()...)
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("send the changes of table %s to Kafka destination %s: %w", t.Name, d.Name, err), k.Close())
+		k.disconnect()
+		return nil, fmt.Errorf("send the changes of table %s to Kafka destination %s: %w", t.Name, d.Name, err)
 	}
 	k.used = time.Now()
 	return st.encode(), nil
@@ -128,10 +163,11 @@ func (k *sink) advance(ctx context.Context, t *catalog.Table, d catalog.KafkaDes
 	if !t.CuttingOver() && !s.serves(t, &k.source) {
 		return st, errors.New("the table is served by other partitions")
 	}
-	if k.session == nil {
-		if k.session, err = s.openSession(ctx, d, fmt.Sprint(uint64(k.source.Partition.Group))); err != nil {
-			return st, err
-		}
+	if k.session != nil && st.owner != k.session.token && !k.opened {
+		k.disconnect() // only a session that is newer than the state has fenced its owner
+	}
+	if err := k.connect(ctx, d); err != nil {
+		return st, err
 	}
 	if st.owner != k.session.token {
 		// A fenced session may have sent more than this batch, and must not commit its cursor any more.
@@ -194,7 +230,8 @@ func (k *sink) recordTooLarge(ctx context.Context, millis int64) error {
 	if t == nil {
 		return err
 	}
-	return k.service.manager.RecordGap(ctx, t, d, catalog.KinesisGap{FromMillis: millis, UntilMillis: millis, Reason: destination.GapTooLarge})
+	now := k.service.env.Node().Now().UnixMilli() // so that an old record is listed as a problem too
+	return k.service.manager.RecordGap(ctx, t, d, catalog.KinesisGap{FromMillis: millis, UntilMillis: now, Reason: destination.GapTooLarge})
 }
 
 // encode keys a record by the DynamoDB JSON of the item's key. That is canonical, because it is

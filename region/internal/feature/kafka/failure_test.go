@@ -1,0 +1,168 @@
+package kafka_test
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/roundtabledb/roundtable/e2e/must"
+	"github.com/roundtabledb/roundtable/e2e/processtest"
+	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/storage/command"
+)
+
+// ignore leaves the requests of a type unanswered if they match.
+func (r *rig) ignore(key kmsg.Key, match func(kmsg.Request) bool) {
+	r.broker.ControlKey(int16(key), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		r.broker.KeepControl()
+		return nil, nil, match(req)
+	})
+}
+
+func TestRefusedBelowItsClusterVersion(t *testing.T) {
+	run(t, processtest.Options{Configure: func(c *process.Config) { c.Node.Level = command.LevelKafka - 1 }}, func(r *rig) {
+		r.expectRefusal(createPath, "requires cluster version 12")
+		if all, conns := r.n.Record(table).Kafka, r.net.take(); len(all)+len(conns) > 0 {
+			r.t.Errorf("the refused request left %+v, and made %d connections", all, len(conns))
+		}
+	})
+}
+
+// Each attempt then begins with a claim that succeeds.
+func TestBrokerThatAcceptsOnlySessions(t *testing.T) {
+	run(t, processtest.Options{Partitions: 1}, func(r *rig) {
+		var healthy atomic.Bool
+		r.ignore(kmsg.Produce, func(kmsg.Request) bool { return !healthy.Load() })
+		r.create("")
+		r.put("k", 0)
+		time.Sleep(40 * time.Second)
+		for range 10 {
+			time.Sleep(7 * time.Second)
+			d, stats := r.n.Status(r.t.Context()).Destinations[0], r.n.Pipeline().Feed.Stats()["kafka"]
+			if !d.Failing || stats.Failing != 1 {
+				r.t.Fatalf("the status is %+v, and the counts are %+v", d, stats)
+			}
+		}
+		healthy.Store(true)
+		r.expectDelivery()
+		r.awaitProblem("destination_failing", false)
+	})
+}
+
+// withFullBudget gives seven more destinations a backlog that exceeds the node's memory for batches.
+func (r *rig) withFullBudget(fault func()) {
+	r.n.CreateTable("other")
+	for i := range 7 {
+		must.Succeed(r.t, r.broker.CreateTopic(fmt.Sprint("stuck", i), 1, nil))
+		r.request(http.MethodPost, fmt.Sprintf("/kafka/stuck%d/create?source=other&to=main&topic=stuck%[1]d", i))
+	}
+	r.create("")
+	fault()
+	for i := range 24 {
+		r.n.Put("other", r.item(fmt.Sprint("k", i), 300_000))
+	}
+	time.Sleep(2 * time.Minute)
+}
+
+func TestBrokerThatHangsDelaysNoOtherDestination(t *testing.T) {
+	run(t, processtest.Options{}, func(r *rig) {
+		r.withFullBudget(func() {
+			stuck := func(id *string) bool { return id != nil && strings.Contains(*id, "stuck") }
+			r.ignore(kmsg.InitProducerID, func(req kmsg.Request) bool { return stuck(req.(*kmsg.InitProducerIDRequest).TransactionalID) })
+		})
+		for range 5 {
+			began := time.Now()
+			r.put("k", 0)
+			if r.awaitIdle(); time.Since(began) > 3*time.Second {
+				r.t.Fatalf("a change took %v", time.Since(began))
+			}
+			time.Sleep(7 * time.Second)
+		}
+	})
+}
+
+func TestLagIncludesTheWaitForMemory(t *testing.T) {
+	run(t, processtest.Options{}, func(r *rig) {
+		r.withFullBudget(func() {
+			r.ignore(kmsg.Produce, func(req kmsg.Request) bool {
+				return strings.Contains(*req.(*kmsg.ProduceRequest).TransactionID, "stuck")
+			})
+		})
+		r.put("k", 0)
+		time.Sleep(5 * time.Second)
+		if r.describe().Backlog.Bytes == 0 {
+			r.t.Fatal("the change did not wait")
+		}
+		for _, d := range r.n.Status(r.t.Context()).Destinations {
+			if d.Lag < 4*time.Second {
+				r.t.Errorf("the status is %+v", d)
+			}
+		}
+	})
+}
+
+// A session that claimed the partition back would not fence the other claimant, whose records could
+// then land after a final batch that sends nothing.
+func TestOnlyANewSessionClaims(t *testing.T) {
+	run(t, processtest.Options{Partitions: 1}, func(r *rig) {
+		var id atomic.Pointer[string]
+		r.onProduce(func(req *kmsg.ProduceRequest) { id.Store(req.TransactionID) })
+		r.create("")
+		r.put("k", 0)
+		r.awaitIdle()
+
+		other := must.Get(kgo.NewClient(r.direct(kgo.TransactionalID(*id.Load()))...))
+		defer other.Close()
+		must.Succeed(r.t, other.BeginTransaction())
+		g, _ := r.n.Node().Host().Group(r.n.Stored(table).Partitions[0].Group)
+		journal := g.Machine().Journal()
+		c := journal.Consumers[0]
+		must.Get(r.n.Node().GroupClient(g.ID()).Execute(r.t.Context(), &command.Command{Kind: command.Journal, Journal: &command.JournalRequest{
+			Op: command.JournalAdvance, Region: c.Region, Name: c.Name, Revision: c.Revision, Cursor: c.Cursor,
+			Epoch: journal.Position(c.Cursor.Seq).Epoch, Millis: c.Resolved, State: []byte("\x01\x00claimant"),
+		}}))
+		r.put("k", 0)
+		r.expectDelivery()
+		if n := r.n.Pipeline().Feed.Stats()["kafka"].Failures; n > 0 {
+			r.t.Errorf("a fenced session claimed the partition, and failed %d times", n)
+		}
+	})
+}
+
+// The problem is listed for a day from the end of the gap, however old the record is.
+func TestOversizedRecordAfterAnOutage(t *testing.T) {
+	run(t, processtest.Options{Partitions: 1}, func(r *rig) {
+		must.Succeed(r.t, r.broker.CreateTopic("small", 1, map[string]string{"max.message.bytes": "20000"}))
+		r.request(http.MethodPost, strings.Replace(createPath, topicName, "small", 1))
+		r.net.cut()
+		r.put("large", 30_000)
+		time.Sleep(3 * time.Minute)
+		back := r.n.Node().Now()
+		r.net.down.Store(false)
+		r.awaitIdle()
+		if gap := r.n.Record(table).Kafka[0].Gap; gap.UntilMillis < back.UnixMilli() {
+			r.t.Errorf("the gap is %+v, but the record was left out after %d", gap, back.UnixMilli())
+		}
+	})
+}
+
+func TestEndedSinkReportsNoFailure(t *testing.T) {
+	run(t, processtest.Options{Partitions: 1}, func(r *rig) {
+		r.create("")
+		r.net.cut()
+		r.put("k", 0)
+		r.awaitProblem("destination_failing", true)
+		// This ends the sink, as the loss of leadership does.
+		must.Succeed(r.t, r.n.Pipeline().Feed.Remove(r.t.Context(), r.n.Record(table), "kafka/"+r.n.Record(table).Kafka[0].ID))
+		time.Sleep(12 * time.Second)
+		if d := r.n.Status(r.t.Context()).Destinations[0]; d.Failing || d.Lag > 0 {
+			r.t.Errorf("the status is %+v", d)
+		}
+	})
+}
