@@ -152,7 +152,7 @@ collector-test: build ## the export of traces, against an OpenTelemetry Collecto
 redshift-test: export REDSHIFT_TEST_URL = $(URL)
 redshift-test: export REDSHIFT_TEST_SCHEMA = $(SCHEMA)
 redshift-test: ## zero-ETL's SQL, against your own Redshift: URL='redshift://...' [SCHEMA=public]
-	@[ -n "$$REDSHIFT_TEST_URL" ] || { echo "set URL: see docs/zero-etl.md#test-your-cluster"; exit 1; }
+	@[ -n "$$REDSHIFT_TEST_URL" ] || { echo "set URL: see docs/develop/zero-etl.md#test-your-cluster"; exit 1; }
 	$(GO) test -count 1 -v -timeout 30m ./e2e/destinations
 
 .PHONY: kubernetes-test
@@ -162,7 +162,7 @@ kubernetes-test: ## the chart, on a real Kubernetes that it installs and starts 
 conformance: ## DynamoDB's behaviour, against any endpoint: make conformance [ENDPOINT=http://localhost:8000]
 	ENDPOINT=$(ENDPOINT) $(GO) test -count 1 -timeout 60m ./e2e/conformance $(ARGS)
 
-# e2e/internal/replay reads the variables of these two targets from its environment: see docs/design/replay.md.
+# e2e/internal/replay reads the variables of these two targets from its environment: see docs/design/testing/replay.md.
 sim: ## many seeds of the simulator, under schedules that replay: make sim [KIND=combined,strong] [FROM=1] [PLANS=100] [SCHEDULES=3] [JOBS=2] [FAILFAST=1]; plans by kind: COMBINED=1000 SEEDS=2000 STRONG=200 BACKUPS=200 SPLITS=1000 INDEXES=200 DAMAGE=200 REPLICAS=200 DELIVERY=100 FAILOVER=200 MERGE=200 MISTAKES=200 PHASES=360 PARTIAL=200
 	@$(GO) run ./e2e/internal/replay
 

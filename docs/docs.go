@@ -3,7 +3,7 @@ package docs
 
 import "embed"
 
-// Pages holds the manual's Markdown files.
+// Pages holds the manual's Markdown files, without those that only say where a page has moved.
 //
-//go:embed *.md design/*.md
+//go:embed README.md ARCHITECTURE.md troubleshooting.md */*.md design/*/*.md
 var Pages embed.FS

@@ -11,7 +11,7 @@ import (
 )
 
 // Stage is a part of the work for a request. Its name is that of its span, and of its field in the slow-request log.
-// docs/tracing.md describes each one.
+// docs/operate/tracing.md describes each one.
 type Stage uint8
 
 // The stages, roughly in the order in which a request passes them. Those from Ask to StoreRead are work at a partition.

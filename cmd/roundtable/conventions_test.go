@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// The exemptions from the conventions of docs/reference.md, with their reasons.
+// The exemptions from the conventions of docs/reference/settings.md, with their reasons.
 var (
 	withoutEndpoint = map[string]string{
 		"serve": "is a node", "dev": "is a node", "demo": "starts its nodes",

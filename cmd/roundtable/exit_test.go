@@ -67,7 +67,7 @@ func TestInstall(t *testing.T) {
 	if out, err := exec.CommandContext(t.Context(), "../../deploy/release/install.sh", self, prefix, stage).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	for _, file := range []string{"bin/roundtable", "share/doc/roundtable/docs/reference.md", "share/doc/roundtable/docs/design"} {
+	for _, file := range []string{"bin/roundtable", "share/doc/roundtable/docs/reference/settings.md", "share/doc/roundtable/docs/design"} {
 		if _, err := os.Stat(filepath.Join(stage, prefix, file)); err != nil {
 			t.Error(err)
 		}

@@ -117,7 +117,7 @@ func checkMerges(t *testing.T, scenario, said string) {
 
 // The page about scenarios shows one that works.
 func TestScenarioOfTheManual(t *testing.T) {
-	page, err := os.ReadFile("../../docs/CONFLICTS.md")
+	page, err := os.ReadFile("../../docs/regions/conflicts.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -103,7 +103,7 @@ func (s *encryptionSettings) checkKeys(diskKey *string) error {
 	case err != nil || diskKey == nil:
 		return err
 	case *diskKey == "" && len(keys) > 0:
-		return errors.New("--" + keyFileFlag + " is set, but the data directory is not encrypted; see docs/encryption.md")
+		return errors.New("--" + keyFileFlag + " is set, but the data directory is not encrypted; see docs/operate/encryption.md")
 	case *diskKey != "" && !slices.ContainsFunc(keys, func(k seal.Key) bool { return k.ID() == *diskKey }):
 		return fmt.Errorf("--%s lacks the key %s of the data directory", keyFileFlag, *diskKey)
 	}

@@ -59,7 +59,7 @@ func productionResultOf(ctx context.Context, endpoint string, s process.Status) 
 		if c.Warning { // the others degrade the region
 			r.Findings = append(r.Findings, process.ProductionFinding{
 				Check: "certificate", Nodes: []cluster.NodeID{c.Node}, Problem: oneLine(c.Message),
-				Remedy: "renew the certificate with roundtable cert --renew; see docs/encryption.md",
+				Remedy: "renew the certificate with roundtable cert --renew; see docs/operate/encryption.md",
 			})
 		}
 	}
@@ -113,7 +113,7 @@ func showProduction(out io.Writer, results []productionResult) error {
 		}
 		fmt.Fprintln(&w)
 	}
-	fmt.Fprintln(&w, "No program can check sizing, firewalls, alerts, rehearsals or your application: see docs/production.md.")
+	fmt.Fprintln(&w, "No program can check sizing, firewalls, alerts, rehearsals or your application: see docs/operate/production.md.")
 	_, err := io.WriteString(out, w.String())
 	return err
 }

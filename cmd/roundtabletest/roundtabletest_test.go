@@ -295,7 +295,7 @@ func TestCleanupLeavesNothing(t *testing.T) {
 
 func TestManualShowsTheExample(t *testing.T) {
 	_, example, _ := strings.Cut(string(must.Get(os.ReadFile("example_test.go"))), "\nfunc ")
-	if page := string(must.Get(os.ReadFile("../../docs/testing.md"))); !strings.Contains(page, "\nfunc "+example+"```") {
-		t.Error("docs/testing.md does not show the test in example_test.go")
+	if page := string(must.Get(os.ReadFile("../../docs/start/testing.md"))); !strings.Contains(page, "\nfunc "+example+"```") {
+		t.Error("docs/start/testing.md does not show the test in example_test.go")
 	}
 }

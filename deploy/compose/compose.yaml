@@ -14,14 +14,14 @@
 # second deployment: another name, other networks, a digit before every port.
 #
 # The profile "destinations" adds PostgreSQL and a function to us-east-1. Use it
-# with --env-file destinations.env, as in docs/orders-tutorial.md.
+# with --env-file destinations.env, as in docs/start/orders-tutorial.md.
 
 x-node: &node
   image: ${ROUNDTABLE_IMAGE:-roundtable:local}
   restart: unless-stopped
   # A node that is there before its certificate ends, and is started again.
   depends_on: [certificates]
-  # Backups go to a volume that all nodes share. For S3, see docs/object-store.md.
+  # Backups go to a volume that all nodes share. For S3, see docs/operate/object-store.md.
   environment: &environment
     ROUNDTABLE_OBJECT_STORE: ${ROUNDTABLE_OBJECT_STORE:-file:///objects}
     ROUNDTABLE_OBJECT_STORE_BUCKETS: ${ROUNDTABLE_OBJECT_STORE_BUCKETS:-exports,imports}

@@ -1,4 +1,4 @@
-"""The function of docs/orders-tutorial.md: a Lambda handler behind an HTTP server."""
+"""The function of docs/start/orders-tutorial.md: a Lambda handler behind an HTTP server."""
 
 import json
 from http.server import BaseHTTPRequestHandler, HTTPServer

@@ -1,6 +1,6 @@
 # A starting set of alerts. Adjust the durations and severities to your deployment.
 #
-# Most of them select codes of roundtable_problems, the list that roundtable status shows: see docs/problems.md.
+# Most of them select codes of roundtable_problems, the list that roundtable status shows: see docs/reference/problems.md.
 # The part with "unless" applies only where that list is missing: on a node of the previous release, or,
 # with "on (region)", while the catalog has no leader.
 #

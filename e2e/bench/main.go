@@ -1,5 +1,5 @@
 // Command bench measures Roundtable beside its peers and judges its goals of
-// speed. Each goal has a file of its own; docs/design/benchmarks.md says how to read
+// speed. Each goal has a file of its own; docs/design/testing/benchmarks.md says how to read
 // the results.
 //
 //	make bench QUICK=1        goals 1 to 3 in less than two minutes

@@ -16,7 +16,7 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
-// A region grows from three nodes to six as docs/scaling.md says, while a global table with a GSI, a
+// A region grows from three nodes to six as docs/operate/scaling.md says, while a global table with a GSI, a
 // stream and PITR splits from one partition into sixteen under load.
 func TestGrowth(t *testing.T) {
 	libraries(t, "kcl", "javac")

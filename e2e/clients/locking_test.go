@@ -62,7 +62,7 @@ func TestOptimisticLockingRecipes(t *testing.T) {
 
 // expectRecipeIn checks that a script has every line of the manual's recipe.
 func expectRecipeIn(t *testing.T, language, script string) {
-	page, err := os.ReadFile("../../docs/attribute-merge.md")
+	page, err := os.ReadFile("../../docs/regions/attribute-merge.md")
 	must(t, err)
 	source, err := os.ReadFile(script)
 	must(t, err)

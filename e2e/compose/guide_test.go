@@ -9,7 +9,7 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/manual/document"
 )
 
-// runGuide runs the commands of docs/compose.md that set up backups and test a restore.
+// runGuide runs the commands of docs/start/compose.md that set up backups and test a restore.
 func (d *deployment) runGuide() {
 	d.t.Helper()
 	if _, err := exec.LookPath("aws"); err != nil {
@@ -21,5 +21,5 @@ func (d *deployment) runGuide() {
 		return
 	}
 	// The guide's commands do not call Compose, so they need no override file.
-	d.tutorialShell(os.DevNull)(document.Read(d.t, "../../docs/compose.md"))
+	d.tutorialShell(os.DevNull)(document.Read(d.t, "../../docs/start/compose.md"))
 }

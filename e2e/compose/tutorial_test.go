@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	tutorialPage = "../../docs/orders-tutorial.md"
+	tutorialPage = "../../docs/start/orders-tutorial.md"
 	// hostImage replaces the official images of PostgreSQL and Python, which would need a registry.
 	// It runs the programs of this machine's /usr.
 	hostImage = project + ":host"

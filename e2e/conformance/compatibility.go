@@ -1,6 +1,6 @@
 package conformance
 
-// This file is what docs/COMPATIBILITY.md says beyond what the tests can see by
+// This file is what docs/reference/compatibility.md says beyond what the tests can see by
 // themselves: where an answer is not the service's, and why. What it does not
 // name is supported if the endpoint has the operation, and must then be shown by
 // a case. What it calls not yet is asked for, and must be refused.
@@ -36,9 +36,9 @@ const newTable = `{"TableName":"conf-refused","BillingMode":"PAY_PER_REQUEST",`
 // changed begins an UpdateTable request.
 const changed = `{"TableName":"conf-refused",`
 
-const notEnforced = "limits requests only if the table has [throttling](throttling.md)"
+const notEnforced = "limits requests only if the table has [throttling](../operate/throttling.md)"
 
-const warmThroughput = "only raises the number of partitions for [throttling](throttling.md); an increase applies immediately"
+const warmThroughput = "only raises the number of partitions for [throttling](../operate/throttling.md); an increase applies immediately"
 
 const sseNote = "`Enabled: true` needs a node with encryption at rest, and there are no per-table keys; `dev` stores any value without effect; an alias given as an ARN is described as given (DynamoDB: the key's ARN)"
 
@@ -52,7 +52,7 @@ const (
 	restoreLatest     = `{"TargetTableName":"conf-refused-copy","SourceTableName":"conf-refused","UseLatestRestorableTime":true,`
 
 	warmIndex   = "an index's `WarmThroughput` is treated like the table's"
-	restoreNote = "a source in another region must share the object store; an explicit Deny on reading the source [blocks the restore](access-control.md#backups)"
+	restoreNote = "a source in another region must share the object store; an explicit Deny on reading the source [blocks the restore](../operate/access-control.md#backups)"
 )
 
 // Notes are by operation, or operation and parameter.
@@ -63,8 +63,8 @@ var Notes = map[string]Note{
 	"CreateTable.WarmThroughput":                     {Differs, warmThroughput, ""},
 	"CreateTable.TableClass":                         {Differs, "stored and returned; all table classes use the same storage", ""},
 	"CreateTable.SSESpecification":                   {Differs, sseNote, newTable + `"SSESpecification":{"Enabled":true},` + keys},
-	"CreateTable.GlobalSecondaryIndexes":             {Differs, "a GSI never lags, unless it is [partitioned](partitioned-indexes.md), as on large tables in a region from roundtable init", ""},
-	"CreateTable.VectorIndexes":                      {Differs, "the limits cannot be raised, and there is none on throughput or table size; see [vector search](vector-search.md)", ""},
+	"CreateTable.GlobalSecondaryIndexes":             {Differs, "a GSI never lags, unless it is [partitioned](../operate/partitioned-indexes.md), as on large tables in a region from roundtable init", ""},
+	"CreateTable.VectorIndexes":                      {Differs, "the limits cannot be raised, and there is none on throughput or table size; see [vector search](../develop/vector-search.md)", ""},
 	"CreateTable.GlobalTableSourceArn":               {NotYet, "", newTable + `"GlobalTableSourceArn":"arn:aws:dynamodb:x:1:table/t",` + keys},
 	"CreateTable.GlobalTableSettingsReplicationMode": {Differs, "ignored: replicas share their settings and can override some, as with `ENABLED_WITH_OVERRIDES`", ""},
 
@@ -77,14 +77,14 @@ var Notes = map[string]Note{
 	"UpdateTable.SSESpecification":                   {Differs, sseNote, changed + `"SSESpecification":{"Enabled":true}}`},
 	"UpdateTable.GlobalSecondaryIndexUpdates":        {Differs, warmIndex + "; each replica counts an index's throughput decreases separately", ""},
 	"UpdateTable.VectorIndexUpdates":                 {Differs, "a deleted index disappears at once, and is never described as `DELETING`", ""},
-	"UpdateTable.MultiRegionConsistency":             {Differs, "with `STRONG`, a witness stores the items, and deleting replicas [moves the data](strong-tables.md#delete-replicas)", ""},
+	"UpdateTable.MultiRegionConsistency":             {Differs, "with `STRONG`, a witness stores the items, and deleting replicas [moves the data](../regions/strong-tables.md#delete-replicas)", ""},
 	"UpdateTable.ReplicaUpdates":                     {Differs, "the region must be linked and reachable, except to delete a `CREATING` replica; a replica is `CREATING`, `ACTIVE`, `DELETING` or `REGION_DISABLED`, never `UPDATING`; replicas of a `STRONG` table can override only capacity", ""},
 	"UpdateTable.GlobalTableSettingsReplicationMode": {NotYet, "", changed + `"GlobalTableSettingsReplicationMode":"ENABLED"}`},
 
 	"DescribeTable": {Differs, "item counts and sizes are updated within a minute (DynamoDB: six hours)", ""},
 	"DeleteTable":   {Differs, "a replica stays `DELETING` until another replica has all its writes; a `CREATING` replica can be deleted; the source of a new replica can be deleted at any time (DynamoDB: after a day)", ""},
 
-	"TagResource":                  {Differs, "changes are visible immediately; a new replica [inherits](access-control.md#inherited-tags) tags that only restrict access; [conditions on tags](access-control.md#tags) are always enabled; tags that begin with `roundtable:` configure [streams](streams.md#retention), [conflict logs](CONFLICTS.md#dropped-records), [read-only replicas](global-tables.md#read-only-replicas), [throttling](throttling.md) and [partitioned indexes](partitioned-indexes.md)", ""},
+	"TagResource":                  {Differs, "changes are visible immediately; a new replica [inherits](../operate/access-control.md#inherited-tags) tags that only restrict access; [conditions on tags](../operate/access-control.md#tags) are always enabled; tags that begin with `roundtable:` configure [streams](../develop/streams.md#retention), [conflict logs](../regions/conflicts.md#dropped-records), [read-only replicas](../regions/global-tables.md#read-only-replicas), [throttling](../operate/throttling.md) and [partitioned indexes](../operate/partitioned-indexes.md)", ""},
 	"UntagResource":                {Differs, "changes are visible immediately", ""},
 	"ListTagsOfResource.NextToken": {Differs, "ignored: all tags fit in one response", ""},
 
@@ -93,7 +93,7 @@ var Notes = map[string]Note{
 
 	"DescribeTimeToLive":          {Supported, "`ENABLING` or `DISABLING` only while a partition or replica is unreachable or behind; once `DISABLED`, nothing more expires", ""},
 	"UpdateTimeToLive":            {Differs, "TTL deletes items within seconds (DynamoDB: days); can be changed again immediately", ""},
-	"UpdateContributorInsights":   {Differs, "takes effect before the call returns; see [hot keys](hot-keys.md)", ""},
+	"UpdateContributorInsights":   {Differs, "takes effect before the call returns; see [hot keys](../operate/hot-keys.md)", ""},
 	"DescribeContributorInsights": {Supported, "never `ENABLING` or `DISABLING`", ""},
 	"GetRecords":                  {Differs, "at the end of a shard, waits up to 0.2 s for a record before it returns an empty page", ""},
 	"GetShardIterator.Timestamp":  {Differs, "compared with a record's time in milliseconds, not with its rounded `ApproximateCreationDateTime`", ""},
@@ -101,15 +101,15 @@ var Notes = map[string]Note{
 	"DescribeLimits":              {Differs, "returns DynamoDB's default quotas, which are not enforced", ""},
 	"DescribeEndpoints":           {Differs, "returns the host that the request was sent to", ""},
 
-	"EnableKinesisStreamingDestination":   {Differs, "needs a [Kinesis endpoint](kinesis.md); the caller must also be allowed to scan the table", ""},
+	"EnableKinesisStreamingDestination":   {Differs, "needs a [Kinesis endpoint](../develop/kinesis.md); the caller must also be allowed to scan the table", ""},
 	"DisableKinesisStreamingDestination":  {Supported, "first delivers the backlog, for up to 30 s", ""},
 	"UpdateKinesisStreamingDestination":   {Differs, "takes effect immediately, so a destination is never described as `UPDATING`", ""},
-	"DescribeKinesisStreamingDestination": {Differs, "lists the 10 newest destinations; `DestinationStatusDescription` reports [gaps](kinesis.md#gaps)", ""},
+	"DescribeKinesisStreamingDestination": {Differs, "lists the 10 newest destinations; `DestinationStatusDescription` reports [gaps](../develop/kinesis.md#gaps)", ""},
 
-	"CreateBackup":              {Differs, "needs an [object store](object-store.md); holds every write acknowledged before the request, and never part of a transaction", ""},
+	"CreateBackup":              {Differs, "needs an [object store](../operate/object-store.md); holds every write acknowledged before the request, and never part of a transaction", ""},
 	"DescribeBackup":            {Differs, "waits up to 2 s for a backup that is `CREATING`; one that failed is `DELETED`", ""},
 	"ListBackups.BackupType":    {Supported, "there are no backups of type `AWS_BACKUP`", ""},
-	"UpdateContinuousBackups":   {Supported, "enabling needs an [object store](object-store.md)", ""},
+	"UpdateContinuousBackups":   {Supported, "enabling needs an [object store](../operate/object-store.md)", ""},
 	"DescribeContinuousBackups": {Differs, "`LatestRestorableDateTime` is up to `pitr-interval` behind (DynamoDB: 5 minutes); `DISABLED` without an object store", ""},
 
 	"RestoreTableFromBackup":                                 {Differs, restoreNote, ""},
@@ -119,20 +119,20 @@ var Notes = map[string]Note{
 	"RestoreTableToPointInTime.GlobalSecondaryIndexOverride": {Differs, warmIndex, ""},
 	"RestoreTableToPointInTime.SSESpecificationOverride":     {Differs, sseNote, restoreLatest + `"SSESpecificationOverride":{"Enabled":true}}`},
 	"RestoreTableToPointInTime.UseLatestRestorableTime":      {Differs, "within a region, includes every write acknowledged before the request", ""},
-	"ExportTableToPointInTime":                               {Supported, "writes to the [object store](export.md); `BilledSizeBytes` is the size of the items read", ""},
+	"ExportTableToPointInTime":                               {Supported, "writes to the [object store](../develop/export.md); `BilledSizeBytes` is the size of the items read", ""},
 	"ExportTableToPointInTime.S3Bucket":                      {Differs, "a forbidden bucket gets AccessDeniedException at once (DynamoDB: the export fails later)", ""},
 	"ExportTableToPointInTime.S3BucketOwner":                 {Differs, "passed on to S3; a folder ignores it", ""},
 	"ExportTableToPointInTime.S3Prefix":                      {Differs, "must have no empty or `..` segment, backslash or control character", ""},
 	"ExportTableToPointInTime.S3SseAlgorithm":                {Differs, "passed on to S3, where the default is the bucket's; a folder is not encrypted and refuses `KMS`", ""},
 	"ExportTableToPointInTime.FilterSpecification":           {Differs, "limited to 64 KiB", ""},
 
-	"ImportTable":                         {Differs, "needs an [object store](object-store.md); invalid items are [reported in `FailureMessage`](import.md), not in CloudWatch Logs", ""},
+	"ImportTable":                         {Differs, "needs an [object store](../operate/object-store.md); invalid items are [reported in `FailureMessage`](../develop/import.md), not in CloudWatch Logs", ""},
 	"ImportTable.S3BucketSource":          {Differs, "a prefix outside `--object-store-buckets` gets AccessDeniedException", ""},
-	"ImportTable.InputFormat":             {Differs, "binary Ion is not supported; CSV is [read more leniently](import.md#file-formats)", ""},
+	"ImportTable.InputFormat":             {Differs, "binary Ion is not supported; CSV is [read more leniently](../develop/import.md#file-formats)", ""},
 	"ImportTable.InputFormatOptions":      {Differs, "without `Delimiter`, it is detected; a `HeaderList` that lacks a key or repeats a name is rejected at once", ""},
 	"ImportTable.TableCreationParameters": {Differs, "see CreateTable", ""},
 
-	"StartBulkPutItems":                       {Differs, "[bulk put](bulk-put.md) follows AWS's documentation, and was not compared with the service; its writes count in `ConsumedWriteCapacityUnits` and Contributor Insights; the table can get indexes and replicas meanwhile; permissions are checked only at the start; index usage is rounded up to 1 KiB", ""},
+	"StartBulkPutItems":                       {Differs, "[bulk put](../develop/bulk-put.md) follows AWS's documentation, and was not compared with the service; its writes count in `ConsumedWriteCapacityUnits` and Contributor Insights; the table can get indexes and replicas meanwhile; permissions are checked only at the start; index usage is rounded up to 1 KiB", ""},
 	"StartBulkPutItems.InputS3Configuration":  {Differs, "a forbidden bucket gets AccessDeniedException at once; a malformed record is skipped and reported; if the next record cannot be found, the rest of that object is not loaded and the operation ends as FAILED", ""},
 	"StartBulkPutItems.OutputS3Configuration": {Differs, "each report covers up to 256 records, and the manifest has no `etag`", ""},
 	"StartBulkPutItems.PerformanceTier":       {Differs, "both tiers have the same speed and limits, and accept tables with vector indexes", ""},
@@ -175,7 +175,7 @@ var notPortable = []struct{ where, accepted string }{
 	{"resource policies", "allowing the `Principal` `*`; the same `Sid` twice"},
 	{"GetShardIterator", "a `Timestamp` in the future, which starts at the end of the shard"},
 	{"DescribeStream", "an `ExclusiveStartShardId` of any length"},
-	{"writes", "`NULL` in an inline filter attribute of a [vector index](vector-search.md#writes)"},
+	{"writes", "`NULL` in an inline filter attribute of a [vector index](../develop/vector-search.md#writes)"},
 }
 
 // passedOver is parameters of operations that read nothing of them.

@@ -16,9 +16,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write docs/COMPATIBILITY.md anew")
+var rewrite = flag.Bool("rewrite", false, "write docs/reference/compatibility.md anew")
 
-const compatibilityFile = "../../docs/COMPATIBILITY.md"
+const compatibilityFile = "../../docs/reference/compatibility.md"
 
 // operation is one of the API's, as the AWS SDK knows it.
 type operation struct {
@@ -97,7 +97,7 @@ func shown(t *testing.T) map[string]bool {
 	return used
 }
 
-// TestCompatibility holds docs/COMPATIBILITY.md to the truth: every operation
+// TestCompatibility holds docs/reference/compatibility.md to the truth: every operation
 // and parameter of the SDK is accounted for; what is called supported is shown by a
 // case; what is called not yet is refused; and the file says all of it.
 func TestCompatibility(t *testing.T) {
@@ -167,7 +167,7 @@ func TestCompatibility(t *testing.T) {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff(strings.Split(string(written), "\n"), strings.Split(text, "\n")); diff != "" {
-		t.Errorf("docs/COMPATIBILITY.md is not what is true; go test ./e2e/conformance -run TestCompatibility -rewrite writes it (-written +true):\n%s", diff)
+		t.Errorf("docs/reference/compatibility.md is not what is true; go test ./e2e/conformance -run TestCompatibility -rewrite writes it (-written +true):\n%s", diff)
 	}
 }
 

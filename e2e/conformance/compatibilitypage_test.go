@@ -13,7 +13,7 @@ import (
 //go:embed testdata/compatibility.tmpl
 var compatibilityTemplate string
 
-// compatibilityPage is the data of docs/COMPATIBILITY.md. The page names every operation,
+// compatibilityPage is the data of docs/reference/compatibility.md. The page names every operation,
 // but only those parameters that have a note or are not implemented.
 type compatibilityPage struct {
 	Implemented, NotImplemented []string
@@ -90,7 +90,7 @@ func testedClients(t *testing.T) []languageClients {
 			all = append(all, languageClients{Language: c.Language})
 		}
 		last := &all[len(all)-1]
-		last.Links = append(last.Links, strings.TrimSpace("["+c.Name+"](../e2e/clients/"+c.Shown+") "+version))
+		last.Links = append(last.Links, strings.TrimSpace("["+c.Name+"](../../e2e/clients/"+c.Shown+") "+version))
 	}
 	return all
 }

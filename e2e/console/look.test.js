@@ -137,7 +137,7 @@ const views = [
   ["events", "#/events", (page) => page.getByRole("table", { name: "Events" }).waitFor()],
   ["slow", "#/slow", (page) => page.getByText("A node records at most").waitFor()],
   ["region-switcher", "#/events", (page) => openDialog(page, /^Switch region/)],
-  ["manual", "manual/hot-keys.md", (page) => page.getByRole("navigation", { name: "On this page" }).waitFor()],
+  ["manual", "manual/operate/hot-keys.md", (page) => page.getByRole("navigation", { name: "On this page" }).waitFor()],
 ];
 
 /** Runs in the browser. Returns what makes the page or an open dialog scroll sideways. */

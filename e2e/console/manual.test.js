@@ -35,16 +35,16 @@ async function follow(page, name) {
 }
 
 test("the list of pages leads into the design pages and back", async (t) => {
-  const page = await openPage(t, node, "manual/console.md");
+  const page = await openPage(t, node, "manual/operate/console.md");
   await inView(pages(page));
   await follow(page, "design/raft.md");
-  await follow(page, "upgrades.md");
+  await follow(page, "operate/upgrades.md");
   await pages(page).getByRole("link", { name: "Manual", exact: true }).click();
   await page.waitForURL("**/manual/README.md");
 });
 
 test("the list of sections has the page's headings, and stays in view", async (t) => {
-  const page = await openPage(t, node, "manual/console.md");
+  const page = await openPage(t, node, "manual/operate/console.md");
   const headings = page.getByRole("main").locator("h2, h3");
   const titles = await headings.allInnerTexts();
   assert.ok(titles.length > 5);
@@ -57,9 +57,9 @@ test("the list of sections has the page's headings, and stays in view", async (t
 });
 
 test("a narrow window shows the text first, and links to the list of pages", async (t) => {
-  const page = await openPage(t, node, "manual/console.md", { width: 400 });
+  const page = await openPage(t, node, "manual/operate/console.md", { width: 400 });
   await inView(page.getByRole("heading", { level: 1 }));
   await page.getByRole("link", { name: "All pages" }).click();
   await inView(pages(page));
-  await follow(page, "sizing.md");
+  await follow(page, "operate/sizing.md");
 });

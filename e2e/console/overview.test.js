@@ -87,7 +87,7 @@ test("500 tables in trouble make a few findings, and all background work shows i
   status.tables[1].replicas = { "eu-west-1": "CREATING" };
   Object.assign(status.replication[0], { copied: { "t-1": 0.4 }, paused: ["t-2"] });
   status.splits = [{ table: "t-3", group: 9, reason: "size", began: new Date().toISOString() }];
-  const problem = { severity: "warning", subject: { kind: "export" }, remedy: "Act.", manual: "problems.md" };
+  const problem = { severity: "warning", subject: { kind: "export" }, remedy: "Act.", manual: "reference/problems.md" };
   status.problems = [
     {
       ...problem,

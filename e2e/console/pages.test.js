@@ -6,7 +6,7 @@ import { admin, eventually, openPage, startServe } from "./harness.js";
 
 /** Returns the actions in the column "To view" of the manual. */
 function actionsToView() {
-  const manual = readFileSync(new URL("../../docs/console.md", import.meta.url), "utf8");
+  const manual = readFileSync(new URL("../../docs/operate/console.md", import.meta.url), "utf8");
   const rows = /^## Permissions$(.*?)^## /ms.exec(manual)[1].match(/^\|.*/gm);
   const names = rows.flatMap((row) => [...row.split("|")[2].matchAll(/`([\w:]+)`/g)].map((match) => match[1]));
   return ["DescribeTable", ...names].map((name) => (name.includes(":") ? name : `dynamodb:${name}`));

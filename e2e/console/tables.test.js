@@ -107,7 +107,7 @@ test("a replica that could not be added is reported and can be retried", async (
     await page.getByText("This node has no object store").waitFor();
     assert.equal(
       await page.getByRole("link", { name: "Set up an object store" }).getAttribute("href"),
-      "/console/manual/object-store.md",
+      "/console/manual/operate/object-store.md",
     );
     assert.ok(await button(page, "Create backup").isDisabled());
     assert.ok(await button(page, "Turn on").isDisabled());

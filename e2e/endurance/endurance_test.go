@@ -1,5 +1,5 @@
 // Package endurance keeps three regions of real processes under load and faults for an hour. It checks that they
-// lose nothing, and that their use of resources levels off. See docs/design/fault-testing.md.
+// lose nothing, and that their use of resources levels off. See docs/design/testing/fault-testing.md.
 package endurance
 
 import (

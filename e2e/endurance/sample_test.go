@@ -65,7 +65,7 @@ const (
 
 // A metric without a series reads as 0, so a wrong name would go unnoticed.
 func TestMetricsExist(t *testing.T) {
-	reference := must.Get(os.ReadFile("../../docs/reference.md"))
+	reference := must.Get(os.ReadFile("../../docs/reference/settings.md"))
 	for _, name := range append([]string{tombstonesMetric, snapshotsMetric, diskMetric}, alwaysZero...) {
 		if !regexp.MustCompile("`" + name + "[`{]").Match(reference) {
 			t.Errorf("the reference has no metric %s", name)

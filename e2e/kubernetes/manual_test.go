@@ -14,7 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/manual/document"
 )
 
-// typist runs the commands of docs/kubernetes.md, in a directory with the files that it names.
+// typist runs the commands of docs/operate/kubernetes.md, in a directory with the files that it names.
 type typist struct {
 	t      *testing.T
 	dir    string
@@ -29,7 +29,7 @@ var shellFunction = regexp.MustCompile(`(?m)^\w+\(\) \{.*\}\n`)
 
 func newTypist(t *testing.T) *typist {
 	t.Helper()
-	y := &typist{t: t, dir: t.TempDir(), blocks: document.Read(t, "../../docs/kubernetes.md")}
+	y := &typist{t: t, dir: t.TempDir(), blocks: document.Read(t, "../../docs/operate/kubernetes.md")}
 	deploy, err := filepath.Abs("../../deploy")
 	if err != nil {
 		t.Fatal(err)
@@ -69,7 +69,7 @@ func (y *typist) follow(section string) {
 		}
 	}
 	if typed == 0 {
-		y.t.Fatalf("docs/kubernetes.md has nothing to type under %q", section)
+		y.t.Fatalf("docs/operate/kubernetes.md has nothing to type under %q", section)
 	}
 	y.t.Logf("%s: done after %v", section, time.Since(begin).Round(time.Second))
 }

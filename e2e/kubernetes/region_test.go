@@ -1,4 +1,4 @@
-// Package kubernetes tests the chart in deploy/kubernetes against docs/kubernetes.md. The rendered manifests are
+// Package kubernetes tests the chart in deploy/kubernetes against docs/operate/kubernetes.md. The rendered manifests are
 // checked in every environment. On a real cluster, which `make kubernetes-test` starts, the document's commands are
 // run verbatim while clients read and write.
 package kubernetes

@@ -28,7 +28,7 @@ if ! docker version >/dev/null 2>&1 && ! command -v podman >/dev/null && ! comma
   { apt-get update && apt-get install -y --no-install-recommends buildah; } >"$dir/packages.log" 2>&1 ||
     { tail -n 20 "$dir/packages.log" >&2; exit 1; }
 fi
-# The names are those in docs/kubernetes.md.
+# The names are those in docs/operate/kubernetes.md.
 for version in v1 v2; do
   make --no-print-directory -s image IMAGE="registry.example.com/roundtable:$version" ARCHIVE="$dir/$version.tar"
 done

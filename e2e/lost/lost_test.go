@@ -1,4 +1,4 @@
-// Package lost tests each row of the table in docs/disaster-recovery.md, which tells operators what to do after a
+// Package lost tests each row of the table in docs/recover/README.md, which tells operators what to do after a
 // loss or a rollback. It uses real processes.
 package lost
 
@@ -50,11 +50,11 @@ var walks = map[string]func(*testing.T, *place){
 }
 
 func TestEachRow(t *testing.T) {
-	text, err := os.ReadFile("../../docs/disaster-recovery.md")
+	text, err := os.ReadFile("../../docs/recover/README.md")
 	must.Succeed(t, err)
 	_, section, ok := strings.Cut(string(text), "## Failure scenarios\n")
 	if !ok {
-		t.Fatal("docs/disaster-recovery.md has no such section")
+		t.Fatal("docs/recover/README.md has no such section")
 	}
 	section, _, _ = strings.Cut(section, "\n## ")
 	rows := 0

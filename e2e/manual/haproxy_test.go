@@ -89,7 +89,7 @@ func TestHAProxy(t *testing.T) {
 // startHAProxy runs the manual's configuration with local addresses and a statistics page.
 func (m *machines) startHAProxy(program, dir string) {
 	t := m.t
-	config := document.Read(t, "../../docs/load-balancer.md")[0].Text + "listen stats\n mode http\n bind 10.1.0.10:8080\n stats uri /\n"
+	config := document.Read(t, "../../docs/operate/load-balancer.md")[0].Text + "listen stats\n mode http\n bind 10.1.0.10:8080\n stats uri /\n"
 	config = m.here(regexp.MustCompile(`(\S+):8000 port 8080`).ReplaceAllString(config, "$1:8000 port $1:8080"))
 	config = strings.NewReplacer("port 127.0.0.1:", "port ", "/etc/haproxy", dir).Replace(config)
 	path := filepath.Join(dir, "haproxy.cfg")

@@ -10,7 +10,7 @@ import (
 func TestLoad(t *testing.T) {
 	t.Parallel()
 	needClients(t)
-	blocks := readPages(t, []string{"docs/load.md"})
+	blocks := readPages(t, []string{"docs/start/load.md"})
 	d, ports := installed(t), choosePorts(t, blocks)
 	term, output := d.terminal(), ""
 	for _, b := range blocks {

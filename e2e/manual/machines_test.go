@@ -16,7 +16,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/auth"
 )
 
-// docs/machines.md generates two linked, secure regions, and the examples of the other operator pages
+// docs/operate/machines.md generates two linked, secure regions, and the examples of the other operator pages
 // run against them.
 func TestDeployReadme(t *testing.T) {
 	needClients(t)
@@ -66,11 +66,11 @@ aws dynamodb get-item --table-name orders --key '{"id":{"S":"1"}}' | grep Item
 func runOperatorCommands(t *testing.T, term *terminal) {
 	t.Helper()
 	for _, c := range []struct{ page, script string }{
-		{"docs/machines.md", "roundtable node safe-to-stop c"},
-		{"docs/data-integrity.md", "roundtable verify"},
-		{"docs/upgrades.md", "roundtable upgrade hold"},
-		{"docs/upgrades.md", "roundtable upgrade finalize"},
-		{"docs/scaling.md", "roundtable table partitions orders"},
+		{"docs/operate/machines.md", "roundtable node safe-to-stop c"},
+		{"docs/recover/damaged-files.md", "roundtable verify"},
+		{"docs/operate/upgrades.md", "roundtable upgrade hold"},
+		{"docs/operate/upgrades.md", "roundtable upgrade finalize"},
+		{"docs/operate/scaling.md", "roundtable table partitions orders"},
 	} {
 		if page, err := os.ReadFile(filepath.Join("../..", c.page)); err != nil || !strings.Contains(string(page), "\n"+c.script+" ") {
 			t.Errorf("%s does not show %q: %v", c.page, c.script, err)

@@ -12,14 +12,14 @@ import (
 // The pages of each list run in order in one terminal, against the servers that earlier pages started.
 var (
 	developerPages = []string{
-		"README.md", "docs/global-tables.md", "docs/strong-tables.md", "docs/CONFLICTS.md", "docs/local-development.md",
-		"docs/backups.md", "docs/migration.md", "docs/import.md",
-		"docs/export.md", "docs/cloudwatch.md", "docs/auto-scaling.md", "docs/advise.md",
-		"docs/hot-keys.md", "docs/throttling.md", "docs/attribute-merge.md", "docs/vector-search.md", "docs/bulk-put.md",
+		"README.md", "docs/regions/global-tables.md", "docs/regions/strong-tables.md", "docs/regions/conflicts.md", "docs/start/local-development.md",
+		"docs/operate/backups.md", "docs/develop/migration.md", "docs/develop/import.md",
+		"docs/develop/export.md", "docs/operate/cloudwatch.md", "docs/operate/auto-scaling.md", "docs/operate/advise.md",
+		"docs/operate/hot-keys.md", "docs/operate/throttling.md", "docs/regions/attribute-merge.md", "docs/develop/vector-search.md", "docs/develop/bulk-put.md",
 	}
 	operatorPages = []string{
-		"docs/machines.md", "docs/production.md", "docs/security.md", "docs/encryption.md", "docs/access-control.md", "docs/monitoring.md",
-		"docs/streams.md", "docs/scaling.md", "docs/kubernetes.md",
+		"docs/operate/machines.md", "docs/operate/production.md", "docs/operate/security.md", "docs/operate/encryption.md", "docs/operate/access-control.md", "docs/operate/monitoring.md",
+		"docs/develop/streams.md", "docs/operate/scaling.md", "docs/operate/kubernetes.md",
 	}
 )
 

@@ -36,7 +36,7 @@ func TestProductionCheck(t *testing.T) {
 
 	// The added node needs a new certificate for its host name. It gets the manual's credentials too.
 	term.run(m.here("roundtable init --host db.example.com eu/1/d=10.1.0.14"))
-	blocks := document.Read(t, "../../docs/access-control.md")
+	blocks := document.Read(t, "../../docs/operate/access-control.md")
 	users := blocks[slices.IndexFunc(blocks, func(b document.Block) bool { return b.Heading == "Users and policies" })]
 	if err := os.WriteFile(filepath.Join(term.tree, "deployment/nodes/eu/d/credentials"), []byte(users.Text), 0o600); err != nil {
 		t.Fatal(err)

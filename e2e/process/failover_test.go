@@ -14,7 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
-// TestPlannedFailover follows the runbook in docs/failover.md.
+// TestPlannedFailover follows the runbook in docs/regions/failover.md.
 func TestPlannedFailover(t *testing.T) {
 	d := harness.Start(t, harness.Options{Regions: 2, Nodes: 1})
 	r := runbook{t, within(t, 2*time.Minute)}

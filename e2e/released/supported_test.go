@@ -43,7 +43,7 @@ func TestManualListsTestedUpgrades(t *testing.T) {
 		rows = append(rows, fmt.Sprintf("| `%s` | %d | %s | %s | %s |", r.commit, r.level, answer[r.rolling != nil], answer[r.stopped != nil], answer[r.rollback != nil]))
 		headings = append(headings, fmt.Sprintf("## `%s`: cluster version %d", r.commit, r.level))
 	}
-	expectLines(t, "../../docs/upgrades.md", "(?m)^\\| `[^`]+` \\| \\d+ \\|.*", rows)
+	expectLines(t, "../../docs/operate/upgrades.md", "(?m)^\\| `[^`]+` \\| \\d+ \\|.*", rows)
 	expectLines(t, "../../CHANGELOG.md", "(?m)^## `.*", headings)
 }
 

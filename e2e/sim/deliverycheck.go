@@ -100,7 +100,7 @@ func (h tableHistory) checkRecords(records []change, gap bool) error {
 	return cmp.Or(checkChain(h.baseline, ordered), checkEqual(applied(h.baseline, ordered), h.final))
 }
 
-// maxOrderedChanges is how many changes of an item in one batch docs/kinesis.md promises to keep in order.
+// maxOrderedChanges is how many changes of an item in one batch docs/develop/kinesis.md promises to keep in order.
 const maxOrderedChanges = 64
 
 // checkChain checks that the old image of each change is the new image of the one before.

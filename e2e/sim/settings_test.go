@@ -15,11 +15,11 @@ var unsetSettings = map[string]string{
 		Account AccountAliases InboundRemotes Profile Prompt IndexDelay PretendKeys Node.InMemory Node.SearchAwaitsWrites Node.HoldTable Node.Level Node.HoldVersion Node.Faults`,
 	"it is set when a node opens": `API Node.Listener Node.Cluster Node.Lent Node.ServerOptions Node.JoinOnly Node.Requests Node.RequestTime Node.RequestsWait
 		Node.Account Node.CheckBootstrap Node.BackgroundBudget Node.Home Node.Passed Node.ServingMemory Node.Expired Node.Hooks Node.Tracer Node.Logger`,
-	"only dev sets it":                      `Interceptor WrapAPI Node.ExpiryLag Node.HashSeed`,
-	"only a bug report shows it":            `Settings SecretSettings`,
-	"only safe-to-stop uses it":             `CheckNextStart`,
-	"only the status shows it":              `SecretFiles CAFile Warnings Node.Version`,
-	"docs/design/fault-testing.md lists it": `Operations OperationsTLS Node.Host Node.Background`,
+	"only dev sets it":                              `Interceptor WrapAPI Node.ExpiryLag Node.HashSeed`,
+	"only a bug report shows it":                    `Settings SecretSettings`,
+	"only safe-to-stop uses it":                     `CheckNextStart`,
+	"only the status shows it":                      `SecretFiles CAFile Warnings Node.Version`,
+	"docs/design/testing/fault-testing.md lists it": `Operations OperationsTLS Node.Host Node.Background`,
 }
 
 // TestEverySettingIsSimulated fails for a new setting until it is simulated or listed with a reason.

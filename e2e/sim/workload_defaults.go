@@ -10,7 +10,7 @@ import (
 )
 
 // productionSettings configures the nodes like "roundtable init --set memory-mb=128", except for what
-// another workload needs. docs/design/fault-testing.md lists the differences that remain.
+// another workload needs. docs/design/testing/fault-testing.md lists the differences that remain.
 var productionSettings = &workloadKind{
 	name: "production settings", percent: 15, needs: []*workloadKind{encryption, transportSecurity, authentication},
 	draw: func(d *drawer) {

@@ -13,7 +13,7 @@ import (
 // The manual's examples are excerpts of the files that the other tests run.
 func TestManualExamples(t *testing.T) {
 	words := func(text string) string { return strings.Join(strings.Fields(text), " ") }
-	blocks := document.Read(t, filepath.Join(root, "docs/testing.md"))
+	blocks := document.Read(t, filepath.Join(root, "docs/start/testing.md"))
 	for language, file := range map[string]string{
 		"go":     "testdata/go/example_test.go",
 		"python": "python/test_example.py",

@@ -99,7 +99,7 @@ func checkInstalled(t *testing.T, dir, program, man, doc string) {
 	if page := read(t, dir, man, "roundtable-serve.1"); !strings.Contains(page, `.TH "ROUNDTABLE" "1" "" `) {
 		t.Errorf("the man page has no undated title:\n%.200s", page)
 	}
-	for _, file := range []string{"README.md", "CHANGELOG.md", "LICENSE", "docs/reference.md"} {
+	for _, file := range []string{"README.md", "CHANGELOG.md", "LICENSE", "docs/reference/settings.md"} {
 		if read(t, dir, doc, file) != read(t, root, file) {
 			t.Errorf("%s differs from the checkout's", file)
 		}

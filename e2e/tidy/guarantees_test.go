@@ -14,7 +14,7 @@ import (
 
 func TestGuaranteesNameExistingTests(t *testing.T) {
 	tree := os.DirFS("../..")
-	_, section, _ := strings.Cut(string(must.Get(fs.ReadFile(tree, "docs/design/fault-testing.md"))), "\n## The test behind each guarantee\n")
+	_, section, _ := strings.Cut(string(must.Get(fs.ReadFile(tree, "docs/design/testing/fault-testing.md"))), "\n## The test behind each guarantee\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	named := regexp.MustCompile("`((?:Test|Fuzz)\\w+)`(?: \\(`([^`]+)`\\))?").FindAllStringSubmatch(section, -1)
 	if len(named) == 0 {

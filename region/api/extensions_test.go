@@ -9,7 +9,7 @@ import (
 )
 
 // TestNonPortableRequests covers requests that DynamoDB refuses and Roundtable carries out.
-// docs/COMPATIBILITY.md lists them.
+// docs/reference/compatibility.md lists them.
 func TestNonPortableRequests(t *testing.T) {
 	_, handler := newRegion(t)
 	const (

@@ -36,22 +36,22 @@ func TestPathsAndHeaders(t *testing.T) {
 		status      int
 		contentType string
 	}{
-		"GET /console":                    {302, "text/html"},
-		"GET /console/":                   {200, "text/html"},
-		"GET /console/app.js":             {200, "text/javascript"},
-		"HEAD /console/app.css":           {200, "text/css"},
-		"GET /console/config":             {200, "application/json"},
-		"GET /console/manual/security.md": {200, "text/html"},
-		"GET /console/lib":                {status: 404},
-		"GET /console/lib/":               {status: 404},
-		"GET /console/../console.go":      {status: 404},
-		"GET /console/lib/../app.js":      {status: 404},
-		"GET /console/api":                {status: 405},
-		"OPTIONS /console/api":            {status: 405},
-		"POST /console/api":               {status: byAPI},
-		"POST /console":                   {status: byNext},
-		"POST /console/config":            {status: byNext},
-		"GET /consoles":                   {status: byNext},
+		"GET /console":                            {302, "text/html"},
+		"GET /console/":                           {200, "text/html"},
+		"GET /console/app.js":                     {200, "text/javascript"},
+		"HEAD /console/app.css":                   {200, "text/css"},
+		"GET /console/config":                     {200, "application/json"},
+		"GET /console/manual/operate/security.md": {200, "text/html"},
+		"GET /console/lib":                        {status: 404},
+		"GET /console/lib/":                       {status: 404},
+		"GET /console/../console.go":              {status: 404},
+		"GET /console/lib/../app.js":              {status: 404},
+		"GET /console/api":                        {status: 405},
+		"OPTIONS /console/api":                    {status: 405},
+		"POST /console/api":                       {status: byAPI},
+		"POST /console":                           {status: byNext},
+		"POST /console/config":                    {status: byNext},
+		"GET /consoles":                           {status: byNext},
 	} {
 		method, path, _ := strings.Cut(request, " ")
 		w := send(h, method, path, nil)

@@ -14,7 +14,7 @@ type AWSOptions = awsconfig.Options
 // Values of AWSOptions.Sources: only keys in the environment and the shared files, or the SDK's whole chain.
 const AWSStaticKeys, AWSAllSources = awsconfig.StaticKeys, awsconfig.All
 
-// LoadAWSConfig configures an AWS client by the rules in docs/security.md.
+// LoadAWSConfig configures an AWS client by the rules in docs/operate/security.md.
 func LoadAWSConfig(ctx context.Context, o AWSOptions) (aws.Config, error) {
 	return awsconfig.Load(ctx, o)
 }

@@ -91,7 +91,7 @@ func TestDocumentedAlertsExist(t *testing.T) {
 		return string(text)
 	}
 	rules := read("deploy/prometheus/alerts.yaml")
-	pages := read("docs/object-store.md") + read("docs/monitoring.md") + read("docs/troubleshooting.md")
+	pages := read("docs/operate/object-store.md") + read("docs/operate/monitoring.md") + read("docs/troubleshooting.md")
 	alerts := regexp.MustCompile(`\bRoundtable[A-Z]\w+`).FindAllString(pages, -1)
 	if len(alerts) == 0 {
 		t.Fatal("the pages name no alert")

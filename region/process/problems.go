@@ -14,7 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/internal/service"
 )
 
-// Problem is an entry in a region's list of problems. See docs/problems.md.
+// Problem is an entry in a region's list of problems. See docs/reference/problems.md.
 type Problem = problem.Problem
 
 type subject = problem.Subject

@@ -235,7 +235,7 @@ func TestTagChangeIsAuthorizedAgainstTheEditedRecord(t *testing.T) {
 }
 
 func TestTagExampleOfTheManual(t *testing.T) {
-	page, err := os.ReadFile("../../docs/access-control.md")
+	page, err := os.ReadFile("../../docs/operate/access-control.md")
 	example := regexp.MustCompile("(?s)### Tags\n.*?```json\n(.*?)```").FindSubmatch(page)
 	if example == nil {
 		t.Fatalf("the example is missing: %v", err)

@@ -14,7 +14,7 @@ import (
 // Kind names a fault, in rules and in the log.
 type Kind string
 
-// The kinds of fault. docs/faults.md describes them.
+// The kinds of fault. docs/start/faults.md describes them.
 const (
 	ShortPage       Kind = "short-page"
 	EmptyPage       Kind = "empty-page"

@@ -2,7 +2,7 @@ package roundtabletest
 
 import "time"
 
-// Fault asks for requests to go wrong as they may on DynamoDB. The manual page docs/faults.md describes the kinds.
+// Fault asks for requests to go wrong as they may on DynamoDB. The manual page docs/start/faults.md describes the kinds.
 type Fault struct {
 	// Kind is one of "short-page", "empty-page", "unprocessed", "reorder", "stale-read", "throttle", "conflict",
 	// "delay", "error-after-write" and "late-expiry".

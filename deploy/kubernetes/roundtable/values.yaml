@@ -4,7 +4,7 @@
 region: ""
 
 # Number of nodes. At least three are needed to tolerate the loss of one.
-# Lowering it is refused until the nodes that would go are drained: see docs/kubernetes.md.
+# Lowering it is refused until the nodes that would go are drained: see docs/operate/kubernetes.md.
 replicas: 3
 
 # Set this to the new number of replicas to state that you have drained those nodes. Tools that apply
@@ -33,9 +33,9 @@ image:
 # Client authentication.
 credentials:
   # Name of an existing Secret. Its "credentials" key holds either full-access keys in the format of
-  # ~/.aws/credentials, or users with IAM policies (see docs/access-control.md). The optional
+  # ~/.aws/credentials, or users with IAM policies (see docs/operate/access-control.md). The optional
   # "gossip-key" holds a gossip encryption key of 16, 24 or 32 bytes, and "gossip-secondary-key" another
-  # one during a rotation (see docs/encryption.md). Nodes reload changed credentials within three minutes.
+  # one during a rotation (see docs/operate/encryption.md). Nodes reload changed credentials within three minutes.
   secret: ""
   # Alternatively, full-access keys for a Secret that the chart creates:
   #   orders: {accessKeyId: ORDERS, secretAccessKey: something-long-and-random}
@@ -83,7 +83,7 @@ service:
 
 # The routing endpoint: a second port of the Service NAME, which forwards a request signed for a region
 # in "remotes" to that region. Terraform needs it for global tables. tls.clients and
-# networkPolicy.clients apply to it too. See docs/global-tables.md.
+# networkPolicy.clients apply to it too. See docs/regions/global-tables.md.
 routing:
   enabled: false
   port: 8001
@@ -120,7 +120,7 @@ storage:
   # StorageClass. Empty selects the cluster's default.
   className: ""
   # Name of an existing Secret whose "encryption-key" (from "openssl rand -hex 32") enables encryption
-  # at rest. Nodes then refuse existing unencrypted volumes: see docs/encryption.md.
+  # at rest. Nodes then refuse existing unencrypted volumes: see docs/operate/encryption.md.
   encryptionSecret: ""
 
 # The failure domain over which a partition's peers are spread: "zone" (the label
@@ -148,7 +148,7 @@ podSecurityContext:
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: {type: RuntimeDefault}
 
-# Where backups, exports and imports go. Set url or claim. See docs/object-store.md.
+# Where backups, exports and imports go. Set url or claim. See docs/operate/object-store.md.
 objectStore:
   # s3://bucket/prefix
   url: ""

@@ -1,5 +1,5 @@
 // Package known is the clients that are known to work with Roundtable. The tests of
-// e2e/clients run every one of them, and docs/COMPATIBILITY.md lists them.
+// e2e/clients run every one of them, and docs/reference/compatibility.md lists them.
 package known
 
 import (

@@ -1,6 +1,6 @@
 // Command replay runs simulations under seeded schedules, each in its own process. `make sim` searches
 // for failures with it, and `make replay` repeats one run. It takes its settings from the environment,
-// where make puts its variables. See docs/design/replay.md.
+// where make puts its variables. See docs/design/testing/replay.md.
 package main
 
 import (

@@ -10,7 +10,7 @@ import (
 )
 
 func TestManualListsEveryMetric(t *testing.T) {
-	page := string(must(os.ReadFile("../../../docs/cloudwatch.md"))(t))
+	page := string(must(os.ReadFile("../../../docs/operate/cloudwatch.md"))(t))
 	for _, m := range history.Metrics() {
 		_, section, _ := strings.Cut(page, "\n### "+m.Namespace+"\n")
 		section, _, _ = strings.Cut(section, "\n#")

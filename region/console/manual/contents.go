@@ -52,7 +52,7 @@ func readChapters(source fs.FS) ([]chapter, error) {
 		}
 		if link, ok := n.(*ast.Link); ok && entering && len(chapters) > 0 {
 			name, _, _ := strings.Cut(string(link.Destination), "#")
-			if i := slices.IndexFunc(unlisted, func(e entry) bool { return e.name == name }); i >= 0 && path.Dir(name) != designDir {
+			if i := slices.IndexFunc(unlisted, func(e entry) bool { return e.name == name }); i >= 0 && !isDesign(name) {
 				last := &chapters[len(chapters)-1]
 				last.pages = append(last.pages, unlisted[i])
 				unlisted = slices.Delete(unlisted, i, i+1)
@@ -62,7 +62,7 @@ func readChapters(source fs.FS) ([]chapter, error) {
 	})
 	other, design := chapter{title: "Other pages"}, chapter{title: "Design"}
 	for _, e := range unlisted {
-		if path.Dir(e.name) == designDir {
+		if isDesign(e.name) {
 			design.pages = append(design.pages, e)
 		} else {
 			other.pages = append(other.pages, e)
@@ -70,6 +70,8 @@ func readChapters(source fs.FS) ([]chapter, error) {
 	}
 	return slices.DeleteFunc(append(chapters, other, design), func(c chapter) bool { return len(c.pages) == 0 }), err
 }
+
+func isDesign(name string) bool { return strings.HasPrefix(name, designDir+"/") }
 
 // readTitles returns all pages but the index, ordered by name.
 func readTitles(source fs.FS) (pages []entry, _ error) {

@@ -47,7 +47,7 @@ const frame = `<!doctype html>
 </html>
 `
 
-// Handler serves each page under its path in docs/, such as "monitoring.md". A page is rendered
+// Handler serves each page under its path in docs/, such as "operate/monitoring.md". A page is rendered
 // once, when it is first requested.
 func Handler() http.Handler { return &handler{source: docs.Pages, pages: map[string][]byte{}} }
 
@@ -68,6 +68,12 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	page, err := h.page(name)
 	if err != nil {
+		if current := movedTo(h.source, name); current != "" {
+			// http.Redirect would resolve the link against a path from which the console's prefix is stripped.
+			w.Header().Set("Location", strings.Repeat("../", strings.Count(name, "/"))+current)
+			w.WriteHeader(http.StatusMovedPermanently)
+			return
+		}
 		http.Error(w, "The manual has no such page.", http.StatusNotFound)
 		return
 	}

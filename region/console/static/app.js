@@ -78,7 +78,7 @@ function Header({ section, navigation, user }) {
     <${RegionSwitcher} />
     <nav class="sections" aria-label="Main">
       ${navigation && sections.map(({ path, title }) => html`<a href="#/${path}" aria-current=${path === section ? "page" : undefined}>${title}</a>`)}
-      <${ManualLink} page="console.md">Manual<//>
+      <${ManualLink} page="operate/console.md">Manual<//>
     </nav>
     ${user && html`<div class="row account"><${User} user=${user} /></div>`}
   </header>`;
@@ -120,7 +120,7 @@ function App() {
         config.apiRefusal &&
         html`<${Notice} tone="warn">
           <strong>Tables and items are not available at this address.</strong> ${config.apiRefusal}${" "}
-          <${ManualLink} page="console.md">About the console<//>
+          <${ManualLink} page="operate/console.md">About the console<//>
         <//>`
       }
       <${ErrorBoundary} key=${view.section}>${view.content}<//>

@@ -1,5 +1,5 @@
 // Package awsconfig finds the credentials and the region of every AWS client, in nodes and commands.
-// The rules are in docs/security.md, under "AWS credentials".
+// The rules are in docs/operate/security.md, under "AWS credentials".
 package awsconfig
 
 import (

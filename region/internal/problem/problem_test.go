@@ -20,15 +20,15 @@ func read(t *testing.T, name string) string {
 
 // The manual's own tests check that its links resolve.
 func TestEveryCodeIsInTheManual(t *testing.T) {
-	page := read(t, "docs/problems.md")
+	page := read(t, "docs/reference/problems.md")
 	for _, c := range codes {
-		row := fmt.Sprintf("\n| [`%s`](%s)%s | %s | ", c.name, c.manual, map[scope]string{surveyed: " *"}[c.scope], c.severity)
+		row := fmt.Sprintf("\n| [`%s`](%s)%s | %s | ", c.name, strings.TrimPrefix("../"+c.manual, "../reference/"), map[scope]string{surveyed: " *"}[c.scope], c.severity)
 		if !strings.Contains(page, row) {
-			t.Errorf("docs/problems.md lacks the row:%s", row)
+			t.Errorf("docs/reference/problems.md lacks the row:%s", row)
 		}
 	}
 	if rows := strings.Count(page, "\n| [`"); rows != len(codes) {
-		t.Errorf("docs/problems.md has %d codes, want %d", rows, len(codes))
+		t.Errorf("docs/reference/problems.md has %d codes, want %d", rows, len(codes))
 	}
 }
 

@@ -2,7 +2,7 @@
 // seed. It edits Go's runtime through the go command's -overlay flag, and leaves the toolchain unchanged.
 //
 // The edits make crypto/rand predictable, so a binary that is not a test refuses to start with them.
-// See docs/design/replay.md.
+// See docs/design/testing/replay.md.
 package overlay
 
 import (

@@ -67,7 +67,7 @@ function AddressDialog({ region, onDone }) {
       <//>
       <p class="muted">
         To set it for all users, start the nodes of ${config.region} with <code>--console-url</code>.${" "}
-        <${ManualLink} page="console.md#switch-regions">About switching regions<//>
+        <${ManualLink} page="operate/console.md#switch-regions">About switching regions<//>
       </p>
       <${ErrorNotice} error=${save.error} />
       <div class="row dialog-actions">
@@ -105,7 +105,7 @@ function RegionDialog({ onClose }) {
       </ul>
       ${
         config.regions.length === 1
-          ? html`<p class="muted">No other region is linked. <${ManualLink} page="machines.md#link-regions">Link regions<//></p>`
+          ? html`<p class="muted">No other region is linked. <${ManualLink} page="operate/machines.md#link-regions">Link regions<//></p>`
           : config.signIn && html`<p class="muted">You sign in to each region, and out of it, separately.</p>`
       }
     <//>

@@ -42,7 +42,7 @@ export function SignIn({ reason }) {
       !isSecureContext &&
       html`<${Notice} tone="warn">
         <strong>This connection is not encrypted.</strong> Anyone on the network can read your data, or alter this page to steal your secret
-        key. <${ManualLink} page="encryption.md#tls">Set up TLS<//> or use an SSH tunnel.
+        key. <${ManualLink} page="operate/encryption.md#tls">Set up TLS<//> or use an SSH tunnel.
       <//>`
     }
     <${Field} label="Access key ID">

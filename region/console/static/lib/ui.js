@@ -130,7 +130,7 @@ export function ErrorNotice({ error }) {
   if (error instanceof ApiError && error.denied) {
     return html`<div class="notice warn" role="alert">
       <strong>Access denied.</strong> ${error.message.replace(/\.?$/, ".")}${" "}
-      <${ManualLink} page="access-control.md#users-and-policies">About permissions<//>
+      <${ManualLink} page="operate/access-control.md#users-and-policies">About permissions<//>
     </div>`;
   }
   const { message } = asError(error);
@@ -172,7 +172,7 @@ export function Field({ label, hint, children }) {
   </div>`;
 }
 
-/** @param {{page: string, children: Children}} props page is as in "monitoring.md#metrics" */
+/** @param {{page: string, children: Children}} props page is as in "operate/monitoring.md#metrics" */
 export function ManualLink({ page, children }) {
   return html`<a href="/console/manual/${page}" target="_blank" rel="noopener">${children}</a>`;
 }

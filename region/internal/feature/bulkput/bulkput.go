@@ -1,7 +1,7 @@
 // Package bulkput serves StartBulkPutItems and the operations that describe, list and cancel it.
 //
 // A bulk operation is a job that reads objects as an import does, and writes their items to an
-// existing table as ordinary puts. See docs/bulk-put.md and docs/design/jobs.md.
+// existing table as ordinary puts. See docs/develop/bulk-put.md and docs/design/jobs.md.
 package bulkput
 
 import (

@@ -29,7 +29,7 @@ func (s *Settings) check(encryptedAtRest bool) []Finding {
 	f.addIf(!s.ObjectStore, "object-store", "there is no object store, so no table can be backed up",
 		"set object-store to a bucket or a shared folder that outlives the region")
 	f.addIf(!encryptedAtRest, "encryption-at-rest", "the data directory is not encrypted",
-		"set encryption-key-file, and rebuild one node at a time as docs/encryption.md describes")
+		"set encryption-key-file, and rebuild one node at a time as docs/operate/encryption.md describes")
 	f.addIf(!s.PeerTLS, "peer-tls", "the peer port has no mTLS, so anyone who can connect has full access",
 		"set tls-ca, tls-cert and tls-key, with tls-mixed during the rolling restart; see roundtable cert --help")
 	f.addIf(s.PeerTLS && !s.PeerTLSOnly, "peer-tls", "tls-mixed is on, so the peer port still accepts plaintext",
@@ -40,7 +40,7 @@ func (s *Settings) check(encryptedAtRest bool) []Finding {
 	f.addIf(!s.AuditLog, "audit-log", "there is no audit log", "set audit-log, and collect the file")
 
 	review := s.Credentials.Review(isPublished)
-	const usePolicies = "set credentials to a JSON file with least-privilege policies; see docs/access-control.md"
+	const usePolicies = "set credentials to a JSON file with least-privilege policies; see docs/operate/access-control.md"
 	f.addIf(s.Credentials.AcceptsAny(), "credentials", "the node accepts any credentials", "remove any-credentials, and "+usePolicies)
 	f.addIf(review.FullAccess, "credentials", "the credentials file is in INI format, so every key has full access", usePolicies)
 	f.addIf(isInvalidCredentials(s.SecretFiles["credentials"]), "credentials",

@@ -119,7 +119,7 @@ func TestAccessOfOthers(t *testing.T) {
 
 func TestSecretsOfTheManualAreKnown(t *testing.T) {
 	example := regexp.MustCompile(`(?:"SecretAccessKey": "|"SessionKeys": \["|gossip-key: "|aws_secret_access_key = )([^"\n]+)`)
-	pages, err := filepath.Glob("../../../../docs/*.md")
+	pages, err := filepath.Glob("../../../../docs/*/*.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -25,7 +25,7 @@ var published = []string{
 
 func isPublished(secret string) bool { return slices.Contains(published, secret) }
 
-const newGossipKey = "set gossip-key to the output of openssl rand -hex 16, the same on all nodes of the region; see docs/encryption.md"
+const newGossipKey = "set gossip-key to the output of openssl rand -hex 16, the same on all nodes of the region; see docs/operate/encryption.md"
 
 // exposedSecrets returns the secrets that are published, or that every user of the machine can access.
 func (s *Settings) exposedSecrets() (f findings) {

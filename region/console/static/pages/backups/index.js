@@ -34,7 +34,7 @@ function ExistingTable({ table }) {
       noStore &&
       html`<${Notice} tone="warn">
         This node has no object store, which backups and point-in-time recovery need. Start every node with <code>--object-store</code>.
-        ${" "}<${ManualLink} page="object-store.md">Set up an object store<//>
+        ${" "}<${ManualLink} page="operate/object-store.md">Set up an object store<//>
       <//>`
     }
     ${restores.view}

@@ -82,7 +82,7 @@ function ArchiveProblems({ name }) {
     [name],
     { refresh: 15_000 },
   );
-  const help = html`<${ManualLink} page="object-store.md#when-the-store-fails">When the store fails<//>`;
+  const help = html`<${ManualLink} page="operate/object-store.md#when-the-store-fails">When the store fails<//>`;
   return html`
     ${archive?.error && html`<${Notice} tone="bad">Changes are not being archived: ${archive.error}. ${help}<//>`}
     ${archive?.gaps?.map(
@@ -133,7 +133,7 @@ export function Recovery({ name, load, noStore, onRestore }) {
         </div>`
       : html`<p>
           <${Badge} tone="neutral">Off<//> While it is on, you can restore this table to any second of the last 1 to 35 days.
-          ${" "}<${ManualLink} page="backups.md#restore-to-a-point-in-time">About point-in-time recovery<//>
+          ${" "}<${ManualLink} page="operate/backups.md#restore-to-a-point-in-time">About point-in-time recovery<//>
         </p>`;
   return html`<${Panel} title="Point-in-time recovery" actions=${actions} load=${load}>${body}<//>
     ${dialog === "on" && html`<${TurnOn} name=${name} onDone=${load.reload} onClose=${close} />`}

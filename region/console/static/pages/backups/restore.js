@@ -30,7 +30,7 @@ function RestoreDialog({ title, suggestion, start, onStarted, onClose, children 
       <${NameInput} label="New table name" value=${target} onValue=${setTarget} />
       <span class="muted">
         A restore creates a new table, without replicas, stream, TTL or resource policy.
-        ${" "}<${ManualLink} page="backups.md#what-a-restored-table-has">What is restored<//>
+        ${" "}<${ManualLink} page="operate/backups.md#what-a-restored-table-has">What is restored<//>
       </span>
     <//>
   <//>`;

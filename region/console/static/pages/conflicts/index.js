@@ -61,7 +61,7 @@ export default function Conflicts({ table }) {
     return html`<${Panel} title="No conflicts">
       <p>
         This table is strongly consistent. Its regions agree on the order of writes before they acknowledge them, so no
-        write is lost to a conflict and replication cannot be paused. See <${ManualLink} page="strong-tables.md">Strong tables<//>.
+        write is lost to a conflict and replication cannot be paused. See <${ManualLink} page="regions/strong-tables.md">Strong tables<//>.
       </p>
     <//>`;
   }
@@ -72,7 +72,7 @@ export default function Conflicts({ table }) {
     return html`<${Panel} title="No conflicts">
       <p>
         This table exists only in ${config.region}. Conflicts occur when two regions write the same item.
-        To make it a global table, <${ManualLink} page="global-tables.md#add-a-replica">add a replica<//>.
+        To make it a global table, <${ManualLink} page="regions/global-tables.md#add-a-replica">add a replica<//>.
         To try conflicts on your machine, run <code>roundtable demo</code>.
       </p>
     <//>`;

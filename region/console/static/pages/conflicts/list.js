@@ -76,7 +76,7 @@ function DroppedRecords({ region, dropped }) {
   if (dropped.count === 0) return null;
   return html`<${Notice} tone="warn">
     ${region} has dropped ${dropped.exact ? "" : "at least "}${count(dropped.count)} of its oldest records because the log was full.
-    ${" "}<${ManualLink} page="CONFLICTS.md#dropped-records">Raise the limit<//>
+    ${" "}<${ManualLink} page="regions/conflicts.md#dropped-records">Raise the limit<//>
   <//>`;
 }
 
@@ -132,7 +132,7 @@ export function ConflictList({ table, remotes, log, add, openID, onOpen }) {
   const empty = regions.every((region) => complete[region])
     ? "No conflicts are recorded. New ones appear here as they happen. To see one, follow “Create a conflict”."
     : "No conflicts in the logs that were read so far.";
-  return html`<${Panel} title="Lost writes" actions=${html`<${ManualLink} page="CONFLICTS.md#list-lost-writes">About conflicts<//>`}>
+  return html`<${Panel} title="Lost writes" actions=${html`<${ManualLink} page="regions/conflicts.md#list-lost-writes">About conflicts<//>`}>
     <div class="stack conflict-list">
       <p class="muted">
         When two regions write an item before either receives the other's write, the last writer wins: the whole item,

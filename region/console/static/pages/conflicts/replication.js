@@ -124,7 +124,7 @@ function RemoteRow({ table, remote, reload }) {
 
 /** @param {{table: string, remotes: string[], load: import("../../lib/load.js").Load<Status>}} props */
 export function Replication({ table, remotes, load }) {
-  const manual = html`<${ManualLink} page="global-tables.md#pause-replication">About pausing<//>`;
+  const manual = html`<${ManualLink} page="regions/global-tables.md#pause-replication">About pausing<//>`;
   return html`<${Panel} title="Replication" actions=${manual} load=${load}>
     ${(/** @type {Status} */ status) => html`<ul class="conflict-remotes">
         ${remotes.map(

@@ -12,13 +12,13 @@ function Consequences({ table }) {
   const others = remainingRegions(table);
   if (others.length === 0) {
     return html`<p>
-      This deletes the table with all its items and indexes. Only a <${ManualLink} page="backups.md#recover-a-deleted-table">backup<//> can bring them back.
+      This deletes the table with all its items and indexes. Only a <${ManualLink} page="operate/backups.md#recover-a-deleted-table">backup<//> can bring them back.
     </p>`;
   }
   return html`<p>This deletes only the replica in ${config.region}. The table and its items remain in ${others.join(", ")}.</p>
     <p>
       The replica rejects writes at once, and stays <code>DELETING</code> until another region has all its writes. Paused replication or
-      an outage delays that. <${ManualLink} page="global-tables.md#delete-a-replica">About deleting a replica<//>
+      an outage delays that. <${ManualLink} page="regions/global-tables.md#delete-a-replica">About deleting a replica<//>
     </p>`;
 }
 
@@ -68,7 +68,7 @@ function obstacle(table) {
   if (table.TableStatus === "DELETING") return "The table is being deleted.";
   if (table.MultiRegionConsistency === "STRONG" && remainingRegions(table).length > 0) {
     return html`One replica of a strong table cannot be deleted alone.${" "}
-      <${ManualLink} page="strong-tables.md#delete-replicas">Delete the other replicas first<//>`;
+      <${ManualLink} page="regions/strong-tables.md#delete-replicas">Delete the other replicas first<//>`;
   }
   return table.DeletionProtectionEnabled ? "The table cannot be deleted while it is protected." : null;
 }

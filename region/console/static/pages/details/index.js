@@ -34,7 +34,7 @@ function General({ table }) {
 
 /** @param {Tag[]} tags */
 function conflictResolution(tags) {
-  const link = html`<${ManualLink} page="attribute-merge.md">${merges(tags) ? "Per attribute" : "Per item"}<//>`;
+  const link = html`<${ManualLink} page="regions/attribute-merge.md">${merges(tags) ? "Per attribute" : "Per item"}<//>`;
   return [
     ["Conflict resolution", link],
     ...(merges(tags) ? [["Counters", tagValue(tags, countersTag) || "None"]] : []),
@@ -45,7 +45,7 @@ function conflictResolution(tags) {
 function Settings({ table, tags }) {
   const kmsKey = table.SSEDescription?.KMSMasterKeyArn;
   const encryption = html`${kmsKey ? html`<span class="mono">${kmsKey}</span>` : "No KMS key."}${" "}
-    <${ManualLink} page="encryption.md#encryption-at-rest">Encryption at rest is set per node<//>`;
+    <${ManualLink} page="operate/encryption.md#encryption-at-rest">Encryption at rest is set per node<//>`;
   const rows = [
     ["Billing mode", isOnDemand(table) ? "On-demand" : "Provisioned"],
     ["Read capacity", capacity(table, table, "Read")],

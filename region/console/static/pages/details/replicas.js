@@ -79,7 +79,7 @@ function AddDialog({ table, reload, onClose }) {
     return html`<${Dialog} title="Add a replica" onClose=${onClose}>
       <p>
         ${config.regions.length > 1 ? "Every linked region has a replica already." : `${config.region} is not linked to another region.`}${" "}
-        <${ManualLink} page="machines.md#link-regions">Link a region<//> first.
+        <${ManualLink} page="operate/machines.md#link-regions">Link a region<//> first.
       </p>
     <//>`;
   }
@@ -91,7 +91,7 @@ function AddDialog({ table, reload, onClose }) {
         ${!table.StreamSpecification?.StreamEnabled && "The table gets a stream, which stays on while it has replicas. "}
         ${
           !isOnDemand(table) &&
-          html`A provisioned table <${ManualLink} page="global-tables.md#provisioned-capacity">needs auto scaling<//> first.`
+          html`A provisioned table <${ManualLink} page="regions/global-tables.md#provisioned-capacity">needs auto scaling<//> first.`
         }
       </p>
     <//>
@@ -121,7 +121,7 @@ async function removeReplica(table, member) {
   const { region } = member;
   const kept = [config.region, ...remainingRegions(table).filter((other) => other !== region)];
   const body = html`${lossOf(member)} The table remains in ${kept.join(", ")}.${" "}
-    <${ManualLink} page="global-tables.md#delete-a-replica">About deleting a replica<//>`;
+    <${ManualLink} page="regions/global-tables.md#delete-a-replica">About deleting a replica<//>`;
   if (!(await confirm({ title: `Remove the replica in ${region}?`, body, action: "Remove", danger: true }))) return;
   await changeTable(table, "UpdateTable", { ReplicaUpdates: [{ Delete: { RegionName: region } }] });
   toast(`Removing the replica in ${region}.`);
@@ -136,7 +136,7 @@ async function removeStrongReplicas(table) {
   const regions = members.map((member) => member.region).join(" and ");
   const body = html`This deletes the table in ${regions}, and clients there can no longer use it. Its items move into ${config.region},
     ${" "}where it becomes a regional table. Only an empty table can be made strong again.${" "}
-    <${ManualLink} page="strong-tables.md#delete-replicas">About deleting these replicas<//>`;
+    <${ManualLink} page="regions/strong-tables.md#delete-replicas">About deleting these replicas<//>`;
   if (!(await confirm({ title: "Remove all other replicas?", body, action: "Remove", danger: true }))) return;
   /** @param {string} role */
   const deletions = (role) => members.filter((m) => m.role === role).map((m) => ({ Delete: { RegionName: m.region } }));
@@ -156,8 +156,8 @@ function Members({ table, tags, onRemove }) {
   }
   const strong = table.MultiRegionConsistency === "STRONG";
   const consistency = strong
-    ? html`<${ManualLink} page="strong-tables.md">Strong consistency<//>: a write is acknowledged once two regions have it.`
-    : html`<${ManualLink} page="global-tables.md">Eventual consistency<//>: writes replicate in the background, and by default the last writer wins.`;
+    ? html`<${ManualLink} page="regions/strong-tables.md">Strong consistency<//>: a write is acknowledged once two regions have it.`
+    : html`<${ManualLink} page="regions/global-tables.md">Eventual consistency<//>: writes replicate in the background, and by default the last writer wins.`;
   const members = [{ region: config.region, role: "Replica (this region)", status: table.TableStatus }, ...others];
   const writers = tagValue(tags ?? [], writeRegionsTag)?.split(/\s+/);
   const hasWriter = members.some((m) => writers?.includes(m.region));
@@ -175,7 +175,7 @@ function Members({ table, tags, onRemove }) {
       !hasWriter &&
       html`<${Notice} tone="warn">
         None of the table's write regions has a replica. If one had before, all replicas are${" "}
-        <${ManualLink} page="global-tables.md#read-only-replicas">read-only<//>.
+        <${ManualLink} page="regions/global-tables.md#read-only-replicas">read-only<//>.
       <//>`
     }`;
 }

@@ -117,7 +117,7 @@ const all = [
     {
       title: "Conflict resolution",
       hint: "What happens when two regions change an item at the same time",
-      manual: "attribute-merge.md",
+      manual: "regions/attribute-merge.md",
       options: [
         ["attribute", "attribute: merge the updates"],
         ["item", "item: the last writer wins"],
@@ -131,7 +131,7 @@ const all = [
     {
       title: "Counters",
       hint: "Top-level attributes whose increments are summed across regions, separated by spaces",
-      manual: "attribute-merge.md#counters",
+      manual: "regions/attribute-merge.md#counters",
       shared: true,
       risks: counterRisks,
     },
@@ -141,7 +141,7 @@ const all = [
     {
       title: "Write regions",
       hint: "The other replicas are read-only.",
-      manual: "global-tables.md#read-only-replicas",
+      manual: "regions/global-tables.md#read-only-replicas",
       shared: true,
       risks: writeRegionRisks,
     },
@@ -151,7 +151,7 @@ const all = [
     {
       title: "Stream retention",
       hint: retentionHint,
-      manual: "streams.md#retention",
+      manual: "develop/streams.md#retention",
       risks: retentionRisks("Stream records"),
     },
   ],
@@ -160,7 +160,7 @@ const all = [
     {
       title: "Conflict log retention",
       hint: retentionHint,
-      manual: "CONFLICTS.md#list-lost-writes",
+      manual: "regions/conflicts.md#list-lost-writes",
       risks: retentionRisks("Conflict records"),
     },
   ],
@@ -169,7 +169,7 @@ const all = [
     {
       title: "Conflict log limit",
       hint: "How many records each partition keeps, from 100 to 1000000",
-      manual: "CONFLICTS.md#list-lost-writes",
+      manual: "regions/conflicts.md#list-lost-writes",
       risks: conflictLimitRisks,
     },
   ],
@@ -178,7 +178,7 @@ const all = [
     {
       title: "Throttling",
       hint: "What happens to requests beyond the table's capacity",
-      manual: "throttling.md",
+      manual: "operate/throttling.md",
       options: [
         ["observe", "observe: serve and count them"],
         ["enforce", "enforce: reject them"],
@@ -196,7 +196,7 @@ const all = [
     {
       title: "Partitioned indexes",
       hint: "Whether the global indexes of a large table get partitions of their own",
-      manual: "partitioned-indexes.md#turn-them-on",
+      manual: "operate/partitioned-indexes.md#turn-them-on",
       options: [
         ["on", "on"],
         ["off", "off"],
@@ -213,7 +213,7 @@ const all = [
     {
       title: "Strong table extensions",
       hint: "Allows transactions and TTL on a strong table, which DynamoDB does not",
-      manual: "strong-tables.md#transactions-and-ttl",
+      manual: "regions/strong-tables.md#transactions-and-ttl",
       options: [["enabled", "enabled"]],
       risks: ({ after }) => applicable([after === undefined, "A strong table rejects transactions without this tag."]),
     },
@@ -223,7 +223,7 @@ const all = [
     {
       title: "Diverged tables",
       hint: "The regions whose table no longer replicates with this one",
-      manual: "disaster-recovery.md#a-table-that-no-longer-replicates",
+      manual: "recover/README.md#a-table-that-no-longer-replicates",
       automatic: true,
       risks: () => [
         "This tag reports that the table has stopped replicating. Changing it does not reconnect the table.",
@@ -235,7 +235,7 @@ const all = [
     {
       title: "Restore drills",
       hint: "The table whose backup a drill has restored into this one",
-      manual: "backups.md",
+      manual: "operate/backups.md",
       automatic: true,
       risks: () => ["The region needs this tag to recognize and delete the temporary table of a restore drill."],
     },

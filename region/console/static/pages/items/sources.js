@@ -49,7 +49,7 @@ function SourceTable({ table, item }) {
     <${DataTable} label="Attribute sources" columns=${columns} rows=${data.attributes} empty=${empty} pageSize=${10} />
     <p class="muted">
       ${data.exists && !data.merged && "The last write replaced the whole item. "}
-      <${ManualLink} page="attribute-merge.md">About attribute-level merge<//>
+      <${ManualLink} page="regions/attribute-merge.md">About attribute-level merge<//>
     </p>
   </div>`;
 }

@@ -30,10 +30,10 @@ const outcomes = new Map([
 ]);
 
 const manualPages = new Map([
-  ["key-skew", "hot-keys.md"],
-  ["stream-lag", "streams.md"],
-  ["conflicts", "CONFLICTS.md"],
-  ["pitr", "backups.md#restore-to-a-point-in-time"],
+  ["key-skew", "operate/hot-keys.md"],
+  ["stream-lag", "develop/streams.md"],
+  ["conflicts", "regions/conflicts.md"],
+  ["pitr", "operate/backups.md#restore-to-a-point-in-time"],
 ]);
 
 const money = new Intl.NumberFormat("en", { minimumFractionDigits: 2, maximumFractionDigits: 2 });
@@ -58,12 +58,12 @@ function Checks({ report }) {
       ${findings.length > 0 ? plural(findings.length, "finding") : "No findings"}.${" "}
       ${open > 0 && `${plural(open, "check")} could not be completed. `}
       <span class="muted">Based on ${plural(report.recordedMinutes, "complete minute")} of metrics. </span>
-      <${ManualLink} page="advise.md#checks">About the checks<//>
+      <${ManualLink} page="operate/advise.md#checks">About the checks<//>
     </p>
     ${findings.map(
       (f) => html`<${Notice} tone="warn">
         <div class="load-text"><strong>${label(f)}</strong>: ${f.summary}</div>
-        <div>${f.advice} <${ManualLink} page=${manualPages.get(f.check) ?? "advise.md#checks"}>Read about ${f.check}<//></div>
+        <div>${f.advice} <${ManualLink} page=${manualPages.get(f.check) ?? "operate/advise.md#checks"}>Read about ${f.check}<//></div>
       <//>`,
     )}
     <ul class="load-checks" aria-label="Other checks">${others.map(checkItem)}</ul>`;
@@ -95,7 +95,7 @@ const throttlingNote = (r) =>
 
 /** @param {{cost: Cost}} props */
 function CostEstimate({ cost }) {
-  const manual = html`<${ManualLink} page="advise.md#cost">About the estimate<//>`;
+  const manual = html`<${ManualLink} page="operate/advise.md#cost">About the estimate<//>`;
   if (cost.status !== "ok") return html`<p>No estimate. ${cost.notes?.join(" ")} ${manual}</p>`;
   const notes = [
     ...(cost.autoScaling ?? []).filter((r) => r.throttledUnits > 0).map(throttlingNote),

@@ -60,7 +60,7 @@ function KeyReport({ report }) {
   if (!section) {
     return html`<p class="muted">
       Contributor Insights does not record accessed keys here. Take a sample while there is traffic, or${" "}
-      <${ManualLink} page="hot-keys.md#keep-a-history">keep a history<//>.
+      <${ManualLink} page="operate/hot-keys.md#keep-a-history">keep a history<//>.
     </p>`;
   }
   const summary =
@@ -71,7 +71,7 @@ function KeyReport({ report }) {
     ${report.missing?.map((m) => html`<${Notice} tone="warn">The requests to node ${m.node} are missing: ${m.reason}<//>`)}
     <p>
       ${section.sampled ? "Sample" : "Contributor Insights"} from ${time(section.start)} to ${time(section.end)}: ${summary}${" "}
-      <${ManualLink} page="hot-keys.md">How keys are ranked<//>
+      <${ManualLink} page="operate/hot-keys.md">How keys are ranked<//>
     </p>
     <div class="load-lists">
       <${KeyList} title="Most throttled partition keys" keys=${section.throttledPartitionKeys} throttled />

@@ -105,7 +105,7 @@ function PartitionTable({ rows, order, ofIndex }) {
       ${plural(rows.length, "partition")} with ${leaderless > 0 && "at least "}${bytes(rows.reduce((sum, p) => sum + p.bytes, 0))}.${" "}
       ${leaderless > 0 && html`<${Badge} tone="bad">${count(leaderless)} without a leader<//> `}
       ${!ofIndex && html`<span class="muted">Requests are writes and consistent reads, averaged over up to 40 seconds. </span>`}
-      <${ManualLink} page="scaling.md#automatic-splits">When partitions split<//>
+      <${ManualLink} page="operate/scaling.md#automatic-splits">When partitions split<//>
     </p>
     <${DataTable} key=${order} label="Partitions" columns=${shown} rows=${sorted} pageSize=${10} empty="No partitions yet. Wait until the table is active." />`;
 }
@@ -167,7 +167,7 @@ export function Partitions({ table }) {
   </div>`;
   /** @param {Listing} listing */
   const show = ({ rows, note }) => html`
-    ${note && html`<p>${note} <${ManualLink} page="partitioned-indexes.md">About partitioned indexes<//></p>`}
+    ${note && html`<p>${note} <${ManualLink} page="operate/partitioned-indexes.md">About partitioned indexes<//></p>`}
     ${rows && html`<${PartitionTable} rows=${rows} order=${index ? "size" : order} ofIndex=${Boolean(index)} />`}`;
   return html`<${Panel} title="Partitions" actions=${actions} load=${load}>${show}<//>`;
 }

@@ -95,7 +95,7 @@ function throttling(dimensions, suffix) {
     title: `Throttling${suffix}`,
     unit: "Events per minute",
     empty: "Nothing was throttled in this range.",
-    manual: { page: "throttling.md", text: "About throttling" },
+    manual: { page: "operate/throttling.md", text: "About throttling" },
     series: [
       { label: "Throttled reads", metrics: sum("ReadThrottleEvents", dimensions), per: "minute" },
       { label: "Throttled writes", metrics: sum("WriteThrottleEvents", dimensions), per: "minute" },

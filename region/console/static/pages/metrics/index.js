@@ -19,7 +19,7 @@ const defaultRange = ranges[1];
 
 /** @param {{history: History, created: number}} props */
 function Coverage({ history, created }) {
-  const manual = html`<${ManualLink} page="monitoring.md#metric-history">About the metric history<//>`;
+  const manual = html`<${ManualLink} page="operate/monitoring.md#metric-history">About the metric history<//>`;
   if (history.missingMinutes > 0) {
     return html`<${Notice} tone="warn">
       The history is incomplete for ${plural(history.missingMinutes, "minute")} of this range. There the charts have gaps, or values that may be too low. ${manual}
@@ -71,7 +71,7 @@ export default function Metrics({ table, query }) {
   if (load.error?.message.includes("--metric-history=false")) {
     return html`<${Panel} title="Metrics"><${Notice} tone="neutral">
       The metric history is turned off on this node. Start it without <code>--metric-history=false</code> to see charts.${" "}
-      <${ManualLink} page="monitoring.md#metric-history">About the metric history<//>
+      <${ManualLink} page="operate/monitoring.md#metric-history">About the metric history<//>
     <//><//>`;
   }
   const { data } = load;

@@ -144,7 +144,7 @@ function Verification({ status, table, to }) {
 function Evacuation({ status, action, table, since }) {
   const [to, setTo] = useState("");
   const actions = html`
-    <${ManualLink} page="failover.md#planned-failover">Runbook<//>
+    <${ManualLink} page="regions/failover.md#planned-failover">Runbook<//>
     <button type="button" aria-disabled=${action.busy} onClick=${() => action.run(() => resume(table))}>Resume</button>
   `;
   return html`<${Panel} title="Evacuation of ${subjectOf(table)}" actions=${actions}>

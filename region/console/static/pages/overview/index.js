@@ -50,8 +50,8 @@ function GetStarted() {
   return html`<${Panel} title="Get started">
     <p>
       There are no tables in ${config.region} yet. <a href="#/tables">Create a table</a> here, or${" "}
-      <${ManualLink} page="local-development.md">connect an AWS SDK or the AWS CLI<//>. You can also${" "}
-      <${ManualLink} page="migration.md">migrate tables from DynamoDB<//>.
+      <${ManualLink} page="start/local-development.md">connect an AWS SDK or the AWS CLI<//>. You can also${" "}
+      <${ManualLink} page="develop/migration.md">migrate tables from DynamoDB<//>.
     </p>
   <//>`;
 }

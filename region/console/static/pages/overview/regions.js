@@ -49,7 +49,7 @@ export function Regions({ status, actions }) {
       cell: ({ paused }) => (paused ? html`<${TableLinks} names=${paused} tab="conflicts" />` : "None"),
     },
   ];
-  const empty = html`${status.region} is not linked to another region. <${ManualLink} page="machines.md#link-regions">Link regions<//> to
+  const empty = html`${status.region} is not linked to another region. <${ManualLink} page="operate/machines.md#link-regions">Link regions<//> to
     ${" "}replicate tables.`;
   return html`<${Panel} title="Regions" actions=${actions}>
     <${DataTable} label="Links to other regions" columns=${columns} rows=${status.replication} empty=${empty} />

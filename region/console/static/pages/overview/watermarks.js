@@ -53,7 +53,7 @@ export function Watermarks({ status, table }) {
     <${DataTable} label="Watermarks" columns=${columns.slice(table ? 1 : 0)} rows=${rows} pageSize=${10} empty="No watermarks yet." />
     <small class="muted">
       ${status.region} has every write that the other region acknowledged before that time.${" "}
-      <${ManualLink} page="failover.md#watermarks">About watermarks<//>
+      <${ManualLink} page="regions/failover.md#watermarks">About watermarks<//>
     </small>
   `;
 }

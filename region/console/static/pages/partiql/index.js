@@ -111,7 +111,7 @@ export default function PartiQL({ query }) {
     if (!event.repeat) run();
   };
   return html`<div class="stack">
-    <${Panel} title="Editor" actions=${html`<${ManualLink} page="COMPATIBILITY.md">Supported statements<//>`}>
+    <${Panel} title="Editor" actions=${html`<${ManualLink} page="reference/compatibility.md">Supported statements<//>`}>
       <div class="stack">
         <${Field} label="Statement" hint="Ctrl+Enter runs it. Put table names in double quotes and strings in single quotes.">
           <textarea class="mono" rows="6" spellcheck=${false} autocapitalize="off" value=${statement}

@@ -53,7 +53,7 @@ const list = ({ requests, disabled, unreachable }) =>
     ${disabled.length > 0 && html`<${Notice}>The slow-request log is off on ${disabled.join(", ")}.<//>`}
     <${DataTable} label="Slow requests" columns=${columns} rows=${requests} pageSize=${50} empty="No recent slow requests." />
     <small class="muted">A node records at most ten in ten seconds, and keeps the last 100 until it restarts.${" "}
-      <${ManualLink} page="tracing.md">About stages<//></small>`;
+      <${ManualLink} page="operate/tracing.md">About stages<//></small>`;
 
 export default function SlowRequests() {
   const load = useLoad(

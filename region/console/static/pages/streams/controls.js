@@ -51,7 +51,7 @@ export function StreamControls({ table, reload }) {
   // DescribeTable does not say whether a stream is the automatic one, but that has this view type.
   const replaceable = required && table.StreamSpecification?.StreamViewType === "NEW_AND_OLD_IMAGES";
   return html`
-    ${required && html`<p class="muted">The <${ManualLink} page="streams.md#streams-of-global-tables">stream of a global table<//> cannot be turned off.</p>`}
+    ${required && html`<p class="muted">The <${ManualLink} page="develop/streams.md#streams-of-global-tables">stream of a global table<//> cannot be turned off.</p>`}
     <${ErrorNotice} error=${disable.error} />
     <div class="row">
       <button type="button" class=${enabled ? "danger" : undefined} disabled=${required}

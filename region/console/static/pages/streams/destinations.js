@@ -122,7 +122,7 @@ export function Triggers({ name, streamArn }) {
     { title: "Lost", numeric: true, cell: ({ Status: s }) => (s ? count(s.LostRecords) : "–") },
     { title: "Last error", cell: triggerError },
   ];
-  const empty = html`No triggers. <${ManualLink} page="triggers.md#create-a-trigger">Create one<//> to invoke a function with each change.`;
+  const empty = html`No triggers. <${ManualLink} page="develop/triggers.md#create-a-trigger">Create one<//> to invoke a function with each change.`;
   /** @param {Trigger[]} rows */
   const list = (rows) => html`<${DataTable} label="Triggers" columns=${columns} rows=${rows} empty=${empty} />`;
   return html`<${Panel} title="Triggers" load=${load}>${list}<//>`;
@@ -152,7 +152,7 @@ export function Integrations({ name, tableId }) {
     { title: "Rows written", numeric: true, cell: (i) => count(i.rows) },
     { title: "Last error", cell: (i) => errorCell(i.lastError, i.lastErrorTime) },
   ];
-  const empty = html`No integrations. <${ManualLink} page="zero-etl.md#create-an-integration">Create one<//> to keep a copy in PostgreSQL or Redshift.`;
+  const empty = html`No integrations. <${ManualLink} page="develop/zero-etl.md#create-an-integration">Create one<//> to keep a copy in PostgreSQL or Redshift.`;
   /** @param {Integration[]} all */
   const list = (all) =>
     html`<${DataTable} label="Zero-ETL integrations" columns=${columns} rows=${all.filter((i) => i.table === name)} empty=${empty} />`;
@@ -183,14 +183,14 @@ export function KinesisDestinations({ name }) {
     [name],
     { refresh },
   );
-  const empty = html`No destinations. <${ManualLink} page="kinesis.md#set-up">Set one up<//> to send each change to a Kinesis data stream.`;
+  const empty = html`No destinations. <${ManualLink} page="develop/kinesis.md#set-up">Set one up<//> to send each change to a Kinesis data stream.`;
   /** @param {{KinesisDataStreamDestinations?: Destination[]}} output */
   const list = ({ KinesisDataStreamDestinations: rows = [] }) => html`<div class="stack">
     <${DataTable} label="Kinesis destinations" columns=${destinationColumns} rows=${rows} empty=${empty} />
     ${
       rows.some((d) => d.DestinationStatus === "ACTIVE") &&
       html`<span class="muted">
-        A destination stays active while Kinesis fails. Its <${ManualLink} page="kinesis.md#metrics">metrics<//> show lag and errors.
+        A destination stays active while Kinesis fails. Its <${ManualLink} page="develop/kinesis.md#metrics">metrics<//> show lag and errors.
       </span>`
     }
   </div>`;

@@ -65,7 +65,7 @@ function Settings({ table }) {
     ...(enabled ? [["View type", streamViews.get(table.StreamSpecification?.StreamViewType ?? "")]] : []),
     [
       "Retention",
-      html`${loaded(retention)}${strong && ", or longer if set so on another replica"} · <${ManualLink} page="streams.md#retention">How to change it<//>`,
+      html`${loaded(retention)}${strong && ", or longer if set so on another replica"} · <${ManualLink} page="develop/streams.md#retention">How to change it<//>`,
     ],
     ["Retained records", loaded(retained)],
     ["ARN", html`<span class="mono streams-text">${table.LatestStreamArn}</span>`],
@@ -79,7 +79,7 @@ export function Stream({ table, reload }) {
       table.LatestStreamArn
         ? html`<${Settings} table=${table} />`
         : html`<p>
-            <${Badge} tone="neutral">Off<//> This table has no stream. <${ManualLink} page="streams.md">About streams<//>
+            <${Badge} tone="neutral">Off<//> This table has no stream. <${ManualLink} page="develop/streams.md">About streams<//>
           </p>`
     }
     <${StreamControls} table=${table} reload=${reload} />

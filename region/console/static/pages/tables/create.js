@@ -71,7 +71,7 @@ function Replicas({ definition: { replicas, billing }, set }) {
     <span class="muted">
       ${
         provisioned
-          ? html`A provisioned table <${ManualLink} page="global-tables.md#provisioned-capacity">needs auto scaling<//> before it can have replicas.`
+          ? html`A provisioned table <${ManualLink} page="regions/global-tables.md#provisioned-capacity">needs auto scaling<//> before it can have replicas.`
           : "Replicas are added once the table is active. A table with replicas always has a stream."
       }
     </span>

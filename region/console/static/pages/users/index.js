@@ -65,7 +65,7 @@ function AllUsers() {
     ${
       !config.signIn &&
       html`<${Notice}>This node accepts any credentials, so keys and policies have no effect on it.${" "}
-        <${ManualLink} page="iam.md">About users and keys<//><//>`
+        <${ManualLink} page="operate/iam.md">About users and keys<//><//>`
     }
     <${Panel} title="Users in ${config.region}" actions=${actions} load=${users}>
       ${(/** @type {User[]} */ all) => html`<${UserList} users=${all} />`}

@@ -107,7 +107,7 @@ function InlineDialog({ user, policy, reload, onClose }) {
     <${Form} action="Save" submit=${save} onCancel=${onClose}>
       <${Input} label="Name" required readonly=${policy !== undefined} pattern=${"[\\w+=,.@\\-]{1,128}"} title=${hint} hint=${hint}
         value=${name} onValue=${setName} />
-      <${Field} label="Document" hint=${html`<${ManualLink} page="access-control.md#users-and-policies">About policies<//>`}>
+      <${Field} label="Document" hint=${html`<${ManualLink} page="operate/access-control.md#users-and-policies">About policies<//>`}>
         <textarea class="mono" rows="16" required spellcheck=${false} value=${text}
           onInput=${(/** @type {{currentTarget: HTMLTextAreaElement}} */ e) => setText(e.currentTarget.value)}></textarea>
       <//>

@@ -27,7 +27,7 @@ export function TurnedOff({ error }) {
   return html`<${Notice}>
     <p>${error.message}</p>
     <p>Until then, only the users in the credentials file have access.${" "}
-      <${ManualLink} page="iam.md#turn-it-on-in-an-existing-deployment">About the IAM API<//></p>
+      <${ManualLink} page="operate/iam.md#turn-it-on-in-an-existing-deployment">About the IAM API<//></p>
   <//>`;
 }
 
@@ -113,7 +113,7 @@ function Panels({ name }) {
     ${
       readOnly &&
       html`<${Notice}><${Badge}>Read-only<//> This user is defined in the nodes' credentials file. Change it there, or${" "}
-        <${ManualLink} page="iam.md#turn-it-on-in-an-existing-deployment">import it<//> and remove it from the file.<//>`
+        <${ManualLink} page="operate/iam.md#turn-it-on-in-an-existing-deployment">import it<//> and remove it from the file.<//>`
     }
     <${ErrorNotice} error=${deletion.error} />
     <${Panel} title="Summary" actions=${remove} load=${user}>${facts}<//>

@@ -53,7 +53,7 @@ function Indexes({ table, reload }) {
     },
   ];
   const action = html`<button type="button" onClick=${() => setAdding(true)}>Add vector index</button>`;
-  const empty = html`No vector indexes. Add one to <${ManualLink} page="vector-search.md">find similar items<//>.`;
+  const empty = html`No vector indexes. Add one to <${ManualLink} page="develop/vector-search.md">find similar items<//>.`;
   return html`<${Panel} title="Vector indexes" actions=${action}>
     <${DataTable} label="Vector indexes" columns=${columns} rows=${table.VectorIndexes ?? []} rowKey="IndexName" empty=${empty} />
     <${ErrorNotice} error=${deletion.error} />
