@@ -61,5 +61,5 @@ test("a narrow window shows the text first, and links to the list of pages", asy
   await inView(page.getByRole("heading", { level: 1 }));
   await page.getByRole("link", { name: "All pages" }).click();
   await inView(pages(page));
-  await follow(page, "operate/sizing.md");
+  await follow(page, "reference/limits.md");
 });
