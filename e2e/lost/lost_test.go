@@ -60,7 +60,7 @@ func TestEachRow(t *testing.T) {
 	rows := 0
 	for line := range strings.Lines(section) {
 		cells := strings.Split(line, "|")
-		if len(cells) != 5 || strings.HasPrefix(line, "|--") || strings.HasPrefix(line, "| Failure") {
+		if len(cells) != 4 || strings.HasPrefix(line, "|--") || strings.HasPrefix(line, "| Failure") {
 			continue
 		}
 		rows++

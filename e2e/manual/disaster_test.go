@@ -30,7 +30,7 @@ func TestDisasterRecovery(t *testing.T) {
 	simplify := func(text string) string { return normalize(archiveTime.ReplaceAllString(text, "TIME")) }
 	term, output, kill := d.terminal(), "", func() {}
 	defer func() { kill() }()
-	for _, b := range readPages(t, []string{"docs/recover/README.md"}) {
+	for _, b := range readPages(t, []string{"docs/recover/rehearsal.md"}) {
 		switch text := localPort.ReplaceAllStringFunc(b.Text, here); {
 		case b.Skip != "":
 			t.Logf("%s:%d is not run: %s", b.File, b.Line, b.Skip)
