@@ -2,7 +2,7 @@
 //
 // A Service runs on the nodes of the new region, and Run drives it from the operator's machine.
 // Every call is idempotent, so an interrupted Run can be repeated. Nothing here changes an
-// existing table or the lost region's data. See docs/recover/README.md.
+// existing table or the lost region's data. See docs/recover/lost-region.md.
 package regionrestore
 
 import (

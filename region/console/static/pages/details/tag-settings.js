@@ -223,7 +223,7 @@ const all = [
     {
       title: "Diverged tables",
       hint: "The regions whose table no longer replicates with this one",
-      manual: "recover/README.md#a-table-that-no-longer-replicates",
+      manual: "recover/diverged-table.md",
       automatic: true,
       risks: () => [
         "This tag reports that the table has stopped replicating. Changing it does not reconnect the table.",
