@@ -484,3 +484,69 @@ func TestStatusShowsAFailingDestination(t *testing.T) {
 		r.d.Await("the end of the destination", func() bool { return len(r.n.Status(r.t.Context()).Destinations) == 0 })
 	})
 }
+
+// stuck answers no PutRecords for the streams whose names start with "stuck".
+type stuck struct{ *kinesistest.Service }
+
+func (s stuck) PutRecords(ctx context.Context, in *sdk.PutRecordsInput, _ ...func(*sdk.Options)) (*sdk.PutRecordsOutput, error) {
+	if strings.HasPrefix(*in.StreamName, "stuck") {
+		<-ctx.Done()
+	}
+	return s.Service.PutRecords(ctx, in)
+}
+
+func TestLagIncludesTheWaitForMemory(t *testing.T) {
+	configure := func(c *process.Config) {
+		c.Destinations.Kinesis.Client = stuck{c.Destinations.Kinesis.Client.(*kinesistest.Service)}
+	}
+	run(t, processtest.Options{Partitions: 1, Configure: configure}, func(r *rig) {
+		// The batches of these tables exceed the node's memory for them.
+		var others []string
+		for i := range 24 {
+			name := fmt.Sprint("stuck", i)
+			others = append(others, name)
+			r.n.CreateTable(name)
+			r.must(r.n.Client.EnableKinesisStreamingDestination(r.t.Context(), &dynamodb.EnableKinesisStreamingDestinationInput{
+				TableName: &name, StreamArn: aws.String(kinesistest.ARNPrefix + name),
+			}))
+		}
+		r.enable("changes")
+		time.Sleep(10 * time.Second)
+		for _, name := range others {
+			r.n.Put(name, processtest.Item{"pk": processtest.S("k"), "v": processtest.S(strings.Repeat("x", 400_000))})
+		}
+		time.Sleep(time.Second)
+		r.write()
+		time.Sleep(5 * time.Second)
+		if len(r.received()) > 0 {
+			r.t.Fatal("the changes did not wait")
+		}
+		for _, d := range r.n.Status(r.t.Context()).Destinations {
+			if d.Lag < 4*time.Second {
+				r.t.Errorf("the status is %+v", d)
+			}
+		}
+
+		// These sinks end while they wait or send.
+		for _, name := range others {
+			r.must(r.n.Client.DeleteTable(r.t.Context(), &dynamodb.DeleteTableInput{TableName: &name}))
+		}
+		r.awaitDelivery("once there is memory")
+		r.d.Await("the lag to be zero", func() bool { return r.n.Kinesis().Stats().Lag == 0 })
+	})
+}
+
+func TestEndedSinkReportsNoFailure(t *testing.T) {
+	run(t, processtest.Options{Partitions: 1}, func(r *rig) {
+		r.enable("changes")
+		r.service.SetFault(kinesistest.Hanging)
+		r.write()
+		time.Sleep(3 * time.Minute)
+		// This ends the sink, as the loss of leadership does.
+		r.must(nil, r.n.Pipeline().Feed.Remove(r.t.Context(), r.n.Record(table), r.consumer()))
+		time.Sleep(12 * time.Second)
+		if d := r.n.Status(r.t.Context()).Destinations[0]; d.Failing || d.Lag > 0 {
+			r.t.Errorf("the status is %+v", d)
+		}
+	})
+}

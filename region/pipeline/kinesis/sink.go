@@ -25,12 +25,29 @@ func (s *Service) openSink(_ context.Context, src feed.Source) (feed.Sink, error
 	return &sink{service: s, source: src}, nil
 }
 
+// Prepare implements feed.Preparer, so that the lag includes the wait for memory.
+func (k *sink) Prepare(context.Context) {
+	k.service.attempts.Wait(&k.source, k.service.env.Node().Now())
+}
+
+// Close ends the sink's share of the status.
+func (k *sink) Close() error {
+	k.service.attempts.End(&k.source, nil)
+	return nil
+}
+
 // Deliver implements feed.Sink. A batch without records does not depend on Kinesis.
 func (k *sink) Deliver(ctx context.Context, b *feed.Batch) (_ []byte, err error) {
+	s, t := k.service, k.source.Table
+	defer func() { s.attempts.End(&k.source, err) }()
 	if len(b.Records) == 0 && b.Gap == nil {
 		return nil, nil
 	}
-	s, t := k.service, k.source.Table
+	oldest := b.ResolvedMillis
+	if len(b.Records) > 0 {
+		oldest = b.Records[0].Millis
+	}
+	s.attempts.Begin(&k.source, oldest)
 	now, delivery, err := s.manager.Of(ctx, k.source)
 	if now == nil {
 		return nil, err
@@ -39,14 +56,12 @@ func (k *sink) Deliver(ctx context.Context, b *feed.Batch) (_ []byte, err error)
 		return nil, err
 	}
 	d, _ := now.LiveKinesis()
-	s.attempts.Begin(&k.source, b.Records[0].Millis)
-	defer func() { s.attempts.End(&k.source, err) }()
 	ctx, work := s.env.Tracer.BeginWork(ctx)
 	err = k.send(ctx, now, delivery, b)
 	if work != nil {
 		work.End("deliver.kinesis", err, pipeline.Delivery{
 			Table: t.Name, Destination: streamName(d.StreamARN), Group: k.source.Partition.Group, Records: len(b.Records),
-			Lag: time.Duration(s.nowMillis()-b.Records[0].Millis) * time.Millisecond,
+			Lag: time.Duration(s.nowMillis()-oldest) * time.Millisecond,
 		}.Attributes()...)
 	}
 	if err != nil {
