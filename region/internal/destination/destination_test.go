@@ -28,6 +28,24 @@ func TestMergeGaps(t *testing.T) {
 	}
 }
 
+func TestLargeRecordHidesNoLostBacklog(t *testing.T) {
+	const hour = 3_600_000
+	large := func(at int64) catalog.KinesisGap {
+		return catalog.KinesisGap{FromMillis: at * hour, UntilMillis: at*hour + 1, Reason: GapTooLarge}
+	}
+	lost := catalog.KinesisGap{FromMillis: 1, UntilMillis: hour, Reason: gapMoved}
+	both := catalog.KinesisGap{FromMillis: 1, UntilMillis: 24*hour + 1, Reason: gapMoved + ", and later " + GapTooLarge}
+	if got := mergeGaps(mergeGaps(lost, large(2)), large(24)); got != both {
+		t.Errorf("within a day: got %v, want %v", got, both)
+	}
+	if got := mergeGaps(lost, large(26)); got != large(26) {
+		t.Errorf("after a day: got %v", got)
+	}
+	if got := mergeGaps(large(1), large(2)); got != large(2) {
+		t.Errorf("after another large record: got %v", got)
+	}
+}
+
 func TestEventIDNamesRegionAndHistory(t *testing.T) {
 	record, afterRollback := feed.Record{Seq: 1}, feed.Record{Seq: 1, Millis: 1}
 	e := Encoder{Region: "eu", Table: orders}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
@@ -16,6 +17,9 @@ const (
 	gapDisabled = "the destination was disabled before they were delivered"
 	gapMoved    = "the table moved to other partitions before they were delivered"
 )
+
+// GapReported is how long a gap is a problem.
+const GapReported = 24 * time.Hour
 
 // RecordGap adds a gap to a destination, and counts and logs it unless it is known already.
 func (m *Manager) RecordGap(ctx context.Context, t *catalog.Table, d catalog.Delivery, gap catalog.KinesisGap) error {
@@ -66,11 +70,19 @@ func DescribeGap(g catalog.KinesisGap) string {
 }
 
 // mergeGaps returns the gap to keep. Partitions report in any order, so an earlier gap extends the
-// known one, and only a later one replaces it. A single large record must not hide a lost backlog.
+// known one, and only a later one replaces it. A single large record must not hide a lost backlog, so
+// it extends one that is still reported.
 func mergeGaps(known, gap catalog.KinesisGap) catalog.KinesisGap {
 	switch {
-	case gap.FromMillis > known.UntilMillis || known == catalog.KinesisGap{}:
+	case known == catalog.KinesisGap{}:
 		return gap
+	case gap.FromMillis > known.UntilMillis:
+		if gap.Reason != GapTooLarge || known.Reason == GapTooLarge || gap.UntilMillis-known.UntilMillis > GapReported.Milliseconds() {
+			return gap
+		}
+		const later = ", and later " + GapTooLarge
+		known.UntilMillis, known.Reason = gap.UntilMillis, strings.TrimSuffix(known.Reason, later)+later
+		return known
 	case gap.FromMillis >= known.FromMillis && gap.UntilMillis <= known.UntilMillis && (gap.Reason == GapTooLarge || known.Reason != GapTooLarge):
 		return known
 	}

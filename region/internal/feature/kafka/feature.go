@@ -20,12 +20,8 @@ import (
 	"github.com/roundtabledb/roundtable/region/opsguard"
 )
 
-const (
-	// requestTimeout exceeds the time for which a deletion delivers the backlog.
-	requestTimeout = 50 * time.Second
-	// gapReported is how long a gap is a problem.
-	gapReported = 24 * time.Hour
-)
+// requestTimeout exceeds the time for which a deletion delivers the backlog.
+const requestTimeout = 50 * time.Second
 
 // Feature is Kafka destinations.
 func Feature(c Config) service.Feature {
@@ -113,7 +109,7 @@ func (s *Service) problems(l *problem.List) {
 		case errors.Is(err, errRefused):
 			l.Add(problem.KafkaLoginRefused, at, "Kafka cluster %s refuses destination %s", d.Cluster, d.Name).Detail(err.Error()).Tables(t.Name)
 		}
-		if d.Gap.Reason == "" || now.Sub(time.UnixMilli(d.Gap.UntilMillis)) > gapReported {
+		if d.Gap.Reason == "" || now.Sub(time.UnixMilli(d.Gap.UntilMillis)) > destination.GapReported {
 			continue
 		}
 		code, message := problem.KafkaGap, "Kafka destination %s may have missed changes"
