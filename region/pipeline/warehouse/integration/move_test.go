@@ -5,7 +5,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
+
 	"github.com/roundtabledb/roundtable/e2e/processtest"
+	"github.com/roundtabledb/roundtable/region/pipeline/warehouse"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -64,6 +67,31 @@ func TestTargetIsReloadedIfOldDisksHaveWrittenToIt(t *testing.T) {
 
 // The moved table has no changes, so only the archive can show that the warehouse needs a look.
 func TestIdleTargetIsReloadedIfOldDisksHaveWrittenToIt(t *testing.T) {
+	afterOldDisksHaveWritten(t, func(r *rig) {
+		_, err := r.node.Backups().ConfirmMove(r.Context(), false)
+		r.must(err)
+		r.syncAfterReload("other disks")
+	})
+}
+
+func TestDeletedTableStopsWithoutTheWritesOfOldDisks(t *testing.T) {
+	afterOldDisksHaveWritten(t, func(r *rig) {
+		_, err := r.node.Client.DeleteTable(r.Context(), &dynamodb.DeleteTableInput{TableName: new(orders)})
+		r.must(err)
+		time.Sleep(time.Minute)
+		_, err = r.node.Backups().ConfirmMove(r.Context(), false)
+		r.must(err)
+		r.awaitStatus("the integration to stop", func(d *warehouse.Description) bool { return d.State == warehouse.Stopped })
+		r.fake.with(func() {
+			if _, stale := r.fake.rows["stale"]; stale {
+				r.Error("the target keeps a write of the old disks")
+			}
+		})
+	})
+}
+
+// afterOldDisksHaveWritten runs a test in a region whose move is unconfirmed.
+func afterOldDisksHaveWritten(t *testing.T, test func(*rig)) {
 	old, moved := t.TempDir(), t.TempDir()
 	dir := old
 	configure := func(c *process.Config) { c.Node.Host, c.Node.Dir = "host", dir }
@@ -85,8 +113,6 @@ func TestIdleTargetIsReloadedIfOldDisksHaveWrittenToIt(t *testing.T) {
 		r.sync()
 		switchTo(moved)
 		time.Sleep(time.Minute)
-		_, err := r.node.Backups().ConfirmMove(r.Context(), false)
-		r.must(err)
-		r.syncAfterReload("other disks")
+		test(r)
 	})
 }
