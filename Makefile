@@ -10,31 +10,34 @@ COMMIT  ?= $(shell git rev-parse HEAD 2>/dev/null)
 LDFLAGS := -X main.release=$(VERSION) -X main.commit=$(COMMIT)
 # How many packages are tested at once. Many tests wait, so it exceeds the cores of a small machine.
 TESTP   ?= 3
-# The binary is compiled with cmd/roundtable/default.pgo, which go finds by itself.
-# Tests do without: a profile recompiles every package.
-NO_PGO  := -pgo=off
+# Releases, images and measurements use profile-guided optimization, which compiles every package again.
+# The profile is not named default.pgo, because go would then use it for every build.
+PROFILE   := cmd/roundtable/release.pgo
+OPTIMIZED := $(STATE)/optimized/roundtable
 # The tag leaves out gRPC's debug pages, whose templates keep the linker from dropping unused methods.
-# A build with the gate's flags goes without it, since it would compile gRPC and all its importers again.
-TAGS     = $(if $(findstring -dwarf=false,$(GOFLAGS)),,-tags grpcnotrace)
+OPTIMIZE  := -pgo=$(PROFILE) -tags grpcnotrace -trimpath
+# `make soak` gives its binary to the targets that it runs.
+GIVEN       = $(or $(ROUNDTABLE_BINARY),$(CURDIR)/$(BINARY))
+GIVEN_BUILD = $(if $(ROUNDTABLE_BINARY),,build)
 # The Go test kit is a module of its own, which ./... does not match.
 GO_KIT  := deploy/go/roundtabletest
 # `make lint` runs all of vet, so go test need not run a part of it again.
-TEST    := $(GO) test $(NO_PGO) -vet=off
+TEST    := $(GO) test -vet=off
 
 # The steps of .ci/run share their build settings, so that each package is compiled once: for the
 # tests, the linters, the binary under test and earlier releases. The compiler and linker need a
 # third less time without debug information and with rare garbage collection.
-# `make demo` has the same settings, so that it and `make test` compile for each other.
+# `make build` and `make demo` have the same settings, so that they and `make test` compile for each other.
 # So have `make sim` and `make replay`, which compile everything once more with their overlay.
-GATE         := test test-features test-integration test-race lint stress demo sim replay-run
-GATE_GOFLAGS := $(shell $(GO) env GOFLAGS) $(NO_PGO) -trimpath -gcflags=all=-dwarf=false '-toolexec=env GOGC=off GOMEMLIMIT=1GiB'
+GATE         := build test test-features test-integration test-race lint stress demo sim replay-run
+GATE_GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -gcflags=all=-dwarf=false '-toolexec=env GOGC=off GOMEMLIMIT=1GiB'
 $(GATE): export GOFLAGS := $(GATE_GOFLAGS)
 $(GATE): export CGO_ENABLED := 0
 # Property tests get the same inputs in every run; `make soak` tries others. The test cache ignores this variable.
 $(GATE): export RAPID_SEED := 1
 
 .DEFAULT_GOAL := help
-.PHONY: help build setup test test-features test-integration test-race stress soak lint race conformance sim model chaos bench pgo fuzz fuzz-short demo compose-demo image release install proto clean
+.PHONY: help build build-optimized setup test test-features test-integration test-race stress soak lint race conformance sim model chaos bench pgo fuzz fuzz-short demo compose-demo image release install proto clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -43,7 +46,10 @@ help: ## list the targets
 PREFIX  ?= /usr/local
 
 build: ## build .roundtable/bin/roundtable
-	CGO_ENABLED=0 $(GO) build $(TAGS) -trimpath -ldflags "$(LDFLAGS)" -o $(BINARY) ./cmd/roundtable
+	$(GO) build -ldflags "$(LDFLAGS)" -o $(BINARY) ./cmd/roundtable
+
+build-optimized: ## build .roundtable/optimized/roundtable with profile-guided optimization, as in a release
+	CGO_ENABLED=0 $(GO) build $(OPTIMIZE) -ldflags "$(LDFLAGS)" -o $(OPTIMIZED) ./cmd/roundtable
 
 # Each package with tests is in one of three tiers. The slowest start first, so that they do not run alone at the end.
 INTEGRATION := $(addprefix e2e/,sim released process terraform clients testkit console manual model iofault lost compose destinations backup failover kubernetes alerts)
@@ -93,8 +99,8 @@ stress: build ## repeat new and changed tests under CPU load: make stress [SINCE
 	ROUNDTABLE_BINARY=$(CURDIR)/$(BINARY) $(GO) run ./e2e/internal/stress -count $(or $(COUNT),5) \
 	  -since '$(or $(SINCE),$(shell git merge-base HEAD '@{upstream}' 2>/dev/null),HEAD)'
 
-soak: build ## search for failures with new seeds, fuzzing, chaos, disk damage, I/O errors and -race: make soak [DURATION=30m] [ONLY=sim,fuzz] [SEED=1] [FULL=1]
-	ROUNDTABLE_BINARY=$(CURDIR)/$(BINARY) $(GO) run ./e2e/internal/soak -duration $(or $(DURATION),$(if $(FULL),24h,30m)) $(if $(FULL),-full) $(if $(ONLY),-only $(ONLY)) $(if $(SEED),-seed $(SEED))
+soak: build-optimized ## search for failures with new seeds, fuzzing, chaos, disk damage, I/O errors and -race: make soak [DURATION=30m] [ONLY=sim,fuzz] [SEED=1] [FULL=1]
+	ROUNDTABLE_BINARY=$(CURDIR)/$(OPTIMIZED) $(GO) run ./e2e/internal/soak -duration $(or $(DURATION),$(if $(FULL),24h,30m)) $(if $(FULL),-full) $(if $(ONLY),-only $(ONLY)) $(if $(SEED),-seed $(SEED))
 
 setup: ## install the clients, servers, Helm, OpenTofu, Chromium and Docker for the integration tests
 	@$(MAKE) --no-print-directory -j 2 setup-apt setup-conda
@@ -120,7 +126,7 @@ lint: ## vet, staticcheck on new files, and a check of the PGO profile
 	$(GO) -C $(GO_KIT) vet .
 	$(GO) vet -tags bench ./e2e/bench/...
 	e2e/tidy/staticcheck.sh
-	$(GO) tool preprofile -i cmd/roundtable/default.pgo >/dev/null
+	$(GO) tool preprofile -i $(PROFILE) >/dev/null
 
 .PHONY: lint-console console-test console-screenshot
 lint-console: ## tsc and Biome on the web console, and a check of its vendored libraries: make lint-console [FIX=1]
@@ -141,12 +147,12 @@ race: ## the tests of the packages under the race detector
 .PHONY: clients-test
 clients-test: build ## SDKs and libraries of several languages, against `roundtable dev`: installs what they need
 	@e2e/clients/setup.sh
-	ROUNDTABLE_BINARY=$(CURDIR)/$(BINARY) $(GO) test $(NO_PGO) -count 1 -v -run 'TestDevelopment|TestHasty|TestGrowth' ./e2e/clients
+	ROUNDTABLE_BINARY=$(CURDIR)/$(BINARY) $(GO) test -count 1 -v -run 'TestDevelopment|TestHasty|TestGrowth' ./e2e/clients
 
 .PHONY: collector-test
-collector-test: build ## the export of traces, against an OpenTelemetry Collector that it builds
+collector-test: $(GIVEN_BUILD) ## the export of traces, against an OpenTelemetry Collector that it builds
 	CGO_ENABLED=0 $(GO) -C e2e/collector/otelcol build -trimpath -o $(CURDIR)/$(STATE)/bin/otelcol .
-	OTELCOL=$(CURDIR)/$(STATE)/bin/otelcol ROUNDTABLE_BINARY=$(CURDIR)/$(BINARY) $(TEST) -count 1 -v ./e2e/collector
+	OTELCOL=$(CURDIR)/$(STATE)/bin/otelcol ROUNDTABLE_BINARY=$(GIVEN) $(TEST) -count 1 -v ./e2e/collector
 
 .PHONY: redshift-test
 redshift-test: export REDSHIFT_TEST_URL = $(URL)
@@ -177,29 +183,29 @@ replay-run:
 	@$(GO) run ./e2e/internal/replay -one -error-file $(REPLAY_ERROR)
 
 model: build ## the model-based test of the API, over successive seeds: make model [DURATION=30m] [SEED=100]
-	ROUNDTABLE_BINARY=$(CURDIR)/$(BINARY) MODEL_DURATION=$(or $(DURATION),30m) MODEL_SEED=$(SEED) $(GO) test $(NO_PGO) -count 1 -v -timeout 0 ./e2e/model
+	ROUNDTABLE_BINARY=$(CURDIR)/$(BINARY) MODEL_DURATION=$(or $(DURATION),30m) MODEL_SEED=$(SEED) $(GO) test -count 1 -v -timeout 0 ./e2e/model
 
-chaos: build ## break nine real processes again and again while clients write: make chaos [DURATION=10m]
-	$(BINARY) chaos --duration $(or $(DURATION),10m) $(ARGS)
+chaos: $(GIVEN_BUILD) ## break nine real processes again and again while clients write: make chaos [DURATION=10m]
+	$(GIVEN) chaos --duration $(or $(DURATION),10m) $(ARGS)
 
-bench: build ## benchmarks against etcd and other baselines: make bench [QUICK=1] [GOALS=puts,reads]
+bench: build-optimized ## benchmarks against etcd and other baselines: make bench [QUICK=1] [GOALS=puts,reads]
 	CGO_ENABLED=0 $(GO) build -trimpath -tags bench -o $(STATE)/bin/bench ./e2e/bench
-	$(STATE)/bin/bench -binary $(BINARY) -dir $(STATE)/bench -json $(STATE)/bench/latest.json $(if $(QUICK),-quick) $(if $(GOALS),-goals $(GOALS)) $(ARGS)
+	$(STATE)/bin/bench -binary $(OPTIMIZED) -dir $(STATE)/bench -json $(STATE)/bench/latest.json $(if $(QUICK),-quick) $(if $(GOALS),-goals $(GOALS)) $(ARGS)
 
-# The profiles are of the binary as builds make it, compiled with the last profile:
+# The profiles are of the binary as releases make it, compiled with the last profile:
 # go matches functions by name and line, so that this does no harm. pprof is told
 # the binary's name, or it would write the whole path of it into the file.
-pgo: build ## profile the nodes under load, two minutes, into cmd/roundtable/default.pgo, which builds use: make pgo [TIME=16s]
+pgo: build-optimized ## profile the nodes under load, two minutes, into cmd/roundtable/release.pgo, which releases use: make pgo [TIME=16s]
 	rm -rf $(STATE)/pgo
 	mkdir -p $(STATE)/pgo
-	$(BINARY) bench --local 3 --dir $(STATE)/pgo --cpu-profile $(STATE)/pgo/profiles/small --clients 64 \
+	$(OPTIMIZED) bench --local 3 --dir $(STATE)/pgo --cpu-profile $(STATE)/pgo/profiles/small --clients 64 \
 	  --workload put --workload mixed --workload get-eventual --rounds 1 --warm-up 3s --duration $(or $(TIME),16s)
-	$(BINARY) bench --local 3 --dir $(STATE)/pgo --cpu-profile $(STATE)/pgo/profiles/large --clients 64 \
+	$(OPTIMIZED) bench --local 3 --dir $(STATE)/pgo --cpu-profile $(STATE)/pgo/profiles/large --clients 64 \
 	  --serve=--partitions=32 --serve=--memory-mb=256 --indexes 1 --item-bytes 1000 --keys 100000 \
 	  --workload batch-write --workload ycsb-a --rounds 1 --warm-up 1s --duration $(or $(TIME),16s)
-	$(GO) tool pprof -proto -output $(STATE)/pgo/merged.pgo $(BINARY) $(STATE)/pgo/profiles/*/*.pb.gz
-	mv $(STATE)/pgo/merged.pgo cmd/roundtable/default.pgo
-	@echo "cmd/roundtable/default.pgo: $$(wc -c < cmd/roundtable/default.pgo) bytes from $$(ls $(STATE)/pgo/profiles/*/* | wc -l) profiles; commit it if the next build is faster"
+	$(GO) tool pprof -proto -output $(STATE)/pgo/merged.pgo $(OPTIMIZED) $(STATE)/pgo/profiles/*/*.pb.gz
+	mv $(STATE)/pgo/merged.pgo $(PROFILE)
+	@echo "$(PROFILE): $$(wc -c < $(PROFILE)) bytes from $$(ls $(STATE)/pgo/profiles/*/* | wc -l) profiles; commit it if the next build is faster"
 
 fuzz: ## fuzz every target for a while: make fuzz TIME=5m
 	@for pkg in $$($(GO) list $(or $(FUZZED),./...)); do \
@@ -226,7 +232,7 @@ compose-demo: ## three regions of three nodes in containers, and the same tour
 # For Linux, also where this is another system. IMAGE is the name, with a registry if it is to be pushed.
 IMAGE    = roundtable:$(VERSION)-nonroot
 image: ## the container image for Kubernetes: make image [IMAGE=registry.example.com/roundtable:v1] [ARCHIVE=image.tar]
-	CGO_ENABLED=0 GOOS=linux $(GO) build $(TAGS) -trimpath -ldflags "-s -w $(LDFLAGS)" -o $(STATE)/image/roundtable ./cmd/roundtable
+	CGO_ENABLED=0 GOOS=linux $(GO) build $(OPTIMIZE) -ldflags "-s -w $(LDFLAGS)" -o $(STATE)/image/roundtable ./cmd/roundtable
 	VERSION="$(VERSION)" COMMIT="$(COMMIT)" deploy/release/image.sh $(STATE)/image nonroot "$(IMAGE)" $(if $(ARCHIVE),"$(abspath $(ARCHIVE))")
 
 # Every date in a release is that of its commit. In a source archive, the files have that date.
@@ -234,12 +240,12 @@ SOURCE_DATE_EPOCH ?= $(shell git show -s --no-show-signature --format=%ct 2>/dev
 RELEASE_ENV        = VERSION="$(VERSION)" SOURCE_DATE_EPOCH="$(SOURCE_DATE_EPOCH)"
 
 .PHONY: package release-verify
-release: build ## archives, Debian packages, the test kit, SBOMs and images, into .roundtable/release: make release [VERSION=v1.2.3]
-	$(RELEASE_ENV) COMMIT="$(COMMIT)" LDFLAGS="$(LDFLAGS)" deploy/release/release.sh
+release: build-optimized ## archives, Debian packages, the test kit, SBOMs and images, into .roundtable/release: make release [VERSION=v1.2.3]
+	$(RELEASE_ENV) COMMIT="$(COMMIT)" LDFLAGS="$(LDFLAGS)" deploy/release/release.sh $(OPTIMIZED) $(OPTIMIZE)
 
-package: build ## the files of a release for this machine only, from the binary of `make build`
+package: build-optimized ## the files of a release for this machine only
 	rm -rf $(STATE)/release
-	$(RELEASE_ENV) deploy/release/package.sh $(STATE)/release $(BINARY) "$$($(GO) env GOOS)/$$($(GO) env GOARCH)=$(BINARY)"
+	$(RELEASE_ENV) deploy/release/package.sh $(STATE)/release $(OPTIMIZED) "$$($(GO) env GOOS)/$$($(GO) env GOARCH)=$(OPTIMIZED)"
 
 release-verify: ## build the last release again in a new clone, and compare the checksums
 	deploy/release/verify.sh

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-//go:generate go test -pgo=off -run ^TestChartSchema$ . -update-chart
+//go:generate go test -run ^TestChartSchema$ . -update-chart
 
 var updateChart = flag.Bool("update-chart", false, "regenerate the settings in the Helm chart's schema")
 

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-//go:generate go test -pgo=off -run ^TestReference$ . -update-reference
+//go:generate go test -run ^TestReference$ . -update-reference
 
 var updateReference = flag.Bool("update-reference", false, "regenerate docs/reference/settings.md")
 

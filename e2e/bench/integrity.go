@@ -48,7 +48,7 @@ func measureIntegrity(ctx context.Context, l *lab) error {
 	return l.putsDuringVerify(ctx)
 }
 
-// buildRelease builds a commit with the flags of `make build`, including the commit's own profile.
+// buildRelease builds an earlier release with its own profile, which Go finds by the name default.pgo.
 func (l *lab) buildRelease(ctx context.Context, commit string) (string, error) {
 	l.progress.say("build release %s", commit)
 	source, err := l.newDir("source")

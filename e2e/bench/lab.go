@@ -63,7 +63,7 @@ func newLab(s settings) (*lab, error) {
 		return nil, err
 	}
 	if _, err := os.Stat(l.binary); err != nil {
-		return nil, fmt.Errorf("make build first: %w", err)
+		return nil, fmt.Errorf("make build-optimized first: %w", err)
 	}
 	if err := os.MkdirAll(s.dir, 0o755); err != nil {
 		return nil, err

@@ -59,7 +59,7 @@ func repository() string { return must.Get(filepath.Abs("../..")) }
 
 // build compiles the module in root with short periods.
 func build(t *testing.T, root, binary string) string {
-	must.Succeed(t, source.Run(root, "go", "build", "-pgo=off", "-trimpath", "-buildvcs=false", "-overlay", writeOverlay(t, root), "-o", binary, "./cmd/roundtable"))
+	must.Succeed(t, source.Run(root, "go", "build", "-trimpath", "-buildvcs=false", "-overlay", writeOverlay(t, root), "-o", binary, "./cmd/roundtable"))
 	return binary
 }
 

@@ -39,7 +39,7 @@ done
 "$cluster" load-image "$dir/v2.tar"
 rm "$dir/v1.tar" "$dir/v2.tar"
 
-CGO_ENABLED=0 go test -pgo=off -c -o "$dir/kubernetes.test" ./e2e/kubernetes
+CGO_ENABLED=0 go test -c -o "$dir/kubernetes.test" ./e2e/kubernetes
 PATH=$dir/bin:$PATH:$PWD/.roundtable/helm/bin:$PWD/.roundtable/seaweedfs/bin
 cd e2e/kubernetes
 ROUNDTABLE_KUBERNETES=1 ROUNDTABLE_BINARY=${OLDPWD}/.roundtable/image/roundtable \

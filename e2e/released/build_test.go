@@ -54,6 +54,7 @@ func compile(commit string) (string, error) {
 	}
 	// Libraries keep the environment and flags of the tests, so they come from the build cache.
 	// The release's own packages are compiled without optimisation and debug information.
+	// Its default.pgo would make Go compile the libraries again.
 	return binary, source.Run(files, "go", "build", "-pgo=off", "-buildvcs=false", "-ldflags=-s -w",
 		"-gcflags=github.com/roundtabledb/roundtable/...=-N -l -dwarf=false", "-o", binary, "./cmd/roundtable")
 }

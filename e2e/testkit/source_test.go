@@ -148,13 +148,23 @@ func TestGoKitHasNoDependencies(t *testing.T) {
 	}
 }
 
-// What users run is built without gRPC's debug pages. The gate and the demo share the tests' build instead.
+// What is released or measured is built with the profile, and without gRPC's debug pages. The other
+// targets share the tests' build instead.
 func TestBuildTags(t *testing.T) {
 	t.Parallel()
-	for target, tagged := range map[string]bool{"build": true, "image": true, "demo": false, "stress": false} {
+	const profile = "cmd/roundtable/release.pgo"
+	read(t, root, profile)
+	for target, optimized := range map[string]bool{
+		"release": true, "package": true, "image": true, "bench": true, "soak": true, "pgo": true,
+		"build": false, "install": false, "demo": false, "stress": false,
+	} {
 		out := run(t, root, []string{"GOFLAGS=", "MAKEFLAGS="}, "make", "--dry-run", target)
-		if !strings.Contains(out, "./cmd/roundtable") || strings.Contains(out, "-tags grpcnotrace") != tagged {
-			t.Errorf("make %s: want the tag: %v, but it runs\n%s", target, tagged, out)
+		if !strings.Contains(out, "./cmd/roundtable") || strings.Contains(out, "-tags grpcnotrace") != optimized ||
+			strings.Contains(out, "-pgo="+profile) != optimized || optimized && strings.Contains(out, ".roundtable/bin/roundtable") {
+			t.Errorf("make %s: want the tag and the profile: %v, but it runs\n%s", target, optimized, out)
 		}
+	}
+	if _, err := os.Stat(filepath.Join(root, "cmd/roundtable/default.pgo")); err == nil {
+		t.Error("cmd/roundtable/default.pgo makes every go build and go install use profile-guided optimization")
 	}
 }

@@ -36,7 +36,7 @@ func buildAndRun(m *testing.M) (int, error) {
 	}
 	defer os.RemoveAll(dir)
 	binary := filepath.Join(dir, "roundtable")
-	if out, err := exec.Command("go", "-C", "../../..", "build", "-pgo=off", "-o", binary, "./cmd/roundtable").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "-C", "../../..", "build", "-o", binary, "./cmd/roundtable").CombinedOutput(); err != nil {
 		return 1, fmt.Errorf("build the binary: %w\n%s", err, out)
 	}
 	if err := os.Setenv("ROUNDTABLE_BINARY", binary); err != nil {

@@ -73,7 +73,7 @@ func TestFailuresOutsideTests(t *testing.T) {
 
 func TestFuzzFailureIsReplayed(t *testing.T) {
 	got := step{fuzz: "FuzzParse", pkg: "./p"}.only("FuzzParse", "    Failing input written to testdata/fuzz/FuzzParse/0a1b\n").String()
-	if want := "go test -pgo=off -count=1 -timeout=30m -run='^FuzzParse$/^0a1b$' ./p"; got != want {
+	if want := "go test -count=1 -timeout=30m -run='^FuzzParse$/^0a1b$' ./p"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

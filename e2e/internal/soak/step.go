@@ -29,7 +29,7 @@ func (s step) String() string {
 	if s.command != "" {
 		return s.command
 	}
-	words := []string{s.env, "go test -pgo=off -count=1 -timeout=30m", s.flags}
+	words := []string{s.env, "go test -count=1 -timeout=30m", s.flags}
 	switch {
 	case s.fuzz != "":
 		words = append(words, "-run='^$' -fuzztime=15s -fuzz="+quote("^"+s.fuzz+"$"))

@@ -63,7 +63,7 @@ func statSources(root string) error {
 // goList returns the lines that go list prints. Like the tests, it builds without a profile.
 func goList(dir string, args ...string) ([]string, error) {
 	var stderr bytes.Buffer
-	cmd := exec.Command("go", append([]string{"list", "-pgo=off"}, args...)...)
+	cmd := exec.Command("go", append([]string{"list"}, args...)...)
 	cmd.Dir, cmd.Stderr = dir, &stderr
 	out, err := cmd.Output()
 	if err != nil {
