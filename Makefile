@@ -3,9 +3,9 @@
 GO      ?= go
 STATE   := .roundtable
 BINARY  := $(STATE)/bin/roundtable
-# What the binary says of itself: the newest tag with the commits since, or the day of
-# the commit where there is none, and the commit.
-VERSION ?= $(shell git describe --tags --abbrev=12 --match 'v[0-9]*' 2>/dev/null || git show -s --format=v0.0.0-%cd --date=format:%Y%m%d 2>/dev/null)
+# What the binary reports, with its commit. After the release's tag, the version also counts the commits since.
+RELEASE := v$(shell cat cmd/roundtable/VERSION)
+VERSION ?= $(shell git describe --tags --abbrev=12 --match '$(RELEASE)' 2>/dev/null || echo '$(RELEASE)')
 COMMIT  ?= $(shell git rev-parse HEAD 2>/dev/null)
 LDFLAGS := -X main.release=$(VERSION) -X main.commit=$(COMMIT)
 # How many packages are tested at once. Many tests wait, so it exceeds the cores of a small machine.

@@ -105,7 +105,7 @@ done
 # One npm package holds all binaries, so that a project's lock file works on every platform.
 cp "$root"/deploy/npm/{index.js,types.d.ts} "$npm"
 "$root/deploy/release/licenses.sh" "$npm" "${@#*=}"
-sed "s|\"version\": \"0.0.0\"|\"version\": \"$npm_version\"|" "$root/deploy/npm/package.json" >"$npm/package.json"
+sed "s|\"version\": \"[^\"]*\"|\"version\": \"$npm_version\"|" "$root/deploy/npm/package.json" >"$npm/package.json"
 pack tar "$npm" "$files/roundtabletest-$npm_version.tgz"
 
 (cd "$files" && if command -v sha256sum >/dev/null; then sha256sum -- *; else shasum -a 256 -- *; fi >"$work/SHA256SUMS")

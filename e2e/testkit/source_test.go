@@ -86,7 +86,7 @@ func TestJavaScriptFromSource(t *testing.T) {
 	must.Succeed(t, os.WriteFile(filepath.Join(dir, "package.json"), []byte("{}"), 0o644))
 	npm(dir, "pack", kit)
 	must.Succeed(t, os.RemoveAll(source))
-	npm(dir, "install", "--save-dev", "./roundtabletest-0.0.0.tgz")
+	npm(dir, "install", "--save-dev", "./roundtabletest-"+strings.TrimSpace(read(t, root, "cmd/roundtable/VERSION"))+".tgz")
 	node, err := exec.LookPath("node")
 	must.Succeed(t, err)
 	checkSearch(t, dir, node, "--input-type=commonjs", "-e", "require('roundtabletest').start()")

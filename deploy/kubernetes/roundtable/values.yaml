@@ -1,4 +1,4 @@
-# One Helm release runs one region. Required values: region, image.tag and credentials.
+# One Helm release runs one region. Required values: region and credentials.
 
 # Region name, which clients use to sign requests. It cannot change once the volumes exist.
 region: ""
@@ -23,9 +23,10 @@ verifyDrainedTo: true
 clusterResources: true
 
 # Build the image with "make image" and push it to a registry that the cluster can pull from.
+# The defaults are the name that "make image" gives this release.
 image:
   repository: roundtable
-  tag: ""
+  tag: v1.0.0-nonroot
   pullPolicy: IfNotPresent
   # Image pull Secrets: [{name: registry}]
   pullSecrets: []
