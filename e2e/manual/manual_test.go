@@ -7,7 +7,7 @@
 //	<!-- test: not run: REASON -->    it cannot be run here
 //
 // A block of language "text" is output that the preceding commands must print. The ports that documents name are
-// replaced by free ones.
+// replaced by free ones. A command that stays up stops an earlier one on the same port.
 package manual
 
 import (
@@ -53,7 +53,7 @@ func TestReadme(t *testing.T) {
 	d := developersDesk(t)
 	second := d.terminal()
 	ports := choosePorts(t, blocks)
-	var ends []func()
+	ends := map[string]func(){} // by the port that the documents name
 	defer func() {
 		for _, end := range ends {
 			end()
@@ -78,8 +78,12 @@ func TestReadme(t *testing.T) {
 		case b.Language != "sh":
 			t.Errorf("%s:%d: nobody has said how to run %s", b.File, b.Line, b.Language)
 		case b.Port != "":
+			if end, ok := ends[b.Port]; ok {
+				delete(ends, b.Port)
+				end()
+			}
 			try, end := d.terminal().stay(text, fmt.Sprintf("ROUNDTABLE_PORT=%d", ports.of(b.Port)))
-			ends = append(ends, end)
+			ends[b.Port] = end
 			d.terminal().run(try)
 		default:
 			output = second.run(text)
