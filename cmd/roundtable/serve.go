@@ -149,6 +149,7 @@ restarted. Other errors exit with status 1.`,
 		},
 	}
 	s.flags(cmd)
+	groupFlags(cmd, serveFlagGroups)
 	return cmd
 }
 
