@@ -15,7 +15,7 @@ hook="$PWD/deploy/compose/region.sh"
 
 die() { echo "$*" >&2; exit 1; }
 
-command -v docker >/dev/null 2>&1 || die "this needs docker with compose, version 1.28 or later"
+command -v docker >/dev/null 2>&1 || die "this needs docker with compose, version 1.29 or later"
 server=$(docker version --format '{{.Server.Os}}/{{.Server.Arch}}' 2>/dev/null) ||
   die "docker does not answer: is its daemon running, and may you use it?"
 if docker compose version >/dev/null 2>&1; then
@@ -23,7 +23,7 @@ if docker compose version >/dev/null 2>&1; then
 elif command -v docker-compose >/dev/null 2>&1; then
   compose=(docker-compose)
 else
-  die "this needs docker with compose, version 1.28 or later"
+  die "this needs docker with compose, version 1.29 or later"
 fi
 stop="${compose[*]} -p $ROUNDTABLE_PROJECT -f deploy/compose/compose.yaml --profile destinations down -v"
 compose+=(-p "$ROUNDTABLE_PROJECT" -f deploy/compose/compose.yaml)

@@ -40,7 +40,7 @@ cat <<'HEAD'
 # Three regions of three nodes each. Written by generate.sh.
 #
 #   docker build -t roundtable:local -f deploy/compose/Dockerfile .
-#   docker compose -p roundtable -f deploy/compose/compose.yaml up -d
+#   docker compose -p roundtable -f deploy/compose/compose.yaml up --wait
 #   deploy/compose/region.sh cut eu-west-1
 #   deploy/compose/region.sh heal eu-west-1
 #
@@ -58,8 +58,9 @@ cat <<'HEAD'
 x-node: &node
   image: ${ROUNDTABLE_IMAGE:-roundtable:local}
   restart: unless-stopped
-  # A node that is there before its certificate ends, and is started again.
-  depends_on: [certificates]
+  # Without this condition, "up --wait" takes the end of that service for a failure.
+  depends_on:
+    certificates: {condition: service_completed_successfully}
   # Backups go to a volume that all nodes share. For S3, see docs/operate/object-store.md.
   environment: &environment
     ROUNDTABLE_OBJECT_STORE: ${ROUNDTABLE_OBJECT_STORE:-file:///objects}
