@@ -50,6 +50,7 @@ func (s *serveSettings) restartWhenSpaceIsFree(ctx context.Context, c process.Co
 		defer server.Close()
 		go func() { _ = server.Serve(l) }() // until Close
 	}
+	notifySystemd(c.Logger, notifyDiskFull)
 	if !w.wait(ctx) {
 		c.Logger.Info("stopped")
 		return nil

@@ -272,6 +272,7 @@ func serve(ctx context.Context, s serveSettings, hangups <-chan os.Signal) error
 	if plain := p.Plain(); len(plain) > 0 {
 		logger.Warn("ports are reachable from other machines without TLS; see roundtable cert --help, and --gossip-key for gossip", "ports", plain)
 	}
+	notifySystemd(logger, notifyJoining)
 	started := make(chan error, 1)
 	up := false
 	go func() { started <- p.Start(ctx) }()
@@ -285,6 +286,7 @@ func serve(ctx context.Context, s serveSettings, hangups <-chan os.Signal) error
 			}
 			if up = true; err == nil {
 				logger.Info("ready", "api", s.apiListen)
+				notifySystemd(logger, notifyRunning)
 			}
 		case <-hangups:
 			if err := p.Reload(); err != nil {
@@ -299,6 +301,7 @@ func serve(ctx context.Context, s serveSettings, hangups <-chan os.Signal) error
 				logger.Error("failed to reload credentials; keeping the previous ones", "error", err)
 			}
 		case <-ctx.Done():
+			notifySystemd(logger, notifyStopping)
 			if up {
 				linger(p, s.shutdownDelay, logger)
 			} else {

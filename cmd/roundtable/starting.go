@@ -27,6 +27,7 @@ const (
 
 // openProcess is newProcess for a supervised node. Opening takes hours if it verifies a large store.
 func openProcess(c process.Config) (*process.Process, error) {
+	defer notifyWhileOpening(c.Logger, slowStart)()
 	defer answerWhileOpening(c, slowStart)()
 	return newProcess(c)
 }
