@@ -239,13 +239,16 @@ image: ## the container image for Kubernetes: make image [IMAGE=registry.example
 SOURCE_DATE_EPOCH ?= $(shell git show -s --no-show-signature --format=%ct 2>/dev/null || date -r go.mod +%s)
 RELEASE_ENV        = VERSION="$(VERSION)" SOURCE_DATE_EPOCH="$(SOURCE_DATE_EPOCH)"
 
-.PHONY: package release-verify
+.PHONY: package release-verify vulncheck
 release: build-optimized ## archives, Debian packages, the test kit, SBOMs and images, into .roundtable/release: make release [VERSION=v1.2.3]
 	$(RELEASE_ENV) COMMIT="$(COMMIT)" LDFLAGS="$(LDFLAGS)" deploy/release/release.sh $(OPTIMIZED) $(OPTIMIZE)
 
 package: build-optimized ## the files of a release for this machine only
 	rm -rf $(STATE)/release
 	$(RELEASE_ENV) deploy/release/package.sh $(STATE)/release $(OPTIMIZED) "$$($(GO) env GOOS)/$$($(GO) env GOARCH)=$(OPTIMIZED)"
+
+vulncheck: ## look for known vulnerabilities that the binary can reach; needs Go's vulnerability database
+	CGO_ENABLED=0 $(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 -tags grpcnotrace ./cmd/roundtable
 
 release-verify: ## build the last release again in a new clone, and compare the checksums
 	deploy/release/verify.sh

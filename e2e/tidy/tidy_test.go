@@ -267,7 +267,7 @@ func TestNoGrabBags(t *testing.T) {
 func TestRoot(t *testing.T) {
 	allowed := []string{
 		"cmd", "cluster", "replication", "region", "proto", "storage", "deploy", "e2e", "docs",
-		"go.mod", "go.sum", "Makefile", "README.md", "CHANGELOG.md", "CONTRIBUTING.md", "LICENSE",
+		"go.mod", "go.sum", "Makefile", "README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md", "LICENSE",
 	}
 	entries, err := os.ReadDir("../..")
 	if err != nil {
