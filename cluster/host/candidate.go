@@ -52,14 +52,14 @@ func (h *Host) admitCandidate(id cluster.GroupID, request any) {
 
 // askCandidate gets the report of an unknown candidate. It may be the only live peer that
 // can tell a guarded peer who the voters are now.
-func (h *Host) askCandidate(ctx context.Context, g *group.Group, p *rollbackGuard) []report {
+func (vp *voterPoller) askCandidate(ctx context.Context, g *group.Group, p *rollbackGuard) []report {
 	candidate := p.candidate.Load()
 	if candidate == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, h.opts.Tuning.HeartbeatTimeoutOf(g.ID())/2)
+	ctx, cancel := context.WithTimeout(ctx, vp.tuning.HeartbeatTimeoutOf(g.ID())/2)
 	defer cancel()
-	r := h.askEnd(ctx, g.ID(), *candidate)
+	r := vp.askEnd(ctx, g.ID(), *candidate)
 	if r.err != nil {
 		p.candidate.CompareAndSwap(candidate, nil)
 		return nil

@@ -1,6 +1,8 @@
 package host
 
 import (
+	"log/slog"
+
 	"github.com/hashicorp/raft"
 
 	"github.com/roundtabledb/roundtable/cluster/group"
@@ -37,15 +39,28 @@ func (h *Host) refuseIfFenced(p prepared, guard *rollbackGuard, g *group.Group, 
 	if own || !guard.unchecked(g) {
 		return nil
 	}
+	h.fence.raise(p, guard)
+	return errRollbackCheck
+}
+
+// fence stops a node whose disk must not start again.
+type fence struct {
+	// tasks must outlast the groups, whose requests raise the fence.
+	tasks  *taskGroup
+	logger *slog.Logger
+	fatal  func(error)
+}
+
+// raise marks the peer's hard state and stops the node, once per guard. It does not block.
+func (f *fence) raise(p prepared, guard *rollbackGuard) {
 	if guard.fenced.CompareAndSwap(false, true) {
-		h.adoptions.wg.Go(func() {
+		f.tasks.wg.Go(func() {
 			if err := p.log.SetUint64(keyFenced, 1); err != nil {
-				h.opts.Logger.Error("failed to record that this disk must not start again", "group", p.id, "error", err)
+				f.logger.Error("failed to record that this disk must not start again", "group", p.id, "error", err)
 			}
-			h.opts.Fatal(errFenced)
+			f.fatal(errFenced)
 		})
 	}
-	return errRollbackCheck
 }
 
 func isFenced(p prepared) bool {

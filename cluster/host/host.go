@@ -157,8 +157,10 @@ type Host struct {
 	rounds      group.Rounds
 	catchingUp  chan struct{} // see group.CatchUp
 	watchers    watchers
-	guards      guardSet
-	adoptions   adoptions
+	guards      *guardSet
+	fence       *fence
+	background  taskGroup // polls and periodic work, stopped before the groups
+	adoptions   taskGroup // work that groups hand off, stopped after them
 	logLimiter  group.LogLimiter
 	sending     snapshotSlots
 	receiving   snapshotSlots
@@ -221,8 +223,10 @@ func Open(o Options) (*Host, error) {
 		receiving:  newSnapshotSlots(),
 		catchingUp: make(chan struct{}, max(4, 2*duty.CPUs())),
 	}
-	h.guards.init()
+	h.background.init()
 	h.adoptions.init()
+	h.guards = newGuardSet(newVoterPoller(h.Group, h.askEnd, o.Tuning), &h.background, o.Doubtful, o.GroupFaults.TrustDisk)
+	h.fence = &fence{tasks: &h.adoptions, logger: o.Logger, fatal: o.Fatal}
 	h.mu.running = make(map[cluster.GroupID]*group.Group)
 	h.mu.slots = make(map[cluster.GroupID]*slot)
 	h.sweeps = newSweeper(registry.Registry, o.Logger, o.Fatal)
@@ -256,8 +260,8 @@ func Open(o Options) (*Host, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("host: %w", err), h.Close())
 	}
-	h.guards.wg.Go(func() { h.maintainLog(h.guards.ctx) })
-	h.guards.wg.Go(func() { h.wal.run(h.guards.ctx) })
+	h.background.wg.Go(func() { h.maintainLog(h.background.ctx) })
+	h.background.wg.Go(func() { h.wal.run(h.background.ctx) })
 	return h, nil
 }
 
@@ -272,7 +276,7 @@ func (h *Host) Close() error {
 		s.life.Lock()
 		s.life.Unlock() //nolint:staticcheck // only to have waited
 	}
-	h.guards.close()
+	h.background.close()
 	h.mu.Lock()
 	groups := h.mu.ordered
 	h.mu.running, h.mu.ordered = make(map[cluster.GroupID]*group.Group), nil

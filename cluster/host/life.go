@@ -97,9 +97,9 @@ func (h *Host) create(self cluster.PeerID, m machine.Meta) error {
 		return fmt.Errorf("host: %w", err)
 	}
 	if h.opts.Doubtful() || m.Parent != 0 && !h.opts.GroupFaults.TrustChildren {
-		h.startGuard(id) // the peer may have been here, and be forgotten
+		h.guards.start(id) // the peer may have been here, and be forgotten
 	} else {
-		h.guards.set(id, newVerifiedGuard(h.opts.Doubtful))
+		h.guards.setVerified(id)
 	}
 	return h.start(p)
 }

@@ -167,7 +167,7 @@ const (
 )
 
 func (h *Host) startAll(peers []prepared) error {
-	h.guards.pacer.enabled.Store(len(peers) > pacedGroups)
+	h.guards.poller.paceFor(len(peers))
 	pause := min(startPause, maxStartPauses/time.Duration(max(1, len(peers)/startBurst)))
 	for i, p := range peers {
 		if i > 0 && i%startBurst == 0 {
@@ -189,6 +189,6 @@ func (h *Host) startOne(p prepared) error {
 		return err
 	}
 	defer leave()
-	h.startGuard(p.id)
+	h.guards.start(p.id)
 	return h.start(p)
 }

@@ -33,7 +33,7 @@ func (h *Host) replace(o offer, g *group.Group, log *raftlog.GroupLog, installer
 		answer, err = h.swap(o, g, log, installer)
 	}
 	if surrendered && err == nil {
-		h.startGuard(o.group) // the state may lack entries that the peer has acknowledged
+		h.guards.start(o.group) // the state may lack entries that the peer has acknowledged
 	}
 	err = errors.Join(err, h.restart(o.group, g))
 	if rebuilt && needed && err == nil {

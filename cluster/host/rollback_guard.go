@@ -1,7 +1,6 @@
 package host
 
 import (
-	"context"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -153,20 +152,23 @@ func (p *rollbackGuard) allowsVote(term uint64, candidate group.End, own bool) b
 	return p.unrestricted() || !own && s.allReplied && !candidate.Before(s.longest)
 }
 
-// guardSet holds the rollback guards of a host and owns their goroutines.
+// guardSet holds the rollback guards of a host, and starts their polls.
 type guardSet struct {
-	ctx    context.Context
-	cancel context.CancelFunc
-	wg     sync.WaitGroup
-	pacer  pollPacer
-	mu     sync.RWMutex
-	byID   map[cluster.GroupID]*rollbackGuard
+	poller *voterPoller
+	tasks  *taskGroup
+	// doubtful is Options.Doubtful. trustDisk is a fault for tests, which skips all checks.
+	doubtful  func() bool
+	trustDisk bool
+
+	mu   sync.RWMutex
+	byID map[cluster.GroupID]*rollbackGuard
 }
 
-func (ps *guardSet) init() {
-	ps.ctx, ps.cancel = context.WithCancel(context.Background())
-	ps.pacer.slots = make(chan struct{}, pollSlots)
-	ps.byID = make(map[cluster.GroupID]*rollbackGuard)
+func newGuardSet(poller *voterPoller, tasks *taskGroup, doubtful func() bool, trustDisk bool) *guardSet {
+	return &guardSet{
+		poller: poller, tasks: tasks, doubtful: doubtful, trustDisk: trustDisk,
+		byID: make(map[cluster.GroupID]*rollbackGuard),
+	}
 }
 
 func (ps *guardSet) of(id cluster.GroupID) *rollbackGuard {
@@ -185,9 +187,31 @@ func (ps *guardSet) set(id cluster.GroupID, p *rollbackGuard) {
 	}
 }
 
-func (ps *guardSet) close() {
-	ps.cancel()
-	ps.wg.Wait()
+// setVerified gives a peer a guard that needs no check.
+func (ps *guardSet) setVerified(id cluster.GroupID) { ps.set(id, newVerifiedGuard(ps.doubtful)) }
+
+// start starts the rollback check for a peer that is about to start.
+func (ps *guardSet) start(id cluster.GroupID) {
+	if ps.trustDisk {
+		ps.setVerified(id)
+		return
+	}
+	p := newRollbackGuard(ps.doubtful)
+	ps.set(id, p)
+	ps.tasks.wg.Go(func() { ps.poller.run(ps.tasks.ctx, id, p, func() bool { return ps.of(id) == p }) })
+}
+
+// doubts lists those of the given peers that are not yet verified.
+func (ps *guardSet) doubts(groups []*group.Group) []Doubt {
+	var doubts []Doubt
+	for _, g := range groups {
+		if p := ps.of(g.ID()); p != nil {
+			if s := p.state.Load(); !s.verified || p.unchecked(g) {
+				doubts = append(doubts, Doubt{Group: g.ID(), Missing: s.missing})
+			}
+		}
+	}
+	return doubts
 }
 
 // knowsTerm reports whether the local peer of a group can trust its term.
@@ -212,25 +236,4 @@ type Doubt struct {
 }
 
 // Doubts lists the local peers that are not yet verified against a disk rollback.
-func (h *Host) Doubts() []Doubt {
-	var doubts []Doubt
-	for _, g := range h.Groups() {
-		if p := h.guards.of(g.ID()); p != nil {
-			if s := p.state.Load(); !s.verified || p.unchecked(g) {
-				doubts = append(doubts, Doubt{Group: g.ID(), Missing: s.missing})
-			}
-		}
-	}
-	return doubts
-}
-
-// startGuard starts the rollback check for a peer that is about to start.
-func (h *Host) startGuard(id cluster.GroupID) {
-	if h.opts.GroupFaults.TrustDisk {
-		h.guards.set(id, newVerifiedGuard(h.opts.Doubtful))
-		return
-	}
-	p := newRollbackGuard(h.opts.Doubtful)
-	h.guards.set(id, p)
-	h.guards.wg.Go(func() { h.runGuard(h.guards.ctx, id, p) })
-}
+func (h *Host) Doubts() []Doubt { return h.guards.doubts(h.Groups()) }

@@ -30,11 +30,14 @@ type pollPacer struct {
 	slots   chan struct{}
 }
 
+// paceFor decides whether polls are paced, given how many groups the node starts with.
+func (vp *voterPoller) paceFor(groups int) { vp.pacer.enabled.Store(groups > pacedGroups) }
+
 // pacedPoll is pollVoters at the pace that the node allows.
-func (h *Host) pacedPoll(ctx context.Context, g *group.Group, p *rollbackGuard) {
-	pacer := &h.guards.pacer
+func (vp *voterPoller) pacedPoll(ctx context.Context, g *group.Group, p *rollbackGuard) {
+	pacer := &vp.pacer
 	if !pacer.enabled.Load() || g.ID() == cluster.CatalogGroup {
-		h.pollVoters(ctx, g, p)
+		vp.pollVoters(ctx, g, p)
 		return
 	}
 	awaitsElection := func() bool { return p.eager.Load() && !known(g) }
@@ -56,8 +59,8 @@ func (h *Host) pacedPoll(ctx context.Context, g *group.Group, p *rollbackGuard) 
 	}
 	release := sync.OnceFunc(func() { <-pacer.slots })
 	timer := time.AfterFunc(maxSlotTime, release)
-	if current, _ := h.Group(g.ID()); current == g {
-		h.pollVoters(ctx, g, p)
+	if current, _ := vp.running(g.ID()); current == g {
+		vp.pollVoters(ctx, g, p)
 	}
 	timer.Reset(minSlotTime - time.Since(admitted))
 	g.DeferElections(awaitsElection())

@@ -31,11 +31,28 @@ const (
 	forkTermGap = group.ForkTermGap
 )
 
-// runGuard polls the other voters until the peer is verified.
-func (h *Host) runGuard(ctx context.Context, id cluster.GroupID, p *rollbackGuard) {
-	for pause := (duty.Backoff{Min: minPollInterval, Max: maxPollInterval}); h.guards.of(id) == p; {
-		if g, ok := h.Group(id); ok {
-			h.pacedPoll(ctx, g, p)
+// voterPoller runs the polls of all guards of a host.
+type voterPoller struct {
+	// running returns the local peer of a group, and askEnd queries another one.
+	running func(cluster.GroupID) (*group.Group, bool)
+	askEnd  func(context.Context, cluster.GroupID, cluster.PeerID) report
+	tuning  group.Tuning
+	pacer   pollPacer
+}
+
+func newVoterPoller(
+	running func(cluster.GroupID) (*group.Group, bool),
+	askEnd func(context.Context, cluster.GroupID, cluster.PeerID) report,
+	tuning group.Tuning,
+) *voterPoller {
+	return &voterPoller{running: running, askEnd: askEnd, tuning: tuning, pacer: pollPacer{slots: make(chan struct{}, pollSlots)}}
+}
+
+// run polls the other voters until the peer is verified, or p is no longer its current guard.
+func (vp *voterPoller) run(ctx context.Context, id cluster.GroupID, p *rollbackGuard, current func() bool) {
+	for pause := (duty.Backoff{Min: minPollInterval, Max: maxPollInterval}); current(); {
+		if g, ok := vp.running(id); ok {
+			vp.pacedPoll(ctx, g, p)
 		}
 		wait := pause.Next()
 		if !p.eager.Load() && p.unrestricted() {
@@ -51,24 +68,24 @@ func (h *Host) runGuard(ctx context.Context, id cluster.GroupID, p *rollbackGuar
 }
 
 // pollVoters queries all other voters once and acts on their reports.
-func (h *Host) pollVoters(ctx context.Context, g *group.Group, p *rollbackGuard) {
-	hint := h.askCandidate(ctx, g, p)
-	ctx, cancel := context.WithTimeout(ctx, h.opts.Tuning.HeartbeatTimeoutOf(g.ID())/2)
+func (vp *voterPoller) pollVoters(ctx context.Context, g *group.Group, p *rollbackGuard) {
+	hint := vp.askCandidate(ctx, g, p)
+	ctx, cancel := context.WithTimeout(ctx, vp.tuning.HeartbeatTimeoutOf(g.ID())/2)
 	defer cancel()
 	v, initialized := loggedVoters(g)
 	if v = v.latest(hint); !initialized && (v.index == 0 || !mayVote(g.Machine().Meta())) {
 		p.state.Store(&guardState{uninitialized: true})
 		return
 	}
-	v, got := h.collectReports(ctx, g, p, v)
-	h.updateGuard(ctx, g, p, v, got)
-	h.campaignEarly(ctx, g, p, v, got)
+	v, got := vp.collectReports(ctx, g, p, v)
+	vp.updateGuard(ctx, g, p, v, got)
+	vp.campaignEarly(ctx, g, p, v, got)
 }
 
 // collectReports queries the voters, and those of any newer configuration that they report. It
 // returns the newest configuration and the replies of its peers. It follows each reply at once,
 // because a removed voter that hangs would otherwise use up the time for its successor.
-func (h *Host) collectReports(ctx context.Context, g *group.Group, p *rollbackGuard, v voters) (voters, []report) {
+func (vp *voterPoller) collectReports(ctx context.Context, g *group.Group, p *rollbackGuard, v voters) (voters, []report) {
 	ctx, cancel := context.WithCancel(ctx)
 	var asking sync.WaitGroup
 	defer asking.Wait()
@@ -85,7 +102,7 @@ func (h *Host) collectReports(ctx context.Context, g *group.Group, p *rollbackGu
 			}
 			pending[peer] = true
 			asking.Go(func() {
-				r := h.askEnd(ctx, g.ID(), peer)
+				r := vp.askEnd(ctx, g.ID(), peer)
 				r.peer = peer
 				select {
 				case reports <- r:
@@ -123,7 +140,7 @@ func (p *rollbackGuard) noteReplies(v voters, self cluster.PeerID, got []report)
 }
 
 // updateGuard derives the guard's next state from the reports.
-func (h *Host) updateGuard(ctx context.Context, g *group.Group, p *rollbackGuard, v voters, got []report) {
+func (vp *voterPoller) updateGuard(ctx context.Context, g *group.Group, p *rollbackGuard, v voters, got []report) {
 	s := *p.state.Load()
 	led := known(g) || slices.ContainsFunc(got, func(r report) bool { return r.led })
 	others := v.required(g.Peer())
@@ -146,9 +163,9 @@ func (h *Host) updateGuard(ctx context.Context, g *group.Group, p *rollbackGuard
 			p.since = time.Now() // the peer will catch up
 		}
 	}
-	patience := presumeAfter * h.opts.Tuning.HeartbeatTimeoutOf(g.ID())
+	patience := presumeAfter * vp.tuning.HeartbeatTimeoutOf(g.ID())
 	if len(s.missing) == 0 {
-		patience = presumeLate * h.opts.Tuning.HeartbeatTimeoutOf(g.ID())
+		patience = presumeLate * vp.tuning.HeartbeatTimeoutOf(g.ID())
 	}
 	if !s.verified && !s.presumed && s.quorumReplied && !p.suspected() && time.Since(p.since) >= patience {
 		s.presumed = true
@@ -177,14 +194,14 @@ func missingVoters(others []cluster.PeerID, got []report) []cluster.PeerID {
 // campaignEarly starts an election after a restart without waiting for Raft's timeout. Among the
 // peers with the most up-to-date log, the first in the configuration campaigns, because it
 // is the preferred leader.
-func (h *Host) campaignEarly(ctx context.Context, g *group.Group, p *rollbackGuard, v voters, got []report) {
+func (vp *voterPoller) campaignEarly(ctx context.Context, g *group.Group, p *rollbackGuard, v voters, got []report) {
 	if !p.unrestricted() || !p.eager.Load() {
 		return
 	}
 	if p.freed.IsZero() {
 		p.freed = time.Now()
 	}
-	heartbeat := h.opts.Tuning.HeartbeatTimeoutOf(g.ID())
+	heartbeat := vp.tuning.HeartbeatTimeoutOf(g.ID())
 	alone := len(v.peers) == 1
 	if alone && !known(g) && v.peers[0] == g.Peer() {
 		_ = g.Campaign() // on failure, Raft campaigns after its timeout

@@ -33,20 +33,6 @@ const (
 // copy of an ancestor.
 var ErrUnsplitAncestor = storage.Errorf(storage.Unavailable, "host: an ancestor of the group has not split on this node yet")
 
-// adoptions owns the goroutines that start children.
-type adoptions struct {
-	ctx    context.Context
-	cancel context.CancelFunc
-	wg     sync.WaitGroup
-}
-
-func (a *adoptions) init() { a.ctx, a.cancel = context.WithCancel(context.Background()) }
-
-func (a *adoptions) close() {
-	a.cancel()
-	a.wg.Wait()
-}
-
 func childrenOf(parent machine.Meta) [2]cluster.GroupID {
 	return [2]cluster.GroupID{cluster.GroupID(parent.Split.Left), cluster.GroupID(parent.Split.Right)}
 }
@@ -114,9 +100,9 @@ func (h *Host) adopt(children [2]cluster.GroupID, verified bool) error {
 	}
 	for _, p := range peers {
 		if verified {
-			h.guards.set(p.id, newVerifiedGuard(h.opts.Doubtful))
+			h.guards.setVerified(p.id)
 		} else {
-			h.startGuard(p.id)
+			h.guards.start(p.id)
 		}
 		err = errors.Join(err, h.start(p))
 	}

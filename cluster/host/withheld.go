@@ -121,9 +121,9 @@ func (h *Host) resume(p prepared) {
 
 // watchWithheld starts the goroutines of a withheld peer, which end with it.
 func (h *Host) watchWithheld(p prepared, g *group.Group, guard *rollbackGuard) {
-	ctx := h.guards.ctx
+	ctx := h.background.ctx
 	repeat := func(pause func() time.Duration, step func()) {
-		h.guards.wg.Go(func() {
+		h.background.wg.Go(func() {
 			for duty.Wait(ctx, pause(), g.Done()) && !stopped(g) {
 				step()
 			}
