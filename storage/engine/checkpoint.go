@@ -96,25 +96,25 @@ func (e *Engine) checkpoint() error {
 		return e.fail(err)
 	}
 	tight := room >= Tight
-	e.reclaimer.update(tight || e.excessGarbage(), e.viewPersists() && room >= Low)
-	if err := e.flusher.sweeper.atCheckpoint(tight); err != nil {
+	e.reclaimer.update(tight || e.estimator.excessGarbage(), e.reclaimer.viewPersists(e.views.oldest()) && room >= Low)
+	if err := e.sweeper.atCheckpoint(tight); err != nil {
 		return e.fail(convert("engine.Checkpoint", err))
 	}
-	if e.checkpointDue || e.durable != e.visible.Load() || e.reclaimDue(tight) {
+	if e.checkpointDue || e.durable != e.visible.Load() || e.reclaimer.needsCheckpoint(tight) {
 		if err := e.makeDurable(); err != nil {
 			return err
 		}
 	}
 	e.moveDiscard(e.durable)
-	err = e.removeValues()
-	e.publishValues(tight)
+	err = e.collector.removeUseless()
+	e.collector.publish(tight)
 	if err == nil {
-		err = e.reclaim(tight)
+		err = e.reclaimer.startRound(tight)
 	}
 	if err != nil {
 		return e.fail(convert("engine.Checkpoint", err))
 	}
-	e.estimateGarbage()
+	e.estimator.renew(e.durable)
 	return nil
 }
 

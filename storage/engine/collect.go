@@ -17,8 +17,16 @@ import (
 // those bytes count as garbage.
 //
 // The estimates only choose files: what is copied out of one is decided by looking up each of its keys.
-// Except for garbageBytes, the collector belongs to the flusher's goroutine.
+// Except for logBytes and garbageBytes, the collector belongs to the flusher's goroutine.
 type collector struct {
+	// log is set by init, and is nil for a store in memory.
+	log *valuelog.Log
+	// sweep and earlyCheckpoint are those of Options.
+	sweep, earlyCheckpoint int64
+	// discarded is the Engine's. valuesDebt and viewUrgency are parts of its debt.
+	discarded               *atomic.Uint64
+	valuesDebt, viewUrgency *fraction
+
 	// files has all files but the useless ones. newest is the one that cannot be removed.
 	files  map[uint64]*valueFile
 	newest uint64
@@ -40,8 +48,9 @@ type collector struct {
 	checkpoints       int
 	// forgotten counts the calls of forget.
 	forgotten int
-	// garbageBytes is the estimate at the last checkpoint, with the useless files.
-	garbageBytes atomic.Int64
+	// logBytes is the length of the log at the last checkpoint, and garbageBytes the estimate then, with the
+	// useless files.
+	logBytes, garbageBytes atomic.Int64
 }
 
 type valueFile struct {
@@ -73,7 +82,9 @@ const (
 	cheapGarbage, busyGarbage, idleGarbage = 7.0 / 8, 1.0 / 2, 1.0 / 6
 )
 
-func (c *collector) init(files []valuelog.File, fileSize int) {
+func (c *collector) init(log *valuelog.Log, files []valuelog.File, fileSize int) {
+	c.log = log
+	c.logBytes.Store(int64(log.Length()))
 	c.files, c.useless, c.samples = make(map[uint64]*valueFile), make(map[uint64]uint64), make(map[uint64]valueSample)
 	c.seed, c.random, c.stride = maphash.MakeSeed(), rand.New(rand.NewPCG(0, 0)), int64(fileSize/samplesPerFile)
 	for _, f := range files {
@@ -182,56 +193,53 @@ func (c *collector) candidates(test func(*valueFile) bool) (files []*valueFile) 
 }
 
 // garbageLimit is how much garbage the value log of a busy store may have.
-func (e *Engine) garbageLimit(live int64) int64 { return max(live, int64(e.opts.sweep)) }
+func (c *collector) garbageLimit(live int64) int64 { return max(live, c.sweep) }
 
-// collectEarly follows a flush. It makes a checkpoint if the value log cannot wait for the owner's next one.
-func (e *Engine) collectEarly() error {
-	c := &e.collector
-	if c.appended < int64(e.opts.earlyCheckpoint) {
-		return nil
+// needsCheckpoint follows a flush, and reports whether the value log cannot wait for the owner's next checkpoint.
+func (c *collector) needsCheckpoint() bool {
+	if c.appended < c.earlyCheckpoint {
+		return false
 	}
-	if live, garbage := c.totals(); garbage < e.garbageLimit(live) {
-		return nil
-	}
-	return e.checkpoint()
+	live, garbage := c.totals()
+	return garbage >= c.garbageLimit(live)
 }
 
-// removeValues deletes the files that neither the last checkpoint nor an open View needs.
-func (e *Engine) removeValues() error {
-	for _, number := range slices.Sorted(maps.Keys(e.collector.useless)) {
-		if e.collector.useless[number] > e.discarded.Load() {
+// removeUseless deletes the files that neither the last checkpoint nor an open View needs.
+func (c *collector) removeUseless() error {
+	for _, number := range slices.Sorted(maps.Keys(c.useless)) {
+		if c.useless[number] > c.discarded.Load() {
 			continue
 		}
-		if err := e.values.Remove(number); err != nil {
+		if err := c.log.Remove(number); err != nil {
 			return err
 		}
-		delete(e.collector.useless, number)
+		delete(c.useless, number)
 	}
-	e.collector.pinned = len(e.collector.useless) > 0
+	c.pinned = len(c.useless) > 0
 	return nil
 }
 
-// publishValues updates the value log's part of Stats, Debt and ViewUrgency at the end of a checkpoint. Only growth
+// publish updates the value log's part of Stats, Debt and ViewUrgency at the end of a checkpoint. Only growth
 // is debt: deleting a large table leaves much garbage, but slower writes would not help with that.
-func (e *Engine) publishValues(tight bool) {
-	c, length := &e.collector, int64(e.values.Length())
+func (c *collector) publish(tight bool) {
+	length := int64(c.log.Length())
 	live, _ := c.totals()
 	c.garbageBytes.Store(length - live)
 	// A short View delays the removal of files by one checkpoint.
-	tolerated := e.garbageLimit(live) + 2*max(c.appended, int64(e.opts.sweep))
-	c.overdue = clamp(c.overdue+length-e.valueBytes.Swap(length), 0, length-live-tolerated)
+	tolerated := c.garbageLimit(live) + 2*max(c.appended, c.sweep)
+	c.overdue = clamp(c.overdue+length-c.logBytes.Swap(length), 0, length-live-tolerated)
 	if c.appended == 0 {
-		e.debt.values.clear()
+		c.valuesDebt.clear()
 	} else {
-		e.debt.values.set(c.overdue, 0, tolerated)
+		c.valuesDebt.set(c.overdue, 0, tolerated)
 	}
 	c.appended = 0
-	switch limit := e.garbageLimit(live); {
+	switch limit := c.garbageLimit(live); {
 	case tight:
-		e.debt.views.set(1, 0, 1)
+		c.viewUrgency.set(1, 0, 1)
 	case len(c.useless) > 0:
-		e.debt.views.set(length-live, limit/2, limit)
+		c.viewUrgency.set(length-live, limit/2, limit)
 	default:
-		e.debt.views.clear()
+		c.viewUrgency.clear()
 	}
 }

@@ -164,7 +164,7 @@ func damageUnless(err, damage error) error {
 func (e *Engine) readOwnKeys() error {
 	e.confining = true
 	defer func() { e.confining = false }()
-	for _, err := range []error{e.checkWitness(e.durable), e.openReclaimer()} {
+	for _, err := range []error{e.checkWitness(e.durable), e.reclaimer.load(e.read)} {
 		if err != nil && !errors.Is(err, ErrDamagePending) {
 			return err
 		}

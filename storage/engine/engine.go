@@ -125,8 +125,6 @@ type Engine struct {
 	// values is the value log, nil for a store in memory. The flusher's goroutine
 	// owns it, everybody reads.
 	values *valuelog.Log
-	// valueBytes is its length at the last checkpoint.
-	valueBytes atomic.Int64
 	// memValues holds the large values of a store in memory.
 	memValues memValues
 	// cache holds what was read of late.
@@ -148,6 +146,8 @@ type Engine struct {
 	ingestions atomic.Uint64
 	compactors compactors
 	skips      skipTracker
+	// maintenance has the goroutines of the reclaimer, the estimator, the sweeper and prepareGap.
+	maintenance sync.WaitGroup
 
 	// repairing admits one repair of the damaged files at a time. discards is the end of their list.
 	damaged   damagedFiles
@@ -161,6 +161,7 @@ type Engine struct {
 	next      uint64
 	durable   uint64
 	collector collector
+	sweeper   sweeper
 	anchor    anchor
 	reclaimer reclaimer
 	estimator estimator
@@ -201,6 +202,7 @@ func Open(opts Options) (*Engine, error) {
 	if err != nil {
 		return nil, convert("engine.Open", err)
 	}
+	e.assemble()
 	durable := covered.ts
 	e.durable, e.next = durable, durable+1
 	e.visible.Store(durable)
@@ -308,7 +310,7 @@ func (e *Engine) close() error {
 	e.awaitCanceled(&e.compactors.done) // their unfinished output may take the space of the checkpoint
 	close(e.flusher.stop)
 	<-e.flusher.done
-	e.awaitCanceled(&e.reclaimer.done)
+	e.awaitCanceled(&e.maintenance)
 	e.stall.looking.Wait()
 	return errors.Join(e.flusher.err, e.closeStores())
 }

@@ -32,7 +32,6 @@ type flusher struct {
 	overflow int
 	// background is set while a delta is written out.
 	background *backgroundWork
-	sweeper    *sweeper
 }
 
 type flusherCall struct {
@@ -50,11 +49,10 @@ func (e *Engine) onFlusher(work func() error) error {
 
 func (e *Engine) startFlusher() {
 	e.flusher = flusher{
-		frozen:  make(chan struct{}, 1),
-		calls:   make(chan flusherCall),
-		stop:    make(chan struct{}),
-		done:    make(chan struct{}),
-		sweeper: &sweeper{engine: e, steps: make(chan func())},
+		frozen: make(chan struct{}, 1),
+		calls:  make(chan flusherCall),
+		stop:   make(chan struct{}),
+		done:   make(chan struct{}),
 	}
 	go pprof.Do(context.Background(), pprof.Labels("roundtable", "engine flusher"), func(context.Context) {
 		defer close(e.flusher.done)
@@ -74,8 +72,8 @@ func (e *Engine) runFlusher() error {
 			return
 		}
 		err := e.flush()
-		if err == nil {
-			err = e.collectEarly()
+		if err == nil && e.collector.needsCheckpoint() {
+			err = e.checkpoint()
 		}
 		if errors.Is(err, ErrDiskFull) {
 			e.failIfStopping(err)
@@ -88,7 +86,7 @@ func (e *Engine) runFlusher() error {
 			flush()
 		case <-again.C:
 			flush()
-		case step := <-e.flusher.sweeper.steps:
+		case step := <-e.sweeper.steps:
 			step()
 		case call := <-e.flusher.calls:
 			err := e.failure()

@@ -1,16 +1,31 @@
 package engine
 
 import (
-	"errors"
 	"math"
+	"sync"
 	"sync/atomic"
 
 	"github.com/dgraph-io/badger/v4"
+
+	"github.com/roundtabledb/roundtable/storage/engine/internal/lsm"
 )
 
 // estimator measures the garbage in the SSTables by sampling them. It thus needs no lookup for each
 // overwrite, and nothing that a crash could lose.
 type estimator struct {
+	tree   *lsm.Tree
+	levels func() []badger.LevelInfo
+	// large is the length from which values are not in the SSTables.
+	large, baseLevelSize int64
+	disabled             bool
+	// throttle paces one measurement, which calls pause between its slices and finish at its end.
+	throttle func() (pause, finish func())
+	// The rest of the dependencies are the Engine's fields and methods of the same names.
+	maintenance *sync.WaitGroup
+	closing     *atomic.Bool
+	discarded   *atomic.Uint64
+	observe     func(error) error
+
 	last    atomic.Pointer[estimate]
 	running atomic.Bool
 	// writes counts the keys that were flushed since Open. It belongs to the flusher's goroutine.
@@ -42,6 +57,9 @@ func sizeOfLevels(levels []badger.LevelInfo) (size int64) {
 	return size
 }
 
+// size is that of all SSTables.
+func (s *estimator) size() int64 { return sizeOfLevels(s.levels()) }
+
 // garbage returns the estimate, less what compactions have freed since. size is that of the SSTables.
 func (s *estimator) garbage(size int64) int64 {
 	last := s.last.Load()
@@ -52,94 +70,52 @@ func (s *estimator) garbage(size int64) int64 {
 }
 
 // mayHide is the most bytes of SSTables that were overwritten or deleted since estimator.writes had a value.
-func (e *Engine) mayHide(since int64) int64 {
-	return (e.estimator.writes - since) * int64(e.opts.large)
+func (s *estimator) mayHide(since int64) int64 {
+	return (s.writes - since) * s.large
 }
 
-// estimateGarbage renews the estimate in the background, if it may be outdated.
-func (e *Engine) estimateGarbage() {
-	s := &e.estimator
-	if s.running.Load() || e.closing.Load() || e.opts.IgnoreDamage {
+// renew measures again in the background, if the estimate may be outdated. durable is the last checkpoint.
+func (s *estimator) renew(durable uint64) {
+	if s.running.Load() || s.closing.Load() || s.disabled {
 		return
 	}
-	next := estimate{size: sizeOfLevels(e.db.Levels()), writes: s.writes, discarded: e.discarded.Load(), durable: e.durable}
+	next := estimate{size: s.size(), writes: s.writes, discarded: s.discarded.Load(), durable: durable}
 	if next.size < leastGarbage {
 		s.last.Store(nil)
 		return
 	}
 	if last := s.last.Load(); last != nil {
-		changed := e.mayHide(last.writes) + max(next.size-last.size, last.size-next.size)
+		changed := s.mayHide(last.writes) + max(next.size-last.size, last.size-next.size)
 		viewClosed := last.discarded < min(last.durable, next.discarded)
 		if changed < max(leastReclaim, next.size/estimateShare) && !viewClosed {
 			return
 		}
 	}
 	s.running.Store(true)
-	e.reclaimer.done.Go(func() {
+	s.maintenance.Go(func() {
 		defer s.running.Store(false)
-		paced := throttle{engine: e}
-		defer paced.unthrottled.finish()
+		pause, finish := s.throttle()
+		defer finish()
 		var err error
-		next.garbage, err = e.tree.Garbage(storeSamples, func() { paced.pause(false) })
-		_ = e.observe(err) // after an error the estimate is too low
+		next.garbage, err = s.tree.Garbage(storeSamples, pause)
+		_ = s.observe(err) // after an error the estimate is too low
 		s.last.Store(&next)
 	})
 }
 
 // excessGarbage reports whether garbage must be compacted even under load. Ordinary compactions stay below
 // this limit, unless small writes hide large values.
-func (e *Engine) excessGarbage() bool {
-	levels := e.db.Levels()
+func (s *estimator) excessGarbage() bool {
+	levels := s.levels()
 	size := sizeOfLevels(levels)
-	return size-levels[0].Size > 2*(size-e.estimator.garbage(size)+e.plan.badger.BaseLevelSize)
-}
-
-// fullRoundDue reports whether the garbage is worth a full round.
-func (e *Engine) fullRoundDue(tight bool) bool {
-	r, size := &e.reclaimer, sizeOfLevels(e.db.Levels())
-	garbage := e.estimator.garbage(size)
-	if garbage < max(leastGarbage, size/idleGarbageShare) {
-		return false
-	}
-	// Garbage that the last round could not free must not start one round after another.
-	if r.hadFull && e.mayHide(r.writesAtFull) < garbage/2 {
-		return false
-	}
-	return tight || r.idle() || e.excessGarbage()
+	return size-levels[0].Size > 2*(size-s.garbage(size)+s.baseLevelSize)
 }
 
 // liveTableBytes is a cautious estimate of the most that any compaction writes.
-func (e *Engine) liveTableBytes() int64 {
-	size := sizeOfLevels(e.db.Levels())
-	if garbage := e.estimator.garbage(size); garbage > 0 {
+func (s *estimator) liveTableBytes() int64 {
+	size := s.size()
+	if garbage := s.garbage(size); garbage > 0 {
 		return size - garbage + size/reclaimShare
 	}
 	return math.MaxInt64
-}
-
-// rewriteLastLevel drops the versions that reached the last level while a checkpoint or a View needed them.
-func (e *Engine) rewriteLastLevel() (postponed error) {
-	r := &e.reclaimer
-	for _, t := range e.tree.Tables() {
-		if t.Level < e.plan.badger.MaxLevels-1 || r.sampled[t.ID] {
-			continue
-		}
-		if !r.allowed.Load() || t.MaxVersion > e.discarded.Load() {
-			postponed = errPostponed
-			continue
-		}
-		garbage, err := e.tree.GarbageWithin(t.ID, tableSamples)
-		if err = e.observe(err); err == nil && garbage*reclaimShare >= 1 {
-			_, err = e.mergeTable(t, nil)
-		}
-		switch {
-		case err == nil:
-			r.sampled[t.ID] = true
-		case errors.Is(err, errPostponed):
-			postponed = err
-		default:
-			return err
-		}
-	}
-	return postponed
 }

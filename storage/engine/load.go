@@ -137,7 +137,7 @@ func (e *Engine) checkUnused(first, last []byte) error {
 // pauses on a full disk, so the caller may leave it to Close.
 func (e *Engine) prepareGap(key []byte) error {
 	key, done := bytes.Clone(key), make(chan error, 1)
-	e.reclaimer.done.Go(func() {
+	e.maintenance.Go(func() {
 		err := e.tree.SplitAt(key, e.spareRoom())
 		if levels := e.db.Levels(); err == nil && levels[len(levels)-1].NumTables >= cmp.Or(e.opts.manyTables, miniature.Size(manyTables, 4)) {
 			err = e.tree.MergeIngested(key, e.spareRoom())

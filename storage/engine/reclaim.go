@@ -23,6 +23,23 @@ import (
 //
 // Nothing records which SSTables hide older versions. So a full round, which the estimator causes, moves all of them.
 type reclaimer struct {
+	// tree is nil for a store in memory, which has no rounds.
+	tree       *lsm.Tree
+	estimator  *estimator
+	compactors *compactors
+	lastLevel  int
+	blockSize  int64
+	// The rest of the dependencies are the Engine's fields, methods and options of the same names.
+	maintenance     *sync.WaitGroup
+	closing         *atomic.Bool
+	discarded       *atomic.Uint64
+	background      func() (end func())
+	failure         func() error
+	observe         func(error) error
+	spareRoom       func() int64
+	flushMemtable   func() error
+	retryCompaction func(compact func() error) error
+
 	// These belong to the flusher's goroutine. deleted is how many bytes were deleted since the last
 	// round began, inRound how many before, if that is unfinished, and saved is the value of
 	// deletedKey. written is how many bytes were flushed since the last checkpoint.
@@ -43,7 +60,6 @@ type reclaimer struct {
 
 	// allowed is set while the store is idle, is low on space, or has excess garbage.
 	allowed, running atomic.Bool
-	done             sync.WaitGroup
 }
 
 const (
@@ -66,12 +82,12 @@ var leastReclaim = miniature.Size[int64](1<<20, 32<<10)
 // It is below witnessKey.
 var deletedKey = string([]byte{reserved, 'b'})
 
-func (e *Engine) openReclaimer() error {
-	r := &e.reclaimer
-	if e.opts.InMemory {
+// load reads what save has stored.
+func (r *reclaimer) load(read func(key []byte) ([]byte, error)) error {
+	if r.tree == nil {
 		return nil
 	}
-	value, err := e.read([]byte(deletedKey))
+	value, err := read([]byte(deletedKey))
 	if len(value) == 8 {
 		r.saved = int64(binary.BigEndian.Uint64(value))
 		r.deleted = r.saved
@@ -96,10 +112,9 @@ func (r *reclaimer) update(urgent, pinned bool) {
 }
 
 // viewPersists is called at each checkpoint, and reports whether a View seems to be open since the last one.
-func (e *Engine) viewPersists() bool {
-	r := &e.reclaimer
+func (r *reclaimer) viewPersists(oldestView uint64) bool {
 	last := r.oldestView
-	r.oldestView = e.views.oldest()
+	r.oldestView = oldestView
 	return r.oldestView == last && last != math.MaxUint64
 }
 
@@ -117,32 +132,44 @@ func (r *reclaimer) save(out *writer) error {
 	return out.write(&write{key: deletedKey, value: binary.BigEndian.AppendUint64(nil, uint64(r.saved))})
 }
 
-// reclaimDue reports whether the reclaimer needs a checkpoint, even without new commits.
-func (e *Engine) reclaimDue(tight bool) bool {
-	r := &e.reclaimer
-	return r.saved != r.pending() || r.allowed.Load() && (r.inRound > 0 || e.roundDue(tight) || e.fullRoundDue(tight))
+// needsCheckpoint reports whether the reclaimer needs a checkpoint, even without new commits.
+func (r *reclaimer) needsCheckpoint(tight bool) bool {
+	return r.saved != r.pending() || r.allowed.Load() && (r.inRound > 0 || r.roundDue(tight) || r.fullRoundDue(tight))
 }
 
-func (e *Engine) roundDue(tight bool) bool {
-	if e.reclaimer.deleted < leastReclaim {
+func (r *reclaimer) roundDue(tight bool) bool {
+	if r.deleted < leastReclaim {
 		return false
 	}
-	return tight || e.reclaimer.deleted >= sizeOfLevels(e.db.Levels())/reclaimShare
+	return tight || r.deleted >= r.estimator.size()/reclaimShare
 }
 
-// reclaim starts or resumes a round. It follows a checkpoint, which lets Badger drop the deletions.
-func (e *Engine) reclaim(tight bool) error {
-	r := &e.reclaimer
-	if !r.allowed.Load() || r.running.Load() || e.closing.Load() {
+// fullRoundDue reports whether the garbage is worth a full round.
+func (r *reclaimer) fullRoundDue(tight bool) bool {
+	size := r.estimator.size()
+	garbage := r.estimator.garbage(size)
+	if garbage < max(leastGarbage, size/idleGarbageShare) {
+		return false
+	}
+	// Garbage that the last round could not free must not start one round after another.
+	if r.hadFull && r.estimator.mayHide(r.writesAtFull) < garbage/2 {
+		return false
+	}
+	return tight || r.idle() || r.estimator.excessGarbage()
+}
+
+// startRound starts or resumes a round. It follows a checkpoint, which lets Badger drop the deletions.
+func (r *reclaimer) startRound(tight bool) error {
+	if !r.allowed.Load() || r.running.Load() || r.closing.Load() {
 		return nil
 	}
-	full := e.fullRoundDue(tight)
+	full := r.fullRoundDue(tight)
 	if full {
-		r.full, r.hadFull, r.writesAtFull, r.sampled = true, true, e.estimator.writes, make(map[uint64]bool)
+		r.full, r.hadFull, r.writesAtFull, r.sampled = true, true, r.estimator.writes, make(map[uint64]bool)
 	}
-	if full || e.roundDue(tight) {
+	if full || r.roundDue(tight) {
 		r.inRound, r.deleted, r.inLevel0, r.finished = r.inRound+r.deleted, 0, true, false
-		if err := e.flushMemtable(); err != nil {
+		if err := r.flushMemtable(); err != nil {
 			return err
 		}
 	}
@@ -151,14 +178,14 @@ func (e *Engine) reclaim(tight bool) error {
 	}
 	deleted := r.inRound
 	r.running.Store(true)
-	r.done.Go(func() {
+	r.maintenance.Go(func() {
 		defer r.running.Store(false)
-		err := e.mergeLevel0(deleted)
+		err := r.mergeLevel0(deleted)
 		if err == nil {
-			err = e.mergeTables()
+			err = r.mergeTables()
 		}
 		if r.full && (err == nil || errors.Is(err, errPostponed)) {
-			err = cmp.Or(e.rewriteLastLevel(), err)
+			err = cmp.Or(r.rewriteLastLevel(), err)
 		}
 		r.finished = err == nil // otherwise it is postponed, or the engine has stopped
 	})
@@ -169,22 +196,21 @@ func (e *Engine) reclaim(tight bool) error {
 var errPostponed = errors.New("engine: reclaiming is postponed")
 
 // mergeLevel0 moves the round's deletions below level 0.
-func (e *Engine) mergeLevel0(deleted int64) error {
-	r := &e.reclaimer
+func (r *reclaimer) mergeLevel0(deleted int64) error {
 	if !r.inLevel0 {
 		return nil
 	}
-	if levels := e.shape().Levels; levels[0].NumTables > 0 {
+	if levels := r.tree.Shape().Levels; levels[0].NumTables > 0 {
 		output := levels[0].Size
 		for _, l := range levels[1:] {
 			if l.IsBaseLevel {
 				output += l.Size
 			}
 		}
-		if clamp(output-deleted, 0, e.liveTableBytes()) > e.spareRoom() {
+		if clamp(output-deleted, 0, r.estimator.liveTableBytes()) > r.spareRoom() {
 			return errPostponed
 		}
-		if err := e.compactPaced(e.tree.MergeLevel0); err != nil {
+		if err := r.compactPaced(r.tree.MergeLevel0); err != nil {
 			return err
 		}
 	}
@@ -193,17 +219,17 @@ func (e *Engine) mergeLevel0(deleted int64) error {
 }
 
 // mergeTables compacts the SSTables below level 0 that may hide older versions, until none is left.
-func (e *Engine) mergeTables() error {
+func (r *reclaimer) mergeTables() error {
 	split := make(map[string]bool)
 	for {
 		var postponed error
 		progress := false
-		for _, t := range e.tree.Tables() {
-			mayHide := t.StaleDataSize > 0 || e.reclaimer.full && t.Level < e.plan.badger.MaxLevels-1
+		for _, t := range r.tree.Tables() {
+			mayHide := t.StaleDataSize > 0 || r.full && t.Level < r.lastLevel
 			if t.Level == 0 || !mayHide {
 				continue
 			}
-			switch changed, err := e.mergeTable(t, split); {
+			switch changed, err := r.mergeTable(t, split); {
 			case err == nil:
 				progress = progress || changed
 			case errors.Is(err, errPostponed):
@@ -220,22 +246,22 @@ func (e *Engine) mergeTables() error {
 
 // mergeTable moves an SSTable one step towards the values that it hides. split
 // records the key ranges that were split before.
-func (e *Engine) mergeTable(t badger.TableInfo, split map[string]bool) (changed bool, err error) {
-	size, room := int64(t.OnDiskSize), e.spareRoom()
-	if t.MaxVersion > e.discarded.Load() || size > room {
+func (r *reclaimer) mergeTable(t badger.TableInfo, split map[string]bool) (changed bool, err error) {
+	size, room := int64(t.OnDiskSize), r.spareRoom()
+	if t.MaxVersion > r.discarded.Load() || size > room {
 		return false, errPostponed
 	}
-	levels := e.shape().Levels
+	levels := r.tree.Shape().Levels
 	if t.Level == len(levels)-1 {
-		return true, e.compactPaced(func() error { return e.tree.Rewrite(t.Level, t.ID, levels[t.Level].TargetFileSize) })
+		return true, r.compactPaced(func() error { return r.tree.Rewrite(t.Level, t.ID, levels[t.Level].TargetFileSize) })
 	}
 	limit := lsm.MaxOverlap * levels[t.Level+1].TargetFileSize
-	err = e.compactPaced(func() error { return e.tree.MergeDown(t.Level, t.ID, min(limit, room)) })
+	err = r.compactPaced(func() error { return r.tree.MergeDown(t.Level, t.ID, min(limit, room)) })
 	if !errors.Is(err, lsm.ErrTooLarge) {
 		return true, err
 	}
-	if keys := string(t.Left) + string(t.Right); size > int64(e.plan.badger.BlockSize) && !split[keys] {
-		err = e.compactPaced(func() error { return e.tree.Rewrite(t.Level, t.ID, size/splitParts) })
+	if keys := string(t.Left) + string(t.Right); size > r.blockSize && !split[keys] {
+		err = r.compactPaced(func() error { return r.tree.Rewrite(t.Level, t.ID, size/splitParts) })
 		split[keys] = err == nil
 		return true, err
 	}
@@ -246,17 +272,43 @@ func (e *Engine) mergeTable(t badger.TableInfo, split map[string]bool) (changed 
 }
 
 // compactPaced runs one compaction and pauses after it.
-func (e *Engine) compactPaced(compact func() error) error {
-	if !e.reclaimer.allowed.Load() || e.closing.Load() || e.failed.Load() != nil {
+func (r *reclaimer) compactPaced(compact func() error) error {
+	if !r.allowed.Load() || r.closing.Load() || r.failure() != nil {
 		return errPostponed
 	}
-	began, end := time.Now(), e.opts.Background()
-	err := e.retryCompaction(compact)
+	began, end := time.Now(), r.background()
+	err := r.retryCompaction(compact)
 	end()
-	signal(e.compactors.wakeups) // one may have waited for these SSTables
-	signal(e.compactors.progress)
+	signal(r.compactors.wakeups) // one may have waited for these SSTables
+	signal(r.compactors.progress)
 	if errors.Is(err, lsm.ErrBusy) {
 		return errPostponed
 	}
-	return cmp.Or(err, e.compactors.sleep(min(reclaimPauseFactor*time.Since(began), maxReclaimPause)))
+	return cmp.Or(err, r.compactors.sleep(min(reclaimPauseFactor*time.Since(began), maxReclaimPause)))
+}
+
+// rewriteLastLevel drops the versions that reached the last level while a checkpoint or a View needed them.
+func (r *reclaimer) rewriteLastLevel() (postponed error) {
+	for _, t := range r.tree.Tables() {
+		if t.Level < r.lastLevel || r.sampled[t.ID] {
+			continue
+		}
+		if !r.allowed.Load() || t.MaxVersion > r.discarded.Load() {
+			postponed = errPostponed
+			continue
+		}
+		garbage, err := r.tree.GarbageWithin(t.ID, tableSamples)
+		if err = r.observe(err); err == nil && garbage*reclaimShare >= 1 {
+			_, err = r.mergeTable(t, nil)
+		}
+		switch {
+		case err == nil:
+			r.sampled[t.ID] = true
+		case errors.Is(err, errPostponed):
+			postponed = err
+		default:
+			return err
+		}
+	}
+	return postponed
 }

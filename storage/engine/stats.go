@@ -37,7 +37,7 @@ func (e *Engine) Stats() (s Stats) {
 	}
 	s.Level0Fill = float64(levels[0].NumTables) / float64(shape.Level0Limit)
 	s.GarbageBytes = e.estimator.garbage(s.Bytes) + e.collector.garbageBytes.Load()
-	if s.Bytes += e.valueBytes.Load(); e.opts.InMemory {
+	if s.Bytes += e.collector.logBytes.Load(); e.opts.InMemory {
 		s.Bytes = 0
 	}
 	return s

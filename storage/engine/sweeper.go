@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -19,8 +20,29 @@ const copyBytes = 2 << 20
 // as a short step. A later checkpoint removes the files that it has emptied. It never waits for a View or
 // for space.
 type sweeper struct {
-	engine *Engine
-	steps  chan func()
+	collector *collector
+	// ctx ends when the engine closes or fails.
+	ctx context.Context
+	// valueFile, sweepWait, yield and background are those of Options, where yield is Pause.
+	valueFile  int64
+	sweepWait  time.Duration
+	yield      func()
+	background func() (end func())
+	// idle reports whether the store is quiet. markUseless records that a file has no live values left.
+	idle        func() bool
+	markUseless func(file uint64) error
+	// The rest of the dependencies are the Engine's fields and methods of the same names.
+	maintenance   *sync.WaitGroup
+	closing       *atomic.Bool
+	fail, observe func(error) error
+	failure       func() error
+	space         func() (Space, Room, error)
+	roomFor       func(bytes int64) error
+	liveValues    func(file, length uint64, pause func() error) ([]liveValue, error)
+	pointsTo      func(key []byte, p valuelog.Pointer) (bool, error)
+	writeCopies   func([]write) error
+
+	steps chan func()
 	// awaited is set while commits wait for the sweep.
 	awaited atomic.Bool
 
@@ -34,10 +56,10 @@ type sweeper struct {
 // atCheckpoint starts a sweep if one is due. It waits briefly for that, so that this checkpoint can remove
 // the files. If commits have outrun the sweeps, it waits until twice what they appended is freed.
 func (s *sweeper) atCheckpoint(tight bool) error {
-	e, c := s.engine, &s.engine.collector
+	c := s.collector
 	c.checkpoints++
 	s.tight, s.copied = tight, false
-	s.budget, s.owed = max(1, filesASweep*int64(e.opts.valueFile)/2), 2*c.appended
+	s.budget, s.owed = max(1, filesASweep*s.valueFile/2), 2*c.appended
 	started := s.start()
 	var timeout <-chan time.Time
 	switch {
@@ -46,40 +68,39 @@ func (s *sweeper) atCheckpoint(tight bool) error {
 		defer s.awaited.Store(false)
 	case !started:
 		return nil
-	case e.opts.sweepWait > 0:
-		timeout = time.After(e.opts.sweepWait)
+	case s.sweepWait > 0:
+		timeout = time.After(s.sweepWait)
 	}
 	for s.running {
 		select {
 		case step := <-s.steps:
 			step()
 		case <-timeout:
-			return e.failure()
-		case <-e.compactors.ctx.Done():
-			return e.failure()
+			return s.failure()
+		case <-s.ctx.Done():
+			return s.failure()
 		}
 	}
-	return e.failure()
+	return s.failure()
 }
 
 func (s *sweeper) start() bool {
-	e := s.engine
-	if s.running || e.closing.Load() {
+	if s.running || s.closing.Load() {
 		return false
 	}
 	var unknown []*valueFile
-	if s.tight || e.reclaimer.idle() || e.values.Length() >= uint64(e.opts.sweep) {
-		unknown = e.collector.candidates(func(f *valueFile) bool { return f.unknown })
+	if s.tight || s.idle() || s.collector.log.Length() >= uint64(s.collector.sweep) {
+		unknown = s.collector.candidates(func(f *valueFile) bool { return f.unknown })
 	}
 	if len(unknown) == 0 && len(s.candidates()) == 0 {
 		return false
 	}
 	s.running = true
-	e.reclaimer.done.Go(func() {
+	s.maintenance.Go(func() {
 		err := s.sweep(unknown[:min(len(unknown), filesASweep)])
 		_ = s.step(func() error { // fails only if the engine has stopped
 			if s.running = false; err != nil {
-				return e.fail(convert("engine.sweep", err))
+				return s.fail(convert("engine.sweep", err))
 			}
 			return nil
 		})
@@ -89,7 +110,7 @@ func (s *sweeper) start() bool {
 
 // step runs work on the flusher's goroutine, unless the engine has closed or failed.
 func (s *sweeper) step(work func() error) error {
-	ctx, reply := s.engine.compactors.ctx, make(chan error, 1)
+	ctx, reply := s.ctx, make(chan error, 1)
 	run := func() {
 		err := context.Cause(ctx)
 		if err == nil {
@@ -107,9 +128,9 @@ func (s *sweeper) step(work func() error) error {
 
 func (s *sweeper) pause() error {
 	if !s.awaited.Load() {
-		s.engine.opts.Pause()
+		s.yield()
 	}
-	return context.Cause(s.engine.compactors.ctx)
+	return context.Cause(s.ctx)
 }
 
 // sweep examines some unknown files, and then empties those with the most garbage.
@@ -138,7 +159,7 @@ func (s *sweeper) sweep(unknown []*valueFile) error {
 
 // candidates runs on the flusher. It returns none unless the first is worth collecting.
 func (s *sweeper) candidates() []*valueFile {
-	c := &s.engine.collector
+	c := s.collector
 	files := c.candidates(func(f *valueFile) bool { return f.number != c.newest && f.garbageFraction() >= idleGarbage })
 	if len(files) == 0 || !s.worthCollecting(files[0]) {
 		return nil
@@ -148,21 +169,20 @@ func (s *sweeper) candidates() []*valueFile {
 
 // worthCollecting runs on the flusher. It reports whether a file has enough garbage for the state of the store.
 func (s *sweeper) worthCollecting(f *valueFile) bool {
-	e := s.engine
-	live, garbage := e.collector.totals()
+	live, garbage := s.collector.totals()
 	switch {
-	case e.collector.pinned && s.tight:
+	case s.collector.pinned && s.tight:
 		return false
-	case !e.collector.pinned && e.reclaimer.idle() && garbage >= int64(e.opts.valueFile/4):
+	case !s.collector.pinned && s.idle() && garbage >= s.valueFile/4:
 		return f.garbageFraction() >= idleGarbage
-	case s.tight || garbage >= e.garbageLimit(live):
+	case s.tight || garbage >= s.collector.garbageLimit(live):
 		return f.garbageFraction() >= busyGarbage
 	}
-	return garbage >= int64(e.opts.sweep/4) && f.garbageFraction() >= cheapGarbage
+	return garbage >= s.collector.sweep/4 && f.garbageFraction() >= cheapGarbage
 }
 
 // scanCost is the work of examining a file, in copied bytes.
-func (s *sweeper) scanCost() int64 { return max(1, int64(s.engine.opts.valueFile)/8) }
+func (s *sweeper) scanCost() int64 { return max(1, s.valueFile/8) }
 
 // admit runs on the flusher. It reports whether the sweep goes on with a file, and charges for examining it.
 func (s *sweeper) admit(f *valueFile) (bool, error) {
@@ -170,7 +190,7 @@ func (s *sweeper) admit(f *valueFile) (bool, error) {
 		return false, nil
 	}
 	if s.copied {
-		if _, room, err := s.engine.Space(); err != nil || room >= Tight {
+		if _, room, err := s.space(); err != nil || room >= Tight {
 			return false, err
 		}
 	}
@@ -188,10 +208,10 @@ func (s *sweeper) postpone(f *valueFile, err error) error {
 		return nil
 	}
 	return s.step(func() error {
-		if err = s.engine.observe(err); !errors.Is(err, ErrDiskFull) && !errors.Is(err, ErrDamagePending) {
+		if err = s.observe(err); !errors.Is(err, ErrDiskFull) && !errors.Is(err, ErrDamagePending) {
 			return err
 		}
-		f.retryAt = s.engine.collector.checkpoints + retryCheckpoints
+		f.retryAt = s.collector.checkpoints + retryCheckpoints
 		return nil
 	})
 }
@@ -206,7 +226,7 @@ type fileScan struct {
 // stepWith is step for work that relies on a scan.
 func (s *sweeper) stepWith(scan fileScan, work func() error) error {
 	return s.step(func() error {
-		if c := &s.engine.collector; c.forgotten != scan.forgotten || c.files[scan.file.number] != scan.file {
+		if c := s.collector; c.forgotten != scan.forgotten || c.files[scan.file.number] != scan.file {
 			return errOutdated
 		}
 		return work()
@@ -215,18 +235,18 @@ func (s *sweeper) stepWith(scan fileScan, work func() error) error {
 
 // examine finds the live values of a file, and corrects its estimate.
 func (s *sweeper) examine(f *valueFile) (fileScan, error) {
-	e, scan, length := s.engine, fileScan{file: f}, int64(0)
+	scan, length := fileScan{file: f}, int64(0)
 	// Between flushes, Badger has the pointers to all appended values.
-	err := s.step(func() error { length, scan.forgotten = f.length, e.collector.forgotten; return nil })
+	err := s.step(func() error { length, scan.forgotten = f.length, s.collector.forgotten; return nil })
 	if err != nil {
 		return scan, err
 	}
-	end := e.opts.Background()
-	scan.live, err = e.liveValues(f.number, uint64(length), s.pause)
+	end := s.background()
+	scan.live, err = s.liveValues(f.number, uint64(length), s.pause)
 	if end(); err != nil {
 		return scan, err
 	}
-	return scan, s.stepWith(scan, func() error { return e.collector.correct(f, length, scan.live, e.pointsTo) })
+	return scan, s.stepWith(scan, func() error { return s.collector.correct(f, length, scan.live, s.pointsTo) })
 }
 
 // empty appends the live values of a file anew, if it has as much garbage as was estimated.
@@ -241,7 +261,7 @@ func (s *sweeper) empty(f *valueFile) error {
 			return nil
 		}
 		s.budget -= used
-		return s.engine.roomFor(used)
+		return s.roomFor(used)
 	})
 	if err != nil || !worth {
 		return err
@@ -251,12 +271,12 @@ func (s *sweeper) empty(f *valueFile) error {
 	}
 	return s.stepWith(scan, func() error {
 		s.owed -= f.length - used - s.scanCost()
-		return s.engine.moveValues(f.number, nil, nil) // with none left, this only marks the file as useless
+		return s.markUseless(f.number)
 	})
 }
 
 func (s *sweeper) copyLive(scan fileScan) error {
-	scanner, err := s.engine.values.NewScanner(scan.file.number)
+	scanner, err := s.collector.log.NewScanner(scan.file.number)
 	if err != nil {
 		return err
 	}
@@ -288,35 +308,20 @@ type readValue struct {
 
 // write runs on the flusher, and appends the values that are still live.
 func (s *sweeper) write(batch []readValue) error {
-	e := s.engine
 	var writes []write
 	var size int64
 	for _, v := range batch {
-		switch current, err := e.pointsTo([]byte(v.key), v.at); {
+		switch current, err := s.pointsTo([]byte(v.key), v.at); {
 		case err != nil || current && v.damage != nil:
 			return cmp.Or(err, v.damage)
 		case current:
 			writes, size = append(writes, write{key: v.key, value: v.value}), size+v.at.Size()
 		}
 	}
-	if err := e.roomFor(size); err != nil {
+	if err := s.roomFor(size); err != nil {
 		return err
 	}
-	defer e.opts.Background()()
-	appended, written := e.collector.appended, e.reclaimer.written
-	defer func() { e.collector.appended, e.reclaimer.written = appended, written }() // copies are not load
+	defer s.background()()
 	s.copied = true
-	out := writer{engine: e}
-	defer out.discard()
-	for i := range writes {
-		if err := out.write(&writes[i]); err != nil {
-			return e.fail(convert("engine.sweep", err))
-		}
-		e.pause()
-	}
-	if err := out.commit(); err != nil {
-		return e.fail(convert("engine.sweep", err))
-	}
-	e.visible.Store(e.next - 1)
-	return nil
+	return s.writeCopies(writes)
 }

@@ -52,7 +52,7 @@ func TestSlowSweepsBesideWrites(t *testing.T) {
 			}
 			checkpoint(t, e)
 			time.Sleep(5 * time.Millisecond)
-			if length := e.valueBytes.Load(); length > 3*keys*size {
+			if length := e.collector.logBytes.Load(); length > 3*keys*size {
 				t.Errorf("round %d: the log has %d bytes", round, length)
 				break
 			}

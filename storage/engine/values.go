@@ -54,12 +54,11 @@ func (e *Engine) openValues(durable valuelog.Position) (err error) {
 	if err != nil {
 		return err
 	}
-	e.valueBytes.Store(int64(e.values.Length()))
 	files := e.values.Closed()
 	if durable.File != 0 {
 		files = append(files, valuelog.File{Number: durable.File, Length: durable.Length})
 	}
-	e.collector.init(files, e.opts.valueFile)
+	e.collector.init(e.values, files, e.opts.valueFile)
 	return nil
 }
 
@@ -174,5 +173,24 @@ func (e *Engine) moveValues(file uint64, live []liveValue, accept func(lsm.Loss)
 	e.collector.useless[file] = e.next - 1
 	delete(e.collector.files, file)
 	e.checkpointDue = e.checkpointDue || e.durable == e.next-1 // the checkpoint that Open read may not be synced
+	return nil
+}
+
+// writeCopies runs on the flusher, and writes live values again for a sweep.
+func (e *Engine) writeCopies(writes []write) error {
+	appended, written := e.collector.appended, e.reclaimer.written
+	defer func() { e.collector.appended, e.reclaimer.written = appended, written }() // copies are not load
+	out := writer{engine: e}
+	defer out.discard()
+	for i := range writes {
+		if err := out.write(&writes[i]); err != nil {
+			return e.fail(convert("engine.sweep", err))
+		}
+		e.pause()
+	}
+	if err := out.commit(); err != nil {
+		return e.fail(convert("engine.sweep", err))
+	}
+	e.visible.Store(e.next - 1)
 	return nil
 }
