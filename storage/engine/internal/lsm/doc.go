@@ -10,5 +10,6 @@
 // manifest for an interrupted write. Store.Inspect therefore checks the files before Badger opens them,
 // and a Tree reads the SSTables itself.
 //
-// All access to Badger's private parts is in private.go, and CheckVersion refuses an untested Badger.
+// All access to Badger's private parts is in private.go, and CheckVersion refuses an untested Badger
+// or Ristretto.
 package lsm
