@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"syscall"
 )
 
@@ -22,4 +23,14 @@ func Lock(dir string) (unlock func(), err error) {
 		_ = syscall.Flock(int(f.Fd()), syscall.LOCK_UN)
 		_ = f.Close()
 	}, nil
+}
+
+// restorePIDFile creates Badger's file LOCK if it has been deleted. The lock is on the directory, so the
+// store does not need the file. But Badger's Close fails without it, and then drops all later errors.
+//
+// A failure is ignored: it is harmless if the file exists, and otherwise Badger's Close reports the file.
+func restorePIDFile(dir string) {
+	if f, err := os.OpenFile(filepath.Join(dir, "LOCK"), os.O_RDONLY|os.O_CREATE|os.O_EXCL, 0o600); err == nil {
+		_ = f.Close()
+	}
 }

@@ -81,6 +81,7 @@ func NewTree(db *badger.DB, opts Options) *Tree {
 
 // Close closes Badger, once all other calls have returned. A memtable that has not been flushed keeps its log.
 func (t *Tree) Close() error {
+	restorePIDFile(t.badger.Dir)
 	return errors.Join(t.memtable.detach(), t.db.Close())
 }
 
