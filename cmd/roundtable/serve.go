@@ -289,12 +289,7 @@ func serve(ctx context.Context, s serveSettings, hangups <-chan os.Signal) error
 				notifySystemd(logger, notifyRunning)
 			}
 		case <-hangups:
-			if err := p.Reload(); err != nil {
-				logger.Error("failed to reload credentials; keeping the previous ones", "error", err)
-			}
-			if err := p.ReopenAudit(); err != nil {
-				logger.Error("failed to reopen the audit log; still writing to the previous file", "error", err)
-			}
+			reload(p, logger)
 		case <-refresh.C:
 			s.tls.refresh()
 			if err := p.Refresh(); err != nil {
@@ -309,6 +304,16 @@ func serve(ctx context.Context, s serveSettings, hangups <-chan os.Signal) error
 			}
 			return stop(p, s.drainTimeout, logger)
 		}
+	}
+}
+
+// reload handles SIGHUP.
+func reload(p *process.Process, logger *slog.Logger) {
+	if err := p.Reload(); err != nil {
+		logger.Error("failed to reload credentials; keeping the previous ones", "error", err)
+	}
+	if err := p.ReopenAudit(); err != nil {
+		logger.Error("failed to reopen the audit log; still writing to the previous file", "error", err)
 	}
 }
 
