@@ -53,14 +53,15 @@ build-optimized: ## build .roundtable/optimized/roundtable with profile-guided o
 
 # Each package with tests is in one of three tiers. The slowest start first, so that they do not run alone at the end.
 INTEGRATION := $(addprefix e2e/,sim released process terraform clients testkit console manual model iofault lost compose destinations backup failover kubernetes alerts)
-# A test binary that starts whole regions takes seconds to compile and link, so most of them are left to `make test-features`.
-FEATURES     = $(SLOW_FEATURES) $(filter-out $(SLOW_FEATURES) $(SLOW_CORE) $(INTEGRATION),$(call tested,/e2e/processtest))
-CORE         = $(SLOW_CORE) $(filter-out $(SLOW_CORE) $(FEATURES) $(INTEGRATION),$(call tested,))
-SLOW_FEATURES := cluster/node region/process region/pipeline/backup
-SLOW_CORE     := cmd/roundtable replication storage/engine replication/union cluster/host e2e/conformance storage/machine
-# tested lists the packages that have tests. With an argument, their tests must import it.
-tested = $(or $(shell $(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{.TestImports}} {{.XTestImports}}{{end}}' ./... | \
-  sed -n 's|^[^ ]*db/roundtable/\([^ ]*\) .*$(1).*|\1|p'),$(error go list found no packages))
+# A test binary that links gRPC takes seconds to build, so `make test` has only those that CORE_NAMED lists.
+CORE          = $(CORE_NAMED) $(filter-out $(CORE_NAMED) $(SLOW) $(INTEGRATION) $(call tested,google.golang.org/grpc/status),$(call tested,))
+FEATURES      = $(SLOW) $(filter-out $(SLOW) $(CORE) $(INTEGRATION),$(call tested,))
+CORE_NAMED   := e2e/conformance region/api
+SLOW         := cluster/node region/process cmd/roundtable region/pipeline/backup storage/engine replication replication/union \
+  storage/machine cluster/host cluster/raftlog region/pipeline/format region/pipeline/archive
+# tested lists the packages that have tests. With an argument, their tests must depend on it.
+tested = $(or $(shell $(GO) list -test -f '{{.ImportPath}} {{if eq .Name "main"}}{{.Deps}}{{end}}' ./... | \
+  sed -n 's|^[^ ]*db/roundtable/\([^ ]*\)\.test .*$(1).*|\1|p'),$(error go list found no packages))
 
 # e2e/clients/setup.sh installs the AWS CLI and boto3 here if the machine's are missing or old.
 test-integration clients-test stress: export PATH := $(CURDIR)/$(STATE)/clients/aws/bin:$(PATH)
@@ -69,18 +70,18 @@ test-integration clients-test stress: export PATH := $(CURDIR)/$(STATE)/clients/
 # if /dev/shm has 8 GB free and allows programs. `make test`, the containers and `make soak` use the disk.
 SHM = $(shell grep ' /dev/shm ' /proc/mounts 2>/dev/null | grep -q noexec || df -Pk /dev/shm 2>/dev/null | awk 'NR == 2 && $$4 > 8e6 { print "/dev/shm" }')
 
-test: ## package tests, conformance, released interfaces and a short simulation; needs only Go
+test: ## the quick package tests, conformance, the released Go API and a short simulation; needs only Go
 	@echo "== 1/3 download and compile"
 	@e2e/harness/retry.sh $(GO) mod download
-	@$(GO) build ./...
-	@echo "== 2/3 package tests, conformance and released interfaces"
+	@$(GO) build ./cmd/...
+	@echo "== 2/3 package tests, conformance and the released Go API"
 	@GOGC=400 $(TEST) -p $(TESTP) -timeout 20m $(addprefix ./,$(CORE))
-	@cd $(GO_KIT) && $(TEST) -count 1 .
 	@echo "== 3/3 a short simulation"
 	@SIM_SEEDS=1 $(TEST) -run '^TestSeeds$$' ./e2e/sim
 
-test-features: ## features and recovery, on whole regions in one process; needs only Go
+test-features: ## the other package tests, among them features and recovery on whole regions; needs only Go
 	@GOGC=400 $(TEST) -p $(TESTP) -timeout 20m $(addprefix ./,$(FEATURES))
+	@cd $(GO_KIT) && $(TEST) -count 1 .
 
 test-integration: ## long simulations, real processes, SDKs, a browser and containers; installs what they need
 	@$(MAKE) --no-print-directory -j 3 setup-apt setup-conda build
