@@ -144,8 +144,10 @@ func TestStatusMergesTheReportsOfTwoReleases(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := map[string]any{
-		"count":        map[cluster.NodeID]int{"new": 7},
-		"destinations": []Destination{{"kinesis", "s", "a", 0, false, false, 0}, {"kinesis", "s", "b", 0, false, false, 0}, {"trigger", "x", "a", 9, true, false, 0}},
+		"count": map[cluster.NodeID]int{"new": 7},
+		"destinations": []Destination{
+			{Kind: "kinesis", Name: "s", Table: "a"}, {Kind: "kinesis", Name: "s", Table: "b"}, {Kind: "trigger", Name: "x", Table: "a", Lag: 9, Failing: true},
+		},
 	}
 	if diff := cmp.Diff(want, r.Status(reports)); diff != "" {
 		t.Errorf("status (-want +got):\n%s", diff)
