@@ -334,7 +334,13 @@ test("load shows the partitions of a partitioned index", async (t) => {
   const status = await node.operator("GET", "/status");
   Object.assign(status.partitionedIndexes[0], { phase: "backfilling", percent: 40 });
   status.splits = [{ table: "wide/index/by-shop", group: index.partitions[0].group, began: new Date(0) }];
-  const stuck = { code: "split_stuck", severity: "warning", subject: {}, message: "stuck", manual: "operate/scaling.md" };
+  const stuck = {
+    code: "split_stuck",
+    severity: "warning",
+    subject: {},
+    message: "stuck",
+    manual: "operate/scaling.md",
+  };
   status.problems = [{ ...stuck, tables: ["wide/index/by-shop"] }];
   await page.route("**/status", (route) => route.fulfill({ json: status }));
   await page.getByLabel("Partitions of").selectOption("The table");
