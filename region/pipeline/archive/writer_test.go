@@ -40,6 +40,13 @@ func (s *versioned) List(ctx context.Context, prefix, after string, limit int) (
 	return s.Store.List(ctx, prefix, after, limit)
 }
 
+// openInBubble does not use sharedZstd, whose channels would belong to the first bubble that used it.
+func openInBubble(store objstore.Store) *Archive {
+	a := open(store)
+	a.zstd = newCompressor()
+	return a
+}
+
 func emptyManifest(dir Dir, epoch uint64) *Manifest {
 	return &Manifest{Dir: dir, Epoch: epoch, Schemas: []Schema{{Table: testTable}}}
 }
@@ -48,7 +55,7 @@ func TestManifestsAreRarelyListedAndPassFewDeleteMarkers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const rounds, roundsPerListing = 600, int(listInterval / time.Minute)
 		store, ctx := &versioned{Store: objstore.NewMemory()}, t.Context()
-		m, w := emptyManifest(testDir, 1), open(store).NewManifestWriter()
+		m, w := emptyManifest(testDir, 1), openInBubble(store).NewManifestWriter()
 		for range rounds {
 			check(t, w.WriteManifest(ctx, m))
 			time.Sleep(time.Minute)
@@ -57,7 +64,7 @@ func TestManifestsAreRarelyListedAndPassFewDeleteMarkers(t *testing.T) {
 			t.Errorf("%d rounds made %d listings, which passed %d delete markers", rounds, store.listings, store.passed)
 		}
 		store.passed = 0
-		successor := open(store)
+		successor := openInBubble(store)
 		read := must.Get(successor.ReadManifest(ctx, testDir))
 		if read.Epoch++; read.Sequence != rounds {
 			t.Errorf("read version %d of %d", read.Sequence, rounds)
@@ -83,7 +90,7 @@ func TestWriterNoticesItsSuccessor(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				a, ctx := open(objstore.NewMemory()), t.Context()
+				a, ctx := openInBubble(objstore.NewMemory()), t.Context()
 				m, w := emptyManifest(testDir, 1), a.NewManifestWriter()
 				check(t, w.WriteManifest(ctx, m))
 				before := must.Get(download(ctx, a.store, testDir.heartbeat()))
@@ -159,7 +166,7 @@ func TestCollectionSkipsTheDeleteMarkersOfExpiredChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const perDay = 8
 		store, ctx := &versioned{Store: objstore.NewMemory()}, t.Context()
-		a, m := open(store), emptyManifest(testDir, 1)
+		a, m := openInBubble(store), emptyManifest(testDir, 1)
 		m.Partitions = []Partition{{}}
 		m.Snapshots = []Snapshot{must.Get(a.FinishSnapshot(ctx, testDir, Snapshot{ID: "s"}, []Part{{}}))}
 		for day := range 30 {
