@@ -8,7 +8,6 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/chaos/fault"
 	"github.com/roundtabledb/roundtable/cmd/chaos/partial"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
-	"github.com/roundtabledb/roundtable/cmd/wan"
 )
 
 // partialKind selects partial network failures. They are not among the default faults, because their check
@@ -30,7 +29,7 @@ func (r *run) startPartial(ctx context.Context) (err error) {
 	if slices.Contains(r.Plan.kinds, partialKind) {
 		ctx, cancel := context.WithTimeout(ctx, setUp)
 		defer cancel()
-		r.Plan.partial, err = sdk.NewPartialTest(ctx, r.Regions, r.Table+"-partial", proxies{r.Plan.deployment.WAN})
+		r.Plan.partial, err = sdk.NewPartialTest(ctx, r.Regions, r.Table+"-partial", partial.Proxies(r.Plan.deployment.WAN))
 	}
 	return err
 }
@@ -61,26 +60,4 @@ func (r *run) partialRound(ctx context.Context, f partial.Fault) error {
 	r.Tell(fmt.Sprintf("  %v", got))
 	r.result.Recoveries = append(r.result.Recoveries, RecoveryResult{f.String(), ms(got.Requests), ms(got.Replication), got.Elections})
 	return err
-}
-
-// proxies implements partial.Network.
-type proxies struct{ *wan.Network }
-
-func (p proxies) Drop(links []partial.Link, onlyLarge bool) error {
-	for _, l := range links {
-		if onlyLarge {
-			p.SetMTU(l.From, l.To, partial.MTU)
-		} else {
-			p.CutWay(l.From, l.To)
-		}
-	}
-	return nil
-}
-
-func (p proxies) Restore(links []partial.Link) error {
-	for _, l := range links {
-		p.SetMTU(l.From, l.To, 0)
-		p.HealWay(l.From, l.To)
-	}
-	return nil
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/cmd/local"
-	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
@@ -24,15 +23,17 @@ const (
 	wanDelay = 10 * time.Millisecond
 )
 
-// deployment is three regions of three nodes, with TLS on the API and between nodes, and with encryption at rest.
+// deployment is three regions of three nodes, with the settings that `roundtable init` writes.
 type deployment struct {
 	*local.Deployment
 	// dir has the logs and plots. Its subdirectory data is kept only after a failure.
 	dir, objects string
 	// current is the binary of the working tree.
 	current string
-	events  *os.File
-	call    sdk.Call
+	// The nodes use installed, from the previous release. The current one has written upgraded.
+	installed, upgraded installation
+	events              *os.File
+	call                sdk.Call
 }
 
 func newDeployment(t *testing.T, tables []*table) *deployment {
@@ -42,10 +43,11 @@ func newDeployment(t *testing.T, tables []*table) *deployment {
 	must.Succeed(t, os.MkdirAll(data, 0o755))
 	d.objects, d.events = filepath.Join(data, "objects"), must.Get(os.Create(filepath.Join(d.dir, "events.log")))
 	d.current = build(t, repository(), filepath.Join(data, "roundtable"))
-	key := filepath.Join(data, "key")
-	must.Succeed(t, os.WriteFile(key, []byte(strings.Repeat("0123456789abcdef", 4)), 0o600))
+	previous := buildPrevious(t, filepath.Join(data, "roundtable-"+previousRelease))
+	d.installed = install(t, previous, filepath.Join(data, "installed"), d.objects)
+	d.upgraded = install(t, d.current, filepath.Join(data, "upgraded"), d.objects)
 	args := []string{
-		"--memory-mb", fmt.Sprint(memoryMB), "--encryption-key-file", key, "--gossip-key", "0123456789abcdef", "--object-store", "file://" + d.objects,
+		"--memory-mb", fmt.Sprint(memoryMB),
 		"--compare-every", "10m", "--scrub-every", "20m", "--compare-peers-every", "20m", "--pprof",
 		// A node that was down for long needs snapshots.
 		"--trailing-logs", "512", "--snapshot-threshold", "256",
@@ -53,12 +55,11 @@ func newDeployment(t *testing.T, tables []*table) *deployment {
 	for _, table := range tables {
 		args = append(args, "--function", table.name+"="+table.function.url)
 	}
-	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
-	t.Setenv("AWS_ACCESS_KEY_ID", "anybody")
-	t.Setenv("AWS_SECRET_ACCESS_KEY", "anything")
+	trust, accessKey, secretKey := d.installed.loadProfile(t)
 	d.Deployment = must.Get(local.New(local.Options{
-		Binary: buildPrevious(t, filepath.Join(data, "roundtable-"+previousRelease)), Folder: d.dir, Regions: 3, Delay: wanDelay, Tried: true, Args: args,
-		Dir: func(region, node string) string { return filepath.Join(data, region, node) },
+		Binary: previous, Folder: d.dir, Regions: 3, Delay: wanDelay, Tried: true, Args: args,
+		Credentials: d.installed.file(local.Regions[0], nodeIDs[0], "credentials"),
+		Dir:         func(region, node string) string { return filepath.Join(data, region, node) },
 	}))
 	// Nine nodes that each use all cores of a small machine stall in the pauses of their garbage collectors.
 	t.Setenv("GOMAXPROCS", fmt.Sprint(max(1, runtime.NumCPU()/4)))
@@ -75,10 +76,10 @@ func newDeployment(t *testing.T, tables []*table) *deployment {
 		}
 	})
 	for _, region := range d.Regions {
-		certificate := harness.Certify(t, data, region.Name, 365*24*time.Hour)
-		region.TLS = certificate.Trust
+		region.TLS, region.AccessKey, region.SecretKey = trust, accessKey, secretKey
 		for _, n := range region.Nodes {
-			n.Args = append(n.Args, certificate.Args()...)
+			n.Args = append(n.Args, "--config", d.installed.config(n), "--peer-advertise", n.Peer, "--gossip-advertise", n.Gossip)
+			n.Operations = "https://" + n.Operations
 		}
 	}
 	d.call = must.Get(sdk.NewCall(t.Context(), d.Regions))
@@ -87,7 +88,7 @@ func newDeployment(t *testing.T, tables []*table) *deployment {
 
 // execute runs the node's binary as a client of its operations port.
 func execute(ctx context.Context, n *local.Node, args ...string) error {
-	out, err := exec.CommandContext(ctx, n.Binary, slices.Concat(args, []string{"--endpoint", "http://" + n.Operations})...).CombinedOutput()
+	out, err := exec.CommandContext(ctx, n.Binary, slices.Concat(args, []string{"--endpoint", n.Operations})...).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("%s at %s: %w: %s", strings.Join(args, " "), n.Name(), err, out)
 	}

@@ -23,9 +23,10 @@ import (
 const (
 	// A run of fullDuration must have minWrites acknowledged, and continues for up to twice as long to get them.
 	// A shorter one is not checked for growth.
-	fullDuration = time.Hour
-	minWrites    = 1_000_000
-	minIOErrors  = 4
+	fullDuration       = time.Hour
+	minWrites          = 1_000_000
+	minIOErrors        = 4
+	minPartialFailures = 8
 	// After each fault, the deployment settles. Its latency is then measured for calmTime.
 	settleTime, calmTime = 5 * time.Second, 15 * time.Second
 	// stepTimeout bounds a round, and each step before and after the rounds.
@@ -44,9 +45,12 @@ type run struct {
 	// crowdWrites counts the acknowledged writes of the clients that run only during the faults.
 	rounds, crowdWrites int
 	// ioErrors counts the faults in which a system call has failed.
-	ioErrors    int
-	sawSnapshot bool
-	samples     samples
+	ioErrors int
+	// partialFailures counts the partial network failures. partialOrder has the kinds that are still to come.
+	partialFailures int
+	partialOrder    []int
+	sawSnapshot     bool
+	samples         samples
 }
 
 func TestEndurance(t *testing.T) {
@@ -68,9 +72,9 @@ func TestEndurance(t *testing.T) {
 	r.start = time.Now()
 	r.load.start()
 	r.upgrade()
-	r.round(fault.Kill(r.Regions[r.random.IntN(len(r.Regions))].Nodes...))
+	r.round(r.briefly(fault.Kill(r.Regions[r.random.IntN(len(r.Regions))].Nodes...)))
 	r.attempt("check the metrics", r.checkMetrics)
-	r.round(fault.Kill(r.Nodes()...))
+	r.round(r.briefly(fault.Kill(r.Nodes()...)))
 	r.attempt("check the metrics", r.checkMetrics)
 	r.forceSnapshot()
 	steady := max(time.Since(r.start)+retention, duration/3)
@@ -89,8 +93,8 @@ func TestEndurance(t *testing.T) {
 		r.logf("NOT CHECKED in a run of less than %v: growth and the number of writes", fullDuration)
 	}
 	r.checkData()
-	r.logf("%d faults, %d of them I/O errors; acknowledged writes: %d of the steady load, %d of other clients during faults",
-		r.rounds, r.ioErrors, r.load.acknowledged.Load(), r.crowdWrites)
+	r.logf("%d faults, with %d I/O errors and %d partial network failures; acknowledged writes: %d of the steady load, %d of other clients during faults",
+		r.rounds, r.ioErrors, r.partialFailures, r.load.acknowledged.Load(), r.crowdWrites)
 }
 
 func (r *run) writes() int { return int(r.load.acknowledged.Load()) + r.crowdWrites }
@@ -128,16 +132,12 @@ func (r *run) step(name string, do func(context.Context) error) {
 }
 
 // round injects a fault while the clients of `roundtable chaos` add to the load, and checks their histories.
-func (r *run) round(f fault.Fault) {
+func (r *run) round(f timedFault) {
 	r.rounds++
-	lasts := time.Duration(2+r.random.IntN(5)) * time.Second
-	if r.random.IntN(4) == 0 {
-		lasts *= 5
-	}
-	r.step(fmt.Sprintf("%s for %v", f.Name, lasts), func(ctx context.Context) error {
+	r.step(fmt.Sprintf("%s for %v", f.Name, f.lasts), func(ctx context.Context) error {
 		crowd := sdk.StartCrowd(ctx, r.Regions, crowdTable, fmt.Sprint("round-", r.rounds))
 		err := f.During(ctx, func() error {
-			duty.Sleep(ctx, lasts)
+			duty.Sleep(ctx, f.lasts)
 			return nil
 		})
 		if err == nil {
@@ -161,7 +161,7 @@ func (r *run) upgrade() {
 		r.step("hold the version of "+region.Name, command(first, "upgrade", "hold"))
 		for j, n := range region.Nodes {
 			r.step("upgrade "+n.Name(), func(ctx context.Context) error {
-				if err := command(first, "node", "safe-to-stop", n.ID)(ctx); err != nil {
+				if err := errors.Join(command(first, "node", "safe-to-stop", n.ID)(ctx), r.installed.addSettings(n, r.upgraded)); err != nil {
 					return err
 				}
 				n.Binary = r.current
@@ -170,7 +170,10 @@ func (r *run) upgrade() {
 			if j == i%2 {
 				victim := region.Nodes[r.random.IntN(len(region.Nodes))]
 				faults := []fault.Fault{fault.Kill(victim), fault.Cut(r.Deployment, region.Name), fault.Pause(victim)}
-				r.round(faults[(r.seed+uint64(i))%uint64(len(faults))])
+				r.round(r.briefly(faults[(r.seed+uint64(i))%uint64(len(faults))]))
+				r.attempt("check the metrics", r.checkMetrics)
+			} else if j == 1-i%2 {
+				r.round(r.partialFailure(region, r.Regions[(i+1)%len(r.Regions)]))
 				r.attempt("check the metrics", r.checkMetrics)
 			}
 		}

@@ -2,6 +2,7 @@ package partial
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -136,6 +137,13 @@ func (f Fault) due() time.Duration {
 
 // Duration is how long clients work under the fault.
 func (f Fault) Duration() time.Duration { return f.due() + f.Hold }
+
+// Inject breaks the fault's links among nodes until ctx ends, and then restores them. It is for callers that have
+// clients and checks of their own.
+func (f Fault) Inject(ctx context.Context, network Network, nodes []*Node) error {
+	links := f.links(nodes)
+	return errors.Join(f.inject(ctx, network, links), network.Restore(links))
+}
 
 // inject keeps the links broken until ctx ends. The caller restores them.
 func (f Fault) inject(ctx context.Context, network Network, links []Link) error {
