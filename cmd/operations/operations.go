@@ -108,6 +108,10 @@ func open(ctx context.Context, method, endpoint, path string, content []byte) (i
 		return nil, err
 	}
 	text := strings.TrimSpace(string(body))
+	// An API port lacks the route, but answers a POST as DynamoDB does, with status 400.
+	if resp.Header.Get("X-Amzn-Requestid") != "" && strings.Contains(text, "#UnknownOperationException") {
+		return nil, &Refusal{http.StatusNotFound, text}
+	}
 	if resp.StatusCode == http.StatusForbidden && unsigned != nil {
 		text += "\nthe request was not signed: " + unsigned.Error()
 	}

@@ -22,6 +22,19 @@ func TestEmptyNameIsRefused(t *testing.T) {
 	}
 }
 
+func TestChangesAtTheAPIPort(t *testing.T) {
+	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("X-Amzn-Requestid", "1")
+		http.Error(w, `{"__type":"com.amazon.coral.service#UnknownOperationException"}`, http.StatusBadRequest)
+	}))
+	defer api.Close()
+	for _, args := range []string{"replication wait orders", "node drain a", "region evacuate eu", "backup restore --dry-run"} {
+		if _, _, err := runCommand(t, args+" --endpoint "+api.URL); err == nil || !strings.Contains(err.Error(), "not a node's operations port") {
+			t.Errorf("%s: %v", args, err)
+		}
+	}
+}
+
 // Common wrong values for the operations endpoint, and the resulting messages.
 func TestStatusOfSomethingElse(t *testing.T) {
 	clients := httptest.NewServer(http.NotFoundHandler())
