@@ -22,7 +22,7 @@ func (s *Service) findArchive(ctx context.Context, r Request) (archive.Dir, []ar
 		return d.Name != r.Archive && d.String() != r.Archive || r.RegionID != "" && d.RegionID != r.RegionID
 	})
 	if len(dirs) != 1 {
-		return archive.Dir{}, nil, storage.Validationf("the object store has %d archives named %q: use one that \"roundtable backup list\" shows, or its directory from --json", len(dirs), r.Archive)
+		return archive.Dir{}, nil, storage.Validationf("the object store has %d archives named %q: use one that \"roundtable backup list --config FILE\" shows, or its directory from --json", len(dirs), r.Archive)
 	}
 	m, err := s.env.Archive.ReadManifest(ctx, dirs[0])
 	return dirs[0], []archive.Entry{{Dir: dirs[0], Manifest: m}}, err

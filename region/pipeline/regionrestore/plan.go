@@ -263,7 +263,7 @@ func newPlan(lost archive.Dir, entries []archive.Entry, list *archive.Resources,
 	for _, name := range r.Tables {
 		if !found[name] {
 			return nil, storage.Validationf("the archive of %s has no readable backup of table %q: %s", lost.Region, name,
-				cmp.Or(strings.Join(warnings, "; "), `see "roundtable backup list"`))
+				cmp.Or(strings.Join(warnings, "; "), `see "roundtable backup list --config FILE"`))
 		}
 	}
 	return p, nil

@@ -179,5 +179,5 @@ func (s *Service) refuse(ctx context.Context, reason string, regions []archive.D
 		}
 		fmt.Fprintf(&choices, "\n  --source-region %s --source-region-id %s  (%s)", d.Region, d.RegionID, note)
 	}
-	return storage.Validationf("%s. Choose the source; \"roundtable backup list\" shows the tables of each:%s", reason, choices.String())
+	return storage.Validationf("%s. Choose the source; \"roundtable backup list --config FILE\" shows the tables of each:%s", reason, choices.String())
 }
