@@ -23,8 +23,8 @@ import (
 
 const (
 	collectionItems = 10
-	// referenceValueBytes makes an item 1,000 bytes long.
-	referenceValueBytes = 950
+	// An item has referenceItemBytes, of which its value has referenceValueBytes.
+	referenceItemBytes, referenceValueBytes = 1000, 950
 	// distantExpiry is in the year 2096, so kept items never expire.
 	distantExpiry = 4_000_000_000
 	// loadSteps is how often a load records its position.
@@ -40,6 +40,8 @@ type loadRecord struct {
 	Complete      bool
 	CPU, Elapsed  time.Duration
 	PeakAnonymous int64
+	// Written is what all nodes have written to their files, in bytes.
+	Written int64
 	// Binaries has the name and checksum of each binary that loaded a part.
 	Binaries []string
 	Runs     int
@@ -100,6 +102,10 @@ func (l *lab) loadReferences(ctx context.Context, all ...*reference) error {
 			}
 		}
 		l.report(l.valueRow(r.name+", load: CPU per item", "µs", r.loaded.microsPerItem(), judge.Target{}).With("%v, %v", r.loaded, r.loaded.Elapsed.Round(time.Second)))
+		if r.loaded.Written > 0 {
+			amplification := float64(r.loaded.Written) / float64(r.nodeCount*r.items*referenceItemBytes)
+			l.report(l.valueRow(r.name+", load: write amplification per node", "bytes/byte", amplification, judge.Target{}))
+		}
 		l.report(r.memoryRow("load", r.loaded.PeakAnonymous).With("%v", r.loaded))
 	}
 	return nil
@@ -113,6 +119,7 @@ func (r *reference) load(ctx context.Context) error {
 	step := max(r.items/loadSteps, 10_000)
 	for !c.Complete {
 		began, cpu, end := time.Now(), bench.CPU(r.processes...), min(c.Items+step, r.items)
+		written := bytesWritten(r.processes)
 		if late := r.items * 9 / 10; c.Items <= late && late < end {
 			defer r.profile(ctx, "load", c.Elapsed/10)()
 		}
@@ -128,6 +135,7 @@ func (r *reference) load(ctx context.Context) error {
 		}
 		c.Complete, c.Items = c.Items == r.items, end
 		c.CPU, c.Elapsed = c.CPU+bench.CPU(r.processes...)-cpu, c.Elapsed+time.Since(began)
+		c.Written += bytesWritten(r.processes) - written
 		if err := r.writeRecord(); err != nil {
 			return err
 		}
