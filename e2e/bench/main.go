@@ -148,7 +148,7 @@ func run(ctx context.Context, arguments []string) error {
 	f.IntVar(&s.rounds, "rounds", 0, "rounds over everything (default: 5, quick 3; for the large-table benchmarks 3, quick 1)")
 	f.DurationVar(&s.duration, "duration", 0, "how long to measure each time (default: 3s, quick 0.8s; longer for overload, isolation, request-memory, disk-use and the large-table benchmarks)")
 	f.Float64Var(&s.scale, "scale", 1, "fraction of the full duration and data size for production, partitions, replication, growth, memory, large-items, flow-control, backups, pitr, split, load-split, snapshot, catalog, warehouse-lag, warehouse-load, warehouse-report, migration, migration-memory, integrity, compaction, vector-search, vector-filters, overload, isolation, request-memory, disk-use, background, and the large-table and reference benchmarks")
-	f.StringVar(&s.cases, "cases", "", "comma-separated cases of one benchmark: flow-control (backfill, backlog, long-link), overload (3x, 1.5x), isolation (overload, limited, scans), bursts (puts, batches, failover, slow-syncs, strong), request-memory (operations), disk-use (4, 256), large-table (latency, maximum, small, mongodb), large-table-tail (half, small, pitr, single), large-table-background (backup, verify, index, expiry, replica), background (backfill, backup, restore, verify), reference-operations (start, verify, backup, replacement), reference-workloads (small, large) or large-table-slow-disk (ycsb-b, updates) (default: all)")
+	f.StringVar(&s.cases, "cases", "", "comma-separated cases of one benchmark: flow-control (backfill, backlog, long-link), overload (3x, 1.5x), isolation (overload, limited, scans), bursts (puts, batches, failover, slow-syncs, strong), request-memory (operations), disk-use (4, 256), large-table (latency, maximum, small, mongodb), large-table-tail (half, small, pitr, single), large-table-background (backup, verify, index, expiry, replica), background (backfill, backup, restore, verify), reference-operations (start, verify, backup, replacement), reference-workloads (small, large, uniform) or large-table-slow-disk (ycsb-b, updates) (default: all)")
 	f.IntVar(&s.items, "items", 0, "how many items each case of flow-control transfers, or the table of overload, isolation, disk-use, background or the large-table and reference benchmarks has (default: depends on the case and on -quick)")
 	f.DurationVar(&s.limit, "limit", jobTimeout, "how long the work of each case of large-table-background may take")
 	f.IntVar(&s.nodes, "nodes", 1, "how many nodes each region of attribute-merge, background and reference-delete has")
@@ -228,7 +228,7 @@ func checkCases(chosen []goal, s settings) (err error) {
 		case "reference-operations":
 			_, err = chooseCases(s, referenceOperations)
 		case "reference-workloads":
-			_, err = chooseCases(s, referenceSizeCases)
+			_, err = chooseCases(s, referenceWorkloadCases)
 		case "large-table-tail":
 			_, err = chooseCases(s, tailCases)
 		case "large-table-slow-disk":
