@@ -18,9 +18,9 @@ import (
 // checkFullRun checks that the run has had its intended size, and that nothing has kept growing after the warm-up.
 func (r *run) checkFullRun(warmUp time.Duration) {
 	r.attempt("check the size of the run", func(context.Context) error {
-		if n := r.writes(); n < minWrites || r.ioErrors < minIOErrors || r.partialFailures < minPartialFailures || !r.sawSnapshot {
+		if !r.hasFullSize() || !r.sawSnapshot {
 			return fmt.Errorf("%d of %d writes, %d of %d I/O errors, %d of %d partial network failures; a snapshot was installed: %t",
-				n, minWrites, r.ioErrors, minIOErrors, r.partialFailures, minPartialFailures, r.sawSnapshot)
+				r.writes(), minWrites, r.ioErrors, minIOErrors, r.partialFailures, minPartialFailures, r.sawSnapshot)
 		}
 		return nil
 	})

@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// A run of fullDuration must have minWrites acknowledged, and continues for up to twice as long to get them.
+	// A run of fullDuration must reach the minimums below, and continues for up to twice as long to do so.
 	// A shorter one is not checked for growth.
 	fullDuration       = time.Hour
 	minWrites          = 1_000_000
@@ -79,7 +79,7 @@ func TestEndurance(t *testing.T) {
 	r.forceSnapshot()
 	steady := max(time.Since(r.start)+retention, duration/3)
 	for f := range r.faults {
-		if took := time.Since(r.start); took >= 2*duration || took >= duration && (duration < fullDuration || r.writes() >= minWrites) {
+		if took := time.Since(r.start); took >= 2*duration || took >= duration && (duration < fullDuration || r.hasFullSize()) {
 			break
 		}
 		r.round(f)
@@ -98,6 +98,10 @@ func TestEndurance(t *testing.T) {
 }
 
 func (r *run) writes() int { return int(r.load.acknowledged.Load()) + r.crowdWrites }
+
+func (r *run) hasFullSize() bool {
+	return r.writes() >= minWrites && r.ioErrors >= minIOErrors && r.partialFailures >= minPartialFailures
+}
 
 // logf writes to the test's log and to a file, which can be followed under `make soak`.
 func (r *run) logf(format string, args ...any) {

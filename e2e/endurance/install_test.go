@@ -59,7 +59,10 @@ func (i installation) loadProfile(t *testing.T) (trust *tls.Config, accessKey, s
 
 func (i installation) settings(n *local.Node) (settings map[string]any, _ error) {
 	text, err := os.ReadFile(i.config(n))
-	return settings, errors.Join(err, yaml.Unmarshal(text, &settings))
+	if err == nil {
+		err = yaml.Unmarshal(text, &settings)
+	}
+	return settings, err
 }
 
 // addSettings gives a node the settings that only a newer init writes.
