@@ -46,6 +46,33 @@ func TestBusyQueueDoesNotGrow(t *testing.T) {
 	})
 }
 
+// The memtable of the previous run can complete level 0, whose merge then precedes the first checkpoint.
+func TestCompactionAfterOpenDropsOldVersions(t *testing.T) {
+	const keys, valueBytes = 100, 1000
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		opts := Options{Dir: dir, baseLevel: 1 << 20, Sync: skipSync}
+		e := openOn(t, newDisk(1<<40), opts)
+		for range 5 {
+			putEvery(t, e, keys, 1, valueBytes)
+			if e.shape().Levels[0].NumTables < e.shape().Level0Due-1 {
+				if err := e.onFlusher(e.checkpointToTable); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		mustClose(t, e)
+
+		e = openOn(t, newDisk(1<<40), opts)
+		defer mustClose(t, e)
+		time.Sleep(time.Minute)
+		if levels := e.db.Levels(); levels[0].NumTables > 0 || sizeOfLevels(levels) > keys*valueBytes*3/2 {
+			t.Errorf("%d bytes of live values take %d, with %d SSTables in level 0", keys*valueBytes, sizeOfLevels(levels), levels[0].NumTables)
+		}
+		checkKeys(t, e, keys)
+	})
+}
+
 func TestFailedCompactionIsRetried(t *testing.T) {
 	for name, c := range map[string]struct {
 		cause    error

@@ -219,6 +219,7 @@ func Open(opts Options) (*Engine, error) {
 		e.opts.Logger.Info("rolled the store back to its last checkpoint", "commits", report.Newest-durable)
 	}
 	e.opened, e.confining = true, true
+	e.moveDiscard(durable) // a compaction may be due before the first checkpoint
 	if e.tree != nil {
 		e.updateLevel0Debt()
 	}
