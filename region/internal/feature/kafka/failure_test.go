@@ -67,7 +67,6 @@ func (r *rig) withFullBudget(fault func()) {
 	for i := range 24 {
 		r.n.Put("other", r.item(fmt.Sprint("k", i), 300_000))
 	}
-	time.Sleep(2 * time.Minute)
 }
 
 func TestBrokerThatHangsDelaysNoOtherDestination(t *testing.T) {
@@ -76,6 +75,7 @@ func TestBrokerThatHangsDelaysNoOtherDestination(t *testing.T) {
 			stuck := func(id *string) bool { return id != nil && strings.Contains(*id, "stuck") }
 			r.ignore(kmsg.InitProducerID, func(req kmsg.Request) bool { return stuck(req.(*kmsg.InitProducerIDRequest).TransactionalID) })
 		})
+		time.Sleep(2 * time.Minute)
 		for range 5 {
 			began := time.Now()
 			r.put("k", 0)
@@ -94,6 +94,8 @@ func TestLagIncludesTheWaitForMemory(t *testing.T) {
 				return strings.Contains(*req.(*kmsg.ProduceRequest).TransactionID, "stuck")
 			})
 		})
+		// Transactions time out after 30 seconds and free their memory. This is halfway through the second attempt.
+		time.Sleep(45 * time.Second)
 		r.put("k", 0)
 		time.Sleep(5 * time.Second)
 		if r.describe().Backlog.Bytes == 0 {
