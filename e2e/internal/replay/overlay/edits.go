@@ -42,6 +42,9 @@ var edits = []edit{
 	{"runtime/alg.go", "if t.TFlag&abi.TFlagRegularMemory != 0 {", `if replay.enabled && t.Pointers() {
 		if k := t.Kind(); k == abi.Pointer || k == abi.Chan || k == abi.UnsafePointer { return replayHashPointer(*(*uintptr)(p), h) }
 	} else @`},
+
+	// Badger writes the process ID to its lock file, whose size counts in that of the store. No Linux process has this ID.
+	{"os/exec.go", "return syscall.Getpid()", "return 1 << 23"},
 }
 
 // On a 64-bit machine, the calls of mapHasher in mapFiles hash all keys that can contain pointers.

@@ -43,6 +43,7 @@ func TestBubble(t *testing.T) {
 		for p := range pointers {
 			fmt.Print(*p, " ")
 		}
+		fmt.Println("process", os.Getpid())
 		fmt.Println("lost updates:", counter < 100)
 		if os.Getenv("CRASH") != "" {
 			go panic("crash")
