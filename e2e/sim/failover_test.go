@@ -22,11 +22,11 @@ type emptyBarriers struct {
 
 func (emptyBarriers) Barrier(context.Context, cluster.GroupID) (uint64, error) { return 0, nil }
 
-// TestFailoverCheckersNotice is the negative control. Merges are slow, and barriers ignore them.
+// TestFailoverCheckersNotice has the negative controls. Merges are slow, and barriers ignore them.
+// Each workload runs alone: that of the watermarks cuts off nodes, which can stall the application
+// so that it has no recent increment to lose in an evacuation.
 func TestFailoverCheckersNotice(t *testing.T) {
 	t.Parallel()
-	plan := sim.DrawFailover(3, 8*time.Second)
-	plan.Events, plan.Network.Far = nil, 10*time.Millisecond
 	var twist sim.Twist
 	twist.Replicate = func(c *replication.Config) {
 		c.Cluster = emptyBarriers{negligent{c.Cluster, func(ctx context.Context, _ router.TableCommand) bool {
@@ -34,11 +34,21 @@ func TestFailoverCheckersNotice(t *testing.T) {
 			return false
 		}}, c.Cluster.(replication.Watermarked)}
 	}
-	rec := run(t, plan, twist)
-	for _, promise := range []string{sim.WatermarksHold, sim.WaitsHold, check.IncrementsKept} {
-		if rec.Err == nil || !strings.Contains(rec.Err.Error(), promise) {
-			explain(t, rec, rec.Err)
-			t.Fatalf("no violation of %q was reported", promise)
-		}
+	for workload, promises := range map[string][]string{
+		"watermarks": {sim.WatermarksHold, sim.WaitsHold},
+		"evacuation": {check.IncrementsKept},
+	} {
+		t.Run(workload, func(t *testing.T) {
+			t.Parallel()
+			plan := sim.DrawFailover(3, 8*time.Second)
+			plan.Workloads, plan.Events, plan.Network.Far = []string{workload}, nil, 10*time.Millisecond
+			rec := run(t, plan, twist)
+			for _, promise := range promises {
+				if rec.Err == nil || !strings.Contains(rec.Err.Error(), promise) {
+					explain(t, rec, rec.Err)
+					t.Fatalf("no violation of %q was reported", promise)
+				}
+			}
+		})
 	}
 }
