@@ -332,12 +332,16 @@ func TestLiveCopyAtASlowPace(t *testing.T) {
 		newMetered(l.to, l.job.Target, 0, 400)
 		l.start()
 		l.expect(Cutover{Checkpoint: l.job.Checkpoint}.AwaitReady(l.Context()), "")
-		l.to.set(1, number(1))
+		for key := range 200 { // which of them are sampled depends on the order of the scan's segments
+			l.to.set(key, fourKB(key+1))
+		}
 		l.expect(l.cutover.Run(l.Context()), "may have lost writes")
 		if time.Sleep(2 * time.Second); l.job.Source.meter("t").reads.Status().Rate != 1 {
 			l.Error("the pace is not restored after a refused cutover")
 		}
-		l.to.set(1, fourKB(1))
+		for key := range 200 {
+			l.to.set(key, fourKB(key))
+		}
 		l.cutover.Verify = VerifyAll
 		l.expect(l.cutover.Run(l.Context()), "")
 		l.wait("")
