@@ -92,17 +92,17 @@ func conflicts() sim.Plan {
 	return p
 }
 
-// leadersCutOff cuts off three leaders in turn. Each takes one more batch, which is lost. Commits
-// take no time, so that no batch is in flight at a cut, and nearly all writes are the diarists'.
+// leadersCutOff cuts off a node that leads many partitions. Each takes one more batch, which is lost. Commits
+// take no time, so that no batch is in flight at the cut, and nearly all writes are the diarists'. Most
+// diarists stall before they reach one of those partitions, so there are many. The cut outlasts the
+// elections, or the old leaders would commit their batches after all.
 func leadersCutOff() sim.Plan {
-	p := small(15 * time.Second)
-	for at := time.Second; at < p.Storm; at += 5 * time.Second {
-		p.Events = append(p.Events,
-			sim.Event{At: at, Kind: sim.CutNode, Node: leader},
-			sim.Event{At: at + 4*time.Second, Kind: sim.HealNodes})
-	}
+	p := small(4*time.Second,
+		sim.Event{At: 2 * time.Second, Kind: sim.CutNode, Node: leader},
+		sim.Event{At: 12 * time.Second, Kind: sim.HealNodes},
+	)
 	p.Network.Near, p.Network.NearJitter, p.Network.Sync = 0, 0, 0
-	p.Clients, p.Diarists, p.Pause = 2, 20, 300*time.Millisecond
+	p.Partitions, p.Clients, p.Diarists, p.Pause = 10, 4, 60, 300*time.Millisecond
 	return p
 }
 
