@@ -127,19 +127,25 @@ func twoSlowDisks() sim.Plan {
 	return p
 }
 
-// diskBack is one round of disksBack, in a region that is isolated as in twoSlowDisks.
+// diskBack is two rounds of disksBack, in a region that is isolated as in twoSlowDisks. A round may lose
+// as little as one write, if the clients wait for an election, and a write that is overwritten before it is
+// read leaves no trace. The clients have moved on to new items by the second round.
 func diskBack() sim.Plan {
-	p := small(14*time.Second,
-		sim.Event{Kind: sim.Isolate},
-		sim.Event{At: 500 * time.Millisecond, Kind: sim.Restart, Node: follower},
-		sim.Event{At: 600 * time.Millisecond, Kind: sim.Copy, Node: follower},
-		sim.Event{At: 700 * time.Millisecond, Kind: sim.Boot, Node: follower},
-		sim.Event{At: 4 * time.Second, Kind: sim.Kill, Node: otherFollower},
-		sim.Event{At: 7 * time.Second, Kind: sim.Kill, Node: leader},
-		sim.Event{At: 7 * time.Second, Kind: sim.PutBack, Node: follower},
-		sim.Event{At: 7 * time.Second, Kind: sim.Boot, Node: otherFollower},
-		sim.Event{At: 7 * time.Second, Kind: sim.Boot, Node: follower},
-	)
+	p := small(28*time.Second, sim.Event{Kind: sim.Isolate})
+	for _, at := range []time.Duration{0, 15 * time.Second} {
+		p.Events = append(p.Events,
+			sim.Event{At: at + 500*time.Millisecond, Kind: sim.Restart, Node: follower},
+			sim.Event{At: at + 600*time.Millisecond, Kind: sim.Copy, Node: follower},
+			sim.Event{At: at + 700*time.Millisecond, Kind: sim.Boot, Node: follower},
+			sim.Event{At: at + 4*time.Second, Kind: sim.Kill, Node: otherFollower},
+			sim.Event{At: at + 7*time.Second, Kind: sim.Kill, Node: leader},
+			sim.Event{At: at + 7*time.Second, Kind: sim.PutBack, Node: follower},
+			sim.Event{At: at + 7*time.Second, Kind: sim.Boot, Node: otherFollower},
+			sim.Event{At: at + 7*time.Second, Kind: sim.Boot, Node: follower},
+			sim.Event{At: at + 12*time.Second, Kind: sim.Boot, Node: leader},
+			sim.Event{At: at + 12*time.Second, Kind: sim.HealNodes},
+		)
+	}
 	p.Checkpoint = time.Hour
 	return p
 }
