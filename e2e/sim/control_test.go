@@ -13,8 +13,11 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/placement"
+	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/cmd/chaos/check"
 	"github.com/roundtabledb/roundtable/e2e/sim"
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/item"
 )
 
 // A checker that never fails proves nothing. These tests break one rule each
@@ -168,12 +171,42 @@ func laggingFollower() sim.Plan {
 }
 
 // batches has leaders look up what commands will find, and disks so slow that an entry often has
-// several commands for one item. Wrong counts can cancel out in one partition, but hardly in all.
+// several commands for one item.
 func batches() sim.Plan {
 	p := small(4 * time.Second)
 	p.Tuning.AlwaysPriors, p.Network.Sync, p.Clients = true, 100*time.Millisecond, 24
 	p.Partitions = 3
 	return p
+}
+
+// putTwice puts each of some new items twice in one batch. With wrong priors, both puts count as
+// insertions. The miscounts that clients cause go both ways, and can cancel out.
+func putTwice(ctx context.Context, w *sim.World) error {
+	p, ok := w.Regions[0].Nodes[0].Up()
+	if !ok {
+		return errors.New("the first node is down")
+	}
+	table, err := p.Node.Router().Lookup(sim.Ledger)
+	if err != nil {
+		return err
+	}
+	var cmds []router.TableCommand
+	for i := range 2 * some {
+		it := item.NewItem(item.Attribute{Name: "id", Value: item.String(fmt.Sprint("twice-", i/2))})
+		key, err := table.EncodeKey(it)
+		if err != nil {
+			return err
+		}
+		cmds = append(cmds, router.TableCommand{Table: table, Command: &command.Command{Kind: command.Put, Key: key, Item: item.Encode(it)}})
+	}
+	for _, out := range p.Node.Router().ExecuteAll(ctx, cmds) {
+		if out.Err != nil {
+			return out.Err
+		} else if out.Result.Err != nil {
+			return out.Result.Err
+		}
+	}
+	return nil
 }
 
 // failover kills the leader of a table with an index and a stream.
@@ -279,8 +312,12 @@ func TestCheckersNotice(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
+			story := aimedAt(tt.table, tt.plan.Events)
+			if tt.faults.BelievePriors {
+				story = putTwice
+			}
 			with := func(faults node.Faults) *sim.Record {
-				return run(t, tt.plan, sim.Twist{Faults: map[string]node.Faults{"amber": faults}, Story: aimedAt(tt.table, tt.plan.Events)})
+				return run(t, tt.plan, sim.Twist{Faults: map[string]node.Faults{"amber": faults}, Story: story})
 			}
 			// Disks that are not trusted hide that leaders count what is not synced.
 			rec := with(node.Faults{TrustDisk: tt.faults.CountUnsynced})
