@@ -36,6 +36,9 @@ func TestStrongCheckersNotice(t *testing.T) {
 		sim.Event{Kind: sim.KillAll, Region: 2},
 		sim.Event{At: 35 * time.Second, Kind: sim.Isolate},
 	)
+	// A leader's fsync outlasts a follower's for only some writes. Diarists add writes that are cheap to check.
+	unsynced := strongPlan(15*time.Second, slowDisks()...)
+	unsynced.Diarists = 12
 	for _, tt := range []struct {
 		name   string
 		plan   sim.Plan
@@ -44,7 +47,7 @@ func TestStrongCheckersNotice(t *testing.T) {
 	}{
 		{"placement that ignores regions", outage, node.Faults{IgnoreRegions: true}, []string{sim.TwoRegions, sim.OneVoterPerRegion}},
 		{"early acknowledgements", strongPlan(3 * time.Second), node.Faults{AckBeforeCommit: true}, []string{sim.TwoRegions, "linearizable"}},
-		{"unsynced leaders", strongPlan(15*time.Second, slowDisks()...), node.Faults{CountUnsynced: true}, []string{sim.TwoRegions}},
+		{"unsynced leaders", unsynced, node.Faults{CountUnsynced: true}, []string{sim.TwoRegions}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
