@@ -52,7 +52,10 @@ func (w *World) checkDerived(t *catalog.Table, p *machine.Partition, ancestor fu
 			}
 		}
 		for entry := range got {
-			entries[string(index.ItemKey([]byte(entry)))] = entry
+			// An item's right entry must not hide a wrong one.
+			if key := string(index.ItemKey([]byte(entry))); entries[key] == "" || entry != want[key] {
+				entries[key] = entry
+			}
 		}
 		if err := check.Indexed(t.Indexes[i].Name, want, entries); err != nil && !partitioned {
 			return err
