@@ -64,7 +64,7 @@ func TestCutoverNoticesLostWrites(t *testing.T) {
 			fill(l, 301, 301+c.lost)
 			l.to.with(func() { l.to.items = disk })
 			c.then(l)
-			l.expect(l.cutover.Run(l.Context()), "may have lost writes")
+			l.expect(l.cutover.Run(l.Context()), "differs from the source's, so a table may have lost writes")
 			fill(l, 301, 301+c.lost)
 			l.finish()
 		})
