@@ -3,6 +3,7 @@ package kafka_test
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -80,15 +81,21 @@ func (n *network) cut() {
 // conn can hold back what the client writes, even after the client has closed it.
 type conn struct {
 	net.Conn
-	held atomic.Bool
+	held, reset atomic.Bool
 
 	mu   sync.Mutex
 	late []byte
 }
 
+// Write accepts the first write after the broker has closed the connection, as TCP does. The client
+// then reads what the broker sent last, such as a TLS alert.
 func (c *conn) Write(p []byte) (int, error) {
 	if !c.held.Load() {
-		return c.Conn.Write(p)
+		n, err := c.Conn.Write(p)
+		if errors.Is(err, io.ErrClosedPipe) && !c.reset.Swap(true) {
+			return len(p), nil
+		}
+		return n, err
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
