@@ -268,6 +268,9 @@ func TestMoveDuringExistingItems(t *testing.T) {
 					return
 				}
 				r.awaitIdle()
+				must.Succeed(r.t, topic.CheckLast(r.records(kgo.FetchIsolationLevel(kgo.ReadUncommitted())), r.values()))
+				// The outage may have left a transaction of the old partition open, and only its timeout aborts it.
+				time.Sleep(time.Minute)
 				must.Succeed(r.t, topic.CheckLast(r.records(), r.values()))
 				if gap := r.describe().Gap; !strings.Contains(gap, "moved to other partitions") {
 					r.t.Errorf("the gap is %q", gap)

@@ -87,7 +87,7 @@ type conn struct {
 	late []byte
 }
 
-// Write accepts the first write after the broker has closed the connection, as TCP does. The client
+// Write accepts the first write to a closed connection, as TCP does if the peer has closed it. The client
 // then reads what the broker sent last, such as a TLS alert.
 func (c *conn) Write(p []byte) (int, error) {
 	if !c.held.Load() {
