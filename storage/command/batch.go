@@ -12,19 +12,20 @@ import (
 // rules of evaluation, too: there is a new one, and a new Level, when older peers
 // could not read a batch, or would apply it differently.
 const (
-	plainBatch    = 1  // FirstLevel
-	priorsBatch   = 2  // FirstLevel
-	timedBatch    = 3  // SecondLevel
-	setBatch      = 4  // ThirdLevel
-	countBatch    = 5  // FourthLevel
-	sizeBatch     = 6  // FifthLevel
-	turnBatch     = 7  // SixthLevel
-	limitBatch    = 8  // SeventhLevel
-	loadBatch     = 9  // EighthLevel
-	ninthBatch    = 10 // NinthLevel
-	tenthBatch    = 11 // TenthLevel
-	eleventhBatch = 12 // EleventhLevel
-	twelfthBatch  = 13 // TwelfthLevel
+	plainBatch      = 1  // FirstLevel
+	priorsBatch     = 2  // FirstLevel
+	timedBatch      = 3  // SecondLevel
+	setBatch        = 4  // ThirdLevel
+	countBatch      = 5  // FourthLevel
+	sizeBatch       = 6  // FifthLevel
+	turnBatch       = 7  // SixthLevel
+	limitBatch      = 8  // SeventhLevel
+	loadBatch       = 9  // EighthLevel
+	ninthBatch      = 10 // NinthLevel
+	tenthBatch      = 11 // TenthLevel
+	eleventhBatch   = 12 // EleventhLevel
+	twelfthBatch    = 13 // TwelfthLevel
+	thirteenthBatch = 14 // ThirteenthLevel
 )
 
 // A Batch is the content of one entry of a group's log:
@@ -146,7 +147,7 @@ func readBatchHead(r *codec.Reader) (batch Batch, priors bool) {
 		r.Fail("no codec version")
 	case plainBatch, priorsBatch:
 		return Batch{Level: FirstLevel}, codec == priorsBatch
-	case timedBatch, setBatch, countBatch, sizeBatch, turnBatch, limitBatch, loadBatch, ninthBatch, tenthBatch, eleventhBatch, twelfthBatch:
+	case timedBatch, setBatch, countBatch, sizeBatch, turnBatch, limitBatch, loadBatch, ninthBatch, tenthBatch, eleventhBatch, twelfthBatch, thirteenthBatch:
 		flags := r.Byte()
 		if flags&^byte(batchPriors) != 0 {
 			r.Fail("unknown flags")

@@ -340,7 +340,7 @@ func TestBatch(t *testing.T) {
 
 // TestUnknownRules: a batch by newer rules is no damage, and says what to do.
 func TestUnknownRules(t *testing.T) {
-	for _, b := range [][]byte{{twelfthBatch + 1}, append([]byte{255}, make([]byte, 30)...)} {
+	for _, b := range [][]byte{{thirteenthBatch + 1}, append([]byte{255}, make([]byte, 30)...)} {
 		if _, err := DecodeBatch(b); storage.KindOf(err) != storage.Internal || !strings.Contains(err.Error(), "newer than this binary") {
 			t.Errorf("codec version %d: %v", b[0], err)
 		}

@@ -267,3 +267,19 @@ const (
 	// LevelKafka adds Kafka destinations.
 	LevelKafka = TwelfthLevel
 )
+
+// Cluster version 13.
+const (
+	// LevelPrincipalIDs binds the users and roles in resource and trust policies to their IDs.
+	LevelPrincipalIDs = ThirteenthLevel
+	// LevelSessionKeys adds the issue time and the identity provider to role sessions, for condition keys.
+	LevelSessionKeys = ThirteenthLevel
+	// LevelServiceConditionKeys lets stored policies have the condition keys of services that are served in
+	// part, and allow actions that do not exist.
+	LevelServiceConditionKeys = ThirteenthLevel
+	// LevelIdentityMerge revises how the identity stores of regions merge, so that a merge grants no new access.
+	LevelIdentityMerge = ThirteenthLevel
+	// LevelReplicaProtection shares each replica's policy, deletion protection and point-in-time recovery
+	// with the other regions, so that a rebuilt replica gets them back.
+	LevelReplicaProtection = ThirteenthLevel
+)

@@ -32,8 +32,10 @@ const (
 	EleventhLevel Level = 11
 	// TwelfthLevel uses codec version 13.
 	TwelfthLevel Level = 12
+	// ThirteenthLevel uses codec version 14.
+	ThirteenthLevel Level = 13
 	// NewestLevel is the highest level that this release supports.
-	NewestLevel = TwelfthLevel
+	NewestLevel = ThirteenthLevel
 )
 
 // MaxKeySize returns the maximum size of an encoded key at the level.
