@@ -2,8 +2,8 @@ apiVersion: v2
 name: roundtable
 description: A region of Roundtable, a multi-region, DynamoDB-compatible database
 type: application
-version: 1.0.0
-appVersion: "1.0.0"
+version: 1.1.0
+appVersion: "1.1.0"
 # The preStop sleep and the ValidatingAdmissionPolicy need this version.
 kubeVersion: ">=1.30.0-0"
 keywords: [database, dynamodb, multi-region]

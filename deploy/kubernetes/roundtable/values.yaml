@@ -26,7 +26,7 @@ clusterResources: true
 # The defaults are the name that "make image" gives this release.
 image:
   repository: roundtable
-  tag: v1.0.0-nonroot
+  tag: v1.1.0-nonroot
   pullPolicy: IfNotPresent
   # Image pull Secrets: [{name: registry}]
   pullSecrets: []
