@@ -17,7 +17,7 @@ var reportedText = strings.Fields(`
 	listen api-listen routing-listen peer-listen peer-advertise gossip-listen gossip-advertise ops-listen console-url seeds remotes inbound-remotes
 	credentials audit-log encryption-key-file tls-ca tls-cert tls-key api-tls-cert api-tls-key partition-bytes snapshot-bandwidth
 	object-store object-store-endpoint object-store-region object-store-buckets object-store-verify-bandwidth
-	load warehouse-password-file function-headers lambda-endpoint lambda-region kinesis-endpoint kinesis-region kinesis-streams
+	load metrics-token-file warehouse-password-file function-headers lambda-endpoint lambda-region kinesis-endpoint kinesis-region kinesis-streams
 	kafka-password-file`)
 
 var reportedTypes = []string{"bool", "int", "int64", "uint64", "float64", "duration"}

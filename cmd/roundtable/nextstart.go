@@ -73,6 +73,9 @@ func (s *serveSettings) checkNextStart(diskKey string) error {
 	if isPipe(config.Credentials) {
 		config.Credentials = ""
 	}
+	if isPipe(config.MetricsTokenFile) {
+		config.MetricsTokenFile = ""
+	}
 	if err := config.Check(); err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 // secretFiles returns the paths of the files with secrets that a node reads, by setting.
 func (s *serveSettings) secretFiles(cmd *cobra.Command) (map[string]string, error) {
 	files := map[string]string{"credentials": s.credentials, keyFileFlag: s.encryption.file, "tls-key": s.tls.nodes.Key}
+	files["metrics-token-file"] = s.metricsTokenFile
 	if s.tls.api.Key != s.tls.nodes.Key {
 		files["api-tls-key"] = s.tls.api.Key
 	}

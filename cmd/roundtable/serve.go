@@ -46,7 +46,7 @@ type serveSettings struct {
 	peerListen, peerAdvertise     string
 	gossipListen, gossipAdvertise string
 	gossipKey, gossipSecondaryKey string
-	opsListen                     string
+	opsListen, metricsTokenFile   string
 	pprof, console                bool
 	seeds                         []string
 	expect                        int
@@ -173,6 +173,7 @@ func (s *serveSettings) flags(cmd *cobra.Command) {
 	f.StringVar(&s.gossipKey, "gossip-key", "", "gossip encryption key of 16, 24 or 32 bytes")
 	f.StringVar(&s.gossipSecondaryKey, secondaryGossipKeyFlag, "", "another gossip key to accept from other nodes, while --gossip-key is being rotated")
 	f.StringVar(&s.opsListen, "ops-listen", ":8080", "listen address for the operations port (/healthz, /readyz, /metrics, /status); empty disables it")
+	f.StringVar(&s.metricsTokenFile, "metrics-token-file", "", "file with the bearer token that a scraper sends to read /metrics; without it, only operators can")
 	f.BoolVar(&s.console, "console", true, "serve the web console at /console/ on the operations port")
 	f.StringArrayVar(&s.consoleURLs, "console-url", nil, "address at which browsers reach a region's console, as region=https://host:port, for the region switcher (repeatable)")
 	f.BoolVar(&s.pprof, "pprof", false, "serve Go profiles at /debug/pprof/ on the operations port")
@@ -451,7 +452,7 @@ func (s *serveSettings) configWithoutListeners(logger *slog.Logger) (process.Con
 		RequestMemory: memory.requests,
 		CompareEvery:  cmp.Or(s.compareEvery, -1),
 
-		Profile: s.pprof, Console: s.console,
+		Profile: s.pprof, Console: s.console, MetricsTokenFile: s.metricsTokenFile,
 		Logger: logger,
 		Node: node.Config{
 			ID: cluster.NodeID(s.nodeID), Region: s.region, Zone: s.zone,

@@ -33,7 +33,7 @@ var serveFlagGroups = []flagGroup{
 	{"Triggers", "function function-headers function-timeout lambda-endpoint lambda-region"},
 	{"Zero-ETL, Kinesis and Kafka", `warehouse warehouse-password-file kinesis-endpoint kinesis-region kinesis-streams
 		kinesis-instance-role kinesis-unordered kafka-cluster kafka-password-file`},
-	{"Monitoring", "log-level log-format slow-request-threshold metric-history console console-url pprof"},
+	{"Monitoring", "log-level log-format slow-request-threshold metrics-token-file metric-history console console-url pprof"},
 	{"Connections and shutdown", "idle-timeout shutdown-delay drain-timeout"},
 }
 

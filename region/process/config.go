@@ -89,6 +89,9 @@ type Config struct {
 	// Credentials is the file of access keys or users. Empty lets everybody in, and takes
 	// requests and ARNs of any region for this one's.
 	Credentials string
+	// MetricsTokenFile has the bearer token that grants /metrics. If it is empty, a node with Credentials
+	// shows its metrics only to operators.
+	MetricsTokenFile string
 	// IdentityStore, if set, enables the IAM API with a store of this name, unless an operator has enabled or
 	// disabled it before. Linked regions share their stores if the names are the same.
 	IdentityStore string
