@@ -26,6 +26,7 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/internal/logkeys"
 	"github.com/roundtabledb/roundtable/cmd/trial"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
+	"github.com/roundtabledb/roundtable/region/printable"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/region/telemetry"
 )
@@ -189,7 +190,7 @@ func (s *serveSettings) flags(cmd *cobra.Command) {
 	f.BoolVar(&s.admissionControl, "admission-control", true, "queue and reject the requests of the busiest tables when CPU or storage is overloaded")
 	f.BoolVar(&s.metricHistory, "metric-history", true, metricHistoryUsage)
 	f.StringVar(&s.auditLog, "audit-log", "", "file that records table management and denied requests as JSON lines; - for standard error")
-	f.Int64Var(&s.auditLogMB, "audit-log-mb", 1024, "disk budget of the audit log in MiB, beyond which its older half is deleted; 0 disables the limit")
+	f.Int64Var(&s.auditLogMB, "audit-log-mb", 1024, "disk budget of the audit log in MiB, beyond which old events are deleted; 0 disables the limit")
 	s.tls.flags(f)
 	nodeStoreFlags(f, &s.objectStore)
 	destinationFlags(f, &s.destinations)
@@ -528,9 +529,9 @@ func newLogger(level, format string) (*slog.Logger, error) {
 	options := &slog.HandlerOptions{Level: l}
 	switch format {
 	case "text":
-		return slog.New(logkeys.Unique(slog.NewTextHandler(os.Stderr, options))), nil
+		return slog.New(logkeys.Unique(slog.NewTextHandler(printable.NewWriter(os.Stderr), options))), nil
 	case "json":
-		return slog.New(logkeys.Unique(slog.NewJSONHandler(os.Stderr, options))), nil
+		return slog.New(logkeys.Unique(slog.NewJSONHandler(printable.NewWriter(os.Stderr), options))), nil
 	}
 	return nil, fmt.Errorf("--log-format %q is neither text nor json", format)
 }
