@@ -24,6 +24,7 @@ type operator struct {
 	null, negated, ifExists bool
 	quantifier              string
 	read                    reader
+	ofARNs                  bool
 }
 
 const (
@@ -81,12 +82,15 @@ func readKey(name string) (string, error) {
 // without the scheme.
 var isClaim = regexp.MustCompile(`^[a-z0-9-]+(\.[a-z0-9-]+)+(:[0-9]+)?(/[^:]*)?:(sub|aud)$`).MatchString
 
-func readConditions(texts map[string]map[string]list[scalar], variables bool) ([]condition, error) {
+func (s *statement) readConditions(texts map[string]map[string]list[scalar], variables bool) ([]condition, error) {
 	var conditions []condition
 	for _, name := range slices.Sorted(maps.Keys(texts)) {
 		op, err := readOperator(name)
 		if err != nil {
 			return nil, err
+		}
+		if op.ofARNs && op.negated == s.allow { // a match takes access away, as in resourceMatcher
+			op.read = readers["StringLike"]
 		}
 		for _, key := range slices.Sorted(maps.Keys(texts[name])) {
 			c, err := readCondition(op, key, texts[name][key], variables)
@@ -136,7 +140,7 @@ func readOperator(name string) (operator, error) {
 	if positive, ok := counterparts[rest]; ok {
 		op.negated, rest = true, positive
 	}
-	op.read = readers[rest]
+	op.read, op.ofARNs = readers[rest], strings.HasPrefix(rest, "Arn")
 	if op.read == nil && !op.null || !slices.Contains([]string{"", allValues, anyValue}, op.quantifier) {
 		return op, fmt.Errorf("the condition operator %q is not known", name)
 	}

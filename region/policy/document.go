@@ -228,7 +228,7 @@ func (t *statementText) compile(k kind, variables bool) (s statement, err error)
 		return s, err
 	}
 	s.addUnpadded()
-	s.conditions, err = readConditions(t.Condition, variables)
+	s.conditions, err = s.readConditions(t.Condition, variables)
 	return s, err
 }
 

@@ -51,7 +51,7 @@ func (s *statement) reach(p Place) string {
 	}}
 	var outcomes []any
 	for _, arn := range p.ARNs {
-		ok, err := s.resources.has(arn, glob.match, r, s.allow)
+		ok, err := s.resources.has(arn, s.resourceMatcher(r), r, s.allow)
 		outcomes = append(outcomes, ok, err == nil)
 	}
 	for i := range s.conditions {

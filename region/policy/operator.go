@@ -24,8 +24,8 @@ var readers = map[string]reader{
 	"StringEquals":           texts(false, glob.match),
 	"StringEqualsIgnoreCase": texts(false, matchAnyCase),
 	"StringLike":             texts(true, glob.match),
-	"ArnEquals":              texts(true, glob.match),
-	"ArnLike":                texts(true, glob.match),
+	"ArnEquals":              texts(true, glob.matchARN),
+	"ArnLike":                texts(true, glob.matchARN),
 
 	"NumericEquals":            ordered(item.ParseNumber, item.Number.Cmp, func(c int) bool { return c == 0 }),
 	"NumericLessThan":          ordered(item.ParseNumber, item.Number.Cmp, func(c int) bool { return c < 0 }),

@@ -2,6 +2,7 @@ package policy
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"unicode/utf8"
 )
@@ -12,12 +13,34 @@ type glob []rune
 const (
 	anyText   rune = -1 // *
 	anyLetter rune = -2 // ?
+	separator rune = -3 // a colon between two parts of an ARN, within matchARN
 )
 
-// match reports whether g matches all of text. A * also matches colons: in these ARNs, only a stream's label
-// contains any.
-func (g glob) match(text string) bool {
-	letters := []rune(text)
+// match reports whether g matches all of text.
+func (g glob) match(text string) bool { return g.matchRunes([]rune(text)) }
+
+// arnSeparators is the number of colons between the parts of an ARN. Any further colon belongs to its resource.
+const arnSeparators = 5
+
+// matchARN is match, but compares the parts of an ARN one by one. Otherwise arn:aws:iam::*:user/dev/* would match the
+// path /ops/x:user/dev/. In a pattern with fewer parts, a * also stands for the missing ones.
+func (g glob) matchARN(text string) bool {
+	if strings.Count(text, ":") <= arnSeparators {
+		return g.match(text)
+	}
+	return glob(markSeparators(slices.Clone(g))).matchRunes(markSeparators([]rune(text)))
+}
+
+func markSeparators(arn []rune) []rune {
+	for range arnSeparators {
+		if i := slices.Index(arn, ':'); i >= 0 {
+			arn[i] = separator
+		}
+	}
+	return arn
+}
+
+func (g glob) matchRunes(letters []rune) bool {
 	at, star, from := 0, -1, 0
 	for i := 0; i < len(letters); {
 		switch {

@@ -4,7 +4,7 @@ import "strings"
 
 // coversPrefix reports whether g matches every text that starts with prefix.
 func (g glob) coversPrefix(prefix string) bool {
-	return len(g) > 0 && g[len(g)-1] == anyText && g.match(prefix)
+	return len(g) > 0 && g[len(g)-1] == anyText && g.matchARN(prefix)
 }
 
 // overlapsPrefix reports whether g matches some text that starts with prefix. It ignores case,
@@ -24,13 +24,16 @@ func (g glob) overlapsPrefix(prefix string) bool {
 }
 
 // resourceMatcher returns the test of s's resource patterns against r. For a prefix, an Allow must
-// hold for all of its resources, and a Deny for any.
+// hold for all of its resources, and a Deny for any. Where a match takes access away, a * also matches the colons
+// between the parts of an ARN.
 func (s *statement) resourceMatcher(r *Request) func(glob, string) bool {
-	switch {
-	case !r.Prefix:
-		return glob.match
-	case s.allow != s.resources.not:
+	switch grants := s.allow != s.resources.not; {
+	case grants && r.Prefix:
 		return glob.coversPrefix
+	case grants:
+		return glob.matchARN
+	case r.Prefix:
+		return glob.overlapsPrefix
 	}
-	return glob.overlapsPrefix
+	return glob.match
 }
