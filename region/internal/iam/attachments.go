@@ -57,7 +57,7 @@ func putInline(c *call, t target) ([]element, error) {
 		return nil, limitExceeded("Maximum policy size of %d bytes exceeded for %s %s", limit, t.Kind(), t.name())
 	}
 	c.request.RelatedResource = name
-	c.edit(t, func(d *identity.Draft) { d.Set(identity.Inline+name, doc) })
+	c.edit(t, func(d *identity.Draft) { d.Overwrite(identity.Inline+name, doc) })
 	return nil, nil
 }
 
@@ -92,7 +92,7 @@ func attach(c *call, t target) ([]element, error) {
 	if attached, _ := c.stored.Policies(t.Entity); len(attached) >= maxAttached[t.Kind()] && !slices.Contains(attached, p) {
 		return nil, limitExceeded("Cannot exceed quota for PoliciesPer%s: %d", nouns[t.Kind()], maxAttached[t.Kind()])
 	}
-	c.edit(t, func(d *identity.Draft) { d.Set(identity.Attached+p.ID(), "") })
+	c.edit(t, func(d *identity.Draft) { d.Overwrite(identity.Attached+p.ID(), "") })
 	return nil, nil
 }
 

@@ -19,7 +19,7 @@ func addRoles(all map[string]action) {
 	})
 	all["UpdateAssumeRolePolicy"] = writing(identity.Role, "PolicyDocument!", func(c *call, role target) ([]element, error) {
 		trust, err := c.trustPolicy("PolicyDocument")
-		c.edit(role, func(d *identity.Draft) { d.Set(identity.Trust, trust) })
+		c.edit(role, func(d *identity.Draft) { d.Overwrite(identity.Trust, trust) })
 		return nil, err
 	})
 	all["DeleteRole"] = writing(identity.Role, "", deleteHolder)
@@ -49,7 +49,7 @@ func (c *call) trustPolicy(parameter string) (string, error) {
 func (c *call) setRoleSettings(d *identity.Draft) {
 	for parameter, attribute := range map[string]string{"Description": identity.Description, "MaxSessionDuration": identity.MaxDuration} {
 		if c.form.Has(parameter) {
-			d.Set(attribute, c.form.Get(parameter))
+			d.Overwrite(attribute, c.form.Get(parameter))
 		}
 	}
 }

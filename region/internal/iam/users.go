@@ -50,8 +50,10 @@ func updateUser(c *call, user target) ([]element, error) {
 	}
 	c.request.Resource, c.request.RelatedResource = user.arn(), renamed
 	c.edit(user, func(d *identity.Draft) {
-		d.Set(identity.Name, name)
-		d.Set(identity.Path, path)
+		d.Set(identity.Name, name) // its time decides who keeps a name that two users have
+		if c.form.Get("NewPath") != "" {
+			d.Overwrite(identity.Path, path)
+		}
 	})
 	return nil, nil
 }

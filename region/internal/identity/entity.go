@@ -250,7 +250,10 @@ func (d *Draft) write(name string, a attribute) {
 	d.put(name, a)
 }
 
-// Set sets an attribute.
+// Overwrite sets an attribute even if it has the value already, so that it beats an earlier write in another region.
+func (d *Draft) Overwrite(name, value string) { d.write(name, attribute{Value: value}) }
+
+// Set sets an attribute, unless it has the value already.
 func (d *Draft) Set(name, value string) {
 	if old, ok := d.current(name); !ok || old.Value != value {
 		d.write(name, attribute{Value: value})
@@ -265,7 +268,7 @@ func (d *Draft) Remove(name string) {
 }
 
 // Tag sets a tag.
-func (d *Draft) Tag(key, value string) { d.Set(d.tagName(key), key+"\n"+value) }
+func (d *Draft) Tag(key, value string) { d.Overwrite(d.tagName(key), key+"\n"+value) }
 
 // Untag removes a tag.
 func (d *Draft) Untag(key string) { d.Remove(d.tagName(key)) }

@@ -62,7 +62,7 @@ func (d *Draft) AddVersion(document string) Version {
 }
 
 // SetDefault puts a version into effect.
-func (d *Draft) SetDefault(v Version) { d.Set(defaultVersion, v.ID+" "+v.Document) }
+func (d *Draft) SetDefault(v Version) { d.Overwrite(defaultVersion, v.ID+" "+v.Document) }
 
 // RemoveVersion deletes a version other than the default.
 func (d *Draft) RemoveVersion(id string) { d.Remove(version + id) }
