@@ -56,7 +56,10 @@ type Options struct {
 	// SecretKey encrypts the gossip when it is 16, 24 or 32 bytes long.
 	SecretKey []byte
 	// SecondaryKey also decrypts gossip, so that SecretKey can be replaced one node at a time.
+	// Without a SecretKey, the node sends and accepts plaintext too.
 	SecondaryKey []byte
+	// AcceptPlaintext also accepts gossip that is not encrypted, so that a first key can be added one node at a time.
+	AcceptPlaintext bool
 	// Transport replaces the sockets in tests and in the simulator.
 	Transport memberlist.Transport
 	// Via is where the sockets send what is for an address. The default is there.
@@ -166,7 +169,11 @@ func (m *Members) config() (*memberlist.Config, error) {
 	c.EnableCompression = false
 	c.Label = "roundtable/" + o.Region
 	c.SecretKey = o.SecretKey
-	if len(o.SecondaryKey) > 0 {
+	c.GossipVerifyOutgoing = len(o.SecretKey) > 0
+	c.GossipVerifyIncoming = c.GossipVerifyOutgoing && !o.AcceptPlaintext
+	if len(o.SecretKey) == 0 {
+		c.SecretKey = o.SecondaryKey
+	} else if len(o.SecondaryKey) > 0 {
 		var err error
 		if c.Keyring, err = memberlist.NewKeyring([][]byte{o.SecondaryKey}, o.SecretKey); err != nil {
 			return nil, fmt.Errorf("member: gossip keys: %w", err)

@@ -479,3 +479,25 @@ func TestKeyRotation(t *testing.T) {
 		})
 	}
 }
+
+// A region gets its first key in three steps, and only then shuts out nodes without it.
+func TestFirstKey(t *testing.T) {
+	key := []byte("0123456789abcdef")
+	steps := []func(*member.Options){
+		func(*member.Options) {},
+		func(o *member.Options) { o.SecondaryKey = key },
+		func(o *member.Options) { o.SecretKey, o.AcceptPlaintext = key, true },
+		func(o *member.Options) { o.SecretKey = key },
+	}
+	both, alone := []cluster.NodeID{"n1", "n2"}, []cluster.NodeID{"n2"}
+	for pair, want := range map[[2]int][]cluster.NodeID{{0, 1}: both, {1, 2}: both, {2, 3}: both, {0, 3}: alone, {1, 3}: alone} {
+		bubble(t, func(t *testing.T) {
+			p := newPool(t)
+			one, two := p.start(1, 1, 1, steps[pair[0]]), p.start(2, 2, 1, steps[pair[1]])
+			defer one.Close()
+			defer two.Close()
+			time.Sleep(time.Minute)
+			expect(t, fmt.Sprint("steps ", pair), two, want...)
+		})
+	}
+}

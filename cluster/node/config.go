@@ -219,6 +219,8 @@ type Gossip struct {
 	Key []byte
 	// SecondaryKey is also accepted from other nodes, during a rotation of Key.
 	SecondaryKey []byte
+	// AcceptPlaintext also accepts gossip without a key, while the region gets its first one.
+	AcceptPlaintext bool
 	// Transport replaces the sockets in tests.
 	Transport member.Transport
 	// Via is where the sockets send what is for an address. The default is there.

@@ -452,6 +452,8 @@ func (n *Node) gossip() member.Options {
 		Via:           n.config.Gossip.Via,
 		OnChange:      n.joiner.Wake,
 		Logger:        n.logger,
+
+		AcceptPlaintext: n.config.Gossip.AcceptPlaintext,
 	}
 }
 
