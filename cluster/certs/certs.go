@@ -67,14 +67,19 @@ type held struct {
 
 // Open loads the files. It fails if they are unusable, because a node cannot run without them.
 func Open(f Files, log *slog.Logger) (*Keeper, error) {
-	k := &Keeper{files: f, log: log, changed: make(chan struct{}, 1)}
-	k.mu.conns = map[*trackedConn][]*x509.Certificate{}
+	k := newKeeper(f, log)
 	if err := k.read(); err != nil {
 		return nil, err
 	}
 	k.mu.looked = time.Now()
 	k.report()
 	return k, nil
+}
+
+func newKeeper(f Files, log *slog.Logger) *Keeper {
+	k := &Keeper{files: f, log: log, changed: make(chan struct{}, 1)}
+	k.mu.conns = map[*trackedConn][]*x509.Certificate{}
+	return k
 }
 
 // now returns the current content of the files, or the last usable content if they were rejected.

@@ -43,7 +43,7 @@ func (p *Peers) Secure() bool { return p != nil && !p.mixed }
 
 // Expires returns the expiry of the node's certificate, or zero if it has none.
 func (p *Peers) Expires() time.Time {
-	if p == nil {
+	if p == nil || p.Private() {
 		return time.Time{}
 	}
 	return p.keeper.Expires()
@@ -131,6 +131,9 @@ const tellEvery = 10 * time.Second
 func (p *Peers) tell(conn net.Conn, err error) {
 	if errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) {
 		return
+	}
+	if p.Private() {
+		err = ErrPrivate
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
