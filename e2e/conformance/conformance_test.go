@@ -79,6 +79,7 @@ func open(t processtest.T) *Endpoint {
 func deploy(t processtest.T, partitions int, tuning group.Tuning, regions ...string) *processtest.Deployment {
 	o := processtest.Options{Regions: map[string]int{}, Partitions: partitions, Loopback: true, CheckClose: true, Configure: func(c *process.Config) {
 		c.Node.ID, c.Node.MemoryBudget, c.Node.Group = "conformance", 48<<20, tuning
+		c.Origins = []string{"*"} // as on a node that checks credentials
 		c.Destinations.Kinesis.Client = &kinesistest.Service{}
 	}}
 	for _, name := range regions {

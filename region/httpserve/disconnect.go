@@ -26,6 +26,7 @@ func closedByPeer(conn net.Conn) (closed bool) {
 	if secure, ok := conn.(*tls.Conn); ok {
 		conn = secure.NetConn()
 	}
+	conn = socketOf(conn)
 	if simulated, ok := conn.(interface{ HungUp() bool }); ok {
 		return simulated.HungUp()
 	}
@@ -35,4 +36,12 @@ func closedByPeer(conn net.Conn) (closed bool) {
 	}
 	raw, err := socket.SyscallConn()
 	return err == nil && raw.Control(func(fd uintptr) { closed = hungUp(fd) }) == nil && closed
+}
+
+// socketOf looks through the wrapper of a connection that began with a PROXY protocol header.
+func socketOf(conn net.Conn) net.Conn {
+	if proxied, ok := conn.(interface{ Raw() net.Conn }); ok {
+		return proxied.Raw()
+	}
+	return conn
 }

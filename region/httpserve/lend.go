@@ -100,7 +100,7 @@ type replayedTLS struct {
 func (c *replayedTLS) ConnectionState() tls.ConnectionState { return *c.state }
 
 func closeWrite(c net.Conn) error {
-	if half, ok := c.(interface{ CloseWrite() error }); ok {
+	if half, ok := socketOf(c).(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()
 	}
 	return errors.ErrUnsupported

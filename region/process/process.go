@@ -299,6 +299,8 @@ func (p *Process) serverOptions() server.Options {
 		RemoteOperators: p.config.RemoteOperators,
 		Console:         p.console(),
 		ConsoleURLs:     p.config.ConsoleURLs,
+		Origins:         p.config.Origins,
+		Proxies:         p.config.Proxies,
 		InPlaceOfLocal:  p.config.InPlaceOfLocal,
 		Store:           p.store,
 		Interceptor:     p.config.Interceptor,
