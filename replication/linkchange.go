@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/certs"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/limits"
@@ -50,6 +51,9 @@ type LinkChange struct {
 func (r *Replicator) LinkRegion(ctx context.Context, region string, change LinkChange) error {
 	if err := cmp.Or(r.checkRegionName(region), change.validate()); err != nil {
 		return err
+	}
+	if r.config.Peers.Private() {
+		return storage.Validationf("%v", certs.ErrPrivate)
 	}
 	if change.Accept != "" {
 		return r.accept(ctx, region, change.Accept)

@@ -178,6 +178,13 @@ func (c *Config) Identify() error {
 	return nil
 }
 
+// KnowsOtherNodes reports whether the data directory records a peer of the catalog on another node. It is false
+// for a directory that cannot be read, whose error New reports.
+func (c *Config) KnowsOtherNodes() bool {
+	f, err := datadir.ReadRecord(c.Dir)
+	return err == nil && slices.ContainsFunc(f.Catalog, func(p cluster.PeerID) bool { return p.Node != f.Node })
+}
+
 // isolate disconnects a node from all others.
 func (c *Config) isolate() {
 	c.Gossip, c.Expect = nil, 1

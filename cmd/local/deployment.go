@@ -142,6 +142,9 @@ func (n *Node) arguments(r *Region, i int, o Options) []string {
 	}
 	if o.Credentials != "" {
 		args = append(args, "--credentials", o.Credentials)
+		if len(r.Nodes) > 1 || o.Regions > 1 {
+			args = append(args, "--insecure-peers") // the ports are on loopback
+		}
 	} else {
 		args = append(args, "--any-credentials")
 	}

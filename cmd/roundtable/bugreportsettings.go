@@ -18,7 +18,7 @@ var reportedText = strings.Fields(`
 	credentials audit-log encryption-key-file tls-ca tls-cert tls-key api-tls-cert api-tls-key partition-bytes snapshot-bandwidth
 	object-store object-store-endpoint object-store-region object-store-buckets object-store-verify-bandwidth
 	load metrics-token-file warehouse-password-file function-headers lambda-endpoint lambda-region kinesis-endpoint kinesis-region kinesis-streams
-	kafka-password-file`)
+	kafka-password-file cors proxy-protocol-from`)
 
 var reportedTypes = []string{"bool", "int", "int64", "uint64", "float64", "duration"}
 

@@ -66,7 +66,7 @@ func TestCertKeepsHostNames(t *testing.T) {
 func TestSecondaryGossipKeyIsValidated(t *testing.T) {
 	key := strings.Repeat("k", 16)
 	for _, c := range []struct{ primary, secondary, want string }{
-		{key, "", "<nil>"}, {key, key + "\n", "<nil>"}, {"", key, "requires --gossip-key"}, {key, "short", "--gossip-secondary-key has 5 bytes"},
+		{key, "", "<nil>"}, {key, key + "\n", "<nil>"}, {"", key, "<nil>"}, {key, "none", "<nil>"}, {key, "short", "--gossip-secondary-key has 5 bytes"},
 	} {
 		if err := setGossipKeys(new(node.Gossip), c.primary, c.secondary); !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%+v: %v", c, err)

@@ -54,7 +54,7 @@ type devSettings struct {
 	faultSeed     int64
 	load          devLoad
 
-	regions          []string
+	regions, cors    []string
 	isolate          bool
 	remoteOperators  bool
 	exitOnStdinClose bool
@@ -73,6 +73,7 @@ CreateTable returns.
 
 Data is stored in --data unless --in-memory is set. The node listens on loopback by
 default. With another --listen address, anyone who can reach the port has full access.
+Web pages may call it only from loopback, or from the origins in --cors.
 
 With --regions it runs one node per region, linked and in memory, and prints their
 endpoints as one line of JSON. The main endpoint sends each request to the region that
@@ -100,7 +101,7 @@ and -version. "-jar DynamoDBLocal.jar" and JVM options before it are ignored.`,
 			if s.inMemory && s.local && cmd.Flags().Changed("data") {
 				return errors.New("specify -inMemory or -dbPath, not both")
 			}
-			if err := s.account.check(); err != nil {
+			if err := cmp.Or(s.account.check(), checkOrigins(s.cors)); err != nil {
 				return err
 			}
 			s.parsed = cmd.Flags()
@@ -128,6 +129,7 @@ and -version. "-jar DynamoDBLocal.jar" and JVM options before it are ignored.`,
 	f.StringVar(&s.logLevel, "log-level", "warn", "log level: debug, info, warn or error, which is the default with --regions")
 	f.BoolVar(&s.delay, "delay-transient-statuses", false, "keep a GSI in CREATING or DELETING for "+transientIndexDelay.String()+"; without options of DynamoDB Local, also answer before a table's change is complete")
 	f.StringSliceVar(&s.regions, "regions", nil, "run these regions, linked and in memory, and print their endpoints as JSON")
+	f.StringSliceVar(&s.cors, corsFlag, nil, corsUsage+" (default: those on loopback)")
 	f.BoolVar(&s.isolate, "isolate-access-keys", false, "give each access key and region its own tables")
 	f.BoolVar(&s.remoteOperators, "allow-remote-operators", false, "let other machines use the operator and /dev routes, as from outside a container")
 	f.BoolVar(&s.exitOnStdinClose, "exit-on-stdin-close", false, "exit when standard input is closed, so that a killed test runner leaves no process")
@@ -162,7 +164,7 @@ func (s *devSettings) configure(c *process.Config) {
 	c.InPlaceOfLocal, c.MetricHistory, c.RemoteOperators = s.local, s.metricHistory, s.remoteOperators
 	c.Destinations, c.Node.Throttling, c.Node.Version = s.destinations, s.throttling, version()
 	c.Account, c.AccountAliases = s.account.id, splitList(s.account.aliases...)
-	c.IdentityStore = "dev"
+	c.IdentityStore, c.Origins = "dev", splitList(s.cors...)
 	reportSettings(c, s.parsed)
 }
 

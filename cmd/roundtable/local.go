@@ -29,7 +29,7 @@ var localOptions = map[string]struct {
 	"help":                    {"--help", false},
 	"version":                 {versionFlag, false},
 	"sharedDb":                {"", false}, // the default, unlike in DynamoDB Local
-	"cors":                    {"", true},  // all origins are allowed
+	"cors":                    {"--" + corsFlag, true},
 	"optimizeDbBeforeStartup": {"", false},
 	"disableTelemetry":        {"", false}, // there is none
 }
@@ -110,7 +110,10 @@ func translateLocalOptions(args []string) (flags []string, err error) {
 		args = args[1:]
 		name, value, given := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(word, "-"), "-"), "=")
 		option, known := localOptions[name]
-		// --port and --help are dev's own, so they do not imply --local.
+		if end := nextFlag(args); name == corsFlag && !given && isExpandedStar(args[:end]) {
+			args = append([]string{"*"}, args[end:]...)
+		}
+		// --port, --cors and --help are dev's own, so they do not imply --local.
 		devFlag := word == "-h" || strings.HasPrefix(word, "--") && (!known || option.flag == "--"+name)
 		switch {
 		case devFlag || !strings.HasPrefix(word, "-"):
@@ -127,9 +130,6 @@ func translateLocalOptions(args []string) (flags []string, err error) {
 			if option.takesValue && !given {
 				value, args = args[0], args[1:]
 			}
-			if name == "cors" { // a shell may have expanded its * to file names
-				args = args[nextFlag(args):]
-			}
 			if option.flag != "" && option.takesValue {
 				flags = append(flags, option.flag+"="+value)
 			} else if option.flag != "" {
@@ -142,6 +142,14 @@ func translateLocalOptions(args []string) (flags []string, err error) {
 		flags = append(flags, "--local")
 	}
 	return flags, nil
+}
+
+// isExpandedStar reports whether the words are what a shell makes of an unquoted *: the names of files.
+func isExpandedStar(words []string) bool {
+	return len(words) > 0 && !slices.ContainsFunc(words, func(name string) bool {
+		_, err := os.Lstat(name)
+		return err != nil
+	})
 }
 
 // nextFlag returns the index of the next argument that starts with a dash.
@@ -160,9 +168,9 @@ InMemory:	%t
 DbPath:	%s
 SharedDb:	%t
 shouldDelayTransientStatuses:	%t
-CorsParams:	*
+CorsParams:	%s
 
-`, port, s.inMemory, cmp.Or(dir, "null"), !s.isolate, s.delay)
+`, port, s.inMemory, cmp.Or(dir, "null"), !s.isolate, s.delay, cmp.Or(strings.Join(s.cors, ","), "localhost"))
 }
 
 // refuseLocalData rejects a directory that holds DynamoDB Local's tables. The user would expect to find those

@@ -29,7 +29,7 @@ func (s *serveSettings) secretFiles(cmd *cobra.Command) (map[string]string, erro
 		}
 		if values["gossip-key"].Value != "" {
 			files["gossip-key"] = path
-		} else if values[secondaryGossipKeyFlag].Value != "" {
+		} else if key := values[secondaryGossipKeyFlag].Value; key != "" && key != noGossipKey {
 			files[secondaryGossipKeyFlag] = path
 		}
 	}

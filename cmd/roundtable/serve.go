@@ -28,6 +28,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/region/printable"
 	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/server"
 	"github.com/roundtabledb/roundtable/region/telemetry"
 )
 
@@ -49,6 +50,8 @@ type serveSettings struct {
 	gossipKey, gossipSecondaryKey string
 	opsListen, metricsTokenFile   string
 	pprof, console                bool
+	insecurePeers                 bool
+	cors, proxies                 []string
 	seeds                         []string
 	expect                        int
 	remotes, consoleURLs          []string
@@ -78,6 +81,8 @@ type serveSettings struct {
 	walMB                         int64
 	trial                         string
 	noBootstrap                   bool
+	// closed is set by closeOpenPorts.
+	closed closedPorts
 	// warnings are about likely mistakes in the settings.
 	warnings []string
 	// secrets are the paths of the files with secrets, by setting.
@@ -105,6 +110,9 @@ func serveCommand(hangups <-chan os.Signal) *cobra.Command {
 The region bootstraps when --expect nodes are present, and later nodes join it. A
 node's identity is stored in its data directory.
 
+With --credentials, nodes and regions prove that they belong with mTLS and a gossip
+key, which roundtable init generates. A single node needs neither, and admits no other.
+
 Every flag is also a configuration file key and an environment variable:
 --data-dir is data-dir and ROUNDTABLE_DATA_DIR. Flags override variables, and
 variables override the file.
@@ -129,6 +137,10 @@ restarted. Other errors exit with status 1.`,
   region: eu-west-1
   data-dir: /var/lib/roundtable
   credentials: /etc/roundtable/credentials
+  tls-ca: /etc/roundtable/ca.pem
+  tls-cert: /etc/roundtable/eu-west-1.pem
+  tls-key: /etc/roundtable/eu-west-1-key.pem
+  gossip-key: "replace with 32 random bytes...."
   peer-advertise: 10.0.1.5:7000
   gossip-advertise: 10.0.1.5:7001
   seeds: [10.0.1.6:7001, 10.0.1.7:7001]
@@ -172,7 +184,10 @@ func (s *serveSettings) flags(cmd *cobra.Command) {
 	f.StringVar(&s.gossipListen, "gossip-listen", ":7001", "listen address for gossip, UDP and TCP")
 	f.StringVar(&s.gossipAdvertise, "gossip-advertise", "", "gossip address advertised to other nodes (default: auto-detected)")
 	f.StringVar(&s.gossipKey, "gossip-key", "", "gossip encryption key of 16, 24 or 32 bytes")
-	f.StringVar(&s.gossipSecondaryKey, secondaryGossipKeyFlag, "", "another gossip key to accept from other nodes, while --gossip-key is being rotated")
+	f.StringVar(&s.gossipSecondaryKey, secondaryGossipKeyFlag, "", "another gossip key to accept from other nodes, while --gossip-key is being rotated; "+noGossipKey+" accepts plaintext")
+	f.BoolVar(&s.insecurePeers, insecurePeersFlag, false, "admit nodes and regions without mTLS or a gossip key: whoever reaches the peer port then has full access")
+	f.StringSliceVar(&s.proxies, "proxy-protocol-from", nil, "addresses or CIDR ranges of load balancers that begin each API connection with a PROXY protocol header")
+	f.StringSliceVar(&s.cors, corsFlag, nil, corsUsage+" (default: all, or those on loopback with --any-credentials)")
 	f.StringVar(&s.opsListen, "ops-listen", ":8080", "listen address for the operations port (/healthz, /readyz, /metrics, /status); empty disables it")
 	f.StringVar(&s.metricsTokenFile, "metrics-token-file", "", "file with the bearer token that a scraper sends to read /metrics; without it, only operators can")
 	f.BoolVar(&s.console, "console", true, "serve the web console at /console/ on the operations port")
@@ -274,10 +289,11 @@ func serve(ctx context.Context, s serveSettings, hangups <-chan os.Signal) error
 	if plain := p.Plain(); len(plain) > 0 {
 		logger.Warn("ports are reachable from other machines without TLS; see roundtable cert --help, and --gossip-key for gossip", "ports", plain)
 	}
+	s.closed.describe(logger)
 	notifySystemd(logger, notifyJoining)
 	started := make(chan error, 1)
 	up := false
-	go func() { started <- p.Start(ctx) }()
+	go func() { started <- s.start(ctx, p) }()
 	refresh := time.NewTicker(refreshEvery)
 	defer refresh.Stop()
 	for {
@@ -307,6 +323,14 @@ func serve(ctx context.Context, s serveSettings, hangups <-chan os.Signal) error
 			return stop(p, s.drainTimeout, logger)
 		}
 	}
+}
+
+// start joins the region, unless the node would then be cut off from members of it.
+func (s *serveSettings) start(ctx context.Context, p *process.Process) error {
+	if err := p.Start(ctx); err != nil {
+		return err
+	}
+	return s.closed.checkCatalog(p.Node().Catalog().State())
 }
 
 // reload handles SIGHUP.
@@ -400,7 +424,10 @@ func (s *serveSettings) validate() error {
 	case s.slowRequest < 0:
 		return errors.New("--slow-request-threshold must not be negative; 0 disables the log")
 	}
-	return s.account.check()
+	if err := server.Proxies(splitList(s.proxies...)).Validate(); err != nil {
+		return fmt.Errorf("--proxy-protocol-from: %w", err)
+	}
+	return cmp.Or(checkOrigins(s.cors), s.account.check())
 }
 
 // config makes listeners and the configuration of a process.
@@ -453,6 +480,7 @@ func (s *serveSettings) configWithoutListeners(logger *slog.Logger) (process.Con
 		RequestMemory: memory.requests,
 		CompareEvery:  cmp.Or(s.compareEvery, -1),
 
+		Origins: splitList(s.cors...), Proxies: splitList(s.proxies...),
 		Profile: s.pprof, Console: s.console, MetricsTokenFile: s.metricsTokenFile,
 		Logger: logger,
 		Node: node.Config{
@@ -487,6 +515,9 @@ func (s *serveSettings) configWithoutListeners(logger *slog.Logger) (process.Con
 		return c, err
 	}
 	if err := s.tls.apply(&c); err != nil {
+		return c, err
+	}
+	if err := s.closeOpenPorts(&c); err != nil {
 		return c, err
 	}
 	s.reportSettings(&c)

@@ -20,12 +20,12 @@ var serveFlagGroups = []flagGroup{
 	{"General", "config help"},
 	{"Identity", "node-id region zone kubernetes-node cluster account-id account-id-aliases"},
 	{"Memory and disk", "data-dir memory-mb wal-mb"},
-	{"Addresses", "api-listen routing-listen ops-listen peer-listen peer-advertise gossip-listen gossip-advertise"},
+	{"Addresses", "api-listen routing-listen ops-listen peer-listen peer-advertise gossip-listen gossip-advertise proxy-protocol-from"},
 	{"Membership", "seeds expect no-bootstrap replace-after snapshot-bandwidth hold-version"},
 	{"Other regions", "remotes inbound-remotes max-skew"},
-	{"Access control", "credentials identity-store any-credentials audit-log audit-log-mb"},
+	{"Access control", "credentials identity-store any-credentials cors audit-log audit-log-mb"},
 	{"Encryption", `tls-ca tls-cert tls-key tls-mixed api-tls-cert api-tls-key ops-tls gossip-key gossip-secondary-key
-		encryption-key-file encryption-key-command`},
+		insecure-peers encryption-key-file encryption-key-command`},
 	{"Tables and capacity", "partitions partition-bytes load-splits partitioned-indexes hibernate-after throttling admission-control"},
 	{"Integrity checks", "scrub-every compare-peers-every compare-every"},
 	{"Backups, exports and imports", `object-store object-store-endpoint object-store-region object-store-path-style

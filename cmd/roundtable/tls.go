@@ -3,13 +3,11 @@ package main
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"log/slog"
 
 	"github.com/spf13/pflag"
 
 	"github.com/roundtabledb/roundtable/cluster/certs"
-	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -86,20 +84,4 @@ func (s *tlsSettings) refresh() {
 	for _, k := range s.keepers {
 		k.Refresh()
 	}
-}
-
-const secondaryGossipKeyFlag = "gossip-secondary-key"
-
-// setGossipKeys validates the gossip key, and the one that a node also accepts during a rotation.
-func setGossipKeys(g *node.Gossip, primary, secondary string) (err error) {
-	if g.Key, err = parseGossipKey(primary); err != nil {
-		return err
-	}
-	if secondary != "" && len(g.Key) == 0 {
-		return fmt.Errorf("--%s requires --gossip-key", secondaryGossipKeyFlag)
-	}
-	if g.SecondaryKey, err = parseGossipKey(secondary); err != nil {
-		return fmt.Errorf("--%s has %d bytes, expected 16, 24 or 32", secondaryGossipKeyFlag, len(secondary))
-	}
-	return nil
 }

@@ -20,6 +20,9 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
+// balancerSource is the address from which HAProxy connects. The clients have another.
+const balancerSource = "127.0.0.2"
+
 // The manual's load balancer and the administrator's profile keep working while a region loses its nodes.
 func TestHAProxy(t *testing.T) {
 	program, err := exec.LookPath("haproxy")
@@ -29,7 +32,7 @@ func TestHAProxy(t *testing.T) {
 		}
 	}
 	m, term := newMachines(t), installed(t).terminal()
-	term.run(m.here("roundtable init --set shutdown-delay=10m --object-store file:///mnt/backups eu/1/a=10.1.0.11 eu/2/b=10.1.0.12 eu/3/c=10.1.0.13\n. deployment/clients/eu-admin.env"))
+	term.run(m.here("roundtable init --set shutdown-delay=10m --set proxy-protocol-from="+balancerSource+" --object-store file:///mnt/backups eu/1/a=10.1.0.11 eu/2/b=10.1.0.12 eu/3/c=10.1.0.13\n. deployment/clients/eu-admin.env"))
 	nodes := m.startNewNodes(term)
 	m.startHAProxy(program, filepath.Join(term.tree, "deployment/clients"))
 	awaitBackend := func(backend, up string) {
@@ -47,6 +50,7 @@ func TestHAProxy(t *testing.T) {
 	awaitBackend("serving", "abc")
 	call("CreateTable", `"BillingMode":"PAY_PER_REQUEST","AttributeDefinitions":[{"AttributeName":"id","AttributeType":"S"}],"KeySchema":[{"AttributeName":"id","KeyType":"HASH"}]`)
 	call("PutItem", `"Item":{"id":{"S":"before"}}`)
+	term.run(`grep -h CreateTable deployment/nodes/eu/*/audit* | grep '"source":"127.0.0.1"'`)
 
 	// A node that is stopping still runs, so only the check can take it out.
 	must.Succeed(t, nodes["a"].Stop())
@@ -91,7 +95,7 @@ func (m *machines) startHAProxy(program, dir string) {
 	t := m.t
 	config := document.Read(t, "../../docs/operate/load-balancer.md")[0].Text + "listen stats\n mode http\n bind 10.1.0.10:8080\n stats uri /\n"
 	config = m.here(regexp.MustCompile(`(\S+):8000 port 8080`).ReplaceAllString(config, "$1:8000 port $1:8080"))
-	config = strings.NewReplacer("port 127.0.0.1:", "port ", "/etc/haproxy", dir).Replace(config)
+	config = strings.NewReplacer("port 127.0.0.1:", "port ", "/etc/haproxy", dir, "mode tcp", "mode tcp\n    source "+balancerSource).Replace(config)
 	path := filepath.Join(dir, "haproxy.cfg")
 	must.Succeed(t, os.WriteFile(path, []byte(config), 0o600))
 	if out, err := exec.Command(program, "-c", "-f", path).CombinedOutput(); err != nil {

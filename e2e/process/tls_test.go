@@ -1,8 +1,12 @@
 package process
 
 import (
+	"context"
+	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -27,31 +31,93 @@ func certify(t *testing.T, regions ...string) map[string][]string {
 	return settings
 }
 
-// The nodes of a live region get certificates one after the other, and then refuse peers without one. Clients
-// notice nothing.
+// A live region that checks credentials gets certificates and a gossip key one node after the other, and then
+// refuses peers without them. Clients notice nothing.
 func TestCertificatesForARegionInUse(t *testing.T) {
-	d := harness.Start(t, harness.Options{})
+	d := harness.Start(t, harness.Options{Credentials: writeTestKey(t)})
 	r := d.Regions[0]
-	ctx := within(t, 4*time.Minute)
-	must(t, sdk.CreateTable(ctx, sdk.Client(r), "counts"))
-	settings := certify(t, r.Name)[r.Name]
-	counters := sdk.StartCounters(ctx, sdk.Client(r), "counts", "tls", 3)
-	restart := func(more ...string) {
+	ctx, client := within(t, 4*time.Minute), sdk.Client(r, testKey)
+	must(t, sdk.CreateTable(ctx, client, "counts"))
+	open := map[*harness.Node][]string{}
+	for _, n := range r.Nodes {
+		open[n] = n.Args
+	}
+	counters := sdk.StartCounters(ctx, client, "counts", "tls", 3)
+	certificates := certify(t, r.Name)[r.Name]
+	for _, step := range [][]string{
+		{"--tls-mixed", "--gossip-secondary-key", testGossipKey},
+		{"--tls-mixed", "--gossip-key", testGossipKey, "--gossip-secondary-key", "none"},
+		{"--gossip-key", testGossipKey, "--insecure-peers=false"},
+	} {
 		for _, n := range r.Nodes {
-			before := n.Args
 			must(t, fault.Terminate(n).During(ctx, func() error {
-				n.Args = slices.Concat(before, more)
+				n.Args = slices.Concat(open[n], certificates, step)
 				return counters.Progress(ctx, 3)
 			}))
 			must(t, counters.Progress(ctx, 3))
 		}
 	}
-	restart(append(slices.Clone(settings), "--tls-mixed")...)
-	restart("--tls-mixed=false")
 	counters.Stop()
-	must(t, counters.Check(ctx, sdk.Client(r)))
+	must(t, counters.Check(ctx, client))
 	if n := counters.Failed(); n > 0 {
 		t.Errorf("%d writes failed: %v", n, counters)
+	}
+	for _, p := range d.Processes() {
+		if notDecrypted.MatchString(p.Output()) {
+			t.Errorf("%s could not read gossip", p.Name())
+		}
+	}
+
+	// Only its data directory says that this node is not alone.
+	n := r.Nodes[0]
+	must(t, n.Process().Terminate(ctx))
+	alone := harness.Run(t, "without seeds", slices.Concat([]string{"serve"}, withoutFlag(open[n], "--seeds"), []string{"--expect=1", "--insecure-peers=false"})...)
+	if err := alone.Wait(ctx); err == nil || !strings.Contains(alone.Output(), "the region has other nodes") {
+		t.Errorf("a node of the region without certificates: %v: %s", err, alone.Output())
+	}
+}
+
+const testGossipKey = "0123456789abcdef"
+
+var (
+	testKey      = sdk.Credentials("AKIDTEST", "test-secret")
+	notDecrypted = regexp.MustCompile(`could decrypt|remote state is (not )?encrypted`)
+)
+
+func writeTestKey(t *testing.T) string {
+	file := filepath.Join(harness.Dir(t), "credentials")
+	must(t, os.WriteFile(file, []byte("[app]\naws_access_key_id = AKIDTEST\naws_secret_access_key = test-secret\n"), 0o600))
+	return file
+}
+
+func withoutFlag(args []string, flag string) []string {
+	i := slices.Index(args, flag)
+	return slices.Concat(args[:i], args[i+2:])
+}
+
+// A single node needs neither certificates nor a gossip key, and no other node or region can reach its data.
+func TestSingleNodeAdmitsNoPeer(t *testing.T) {
+	d := harness.Start(t, harness.Options{Nodes: 1, Credentials: writeTestKey(t)})
+	ctx, n, ports := within(t, 2*time.Minute), d.Nodes()[0], harness.ClaimPorts(t)
+	must(t, sdk.CreateTable(ctx, sdk.NodeClient(n, testKey), "private"))
+	start := func(region string, more ...string) {
+		harness.Run(t, "stranger", append([]string{
+			"serve", "--any-credentials", "--node-id=z", "--region", region, "--data-dir", harness.Dir(t), "--memory-mb=128", "--ops-listen=",
+			"--api-listen", ports.Address(t), "--peer-listen", ports.Address(t), "--gossip-listen", ports.Address(t),
+		}, more...)...)
+	}
+	start(n.Region, "--seeds", n.Gossip, "--no-bootstrap")
+	start("eu-west-1", "--remotes", n.Region+"="+n.Peer)
+	must(t, harness.Until(ctx, "both strangers to be refused", func(context.Context) (bool, error) {
+		log := n.Process().Output()
+		return notDecrypted.MatchString(log) && strings.Contains(log, "so it admits none"), nil
+	}))
+	if status, err := n.Status(ctx); err != nil || len(status.Nodes) != 1 {
+		t.Errorf("the region has the nodes %v: %v", status.Nodes, err)
+	}
+	link := harness.Run(t, "region link", "region", "link", "eu-west-1", ports.Address(t), "--endpoint", "http://"+n.Operations)
+	if err := link.Wait(ctx); err == nil || !strings.Contains(link.Output(), "--insecure-peers") {
+		t.Errorf("linking a region: %v: %s", err, link.Output())
 	}
 }
 

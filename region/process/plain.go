@@ -17,7 +17,7 @@ func (p *Process) Plain() []string {
 	if !p.config.Node.Peers.Secure() && reachable(p.config.Node.Listener) {
 		ports = append(ports, "peers")
 	}
-	if g := p.config.Node.Gossip; g != nil && g.Transport == nil && len(g.Key) == 0 {
+	if g := p.config.Node.Gossip; g != nil && g.Transport == nil && (len(g.Key) == 0 || g.AcceptPlaintext) {
 		if host, _, err := net.SplitHostPort(g.Bind); err != nil || !net.ParseIP(host).IsLoopback() {
 			ports = append(ports, "gossip")
 		}

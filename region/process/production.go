@@ -18,6 +18,7 @@ func (p *Process) productionSettings() production.Settings {
 	}
 	if c.Node.Gossip != nil {
 		s.GossipKey, s.SecondaryGossipKey = string(c.Node.Gossip.Key), string(c.Node.Gossip.SecondaryKey)
+		s.PlaintextGossip = c.Node.Gossip.AcceptPlaintext
 	}
 	return s
 }

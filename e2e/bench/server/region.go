@@ -78,7 +78,7 @@ func NewRegion(o RegionOptions) (*Region, error) {
 		n.arguments = []string{
 			"serve", "--node-id", id, "--region", o.Name, "--data-dir", n.Dir,
 			"--api-listen", n.API, "--ops-listen", n.Operations, "--peer-listen", n.Peer, "--gossip-listen", a[3],
-			"--credentials", credentials, "--expect", strconv.Itoa(o.Nodes), "--log-level", "warn",
+			"--credentials", credentials, "--insecure-peers", "--expect", strconv.Itoa(o.Nodes), "--log-level", "warn",
 		}
 		if i > 0 {
 			n.arguments = append(n.arguments, "--seeds", addresses[3])

@@ -144,7 +144,7 @@ export async function startRegions(regions = ["us-east-1", "eu-west-1"], { users
       ...[`--gossip-listen=${gossip}`, `--gossip-advertise=${gossip}`, "--audit-log=audit.json"],
       ...regions.flatMap((other, j) => (j === i ? [] : `--remotes=${other}=${peers[j]}`)),
       ...(routing ? [`--routing-listen=${await nextAddress()}`] : []),
-      users ? "--credentials=credentials.json" : "--any-credentials",
+      ...(users ? ["--credentials=credentials.json", "--insecure-peers"] : ["--any-credentials"]),
       ...objectStore(dir),
       ...args,
     ];

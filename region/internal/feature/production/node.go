@@ -11,6 +11,8 @@ import (
 type Settings struct {
 	Credentials                   *auth.Verifier
 	GossipKey, SecondaryGossipKey string
+	// PlaintextGossip is set if the node accepts gossip without a key, although it has one.
+	PlaintextGossip bool
 	// SecretFiles are paths by the name of their setting.
 	SecretFiles map[string]string
 	// CAFile is the path of the CA's certificate.
@@ -35,6 +37,8 @@ func (s *Settings) check(encryptedAtRest bool) []Finding {
 	f.addIf(s.PeerTLS && !s.PeerTLSOnly, "peer-tls", "tls-mixed is on, so the peer port still accepts plaintext",
 		"remove tls-mixed once all nodes of all regions have certificates")
 	f.addIf(s.GossipKey == "", "gossip-key", "gossip is not encrypted", newGossipKey)
+	f.addIf(s.GossipKey != "" && s.PlaintextGossip, "gossip-key", "gossip-secondary-key is none, so the node still accepts plaintext gossip",
+		"remove gossip-secondary-key once all nodes have gossip-key")
 	f.addIf(!s.APITLS, "api-tls", "the API port has no TLS", "set api-tls-cert and api-tls-key")
 	f.addIf(s.PlainOperations, "ops-tls", "the operations port has no TLS", "set ops-tls: true, and use https for health checks and Prometheus")
 	f.addIf(!s.AuditLog, "audit-log", "there is no audit log", "set audit-log, and collect the file")
