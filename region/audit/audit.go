@@ -4,6 +4,7 @@
 // An event is written before its request is answered, and never contains item data. If it cannot be written, it is
 // lost and the request is still answered. Lost events are counted, and the node logs the failure once until a write
 // succeeds again. Failed requests that repeat are counted instead of written, and the counts follow within a minute.
+// If the log has a size limit, a second file keeps a copy of the changes, where other events cannot displace them.
 package audit
 
 import (
@@ -17,6 +18,8 @@ import (
 	"path/filepath"
 	"sync"
 	"time"
+
+	"github.com/roundtabledb/roundtable/region/printable"
 )
 
 // Event is one record of the audit log.
@@ -51,6 +54,8 @@ type Event struct {
 	Count int64 `json:"count,omitempty"`
 }
 
+const success = "success"
+
 // StandardError is the file name that selects standard error.
 const StandardError = "-"
 
@@ -67,6 +72,9 @@ type Log struct {
 		// fileLimit is the size of a full file, or 0. oversized means that the last rotation failed.
 		fileLimit int64
 		oversized bool
+		// changesLimit is the size of a full file of changes, or 0. changesFailing means that the last copy failed.
+		changesLimit   int64
+		changesFailing bool
 		// The failures of callers without a valid signature have limits of their own, so that they hide no others.
 		anonymous, signed *repeats
 		// periodEnd is nil while no failure has been counted.
@@ -155,7 +163,7 @@ func (l *Log) Write(e Event) {
 	e.truncate()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if e.Outcome != "success" {
+	if e.Outcome != success {
 		if l.mu.periodEnd == nil {
 			l.mu.periodEnd = time.AfterFunc(repeatPeriod, l.endPeriod)
 		}
@@ -189,11 +197,15 @@ func (l *Log) writeLocked(e Event) {
 	if err != nil {
 		panic(err) // an event has only strings, a number, a bool and a time
 	}
-	l.makeRoomLocked(len(line) + len("\n\n"))
+	line = []byte(printable.Text(string(line)) + "\n")
+	if e.isChange() {
+		l.keepChangeLocked(line)
+	}
+	l.makeRoomLocked(len(line) + len("\n"))
 	if l.mu.torn {
 		line = append([]byte{'\n'}, line...)
 	}
-	n, err := l.mu.to.Write(append(line, '\n'))
+	n, err := l.mu.to.Write(line)
 	if err == nil {
 		l.mu.torn, l.mu.failing = false, false
 		return

@@ -1,9 +1,11 @@
 package audit
 
 import (
+	"unicode/utf16"
 	"unicode/utf8"
 
 	"github.com/roundtabledb/roundtable/region/policy"
+	"github.com/roundtabledb/roundtable/region/printable"
 )
 
 // maxField bounds the encoded size of a field. It fits the longest valid index ARN.
@@ -35,9 +37,12 @@ func (e *Event) truncate() {
 
 // encodedSize is an upper bound of the bytes that r takes in a JSON string.
 func encodedSize(r rune) int {
-	switch max(r, 0x1f) {
-	case 0x1f, '"', '\\', '<', '>', '&', '\u2028', '\u2029', utf8.RuneError:
+	switch r {
+	case '"', '\\', '<', '>', '&', utf8.RuneError:
 		return len(`\u0000`)
+	}
+	if printable.NeedsEscape(r) {
+		return utf16.RuneLen(r) * len(`\u0000`)
 	}
 	return utf8.RuneLen(r)
 }

@@ -12,7 +12,7 @@ import (
 )
 
 func TestLinesAreBounded(t *testing.T) {
-	for _, unit := range []string{"a", "€", "\x00", "<", "\xff"} {
+	for _, unit := range []string{"a", "€", "\x00", "<", "\xff", "\u009b", "\U000e0001"} {
 		name, huge := filepath.Join(t.TempDir(), "audit"), strings.Repeat(unit, 1<<20)
 		log, err := Open(name, slog.Default())
 		if err != nil {

@@ -138,7 +138,7 @@ func TestSizeLimit(t *testing.T) {
 				t.Fatal(err)
 			}
 			var size int64
-			for _, f := range []string{file, file + audit.OldSuffix} {
+			for _, f := range []string{file, file + audit.OldSuffix, file + audit.ChangesSuffix} {
 				info, err := os.Stat(f)
 				if err != nil {
 					t.Fatal(err)

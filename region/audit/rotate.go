@@ -10,12 +10,14 @@ import (
 // OldSuffix is appended to the name of a full file.
 const OldSuffix = ".old"
 
-// LimitSize bounds the disk space of the log. A file that reaches half of it replaces the one with OldSuffix.
-// 0 means no limit. Only a regular file is limited.
+// LimitSize bounds the disk space of the log. A part is set aside for the file with ChangesSuffix. A file that
+// reaches half of the rest replaces the one with OldSuffix. 0 means no limit. Only a regular file is limited.
 func (l *Log) LimitSize(bytes int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.mu.fileLimit = bytes / 2
+	l.mu.changesLimit = min(bytes/8, maxChangesBytes)
+	// While the file of changes is trimmed, a copy of half its size exists too.
+	l.mu.fileLimit = (bytes - l.mu.changesLimit*3/2) / 2
 }
 
 // makeRoomLocked starts a new file if n more bytes do not fit. If that fails, the file grows beyond its limit,
