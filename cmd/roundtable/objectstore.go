@@ -73,9 +73,10 @@ func localStoreFlags(f *pflag.FlagSet, c *objstore.Config) {
 }
 
 // defaultStore selects a folder in dataDir unless c names a store. Without dataDir the folder is
-// temporary, and cleanup removes it. Nothing is created until the store is used.
+// temporary, and cleanup removes it. Nothing is created until the store is used. Any folder accepts
+// requests for encryption, so that code written for AWS runs unchanged.
 func defaultStore(c *objstore.Config, dataDir string) (cleanup func(), err error) {
-	cleanup = func() {}
+	cleanup, c.PretendEncryption = func() {}, true
 	if c.URL != "" {
 		return cleanup, nil
 	}

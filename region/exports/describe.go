@@ -1,8 +1,6 @@
 package exports
 
 import (
-	"cmp"
-
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/region/control"
@@ -38,13 +36,13 @@ func status(e *export.Export) types.ExportStatus {
 	return types.ExportStatusCompleted
 }
 
-func describe(e *export.Export) *response {
+func (a *API) describe(e *export.Export) *response {
 	r := &e.Request
 	d := description{DestinationType: "S3", ExportDescription: types.ExportDescription{
 		ExportArn: new(e.ARN()), ExportStatus: status(e), StartTime: &e.Started, ClientToken: control.Optional(r.ClientToken),
 		TableArn: &r.TableARN, TableId: &e.TableID, ExportFormat: types.ExportFormat(r.Format), ExportType: types.ExportType(r.Type),
 		S3Bucket: &r.Bucket, S3BucketOwner: control.Optional(r.BucketOwner), S3Prefix: control.Optional(r.Prefix),
-		S3SseAlgorithm: types.S3SseAlgorithm(cmp.Or(r.SSEAlgorithm, export.DefaultSSEAlgorithm)), S3SseKmsKeyId: control.Optional(r.KMSKeyID),
+		S3SseAlgorithm: types.S3SseAlgorithm(a.service.SSEAlgorithm(r)), S3SseKmsKeyId: control.Optional(r.KMSKeyID),
 	}}
 	if r.Incremental == nil {
 		d.ExportTime = &e.Time

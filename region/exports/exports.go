@@ -70,7 +70,7 @@ func (a *API) exportTable(ctx context.Context, r *awsjson.Request, dst []byte) (
 	if err != nil {
 		return dst, startError(&request, err)
 	}
-	return awsjson.AppendShape(dst, describe(e)), nil
+	return awsjson.AppendShape(dst, a.describe(e)), nil
 }
 
 func startError(r *export.Request, err error) error {
@@ -112,7 +112,7 @@ func (a *API) describeExport(ctx context.Context, in *dynamodb.DescribeExportInp
 	if err != nil || e.Request.Table != arn.Table || cmp.Or(a.tables.Home().Region, arn.Region) != arn.Region {
 		return nil, awsjson.NewException("ExportNotFoundException", "Export not found: %s", *in.ExportArn)
 	}
-	return describe(e), nil
+	return a.describe(e), nil
 }
 
 func (a *API) listExports(ctx context.Context, in *dynamodb.ListExportsInput) (*dynamodb.ListExportsOutput, error) {

@@ -194,7 +194,9 @@ func (d *deployment) configure(c *process.Config) error {
 		o.Configure(c)
 	}
 	store := &c.ObjectStore
-	if *store = o.ObjectStore; store.URL != "" {
+	*store = o.ObjectStore
+	store.PretendEncryption = true
+	if store.URL != "" {
 		return nil
 	}
 	if store.Buckets == nil {

@@ -15,6 +15,14 @@ import (
 // DefaultSSEAlgorithm is what DynamoDB shows for a request that names none.
 const DefaultSSEAlgorithm = "AES256"
 
+// SSEAlgorithm returns the encryption to report for an export, which is none in a folder.
+func (s *Service) SSEAlgorithm(r *Request) string {
+	if s.env.Stores.Plaintext() {
+		return ""
+	}
+	return cmp.Or(r.SSEAlgorithm, DefaultSSEAlgorithm)
+}
+
 // finish writes the manifests. They depend only on the checkpoints, so overlapping calls agree.
 func (s *Service) finish(ctx context.Context, j *job.Job, tasks []job.Task) error {
 	sp, bucket, err := s.open(j)
@@ -28,7 +36,7 @@ func (s *Service) finish(ctx context.Context, j *job.Job, tasks []job.Task) erro
 	if err := deleteUnlisted(ctx, bucket, &sp.Export, files); err != nil {
 		return err
 	}
-	list, summary := format.EncodeFiles(files), sp.summary(outcome).Encode()
+	list, summary := format.EncodeFiles(files), sp.summary(outcome, s.SSEAlgorithm(&sp.Request)).Encode()
 	// The summary comes last: consumers take it as the sign that the export is complete.
 	for _, object := range []struct {
 		name string
@@ -72,12 +80,12 @@ func (e *Export) collect(tasks []job.Task) (files []format.DataFile, outcome Out
 	return files, outcome, nil
 }
 
-func (e *Export) summary(outcome Outcome) format.Summary {
+func (e *Export) summary(outcome Outcome, sseAlgorithm string) format.Summary {
 	r := &e.Request
 	summary := format.Summary{
 		ExportArn: e.ARN(), TableArn: r.TableARN, TableID: e.TableID,
 		StartTime: format.Timestamp(e.Started), EndTime: format.Timestamp(outcome.Ended),
-		S3Bucket: r.Bucket, S3SseAlgorithm: cmp.Or(r.SSEAlgorithm, DefaultSSEAlgorithm),
+		S3Bucket: r.Bucket, S3SseAlgorithm: sseAlgorithm,
 		ManifestFilesS3Key: e.key(format.FilesName), OutputFormat: r.Format,
 		BilledSizeBytes: outcome.Bytes, ItemCount: outcome.Items,
 	}

@@ -41,7 +41,7 @@ type BucketOptions struct {
 	// Owner is the account that must own the bucket. A folder ignores it.
 	Owner string
 	// SSEAlgorithm is "AES256", "KMS", or empty for the bucket's default. A folder encrypts
-	// nothing: it accepts AES256, which is DynamoDB's default, and refuses KMS.
+	// nothing, so it refuses both.
 	SSEAlgorithm string
 	KMSKeyID     string
 }
@@ -60,6 +60,8 @@ func (s *Stores) Bucket(name, prefix string, o BucketOptions) (Store, error) {
 		raw = s3Bucket{s.s3, name, o}
 	} else if o.SSEAlgorithm == "KMS" || o.KMSKeyID != "" {
 		return nil, fmt.Errorf("%w: the object store is a folder, which cannot encrypt with a KMS key", ErrInvalid)
+	} else if o.SSEAlgorithm != "" && s.plaintext {
+		return nil, fmt.Errorf("%w: the object store is a folder, which cannot encrypt: omit S3SseAlgorithm to write plaintext, or give the nodes an s3:// --object-store", ErrInvalid)
 	}
 	b := &requestBucket{name: name, store: resuming{monitored{timed{raw, s.timeout}, s.monitor, s.shared, areaRequest}}}
 	for _, l := range s.allowed {

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -204,10 +205,14 @@ func TestUnsharedStoreIsRefused(t *testing.T) {
 func TestS3OptionsAndFailures(t *testing.T) {
 	objstoretest.UseDummyCredentials(t)
 	headers := make(chan http.Header, 1)
+	var deleted atomic.Bool
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch name := path.Base(r.URL.Path); name {
 		case "export":
+			w.Header().Set("X-Amz-Server-Side-Encryption", "aws:kms")
 			headers <- r.Header
+		case "ignored":
+			deleted.Store(r.Method == http.MethodDelete)
 		case "cut", "hung":
 			w.Header().Set("Content-Length", "10")
 			w.(http.Flusher).Flush()
@@ -229,6 +234,10 @@ func TestS3OptionsAndFailures(t *testing.T) {
 		h.Get("X-Amz-Expected-Bucket-Owner") != "123456789012" || h.Get("Content-Md5") == "" {
 		t.Errorf("sent %v", h)
 	}
+	is(t, put(b, "ignored"), objstore.ErrInvalid)
+	if !deleted.Load() {
+		t.Error("an object that the server did not encrypt remains")
+	}
 	is(t, get(b, "AccessDenied"), objstore.ErrDenied)
 	for _, key := range []string{"cut", "proxy", "ExpiredToken"} {
 		if err := get(b, key); err == nil || objstore.Permanent(err) || errors.Is(err, io.ErrUnexpectedEOF) {
@@ -237,4 +246,17 @@ func TestS3OptionsAndFailures(t *testing.T) {
 	}
 	c.Timeout = 100 * time.Millisecond
 	is(t, get(open(t, c).Archive(), "hung"), objstore.ErrTimeout)
+}
+
+func TestFolderRefusesEncryption(t *testing.T) {
+	for _, c := range []struct {
+		algorithm string
+		pretend   bool
+		want      error
+	}{{"", false, nil}, {"AES256", false, objstore.ErrInvalid}, {"KMS", false, objstore.ErrInvalid}, {"AES256", true, nil}} {
+		s := open(t, objstore.Config{URL: "file://" + t.TempDir(), Buckets: []string{"data"}, PretendEncryption: c.pretend})
+		if _, err := s.Bucket("data", "", objstore.BucketOptions{SSEAlgorithm: c.algorithm}); !errors.Is(err, c.want) || s.Plaintext() == c.pretend {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
 }

@@ -73,7 +73,12 @@ func (b s3Bucket) Put(ctx context.Context, key string, body io.ReadSeeker) error
 	if b.options.SSEAlgorithm == "KMS" || b.options.KMSKeyID != "" {
 		in.ServerSideEncryption, in.SSEKMSKeyId = types.ServerSideEncryptionAwsKms, optional(b.options.KMSKeyID)
 	}
-	_, err = client.PutObject(ctx, in)
+	out, err := client.PutObject(ctx, in)
+	if err == nil && in.ServerSideEncryption != "" && out.ServerSideEncryption == "" {
+		// Some servers ignore the header, and have now stored plaintext.
+		return errors.Join(fmt.Errorf("%w: the server did not confirm the encryption of s3://%s/%s: enable server-side encryption there, or omit S3SseAlgorithm",
+			ErrInvalid, b.name, key), b.Delete(ctx, key))
+	}
 	return b.translate(key, err)
 }
 

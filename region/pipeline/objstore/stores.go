@@ -38,6 +38,8 @@ type Config struct {
 	PathStyle        bool
 	// Buckets lists what requests may name: "bucket", "bucket/prefix" or "*".
 	Buckets []string
+	// PretendEncryption lets a folder accept requests for AES256, without effect. It is for development.
+	PretendEncryption bool
 	// Timeout ends an operation that has made no progress for this long.
 	Timeout time.Duration
 	// VerifyBandwidth caps the background verification of the archive, in bytes a second.
@@ -61,6 +63,8 @@ type Stores struct {
 	timeout time.Duration
 	monitor *monitor
 	shared  *sharedCheck
+	// plaintext is set for a folder that does not pretend to encrypt.
+	plaintext bool
 
 	verifyBandwidth int64
 	pitrInterval    time.Duration
@@ -104,6 +108,7 @@ func Open(c Config) (*Stores, error) {
 		return nil, err
 	}
 	_, mounted := s.root.(*folder)
+	s.plaintext = mounted && !c.PretendEncryption
 	s.shared = &sharedCheck{store: timed{s.root, s.timeout}, registry: c.Registry, mounted: mounted}
 	if s.monitor, err = newMonitor(c.Meters, c.Logger); err != nil {
 		return nil, err
@@ -139,6 +144,9 @@ func Over(backend Store) *Stores {
 func (s *Stores) Archive() Store {
 	return prefixed{resuming{monitored{timed{s.root, s.timeout}, s.monitor, s.shared, areaArchive}}, ArchivePrefix}
 }
+
+// Plaintext reports whether the store is a folder that refuses requests for encryption. It accepts a nil receiver.
+func (s *Stores) Plaintext() bool { return s != nil && s.plaintext }
 
 // VerifyBandwidth returns Config.VerifyBandwidth, or its default.
 func (s *Stores) VerifyBandwidth() int64 { return s.verifyBandwidth }
