@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/roundtabledb/roundtable/region/internal/loopback"
 	"github.com/roundtabledb/roundtable/region/internal/redact"
 )
 
@@ -71,6 +72,9 @@ func New(c Config) (*Client, error) {
 	return client, nil
 }
 
+// plaintextScheme is http:// with the operator's consent to send credentials over it.
+const plaintextScheme = "http+plaintext://"
+
 func (c *Client) addURLs(config Config) error {
 	urls, err := parseSettings("--function", "URL", config.URLs)
 	if err != nil {
@@ -81,9 +85,17 @@ func (c *Client) addURLs(config Config) error {
 		return err
 	}
 	for name, text := range urls {
+		rest, allowsPlaintext := strings.CutPrefix(text, plaintextScheme)
+		if allowsPlaintext {
+			text = "http://" + rest
+		}
 		u, ok := parseURL(text)
 		if !ok {
 			return fmt.Errorf("--function %s: expected an http:// or https:// URL", name)
+		}
+		hasSecrets := files[name] != "" || u.User != nil
+		if hasSecrets && u.Scheme == "http" && !allowsPlaintext && !loopback.IsHost(u.Hostname()) {
+			return fmt.Errorf("--function %s: headers or a password for another machine need TLS: use https://, or %s to send them without it", name, plaintextScheme)
 		}
 		c.urls[name] = target{url: u, headerFile: files[name]}
 		c.emulators[u.Host] = make(chan struct{}, 1)

@@ -155,6 +155,23 @@ func TestURLRequest(t *testing.T) {
 	}
 }
 
+func TestCredentialsNeedTLS(t *testing.T) {
+	headers := []string{"web=" + writeFile(t, filepath.Join(t.TempDir(), "headers"), "Authorization: secret")}
+	for _, c := range []Config{{URLs: []string{"web=http://web.test"}, HeaderFiles: headers}, {URLs: []string{"web=HTTP://user:secret@web.test"}}} {
+		if _, err := New(c); err == nil || !strings.Contains(err.Error(), plaintextScheme) || strings.Contains(err.Error(), "secret") {
+			t.Errorf("%s: %v", c.URLs, err)
+		}
+	}
+	for url, want := range map[string]string{"http://[::1]:1/": "http://[::1]:1/", "http+plaintext://web.test/": "http://web.test/"} {
+		var sent *http.Request
+		c := newClient(t, func(r *http.Request) (*http.Response, error) { sent = r; return respond(200, ""), nil },
+			func(c *Config) { c.URLs, c.HeaderFiles = []string{"web=" + url}, headers })
+		if _, err := c.Invoke(t.Context(), "web", nil); err != nil || sent.URL.String() != want || sent.Header.Get("Authorization") != "secret" {
+			t.Errorf("%s: sent %v: %v", url, sent, err)
+		}
+	}
+}
+
 func TestNames(t *testing.T) {
 	unused := func(*http.Request) (*http.Response, error) { t.Error("a request was sent"); return nil, io.EOF }
 	c := newClient(t, unused)
@@ -171,7 +188,7 @@ func TestNames(t *testing.T) {
 
 func TestErrorsHideSecrets(t *testing.T) {
 	bare := writeFile(t, filepath.Join(t.TempDir(), "token"), "secret")
-	web := []string{"web=http://web.test"}
+	web := []string{"web=https://web.test"}
 	for i, config := range []Config{
 		{Endpoint: "http://user:secret@lambda.test"}, {Endpoint: "secret.test"}, {Timeout: -1},
 		{URLs: []string{"http://web.test/?token=secret"}}, {URLs: []string{"web=ftp://secret"}}, {URLs: []string{"web=http://a/,secret"}},

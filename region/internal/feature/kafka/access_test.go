@@ -120,6 +120,20 @@ func TestConfig(t *testing.T) {
 	}
 }
 
+func TestLoginNeedsTLS(t *testing.T) {
+	password := []string{"a=" + writeFile(t, "password", "hunter2")}
+	for url, refused := range map[string]bool{
+		"kafka://u@h:1?sasl=plain": true, "kafka://u@h:1?sasl=scram-sha-512": true, "kafka://u@localhost:1?sasl=plain&broker=h:1": true,
+		"kafka://u@localhost:1?sasl=plain": false, "kafka+tls://u@h:1?sasl=plain": false, "kafka+plaintext://u@h:1?sasl=plain": false,
+	} {
+		err := process.KafkaConfig{URLs: []string{"a=" + url}, PasswordFiles: password}.Check()
+		if (err != nil) != refused || refused && !strings.Contains(err.Error(), "kafka+plaintext://") {
+			t.Errorf("%s: %v", url, err)
+		}
+	}
+	must.Succeed(t, process.KafkaConfig{URLs: []string{"a=kafka://h:1"}}.Check())
+}
+
 func TestWhatMayBeCreated(t *testing.T) {
 	const (
 		create = `{"Effect": "Allow", "Action": "roundtable:CreateKafkaDestination", "Resource": "arn:aws:roundtable:eu:*:kafka-destination/events"}`

@@ -18,6 +18,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"github.com/roundtabledb/roundtable/region/internal/loopback"
 )
 
 var (
@@ -74,6 +76,9 @@ func (c Config) parse() (map[string]*brokers, error) {
 		if err = b.parseURL(text); err == nil {
 			_, err = b.options(func() {})
 		}
+		if err == nil && slices.ContainsFunc(b.seeds, b.exposesLogin) {
+			err = errPlaintextLogin
+		}
 		if err != nil {
 			return nil, fmt.Errorf("--kafka-cluster %s: %w", name, err)
 		}
@@ -104,7 +109,7 @@ func parsePairs(entries []string) (map[string]string, error) {
 // brokers is how to reach one Kafka cluster.
 type brokers struct {
 	seeds                         []string
-	tls                           bool
+	tls, allowsPlaintextLogin     bool
 	caFile, certFile, keyFile     string
 	mechanism, user, passwordFile string
 	dial                          func(ctx context.Context, network, address string) (net.Conn, error)
@@ -112,7 +117,7 @@ type brokers struct {
 
 func (b *brokers) parseURL(text string) error {
 	u, err := url.Parse(text)
-	if err != nil || u.Scheme != "kafka" && u.Scheme != "kafka+tls" || strings.Trim(u.Path, "/") != "" || u.Fragment != "" {
+	if err != nil || !slices.Contains([]string{"kafka", "kafka+tls", "kafka+plaintext"}, u.Scheme) || strings.Trim(u.Path, "/") != "" || u.Fragment != "" {
 		return errors.New("the URL must have the form kafka://HOST:PORT or kafka+tls://HOST:PORT")
 	}
 	if _, set := u.User.Password(); set {
@@ -120,6 +125,7 @@ func (b *brokers) parseURL(text string) error {
 	}
 	query, err := url.ParseQuery(u.RawQuery)
 	b.seeds, b.tls, b.user = append([]string{u.Host}, query["broker"]...), u.Scheme == "kafka+tls", u.User.Username()
+	b.allowsPlaintextLogin = u.Scheme == "kafka+plaintext"
 	delete(query, "broker")
 	for name, value := range map[string]*string{"ca": &b.caFile, "cert": &b.certFile, "key": &b.keyFile, "sasl": &b.mechanism} {
 		if len(query[name]) == 1 {
@@ -140,6 +146,15 @@ func (b *brokers) parseURL(text string) error {
 		return errors.New("a login needs a user in the URL, the parameter sasl, and --kafka-password-file")
 	}
 	return nil
+}
+
+var errPlaintextLogin = errors.New("a login to a broker on another machine needs TLS: use kafka+tls://, or kafka+plaintext:// to log in without it")
+
+// exposesLogin reports whether a login to a broker would cross the network without TLS, unless the URL allows that.
+// SCRAM counts too, because a recorded exchange lets an attacker guess the password offline.
+func (b *brokers) exposesLogin(address string) bool {
+	host, _, _ := net.SplitHostPort(address)
+	return b.mechanism != "" && !b.tls && !b.allowsPlaintextLogin && !loopback.IsHost(host)
 }
 
 func isAddress(text string) bool {
@@ -212,6 +227,9 @@ func (b *brokers) tlsConfig() (*tls.Config, error) {
 
 // connect uses TLS unless config is nil.
 func (b *brokers) connect(ctx context.Context, network, address string, config *tls.Config) (net.Conn, error) {
+	if b.exposesLogin(address) { // a local broker may advertise others
+		return nil, errPlaintextLogin
+	}
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	dial := b.dial

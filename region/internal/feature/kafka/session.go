@@ -220,6 +220,9 @@ func explain(err error) error {
 	if err == nil {
 		return nil
 	}
+	if errors.Is(err, errPlaintextLogin) {
+		return errPlaintextLogin
+	}
 	if e, ok := errors.AsType[*kerr.Error](err); ok {
 		switch e {
 		case kerr.UnknownTopicOrPartition, kerr.UnknownTopicID:

@@ -18,7 +18,7 @@ func TestStagingParameters(t *testing.T) {
 	const base, role = "redshift://u@db/dev?", "&iam_role=arn:aws:iam::123456789012:role/copy"
 	for location, want := range map[string]string{"s3://lake": "s3://lake/", "s3://lake/a/b.c/": "s3://lake/a/b.c/", "s3://lake/a": "s3://lake/a/"} {
 		e := must.Get(ParseEndpoint(base + "staging=" + location + role + "&staging_region=eu-west-1"))
-		if got := e.bucket.url(e.bucket.prefix); got != want || e.url != "postgres://u@db:5439/dev?sslmode=require" {
+		if got := e.bucket.url(e.bucket.prefix); got != want || e.url != "postgres://u@db:5439/dev?sslmode=verify-full" {
 			t.Errorf("%s: got %s and %s", location, got, e.url)
 		}
 	}

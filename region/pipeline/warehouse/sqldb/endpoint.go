@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/roundtabledb/roundtable/region/internal/loopback"
 )
 
 const connectTimeout = 10 * time.Second
@@ -25,6 +27,8 @@ type Endpoint struct {
 	url     string
 	dialect *dialect
 	bucket  *Bucket
+	// verifiesByDefault means that the URL has no sslmode, and names another machine.
+	verifiesByDefault bool
 	// PasswordFile is read for each connection, so that the password can be rotated. Without it,
 	// PGPASSWORD and PostgreSQL's password file apply.
 	PasswordFile string
@@ -50,6 +54,10 @@ func ParseEndpoint(text string) (*Endpoint, error) {
 			", and for Redshift " + strings.Join(stagingParameters, ", "))
 	}
 	e, port := &Endpoint{dialect: postgres}, "5432"
+	if query.Get("sslmode") == "" && !loopback.IsHost(u.Hostname()) {
+		e.verifiesByDefault = true
+		query.Set("sslmode", "verify-full")
+	}
 	switch u.Scheme {
 	case "postgres", "postgresql":
 	case "redshift":
@@ -103,7 +111,7 @@ func (e *Endpoint) Connect(ctx context.Context, t Table) (*Conn, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	pg, err := pgconn.ConnectConfig(ctx, config)
+	pg, err := e.connect(ctx, config)
 	if err != nil {
 		return nil, err
 	}
@@ -113,6 +121,19 @@ func (e *Endpoint) Connect(ctx context.Context, t Table) (*Conn, error) {
 		return nil, fmt.Errorf("the database has the encoding %s, which cannot hold all strings: use a UTF8 database", encoding)
 	}
 	return c, nil
+}
+
+// connect says what to change if the server does not meet the default sslmode.
+func (e *Endpoint) connect(ctx context.Context, config *pgconn.Config) (*pgconn.PgConn, error) {
+	pg, err := pgconn.ConnectConfig(ctx, config)
+	// The driver has no type for a refusal of TLS, so the other causes are ruled out.
+	_, fromDatabase := errors.AsType[*pgconn.PgError](err)
+	_, fromNetwork := errors.AsType[net.Error](err)
+	if err != nil && e.verifiesByDefault && !fromDatabase && !fromNetwork && ctx.Err() == nil {
+		return nil, fmt.Errorf("a warehouse on another machine needs verified TLS: add sslrootcert=FILE to its URL in --warehouse to trust its CA, "+
+			"or sslmode=disable to send the password and items in plaintext: %w", err)
+	}
+	return pg, err
 }
 
 // session runs statements. Parameters and results are text, and nil is NULL.

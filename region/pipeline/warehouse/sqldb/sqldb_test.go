@@ -238,8 +238,13 @@ func TestNames(t *testing.T) {
 
 func TestEndpoints(t *testing.T) {
 	for text, want := range map[string]string{
-		"postgresql://u@db/reports":                "postgres://u@db:5432/reports",
-		"redshift://u@db/dev":                      "postgres://u@db:5439/dev?sslmode=require",
+		"postgresql://u@db/reports":                "postgres://u@db:5432/reports?sslmode=verify-full",
+		"postgres://u@10.0.0.1/d?sslmode=":         "postgres://u@10.0.0.1:5432/d?sslmode=verify-full",
+		"postgres://u@localhost.example/d":         "postgres://u@localhost.example:5432/d?sslmode=verify-full",
+		"postgres://u@db/d?sslmode=prefer":         "postgres://u@db:5432/d?sslmode=prefer",
+		"postgres://u@localhost/d":                 "postgres://u@localhost:5432/d",
+		"redshift://u@127.0.0.1/d":                 "postgres://u@127.0.0.1:5439/d?sslmode=require",
+		"redshift://u@db/dev":                      "postgres://u@db:5439/dev?sslmode=verify-full",
 		"redshift://u@[::1]:1/dev?sslmode=disable": "postgres://u@[::1]:1/dev?sslmode=disable",
 	} {
 		if got := must.Get(ParseEndpoint(text)).url; got != want {
