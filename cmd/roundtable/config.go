@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"os"
-	"regexp"
 	"sort"
 	"strings"
 
@@ -43,32 +42,41 @@ func loadSettings(cmd *cobra.Command) (warnings []string, err error) {
 		return nil, err
 	}
 	flags.VisitAll(func(f *pflag.Flag) {
-		if f.Changed || f.Name == configFlag || f.Name == "help" || f.Annotations[commandLineAnnotation] != nil || err != nil {
+		if f.Changed && err == nil {
+			if err = refuseEmpty(f, f.Value.String()); err != nil {
+				err = fmt.Errorf("--%s: %w", f.Name, err)
+			}
+		}
+		if f.Changed || f.Name == "help" || f.Annotations[commandLineAnnotation] != nil || err != nil {
 			return
 		}
 		var values []string
 		source := variable(f.Name)
 		node, inFile := file[f.Name]
 		if value, ok := os.LookupEnv(source); ok {
-			values = []string{value}
+			if err = refuseEmpty(f, value); f.Name != configFlag { // configPath reads that variable
+				values = []string{value}
+			}
 			if inFile {
 				source += ", which overrides " + path
 			}
 		} else if inFile {
 			source = fmt.Sprintf("%s: line %d: %s", path, node.Line, f.Name)
-			values, err = flatten(f, &node)
+			if values, err = flatten(f, &node); err == nil {
+				err = refuseEmpty(f, strings.Join(values, ""))
+			}
 			if _, isList := f.Value.(pflag.SliceValue); !isList && err == nil && len(values) == 0 {
 				warnings = append(warnings, source+": the value is empty, so the default applies")
 			}
 		}
 		for _, v := range values {
-			if v, err = normalizeValue(f, v); err == nil {
+			if err == nil {
+				v, err = normalizeValue(f, v)
+			}
+			if err == nil {
 				err = flags.Set(f.Name, v)
 			}
-			if err != nil {
-				break
-			}
-			if w := valueWarning(f, v); w != "" {
+			if w := valueWarning(f, v); err == nil && w != "" {
 				warnings = append(warnings, source+": "+w)
 			}
 		}
@@ -76,25 +84,10 @@ func loadSettings(cmd *cobra.Command) (warnings []string, err error) {
 			err = fmt.Errorf("%s: %w", source, err)
 		}
 	})
+	if err == nil && flags.Lookup(configFlag) != nil {
+		err = refuseMisspeltVariables(flags)
+	}
 	return warnings, err
-}
-
-// serviceLink matches the variables that Kubernetes sets for a Service named roundtable.
-var serviceLink = regexp.MustCompile(`_SERVICE_(HOST|PORT)|_PORT(_[0-9]|$)`)
-
-// unknownVariables returns a warning for each ROUNDTABLE_ variable that no command reads.
-func unknownVariables(root *cobra.Command) (warnings []string) {
-	known := map[string]bool{failoverVariable: true, failoverAPIVariable: true}
-	for queue := []*cobra.Command{root}; len(queue) > 0; queue = append(queue[1:], queue[0].Commands()...) {
-		queue[0].LocalFlags().VisitAll(func(f *pflag.Flag) { known[variable(f.Name)] = true })
-	}
-	for _, entry := range os.Environ() {
-		name, _, _ := strings.Cut(entry, "=")
-		if strings.HasPrefix(strings.ToUpper(strings.TrimFunc(name, isBlank)), variable("")) && !known[name] && !serviceLink.MatchString(name) {
-			warnings = append(warnings, name+": unknown variable, ignored")
-		}
-	}
-	return warnings
 }
 
 func variable(flag string) string {

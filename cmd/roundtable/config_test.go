@@ -41,9 +41,8 @@ func TestConfigValues(t *testing.T) {
 		{"remotes:\n  us: [a:1]\n  us: b:1\n", "remotes", "[us=a:1,us=b:1]", ""},
 		{"audit-log: >\n  /log\n", "audit-log", "/log", ""},
 		{"ops-listen:", "ops-listen", "", ""},
-		{"encryption-key-file:", keyFileFlag, "", "empty"},
-		{"encryption-key-file: []", keyFileFlag, "", "empty"},
-		{"gossip-key: #123456789abcdef", "gossip-key", "", "empty"},
+		{"gossip-secondary-key:", secondaryGossipKeyFlag, "", "empty"},
+		{"peer-advertise: []", "peer-advertise", "", "empty"},
 		{"data-dir: '/d '", "data-dir", "/d ", "white space"},
 		{"data-dir: ~/d", "data-dir", "~/d", "not expanded"},
 		{"zone: “a”", "zone", "“a”", "quotation marks"},
@@ -75,6 +74,9 @@ func TestConfigErrors(t *testing.T) {
 		"gossip-key: !!secret":                 "tags",
 		"gossip-key: !!binary secret":          "tags",
 		"gossip-key: &secret":                  "anchor",
+		"encryption-key-file:":                 "the value is empty",
+		"encryption-key-file: []":              "the value is empty",
+		"gossip-key: #secret789abcdef":         "the value is empty",
 		"memory-mb: 0512":                      "octal",
 		"z\x00o\x00":                           "UTF-16",
 		"\xff\xfez\x00o":                       "truncated",
@@ -87,7 +89,7 @@ func TestConfigErrors(t *testing.T) {
 }
 
 func TestConfigVariables(t *testing.T) {
-	for name, value := range map[string]string{"EXPECT": "3\r", "ENCRYPTION_KEY_FILE": "", "ENCRYPTION_KEY": "secret", "LISTEN": "a", "SERVICE_HOST": "a", "PORT_8000_TCP": "a"} {
+	for name, value := range map[string]string{"EXPECT": "3\r", "ENCRYPTION_KEY_FILE": "~/k", "ENCRYPTION_KEY": "secret", "LISTEN": "a", "SERVICE_HOST": "a", "PORT_8000_TCP": "a"} {
 		t.Setenv("ROUNDTABLE_"+name, value)
 	}
 	get, warned, err := loadYAML(t, "encryption-key-file: k")
@@ -99,6 +101,60 @@ func TestConfigVariables(t *testing.T) {
 		if strings.Contains(unknown, part) != want {
 			t.Errorf("%s in %s: want %t", part, unknown, want)
 		}
+	}
+}
+
+func TestConfigRefusesEmptyProtection(t *testing.T) {
+	for _, name := range protectiveSettings {
+		if name == "ops-tls" || serveCommand(nil).Flag(name) == nil { // a bool has no empty value but a list
+			continue
+		}
+		expect := func(source string, err error) {
+			t.Helper()
+			if got := fmt.Sprint(err); !strings.Contains(got, source+": the value is empty") {
+				t.Errorf("%s: got %v", source, err)
+			}
+		}
+		t.Run(name, func(t *testing.T) {
+			_, _, err := runCommand(t, "serve --"+name+"=")
+			expect("--"+name, err)
+			if name != configFlag {
+				_, _, err = loadYAML(t, name+": ' '")
+				expect(name, err)
+				if get, _, err := loadYAML(t, name+": value"); err != nil || get(name) != "value" {
+					t.Errorf("a value is refused: %v", err)
+				}
+			}
+			t.Setenv(variable(name), "")
+			_, err = loadSettings(serveCommand(nil))
+			if !strings.Contains(fmt.Sprint(err), variable(name)) {
+				t.Errorf("an empty variable: got %v", err)
+			}
+			expect("", err)
+		})
+	}
+	if _, _, err := runCommand(t, "backup list --object-store file:///none --encryption-key-file="); !strings.Contains(fmt.Sprint(err), "the value is empty") {
+		t.Errorf("backup list: got %v", err)
+	}
+}
+
+func TestConfigRefusesMisspeltVariables(t *testing.T) {
+	for name, meant := range map[string]string{
+		"ROUNDTABLE_ENCRYPTON_KEY_FILE": keyFileFlag, "ROUNDTABLE_ENCRYPTION_KEYFILE": keyFileFlag, "ROUNDTABLE_ENCRYPTION_KEY": keyFileFlag,
+		"roundtable_encryption_key_file": keyFileFlag, "ROUNDTABEL_ENCRYPTION_KEY_FILE": keyFileFlag, "ROUNDTABLE_ENCRYPTION_KEY_CMD": keyFileFlag,
+		"ROUNDTABLE_GOSSIP_KEY_FILE": "gossip-key", "ROUNDTABLE_TLS_CRET": "tls-cert", "ROUNDTABLE_AUDIT_LOG ": "audit-log", "ROUNDTABLE_LOG_LEVL": "log-level",
+		// Variables of Kubernetes, of the test kits, of other commands and of a newer release.
+		"ROUNDTABLE_SERVICE_HOST": "", "ROUNDTABLE_API_PORT": "", "ROUNDTABLE_PORT_8000_TCP_ADDR": "", "ROUNDTABLE_BINARY": "", "ROUNDTABLE_HOME": "",
+		"ROUNDTABLE_SEED": "", "ROUNDTABLE_REGIONS": "", "ROUNDTABLE_CA_FILE": "", "ROUNDTABLE_TLS_CRL": "", "ROUNDTABLE_AUDIT_LOG_FORMAT": "",
+		"ROUNDTABLE_CREDENTIALS_FILE": "", "ENCRYPTION_KEY": "",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Setenv(name, "secret")
+			_, _, err := loadYAML(t, "credentials: keys")
+			if got := fmt.Sprint(err); meant == "" && err != nil || meant != "" && !strings.Contains(got, "rename it to "+variable(meant)+",") || strings.Contains(got, "secret") {
+				t.Errorf("got %v, want the setting %q", err, meant)
+			}
+		})
 	}
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -13,6 +14,21 @@ import (
 // verbatimSettings are never trimmed: that would give an existing node another identity,
 // data directory or key.
 var verbatimSettings = []string{"data-dir", "node-id", "region", "zone", "cluster", "gossip-key", secondaryGossipKeyFlag, keyCommandFlag}
+
+// protectiveSettings turn on a protection. An empty value, as a failed template or an unset shell
+// variable leaves it, would turn that off unnoticed.
+var protectiveSettings = []string{
+	keyFileFlag, keyCommandFlag, "tls-ca", "tls-cert", "tls-key", "api-tls-cert", "api-tls-key", "ops-tls", "gossip-key",
+	"credentials", "identity-store", "metrics-token-file", "audit-log", configFlag,
+}
+
+// refuseEmpty checks a value that was given for a setting.
+func refuseEmpty(f *pflag.Flag, value string) error {
+	if slices.Contains(protectiveSettings, f.Name) && strings.TrimFunc(value, isBlank) == "" {
+		return errors.New("the value is empty: give it a value, or remove the setting to run without it")
+	}
+	return nil
+}
 
 // ambiguousOctal matches integers whose decimal and octal readings differ.
 var ambiguousOctal = regexp.MustCompile(`^[+-]?0+[1-9][0-9]+$`)

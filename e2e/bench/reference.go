@@ -80,10 +80,7 @@ func (r *reference) start(ctx context.Context, arguments ...string) error {
 	l := r.lab
 	l.progress.say("start %s", r.dir)
 	arguments = slices.Concat([]string{"--pprof", fmt.Sprint("--memory-mb=", referenceMemory)}, arguments, l.settings.serve)
-	if !r.encrypted {
-		arguments = append(arguments, "--encryption-key-file=")
-	}
-	d, err := server.OpenDeployment(ctx, server.RegionOptions{Binary: l.binary, Dir: r.dir, Name: r.region, Nodes: r.nodeCount, Arguments: arguments})
+	d, err := server.OpenDeployment(ctx, server.RegionOptions{Binary: l.binary, Dir: r.dir, Name: r.region, Nodes: r.nodeCount, Arguments: arguments, Unencrypted: !r.encrypted})
 	if err != nil {
 		return err
 	}

@@ -50,6 +50,11 @@ func OpenDeployment(ctx context.Context, o RegionOptions) (*Deployment, error) {
 			return nil, err
 		}
 		folder := filepath.Join(o.Dir, "nodes", o.Name, NodeID(i))
+		if o.Unencrypted {
+			if err := removeEncryptionKey(filepath.Join(folder, "node.yaml")); err != nil {
+				return nil, err
+			}
+		}
 		n := &Node{
 			API: a[0], Operations: a[1], Peer: a[2], Dir: filepath.Join(folder, "data"),
 			binary: o.Binary, log: filepath.Join(o.Dir, NodeID(i)+".log"), https: client,
@@ -137,4 +142,14 @@ func RequireSpace(dir string, bytes int64) error {
 		return fmt.Errorf("this run needs %.1f GB more in %s, but only %.1f GB are free: delete the data of earlier runs, or choose a smaller size", float64(bytes)/1e9, dir, free/1e9)
 	}
 	return nil
+}
+
+var encryptionKeySetting = regexp.MustCompile(`(?m)^encryption-key-file:.*\n`)
+
+func removeEncryptionKey(config string) error {
+	text, err := os.ReadFile(config)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(config, encryptionKeySetting.ReplaceAll(text, nil), 0o600)
 }

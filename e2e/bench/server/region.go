@@ -51,6 +51,8 @@ type RegionOptions struct {
 	Nodes int
 	// Arguments are further ones of serve.
 	Arguments []string
+	// Unencrypted makes OpenDeployment remove the encryption key from the nodes' settings.
+	Unencrypted bool
 }
 
 // NewRegion prepares a region of which nothing runs.
