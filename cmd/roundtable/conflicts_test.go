@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -75,5 +76,27 @@ func TestConflictsListsEachLostAttribute(t *testing.T) {
 	got := strings.Split(strings.TrimSpace(out.String()), "\n")
 	if !slices.EqualFunc(got, want, func(line, end string) bool { return strings.HasSuffix(strings.Join(strings.Fields(line), " "), end) }) {
 		t.Errorf("the listing is:\n%s", &out)
+	}
+}
+
+func TestCommandsEscapeUsersText(t *testing.T) {
+	const value, escaped = "é👩\u200d👧\u009b2J\u202e\x7f", "é👩\u200d👧" + `\u009b2J\u202e\u007f`
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprintf(w, `{"region": "eu", "conflicts": [{"key": "%s", "item": {}}]}`, value)
+	}))
+	defer node.Close()
+	t.Setenv("AWS_ACCESS_KEY_ID", "key")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
+	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
+	var out string
+	for _, flag := range []string{"", "--json"} {
+		var err error
+		if out, _, err = runCommand(t, "conflicts orders --endpoint "+node.URL+" "+flag); err != nil || !strings.Contains(out, escaped) {
+			t.Errorf("conflicts %s printed %q: %v", flag, out, err)
+		}
+	}
+	var decoded struct{ Key string }
+	if err := json.Unmarshal([]byte(out), &decoded); err != nil || decoded.Key != value {
+		t.Errorf("the key decodes to %q: %v", decoded.Key, err)
 	}
 }

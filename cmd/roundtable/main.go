@@ -11,6 +11,8 @@ import (
 	"syscall"
 
 	"github.com/spf13/cobra"
+
+	"github.com/roundtabledb/roundtable/region/printable"
 )
 
 func main() {
@@ -23,7 +25,7 @@ func main() {
 	defer stop()
 	if err := execute(ctx, root(hangups), os.Args); err != nil {
 		if !errors.Is(err, errReported) {
-			fmt.Fprintln(os.Stderr, "roundtable:", err)
+			fmt.Fprintln(os.Stderr, "roundtable:", printable.Text(err.Error()))
 		}
 		os.Exit(exitStatus(err))
 	}
@@ -36,6 +38,9 @@ func execute(ctx context.Context, cmd *cobra.Command, typed []string) error {
 		return err
 	}
 	cmd.SetArgs(completeBenchJSON(args))
+	// Commands print items, names and servers' messages, none of which may act on a terminal.
+	cmd.SetOut(printable.NewWriter(cmd.OutOrStdout()))
+	cmd.SetErr(printable.NewWriter(cmd.ErrOrStderr()))
 	refuseUnknownSubcommands(cmd)
 	return cmd.ExecuteContext(ctx)
 }

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/roundtabledb/roundtable/region/printable"
 )
 
 const clearLine = "\r\x1b[K"
@@ -34,21 +36,18 @@ func (c Console) result(r Result) {
 
 // NewConsole draws a bar if out is a terminal, and otherwise prints plain lines.
 func NewConsole(out io.Writer) Console {
-	c := Console{out: out}
-	if f, ok := out.(*os.File); ok {
-		info, err := f.Stat()
-		c.terminal = err == nil && info.Mode()&os.ModeCharDevice != 0 && os.Getenv("TERM") != "dumb"
-	}
-	return c
+	// The bar needs escape sequences, so the Console itself escapes its text.
+	return Console{out: printable.Unwrap(out), terminal: printable.IsTerminal(out) && os.Getenv("TERM") != "dumb"}
 }
 
 // printf replaces the bar, if there is one. The zero Console prints nothing.
 func (c Console) printf(format string, args ...any) {
+	text := printable.Text(fmt.Sprintf(format, args...))
 	if c.terminal {
-		format = clearLine + format
+		text = clearLine + text
 	}
 	if c.out != nil {
-		fmt.Fprintf(c.out, format+"\n", args...)
+		fmt.Fprintln(c.out, text)
 	}
 }
 
@@ -85,7 +84,7 @@ func (c Console) show(status func() string) (stop func()) {
 				return
 			case <-tick:
 			}
-			fmt.Fprint(c.out, prefix+status()+suffix)
+			fmt.Fprint(c.out, prefix+printable.Line(status())+suffix)
 		}
 	})
 	return func() { close(stopped); wg.Wait() }

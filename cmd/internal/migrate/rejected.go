@@ -13,6 +13,7 @@ import (
 	"slices"
 
 	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/printable"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
@@ -126,7 +127,7 @@ func (l *skipList) add(skipped []*rejection) error {
 		if err != nil {
 			return err
 		}
-		text = append(append(text, line...), '\n')
+		text = append(append(text, printable.Text(string(line))...), '\n')
 	}
 	f, err := os.OpenFile(l.Path, os.O_WRONLY|os.O_CREATE, 0o600)
 	if err != nil {

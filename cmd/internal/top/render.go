@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/region/insights"
+	"github.com/roundtabledb/roundtable/region/printable"
 )
 
 type list struct {
@@ -23,7 +24,7 @@ func render(report *insights.Report, rows int) (lines []string) {
 		lines = append(lines, renderSection(report, &report.Sections[i], rows-len(lines))...)
 	}
 	for i := range lines {
-		lines[i] = printable(lines[i])
+		lines[i] = printable.Line(lines[i])
 	}
 	return lines[:min(len(lines), rows)]
 }

@@ -9,14 +9,13 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"strconv"
 	"strings"
 	"time"
-	"unicode/utf16"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/region/insights"
+	"github.com/roundtabledb/roundtable/region/printable"
 )
 
 // ANSI escape sequences.
@@ -54,7 +53,7 @@ func (v *View) Run(ctx context.Context) error {
 		case first || isPermanent(err):
 			return err
 		default:
-			fmt.Fprintln(v.Warnings, "retrying:", printable(err.Error()))
+			fmt.Fprintln(v.Warnings, "retrying:", printable.Line(err.Error()))
 			duty.Sleep(ctx, v.Interval)
 		}
 	}
@@ -67,7 +66,7 @@ func isPermanent(err error) bool {
 
 // terminalRows returns the height of the screen to redraw, or 0 for plain output.
 func (v *View) terminalRows() int {
-	f, ok := v.Out.(*os.File)
+	f, ok := printable.Unwrap(v.Out).(*os.File)
 	if !ok || v.Once || os.Getenv("TERM") == "dumb" {
 		return 0
 	}
@@ -82,7 +81,7 @@ func (v *View) show(report *insights.Report, rows int) error {
 		if err != nil {
 			return err
 		}
-		text = printable(string(line)) + "\n"
+		text = printable.Line(string(line)) + "\n"
 	case rows > 0:
 		// Long keys are cut off at the right edge, and the last row is left for the cursor.
 		text = cursorHome + wrapOff + clearLine + strings.Join(render(report, rows-1), "\n"+clearLine) + "\n" + clearBelow + wrapOn
@@ -92,22 +91,6 @@ func (v *View) show(report *insights.Report, rows int) error {
 			text += "\n"
 		}
 	}
-	_, err := io.WriteString(v.Out, text)
+	_, err := io.WriteString(printable.Unwrap(v.Out), text) // the report is escaped already
 	return err
-}
-
-// printable escapes control and formatting characters as JSON does. The JSON encoder itself leaves
-// some that terminals obey, such as U+009B.
-func printable(text string) string {
-	var b strings.Builder
-	for _, r := range text {
-		if strconv.IsPrint(r) {
-			b.WriteRune(r)
-			continue
-		}
-		for _, unit := range utf16.AppendRune(nil, r) {
-			fmt.Fprintf(&b, `\u%04x`, unit)
-		}
-	}
-	return b.String()
 }
