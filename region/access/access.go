@@ -256,6 +256,10 @@ func (g *Guard) values(r *awsjson.Request, n *Need, key string) ([]string, error
 	case "aws:sourceip":
 		source := r.Source()
 		return known(source, source != "")
+	case "aws:useragent":
+		return header(r, "User-Agent")
+	case "aws:referer":
+		return header(r, "Referer")
 	case "aws:securetransport":
 		return known(strconv.FormatBool(r.Secure), true)
 	case "aws:currenttime":
@@ -271,6 +275,13 @@ func (g *Guard) values(r *awsjson.Request, n *Need, key string) ([]string, error
 		return nil, nil
 	}
 	return n.Values(key)
+}
+
+func header(r *awsjson.Request, name string) ([]string, error) {
+	if r.HTTP == nil {
+		return nil, policy.ErrUnknownValue
+	}
+	return r.HTTP.Header.Values(name), nil
 }
 
 func known(value string, ok bool) ([]string, error) {

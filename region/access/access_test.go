@@ -3,6 +3,8 @@ package access_test
 import (
 	"context"
 	"fmt"
+	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -43,6 +45,8 @@ func TestConditionKeys(t *testing.T) {
 		{"StringEquals", "aws:RequestedRegion", "eu-1"},
 		{"StringEquals", "aws:SourceIp", "10.1.2.3"},
 		{"Bool", "aws:SecureTransport", "true"},
+		{"StringLike", "aws:UserAgent", "aws-cli/*"},
+		{"StringEquals", "aws:referer", "https://shop.example/"},
 		{"StringEquals", "aws:CurrentTime", "2026-12-24T18:00:00Z"},
 		{"NumericEquals", "aws:EpochTime", "1798135200"},
 		{"StringEquals", "dynamodb:EnclosingOperation", "TransactWriteItems"},
@@ -55,6 +59,7 @@ func TestConditionKeys(t *testing.T) {
 		}
 		answer, err := operation(t.Context(), &awsjson.Request{
 			Operation: "TransactWriteItems", Remote: "[::ffff:10.1.2.3]:5000", Secure: true,
+			HTTP:   &http.Request{Header: http.Header{"User-Agent": {"aws-cli/2"}, "Referer": {"https://shop.example/"}}},
 			Caller: &policy.Principal{ARN: "arn:aws:iam::000000000000:user/anna", User: "anna", Tags: map[string]string{"team": "shop"}, Policies: []*policy.Document{d}},
 		}, nil)
 		if err != nil || string(answer) != "done" {
@@ -76,5 +81,25 @@ func TestCallersWithoutLimits(t *testing.T) {
 func TestOperationWithoutNeeds(t *testing.T) {
 	if _, err := newGuard(nil).Operations(awsjson.Targets{target: nil}); err == nil {
 		t.Error("an operation is open to everybody")
+	}
+}
+
+func TestDenyByTagsCoversStreamsAndFunctionsOnAWS(t *testing.T) {
+	const deny = `{"Statement": [{"Effect": "Allow", "Action": "*", "Resource": "*"},
+		{"Effect": "Deny", "Action": %q, "Resource": "*", "Condition": {"StringEquals": {"aws:ResourceTag/team": "payroll"}}}]}`
+	for _, n := range []access.Need{
+		{Service: "kinesis", Action: "PutRecords", ARN: "arn:aws:kinesis:eu-1:111122223333:stream/s"},
+		{Service: "lambda", Action: "InvokeFunction", ARN: "arn:aws:lambda:eu-1:000000000000:function:f"},
+	} {
+		for action, denied := range map[string]bool{"*": true, "dynamodb:*": false} {
+			d, err := policy.Parse(fmt.Appendf(nil, deny, action))
+			if err != nil {
+				t.Fatal(err)
+			}
+			err = newGuard(nil).Authorize(&awsjson.Request{Caller: &policy.Principal{Policies: []*policy.Document{d}}}, n)
+			if (err != nil) != denied || denied && !strings.Contains(err.Error(), "a Kinesis stream or a function are not known") {
+				t.Errorf("%s under a Deny of %s: %v", n.Action, action, err)
+			}
+		}
 	}
 }

@@ -16,7 +16,7 @@ func (g *Guard) Assume(r *awsjson.Request, role string, trust *policy.Document, 
 			return known(value, true)
 		}
 		if key == "aws:principalaccount" && r.Caller.Account() == "" {
-			return nil, nil
+			return nil, policy.ErrUnknownValue // AWS does not document its value for a web identity
 		}
 		return g.values(r, &Need{Action: r.Operation}, key)
 	}}

@@ -82,6 +82,9 @@ func (e *evaluation) tagHint() string {
 	if e.tagsErr == nil {
 		return ""
 	}
+	if e.tagged.isExternal() {
+		return " (a policy refers to aws:ResourceTag, but the tags of a Kinesis stream or a function are not known here)"
+	}
 	return " (a policy refers to aws:ResourceTag, but the tags of a table in another region are not known here)"
 }
 
@@ -104,6 +107,9 @@ func (g *Guard) tagsOf(n *Need) (own, all map[string]string, err error) {
 	if n.ResourceTags != nil {
 		own, err = n.ResourceTags()
 		return own, nil, err
+	}
+	if n.isExternal() {
+		return nil, nil, policy.ErrUnknownValue
 	}
 	path, ok := strings.CutPrefix(n.Resource, "table/")
 	name, part, _ := strings.Cut(path, "/")
@@ -134,6 +140,11 @@ func (g *Guard) tagsOf(n *Need) (own, all map[string]string, err error) {
 		all = t.AllTags(label)
 	}
 	return t.OwnTags(label), all, nil
+}
+
+// isExternal reports whether the need is about a Kinesis stream or a function, which has tags that only AWS knows.
+func (n *Need) isExternal() bool {
+	return n.Service == "kinesis" && n.ARN != "*" || n.Service == awsjson.Lambda.Name && n.Action == "InvokeFunction"
 }
 
 func hasStream(t *catalog.Table, label string) bool {

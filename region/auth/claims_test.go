@@ -2,6 +2,7 @@ package auth
 
 import (
 	"encoding/base64"
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -111,5 +112,46 @@ func TestSessionPolicyWithTagsNeedsClusterVersion11(t *testing.T) {
 		if (err == nil) != accepted || err != nil && !strings.Contains(err.Error(), "requires cluster version 11") {
 			t.Errorf("version %d: %v", version, err)
 		}
+	}
+}
+
+func TestDenyByIssueTimeRevokesOlderSessions(t *testing.T) {
+	issued := time.Date(2026, 3, 1, 12, 0, 0, 500e6, time.UTC)
+	v := claimsVerifier(t, Options{Now: func() time.Time { return issued }, ClusterVersion: func() command.Level { return command.TwelfthLevel }})
+	s := v.state.Load()
+	key, err := v.Begin("staff", "s1", issued.Add(time.Hour))
+	if err != nil {
+		t.Fatal(err)
+	}
+	withoutTime := func(duration time.Duration) string {
+		text := fmt.Appendf(nil, `{"r":"staff","n":"old","k":%q,"s":"secret","e":%d,"o":{}}`, key.ID, issued.Add(duration).Unix())
+		return base64.StdEncoding.EncodeToString(s.seals[0].Seal(nil, nil, text, nil))
+	}
+	for _, tc := range []struct {
+		name, token string
+		revokedAt   time.Duration
+		want        policy.Decision
+	}{
+		{"older", key.SessionToken, time.Millisecond, policy.Denied},
+		{"newer", key.SessionToken, 0, policy.Unmentioned},
+		{"shortest of 1.0.0", withoutTime(shortestSession), time.Millisecond, policy.Denied},
+		{"longest of 1.0.0", withoutTime(longestSession), time.Millisecond, policy.Denied},
+		{"of 1.0.0, long after a revocation", withoutTime(time.Hour), -12 * time.Hour, policy.Unmentioned},
+	} {
+		opened, ok, err := view{state: s}.session(key.ID, tc.token, func(time.Time) error { return nil }, command.TwelfthLevel)
+		if !ok {
+			t.Fatal(tc.name, err)
+		}
+		d, err := policy.Parse(fmt.Appendf(nil, `{"Statement": {"Effect": "Deny", "Action": "*", "Resource": "*",
+			"Condition": {"DateLessThan": {"aws:TokenIssueTime": %q}}}}`, issued.Add(tc.revokedAt).Format(time.RFC3339Nano)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := policy.Decide([]*policy.Document{d}, &policy.Request{Action: "dynamodb:Scan", Caller: opened.Principal}); got != tc.want || err != nil {
+			t.Errorf("%s: %v, %v", tc.name, got, err)
+		}
+	}
+	if strings.Contains(key.SessionToken, ".") {
+		t.Error("the issue time gave the token a prefix, so release 1.0.0 might not open it")
 	}
 }

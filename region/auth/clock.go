@@ -11,8 +11,11 @@ import (
 // node cannot tell that from a wrong wall clock, so the caller's own time decides between the two.
 // Setting the wall clock back revives no session or token that has expired.
 
-// longestSession is the longest session that STS grants.
-const longestSession = 12 * time.Hour
+// The limits of the sessions that STS grants.
+const (
+	shortestSession = 15 * time.Minute
+	longestSession  = 12 * time.Hour
+)
 
 // regionTime falls back on the wall clock while the region time is unknown.
 func (v *Verifier) regionTime() time.Time {

@@ -50,6 +50,8 @@ type session struct {
 	Key     string `json:"k"`
 	Secret  string `json:"s"`
 	Expires int64  `json:"e"`
+	// IssuedMillis is absent from tokens of release 1.0.0, which also ignores it.
+	IssuedMillis int64 `json:"t,omitempty"`
 	// Origin is absent from tokens of releases before cluster version 7, which also ignore it.
 	Origin *origin `json:"o,omitempty"`
 	// Policy is the session policy.
@@ -125,6 +127,7 @@ func (v *Verifier) BeginFor(caller *policy.Principal, role, name, sessionPolicy 
 	}
 	made := session{Role: role, Name: name, Key: "ASIA" + rand.Text()[:16], Secret: rand.Text() + rand.Text()[:14], Expires: until.Unix()}
 	made.Origin = &origin{Provider: caller.Provider, Subject: caller.Subject, Audience: caller.Audience, Chained: caller.Role != ""}
+	made.IssuedMillis = v.regionTime().UnixMilli()
 	made.Policy, made.RoleID, made.Source = []byte(sessionPolicy), assumed.id, caller.Origin
 	text, err := json.Marshal(made)
 	if err != nil {
@@ -145,10 +148,25 @@ func (v *Verifier) checkSessionPolicy(sessionPolicy string) error {
 			feature, required = feature+" "+reason, version
 		}
 	}
+	return v.RequireVersion(required, feature)
+}
+
+// RequireVersion returns an exception that names a feature if the region's cluster version is below the required one.
+func (v *Verifier) RequireVersion(required command.Level, feature string) error {
 	if v.o.ClusterVersion() < required {
 		return awsjson.NewException("ValidationError", "%s requires cluster version %d. Upgrade all nodes of the region.", feature, required)
 	}
 	return nil
+}
+
+// issued returns the bounds of the time at which the session was issued. If the token lacks the time, they follow from its
+// expiry. The role's MaxDuration is no bound, because it may have been lowered since.
+func (s *session) issued() (earliest, latest time.Time) {
+	if s.IssuedMillis != 0 {
+		return time.UnixMilli(s.IssuedMillis), time.UnixMilli(s.IssuedMillis)
+	}
+	expires := time.Unix(s.Expires, 0) // rounded down
+	return expires.Add(-longestSession), expires.Add(time.Second - shortestSession)
 }
 
 // key is the key of a session.
@@ -156,6 +174,7 @@ func (s *session) key(account policy.Account, role *Role, token string) (Key, er
 	p := role.principal
 	p.ARN, p.Role, p.Key = arn.Format("sts", "", account.ID, "assumed-role/"+s.Role+"/"+s.Name), role.ARN, s.Key
 	p.Origin = s.Source
+	p.EarliestIssue, p.LatestIssue = s.issued()
 	if o := s.Origin; o != nil {
 		p.Provider, p.Subject, p.Audience, p.Chained = o.Provider, o.Subject, o.Audience, o.Chained
 	}

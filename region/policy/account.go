@@ -166,7 +166,8 @@ func matcher(text string) func(string) bool {
 }
 
 // accountKeys are the condition keys whose value is the account or one of its ARNs.
-var accountKeys = setOf("aws:principalaccount aws:principalarn aws:resourceaccount iam:policyarn lambda:functionarn")
+var accountKeys = setOf(`aws:federatedprovider aws:principalaccount aws:principalarn aws:resourceaccount iam:policyarn
+	kms:calleraccount lambda:functionarn s3:resourceaccount`)
 
 // clone copies what editAccountLists changes.
 func (t *statementText) clone() *statementText {

@@ -24,7 +24,8 @@ type operator struct {
 	null, negated, ifExists bool
 	quantifier              string
 	read                    reader
-	ofARNs                  bool
+	// ordering is set if the operator tests for less or greater.
+	ofARNs, ordering bool
 }
 
 const (
@@ -93,7 +94,7 @@ func (s *statement) readConditions(texts map[string]map[string]list[scalar], var
 			op.read = readers["StringLike"]
 		}
 		for _, key := range slices.Sorted(maps.Keys(texts[name])) {
-			c, err := readCondition(op, key, texts[name][key], variables)
+			c, err := s.readCondition(op, key, texts[name][key], variables)
 			if err != nil {
 				return nil, fmt.Errorf("%s of %s: %w", name, key, err)
 			}
@@ -103,10 +104,10 @@ func (s *statement) readConditions(texts map[string]map[string]list[scalar], var
 	return conditions, nil
 }
 
-func readCondition(op operator, key string, values []scalar, variables bool) (condition, error) {
+func (s *statement) readCondition(op operator, key string, values []scalar, variables bool) (condition, error) {
 	c := condition{operator: op}
 	var err error
-	if c.key, err = readKey(key); err != nil {
+	if c.key, err = s.readKey(key); err != nil {
 		return c, err
 	}
 	if len(values) == 0 {
@@ -140,7 +141,7 @@ func readOperator(name string) (operator, error) {
 	if positive, ok := counterparts[rest]; ok {
 		op.negated, rest = true, positive
 	}
-	op.read, op.ofARNs = readers[rest], strings.HasPrefix(rest, "Arn")
+	op.read, op.ofARNs, op.ordering = readers[rest], strings.HasPrefix(rest, "Arn"), strings.Contains(rest, "Than")
 	if op.read == nil && !op.null || !slices.Contains([]string{"", allValues, anyValue}, op.quantifier) {
 		return op, fmt.Errorf("the condition operator %q is not known", name)
 	}
@@ -152,10 +153,27 @@ func (c *condition) holds(r *Request, allow bool) (bool, error) {
 	if r.AllItems && selectsItemData(c.key) {
 		return !allow, nil
 	}
-	values, err := r.values(c.key)
-	if err != nil {
-		return false, err
+	alternatives := r.alternatives(c.key)
+	if alternatives == nil {
+		values, err := r.values(c.key)
+		if err != nil {
+			return false, err
+		}
+		return c.holdsFor(values, r, allow)
 	}
+	if c.key == tokenIssueTime && !c.ordering && !c.null {
+		return false, ErrUnknownValue // the bounds say nothing about a time between them
+	}
+	for _, values := range alternatives {
+		if ok, err := c.holdsFor(values, r, allow); err != nil || ok != allow {
+			return ok, err
+		}
+	}
+	return allow, nil
+}
+
+// holdsFor reports whether r satisfies c if its key has these values.
+func (c *condition) holdsFor(values []string, r *Request, allow bool) (bool, error) {
 	if c.null {
 		return (len(values) == 0) == c.absent, nil
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -36,6 +37,9 @@ type statement struct {
 	conditions         []condition
 	usesTags           bool
 	usesOtherKeys      bool
+	usesServiceKeys    bool
+	// allowsUnknownAction marks an Allow with a DynamoDB action that does not exist.
+	allowsUnknownAction bool
 	// ignored marks a statement that has a condition key of a service that is not served.
 	ignored bool
 }
@@ -171,7 +175,7 @@ func (t *documentText) compile(k kind) (*Document, error) {
 		key, unknown := errors.AsType[unknownKeyError](err)
 		usesIAMKeys := err == nil && text.usesKey(isIAMKey)
 		if (unknown && key.ofOtherService() || usesIAMKeys) && !s.isServed() {
-			s, err = statement{allow: s.allow, ignored: true}, nil // without actions, it matches nothing
+			s, err = statement{allow: s.allow, ignored: true, usesServiceKeys: s.usesServiceKeys}, nil // without actions, it matches nothing
 		}
 		if err != nil {
 			return nil, fmt.Errorf("statement %s: %w", text.name(i), err)
@@ -221,7 +225,7 @@ func (t *statementText) compile(k kind, variables bool) (s statement, err error)
 		return s, fmt.Errorf("the Effect is %q, not Allow or Deny", t.Effect)
 	}
 	s.allow, s.principals = t.Effect == "Allow", t.Principal
-	if s.actions, err = readActions(t.Action, t.NotAction); err != nil {
+	if err = s.readActions(t, k); err != nil {
 		return s, err
 	}
 	if s.resources, err = readResources(resources, t.NotResource, variables); err != nil {
@@ -240,27 +244,34 @@ func either(name string, is, not []string) ([]string, bool, error) {
 	return append(is, not...), len(not) > 0, nil
 }
 
-func readActions(is, not []string) (patterns, error) {
-	texts, negated, err := either("Action", is, not)
-	p := patterns{not: negated}
+var isActionName = regexp.MustCompile(`^[a-z0-9*?]+$`).MatchString
+
+// readActions accepts a DynamoDB action that does not exist only where it grants nothing and IAM accepts it too: in the
+// Action of an Allow, except in a resource policy.
+func (s *statement) readActions(t *statementText, k kind) error {
+	texts, negated, err := either("Action", t.Action, t.NotAction)
+	s.actions.not = negated
 	for _, text := range texts {
 		service, name, ok := strings.Cut(strings.ToLower(text), ":")
 		if text != "*" && !ok {
-			return p, fmt.Errorf("the Action %q needs a service prefix, as in dynamodb:GetItem", text)
+			return fmt.Errorf("the Action %q needs a service prefix, as in dynamodb:GetItem", text)
 		}
 		action, err := readPattern(name, true, false)
 		if err != nil {
-			return p, err
+			return err
 		}
 		if service == "dynamodb" && !slices.ContainsFunc(actions, action[0].text.match) {
-			return p, fmt.Errorf("unknown Action %q; transactions and PartiQL use actions such as PutItem, ConditionCheckItem and PartiQLSelect", text)
+			if !s.allow || negated || k == ofResource || !isActionName(name) {
+				return fmt.Errorf("unknown Action %q; transactions and PartiQL use actions such as PutItem, ConditionCheckItem and PartiQLSelect", text)
+			}
+			s.allowsUnknownAction = true
 		}
 		if action, err = readPattern(strings.ToLower(text), true, false); err != nil {
-			return p, err
+			return err
 		}
-		p.list = append(p.list, action)
+		s.actions.list = append(s.actions.list, action)
 	}
-	return p, err
+	return err
 }
 
 func readResources(is, not []string, variables bool) (patterns, error) {

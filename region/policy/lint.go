@@ -42,7 +42,7 @@ func (d *Document) Lint(scope Scope) []Finding {
 }
 
 func (s *statement) lint(k kind, scope *Scope) string {
-	if s.ignored && s.allow { // AWS's managed policies have such statements. A Deny may have a misspelt service.
+	if (s.ignored || s.usesServiceKeys) && s.allow { // AWS's managed policies have such statements. A Deny may have a misspelt service.
 		return ""
 	}
 	if s.principals != nil && !slices.ContainsFunc(s.principals, func(name string) bool { return scope.lintPrincipal(k, name) == "" }) {
@@ -110,8 +110,14 @@ func (scope *Scope) provides(key string, sources []string) bool {
 	if kind := tagKind(key); kind != "" {
 		return slices.Contains(sources, kind)
 	}
-	if absentKeys[key] || absentIAMKeys[key] {
+	if absentKeys[key] || absentIAMKeys[key] || absentServiceKeys.has(key) {
 		return false
+	}
+	if calledViaKeys[key] {
+		return slices.ContainsFunc(sources, isForwarded)
+	}
+	if sessionKeys[key] {
+		return !scope.OnlyUsers
 	}
 	if strings.HasPrefix(key, IAMResourceTagPrefix) && slices.Contains(sources, "sts") {
 		return true
@@ -130,11 +136,14 @@ func (scope *Scope) resolves(p pattern, sources []string) bool {
 }
 
 // domain returns all values that a condition key can have, or nil if they cannot be listed.
-func (scope *Scope) domain(key string) []string {
+func (scope *Scope) domain(key string, sources []string) []string {
+	if key == viaService && slices.ContainsFunc(sources, isForwarded) {
+		return []string{"true", "false"}
+	}
 	switch key {
 	case "aws:principaltype":
 		return []string{"User", "AssumedRole"}
-	case "aws:principalisawsservice", "aws:viaawsservice":
+	case "aws:principalisawsservice", viaService, mfaPresent, "aws:ismcpserviceaction", "aws:viaawsmcpservice":
 		return []string{"false"}
 	case "aws:principalaccount":
 		return []string{scope.Account}
@@ -162,8 +171,8 @@ func (c *condition) lint(scope *Scope, sources []string, allow bool) string {
 		}}, allow)
 		return ok || err != nil
 	}
-	switch domain := scope.domain(c.key); {
-	case mayHold():
+	switch domain := scope.domain(c.key, sources); {
+	case !impliedKeys[c.key] && mayHold():
 	case !scope.provides(c.key, sources):
 		return fmt.Sprintf("condition key %s has no value in its requests", c.key)
 	case domain != nil && !slices.ContainsFunc(domain, func(v string) bool { return mayHold(v) }):

@@ -160,7 +160,7 @@ func TestRefusedPolicies(t *testing.T) {
 		`{"Statement": {"Effect": "Allow", "Action": "*"}}`:                                                                                            "Resource",
 		`{"Statement": {"Effect": "Allow", "Action": "*", "Resource": "orders"}}`:                                                                      `"orders"`,
 		`{"Statement": {"Effect": "Allow", "Action": "GetItem", "Resource": "*"}}`:                                                                     `"GetItem"`,
-		`{"Statement": {"Effect": "Allow", "Action": "dynamodb:GetItems", "Resource": "*"}}`:                                                           `"dynamodb:GetItems"`,
+		`{"Statement": {"Effect": "Deny", "Action": "dynamodb:GetItems", "Resource": "*"}}`:                                                            `"dynamodb:GetItems"`,
 		`{"Statement": {"Effect": "Deny", "Action": "dynamodb:Gett*", "Resource": "*"}}`:                                                               `"dynamodb:Gett*"`,
 		`{"Statement": [{"Effect": "Allow", "Action": "*", "Resource": "*", "Conditions": {}}]}`:                                                       `Statement.0.Conditions`,
 		`{"Statement": [{"Effect": "Allow", "Action": "*", "Resource": "*", "Principal": "*"}]}`:                                                       `cannot have a Principal`,

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
@@ -26,7 +27,7 @@ type Principal struct {
 	Tags map[string]string
 	// Policies say what the principal may do.
 	Policies []*Document
-	// Unlimited principals may do everything.
+	// Unlimited principals may do everything that no resource policy denies.
 	Unlimited bool
 	// Provider, Subject and Audience are the verified claims of a web identity, empty for other
 	// callers. Provider is the issuer URL without its scheme.
@@ -37,6 +38,9 @@ type Principal struct {
 	// UnknownClaims marks a session that may belong to a web identity, but whose issuer did not
 	// record claims. A test of a claim then matches in a Deny and fails in an Allow.
 	UnknownClaims bool
+	// EarliestIssue and LatestIssue bound the time at which a session was issued. They are equal if its token
+	// records the time.
+	EarliestIssue, LatestIssue time.Time
 	// ID is the unique ID of a user or role that the IAM API has created. It is empty for any other.
 	ID string
 	// Origin identifies the long-term key that signed the request, or that started its session. It is empty

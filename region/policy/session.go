@@ -49,6 +49,9 @@ func (r *Request) values(key string) ([]string, error) {
 	if isOtherKey(key) {
 		return r.otherValues(key)
 	}
+	if r.Caller != nil && isServiceKey(key) {
+		return r.serviceValues(key)
+	}
 	provider, ok := claimProvider(key)
 	switch p := r.Caller; {
 	case !ok || p == nil:

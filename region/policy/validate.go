@@ -64,12 +64,21 @@ func ParseNew(text string) (*Document, error) {
 		if sid := s.text.Sid; sid != "" && names[sid] {
 			return nil, iamError("Statement IDs (SID) in a single policy must be unique.")
 		}
-		if i := slices.IndexFunc(s.text.Action, isMistypedDynamoDB); i >= 0 && !s.allow {
-			return nil, iamError("The following action names are invalid: " + strconv.Quote(s.text.Action[i]))
+		withheld := s.text.withheldActions()
+		if i := slices.IndexFunc(withheld, isMistypedDynamoDB); i >= 0 {
+			return nil, iamError("The following action names are invalid: " + strconv.Quote(withheld[i]))
 		}
 		names[s.text.Sid] = true
 	}
 	return d, nil
+}
+
+// withheldActions returns the actions whose misspelling would widen access.
+func (t *statementText) withheldActions() []string {
+	if normalEffect(t.Effect) == "Deny" {
+		return t.Action
+	}
+	return t.NotAction
 }
 
 // isMistypedDynamoDB is narrower than checkDeniedServices, because an identity-based policy may be about any service.
@@ -93,13 +102,13 @@ func (t *statementText) missingField() string {
 	return ""
 }
 
-// checkDeniedServices refuses a Deny of a DynamoDB action under an unknown service. It is a typing
+// checkDeniedServices refuses to withhold a DynamoDB action under an unknown service. It is a typing
 // mistake that would protect nothing.
 func (t *statementText) checkDeniedServices() error {
-	for _, action := range t.Action {
+	for _, action := range t.withheldActions() {
 		service, name, _ := strings.Cut(strings.ToLower(action), ":")
 		known := strings.ContainsAny(service, "*?") || slices.ContainsFunc(actionGroups, func(g actionGroup) bool { return g.service == service })
-		if !known && normalEffect(t.Effect) == "Deny" && slices.Contains(actions, name) {
+		if !known && slices.Contains(actions, name) {
 			return iamError("The following action names are invalid: " + strconv.Quote(action))
 		}
 	}

@@ -61,7 +61,7 @@ func IsFor(r *http.Request) bool {
 
 // ServeHTTP answers one request.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	request := &awsjson.Request{ID: uuid.NewString(), Host: r.Host, Remote: r.RemoteAddr, Secure: r.TLS != nil}
+	request := &awsjson.Request{ID: uuid.NewString(), Host: r.Host, Remote: r.RemoteAddr, Secure: r.TLS != nil, HTTP: r}
 	answer, err := h.call(w, r, request)
 	exception := ""
 	if err != nil {

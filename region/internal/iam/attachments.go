@@ -89,6 +89,10 @@ func attach(c *call, t target) ([]element, error) {
 	if p == nil {
 		return nil, c.noSuchPolicy()
 	}
+	version, _ := identity.RequiredVersion(p)
+	if err := c.Verifier.RequireVersion(version, "The policy "+p.Get(identity.Name)); err != nil {
+		return nil, err
+	}
 	if attached, _ := c.stored.Policies(t.Entity); len(attached) >= maxAttached[t.Kind()] && !slices.Contains(attached, p) {
 		return nil, limitExceeded("Cannot exceed quota for PoliciesPer%s: %d", nouns[t.Kind()], maxAttached[t.Kind()])
 	}

@@ -25,6 +25,10 @@ func (c *call) document(parameter string, parse func(string) (*policy.Document, 
 	if err := c.stored.Account().Check(d); err != nil {
 		return "", malformed("The policy is weaker than it reads: %v.", err)
 	}
+	version, reason := d.RequiredVersion()
+	if err := c.Verifier.RequireVersion(version, "A policy "+reason); err != nil {
+		return "", err
+	}
 	return identity.Compact(c.form.Get(parameter)), nil
 }
 

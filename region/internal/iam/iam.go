@@ -81,7 +81,7 @@ func allActions() map[string]action {
 
 // ServeHTTP answers one request.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	request := &awsjson.Request{ID: uuid.NewString(), Host: r.Host, Remote: r.RemoteAddr, Secure: r.TLS != nil}
+	request := &awsjson.Request{ID: uuid.NewString(), Host: r.Host, Remote: r.RemoteAddr, Secure: r.TLS != nil, HTTP: r}
 	result, err := h.serve(w, r, request)
 	status, exception := http.StatusOK, ""
 	var response any

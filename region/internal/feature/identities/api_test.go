@@ -89,7 +89,7 @@ func TestVersionsOfAManagedPolicy(t *testing.T) {
 		for document, want := range map[*string]string{
 			policyOf(statement("Deny", "dynamdb:Scan", "*", "")): "MalformedPolicyDocument",
 			policyOf(statement("Deny", "iam:Attach*", "*", `,"Condition":{"ArnEquals":{"iam:PolicyARN":"arn:aws:iam::111122223333:policy/p"}}`)): "MalformedPolicyDocument",
-			new("{"): "MalformedPolicyDocument", allow("dynamodb:Scn"): "MalformedPolicyDocument",
+			new("{"): "MalformedPolicyDocument", policyOf(statement("Deny", "dynamodb:Scn", "*", "")): "MalformedPolicyDocument",
 			policyOf(statement("Deny", "iam:DeleteUser", "arn:aws:iam::111122223333:user/app", "")): "MalformedPolicyDocument",
 			policyOf(statement("Allow", "*", "arn:aws:s3:::"+strings.Repeat("x", 6144), "")):        "LimitExceeded",
 		} {

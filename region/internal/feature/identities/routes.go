@@ -170,6 +170,11 @@ func (s *Service) importFile(ctx context.Context, r *http.Request) (any, error) 
 		if changes, result, err = s.Verifier.File().Import(d, s.env.Region, keep, s.env.Node().Now()); err != nil {
 			return nil, storage.Validationf("nothing was imported: %v", err)
 		}
+		if version, reason := identity.RequiredVersion(changes...); version > 0 {
+			if err := s.env.Node().Catalog().State().RequireUpgrade(version, "Importing a policy "+reason); err != nil {
+				return nil, err
+			}
+		}
 		if dryRun {
 			return nil, nil
 		}
