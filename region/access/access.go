@@ -2,8 +2,7 @@
 //
 // Each API declares the permissions that a request requires, as Needs. The package checks them against the caller's
 // policies before the operation starts. It supplies the condition keys of the caller and the connection, and
-// DynamoDB's message for a denial. For an unrestricted caller, or with authentication disabled, it costs one
-// pointer check.
+// DynamoDB's message for a denial. With authentication disabled, it costs one pointer check.
 //
 // The region that receives a request decides all of it. For effects in another region it evaluates the caller's
 // identity policies with that region's ARN and aws:RequestedRegion. Resource policies are not replicated, and apply
@@ -74,6 +73,16 @@ type Need struct {
 
 func (n *Need) service() string { return cmp.Or(n.Service, awsjson.DynamoDB.Name) }
 
+// bindsUnlimited reports whether a resource policy can deny the need to an unlimited caller. Such a caller may always
+// manage resource policies, so that it can undo a lockout.
+func (n *Need) bindsUnlimited() bool {
+	switch n.Action {
+	case "GetResourcePolicy", "PutResourcePolicy", "DeleteResourcePolicy":
+		return false
+	}
+	return n.Objects == nil && n.service() == awsjson.DynamoDB.Name
+}
+
 // Needs maps each X-Amz-Target to a function that returns a request's needs. If a body cannot be parsed, either
 // that function or the operation must reject it. Both get the same body.
 type Needs map[string]func(body []byte) ([]Need, error)
@@ -115,7 +124,7 @@ func (g *Guard) Operations(targets awsjson.Targets) (awsjson.Targets, error) {
 			return nil, fmt.Errorf("access: no permissions are defined for %s", target)
 		}
 		guarded[target] = func(ctx context.Context, r *awsjson.Request, dst []byte) ([]byte, error) {
-			if r.Caller != nil && !r.Caller.Unlimited {
+			if r.Caller != nil {
 				needs, err := of(r.Body)
 				if err != nil {
 					return dst, err
@@ -150,6 +159,9 @@ func (g *Guard) run(ctx context.Context, r *awsjson.Request, dst []byte, operati
 
 // decide denies a need if the caller's or the resource's policies deny it, or if neither allows it.
 func (g *Guard) decide(r *awsjson.Request, n *Need) error {
+	if r.Caller.Unlimited && !n.bindsUnlimited() {
+		return nil
+	}
 	if n.Objects != nil {
 		return g.decideObjects(r, n)
 	}
@@ -172,7 +184,7 @@ func (e *evaluation) decide() error {
 		why = policy.ExplainDenial(request)
 	case resource == policy.Denied:
 		why = " with an explicit deny in a resource-based policy"
-	case request.DenyOnly || caller == policy.Allowed || resource == policy.Allowed:
+	case request.DenyOnly || r.Caller.Unlimited || caller == policy.Allowed || resource == policy.Allowed:
 		return nil
 	default:
 		why = " because no identity-based policy allows the " + request.Action + " action"

@@ -68,13 +68,11 @@ func TestConditionKeys(t *testing.T) {
 	}
 }
 
-// An unrestricted caller costs nothing: the request is not even parsed.
+// Without authentication, the request is not even parsed.
 func TestCallersWithoutLimits(t *testing.T) {
 	operation := guarded(t, func([]byte) ([]access.Need, error) { panic("read") })
-	for _, caller := range []*policy.Principal{nil, {Unlimited: true}} {
-		if answer, err := operation(t.Context(), &awsjson.Request{Caller: caller}, nil); err != nil || string(answer) != "done" {
-			t.Errorf("%+v: %s, %v", caller, answer, err)
-		}
+	if answer, err := operation(t.Context(), &awsjson.Request{}, nil); err != nil || string(answer) != "done" {
+		t.Errorf("%s, %v", answer, err)
 	}
 }
 

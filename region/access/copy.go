@@ -2,6 +2,7 @@ package access
 
 import (
 	"context"
+	"strings"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/awsjson"
@@ -76,6 +77,9 @@ func CheckReplication(ctx context.Context, t *catalog.Table, regions []string) e
 // checkFullRead decides a need for each action that can read a whole table.
 func (c call) checkFullRead(need Need, copier string) error {
 	need.AllItems, need.Values, need.Hint = true, fullRead, " ("+copier+" copies all items of the table)"
+	if c.request.Caller.Unlimited && need.Policy != "" && strings.HasPrefix(copier, "Restore") {
+		need.Hint += ". An operator can restore it with roundtable backup restore --archive NAME --target-table TABLE --skip-policies"
+	}
 	for _, action := range readActions {
 		need.Action = action
 		if err := c.guard.decide(c.request, &need); err != nil {

@@ -11,7 +11,7 @@ import (
 // WithCaller returns a context in which Require, CheckCopy and CheckKeys judge the caller of r. It is for
 // the operations port; the context of an API operation has its caller already.
 func (g *Guard) WithCaller(ctx context.Context, r *awsjson.Request) context.Context {
-	if r == nil || r.Caller == nil || r.Caller.Unlimited {
+	if r == nil || r.Caller == nil {
 		return ctx
 	}
 	return context.WithValue(ctx, callKey{}, call{g, r})

@@ -8,7 +8,7 @@ import (
 
 // Authorize checks one need of a request that is not among the guarded Operations.
 func (g *Guard) Authorize(r *awsjson.Request, n Need) error {
-	if r.Caller == nil || r.Caller.Unlimited {
+	if r.Caller == nil {
 		return nil
 	}
 	return g.decide(r, &n)

@@ -37,3 +37,31 @@ func TestPoliciesComeFromTheCacheDuringABackfill(t *testing.T) {
 		}
 	}
 }
+
+func TestUnlimitedCallerObeysADenyOnTheOperationsPort(t *testing.T) {
+	guard := newGuard(nil)
+	deny := schema.Policy{Text: `{"Statement": {"Effect": "Deny", "Principal": "*", "Action": "*", "Resource": "*"}}`}
+	guard.Tables = storedTables{"locked": {Table: schema.Table{Policies: map[string]schema.Policy{"": deny}}}, "open": {}}
+	r := &awsjson.Request{Caller: &policy.Principal{ARN: "arn:aws:iam::000000000000:user/app", Unlimited: true}}
+	ctx := guard.WithCaller(t.Context(), r)
+	for table, denied := range map[string]bool{"locked": true, "open": false} {
+		for check, err := range map[string]error{
+			"keys": access.CheckKeys(ctx, table, ""), "copy": access.CheckCopy(ctx, access.Source{Table: table}),
+			"scan": access.Require(ctx, access.FullScan(table, "")), "one need": guard.Authorize(r, access.FullScan(table, "")),
+		} {
+			if (err != nil) != denied {
+				t.Errorf("%s of %s: %v", check, table, err)
+			}
+		}
+	}
+	if err := guard.Operate(r, "roundtable:RemoveResourcePolicy", "arn:aws:dynamodb:eu-1:000000000000:table/locked"); err != nil {
+		t.Error(err)
+	}
+	if err := access.Require(ctx, append(access.WriteObjects("bucket", ""), access.Need{Service: "iam", Action: "CreateUser", ARN: "*"})...); err != nil {
+		t.Error(err)
+	}
+}
+
+type storedTables map[string]*catalog.Table
+
+func (s storedTables) Lookup(name string) (*catalog.Table, error) { return s[name], nil }

@@ -7,7 +7,7 @@ import (
 
 // Review describes the weaknesses of the credentials in use. It contains no secret.
 type Review struct {
-	// FullAccess is set for an INI file, to whose keys no policy applies.
+	// FullAccess is set for an INI file, whose keys only resource policies restrict.
 	FullAccess bool
 	// WeakUsers are the users or profiles with a weak secret, in order.
 	WeakUsers []string
