@@ -77,7 +77,7 @@ func (w view) unread() error {
 // key returns a long-term key.
 func (w view) key(id string) (Key, bool) {
 	if key, ok := w.keys[id]; ok {
-		return key, w.admits(key.Principal.Origin)
+		return w.hiding(key), w.admits(key.Principal.Origin)
 	}
 	if !w.serves() {
 		return Key{}, false
@@ -87,6 +87,18 @@ func (w view) key(id string) (Key, bool) {
 		return Key{}, false
 	}
 	return Key{Profile: c.Principal.User, ID: id, Secret: c.Secret, Principal: c.Principal}, true
+}
+
+// hiding tells a key of the file which stored user it hides, so that a Deny of that user applies to it too.
+func (w view) hiding(key Key) Key {
+	if w.stored == nil {
+		return key
+	}
+	if hidden := w.stored.ByName(identity.User, key.Profile); hidden != nil {
+		p := *key.Principal
+		p.Hides, key.Principal = hidden.ID(), &p
+	}
+	return key
 }
 
 func (w view) usable(c *identity.Credential) bool {

@@ -42,6 +42,8 @@ type statement struct {
 	allowsUnknownAction bool
 	// ignored marks a statement that has a condition key of a service that is not served.
 	ignored bool
+	// bindings are those of the whole policy.
+	bindings Bindings
 }
 
 // Parse parses an identity-based policy.
@@ -50,13 +52,21 @@ func Parse(text []byte) (*Document, error) {
 	return d, Unmarshal(text, d)
 }
 
-// ParseResource reads a policy of a resource, whose statements name principals.
+// ParseResource reads a policy of a resource, whose statements name principals. It may be an encoded Bound.
 func ParseResource(text []byte) (*Document, error) {
-	var read documentText
-	if err := Unmarshal(text, &read); err != nil {
+	b, err := DecodeBound(string(text))
+	if err != nil {
 		return nil, err
 	}
-	return read.compile(ofResource)
+	var read documentText
+	if err := Unmarshal([]byte(b.Text), &read); err != nil {
+		return nil, err
+	}
+	d, err := read.compile(ofResource)
+	if err != nil {
+		return nil, err
+	}
+	return d.WithBindings(b.Bindings), nil
 }
 
 // Trust is a role's trust policy, which says who may assume it. Its statements name principals but no resource,

@@ -89,7 +89,7 @@ func Decide(documents []*Document, r *Request) (Decision, error) {
 
 // applies reports whether s matches r.
 func (s *statement) applies(r *Request) (bool, error) {
-	if !s.principals.has(r.Caller, !s.allow || r.Delegated) {
+	if !s.appliesTo(r.Caller, !s.allow || r.Delegated) {
 		return false, nil
 	}
 	for _, part := range []struct {

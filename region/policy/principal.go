@@ -46,6 +46,21 @@ type Principal struct {
 	// Origin identifies the long-term key that signed the request, or that started its session. It is empty
 	// for a web identity.
 	Origin string
+	// Stored is nil for a user or role of the credentials file.
+	Stored *Stored
+	// Hides is the ID of the stored user that has the name of this user of the credentials file, if there is one.
+	Hides string
+}
+
+// Stored describes a user or role of the identity store, for the policies that are bound to it.
+type Stored struct {
+	ID string
+	// FirstARN is the ARN that it had before any rename.
+	FirstARN string
+	// Imported says that it is the copy of the credentials file's user or role with FirstARN.
+	Imported bool
+	// Knows reports whether the store has or had an ID. A policy from another deployment's backup has others.
+	Knows func(id string) bool
 }
 
 // Account returns the principal's account number. A web identity has none until it assumes a role.
@@ -86,6 +101,7 @@ type principals []string
 
 var (
 	isAccount      = regexp.MustCompile(`^(arn:aws:iam::)?[0-9]{12}(:root)?$`).MatchString
+	isUniqueID     = regexp.MustCompile(`^(AIDA|AROA)[A-Z0-9]{16,}(:.+)?$`).MatchString
 	isPrincipalARN = regexp.MustCompile(`^arn:aws:(iam|sts)::[0-9]{12}:(user|role|assumed-role|oidc-provider)/[^*?]+$`).MatchString
 )
 
@@ -110,6 +126,9 @@ func (p *principals) UnmarshalJSONFrom(dec *jsontext.Decoder) error {
 		return errors.New("at least one principal is required")
 	}
 	for _, name := range names {
+		if isUniqueID(name) {
+			return fmt.Errorf("%q is not a principal: a policy shows such an ID once its user or role is gone, so remove it or write an ARN", name)
+		}
 		if name != "*" && !isAccount(name) && !isPrincipalARN(name) {
 			return fmt.Errorf("%q is not a principal such as arn:aws:iam::000000000000:user/orders", name)
 		}
@@ -121,11 +140,49 @@ func (p *principals) UnmarshalJSONFrom(dec *jsontext.Decoder) error {
 	return nil
 }
 
-// has reports whether a statement's principals match the caller. accounts says whether an account principal matches
-// every caller in it. That depends on the statement: an Allow for an account only delegates the decision to the
+// appliesTo reports whether a statement's principals match the caller. accounts says whether an account principal
+// matches every caller in it. That depends on the statement: an Allow for an account only delegates the decision to the
 // caller's own policies.
-func (p principals) has(caller *Principal, accounts bool) bool {
-	return p == nil || slices.ContainsFunc(p, func(name string) bool {
-		return name == "*" || name == caller.ARN || name == caller.Role || accounts && isAccount(name) && accountOf(name) == caller.Account()
+func (s *statement) appliesTo(caller *Principal, accounts bool) bool {
+	return s.principals == nil || slices.ContainsFunc(s.principals, func(name string) bool {
+		return name == "*" || s.names(name, caller) || accounts && isAccount(name) && accountOf(name) == caller.Account()
 	})
+}
+
+// names reports whether an ARN in a statement's Principal means the caller.
+func (s *statement) names(text string, caller *Principal) bool {
+	hasARN := text == caller.ARN || text == caller.Role
+	n, ok := parseName(text)
+	if !ok || n.Account != accountOf(caller.ARN) || n.IsRole != (caller.Role != "") || n.Session != "" && !hasARN {
+		return hasARN
+	}
+	b, bound := s.bindings[n.Key]
+	switch {
+	case !s.allow:
+		return b.denies(&n, caller, hasARN)
+	case bound:
+		return b.allows(&n, caller, hasARN)
+	}
+	return hasARN
+}
+
+func (b Binding) allows(n *Name, caller *Principal, hasARN bool) bool {
+	switch stored := caller.Stored; {
+	case stored == nil:
+		return hasARN && (b.ID == "" || b.File)
+	case b.ID != "":
+		return b.ID == stored.ID
+	default:
+		return stored.Imported && (n.ARN == stored.FirstARN || n.IsRole && hasARN)
+	}
+}
+
+// denies falls back on the name wherever IDs cannot tell two namesakes apart, so that no Deny is lost.
+func (b Binding) denies(n *Name, caller *Principal, hasARN bool) bool {
+	has := func(id string) bool { return id != "" && (id == b.ID || id == b.Denied) }
+	stored := caller.Stored
+	if stored == nil {
+		return hasARN || has(caller.Hides) || b.ID != "" && strings.EqualFold(n.Name, cmp.Or(caller.User, baseName(caller.Role)))
+	}
+	return has(stored.ID) || (hasARN || n.ARN == stored.FirstARN) && (b.ID == "" || !stored.Knows(b.ID))
 }
