@@ -61,7 +61,7 @@ exits with status 1 if an exchange fails or a stored identity needs attention.`,
 	}
 	endpointFlag(cmd, &endpoint)
 	jsonFlag(cmd)
-	cmd.AddCommand(enableIAMCommand(), disableIAMCommand())
+	cmd.AddCommand(enableIAMCommand(), disableIAMCommand(), resolveIAMCommand())
 	return cmd
 }
 
@@ -151,7 +151,7 @@ func disableIAMCommand() *cobra.Command {
 		Use:   "disable",
 		Short: "Turn off the IAM API and all stored users in a region",
 		Long: `Only the credentials file then gives access to this region. The stored users are kept, and work
-again after "roundtable iam enable".`,
+again after "roundtable iam enable". A region that is rebuilt under the same name stays disabled.`,
 		Example: `  roundtable iam disable --yes`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -168,6 +168,33 @@ again after "roundtable iam enable".`,
 	endpointFlag(cmd, &endpoint)
 	jsonFlag(cmd)
 	cmd.Flags().BoolVar(&yes, "yes", false, "confirm the change")
+	return cmd
+}
+
+func resolveIAMCommand() *cobra.Command {
+	var endpoint string
+	var all bool
+	cmd := &cobra.Command{
+		Use:   "resolve {user/NAME | role/NAME}...",
+		Short: "Accept the concurrent changes that two regions made to a user or role",
+		Long: `If concurrent changes could together allow what neither region did, the user or role has no access,
+and "roundtable iam" lists it. Check and correct its policies, tags and path with the IAM API first.
+This command then gives it the access that they describe, in all regions.`,
+		Example: `  roundtable iam resolve user/orders role/reports`,
+		RunE: func(cmd *cobra.Command, names []string) error {
+			var result struct {
+				Resolved []string `json:"resolved"`
+			}
+			query := url.Values{"name": names, "all": {strconv.FormatBool(all)}}
+			if err := callIAM(cmd.Context(), http.MethodPost, endpoint, "/resolve", query, &result); err != nil {
+				return err
+			}
+			return printOutcome(cmd, object{"resolved": result.Resolved}, "resolved: %s", orDash(strings.Join(result.Resolved, ", ")))
+		},
+	}
+	endpointFlag(cmd, &endpoint)
+	jsonFlag(cmd)
+	cmd.Flags().BoolVar(&all, "all", false, "accept the changes to all such users and roles")
 	return cmd
 }
 

@@ -76,6 +76,10 @@ func TestIAMCommands(t *testing.T) {
 		t.Errorf("a secret is shown:\n%s", out)
 	}
 
+	expectText(t, "iam resolve", 1, "--all")
+	expectText(t, "iam resolve user/orders", 1, "nothing was changed")
+	expectJSON(t, "iam resolve --all", 0, `{"resolved":[]}`)
+
 	expectText(t, "iam disable", 1, "add --yes")
 	expectJSON(t, "iam", 0, `"enabled":true`)
 	expectJSON(t, "iam disable --yes", 0, `{"enabled":false,"store":"shop"}`)

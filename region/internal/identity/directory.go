@@ -50,8 +50,8 @@ func NewDirectory(account policy.Account) *Directory {
 // Account returns the account of all entities.
 func (d *Directory) Account() policy.Account { return d.account }
 
-// Changes merges entities with their states in d, and returns those that then differ from d. Deleted
-// keys come first, a policy precedes those that may have it, and a user precedes its keys, so any prefix can be applied alone.
+// Changes merges entities with their states in d, and returns those that then differ from d. Settings, deleted keys and
+// conflicts come first, a policy precedes those that may have it, and a user precedes its keys, so any prefix can be applied alone.
 func (d *Directory) Changes(entities []*Entity) []*Entity {
 	changed := map[string]*Entity{}
 	for _, e := range entities {
@@ -61,15 +61,41 @@ func (d *Directory) Changes(entities []*Entity) []*Entity {
 			changed[e.ID()] = merged
 		}
 	}
-	rank := func(e *Entity) int {
-		if e.Deleted() {
-			return map[Kind]int{Key: -3}[e.Kind()]
-		}
-		return map[Kind]int{Policy: -2, User: -1, Role: -1}[e.Kind()]
-	}
 	return slices.SortedFunc(maps.Values(changed), func(a, b *Entity) int {
-		return cmp.Or(rank(a)-rank(b), cmp.Compare(a.ID(), b.ID()))
+		return cmp.Or(a.rank()-b.rank(), cmp.Compare(a.ID(), b.ID()))
 	})
+}
+
+func (e *Entity) rank() int {
+	switch kind := e.Kind(); {
+	case kind == Settings, kind == Key && e.Deleted(), e.Conflicted():
+		return 0
+	case kind == Policy && !e.Deleted():
+		return 1
+	case e.holdsPolicies() && !e.Deleted():
+		return 2
+	}
+	return 3
+}
+
+// Replace returns d with other entities in some buckets.
+func (d *Directory) Replace(buckets []int, entities []*Entity) *Directory {
+	replaced := map[int]bool{}
+	for _, i := range buckets {
+		replaced[i] = true
+	}
+	next := &Directory{account: d.account, entities: maps.Clone(d.entities), digests: d.digests, size: d.size}
+	for id, e := range d.entities {
+		if i := e.Bucket(); replaced[i] {
+			delete(next.entities, id)
+			next.digests[i], next.size = 0, next.size-e.size
+		}
+	}
+	if with := next.With(entities...); with != next {
+		return with
+	}
+	next.index(d)
+	return next
 }
 
 // With returns the directory that results from merging entities into d.

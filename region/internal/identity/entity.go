@@ -11,6 +11,7 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
+	"math"
 	"strconv"
 	"strings"
 	"sync"
@@ -30,6 +31,8 @@ const (
 	Role   Kind = "AROA"
 	Policy Kind = "ANPA"
 	Key    Kind = "AKEY"
+	// Settings is not part of the IAM API.
+	Settings Kind = "ASET"
 )
 
 // String returns the word for the kind in ARNs and messages.
@@ -58,9 +61,21 @@ const (
 // attribute is a last-writer-wins register.
 type attribute struct {
 	Value string `json:"v,omitempty"`
-	// Version is the time of the write in microseconds, unless the attribute already had a later one.
+	// Version has the time of the write in microseconds in its low bits, unless the attribute already had a later one.
+	// Its high bits are the generation, which counts the removals that the write follows.
 	Version int64 `json:"t"`
 	Removed bool  `json:"x,omitempty"`
+}
+
+// generation is the unit of a version's high bits. The time fits below it until the year 2112.
+const generation = 1 << 52
+
+// nextGeneration returns a version that beats all of v's generation. After 2,046 generations, only the time counts.
+func nextGeneration(v int64) int64 {
+	if v/generation >= math.MaxInt64/generation-1 {
+		return v
+	}
+	return v + generation
 }
 
 func (a attribute) beats(b attribute) bool {
@@ -171,7 +186,7 @@ func (e *Entity) Created() time.Time {
 
 // changed returns when an attribute was written.
 func (e *Entity) changed(name string) time.Time {
-	return time.UnixMicro(max(e.state.Attributes[name].Version, e.Created().UnixMicro())) // an import's version is 0
+	return time.UnixMicro(max(e.state.Attributes[name].Version%generation, e.Created().UnixMicro())) // an import's version is 0
 }
 
 // Tags returns the tags.
@@ -189,7 +204,7 @@ func (e *Entity) Delete() *Entity { return newEntity(state{ID: e.state.ID, Delet
 
 // merge returns e itself if other adds nothing to it.
 func (e *Entity) merge(other *Entity) *Entity {
-	if e.state.Deleted {
+	if e.state.Deleted || e == other {
 		return e
 	}
 	if other.state.Deleted {
@@ -246,7 +261,7 @@ func (d *Draft) put(name string, a attribute) {
 // write beats the attribute's current state whatever the clock says. It leaves a gap of one version for Activate.
 func (d *Draft) write(name string, a attribute) {
 	old, _ := d.current(name)
-	a.Version = max(d.now.UnixMicro(), old.Version+2)
+	a.Version = max(old.Version-old.Version%generation+d.now.UnixMicro(), old.Version+2)
 	d.put(name, a)
 }
 

@@ -69,6 +69,8 @@ func (d *Directory) Principal(e *Entity) (*policy.Principal, error) {
 	switch {
 	case d.displaced[e.ID()]:
 		return nil, errors.New("another region gave its name to another first")
+	case e.Conflicted():
+		return nil, errors.New("two regions changed it concurrently")
 	case !complete:
 		return nil, errors.New("one of its managed policies is not known in this region")
 	}
@@ -161,6 +163,10 @@ func (d *Directory) Conflicts(file *File) (all []string) {
 func (d *Directory) conflict(e *Entity, file *File) string {
 	if d.displaced[e.ID()] {
 		return fmt.Sprintf("lost the name %s to one that another region created concurrently. Rename or delete it", e.Get(Name))
+	}
+	if e.Conflicted() {
+		return fmt.Sprintf("has no access, because two regions changed it or its policies concurrently, and the result may allow more than they meant to. "+
+			"Check its policies, tags and path, and run roundtable iam resolve %s/%s", e.Kind(), d.Name(e))
 	}
 	if _, complete := d.Policies(e); !complete {
 		return "has no access, because one of its managed policies is not known here. Upgrade this region, or wait for the others"

@@ -48,15 +48,19 @@ func (e *Entity) Versions() []Version {
 	return slices.SortedFunc(maps.Values(all), func(a, b Version) int { return versionNumber(b.ID) - versionNumber(a.ID) })
 }
 
-// AddVersion adds a version, whose number no earlier one has had.
-func (d *Draft) AddVersion(document string) Version {
-	last := 0
-	for name := range d.entity.state.Attributes {
+// lastVersion returns the highest number that a version has had.
+func (e *Entity) lastVersion() (last int) {
+	for name := range e.state.Attributes {
 		if id, ok := strings.CutPrefix(name, version); ok {
 			last = max(last, versionNumber(id))
 		}
 	}
-	v := Version{ID: "v" + strconv.Itoa(last+1), Document: document, Created: d.now}
+	return last
+}
+
+// AddVersion adds a version, whose number no earlier one has had.
+func (d *Draft) AddVersion(document string) Version {
+	v := Version{ID: "v" + strconv.Itoa(d.entity.lastVersion()+1), Document: document, Created: d.now}
 	d.Set(version+v.ID, document)
 	return v
 }

@@ -37,14 +37,21 @@ func (s *Service) save(ctx context.Context) ([]byte, error) {
 		return nil, nil
 	}
 	d, err := s.store.read(ctx)
-	if err != nil || d.Size() == 0 {
+	if err != nil {
 		return nil, err
+	}
+	if record.Disabled && !d.Disabled(s.env.Region) && s.revisesMerges() { // the store may not be writable
+		d = d.With(d.SetDisabled(s.env.Region, true, s.env.Node().Now()))
+	}
+	if d.Size() == 0 {
+		return nil, nil
 	}
 	if last := s.backup.Load(); last != nil && last.directory == d && last.store == record {
 		return last.encoded, nil
 	}
 	byID := func(a, b *identity.Entity) int { return strings.Compare(a.ID(), b.ID()) }
-	encoded, err := json.Marshal(backup{Store: catalog.IdentityStore{Name: record.Name, Disabled: record.Disabled}, Entities: slices.SortedFunc(d.All(), byID)})
+	store := catalog.IdentityStore{Name: record.Name, Disabled: record.Disabled || d.Disabled(s.env.Region)}
+	encoded, err := json.Marshal(backup{Store: store, Entities: slices.SortedFunc(d.All(), byID)})
 	if err == nil {
 		s.backup.Store(&encodedBackup{record, d, encoded})
 	}
@@ -85,13 +92,12 @@ func (s *Service) restore(ctx context.Context, encoded []byte) (regionrestore.St
 			return regionrestore.Failed, "", err
 		}
 	}
-	if err := s.store.merge(ctx, lost.Entities); err != nil {
+	if err := s.exchanger.merge(ctx, identity.NewDirectory(d.Account()).With(lost.Entities...)); err != nil {
 		return regionrestore.Failed, "", err
 	}
-	if lost.Store.Disabled && !s.record().Disabled {
+	if _, enabled := s.current(); enabled && lost.Store.Disabled {
 		note += ". The lost region had disabled them, but they work here: see roundtable iam disable"
-	}
-	if s.record().Disabled {
+	} else if !enabled {
 		return regionrestore.Disabled, note + ". They work after roundtable iam enable", nil
 	}
 	return regionrestore.Restored, note, nil

@@ -14,8 +14,12 @@ import (
 	"github.com/roundtabledb/roundtable/replication/link"
 )
 
-// messageBytes is about the most that one message between regions has of entities.
-const messageBytes = 1 << 20
+const (
+	// messageBytes is about the most that one message between regions has of entities.
+	messageBytes = 1 << 20
+	// exchangeAttempts bounds how often an exchange starts over because of errOutdated.
+	exchangeAttempts = 3
+)
 
 // message is a request or a response between regions, and a wire format. Two regions compare hashes and keep no
 // cursors, so one that was rolled back or restored needs no special case.
@@ -31,6 +35,10 @@ type message struct {
 	Buckets []int    `json:"buckets,omitempty"`
 	// Entities are to be merged. A response says that those of its request have been stored.
 	Entities []*identity.Entity `json:"entities,omitempty"`
+	// Outcome, in a request, is the identity.Directory.Outcome of Entities for which the sender has checked the merge.
+	// If the receiver would get another, it stores only the revoked keys among them, and responds with Outdated.
+	Outcome  *uint64 `json:"outcome,omitempty"`
+	Outdated bool    `json:"outdated,omitempty"`
 }
 
 // errNotShared says that another region has another identity store, or none.
@@ -38,6 +46,9 @@ var errNotShared = errors.New("the region does not share this identity store")
 
 // errNoLongerShared is errNotShared for a region that used to share the store.
 var errNoLongerShared = errors.New("the region has stopped sharing this identity store: give both stores one name, or run roundtable iam enable --accept-unshared here")
+
+// errOutdated says that another region has changed what this one was merging.
+var errOutdated = errors.New("the region keeps changing the users, roles or policies that this one sends")
 
 func decodeMessage(body []byte) (m message, err error) {
 	if json.Unmarshal(body, &m) != nil || slices.Contains(m.Entities, nil) || m.From < 0 || len(m.Digests) != 0 && len(m.Digests) != identity.Buckets {
@@ -52,6 +63,37 @@ type exchanger struct {
 	store  *store
 	// name returns that of the region's store, or "" if it has none. It fails while that is unknown.
 	name func() (string, error)
+	// checksMerges reports whether the region may use identity.Directory.Merge.
+	checksMerges func() bool
+}
+
+// merged returns own with the changes of another region.
+func (x exchanger) merged(own, theirs *identity.Directory) *identity.Directory {
+	if x.checksMerges() {
+		return own.Merge(theirs)
+	}
+	return own.With(slices.Collect(theirs.All())...)
+}
+
+// merge stores the changes of another region.
+func (x exchanger) merge(ctx context.Context, theirs *identity.Directory) error {
+	return x.store.update(ctx, func(own *identity.Directory) ([]*identity.Entity, error) {
+		return slices.Collect(x.merged(own, theirs).All()), nil
+	})
+}
+
+// accept stores the entities of a request, which its sender has merged, unless the result is not the one that it checked.
+func (x exchanger) accept(ctx context.Context, request message) (outdated bool, _ error) {
+	err := x.store.update(ctx, func(own *identity.Directory) ([]*identity.Entity, error) {
+		if outdated = false; request.Outcome != nil {
+			next := own.With(request.Entities...)
+			outdated = next != own && next.Outcome(request.Entities) != *request.Outcome
+		}
+		return slices.DeleteFunc(slices.Clone(request.Entities), func(e *identity.Entity) bool {
+			return outdated && (e.Kind() != identity.Key || e.Active())
+		}), nil
+	})
+	return outdated, err
 }
 
 // proof hides the name from a linked region with another store, which could otherwise claim to share this one.
@@ -74,11 +116,12 @@ func (x exchanger) answer(ctx context.Context, from string, body []byte) ([]byte
 	if name == "" || !hmac.Equal(request.Proof, proof(name, from, x.region, "request")) {
 		return json.Marshal(message{})
 	}
-	if err := x.store.merge(ctx, request.Entities); err != nil {
+	outdated, err := x.accept(ctx, request)
+	if err != nil {
 		return nil, err
 	}
 	d := x.store.current.Load()
-	response := message{Proof: proof(name, x.region, from, "response"), Digest: d.Digest()}
+	response := message{Proof: proof(name, x.region, from, "response"), Digest: d.Digest(), Outdated: outdated}
 	if request.Digests != nil {
 		response.addDifferences(d, request)
 	}
@@ -139,6 +182,14 @@ func (x exchanger) call(ctx context.Context, to remote, request message) (messag
 
 // exchange gives both regions every change that either had acknowledged before the call.
 func (x exchanger) exchange(ctx context.Context, to remote) error {
+	for attempt := 1; ; attempt++ {
+		if err := x.exchangeOnce(ctx, to); !errors.Is(err, errOutdated) || attempt == exchangeAttempts {
+			return err
+		}
+	}
+}
+
+func (x exchanger) exchangeOnce(ctx context.Context, to remote) error {
 	own, err := x.store.read(ctx)
 	if err != nil {
 		return err
@@ -146,43 +197,46 @@ func (x exchanger) exchange(ctx context.Context, to remote) error {
 	if response, err := x.call(ctx, to, message{}); err != nil || response.Digest == own.Digest() {
 		return err
 	}
-	theirs, differing, err := x.fetch(ctx, to, own)
+	theirs, err := x.fetch(ctx, to, own)
 	if err != nil {
 		return err
 	}
 	// A region that cannot store changes, as with full disks, still passes on its own.
-	return errors.Join(x.store.merge(ctx, theirs), x.push(ctx, to, own, theirs, differing))
+	return errors.Join(x.merge(ctx, theirs), x.push(ctx, to, own, theirs))
 }
 
-// fetch returns the other region's entities in the buckets that differ from own.
-func (x exchanger) fetch(ctx context.Context, to remote, own *identity.Directory) (theirs []*identity.Entity, differing []int, _ error) {
+// fetch returns the other region's directory. Only the buckets that differ from own cross the link.
+func (x exchanger) fetch(ctx context.Context, to remote, own *identity.Directory) (*identity.Directory, error) {
+	var entities []*identity.Entity
+	var differing []int
 	digests := own.Digests()
 	for request := (message{Digests: digests[:]}); ; {
 		response, err := x.call(ctx, to, request)
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
-		theirs, differing = append(theirs, response.Entities...), append(differing, response.Buckets...)
+		entities, differing = append(entities, response.Entities...), append(differing, response.Buckets...)
 		if response.From <= request.From {
-			return theirs, differing, nil
+			return own.Replace(differing, entities), nil
 		}
 		request.From = response.From
 	}
 }
 
-// push sends what the other region lacks of some buckets, given what it has of them.
-func (x exchanger) push(ctx context.Context, to remote, own *identity.Directory, theirs []*identity.Entity, differing []int) error {
-	var candidates []*identity.Entity
-	buckets := byBucket(own)
-	for _, i := range differing {
-		candidates = append(candidates, buckets[i]...)
-	}
-	for lacking := identity.NewDirectory(own.Account()).With(theirs...).Changes(candidates); len(lacking) > 0; {
-		batch := takeBatch(lacking, math.MaxInt, messageBytes)
-		if _, err := x.call(ctx, to, message{Entities: batch}); err != nil {
-			return fmt.Errorf("send changes: %w", err)
+// push sends what the other region lacks of the merged directory.
+func (x exchanger) push(ctx context.Context, to remote, own, theirs *identity.Directory) error {
+	for lacking := theirs.Changes(slices.Collect(x.merged(own, theirs).All())); len(lacking) > 0; {
+		request := message{Entities: takeBatch(lacking, math.MaxInt, messageBytes)}
+		if x.checksMerges() {
+			theirs = theirs.With(request.Entities...)
+			request.Outcome = new(theirs.Outcome(request.Entities))
 		}
-		lacking = lacking[len(batch):]
+		if response, err := x.call(ctx, to, request); err != nil {
+			return fmt.Errorf("send changes: %w", err)
+		} else if response.Outdated {
+			return errOutdated
+		}
+		lacking = lacking[len(request.Entities):]
 	}
 	return nil
 }

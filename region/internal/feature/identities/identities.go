@@ -62,7 +62,7 @@ func Feature(o Options) service.Feature {
 		s := &Service{Options: o, env: env}
 		s.changed.Store(new(make(chan struct{})))
 		s.store = newStore(env.System, o.Verifier.Account(), func() { close(*s.changed.Swap(new(make(chan struct{})))) })
-		s.exchanger = exchanger{region: env.Region, store: s.store, name: s.storeName}
+		s.exchanger = exchanger{region: env.Region, store: s.store, name: s.storeName, checksMerges: s.revisesMerges}
 		o.Verifier.UseStored(s.current)
 		env.Replicator.RegisterIAM(env.Node().Server(), s.exchanger.answer)
 		service.Use[*regionrestore.Service](env).HandleIdentities(s.save, s.restore)
@@ -78,8 +78,13 @@ func (s *Service) record() *catalog.IdentityStore {
 }
 
 func (s *Service) current() (*identity.Directory, bool) {
-	r := s.record()
-	return s.store.current.Load(), r != nil && !r.Disabled
+	r, d := s.record(), s.store.current.Load()
+	return d, r != nil && !r.Disabled && (d == nil || !d.Disabled(s.env.Region))
+}
+
+// revisesMerges reports whether the region may store conflicts, generations and settings.
+func (s *Service) revisesMerges() bool {
+	return s.env.Node().Catalog().State().Region.Level >= command.LevelIdentityMerge
 }
 
 func (s *Service) storeName() (string, error) {
@@ -97,7 +102,10 @@ func (s *Service) Enabled(ctx context.Context) bool {
 	if _, enabled := s.current(); !enabled {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		_ = s.env.Node().Catalog().Refresh(ctx) // without a quorum, the cached catalog decides
+		_ = s.env.Node().Catalog().Refresh(ctx) // without a quorum, the node's copies decide
+		if r := s.record(); r != nil && !r.Disabled {
+			_, _ = s.store.read(ctx)
+		}
 	}
 	_, enabled := s.current()
 	return enabled
@@ -108,7 +116,13 @@ func (s *Service) Read(ctx context.Context) (*identity.Directory, error) { retur
 
 // Update implements iam.Store.
 func (s *Service) Update(ctx context.Context, change func(*identity.Directory) ([]*identity.Entity, error)) error {
-	return s.store.update(ctx, change)
+	return s.store.update(ctx, func(d *identity.Directory) ([]*identity.Entity, error) {
+		changes, err := change(d)
+		if s.revisesMerges() {
+			changes = d.PreferRemovals(changes)
+		}
+		return changes, err
+	})
 }
 
 // prepare makes a node learn what was revoked while it, or its whole region, was down.
@@ -193,6 +207,7 @@ func (s *Service) supervise(ctx context.Context) {
 			for _, region := range s.env.LinkedRegions() {
 				workers.Start(ctx, region, struct{}{}, func(ctx context.Context) { s.share(ctx, region) })
 			}
+			_ = s.storeDisabled(ctx) // the status reports a store that cannot be read or written
 		}
 	}
 }

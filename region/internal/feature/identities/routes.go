@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
@@ -20,7 +21,7 @@ import (
 
 const routeTimeout = 2 * time.Minute
 
-// description is the response of all routes but the import. It has no secrets.
+// description is the response of the routes that show, enable and disable the store. It has no secrets.
 type description struct {
 	Enabled bool   `json:"enabled"`
 	Store   string `json:"store,omitempty"`
@@ -61,6 +62,7 @@ func (s *Service) routes() []opsguard.Route {
 		serve("GET /iam", "DescribeIdentityStore", func(ctx context.Context, _ *http.Request) (any, error) { return s.describe(ctx) }),
 		serve("POST /iam/enable", "UpdateIdentityStore", s.enable),
 		serve("POST /iam/disable", "UpdateIdentityStore", s.disable),
+		serve("POST /iam/resolve", "UpdateIdentityStore", s.resolve),
 		serve("GET /iam/import", "ImportIdentities", s.importFile),
 		serve("POST /iam/import", "ImportIdentities", s.importFile),
 	}
@@ -72,12 +74,12 @@ func (s *Service) describe(ctx context.Context) (*description, error) {
 	if record == nil {
 		return out, nil
 	}
-	out.Enabled, out.Store = !record.Disabled, record.Name
 	out.Regions = s.exchangeWithAll(ctx)
 	d, err := s.store.read(ctx)
 	if err != nil {
 		return nil, err
 	}
+	out.Enabled, out.Store = !record.Disabled && !d.Disabled(s.env.Region), record.Name
 	out.Counts, out.Conflicts = countByKind(d), d.Conflicts(s.Verifier.File())
 	return out, nil
 }
@@ -99,7 +101,7 @@ func (s *Service) exchangeWithAll(ctx context.Context) []regionState {
 func countByKind(d *identity.Directory) map[string]int {
 	counts := map[string]int{}
 	for e := range d.All() {
-		if !e.Deleted() {
+		if !e.Deleted() && e.Kind() != identity.Settings {
 			counts[e.Kind().String()]++
 		}
 	}
@@ -107,8 +109,9 @@ func countByKind(d *identity.Directory) map[string]int {
 }
 
 func (s *Service) enable(ctx context.Context, r *http.Request) (any, error) {
+	var old *catalog.IdentityStore
 	err := s.env.Node().Catalog().Update(ctx, func(t *catalog.Txn) error {
-		old := cmp.Or(t.State().IdentityStore, &catalog.IdentityStore{})
+		old = cmp.Or(t.State().IdentityStore, &catalog.IdentityStore{})
 		name := cmp.Or(r.URL.Query().Get("store"), old.Name, catalog.NewIdentityStoreName())
 		if old.Name != "" && name != old.Name && r.URL.Query().Get("rename") != "true" {
 			return storage.Validationf("the region's store has another name. With --rename, it stops sharing users with the regions that have that name, " +
@@ -123,26 +126,39 @@ func (s *Service) enable(ctx context.Context, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if old.Name != s.record().Name { // the regions that now share the store may have this one as disabled
+		s.exchangeWithAll(ctx)
+	}
+	if err := s.storeEnabled(ctx, old.Disabled); err != nil {
+		return nil, err
+	}
 	return s.describe(ctx)
 }
 
-// disable needs only the catalog, so it also works while the store cannot be read or written.
-func (s *Service) disable(ctx context.Context, _ *http.Request) (any, error) {
-	if err := s.setDisabled(ctx); err != nil {
-		return nil, err
+// resolve gives the users and roles that a merge has locked out their access back.
+func (s *Service) resolve(ctx context.Context, r *http.Request) (any, error) {
+	names, all := r.URL.Query()["name"], r.URL.Query().Get("all") == "true"
+	if all == (len(names) > 0) {
+		return nil, storage.Validationf("name the users and roles, as user/NAME or role/NAME, or pass --all")
 	}
-	return description{Store: cmp.Or(s.record(), &catalog.IdentityStore{}).Name}, nil
-}
-
-func (s *Service) setDisabled(ctx context.Context) error {
-	return s.env.Node().Catalog().Update(ctx, func(t *catalog.Txn) error {
-		if t.State().IdentityStore == nil {
-			return nil
+	var resolved []string
+	err := s.store.update(ctx, func(d *identity.Directory) (changes []*identity.Entity, _ error) {
+		resolved = []string{}
+		for e := range d.All() {
+			name := e.Kind().String() + "/" + d.Name(e)
+			if e.Conflicted() && (all || slices.Contains(names, name)) {
+				changes, resolved = append(changes, e.Edit(s.env.Node().Now(), (*identity.Draft).Resolve)), append(resolved, name)
+			}
 		}
-		r := *t.State().IdentityStore
-		r.Disabled = true
-		return t.PutIdentityStore(r)
+		for _, name := range names {
+			if !slices.Contains(resolved, name) {
+				return nil, storage.Validationf("nothing was changed, because %q is not a user/NAME or role/NAME that roundtable iam lists as changed concurrently", name)
+			}
+		}
+		return changes, nil
 	})
+	slices.Sort(resolved)
+	return map[string][]string{"resolved": resolved}, err
 }
 
 // importFile stores the users and roles of this node's credentials file. A GET only says what that would do.
@@ -166,7 +182,7 @@ func (s *Service) importFile(ctx context.Context, r *http.Request) (any, error) 
 		}
 	}
 	var result identity.Imported
-	err := s.store.update(ctx, func(d *identity.Directory) (changes []*identity.Entity, err error) {
+	err := s.Update(ctx, func(d *identity.Directory) (changes []*identity.Entity, err error) {
 		if changes, result, err = s.Verifier.File().Import(d, s.env.Region, keep, s.env.Node().Now()); err != nil {
 			return nil, storage.Validationf("nothing was imported: %v", err)
 		}

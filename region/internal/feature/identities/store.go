@@ -93,11 +93,6 @@ func (s *store) read(ctx context.Context) (*identity.Directory, error) {
 	return s.log.directory, nil
 }
 
-// merge stores whatever entities add to the directory.
-func (s *store) merge(ctx context.Context, entities []*identity.Entity) error {
-	return s.update(ctx, func(*identity.Directory) ([]*identity.Entity, error) { return entities, nil })
-}
-
 // update merges the result of change into the current directory, and starts over if another node writes meanwhile.
 // Only a result that fits into one batch is stored atomically.
 func (s *store) update(ctx context.Context, change func(*identity.Directory) ([]*identity.Entity, error)) error {

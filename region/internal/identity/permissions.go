@@ -1,0 +1,106 @@
+package identity
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+// permissions is everything that decides what a user or role may do. Statements are compared as text, so a comparison
+// may miss that one is narrower than another, but never takes a wider one for safe.
+type permissions struct {
+	allows, denies []string
+	arn, tags      string
+	// others has the remaining attributes that may affect access, such as a role's trust policy.
+	others map[string]string
+}
+
+func (d *Directory) permissions(e *Entity) permissions {
+	p := permissions{arn: e.Get(Path) + e.Get(Name), tags: fmt.Sprintf("%q", e.Tags()), others: map[string]string{}}
+	for name, value := range e.All("") {
+		if id, ok := strings.CutPrefix(name, Attached); ok {
+			if managed := d.ByID(id); managed == nil {
+				p.add(id)
+			} else if !managed.Deleted() {
+				p.add(managed.DefaultVersion().Document)
+			}
+		} else if strings.HasPrefix(name, Inline) {
+			p.add(value)
+		} else if !strings.HasPrefix(name, tag) && !slices.Contains([]string{Name, Path, Description, MaxDuration, created, imported}, name) {
+			p.others[name] = value
+		}
+	}
+	return p
+}
+
+// add adds the statements of a document. One that it cannot read counts as both an Allow and a Deny.
+func (p *permissions) add(text string) {
+	var document struct {
+		Version   string
+		Statement jsontext.Value
+	}
+	if json.Unmarshal([]byte(canonical(text)), &document) != nil || document.Statement == nil {
+		p.allows, p.denies = append(p.allows, text), append(p.denies, text)
+		return
+	}
+	var statements []jsontext.Value
+	if json.Unmarshal(document.Statement, &statements) != nil {
+		statements = []jsontext.Value{document.Statement}
+	}
+	for _, raw := range statements {
+		var s struct{ Effect string }
+		_ = json.Unmarshal(raw, &s) // without an Effect, it counts as both
+		// The version decides whether variables are replaced.
+		statement := document.Version + " " + string(raw)
+		if s.Effect != "Deny" {
+			p.allows = append(p.allows, statement)
+		}
+		// An Allow of only some items or attributes also refuses the requests that reveal all: see policy.Restricts.
+		if s.Effect != "Allow" || mentions(statement, "dynamodb:leadingkeys", "partitionkeyvalues", "dynamodb:attributes") {
+			p.denies = append(p.denies, statement)
+		}
+	}
+}
+
+// canonical removes the escapes from JSON that could hide a condition key from mentions.
+func canonical(text string) string {
+	v := jsontext.Value(text)
+	if v.Format(jsontext.ReorderRawObjects(true)) != nil {
+		return text
+	}
+	return string(v)
+}
+
+func mentions(text string, keys ...string) bool {
+	text = strings.ToLower(text)
+	return slices.ContainsFunc(keys, func(key string) bool { return strings.Contains(text, key) })
+}
+
+// within reports whether one of sources allows each request that p allows.
+func (p permissions) within(sources []permissions) bool {
+	// A source can vouch for a request only if p still has all that made it refuse others.
+	sources = slices.DeleteFunc(slices.Clone(sources), func(source permissions) bool {
+		return !maps.Equal(p.others, source.others) || p.tags != source.tags && mentions(canonical(p.others[Trust]), "resourcetag/") ||
+			slices.ContainsFunc(source.denies, func(s string) bool { return !slices.Contains(p.denies, s) || !p.readsAlike(s, source) })
+	})
+	// A table's or a role's policy needs no Allow here, and may depend on any tag or on the ARN.
+	if !slices.ContainsFunc(sources, func(source permissions) bool { return p.arn == source.arn && p.tags == source.tags }) {
+		return false
+	}
+	for _, s := range p.allows {
+		if !slices.ContainsFunc(sources, func(source permissions) bool { return slices.Contains(source.allows, s) && p.readsAlike(s, source) }) {
+			return false
+		}
+	}
+	return true
+}
+
+// readsAlike reports whether a statement means the same with the ARN and tags of p as with those of other.
+func (p permissions) readsAlike(statement string, other permissions) bool {
+	return (p.tags == other.tags || !mentions(statement, "aws:principaltag/")) &&
+		(p.arn == other.arn || !mentions(statement, "aws:username", "aws:userid", "aws:principalarn"))
+}
