@@ -133,3 +133,14 @@ test("the Streams tab shows the integrations of its table", async (t) => {
   await row(/^second ACTIVE, failing .* connection refused$/).waitFor();
   assert.equal(await row("third").count(), 0);
 });
+
+test("control characters in users' text are shown as escapes", async (t) => {
+  const key = "é😀\u202e\u001b";
+  await node.createTable("controls", {
+    KeySchema: [{ AttributeName: key, KeyType: "HASH" }],
+    AttributeDefinitions: [{ AttributeName: key, AttributeType: "S" }],
+  });
+  const page = await openPage(t, node, "#/tables/controls/details", { user: admin });
+  await page.getByText("é😀\\u202e\\u001b").first().waitFor();
+  assert.doesNotMatch(await page.locator("body").innerHTML(), /\u202e/);
+});

@@ -3,7 +3,17 @@
 import { ApiError } from "./api.js";
 import { count, percent } from "./format.js";
 import { asError } from "./load.js";
-import { html, render, useCallback, useErrorBoundary, useLayoutEffect, useMemo, useRef, useState } from "./preact.js";
+import {
+  html,
+  printable,
+  render,
+  useCallback,
+  useErrorBoundary,
+  useLayoutEffect,
+  useMemo,
+  useRef,
+  useState,
+} from "./preact.js";
 
 /** @typedef {import("./preact.js").Children} Children */
 /** @typedef {"ok" | "warn" | "bad" | "neutral"} Tone */
@@ -264,7 +274,7 @@ export function cancelConfirmations() {
  */
 export function toast(text, ms = 6000) {
   const element = document.createElement("div");
-  element.textContent = text;
+  element.textContent = printable(text);
   document.getElementById("toasts")?.append(element);
   setTimeout(() => element.remove(), ms);
 }
