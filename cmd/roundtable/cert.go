@@ -24,6 +24,7 @@ type certSettings struct {
 	regions, hosts  []string
 	validFor        time.Duration
 	renew, newCA    bool
+	secrets         bool
 }
 
 // certCommand returns the command that creates certificates.
@@ -61,6 +62,7 @@ that a node has refused.`,
 	f.DurationVar(&s.validFor, "valid-for", 365*day, "validity period")
 	f.BoolVar(&s.renew, "renew", false, "fail unless the directory has the CA, and either the previous certificates or --host is given")
 	f.BoolVar(&s.newCA, "new-ca", false, "create a CA although the directory has certificates of another; an existing CA is never overwritten")
+	f.BoolVar(&s.secrets, "secrets", false, "also create "+gossipConfigFile+" for serve --config, and "+metricsTokenFile+" for --metrics-token-file, unless they exist")
 	f.Int("days", 365, "validity period in days")
 	aliasFlag(cmd, "days", "valid-for", "d")
 	jsonFlag(cmd)
@@ -96,6 +98,11 @@ func (s *certSettings) run(cmd *cobra.Command) error {
 	if createsCA {
 		fmt.Fprintf(cmd.ErrOrStderr(), "Created a new CA in %s. Existing nodes and clients do not trust it.\n"+
 			"To renew their certificates instead, pass --renew, with --dir set to the directory of their CA.\n", s.dir)
+	}
+	if s.secrets {
+		if err := createSecrets(s.dir); err != nil {
+			return err
+		}
 	}
 	return narrate(cmd, func(text io.Writer) (any, error) {
 		var issued []object

@@ -36,6 +36,8 @@ x-node: &node
     # The GSIs of tables with more than eight partitions get their own, and lag as on AWS.
     ROUNDTABLE_PARTITIONED_INDEXES: ${ROUNDTABLE_PARTITIONED_INDEXES:-true}
     ROUNDTABLE_METRIC_HISTORY: ${ROUNDTABLE_METRIC_HISTORY:-true}
+    # If it is set, it replaces the generated key.
+    ROUNDTABLE_GOSSIP_KEY:
     ROUNDTABLE_CONSOLE_URL: us-east-1=http://127.0.0.1:${ROUNDTABLE_PORTS:-}9101,eu-west-1=http://127.0.0.1:${ROUNDTABLE_PORTS:-}9201,ap-northeast-1=http://127.0.0.1:${ROUNDTABLE_PORTS:-}9301
   stop_grace_period: 30s
   healthcheck:
@@ -46,11 +48,11 @@ x-node: &node
     start_period: 30s
 
 services:
-  # Makes an authority at the first start, renews each region's certificate at every one, and ends.
+  # Creates a CA, a gossip key and a metrics token at the first start, and renews the certificates at every one.
   certificates:
     image: ${ROUNDTABLE_IMAGE:-roundtable:local}
     container_name: ${ROUNDTABLE_PROJECT:-roundtable}-certificates
-    command: [cert, --dir=/certs, --region=us-east-1, --region=eu-west-1, --region=ap-northeast-1]
+    command: [cert, --secrets, --dir=/certs, --region=us-east-1, --region=eu-west-1, --region=ap-northeast-1]
     volumes: ["certificates:/certs"]
     network_mode: none
 
@@ -68,7 +70,8 @@ services:
       - --peer-advertise=${ROUNDTABLE_SUBNET:-172.30}.1.11:7000
       - --gossip-advertise=${ROUNDTABLE_SUBNET:-172.30}.1.11:7001
       - --seeds=${ROUNDTABLE_SUBNET:-172.30}.1.11:7001,${ROUNDTABLE_SUBNET:-172.30}.1.12:7001,${ROUNDTABLE_SUBNET:-172.30}.1.13:7001
-      - --gossip-key=${ROUNDTABLE_GOSSIP_KEY:-roundtable-demo-gossip-key-00001}
+      - --config=/certs/gossip.yaml
+      - --metrics-token-file=/certs/metrics-token
       - --tls-ca=/certs/ca.pem
       - --tls-cert=/certs/us-east-1.pem
       - --tls-key=/certs/us-east-1-key.pem
@@ -105,7 +108,8 @@ services:
       - --peer-advertise=${ROUNDTABLE_SUBNET:-172.30}.1.12:7000
       - --gossip-advertise=${ROUNDTABLE_SUBNET:-172.30}.1.12:7001
       - --seeds=${ROUNDTABLE_SUBNET:-172.30}.1.11:7001,${ROUNDTABLE_SUBNET:-172.30}.1.12:7001,${ROUNDTABLE_SUBNET:-172.30}.1.13:7001
-      - --gossip-key=${ROUNDTABLE_GOSSIP_KEY:-roundtable-demo-gossip-key-00001}
+      - --config=/certs/gossip.yaml
+      - --metrics-token-file=/certs/metrics-token
       - --tls-ca=/certs/ca.pem
       - --tls-cert=/certs/us-east-1.pem
       - --tls-key=/certs/us-east-1-key.pem
@@ -142,7 +146,8 @@ services:
       - --peer-advertise=${ROUNDTABLE_SUBNET:-172.30}.1.13:7000
       - --gossip-advertise=${ROUNDTABLE_SUBNET:-172.30}.1.13:7001
       - --seeds=${ROUNDTABLE_SUBNET:-172.30}.1.11:7001,${ROUNDTABLE_SUBNET:-172.30}.1.12:7001,${ROUNDTABLE_SUBNET:-172.30}.1.13:7001
-      - --gossip-key=${ROUNDTABLE_GOSSIP_KEY:-roundtable-demo-gossip-key-00001}
+      - --config=/certs/gossip.yaml
+      - --metrics-token-file=/certs/metrics-token
       - --tls-ca=/certs/ca.pem
       - --tls-cert=/certs/us-east-1.pem
       - --tls-key=/certs/us-east-1-key.pem
@@ -179,7 +184,8 @@ services:
       - --peer-advertise=${ROUNDTABLE_SUBNET:-172.30}.2.11:7000
       - --gossip-advertise=${ROUNDTABLE_SUBNET:-172.30}.2.11:7001
       - --seeds=${ROUNDTABLE_SUBNET:-172.30}.2.11:7001,${ROUNDTABLE_SUBNET:-172.30}.2.12:7001,${ROUNDTABLE_SUBNET:-172.30}.2.13:7001
-      - --gossip-key=${ROUNDTABLE_GOSSIP_KEY:-roundtable-demo-gossip-key-00001}
+      - --config=/certs/gossip.yaml
+      - --metrics-token-file=/certs/metrics-token
       - --tls-ca=/certs/ca.pem
       - --tls-cert=/certs/eu-west-1.pem
       - --tls-key=/certs/eu-west-1-key.pem
@@ -210,7 +216,8 @@ services:
       - --peer-advertise=${ROUNDTABLE_SUBNET:-172.30}.2.12:7000
       - --gossip-advertise=${ROUNDTABLE_SUBNET:-172.30}.2.12:7001
       - --seeds=${ROUNDTABLE_SUBNET:-172.30}.2.11:7001,${ROUNDTABLE_SUBNET:-172.30}.2.12:7001,${ROUNDTABLE_SUBNET:-172.30}.2.13:7001
-      - --gossip-key=${ROUNDTABLE_GOSSIP_KEY:-roundtable-demo-gossip-key-00001}
+      - --config=/certs/gossip.yaml
+      - --metrics-token-file=/certs/metrics-token
       - --tls-ca=/certs/ca.pem
       - --tls-cert=/certs/eu-west-1.pem
       - --tls-key=/certs/eu-west-1-key.pem
@@ -241,7 +248,8 @@ services:
       - --peer-advertise=${ROUNDTABLE_SUBNET:-172.30}.2.13:7000
       - --gossip-advertise=${ROUNDTABLE_SUBNET:-172.30}.2.13:7001
       - --seeds=${ROUNDTABLE_SUBNET:-172.30}.2.11:7001,${ROUNDTABLE_SUBNET:-172.30}.2.12:7001,${ROUNDTABLE_SUBNET:-172.30}.2.13:7001
-      - --gossip-key=${ROUNDTABLE_GOSSIP_KEY:-roundtable-demo-gossip-key-00001}
+      - --config=/certs/gossip.yaml
+      - --metrics-token-file=/certs/metrics-token
       - --tls-ca=/certs/ca.pem
       - --tls-cert=/certs/eu-west-1.pem
       - --tls-key=/certs/eu-west-1-key.pem
@@ -272,7 +280,8 @@ services:
       - --peer-advertise=${ROUNDTABLE_SUBNET:-172.30}.3.11:7000
       - --gossip-advertise=${ROUNDTABLE_SUBNET:-172.30}.3.11:7001
       - --seeds=${ROUNDTABLE_SUBNET:-172.30}.3.11:7001,${ROUNDTABLE_SUBNET:-172.30}.3.12:7001,${ROUNDTABLE_SUBNET:-172.30}.3.13:7001
-      - --gossip-key=${ROUNDTABLE_GOSSIP_KEY:-roundtable-demo-gossip-key-00001}
+      - --config=/certs/gossip.yaml
+      - --metrics-token-file=/certs/metrics-token
       - --tls-ca=/certs/ca.pem
       - --tls-cert=/certs/ap-northeast-1.pem
       - --tls-key=/certs/ap-northeast-1-key.pem
@@ -303,7 +312,8 @@ services:
       - --peer-advertise=${ROUNDTABLE_SUBNET:-172.30}.3.12:7000
       - --gossip-advertise=${ROUNDTABLE_SUBNET:-172.30}.3.12:7001
       - --seeds=${ROUNDTABLE_SUBNET:-172.30}.3.11:7001,${ROUNDTABLE_SUBNET:-172.30}.3.12:7001,${ROUNDTABLE_SUBNET:-172.30}.3.13:7001
-      - --gossip-key=${ROUNDTABLE_GOSSIP_KEY:-roundtable-demo-gossip-key-00001}
+      - --config=/certs/gossip.yaml
+      - --metrics-token-file=/certs/metrics-token
       - --tls-ca=/certs/ca.pem
       - --tls-cert=/certs/ap-northeast-1.pem
       - --tls-key=/certs/ap-northeast-1-key.pem
@@ -334,7 +344,8 @@ services:
       - --peer-advertise=${ROUNDTABLE_SUBNET:-172.30}.3.13:7000
       - --gossip-advertise=${ROUNDTABLE_SUBNET:-172.30}.3.13:7001
       - --seeds=${ROUNDTABLE_SUBNET:-172.30}.3.11:7001,${ROUNDTABLE_SUBNET:-172.30}.3.12:7001,${ROUNDTABLE_SUBNET:-172.30}.3.13:7001
-      - --gossip-key=${ROUNDTABLE_GOSSIP_KEY:-roundtable-demo-gossip-key-00001}
+      - --config=/certs/gossip.yaml
+      - --metrics-token-file=/certs/metrics-token
       - --tls-ca=/certs/ca.pem
       - --tls-cert=/certs/ap-northeast-1.pem
       - --tls-key=/certs/ap-northeast-1-key.pem

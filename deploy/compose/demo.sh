@@ -124,6 +124,10 @@ echo
   --stop-node "'$hook' kill \$REGION" --start-node "'$hook' start \$REGION"
 
 [ "${ONCE:-}" = 1 ] && exit
+# deploy/prometheus/prometheus.yaml reads it from there.
+token=.roundtable/$ROUNDTABLE_PROJECT-metrics-token
+mkdir -p .roundtable
+quiet docker cp "$ROUNDTABLE_PROJECT-certificates:/certs/metrics-token" "$token"
 same=
 [ "$ROUNDTABLE_PROJECT" = roundtable ] || same="ROUNDTABLE_PROJECT=$ROUNDTABLE_PROJECT ROUNDTABLE_SUBNET=${ROUNDTABLE_SUBNET:-172.30} "
 cat <<END
@@ -133,6 +137,9 @@ It sends each request to the region that the request is signed for.
 
 Console: http://127.0.0.1:${ports}9101/console/
 Sign in with the access key ROUNDTABLEDEMO and the secret key roundtable-demo-secret.
+
+Metrics: http://127.0.0.1:${ports}9101/metrics
+Send the bearer token in $token.
 
 The regions stay up. Try:
 

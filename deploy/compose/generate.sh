@@ -75,6 +75,8 @@ x-node: &node
     # The GSIs of tables with more than eight partitions get their own, and lag as on AWS.
     ROUNDTABLE_PARTITIONED_INDEXES: ${ROUNDTABLE_PARTITIONED_INDEXES:-true}
     ROUNDTABLE_METRIC_HISTORY: ${ROUNDTABLE_METRIC_HISTORY:-true}
+    # If it is set, it replaces the generated key.
+    ROUNDTABLE_GOSSIP_KEY:
     ROUNDTABLE_CONSOLE_URL: us-east-1=http://127.0.0.1:${ROUNDTABLE_PORTS:-}9101,eu-west-1=http://127.0.0.1:${ROUNDTABLE_PORTS:-}9201,ap-northeast-1=http://127.0.0.1:${ROUNDTABLE_PORTS:-}9301
   stop_grace_period: 30s
   healthcheck:
@@ -87,11 +89,11 @@ x-node: &node
 services:
 HEAD
 cat <<CERTIFICATES
-  # Makes an authority at the first start, renews each region's certificate at every one, and ends.
+  # Creates a CA, a gossip key and a metrics token at the first start, and renews the certificates at every one.
   certificates:
     image: \${ROUNDTABLE_IMAGE:-roundtable:local}
     container_name: $project-certificates
-    command: [cert, --dir=/certs$(printf ', --region=%s' "${regions[@]}")]
+    command: [cert, --secrets, --dir=/certs$(printf ', --region=%s' "${regions[@]}")]
     volumes: ["certificates:/certs"]
     network_mode: none
 
@@ -119,7 +121,8 @@ for r in 0 1 2; do
       - --peer-advertise=$net.1$((n + 1)):7000
       - --gossip-advertise=$net.1$((n + 1)):7001
       - --seeds=$net.11:7001,$net.12:7001,$net.13:7001
-      - --gossip-key=\${ROUNDTABLE_GOSSIP_KEY:-roundtable-demo-gossip-key-00001}
+      - --config=/certs/gossip.yaml
+      - --metrics-token-file=/certs/metrics-token
       - --tls-ca=/certs/ca.pem
       - --tls-cert=/certs/$region.pem
       - --tls-key=/certs/$region-key.pem

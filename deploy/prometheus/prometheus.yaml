@@ -9,6 +9,9 @@ rule_files: [alerts.yaml]
 
 scrape_configs:
   - job_name: roundtable
+    # The token of the nodes' --metrics-token-file. "make compose-demo" copies it here.
+    authorization:
+      credentials_file: ../../.roundtable/roundtable-metrics-token
     static_configs:
       - targets: ["127.0.0.1:9101", "127.0.0.1:9102", "127.0.0.1:9103"]
         labels: {region: us-east-1}
