@@ -32,10 +32,20 @@ type podSpec struct{ Containers []container }
 type container struct {
 	Args      []string
 	Ports     []containerPort
-	Env       []struct{ Name, Value string }
+	Env       []variable
 	Startup   probe `yaml:"startupProbe"`
 	Liveness  probe `yaml:"livenessProbe"`
 	Readiness probe `yaml:"readinessProbe"`
+}
+
+type variable struct {
+	Name, Value string
+	From        struct {
+		Secret struct {
+			Name     string
+			Optional bool
+		} `yaml:"secretKeyRef"`
+	} `yaml:"valueFrom"`
 }
 
 type containerPort struct {

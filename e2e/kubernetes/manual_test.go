@@ -111,7 +111,7 @@ func (y *typist) explain() string { return y.describe(15) }
 // describe lists the objects in the cluster and the last lines of each node's log, all for -1.
 func (y *typist) describe(lines int) string {
 	script := `kubectl get pods,pvc -A -o wide; kubectl get events -A --sort-by=.lastTimestamp | tail -n 20
-for n in eu us tenant; do kubectl -n $n logs -l app.kubernetes.io/name=roundtable --prefix --tail=` + fmt.Sprint(lines) + "; done"
+for n in eu us tenant open; do kubectl -n $n logs -l app.kubernetes.io/name=roundtable --prefix --tail=` + fmt.Sprint(lines) + "; done"
 	out, err := exec.Command("bash", "-c", script).CombinedOutput()
 	return fmt.Sprintf("%s%v", out, err)
 }

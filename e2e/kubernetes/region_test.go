@@ -14,15 +14,23 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/credentials"
+
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/cmd/local"
+	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
 // What clients sign with, those of package sdk included.
 const accessKey, secretKey = "anybody", "anything"
+
+// signed makes requests to the operations port use that key.
+func signed(ctx context.Context) context.Context {
+	return operations.WithCredentials(ctx, credentials.NewStaticCredentialsProvider(accessKey, secretKey, ""))
+}
 
 // place is a release of the chart as clients reach it.
 func place(region, namespace string) *harness.Region {
@@ -55,6 +63,7 @@ func TestCluster(t *testing.T) {
 	}
 	settled(t, eu, 3)
 	zonesMatchNodes(t, y, eu, "eu")
+	generated := y.generated()
 
 	load := startLoad(t, eu, "orders")
 	enablePITR(t, eu, "orders")
@@ -107,18 +116,21 @@ func TestCluster(t *testing.T) {
 	settled(t, eu, 3)
 	y.upgraded()
 	load.check("after the release was put back")
+	if y.generated() != generated {
+		t.Error("an upgrade, a rollback or the reinstallation changed a generated Secret")
+	}
 
 	y.follow("Link two regions")
 	twoRegions(t, eu, us)
 
 	y.follow("Enable HTTPS for clients")
-	out, err := secure(t, eu, filepath.Join(y.dir, "certs", "ca.pem")).ListTables(t.Context(), nil)
+	out, err := secure(t, eu, filepath.Join(y.dir, "ca.pem")).ListTables(t.Context(), nil)
 	if err != nil || len(out.TableNames) != 4 {
 		t.Errorf("by https there are the tables %v: %v", out, err)
 	}
 
 	encrypted(t, y, eu)
-	restricted(t, y, eu, filepath.Join(y.dir, "certs", "ca.pem"))
+	restricted(t, y, eu, filepath.Join(y.dir, "ca.pem"))
 
 	if err := local.CheckLog("a pod", y.describe(-1)); err != nil {
 		t.Error(err)
@@ -201,7 +213,7 @@ func settled(t *testing.T, r *harness.Region, nodes int) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	err := harness.Until(ctx, fmt.Sprintf("%d nodes with a part of the data each", nodes), func(ctx context.Context) (bool, error) {
-		s, err := r.Nodes[0].Status(ctx)
+		s, err := r.Nodes[0].Status(signed(ctx))
 		if err != nil {
 			return false, err
 		}

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"text/template"
 
@@ -22,7 +23,7 @@ import (
 func renderChart(valuesFiles ...string) (string, error) { return renderer{}.render(valuesFiles...) }
 
 type renderer struct {
-	// installed is what lookup finds, by kind.
+	// installed is what lookup finds, by kind or by KIND/NAME.
 	installed map[string]map[string]any
 	// strict makes it an error to read a missing value.
 	strict bool
@@ -66,7 +67,12 @@ func (r renderer) render(valuesFiles ...string) (string, error) {
 		all.Option("missingkey=error")
 	}
 	all.Funcs(template.FuncMap{
-		"lookup": func(_, kind, _, _ string) map[string]any { return r.installed[kind] },
+		"lookup": func(_, kind, _, name string) map[string]any {
+			if o, ok := r.installed[kind+"/"+name]; ok {
+				return o
+			}
+			return r.installed[kind]
+		},
 		"include": func(name string, data any) (string, error) {
 			var b strings.Builder
 			err := all.ExecuteTemplate(&b, name, data)
@@ -111,7 +117,8 @@ func (r renderer) render(valuesFiles ...string) (string, error) {
 		"Release": map[string]any{"Name": "roundtable", "Namespace": "default", "Service": "Helm"},
 	}
 	var out strings.Builder
-	for _, name := range names {
+	// Helm's order decides which of several mistakes is reported.
+	for _, name := range slices.Backward(names) {
 		var b strings.Builder
 		if err := all.ExecuteTemplate(&b, name, data); err != nil {
 			return "", err

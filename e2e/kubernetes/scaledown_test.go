@@ -29,7 +29,7 @@ func TestDrainCheckHook(t *testing.T) {
 		}
 		var hook, annotated bool
 		for _, o := range decode[object](t, text) {
-			hook = hook || strings.Contains(o.Metadata.Annotations["helm.sh/hook"], "pre-upgrade")
+			hook = hook || o.Kind == "Pod" && strings.Contains(o.Metadata.Annotations["helm.sh/hook"], "pre-upgrade")
 			annotated = annotated || o.Metadata.Annotations["roundtable/drained-to"] == "3"
 		}
 		if hook != c.hook || annotated != c.annotated {
@@ -134,7 +134,8 @@ func TestDrainedToBeforeInstall(t *testing.T) {
 kubectl -n first wait --for=create serviceaccount/default
 for values in replicas=4,drainedTo=4 replicas=3,drainedTo=3,tls.clients=later,settings.ops-tls=true; do
   helm template roundtable deploy/kubernetes/roundtable -n first --show-only templates/scaledown.yaml --set $values \
-    --set region=eu-west-1,image.repository=registry.example.com/roundtable,image.tag=v1,credentials.secret=later |
+    --set region=eu-west-1,image.repository=registry.example.com/roundtable,image.tag=v1,credentials.secret=later \
+    --set tls.nodes=later,metricsTokenSecret=later |
     kubectl -n first apply -l roundtable/drain-check -f -
 done
 kubectl -n first wait pods --all --for=jsonpath={.status.phase}=Succeeded --timeout=3m`)
@@ -184,11 +185,14 @@ func acceptsDrainedTo(t *testing.T, y *typist, r *harness.Region) {
 	settled(t, r, 3)
 }
 
+// ownSecrets names the generated Secrets, which helm template cannot find by itself.
+const ownSecrets = "tls.nodes=roundtable-peer-tls,metricsTokenSecret=roundtable-metrics,"
+
 // preSync runs the hook of helm template alone, as Argo CD does. It awaits a phase and returns the log.
 func preSync(y *typist, values, phase string) string {
 	y.t.Helper()
 	return y.run(`pod=$(helm get values roundtable -n eu --output yaml |
-  helm template roundtable deploy/kubernetes/roundtable -n eu --values - --set ` + values + ` |
+  helm template roundtable deploy/kubernetes/roundtable -n eu --values - --set ` + ownSecrets + values + ` |
   kubectl -n eu apply -l roundtable/drain-check -o name -f -)
 kubectl -n eu wait $pod --timeout=2m --for=jsonpath={.status.phase}=` + phase + `
 kubectl -n eu logs $pod
@@ -201,7 +205,7 @@ func refusesScaleDown(t *testing.T, y *typist, staleRevision string) {
 	const drain = "kubectl --namespace eu exec roundtable-0 -- /roundtable node drain "
 	// This is how Argo CD applies a chart.
 	apply := func(values string) string {
-		return "helm get values roundtable -n eu --output yaml | helm template roundtable deploy/kubernetes/roundtable -n eu --values - --set " + values +
+		return "helm get values roundtable -n eu --output yaml | helm template roundtable deploy/kubernetes/roundtable -n eu --values - --set " + ownSecrets + values +
 			" --show-only templates/statefulset.yaml | kubectl -n eu apply --server-side --force-conflicts --dry-run=server -f -"
 	}
 	before, running := y.pods(), y.revision()

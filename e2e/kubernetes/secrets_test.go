@@ -28,7 +28,7 @@ kubectl -n eu delete pod roundtable-%[1]d
 until kubectl -n eu wait --for=condition=Ready pod/roundtable-%[1]d --timeout=3m; do sleep 1; done`, node))
 	}
 	settled(t, eu, 3)
-	s, err := eu.Nodes[0].Status(t.Context())
+	s, err := eu.Nodes[0].Status(signed(t.Context()))
 	if err != nil {
 		t.Fatal(err)
 	}

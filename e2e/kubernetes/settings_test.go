@@ -21,6 +21,9 @@ func TestRefusedSettings(t *testing.T) {
 		"data-dir: /tmp":                "data-dir",
 		"ops-listen: ':9090'":           "ops-listen",
 		"any-credentials: true":         "any-credentials",
+		"insecure-peers: true":          "insecure-peers",
+		"audit-log: ''":                 "audit-log is empty",
+		"identity-store: ''":            "identity-store is empty",
 		"trial: /data/trial":            "trial",
 		"max-skew: 1.2.3s":              "max-skew",
 		"ops-tls: true":                 "tls.clients",
@@ -108,6 +111,8 @@ func (p localPod) read(t *testing.T, name string) string {
 	return string(text)
 }
 
+const metricsToken = "token-for-prometheus"
+
 // startPod starts a one-node region on loopback. Its certificate names only the service.
 func startPod(t *testing.T, node container, flags ...string) localPod {
 	t.Helper()
@@ -116,10 +121,18 @@ func startPod(t *testing.T, node container, flags ...string) localPod {
 		t.Fatal(err)
 	}
 	p := localPod{root: t.TempDir(), api: at[0], ops: at[1]}
-	p.run(t, container{}, "cert", "--dir=/certs", "--region=eu-west-1", "--host=roundtable.eu")
+	cert := []string{"cert", "--dir=/certs", "--region=eu-west-1", "--host=roundtable.eu"}
+	if i := slices.IndexFunc(node.Args, func(arg string) bool { return strings.HasPrefix(arg, "--cluster=") }); i >= 0 {
+		cert = append(cert, node.Args[i])
+	}
+	p.run(t, container{}, cert...)
 	for name, text := range map[string]string{
 		"clients/tls.crt": p.read(t, "certs/eu-west-1.pem"),
 		"clients/tls.key": p.read(t, "certs/eu-west-1-key.pem"),
+		"nodes/ca.crt":    p.read(t, "certs/ca.pem"),
+		"nodes/tls.crt":   p.read(t, "certs/eu-west-1.pem"),
+		"nodes/tls.key":   p.read(t, "certs/eu-west-1-key.pem"),
+		"metrics-token":   metricsToken,
 		"credentials":     "[default]\naws_access_key_id = " + accessKey + "\naws_secret_access_key = " + secretKey + "\n",
 		"encryption-key":  strings.Repeat("0123456789abcdef", 4),
 	} {
@@ -128,7 +141,7 @@ func startPod(t *testing.T, node container, flags ...string) localPod {
 	if err := os.Mkdir(filepath.Join(p.root, "data"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	cmd := p.command(t, node, append(node.Args, "--node-id=roundtable-0", "--expect=1",
+	cmd := p.command(t, node, append(node.Args, "--node-id=roundtable-0", "--expect=1", "--gossip-key=0123456789abcdef",
 		"--api-listen="+p.api, "--ops-listen="+p.ops, "--peer-listen="+at[2], "--gossip-listen="+at[3])...)
 	cmd.Args = append(cmd.Args, flags...)
 	cmd.Stderr = t.Output()
@@ -141,19 +154,23 @@ func startPod(t *testing.T, node container, flags ...string) localPod {
 
 type serviceMonitor struct {
 	Endpoints []struct {
-		Scheme string
-		TLS    struct {
+		Scheme        string
+		Authorization struct{ Credentials struct{ Name, Key string } }
+		TLS           struct {
 			ServerName string `yaml:"serverName"`
 			CA         struct{ Secret struct{ Name, Key string } }
 		} `yaml:"tlsConfig"`
 	}
 }
 
-func expectStatus(t *testing.T, config *tls.Config, method, url string, want int) {
+func expectStatus(t *testing.T, config *tls.Config, method, url, token string, want int) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, url, nil)
 	if err != nil {
 		t.Fatal(err)
+	}
+	if token != "" {
+		req.Header.Set("Authorization", "Bearer "+token)
 	}
 	if method == http.MethodPost {
 		req.Header.Set("X-Amz-Target", "DynamoDB_20120810.ListTables")
@@ -190,15 +207,18 @@ settings: {ops-tls: true, audit-log: /data/audit.log, cluster: shop, compare-eve
 
 	kubelet := &tls.Config{InsecureSkipVerify: true}
 	for _, probe := range []probe{node.Startup, node.Liveness, node.Readiness} {
-		expectStatus(t, kubelet, http.MethodGet, probe.Get.Scheme+"://"+p.ops+probe.Get.Path, http.StatusOK)
+		expectStatus(t, kubelet, http.MethodGet, probe.Get.Scheme+"://"+p.ops+probe.Get.Path, "", http.StatusOK)
 	}
 
 	scrape := spec[serviceMonitor](t, r, "ServiceMonitor").Endpoints[0]
 	verified := &tls.Config{ServerName: scrape.TLS.ServerName, RootCAs: x509.NewCertPool()}
 	verified.RootCAs.AppendCertsFromPEM([]byte(p.read(t, filepath.Join("etc/roundtable", scrape.TLS.CA.Secret.Name, scrape.TLS.CA.Secret.Key))))
-	expectStatus(t, verified, http.MethodGet, scrape.Scheme+"://"+p.ops+"/metrics", http.StatusOK)
+	expectStatus(t, verified, http.MethodGet, scrape.Scheme+"://"+p.ops+"/metrics", metricsToken, http.StatusOK)
+	if from := scrape.Authorization.Credentials; from.Name != "roundtable-token" || from.Key != "token" {
+		t.Errorf("Prometheus takes the token from %+v", from)
+	}
 
-	expectStatus(t, verified, http.MethodPost, "https://"+p.api, http.StatusBadRequest)
+	expectStatus(t, verified, http.MethodPost, "https://"+p.api, "", http.StatusBadRequest)
 	for deadline := time.Now().Add(time.Minute); !strings.Contains(p.read(t, "data/audit.log"), "ListTables"); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("the unsigned request is not in the audit log")

@@ -37,7 +37,7 @@ func TestClusterWideObjects(t *testing.T) {
 // zonesMatchNodes checks that each node has the zone of the Node that its pod runs on.
 func zonesMatchNodes(t *testing.T, y *typist, r *harness.Region, namespace string) {
 	t.Helper()
-	s, err := r.Nodes[0].Status(t.Context())
+	s, err := r.Nodes[0].Status(signed(t.Context()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,11 +61,12 @@ func TestNamespaceAdmin(t *testing.T) {
 	y.run(`kubectl create namespace tenant
 kubectl -n tenant create rolebinding tenant --clusterrole admin --user tenant
 kubectl -n tenant create secret generic roundtable-keys --from-file credentials --from-literal gossip-key=0123456789abcdef
+kubectl -n tenant create secret generic token --from-literal token=0123456789abcdef
 roundtable cert --region eu-west-1
 kubectl -n tenant create secret generic tls --from-file ca.crt=certs/ca.pem,tls.crt=certs/eu-west-1.pem,tls.key=certs/eu-west-1-key.pem`)
 	const (
 		asAdmin = "helm upgrade --install roundtable deploy/kubernetes/roundtable -n tenant --timeout 5m " +
-			"--set region=eu-west-1,image.repository=registry.example.com/roundtable,image.tag=v1,credentials.secret=roundtable-keys,tls.nodes=tls "
+			"--set region=eu-west-1,image.repository=registry.example.com/roundtable,image.tag=v1,credentials.secret=roundtable-keys,tls.nodes=tls,metricsTokenSecret=token "
 		asTenant = asAdmin + "--kube-as-user tenant --set clusterResources=false "
 	)
 	logs := func(pod, text string) {

@@ -1,4 +1,7 @@
 # One Helm release runs one region. Required values: region and credentials.
+#
+# The chart generates a certificate for the nodes, a gossip key and a metrics token, unless you provide
+# them. With "helm template" and Argo CD you must: see docs/operate/kubernetes.md.
 
 # Region name, which clients use to sign requests. It cannot change once the volumes exist.
 region: ""
@@ -35,22 +38,36 @@ image:
 credentials:
   # Name of an existing Secret. Its "credentials" key holds either full-access keys in the format of
   # ~/.aws/credentials, or users with IAM policies (see docs/operate/access-control.md). The optional
-  # "gossip-key" holds a gossip encryption key of 16, 24 or 32 bytes, and "gossip-secondary-key" another
-  # one during a rotation (see docs/operate/encryption.md). Nodes reload changed credentials within three minutes.
+  # "gossip-key" replaces the generated gossip key with one of 16, 24 or 32 bytes, and "gossip-secondary-key" holds
+  # another during a rotation (see docs/operate/encryption.md). Nodes reload changed credentials within three minutes.
   secret: ""
   # Alternatively, full-access keys for a Secret that the chart creates:
   #   orders: {accessKeyId: ORDERS, secretAccessKey: something-long-and-random}
   profiles: {}
-  # Gossip key for that Secret. Set it at install time: nodes with different keys cannot communicate.
+  # Gossip key for that Secret, instead of a generated one. It cannot change while the region runs.
   gossipKey: ""
+
+# Whether other nodes and regions must prove that they belong, with mTLS and the gossip key.
+#   required   They must.
+#   open       Nodes use only the certificate and the key that you provide, if any. Without them,
+#              whoever reaches the peer ports can read and change all data.
+#   migrate-1  The steps from open to required without an outage. Let each rollout finish in all
+#   migrate-2  linked regions before the next.
+peerSecurity: required
+
+# Name of an existing Secret whose "token" is the bearer token for /metrics, at least 16 characters.
+# By default the chart generates the Secret NAME-metrics.
+metricsTokenSecret: ""
 
 # Names of kubernetes.io/tls Secrets, or Secrets with the same keys. Nodes reload them on change.
 tls:
   # mTLS between nodes and regions, with the CA certificate in ca.crt. Use "roundtable cert", or issue a
   # server and client certificate for node.REGION.CLUSTER. CLUSTER is settings.cluster, "roundtable" by
-  # default.
+  # default. If this is empty, the chart issues NAME-peer-tls from the CA in NAME-peer-ca, which it
+  # generates if it is missing. Linked regions need the same CA.
   nodes: ""
-  # Also allow plaintext connections between nodes, during a rolling migration to mTLS.
+  # Also allow plaintext connections between nodes, during a rolling migration to your own certificate.
+  # It is refused with peerSecurity: required.
   mixed: false
   # HTTPS for the DynamoDB API.
   clients: ""
@@ -66,7 +83,7 @@ remotes: {}
 # The Service NAME-regions, which other regions connect to. For regions in other clusters, use type
 # LoadBalancer with annotations that make it internal.
 regionsService:
-  # LoadBalancer and NodePort need tls.nodes without tls.mixed.
+  # LoadBalancer and NodePort need mTLS, without tls.mixed.
   type: ClusterIP
   # Allow them without mTLS. Whoever reaches the port can then read and change all data.
   allowPlaintext: false
@@ -90,7 +107,7 @@ routing:
   port: 8001
 
 # Other settings of "roundtable serve", by the names of its flags: {log-level: debug}
-# Flags that the chart manages are refused: identity, addresses, credentials, key and certificate
+# Flags that the chart manages are refused: identity, addresses, credentials, peer security, key and certificate
 # files, memory and shutdown timing. ops-tls needs tls.clients. audit-log is "-" for the pod's log,
 # or /data/NAME.log or /data/NAME.jsonl, which is limited by audit-log-mb and not encrypted.
 # throttling is the mode of new tables: "off" (quote it), observe or enforce. metric-history: false

@@ -7,6 +7,8 @@ credentials:
     orders: {accessKeyId: "0123", secretAccessKey: "a:#b"}
     parts: {accessKeyId: PARTS, secretAccessKey: "true"}
   gossipKey: "0123456789012345"
+peerSecurity: open
+metricsTokenSecret: metrics
 tls: {nodes: nodes-tls, mixed: true, clients: clients-tls}
 remotes:
   eu-west-1: ["10.2.0.11:7000", "10.2.0.12:7000"]

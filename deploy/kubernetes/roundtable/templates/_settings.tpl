@@ -9,6 +9,9 @@
 {{- fail "settings.audit-log must be \"-\" (the pod's log), /data/NAME.log or /data/NAME.jsonl: only /data is writable" }}
 {{- end }}
 {{- range $setting, $value := $settings }}
+{{- if and (has $setting (list "audit-log" "identity-store")) (eq (toString $value | trim) "") }}
+{{- fail (printf "settings.%s is empty, which nodes refuse: give it a value, or remove it" $setting) }}
+{{- end }}
 {{- range ternary $value (list $value) (kindIs "slice" $value) }}
 {{- /* Helm reads numbers as floats, and %v would print a million as 1e+06. */}}
 - {{ printf "--%s=%s" $setting (ternary . (toJson .) (kindIs "string" .)) | quote }}

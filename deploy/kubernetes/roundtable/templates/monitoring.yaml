@@ -17,6 +17,8 @@ spec:
   endpoints:
     - port: operations
       interval: {{ .Values.serviceMonitor.interval }}
+      authorization:
+        credentials: {name: {{ include "roundtable.metricsSecret" . | quote }}, key: token}
       {{- if eq (include "roundtable.opsScheme" .) "https" }}
       scheme: https
       {{- with .Values.serviceMonitor.tlsConfig }}

@@ -38,15 +38,21 @@ spec:
   {{- with .Values.tolerations }}
   tolerations: {{- toYaml . | nindent 4 }}
   {{- end }}
-  {{- if eq $opsScheme "https" }}
   volumes:
-    - name: certificate
-      secret:
-        secretName: {{ quote .Values.tls.clients }}
-        items: [{key: tls.crt, path: tls.crt}]
-        # Argo CD also runs this pod before its first sync, which may create the Secret.
-        optional: true
-  {{- end }}
+    # They are optional because Argo CD also runs this pod before its first sync, which may create them.
+    - name: secrets
+      projected:
+        sources:
+          - secret:
+              name: {{ include "roundtable.secret" . | quote }}
+              items: [{key: credentials, path: credentials}]
+              optional: true
+          {{- if eq $opsScheme "https" }}
+          - secret:
+              name: {{ quote .Values.tls.clients }}
+              items: [{key: tls.crt, path: clients/tls.crt}]
+              optional: true
+          {{- end }}
   containers:
     - name: check
       image: {{ include "roundtable.image" . | quote }}
@@ -63,6 +69,7 @@ spec:
         - {name: ROUNDTABLE_NAMESPACE, value: {{ quote .Release.Namespace }}}
         - {name: ROUNDTABLE_STATEFULSET, value: {{ quote $name }}}
         - {name: ROUNDTABLE_ENDPOINT, value: {{ quote $endpoint }}}
+        - {name: ROUNDTABLE_CREDENTIALS, value: /etc/roundtable/credentials}
         {{- if .Values.drainedTo }}
         - {name: ROUNDTABLE_REPLICAS, value: {{ quote .Values.replicas }}}
         - {name: ROUNDTABLE_ALLOW_UNREACHABLE, value: "true"}
@@ -70,8 +77,8 @@ spec:
       {{- if eq $opsScheme "https" }}
         - {name: ROUNDTABLE_TLS_SERVER_NAME, value: {{ include "roundtable.serverName" . | quote }}}
         - {name: ROUNDTABLE_CA_FILE, value: /etc/roundtable/clients/tls.crt}
-      volumeMounts: [{name: certificate, mountPath: /etc/roundtable/clients, readOnly: true}]
       {{- end }}
+      volumeMounts: [{name: secrets, mountPath: /etc/roundtable, readOnly: true}]
       resources: {requests: {cpu: 10m, memory: 32Mi}, limits: {memory: 256Mi}}
 {{- end }}
 {{- if include "roundtable.clusterResources" . }}

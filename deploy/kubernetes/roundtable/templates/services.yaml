@@ -13,13 +13,9 @@ spec:
   selector: {{- include "roundtable.selector" . | nindent 4 }}
   ports: [{name: api, port: {{ .Values.service.port }}, targetPort: api}{{ with include "roundtable.routingPort" . }}, {name: routing, port: {{ . }}, targetPort: routing}{{ end }}]
 ---
-{{- $mixed := .Values.tls.mixed }}
-{{- range .Values.env }}
-{{- if and (eq .name "ROUNDTABLE_TLS_MIXED") (ne (toString .value) "false") }}{{ $mixed = true }}{{ end }}
-{{- end }}
 {{- with .Values.regionsService }}
-{{- if and (has .type (list "LoadBalancer" "NodePort")) (or (not $.Values.tls.nodes) $mixed) (not .allowPlaintext) }}
-{{- fail (printf "regionsService.type %s exposes the peer port, where anyone can read and change all data unless mTLS is required: set tls.nodes and leave tls.mixed off, or set regionsService.allowPlaintext=true if only trusted networks reach it" .type) }}
+{{- if and (has .type (list "LoadBalancer" "NodePort")) (ne (include "roundtable.peerTransport" $) "mTLS") (not .allowPlaintext) }}
+{{- fail (printf "regionsService.type %s exposes the peer port, where anyone can read and change all data unless mTLS is required: use peerSecurity=required without tls.mixed, or set regionsService.allowPlaintext=true if only trusted networks reach it" .type) }}
 {{- end }}
 {{- end }}
 # For other regions.

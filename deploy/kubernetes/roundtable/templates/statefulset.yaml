@@ -1,5 +1,6 @@
 {{- $name := include "roundtable.fullname" . }}
 {{- $opsScheme := include "roundtable.opsScheme" . }}
+{{- $nodeTLS := include "roundtable.nodeTLSSecret" . }}
 {{- $store := .Values.objectStore | default dict }}
 {{- $destinations := .Values.destinations | default dict }}
 apiVersion: apps/v1
@@ -83,12 +84,12 @@ spec:
             {{- if .Values.storage.encryptionSecret }}
             - --encryption-key-file=/etc/roundtable/encryption-key
             {{- end }}
-            {{- if .Values.tls.nodes }}
+            {{- if $nodeTLS }}
             - --tls-ca=/etc/roundtable/nodes/ca.crt
             - --tls-cert=/etc/roundtable/nodes/tls.crt
             - --tls-key=/etc/roundtable/nodes/tls.key
             {{- end }}
-            {{- if .Values.tls.mixed }}
+            {{- if include "roundtable.tlsMixed" . }}
             - --tls-mixed
             {{- end }}
             {{- if .Values.tls.clients }}
@@ -121,8 +122,12 @@ spec:
             {{- end }}
             - {name: ROUNDTABLE_MEMORY_MB, valueFrom: {resourceFieldRef: {resource: requests.memory, divisor: 1Mi}}}
             - {name: ROUNDTABLE_EXPECT, valueFrom: {configMapKeyRef: {name: {{ $name }}, key: expect}}}
-            - {name: ROUNDTABLE_GOSSIP_KEY, valueFrom: {secretKeyRef: {name: {{ include "roundtable.secret" . }}, key: gossip-key, optional: true}}}
-            - {name: ROUNDTABLE_GOSSIP_SECONDARY_KEY, valueFrom: {secretKeyRef: {name: {{ include "roundtable.secret" . }}, key: gossip-secondary-key, optional: true}}}
+            {{- include "roundtable.gossipEnv" . | trim | nindent 12 }}
+            # Variables, because earlier images would refuse the flags.
+            - {name: ROUNDTABLE_METRICS_TOKEN_FILE, value: /etc/roundtable/metrics-token}
+            {{- if ne (include "roundtable.peerSecurity" .) "required" }}
+            - {name: ROUNDTABLE_INSECURE_PEERS, value: "true"}
+            {{- end }}
             {{- if eq $opsScheme "https" }}
             # Commands run with kubectl exec trust the node's own certificate.
             - {name: ROUNDTABLE_CA_FILE, value: /etc/roundtable/clients/tls.crt}
@@ -176,12 +181,15 @@ spec:
               - secret:
                   name: {{ include "roundtable.secret" . }}
                   items: [{key: credentials, path: credentials}]
+              - secret:
+                  name: {{ include "roundtable.metricsSecret" . | quote }}
+                  items: [{key: token, path: metrics-token}]
               {{- with .Values.storage.encryptionSecret }}
               - secret:
                   name: {{ . }}
                   items: [{key: encryption-key, path: encryption-key}]
               {{- end }}
-              {{- with .Values.tls.nodes }}
+              {{- with $nodeTLS }}
               - secret:
                   name: {{ . }}
                   items: [{key: ca.crt, path: nodes/ca.crt}, {key: tls.crt, path: nodes/tls.crt}, {key: tls.key, path: nodes/tls.key}]
