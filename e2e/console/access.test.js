@@ -25,7 +25,7 @@ test("a user signs in and out, and the secret never leaves the tab", async (t) =
   const sent = [];
   page.on("request", (request) => sent.push(request.url(), request.postData(), JSON.stringify(request.headers())));
   await heading(page, "Sign in").waitFor();
-  assert.equal(await page.getByText("not encrypted").count(), 0);
+  assert.equal(await page.getByText("cannot sign in").count(), 0);
 
   await submit(page, { ...admin, secretAccessKey: "wrong" });
   await page.getByRole("alert").getByText("The secret access key is wrong.").waitFor();
@@ -50,11 +50,17 @@ test("a user signs in and out, and the secret never leaves the tab", async (t) =
   assert.doesNotMatch(sent.join(), new RegExp(admin.secretAccessKey));
 });
 
-test("on plain HTTP, sign-in warns, and works although the browser's clock is wrong", async (t) => {
+test("on plain HTTP from another machine, there is no field for a secret", async (t) => {
   const page = await openPage(t, node, "#/tables/orders/details", { remote: true });
+  await page.getByText("You cannot sign in at this address.").waitFor();
+  await page.getByText("--ops-tls").waitFor();
+  assert.equal(await page.locator("input").count(), 0);
+});
+
+test("sign-in works although the browser's clock is wrong", async (t) => {
+  const page = await openPage(t, node, "#/tables/orders/details");
   await page.clock.setSystemTime(Date.now() - 3 * 3600_000);
   await page.reload();
-  await page.getByText("This connection is not encrypted.").waitFor();
   await signIn(page, admin);
   await page.getByRole("navigation", { name: "Table" }).waitFor();
 });

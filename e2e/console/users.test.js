@@ -170,8 +170,7 @@ test("a deletion asks first, removes keys and policies, and says if it stops hal
   await expectAccess(key, "UnrecognizedClientException");
 
   await node.iam("CreateAccessKey", { UserName: "leaver" });
-  // From another machine, the operations port has no exception for its operator.
-  const page = await openPage(t, node, "#/users/leaver", { user: admin, remote: true });
+  const page = await openPage(t, node, "#/users/leaver", { user: admin });
   await choose(page, "Delete user", "Delete");
   await page.getByRole("table", { name: "Users" }).waitFor();
   await assert.rejects(node.iam("GetUser", { UserName: "leaver" }), /NoSuchEntity/);

@@ -3,6 +3,7 @@ package console
 import (
 	"fmt"
 	"net/http"
+	"net/url"
 	"slices"
 	"time"
 
@@ -25,6 +26,8 @@ const (
 		"Open the console there or through a tunnel, with localhost as the host, or set --credentials."
 	plainTextRefusal = "The API port requires TLS and the operations port does not use it. " +
 		"Set --ops-tls, or open the console on the node's own machine or through a tunnel, with localhost as the host."
+	insecureRefusal = "Over plain HTTP, anyone on the network could alter this page and steal the key that is typed into it. " +
+		"Set --ops-tls, or open the console on the node's own machine or through a tunnel, with localhost as the host."
 )
 
 // refusal says why the caller may not use the API on this port, or is empty. The operations port
@@ -33,6 +36,8 @@ const (
 // This also stops DNS rebinding: a foreign page has neither a local Host nor a valid signature.
 func (h *handler) refusal(r *http.Request) string {
 	switch {
+	case h.o.Config.SignIn && !isSecureContext(r):
+		return insecureRefusal
 	case !h.o.OperationsPort || opsguard.IsLocal(r):
 		return ""
 	case !h.o.Config.SignIn:
@@ -41,6 +46,13 @@ func (h *handler) refusal(r *http.Request) string {
 		return plainTextRefusal
 	}
 	return ""
+}
+
+// isSecureContext reports whether the browser's own connection has TLS or stays on its machine. The node's
+// connection may not show that, behind a proxy or a container's published port. Browsers send Sec-Fetch-Site
+// only over such connections.
+func isSecureContext(r *http.Request) bool {
+	return r.TLS != nil || r.Header.Get("Sec-Fetch-Site") != "" || opsguard.IsLocalHost((&url.URL{Host: r.Host}).Hostname())
 }
 
 func (h *handler) serveAPI(w http.ResponseWriter, r *http.Request) {

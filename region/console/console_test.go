@@ -95,7 +95,13 @@ func TestAPIRefusals(t *testing.T) {
 		"any credentials, local":         {o: open, edit: loopback("localhost:8080")},
 		"any credentials, remote":        {o: open, refusal: "any credentials"},
 		"any credentials, DNS rebinding": {o: open, edit: loopback("other.example:8080"), refusal: "any credentials"},
-		"credentials, remote":            {o: checked},
+		"credentials, remote":            {o: checked, refusal: "plain HTTP"},
+		"credentials, API port":          {o: Options{Config: checked.Config}, refusal: "plain HTTP"},
+		"credentials, local proxy":       {o: checked, edit: loopback("db.example:8080"), refusal: "plain HTTP"},
+		"credentials, TLS":               {o: checked, edit: func(r *http.Request) { r.TLS = &tls.ConnectionState{} }},
+		"credentials, proxy with TLS":    {o: checked, edit: func(r *http.Request) { r.Header.Set("Sec-Fetch-Site", "same-origin") }},
+		"credentials, published port":    {o: checked, edit: func(r *http.Request) { r.Host = "127.0.0.1:9101" }},
+		"API TLS, proxy with TLS":        {o: secured, edit: func(r *http.Request) { r.Header.Set("Sec-Fetch-Site", "same-origin") }, refusal: "requires TLS"},
 		"API TLS, remote":                {o: secured, refusal: "ops-tls"},
 		"API TLS, local":                 {o: secured, edit: loopback("127.0.0.1")},
 		"API TLS, remote with TLS":       {o: secured, edit: func(r *http.Request) { r.TLS = &tls.ConnectionState{} }},
@@ -134,10 +140,10 @@ func TestAPIRequestsAreLimited(t *testing.T) {
 		h := Mount(Options{API: api, OperationsPort: true, Config: Config{SignIn: true}}, respond(byNext))
 		var requests sync.WaitGroup
 		for range maxRequests {
-			requests.Go(func() { send(h, "POST", apiPath, nil) })
+			requests.Go(func() { send(h, "POST", "http://localhost"+apiPath, nil) })
 		}
 		synctest.Wait()
-		if w := send(h, "POST", apiPath, nil); !strings.Contains(w.Body.String(), "ThrottlingException") {
+		if w := send(h, "POST", "http://localhost"+apiPath, nil); !strings.Contains(w.Body.String(), "ThrottlingException") {
 			t.Errorf("over the limit: %d %s", w.Code, w.Body)
 		}
 		if w := send(h, "GET", "/healthz", nil); w.Code != byNext {
@@ -145,7 +151,7 @@ func TestAPIRequestsAreLimited(t *testing.T) {
 		}
 		close(release)
 		requests.Wait()
-		if w := send(h, "POST", apiPath, nil); w.Code != 200 {
+		if w := send(h, "POST", "http://localhost"+apiPath, nil); w.Code != 200 {
 			t.Errorf("afterwards: %d %s", w.Code, w.Body)
 		}
 	})

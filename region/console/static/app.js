@@ -88,9 +88,8 @@ function App() {
   const route = useRoute();
   const [{ reason }, setChange] = useState({ reason: "" });
   useLayoutEffect(() => onSessionChange((why) => setChange({ reason: why })), []);
-  const user = config.signIn && !config.apiRefusal ? session() : undefined;
-  // Where the API is refused nobody can sign in, but the overview's status is public.
-  const signedOut = config.signIn && !config.apiRefusal && !user;
+  const user = config.signIn && !config.apiRefusal && isSecureContext ? session() : undefined;
+  const signedOut = config.signIn && !user;
   /** @type {View} */
   const view = signedOut ? { title: "Sign in", content: html`<${SignIn} reason=${reason} />` } : viewOf(route);
 
@@ -117,6 +116,7 @@ function App() {
     <${Header} section=${view.section} navigation=${!signedOut} user=${user} />
     <main id="main" tabindex="-1" ref=${main}>
       ${
+        !signedOut &&
         config.apiRefusal &&
         html`<${Notice} tone="warn">
           <strong>Tables and items are not available at this address.</strong> ${config.apiRefusal}${" "}

@@ -28,6 +28,15 @@ async function signIn(form) {
 /** @param {{reason: string}} props why the previous session ended, if it was not by choice */
 export function SignIn({ reason }) {
   const { run, busy, error } = useAction(signIn);
+  if (config.apiRefusal || !isSecureContext) {
+    return html`<div class="panel sign-in stack">
+      <h1>Sign in</h1>
+      <${Notice} tone="bad">
+        <strong>You cannot sign in at this address.</strong> ${config.apiRefusal || "Use HTTPS, or localhost as the host."}${" "}
+        <${ManualLink} page="operate/encryption.md#tls">Set up TLS<//>
+      <//>
+    </div>`;
+  }
   /** @param {SubmitEvent & {currentTarget: HTMLFormElement}} event */
   const submit = (event) => {
     event.preventDefault();
@@ -38,13 +47,6 @@ export function SignIn({ reason }) {
     <h1>Sign in</h1>
     <p class="muted">Use an access key of ${config.region}. Your IAM policies decide what you can see and change.</p>
     ${reason && !error && html`<${Notice} tone="warn">${reason}<//>`}
-    ${
-      !isSecureContext &&
-      html`<${Notice} tone="warn">
-        <strong>This connection is not encrypted.</strong> Anyone on the network can read your data, or alter this page to steal your secret
-        key. <${ManualLink} page="operate/encryption.md#tls">Set up TLS<//> or use an SSH tunnel.
-      <//>`
-    }
     <${Field} label="Access key ID">
       <input name="key" required autocomplete="username" autocapitalize="off" spellcheck=${false} />
     <//>
