@@ -26,6 +26,7 @@ Copy its files to /etc/roundtable on the node's machine, and start the service.
 
   DIR/nodes/REGION/NAME/  all that one node needs
   DIR/clients/            shell profiles for the users admin and app
+  DIR/prometheus/         a configuration for Prometheus, with the token for metrics
   DIR/ca/                 the CA; keep its key offline, and renew with "roundtable cert --renew"
 
 HOST is the name or IP address at which nodes and clients reach the node. With PORT, the
@@ -174,6 +175,12 @@ func showInstallation(out io.Writer, r install.Result) error {
 	for _, config := range r.Outdated {
 		fmt.Fprintf(&w, "\nOnce the new nodes have joined, copy their seeds, expect and no-bootstrap to %s and to its node.\n"+
 			"Otherwise that node would start a second region if it lost its disk.\n", config)
+	}
+	if r.Prometheus != "" {
+		fmt.Fprintf(&w, "\nTo collect metrics, give Prometheus the folder %s.\n", r.Prometheus)
+	}
+	for _, dir := range r.WithoutMetricsToken {
+		fmt.Fprintf(&w, "Copy its metrics-token to %s and to that node, and set metrics-token-file there.\n", dir)
 	}
 	for _, dir := range r.Replaced {
 		fmt.Fprintf(&w, "\nThe new nodes have a new certificate. The previous one, now in %s, stays valid on the others.\n", dir)

@@ -30,7 +30,7 @@ const (
 // generatedSettings cannot be in Options.Settings: they are generated, or conflict with those that are.
 var generatedSettings = []string{
 	"node-id", "region", "zone", "peer-advertise", "gossip-advertise", "seeds", "expect", "no-bootstrap", "remotes", "gossip-key",
-	"credentials", "any-credentials", "encryption-key-file", "encryption-key-command",
+	"credentials", "any-credentials", "encryption-key-file", "encryption-key-command", metricsTokenSetting,
 	"tls-ca", "tls-cert", "tls-key", "api-tls-cert", "api-tls-key", "ops-tls",
 }
 
@@ -126,6 +126,9 @@ func (g *generator) setPaths(s settings, n Node, model *member) {
 	if model == nil || model.APICertificate == model.Certificate {
 		paths = append(paths, path{"api-tls-cert", certificateFile(n.Region)}, path{"api-tls-key", keyFile(n.Region)})
 	}
+	if g.metricsToken != nil {
+		paths = append(paths, path{metricsTokenSetting, metricsTokenFile})
+	}
 	for _, p := range paths {
 		s.set(p.setting, text(filepath.Join(dir, p.file)))
 	}
@@ -190,6 +193,7 @@ type member struct {
 	Operations     string `yaml:"ops-listen"`
 	Credentials    string `yaml:"credentials"`
 	EncryptionKey  string `yaml:"encryption-key-file"`
+	MetricsToken   string `yaml:"metrics-token-file"`
 	Expect         string `yaml:"expect"`
 	Certificate    string `yaml:"tls-cert"`
 	APICertificate string `yaml:"api-tls-cert"`

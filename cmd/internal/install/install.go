@@ -5,6 +5,7 @@
 //	ca/                  the CA and each region's certificate, as roundtable cert keeps them
 //	nodes/REGION/NAME/   all that one node needs
 //	clients/             the CA's certificate, and a shell profile for each region and user
+//	prometheus/          a configuration that scrapes all nodes, with the token for their metrics
 //
 // The folder is the only record of the deployment. A node that is added later copies the settings and
 // secrets of an existing node's folder, so edits made there carry over.
@@ -54,6 +55,9 @@ type Result struct {
 	Outdated []string `json:"outdated,omitempty"`
 	// Links are those that the regions that existed before need, to reach the new nodes.
 	Links []Link `json:"links,omitempty"`
+	// Prometheus is the folder for Prometheus, and WithoutMetricsToken those of existing nodes that it cannot scrape.
+	Prometheus          string   `json:"prometheus,omitempty"`
+	WithoutMetricsToken []string `json:"withoutMetricsToken,omitempty"`
 	// Replaced are the folders that keep certificates that lacked a new host.
 	Replaced []string `json:"replaced,omitempty"`
 }
@@ -83,8 +87,10 @@ type generator struct {
 	existing      []member
 	// identityStore is the name that the regions of a new deployment share.
 	identityStore string
-	changes       changes
-	result        Result
+	// metricsToken is nil if the operator manages it.
+	metricsToken []byte
+	changes      changes
+	result       Result
 }
 
 // Generate adds nodes to a deployment, which it creates if necessary. It overwrites no file, and
@@ -131,6 +137,9 @@ func (g *generator) generate() (err error) {
 		return err
 	}
 	if err := g.prepareCA(); err != nil {
+		return err
+	}
+	if err := g.chooseMetricsToken(); err != nil {
 		return err
 	}
 	shared := newSecrets()
@@ -183,6 +192,13 @@ func (g *generator) addRegion(region string, secrets files) (err error) {
 	certificates, err := g.certificates(region, model)
 	if err != nil {
 		return err
+	}
+	if err := g.writePrometheus(certificates.content(caFile)); err != nil {
+		return err
+	}
+	if g.metricsToken != nil {
+		added = slices.DeleteFunc(added, func(f file) bool { return f.name == metricsTokenFile })
+		added = append(added, file{metricsTokenFile, g.metricsToken, privateFile})
 	}
 	gossipKey := newGossipKey()
 	for _, n := range inRegion(g.Nodes, region) {

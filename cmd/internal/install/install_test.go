@@ -104,7 +104,7 @@ func TestNewDeployment(t *testing.T) {
 	b := configOf(t, dir, "eu/b")
 	expectSettings(t, b, `{node-id: b, zone: z2, expect: 3, seeds: ["10.1.0.11:7001", "10.1.0.12:7001", "c.example.com:7001"],
 		peer-advertise: "10.1.0.12:7000", api-listen: ":8000", data-dir: /var/lib/roundtable, ops-tls: true, object-store: "s3://b/p", remotes: null}`)
-	for _, setting := range []string{"credentials", "encryption-key-file", "tls-ca", "tls-cert", "tls-key", "api-tls-cert", "api-tls-key"} {
+	for _, setting := range []string{"credentials", "encryption-key-file", "metrics-token-file", "tls-ca", "tls-cert", "tls-key", "api-tls-cert", "api-tls-key"} {
 		name, installed := strings.CutPrefix(b[setting].(string), "/etc/roundtable/")
 		if content := all["nodes/eu/b/"+name]; !installed || content == "" || content != all["nodes/eu/a/"+name] {
 			t.Errorf("%s: %v is missing, or differs between nodes", setting, b[setting])
@@ -119,7 +119,7 @@ func TestNewDeployment(t *testing.T) {
 	}
 	other := newDeployment(t)
 	for path, content := range snapshot(t, other) {
-		if content != "" && content == all[path] {
+		if content != "" && content == all[path] && !(strings.HasPrefix(path, "prometheus/") && strings.HasSuffix(path, ".yaml")) {
 			t.Errorf("two deployments have the same %s", path)
 		}
 	}
