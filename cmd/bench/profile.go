@@ -1,16 +1,16 @@
 package bench
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"path/filepath"
 	"sync"
 	"time"
+
+	"github.com/roundtabledb/roundtable/cmd/operations"
 )
 
 func (o *Options) validateProfiles() error {
@@ -93,24 +93,14 @@ func (p profiler) fetch(ctx context.Context, server string) ([]byte, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, took+drainTime,
 		fmt.Errorf("timed out %v after the measurement; if the node is overloaded, try fewer clients", drainTime))
 	defer cancel()
-	url := fmt.Sprintf("%s/debug/pprof/profile?seconds=%d", server, p.seconds)
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return nil, err
-	}
-	answer, err := http.DefaultClient.Do(r)
-	if err != nil {
-		return nil, fetchError(ctx, err)
-	}
-	defer answer.Body.Close()
-	body, err := io.ReadAll(answer.Body)
-	switch {
-	case err != nil:
-		return nil, fetchError(ctx, fmt.Errorf("%s: %w", url, err))
-	case answer.StatusCode == http.StatusNotFound:
-		return nil, fmt.Errorf("%s: not found: start the node with --pprof", url)
-	case answer.StatusCode != http.StatusOK:
-		return nil, fmt.Errorf("%s: %s: %s", url, answer.Status, bytes.TrimSpace(body[:min(len(body), 512)]))
+	path := fmt.Sprintf("/debug/pprof/profile?seconds=%d", p.seconds)
+	body, err := operations.Ask(ctx, http.MethodGet, server, path)
+	if refusal, ok := errors.AsType[*operations.Refusal](err); ok && refusal.Code == http.StatusNotFound {
+		return nil, fmt.Errorf("%s%s: not found: start the node with --pprof", server, path)
+	} else if ok {
+		return nil, fmt.Errorf("%s%s: %.512s", server, path, refusal)
+	} else if err != nil {
+		return nil, fetchError(ctx, fmt.Errorf("%s: %w", server, err))
 	}
 	return body, nil
 }

@@ -37,5 +37,8 @@ func try(ctx context.Context, endpoint, path string) error {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("no answer within %v", probeTimeout)
 	}
+	if refusal, ok := errors.AsType[*Refusal](err); ok && refusal.Denied() && path == "/metrics" {
+		return nil // only a running node checks who calls
+	}
 	return err
 }

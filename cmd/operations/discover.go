@@ -6,6 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/http/httptrace"
+	"net/netip"
+	"net/url"
 	"strings"
 	"time"
 
@@ -55,9 +58,9 @@ func (l Local) Discover(ctx context.Context, prefer Preference) (string, error) 
 func probe(ctx context.Context, endpoint string) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	code, region, err := ping(ctx, endpoint)
-	if region != "" || code != http.StatusOK {
-		return region != "", err
+	node, err := get(ctx, endpoint+"/healthz")
+	if node.region != "" || node.code != http.StatusOK {
+		return node.region != "", err
 	}
 	_, err = Status(ctx, endpoint) // older releases lack the header
 	return err == nil, err
@@ -91,27 +94,35 @@ func LacksAPI(ctx context.Context, endpoint string) bool {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	endpoint = strings.TrimSuffix(endpoint, "/")
-	if _, region, _ := ping(ctx, endpoint); region == "" {
+	if node, _ := get(ctx, endpoint+"/healthz"); node.region == "" {
 		return false
 	}
-	code, _, err := get(ctx, endpoint+"/") // 400 is the answer of dev in place of DynamoDB Local
-	return err == nil && code != http.StatusOK && code != http.StatusBadRequest
+	root, err := get(ctx, endpoint+"/") // 400 is the answer of dev in place of DynamoDB Local
+	return err == nil && root.code != http.StatusOK && root.code != http.StatusBadRequest
 }
 
-// ping returns the status of the liveness check and the region that the node announces.
-func ping(ctx context.Context, endpoint string) (code int, region string, err error) {
-	return get(ctx, endpoint+"/healthz")
+// greeting is what an operations port says about itself in every response.
+type greeting struct {
+	code            int
+	region, keyFile string
+	// address is the other end of the connection.
+	address netip.AddrPort
 }
 
-func get(ctx context.Context, url string) (code int, region string, err error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+func get(ctx context.Context, target string) (g greeting, err error) {
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(info httptrace.GotConnInfo) {
+		g.address, _ = netip.ParseAddrPort(info.Conn.RemoteAddr().String()) // no key fits the zero value
+	}})
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, target, nil)
 	if err != nil {
-		return 0, "", err
+		return g, err
 	}
 	resp, err := send(req)
 	if err != nil {
-		return 0, "", err
+		return g, err
 	}
 	defer resp.Body.Close()
-	return resp.StatusCode, resp.Header.Get(opsguard.RegionHeader), nil
+	g.code, g.region = resp.StatusCode, resp.Header.Get(opsguard.RegionHeader)
+	g.keyFile, _ = url.PathUnescape(resp.Header.Get(opsguard.KeyFileHeader)) // empty after an error
+	return g, nil
 }

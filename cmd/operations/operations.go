@@ -1,5 +1,5 @@
 // Package operations asks a node's operations port. It finds the local node, verifies its
-// certificate, and signs requests with the caller's AWS credentials.
+// certificate, and signs requests with the caller's AWS credentials and the node's local key.
 package operations
 
 import (
@@ -88,7 +88,7 @@ func open(ctx context.Context, method, endpoint, path string, content []byte) (i
 	if err != nil {
 		return nil, err
 	}
-	// Local calls need no signature, so a failure to sign matters only if the node refuses.
+	// A node may need neither a key nor a signature, so their absence matters only if it refuses.
 	unsigned := sign(req, endpoint, content)
 	resp, err := send(req)
 	for try := 0; err == nil && resp.StatusCode == http.StatusMisdirectedRequest && try < maxMisdirected; try++ {
@@ -113,7 +113,7 @@ func open(ctx context.Context, method, endpoint, path string, content []byte) (i
 		return nil, &Refusal{http.StatusNotFound, text}
 	}
 	if resp.StatusCode == http.StatusForbidden && unsigned != nil {
-		text += "\nthe request was not signed: " + unsigned.Error()
+		text += "\n" + unsigned.Error()
 	}
 	return nil, errcode.Code(resp.Header.Get(errcode.Header)).Wrap(&Refusal{resp.StatusCode, text})
 }

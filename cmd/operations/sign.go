@@ -3,9 +3,11 @@ package operations
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
+	"io/fs"
 	"net/http"
-	"slices"
+	"strings"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -15,20 +17,47 @@ import (
 	"github.com/roundtabledb/roundtable/region/pipeline"
 )
 
-// sign signs a request for the node's own region, whatever AWS_REGION says.
+// sign adds all that can show who calls: the node's own key if this account can read it, and a signature for
+// the node's region, whatever AWS_REGION says. The error explains what is missing.
 func sign(req *http.Request, endpoint string, body []byte) error {
-	if slices.Contains([]string{"/healthz", "/readyz", "/metrics", "/status"}, req.URL.Path) {
+	if req.URL.Path == "/healthz" || strings.HasPrefix(req.URL.Path, "/readyz") {
 		return nil
 	}
-	key, err := credentialsFor(req.Context())
+	keys, noKeys := credentialsFor(req.Context())
+	if noKeys != nil {
+		noKeys = fmt.Errorf("the request was not signed: %w", noKeys)
+		if !opsguard.IsLocalHost(req.URL.Hostname()) {
+			return noKeys
+		}
+	}
+	node, err := get(req.Context(), endpoint+"/healthz")
 	if err != nil {
-		return err
+		return fmt.Errorf("the request was not signed: %w", err)
 	}
-	_, region, err := ping(req.Context(), endpoint)
-	if err != nil || region == "" { // older releases verify no signatures
-		return err
+	notLocal := proveLocal(req, node, body)
+	if noKeys != nil || node.region == "" { // older releases verify no signatures
+		return errors.Join(notLocal, noKeys)
 	}
-	return v4.NewSigner().SignHTTP(req.Context(), key, req, fmt.Sprintf("%x", sha256.Sum256(body)), opsguard.Service, region, time.Now())
+	hash := fmt.Sprintf("%x", sha256.Sum256(body))
+	return errors.Join(notLocal, v4.NewSigner().SignHTTP(req.Context(), keys, req, hash, opsguard.Service, node.region, time.Now()))
+}
+
+// proveLocal uses the key file that a node on this machine has named, if any.
+func proveLocal(req *http.Request, node greeting, body []byte) error {
+	if node.keyFile == "" || !opsguard.IsLocalHost(req.URL.Hostname()) {
+		return nil
+	}
+	key, err := opsguard.ReadLocalKey(node.keyFile, node.address)
+	if errors.Is(err, fs.ErrPermission) {
+		return fmt.Errorf("this account may not read the node's key %q: run the command with sudo, or use an operator's access keys", node.keyFile)
+	} else if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("the node's key %q does not exist here: through a tunnel or from another container, use an operator's access keys", node.keyFile)
+	} else if err != nil {
+		return fmt.Errorf("the node's key cannot be used: %q", err.Error())
+	}
+	req.URL.Host = node.address.String() // another program may listen at localhost's other address
+	key.Prove(req, body)
+	return nil
 }
 
 type credentialsKey struct{}

@@ -195,6 +195,7 @@ func TestBackupRestoreFailsUnlessItGivesWhatWasAsked(t *testing.T) {
 	plan, starts := regionrestore.Plan{Tables: []regionrestore.Table{older, absent}}, 0
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
+		case "/healthz":
 		case regionrestore.PlanPath:
 			_ = printIndented(w, plan)
 		case regionrestore.ResourcesPath:

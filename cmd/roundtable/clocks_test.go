@@ -17,6 +17,9 @@ import (
 func TestResetVersionsEndsWithACleanPass(t *testing.T) {
 	var passes atomic.Int32
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/healthz" {
+			return
+		}
 		answer := `{"scanned":2}`
 		switch {
 		case r.URL.Path == "/replication/endless/reset-versions":

@@ -35,7 +35,7 @@ so all replicas are queried. Dropped records and unreachable regions are reporte
 error. In a table with attribute-level merge, a record names the attributes that were lost.
 --json prints one line per conflict.
 
-Run it on any node's machine, or remotely with authorized AWS credentials.`,
+Run it with sudo on any node's machine, or with authorized AWS credentials.`,
 		Example: `  roundtable conflicts orders
   roundtable conflicts orders --endpoint http://127.0.0.1:8080 --follow --json`,
 		Args: cobra.ExactArgs(1),

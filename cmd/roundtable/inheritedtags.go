@@ -27,7 +27,7 @@ func inheritedTagsCommand() *cobra.Command {
 replica was added. They restrict access like the replica's own tags, but never grant it.
 TagResource or UntagResource with the same key removes an inherited tag.
 
-It needs a local caller or the roundtable:ListInheritedTags action.`,
+It needs sudo on a node, or the roundtable:ListInheritedTags action.`,
 		Example: `  roundtable policy inherited-tags orders`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -25,7 +25,7 @@ func nodeCommand() *cobra.Command {
 		Use:   "node",
 		Short: "Check, drain and decommission nodes",
 		Long: `Checks whether nodes are safe to stop, drains them, and removes them from a region.
-Run it on any running node's machine, or remotely with authorized AWS credentials.`,
+Run it with sudo on any running node's machine, or with authorized AWS credentials.`,
 	}
 	for _, verb := range []struct{ name, short, long, done string }{
 		{"drain", "Move a node's data to other nodes",

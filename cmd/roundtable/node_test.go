@@ -17,7 +17,10 @@ import (
 // The quorum is lost between two polls, while the count stays the same and the asked node is ready.
 func TestDrainReportsALostStrongQuorum(t *testing.T) {
 	var polls atomic.Int32
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/healthz" {
+			return
+		}
 		poll := polls.Add(1)
 		s := process.Status{Region: "us", Node: "b", Nodes: []node.NodeStatus{{ID: "a", Leaving: "drained", Assigned: 1}}}
 		s.StrongClusters = []hosted.Status{{Regions: []string{"ap", "eu", "us"}, Nodes: []node.NodeStatus{

@@ -37,7 +37,7 @@ It exits with 1 if the report is known to be incomplete, and says why on standar
 Run it soon after replication has caught up, because deleted items are forgotten.
 --json prints one line per write, and one with a summary.
 
-Run it on any node's machine, or remotely with authorized AWS credentials.`,
+Run it with sudo on any node's machine, or with authorized AWS credentials.`,
 		Example: `  roundtable replication outage orders
   roundtable replication outage orders --source us-east-1 --since 2h --until 30m --json`,
 		Args: cobra.ExactArgs(1),

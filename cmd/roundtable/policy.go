@@ -17,7 +17,7 @@ func policyCommand() *cobra.Command {
 		Long: `Removes a resource policy in this region, whatever it denies. Use it when a policy has locked
 everybody out. Identity policies alone decide access afterwards.
 
-It needs a local caller or the roundtable:RemoveResourcePolicy action, and is audited.`,
+It needs sudo on a node, or the roundtable:RemoveResourcePolicy action, and is audited.`,
 		Example: `  roundtable policy remove orders --yes
   roundtable policy remove orders --stream 2026-01-31T12:00:00.000 --yes`,
 		Args: cobra.ExactArgs(1),

@@ -13,6 +13,9 @@ import (
 func TestPurgeNeedsConfirmationAndContinues(t *testing.T) {
 	var requests atomic.Int32
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/healthz" {
+			return
+		}
 		if got := r.Method + " " + r.RequestURI; got != "POST /purge/orders/stream?deleted=true&older-than=1h0m0s" {
 			t.Errorf("unexpected request %s", got)
 		}

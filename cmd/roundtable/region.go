@@ -35,7 +35,7 @@ func regionCommand() *cobra.Command {
 effect on all nodes without a restart, and override --remotes. Each region links the other.
 Also evacuates this region for a planned failover, and resumes it.
 
-Run it on any running node's machine, or remotely with authorized AWS credentials.`,
+Run it with sudo on any running node's machine, or with authorized AWS credentials.`,
 	}
 	cmd.AddCommand(regionLinkCommand(), regionUnlinkCommand(), regionListCommand(), regionEvacuateCommand(), regionResumeCommand())
 	return cmd

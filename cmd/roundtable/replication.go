@@ -20,7 +20,7 @@ func replicationCommand() *cobra.Command {
 or to test an application under a network partition. Also runs anti-entropy repair, and
 ends the drain or the backfill of a replica that cannot finish.
 
-Run it on any running node's machine, or remotely with authorized AWS credentials.
+Run it with sudo on any running node's machine, or with authorized AWS credentials.
 The verify command can be run from anywhere.`,
 	}
 	for _, verb := range []struct{ name, short, long, done string }{

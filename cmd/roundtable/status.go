@@ -85,6 +85,9 @@ func ask(ctx context.Context, endpoint string) (process.Status, error) {
 func show(out io.Writer, s process.Status) error {
 	w := tabwriter.NewWriter(out, 2, 4, 2, ' ', 0)
 	fmt.Fprintf(w, "REGION %s\treported by node %s\n\n", s.Region, s.Node)
+	if s.Restricted {
+		fmt.Fprint(w, "Only the tables that you may describe are shown. To see all, use keys that allow roundtable:GetStatus.\n\n")
+	}
 	showProblems(w, problemsOf(s))
 	if s.Waiting != "" {
 		return w.Flush()

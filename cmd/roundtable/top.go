@@ -24,7 +24,7 @@ nodes of a region. It does not need Contributor Insights: nodes count keys only 
 runs. If the output is not a terminal, it prints one report after another. --json prints
 one line per report.
 
-Run it on any node's machine, or remotely with authorized AWS credentials.`,
+Run it with sudo on any node's machine, or with authorized AWS credentials.`,
 		Example: `  roundtable top orders
   roundtable top orders --index by-status --interval 10s --once --json`,
 		Args: cobra.ExactArgs(1),

@@ -153,7 +153,7 @@ test("the command, the console and the gauge all show a destroyed backup", async
   assert.equal(status, 69);
   assert.match(stdout, new RegExp(`CRITICAL: ${message}`, "i"));
   assert.match(stderr, new RegExp(message, "i"));
-  const metrics = await (await fetch(`${us.url}/metrics`)).text();
+  const metrics = await us.operator("GET", "/metrics");
   assert.match(metrics, /^roundtable_problems\{code="backup_unusable",severity="critical",table="vault"\} 1$/m);
 });
 

@@ -59,7 +59,8 @@ func TestProductionCheck(t *testing.T) {
 		{signed + "$ROUNDTABLE_ENDPOINT/production", http.StatusOK, true},
 		{"(. deployment/clients/eu-app.env; " + signed + "$ROUNDTABLE_ENDPOINT/production)", http.StatusForbidden, false},
 		{curl + "$ROUNDTABLE_ENDPOINT/production", http.StatusForbidden, false},
-		{curl + "$ROUNDTABLE_ENDPOINT/status", http.StatusOK, false},
+		{curl + "$ROUNDTABLE_ENDPOINT/status", http.StatusForbidden, false},
+		{"(. deployment/clients/eu-app.env; " + signed + "$ROUNDTABLE_ENDPOINT/status)", http.StatusOK, false},
 	} {
 		if out := term.run(c.script); !strings.HasSuffix(out, strconv.Itoa(c.code)) || strings.Contains(out, "published") != c.revealed {
 			t.Errorf("%s: %s", c.script, out)

@@ -81,8 +81,8 @@ type T interface {
 type Deployment struct {
 	Net   *simnet.Network
 	Store *objstore.Memory
-	// HTTP reaches the nodes from 127.0.0.1.
-	HTTP *http.Client
+	// HTTP reaches the nodes from 127.0.0.1, as an account that can read their files. Stranger cannot.
+	HTTP, Stranger *http.Client
 
 	t       T
 	opts    Options
@@ -90,6 +90,8 @@ type Deployment struct {
 	gossip  *memnet.Network
 	nodes   map[string]*Node
 	running map[string]bool
+	// localKeys has an *opsguard.LocalKey for each OperationsURL.
+	localKeys sync.Map
 }
 
 // Node is one process of a Deployment. Process changes when the node restarts.
@@ -154,10 +156,11 @@ func newDeployment(t T, o Options) *Deployment {
 	dial := func(ctx context.Context, _, address string) (net.Conn, error) {
 		return d.Net.Dial(ctx, "127.0.0.1", address)
 	}
-	d.HTTP = &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: dial}}
+	transport := &http.Transport{DisableKeepAlives: true, DialContext: dial}
 	if o.Loopback {
-		d.HTTP.Transport = &http.Transport{MaxIdleConnsPerHost: 32}
+		transport = &http.Transport{MaxIdleConnsPerHost: 32}
 	}
+	d.HTTP, d.Stranger = &http.Client{Transport: operatorTransport{transport, d}}, &http.Client{Transport: transport}
 	for region, names := range o.Names {
 		for _, name := range names {
 			n := &Node{Name: name, Region: region, d: d}
@@ -210,6 +213,7 @@ func (d *Deployment) Open(name string) (*process.Process, error) {
 	p, err := process.New(d.config(n))
 	if err == nil {
 		n.Process, d.running[n.Name] = p, true
+		d.localKeys.Store(n.OperationsURL, p.LocalKey())
 	}
 	return p, err
 }

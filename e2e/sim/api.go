@@ -72,6 +72,9 @@ func (p *Process) post(ctx context.Context, operation, body string, out any) err
 	if err := p.node.region.sign(req, body); err != nil {
 		return err
 	}
+	if key := p.server.LocalKey(); key != nil && strings.HasPrefix(operation, "/") {
+		key.Prove(req, []byte(body))
+	}
 	resp, err := p.client.RoundTrip(req)
 	if err != nil {
 		return err

@@ -1,10 +1,8 @@
 package opsguard
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"net/url"
@@ -25,34 +23,74 @@ var (
 	errAnyCredentials = errors.New("this node accepts any credentials, so a signature grants nothing: " + runLocally)
 )
 
+// standing is what an admitted caller may do.
+type standing int
+
+const (
+	// limited callers get only what the route's class shows to others than operators.
+	limited standing = iota
+	// authorized callers are allowed the route's action. Their policies still apply to all else.
+	authorized
+	// privileged callers are operators whatever their signature.
+	privileged
+)
+
 // admit decides whether a request is served, and whether as an operator's. It sets call.Caller.
 //
 // A bad signature never takes away what an unsigned request would get, so unrelated AWS
 // credentials in the caller's environment do no harm.
-func (g *Guard) admit(route Route, r *http.Request, call *awsjson.Request) (operator bool, err error) {
+func (g *Guard) admit(route Route, r *http.Request, call *awsjson.Request) (standing, error) {
 	// The check exempts GET, but these reads show items or start a profile.
 	if g.origins.Check(&http.Request{Method: http.MethodPost, Host: r.Host, URL: r.URL, Header: r.Header}) != nil {
-		return false, errCrossSite
+		return limited, errCrossSite
 	}
-	action := Service + ":" + route.Action
-	if r.Header.Get("Authorization") == "" && !r.URL.Query().Has("X-Amz-Signature") {
-		err = fmt.Errorf("%s, or sign the request with credentials that allow %s", runLocally, action)
-		if g.consoleUser(r) {
-			err = fmt.Errorf("sign in with credentials that allow %s", action)
-		}
+	if route.Class == Metrics && g.o.MetricsToken.matches(r) {
+		return limited, nil
+	}
+	var err error
+	known := false
+	if _, bearer := bearerToken(r); bearer || r.Header.Get("Authorization") == "" && !r.URL.Query().Has("X-Amz-Signature") {
+		err = g.explainUnsigned(route, r)
 	} else if call.Caller, err = g.authenticate(r); err == nil {
-		err = g.o.Authorize(call, action, route.Resource(r))
+		known, err = true, g.o.Authorize(call, Service+":"+route.Action, route.Resource(r))
 	}
 	switch {
-	case err == nil || g.privileged(r):
-		return true, nil
-	case route.Class == Operator || g.consoleUser(r):
-		return false, err
+	case g.isPrivileged(r):
+		if !known && g.o.ChecksCredentials {
+			call.Caller = &policy.Principal{ARN: LocalPrincipal}
+		}
+		return privileged, nil
+	case err == nil:
+		return authorized, nil
+	case route.Class == Filtered && known:
+		return limited, nil
+	case route.Class != Redacted || g.o.ChecksCredentials:
+		return limited, err
 	case r.Header.Get("Origin") != "":
 		// After DNS rebinding, a foreign page passes for same-origin.
-		return false, errCrossSite
+		return limited, errCrossSite
 	}
-	return false, nil
+	return limited, nil
+}
+
+// explainUnsigned tells a caller without a signature how to get access.
+func (g *Guard) explainUnsigned(route Route, r *http.Request) error {
+	keys := "credentials that allow " + Service + ":" + route.Action
+	if route.Class == Filtered {
+		keys = "any valid credentials"
+	}
+	switch {
+	case route.Class == Metrics && g.o.MetricsToken == nil:
+		return fmt.Errorf("metrics need a token: set metrics-token-file on the node, and send its content as a bearer token; or sign the request with %s", keys)
+	case route.Class == Metrics:
+		return fmt.Errorf("the token is missing or wrong: send the content of the node's metrics-token-file as a bearer token, or sign the request with %s", keys)
+	case !g.o.ChecksCredentials:
+		return fmt.Errorf("%s, or sign the request with %s", runLocally, keys)
+	case r.Header.Get(ClientHeader) == "console":
+		return fmt.Errorf("sign in with %s", keys)
+	}
+	return fmt.Errorf("sign the request with %s, such as the admin profile from roundtable init; "+
+		"or, as root or the node's user, %s (roundtable 1.1.0 or later)", keys, runLocally)
 }
 
 func (g *Guard) authenticate(r *http.Request) (*policy.Principal, error) {
@@ -69,11 +107,10 @@ func (g *Guard) authenticate(r *http.Request) (*policy.Principal, error) {
 			return nil, fmt.Errorf("parameter %q is given more than once", name)
 		}
 	}
-	body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, maxBody))
+	body, err := peekBody(r, maxBody)
 	if err != nil {
 		return nil, err
 	}
-	r.Body = io.NopCloser(bytes.NewReader(body))
 	service := Service
 	if strings.Contains(r.Header.Get("Authorization")+query.Get("X-Amz-Credential"), "/"+auth.Service+"/aws4_request") {
 		service = auth.Service // a signer that is set up for the API works too
@@ -85,12 +122,11 @@ func (g *Guard) authenticate(r *http.Request) (*policy.Principal, error) {
 	return caller, err
 }
 
-// privileged reports whether the caller is an operator whatever its signature.
-func (g *Guard) privileged(r *http.Request) bool {
-	if g.o.RemoteOperators && !g.o.ChecksCredentials && !MayBeRebound(r) {
-		return true
+func (g *Guard) isPrivileged(r *http.Request) bool {
+	if g.o.ChecksCredentials {
+		return IsLocal(r) && g.o.LocalKey.proves(r)
 	}
-	return IsLocal(r) && !g.consoleUser(r)
+	return IsLocal(r) || g.o.RemoteOperators && !MayBeRebound(r)
 }
 
 // MayBeRebound reports whether a browser sends the request to a DNS name. After DNS rebinding, that
@@ -99,10 +135,6 @@ func MayBeRebound(r *http.Request) bool {
 	host := (&url.URL{Host: r.Host}).Hostname()
 	browser := r.Header.Get("Origin") != "" || r.Header.Get("Sec-Fetch-Site") != ""
 	return browser && net.ParseIP(host) == nil && !IsLocalHost(host)
-}
-
-func (g *Guard) consoleUser(r *http.Request) bool {
-	return g.o.ChecksCredentials && r.Header.Get(ClientHeader) == "console"
 }
 
 // IsLocal reports whether the caller is on this machine. It checks Host because a browser on this

@@ -1,15 +1,18 @@
 // Package opsguard routes and authorizes the requests of the operations port.
 //
 // A Guard is built from a route table in which every route has an access class. A caller is an
-// operator if it is local (a loopback connection with a loopback Host), or if it has a valid SigV4
-// signature and its policies allow the route's action. Requests to routes that are not public are
-// audited, and refused if a browser sends them from another site.
+// operator if it has a valid SigV4 signature and its policies allow the route's action, or if it is
+// local (a loopback connection with a loopback Host). On a node that checks credentials, a local caller
+// must also have the LocalKey. Requests to routes that are not public are audited, and refused if a
+// browser sends them from another site.
 package opsguard
 
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"net/http"
+	"net/url"
 	"strings"
 	"sync"
 
@@ -23,8 +26,7 @@ const (
 	Service = "roundtable"
 	// RegionHeader is the response header that names the region to sign for.
 	RegionHeader = "Roundtable-Region"
-	// ClientHeader is "console" in the web console's requests. On a node that checks credentials,
-	// such a request has no local privilege, so the signed-in user's policies apply.
+	// ClientHeader is "console" in the web console's requests.
 	ClientHeader = "Roundtable-Client"
 )
 
@@ -34,12 +36,21 @@ type Class int
 const (
 	// Public routes are open to everybody.
 	Public Class = iota + 1
-	// Redacted routes are open to every program, but their handlers must withhold anything that
-	// may contain item data unless IsOperator is true.
+	// Redacted routes are Operator routes if the node checks credentials. Otherwise they are open to every
+	// program, so their handlers must withhold anything that may contain item data unless IsOperator is true.
 	Redacted
 	// Operator routes show item data or change the cluster.
 	Operator
+	// Filtered routes need a valid signature if the node checks credentials, and are public otherwise.
+	// If Caller is not nil and IsOperator is false, their handlers show only what the caller's policies allow.
+	Filtered
+	// Metrics routes are for operators and for holders of the token. They are public if the node has
+	// neither credentials nor a token.
+	Metrics
 )
+
+// polled reports whether successful requests are too frequent for the audit log.
+func (c Class) polled() bool { return c == Filtered || c == Metrics }
 
 // Route is an entry of the route table.
 type Route struct {
@@ -64,6 +75,12 @@ type Options struct {
 	// RemoteOperators gives callers on other machines the rights of local ones. It is for
 	// development, and has no effect if ChecksCredentials is set.
 	RemoteOperators bool
+	// LocalKey is what local callers need if ChecksCredentials is set. If it is nil, they must sign.
+	LocalKey *LocalKey
+	// MetricsToken grants the routes of class Metrics. It may be nil.
+	MetricsToken *Token
+	// Logger may be nil.
+	Logger *slog.Logger
 	// Authorize evaluates the caller's policies.
 	Authorize func(r *awsjson.Request, action, resource string) error
 	// Audit, if not nil, receives events without their time, region and node.
@@ -75,6 +92,8 @@ type Guard struct {
 	o       Options
 	mux     http.ServeMux
 	origins http.CrossOriginProtection
+	// warnOfScraper logs the first refusal of metrics, because scrapers do not show the response.
+	warnOfScraper sync.Once
 }
 
 // New returns an error if a route does not say who may call it.
@@ -84,7 +103,7 @@ func New(o Options, routes []Route) (*Guard, error) {
 		switch route.Class {
 		case Public:
 			g.mux.Handle(route.Pattern, route.Handler)
-		case Redacted, Operator:
+		case Redacted, Operator, Filtered, Metrics:
 			if route.Action == "" || route.Resource == nil {
 				return nil, fmt.Errorf("opsguard: route %q needs an action and a resource", route.Pattern)
 			}
@@ -105,12 +124,15 @@ func (g *Guard) Matches(r *http.Request) bool {
 // ServeHTTP routes a request.
 func (g *Guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set(RegionHeader, g.o.Region)
+	if k := g.o.LocalKey; k != nil && k.path != "" && IsLocal(r) {
+		w.Header().Set(KeyFileHeader, url.PathEscape(k.path))
+	}
 	g.mux.ServeHTTP(w, r)
 }
 
 type operatorKey struct{}
 
-// IsOperator reports whether the caller is local, or signed and authorized.
+// IsOperator reports whether the caller is a privileged local one, or signed and authorized.
 func IsOperator(r *http.Request) bool { return r.Context().Value(operatorKey{}) == true }
 
 type callerKey struct{}
@@ -123,14 +145,21 @@ func Caller(r *http.Request) *awsjson.Request {
 }
 
 func (g *Guard) serve(route Route, w http.ResponseWriter, r *http.Request) {
+	if !g.o.ChecksCredentials && (route.Class == Filtered || route.Class == Metrics && g.o.MetricsToken == nil) {
+		route.Handler.ServeHTTP(w, r)
+		return
+	}
 	call := &awsjson.Request{Remote: r.RemoteAddr, Secure: r.TLS != nil}
 	response := &statusRecorder{ResponseWriter: w, code: http.StatusOK}
 	response.audit = sync.OnceFunc(func() { g.audit(route, r, call, response.code) })
-	if operator, err := g.admit(route, r, call); err != nil {
+	if caller, err := g.admit(route, r, call); err != nil {
 		http.Error(response, err.Error(), http.StatusForbidden)
+		if route.Class == Metrics && call.Caller == nil && g.o.Logger != nil {
+			g.warnOfScraper.Do(func() { g.o.Logger.Warn("refused a request for metrics", "source", call.Source(), "reason", err) })
+		}
 	} else {
-		ctx := context.WithValue(r.Context(), operatorKey{}, operator)
-		if !g.privileged(r) {
+		ctx := context.WithValue(r.Context(), operatorKey{}, caller != limited)
+		if caller != privileged {
 			ctx = context.WithValue(ctx, callerKey{}, call)
 		}
 		route.Handler.ServeHTTP(response, r.WithContext(ctx))
@@ -139,7 +168,7 @@ func (g *Guard) serve(route Route, w http.ResponseWriter, r *http.Request) {
 }
 
 func (g *Guard) audit(route Route, r *http.Request, call *awsjson.Request, code int) {
-	if g.o.Audit == nil {
+	if g.o.Audit == nil || route.Class.polled() && code != http.StatusForbidden {
 		return
 	}
 	e := audit.Event{Source: call.Source(), Operation: operation(r), Resource: route.Resource(r), Outcome: "success"}

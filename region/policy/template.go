@@ -52,7 +52,7 @@ func groupActions() []actionGroup {
 		{"sts", []string{"assumerole", "assumerolewithwebidentity"}, []string{"role/*"}},
 		{"roundtable", strings.Fields("drainnode removenode keepnode checknodestop profile"), []string{"node/#"}},
 		{"roundtable", strings.Fields("listjobs canceljob restoreregion describerecovery recoverstrongtables listregions verifydata keepcopy"), []string{"cluster"}},
-		{"roundtable", strings.Fields("listevents getnodemetrics listslowrequests createbugreport checkproduction"), []string{"cluster"}},
+		{"roundtable", strings.Fields("getstatus getmetrics listevents getnodemetrics listslowrequests createbugreport checkproduction"), []string{"cluster"}},
 		{"roundtable", strings.Fields("evacuateregion resumeregion"), []string{"cluster"}},
 		{"roundtable", strings.Fields("evacuateregion resumeregion readwatermarks"), []string{tableTemplate}},
 		{"roundtable", strings.Fields("describeupgrade holdupgrade finalizeupgrade"), []string{"cluster"}},

@@ -63,6 +63,7 @@ type Process struct {
 	unions     *union.Unions
 	store      *meteredStore
 	verifier   *auth.Verifier
+	operators  operatorAccess
 	audit      *audit.Log // nil for none
 	telemetry  *telemetry.Telemetry
 	server     *server.Server
@@ -123,6 +124,9 @@ func (p *Process) open() error {
 	if err != nil {
 		return err
 	}
+	if err := p.operators.open(&p.config); err != nil {
+		return err
+	}
 	if err := p.openTelemetry(); err != nil {
 		return err
 	}
@@ -138,6 +142,7 @@ func (p *Process) open() error {
 	if p.node, err = node.New(p.regionalNodeConfig()); err != nil {
 		return err
 	}
+	p.operators.saveKey() // the node has locked the data directory
 	p.regional = regional.New(p.node)
 	p.buckets = quota.New(quota.Options{Self: p.node.ID(), Nodes: p.node.LiveNodes, Transport: p.node.Transport()})
 	p.replicator, err = replication.Start(tuned(p.config.Tuning.Replication, replication.Config{
@@ -297,6 +302,8 @@ func (p *Process) serverOptions() server.Options {
 		OperationsTLS:   p.config.OperationsTLS,
 		OperationsOnAPI: p.config.OperationsOnAPI,
 		RemoteOperators: p.config.RemoteOperators,
+		LocalKey:        p.operators.key,
+		MetricsToken:    p.operators.token,
 		Console:         p.console(),
 		ConsoleURLs:     p.config.ConsoleURLs,
 		Origins:         p.config.Origins,
@@ -355,6 +362,7 @@ func (p *Process) serverOptions() server.Options {
 		Logger:          p.config.Logger,
 
 		AcceptIncomplete:  p.replicator.Tables().AcceptIncomplete,
+		RestrictedStatus:  p.restrictedStatus,
 		RefreshPartitions: p.refreshPartitions,
 		RequireUpgrade:    p.requireUpgrade,
 	}
@@ -415,11 +423,14 @@ func (p *Process) Replicator() *replication.Replicator { return p.replicator }
 // Unions is the node's part in strong tables.
 func (p *Process) Unions() *union.Unions { return p.unions }
 
-// Reload reads the credentials file again.
-func (p *Process) Reload() error { return p.verifier.Reload() }
+// Reload reads the credentials file and the metrics token again.
+func (p *Process) Reload() error { return errors.Join(p.verifier.Reload(), p.operators.token.Reload()) }
 
-// Refresh does so if the file has changed.
-func (p *Process) Refresh() error { return p.verifier.Refresh() }
+// Refresh does so if they have changed. It also restores the file of the local operators' key.
+func (p *Process) Refresh() error {
+	p.operators.saveKey()
+	return errors.Join(p.verifier.Refresh(), p.operators.token.Refresh())
+}
 
 // ReopenAudit opens the audit log by its name again, as after that was given to another file.
 func (p *Process) ReopenAudit() error {

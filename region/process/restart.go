@@ -11,6 +11,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/auth"
 	"github.com/roundtabledb/roundtable/region/internal/feature/nextstart"
 	"github.com/roundtabledb/roundtable/region/internal/service"
+	"github.com/roundtabledb/roundtable/region/opsguard"
 	"github.com/roundtabledb/roundtable/region/pipeline/function"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 )
@@ -36,6 +37,9 @@ func (c *Config) Check() error {
 		return err
 	}
 	if _, err := auth.New(auth.Options{File: c.Credentials, AcceptAny: c.Credentials == ""}); err != nil {
+		return err
+	}
+	if _, err := opsguard.ReadToken(c.MetricsTokenFile); err != nil {
 		return err
 	}
 	if _, err := function.New(c.Destinations.Functions); err != nil {

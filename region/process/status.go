@@ -34,6 +34,8 @@ type Status struct {
 	VersionHeld bool `json:"versionHeld,omitempty"`
 	// Node is the node that says so.
 	Node cluster.NodeID `json:"node"`
+	// Restricted says that the caller is not an operator, and sees only the tables that it may describe.
+	Restricted bool `json:"restricted,omitempty"`
 	// Problems is all that is wrong, the most severe first. It is nil only if an older release has answered.
 	Problems []Problem `json:"problems"`
 	// Plain is where others reach that node without TLS: api, peers, gossip.

@@ -16,8 +16,10 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
 	"github.com/roundtabledb/roundtable/cluster/job"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/api/apitest"
 	"github.com/roundtabledb/roundtable/region/auth"
+	"github.com/roundtabledb/roundtable/region/opsguard"
 )
 
 const jobUsers = `{"Users": {
@@ -53,7 +55,7 @@ func TestJobRoutes(t *testing.T) {
 		t.Fatal(err)
 	}
 	jobs := new(fakeJobs)
-	o := Options{Store: apitest.New(t), Jobs: jobs, Sessions: sessions}
+	o := Options{Store: apitest.New(t), Jobs: jobs, Sessions: sessions, LocalKey: must.Get(opsguard.NewLocalKey("[::1]:8080", ""))}
 	const list, cancel = "GET /jobs", "POST /jobs/backup%2F1/cancel"
 	for _, tt := range []struct {
 		caller, request string
@@ -75,6 +77,7 @@ func TestJobRoutes(t *testing.T) {
 		r := httptest.NewRequest(method, "http://localhost:8080"+path, nil)
 		if tt.caller == "local" {
 			r.RemoteAddr = "[::1]:1"
+			o.LocalKey.Prove(r, nil)
 		} else if tt.caller != "unsigned" {
 			key := aws.Credentials{AccessKeyID: tt.caller, SecretAccessKey: "secret"}
 			if err := v4.NewSigner().SignHTTP(t.Context(), key, r, fmt.Sprintf("%x", sha256.Sum256(nil)), "roundtable", "eu", time.Now()); err != nil {

@@ -15,7 +15,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/auth"
+	"github.com/roundtabledb/roundtable/region/opsguard"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/regionrestore"
 	"github.com/roundtabledb/roundtable/region/routing"
@@ -53,7 +55,8 @@ func TestRestoreRoutesNeedAnOperator(t *testing.T) {
 		t.Fatal(err)
 	}
 	region, s := new(countingRegion), &Server{log: slog.New(slog.DiscardHandler), opened: make(chan struct{}), forwarded: routing.NewTarget(nil, nil)}
-	guard, err := s.operationsHandler(Options{Region: "eu", Now: time.Now, Sessions: sessions, Restore: region})
+	localKey := must.Get(opsguard.NewLocalKey("[::1]:8080", ""))
+	guard, err := s.operationsHandler(Options{Region: "eu", Now: time.Now, Sessions: sessions, Restore: region, LocalKey: localKey})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,6 +64,7 @@ func TestRestoreRoutesNeedAnOperator(t *testing.T) {
 		r, w := httptest.NewRequest(http.MethodPost, "http://localhost:8080"+path, nil), httptest.NewRecorder()
 		if caller == "local" {
 			r.RemoteAddr = "[::1]:1"
+			localKey.Prove(r, nil)
 		} else if caller != "unsigned" {
 			key := aws.Credentials{AccessKeyID: caller, SecretAccessKey: "secret"}
 			if err := v4.NewSigner().SignHTTP(t.Context(), key, r, fmt.Sprintf("%x", sha256.Sum256(nil)), "roundtable", "eu", time.Now()); err != nil {

@@ -12,8 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/policy"
 )
 
-// The linter must not report a statement that allows a route as one that never matches.
-func TestPolicyLinterKnowsEveryRoute(t *testing.T) {
+func withEveryRoute() Options {
 	o := Options{
 		Region: "eu", Node: "a", Account: defaultAccount, Profile: true,
 		Jobs: struct{ Jobs }{}, Restore: struct{ regionrestore.Region }{}, Partitions: struct{ Partitions }{},
@@ -24,12 +23,18 @@ func TestPolicyLinterKnowsEveryRoute(t *testing.T) {
 			field.Set(reflect.MakeFunc(field.Type(), nil))
 		}
 	}
+	return o
+}
+
+// The linter must not report a statement that allows a route as one that never matches.
+func TestPolicyLinterKnowsEveryRoute(t *testing.T) {
+	o := withEveryRoute()
 	r := httptest.NewRequest(http.MethodGet, "/?table=orders", nil)
 	for _, name := range []string{"table", "region", "name"} {
 		r.SetPathValue(name, "orders")
 	}
 	s := new(Server)
-	for _, route := range slices.Concat(s.verifyRoutes(o), s.operatorRoutes(o)) {
+	for _, route := range slices.Concat(s.monitoringRoutes(o), s.verifyRoutes(o), s.operatorRoutes(o)) {
 		d, err := policy.Parse(fmt.Appendf(nil, `{"Version": "2012-10-17", "Statement": {"Effect": "Allow", "Action": "roundtable:%s", "Resource": %q}}`,
 			route.Action, route.Resource(r)))
 		if err != nil {

@@ -2,7 +2,7 @@ package server
 
 import (
 	"cmp"
-	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/http/pprof"
 	"slices"
@@ -15,10 +15,13 @@ import (
 
 // operationsHandler builds the only handler through which operator routes are served.
 func (s *Server) operationsHandler(o Options) (*opsguard.Guard, error) {
+	if i := slices.IndexFunc(o.Routes, func(r opsguard.Route) bool { return r.Class == opsguard.Public }); i >= 0 {
+		return nil, fmt.Errorf("server: route %q is public, which only health checks may be", o.Routes[i].Pattern)
+	}
 	o.Account = cmp.Or(o.Account, defaultAccount)
 	policies := &access.Guard{Region: o.Region, Account: o.Account, AccountAliases: o.AccountAliases, Tables: o.Tables, Now: o.Now}
 	guard := opsguard.Options{Region: o.Region, Authorize: policies.Operate, ChecksCredentials: o.checksCredentials()}
-	guard.RemoteOperators = o.RemoteOperators
+	guard.RemoteOperators, guard.LocalKey, guard.MetricsToken, guard.Logger = o.RemoteOperators, o.LocalKey, o.MetricsToken, s.log
 	if o.Sessions != nil {
 		guard.Authenticate = o.Sessions.VerifyFor
 	}
@@ -28,7 +31,12 @@ func (s *Server) operationsHandler(o Options) (*opsguard.Guard, error) {
 			o.Audit.Write(e)
 		}
 	}
-	return opsguard.New(guard, slices.Concat(s.publicRoutes(o), s.verifyRoutes(o), s.operatorRoutes(o), withCallers(o)))
+	return opsguard.New(guard, s.routes(o))
+}
+
+// routes is the route table of the operations port.
+func (s *Server) routes(o Options) []opsguard.Route {
+	return slices.Concat(s.healthRoutes(), s.monitoringRoutes(o), s.verifyRoutes(o), s.operatorRoutes(o), withCallers(o))
 }
 
 // withCallers returns o.Routes with handlers that can check more permissions of a signed caller, as
@@ -56,26 +64,13 @@ func both(operations *opsguard.Guard, api http.Handler) http.Handler {
 	})
 }
 
-func (s *Server) publicRoutes(o Options) (routes []opsguard.Route) {
+func (s *Server) healthRoutes() (routes []opsguard.Route) {
 	add := func(pattern string, h http.HandlerFunc) {
 		routes = append(routes, opsguard.Route{Pattern: pattern, Class: opsguard.Public, Handler: h})
 	}
 	add("GET /healthz", serveLiveness)
 	add("GET /readyz", s.serveReadiness)
 	add("GET "+trafficPath, s.serveTrafficReadiness)
-	if o.Telemetry != nil {
-		add("GET /metrics", o.Telemetry.Handler().ServeHTTP)
-	}
-	if o.Status != nil {
-		add("GET /status", func(w http.ResponseWriter, r *http.Request) {
-			w.Header().Set("Content-Type", "application/json")
-			enc := json.NewEncoder(w)
-			enc.SetIndent("", "  ")
-			if err := enc.Encode(o.Status(r.Context())); err != nil {
-				s.log.Debug("failed to send the status", "err", err)
-			}
-		})
-	}
 	return routes
 }
 

@@ -23,9 +23,11 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/router"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/api/apitest"
 	"github.com/roundtabledb/roundtable/region/audit"
 	"github.com/roundtabledb/roundtable/region/auth"
+	"github.com/roundtabledb/roundtable/region/opsguard"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/replication/repair"
 	"github.com/roundtabledb/roundtable/storage"
@@ -64,12 +66,15 @@ func TestOperatorAccess(t *testing.T) {
 	o := Options{Store: apitest.New(t), Audit: log, Conflicts: func(context.Context, *catalog.Table, string, string) (link.Journal, error) {
 		return link.Journal{}, nil
 	}}
+	o.LocalKey = must.Get(opsguard.NewLocalKey("[::1]:8080", ""))
 	for name, tt := range map[string]struct {
 		local, anyKey, want bool
 		user, query         string
 		edit                func(*http.Request)
 	}{
 		"local":                {local: true, want: true},
+		"local, without key":   {local: true, edit: func(r *http.Request) { r.Header.Del(opsguard.ProofHeader) }},
+		"local, any key":       {local: true, anyKey: true, want: true, edit: func(r *http.Request) { r.Header.Del(opsguard.ProofHeader) }},
 		"local, unrelated key": {local: true, user: "other", want: true},
 		"foreign host":         {local: true, edit: func(r *http.Request) { r.Host = "localhost.example" }},
 		"cross-site":           {local: true, edit: func(r *http.Request) { r.Header.Set("Sec-Fetch-Site", "cross-site") }},
@@ -97,6 +102,7 @@ func TestOperatorAccess(t *testing.T) {
 		}
 		if tt.local {
 			r.RemoteAddr = "[::1]:1"
+			o.LocalKey.Prove(r, nil)
 		}
 		if tt.edit != nil {
 			tt.edit(r)

@@ -32,7 +32,7 @@ func MakePrivate(dir string, logger *slog.Logger) error {
 		files = append(files, name, name+".new")
 	}
 	folders := []string{StateDir, LogDir, EmbeddedDir, DamagedDir}
-	ours := slices.Concat(files, folders, []string{"roundtable-scratch"}) // which the process recreates
+	ours := slices.Concat(files, folders, []string{"roundtable-scratch", "operator-key"}) // which the process recreates
 	foreign := slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return !slices.Contains(ours, e.Name()) })
 	var errs []error
 	if !foreign { // other users may need access to their own files

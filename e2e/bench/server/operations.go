@@ -6,7 +6,11 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/netip"
+	"path/filepath"
 	"time"
+
+	"github.com/roundtabledb/roundtable/region/opsguard"
 )
 
 // routeTimeout is for the routes that respond at once.
@@ -29,6 +33,13 @@ func (n *Node) Get(ctx context.Context, path string, timeout time.Duration) ([]b
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, n.OperationsURL()+path, nil)
 	if err != nil {
 		return nil, err
+	}
+	// An older release has no key, and needs none.
+	if at, err := netip.ParseAddrPort(n.Operations); err == nil {
+		path, _ := filepath.Abs(filepath.Join(n.Dir, opsguard.KeyFileName))
+		if key, err := opsguard.ReadLocalKey(path, at); err == nil {
+			key.Prove(request, nil)
+		}
 	}
 	response, err := cmp.Or(n.https, http.DefaultClient).Do(request)
 	if err != nil {

@@ -121,12 +121,13 @@ export default function Overview() {
       <//>`
     }
     <div class="stack ${error ? "overview-stale" : ""}">
+      ${status.restricted && html`<p class="muted">Only the tables that you may describe are shown. To see all, you need roundtable:GetStatus.</p>`}
       <${Evacuations} status=${status} action=${evacuation} />
       <${Problems} status=${status} jobs=${jobs.data ?? []} stale=${!!error} />
       ${
         !status.waiting &&
         html`
-          ${status.tables.length === 0 && html`<${GetStarted} />`}
+          ${status.tables.length === 0 && !status.restricted && html`<${GetStarted} />`}
           <${Totals} status=${status} />
           <${Regions} status=${status} actions=${regionActions} />
           ${!!status.watermarks?.length && html`<${Panel} title="Watermarks"><${Watermarks} status=${status} /><//>`}

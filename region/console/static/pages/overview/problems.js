@@ -22,7 +22,7 @@ const tabs = Object.entries({
 const capitalize = (text) => text.charAt(0).toUpperCase() + text.slice(1);
 
 /**
- * The status is public, so it has no errors of jobs. A user who may list the jobs sees them.
+ * Any user may read the status, so it has no errors of jobs. A user who may list the jobs sees them.
  * @param {Problem} problem
  * @param {Job[]} jobs
  */

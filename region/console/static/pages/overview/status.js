@@ -82,6 +82,7 @@
  * @property {boolean} [versionHeld]
  * @property {Problem[]} [problems] an older release has no list
  * @property {string} [waiting]
+ * @property {boolean} [restricted] only the tables that the user may describe are listed
  * @property {Node[] | null} nodes
  * @property {Record<string, string>} [notReady]
  * @property {Record<string, string[]>} [exhausted]

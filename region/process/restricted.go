@@ -1,0 +1,172 @@
+package process
+
+import (
+	"context"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/hosted"
+	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/region/pipeline/backup"
+	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
+)
+
+const withheld = "the details are shown only to operators"
+
+func (p *Process) restrictedStatus(ctx context.Context, mayDescribe func(table string) bool) any {
+	return p.Status(ctx).restrict(mayDescribe)
+}
+
+// restrict returns the status for a caller who is not an operator. It copies what may be shown, so a
+// new field stays hidden until it is added here. Every problem remains, so a degraded region never looks healthy.
+func (s Status) restrict(mayDescribe func(table string) bool) Status {
+	v := view{}
+	for _, t := range s.DeletedTables {
+		v[t.Name] = false
+	}
+	for _, t := range s.Tables {
+		v[t.Name] = mayDescribe(t.Name)
+	}
+	out := Status{
+		Restricted: true, Region: s.Region, Cluster: s.Cluster, ClusterVersion: s.ClusterVersion, VersionHeld: s.VersionHeld, Node: s.Node,
+		Plain: s.Plain, CertificateProblems: s.CertificateProblems, Waiting: v.text(s.Waiting), Exhausted: s.Exhausted, System: s.System, Jobs: s.Jobs,
+		Problems: v.problems(s.Problems), Nodes: v.nodes(s.Nodes), Redundancy: v.redundancy(s.Redundancy), Replication: v.remotes(s.Replication),
+		Clocks: node.ClockReport{Remotes: s.Clocks.Remotes, TTLSuspended: visibleKeys(v, s.Clocks.TTLSuspended), VersionsAhead: visibleKeys(v, s.Clocks.VersionsAhead)},
+
+		Tables:             visible(v, s.Tables, func(t TableStatus) string { return t.Name }),
+		PartitionedIndexes: visible(v, s.PartitionedIndexes, func(x IndexStatus) string { return x.Table }),
+		FanOutTables:       v.names(s.FanOutTables),
+		BlockedIndexTables: v.names(s.BlockedIndexTables),
+		Splits:             visible(v, s.Splits, func(x SplitStatus) string { return x.Table }),
+		HotKeys:            visible(v, s.HotKeys, func(k node.HotKey) string { return k.Table }),
+		Oversized:          visible(v, s.Oversized, func(o node.Oversized) string { return o.Table }),
+		PITR:               visible(v, s.PITR, func(t backup.TableStats) string { return t.Table }),
+		Destinations:       visible(v, s.Destinations, func(d DestinationStatus) string { return d.Table }),
+		Watermarks:         visible(v, s.Watermarks, func(w Watermark) string { return w.Table }),
+		VectorIndexes:      visible(v, s.VectorIndexes, func(x VectorIndexStatus) string { return x.Table }),
+		Evacuations:        slices.DeleteFunc(slices.Clone(s.Evacuations), func(e Evacuation) bool { return v.hides(e.Table) }),
+
+		NotReady: map[cluster.NodeID]string{}, ObjectStore: map[cluster.NodeID]objstore.Health{},
+	}
+	for id, why := range s.NotReady {
+		out.NotReady[id] = v.text(why)
+	}
+	for id, h := range s.ObjectStore {
+		out.ObjectStore[id] = objstore.Health{State: h.State, Since: h.Since}
+	}
+	for _, c := range s.StrongClusters {
+		out.StrongClusters = append(out.StrongClusters, hosted.Status{
+			Name: c.Name, Regions: c.Regions, ClusterVersion: c.ClusterVersion, NotReady: v.text(c.NotReady), Misplaced: c.Misplaced,
+			Redundancy: v.redundancy(c.Redundancy), Nodes: v.nodes(c.Nodes),
+		})
+	}
+	return out
+}
+
+// view says of each table whether the caller may describe it. Tables that it lacks are hidden too.
+type view map[string]bool
+
+// hides takes the name of a table, or "" for something that belongs to none.
+func (v view) hides(table string) bool { return table != "" && !v[table] }
+
+func visible[T any](v view, all []T, table func(T) string) []T {
+	return slices.DeleteFunc(slices.Clone(all), func(x T) bool { return !v[table(x)] })
+}
+
+func visibleKeys[T any](v view, byTable map[string]T) map[string]T {
+	shown := maps.Clone(byTable)
+	maps.DeleteFunc(shown, func(table string, _ T) bool { return !v[table] })
+	return shown
+}
+
+func (v view) names(tables []string) []string {
+	return slices.DeleteFunc(slices.Clone(tables), v.hides)
+}
+
+var tableName = regexp.MustCompile(`[\w.-]+`)
+
+// text withholds a text that has the name of a hidden table as a word.
+func (v view) text(text string) string {
+	for _, word := range tableName.FindAllString(text, -1) {
+		for _, name := range []string{word, strings.TrimSuffix(word, ".")} {
+			if shown, exists := v[name]; exists && !shown {
+				return withheld
+			}
+		}
+	}
+	return text
+}
+
+func (v view) problems(all []Problem) []Problem {
+	shown := slices.Clone(all)
+	for i := range shown {
+		p := &shown[i]
+		// Failed maintenance quotes the object store, which also has the backups of deleted tables.
+		hidden := slices.ContainsFunc(p.Tables, v.hides) || p.Code == "backup_maintenance_failing" || v.text(p.Message+" "+p.Remedy) == withheld
+		if hidden {
+			p.Message, p.Remedy = withheld, "Ask an operator, who has the permission roundtable:GetStatus."
+			p.Subject = subject{Node: p.Subject.Node, RemoteNode: p.Subject.RemoteNode, RemoteRegion: p.Subject.RemoteRegion, Cluster: p.Subject.Cluster}
+		}
+		if hidden || len(p.Tables) == 0 || v.text(p.Detail) == withheld {
+			p.Detail = ""
+		}
+		p.Tables, p.Effects = v.names(p.Tables), v.problems(p.Effects)
+	}
+	return shown
+}
+
+func (v view) nodes(all []node.NodeStatus) []node.NodeStatus {
+	shown := make([]node.NodeStatus, len(all))
+	for i, n := range all {
+		out := node.NodeStatus{
+			ID: n.ID, Region: n.Region, Zone: n.Zone, Address: n.Address, Version: n.Version, MaxClusterVersion: n.MaxClusterVersion,
+			Reachable: n.Reachable, Leaving: n.Leaving, Assigned: n.Assigned, PeerLimit: n.PeerLimit, Catalog: n.Catalog, Clock: n.Clock,
+			Disk: n.Disk, BrokenLinks: n.BrokenLinks,
+		}
+		for _, p := range n.Peers {
+			out.Peers = append(out.Peers, node.PeerStatus{Group: p.Group, Leads: p.Leads, Leader: p.Leader, Term: p.Term})
+		}
+		for _, w := range n.MoveWaits {
+			w.Reason = v.text(w.Reason)
+			out.MoveWaits = append(out.MoveWaits, w)
+		}
+		scrub, comparison := n.Integrity.Scrub, n.Integrity.Comparison
+		scrub.Incomplete, comparison.Incomplete = v.text(scrub.Incomplete), v.text(comparison.Incomplete)
+		out.Integrity.Scrub, out.Integrity.Comparison = scrub, comparison
+		for _, f := range n.Integrity.Findings {
+			f.TableID, f.Detail, f.Remedy = "", withheld, v.text(f.Remedy)
+			out.Integrity.Findings = append(out.Integrity.Findings, f)
+		}
+		shown[i] = out
+	}
+	return shown
+}
+
+func (v view) redundancy(r node.Redundancy) node.Redundancy {
+	r.Unchecked, r.CriticalNodes, r.CriticalZones = v.text(r.Unchecked), slices.Clone(r.CriticalNodes), slices.Clone(r.CriticalZones)
+	lists := []*node.PartitionList{&r.Leaderless, &r.Unknown, &r.UnderReplicated, &r.Misplaced}
+	for _, critical := range [][]node.Critical{r.CriticalNodes, r.CriticalZones} {
+		for i := range critical {
+			lists = append(lists, &critical[i].Partitions)
+		}
+	}
+	for _, l := range lists {
+		l.First = slices.DeleteFunc(slices.Clone(l.First), func(p node.PartitionVoters) bool { return v.hides(p.Table) })
+	}
+	return r
+}
+
+func (v view) remotes(all []RemoteStatus) []RemoteStatus {
+	shown := make([]RemoteStatus, len(all))
+	for i, r := range all {
+		shown[i] = RemoteStatus{
+			Region: r.Region, Linked: r.Linked, Unlinked: r.Unlinked, LinkProblem: v.text(r.LinkProblem), Pending: r.Pending, Lag: r.Lag,
+			FoundedAnew: r.FoundedAnew, Filling: r.Filling, Bandwidth: r.Bandwidth, Repaired: r.Repaired, Older: r.Older,
+			Uncounted: v.names(r.Uncounted), Copied: visibleKeys(v, r.Copied), Paused: v.names(r.Paused),
+		}
+	}
+	return shown
+}

@@ -1,0 +1,109 @@
+package process
+
+import (
+	"encoding/json"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/roundtabledb/roundtable/e2e/must"
+)
+
+// fillWith gives every list and map in v one element, and sets every string to text.
+func fillWith(v reflect.Value, text string, depth int) {
+	if !v.CanSet() || depth == 0 || v.Type() == reflect.TypeFor[json.RawMessage]() {
+		return
+	}
+	switch t := v.Type(); v.Kind() {
+	case reflect.String:
+		v.SetString(text)
+	case reflect.Interface:
+		v.Set(reflect.ValueOf(text))
+	case reflect.Pointer:
+		v.Set(reflect.New(t.Elem()))
+		fillWith(v.Elem(), text, depth-1)
+	case reflect.Slice:
+		v.Set(reflect.MakeSlice(t, 1, 1))
+		fillWith(v.Index(0), text, depth-1)
+	case reflect.Map:
+		key, value := reflect.New(t.Key()).Elem(), reflect.New(t.Elem()).Elem()
+		fillWith(key, text, depth-1)
+		fillWith(value, text, depth-1)
+		v.Set(reflect.MakeMap(t))
+		v.SetMapIndex(key, value)
+	case reflect.Struct:
+		for _, field := range v.Fields() {
+			fillWith(field, text, depth-1)
+		}
+	}
+}
+
+// pathsWith lists the places in decoded JSON where a key or a value is text.
+func pathsWith(v any, text, path string) (paths []string) {
+	switch v := v.(type) {
+	case map[string]any:
+		for key, value := range v {
+			if key == text {
+				key, paths = "*", append(paths, path)
+			}
+			paths = append(paths, pathsWith(value, text, path+"."+key)...)
+		}
+	case []any:
+		for _, value := range v {
+			paths = append(paths, pathsWith(value, text, path)...)
+		}
+	case string:
+		if v == text {
+			paths = append(paths, path)
+		}
+	}
+	return paths
+}
+
+// neverTables matches the fields that hold names of nodes, regions and other things than tables.
+var neverTables = regexp.MustCompile(`(\.(` + strings.Join(strings.Fields(`
+	id node remoteNode from to leader peers voters live unlinked region regions remoteRegion remotes cluster zone address version plain leaving
+	code severity manual kind state file room key notReady objectStore exhausted exhausted\.\* jobs
+	strongClusters\.name critical(Nodes|Zones)\.name certificateProblems\.\w+`), "|") + `))$`)
+
+func TestRestrictedStatusHasNoFieldThatNamesAHiddenTable(t *testing.T) {
+	const table = "layoffs"
+	var s Status
+	fillWith(reflect.ValueOf(&s).Elem(), table, 12)
+	before := string(must.Get(json.Marshal(s)))
+	paths := func(allowed bool) []string {
+		var shown any
+		must.Succeed(t, json.Unmarshal(must.Get(json.Marshal(s.restrict(func(string) bool { return allowed }))), &shown))
+		return pathsWith(shown, table, "")
+	}
+	if leaks := slices.DeleteFunc(paths(false), neverTables.MatchString); len(leaks) > 0 {
+		t.Errorf("filter these fields in restrict, or list them in neverTables: %v", leaks)
+	}
+	for _, want := range []string{".tables.name", ".problems.tables", ".problems.detail", ".destinations.table", ".replication.paused", ".watermarks.table"} {
+		if !slices.Contains(paths(true), want) {
+			t.Errorf("a caller who may describe the table does not see %s", want)
+		}
+	}
+	if string(must.Get(json.Marshal(s))) != before {
+		t.Error("the original has changed")
+	}
+}
+
+func TestRestrictedStatusKeepsEveryProblem(t *testing.T) {
+	s := Status{Tables: []TableStatus{{Name: "orders"}, {Name: "layoffs"}}, Problems: []Problem{
+		{Severity: "critical", Message: "table layoffs has diverged", Tables: []string{"layoffs"}},
+		{Severity: "warning", Message: "replication is paused", Detail: "since noon", Tables: []string{"layoffs", "orders"}},
+		{Severity: "warning", Message: "no room for layoffs."},
+		{Severity: "warning", Message: "backup of table deleted is damaged", Tables: []string{"deleted"}},
+		{Severity: "warning", Message: "node a is unreachable"},
+		{Severity: "warning", Message: "table orders has diverged", Tables: []string{"orders"}},
+	}}
+	got := s.restrict(func(table string) bool { return table != "layoffs" }).Problems
+	text := string(must.Get(json.Marshal(got)))
+	if len(got) != len(s.Problems) || got[0].Severity != "critical" || strings.Contains(text, "layoffs") || strings.Contains(text, "deleted") ||
+		!reflect.DeepEqual(got[4:], s.Problems[4:]) {
+		t.Errorf("problems: %s", text)
+	}
+}

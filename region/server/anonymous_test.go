@@ -1,0 +1,43 @@
+package server
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/roundtabledb/roundtable/e2e/must"
+	"github.com/roundtabledb/roundtable/region/auth"
+	"github.com/roundtabledb/roundtable/region/opsguard"
+	"github.com/roundtabledb/roundtable/region/telemetry"
+)
+
+func TestOnlyHealthChecksAreAnonymous(t *testing.T) {
+	users := filepath.Join(t.TempDir(), "users")
+	must.Succeed(t, os.WriteFile(users, []byte(operatorUsers), 0o600))
+	o := withEveryRoute()
+	o.Sessions, o.Telemetry = must.Get(auth.New(auth.Options{File: users, Region: "eu"})), must.Get(telemetry.New(telemetry.Options{}))
+	defer o.Telemetry.Close()
+	o.RemoteOperators = true
+	var anonymous []string
+	for _, route := range new(Server).routes(o) {
+		method, path, _ := strings.Cut(route.Pattern, " ")
+		for _, peer := range []string{"127.0.0.1:1", "192.0.2.1:1"} {
+			r := httptest.NewRequest(method, "http://localhost:8080"+path, nil)
+			if r.RemoteAddr = peer; serveOperator(t, o, r).Code != http.StatusForbidden {
+				anonymous = append(anonymous, path)
+			}
+		}
+	}
+	if want := []string{"/healthz", "/readyz", trafficPath}; !slices.Equal(slices.Compact(anonymous), want) {
+		t.Errorf("anybody may call %v, want %v", anonymous, want)
+	}
+
+	o.Routes = []opsguard.Route{{Pattern: "GET /feature", Class: opsguard.Public, Handler: http.NotFoundHandler()}}
+	if _, err := new(Server).operationsHandler(o); err == nil {
+		t.Error("a feature added a public route")
+	}
+}
