@@ -101,10 +101,18 @@ func TestCheckNextStart(t *testing.T) {
 
 // A flag that cannot parse its own text would make every node that has it unsafe to stop.
 func TestEveryFlagSurvivesTheCommandLine(t *testing.T) {
+	emptyFile := filepath.Join(t.TempDir(), "empty")
+	if err := os.WriteFile(emptyFile, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
 	arguments := []string{"--compare-every=2d", "--partition-bytes=20GiB", "--seeds=a:1,b:1", "--function=f=http://a/?b,c", "--function=g=http://a"}
 	serveCommand(nil).Flags().VisitAll(func(f *pflag.Flag) {
+		value := f.DefValue
+		if refuseEmpty(f, value) != nil {
+			value = emptyFile
+		}
 		if _, isList := f.Value.(pflag.SliceValue); !isList {
-			arguments = append([]string{"--" + f.Name + "=" + f.DefValue}, arguments...)
+			arguments = append([]string{"--" + f.Name + "=" + value}, arguments...)
 		}
 	})
 	s := runningSettings(t, arguments...)
