@@ -149,7 +149,7 @@ func (g *Guard) serve(route Route, w http.ResponseWriter, r *http.Request) {
 		route.Handler.ServeHTTP(w, r)
 		return
 	}
-	call := &awsjson.Request{Remote: r.RemoteAddr, Secure: r.TLS != nil}
+	call := &awsjson.Request{Remote: r.RemoteAddr, Secure: r.TLS != nil, HTTP: r}
 	response := &statusRecorder{ResponseWriter: w, code: http.StatusOK}
 	response.audit = sync.OnceFunc(func() { g.audit(route, r, call, response.code) })
 	if caller, err := g.admit(route, r, call); err != nil {
