@@ -88,8 +88,8 @@ var Notes = map[string]Note{
 	"UntagResource":                {Differs, "changes are visible immediately", ""},
 	"ListTagsOfResource.NextToken": {Differs, "ignored: all tags fit in one response", ""},
 
-	"PutResourcePolicy": {Differs, "can be changed again immediately (DynamoDB: after 15 s); `Principal` must be `*` or of type `AWS`; unrestricted access keys bypass the policy; syntax errors name the element instead of a position", ""},
-	"PutResourcePolicy.ConfirmRemoveSelfResourceAccess": {Differs, "not required for an unrestricted access key, which no policy can lock out", ""},
+	"PutResourcePolicy": {Differs, "can be changed again immediately (DynamoDB: after 15 s); `Principal` must be `*` or of type `AWS`; keys of an INI file can always manage the policy; syntax errors name the element instead of a position", ""},
+	"PutResourcePolicy.ConfirmRemoveSelfResourceAccess": {Differs, "not required for a key of an INI file, which no policy can lock out", ""},
 
 	"DescribeTimeToLive":          {Supported, "`ENABLING` or `DISABLING` only while a partition or replica is unreachable or behind; once `DISABLED`, nothing more expires", ""},
 	"UpdateTimeToLive":            {Differs, "TTL deletes items within seconds (DynamoDB: days); can be changed again immediately", ""},
