@@ -27,12 +27,14 @@ func TestLocalKey(t *testing.T) {
 	}}))
 	node.Start()
 	defer node.Close()
-	withoutKeys := WithCredentials(t.Context(), credentials.NewStaticCredentialsProvider("", "", ""))
+	ctx := WithCredentials(t.Context(), credentials.NewStaticCredentialsProvider("", "", ""))
 	change := func(endpoint string) error {
-		return Send(withoutKeys, http.MethodPost, endpoint, "/nodes/a%2Cb/drain?from=%2B%2F", "body", new(any))
+		return Send(ctx, http.MethodPost, endpoint, "/nodes/a%2Cb/drain?to=b+c&fewer-peers&from=%2B%2F", "body", new(any))
 	}
 	must.Succeed(t, change(node.URL))
 	must.Succeed(t, change(strings.Replace(node.URL, "127.0.0.1", "localhost", 1)))
+	ctx = WithCredentials(t.Context(), credentials.NewStaticCredentialsProvider("unrelated", "secret", ""))
+	must.Succeed(t, change(node.URL))
 
 	other := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get(opsguard.ProofHeader) != "" {

@@ -34,12 +34,10 @@ func sign(req *http.Request, endpoint string, body []byte) error {
 	if err != nil {
 		return fmt.Errorf("the request was not signed: %w", err)
 	}
-	notLocal := proveLocal(req, node, body)
-	if noKeys != nil || node.region == "" { // older releases verify no signatures
-		return errors.Join(notLocal, noKeys)
+	if noKeys == nil && node.region != "" { // older releases verify no signatures
+		noKeys = v4.NewSigner().SignHTTP(req.Context(), keys, req, fmt.Sprintf("%x", sha256.Sum256(body)), opsguard.Service, node.region, time.Now())
 	}
-	hash := fmt.Sprintf("%x", sha256.Sum256(body))
-	return errors.Join(notLocal, v4.NewSigner().SignHTTP(req.Context(), keys, req, hash, opsguard.Service, node.region, time.Now()))
+	return errors.Join(proveLocal(req, node, body), noKeys) // last, because the signer rewrites the query
 }
 
 // proveLocal uses the key file that a node on this machine has named, if any.
