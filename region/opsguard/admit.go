@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/roundtabledb/roundtable/region/auth"
@@ -51,7 +52,7 @@ func (g *Guard) admit(route Route, r *http.Request, call *awsjson.Request) (stan
 	known := false
 	if _, bearer := bearerToken(r); bearer || r.Header.Get("Authorization") == "" && !r.URL.Query().Has("X-Amz-Signature") {
 		err = g.explainUnsigned(route, r)
-	} else if call.Caller, err = g.authenticate(r); err == nil {
+	} else if call.Caller, err = g.authenticate(route, r); err == nil {
 		known, err = true, g.o.Authorize(call, Service+":"+route.Action, route.Resource(r))
 	}
 	switch {
@@ -93,7 +94,7 @@ func (g *Guard) explainUnsigned(route Route, r *http.Request) error {
 		"or, as root or the node's user, %s (roundtable 1.1.0 or later)", keys, runLocally)
 }
 
-func (g *Guard) authenticate(r *http.Request) (*policy.Principal, error) {
+func (g *Guard) authenticate(route Route, r *http.Request) (*policy.Principal, error) {
 	if g.o.Authenticate == nil {
 		return nil, errAnyCredentials
 	}
@@ -103,7 +104,7 @@ func (g *Guard) authenticate(r *http.Request) (*policy.Principal, error) {
 		return nil, fmt.Errorf("invalid query: %w", err)
 	}
 	for name, values := range query {
-		if len(values) > 1 {
+		if len(values) > 1 && !slices.Contains(route.Sets, name) {
 			return nil, fmt.Errorf("parameter %q is given more than once", name)
 		}
 	}

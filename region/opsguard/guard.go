@@ -62,6 +62,8 @@ type Route struct {
 	Action   string
 	Resource func(*http.Request) string
 	Handler  http.Handler
+	// Sets names the query parameters that a signed request may repeat, because their order does not matter.
+	Sets []string
 }
 
 // Options connect a Guard to credentials, policies and the audit log.

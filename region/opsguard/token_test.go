@@ -24,7 +24,10 @@ func TestMetricsToken(t *testing.T) {
 	write(first + "\r\n")
 	token, audited := must.Get(ReadToken(path)), 0
 	route := func(pattern string, class Class) Route {
-		return Route{pattern, class, "Read", func(*http.Request) string { return "cluster" }, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})}
+		return Route{
+			Pattern: pattern, Class: class, Action: "Read", Resource: func(*http.Request) string { return "cluster" },
+			Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}),
+		}
 	}
 	routes := []Route{route("/metrics", Metrics), route("/status", Filtered), route("/jobs", Operator)}
 	o := Options{ChecksCredentials: true, MetricsToken: token, Audit: func(audit.Event) { audited++ }}

@@ -44,7 +44,7 @@ type regionState struct {
 func (s *Service) routes() []opsguard.Route {
 	serve := func(pattern, action string, f route.Func) opsguard.Route {
 		return opsguard.Route{
-			Pattern: pattern, Class: opsguard.Operator, Action: action,
+			Pattern: pattern, Class: opsguard.Operator, Action: action, Sets: []string{"keep", "name"},
 			Resource: func(*http.Request) string {
 				return arn.Format(opsguard.Service, s.env.Region, s.env.Account, "cluster")
 			},
