@@ -504,24 +504,29 @@ func (s *serveSettings) configWithoutListeners(logger *slog.Logger) (process.Con
 	if err := s.applyRaftLimits(&c.Node); err != nil {
 		return c, err
 	}
-	if err := setGossipKeys(c.Node.Gossip, s.gossipKey, s.gossipSecondaryKey); err != nil {
-		return c, err
-	}
-	if c.Node.Address, err = advertised("peer-advertise", s.peerAdvertise, s.peerListen, logger); err != nil {
-		return c, err
-	}
-	c.Node.Host = hostIdentity(os.DirFS("/etc"), c.Node.Address)
-	if c.Node.Gossip.Advertise, err = advertised("gossip-advertise", s.gossipAdvertise, s.gossipListen, logger); err != nil {
-		return c, err
-	}
-	if err := s.tls.apply(&c); err != nil {
-		return c, err
-	}
-	if err := s.closeOpenPorts(&c); err != nil {
+	if err := s.configurePeers(&c); err != nil {
 		return c, err
 	}
 	s.reportSettings(&c)
 	return c, nil
+}
+
+// configurePeers sets how other nodes reach this one, and how they prove that they belong.
+func (s *serveSettings) configurePeers(c *process.Config) (err error) {
+	if err := setGossipKeys(c.Node.Gossip, s.gossipKey, s.gossipSecondaryKey); err != nil {
+		return err
+	}
+	if c.Node.Address, err = advertised("peer-advertise", s.peerAdvertise, s.peerListen, c.Logger); err != nil {
+		return err
+	}
+	c.Node.Host = hostIdentity(os.DirFS("/etc"), c.Node.Address)
+	if c.Node.Gossip.Advertise, err = advertised("gossip-advertise", s.gossipAdvertise, s.gossipListen, c.Logger); err != nil {
+		return err
+	}
+	if err := s.tls.apply(c); err != nil {
+		return err
+	}
+	return s.closeOpenPorts(c)
 }
 
 // listen opens the listeners, all or none.

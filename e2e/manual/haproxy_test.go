@@ -32,7 +32,7 @@ func TestHAProxy(t *testing.T) {
 		}
 	}
 	m, term := newMachines(t), installed(t).terminal()
-	term.run(m.here("roundtable init --set shutdown-delay=10m --set proxy-protocol-from="+balancerSource+" --object-store file:///mnt/backups eu/1/a=10.1.0.11 eu/2/b=10.1.0.12 eu/3/c=10.1.0.13\n. deployment/clients/eu-admin.env"))
+	term.run(m.here("roundtable init --set shutdown-delay=10m --set proxy-protocol-from=" + balancerSource + " --object-store file:///mnt/backups eu/1/a=10.1.0.11 eu/2/b=10.1.0.12 eu/3/c=10.1.0.13\n. deployment/clients/eu-admin.env"))
 	nodes := m.startNewNodes(term)
 	m.startHAProxy(program, filepath.Join(term.tree, "deployment/clients"))
 	awaitBackend := func(backend, up string) {
