@@ -27,7 +27,7 @@ func TestRollbackAfterCompactions(t *testing.T) {
 	t.Parallel()
 	// Frequent checkpoints fill level 0 with little data. With short logs, a new peer needs a snapshot.
 	args := []string{"--checkpoint-every=300ms", "--trailing-logs=16", "--snapshot-threshold=16", "--snapshot-interval=300ms"}
-	for _, old := range []release{version10, version11} {
+	for _, old := range []release{version10, version11, version12} {
 		t.Run(old.commit+"/rolling", func(t *testing.T) {
 			t.Parallel()
 			startRelease(t, old, harness.Options{Regions: 3, NodesIn: map[string]int{"eu-west-1": 1, "ap-northeast-1": 1}, Args: args}).rollForthAndBack()

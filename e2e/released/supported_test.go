@@ -1,6 +1,7 @@
 package released
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"regexp"
@@ -22,6 +23,7 @@ var (
 	version9  = release{"0d9142b9", command.NinthLevel}
 	version10 = release{"68a1ba69", command.TenthLevel}
 	version11 = release{"bcb3fea6", command.EleventhLevel}
+	version12 = release{"33768b70", command.TwelfthLevel}
 )
 
 // The manual promises exactly the upgrades that have a test, and has a row for each release in the changelog.
@@ -30,7 +32,8 @@ func TestManualListsTestedUpgrades(t *testing.T) {
 		release
 		rolling, stopped, rollback func(*testing.T)
 	}{
-		{version11, TestUpgrade, TestStoppedUpgrade, TestRollbackAfterCompactions},
+		{version12, TestUpgrade, TestInstalledDeploymentOpens, TestRollbackAfterCompactions},
+		{version11, TestRollbackAfterCompactions, TestStoppedUpgrade, TestRollbackAfterCompactions},
 		{version10, TestUpgrade, TestStoppedUpgrade, TestRollbackAfterCompactions},
 		{version9, TestRollback, TestStoppedUpgrade, TestRollback},
 		{version8, TestUpgrade, TestSplitTablesOpen, nil},
@@ -38,13 +41,16 @@ func TestManualListsTestedUpgrades(t *testing.T) {
 		{version1, TestUpgrade, TestDataOpens, nil},
 	}
 	answer := map[bool]string{true: "yes", false: "no"}
-	var rows, headings []string
+	numbered := map[release]string{version12: "1.0.0"}
+	next := strings.TrimSpace(string(must.Get(os.ReadFile("../../cmd/roundtable/VERSION"))))
+	rows, headings := []string{}, []string{fmt.Sprintf("## %s: cluster version %d", next, command.NewestLevel)}
 	for _, r := range tested {
-		rows = append(rows, fmt.Sprintf("| `%s` | %d | %s | %s | %s |", r.commit, r.level, answer[r.rolling != nil], answer[r.stopped != nil], answer[r.rollback != nil]))
-		headings = append(headings, fmt.Sprintf("## `%s`: cluster version %d", r.commit, r.level))
+		name := cmp.Or(numbered[r.release], "`"+r.commit+"`")
+		rows = append(rows, fmt.Sprintf("| %s | %d | %s | %s | %s |", name, r.level, answer[r.rolling != nil], answer[r.stopped != nil], answer[r.rollback != nil]))
+		headings = append(headings, fmt.Sprintf("## %s: cluster version %d", name, r.level))
 	}
-	expectLines(t, "../../docs/operate/upgrades.md", "(?m)^\\| `[^`]+` \\| \\d+ \\|.*", rows)
-	expectLines(t, "../../CHANGELOG.md", "(?m)^## `.*", headings)
+	expectLines(t, "../../docs/operate/upgrades.md", "(?m)^\\| (`[^`]+`|[\\d.]+) \\| \\d+ \\|.*", rows)
+	expectLines(t, "../../CHANGELOG.md", "(?m)^## .*", headings)
 }
 
 func expectLines(t *testing.T, file, pattern string, want []string) {

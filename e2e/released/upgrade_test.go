@@ -41,7 +41,7 @@ func TestUpgrade(t *testing.T) {
 			startRelease(t, old, harness.Options{Regions: 2}).roll(func(*harness.Node) {})
 		}},
 		{version10, "attribute-level merge", upgradeMergeRules},
-		{version11, "global table and tokens", upgradeWithTokens},
+		{version12, "global table and tokens", upgradeWithTokens},
 	} {
 		t.Run(test.from.commit+"/"+test.name, func(t *testing.T) {
 			t.Parallel()
