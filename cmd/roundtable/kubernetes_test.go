@@ -16,6 +16,7 @@ import (
 	"testing/synctest"
 
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/region/opsguard"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -143,10 +144,42 @@ func TestKubernetesScaleDown(t *testing.T) {
 				t.Error(err)
 			}
 		}))
-		err := scaleDown{"eu", "db", 3}.check(t.Context(), server.URL, 0)
+		err := scaleDown{"eu", "db", 3}.check(t.Context(), server.URL, "", 0)
 		server.Close()
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %q", name, err, c.want)
+		}
+	}
+}
+
+// The hook's pod is not a node's, so it must sign. A refusal must not pass for a region that is down.
+func TestKubernetesScaleDownSigns(t *testing.T) {
+	t.Setenv("AWS_ACCESS_KEY_ID", "UNRELATED")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "unrelated")
+	profile := func(id string) string {
+		return "[" + id + "]\naws_access_key_id = " + id + "\naws_secret_access_key = secret\n"
+	}
+	dir := t.TempDir()
+	writeFilesIn(t, dir, map[string]string{"known": profile("KNOWN"), "some": profile("ADDED") + profile("KNOWN"), "other": profile("ADDED")})
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case r.URL.Path != "/status":
+			w.Header().Set(opsguard.RegionHeader, "eu")
+		case !strings.Contains(r.Header.Get("Authorization"), "Credential=KNOWN/"):
+			w.WriteHeader(http.StatusForbidden)
+		default:
+			s := process.Status{Region: "eu", Node: "db-2", Nodes: []node.NodeStatus{{ID: "db-3", Leaving: "drained"}}}
+			if err := json.NewEncoder(w).Encode(s); err != nil {
+				t.Error(err)
+			}
+		}
+	}))
+	defer server.Close()
+	for file, passes := range map[string]bool{"known": true, "some": true, "other": false, "missing": false} {
+		out, _, err := runCommand(t, "node check-scale-down --statefulset db --replicas 3 --allow-unreachable --timeout 0 --endpoint "+
+			server.URL+" --credentials "+filepath.Join(dir, file))
+		if passes && !strings.Contains(out, "all data is on") || !passes && !errors.Is(err, errStatusDenied) {
+			t.Errorf("%s: got %q, %v", file, out, err)
 		}
 	}
 }

@@ -1,18 +1,25 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cmd/operations"
+	"github.com/roundtabledb/roundtable/region/auth"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -22,11 +29,14 @@ type scaleDown struct {
 	replicas               int
 }
 
-var errDrainUnknown = errors.New("cannot tell whether the others are drained")
+var (
+	errDrainUnknown = errors.New("cannot tell whether the others are drained")
+	errStatusDenied = errors.New("the region accepts no key of the credentials file")
+)
 
 // checkScaleDownCommand is the Helm chart's hook before an upgrade or a rollback.
 func checkScaleDownCommand() *cobra.Command {
-	var endpoint string
+	var endpoint, keyFile string
 	var wait time.Duration
 	var allowUnreachable bool
 	var s scaleDown
@@ -39,9 +49,9 @@ func checkScaleDownCommand() *cobra.Command {
 			if s.statefulSet == "" || s.replicas < 1 {
 				return errors.New("--statefulset and --replicas are required")
 			}
-			err := s.check(cmd.Context(), endpoint, wait)
+			err := s.check(cmd.Context(), endpoint, keyFile, wait)
 			if errors.Is(err, errDrainUnknown) {
-				if allowUnreachable && cmd.Context().Err() == nil {
+				if allowUnreachable && !errors.Is(err, errStatusDenied) && cmd.Context().Err() == nil {
 					return printOutcome(cmd, object{"replicas": s.replicas, "unverified": err.Error()},
 						"warning: accepting %s without verification: %v", plural(s.replicas, "node"), err)
 				}
@@ -58,14 +68,15 @@ func checkScaleDownCommand() *cobra.Command {
 	jsonFlag(cmd)
 	cmd.Flags().StringVar(&s.namespace, "namespace", "default", "namespace of the StatefulSet")
 	cmd.Flags().StringVar(&s.statefulSet, "statefulset", "", "name of the StatefulSet")
+	cmd.Flags().StringVar(&keyFile, "credentials", "", "the nodes' credentials file, with whose keys the request is signed")
 	cmd.Flags().IntVar(&s.replicas, "replicas", 0, "number of pods that remain")
 	cmd.Flags().DurationVar(&wait, "timeout", 30*time.Second, "how long to wait for the region's status")
 	cmd.Flags().BoolVar(&allowUnreachable, "allow-unreachable", false, "warn and exit 0 if the region does not report its status in time")
 	return cmd
 }
 
-func (s scaleDown) check(ctx context.Context, endpoint string, wait time.Duration) error {
-	status, err := awaitRegionStatus(ctx, endpoint, wait)
+func (s scaleDown) check(ctx context.Context, endpoint, keyFile string, wait time.Duration) error {
+	status, err := awaitRegionStatus(ctx, endpoint, keyFile, wait)
 	if err != nil {
 		return fmt.Errorf("%w: %s: %w", errDrainUnknown, endpoint, err)
 	}
@@ -104,9 +115,9 @@ func drained(n node.NodeStatus) bool {
 }
 
 // awaitRegionStatus retries until a node that has joined the region answers.
-func awaitRegionStatus(ctx context.Context, endpoint string, wait time.Duration) (process.Status, error) {
+func awaitRegionStatus(ctx context.Context, endpoint, keyFile string, wait time.Duration) (process.Status, error) {
 	for giveUp := time.Now().Add(wait); ; {
-		s, err := ask(ctx, endpoint)
+		s, err := askWithKeyFile(ctx, endpoint, keyFile)
 		if err == nil && (s.Waiting != "" || len(s.Nodes) == 0) {
 			err = fmt.Errorf("node %s has not joined the region: %s", s.Node, s.Waiting)
 		}
@@ -114,4 +125,27 @@ func awaitRegionStatus(ctx context.Context, endpoint string, wait time.Duration)
 			return s, err
 		}
 	}
+}
+
+// askWithKeyFile tries each key of a credentials file, because the nodes may not have loaded the newest
+// ones. It asks even if the file is unreadable, to tell a region that refuses from one that is not there.
+func askWithKeyFile(ctx context.Context, endpoint, keyFile string) (s process.Status, err error) {
+	var keys auth.Keys
+	text, unreadable := os.ReadFile(keyFile)
+	if unreadable == nil {
+		keys, _, unreadable = auth.ParseKeys(text)
+	}
+	if unreadable != nil {
+		keys = auth.Keys{"": {}}
+	}
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	for _, id := range slices.Sorted(maps.Keys(keys)) {
+		key := credentials.NewStaticCredentialsProvider(id, keys[id].Secret, keys[id].SessionToken)
+		s, err = operations.Status(operations.WithCredentials(ctx, key), endpoint)
+		if refusal, ok := errors.AsType[*operations.Refusal](err); !ok || !refusal.Denied() {
+			return s, explain(err)
+		}
+	}
+	return s, fmt.Errorf("%w: %w", errStatusDenied, cmp.Or(unreadable, err))
 }

@@ -70,10 +70,11 @@ func TestDemo(t *testing.T) {
 	if ended := d.inspect("us-east-1-c", "{{.State.FinishedAt}}"); strings.HasPrefix(ended, "0001-") {
 		t.Error("the demo killed no container")
 	}
-	if s, err := operations.Status(t.Context(), "127.0.0.1:"+d.ports+"9101"); err != nil || !slices.Equal(s.Plain, []string{"api", "routing"}) {
+	if s, err := operations.Status(operations.WithCredentials(t.Context(), demoKey), "127.0.0.1:"+d.ports+"9101"); err != nil || !slices.Equal(s.Plain, []string{"api", "routing"}) {
 		t.Errorf("without TLS are %q, and should be clients alone: %v", s.Plain, err)
 	}
 	d.try(said)
+	d.checkMetricsToken()
 	d.addressed("us-east-1-c", 1, 3)      // killed and started
 	d.addressed("ap-northeast-1-a", 3, 1) // cut off and healed
 
@@ -120,6 +121,8 @@ func TestDemo(t *testing.T) {
 	finishTutorial()
 }
 
+var demoKey = credentials.NewStaticCredentialsProvider("ROUNDTABLEDEMO", "roundtable-demo-secret", "")
+
 var regions = []string{"us-east-1", "eu-west-1", "ap-northeast-1"}
 
 // addressed checks that a node has the addresses that others know it by, in its
@@ -142,7 +145,7 @@ func (d *deployment) client(region string, row int) *dynamodb.Client {
 	return dynamodb.New(dynamodb.Options{
 		Region:       region,
 		BaseEndpoint: aws.String(fmt.Sprintf("http://127.0.0.1:%s8%d01", d.ports, row)),
-		Credentials:  credentials.NewStaticCredentialsProvider("ROUNDTABLEDEMO", "roundtable-demo-secret", ""),
+		Credentials:  demoKey,
 	})
 }
 

@@ -1,10 +1,13 @@
 package kubernetes
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/region/opsguard"
 )
 
 // The hook depends on what lookup finds, which helm template cannot be given.
@@ -103,7 +106,13 @@ func TestDrainedToPod(t *testing.T) {
 // The rendered hook asks a real node over TLS.
 func TestRenderedDrainCheck(t *testing.T) {
 	const values = "tls: {clients: clients}\nsettings: {ops-tls: true}\n"
-	p := startPod(t, helmTemplate(t, "roundtable", "eu", values).node(t), "--node-id=roundtable-3")
+	node := helmTemplate(t, "roundtable", "eu", values).node(t)
+	p := startPod(t, node, "--node-id=roundtable-3")
+	p.run(t, node, "health", "--wait=1m", "--endpoint=https://"+p.ops)
+	// The hook's pod does not have the node's volume.
+	if err := os.Remove(filepath.Join(p.root, "data", opsguard.KeyFileName)); err != nil {
+		t.Fatal(err)
+	}
 	const down = "--timeout=0 --endpoint=https://127.0.0.1:0"
 	for _, c := range []struct {
 		values, flags, want string
@@ -112,6 +121,7 @@ func TestRenderedDrainCheck(t *testing.T) {
 		{values: "replicas: 3", want: "node drain roundtable-3"},
 		{values: "drainedTo: 3", want: "node drain roundtable-3"},
 		{values: "replicas: 4\ndrainedTo: 4", want: "all data is on", passes: true},
+		{values: "replicas: 4\ndrainedTo: 4", flags: "--timeout=0 --credentials=" + p.root + "/missing", want: "accepts no key"},
 		{values: "replicas: 3", flags: down, want: "cannot tell"},
 		{values: "drainedTo: 3", flags: down, want: "without verification", passes: true},
 		{values: "drainedTo: 3", flags: "--timeout=0 --ca-file=" + p.root + "/missing", want: "without verification", passes: true},

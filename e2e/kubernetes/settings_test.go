@@ -214,6 +214,7 @@ settings: {ops-tls: true, audit-log: /data/audit.log, cluster: shop, compare-eve
 	verified := &tls.Config{ServerName: scrape.TLS.ServerName, RootCAs: x509.NewCertPool()}
 	verified.RootCAs.AppendCertsFromPEM([]byte(p.read(t, filepath.Join("etc/roundtable", scrape.TLS.CA.Secret.Name, scrape.TLS.CA.Secret.Key))))
 	expectStatus(t, verified, http.MethodGet, scrape.Scheme+"://"+p.ops+"/metrics", metricsToken, http.StatusOK)
+	expectStatus(t, verified, http.MethodGet, scrape.Scheme+"://"+p.ops+"/metrics", "", http.StatusForbidden)
 	if from := scrape.Authorization.Credentials; from.Name != "roundtable-token" || from.Key != "token" {
 		t.Errorf("Prometheus takes the token from %+v", from)
 	}
