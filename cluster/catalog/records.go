@@ -231,6 +231,13 @@ type Table struct {
 	// or, in a multi-region cluster, the regions that archive the table. Both require command.EighthLevel.
 	PITR  *PITR    `json:"pitr,omitempty"`
 	Holds []string `json:"holds,omitempty"`
+	// PendingPITRDays is the recovery period of a replica that has lost its PITR setting, until PITR is enabled
+	// again or a client disables it. An older node ignores and may drop it.
+	PendingPITRDays int `json:"pendingPitrDays,omitempty"`
+	// Protection is the published policies, tags, deletion protection and PITR of a strong table's replica or, in
+	// a multi-region cluster, of all replicas. It is replaced, never changed in place, and requires
+	// command.LevelReplicaProtection.
+	Protection map[string]Setting `json:"protection,omitempty"`
 	// Throttling is the mode that the table was created with; see ThrottlingMode. Scaling and
 	// Insights are replaced, never changed in place. All three require command.EighthLevel.
 	Throttling ThrottlingMode  `json:"throttling,omitempty"`

@@ -11,6 +11,7 @@ import (
 func Detach(t *catalog.Table, region string, nowMillis int64) {
 	t.Global = alone(t.Global, uuid.NewString(), region, nowMillis)
 	t.Paused, t.Parting, t.Partial, t.Disassociable = nil, false, false, false
+	t.PendingPITRDays = 0
 	delete(t.Tags, divergedTag)
 	delete(t.Tags, catalog.WriteRegionsTag)
 	delete(t.Global.Each, tagSetting+catalog.WriteRegionsTag)

@@ -176,7 +176,9 @@ func (m *Manager) mergeInto(ctx context.Context, t *catalog.Table, theirs *catal
 	if equal(mergedWith(t), t.Global) {
 		return nil
 	}
-	return m.updater.update(ctx, t, func(t *catalog.Table) error {
+	var restored []string
+	err := m.updater.update(ctx, t, func(t *catalog.Table) error {
+		restored = nil
 		merged := mergedWith(t)
 		if equal(merged, t.Global) {
 			return errUnchanged
@@ -186,6 +188,7 @@ func (m *Manager) mergeInto(ctx context.Context, t *catalog.Table, theirs *catal
 		before := *t
 		t.Global = merged
 		applySettings(t, m.options.Self, m.options.Now().UnixMilli())
+		restored = restoreProtection(t, m.options.Self, before.Global.Each)
 		m.vectors.logVectorConflicts(&before, t)
 		m.noteDivergence(before.Global, t)
 		if self := merged.Members[m.options.Self]; self.Present && self.Status == catalog.ReplicaCreating &&
@@ -194,6 +197,10 @@ func (m *Manager) mergeInto(ctx context.Context, t *catalog.Table, theirs *catal
 		}
 		return nil
 	})
+	if err == nil && len(restored) > 0 {
+		m.options.Logger.Warn("globaltable: restored settings that this region's replica had lost", "table", t.Name, "settings", restored)
+	}
+	return err
 }
 
 // adoptStranger takes in the record of a table that this region does not have:
@@ -219,7 +226,7 @@ func (m *Manager) adoptStranger(ctx context.Context, r record) (*record, error) 
 			if lost {
 				r.Global = m.rejoin(r)
 			}
-			return nil, m.create(ctx, r)
+			return nil, m.create(ctx, r, lost || rejoined(m.options.Self, self))
 		}
 		m.options.Logger.Warn("globaltable: refused to create a replica, because another table has its name", "table", r.Table.Name)
 		answer.Global.Members[m.options.Self] = m.absent(r.Global)
@@ -258,8 +265,9 @@ func (m *Manager) absent(g *catalog.Global) catalog.Member {
 	return catalog.Member{Version: g.Next(m.options.Self, m.options.Now().UnixMilli())}
 }
 
-// create makes the table of a replica set that this region is invited to.
-func (m *Manager) create(ctx context.Context, r record) error {
+// create makes the table of a replica set that this region is invited to. rebuilt says that it
+// replaces a table that the region has lost.
+func (m *Manager) create(ctx context.Context, r record, rebuilt bool) error {
 	t := catalog.Table{Table: r.Table, Global: r.Global.Clone()}
 	if open := t.OpenStream(); open != nil {
 		// As on AWS, the replica's stream has a label of its own.
@@ -275,6 +283,11 @@ func (m *Manager) create(ctx context.Context, r record) error {
 	applySettings(&t, m.options.Self, m.options.Now().UnixMilli())
 	t.Tags = m.tags.reconciledTags(&t)
 	inheritTags(&t, m.options.Self, r.Tags, m.options.Now().UnixMilli())
+	if rebuilt {
+		restoreProtection(&t, m.options.Self, nil)
+	} else {
+		clearProtection(t.Global, m.options.Self, m.local.nextVersion(&t))
+	}
 	m.vectors.syncVectorIndexes(&t)
 	m.options.Logger.Info("globaltable: creating replica", "table", t.Name, "id", t.Global.ID)
 	if _, err := m.createSized(ctx, &t, r.Size); err != nil {

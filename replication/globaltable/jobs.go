@@ -64,7 +64,15 @@ func (m *Manager) bringTogether(ctx context.Context, s *catalog.State) {
 	}
 	m.looked.state, m.looked.at = s, now
 	for _, t := range s.Tables {
-		if t.Global == nil || t.Status == catalog.Deleting || settingsMatch(t, m.options.Self) && m.scaling.scalingApplied(t) && m.tags.tagsSynced(t) && m.vectors.vectorIndexesSynced(t) {
+		if t.Global == nil || t.Status == catalog.Deleting {
+			continue
+		}
+		unpublished, err := m.local.unpublishedProtection(t)
+		if err != nil && now.Sub(m.looked.warned).Abs() >= warnEvery {
+			m.looked.warned = now
+			m.options.Logger.Warn("globaltable: cannot publish a replica's policies and tags, so it would be rebuilt without them", "table", t.Name, "error", err)
+		}
+		if len(unpublished) == 0 && settingsMatch(t, m.options.Self) && m.scaling.scalingApplied(t) && m.tags.tagsSynced(t) && m.vectors.vectorIndexesSynced(t) {
 			continue
 		}
 		if err := m.updater.update(ctx, t, func(*catalog.Table) error { return nil }); err != nil {

@@ -116,6 +116,8 @@ type Manager struct {
 	looked struct {
 		state *catalog.State
 		at    time.Time
+		// warned is when it last logged protection that it cannot publish.
+		warned time.Time
 	}
 
 	// peers, removals and gc share this mutex: it also guards the maps in their mu fields.

@@ -34,6 +34,7 @@ func TestProtectedReplica(t *testing.T) {
 		ps := replicated(t, "amber", "birch")
 		by, target := ps.byName[pair[0]], ps.byName[pair[1]]
 		target.protect(true)
+		ps.settle(t)
 		before := by.table()
 		err := by.manager.RemoveReplica(ctx, "orders", target.name)
 		if storage.KindOf(err) != storage.Validation || !strings.Contains(err.Error(), "Cannot delete table orders in region "+target.name+" because it has deletion protection enabled. Disable deletion protection first.") {

@@ -73,6 +73,7 @@ func (m *Manager) AddReplica(ctx context.Context, table, region string, own sche
 		offerTags(t, region, t.Global.Next(m.options.Self, now))
 		t.Global.Invite(region, m.options.Self, now)
 		clearOverrides(t.Global, region, t.Global.Next(m.options.Self, now))
+		clearProtection(t.Global, region, t.Global.Next(m.options.Self, now))
 		m.scaling.shareScaling(t, region)
 		override(t, region, own, t.Global.Next(m.options.Self, now))
 		t.Status = catalog.Updating

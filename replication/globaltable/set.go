@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/replication/internal/protection"
 )
 
 // merge brings two views of one replica set together. It is commutative,
@@ -116,7 +117,7 @@ func alone(g *catalog.Global, id, region string, nowMillis int64) *catalog.Globa
 	v := g.Next(region, nowMillis)
 	own := &catalog.Global{ID: id, Members: map[string]catalog.Member{}, Settings: g.Settings, Each: maps.Clone(g.Each)}
 	maps.DeleteFunc(own.Each, func(name string, _ catalog.Setting) bool {
-		return strings.HasPrefix(name, overridePrefix) || strings.HasPrefix(name, blockedSetting)
+		return strings.HasPrefix(name, overridePrefix) || strings.HasPrefix(name, blockedSetting) || strings.HasPrefix(name, protection.Prefix)
 	})
 	for name := range g.Members {
 		own.Members[name] = catalog.Member{Version: v}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/replication/internal/protection"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/schema"
@@ -32,7 +33,8 @@ import (
 //	indexMaxReads/NAME, indexMaxWrites/NAME  a number
 //
 // Per-replica overrides are in overrides.go, auto scaling in scaling.go, TTL acknowledgments in ttl.go,
-// shared tags in tags.go, vector indexes in vectors.go, and the reports of blocked replication in reports.go.
+// shared tags in tags.go, vector indexes in vectors.go, the reports of blocked replication in reports.go,
+// and the protection of each replica in protection.go.
 const (
 	streamSetting    = catalog.StreamSetting
 	indexSetting     = "index/"
@@ -129,6 +131,11 @@ func checkSettings(each map[string]catalog.Setting) error {
 		}
 		if err := checkVectorSetting(name, s.Value); err != nil {
 			return err
+		}
+		if strings.HasPrefix(name, protection.Prefix) {
+			if err := protection.Check(name, s.Value); err != nil {
+				return err
+			}
 		}
 		if into == nil || s.Value == nil {
 			continue

@@ -57,7 +57,7 @@ func TestSharedTagNeedsVersion9(t *testing.T) {
 	wantValidation(t, amber.manager.AddReplica(t.Context(), "orders", "cedar", schema.Overrides{}), "Upgrade all nodes of region cedar")
 	cedar.state.Region.Level = command.NinthLevel
 	noError(t, amber.manager.AddReplica(t.Context(), "orders", "cedar", schema.Overrides{}))
-	noError(t, cedar.manager.create(t.Context(), amber.manager.recordFor(amber.table(), "cedar")))
+	noError(t, cedar.manager.create(t.Context(), amber.manager.recordFor(amber.table(), "cedar"), false))
 	ps.wantWriters(t, "amber", "cedar")
 }
 

@@ -69,6 +69,7 @@ func (u *updater) updateSettings(ctx context.Context, name string, change func(*
 		// If a deleted index determined the type of a key, the remaining ones now record that type.
 		recordSettings(t, u.local.self, now.UnixMilli())
 		pruneDeletedIndexes(t.Global, t, now)
+		u.local.recordProtection(before, t)
 		return nil
 	})
 }
@@ -82,6 +83,7 @@ func (u *updater) date(t *catalog.Table) {
 		u.scaling.applyScaling(t)
 		u.tags.syncTags(t)
 		u.vectors.syncVectorIndexes(t)
+		u.local.publishProtection(t)
 	}
 }
 
@@ -98,6 +100,9 @@ func (u *updater) update(ctx context.Context, t *catalog.Table, change func(*cat
 		u.scaling.applyScaling(current)
 		u.tags.syncTags(current)
 		u.vectors.syncVectorIndexes(current)
+		if current.Global != nil {
+			u.local.publishProtection(current)
+		}
 		return nil
 	})
 	if errors.Is(err, errUnchanged) {
@@ -129,6 +134,7 @@ func (u *updater) intervene(ctx context.Context, table, region, action string, c
 		if t.Global == nil {
 			return storage.Validationf("table %s has no replica in region %q", table, region)
 		}
+		u.local.publishProtection(t)
 		member := t.Global.Members[region]
 		unsent = member.Drain.Report.Unsent
 		if err := change(t, &member); err != nil {

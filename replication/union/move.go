@@ -384,7 +384,7 @@ func (mv *mover) completeMove(ctx context.Context, t *catalog.Table) error {
 			now.FormerStrongID = now.Strong.ID
 		}
 		retention := now.StreamsKeep()
-		if now.Strong = nil; now.StreamsKeep() != retention {
+		if now.Strong, now.Protection = nil, nil; now.StreamsKeep() != retention {
 			now.Epoch++ // a deleted replica had asked for a longer one
 		}
 		if now.Status = catalog.Active; slices.ContainsFunc(now.Indexes, func(x schema.Index) bool { return x.Building }) || now.BuildsVectorIndex() {

@@ -1,6 +1,7 @@
 package union
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -88,10 +89,11 @@ func (r *replicas) reconcileReplica(ctx context.Context, t *catalog.Table, l *em
 			return err
 		}
 	}
+	t, unprotected := r.syncProtection(ctx, t, there, l)
 	if err := r.publishReplica(ctx, t, there, l); err != nil {
 		return err
 	}
-	return r.syncFromCluster(ctx, t, l)
+	return cmp.Or(r.syncFromCluster(ctx, t, l), unprotected)
 }
 
 // publishReplica records in the cluster that this region's replica is serving, and whether it has
@@ -206,6 +208,9 @@ func (r *replicas) adoptTable(ctx context.Context, there *catalog.Table, l *embe
 	}
 	replica := &catalog.Table{Table: sharedFields(&there.Table), Strong: there.Strong.Clone(), Epoch: there.Epoch}
 	replica.InheritedTags = there.InheritedTags
+	if err := restoreProtection(replica, there, r.region); err != nil {
+		return err
+	}
 	applyCapacity(replica, r.region)
 	showExtensions(replica)
 	_, err := r.home.EnterTable(ctx, replica)

@@ -74,7 +74,7 @@ func (s *Service) EnablePITR(ctx context.Context, table string, days int) (Windo
 		}
 		changed := *t.PITR
 		changed.Days, changed.FloorMillis = cmp.Or(days, changed.Days), earliest(t.PITR, s.now())
-		t.PITR = &changed
+		t.PITR, t.PendingPITRDays = &changed, 0
 		return nil
 	})
 	if err != nil {
@@ -98,6 +98,9 @@ func (s *Service) newArchive(ctx context.Context, t *catalog.Table, days int) (*
 // the object store, and what was archived becomes the system backup.
 func (s *Service) DisablePITR(ctx context.Context, table string) error {
 	t, err := s.lookup(ctx, table)
+	if err == nil {
+		err = s.cancelPendingPITR(ctx, t)
+	}
 	if err != nil || t.PITR == nil {
 		return err
 	}

@@ -134,6 +134,12 @@ func assemble(env pipeline.Env) *Service {
 
 // Run does the background work whenever this node leads the catalog, until ctx ends.
 func (s *Service) Run(ctx context.Context) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	// A region that has lost its disks may have no system table until this creates it.
+	wg.Go(func() {
+		s.every(ctx, time.Second, "restore the point-in-time recovery of a rebuilt replica", s.restorePITR)
+	})
 	if s.env.System.Await(ctx) != nil {
 		return
 	}
@@ -142,8 +148,6 @@ func (s *Service) Run(ctx context.Context) {
 	} else {
 		defer func() { _ = metrics.Unregister() }()
 	}
-	var wg sync.WaitGroup
-	defer wg.Wait()
 	wg.Go(func() { s.every(ctx, time.Second, "update holds on strong tables", s.holds.syncHolds) })
 	if s.env.Archive != nil {
 		wg.Go(func() { s.every(ctx, sweepInterval, "clean up", s.sweeper.sweep) })

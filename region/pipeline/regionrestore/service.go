@@ -191,7 +191,7 @@ func (s *Service) check(ctx context.Context, state *catalog.State, t *Table, set
 		if !ours {
 			t.Status, t.From, t.Note = status, "", ""
 		}
-		if t.State == Skipped && settings.RecoveryDays > 0 && existing.PITR == nil {
+		if t.State == Skipped && settings.RecoveryDays > 0 && existing.PITR == nil && existing.PendingPITRDays == 0 {
 			t.Reason += "; enable PITR for it again"
 		}
 		if lost := definition(settings); t.State == Skipped && lost.Policy+lost.StreamPolicy != "" && len(existing.Policies) == 0 {

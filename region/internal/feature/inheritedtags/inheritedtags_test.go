@@ -17,6 +17,7 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/storage/command"
 )
 
 const denied, inherited = "AccessDeniedException", "this replica has inherited"
@@ -39,14 +40,19 @@ type world struct {
 }
 
 // inWorld creates the table orders in eu. It has frozen=true and team=shop, and its stream has frozen=true.
-func inWorld(t *testing.T, test func(w world)) {
+func inWorld(t *testing.T, test func(w world), configure ...func(*process.Config)) {
 	var entries []string
 	for name, statements := range users {
 		entries = append(entries, fmt.Sprintf(`%q: {"AccessKeys": [{"AccessKeyId": %[1]q, "SecretAccessKey": "secret"}], "Policies": [{"Statement": [%s]}]}`, name, statements))
 	}
 	file := filepath.Join(t.TempDir(), "credentials.json")
 	must.Succeed(t, os.WriteFile(file, []byte(`{"Users": {`+strings.Join(entries, ",")+`}}`), 0o600))
-	o := processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}, Configure: func(c *process.Config) { c.Credentials = file }}
+	o := processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}, Configure: func(c *process.Config) {
+		c.Credentials = file
+		for _, change := range configure {
+			change(c)
+		}
+	}}
 	processtest.Run(t, o, func(t *testing.T, d *processtest.Deployment) {
 		w := world{d, t}
 		w.At("eu").CreateTable("orders", func(in *dynamodb.CreateTableInput) {
@@ -183,6 +189,7 @@ func TestReplicaInheritsFromTheInvitingRegion(t *testing.T) {
 	})
 }
 
+// Below cluster version 13, a region does not publish its own tags.
 func TestReplicaOfALostRegionInheritsTags(t *testing.T) {
 	inWorld(t, func(w world) {
 		w.At("eu").AddReplicas("orders", "us")
@@ -191,7 +198,7 @@ func TestReplicaOfALostRegionInheritsTags(t *testing.T) {
 		w.Start("eu-1")
 		w.At("eu").AwaitActive("orders")
 		w.expectProtected("eu")
-	})
+	}, func(c *process.Config) { c.Node.Level = command.TwelfthLevel })
 }
 
 func TestStreamKeepsItsTagsAfterItsTableIsDeleted(t *testing.T) {
