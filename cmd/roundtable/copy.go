@@ -52,10 +52,10 @@ func copyCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "copy TABLE --source aws|URL",
 		Short: "Copy a table from AWS, DynamoDB Local or another endpoint",
-		Long: `Create a table with the source's keys, indexes, TTL, stream settings and tags, and copy
-its items. If the copy is interrupted, the same command resumes it. Stop writing to the
-source first, or pass --follow to apply its stream until "roundtable cutover". The
-source is only read, except with --reverse.`,
+		Long: `Create a table with the source's keys, indexes, TTL, stream settings, tags and resource
+policies, and copy its items. If the copy is interrupted, the same command resumes it. Stop
+writing to the source first, or pass --follow to apply its stream until "roundtable cutover".
+The source is only read, except with --reverse.`,
 		Example: `  roundtable copy orders --source aws --source-profile production
   roundtable copy orders --source http://localhost:8001 --follow --checkpoint orders.json`,
 		Args: cobra.ExactArgs(1),
@@ -78,6 +78,7 @@ source is only read, except with --reverse.`,
 	f.BoolVar(&job.Follow, "follow", false, "after the scan, apply the source's stream until the cutover")
 	f.BoolVar(&job.CompareEarly, "compare-early", true, "with --follow, compare all items after catching up, before cutover asks for it")
 	f.BoolVar(&job.Reverse, "reverse", false, "after a cutover, apply the target's new changes to the source, without a scan")
+	skipPoliciesFlag(cmd, &job.SkipPolicies, "neither copy nor compare the resource policies of the table and its stream")
 	writeCapacityFlag(cmd, &endpoints.target)
 	endpoints.addFlags(cmd, &job.Parallel, &job.Console)
 	return cmd
@@ -97,8 +98,8 @@ func cutoverCommand() *cobra.Command {
 		Long: `Stop the source's writers, then run this on the machine of the copy. It exits 0 once the
 copy has read every shard to its end, has seen no write for --settle, and has stopped
 writing. It refuses if items differ, and prints which it has compared. It also refuses if the
-TTL differs or the target lacks an index, unless --accept says so.
-After a refusal or a timeout the copy keeps following, and the writers can resume.`,
+TTL differs, or the target lacks an index or has a weaker resource policy, unless --accept
+says so. After a refusal or a timeout the copy keeps following, and the writers can resume.`,
 		Example: `  roundtable cutover orders.json --ready
   roundtable cutover orders.json`,
 		Args: cobra.ExactArgs(1),

@@ -54,6 +54,12 @@ func writeCapacityFlag(cmd *cobra.Command, e *migrate.Endpoint) {
 	cmd.Flags().Var(&e.Writes, "write-capacity", "write capacity to use of the table and its indexes"+capacityValues)
 }
 
+// skipPoliciesFlag has no environment variable, so that a waiver is given for one table at a time.
+func skipPoliciesFlag(cmd *cobra.Command, skip *bool, usage string) {
+	cmd.Flags().BoolVar(skip, "skip-policies", false, usage)
+	ignoreVariable(cmd, "skip-policies")
+}
+
 func parseFileFormat(name string) (format.Format, error) {
 	switch f := format.Format(strings.ToUpper(name)); f {
 	case "JSON":
@@ -107,13 +113,16 @@ is complete. It is not a snapshot: writes during the scan may or may not be incl
 	}
 	cmd.Flags().StringVar(&formatName, "format", "", "json or ion (default: by the file's extension)")
 	cmd.Flags().BoolVar(&job.Force, "force", false, "replace an existing file")
+	cmd.Flags().StringVar(&job.Schema, "schema", "", "also write the table's definition, tags and resource policies to this file, for import --schema")
+	ignoreVariable(cmd, "schema") // the variable names the file that import reads
+	skipPoliciesFlag(cmd, &job.SkipPolicies, "leave the resource policies out of the --schema file")
 	readCapacityFlag(cmd, &endpoint)
 	migrationFlags(cmd, &endpoint, &job.Parallel, &job.Console)
 	return cmd
 }
 
 func readSchema(path string, parameters []string, job migrate.Import) (_ *project.Table, err error) {
-	o := project.Options{Region: job.Target.SDKConfig().Region}
+	o := project.Options{Region: job.Target.SDKConfig().Region, Policies: true}
 	if o.Parameters, err = project.ParseParameters(parameters); err != nil {
 		return nil, err
 	}
@@ -135,7 +144,7 @@ the input of "batch-write-item", uncompressed or compressed with gzip or zstd. A
 is a file, a folder, a downloaded export, or "-" for standard input. All input is
 checked first: if any is invalid, nothing changes.`,
 		Example: `  roundtable import orders orders.csv --partition-key customer --sort-key number:N
-  roundtable import orders ./AWSDynamoDB --schema describe-table.json`,
+  roundtable import orders orders.json.gz --schema orders.schema.json`,
 		Args: cobra.MinimumNArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			job.Table, job.Paths, job.Stdin = args[0], args[1:], cmd.InOrStdin()
@@ -171,12 +180,13 @@ checked first: if any is invalid, nothing changes.`,
 	f := cmd.Flags()
 	f.StringVar(&partitionKey, "partition-key", "", "create the table with this partition key: NAME (a string), NAME:N or NAME:B")
 	f.StringVar(&sortKey, "sort-key", "", "sort key of the new table, in the same form")
-	f.StringVar(&schemaFile, "schema", "", "create the table from this template, model, output of describe-table or input of create-table")
+	f.StringVar(&schemaFile, "schema", "", "create the table from this file of export --schema, template, model, output of describe-table or input of create-table")
 	parameterFlag(f, &parameters)
 	f.BoolVar(&job.Merge, "merge", false, "add to a table that has items, replacing those with the same key")
 	f.StringVar(&formatName, "format", "", "json, ion or csv (default: detected)")
 	f.StringVar(&delimiter, "delimiter", "", `CSV delimiter: one character or "tab" (default: detected)`)
 	f.StringSliceVar(&job.Options.Header, "header", nil, "column names for CSV without a header row")
+	skipPoliciesFlag(cmd, &job.SkipPolicies, "do not apply or require the resource policies of --schema")
 	cmd.MarkFlagsMutuallyExclusive("partition-key", "schema")
 	writeCapacityFlag(cmd, &endpoint)
 	migrationFlags(cmd, &endpoint, &job.Parallel, &job.Console)

@@ -59,6 +59,9 @@ type checkpoint struct {
 
 	mu   sync.Mutex
 	path string
+	// created says that this run has created the target. protected is that table, if it has got a policy.
+	created   bool
+	protected *table
 }
 
 // loadCheckpoint returns nil if there is no such file.

@@ -43,6 +43,9 @@ type Client struct {
 	// accepted means that a request has succeeded, and awaitsKeys that the credentials have failed since.
 	accepted, awaitsKeys atomic.Bool
 
+	// open is the result of trustsEveryone, once the server has answered.
+	open atomic.Pointer[bool]
+
 	readLimit, writeLimit pace.Limit
 	// meters has a *meter for each table name.
 	meters sync.Map

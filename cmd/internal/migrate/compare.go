@@ -152,7 +152,11 @@ func (c *comparer) compareSettings(ctx context.Context) (differences, error) {
 		}
 	}
 	// A restored backup or a redesigned table has other settings on purpose.
-	all := diffSettings(source, target)
+	policies, _, err := comparePolicies(ctx, c.Source, source.table, c.Target, target.table)
+	if err != nil {
+		return nil, err
+	}
+	all := append(diffSettings(source, target), policies...)
 	for i, d := range all {
 		all[i].Accepted = d.Accepted || !d.losesItems(target)
 	}

@@ -29,6 +29,9 @@ import (
 // AWS is the Endpoint.URL of Amazon's DynamoDB.
 const AWS = "aws"
 
+// placeholderKey is for servers that accept all keys.
+const placeholderKey = "any"
+
 // MaxParallel limits the number of concurrent requests.
 const MaxParallel = 256
 
@@ -110,7 +113,7 @@ func (e Endpoint) config(ctx context.Context) (aws.Config, error) {
 		return c, err
 	}
 	if _, err := c.Credentials.Retrieve(ctx); err != nil || e.IgnoreDefaultKeys {
-		c.Credentials = credentials.NewStaticCredentialsProvider("any", "any", "") // for servers that accept all keys
+		c.Credentials = credentials.NewStaticCredentialsProvider(placeholderKey, placeholderKey, "")
 	}
 	return c, nil
 }

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cmd/internal/project"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
@@ -32,6 +33,8 @@ type Copy struct {
 	SkipRejected string
 	// Merge allows an existing target, which keeps its schema.
 	Merge bool
+	// SkipPolicies allows a target without the source's resource policies.
+	SkipPolicies bool
 	// Follow applies the source's stream after the scan, until a Cutover.
 	Follow bool
 	// CompareEarly compares all items once the copy has caught up, without waiting for a Cutover to ask.
@@ -70,12 +73,13 @@ func (c Copy) Run(ctx context.Context) error {
 	if err = c.Console.tolerate("the source's TTL setting", err); err != nil {
 		return err
 	}
-	source.definition.Tags, err = c.Source.tags(ctx, &source.TableArn)
-	if err = c.Console.tolerate("the source's tags", err); err != nil {
+	var tagsErr error
+	source.definition.Tags, tagsErr = c.Source.tags(ctx, &source.TableArn)
+	if err = c.Console.tolerate("the source's tags", tagsErr); err != nil {
 		return err
 	}
 	c.dropInvalidMergeTags(source.definition)
-	state, err := c.prepare(ctx, source)
+	state, err := c.prepare(ctx, source, tagsErr)
 	if err != nil {
 		return err
 	}
@@ -89,10 +93,17 @@ func (c Copy) Run(ctx context.Context) error {
 			return err
 		}
 	}
+	return c.conclude(ctx, state, err)
+}
+
+// conclude reports the outcome of a copy, and what to do after a failure.
+func (c Copy) conclude(ctx context.Context, state *checkpoint, err error) error {
 	switch {
 	case err == nil:
 		c.Console.result(Result{"table": c.TargetTable, "items": state.items() - state.Skipped.Items, "skipped": state.Skipped.Items, "changes": state.Changes})
 		return nil
+	case errors.Is(err, errWriteDenied) && state.protected != nil && state.items() == 0:
+		return c.discardTarget(ctx, state, state.protected, explainDenial(err))
 	case errors.Is(err, errGap):
 		return fmt.Errorf("%w\nthe copy cannot continue: start over with a new target table and without %s", err, state.path)
 	case errors.As(err, new(*rejection)):
@@ -142,15 +153,16 @@ func (c Copy) finishScan(ctx context.Context, state *checkpoint) error {
 	case source.identity() != state.SourceID || target.identity() != state.TargetID:
 		return fmt.Errorf("%w: the source or target table was replaced during the scan", errGap)
 	case !state.Creates:
-		return nil
+		return c.recheckPolicies(ctx, source.table, target.table)
 	}
 	if err := c.applySettings(ctx, source.definition.StreamSpecification, source.ttl); err != nil || c.Follow {
 		return err
 	}
-	if target, err = c.Target.settings(ctx, c.TargetTable); err == nil {
-		diffSettings(source, target).accept(Acceptable).warn(c.Console)
+	if target, err = c.Target.settings(ctx, c.TargetTable); err != nil {
+		return err
 	}
-	return err
+	diffSettings(source, target).accept(Acceptable).warn(c.Console)
+	return c.recheckPolicies(ctx, source.table, target.table)
 }
 
 // warnBeforeFollowing says now what would otherwise surprise the operator at the cutover.
@@ -216,23 +228,32 @@ func (c Copy) load() (*checkpoint, error) {
 }
 
 // prepare returns a saved checkpoint whose target exists.
-func (c Copy) prepare(ctx context.Context, source *table) (*checkpoint, error) {
+func (c Copy) prepare(ctx context.Context, source *table, tagsErr error) (*checkpoint, error) {
 	state, err := c.load()
 	if err != nil {
 		return nil, err
 	}
 	target, err := c.Target.describe(ctx, c.TargetTable)
-	switch {
-	case err != nil && (c.Reverse || !isException(err, notFound)):
+	if err != nil && (c.Reverse || !isException(err, notFound)) {
 		return nil, err
-	case target == nil || state == nil:
+	}
+	var policies project.Policies
+	starts := target == nil || state == nil
+	if starts || !state.Scanned {
+		if policies, err = c.sourcePolicies(ctx, source, tagsErr); err != nil {
+			return nil, err
+		}
+	}
+	if starts {
 		state = &checkpoint{Version: checkpointVersion, Route: c.route(), SourceID: source.identity(), Creates: target == nil, Segments: make([]cursor, c.Parallel), path: c.Checkpoint}
-		err = c.start(ctx, state, source, target)
-	default:
+		err = c.start(ctx, state, source, target, policies.Stream != "")
+	} else {
 		err = c.resume(ctx, state, source, target)
 	}
 	if err == nil && !state.Scanned { // later, a new index or replica may keep it UPDATING for hours
-		target, err = c.Target.awaitActive(ctx, c.TargetTable)
+		if target, err = c.Target.awaitActive(ctx, c.TargetTable); err == nil {
+			err = c.protectTarget(ctx, state, policies, target)
+		}
 	}
 	if err != nil {
 		return nil, err
@@ -251,7 +272,8 @@ func (c Copy) prepare(ctx context.Context, source *table) (*checkpoint, error) {
 	return state, state.save()
 }
 
-func (c Copy) start(ctx context.Context, state *checkpoint, source, target *table) (err error) {
+// start creates the target unless it exists. Its stream is enabled after the scan, unless withStream is set.
+func (c Copy) start(ctx context.Context, state *checkpoint, source, target *table, withStream bool) (err error) {
 	if c.Follow {
 		if source.streamARN() == "" {
 			return fmt.Errorf("--follow needs a stream, and table %s has none: enable one with UpdateTable, preferably with the view type NEW_IMAGE", c.Table)
@@ -282,8 +304,11 @@ func (c Copy) start(ctx context.Context, state *checkpoint, source, target *tabl
 		return err
 	}
 	definition := *source.definition
-	definition.StreamSpecification = nil
+	if !withStream {
+		definition.StreamSpecification = nil
+	}
 	err = c.Target.create(ctx, c.TargetTable, definition)
+	state.created = err == nil
 	if isException(err, "ValidationException", "AccessDeniedException") {
 		return errors.Join(err, os.Remove(state.path))
 	}
@@ -333,7 +358,7 @@ func (c Copy) copyItems(ctx context.Context, state *checkpoint, source *table) e
 					return err
 				}
 				skipped, err := c.Target.writeAll(ctx, c.TargetTable, rules.keys, puts(items), c.SkipRejected != "")
-				if err == nil && c.Follow {
+				if err = markDenied(err); err == nil && c.Follow {
 					err = state.sample(c.Target, rules.keys, items, skipped)
 				}
 				if err != nil {

@@ -401,6 +401,7 @@ func (f *follower) prepareWayBack(ctx context.Context, request cutoverRequest) (
 	}
 	all = all.accept(strings.Fields(request.Accept))
 	next.Settings = drift{Checked: time.Now(), Differences: all, Intended: diffSettings(target, source)}
+	f.locked(func() { next.Settings.Intended = append(next.Settings.Intended, f.policiesBack...) })
 	next.Settings.noteTTL(source.ttl)
 	if err := all.err(); err != nil {
 		return nil, "", err

@@ -30,8 +30,8 @@ func (d *drift) noteTTL(attribute string) {
 }
 
 // update records a comparison. existing says that the target was not created by the copy.
-func (d *drift) update(source, target *settings, began time.Time, existing bool) {
-	all := diffSettings(source, target)
+func (d *drift) update(source, target *settings, policies differences, began time.Time, existing bool) {
+	all := append(diffSettings(source, target), policies...)
 	if existing && d.Checked.IsZero() {
 		d.Intended = slices.DeleteFunc(slices.Clone(all), func(x difference) bool { return x.losesItems(target) })
 	}
@@ -58,9 +58,16 @@ func (f *follower) checkSettings(ctx context.Context) (source, target *settings,
 	if source, target, err = readSettings(ctx, f.Source, f.Table, f.Target, f.TargetTable); err != nil {
 		return nil, nil, nil, fmt.Errorf("compare the settings: %w", err)
 	}
+	var policies, back differences
+	if !f.SkipPolicies {
+		if policies, back, err = comparePolicies(ctx, f.Source, source.table, f.Target, target.table); err != nil {
+			return nil, nil, nil, fmt.Errorf("compare the settings: %w", err)
+		}
+	}
 	var applied bool
 	f.locked(func() {
-		f.state.Settings.update(source, target, began, !f.state.Creates)
+		f.policiesBack = back
+		f.state.Settings.update(source, target, policies, began, !f.state.Creates)
 		all, applied = f.state.Settings.Differences, f.state.Scanned || !f.state.Creates
 	})
 	if applied {

@@ -26,7 +26,11 @@ type Export struct {
 	Source      *Client
 	Table, Path string
 	// Format defaults to that of the extension, which also selects the compression.
-	Format   format.Format
+	Format format.Format
+	// Schema, if set, is a file for the table's definition, tags and resource policies. SkipPolicies omits the last.
+	Schema       string
+	SkipPolicies bool
+
 	Force    bool
 	Parallel int
 	Stdout   io.Writer
@@ -36,6 +40,10 @@ type Export struct {
 // Run scans the table. The file appears only once it is complete.
 func (e Export) Run(ctx context.Context) error {
 	f, compression, err := e.fileType()
+	if err != nil {
+		return err
+	}
+	schema, err := e.readSchema(ctx)
 	if err != nil {
 		return err
 	}
@@ -57,6 +65,9 @@ func (e Export) Run(ctx context.Context) error {
 	}
 	if errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("%s already exists: use --force to replace it", e.Path)
+	}
+	if err == nil && schema != nil {
+		err = e.writeSchema(schema)
 	}
 	if err == nil {
 		e.Console.printf("exported %s from %s", countItems(count.Load()), e.Table)

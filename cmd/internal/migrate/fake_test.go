@@ -42,6 +42,9 @@ type fakeAWS struct {
 	// described overrides members of the table's description.
 	described object
 	tags      []object
+	policies  map[string]string // by ARN
+	// policyError is the exception with which GetResourcePolicy fails.
+	policyError string
 }
 
 type fakeShard struct {
@@ -119,6 +122,7 @@ type fakeRequest struct {
 	ShardID, SequenceNumber                                 int `json:",string"`
 	ShardIterator, ShardIteratorType, ExclusiveStartShardID string
 	Timestamp                                               int64
+	ResourceArn                                             string
 	Segment, TotalSegments                                  int
 	RequestItems                                            struct{ T json.RawMessage }
 }
@@ -194,6 +198,13 @@ func (a *fakeAWS) answer(operation string, in fakeRequest) object {
 		return a.getRecords(in)
 	case "ListTagsOfResource":
 		return object{"Tags": a.tags}
+	case "GetResourcePolicy":
+		if a.policyError != "" {
+			return exception(a.policyError)
+		} else if text := a.policies[in.ResourceArn]; text != "" {
+			return object{"Policy": text}
+		}
+		return exception("PolicyNotFoundException")
 	default:
 		a.t.Errorf("unexpected %s", operation)
 	}

@@ -39,6 +39,8 @@ type follower struct {
 	lastWrite time.Time
 	shards    discovery
 	applying  int
+	// policiesBack is how the source's resource policies last differed from the target's.
+	policiesBack differences
 	// next is the checkpoint of the opposite direction. Once it is set, nothing more is applied.
 	next *checkpoint
 }

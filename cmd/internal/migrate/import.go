@@ -31,7 +31,10 @@ type Import struct {
 	// Options need no keys or attributes: those come from the table.
 	Options format.Options
 	// Merge allows a table that already has items.
-	Merge    bool
+	Merge bool
+	// SkipPolicies allows a table without the resource policies of Schema.
+	SkipPolicies bool
+
 	Parallel int
 	Stdin    io.Reader
 	Console  Console
@@ -54,10 +57,15 @@ func (m Import) Run(ctx context.Context) error {
 		}).table
 		m.Definition = &m.Schema.Create
 	}
-	definition, exists, err := m.checkTarget(ctx)
+	definition, existing, err := m.checkTarget(ctx)
 	if err != nil {
 		return err
 	}
+	policies, err := m.checkPolicies(ctx, existing)
+	if err != nil {
+		return fmt.Errorf("%s: %w", m.Schema.Position, err)
+	}
+	exists := existing != nil
 	if exists && m.Schema != nil {
 		m.reportDeviations(m.Target.replicaDeviations(ctx, m.Table, global))
 	} else {
@@ -78,15 +86,8 @@ func (m Import) Run(ctx context.Context) error {
 		return fmt.Errorf("%w\nnothing was imported", err)
 	}
 	m.Console.Warn(staged.warnings)
-	if !exists {
-		if err := m.create(ctx); err != nil {
-			return err
-		}
-	}
-	if err := m.load(ctx, spool, staged); errors.As(err, new(*rejection)) {
-		return fmt.Errorf("%w\nthe import is incomplete: correct or remove the item, and run it again with --merge", err)
-	} else if err != nil {
-		return fmt.Errorf("%w\nthe import is incomplete: run it again with --merge", err)
+	if err := m.write(ctx, exists, policies, spool, staged); err != nil {
+		return err
 	}
 	staged.warnOfDuplicates(m.Console)
 	if staged.count.Load() == 0 {
@@ -101,12 +102,62 @@ func (m Import) warnOfSchema(format string, args ...any) {
 	m.Console.printf("warning: %s: table %s: %s", m.Schema.Position, m.Table, fmt.Sprintf(format, args...))
 }
 
-func (m Import) create(ctx context.Context) error {
+// checkPolicies returns the policies that a new table must get. existing is nil unless the table exists.
+func (m Import) checkPolicies(ctx context.Context, existing *table) (project.Policies, error) {
+	if m.Schema == nil || m.SkipPolicies {
+		return project.Policies{}, nil
+	}
+	p := m.Schema.Policies
+	switch {
+	case p.Err != nil:
+		return project.Policies{}, m.Target.requirePolicies(ctx, m.Console, p.Err)
+	case existing != nil:
+		return project.Policies{}, m.Target.requirePolicies(ctx, m.Console, m.Target.checkDenies(ctx, p, existing))
+	case p.Unknown && !m.Target.trustsEveryone(ctx):
+		return p, errors.New("the output of describe-table does not say whether the table has resource policies\n" +
+			"write the file with `roundtable export --schema`, or " + skipAdvice)
+	}
+	return p, nil
+}
+
+// write creates the table unless it exists, and loads the items.
+func (m Import) write(ctx context.Context, exists bool, policies project.Policies, spool io.ReadSeeker, staged *stager) (err error) {
+	var created *table
+	if !exists {
+		if created, err = m.create(ctx, policies); err != nil {
+			return err
+		}
+	}
+	var done atomic.Int64
+	switch err := markDenied(m.load(ctx, spool, staged, &done)); {
+	case err == nil:
+		return nil
+	case errors.Is(err, errWriteDenied) && policies.Table != "" && done.Load() == 0:
+		_, err = m.Target.discard(ctx, created, explainDenial(err))
+		return err
+	case errors.As(err, new(*rejection)):
+		return fmt.Errorf("%w\nthe import is incomplete: correct or remove the item, and run it again with --merge", err)
+	default:
+		return fmt.Errorf("%w\nthe import is incomplete: run it again with --merge", err)
+	}
+}
+
+// create returns the new table if it has got policies.
+func (m Import) create(ctx context.Context, policies project.Policies) (created *table, err error) {
 	if m.Schema == nil {
-		return m.Target.createDefined(ctx, m.Table, &project.Table{Create: *m.Definition})
+		return nil, m.Target.createDefined(ctx, m.Table, &project.Table{Create: *m.Definition})
 	}
 	if err := m.Target.createDefined(ctx, m.Table, &project.Table{Create: m.Schema.Create}); err != nil {
-		return fmt.Errorf("%s: %w", m.Schema.Position, err)
+		return nil, fmt.Errorf("%s: %w", m.Schema.Position, err)
+	}
+	if policies.Table+policies.Stream != "" {
+		if created, err = m.Target.awaitActive(ctx, m.Table); err != nil {
+			return nil, err
+		}
+		if err := m.Target.requirePolicies(ctx, m.Console, m.Target.putPolicies(ctx, policies, created)); err != nil {
+			_, err = m.Target.discard(ctx, created, fmt.Errorf("%s: %w", m.Schema.Position, err))
+			return nil, err
+		}
 	}
 	// The items do not depend on these settings, which a server or a policy may refuse.
 	if err := m.Target.enableTTL(ctx, m.Table, m.Schema.TTL); err != nil {
@@ -115,7 +166,7 @@ func (m Import) create(ctx context.Context) error {
 	if err := m.Target.enableRecovery(ctx, m.Table, m.Schema.Recovery); err != nil {
 		m.warnOfSchema("point-in-time recovery is not applied: %v", err)
 	}
-	return context.Cause(ctx)
+	return created, context.Cause(ctx)
 }
 
 // reportDeviations changes nothing, because an import may be aimed at a table in production.
@@ -128,15 +179,15 @@ func (m Import) reportDeviations(deviations deviationList, err error) {
 	}
 }
 
-func (m Import) checkTarget(ctx context.Context) (d *dynamodb.CreateTableInput, exists bool, err error) {
+func (m Import) checkTarget(ctx context.Context) (d *dynamodb.CreateTableInput, existing *table, err error) {
 	t, err := m.Target.describe(ctx, m.Table)
 	switch {
 	case isException(err, notFound) && m.Definition == nil:
-		return nil, false, fmt.Errorf("table %s does not exist: to create it, pass --partition-key or --schema", m.Table)
+		return nil, nil, fmt.Errorf("table %s does not exist: to create it, pass --partition-key or --schema", m.Table)
 	case isException(err, notFound):
-		return m.Definition, false, nil
+		return m.Definition, nil, nil
 	case err != nil:
-		return nil, false, err
+		return nil, nil, err
 	case m.Definition != nil:
 		err = t.checkKeys(m.Definition)
 	}
@@ -149,7 +200,7 @@ func (m Import) checkTarget(ctx context.Context) (d *dynamodb.CreateTableInput, 
 	if err == nil && m.Schema != nil {
 		m.reportDeviations(m.Target.deviations(ctx, t, m.Schema))
 	}
-	return t.definition, true, err
+	return t.definition, t, err
 }
 
 func (m Import) stage(ctx context.Context, d *dynamodb.CreateTableInput, inputs []input, spool io.Writer) (s *stager, err error) {
@@ -176,7 +227,7 @@ func (m Import) stage(ctx context.Context, d *dynamodb.CreateTableInput, inputs 
 // batch holds items by key, because BatchWriteItem rejects duplicates.
 type batch map[string]item.Encoded
 
-func (m Import) load(ctx context.Context, spool io.ReadSeeker, staged *stager) error {
+func (m Import) load(ctx context.Context, spool io.ReadSeeker, staged *stager, done *atomic.Int64) error {
 	if _, err := spool.Seek(0, io.SeekStart); err != nil {
 		return err
 	}
@@ -185,8 +236,7 @@ func (m Import) load(ctx context.Context, spool io.ReadSeeker, staged *stager) e
 		return err
 	}
 	defer r.Close()
-	var done atomic.Int64
-	defer m.Console.track("importing", &done, staged.count.Load(), forecast{m.Target.writeDemand(m.Table, max(1, staged.units))}, m.Target)()
+	defer m.Console.track("importing", done, staged.count.Load(), forecast{m.Target.writeDemand(m.Table, max(1, staged.units))}, m.Target)()
 	group, ctx := errgroup.WithContext(ctx)
 	queues := make([]chan batch, m.Parallel)
 	for i := range queues {

@@ -44,6 +44,9 @@ func place(definition *project.Table, target Target, warnf func(string, ...any))
 	if own.Recovery != nil {
 		t.Recovery = own.Recovery
 	}
+	if own.Policies != (project.Policies{}) {
+		t.Policies = own.Policies
+	}
 	if own.Protected != nil {
 		t.Create.DeletionProtectionEnabled = own.Protected
 	}

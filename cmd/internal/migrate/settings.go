@@ -24,11 +24,12 @@ const (
 	kindProtection = "deletion-protection"
 	kindTags       = "tags"
 	kindCapacity   = "capacity"
+	kindPolicies   = "policies"
 )
 
 // Acceptable lists the kinds of difference that can fail a Compare or a Cutover, because they change
-// what reads return. The others cause only a warning.
-var Acceptable = []string{kindTTL, kindFormerTTL, kindIndexes}
+// what reads return or who may read. The others cause only a warning.
+var Acceptable = []string{kindTTL, kindFormerTTL, kindIndexes, kindPolicies}
 
 func checkAccepted(kinds []string) error {
 	for _, kind := range kinds {

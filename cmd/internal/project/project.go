@@ -22,6 +22,8 @@ type Options struct {
 	Parameters map[string]string
 	// Region is AWS::Region, by default us-east-1. Account is AWS::AccountId.
 	Region, Account string
+	// Policies fills in Table.Policies. Otherwise a template's resource policies cause warnings.
+	Policies bool
 }
 
 // Project is the content of some files.

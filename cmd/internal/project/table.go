@@ -29,7 +29,8 @@ type Table struct {
 	// Replicas is empty for a regional table.
 	Replicas []Replica
 	// Strong asks for multi-region strong consistency.
-	Strong bool
+	Strong   bool
+	Policies Policies
 }
 
 // Replica has the settings of a global table that belong to one region.
@@ -40,6 +41,7 @@ type Replica struct {
 	Recovery  *types.PointInTimeRecoverySpecification
 	Protected *bool
 	Class     types.TableClass
+	Policies  Policies
 }
 
 // cdkHash is what CDK appends to the ID of a construct.
@@ -116,6 +118,7 @@ func (r *reader) createTable(root *node) error {
 		if err := r.define(t, n); err != nil {
 			return err
 		}
+		r.takeCreatePolicy(t)
 		r.Tables = append(r.Tables, t)
 	}
 	return nil
@@ -138,8 +141,9 @@ func (r *reader) description(root *node, text []byte) error {
 	}
 	table := root.get("Table")
 	r.skip(table, "Replicas", "SSEDescription", "OnDemandThroughput")
-	r.Tables = append(r.Tables, &Table{Position: root.Position, Name: table.get("TableName").str(), Create: *d})
-	return nil
+	t := &Table{Position: root.Position, Name: table.get("TableName").str(), Create: *d}
+	r.Tables = append(r.Tables, t)
+	return r.describedProtection(t, root)
 }
 
 // ParseDescription returns the request that would create a table like the one in a response of DescribeTable.

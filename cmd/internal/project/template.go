@@ -104,7 +104,7 @@ func (c *template) enabled(id, resource *node) (bool, error) {
 }
 
 func (c *template) table(t *Table, p *node) error {
-	p = c.skip(p, unsupported...)
+	p = c.skip(c.takePolicies(p, "StreamSpecification", &t.Policies), unsupported...)
 	p = p.with("StreamSpecification", c.skip(p.get("StreamSpecification"), "ResourcePolicy", "Tags"))
 	p = p.with("GlobalSecondaryIndexes", p.get("GlobalSecondaryIndexes").mapped(func(x *node) *node { return c.skip(x, unsupported...) }))
 	if err := c.define(t, p.without("Tags")); err != nil {
@@ -209,13 +209,14 @@ func (c *template) globalTable(t *Table, p *node) error {
 			for _, x := range indexes.elements() {
 				c.skip(x, slices.Concat(capacity, unsupported)...)
 			}
-			rest := c.skip(n, slices.Concat(capacity, unsupported, []string{"ReplicaStreamSpecification"})...)
+			var policies Policies
+			rest := c.skip(c.takePolicies(n, "ReplicaStreamSpecification", &policies), slices.Concat(capacity, unsupported, []string{"ReplicaStreamSpecification"})...)
 			if err := c.decode("a replica", rest.without("Tags", "PointInTimeRecoverySpecification", "GlobalSecondaryIndexes"), &s); err != nil {
 				return err
 			} else if s.Region == "" {
 				return n.errorf("the replica has no Region")
 			}
-			t.Replicas = append(t.Replicas, Replica{s.Region, member != "Replicas", c.tags(n.get("Tags")), c.recovery(n), s.DeletionProtectionEnabled, s.TableClass})
+			t.Replicas = append(t.Replicas, Replica{s.Region, member != "Replicas", c.tags(n.get("Tags")), c.recovery(n), s.DeletionProtectionEnabled, s.TableClass, policies})
 		}
 	}
 	return nil

@@ -1,0 +1,84 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"os"
+
+	"github.com/roundtabledb/roundtable/cmd/internal/project"
+)
+
+// sourcePolicies returns the policies that the target must have before it gets items. tagsErr is why the
+// source's tags could not be read, if so.
+func (c Copy) sourcePolicies(ctx context.Context, source *table, tagsErr error) (project.Policies, error) {
+	if c.SkipPolicies {
+		return project.Policies{}, nil
+	}
+	p, err := c.Source.policiesWithTags(ctx, source, tagsErr)
+	return p, c.Target.requirePolicies(ctx, c.Console, err)
+}
+
+// protectTarget attaches the policies to a new target, and deletes it if that fails. Any other must have
+// their Denies until the scan is over. From then on, the cutover compares them.
+func (c Copy) protectTarget(ctx context.Context, state *checkpoint, policies project.Policies, target *table) error {
+	if !state.created {
+		var err error
+		if state.Creates && state.TargetID == "" {
+			err = c.completePolicies(ctx, policies, target)
+		}
+		if err == nil {
+			err = c.Target.checkDenies(ctx, policies, target)
+		}
+		return c.Target.requirePolicies(ctx, c.Console, err)
+	}
+	err := c.Target.requirePolicies(ctx, c.Console, c.Target.putPolicies(ctx, policies, target))
+	if err != nil && ctx.Err() == nil {
+		return c.discardTarget(ctx, state, target, err)
+	}
+	if policies.Table != "" {
+		state.protected = target
+	}
+	return err
+}
+
+// completePolicies continues a run that was interrupted while it created the target. That table is empty, but
+// may be somebody else's, so it keeps the policies that it has.
+func (c Copy) completePolicies(ctx context.Context, policies project.Policies, target *table) error {
+	if policies.Table+policies.Stream == "" {
+		return nil
+	}
+	present, err := c.Target.policies(ctx, target)
+	if err != nil {
+		return err
+	}
+	if present.Table != "" {
+		policies.Table = ""
+	}
+	if present.Stream != "" {
+		policies.Stream = ""
+	}
+	return c.Target.putPolicies(ctx, policies, target)
+}
+
+func (c Copy) discardTarget(ctx context.Context, state *checkpoint, target *table, cause error) error {
+	deleted, err := c.Target.discard(ctx, target, cause)
+	if deleted {
+		return errors.Join(err, os.Remove(state.path))
+	}
+	return err
+}
+
+// recheckPolicies fails if the source has got a Deny during the scan.
+func (c Copy) recheckPolicies(ctx context.Context, source, target *table) error {
+	if c.SkipPolicies || c.Follow {
+		return nil
+	}
+	policies, err := c.Source.policies(ctx, source)
+	if err == nil {
+		err = c.Target.checkDenies(ctx, policies, target)
+	}
+	if err == nil || c.Target.trustsEveryone(ctx) { // the warning was printed before the scan
+		return nil
+	}
+	return c.Target.requirePolicies(ctx, c.Console, err)
+}
