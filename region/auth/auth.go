@@ -74,6 +74,8 @@ type Verifier struct {
 	state atomic.Pointer[state]
 	// stored is nil unless UseStored has been called.
 	stored func() (*identity.Directory, bool)
+	// withdrawn is nil unless Withdraw has been called.
+	withdrawn atomic.Pointer[withdrawal]
 
 	mu sync.Mutex
 	// text is the credentials file as it was read last, and seen as Refresh last saw it.

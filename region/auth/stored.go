@@ -23,8 +23,9 @@ var globalRegions = []string{"us-east-1", "aws-global"}
 type view struct {
 	*state
 	// stored is nil if the region has no identity store, or if this node has not read it yet.
-	stored  *identity.Directory
-	enabled bool
+	stored    *identity.Directory
+	enabled   bool
+	withdrawn *withdrawal
 }
 
 // UseStored makes the Verifier accept stored identities too. current returns them, or nil, and whether they may
@@ -34,7 +35,7 @@ func (v *Verifier) UseStored(current func() (d *identity.Directory, enabled bool
 }
 
 func (v *Verifier) view() view {
-	w := view{state: v.state.Load()}
+	w := view{state: v.state.Load(), withdrawn: v.withdrawn.Load()}
 	if v.stored != nil {
 		w.stored, w.enabled = v.stored()
 	}
@@ -77,7 +78,7 @@ func (w view) unread() error {
 // key returns a long-term key.
 func (w view) key(id string) (Key, bool) {
 	if key, ok := w.keys[id]; ok {
-		return w.hiding(key), w.admits(key.Principal.Origin)
+		return w.hiding(key), w.admits(key.Principal.Origin) && !w.withdraws(key)
 	}
 	if !w.serves() {
 		return Key{}, false

@@ -61,7 +61,7 @@ func (p *Process) features() []service.Feature {
 		p.limitsFeature,
 		replicationmetrics.Feature,
 		failover.Feature(c.Tuning.WatermarkInterval),
-		traffic.Feature,
+		traffic.Feature(p.verifier, c.Credentials),
 		outage.Feature,
 		attributes.Feature,
 		inheritedtags.Feature,

@@ -36,9 +36,10 @@ type report struct {
 	// Ready is the result of the restart check, without strong tables.
 	Ready bool `json:"ready,omitempty"`
 	// InService is the time since the node finished starting.
-	InService   time.Duration `json:"inService,omitempty"`
-	Unconfirmed counts        `json:"unconfirmed"`
-	Pod         podState      `json:"pod,omitempty"`
+	InService   time.Duration   `json:"inService,omitempty"`
+	Unconfirmed counts          `json:"unconfirmed"`
+	Pod         podState        `json:"pod,omitempty"`
+	File        credentialsFile `json:"file,omitzero"`
 }
 
 // observation is what a node knows in one round.
@@ -122,6 +123,8 @@ type state struct {
 	waited, fewest int
 
 	catchingUp, retired bool
+	// newerFileAt has the nodes that make this one's credentials file stale.
+	newerFileAt []cluster.NodeID
 
 	// podFails is the result of the restart check in the last probe of the pod. podRounds counts the
 	// rounds for which the pod has passed both checks, up to waiverRounds.
@@ -166,10 +169,18 @@ func (s *state) awaitColdStart() {
 	}
 }
 
+// yieldsToNewerFile reports whether the node's credentials file is stale, and a node with a newer one can take its traffic.
+func (s *state) yieldsToNewerFile() bool {
+	_, ok := s.find(func(r report) bool { return slices.Contains(s.newerFileAt, r.node) })
+	return ok
+}
+
 func (s *state) unavailable() error {
 	switch {
 	case s.retired:
 		return errDraining
+	case s.yieldsToNewerFile():
+		return errStaleCredentials
 	case s.mixedReleases(): // older nodes name no leaders
 		return s.notReady
 	case s.inService.IsZero(), s.catchingUp:

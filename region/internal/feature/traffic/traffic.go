@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
 	"sync"
 	"time"
 
@@ -33,25 +34,98 @@ const (
 
 // Monitor compares this node with the others of its region.
 type Monitor struct {
-	env     *service.Env
-	node    *node.Node
-	started time.Time
+	env             *service.Env
+	node            *node.Node
+	started         time.Time
+	credentials     Credentials
+	credentialsPath string
 
 	mu      sync.Mutex
 	state   state
+	file    credentialsFile
 	reports map[cluster.NodeID]*received
 }
 
 type received struct {
 	report
 	age int
+	// askedWith is the digest of this node's credentials file in the request.
+	askedWith string
 }
 
-// Feature exports a Monitor.
-func Feature(env *service.Env) (service.Service, error) {
-	m := &Monitor{env: env, node: env.Node(), started: time.Now(), reports: map[cluster.NodeID]*received{}}
-	m.node.Transport().Handle(transport.TrafficReport, m.serve)
-	return service.Service{Run: m.run, Exports: []any{m}}, nil
+// Feature exports a Monitor. path is the file from which credentials were loaded.
+func Feature(credentials Credentials, path string) service.Feature {
+	return func(env *service.Env) (service.Service, error) {
+		m := &Monitor{
+			env: env, node: env.Node(), started: time.Now(), credentials: credentials, credentialsPath: path,
+			reports: map[cluster.NodeID]*received{},
+		}
+		m.file.note(credentials.Digest(), time.Now(), m.fileWritten)
+		m.node.Transport().Handle(transport.TrafficReport, m.serve)
+		return service.Service{Prepare: m.prepare, Run: m.run, Exports: []any{m}}, nil
+	}
+}
+
+// prepare makes a node learn which keys were removed from the other nodes' files while it was down.
+func (m *Monitor) prepare(ctx context.Context) {
+	if m.credentials.Digest() == "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, roundInterval)
+	defer cancel()
+	ids := m.node.Catalog().State().NodeIDs()
+	duty.Map(ids, func(id cluster.NodeID) struct{} {
+		if id != m.node.ID() {
+			select {
+			case <-m.ask(id):
+			case <-ctx.Done(): // each round asks again
+			}
+		}
+		return struct{}{}
+	})
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, r := range m.reports {
+		m.state.others = append(m.state.others, r.report)
+	}
+	m.compareFiles(len(ids))
+}
+
+func (m *Monitor) fileWritten() time.Time {
+	info, err := os.Stat(m.credentialsPath)
+	if err != nil {
+		return time.Now() // it is being replaced
+	}
+	return info.ModTime()
+}
+
+// compareFiles withdraws the keys that only a stale credentials file has. It uses each node's last report, however
+// old, so that a key stays refused while those nodes are down. The caller holds mu.
+func (m *Monitor) compareFiles(nodes int) {
+	m.file.note(m.credentials.Digest(), time.Now(), m.fileWritten)
+	var others []report
+	for _, r := range m.reports {
+		if r.askedWith == m.file.Digest { // only then does it have the keys
+			others = append(others, r.report)
+		}
+	}
+	newer, wasStale := newerFiles(&m.file, others, nodes), len(m.state.newerFileAt) > 0
+	if len(newer) == 0 && !wasStale {
+		return
+	}
+	m.state.newerFileAt = nil
+	for _, r := range newer {
+		m.state.newerFileAt = append(m.state.newerFileAt, r.node)
+	}
+	_, keys := m.credentials.FileKeys()
+	removed := removedKeys(keys, newer)
+	m.credentials.Withdraw(m.file.Digest, removed)
+	if !wasStale {
+		m.env.Logger.Warn("the credentials file is older than that of most nodes; failing the load balancer's health check, and refusing the keys that they lack",
+			"file", m.credentialsPath, "keys", len(removed))
+	} else if len(newer) == 0 {
+		m.env.Logger.Info("the credentials file is no longer older than that of most nodes", "file", m.credentialsPath)
+	}
 }
 
 // Check returns why the node should get no traffic, or nil. strong includes strong tables in the comparison.
@@ -111,6 +185,7 @@ func (m *Monitor) round() error {
 			delete(m.reports, id)
 		}
 	}
+	m.compareFiles(len(s.Nodes))
 	m.state.advance(o)
 	return cmp.Or(m.state.isolated.err(), m.state.worse.err())
 }
@@ -169,21 +244,33 @@ func (m *Monitor) useReport(id cluster.NodeID) (report, bool) {
 	return r.report, true
 }
 
-func (m *Monitor) ask(id cluster.NodeID) {
-	m.node.Transport().Call(id, transport.Control, transport.TrafficReport, cluster.CatalogGroup, nil, callTimeout, func(body []byte, err error) {
+// ask requests a node's report. The result is closed once the call has ended.
+func (m *Monitor) ask(id cluster.NodeID) <-chan struct{} {
+	done, digest := make(chan struct{}), m.credentials.Digest()
+	m.node.Transport().Call(id, transport.Control, transport.TrafficReport, cluster.CatalogGroup, []byte(digest), callTimeout, func(body []byte, err error) {
+		defer close(done)
 		r := report{node: id, olderRelease: errors.Is(err, errcode.UnknownMethod)}
 		if !r.olderRelease && (err != nil || json.Unmarshal(body, &r) != nil) {
 			return
 		}
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		m.reports[id] = &received{report: r}
+		m.reports[id] = &received{report: r, askedWith: digest}
 	})
+	return done
 }
 
-func (m *Monitor) serve(_ cluster.NodeID, _ cluster.GroupID, _ []byte, reply transport.Reply) {
+// serve answers a request, whose body is the digest of the sender's credentials file.
+func (m *Monitor) serve(_ cluster.NodeID, _ cluster.GroupID, body []byte, reply transport.Reply) {
 	m.mu.Lock()
+	digest, keys := m.credentials.Digest(), []string(nil)
+	if len(body) > 0 && string(body) != digest {
+		digest, keys = m.credentials.FileKeys()
+	}
+	m.file.note(digest, time.Now(), m.fileWritten)
 	r := m.state.report()
+	r.File = m.file
 	m.mu.Unlock()
+	r.File.Keys = keys
 	reply(json.Marshal(r))
 }
