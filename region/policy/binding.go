@@ -83,7 +83,9 @@ func (d *Document) WithBindings(b Bindings) *Document {
 	return &bound
 }
 
-func (d *Document) isBound() bool { return len(d.statements) > 0 && d.statements[0].bindings != nil }
+func (d *Document) hasIDs() bool {
+	return slices.ContainsFunc(d.statements, func(s statement) bool { return s.bindings != nil || slices.ContainsFunc(s.principals, isUniqueID) })
+}
 
 // Name is a user, a role or a role session in a Principal element.
 type Name struct {
@@ -122,7 +124,7 @@ func parseName(text string) (n Name, ok bool) {
 
 func baseName(path string) string { return path[strings.LastIndexByte(path, '/')+1:] }
 
-// Names returns the account's users, roles and sessions that d has as principals, each ARN once.
+// Names returns the account's users, roles and sessions that d has as principals, each once. It includes the IDs of deleted ones.
 func (a Account) Names(d *Document) []Name {
 	var names []Name
 	positions := map[string]int{}
@@ -133,7 +135,9 @@ func (a Account) Names(d *Document) []Name {
 				text = strings.TrimFunc(text, isBlank) // as in addUnpadded
 			}
 			n, ok := parseName(text)
-			if !ok || n.Account != a.id() && !slices.Contains(a.Aliases, n.Account) {
+			if isUniqueID(text) {
+				n = Name{ARN: text, Key: text}
+			} else if !ok || n.Account != a.id() && !slices.Contains(a.Aliases, n.Account) {
 				continue
 			}
 			at, seen := positions[text]

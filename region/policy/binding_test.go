@@ -99,6 +99,19 @@ func TestStoredFormOfABoundPolicy(t *testing.T) {
 	}
 }
 
+func TestIDOfADeletedUserMeansNobody(t *testing.T) {
+	const id = "AIDAABCDEFGHIJKLMNOPQ"
+	d := must.Get(policy.ParseResource([]byte(must.Get(policy.Normalize(naming("Allow", id), 1000)))))
+	decision := must.Get(policy.Decide([]*policy.Document{d}, &policy.Request{Caller: storedUser("bob", "bob", id, false)}))
+	version, _ := d.RequiredVersion()
+	if names := (policy.Account{}).Names(d); decision != policy.Unmentioned || version != command.LevelPrincipalIDs || len(names) != 1 || names[0].Name != "" {
+		t.Errorf("decision %d, version %d, names %v", decision, version, names)
+	}
+	if policy.Unmarshal([]byte(strings.Replace(naming("Deny", id), `, "Resource": "*"`, "", 1)), new(policy.Trust)) == nil {
+		t.Error("a credentials file can have a Deny of nobody")
+	}
+}
+
 func TestReplacePrincipalsChangesNothingElse(t *testing.T) {
 	const format = `{"Statement": [{"Sid": "old", "Principal": {"AWS": [ "x" , "PLACE"]}}, {"Principal" : {"AWS" : "PLACE"},
 		"Condition": {"ArnEquals": {"aws:PrincipalArn": "old"}}}]}`

@@ -206,6 +206,8 @@ func (t *statementText) fit(k kind) error {
 		return errors.New("an identity-based policy cannot have a Principal")
 	case k == ofResource && slices.ContainsFunc(t.Principal, isService):
 		return errors.New("only a trust policy can have Principal.Service")
+	case k == ofRole && slices.ContainsFunc(t.Principal, isUniqueID):
+		return errors.New("Principal has the ID of a deleted user or role: remove it, or write an ARN")
 	case k == ofRole && len(t.Resource)+len(t.NotResource) > 0:
 		return errors.New("a trust policy cannot have a Resource")
 	}

@@ -100,7 +100,8 @@ func accountOf(name string) string {
 type principals []string
 
 var (
-	isAccount      = regexp.MustCompile(`^(arn:aws:iam::)?[0-9]{12}(:root)?$`).MatchString
+	isAccount = regexp.MustCompile(`^(arn:aws:iam::)?[0-9]{12}(:root)?$`).MatchString
+	// isUniqueID matches what a policy shows for a deleted user or role. It means nobody.
 	isUniqueID     = regexp.MustCompile(`^(AIDA|AROA)[A-Z0-9]{16,}(:.+)?$`).MatchString
 	isPrincipalARN = regexp.MustCompile(`^arn:aws:(iam|sts)::[0-9]{12}:(user|role|assumed-role|oidc-provider)/[^*?]+$`).MatchString
 )
@@ -126,10 +127,7 @@ func (p *principals) UnmarshalJSONFrom(dec *jsontext.Decoder) error {
 		return errors.New("at least one principal is required")
 	}
 	for _, name := range names {
-		if isUniqueID(name) {
-			return fmt.Errorf("%q is not a principal: a policy shows such an ID once its user or role is gone, so remove it or write an ARN", name)
-		}
-		if name != "*" && !isAccount(name) && !isPrincipalARN(name) {
+		if name != "*" && !isAccount(name) && !isPrincipalARN(name) && !isUniqueID(name) {
 			return fmt.Errorf("%q is not a principal such as arn:aws:iam::000000000000:user/orders", name)
 		}
 	}

@@ -16,8 +16,8 @@ func (d *Document) RequiredVersion() (version command.Level, reason string) {
 		return command.LevelServiceConditionKeys, "with a condition key of another service, such as kms:ViaService,"
 	case slices.ContainsFunc(d.statements, func(s statement) bool { return s.allowsUnknownAction }):
 		return command.LevelServiceConditionKeys, "that allows an action that does not exist"
-	case d.isBound():
-		return command.LevelPrincipalIDs, "whose principals are bound to their IDs"
+	case d.hasIDs():
+		return command.LevelPrincipalIDs, "with the IDs of its principals"
 	case slices.ContainsFunc(d.statements, func(s statement) bool { return s.usesOtherKeys }):
 		return command.LevelOtherConditionKeys, "with one of AWS's other condition keys, such as aws:SourceVpce,"
 	case d.usesAliases: // an older node would take the alias for another account
