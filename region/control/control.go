@@ -121,6 +121,8 @@ type Options struct {
 	Refresh func(ctx context.Context) error
 	// RequireUpgrade returns an error while a node does not support a cluster version. nil means that all do.
 	RequireUpgrade func(level command.Level, feature string) error
+	// Principals binds the users and roles in resource policies. nil means that they are matched by their ARNs.
+	Principals Principals
 	// Prompt has operations answer when what they ask for is done: a table that was
 	// created takes items, and one that was deleted is gone.
 	Prompt bool
@@ -154,6 +156,7 @@ type Control struct {
 	awaitTTL        func(ctx context.Context, t *catalog.Table) error
 	configure       func(ctx context.Context, t *catalog.Table) error
 	requireUpgrade  func(level command.Level, feature string) error
+	principals      Principals
 	prompt          bool
 	indexDelay      *indexdelay.Tracker
 	encrypted       bool
@@ -166,7 +169,7 @@ type Control struct {
 func New(o Options) *Control {
 	a := &Control{
 		region: o.Region, account: o.Account, accountAliases: o.AccountAliases, home: o.Home,
-		requireUpgrade: o.RequireUpgrade, configure: o.ApplySettings, indexDelay: o.IndexDelay,
+		requireUpgrade: o.RequireUpgrade, configure: o.ApplySettings, indexDelay: o.IndexDelay, principals: o.Principals,
 		tables: o.Tables, tableSize: o.TableSize, indexSize: o.IndexSize, vectorSizes: o.VectorIndexSizes, replicas: o.Replicas, unions: o.Unions,
 		changed: o.Changed, awaitTTL: o.AwaitTTL, refresh: o.Refresh, prompt: o.Prompt, encrypted: o.Encrypted, pretendKeys: o.PretendKeys, log: o.Logger, now: o.Now,
 	}

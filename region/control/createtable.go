@@ -99,6 +99,9 @@ func (a *Control) createTable(ctx context.Context, in *CreateTableInput) (*table
 	case storage.KindOf(err) != storage.ResourceNotFound:
 		return nil, err
 	}
+	if err := a.bindPolicies(ctx, table); err != nil {
+		return nil, err
+	}
 	created, err := a.tables.CreateTable(ctx, *table, nil)
 	if err != nil {
 		return nil, err

@@ -169,6 +169,9 @@ func (a *Control) putResourcePolicy(ctx context.Context, in *dynamodb.PutResourc
 	if err != nil {
 		return nil, err
 	}
+	if text, err = a.bindPolicy(ctx, text); err != nil {
+		return nil, err
+	}
 	var now schema.Policy
 	err = a.change(ctx, &g, in.ExpectedRevisionId, func(t *catalog.Table) {
 		before, ok := t.Policies[g.label]
@@ -183,15 +186,22 @@ func (a *Control) putResourcePolicy(ctx context.Context, in *dynamodb.PutResourc
 	return &dynamodb.PutResourcePolicyOutput{RevisionId: revision(now)}, err
 }
 
-// samePolicy reports whether two policies have the same normal form. A stored policy is not in that
+// samePolicy reports whether two policies have the same normal form and bindings. A stored policy is not in that
 // form if an earlier release stored it, or if the form is too large.
 func samePolicy(a, b string) bool {
-	x, errX := policy.Normalize(a, math.MaxInt)
-	y, errY := policy.Normalize(b, math.MaxInt)
+	normal := func(stored string) (string, error) {
+		p, err := policy.DecodeBound(stored)
+		if err == nil {
+			p.Text, err = policy.Normalize(p.Text, math.MaxInt)
+		}
+		return p.Encode(), err
+	}
+	x, errX := normal(a)
+	y, errY := normal(b)
 	return errX == nil && errY == nil && x == y
 }
 
-func (a *Control) getResourcePolicy(_ context.Context, in *dynamodb.GetResourcePolicyInput) (*dynamodb.GetResourcePolicyOutput, error) {
+func (a *Control) getResourcePolicy(ctx context.Context, in *dynamodb.GetResourcePolicyInput) (*dynamodb.GetResourcePolicyOutput, error) {
 	g, err := a.governed(in.ResourceArn)
 	if err != nil {
 		return nil, err
@@ -200,7 +210,11 @@ func (a *Control) getResourcePolicy(_ context.Context, in *dynamodb.GetResourceP
 	if !ok {
 		return nil, policyNotFound("%s", g.arn)
 	}
-	return &dynamodb.GetResourcePolicyOutput{Policy: aws.String(p.Text), RevisionId: revision(p)}, nil
+	text, err := a.showPolicy(ctx, p.Text)
+	if err != nil {
+		return nil, err
+	}
+	return &dynamodb.GetResourcePolicyOutput{Policy: &text, RevisionId: revision(p)}, nil
 }
 
 func (a *Control) deleteResourcePolicy(ctx context.Context, in *dynamodb.DeleteResourcePolicyInput) (*dynamodb.DeleteResourcePolicyOutput, error) {

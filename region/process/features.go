@@ -102,6 +102,7 @@ func (p *Process) features() []service.Feature {
 
 		recovery.Feature,
 		p.identitiesFeature,
+		p.principals.Feature,
 		drill.Feature,
 		p.bugReportFeature,
 	}

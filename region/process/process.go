@@ -37,8 +37,8 @@ import (
 	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/internal/feature/accountid"
 	"github.com/roundtabledb/roundtable/region/internal/feature/events"
-	"github.com/roundtabledb/roundtable/region/internal/feature/identities"
 	"github.com/roundtabledb/roundtable/region/internal/feature/nodestats"
+	"github.com/roundtabledb/roundtable/region/internal/feature/principals"
 	"github.com/roundtabledb/roundtable/region/internal/indexdelay"
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
 	"github.com/roundtabledb/roundtable/region/internal/problem"
@@ -70,6 +70,7 @@ type Process struct {
 	collector  *history.Collector
 	stats      nodestats.Recorder
 	events     events.Log
+	principals principals.Service
 	env        service.Env
 	services   service.Registry
 	problems   *metrics.Set // the gauge, which reads all services
@@ -224,7 +225,7 @@ func (p *Process) newEnv() service.Env {
 			Meters: p.telemetry.Meters(), Tracer: c.Node.Tracer, Logger: c.Logger.With("region", p.node.Region(), "node", p.node.ID()),
 		},
 		Tables: control.New(control.Options{
-			Region: p.node.Region(), Account: c.Account, AccountAliases: c.AccountAliases, Home: home,
+			Region: p.node.Region(), Account: c.Account, AccountAliases: c.AccountAliases, Home: home, Principals: &p.principals,
 			Tables: tables{p.node, p.unions}, Replicas: p.replicator.Tables(), Unions: p.unions,
 			TableSize: p.store.TableSize, IndexSize: p.store.IndexSize, VectorIndexSizes: p.store.VectorIndexSizes, ApplySettings: p.node.ApplySettings,
 			Changed: p.node.Catalog().Changed, Refresh: p.node.Catalog().Refresh, AwaitTTL: p.awaitTTL, RequireUpgrade: p.requireUpgrade,
@@ -324,7 +325,7 @@ func (p *Process) serverOptions() server.Options {
 		Authenticate:    p.verifier.Verify,
 		Plausible:       p.verifier.Plausible,
 		Sessions:        p.verifier,
-		Identities:      service.Use[*identities.Service](&p.env),
+		Identities:      &p.principals,
 		Audit:           p.audit,
 		Shares:          p.shares,
 		Connections:     &p.connections,

@@ -2,6 +2,7 @@ package iam
 
 import (
 	"cmp"
+	"context"
 	"net/url"
 	"slices"
 	"strings"
@@ -19,12 +20,15 @@ import (
 // call is one attempt of an action.
 type call struct {
 	*Handler
+	ctx     context.Context
 	request *awsjson.Request
 	form    url.Values
 	// file has the users and roles of the credentials file. They hide stored ones, and cannot be changed.
 	stored, file *identity.Directory
 	now          time.Time
 	changes      []*identity.Entity
+	// binder is nil until it is needed.
+	binder *identity.Binder
 }
 
 // target is an entity with the directory that has it.

@@ -38,6 +38,7 @@ const (
 
 // Store holds a region's identities.
 type Store interface {
+	Principals
 	// Enabled reports whether an operator has turned the API on.
 	Enabled(ctx context.Context) bool
 	// Read returns the current directory. The Verifier has seen it by then.
@@ -124,7 +125,7 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, request *awsjson
 		if refusal = authenticate(); refusal != nil {
 			return nil, refusal
 		}
-		c := &call{Handler: h, request: request, form: form, stored: stored, file: h.Verifier.File().Directory(), now: h.Now()}
+		c := &call{Handler: h, ctx: ctx, request: request, form: form, stored: stored, file: h.Verifier.File().Directory(), now: h.Now()}
 		if result, refusal = a.run(c); refusal != nil {
 			return nil, refusal
 		}

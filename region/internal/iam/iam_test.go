@@ -34,6 +34,14 @@ type memoryStore struct{ *identity.Directory }
 
 func (s *memoryStore) Enabled(context.Context) bool { return true }
 
+func (s *memoryStore) BindNew(*identity.Directory, *policy.Document) (policy.Bindings, error) {
+	return nil, nil
+}
+
+func (s *memoryStore) CheckChange(context.Context, *identity.Directory, string, string) error {
+	return nil
+}
+
 func (s *memoryStore) Read(context.Context) (*identity.Directory, error) { return s.Directory, nil }
 
 func (s *memoryStore) Update(_ context.Context, change func(*identity.Directory) ([]*identity.Entity, error)) error {

@@ -1,10 +1,6 @@
 package iam
 
-import (
-	"cmp"
-
-	"github.com/roundtabledb/roundtable/region/internal/identity"
-)
+import "github.com/roundtabledb/roundtable/region/internal/identity"
 
 func addRoles(all map[string]action) {
 	all["CreateRole"] = action{"RoleName! AssumeRolePolicyDocument! Path Description MaxSessionDuration Tags", createRole}
@@ -19,7 +15,7 @@ func addRoles(all map[string]action) {
 	})
 	all["UpdateAssumeRolePolicy"] = writing(identity.Role, "PolicyDocument!", func(c *call, role target) ([]element, error) {
 		trust, err := c.trustPolicy("PolicyDocument")
-		c.edit(role, func(d *identity.Draft) { d.Overwrite(identity.Trust, trust) })
+		c.edit(role, func(d *identity.Draft) { d.SetTrust(trust) })
 		return nil, err
 	})
 	all["DeleteRole"] = writing(identity.Role, "", deleteHolder)
@@ -34,16 +30,14 @@ func createRole(c *call) ([]element, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := c.checkChange("", role.resource()); err != nil {
+		return nil, err
+	}
 	return c.roleResult(c.edit(role, func(d *identity.Draft) {
-		d.Set(identity.Trust, trust)
+		d.SetTrust(trust)
 		d.Set(identity.MaxDuration, "3600")
 		c.setRoleSettings(d)
 	})), nil
-}
-
-func (c *call) trustPolicy(parameter string) (string, error) {
-	trust, err := c.document(parameter, identity.ParseTrust)
-	return trust, cmp.Or(err, checkSize("ACLSizePerRole", maxTrustSize, trust))
 }
 
 func (c *call) setRoleSettings(d *identity.Draft) {
@@ -60,7 +54,7 @@ func (c *call) roleResult(role target) []element {
 
 func (c *call) describeRole(role target, withTags bool) []element {
 	fields := append(c.describe(role, withTags),
-		document("AssumeRolePolicyDocument", role.Get(identity.Trust)), text("MaxSessionDuration", role.Get(identity.MaxDuration)))
+		document("AssumeRolePolicyDocument", c.showTrust(role)), text("MaxSessionDuration", role.Get(identity.MaxDuration)))
 	if role.Has(identity.Description) {
 		fields = append(fields, text("Description", role.Get(identity.Description)))
 	}

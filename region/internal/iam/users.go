@@ -22,6 +22,9 @@ func createUser(c *call) ([]element, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := c.checkChange("", user.resource()); err != nil {
+		return nil, err
+	}
 	c.changes = append(c.changes, user.Entity)
 	return []element{group("User", c.describe(user, true)...)}, nil
 }
@@ -49,7 +52,13 @@ func updateUser(c *call, user target) ([]element, error) {
 		return nil, err
 	}
 	c.request.Resource, c.request.RelatedResource = user.arn(), renamed
+	if err := c.checkChange(user.resource(), "user"+path+name); err != nil {
+		return nil, err
+	}
 	c.edit(user, func(d *identity.Draft) {
+		if renamed != user.arn() {
+			d.KeepFirstName()
+		}
 		d.Set(identity.Name, name) // its time decides who keeps a name that two users have
 		if c.form.Get("NewPath") != "" {
 			d.Overwrite(identity.Path, path)
@@ -68,6 +77,9 @@ func deleteHolder(c *call, t target) ([]element, error) {
 		return nil, deleteConflict("Cannot delete entity, must delete policies first.")
 	case len(attached) > 0:
 		return nil, deleteConflict("Cannot delete entity, must detach all policies first.")
+	}
+	if err := c.checkChange(t.resource(), ""); err != nil {
+		return nil, err
 	}
 	return c.remove(t)
 }

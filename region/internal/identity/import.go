@@ -154,6 +154,7 @@ func (im *importer) store(e *Entity, at time.Time, name string, def Definition, 
 	}
 	e = e.Edit(at, func(d *Draft) {
 		d.Set(imported, source+" "+im.region)
+		d.keepFirstName("/" + name)
 		def.describe(d, name, func(shared string) (string, string) { return Attached + im.policies[shared], "" })
 	})
 	if err := e.Check(im.into.account); err != nil {

@@ -8,6 +8,8 @@ import (
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/roundtabledb/roundtable/region/policy"
 )
 
 // permissions is everything that decides what a user or role may do. Statements are compared as text, so a comparison
@@ -17,6 +19,8 @@ type permissions struct {
 	arn, tags      string
 	// others has the remaining attributes that may affect access, such as a role's trust policy.
 	others map[string]string
+	// bindings are those of a role's trust policy.
+	bindings policy.Bindings
 }
 
 func (d *Directory) permissions(e *Entity) permissions {
@@ -30,10 +34,11 @@ func (d *Directory) permissions(e *Entity) permissions {
 			}
 		} else if strings.HasPrefix(name, Inline) {
 			p.add(value)
-		} else if !strings.HasPrefix(name, tag) && !slices.Contains([]string{Name, Path, Description, MaxDuration, created, imported}, name) {
+		} else if !strings.HasPrefix(name, tag) && !slices.Contains([]string{Name, Path, Description, MaxDuration, created, imported, firstName, trustBindings}, name) {
 			p.others[name] = value
 		}
 	}
+	p.bindings, _ = e.trustBindings() // a role whose bindings cannot be read has no access
 	return p
 }
 
@@ -84,7 +89,8 @@ func mentions(text string, keys ...string) bool {
 func (p permissions) within(sources []permissions) bool {
 	// A source can vouch for a request only if p still has all that made it refuse others.
 	sources = slices.DeleteFunc(slices.Clone(sources), func(source permissions) bool {
-		return !maps.Equal(p.others, source.others) || p.tags != source.tags && mentions(canonical(p.others[Trust]), "resourcetag/") ||
+		return !maps.Equal(p.others, source.others) || !p.keepsBindings(source) ||
+			p.tags != source.tags && mentions(canonical(p.others[Trust]), "resourcetag/") ||
 			slices.ContainsFunc(source.denies, func(s string) bool { return !slices.Contains(p.denies, s) || !p.readsAlike(s, source) })
 	})
 	// A table's or a role's policy needs no Allow here, and may depend on any tag or on the ARN.
@@ -93,6 +99,16 @@ func (p permissions) within(sources []permissions) bool {
 	}
 	for _, s := range p.allows {
 		if !slices.ContainsFunc(sources, func(source permissions) bool { return slices.Contains(source.allows, s) && p.readsAlike(s, source) }) {
+			return false
+		}
+	}
+	return true
+}
+
+// keepsBindings reports whether p has all bindings of source. It may have more, which a region adds in the background.
+func (p permissions) keepsBindings(source permissions) bool {
+	for key, binding := range source.bindings {
+		if kept, ok := p.bindings[key]; !ok || kept != binding {
 			return false
 		}
 	}

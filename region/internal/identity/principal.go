@@ -74,7 +74,7 @@ func (d *Directory) Principal(e *Entity) (*policy.Principal, error) {
 	case !complete:
 		return nil, errors.New("one of its managed policies is not known in this region")
 	}
-	p := &policy.Principal{ARN: d.ARN(e), Tags: map[string]string{}}
+	p := &policy.Principal{ARN: d.ARN(e), Tags: map[string]string{}, Stored: d.describeStored(e)}
 	if !e.Has(imported) { // aws:userid must not change with an import
 		p.ID = e.ID()
 	}
@@ -116,7 +116,7 @@ func (e *Entity) documents(resolve func(*policy.Document) *policy.Document) (all
 		all = append(all, resolve(d))
 	}
 	if e.Kind() == Role {
-		if trust, err = ParseTrust(e.Get(Trust)); err != nil {
+		if trust, _, err = e.BoundTrust(); err != nil {
 			return nil, nil, fmt.Errorf("trust policy: %w", err)
 		}
 	}

@@ -42,6 +42,7 @@ var (
 	CertificateWarning  = define("certificate_warning", notice, local, "operate/encryption.md#certificate-problems", "Check the certificate, and renew it with roundtable cert --renew.")
 	SettingsDiffer      = define("settings_differ", warning, surveyed, "operate/machines.md#settings-that-must-agree", "Give all nodes the same value or file, and reload or restart them.")
 	PolicyWeakened      = define("policy_weakened", warning, local, "operate/access-control.md#account-id", "Correct the policy, or add the ID to --account-id-aliases on all nodes.")
+	PrincipalMissing    = define("principal_missing", warning, local, "operate/access-control.md#principals", "Read the policy, correct or remove the name or ID, and save it again.")
 	IdentitiesBehind    = define("identities_behind", warning, local, "operate/iam.md#failures", "Restore the system table's quorum, or the link. roundtable iam shows the error.")
 	IdentityConflict    = define("identity_conflict", warning, local, "operate/iam.md#several-regions", "Run roundtable iam, which lists them.")
 	TLSDisabled         = define("tls_disabled", notice, local, "operate/encryption.md#tls", "Give the node a certificate: see roundtable cert --help.")

@@ -1,0 +1,92 @@
+package principals
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/roundtabledb/roundtable/region/internal/identity"
+	"github.com/roundtabledb/roundtable/region/policy"
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
+)
+
+// CheckChange implements iam.Principals.
+func (s *Service) CheckChange(ctx context.Context, stored *identity.Directory, from, to string) error {
+	if s.Verifier.AcceptsAny() || from == to {
+		return nil
+	}
+	if to != "" && s.state().Region.Level < command.LevelPrincipalIDs {
+		ctx, cancel := context.WithTimeout(ctx, readTimeout)
+		defer cancel()
+		if err := s.env.Node().Catalog().Refresh(ctx); err != nil {
+			return storage.Errorf(storage.Unavailable, "The policies of the tables cannot be read. See roundtable status.")
+		}
+	}
+	if from != "" {
+		if err := s.checkFileRoles(from, to); err != nil || to == "" {
+			return err
+		}
+		if err := s.checkAllRegionsBind(stored); err != nil {
+			return err
+		}
+	}
+	return s.checkUnbound(stored, from, to)
+}
+
+// checkAllRegionsBind refuses a rename while any region matches principals only by their ARNs. This region cannot
+// know that one's policies, nor its own in backups.
+func (s *Service) checkAllRegionsBind(stored *identity.Directory) error {
+	const feature = "Changing the name or path of a user"
+	state := s.state()
+	if err := state.RequireLevel(command.LevelPrincipalIDs, feature); err != nil || state.IdentityStore == nil {
+		return err
+	}
+	for _, region := range s.env.LinkedRegions() {
+		if slices.Contains(state.IdentityStore.SharedWith, region) && stored.ByID(identity.BoundMark(region).ID()) == nil {
+			return storage.Validationf("%s requires cluster version %d in all regions that share the users, and region %s has not reported it. "+
+				"Upgrade that region, and run roundtable upgrade finalize there.", feature, command.LevelPrincipalIDs, region)
+		}
+	}
+	return nil
+}
+
+// checkUnbound refuses to move an ARN from or to somebody while a stored policy still matches by that ARN.
+func (s *Service) checkUnbound(stored *identity.Directory, from, to string) error {
+	for _, a := range s.surveyor.survey(s.state(), stored) {
+		for _, n := range a.names {
+			switch _, bound := a.Bindings[n.Key]; {
+			case bound:
+			case means(n, from):
+				return storage.Errorf(storage.Unavailable, "The principals in %s are not bound to their IDs yet. Try again in a few seconds.", a)
+			case n.Allowed && means(n, to):
+				return storage.Validationf("The new %s would inherit what %s allows an earlier one of that name. Remove the name from that policy first.", to, a)
+			}
+		}
+	}
+	return nil
+}
+
+// means reports whether a name is that of a user or role, or of one of that role's sessions.
+func means(n policy.Name, resource string) bool {
+	return n.Key == resource || n.Session != "" && strings.HasPrefix(resource, "role/") && strings.HasSuffix(resource, "/"+n.Name)
+}
+
+// checkFileRoles protects the trust policies of the credentials file, which cannot be bound. A user or role must not
+// leave a Deny there behind, nor an Allow for the next one of its name.
+func (s *Service) checkFileRoles(from, to string) error {
+	for _, role := range s.file().List(identity.Role) {
+		names := parseTrust(s.Verifier.Account(), role).names
+		has := func(resource string, denied bool) bool {
+			return slices.ContainsFunc(names, func(n policy.Name) bool { return means(n, resource) && (denied && n.Denied || !denied && n.Allowed) })
+		}
+		const message = "The trust policy of role %s in the credentials file names %s by its ARN. %s there first."
+		switch name := role.Get(identity.Name); {
+		case has(from, false) && to == "":
+			return storage.Validationf(message, name, from, "Remove it")
+		case to != "" && (has(from, false) && !has(to, false) || has(from, true) && !has(to, true)):
+			return storage.Validationf(message, name, from, "Add the new ARN")
+		}
+	}
+	return nil
+}
