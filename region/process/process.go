@@ -117,15 +117,7 @@ func (p *Process) open() error {
 	if err != nil {
 		return err
 	}
-	p.verifier, err = auth.New(auth.Options{
-		File: p.config.Credentials, Region: p.config.Node.Region, AcceptAny: p.anybody(), Logger: p.config.Logger,
-		Now: p.now, Wall: p.config.Node.Now,
-		Account: p.config.Account, AccountAliases: p.config.AccountAliases, ClusterVersion: func() command.Level { return p.node.Level() },
-	})
-	if err != nil {
-		return err
-	}
-	if err := p.operators.open(&p.config); err != nil {
+	if err := p.openCredentials(); err != nil {
 		return err
 	}
 	if err := p.openTelemetry(); err != nil {
@@ -194,6 +186,18 @@ func (p *Process) open() error {
 	p.node.Describe(p.report)
 	p.env = p.newEnv()
 	return p.openFeatures()
+}
+
+func (p *Process) openCredentials() (err error) {
+	p.verifier, err = auth.New(auth.Options{
+		File: p.config.Credentials, Region: p.config.Node.Region, AcceptAny: p.anybody(), Logger: p.config.Logger,
+		Now: p.now, Wall: p.config.Node.Now,
+		Account: p.config.Account, AccountAliases: p.config.AccountAliases, ClusterVersion: func() command.Level { return p.node.Level() },
+	})
+	if err != nil {
+		return err
+	}
+	return p.operators.open(&p.config)
 }
 
 // regionalNodeConfig adds what embedded nodes do not inherit. The links between their regions compare the account.
