@@ -209,6 +209,8 @@ func TestATableThatTheRegionHasLost(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		if why := r.unready("c"); !strings.Contains(why, "catalog was rolled back") {
 			t.Errorf("c, which has a table that nobody knows, says %q", why)
+		} else if strings.Contains(why, "orders") || strings.Contains(why, "lost") {
+			t.Errorf("the health check, which is anonymous, names tables: %q", why)
 		}
 		r.holds("a", "new", 1, 2)
 		c := r.nodes["c"].Router()

@@ -114,12 +114,13 @@ func (rep *Repairer) waitingFor() string {
 	return fmt.Sprintf("disk rollback detected, and the nodes needed to catch up are unreachable: start %v", slices.Compact(missing))
 }
 
-// Explain says how a rollback keeps this node out of a group. It is empty if none does.
+// Explain says how a rollback keeps this node out of a group. It is empty if none does. Health checks
+// show the text to anyone, so it names no table.
 func (rep *Repairer) Explain(id cluster.GroupID) string {
 	switch {
 	case rep.opts.Host.Contradicted(cluster.CatalogGroup):
-		s := rep.opts.Catalog.State()
-		return fmt.Sprintf("the region's catalog was rolled back; this node has a diverged copy with tables %v, at revision %d", s.TableNames(), s.Revision)
+		return fmt.Sprintf("the region's catalog was rolled back; this node has a diverged copy at revision %d, and its log names the tables that only it has",
+			rep.opts.Catalog.State().Revision)
 	case rep.opts.Host.Contradicted(id):
 		return fmt.Sprintf("group %s has lost writes in a disk rollback; this node is restoring them", id)
 	}
