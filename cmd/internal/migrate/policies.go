@@ -228,12 +228,14 @@ func (c *Client) checkDenies(ctx context.Context, source project.Policies, t *ta
 // comparePolicies returns the differences of the target from its source, and those that a copy in the
 // opposite direction would find.
 func comparePolicies(ctx context.Context, from *Client, source *table, to *Client, target *table) (forth, back differences, _ error) {
+	// Any refusal counts as a difference. It must not end a live copy.
+	unanswered := func(err error) bool { return err != nil && !errors.As(err, new(*apiError)) }
 	ofSource, err := from.policies(ctx, source)
-	if err != nil && !isUnavailableOperation(err) {
+	if unanswered(err) {
 		return nil, nil, err
 	}
 	ofTarget, targetErr := to.policies(ctx, target)
-	if targetErr != nil && !isUnavailableOperation(targetErr) {
+	if unanswered(targetErr) {
 		return nil, nil, targetErr
 	}
 	if err == nil && ofSource.Table+ofSource.Stream+ofTarget.Table+ofTarget.Stream == "" {

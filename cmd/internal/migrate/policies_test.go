@@ -42,13 +42,14 @@ func TestWeakerPolicyPreventsTheCutover(t *testing.T) {
 	oldDeny, newDeny := policyOf("Deny", "111111111111", oldARN, ""), policyOf("Deny", "222222222222", newARN, "")
 	oldAllow, newAllow := policyOf("Allow", "111111111111", oldARN, ""), policyOf("Allow", "222222222222", newARN, "")
 	for name, c := range map[string]struct {
-		source, target, denies string
-		skip, refused          bool
+		source, target, fails string
+		skip, refused         bool
 	}{
 		"equal":         {source: oldDeny, target: newDeny},
 		"new Deny":      {source: oldDeny, refused: true},
 		"revoked Allow": {target: newAllow, refused: true},
-		"unreadable":    {denies: "GetResourcePolicy", refused: true},
+		"unreadable":    {fails: accessDenied, refused: true},
+		"other error":   {fails: notFound, refused: true},
 		"new Allow":     {source: oldAllow},
 		"stricter":      {target: newDeny},
 		"waived":        {source: oldDeny, skip: true},
@@ -57,7 +58,7 @@ func TestWeakerPolicyPreventsTheCutover(t *testing.T) {
 			l.from.arn, l.to.arn, l.job.SkipPolicies = oldARN, newARN, c.skip
 			l.start()
 			l.from.with(func() {
-				l.from.policies, l.from.denies = map[string]string{oldARN: c.source}, c.denies
+				l.from.policies, l.from.policyError = map[string]string{oldARN: c.source}, c.fails
 				l.to.with(func() { l.to.policies = map[string]string{newARN: c.target} })
 			})
 			if c.refused {
