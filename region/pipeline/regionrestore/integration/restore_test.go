@@ -384,9 +384,16 @@ func TestGlobalTablesAreLeftToReplication(t *testing.T) {
 		d.Deployment.Start("us", "ap")
 		d.AwaitActive("global")
 		d.AwaitActive("strong")
+		d.Await("the replica's PITR", func() bool { return d.Record("strong").PITR != nil })
 		p := d.restore(regionrestore.Request{}, "global:SKIPPED regional:RESTORED strong:SKIPPED")
-		if d.Record("strong").Strong == nil || !strings.Contains(p.Tables[2].Reason, "enable PITR") {
+		if d.Record("strong").Strong == nil || strings.Contains(p.Tables[2].Reason, "enable PITR") {
 			t.Errorf("got %+v", p.Tables[2])
+		}
+		must.Get(d.Client.UpdateContinuousBackups(t.Context(), &dynamodb.UpdateContinuousBackupsInput{
+			TableName: new("strong"), PointInTimeRecoverySpecification: &types.PointInTimeRecoverySpecification{PointInTimeRecoveryEnabled: new(false)},
+		}))
+		if got := d.restore(regionrestore.Request{}, "global:SKIPPED regional:RESTORED strong:SKIPPED").Tables[2]; !strings.Contains(got.Reason, "enable PITR") {
+			t.Errorf("without PITR: %+v", got)
 		}
 
 		d.Stop("us", "ap")
