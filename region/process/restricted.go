@@ -27,6 +27,11 @@ func (s Status) restrict(mayDescribe func(table string) bool) Status {
 	for _, t := range s.DeletedTables {
 		v[t.Name] = false
 	}
+	for _, c := range s.StrongClusters { // they also store tables of which this region has no replica
+		for _, p := range c.Redundancy.Leaderless.First {
+			v[p.Table] = false
+		}
+	}
 	for _, t := range s.Tables {
 		v[t.Name] = mayDescribe(t.Name)
 	}
@@ -105,7 +110,9 @@ func (v view) problems(all []Problem) []Problem {
 	for i := range shown {
 		p := &shown[i]
 		// Failed maintenance quotes the object store, which also has the backups of deleted tables.
-		hidden := slices.ContainsFunc(p.Tables, v.hides) || p.Code == "backup_maintenance_failing" || v.text(p.Message+" "+p.Remedy) == withheld
+		// Work that waits for the partition limit may name a replica that does not exist here yet.
+		unlisted := p.Code == "backup_maintenance_failing" || p.Code == "partition_limit" && p.Subject.Node == "" && len(p.Tables) == 0
+		hidden := unlisted || slices.ContainsFunc(p.Tables, v.hides) || v.text(p.Message+" "+p.Remedy) == withheld
 		if hidden {
 			p.Message, p.Remedy = withheld, "Ask an operator, who has the permission roundtable:GetStatus."
 			p.Subject = subject{Node: p.Subject.Node, RemoteNode: p.Subject.RemoteNode, RemoteRegion: p.Subject.RemoteRegion, Cluster: p.Subject.Cluster}

@@ -7,7 +7,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/hosted"
+	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
@@ -105,5 +108,22 @@ func TestRestrictedStatusKeepsEveryProblem(t *testing.T) {
 	if len(got) != len(s.Problems) || got[0].Severity != "critical" || strings.Contains(text, "layoffs") || strings.Contains(text, "deleted") ||
 		!reflect.DeepEqual(got[4:], s.Problems[4:]) {
 		t.Errorf("problems: %s", text)
+	}
+}
+
+func TestRestrictedStatusHidesTablesThatTheRegionLacks(t *testing.T) {
+	leaderless := node.PartitionList{Count: 1, First: []node.PartitionVoters{{Group: 2, Table: "witnessed"}}}
+	s := Status{
+		Tables:         []TableStatus{{Name: "orders"}},
+		StrongClusters: []hosted.Status{{Redundancy: node.Redundancy{Leaderless: leaderless}}},
+		Nodes:          []node.NodeStatus{{ID: "a", Reachable: true, PeerLimitWait: "the new replica of table layoffs waits: no room"}},
+	}
+	s.Nodes[0].PeerLimit.Reached = true
+	s.Problems = append(FindProblems(s, time.Time{}), Problem{Message: "no leader", Detail: partitionNames(leaderless), Tables: []string{"orders"}})
+	all, shown := string(must.Get(json.Marshal(s.Problems))), string(must.Get(json.Marshal(s.restrict(func(string) bool { return true }))))
+	for text, want := range map[string]bool{"layoffs": false, "witnessed": false, "orders": true, "its memory allows": true} {
+		if !strings.Contains(all, text) || strings.Contains(shown, text) != want {
+			t.Errorf("%q should be shown: %v\nall: %s\nshown: %s", text, want, all, shown)
+		}
 	}
 }
