@@ -146,6 +146,10 @@ func translateLocalOptions(args []string) (flags []string, err error) {
 
 // isExpandedStar reports whether the words are what a shell makes of an unquoted *: the names of files.
 func isExpandedStar(words []string) bool {
+	if len(words) == 1 { // a host may be named like one of the folders
+		all, _ := filepath.Glob("[^.]*") // the pattern is valid
+		return slices.Equal(words, all)
+	}
 	return len(words) > 0 && !slices.ContainsFunc(words, func(name string) bool {
 		_, err := os.Lstat(name)
 		return err != nil

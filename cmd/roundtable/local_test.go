@@ -144,3 +144,18 @@ func TestManual(t *testing.T) {
 		}
 	}
 }
+
+func TestHostNamedLikeAFolderIsNoStar(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for _, c := range []struct {
+		folder string
+		star   bool
+	}{{".git", false}, {"frontend", true}, {"backend", false}} {
+		if err := os.Mkdir(c.folder, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if got := isExpandedStar([]string{"frontend"}); got != c.star {
+			t.Errorf("after creating %s: got %v, want %v", c.folder, got, c.star)
+		}
+	}
+}
