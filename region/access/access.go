@@ -104,6 +104,8 @@ type Guard struct {
 	// AccountAliases are other IDs that resource policies may use for Account.
 	AccountAliases []string
 	Needs          Needs
+	// TableChecks has the targets of the operations that are declared WithTableCheck.
+	TableChecks map[string]bool
 	// Tables have policies and tags. nil means that none has a policy, and that tags are unknown.
 	Tables Tables
 	// PastTables returns the deleted tables whose streams are still readable. nil means none.
@@ -123,15 +125,19 @@ func (g *Guard) Operations(targets awsjson.Targets) (awsjson.Targets, error) {
 		if of == nil {
 			return nil, fmt.Errorf("access: no permissions are defined for %s", target)
 		}
+		checksTables := g.TableChecks[target]
 		guarded[target] = func(ctx context.Context, r *awsjson.Request, dst []byte) ([]byte, error) {
-			if r.Caller != nil {
-				needs, err := of(r.Body)
-				if err != nil {
-					return dst, err
-				}
-				return g.run(ctx, r, dst, operation, needs)
+			switch {
+			case r.Caller == nil:
+				return operation(ctx, r, dst)
+			case r.Caller.Unlimited && checksTables:
+				return g.runWithTableCheck(ctx, r, dst, operation, of)
 			}
-			return operation(ctx, r, dst)
+			needs, err := of(r.Body)
+			if err != nil {
+				return dst, err
+			}
+			return g.run(ctx, r, dst, operation, needs)
 		}
 	}
 	return guarded, nil
@@ -139,22 +145,39 @@ func (g *Guard) Operations(targets awsjson.Targets) (awsjson.Targets, error) {
 
 // run runs an operation if its caller has all the required permissions.
 func (g *Guard) run(ctx context.Context, r *awsjson.Request, dst []byte, operation awsjson.Operation, needs []Need) ([]byte, error) {
-	var denied func(response []byte) bool
-	var denial error
+	pending, err := g.decideAll(r, needs)
+	if err != nil {
+		return dst, err
+	}
+	out, err := operation(context.WithValue(ctx, callKey{}, call{g, r}), r, dst)
+	return pending.apply(dst, out, err)
+}
+
+// pendingDenial is that of a need with OnlyIf, if there is one.
+type pendingDenial struct {
+	onlyIf func(response []byte) bool
+	err    error
+}
+
+// apply returns the result of an operation that has appended its response to dst, or else the denial.
+func (p pendingDenial) apply(dst, out []byte, err error) ([]byte, error) {
+	if err == nil && p.onlyIf != nil && p.onlyIf(out[len(dst):]) {
+		return dst, p.err
+	}
+	return out, err
+}
+
+func (g *Guard) decideAll(r *awsjson.Request, needs []Need) (pending pendingDenial, _ error) {
 	for i := range needs {
 		switch err := g.decide(r, &needs[i]); {
 		case err == nil:
-		case needs[i].OnlyIf != nil && denied == nil:
-			denied, denial = needs[i].OnlyIf, err
+		case needs[i].OnlyIf != nil && pending.onlyIf == nil:
+			pending = pendingDenial{needs[i].OnlyIf, err}
 		default:
-			return dst, err
+			return pending, err
 		}
 	}
-	out, err := operation(context.WithValue(ctx, callKey{}, call{g, r}), r, dst)
-	if err == nil && denied != nil && denied(out[len(dst):]) {
-		return dst, denial
-	}
-	return out, err
+	return pending, nil
 }
 
 // decide denies a need if the caller's or the resource's policies deny it, or if neither allows it.

@@ -24,6 +24,7 @@ type Operation struct {
 	handler     awsjson.Operation
 	dataEvent   bool
 	fallback    bool
+	tableCheck  bool
 }
 
 // Declare returns the operation with an X-Amz-Target.
@@ -74,6 +75,13 @@ func (o Operation) AsDataEvent() Operation {
 	return o
 }
 
+// WithTableCheck marks an operation whose needs are all about tables and indexes, and whose handler makes the
+// check that TableCheckOf returns.
+func (o Operation) WithTableCheck() Operation {
+	o.tableCheck = true
+	return o
+}
+
 // AsFallback marks an operation that a later one with the same target may replace.
 func (o Operation) AsFallback() Operation {
 	o.fallback = true
@@ -111,6 +119,11 @@ func (ops Operations) Needs() Needs {
 // Audited returns, by target, whether an operation is audited whatever its outcome.
 func (ops Operations) Audited() map[string]bool {
 	return byTarget(ops, func(o Operation) bool { return !o.dataEvent })
+}
+
+// TableChecks returns, by target, whether an operation is declared WithTableCheck.
+func (ops Operations) TableChecks() map[string]bool {
+	return byTarget(ops, func(o Operation) bool { return o.tableCheck })
 }
 
 func byTarget[T any](ops Operations, value func(Operation) T) map[string]T {

@@ -60,6 +60,8 @@ type API struct {
 	sizes       *itemSizes
 	// activations limits how long requests wait for a new replica's table.
 	activations *activations
+	// tableCheck is set only in the copy that serves one request.
+	tableCheck *access.TableCheck
 	// Region names this region among the replicas of global tables.
 	Region string
 	// TableSize is how many bytes a table has; it may be a minute old. nil means that
@@ -86,7 +88,7 @@ func New(store Store, home constraint.Home) *API {
 // code, so they cannot disagree on what it does.
 func (a *API) Operations() access.Operations {
 	declare := func(name string, permissions access.Permissions, h handler) access.Operation {
-		return access.DynamoDB(name, permissions, a.intercepted(name, a.metered(name, h))).AsDataEvent()
+		return access.DynamoDB(name, permissions, a.intercepted(name, a.metered(name, h))).AsDataEvent().WithTableCheck()
 	}
 	return access.Operations{
 		declare("PutItem", a.itemNeeds(putItem), writing(putItem)),

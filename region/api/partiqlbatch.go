@@ -152,7 +152,7 @@ func (a *apiCall) batchExecuteStatement(ctx context.Context, r *awsjson.Request,
 		s.err = s.prepare(a.API)
 		a.noteVerb(&s.statement)
 	}
-	if err := in.together(); err != nil {
+	if err := cmp.Or(a.tableCheck.Refusal(), in.together()); err != nil {
 		return dst, err
 	}
 	for _, s := range in.parts {

@@ -206,7 +206,7 @@ func (a *API) tableWithIndex(name, index string) (*catalog.Table, error) {
 	name = constraint.TableName(name)
 	if s, ok := a.store.(servingTables); ok {
 		if t := s.ServingItems(name, a.Region); t != nil && (index == "" || hasBuilt(t, index)) {
-			return t, nil
+			return a.checked(t)
 		}
 	}
 	t, err := a.store.Lookup(name)
@@ -224,6 +224,14 @@ func (a *API) tableWithIndex(name, index string) (*catalog.Table, error) {
 		return nil, err
 	case t.Status == catalog.Creating || t.Status == catalog.Deleting || t.Closed(a.Region):
 		return nil, errNoTable
+	}
+	return a.checked(t)
+}
+
+// checked returns a table unless its policy refuses the request.
+func (a *API) checked(t *catalog.Table) (*catalog.Table, error) {
+	if err := a.tableCheck.Use(t); err != nil {
+		return nil, err
 	}
 	return t, nil
 }
