@@ -12,6 +12,8 @@ import (
 // condition is a statement's test of one condition key.
 type condition struct {
 	key string
+	// foreign marks a key of a service that is not served. AWS omits it from the requests of all other services.
+	foreign bool
 	operator
 	// values holds the policy's values. One of them must match, or none if the operator is negated.
 	values []expectation
@@ -107,7 +109,7 @@ func (s *statement) readConditions(texts map[string]map[string]list[scalar], var
 func (s *statement) readCondition(op operator, key string, values []scalar, variables bool) (condition, error) {
 	c := condition{operator: op}
 	var err error
-	if c.key, err = s.readKey(key); err != nil {
+	if c.key, c.foreign, err = s.readKey(key); err != nil {
 		return c, err
 	}
 	if len(values) == 0 {
@@ -152,6 +154,9 @@ func readOperator(name string) (operator, error) {
 func (c *condition) holds(r *Request, allow bool) (bool, error) {
 	if r.AllItems && selectsItemData(c.key) {
 		return !allow, nil
+	}
+	if c.foreign {
+		return c.holdsFor(nil, r, allow)
 	}
 	alternatives := r.alternatives(c.key)
 	if alternatives == nil {

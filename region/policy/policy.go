@@ -1,8 +1,8 @@
 // Package policy implements the IAM policy language: it parses policies and evaluates them for a request.
 //
 // An unknown operator or condition key is an error that names it, because ignoring a condition would either widen
-// access or deny legitimate callers. So is an unknown DynamoDB action, except in the Action of an Allow. Only a
-// statement that is entirely about other services may have keys that are not known.
+// access or deny legitimate callers. So is an unknown DynamoDB action, except in the Action of an Allow. A key of
+// a service that is not served is accepted if its statement names an action of that service, or no served action.
 //
 // The package knows nothing of HTTP or tables. Callers
 // describe an operation as Requests, and supply condition keys through functions that are called only if a policy

@@ -64,14 +64,18 @@ func isServiceKey(key string) bool {
 
 // readKey is the function readKey for the key of a condition, which may also be a service's. In a statement that no
 // request can match, another service's key stays unknown: the statement is then ignored, at any cluster version.
-func (s *statement) readKey(name string) (string, error) {
-	key, err := readKey(name)
+func (s *statement) readKey(name string) (key string, foreign bool, err error) {
+	key, err = readKey(name)
 	unknown, ok := errors.AsType[unknownKeyError](err)
-	if lower := strings.ToLower(name); ok && isServiceKey(lower) && (!unknown.ofOtherService() || s.isServed()) {
-		s.usesServiceKeys = true
-		return lower, nil
+	if !ok || unknown.ofOtherService() && !s.isServed() {
+		return key, false, err
 	}
-	return key, err
+	key = strings.ToLower(name)
+	if !isServiceKey(key) && !s.hasForeignKey(unknown) {
+		return "", false, err
+	}
+	s.usesServiceKeys = true
+	return key, !isServiceKey(key), nil
 }
 
 // serviceValues returns the values of a key for which isServiceKey is true.

@@ -49,8 +49,11 @@ func Validate(text string, ofStream bool) error {
 			return err
 		}
 	}
-	_, err := d.compile(ofResource)
-	return err
+	compiled, err := d.compile(ofResource)
+	if err != nil {
+		return err
+	}
+	return compiled.CheckSpelling()
 }
 
 // ParseNew is Parse for an identity-based policy that is about to be stored. It also refuses likely mistakes.
@@ -64,13 +67,9 @@ func ParseNew(text string) (*Document, error) {
 		if sid := s.text.Sid; sid != "" && names[sid] {
 			return nil, iamError("Statement IDs (SID) in a single policy must be unique.")
 		}
-		withheld := s.text.withheldActions()
-		if i := slices.IndexFunc(withheld, isMistypedDynamoDB); i >= 0 {
-			return nil, iamError("The following action names are invalid: " + strconv.Quote(withheld[i]))
-		}
 		names[s.text.Sid] = true
 	}
-	return d, nil
+	return d, d.CheckSpelling()
 }
 
 // withheldActions returns the actions whose misspelling would widen access.

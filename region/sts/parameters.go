@@ -58,7 +58,11 @@ func validate(form url.Values, extra string) error {
 		}
 	}
 	if form.Has("Policy") {
-		if _, err := policy.ParseSession([]byte(form.Get("Policy"))); err != nil {
+		d, err := policy.ParseSession([]byte(form.Get("Policy")))
+		if err == nil {
+			err = d.CheckSpelling()
+		}
+		if err != nil {
 			return awsjson.NewException("MalformedPolicyDocument", "Invalid session policy: %v", err)
 		}
 	}

@@ -19,13 +19,16 @@ var maxInlineSize = map[identity.Kind]int{identity.User: 2048, identity.Role: 10
 // document returns a parameter's policy in the form in which it is stored.
 func (c *call) document(parameter string, parse func(string) (*policy.Document, error)) (string, error) {
 	d, err := parse(c.form.Get(parameter))
+	if err == nil {
+		err = d.CheckSpelling()
+	}
 	if err != nil {
 		return "", malformed("The policy is invalid: %v", err)
 	}
 	if err := c.stored.Account().Check(d); err != nil {
 		return "", malformed("The policy is weaker than it reads: %v.", err)
 	}
-	version, reason := d.RequiredVersion()
+	version, reason := d.VersionToSave()
 	if err := c.Verifier.RequireVersion(version, "A policy "+reason); err != nil {
 		return "", err
 	}

@@ -17,6 +17,7 @@ func TestWhatVersion12CannotReadIsStoredOnlyFromVersion13(t *testing.T) {
 		ignored    = `{"Statement":{"Effect":"Allow","Action":"kms:Decrypt","Resource":"*","Condition":{"Null":{"kms:ViaService":false}}}}`
 		noAction   = `{"Statement":{"Effect":"Allow","Action":"dynamodb:TransactWriteItems","Resource":"*"}}`
 		trust      = `{"Statement":{"Effect":"Allow","Action":"sts:AssumeRole","Principal":"*","Condition":{"Null":{"sts:SourceIdentity":true}}}}`
+		revoke     = `{"Statement":{"Effect":"Deny","Action":"*","Resource":"*","Condition":{"DateLessThan":{"aws:TokenIssueTime":"2030-01-01T00:00:00Z"}}}}`
 		attach     = "Action=AttachRolePolicy&RoleName=r&PolicyArn=arn:aws:iam::aws:policy/service-role/"
 	)
 	h, store := newHandler(t)
@@ -35,6 +36,7 @@ func TestWhatVersion12CannotReadIsStoredOnlyFromVersion13(t *testing.T) {
 		"Action=CreatePolicy&PolicyName=p&PolicyDocument=" + url.QueryEscape(viaService),
 		"Action=PutRolePolicy&RoleName=r&PolicyName=p&PolicyDocument=" + url.QueryEscape(noAction),
 		"Action=UpdateAssumeRolePolicy&RoleName=r&PolicyDocument=" + url.QueryEscape(trust),
+		"Action=PutRolePolicy&RoleName=r&PolicyName=revoke&PolicyDocument=" + url.QueryEscape(revoke),
 		attach + "AWSLambdaVPCAccessExecutionRole",
 	} {
 		before := store.Directory
@@ -45,6 +47,16 @@ func TestWhatVersion12CannotReadIsStoredOnlyFromVersion13(t *testing.T) {
 		version = command.ThirteenthLevel
 		if got := send(t, h, "all", body); got != "" || store.Directory == before {
 			t.Errorf("%s at version 13: %q", body, got)
+		}
+	}
+}
+
+func TestTrustPolicyWithAMisspeltDenyIsRefused(t *testing.T) {
+	h, _ := newHandler(t)
+	for _, tc := range []struct{ action, want string }{{"sts:AssumeRol", "MalformedPolicyDocument"}, {"sts:AssumeRole", ""}} {
+		trust := url.QueryEscape(`{"Statement":{"Effect":"Deny","Principal":"*","Action":"` + tc.action + `"}}`)
+		if got := send(t, h, "all", "Action=CreateRole&RoleName=r&AssumeRolePolicyDocument="+trust); got != tc.want {
+			t.Errorf("%s: %q", tc.action, got)
 		}
 	}
 }
