@@ -93,9 +93,9 @@ func (c *Client) addURLs(config Config) error {
 		if !ok {
 			return fmt.Errorf("--function %s: expected an http:// or https:// URL", name)
 		}
-		hasSecrets := files[name] != "" || u.User != nil
+		hasSecrets := files[name] != "" || u.User != nil || u.RawQuery != "" // a query often has a token
 		if hasSecrets && u.Scheme == "http" && !allowsPlaintext && !loopback.IsHost(u.Hostname()) {
-			return fmt.Errorf("--function %s: headers or a password for another machine need TLS: use https://, or %s to send them without it", name, plaintextScheme)
+			return fmt.Errorf("--function %s: headers, a password or a query for another machine need TLS: use https://, or %s to send them without it", name, plaintextScheme)
 		}
 		c.urls[name] = target{url: u, headerFile: files[name]}
 		c.emulators[u.Host] = make(chan struct{}, 1)

@@ -157,12 +157,15 @@ func TestURLRequest(t *testing.T) {
 
 func TestCredentialsNeedTLS(t *testing.T) {
 	headers := []string{"web=" + writeFile(t, filepath.Join(t.TempDir(), "headers"), "Authorization: secret")}
-	for _, c := range []Config{{URLs: []string{"web=http://web.test"}, HeaderFiles: headers}, {URLs: []string{"web=HTTP://user:secret@web.test"}}} {
+	for _, c := range []Config{
+		{URLs: []string{"web=http://web.test"}, HeaderFiles: headers},
+		{URLs: []string{"web=HTTP://user:secret@web.test"}}, {URLs: []string{"web=http://web.test/?token=secret"}},
+	} {
 		if _, err := New(c); err == nil || !strings.Contains(err.Error(), plaintextScheme) || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%s: %v", c.URLs, err)
 		}
 	}
-	for url, want := range map[string]string{"http://[::1]:1/": "http://[::1]:1/", "http+plaintext://web.test/": "http://web.test/"} {
+	for url, want := range map[string]string{"http://[::1]:1/": "http://[::1]:1/", "http+plaintext://web.test/?a": "http://web.test/?a"} {
 		var sent *http.Request
 		c := newClient(t, func(r *http.Request) (*http.Response, error) { sent = r; return respond(200, ""), nil },
 			func(c *Config) { c.URLs, c.HeaderFiles = []string{"web=" + url}, headers })
