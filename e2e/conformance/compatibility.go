@@ -123,7 +123,7 @@ var Notes = map[string]Note{
 	"ExportTableToPointInTime.S3Bucket":                      {Differs, "a forbidden bucket gets AccessDeniedException at once (DynamoDB: the export fails later)", ""},
 	"ExportTableToPointInTime.S3BucketOwner":                 {Differs, "passed on to S3; a folder ignores it", ""},
 	"ExportTableToPointInTime.S3Prefix":                      {Differs, "must have no empty or `..` segment, backslash or control character", ""},
-	"ExportTableToPointInTime.S3SseAlgorithm":                {Differs, "passed on to S3, where the default is the bucket's; a folder is not encrypted and refuses `KMS`", ""},
+	"ExportTableToPointInTime.S3SseAlgorithm":                {Differs, "passed on to S3, which must confirm it; if omitted, the bucket's default applies and none is reported; a folder refuses it", ""},
 	"ExportTableToPointInTime.FilterSpecification":           {Differs, "limited to 64 KiB", ""},
 
 	"ImportTable":                         {Differs, "needs an [object store](../operate/object-store.md); invalid items are [reported in `FailureMessage`](../develop/import.md), not in CloudWatch Logs", ""},

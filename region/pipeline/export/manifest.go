@@ -1,7 +1,6 @@
 package export
 
 import (
-	"cmp"
 	"context"
 	"crypto/md5"
 	"encoding/base64"
@@ -15,12 +14,9 @@ import (
 // DefaultSSEAlgorithm is what DynamoDB shows for a request that names none.
 const DefaultSSEAlgorithm = "AES256"
 
-// SSEAlgorithm returns the encryption to report for an export, which is none in a folder.
+// SSEAlgorithm returns the encryption to report for an export, or "" if none is known.
 func (s *Service) SSEAlgorithm(r *Request) string {
-	if s.env.Stores.Plaintext() {
-		return ""
-	}
-	return cmp.Or(r.SSEAlgorithm, DefaultSSEAlgorithm)
+	return s.env.Stores.ReportedEncryption(r.SSEAlgorithm)
 }
 
 // finish writes the manifests. They depend only on the checkpoints, so overlapping calls agree.

@@ -211,6 +211,8 @@ func TestS3OptionsAndFailures(t *testing.T) {
 		case "export":
 			w.Header().Set("X-Amz-Server-Side-Encryption", "aws:kms")
 			headers <- r.Header
+		case "other-key":
+			w.Header().Set("X-Amz-Server-Side-Encryption", "AES256")
 		case "ignored":
 			deleted.Store(r.Method == http.MethodDelete)
 		case "cut", "hung":
@@ -234,6 +236,12 @@ func TestS3OptionsAndFailures(t *testing.T) {
 		h.Get("X-Amz-Expected-Bucket-Owner") != "123456789012" || h.Get("Content-Md5") == "" {
 		t.Errorf("sent %v", h)
 	}
+	for _, requested := range []string{"", "AES256", "KMS"} {
+		if got := open(t, c).ReportedEncryption(requested); got != requested {
+			t.Errorf("a request for %q is reported as %q", requested, got)
+		}
+	}
+	is(t, put(b, "other-key"), objstore.ErrInvalid)
 	is(t, put(b, "ignored"), objstore.ErrInvalid)
 	if !deleted.Load() {
 		t.Error("an object that the server did not encrypt remains")
@@ -255,7 +263,7 @@ func TestFolderRefusesEncryption(t *testing.T) {
 		want      error
 	}{{"", false, nil}, {"AES256", false, objstore.ErrInvalid}, {"KMS", false, objstore.ErrInvalid}, {"AES256", true, nil}} {
 		s := open(t, objstore.Config{URL: "file://" + t.TempDir(), Buckets: []string{"data"}, PretendEncryption: c.pretend})
-		if _, err := s.Bucket("data", "", objstore.BucketOptions{SSEAlgorithm: c.algorithm}); !errors.Is(err, c.want) || s.Plaintext() == c.pretend {
+		if _, err := s.Bucket("data", "", objstore.BucketOptions{SSEAlgorithm: c.algorithm}); !errors.Is(err, c.want) || (s.ReportedEncryption("") == "AES256") != c.pretend {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}

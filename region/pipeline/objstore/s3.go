@@ -74,8 +74,8 @@ func (b s3Bucket) Put(ctx context.Context, key string, body io.ReadSeeker) error
 		in.ServerSideEncryption, in.SSEKMSKeyId = types.ServerSideEncryptionAwsKms, optional(b.options.KMSKeyID)
 	}
 	out, err := client.PutObject(ctx, in)
-	if err == nil && in.ServerSideEncryption != "" && out.ServerSideEncryption == "" {
-		// Some servers ignore the header, and have now stored plaintext.
+	if err == nil && !strings.HasPrefix(string(out.ServerSideEncryption), string(in.ServerSideEncryption)) { // aws:kms:dsse is aws:kms too
+		// Some servers ignore the header, and have now stored plaintext, or used a key of their own.
 		return errors.Join(fmt.Errorf("%w: the server did not confirm the encryption of s3://%s/%s: enable server-side encryption there, or omit S3SseAlgorithm",
 			ErrInvalid, b.name, key), b.Delete(ctx, key))
 	}

@@ -145,8 +145,18 @@ func (s *Stores) Archive() Store {
 	return prefixed{resuming{monitored{timed{s.root, s.timeout}, s.monitor, s.shared, areaArchive}}, ArchivePrefix}
 }
 
-// Plaintext reports whether the store is a folder that refuses requests for encryption. It accepts a nil receiver.
-func (s *Stores) Plaintext() bool { return s != nil && s.plaintext }
+// ReportedEncryption returns the algorithm to report for objects that were written with BucketOptions.SSEAlgorithm, or ""
+// if none is known. An S3 server confirms only what was requested: its buckets need not encrypt by default, as AWS's do.
+// It accepts a nil receiver.
+func (s *Stores) ReportedEncryption(requested string) string {
+	switch {
+	case s == nil || s.plaintext:
+		return ""
+	case s.s3 == nil:
+		return cmp.Or(requested, "AES256") // see Config.PretendEncryption
+	}
+	return requested
+}
 
 // VerifyBandwidth returns Config.VerifyBandwidth, or its default.
 func (s *Stores) VerifyBandwidth() int64 { return s.verifyBandwidth }
