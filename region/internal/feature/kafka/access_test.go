@@ -134,6 +134,22 @@ func TestLoginNeedsTLS(t *testing.T) {
 	must.Succeed(t, process.KafkaConfig{URLs: []string{"a=kafka://h:1"}}.Check())
 }
 
+func TestLoginIsNotSentToAnAdvertisedRemoteBroker(t *testing.T) {
+	password := writeFile(t, "password", "hunter2")
+	configure := func(c *process.Config) {
+		c.Destinations.Kafka.URLs = []string{"main=kafka://alice@" + address + "?sasl=plain", "open=kafka+plaintext://alice@" + address + "?sasl=plain"}
+		c.Destinations.Kafka.PasswordFiles = []string{"main=" + password, "open=" + password}
+	}
+	run(t, processtest.Options{Partitions: 1, Configure: configure}, func(r *rig) {
+		r.net.listener.remote.Store(true)
+		r.expectRefusal(createPath, "kafka+plaintext://")
+		r.request(http.MethodPost, "/kafka/other/create?source=orders&topic=changes&to=open")
+		r.request(http.MethodPost, "/kafka/other/delete")
+		r.net.listener.remote.Store(false)
+		r.request(http.MethodPost, createPath)
+	}, kfake.EnableSASL(), kfake.Superuser("PLAIN", "alice", "hunter2"))
+}
+
 func TestWhatMayBeCreated(t *testing.T) {
 	const (
 		create = `{"Effect": "Allow", "Action": "roundtable:CreateKafkaDestination", "Resource": "arn:aws:roundtable:eu:*:kafka-destination/events"}`

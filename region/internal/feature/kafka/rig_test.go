@@ -35,9 +35,18 @@ const (
 	createPath       = "/kafka/events/create?source=orders&to=main&topic=changes"
 )
 
-type listener struct{ *bufconn.Listener }
+type listener struct {
+	*bufconn.Listener
+	// remote makes the broker advertise an address of another machine. The nodes still reach only this listener.
+	remote *atomic.Bool
+}
 
-func (listener) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 9092} }
+func (l listener) Addr() net.Addr {
+	if l.remote.Load() {
+		return &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 9092}
+	}
+	return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 9092}
+}
 
 // network is the way from the nodes to the broker.
 type network struct {
@@ -144,7 +153,7 @@ func run(t *testing.T, o processtest.Options, test func(*rig), brokerOptions ...
 		}
 	}
 	processtest.Run(t, o, func(t *testing.T, d *processtest.Deployment) {
-		way.listener = listener{bufconn.Listen(1 << 16)}
+		way.listener = listener{bufconn.Listen(1 << 16), new(atomic.Bool)}
 		// The broker would create a missing topic if a node asked for that.
 		broker := must.Get(kfake.NewCluster(append(brokerOptions, kfake.NumBrokers(1), kfake.SeedTopics(3, topicName), kfake.AllowAutoTopicCreation(),
 			kfake.ListenFn(func(_, _ string) (net.Listener, error) { return way.listener, nil }))...))
