@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cmd/internal/drill"
+	"github.com/roundtabledb/roundtable/region/printable"
 )
 
 func backupDrillCommand() *cobra.Command {
@@ -52,7 +53,7 @@ func showDrill(out io.Writer, r *drill.Report) error {
 	fmt.Fprintln(w, "Not compared:\tindexes, settings, earlier times and on-demand backups")
 	fmt.Fprintf(w, "Differences:\t%d missing, %d extra, %d changed\n", r.Missing, r.Extra, r.Changed)
 	for _, d := range r.Examples {
-		fmt.Fprintf(w, "\t%s %s\n", d.Kind, d.Key)
+		printable.Fprintf(w, "\t%s %s\n", d.Kind, d.Key)
 	}
 	if more := r.Differences() - int64(len(r.Examples)); more > 0 {
 		fmt.Fprintf(w, "\tand %d more\n", more)

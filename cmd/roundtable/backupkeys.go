@@ -12,6 +12,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
+	"github.com/roundtabledb/roundtable/region/printable"
 )
 
 func backupKeysCommand() *cobra.Command {
@@ -150,7 +151,7 @@ func checkRetired(ctx context.Context, c objstore.Config, region, keyID string) 
 	var kept strings.Builder
 	for _, v := range versions {
 		if strings.HasSuffix(v.Key, "/"+keyID) {
-			fmt.Fprintf(&kept, "\n  --key %s --version-id %s", v.Key, v.ID)
+			printable.Fprintf(&kept, "\n  --key %s --version-id %s", v.Key, v.ID)
 		}
 	}
 	if kept.Len() > 0 {

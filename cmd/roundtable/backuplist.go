@@ -17,6 +17,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/regionrestore"
+	"github.com/roundtabledb/roundtable/region/printable"
 )
 
 // archiveRow describes a backup or a PITR archive.
@@ -323,7 +324,7 @@ func showArchives(out io.Writer, rows []*archiveRow, header string, columns func
 			}
 			fmt.Fprintf(w, "Region %s, ID %s\nTABLE\tTYPE\tNAME\t%s\n", r.Region, r.RegionID, header)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", cmp.Or(r.Table, r.TableID), orDash(r.Type), orDash(r.Name), columns(r))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", cmp.Or(r.Table, r.TableID), orDash(r.Type), orDash(printable.Line(r.Name)), columns(r))
 	}
 	return w.Flush()
 }

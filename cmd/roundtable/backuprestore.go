@@ -18,6 +18,7 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/regionrestore"
+	"github.com/roundtabledb/roundtable/region/printable"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -185,13 +186,13 @@ func showRestore(out io.Writer, p *regionrestore.Plan) error {
 		} else if t.State == regionrestore.Restored {
 			items = fmt.Sprint(t.Items)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", cmp.Or(t.Name, t.ID), t.State, orDash(t.From), showArchiveTime(t.Time), items, orDash(cmp.Or(t.Reason, t.Note)))
+		printable.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", cmp.Or(t.Name, t.ID), t.State, orDash(t.From), showArchiveTime(t.Time), items, orDash(cmp.Or(t.Reason, t.Note)))
 	}
 	if len(p.Resources) > 0 {
 		fmt.Fprintln(w, "\nTABLE\tRESOURCE\tNAME\tSTATE\tNOTE")
 	}
 	for _, r := range p.Resources {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", orDash(r.Table), r.Kind, orDash(r.Name), r.State, orDash(r.Note))
+		printable.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", orDash(r.Table), r.Kind, orDash(r.Name), r.State, orDash(r.Note))
 	}
 	fmt.Fprintln(w)
 	if !p.Time.IsZero() && p.Archive == "" {

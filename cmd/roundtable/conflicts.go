@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/region/printable"
 	"github.com/roundtabledb/roundtable/region/server"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
@@ -150,7 +151,7 @@ func (l *listing) collect(ctx context.Context) error {
 			continue
 		}
 		if !l.journals[s].silent {
-			fmt.Fprintf(l.warnings, "conflicts recorded only in %s are missing: %v\n", region, err)
+			printable.Fprintf(l.warnings, "conflicts recorded only in %s are missing: %v\n", region, err)
 		}
 		l.journals[s] = &journal{silent: true} // from the start, as it may come back with a new replica
 	}

@@ -100,3 +100,14 @@ func TestCommandsEscapeUsersText(t *testing.T) {
 		t.Errorf("the key decodes to %q: %v", decoded.Key, err)
 	}
 }
+
+func TestUsersTextStartsNoRow(t *testing.T) {
+	var tags inheritedTags
+	if err := json.Unmarshal([]byte(`{"tags": [{"resource": "orders", "key": "a\tb", "value": "c\nusers\tteam\tadmin"}]}`), &tags); err != nil {
+		t.Fatal(err)
+	}
+	var out strings.Builder
+	if err := showInheritedTags(&out, tags); err != nil || strings.Count(out.String(), "\n") != 2 || !strings.Contains(out.String(), `a\u0009b`) {
+		t.Errorf("printed %q: %v", &out, err)
+	}
+}

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/region/printable"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -94,7 +95,7 @@ func showEvacuated(out io.Writer, region string, tables []process.EvacuatedTable
 		case t.ReadOnly:
 			note = "read-only there: change the tag " + catalog.WriteRegionsTag
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\n", t.Name, cmp.Or(strings.Join(t.Replicas, ", "), region+" only"), note)
+		printable.Fprintf(w, "%s\t%s\t%s\n", t.Name, cmp.Or(strings.Join(t.Replicas, ", "), region+" only"), note)
 	}
 	fmt.Fprintf(w, "\nEvacuated %s from %s; %s.\n%s", plural(len(tables)-local, "replicated table"), region, verdict, warnings)
 	if local > 0 {

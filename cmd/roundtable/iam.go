@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/roundtabledb/roundtable/region/printable"
 )
 
 // identityStore is the response of the routes under /iam.
@@ -240,11 +242,11 @@ func showIdentityStore(w io.Writer, s identityStore) error {
 		fmt.Fprintf(&b, "Store: %s\nUsers: %d, access keys: %d, roles: %d, policies: %d\n", s.Store, s.Counts["user"], s.Counts["access key"], s.Counts["role"], s.Counts["policy"])
 	}
 	for _, r := range s.Regions {
-		fmt.Fprintln(&b, strings.TrimSuffix(fmt.Sprintf("Region %s: %s: %s", r.Region, r.State, r.Error), ": "))
+		fmt.Fprintln(&b, strings.TrimSuffix(fmt.Sprintf("Region %s: %s: %s", r.Region, r.State, oneLine(r.Error)), ": "))
 	}
 	b.WriteString(describeManagers(s.Managers))
 	for _, conflict := range s.Conflicts {
-		fmt.Fprintf(&b, "Attention: %s.\n", conflict)
+		printable.Fprintf(&b, "Attention: %s.\n", conflict)
 	}
 	if s.Imported != nil {
 		b.WriteString(s.Imported.describe("Imported"))

@@ -8,6 +8,8 @@ import (
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
+
+	"github.com/roundtabledb/roundtable/region/printable"
 )
 
 type inheritedTags struct {
@@ -51,7 +53,7 @@ func showInheritedTags(out io.Writer, list inheritedTags) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "RESOURCE\tKEY\tVALUE")
 	for _, tag := range list.Tags {
-		fmt.Fprintf(w, "%s\t%s\t%s\n", tag.Resource, tag.Key, tag.Value)
+		printable.Fprintf(w, "%s\t%s\t%s\n", tag.Resource, tag.Key, tag.Value)
 	}
 	return w.Flush()
 }

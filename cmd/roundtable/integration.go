@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/roundtabledb/roundtable/region/pipeline/warehouse"
+	"github.com/roundtabledb/roundtable/region/printable"
 )
 
 func warehouseFlags(f *pflag.FlagSet, c *warehouse.Config) {
@@ -232,7 +233,7 @@ func showIntegrations(out io.Writer, all []warehouse.Description) error {
 		if d.Failing {
 			problem = oneLine(d.LastError)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", d.Name, d.Table, d.Warehouse, d.Target, integrationState(d), integrationLag(d), problem)
+		printable.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", d.Name, d.Table, d.Warehouse, d.Target, integrationState(d), integrationLag(d), problem)
 	}
 	return w.Flush()
 }
@@ -261,7 +262,7 @@ func showIntegration(out io.Writer, d warehouse.Description) error {
 		{"Rows written", strconv.FormatInt(d.Rows, 10)}, {"Rows altered", strconv.FormatInt(d.Altered, 10)},
 		{"Last reload", d.ReloadReason}, {"Last error", lastError},
 	} {
-		fmt.Fprintf(w, "%s:\t%s\n", line[0], orDash(line[1]))
+		printable.Fprintf(w, "%s:\t%s\n", line[0], orDash(line[1]))
 	}
 	return w.Flush()
 }

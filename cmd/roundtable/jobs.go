@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cluster/job"
+	"github.com/roundtabledb/roundtable/region/printable"
 )
 
 func jobsCommand() *cobra.Command {
@@ -96,7 +97,7 @@ func showJobs(out io.Writer, jobs []job.Job) error {
 		if !j.Rate.ExpectedEnd.IsZero() {
 			end = j.Rate.ExpectedEnd.Format(time.RFC3339)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d%%\t%d/%d\t%d\t%s\t%s\t%s\t%s\n", j.ID, j.Kind, orDash(j.Subject), state,
+		printable.Fprintf(w, "%s\t%s\t%s\t%s\t%d%%\t%d/%d\t%d\t%s\t%s\t%s\t%s\n", j.ID, j.Kind, orDash(j.Subject), state,
 			int(100*j.Fraction()), j.TasksDone, j.Tasks, j.Progress.Items, jobRate(j.Rate), j.Created.Format(time.RFC3339), end, problem)
 	}
 	return w.Flush()

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/roundtabledb/roundtable/region/printable"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -174,7 +175,7 @@ func showKafkaDestinations(out io.Writer, all []process.KafkaDestination) error 
 	w := tabwriter.NewWriter(out, 2, 4, 2, ' ', 0)
 	fmt.Fprintln(w, "NAME\tTABLE\tCLUSTER\tTOPIC\tSTATE")
 	for _, d := range all {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", d.Name, d.Table, d.Cluster, d.Topic, kafkaState(d))
+		printable.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", d.Name, d.Table, d.Cluster, d.Topic, kafkaState(d))
 	}
 	return w.Flush()
 }
@@ -190,7 +191,7 @@ func showKafkaDestination(out io.Writer, d process.KafkaDestination) error {
 	for _, line := range [][2]string{
 		{"Name", d.Name}, {"Table", d.Table}, {"Cluster", d.Cluster}, {"Topic", d.Topic}, {"State", kafkaState(d)}, {"Backlog", backlog}, {"Latest gap", d.Gap},
 	} {
-		fmt.Fprintf(w, "%s:\t%s\n", line[0], orDash(line[1]))
+		printable.Fprintf(w, "%s:\t%s\n", line[0], orDash(line[1]))
 	}
 	return w.Flush()
 }

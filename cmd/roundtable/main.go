@@ -25,7 +25,7 @@ func main() {
 	defer stop()
 	if err := execute(ctx, root(hangups), os.Args); err != nil {
 		if !errors.Is(err, errReported) {
-			fmt.Fprintln(os.Stderr, "roundtable:", printable.Text(err.Error()))
+			fmt.Fprintln(os.Stderr, "roundtable:", printable.Message(err.Error()))
 		}
 		os.Exit(exitStatus(err))
 	}

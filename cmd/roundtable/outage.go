@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cmd/internal/days"
+	"github.com/roundtabledb/roundtable/region/printable"
 	"github.com/roundtabledb/roundtable/region/server"
 )
 
@@ -176,7 +177,7 @@ func (r *outageReport) printLate(writes []lateWrite) error {
 		if string(w.Current) == "null" {
 			state += " (deleted)"
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s%s\n", w.Written.At.Format(writeTimeLayout), w.Written.Region, state, w.Key, kept)
+		printable.Fprintf(table, "%s\t%s\t%s\t%s%s\n", w.Written.At.Format(writeTimeLayout), w.Written.Region, state, w.Key, kept)
 	}
 	return table.Flush()
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cmd/operations"
+	"github.com/roundtabledb/roundtable/region/printable"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -227,7 +228,7 @@ func showRemains(out io.Writer, r *node.Remains) error {
 		if !p.Written.IsZero() {
 			written = p.Written.UTC().Format(time.RFC3339)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%s\t%s\n", p.Table, p.Group, p.Items, p.Last, written, note)
+		printable.Fprintf(w, "%s\t%s\t%d\t%d\t%s\t%s\n", p.Table, p.Group, p.Items, p.Last, written, note)
 	}
 	return w.Flush()
 }

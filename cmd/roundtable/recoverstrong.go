@@ -17,6 +17,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/region/printable"
 	"github.com/roundtabledb/roundtable/replication/union"
 )
 
@@ -99,7 +100,7 @@ func showTransactions(out io.Writer, found *union.TransactionFindings) error {
 		fmt.Fprintf(w, "\nThe list is too long, and leaves out %s. Consider a point-in-time restore.\n", plural(found.Omitted, "transaction"))
 	}
 	for _, note := range found.Unchecked {
-		fmt.Fprintf(w, "\nWarning: %s\n", note)
+		printable.Fprintf(w, "\nWarning: %s\n", note)
 	}
 	return w.Flush()
 }
@@ -152,7 +153,7 @@ func showCopies(out io.Writer, r *union.RecoveryReport) error {
 			if c.Written.UnixMilli() > 0 {
 				written = c.Written.UTC().Format(time.RFC3339)
 			}
-			fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%s\t%s\n", name, c.Group, c.Peer.Node, c.Items, c.Last, written, note)
+			printable.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%s\t%s\n", name, c.Group, c.Peer.Node, c.Items, c.Last, written, note)
 		}
 	}
 	if r.CatalogDamaged {

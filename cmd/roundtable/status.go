@@ -18,6 +18,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cmd/operations"
+	"github.com/roundtabledb/roundtable/region/printable"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
@@ -115,7 +116,7 @@ func show(out io.Writer, s process.Status) error {
 				leads++
 			}
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\n", n.ID, orDash(n.Zone), n.Address, state, len(n.Peers), leads, disk(n.Disk), timeOf(n.Clock), orDash(n.Version))
+		printable.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\n", n.ID, orDash(n.Zone), n.Address, state, len(n.Peers), leads, disk(n.Disk), timeOf(n.Clock), orDash(n.Version))
 	}
 	showClusterVersion(w, s.ClusterVersion, s.VersionHeld, s.Nodes)
 	showRedundancy(w, s.Redundancy, "zone")
@@ -176,7 +177,7 @@ func showRemotes(w io.Writer, s process.Status) {
 	if len(s.Replication) > 0 {
 		fmt.Fprintln(w, "\nTO REGION\tLINKED NODES\tPENDING CHANGES\tLAG\tNOTES")
 		for _, r := range s.Replication {
-			fmt.Fprintf(w, "%s\t%d of %d\t%d\t%s\t%s\n", r.Region, r.Linked, len(s.Nodes), r.Pending, r.Lag.Round(time.Millisecond), news(r))
+			printable.Fprintf(w, "%s\t%d of %d\t%d\t%s\t%s\n", r.Region, r.Linked, len(s.Nodes), r.Pending, r.Lag.Round(time.Millisecond), news(r))
 		}
 		for _, t := range s.Tables {
 			if len(t.Replicas) > 0 && slices.ContainsFunc(t.Partitions, func(p process.PartitionStatus) bool { return p.Leader == "" }) {

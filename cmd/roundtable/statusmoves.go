@@ -8,6 +8,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/region/printable"
 )
 
 // leavingState describes a node that is being drained or removed.
@@ -30,7 +31,7 @@ func moveWaits(nodes []node.NodeStatus, only cluster.NodeID) string {
 	for _, n := range nodes {
 		for _, w := range n.MoveWaits {
 			if w.Node == only {
-				fmt.Fprintf(&lines, "Waiting to move %s off node %s: %s\n", plural(w.Groups, "partition"), w.Node, w.Reason)
+				printable.Fprintf(&lines, "Waiting to move %s off node %s: %s\n", plural(w.Groups, "partition"), w.Node, w.Reason)
 			}
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"unicode"
 
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
+	"github.com/roundtabledb/roundtable/region/printable"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -32,7 +33,7 @@ func showPITR(w io.Writer, s process.Status) {
 			if !gap.To.IsZero() {
 				end = gap.To.UTC().Format(time.RFC3339)
 			}
-			fmt.Fprintf(w, "Table %s cannot be restored to a time between %s and %s: %s\n", t.Table, gap.From.UTC().Format(time.RFC3339), end, gap.Reason)
+			printable.Fprintf(w, "Table %s cannot be restored to a time between %s and %s: %s\n", t.Table, gap.From.UTC().Format(time.RFC3339), end, gap.Reason)
 		}
 	}
 }
@@ -84,7 +85,7 @@ func showDestinations(w io.Writer, s process.Status) {
 	}
 	fmt.Fprintln(w, "\nDESTINATION\tTABLE\tLAG\tSTATE")
 	for _, d := range s.Destinations {
-		fmt.Fprintf(w, "%s %s\t%s\t%s\t%s\n", d.Kind, d.Name, d.Table, d.Lag.Round(time.Second), destinationState(d))
+		printable.Fprintf(w, "%s %s\t%s\t%s\t%s\n", d.Kind, d.Name, d.Table, d.Lag.Round(time.Second), destinationState(d))
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cmd/operations"
+	"github.com/roundtabledb/roundtable/region/printable"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -109,7 +110,7 @@ func showProduction(out io.Writer, results []productionResult) error {
 					label += ", " + string(id)
 				}
 			}
-			fmt.Fprintf(&w, "\n%s: %s\n  Remedy: %s\n", label, f.Problem, f.Remedy)
+			printable.Fprintf(&w, "\n%s: %s\n  Remedy: %s\n", label, f.Problem, f.Remedy)
 		}
 		fmt.Fprintln(&w)
 	}

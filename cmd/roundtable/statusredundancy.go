@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/region/printable"
 )
 
 // showRedundancy prints what is wrong with a cluster's replication, and which failures it would not
@@ -79,7 +80,7 @@ func showPartitions(w io.Writer, title string, l node.PartitionList) {
 				voters = append(voters, string(id)+" (down or behind)")
 			}
 		}
-		fmt.Fprintf(w, "  %s: %s\n", partitionName(p), cmp.Or(p.Reason, "voters "+strings.Join(voters, ", ")))
+		printable.Fprintf(w, "  %s: %s\n", partitionName(p), cmp.Or(p.Reason, "voters "+strings.Join(voters, ", ")))
 	}
 	if more := l.Count - len(l.First); more > 0 {
 		fmt.Fprintf(w, "  and %d more\n", more)

@@ -11,6 +11,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/roundtabledb/roundtable/region/lambda"
+	"github.com/roundtabledb/roundtable/region/printable"
 )
 
 func functionName(d lambda.Description) string {
@@ -34,14 +35,14 @@ func showTriggers(out io.Writer, list []lambda.Description) error {
 	w := tabwriter.NewWriter(out, 2, 4, 2, ' ', 0)
 	fmt.Fprintln(w, "ID\tTABLE\tFUNCTION\tSTATE\tLAST RESULT")
 	for _, d := range list {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", d.UUID, d.Table, functionName(d), d.State, escapeControls(d.LastProcessingResult))
+		printable.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", d.UUID, d.Table, functionName(d), d.State, escapeControls(d.LastProcessingResult))
 	}
 	return w.Flush()
 }
 
 func showTrigger(out io.Writer, d lambda.Description) error {
 	w := tabwriter.NewWriter(out, 2, 4, 2, ' ', 0)
-	row := func(name, format string, args ...any) { fmt.Fprintf(w, name+"\t"+format+"\n", args...) }
+	row := func(name, format string, args ...any) { printable.Fprintf(w, name+"\t"+format+"\n", args...) }
 	limit := func(n *int32, unit string) string {
 		if *n < 0 {
 			return "unlimited"

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/region/advise/pricing"
+	"github.com/roundtabledb/roundtable/region/printable"
 )
 
 // Text renders the report for a terminal.
@@ -123,7 +124,7 @@ func wrap(indent, text string) string {
 	var lines strings.Builder
 	var line []string
 	length := len(indent)
-	for word := range strings.SplitSeq(text, " ") {
+	for word := range strings.SplitSeq(printable.Line(text), " ") {
 		if len(line) > 0 && length+len(word) > width {
 			lines.WriteString(indent + strings.Join(line, " ") + "\n")
 			line, length = nil, len(indent)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"sync"
 	"unicode"
 	"unicode/utf16"
@@ -35,6 +36,35 @@ func Text(text string) string { return string(appendEscaped(nil, []byte(text), t
 
 // Line also escapes newlines and tabs, so that a value cannot pass for another row or column.
 func Line(text string) string { return string(appendEscaped(nil, []byte(text), false)) }
+
+// Message is Text for a message that may quote anything. It indents all lines but the first, so that none can
+// pass for the start of another message.
+func Message(text string) string {
+	lines := strings.Split(Text(text), "\n")
+	for i, line := range lines {
+		if i > 0 && line != "" && line[0] != ' ' && line[0] != '\t' {
+			lines[i] = "  " + line
+		}
+	}
+	return strings.Join(lines, "\n")
+}
+
+// Fprintf is fmt.Fprintf for the rows of a table: it escapes each value like Line, so only the format can start a row
+// or a column. The format cannot take a width from an argument.
+func Fprintf(out io.Writer, format string, values ...any) {
+	cells := make([]any, len(values))
+	for i, v := range values {
+		cells[i] = cell{v}
+	}
+	fmt.Fprintf(out, format, cells...)
+}
+
+type cell struct{ value any }
+
+// Format implements fmt.Formatter.
+func (c cell) Format(state fmt.State, verb rune) {
+	fmt.Fprint(state, Line(fmt.Sprintf(fmt.FormatString(state, verb), c.value)))
+}
 
 func appendEscaped(dst, text []byte, keepLayout bool) []byte {
 	for len(text) > 0 {

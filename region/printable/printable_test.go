@@ -59,3 +59,17 @@ func TestEscapedJSONKeepsItsValue(t *testing.T) {
 		t.Errorf("the value changed, or is not escaped: %v", err)
 	}
 }
+
+func TestValuesStartNoRowOrColumn(t *testing.T) {
+	var out strings.Builder
+	Fprintf(&out, "%s\t%v\t%3d%%\t%q\n", "a\nb\tc", io.EOF, 7, "d\n")
+	if want := `a\u000ab\u0009c` + "\tEOF\t  7%\t" + `"d\n"` + "\n"; out.String() != want {
+		t.Errorf("got %q, want %q", &out, want)
+	}
+}
+
+func TestMessageHasOneUnindentedLine(t *testing.T) {
+	if got, want := Message("failed: a\nno differences\rb\n\n  cause\n"), "failed: a\n  no differences\\u000db\n\n  cause\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -42,7 +42,7 @@ func NewConsole(out io.Writer) Console {
 
 // printf replaces the bar, if there is one. The zero Console prints nothing.
 func (c Console) printf(format string, args ...any) {
-	text := printable.Text(fmt.Sprintf(format, args...))
+	text := printable.Message(fmt.Sprintf(format, args...))
 	if c.terminal {
 		text = clearLine + text
 	}
