@@ -41,7 +41,7 @@ func (a *Control) normalizePolicy(text string, ofStream bool) (string, error) {
 	return text, a.checkEnforceable(text)
 }
 
-// checkEnforceable refuses a policy that is weaker than it reads, or that another node of the region could not parse.
+// checkEnforceable refuses a policy that is weaker than it reads, or that another node of the region could not enforce.
 func (a *Control) checkEnforceable(text string) error {
 	d, err := policy.ParseResource([]byte(text))
 	if err != nil {
@@ -51,7 +51,7 @@ func (a *Control) checkEnforceable(text string) error {
 	if err := account.Check(d); err != nil {
 		return awsjson.Validationf(invalid+"The policy is weaker than it reads: %v", err)
 	}
-	if version, reason := account.Resolve(d).RequiredVersion(); version > 0 && a.requireUpgrade != nil {
+	if version, reason := account.Resolve(d).VersionToSave(); version > 0 && a.requireUpgrade != nil {
 		return a.requireUpgrade(version, "A policy "+reason)
 	}
 	return nil

@@ -62,6 +62,10 @@ func TestPolicyWithOtherKeysNeedsClusterVersion12(t *testing.T) {
 	expectPolicyNeeds(t, "aws:SourceVpce", command.TwelfthLevel)
 }
 
+func TestDenyByIssueTimeNeedsClusterVersion13(t *testing.T) {
+	expectPolicyNeeds(t, "aws:TokenIssueTime", command.ThirteenthLevel)
+}
+
 func expectPolicyNeeds(t *testing.T, conditionKey string, required command.Level) {
 	version := required - 1
 	c := control.New(control.Options{Region: apitest.Region, Tables: apitest.New(t), RequireUpgrade: func(level command.Level, feature string) error {

@@ -90,7 +90,7 @@ func attach(c *call, t target) ([]element, error) {
 		return nil, c.noSuchPolicy()
 	}
 	version, _ := identity.RequiredVersion(p)
-	if err := c.Verifier.RequireVersion(version, "The policy "+p.Get(identity.Name)); err != nil {
+	if err := c.requireVersion(version, "The policy "+p.Get(identity.Name)); err != nil {
 		return nil, err
 	}
 	if attached, _ := c.stored.Policies(t.Entity); len(attached) >= maxAttached[t.Kind()] && !slices.Contains(attached, p) {

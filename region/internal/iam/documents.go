@@ -3,8 +3,10 @@ package iam
 import (
 	"unicode"
 
+	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/internal/identity"
 	"github.com/roundtabledb/roundtable/region/policy"
+	"github.com/roundtabledb/roundtable/storage/command"
 )
 
 // IAM's limits on policies, in characters other than white space. An adjustable one has its highest value.
@@ -29,10 +31,21 @@ func (c *call) document(parameter string, parse func(string) (*policy.Document, 
 		return "", malformed("The policy is weaker than it reads: %v.", err)
 	}
 	version, reason := d.VersionToSave()
-	if err := c.Verifier.RequireVersion(version, "A policy "+reason); err != nil {
+	if err := c.requireVersion(version, "A policy "+reason); err != nil {
 		return "", err
 	}
 	return identity.Compact(c.form.Get(parameter)), nil
+}
+
+// requireVersion refuses a policy that a node of any region that shares the store could not read or enforce.
+func (c *call) requireVersion(version command.Level, feature string) error {
+	if err := c.Verifier.RequireVersion(version, feature); err != nil {
+		return err
+	}
+	if err := c.Store.RequireSharedVersion(c.stored, version, feature); err != nil {
+		return awsjson.NewException("ValidationError", "%s", err)
+	}
+	return nil
 }
 
 // permissionsPolicy returns the request's PolicyDocument.

@@ -24,6 +24,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/internal/awsquery"
 	"github.com/roundtabledb/roundtable/region/internal/identity"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
 )
 
 const (
@@ -39,6 +40,8 @@ const (
 // Store holds a region's identities.
 type Store interface {
 	Principals
+	// RequireSharedVersion fails unless all other regions that share the store are known to have a cluster version.
+	RequireSharedVersion(stored *identity.Directory, version command.Level, feature string) error
 	// Enabled reports whether an operator has turned the API on.
 	Enabled(ctx context.Context) bool
 	// Read returns the current directory. The Verifier has seen it by then.

@@ -28,6 +28,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/internal/identity"
 	"github.com/roundtabledb/roundtable/region/policy"
+	"github.com/roundtabledb/roundtable/storage/command"
 )
 
 type memoryStore struct{ *identity.Directory }
@@ -36,6 +37,10 @@ func (s *memoryStore) Enabled(context.Context) bool { return true }
 
 func (s *memoryStore) BindNew(*identity.Directory, *policy.Document) (policy.Bindings, error) {
 	return nil, nil
+}
+
+func (s *memoryStore) RequireSharedVersion(*identity.Directory, command.Level, string) error {
+	return nil
 }
 
 func (s *memoryStore) CheckChange(context.Context, *identity.Directory, string, string) error {

@@ -38,3 +38,26 @@ func TestImportStoresNoPolicyThatVersion12CannotRead(t *testing.T) {
 		})
 	}
 }
+
+func TestNewerPoliciesWaitForAllRegionsThatShareTheUsers(t *testing.T) {
+	for version, want := range map[command.Level]string{command.TwelfthLevel: "ValidationError", command.ThirteenthLevel: ok} {
+		configure := func(c *process.Config) {
+			if c.Node.Region == "us" {
+				c.Node.Level = version
+			}
+		}
+		run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Configure: configure}, onlyAdmin, func(w *world) {
+			w.addRole("eu", "/", "worker")
+			time.Sleep(time.Minute) // for the regions to report their versions
+			c, ctx := w.iam("eu"), w.t.Context()
+			revoke := statement("Deny", "*", "*", `,"Condition":{"DateLessThan":{"aws:TokenIssueTime":"2030-01-01T00:00:00Z"}}`)
+			for _, document := range []*string{policyOf(revoke), allow("dynamodb:TransactWriteItems")} {
+				w.want(outcome(c.PutRolePolicy(ctx, &iam.PutRolePolicyInput{RoleName: new("worker"), PolicyName: new("p"), PolicyDocument: document})), want)
+			}
+			managed := new("arn:aws:iam::aws:policy/service-role/AWSLambdaVPCAccessExecutionRole")
+			w.want(outcome(c.AttachRolePolicy(ctx, &iam.AttachRolePolicyInput{RoleName: new("worker"), PolicyArn: managed})), want)
+			denyAll := policyOf(statement("Deny", "*", "*", ""))
+			w.want(outcome(c.PutRolePolicy(ctx, &iam.PutRolePolicyInput{RoleName: new("worker"), PolicyName: new("p"), PolicyDocument: denyAll})), ok)
+		})
+	}
+}

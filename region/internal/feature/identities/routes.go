@@ -187,7 +187,8 @@ func (s *Service) importFile(ctx context.Context, r *http.Request) (any, error) 
 			return nil, storage.Validationf("nothing was imported: %v", err)
 		}
 		if version, reason := identity.RequiredVersion(changes...); version > 0 {
-			if err := s.env.Node().Catalog().State().RequireUpgrade(version, "Importing a policy "+reason); err != nil {
+			feature := "Importing a policy " + reason
+			if err := cmp.Or(s.env.Node().Catalog().State().RequireUpgrade(version, feature), s.RequireSharedVersion(d, version, feature)); err != nil {
 				return nil, err
 			}
 		}

@@ -38,17 +38,10 @@ func (s *Service) CheckChange(ctx context.Context, stored *identity.Directory, f
 // know that one's policies, nor its own in backups.
 func (s *Service) checkAllRegionsBind(stored *identity.Directory) error {
 	const feature = "Changing the name or path of a user"
-	state := s.state()
-	if err := state.RequireLevel(command.LevelPrincipalIDs, feature); err != nil || state.IdentityStore == nil {
+	if err := s.state().RequireLevel(command.LevelPrincipalIDs, feature); err != nil {
 		return err
 	}
-	for _, region := range s.env.LinkedRegions() {
-		if slices.Contains(state.IdentityStore.SharedWith, region) && stored.ByID(identity.BoundMark(region).ID()) == nil {
-			return storage.Validationf("%s requires cluster version %d in all regions that share the users, and region %s has not reported it. "+
-				"Upgrade that region, and run roundtable upgrade finalize there.", feature, command.LevelPrincipalIDs, region)
-		}
-	}
-	return nil
+	return s.RequireSharedVersion(stored, command.LevelPrincipalIDs, feature)
 }
 
 // checkUnbound refuses to move an ARN from or to somebody while a stored policy still matches by that ARN.
