@@ -24,7 +24,7 @@ var chartManaged = []string{
 	// Set from other values or from the pod.
 	"node-id", "region", "zone", "kubernetes-node", "data-dir", "seeds", "expect", "no-bootstrap", "remotes", "memory-mb", "credentials", "gossip-key",
 	"gossip-secondary-key", "encryption-key-file", "tls-ca", "tls-cert", "tls-key", "tls-mixed", "api-tls-cert", "api-tls-key",
-	"insecure-peers", "metrics-token-file",
+	"insecure-peers", "insecure-secret-files", "metrics-token-file",
 	"object-store", "object-store-endpoint", "object-store-region", "object-store-path-style", "object-store-buckets",
 	// Services, probes and the NetworkPolicy depend on the defaults.
 	"api-listen", "routing-listen", "peer-listen", "peer-advertise", "gossip-listen", "gossip-advertise", "ops-listen",

@@ -70,19 +70,19 @@ func TestConfigErrors(t *testing.T) {
 		"encryption-key-file: [new, old]":      "one value",
 		"node-id: {{ name }}":                  "plain value",
 		"remotes: &r {us: *r}":                 "plain value",
-		"gossip-key: !secret":                  "tags",
-		"gossip-key: !!secret":                 "tags",
-		"gossip-key: !!binary secret":          "tags",
-		"gossip-key: &secret":                  "anchor",
+		"gossip-key: !hidden":                  "tags",
+		"gossip-key: !!hidden":                 "tags",
+		"gossip-key: !!binary hidden":          "tags",
+		"gossip-key: &hidden":                  "anchor",
 		"encryption-key-file:":                 "the value is empty",
 		"encryption-key-file: []":              "the value is empty",
-		"gossip-key: #secret789abcdef":         "the value is empty",
+		"gossip-key: #hidden789abcdef":         "the value is empty",
 		"memory-mb: 0512":                      "octal",
 		"z\x00o\x00":                           "UTF-16",
 		"\xff\xfez\x00o":                       "truncated",
 	} {
 		_, _, err := loadYAML(t, text)
-		if got := fmt.Sprint(err); !strings.Contains(got, want) || !strings.Contains(got, "node.yaml") || strings.Contains(got, "secret") {
+		if got := fmt.Sprint(err); !strings.Contains(got, want) || !strings.Contains(got, "node.yaml") || strings.Contains(got, "hidden") {
 			t.Errorf("%q: got %v, want %q", text, err, want)
 		}
 	}

@@ -25,7 +25,7 @@ var protectiveSettings = []string{
 // refuseEmpty checks a value that was given for a setting.
 func refuseEmpty(f *pflag.Flag, value string) error {
 	if slices.Contains(protectiveSettings, f.Name) && strings.TrimFunc(value, isBlank) == "" {
-		return errors.New("the value is empty: give it a value, or remove the setting to run without it")
+		return errors.New("the value is empty: give it a value, or remove the setting")
 	}
 	return nil
 }

@@ -46,8 +46,10 @@ func (s *serveSettings) nextSettings() (*serveSettings, error) {
 		same.tls.keepers, same.parsed = nil, nil
 		return &same, nil
 	}
-	_, err := loadSettings(cmd)
-	return next, err
+	if _, err := loadSettings(cmd); err != nil {
+		return nil, err
+	}
+	return next, next.complete(cmd)
 }
 
 // checkNextStart returns the error with which the node would fail to start again. diskKey is the ID of the key

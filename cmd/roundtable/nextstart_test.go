@@ -26,6 +26,9 @@ func runningSettings(t *testing.T, arguments ...string) *serveSettings {
 	if _, err := loadSettings(cmd); err != nil {
 		t.Fatal(err)
 	}
+	if err := s.complete(cmd); err != nil {
+		t.Fatal(err)
+	}
 	return s
 }
 

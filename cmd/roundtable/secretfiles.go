@@ -1,12 +1,43 @@
 package main
 
 import (
+	"fmt"
 	"maps"
 	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/roundtabledb/roundtable/region/process"
 )
+
+const (
+	insecureFilesFlag    = "insecure-secret-files"
+	insecureExamplesFlag = "insecure-example-secrets"
+)
+
+// refuseExposedSecrets keeps a node that checks credentials from starting with a secret that others can know.
+func (s *serveSettings) refuseExposedSecrets(c *process.Config) error {
+	if s.credentials == "" {
+		return nil
+	}
+	if !s.insecureFiles {
+		if err := process.CheckSecretFiles(s.secrets); err != nil {
+			return fmt.Errorf("%w (if the mode cannot be set, as in some container mounts, set --%s or %s=true)", err, insecureFilesFlag, variable(insecureFilesFlag))
+		}
+	}
+	if s.insecureExamples {
+		return nil
+	}
+	c.IsExampleSecret = process.IsExampleSecret
+	for flag, key := range map[string][]byte{"gossip-key": c.Node.Gossip.Key, secondaryGossipKeyFlag: c.Node.Gossip.SecondaryKey} {
+		if process.IsExampleSecret(string(key)) {
+			return fmt.Errorf("--%s is a published example: give all nodes of the region one key from openssl rand -hex 16. "+
+				"While a running region changes its key as docs/operate/encryption.md shows, set --%s or %s=true", flag, insecureExamplesFlag, variable(insecureExamplesFlag))
+		}
+	}
+	return nil
+}
 
 // secretFiles returns the paths of the files with secrets that a node reads, by setting.
 func (s *serveSettings) secretFiles(cmd *cobra.Command) (map[string]string, error) {
@@ -18,6 +49,10 @@ func (s *serveSettings) secretFiles(cmd *cobra.Command) (map[string]string, erro
 	for _, setting := range s.destinations.Warehouses.PasswordFiles {
 		name, path, _ := strings.Cut(setting, "=")
 		files["warehouse-password-file "+name] = path
+	}
+	for _, setting := range s.destinations.Functions.HeaderFiles {
+		name, path, _ := strings.Cut(setting, "=")
+		files["function-headers "+name] = path
 	}
 	maps.Copy(files, s.destinations.Kafka.SecretFiles())
 	path := configPath(cmd)

@@ -51,6 +51,8 @@ type serveSettings struct {
 	opsListen, metricsTokenFile   string
 	pprof, console                bool
 	insecurePeers                 bool
+	insecureFiles                 bool
+	insecureExamples              bool
 	cors, proxies                 []string
 	seeds                         []string
 	expect                        int
@@ -112,6 +114,7 @@ node's identity is stored in its data directory.
 
 With --credentials, nodes and regions prove that they belong with mTLS and a gossip
 key, which roundtable init generates. A single node needs neither, and admits no other.
+Nodes refuse secret files that every user can read, and the manual's example secrets.
 
 Every flag is also a configuration file key and an environment variable:
 --data-dir is data-dir and ROUNDTABLE_DATA_DIR. Flags override variables, and
@@ -154,7 +157,7 @@ restarted. Other errors exit with status 1.`,
 				return err
 			}
 			s.warnings = append(warnings, unknownVariables(cmd.Root())...)
-			if s.secrets, err = s.secretFiles(cmd); err != nil {
+			if err := s.complete(cmd); err != nil {
 				return err
 			}
 			s.parsed = cmd.Flags()
@@ -164,6 +167,13 @@ restarted. Other errors exit with status 1.`,
 	s.flags(cmd)
 	groupFlags(cmd, serveFlagGroups)
 	return cmd
+}
+
+// complete adds what follows from the settings that loadSettings has read.
+func (s *serveSettings) complete(cmd *cobra.Command) (err error) {
+	s.applySecureDefaults(cmd.Flags())
+	s.secrets, err = s.secretFiles(cmd)
+	return err
 }
 
 func (s *serveSettings) flags(cmd *cobra.Command) {
@@ -186,6 +196,8 @@ func (s *serveSettings) flags(cmd *cobra.Command) {
 	f.StringVar(&s.gossipKey, "gossip-key", "", "gossip encryption key of 16, 24 or 32 bytes")
 	f.StringVar(&s.gossipSecondaryKey, secondaryGossipKeyFlag, "", "another gossip key to accept from other nodes, while --gossip-key is being rotated; "+noGossipKey+" accepts plaintext")
 	f.BoolVar(&s.insecurePeers, insecurePeersFlag, false, "admit nodes and regions without mTLS or a gossip key: whoever reaches the peer port then has full access")
+	f.BoolVar(&s.insecureFiles, insecureFilesFlag, false, "accept secret files that every user of the machine can read or change, for mounts whose mode cannot be set")
+	f.BoolVar(&s.insecureExamples, insecureExamplesFlag, false, "accept the gossip keys, secret access keys and session keys that the manual publishes")
 	f.StringSliceVar(&s.proxies, "proxy-protocol-from", nil, "addresses or CIDR ranges of load balancers that begin each API connection with a PROXY protocol header")
 	f.StringSliceVar(&s.cors, corsFlag, nil, corsUsage+" (default: all, or those on loopback with --any-credentials)")
 	f.StringVar(&s.opsListen, "ops-listen", ":8080", "listen address for the operations port (/healthz, /readyz, /metrics, /status); empty disables it")
@@ -204,8 +216,8 @@ func (s *serveSettings) flags(cmd *cobra.Command) {
 	f.BoolVar(&s.anyCredentials, "any-credentials", false, "accept any credentials; for tests only")
 	f.BoolVar(&s.admissionControl, "admission-control", true, "queue and reject the requests of the busiest tables when CPU or storage is overloaded")
 	f.BoolVar(&s.metricHistory, "metric-history", true, metricHistoryUsage)
-	f.StringVar(&s.auditLog, "audit-log", "", "file that records table management and denied requests as JSON lines; - for standard error")
-	f.Int64Var(&s.auditLogMB, "audit-log-mb", 1024, "disk budget of the audit log in MiB, beyond which old events are deleted; 0 disables the limit")
+	f.StringVar(&s.auditLog, "audit-log", "", "file that records table management and denied requests as JSON lines; - for standard error, "+noAuditLog+" for no log (default: audit.json in --data-dir, with --credentials)")
+	f.Int64Var(&s.auditLogMB, "audit-log-mb", 1024, fmt.Sprintf("disk budget of the audit log in MiB, beyond which old events are deleted; 0 disables the limit; %d by default without --audit-log", defaultAuditLogMB))
 	s.tls.flags(f)
 	nodeStoreFlags(f, &s.objectStore)
 	destinationFlags(f, &s.destinations)
@@ -290,6 +302,7 @@ func serve(ctx context.Context, s serveSettings, hangups <-chan os.Signal) error
 		logger.Warn("ports are reachable from other machines without TLS; see roundtable cert --help, and --gossip-key for gossip", "ports", plain)
 	}
 	s.closed.describe(logger)
+	s.describeSecureDefaults(logger)
 	notifySystemd(logger, notifyJoining)
 	started := make(chan error, 1)
 	up := false
@@ -466,7 +479,7 @@ func (s *serveSettings) configWithoutListeners(logger *slog.Logger) (process.Con
 		Remotes: regions, InboundRemotes: s.inboundRemotes,
 		MaxSkew:     s.maxSkew,
 		Credentials: s.credentials, IdentityStore: s.identityStore,
-		AuditLog: s.auditLog, AuditLogBytes: s.auditLogMB << 20,
+		AuditLog: s.auditLogFile(), AuditLogBytes: s.auditLogMB << 20,
 		MetricHistory: s.metricHistory, AdmissionControl: s.admissionControl,
 
 		PartitionedIndexes: s.partitionedIndexes,
@@ -508,7 +521,7 @@ func (s *serveSettings) configWithoutListeners(logger *slog.Logger) (process.Con
 		return c, err
 	}
 	s.reportSettings(&c)
-	return c, nil
+	return c, s.refuseExposedSecrets(&c)
 }
 
 // configurePeers sets how other nodes reach this one, and how they prove that they belong.

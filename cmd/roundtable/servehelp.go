@@ -23,7 +23,7 @@ var serveFlagGroups = []flagGroup{
 	{"Addresses", "api-listen routing-listen ops-listen peer-listen peer-advertise gossip-listen gossip-advertise proxy-protocol-from"},
 	{"Membership", "seeds expect no-bootstrap replace-after snapshot-bandwidth hold-version"},
 	{"Other regions", "remotes inbound-remotes max-skew"},
-	{"Access control", "credentials identity-store any-credentials cors audit-log audit-log-mb"},
+	{"Access control", "credentials identity-store any-credentials cors audit-log audit-log-mb insecure-secret-files insecure-example-secrets"},
 	{"Encryption", `tls-ca tls-cert tls-key tls-mixed api-tls-cert api-tls-key ops-tls gossip-key gossip-secondary-key
 		insecure-peers encryption-key-file encryption-key-command`},
 	{"Tables and capacity", "partitions partition-bytes load-splits partitioned-indexes hibernate-after throttling admission-control"},

@@ -17,6 +17,8 @@ type tlsSettings struct {
 	mixed      bool
 	operators  bool
 	keepers    []*certs.Keeper
+	// operatorsByDefault means that no setting has asked for operators.
+	operatorsByDefault bool
 }
 
 func (s *tlsSettings) peerFlags(f *pflag.FlagSet) {
@@ -30,7 +32,7 @@ func (s *tlsSettings) flags(f *pflag.FlagSet) {
 	s.peerFlags(f)
 	f.StringVar(&s.api.Certificate, "api-tls-cert", "", "certificate file that enables HTTPS for the DynamoDB API")
 	f.StringVar(&s.api.Key, "api-tls-key", "", "private key file for --api-tls-cert")
-	f.BoolVar(&s.operators, "ops-tls", false, "enable HTTPS on the operations port, using --api-tls-cert")
+	f.BoolVar(&s.operators, "ops-tls", false, "enable HTTPS on the operations port, using --api-tls-cert (default: true with --credentials and --api-tls-cert)")
 }
 
 // apply reads the files.

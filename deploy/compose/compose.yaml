@@ -38,6 +38,9 @@ x-node: &node
     ROUNDTABLE_METRIC_HISTORY: ${ROUNDTABLE_METRIC_HISTORY:-true}
     # If it is set, it replaces the generated key.
     ROUNDTABLE_GOSSIP_KEY:
+    # The demo's access key is published, and its file is mounted with the mode that Git gave it.
+    ROUNDTABLE_INSECURE_EXAMPLE_SECRETS: "true"
+    ROUNDTABLE_INSECURE_SECRET_FILES: "true"
     ROUNDTABLE_CONSOLE_URL: us-east-1=http://127.0.0.1:${ROUNDTABLE_PORTS:-}9101,eu-west-1=http://127.0.0.1:${ROUNDTABLE_PORTS:-}9201,ap-northeast-1=http://127.0.0.1:${ROUNDTABLE_PORTS:-}9301
   stop_grace_period: 30s
   healthcheck:

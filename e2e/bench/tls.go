@@ -73,7 +73,7 @@ func (l *lab) secureRegion(ctx context.Context, name string) (endpoints, error) 
 		return endpoints{}, err
 	}
 	r, err := l.region(ctx, 3, "--tls-ca", filepath.Join(dir, "ca.pem"), "--tls-cert", certificate, "--tls-key", key,
-		"--api-tls-cert", certificate, "--api-tls-key", key)
+		"--api-tls-cert", certificate, "--api-tls-key", key, "--ops-tls=false")
 	if err != nil {
 		return endpoints{}, err
 	}

@@ -31,7 +31,8 @@ func Certify(t testing.TB, dir, region string, lasts time.Duration) Certificate 
 	return c
 }
 
-// Args returns the flags that make a node use the certificate for both peers and clients.
+// Args returns the flags that make a node use the certificate for both peers and clients. The operations port
+// keeps plain HTTP, which the harness uses.
 func (c Certificate) Args() []string {
-	return []string{"--tls-ca", c.Authority, "--tls-cert", c.Certificate, "--tls-key", c.Key, "--api-tls-cert", c.Certificate, "--api-tls-key", c.Key}
+	return []string{"--tls-ca", c.Authority, "--tls-cert", c.Certificate, "--tls-key", c.Key, "--api-tls-cert", c.Certificate, "--api-tls-key", c.Key, "--ops-tls=false"}
 }

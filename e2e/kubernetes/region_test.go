@@ -29,6 +29,7 @@ const accessKey, secretKey = "anybody", "anything"
 
 // signed makes requests to the operations port use that key.
 func signed(ctx context.Context) context.Context {
+	ctx = operations.WithTrust(ctx, operations.Trust{ServerName: "roundtable.eu"}) // only that region gets HTTPS
 	return operations.WithCredentials(ctx, credentials.NewStaticCredentialsProvider(accessKey, secretKey, ""))
 }
 
@@ -124,6 +125,8 @@ func TestCluster(t *testing.T) {
 	twoRegions(t, eu, us)
 
 	y.follow("Enable HTTPS for clients")
+	eu.Nodes[0].Operations = "https://" + eu.Nodes[0].Operations
+	t.Setenv("ROUNDTABLE_TLS_CA", filepath.Join(y.dir, "ca.pem"))
 	out, err := secure(t, eu, filepath.Join(y.dir, "ca.pem")).ListTables(t.Context(), nil)
 	if err != nil || len(out.TableNames) != 4 {
 		t.Errorf("by https there are the tables %v: %v", out, err)

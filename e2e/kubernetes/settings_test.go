@@ -34,6 +34,31 @@ func TestRefusedSettings(t *testing.T) {
 	}
 }
 
+// The node's flags agree with the probes, whatever the default of its image is.
+func TestOperationsPortFollowsClients(t *testing.T) {
+	for values, want := range map[string]string{
+		"settings: {audit-log: none}":                     "HTTP",
+		"tls: {clients: c}":                               "HTTPS --ops-tls=true",
+		"{tls: {clients: c}, settings: {ops-tls: true}}":  "HTTPS --ops-tls=true",
+		"{tls: {clients: c}, settings: {ops-tls: false}}": "HTTP --ops-tls=false",
+	} {
+		node := helmTemplate(t, "roundtable", "eu", values).node(t)
+		flags := slices.DeleteFunc(node.Args, func(arg string) bool { return !strings.HasPrefix(arg, "--ops-tls") })
+		if got := strings.Join(append([]string{node.Liveness.Get.Scheme}, flags...), " "); got != want {
+			t.Errorf("%s: got %s, want %s", values, got, want)
+		}
+	}
+}
+
+func TestSecretsArePrivateUnlessThePodHasNoGroup(t *testing.T) {
+	for values, want := range map[string]bool{"{}": false, "podSecurityContext: {fsGroup: null}": true} {
+		env := helmTemplate(t, "roundtable", "eu", values).node(t).Env
+		if got := slices.ContainsFunc(env, func(v variable) bool { return v.Name == "ROUNDTABLE_INSECURE_SECRET_FILES" }); got != want {
+			t.Errorf("%s: the node accepts files that every user can read: %v", values, got)
+		}
+	}
+}
+
 func TestSettingsAsFlags(t *testing.T) {
 	node := helmTemplate(t, "roundtable", "eu", `settings: {partitions: 1000000, compare-every: 0, ops-tls: false, audit-log: "-", cluster: 'a: "b'}`).node(t)
 	for _, want := range []string{"--partitions=1000000", "--compare-every=0", "--ops-tls=false", "--audit-log=-", `--cluster=a: "b`} {

@@ -41,6 +41,8 @@ func TestProductionCheck(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(term.tree, "deployment/nodes/eu/d/credentials"), []byte(users.Text), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	term.run(`{ roundtable serve --config deployment/nodes/eu/d/node.yaml 2>&1 || true; } | grep 'admin, orders is a published example'
+echo 'insecure-example-secrets: true' >>deployment/nodes/eu/d/node.yaml`)
 	d := m.startNewNodes(term)["d"]
 	expect(69, "2 findings on 4 nodes", "FAILED placeholder-secret on d: .* admin, orders", "node d differs from node a in the setting credentials")
 	if !strings.Contains(d.Output(), "is a published example") {

@@ -17,6 +17,7 @@ var unsetSettings = map[string]string{
 		Node.Account Node.CheckBootstrap Node.BackgroundBudget Node.Home Node.Passed Node.ServingMemory Node.Expired Node.Hooks Node.Tracer Node.Logger`,
 	"only dev sets it":                              `Interceptor WrapAPI Node.ExpiryLag Node.HashSeed`,
 	"only a bug report shows it":                    `Settings SecretSettings`,
+	"it only refuses a credentials file":            `IsExampleSecret`,
 	"only scrapers use it":                          `MetricsTokenFile`,
 	"only safe-to-stop uses it":                     `CheckNextStart`,
 	"only the status shows it":                      `SecretFiles CAFile Warnings Node.Version`,

@@ -59,12 +59,16 @@ const success = "success"
 // StandardError is the file name that selects standard error.
 const StandardError = "-"
 
+// DefaultName is the name of the log in a node's data directory.
+const DefaultName = "audit.json"
+
 // Log is an open audit log. It is safe for concurrent use.
 type Log struct {
 	name   string
 	logger *slog.Logger
 	mu     struct {
 		sync.Mutex
+		// to is nil until the file has been opened.
 		to io.WriteCloser
 		// torn means that the last line is incomplete, and failing that the last event was lost.
 		torn, failing bool
@@ -84,9 +88,15 @@ type Log struct {
 
 // Open opens the named file for appending. Failures to write are reported to logger.
 func Open(name string, logger *slog.Logger) (*Log, error) {
+	l := OpenLater(name, logger)
+	return l, l.Reopen()
+}
+
+// OpenLater returns a log that opens its file at the first event. Events are lost until that succeeds.
+func OpenLater(name string, logger *slog.Logger) *Log {
 	l := &Log{name: name, logger: logger}
 	l.mu.anonymous, l.mu.signed = new(repeats), new(repeats)
-	return l, l.Reopen()
+	return l
 }
 
 // Check returns an error if a file of that name could not be opened. It creates nothing, and so does not find
@@ -198,6 +208,12 @@ func (l *Log) writeLocked(e Event) {
 		panic(err) // an event has only strings, a number, a bool and a time
 	}
 	line = []byte(printable.Text(string(line)) + "\n")
+	if l.mu.to == nil {
+		if err := l.reopenLocked(); err != nil {
+			l.loseLocked(e, err)
+			return
+		}
+	}
 	if e.isChange() {
 		l.keepChangeLocked(line)
 	}
@@ -211,6 +227,10 @@ func (l *Log) writeLocked(e Event) {
 		return
 	}
 	l.mu.torn = l.mu.torn || n > 0
+	l.loseLocked(e, err)
+}
+
+func (l *Log) loseLocked(e Event, err error) {
 	l.mu.lost += max(e.Count, 1)
 	if !l.mu.failing {
 		l.mu.failing = true

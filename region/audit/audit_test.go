@@ -101,3 +101,24 @@ func TestNoSuchPlace(t *testing.T) {
 		t.Error("a log in no directory is open")
 	}
 }
+
+// A file that cannot be created, as on a full disk, loses events only until it can.
+func TestOpenLater(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "data")
+	name := filepath.Join(dir, audit.DefaultName)
+	l := audit.OpenLater(name, slog.New(slog.DiscardHandler))
+	l.LimitSize(1 << 20)
+	l.Write(audit.Event{Operation: "CreateTable", Outcome: "success"})
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	l.Write(audit.Event{Operation: "DeleteTable", Outcome: "success"})
+	for _, file := range []string{name, name + audit.ChangesSuffix} {
+		if text, err := os.ReadFile(file); err != nil || !strings.Contains(string(text), "DeleteTable") {
+			t.Errorf("%s: %s, %v", file, text, err)
+		}
+	}
+	if lost, err := l.Lost(), l.Close(); lost != 1 || err != nil {
+		t.Errorf("lost %d events: %v", lost, err)
+	}
+}

@@ -57,6 +57,8 @@ type Options struct {
 	// AcceptAny lets everybody in, signed or not, and needs no File. It is for
 	// development.
 	AcceptAny bool
+	// IsExample, if set, finds the published secrets for which File is refused.
+	IsExample func(secret string) bool
 	// Now is the region's time, or the Unix epoch while that is unknown. The default is time.Now.
 	Now func() time.Time
 	// Wall is the machine's wall clock. The default is time.Now. A signature is good if it is so by
@@ -166,6 +168,9 @@ func (v *Verifier) Refresh() error {
 func (v *Verifier) read(text []byte) error {
 	v.text = text
 	read, err := parse(text, v.Account())
+	if err == nil {
+		err = read.refuseExamples(v.o.IsExample)
+	}
 	if err != nil {
 		return fmt.Errorf("credentials file %s: %w", v.o.File, err)
 	}

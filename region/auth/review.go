@@ -1,8 +1,10 @@
 package auth
 
 import (
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // Review describes the weaknesses of the credentials in use. It contains no secret.
@@ -20,6 +22,17 @@ type Review struct {
 // Review examines the credentials that were loaded last. isWeak judges a secret.
 func (v *Verifier) Review(isWeak func(secret string) bool) Review {
 	c := v.state.Load().contents
+	r := c.reviewKeys(isWeak)
+	if v.view().enabled {
+		c.findings = c.findingsWithStore
+	}
+	for _, f := range c.findings {
+		r.DeadStatements = append(r.DeadStatements, fmt.Sprintf("statement %v of %s: %s", f.Statement, f.path, f.Reason))
+	}
+	return r
+}
+
+func (c *contents) reviewKeys(isWeak func(secret string) bool) Review {
 	r := Review{WeakSessionKey: slices.ContainsFunc(c.sessionKeys, isWeak)}
 	for _, key := range c.keys {
 		r.FullAccess = r.FullAccess || key.Principal.Unlimited
@@ -29,11 +42,20 @@ func (v *Verifier) Review(isWeak func(secret string) bool) Review {
 	}
 	slices.Sort(r.WeakUsers)
 	r.WeakUsers = slices.Compact(r.WeakUsers)
-	if v.view().enabled {
-		c.findings = c.findingsWithStore
-	}
-	for _, f := range c.findings {
-		r.DeadStatements = append(r.DeadStatements, fmt.Sprintf("statement %v of %s: %s", f.Statement, f.path, f.Reason))
-	}
 	return r
+}
+
+// refuseExamples fails if anyone can know one of the secrets. isExample may be nil.
+func (c *contents) refuseExamples(isExample func(secret string) bool) error {
+	if isExample == nil {
+		return nil
+	}
+	const force = ". To keep it for a demo, or until clients have new keys, set --insecure-example-secrets"
+	switch r := c.reviewKeys(isExample); {
+	case len(r.WeakUsers) > 0:
+		return fmt.Errorf("the secret access key of %s is a published example: replace it with the output of openssl rand -hex 20"+force, strings.Join(r.WeakUsers, ", "))
+	case r.WeakSessionKey:
+		return errors.New("one of the SessionKeys is a published example: replace it with the output of openssl rand -hex 32" + force)
+	}
+	return nil
 }

@@ -43,3 +43,16 @@ func TestAuditLogThatCannotBe(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// The default log needs no data directory before the node has made one, and appears with its first event.
+func TestDefaultAuditLog(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "data")
+	name := filepath.Join(dir, "audit.json")
+	eu := startRegion(onLoopback(t, func(c *process.Config) { c.Node.InMemory, c.Node.Dir, c.AuditLog = false, dir, name }, "eu"), "eu")
+	if _, err := eu.client.ListTables(t.Context(), &dynamodb.ListTablesInput{}); err != nil {
+		t.Fatal(err)
+	}
+	if text, err := os.ReadFile(name); err != nil || !strings.Contains(string(text), "ListTables") {
+		t.Errorf("%s, %v", text, err)
+	}
+}

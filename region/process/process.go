@@ -191,7 +191,7 @@ func (p *Process) open() error {
 func (p *Process) openCredentials() (err error) {
 	p.verifier, err = auth.New(auth.Options{
 		File: p.config.Credentials, Region: p.config.Node.Region, AcceptAny: p.anybody(), Logger: p.config.Logger,
-		Now: p.now, Wall: p.config.Node.Now,
+		Now: p.now, Wall: p.config.Node.Now, IsExample: p.config.IsExampleSecret,
 		Account: p.config.Account, AccountAliases: p.config.AccountAliases, ClusterVersion: func() command.Level { return p.node.Level() },
 	})
 	if err != nil {
@@ -258,7 +258,7 @@ func (p *Process) openTelemetry() (err error) {
 func (p *Process) openAudit() (err error) {
 	lost := func() int64 { return 0 }
 	if p.config.AuditLog != "" {
-		if p.audit, err = audit.Open(p.config.AuditLog, p.config.Logger); err != nil {
+		if p.audit, err = p.config.openAuditLog(); err != nil {
 			return err
 		}
 		p.audit.LimitSize(p.config.AuditLogBytes)

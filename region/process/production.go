@@ -8,10 +8,16 @@ type ProductionReport = production.Report
 // ProductionFinding is an item of the production checklist that is not met.
 type ProductionFinding = production.Finding
 
+// CheckSecretFiles fails if every user of the machine can read or change one of the files, which are paths by the name of their setting.
+func CheckSecretFiles(files map[string]string) error { return production.CheckSecretFiles(files) }
+
+// IsExampleSecret reports whether the manual of any release publishes a secret.
+func IsExampleSecret(secret string) bool { return production.IsPublished(secret) }
+
 func (p *Process) productionSettings() production.Settings {
 	c := &p.config
 	s := production.Settings{
-		Credentials: p.verifier, SecretFiles: c.SecretFiles, CAFile: c.CAFile, Warnings: c.Warnings,
+		Credentials: p.verifier, IsRefused: c.IsExampleSecret, SecretFiles: c.SecretFiles, CAFile: c.CAFile, Warnings: c.Warnings,
 		PeerTLS: c.Node.Peers != nil, PeerTLSOnly: c.Node.Peers.Secure(),
 		APITLS: c.Certificate != nil, PlainOperations: c.Operations != nil && !c.OperationsTLS,
 		ObjectStore: c.ObjectStore.URL != "" || c.ObjectStore.Backend != nil, AuditLog: c.AuditLog != "",

@@ -7,7 +7,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/region/audit"
 	"github.com/roundtabledb/roundtable/region/auth"
 	"github.com/roundtabledb/roundtable/region/internal/feature/nextstart"
 	"github.com/roundtabledb/roundtable/region/internal/service"
@@ -33,10 +32,10 @@ func (c *Config) Check() error {
 	if _, err := objstore.Open(c.ObjectStore); err != nil {
 		return err
 	}
-	if err := audit.Check(c.AuditLog); err != nil {
+	if err := c.checkAuditLog(); err != nil {
 		return err
 	}
-	if _, err := auth.New(auth.Options{File: c.Credentials, AcceptAny: c.Credentials == ""}); err != nil {
+	if _, err := auth.New(auth.Options{File: c.Credentials, AcceptAny: c.Credentials == "", IsExample: c.IsExampleSecret}); err != nil {
 		return err
 	}
 	if _, err := opsguard.ReadToken(c.MetricsTokenFile); err != nil {

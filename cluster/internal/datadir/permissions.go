@@ -31,6 +31,7 @@ func MakePrivate(dir string, logger *slog.Logger) error {
 	for _, name := range []string{identityFile, encryptionFile, repairFile, peerRepairsFile, "integrity.json"} {
 		files = append(files, name, name+".new")
 	}
+	files = append(files, "audit.json", "audit.json.old", "audit.json.changes", "audit.json.changes.tmp")
 	folders := []string{StateDir, LogDir, EmbeddedDir, DamagedDir}
 	ours := slices.Concat(files, folders, []string{"roundtable-scratch", "operator-key"}) // which the process recreates
 	foreign := slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return !slices.Contains(ours, e.Name()) })

@@ -36,6 +36,7 @@ func TestMakePrivate(t *testing.T) {
 			chmod(t, dir, 0o755)
 			chmod(t, filepath.Join(dir, StateDir), 0o775)
 			file(filepath.Join(dir, identityFile), 0o644)
+			file(filepath.Join(dir, "audit.json"), 0o644)
 			file(filepath.Join(dir, StateDir, "000001.sst"), 0o664)
 			file(filepath.Join(dir, StateDir, "CHECKPOINT"), 0o400)
 			file(filepath.Join(disk, "0000000001.log"), 0o644)
@@ -48,6 +49,7 @@ func TestMakePrivate(t *testing.T) {
 			want := map[string]os.FileMode{
 				dir: c.dir, disk: 0o700, filepath.Join(dir, StateDir): 0o700,
 				filepath.Join(dir, identityFile):           0o600,
+				filepath.Join(dir, "audit.json"):           0o600,
 				filepath.Join(dir, StateDir, "000001.sst"): 0o600,
 				filepath.Join(dir, StateDir, "CHECKPOINT"): 0o400,
 				filepath.Join(disk, "0000000001.log"):      0o600,

@@ -69,9 +69,9 @@ tls:
   # Also allow plaintext connections between nodes, during a rolling migration to your own certificate.
   # It is refused with peerSecurity: required.
   mixed: false
-  # HTTPS for the DynamoDB API.
+  # HTTPS for the DynamoDB API, and for the operations port unless settings.ops-tls is false.
   clients: ""
-  # With settings.ops-tls: a host name in that certificate, which Prometheus and Helm's hooks verify.
+  # With HTTPS on the operations port: a host name in that certificate, which Prometheus and Helm's hooks verify.
   # The default is NAME.NAMESPACE. Probes and commands run with "kubectl exec" then use https too.
   serverName: ""
 
@@ -108,8 +108,8 @@ routing:
 
 # Other settings of "roundtable serve", by the names of its flags: {log-level: debug}
 # Flags that the chart manages are refused: identity, addresses, credentials, peer security, key and certificate
-# files, memory and shutdown timing. ops-tls needs tls.clients. audit-log is "-" for the pod's log,
-# or /data/NAME.log or /data/NAME.jsonl, which is limited by audit-log-mb and not encrypted.
+# files, memory and shutdown timing. ops-tls needs tls.clients. The audit log is /data/audit.json, which is limited by
+# audit-log-mb and not encrypted. audit-log may be "-" for the pod's log, none, /data/NAME.log or /data/NAME.jsonl.
 # throttling is the mode of new tables: "off" (quote it), observe or enforce. metric-history: false
 # turns off the metric history, which the CloudWatch API and auto scaling need.
 # partition-bytes is the size at which a partition splits, such as 20GB, or 0 for never.
@@ -216,7 +216,7 @@ networkPolicy:
 serviceMonitor:
   enabled: false
   interval: 15s
-  # With settings.ops-tls: replaces the default, which trusts the certificate of tls.clients.
+  # With HTTPS on the operations port: replaces the default, which trusts the certificate of tls.clients.
   # With the default, scrapes fail after a renewal until both Prometheus and the node have the new
   # Secret. To avoid that, set the CA and the server name here.
   tlsConfig: {}

@@ -5,8 +5,8 @@
 {{- fail "settings.ops-tls uses the certificate for clients: set tls.clients" }}
 {{- end }}
 {{- /* The extension keeps the log apart from the node's own files. */}}
-{{- if not (regexMatch `^(-|/data/[^/]+\.(log|jsonl))?$` (get $settings "audit-log" | default "")) }}
-{{- fail "settings.audit-log must be \"-\" (the pod's log), /data/NAME.log or /data/NAME.jsonl: only /data is writable" }}
+{{- if not (regexMatch `^(-|none|/data/[^/]+\.(log|jsonl))?$` (get $settings "audit-log" | default "")) }}
+{{- fail "settings.audit-log must be \"-\" (the pod's log), none, /data/NAME.log or /data/NAME.jsonl: only /data is writable" }}
 {{- end }}
 {{- range $setting, $value := $settings }}
 {{- if and (has $setting (list "audit-log" "identity-store")) (eq (toString $value | trim) "") }}
@@ -20,7 +20,7 @@
 {{- end }}
 
 {{- define "roundtable.opsScheme" -}}
-{{- if get (.Values.settings | default dict) "ops-tls" }}https{{ else }}http{{ end }}
+{{- if and .Values.tls.clients (dig "ops-tls" true (.Values.settings | default dict)) }}https{{ else }}http{{ end }}
 {{- end }}
 
 {{- /* The name to verify when a pod is called directly: certificates rarely name pods. */}}

@@ -95,6 +95,10 @@ spec:
             {{- if .Values.tls.clients }}
             - --api-tls-cert=/etc/roundtable/clients/tls.crt
             - --api-tls-key=/etc/roundtable/clients/tls.key
+            {{- /* Earlier images have another default, and must agree with the probes too. */}}
+            {{- if not (hasKey (.Values.settings | default dict) "ops-tls") }}
+            - --ops-tls=true
+            {{- end }}
             {{- end }}
             {{- range $region, $addresses := .Values.remotes }}
             {{- range $addresses }}
@@ -127,6 +131,10 @@ spec:
             - {name: ROUNDTABLE_METRICS_TOKEN_FILE, value: /etc/roundtable/metrics-token}
             {{- if ne (include "roundtable.peerSecurity" .) "required" }}
             - {name: ROUNDTABLE_INSECURE_PEERS, value: "true"}
+            {{- end }}
+            {{- if not (.Values.podSecurityContext | default dict).fsGroup }}
+            # Without an fsGroup, the node can read its Secrets only if every user of the pod can.
+            - {name: ROUNDTABLE_INSECURE_SECRET_FILES, value: "true"}
             {{- end }}
             {{- if eq $opsScheme "https" }}
             # Commands run with kubectl exec trust the node's own certificate.

@@ -13,6 +13,8 @@ type Settings struct {
 	GossipKey, SecondaryGossipKey string
 	// PlaintextGossip is set if the node accepts gossip without a key, although it has one.
 	PlaintextGossip bool
+	// IsRefused is the auth.Options.IsExample of Credentials.
+	IsRefused func(secret string) bool
 	// SecretFiles are paths by the name of their setting.
 	SecretFiles map[string]string
 	// CAFile is the path of the CA's certificate.
@@ -35,19 +37,19 @@ func (s *Settings) check(encryptedAtRest bool) []Finding {
 	f.addIf(!s.PeerTLS, "peer-tls", "the peer port has no mTLS, so anyone who can connect has full access",
 		"set tls-ca, tls-cert and tls-key, with tls-mixed during the rolling restart; see roundtable cert --help")
 	f.addIf(s.PeerTLS && !s.PeerTLSOnly, "peer-tls", "tls-mixed is on, so the peer port still accepts plaintext",
-		"remove tls-mixed once all nodes of all regions have certificates")
+		"remove tls-mixed and insecure-peers once all nodes of all regions have certificates")
 	f.addIf(s.GossipKey == "", "gossip-key", "gossip is not encrypted", newGossipKey)
 	f.addIf(s.GossipKey != "" && s.PlaintextGossip, "gossip-key", "gossip-secondary-key is none, so the node still accepts plaintext gossip",
 		"remove gossip-secondary-key once all nodes have gossip-key")
 	f.addIf(!s.APITLS, "api-tls", "the API port has no TLS", "set api-tls-cert and api-tls-key")
 	f.addIf(s.PlainOperations, "ops-tls", "the operations port has no TLS", "set ops-tls: true, and use https for health checks and Prometheus")
-	f.addIf(!s.AuditLog, "audit-log", "there is no audit log", "set audit-log, and collect the file")
+	f.addIf(!s.AuditLog, "audit-log", "there is no audit log", "set audit-log to a file, and collect it")
 
-	review := s.Credentials.Review(isPublished)
+	review := s.Credentials.Review(IsPublished)
 	const usePolicies = "set credentials to a JSON file with least-privilege policies; see docs/operate/access-control.md"
 	f.addIf(s.Credentials.AcceptsAny(), "credentials", "the node accepts any credentials", "remove any-credentials, and "+usePolicies)
 	f.addIf(review.FullAccess, "credentials", "the credentials file is in INI format, so every key has full access", usePolicies)
-	f.addIf(isInvalidCredentials(s.SecretFiles["credentials"]), "credentials",
+	f.addIf(s.isInvalidCredentials(), "credentials",
 		"the credentials file is invalid or unreadable, so the node still uses its previous keys, and cannot restart",
 		"correct the file or its owner; after SIGHUP, the node's log has the error")
 	for _, statement := range review.DeadStatements {
@@ -66,13 +68,12 @@ func (s *Settings) check(encryptedAtRest bool) []Finding {
 
 // isInvalidCredentials reports whether a node would refuse the file. It hides the error, which may quote
 // the file. A missing file is another finding, and a pipe cannot be read again.
-func isInvalidCredentials(path string) bool {
+func (s *Settings) isInvalidCredentials() bool {
+	path := s.SecretFiles["credentials"]
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
 		return false
 	}
-	text, err := os.ReadFile(path)
-	if err == nil {
-		_, _, err = auth.ParseKeys(text)
-	}
+	account := s.Credentials.Account()
+	_, err := auth.New(auth.Options{File: path, Account: account.ID, AccountAliases: account.Aliases, IsExample: s.IsRefused})
 	return err != nil
 }

@@ -77,10 +77,11 @@ func TestNodeFindings(t *testing.T) {
 		{"credentials", credentials("")},
 		{"", editedFile(users(secret, action, secret))},
 		{"credentials", editedFile(users(secret, action, secret) + "}")},
+		{"credentials", editedFile(users("something-long-and-random", action, secret))},
 	} {
 		s := Settings{
 			Credentials: verifier(t, users(secret, action, secret)), GossipKey: secret, CAFile: filepath.Join(t.TempDir(), "ca.pem"),
-			PeerTLS: true, PeerTLSOnly: true, APITLS: true, ObjectStore: true, AuditLog: true,
+			PeerTLS: true, PeerTLSOnly: true, APITLS: true, ObjectStore: true, AuditLog: true, IsRefused: IsPublished,
 		}
 		c.change(&s)
 		if got := s.check(true); checks(got) != c.want || strings.Contains(fmt.Sprint(got), secret) {
@@ -130,7 +131,7 @@ func TestSecretsOfTheManualAreKnown(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, match := range example.FindAllStringSubmatch(string(text), -1) {
-			if found++; !isPublished(match[1]) {
+			if found++; !IsPublished(match[1]) {
 				t.Errorf("%s: add %q to published", page, match[1])
 			}
 		}

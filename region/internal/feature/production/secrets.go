@@ -6,6 +6,8 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 )
@@ -23,16 +25,45 @@ var published = []string{
 	"at least 32 random letters, which only nodes know",
 }
 
-func isPublished(secret string) bool { return slices.Contains(published, secret) }
+// IsPublished reports whether a secret is an example that anyone can look up.
+func IsPublished(secret string) bool { return slices.Contains(published, secret) }
 
 const newGossipKey = "set gossip-key to the output of openssl rand -hex 16, the same on all nodes of the region; see docs/operate/encryption.md"
 
-// exposedSecrets returns the secrets that are published, or that every user of the machine can access.
+// CheckSecretFiles fails if every user of the machine can read or change one of the files, which are paths by the name
+// of their setting. It leaves a file that cannot be examined to the code that reads it.
+func CheckSecretFiles(files map[string]string) error {
+	var problems, paths []string
+	for _, setting := range slices.Sorted(maps.Keys(files)) {
+		if access, _ := accessOfOthers(files[setting]); access != "" {
+			problems = append(problems, fmt.Sprintf("%s %s (%s)", access, files[setting], setting))
+			paths = append(paths, shellWord(files[setting]))
+		}
+	}
+	if len(paths) == 0 {
+		return nil
+	}
+	return fmt.Errorf("every user of this machine can %s: make the node's user or group the owner, and run: chmod o-rw %s",
+		strings.Join(problems, ", and "), strings.Join(paths, " "))
+}
+
+var plainWord = regexp.MustCompile(`^[\w./-]+$`)
+
+// shellWord quotes a path for a shell, if it needs that.
+func shellWord(path string) string {
+	if plainWord.MatchString(path) {
+		return path
+	}
+	return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
+}
+
+// exposedSecrets returns the secrets that are published, or that every user of the machine can access. A node that
+// checks credentials has them only if a setting has forced it to start, or if a file's mode has changed since.
 func (s *Settings) exposedSecrets() (f findings) {
 	const check = "placeholder-secret"
-	review := s.Credentials.Review(isPublished)
-	f.addIf(isPublished(s.GossipKey), check, "gossip-key is a published example", newGossipKey)
-	f.addIf(isPublished(s.SecondaryGossipKey), check, "gossip-secondary-key is a published example", "finish the rotation, and remove the setting")
+	review := s.Credentials.Review(IsPublished)
+	f.addIf(IsPublished(s.GossipKey), check, "gossip-key is a published example", newGossipKey)
+	f.addIf(IsPublished(s.SecondaryGossipKey), check, "gossip-secondary-key is a published example", "finish the rotation, and remove the setting")
 	f.addIf(len(review.WeakUsers) > 0, check, "the secret access key of "+strings.Join(review.WeakUsers, ", ")+" is a published example",
 		"replace it in the credentials file with the output of openssl rand -hex 20")
 	f.addIf(review.WeakSessionKey, check, "one of the SessionKeys is a published example, so anyone can forge a session of a role",
@@ -43,7 +74,7 @@ func (s *Settings) exposedSecrets() (f findings) {
 		f.addIf(err != nil, "secret-file", fmt.Sprintf("the file of %s cannot be checked: %v", setting, err),
 			"restore the file, because the node needs it to restart")
 		f.addIf(access != "", "secret-file", fmt.Sprintf("every user can %s %s (%s)", access, path, setting),
-			"run chmod o-rw "+path+", after making the node's user its owner; in Kubernetes, set the volume's defaultMode to 0440")
+			"run chmod o-rw "+shellWord(path)+", after making the node's user its owner; in Kubernetes, set the volume's defaultMode to 0440")
 	}
 	return f
 }
@@ -53,7 +84,8 @@ func (s *Settings) exposedSecrets() (f findings) {
 func accessOfOthers(path string) (string, error) {
 	const read, write, search fs.FileMode = 0o004, 0o002, 0o001
 	info, err := os.Stat(path)
-	if err != nil || !info.Mode().IsRegular() || info.Mode()&(read|write) == 0 {
+	// Windows has no such modes, and reports every file as accessible.
+	if err != nil || runtime.GOOS == "windows" || !info.Mode().IsRegular() || info.Mode()&(read|write) == 0 {
 		return "", err
 	}
 	if path, err = filepath.Abs(path); err == nil {
