@@ -42,7 +42,12 @@ func NewConsole(out io.Writer) Console {
 
 // printf replaces the bar, if there is one. The zero Console prints nothing.
 func (c Console) printf(format string, args ...any) {
-	text := printable.Message(fmt.Sprintf(format, args...))
+	for i, arg := range args {
+		if err, ok := arg.(error); ok { // it may quote a server
+			args[i] = printable.Message(err.Error())
+		}
+	}
+	text := printable.Text(fmt.Sprintf(format, args...))
 	if c.terminal {
 		text = clearLine + text
 	}
