@@ -52,5 +52,26 @@ func (s *Service) checkPredecessor(ctx context.Context, lost archive.Dir, dirs [
 			return err // without an error, this continues an earlier run
 		}
 	}
+	if rebuilt, err := s.rebuiltAfter(ctx, lost); err != nil || rebuilt {
+		return err
+	}
 	return s.refuse(ctx, fmt.Sprintf("both this region and another named %s have backups, so the other may be a drill", own.Region), otherRegions(dirs, nil))
+}
+
+// rebuiltAfter reports whether this region has archived only replicas, which get their PITR back without a restore,
+// and none that is older than the other region's first table. A drill's tables are newer than the original's.
+func (s *Service) rebuiltAfter(ctx context.Context, other archive.Dir) (bool, error) {
+	entries, err := s.env.Archive.Outline(ctx, other)
+	if err != nil {
+		return false, err
+	}
+	own, err := s.env.Archive.List(ctx, s.backups.RegionDir())
+	if err != nil {
+		return false, err
+	}
+	state, first := s.env.Node().Catalog().State(), firstCreated(entries)
+	return !slices.ContainsFunc(own, func(d archive.Dir) bool {
+		t, ok := state.TableByID(d.TableID)
+		return !ok || t.Global == nil && t.Strong == nil || t.CreatedMillis < first
+	}), nil
 }

@@ -405,6 +405,45 @@ func TestGlobalTablesAreLeftToReplication(t *testing.T) {
 	})
 }
 
+func TestArchivesOfRebuiltReplicasDoNotHoldUpARestore(t *testing.T) {
+	options := processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}, Durable: true}
+	processtest.Run(t, options, func(t *testing.T, deployment *processtest.Deployment) {
+		d := &disaster{Deployment: deployment, t: t, Node: deployment.At("eu"), region: "eu"}
+		d.CreateTable("strong")
+		d.MakeStrong("strong", "us", "ap")
+		d.fill("global", 1)
+		d.AddReplicas("global", "us")
+		d.fill("regional", 1)
+		d.enablePITR("global", "regional", "strong")
+
+		d.lose("eu")
+		d.Await("the replicas' archives", func() bool {
+			dirs := must.Get(d.Pipeline().Archive.List(t.Context(), d.Backups().RegionDir()))
+			return len(dirs) == 2
+		})
+		d.restore(regionrestore.Request{Region: "eu"}, "global:SKIPPED regional:RESTORED strong:SKIPPED")
+	})
+}
+
+func TestDrillDoesNotReplaceARegionOfReplicas(t *testing.T) {
+	configure := func(c *process.Config) {
+		if delete(c.Remotes, "drill"); c.Node.Region == "drill" {
+			c.Node.Region, c.Remotes = "eu", nil
+		}
+	}
+	options := processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "drill": 1}, Configure: configure}
+	processtest.Run(t, options, func(t *testing.T, deployment *processtest.Deployment) {
+		d := &disaster{Deployment: deployment, t: t, Node: deployment.At("eu"), region: "eu"}
+		d.fill("global", 1)
+		d.AddReplicas("global", "us")
+		d.backUp("global")
+		drill := &disaster{Deployment: deployment, t: t, Node: deployment.At("drill"), region: "eu"}
+		drill.restore(regionrestore.Request{Region: "eu", ReplicasLost: true}, "global:RESTORED")
+		drill.backUp("global")
+		d.wantRefusal("may be a drill")
+	})
+}
+
 func TestRunningRegionIsNotTheDefaultSource(t *testing.T) {
 	// "staging" is a separate deployment with the name and the store of eu.
 	configure := func(c *process.Config) {
