@@ -28,6 +28,8 @@ const (
 	callTimeout = 30 * time.Second
 	// startTimeout bounds each step by which a starting node catches up.
 	startTimeout = 5 * time.Second
+	// catchUpTimeout bounds a request's wait for other regions. It is enough for three round trips.
+	catchUpTimeout = 2 * time.Second
 )
 
 // Options configure the feature.
@@ -152,6 +154,17 @@ func (s *Service) prepare(ctx context.Context) {
 		})
 		return nil
 	})
+}
+
+// CatchUp fetches the changes of the regions that share the store, as far as they answer within catchUpTimeout.
+func (s *Service) CatchUp(ctx context.Context) {
+	r := s.record()
+	if r == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+	duty.Map(r.SharedWith, func(region string) error { return s.exchange(ctx, region) }) // the status reports a region that fails
 }
 
 // applyStoreName creates the catalog's record from the node's settings.

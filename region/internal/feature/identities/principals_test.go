@@ -171,6 +171,26 @@ func TestPolicyThatNamesNobodyIsRefused(t *testing.T) {
 	})
 }
 
+func TestPolicyNamesAUserThatAnotherRegionHasJustCreated(t *testing.T) {
+	run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}}, onlyAdmin, func(w *world) {
+		w.Net.SetDelay("eu-1", "us-1", 100*time.Millisecond, 0)
+		w.Net.SetDelay("us-1", "eu-1", 100*time.Millisecond, 0)
+		w.At("eu").CreateTable("orders")
+		time.Sleep(5 * time.Second)
+		bob := w.addUser("us", "bob", allow("*"))
+		w.want(w.putTablePolicy("eu", scans("Deny", "user/bob")), ok)
+
+		w.removeUser("us", "bob", bob)
+		bob = w.addUser("us", "bob", allow("*"))
+		w.want(w.putTablePolicy("eu", scans("Deny", "user/bob")), ok)
+		time.Sleep(2 * time.Second)
+		w.want(w.scan("eu", bob), denied)
+
+		w.separate("eu", "us")
+		w.want(w.putTablePolicy("eu", scans("Allow", "user/bob"))+w.scan("eu", bob)+w.putTablePolicy("eu", scans("Deny", "user/bop")), "okok"+invalidPolicy)
+	})
+}
+
 func TestAnyCredentialsAcceptUnknownPrincipals(t *testing.T) {
 	run(t, processtest.Options{Configure: func(c *process.Config) { c.Credentials = "" }}, onlyAdmin, func(w *world) {
 		w.At("eu").CreateTable("orders")

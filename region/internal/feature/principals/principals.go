@@ -80,11 +80,16 @@ func (s *Service) Bind(ctx context.Context, text string) (string, error) {
 	if len(names) == 0 || s.Verifier.AcceptsAny() {
 		return text, nil
 	}
+	file := identity.NewBinder(s.empty, s.file())
+	namesStored := slices.ContainsFunc(names, func(n policy.Name) bool { return !file.InFile(n) })
+	if namesStored {
+		// Clients send all IAM requests to one region, which may just have created or replaced the user.
+		s.CatchUp(ctx)
+	}
 	stored, err := s.latest(ctx)
 	if err != nil {
 		// The users of the file stay able to repair access while the store is unavailable.
-		file := identity.NewBinder(s.empty, s.file())
-		if stored = s.cached(); stored == nil || slices.ContainsFunc(names, func(n policy.Name) bool { return !file.InFile(n) }) {
+		if stored = s.cached(); stored == nil || namesStored {
 			return "", unreadable(err)
 		}
 	}
