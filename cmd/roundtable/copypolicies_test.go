@@ -140,6 +140,17 @@ func TestCopiesKeepTheirPolicies(t *testing.T) {
 		r.expectNothing("refused")
 	}
 
+	// A policy that denies the settings which follow the scan.
+	r.attach(euTable("orders"), denial("key", "UpdateTimeToLive", euTable("orders")))
+	enableTTL := func(table string) {
+		spec := &types.TimeToLiveSpecification{AttributeName: new("expires"), Enabled: new(true)}
+		must.Get(r.eu.ClientAs("app", "secret").UpdateTimeToLive(t.Context(), &dynamodb.UpdateTimeToLiveInput{TableName: &table, TimeToLiveSpecification: spec}))
+	}
+	enableTTL("orders")
+	r.run("key", "copy orders --target-table frozen", "denies enabling its stream or TTL")
+	enableTTL("frozen")
+	r.run("key", "copy orders --target-table frozen", "")
+
 	const template = `Resources:
   Orders:
     Type: AWS::DynamoDB::Table

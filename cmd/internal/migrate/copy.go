@@ -156,7 +156,7 @@ func (c Copy) finishScan(ctx context.Context, state *checkpoint) error {
 		return c.recheckPolicies(ctx, source.table, target.table)
 	}
 	if err := c.applySettings(ctx, source.definition.StreamSpecification, source.ttl); err != nil || c.Follow {
-		return err
+		return c.explainSettingsDenial(err)
 	}
 	if target, err = c.Target.settings(ctx, c.TargetTable); err != nil {
 		return err

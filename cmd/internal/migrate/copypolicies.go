@@ -3,7 +3,9 @@ package migrate
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
+	"strings"
 
 	"github.com/roundtabledb/roundtable/cmd/internal/project"
 )
@@ -81,4 +83,13 @@ func (c Copy) recheckPolicies(ctx context.Context, source, target *table) error 
 		return nil
 	}
 	return c.Target.requirePolicies(ctx, c.Console, err)
+}
+
+// explainSettingsDenial says how to finish a copy whose own policy refuses the settings that follow the scan.
+func (c Copy) explainSettingsDenial(err error) error {
+	if !isException(err, accessDenied) || !strings.Contains(err.Error(), "explicit deny in a resource-based policy") {
+		return err
+	}
+	return fmt.Errorf("%w\nthe items are copied, but the resource policy of %s denies enabling its stream or TTL: "+
+		"first remove that Deny, enable them as in the source, and put the Deny back", err, c.TargetTable)
 }
