@@ -17,6 +17,7 @@ var release = flag.String("release", "", "write the unreleased part of the API t
 var publicPackages = map[string]string{
 	"cmd/chaos/partial":      "tests any deployment on the caller's network; both cmd and e2e import it, so no internal folder fits",
 	"cluster/liveness":       "both cluster and replication import it, so no internal folder fits",
+	"region/printable":       "both cmd and region import it, so no internal folder fits",
 	"e2e/destinations/topic": "checks a Kafka topic; the tests of both region and e2e import it, so no internal folder fits",
 }
 
