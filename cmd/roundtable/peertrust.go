@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"slices"
 
+	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/certs"
 	"github.com/roundtabledb/roundtable/cluster/node"
@@ -65,6 +66,20 @@ func (s *serveSettings) closeOpenPorts(c *process.Config) (err error) {
 		c.Node.Peers, err = certs.PrivatePeers(c.Node.Region, cmp.Or(c.Cluster, defaultDeployment), c.Logger)
 	}
 	return err
+}
+
+// checkStoredCatalog is checkCatalog for a node that has not started. A start can raise the cluster version, so a
+// later refusal would leave the previous release unable to run the node too.
+func (p closedPorts) checkStoredCatalog(n *node.Node) error {
+	g, ok := n.Host().Group(cluster.CatalogGroup)
+	if !ok || p == (closedPorts{}) {
+		return nil
+	}
+	state, err := catalog.Read(g.Machine())
+	if err != nil {
+		return nil // the start reports or repairs a damaged catalog
+	}
+	return p.checkCatalog(state)
 }
 
 // checkCatalog finds the nodes and links that neither the settings nor the data directory's record show.

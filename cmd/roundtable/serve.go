@@ -340,6 +340,9 @@ func serve(ctx context.Context, s serveSettings, hangups <-chan os.Signal) error
 
 // start joins the region, unless the node would then be cut off from members of it.
 func (s *serveSettings) start(ctx context.Context, p *process.Process) error {
+	if err := s.closed.checkStoredCatalog(p.Node()); err != nil {
+		return err
+	}
 	if err := p.Start(ctx); err != nil {
 		return err
 	}

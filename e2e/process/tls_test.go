@@ -2,6 +2,7 @@ package process
 
 import (
 	"context"
+	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -93,6 +94,26 @@ func writeTestKey(t *testing.T) string {
 func withoutFlag(args []string, flag string) []string {
 	i := slices.Index(args, flag)
 	return slices.Concat(args[:i], args[i+2:])
+}
+
+// A start can raise the cluster version, so the refusal must come before it.
+func TestStoredLinkIsRefusedBeforeTheNodeStarts(t *testing.T) {
+	d := harness.Start(t, harness.Options{Nodes: 1, Credentials: writeTestKey(t)})
+	ctx, n := within(t, 2*time.Minute), d.Nodes()[0]
+	closed := slices.Concat([]string{"serve"}, n.Args)
+	must(t, n.Process().Terminate(ctx))
+	n.Args = append(n.Args, "--insecure-peers")
+	must(t, n.Restart(ctx))
+	must(t, harness.Run(t, "region link", "region", "link", "eu-west-1", harness.ClaimPorts(t).Address(t), "--endpoint", "http://"+n.Operations).Wait(ctx))
+	must(t, n.Process().Terminate(ctx))
+
+	taken, err := net.Listen("tcp", n.Gossip) // a node that starts fails on this
+	must(t, err)
+	defer taken.Close()
+	refused := harness.Run(t, "without certificates", closed...)
+	if err := refused.Wait(ctx); err == nil || !strings.Contains(refused.Output(), "other nodes or regions connect to this node") {
+		t.Errorf("a linked node without certificates: %v: %s", err, refused.Output())
+	}
 }
 
 // A single node needs neither certificates nor a gossip key, and no other node or region can reach its data.
