@@ -34,7 +34,7 @@ const (
 // restarts it once there is space. The node has been closed. It returns nil when ctx ends.
 func (s *serveSettings) restartWhenSpaceIsFree(ctx context.Context, c process.Config, cause error) error {
 	w := newSpaceWait(s.dataDir, cause, c.Logger)
-	for address, secure := range map[string]bool{s.opsListen: c.OperationsTLS, s.apiListen: true} {
+	for address, isAPI := range map[string]bool{s.opsListen: false, s.apiListen: true} {
 		if address == "" {
 			continue
 		}
@@ -42,9 +42,7 @@ func (s *serveSettings) restartWhenSpaceIsFree(ctx context.Context, c process.Co
 		if err != nil {
 			return errors.Join(cause, err)
 		}
-		if config := c.Certificate.Clients(); secure && config != nil {
-			l = tls.NewListener(l, config)
-		}
+		l = likeNodeListener(l, c, isAPI)
 		server := &http.Server{Handler: w, ReadHeaderTimeout: 10 * time.Second, ErrorLog: slog.NewLogLogger(c.Logger.Handler(), slog.LevelDebug)}
 		server.SetKeepAlivesEnabled(false)
 		defer server.Close()
@@ -57,6 +55,17 @@ func (s *serveSettings) restartWhenSpaceIsFree(ctx context.Context, c process.Co
 	}
 	c.Logger.Info("the disk has space again; restarting")
 	return fmt.Errorf("restart: %w", execSelf())
+}
+
+// likeNodeListener makes a listener accept what the node's API or operations port does.
+func likeNodeListener(l net.Listener, c process.Config, isAPI bool) net.Listener {
+	if isAPI {
+		l = c.Proxies.Listener(l)
+	}
+	if config := c.Certificate.Clients(); (isAPI || c.OperationsTLS) && config != nil {
+		l = tls.NewListener(l, config)
+	}
+	return l
 }
 
 // spaceWait waits for disk space, and tells HTTP clients so.

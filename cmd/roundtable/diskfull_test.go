@@ -3,7 +3,9 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -13,6 +15,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
+	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/storage/engine"
 )
 
@@ -43,5 +47,20 @@ func TestWaitForDiskSpace(t *testing.T) {
 				t.Error("the wait did not end with the space")
 			}
 		})
+	}
+}
+
+func TestClientsOfABalancerHearOfAFullDisk(t *testing.T) {
+	for isAPI, header := range map[bool]string{true: "PROXY TCP4 192.0.2.7 127.0.0.1 1 2\r\n", false: ""} {
+		l := likeNodeListener(must.Get(net.Listen("tcp", "127.0.0.1:0")), process.Config{Proxies: []string{"127.0.0.1"}}, isAPI)
+		server := &http.Server{Handler: newSpaceWait("/data", syscall.ENOSPC, nil)}
+		defer server.Close()
+		go server.Serve(l)
+		conn := must.Get(net.Dial("tcp", l.Addr().String()))
+		defer conn.Close()
+		must.Get(io.WriteString(conn, header+"GET / HTTP/1.0\r\n\r\n"))
+		if got := string(must.Get(io.ReadAll(conn))); !strings.Contains(got, "the disk is full") {
+			t.Errorf("after %q: %s", header, got)
+		}
 	}
 }

@@ -26,11 +26,11 @@ func (p Proxies) policy() (proxyproto.ConnPolicyFunc, error) {
 	return policy, nil
 }
 
-// listener gives each connection of a balancer the address of its client.
-func (p Proxies) listener(l net.Listener) net.Listener {
+// Listener gives each connection of a balancer the address of its client. The list must be valid.
+func (p Proxies) Listener(l net.Listener) net.Listener {
 	if len(p) == 0 {
 		return l
 	}
-	policy, _ := p.policy() // Prepare has validated the list
+	policy, _ := p.policy()
 	return &proxyproto.Listener{Listener: l, ConnPolicy: policy, ReadHeaderTimeout: headerTimeout}
 }
