@@ -19,6 +19,9 @@ type Binding struct {
 	File bool `json:"file,omitzero"`
 	// Denied is a further ID to which only a Deny applies, such as that of a stored user whom the file hides.
 	Denied string `json:"denied,omitempty"`
+	// Renamed is the Name.Key that a denied user has had since its last rename. The Deny applies to that name too
+	// where the ID is unknown, as after a restore into another deployment.
+	Renamed string `json:"renamed,omitempty"`
 }
 
 // Bindings are those of one policy, by Name.Key. A name without one is matched by its ARN.

@@ -180,7 +180,17 @@ func (b Binding) denies(n *Name, caller *Principal, hasARN bool) bool {
 	has := func(id string) bool { return id != "" && (id == b.ID || id == b.Denied) }
 	stored := caller.Stored
 	if stored == nil {
-		return hasARN || has(caller.Hides) || b.ID != "" && strings.EqualFold(n.Name, cmp.Or(caller.User, baseName(caller.Role)))
+		return hasARN || has(caller.Hides) || b.ID != "" && strings.EqualFold(n.Name, cmp.Or(caller.User, baseName(caller.Role))) ||
+			b.Renamed != "" && strings.EqualFold(baseName(b.Renamed), caller.User)
 	}
-	return has(stored.ID) || (hasARN || n.ARN == stored.FirstARN) && (b.ID == "" || !stored.Knows(b.ID))
+	named := hasARN || n.ARN == stored.FirstARN || b.isRenamedTo(caller.ARN) || b.isRenamedTo(stored.FirstARN)
+	return has(stored.ID) || named && (b.ID == "" || !stored.Knows(b.ID))
+}
+
+func (b Binding) isRenamedTo(userARN string) bool {
+	if b.Renamed == "" {
+		return false
+	}
+	n, _ := parseName(userARN)
+	return n.Key == b.Renamed
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"path"
 
 	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/policy"
@@ -124,6 +125,29 @@ func (b *Binder) Complete(names []policy.Name, bindings policy.Bindings, final b
 	return added
 }
 
+// FollowRenames records the current names of the users that a policy denies, and returns nil if it has them already.
+func (b *Binder) FollowRenames(names []policy.Name, bindings policy.Bindings) (changed policy.Bindings) {
+	for _, n := range names {
+		binding, bound := bindings[n.Key]
+		if !bound || !n.Denied || n.IsRole {
+			continue
+		}
+		e := cmp.Or(b.stored.entities[binding.ID], b.stored.entities[binding.Denied])
+		if e == nil && binding.ID == "" {
+			e = b.formerHolder(n)
+		}
+		if e == nil || e.Deleted() || b.stored.resource(e) == cmp.Or(binding.Renamed, n.Key) {
+			continue
+		}
+		if changed == nil {
+			changed = maps.Clone(bindings)
+		}
+		binding.Renamed = b.stored.resource(e)
+		changed[n.Key] = binding
+	}
+	return changed
+}
+
 // Current returns what a policy shows for one of its names, and whether that still means anybody. It is the current
 // ARN of the user or role, or else an ID.
 func (b *Binder) Current(n policy.Name, bindings policy.Bindings) (shown string, exists bool) {
@@ -158,7 +182,11 @@ func (b *Binder) meant(n policy.Name, binding policy.Binding, holder *Entity) *E
 	}
 	former := b.formerHolder(n)
 	if !n.Allowed {
-		return cmp.Or(holder, former, b.stored.entities[binding.Denied])
+		renamed := b.stored.holder(policy.Name{Key: binding.Renamed, Name: path.Base(binding.Renamed)})
+		if binding.ID != "" && renamed != nil { // the policy showed this name in the deployment that it came from
+			return renamed
+		}
+		return cmp.Or(holder, former, b.stored.entities[binding.Denied], renamed)
 	}
 	for _, e := range []*Entity{holder, former} {
 		if binding.ID == "" && e != nil && e.Has(imported) && (n.IsRole || b.stored.firstResource(e) == n.Key) {

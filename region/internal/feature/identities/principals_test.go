@@ -11,6 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
+	"github.com/aws/aws-sdk-go-v2/service/dynamodbstreams"
 	"github.com/aws/aws-sdk-go-v2/service/iam"
 
 	"github.com/roundtabledb/roundtable/e2e/must"
@@ -331,4 +332,73 @@ func TestRestoredPoliciesFindTheirUsers(t *testing.T) {
 			w.want(w.scan("eu", bob)+w.scan("eu", ann), denied+ok)
 		})
 	}
+}
+
+func TestDenyOfARenamedUserSurvivesARestoreWithoutUsers(t *testing.T) {
+	store := "shop"
+	run(t, processtest.Options{Durable: true, Configure: func(c *process.Config) { c.IdentityStore = store }}, onlyAdmin, func(w *world) {
+		w.At("eu").CreateTable("orders")
+		w.addUser("eu", "bob", allow("*"))
+		w.want(w.putTablePolicy("eu", scans("Deny", "user/bob")), ok)
+		must.Get(w.At("eu").Backups().EnablePITR(w.t.Context(), "orders", 7))
+		time.Sleep(bindTime)
+		_, before := w.getPolicy("eu")
+		w.want(w.rename("eu", "bob", "/", "bobby"), ok)
+		time.Sleep(40 * time.Second)
+		_, after := w.getPolicy("eu")
+		w.want(after, before)
+
+		lost := regionrestore.Request{Region: "eu", RegionID: w.At("eu").Pipeline().RegionID(), SkipResources: true}
+		w.Wipe("eu")
+		store = "other"
+		w.Start("eu-1")
+		time.Sleep(5 * time.Second)
+		w.restore(lost)
+		bobby, ann := w.addUser("eu", "bobby", allow("*")), w.addUser("eu", "ann", allow("*"))
+		time.Sleep(bindTime)
+		w.want(w.scan("eu", bobby)+w.scan("eu", ann)+w.missing("eu"), denied+ok)
+		w.wantPolicy("eu", scans("Deny", "user/bobby"))
+	})
+}
+
+func TestStreamPolicyFollowsItsUsers(t *testing.T) {
+	run(t, processtest.Options{}, onlyAdmin, func(w *world) {
+		w.At("eu").CreateTable("orders", func(in *dynamodb.CreateTableInput) {
+			in.StreamSpecification = &types.StreamSpecification{StreamEnabled: new(true), StreamViewType: types.StreamViewTypeNewImage}
+		})
+		ctx, stream := w.t.Context(), new(*w.ordersARN("eu")+"/stream/"+w.At("eu").Record("orders").LatestStream().Label())
+		put := func(statements ...string) string {
+			text := strings.ReplaceAll(*policyOf(statements...), "dynamodb:Scan", "dynamodb:DescribeStream")
+			return outcome(w.tables("eu", admin).PutResourcePolicy(ctx, &dynamodb.PutResourcePolicyInput{ResourceArn: stream, Policy: &text}))
+		}
+		describe := func(as aws.Credentials) string {
+			return outcome(dynamodbstreams.NewFromConfig(w.config("eu", as)).DescribeStream(ctx, &dynamodbstreams.DescribeStreamInput{StreamArn: stream}))
+		}
+		bob, sam := w.addUser("eu", "bob", allow("*")), w.addPlainUser("eu", "sam")
+		w.want(put(scans("Deny", "user/bop"))+put(scans("Deny", "user/bob"), scans("Allow", "user/sam")), invalidPolicy+ok)
+		time.Sleep(bindTime)
+		w.want(w.rename("eu", "bob", "/", "rob")+describe(bob)+describe(sam)+describe(w.addUser("eu", "bob", allow("*"))), ok+denied+ok+ok)
+		w.wantText(*must.Get(w.tables("eu", admin).GetResourcePolicy(ctx, &dynamodb.GetResourcePolicyInput{ResourceArn: stream})).Policy, "user/rob")
+		w.removeUser("eu", "sam", sam)
+		w.want(describe(w.addPlainUser("eu", "sam"))+w.missing("eu"), denied+"resource-policy[orders]")
+	})
+}
+
+func TestStrongTablePolicyFollowsItsUsers(t *testing.T) {
+	run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}}, onlyAdmin, func(w *world) {
+		w.At("eu").CreateTable("orders")
+		w.At("eu").MakeStrong("orders", "us", "ap")
+		bob, sam := w.addUser("eu", "bob", allow("*")), w.addPlainUser("eu", "sam")
+		time.Sleep(bindTime)
+		w.want(w.putTablePolicy("us", scans("Deny", "user/bop"))+w.putTablePolicy("us", scans("Deny", "user/bob"), scans("Allow", "user/sam")), invalidPolicy+ok)
+		w.want(w.rename("eu", "bob", "/", "rob"), ok)
+		namesake := w.addUser("eu", "bob", allow("*"))
+		time.Sleep(bindTime)
+		w.want(w.scan("us", bob)+w.scan("us", sam)+w.scan("us", namesake)+w.scan("eu", bob), denied+ok+ok+ok)
+		w.wantPolicy("us", scans("Deny", "user/rob"), scans("Allow", "user/sam"))
+		w.removeUser("eu", "sam", sam)
+		sam = w.addPlainUser("eu", "sam")
+		time.Sleep(2 * time.Second)
+		w.want(w.scan("us", sam)+w.missing("us"), denied+"resource-policy[orders]")
+	})
 }

@@ -31,7 +31,8 @@ type inputs struct {
 }
 
 // run makes the catalog's leader bind the policies that were stored without bindings: before cluster version 13, by
-// another region, by an import or a restore, or while the nodes accepted any credentials.
+// another region, by an import or a restore, or while the nodes accepted any credentials. It also records the renames
+// of denied users.
 func (s *Service) run(ctx context.Context) {
 	var seen *identity.Directory
 	var seenAt time.Time
@@ -63,7 +64,7 @@ func (s *Service) pass(ctx context.Context, in inputs) error {
 	defer cancel()
 	binder := identity.NewBinder(in.stored, in.file)
 	pending := slices.DeleteFunc(slices.Clone(s.surveyor.survey(in.state, in.stored)), func(a attached) bool {
-		return binder.Complete(a.names, a.Bindings, in.final) == nil
+		return a.nextBindings(binder, in.final) == nil
 	})
 	if len(pending) > 0 {
 		if err := s.bindAll(ctx, pending, in); err != nil {
@@ -78,6 +79,18 @@ func (s *Service) pass(ctx context.Context, in inputs) error {
 	return s.Update(ctx, func(*identity.Directory) ([]*identity.Entity, error) { return []*identity.Entity{mark}, nil })
 }
 
+// nextBindings returns nil if the policy's bindings are complete and current.
+func (a attached) nextBindings(binder *identity.Binder, final bool) policy.Bindings {
+	completed := binder.Complete(a.names, a.Bindings, final)
+	if a.role != nil { // a trust policy is never restored without the users
+		return completed
+	}
+	if completed == nil {
+		return binder.FollowRenames(a.names, a.Bindings)
+	}
+	return completed // storing them causes another pass
+}
+
 // bindAll reads the store after the policies, so it knows every user that existed when they were saved.
 func (s *Service) bindAll(ctx context.Context, pending []attached, in inputs) error {
 	stored, err := s.latest(ctx)
@@ -88,7 +101,7 @@ func (s *Service) bindAll(ctx context.Context, pending []attached, in inputs) er
 	var roles []*identity.Entity
 	var failures []error
 	for _, a := range pending {
-		switch bindings := binder.Complete(a.names, a.Bindings, in.final && stored == in.stored); {
+		switch bindings := a.nextBindings(binder, in.final && stored == in.stored); {
 		case bindings == nil:
 		case a.role != nil: // the merge discards the bindings if the policy has been saved again
 			roles = append(roles, a.role.Edit(now, func(d *identity.Draft) { d.BindTrust(bindings) }))
