@@ -22,6 +22,12 @@ func when(key, value string) string {
 	return fmt.Sprintf(`,"Condition":{"StringLike":{%q:%q}}`, key, value)
 }
 
+const tablePrefix = "arn:aws:dynamodb:eu:000000000000:table/"
+
+func onTables(text string, tables ...string) string {
+	return strings.Replace(text, `"Resource":"*"`, `"Resource":["`+tablePrefix+strings.Join(tables, `","`+tablePrefix)+`"]`, 1)
+}
+
 func trusting(name string) string {
 	return `{"Statement":{"Effect":"Allow","Action":"sts:AssumeRole","Principal":{"AWS":"arn:aws:iam::000000000000:user/` + name + `"}}}`
 }
@@ -32,7 +38,10 @@ var (
 	allowTeam                       = document("Allow", "*", when("aws:PrincipalTag/team", "a"))
 	allowOps                        = document("Allow", "*", when("aws:PrincipalArn", "*/ops/*"))
 
+	denyBoth = strings.Replace(denyScan, `"dynamodb:Scan"`, `["dynamodb:Scan","dynamodb:Query"]`, 1)
+
 	documents = []string{
+		denyBoth, document("Deny", "*", ""), onTables(denyBoth, "other"), onTables(denyBoth, "other", "table"),
 		allowAll, allowScan, allowQuery, denyScan, denyQuery, allowTeam, allowOps,
 		document("Deny", "*", when("aws:PrincipalTag/level", "a")), document("Deny", "Scan", when("aws:PrincipalArn", "*/renamed")),
 		strings.Replace(allowTeam, "PrincipalTag", `Princip\u0061lTag`, 1),
@@ -93,7 +102,7 @@ func allowed(d *Directory, id string) (requests []string) {
 	}
 	for i, table := range tablePolicies {
 		for _, action := range []string{"Scan", "Query", "GetItem"} {
-			request := &policy.Request{Action: "dynamodb:" + action, Resource: "table", Caller: p, Values: values}
+			request := &policy.Request{Action: "dynamodb:" + action, Resource: tablePrefix + "table", Caller: p, Values: values}
 			if decision, _ := policy.Decide(slices.Concat(p.Policies, table), request); decision == policy.Allowed {
 				requests = append(requests, fmt.Sprint(action, " on table ", i, e.Get(Trust)))
 			}
@@ -300,6 +309,35 @@ func TestWhichConcurrentChangesConflict(t *testing.T) {
 		result.edit(role, (*Draft).Resolve)
 		if conflicts := result.Merge(b.Merge(a.Directory)).Conflicts(ProfileFile(nil, policy.Account{})); len(conflicts) > 0 {
 			t.Errorf("%s, resolved: %q", name, conflicts)
+		}
+	}
+}
+
+func TestTagMergesWithAStatementThatRefusesMore(t *testing.T) {
+	ownItems := document("Allow", "Query", when("dynamodb:LeadingKeys", "a"))
+	ofTeam := document("Deny", "Scan", when("aws:PrincipalTag/team", "a"))
+	for name, c := range map[string]struct {
+		before, after string
+		conflict      bool
+	}{
+		"a Deny of another action":   {denyScan, denyBoth, false},
+		"a Deny of all actions":      {denyBoth, document("Deny", "*", ""), false},
+		"a Deny of all tables":       {onTables(denyScan, "a"), denyScan, false},
+		"own items of another table": {onTables(ownItems, "a"), onTables(ownItems, "a", "b"), false},
+		"own items of fewer tables":  {onTables(ownItems, "a", "b"), onTables(ownItems, "a"), true},
+		"a Deny of fewer actions":    {denyBoth, denyScan, true},
+		"a Deny of fewer tables":     {denyScan, onTables(denyBoth, "a"), true},
+		"a Deny with a condition":    {denyScan, document("Deny", "*", when("aws:SourceIp", "a")), true},
+		"a longer NotAction":         {strings.Replace(denyScan, "Action", "NotAction", 1), strings.Replace(denyBoth, "Action", "NotAction", 1), true},
+		"a Deny that becomes Allow":  {denyScan, allowAll, true},
+		"a Deny that tests the tag":  {ofTeam, strings.Replace(ofTeam, "Scan", "*", 1), false},
+	} {
+		user := fixed(User, "ada", Inline+"all", allowAll, Inline+"edited", c.before)
+		a, b := at(1, empty().With(user)), at(2, empty().With(user))
+		a.edit(user, tagged("team", "b"))
+		b.edit(user, set(Inline+"edited", c.after))
+		if got := a.Merge(b.Directory).ByID(user.ID()).Conflicted(); got != c.conflict {
+			t.Errorf("%s: conflict is %t", name, got)
 		}
 	}
 }

@@ -91,7 +91,7 @@ func (p permissions) within(sources []permissions) bool {
 	sources = slices.DeleteFunc(slices.Clone(sources), func(source permissions) bool {
 		return !maps.Equal(p.others, source.others) || !p.keepsBindings(source) ||
 			p.tags != source.tags && mentions(canonical(p.others[Trust]), "resourcetag/") ||
-			slices.ContainsFunc(source.denies, func(s string) bool { return !slices.Contains(p.denies, s) || !p.readsAlike(s, source) })
+			slices.ContainsFunc(source.denies, func(s string) bool { return !p.keepsDeny(s) || !p.readsAlike(s, source) })
 	})
 	// A table's or a role's policy needs no Allow here, and may depend on any tag or on the ARN.
 	if !slices.ContainsFunc(sources, func(source permissions) bool { return p.arn == source.arn && p.tags == source.tags }) {
@@ -103,6 +103,59 @@ func (p permissions) within(sources []permissions) bool {
 		}
 	}
 	return true
+}
+
+// keepsDeny reports whether p has one of another's denies, perhaps for more actions or resources.
+func (p permissions) keepsDeny(statement string) bool {
+	if slices.Contains(p.denies, statement) {
+		return true
+	}
+	old, ok := splitStatement(statement)
+	return ok && slices.ContainsFunc(p.denies, func(s string) bool {
+		own, ok := splitStatement(s)
+		return ok && own.includes(old)
+	})
+}
+
+// statementParts is a statement without its Sid.
+type statementParts struct {
+	actions, resources []string
+	// rest has the version and all other elements.
+	rest string
+}
+
+func splitStatement(statement string) (parts statementParts, ok bool) {
+	version, text, _ := strings.Cut(statement, " ")
+	var elements map[string]jsontext.Value
+	if json.Unmarshal([]byte(text), &elements) != nil {
+		return parts, false
+	}
+	for name, list := range map[string]*[]string{"Action": &parts.actions, "Resource": &parts.resources} {
+		value := elements[name]
+		if value.Kind() == '"' {
+			value = slices.Concat([]byte("["), value, []byte("]"))
+		}
+		if len(value) > 0 && json.Unmarshal(value, list) != nil {
+			return parts, false
+		}
+		delete(elements, name)
+	}
+	delete(elements, "Sid")
+	parts.rest = fmt.Sprintf("%q %q", version, elements)
+	return parts, true
+}
+
+// includes reports whether s applies to every request that other applies to. Of the wildcards, it understands only
+// those for everything and for all actions of a service.
+func (s statementParts) includes(other statementParts) bool {
+	lacksAction := func(action string) bool {
+		service, _, _ := strings.Cut(action, ":")
+		return !slices.ContainsFunc(s.actions, func(own string) bool { return own == action || own == "*" || own == service+":*" && service != action })
+	}
+	lacksResource := func(resource string) bool {
+		return !slices.Contains(s.resources, resource) && !slices.Contains(s.resources, "*")
+	}
+	return s.rest == other.rest && !slices.ContainsFunc(other.actions, lacksAction) && !slices.ContainsFunc(other.resources, lacksResource)
 }
 
 // keepsBindings reports whether p has all bindings of source. It may have more, which a region adds in the background.
