@@ -26,6 +26,8 @@ type credentialsFile struct {
 	Changed time.Time `json:"changed"`
 	// Earlier has the digests that the node has had since it started.
 	Earlier []string `json:"earlier,omitempty"`
+	// Left says that the receiver has had this file too, since the sender got it.
+	Left bool `json:"left,omitempty"`
 	// Keys are sent only to a node with another digest.
 	Keys []string `json:"keys,omitempty"`
 }
@@ -44,12 +46,13 @@ func (f *credentialsFile) note(digest string, now time.Time, written func() time
 	f.Digest, f.Changed = digest, changed
 }
 
-// replaces reports whether f is newer than other. A file that a node started with may be a recent copy of an old one.
+// replaces reports whether f is newer than other. A file that a node started with may be a recent copy of an old one,
+// unless the node has had f before: then it is the first to undo the change.
 func (f *credentialsFile) replaces(other *credentialsFile) bool {
 	if f.Digest == "" || other.Digest == "" || f.Digest == other.Digest {
 		return false
 	}
-	return f.Changed.After(other.Changed) || len(other.Earlier) == 0 && slices.Contains(f.Earlier, other.Digest)
+	return f.Changed.After(other.Changed) || !f.Left && len(other.Earlier) == 0 && slices.Contains(f.Earlier, other.Digest)
 }
 
 // newerFiles returns the reports of the nodes with a newer file than own, if they are a majority of the region's nodes.
@@ -62,7 +65,7 @@ func newerFiles(own *credentialsFile, others []report, nodes int) []report {
 	return newer
 }
 
-// removedKeys returns the keys that none of the newer files has.
+// removedKeys returns the results of FileKeys that none of the newer files has.
 func removedKeys(own []string, newer []report) []string {
 	if len(newer) == 0 {
 		return nil

@@ -14,6 +14,8 @@ func TestWhichCredentialsFileIsStale(t *testing.T) {
 	file := func(digest string, minute int64, earlier ...string) credentialsFile {
 		return credentialsFile{Digest: digest, Changed: time.Unix(60*minute, 0), Earlier: earlier}
 	}
+	left := file("new", 2, "old")
+	left.Left = true
 	for name, c := range map[string]struct {
 		own    credentialsFile
 		others []credentialsFile
@@ -22,6 +24,8 @@ func TestWhichCredentialsFileIsStale(t *testing.T) {
 		"first of a rollout":          {file("new", 2, "old"), []credentialsFile{file("old", 1), file("old", 1)}, false},
 		"first of a rolling restart":  {file("new", 2), []credentialsFile{file("old", 1), file("old", 1)}, false},
 		"first of a rollback":         {file("old", 3, "old", "new"), []credentialsFile{file("new", 2, "old"), file("new", 2, "old")}, false},
+		"first to undo by a restart":  {file("old", 3), []credentialsFile{left, left}, false},
+		"restored from an old disk":   {file("old", 1), []credentialsFile{left, left}, true},
 		"one other has changed":       {file("old", 1), []credentialsFile{file("new", 2, "old"), file("old", 1)}, false},
 		"one has changed, one absent": {file("old", 1), []credentialsFile{file("new", 2, "old")}, false},
 		"older releases":              {file("old", 0), []credentialsFile{file("", 1), file("", 1)}, false},

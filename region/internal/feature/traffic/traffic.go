@@ -44,6 +44,14 @@ type Monitor struct {
 	state   state
 	file    credentialsFile
 	reports map[cluster.NodeID]*received
+	// shared has, for each node, the last file that both it and this one had.
+	shared map[cluster.NodeID]fileVersion
+}
+
+// fileVersion tells apart two periods in which a node had the same file.
+type fileVersion struct {
+	digest  string
+	changed int64
 }
 
 type received struct {
@@ -58,7 +66,7 @@ func Feature(credentials Credentials, path string) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
 		m := &Monitor{
 			env: env, node: env.Node(), started: time.Now(), credentials: credentials, credentialsPath: path,
-			reports: map[cluster.NodeID]*received{},
+			reports: map[cluster.NodeID]*received{}, shared: map[cluster.NodeID]fileVersion{},
 		}
 		m.file.note(credentials.Digest(), time.Now(), m.fileWritten)
 		m.node.Transport().Handle(transport.TrafficReport, m.serve)
@@ -121,8 +129,8 @@ func (m *Monitor) compareFiles(nodes int) {
 	removed := removedKeys(keys, newer)
 	m.credentials.Withdraw(m.file.Digest, removed)
 	if !wasStale {
-		m.env.Logger.Warn("the credentials file is older than that of most nodes; failing the load balancer's health check, and refusing the keys that they lack",
-			"file", m.credentialsPath, "keys", len(removed))
+		m.env.Logger.Warn("the credentials file is older than that of most nodes; failing the load balancer's health check, and refusing the keys, users and roles that they lack or have changed",
+			"file", m.credentialsPath, "entries", len(removed))
 	} else if len(newer) == 0 {
 		m.env.Logger.Info("the credentials file is no longer older than that of most nodes", "file", m.credentialsPath)
 	}
@@ -183,6 +191,7 @@ func (m *Monitor) round() error {
 	for id := range m.reports {
 		if _, member := s.Nodes[id]; !member {
 			delete(m.reports, id)
+			delete(m.shared, id)
 		}
 	}
 	m.compareFiles(len(s.Nodes))
@@ -261,7 +270,7 @@ func (m *Monitor) ask(id cluster.NodeID) <-chan struct{} {
 }
 
 // serve answers a request, whose body is the digest of the sender's credentials file.
-func (m *Monitor) serve(_ cluster.NodeID, _ cluster.GroupID, body []byte, reply transport.Reply) {
+func (m *Monitor) serve(from cluster.NodeID, _ cluster.GroupID, body []byte, reply transport.Reply) {
 	m.mu.Lock()
 	digest, keys := m.credentials.Digest(), []string(nil)
 	if len(body) > 0 && string(body) != digest {
@@ -270,6 +279,11 @@ func (m *Monitor) serve(_ cluster.NodeID, _ cluster.GroupID, body []byte, reply 
 	m.file.note(digest, time.Now(), m.fileWritten)
 	r := m.state.report()
 	r.File = m.file
+	if current := (fileVersion{digest, m.file.Changed.UnixNano()}); string(body) == digest {
+		m.shared[from] = current
+	} else {
+		r.File.Left = m.shared[from] == current
+	}
 	m.mu.Unlock()
 	r.File.Keys = keys
 	reply(json.Marshal(r))
