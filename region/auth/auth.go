@@ -57,7 +57,7 @@ type Options struct {
 	// AcceptAny lets everybody in, signed or not, and needs no File. It is for
 	// development.
 	AcceptAny bool
-	// IsExample, if set, finds the published secrets for which File is refused.
+	// IsExample, if set, finds the published secrets for which File, or a stored key, is refused.
 	IsExample func(secret string) bool
 	// Now is the region's time, or the Unix epoch while that is unknown. The default is time.Now.
 	Now func() time.Time
@@ -91,6 +91,8 @@ type Verifier struct {
 type state struct {
 	contents
 	cache signingKeys
+	// fingerprints is the result of contents.entries.
+	fingerprints map[string]string
 }
 
 // New makes a Verifier, and reads its credentials file.
@@ -175,7 +177,7 @@ func (v *Verifier) read(text []byte) error {
 		return fmt.Errorf("credentials file %s: %w", v.o.File, err)
 	}
 	warnOfPaddedKeys(v.o.Logger, v.o.File, read.keys)
-	v.state.Store(&state{contents: read})
+	v.state.Store(&state{contents: read, fingerprints: read.entries()})
 	said := []any{"file", v.o.File, "keys", len(read.keys)}
 	if len(read.without) > 0 {
 		said = append(said, "profilesWithoutKey", read.without)
@@ -267,6 +269,9 @@ func (v *Verifier) claim(service string, r *http.Request) (claim, error) {
 	if subtle.ConstantTimeCompare([]byte(key.SessionToken), []byte(a.token)) == 0 {
 		// Without the full stop: DynamoDB looks at tokens in another place.
 		return said, unrecognized("The security token included in the request is invalid")
+	}
+	if err := s.checkCurrent(key); err != nil {
+		return said, err
 	}
 	return claim{authorization: a, key: key, state: s.state}, nil
 }

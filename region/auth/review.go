@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/roundtabledb/roundtable/region/internal/identity"
 )
 
 // Review describes the weaknesses of the credentials in use. It contains no secret.
@@ -30,6 +32,24 @@ func (v *Verifier) Review(isWeak func(secret string) bool) Review {
 		r.DeadStatements = append(r.DeadStatements, fmt.Sprintf("statement %v of %s: %s", f.Statement, f.path, f.Reason))
 	}
 	return r
+}
+
+// WeakStoredKeys describes, in order, the active keys of the identity store that have a weak secret.
+func (v *Verifier) WeakStoredKeys(isWeak func(secret string) bool) (keys []string) {
+	w := v.view()
+	if !w.serves() {
+		return nil
+	}
+	for e := range w.stored.All() {
+		if e.Kind() != identity.Key || !e.Active() || !isWeak(e.Get(identity.Secret)) {
+			continue
+		}
+		if user := w.stored.ByID(e.Get(identity.Owner)); user != nil && !user.Deleted() {
+			keys = append(keys, e.Get(identity.AccessKeyID)+" of user "+w.stored.Name(user))
+		}
+	}
+	slices.Sort(keys)
+	return keys
 }
 
 func (c *contents) reviewKeys(isWeak func(secret string) bool) Review {

@@ -122,6 +122,10 @@ func (v *Verifier) BeginFor(caller *policy.Principal, role, name, sessionPolicy 
 	if len(s.seals) == 0 {
 		return Key{}, awsjson.NewException("ValidationError", "Roles cannot be assumed until the nodes' credentials file has SessionKeys.")
 	}
+	// The other nodes would accept a session that an outdated trust policy has allowed.
+	if assumed.id == "" && s.withdraws(permissionsEntry(identity.Role, role)) || s.withdraws(sessionKeyEntry(0)) {
+		return Key{}, staleFile()
+	}
 	if assumed.id != "" || identity.IsStored(caller.Origin) {
 		prefix = revocablePrefix
 	}
@@ -200,9 +204,9 @@ func (w view) session(key, token string, checkExpiry func(time.Time) error, vers
 	if err != nil {
 		return Key{}, false, nil
 	}
-	for _, seal := range w.seals {
+	for i, seal := range w.seals {
 		text, err := seal.Open(nil, nil, sealed, prefix)
-		if err != nil {
+		if err != nil || w.isStale() && w.withdraws(sessionKeyEntry(i)) {
 			continue
 		}
 		var said session

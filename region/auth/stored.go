@@ -26,6 +26,8 @@ type view struct {
 	stored    *identity.Directory
 	enabled   bool
 	withdrawn *withdrawal
+	// isExample is Options.IsExample.
+	isExample func(secret string) bool
 }
 
 // UseStored makes the Verifier accept stored identities too. current returns them, or nil, and whether they may
@@ -35,7 +37,7 @@ func (v *Verifier) UseStored(current func() (d *identity.Directory, enabled bool
 }
 
 func (v *Verifier) view() view {
-	w := view{state: v.state.Load(), withdrawn: v.withdrawn.Load()}
+	w := view{state: v.state.Load(), withdrawn: v.withdrawn.Load(), isExample: v.o.IsExample}
 	if v.stored != nil {
 		w.stored, w.enabled = v.stored()
 	}
@@ -78,7 +80,10 @@ func (w view) unread() error {
 // key returns a long-term key.
 func (w view) key(id string) (Key, bool) {
 	if key, ok := w.keys[id]; ok {
-		return w.hiding(key), w.admits(key.Principal.Origin) && !w.withdraws(key)
+		if w.withdraws(key.Principal.Origin) {
+			return w.importedKey(key)
+		}
+		return w.hiding(key), w.admits(key.Principal.Origin)
 	}
 	if !w.serves() {
 		return Key{}, false
@@ -103,7 +108,7 @@ func (w view) hiding(key Key) Key {
 }
 
 func (w view) usable(c *identity.Credential) bool {
-	return c != nil && w.file.Directory().ByName(identity.User, c.Principal.User) == nil
+	return c != nil && w.file.Directory().ByName(identity.User, c.Principal.User) == nil && (w.isExample == nil || !w.isExample(c.Secret))
 }
 
 // admits reports whether the key with a policy.Principal.Origin has not been revoked.
@@ -116,8 +121,13 @@ func (w view) admits(origin string) bool {
 
 // role returns a role, or nil.
 func (w view) role(name string) *Role {
-	if role := w.roles[name]; role != nil || !w.serves() || w.file.Directory().ByName(identity.Role, name) != nil {
-		return role
+	if role := w.roles[name]; role != nil || w.file.Directory().ByName(identity.Role, name) != nil {
+		if !w.isStale() || !w.withdraws(roleEntry(name)) {
+			return role
+		}
+	}
+	if !w.serves() {
+		return nil
 	}
 	e := w.stored.ByName(identity.Role, name)
 	if e == nil {

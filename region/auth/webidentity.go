@@ -95,6 +95,9 @@ func (v *Verifier) Identify(ctx context.Context, token string) (*WebIdentity, er
 	if err != nil {
 		return nil, invalidToken(err)
 	}
+	if v.view().withdraws(providerEntry(p)) {
+		return nil, staleFile()
+	}
 	keys, err := p.keys.keysFor(ctx, token, v.o.Logger.With("provider", p.issuer))
 	if err != nil {
 		return nil, awsjson.NewException("IDPCommunicationError", "The keys of the identity provider could not be retrieved. Retry the request.")

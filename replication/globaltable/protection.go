@@ -38,6 +38,17 @@ func (l *localRegion) unpublishedProtection(t *catalog.Table) (map[string]json.R
 	return changed, nil
 }
 
+// TablesWithUnpublishedProtection lists the replicas that would be rebuilt without some of their policies or tags,
+// because those do not fit into the replica set.
+func (m *Manager) TablesWithUnpublishedProtection() (names []string) {
+	for _, t := range m.local.globalTables() {
+		if _, err := m.local.unpublishedProtection(t); err != nil && t.Status != catalog.Deleting {
+			names = append(names, t.Name)
+		}
+	}
+	return names
+}
+
 // publishProtection records what recordProtection has not seen: PITR, and settings from before the table
 // was global or the region was upgraded.
 func (l *localRegion) publishProtection(t *catalog.Table) {

@@ -210,6 +210,13 @@ func TestProtectionThatDoesNotFitHoldsUpNothing(t *testing.T) {
 	if size := len(encode(birch.table().Global.Each)); size > limits.MaxTableSettingsBytes {
 		t.Errorf("the settings take %d bytes, which the catalog refuses", size)
 	}
+	if got := birch.manager.TablesWithUnpublishedProtection(); len(got) != 1 || got[0] != "orders" {
+		t.Errorf("reported %q", got)
+	}
+	birch.protectAll(t, "short")
+	if got := birch.manager.TablesWithUnpublishedProtection(); len(got) != 0 {
+		t.Errorf("with a short policy, reported %q", got)
+	}
 }
 
 func TestMalformedProtectionIsRefused(t *testing.T) {

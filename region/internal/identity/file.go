@@ -63,6 +63,14 @@ func ProfileFile(profiles map[string][]AccessKey, account policy.Account) *File 
 // policies appear as inline ones.
 func (f *File) Directory() *Directory { return f.directory }
 
+// Attributes returns the name, tags and policies of a user or role, or nil. They include no key.
+func (f *File) Attributes(k Kind, name string) map[string]string {
+	if e := f.directory.entities[derivedID(k, "file:"+name)]; e != nil {
+		return e.All("")
+	}
+	return nil
+}
+
 func (f *File) indexed(account policy.Account) *File {
 	var all []*Entity
 	for kind, definitions := range map[Kind]map[string]Definition{User: f.Users, Role: f.Roles} {

@@ -3,10 +3,12 @@ package identities_test
 import (
 	"fmt"
 	"net/http"
+	"os"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 )
 
@@ -53,5 +55,63 @@ func TestNodeWithAStaleCredentialsFile(t *testing.T) {
 		w.replaceFile(onlyAdmin, "eu-3")
 		time.Sleep(3 * time.Second)
 		w.want(w.serving(), "eu-1 eu-2 eu-3")
+	})
+}
+
+func TestStaleNodeRefusesChangedUsersAndRoles(t *testing.T) {
+	file := func(action, keys string) string {
+		policies := `"Policies": [` + *allow(action) + `]`
+		trust := `"AssumeRolePolicyDocument": ` + *trustOf("user/admin")
+		return `{"Users": {` + adminEntry + `, "app": {"AccessKeys": [{"AccessKeyId": "app", "SecretAccessKey": "secret"}], ` + policies + `}},
+			"Roles": {"changed": {` + trust + `, ` + policies + `}, "same": {` + trust + `, "Policies": [` + *allow("*") + `]}}, "SessionKeys": [` + keys + `]}`
+	}
+	const first, second, unavailable = `"the first of all keys, long enough"`, `"the second of all keys, long enough"`, "ServiceUnavailable"
+	app := admin
+	app.AccessKeyID = "app"
+	run(t, processtest.Options{Regions: map[string]int{"eu": 3}}, file("*", first), func(w *world) {
+		time.Sleep(10 * time.Second)
+		changed, same := must.Get(w.assume("eu-3", admin, "role/changed")), must.Get(w.assume("eu-3", admin, "role/same"))
+		w.replaceFile(file("dynamodb:Scan", second+","+first), "eu-1", "eu-2")
+		time.Sleep(3 * time.Second)
+		w.want(w.works("eu-1", app)+w.works("eu-3", app)+w.works("eu-3", changed), denied+unavailable+unavailable)
+		w.want(outcome(w.assume("eu-3", admin, "role/changed")), unavailable)
+		w.want(w.works("eu-3", admin)+w.works("eu-3", same)+outcome(w.assume("eu-3", admin, "role/same")), "okokok")
+
+		w.replaceFile(file("*", second), "eu-1", "eu-2")
+		time.Sleep(3 * time.Second)
+		w.want(w.works("eu-3", app)+w.works("eu-3", same), ok+unknown)
+		w.replaceFile(fileWith(0, ""), "eu-1", "eu-2")
+		time.Sleep(3 * time.Second)
+		w.want(w.works("eu-3", same)+w.works("eu-3", admin), unknown+ok)
+	})
+}
+
+func TestUndoingAChangeOfTheFileByRestarts(t *testing.T) {
+	restart := func(w *world, node, file string) {
+		w.Stop(node)
+		must.Succeed(w.t, os.WriteFile(w.path(node, "json"), []byte(file), 0o600))
+		must.Succeed(w.t, os.Chtimes(w.path(node, "json"), time.Now(), time.Now()))
+		w.Start(node)
+		time.Sleep(20 * time.Second)
+	}
+	change := func(w *world, file string, nodes ...string) {
+		for _, node := range nodes {
+			must.Succeed(w.t, os.WriteFile(w.path(node, "json"), []byte(file), 0o600))
+			must.Succeed(w.t, os.Chtimes(w.path(node, "json"), time.Now(), time.Now()))
+			must.Succeed(w.t, w.At(node).Reload())
+		}
+		time.Sleep(5 * time.Second)
+	}
+	run(t, processtest.Options{Regions: map[string]int{"eu": 3}, Durable: true}, fileWith(1, ""), func(w *world) {
+		for _, node := range w.NodesOf("eu") { // the files must not be newer than the test's clock
+			restart(w, node, fileWith(1, ""))
+		}
+		change(w, onlyAdmin, "eu-1", "eu-2")
+		restart(w, "eu-3", fileWith(1, "")) // it has never had the new file
+		w.want(w.serving()+" "+w.works("eu-3", keyOf(0)), "eu-1 eu-2 "+unknown)
+
+		change(w, onlyAdmin, "eu-3")
+		restart(w, "eu-3", fileWith(1, ""))
+		w.want(w.serving()+" "+w.works("eu-3", keyOf(0)), "eu-1 eu-2 eu-3 "+ok)
 	})
 }

@@ -67,7 +67,7 @@ func Feature(s Settings) service.Feature {
 				}
 			}
 		}
-		return service.Service{Routes: []opsguard.Route{query.Register(env)}, Run: run}, nil
+		return service.Service{Routes: []opsguard.Route{query.Register(env)}, Run: run, Problems: s.problems}, nil
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+
+	"github.com/roundtabledb/roundtable/region/internal/problem"
 )
 
 // published are the example secrets in the manuals and deployment files of all releases. Never remove
@@ -66,6 +68,9 @@ func (s *Settings) exposedSecrets() (f findings) {
 	f.addIf(IsPublished(s.SecondaryGossipKey), check, "gossip-secondary-key is a published example", "finish the rotation, and remove the setting")
 	f.addIf(len(review.WeakUsers) > 0, check, "the secret access key of "+strings.Join(review.WeakUsers, ", ")+" is a published example",
 		"replace it in the credentials file with the output of openssl rand -hex 20")
+	for _, key := range s.Credentials.WeakStoredKeys(IsPublished) {
+		f.addIf(true, check, "the secret of the stored key "+key+" is a published example", "give the user a new key with the IAM API, and delete this one")
+	}
 	f.addIf(review.WeakSessionKey, check, "one of the SessionKeys is a published example, so anyone can forge a session of a role",
 		"replace it in the credentials file with the output of openssl rand -hex 32")
 	for _, setting := range slices.Sorted(maps.Keys(s.SecretFiles)) {
@@ -77,6 +82,13 @@ func (s *Settings) exposedSecrets() (f findings) {
 			"run chmod o-rw "+shellWord(path)+", after making the node's user its owner; in Kubernetes, set the volume's defaultMode to 0440")
 	}
 	return f
+}
+
+// problems names no key, because a node of release 1.0 still accepts it.
+func (s *Settings) problems(l *problem.List) {
+	if s.IsRefused != nil && len(s.Credentials.WeakStoredKeys(s.IsRefused)) > 0 {
+		l.Add(problem.StoredKeyRefused, problem.Subject{}, "a stored access key is refused, because its secret is a published example")
+	}
 }
 
 // accessOfOthers returns "read" or "change" if every user can do that to a file. Access by the group is

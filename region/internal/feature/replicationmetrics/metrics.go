@@ -11,6 +11,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
+	"github.com/roundtabledb/roundtable/region/internal/problem"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/telemetry"
 	"github.com/roundtabledb/roundtable/replication"
@@ -19,7 +20,11 @@ import (
 
 // Feature exports the metrics.
 func Feature(env *service.Env) (service.Service, error) {
-	return service.Service{Metrics: observeReplication(env.Telemetry, env.Replicator.Metrics)}, nil
+	return service.Service{Metrics: observeReplication(env.Telemetry, env.Replicator.Metrics), Problems: func(l *problem.List) {
+		for _, table := range env.Replicator.Tables().TablesWithUnpublishedProtection() {
+			l.Add(problem.ProtectionUnpublished, problem.Subject{}, "a replica's policies and tags are too large to share, so it would be rebuilt without them").Tables(table)
+		}
+	}}, nil
 }
 
 func observeReplication(t *telemetry.Telemetry, read func() replication.Metrics) *metrics.Set {
