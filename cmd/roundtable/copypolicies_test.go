@@ -28,6 +28,8 @@ func newCopyRig(t *testing.T) copyRig {
 		return fmt.Sprintf(`%q: {"AccessKeys": [{"AccessKeyId": %[1]q, "SecretAccessKey": "secret"}], "Policies": [{"Statement": [{"Effect": "Allow", "Action": "*", "Resource": "*"}%s]}]}`, name, statement)
 	}
 	users := []string{user("key", ""), user("app", ""), user("blind", `, {"Effect": "Deny", "Action": "dynamodb:GetResourcePolicy", "Resource": "*"}`)}
+	users = append(users, user("creator", `, {"Effect": "Deny", "Action": ["dynamodb:PutResourcePolicy", "dynamodb:DeleteTable"], "Resource": "*"}`),
+		user("keeper", `, {"Effect": "Deny", "Action": "dynamodb:DeleteTable", "Resource": "*"}`))
 	file := filepath.Join(t.TempDir(), "credentials.json")
 	must.Succeed(t, os.WriteFile(file, []byte(`{"Users": {`+strings.Join(users, ",")+`}}`), 0o600))
 	start := func(region, credentials string) *processtest.Node {
@@ -141,15 +143,34 @@ func TestCopiesKeepTheirPolicies(t *testing.T) {
 	}
 
 	// A policy that denies the settings which follow the scan.
-	r.attach(euTable("orders"), denial("key", "UpdateTimeToLive", euTable("orders")))
-	enableTTL := func(table string) {
-		spec := &types.TimeToLiveSpecification{AttributeName: new("expires"), Enabled: new(true)}
-		must.Get(r.eu.ClientAs("app", "secret").UpdateTimeToLive(t.Context(), &dynamodb.UpdateTimeToLiveInput{TableName: &table, TimeToLiveSpecification: spec}))
-	}
-	enableTTL("orders")
-	r.run("key", "copy orders --target-table frozen", "denies enabling its stream or TTL")
-	enableTTL("frozen")
+	must.Get(r.eu.Client.DeleteResourcePolicy(t.Context(), &dynamodb.DeleteResourcePolicyInput{ResourceArn: new(r.stream("orders"))}))
+	spec := &types.TimeToLiveSpecification{AttributeName: new("expires"), Enabled: new(true)}
+	must.Get(r.eu.Client.UpdateTimeToLive(t.Context(), &dynamodb.UpdateTimeToLiveInput{TableName: new("orders"), TimeToLiveSpecification: spec}))
+	r.attach(euTable("orders"), denial("key", "UpdateT*", euTable("orders")))
 	r.run("key", "copy orders --target-table frozen", "")
+	ttl := must.Get(r.eu.Client.DescribeTimeToLive(t.Context(), &dynamodb.DescribeTimeToLiveInput{TableName: new("frozen")})).TimeToLiveDescription
+	if frozen := r.eu.Record("frozen"); ttl.AttributeName == nil || frozen.OpenStream() == nil || !strings.Contains(frozen.Policies[""].Text, "UpdateT*") {
+		t.Errorf("the copy has TTL %+v and %+v", ttl, frozen.Table)
+	}
+
+	r.attach(euTable("orders"), `{"Statement": {"Effect": "Deny", "Principal": {"AWS": "arn:aws:iam::000000000000:user/key"}, "Resource": "*",
+		"Action": ["dynamodb:UpdateTimeToLive", "dynamodb:BatchWriteItem"], "Condition": {"Null": {"dynamodb:LeadingKeys": "true"}}}}`)
+	r.run("key", "copy orders --target-table late", "denies enabling its stream or TTL")
+	must.Get(r.eu.ClientAs("app", "secret").UpdateTimeToLive(t.Context(), &dynamodb.UpdateTimeToLiveInput{TableName: new("late"), TimeToLiveSpecification: spec}))
+	r.run("key", "copy orders --target-table late", "")
+
+	// Keys that cannot delete the new table again.
+	r.run("creator", "copy orders --target-table bare", "--skip-policies")
+	r.run("key", "export orders items.json --schema schema.json --force", "")
+	r.run("creator", "import bare items.json --schema schema.json", "--skip-policies")
+	r.expectNothing("bare")
+	r.attach(euTable("orders"), denial("app", "Scan", euTable("ord*")))
+	r.run("keeper", "copy orders --target-table left", "could not be deleted")
+	if _, err := r.eu.Client.PutItem(t.Context(), &dynamodb.PutItemInput{TableName: new("left"), Item: processtest.Item{"pk": processtest.S("b")}}); err == nil {
+		t.Error("a table without its policy accepts items")
+	}
+	r.attach(euTable("orders"), denial("app", "Scan", euTable("orders")))
+	r.run("keeper", "copy orders --target-table left", "")
 
 	const template = `Resources:
   Orders:

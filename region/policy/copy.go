@@ -3,6 +3,7 @@ package policy
 import (
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // CheckCopy fails unless each statement of a resource policy applies to a table's copy, after its ARNs were
@@ -44,4 +45,13 @@ func CheckDenies(text string, at Place) error {
 		}
 	}
 	return nil
+}
+
+// DeniesWithout reports whether a resource policy has a Deny that covers one action, but not another. It disregards
+// principals, resources and conditions.
+func DeniesWithout(text, action, other string) bool {
+	d, err := ParseResource([]byte(text))
+	return err == nil && slices.ContainsFunc(d.statements, func(s statement) bool {
+		return !s.allow && s.covers(strings.ToLower(action)) && !s.covers(strings.ToLower(other))
+	})
 }

@@ -79,7 +79,7 @@ func (c Copy) Run(ctx context.Context) error {
 		return err
 	}
 	c.dropInvalidMergeTags(source.definition)
-	state, err := c.prepare(ctx, source, tagsErr)
+	state, err := c.prepare(ctx, source, ttl, tagsErr)
 	if err != nil {
 		return err
 	}
@@ -228,7 +228,7 @@ func (c Copy) load() (*checkpoint, error) {
 }
 
 // prepare returns a saved checkpoint whose target exists.
-func (c Copy) prepare(ctx context.Context, source *table, tagsErr error) (*checkpoint, error) {
+func (c Copy) prepare(ctx context.Context, source *table, ttl string, tagsErr error) (*checkpoint, error) {
 	state, err := c.load()
 	if err != nil {
 		return nil, err
@@ -246,13 +246,13 @@ func (c Copy) prepare(ctx context.Context, source *table, tagsErr error) (*check
 	}
 	if starts {
 		state = &checkpoint{Version: checkpointVersion, Route: c.route(), SourceID: source.identity(), Creates: target == nil, Segments: make([]cursor, c.Parallel), path: c.Checkpoint}
-		err = c.start(ctx, state, source, target, policies.Stream != "")
+		err = c.start(ctx, state, source, target, policies)
 	} else {
 		err = c.resume(ctx, state, source, target)
 	}
 	if err == nil && !state.Scanned { // later, a new index or replica may keep it UPDATING for hours
 		if target, err = c.Target.awaitActive(ctx, c.TargetTable); err == nil {
-			err = c.protectTarget(ctx, state, policies, target)
+			err = c.protectTarget(ctx, state, policies, target, ttl)
 		}
 	}
 	if err != nil {
@@ -272,8 +272,8 @@ func (c Copy) prepare(ctx context.Context, source *table, tagsErr error) (*check
 	return state, state.save()
 }
 
-// start creates the target unless it exists. Its stream is enabled after the scan, unless withStream is set.
-func (c Copy) start(ctx context.Context, state *checkpoint, source, target *table, withStream bool) (err error) {
+// start creates the target unless it exists. Its stream is enabled after the scan, unless the policies need it earlier.
+func (c Copy) start(ctx context.Context, state *checkpoint, source, target *table, policies project.Policies) (err error) {
 	if c.Follow {
 		if source.streamARN() == "" {
 			return fmt.Errorf("--follow needs a stream, and table %s has none: enable one with UpdateTable, preferably with the view type NEW_IMAGE", c.Table)
@@ -304,10 +304,11 @@ func (c Copy) start(ctx context.Context, state *checkpoint, source, target *tabl
 		return err
 	}
 	definition := *source.definition
-	if !withStream {
+	if policies.Stream == "" && !mayDenySetting(policies, "UpdateTable") {
 		definition.StreamSpecification = nil
 	}
-	err = c.Target.create(ctx, c.TargetTable, definition)
+	definition.ResourcePolicy = c.Target.initialPolicy(ctx, policies)
+	err = explainInitialPolicy(c.Target.create(ctx, c.TargetTable, definition))
 	state.created = err == nil
 	if isException(err, "ValidationException", "AccessDeniedException") {
 		return errors.Join(err, os.Remove(state.path))

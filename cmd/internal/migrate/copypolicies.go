@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/roundtabledb/roundtable/cmd/internal/project"
+	"github.com/roundtabledb/roundtable/region/policy"
 )
 
 // sourcePolicies returns the policies that the target must have before it gets items. tagsErr is why the
@@ -22,7 +23,12 @@ func (c Copy) sourcePolicies(ctx context.Context, source *table, tagsErr error) 
 
 // protectTarget attaches the policies to a new target, and deletes it if that fails. Any other must have
 // their Denies until the scan is over. From then on, the cutover compares them.
-func (c Copy) protectTarget(ctx context.Context, state *checkpoint, policies project.Policies, target *table) error {
+func (c Copy) protectTarget(ctx context.Context, state *checkpoint, policies project.Policies, target *table, ttl string) error {
+	if state.Creates && state.TargetID == "" && mayDenySetting(policies, "UpdateTimeToLive") {
+		if err := c.applySettings(ctx, nil, ttl); err != nil {
+			return err
+		}
+	}
 	if !state.created {
 		var err error
 		if state.Creates && state.TargetID == "" {
@@ -43,6 +49,12 @@ func (c Copy) protectTarget(ctx context.Context, state *checkpoint, policies pro
 	return err
 }
 
+// mayDenySetting reports whether a setting must precede the table's policy. A Deny that also covers the writes of
+// items does not count: either it is for somebody else, or the copy fails anyway.
+func mayDenySetting(p project.Policies, action string) bool {
+	return policy.DeniesWithout(p.Table, "dynamodb:"+action, "dynamodb:BatchWriteItem")
+}
+
 // completePolicies continues a run that was interrupted while it created the target. That table is empty, but
 // may be somebody else's, so it keeps the policies that it has.
 func (c Copy) completePolicies(ctx context.Context, policies project.Policies, target *table) error {
@@ -53,7 +65,7 @@ func (c Copy) completePolicies(ctx context.Context, policies project.Policies, t
 	if err != nil {
 		return err
 	}
-	if present.Table != "" {
+	if present.Table != "" && !strings.Contains(present.Table, initialPolicySid) {
 		policies.Table = ""
 	}
 	if present.Stream != "" {

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -147,8 +148,14 @@ func (m Import) create(ctx context.Context, policies project.Policies) (created 
 	if m.Schema == nil {
 		return nil, m.Target.createDefined(ctx, m.Table, &project.Table{Create: *m.Definition})
 	}
-	if err := m.Target.createDefined(ctx, m.Table, &project.Table{Create: m.Schema.Create}); err != nil {
-		return nil, fmt.Errorf("%s: %w", m.Schema.Position, err)
+	definition := m.Schema.Create
+	definition.ResourcePolicy = cmp.Or(m.Target.initialPolicy(ctx, policies), definition.ResourcePolicy)
+	if err := m.Target.createDefined(ctx, m.Table, &project.Table{Create: definition}); err != nil {
+		return nil, fmt.Errorf("%s: %w", m.Schema.Position, explainInitialPolicy(err))
+	}
+	// The items do not depend on TTL and recovery, which a server or a policy may refuse.
+	if err := m.Target.enableTTL(ctx, m.Table, m.Schema.TTL); err != nil {
+		m.warnOfSchema("TTL is not applied: %v", err)
 	}
 	if policies.Table+policies.Stream != "" {
 		if created, err = m.Target.awaitActive(ctx, m.Table); err != nil {
@@ -159,10 +166,7 @@ func (m Import) create(ctx context.Context, policies project.Policies) (created 
 			return nil, err
 		}
 	}
-	// The items do not depend on these settings, which a server or a policy may refuse.
-	if err := m.Target.enableTTL(ctx, m.Table, m.Schema.TTL); err != nil {
-		m.warnOfSchema("TTL is not applied: %v", err)
-	}
+	// This comes last, because a table that is deleted again would leave a backup.
 	if err := m.Target.enableRecovery(ctx, m.Table, m.Schema.Recovery); err != nil {
 		m.warnOfSchema("point-in-time recovery is not applied: %v", err)
 	}

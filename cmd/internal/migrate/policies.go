@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -118,6 +119,28 @@ func policiesFor(p project.Policies, t *table) (_ project.Policies, err error) {
 		}
 	}
 	return to, nil
+}
+
+// initialPolicySid marks the result of initialPolicy.
+const initialPolicySid = "NoWritesUntilTheCopiedPolicyIsAttached"
+
+// initialPolicy returns the policy with which to create a table that is to get p, or nil. That one cannot be rewritten
+// before the table's ARN is known. With this one, a caller who may not attach policies creates no table, and one that
+// is left behind stays empty. AWS might go on enforcing it for a while after it has been replaced.
+func (c *Client) initialPolicy(ctx context.Context, p project.Policies) *string {
+	if p.Table == "" || c.isAWS() || c.trustsEveryone(ctx) {
+		return nil
+	}
+	return new(`{"Version":"2012-10-17","Statement":[{"Sid":"` + initialPolicySid + `","Effect":"Deny","Principal":"*",` +
+		`"Action":["dynamodb:PutItem","dynamodb:UpdateItem","dynamodb:BatchWriteItem","dynamodb:PartiQLInsert"],"Resource":"*"}]}`)
+}
+
+// explainInitialPolicy adds advice to an error of CreateTable that initialPolicy has caused.
+func explainInitialPolicy(err error) error {
+	if isException(err, accessDenied) && strings.Contains(err.Error(), "PutResourcePolicy") {
+		return fmt.Errorf("%w\ncorrect that, or %s", err, skipAdvice)
+	}
+	return err
 }
 
 // putPolicies attaches policies to a table that was just created.
