@@ -3,8 +3,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { eventually, openPage, screenshots, startRegions } from "./harness.js";
 
-const [us, eu, ap] = await startRegions(["us-east-1", "eu-west-1", "ap-northeast-1"], { users: { nobody: [] } });
-const { admin, nobody } = us.users;
+const describe = [{ Effect: "Allow", Action: "dynamodb:DescribeTable", Resource: "*" }];
+const [us, eu, ap] = await startRegions(["us-east-1", "eu-west-1", "ap-northeast-1"], { users: { viewer: describe } });
+const { admin, viewer } = us.users;
 const [{ TableArn }] = await Promise.all([us.createTable("orders"), us.createTable("regional")]);
 await us.addReplica("orders", eu);
 await us.addReplica("orders", ap);
@@ -52,7 +53,7 @@ test("an evacuation is finished only once it is verified", async (t) => {
 
 test("a table shows its evacuation, read-only replicas and watermarks", async (t) => {
   await us.operator("POST", "/regions/us-east-1/evacuate?table=orders");
-  const denied = await openPage(t, us, "#/", { user: nobody });
+  const denied = await openPage(t, us, "#/", { user: viewer });
   await denied.getByText("cannot tell whether the evacuation has finished").waitFor();
   await choose(denied, "Resume", "Resume");
   await denied.getByText(/roundtable:ResumeRegion/).waitFor();
