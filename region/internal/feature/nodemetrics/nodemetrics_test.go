@@ -56,7 +56,7 @@ roundtable_integrity_overdue{check="scrub"} 0
 	// Neither the time nor a disk is known, as in memory.
 	want := `roundtable_build_info{version="v1"} 1
 roundtable_cluster_version 1
-roundtable_cluster_version_supported 12
+roundtable_cluster_version_supported 13
 roundtable_disk_free_bytes 0
 roundtable_disk_size_bytes 0
 ` + unchecked + `roundtable_node_plain 0
@@ -89,7 +89,7 @@ roundtable_wal_slowed_partitions 0
 roundtable_certificate_expires_seconds 1.8e+09
 roundtable_clock_ahead_seconds -5400
 roundtable_cluster_version 6
-roundtable_cluster_version_supported 12
+roundtable_cluster_version_supported 13
 roundtable_disk_free_bytes 3
 roundtable_disk_size_bytes 10
 ` + unchecked + `roundtable_node_plain 2
