@@ -201,7 +201,8 @@ func (s *scenario) authorization() {
 		}
 	}
 	const forEU = "AWS4-HMAC-SHA256 Credential=key/20000101/eu/dynamodb/aws4_request"
-	if status, _ := s.get(s.d.At("eu").URL+"/metrics", forEU); status != http.StatusOK {
+	// Metrics exist there, and need a token.
+	if status, _ := s.get(s.d.At("eu").URL+"/metrics", forEU); status != http.StatusForbidden {
 		s.Errorf("an operations route on the target's API port: status %d", status)
 	}
 	if status, _ := s.get(s.routed()+"/metrics", forEU); status != http.StatusNotFound {
