@@ -272,7 +272,7 @@ const (
 const (
 	// LevelPrincipalIDs binds the users and roles in resource and trust policies to their IDs.
 	LevelPrincipalIDs = ThirteenthLevel
-	// LevelSessionKeys adds the issue time and the identity provider to role sessions, for condition keys.
+	// LevelSessionKeys says that all nodes supply aws:TokenIssueTime and the other keys that 1.0.0 treats as absent.
 	LevelSessionKeys = ThirteenthLevel
 	// LevelServiceConditionKeys lets stored policies have the condition keys of services that are served in
 	// part, and allow actions that do not exist.
