@@ -204,7 +204,7 @@ func (o *backupOperator) restore(ctx context.Context, r *Restore, table string, 
 	}
 	var j *job.Job
 	if err := o.at(ctx, o.into, func(ctx context.Context, p *Process) (err error) {
-		if j, err = p.server.Pipeline().Jobs.Get(ctx, target.Loading.Job); err == nil && !j.State.Terminal() {
+		if j, err = p.server.Env().Jobs.Get(ctx, target.Loading.Job); err == nil && !j.State.Terminal() {
 			return fmt.Errorf("the job does not end: %+v", j)
 		}
 		return err

@@ -95,7 +95,7 @@ func (b *backupRun) checkGaps(s source, gaps []backup.Gap) error {
 
 // pipelineIdle reports what is left of the region's backups and restores.
 func (p *Process) pipelineIdle(ctx context.Context) error {
-	jobs, err := p.server.Pipeline().Jobs.List(ctx)
+	jobs, err := p.server.Env().Jobs.List(ctx)
 	if err != nil {
 		return err
 	}

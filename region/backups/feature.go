@@ -13,9 +13,9 @@ import (
 
 // Feature is backups, PITR and restores. It exports the *backup.Service and the *restore.Service.
 func Feature(env *service.Env) (service.Service, error) {
-	backups := backup.New(env.Env)
+	backups := backup.New(*env)
 	backups.SetInquirer(env.Replicator.Tables().PresenceIn)
-	restores := restore.New(env.Env, backups)
+	restores := restore.New(*env, backups)
 	api := New(Options{
 		Tables: env.Tables, Backups: backups, Restores: restores, HasStore: env.Archive != nil, ExistsIn: env.Replicator.Tables().ExistsIn,
 	})

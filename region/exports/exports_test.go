@@ -51,13 +51,13 @@ func TestImportOfAnExportWithSeveralTasks(t *testing.T) {
 	run(t, processtest.Options{Partitions: 8}, func(t *testing.T, f *fixture) {
 		items := slices.Concat(f.putLarge("orders", 40), f.put("orders", allTypes))
 		out := f.expectItems(f.start(input{}), items)
-		j, err := f.Pipeline().Jobs.Get(t.Context(), jobID(out.description))
+		j, err := f.Env().Jobs.Get(t.Context(), jobID(out.description))
 		f.must(err)
 		if j.Tasks < 2 {
 			t.Errorf("the export had %d tasks", j.Tasks)
 		}
 		for _, file := range out.files {
-			if size := len(f.object("exports/" + file.DataFileS3Key)); int64(size) > f.Pipeline().MemoryBudget/4 {
+			if size := len(f.object("exports/" + file.DataFileS3Key)); int64(size) > f.Env().MemoryBudget/4 {
 				t.Errorf("%s takes %d bytes of memory", file.DataFileS3Key, size)
 			}
 		}

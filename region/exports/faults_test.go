@@ -75,7 +75,7 @@ func TestRestartsAndLostResponses(t *testing.T) {
 		f.d.Start(f.d.NodesOf("eu")...)
 		var worker string
 		f.d.Await("a node to reach the third file", func() bool {
-			j, err := f.Pipeline().Jobs.Get(t.Context(), jobID(e))
+			j, err := f.Env().Jobs.Get(t.Context(), jobID(e))
 			if err != nil || len(j.Nodes) == 0 || j.Progress.Items < 12 {
 				return false
 			}
@@ -137,7 +137,7 @@ func TestCancel(t *testing.T) {
 	run(t, processtest.Options{}, func(t *testing.T, f *fixture) {
 		f.putLarge("orders", 14)
 		e := f.startStalled()
-		f.must(f.Pipeline().Jobs.Cancel(t.Context(), jobID(e)))
+		f.must(f.Env().Jobs.Cancel(t.Context(), jobID(e)))
 		f.expectFailure(e, "Canceled", "canceled by an operator")
 	})
 }

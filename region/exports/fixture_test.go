@@ -158,7 +158,7 @@ func jobID(e *description) string { return "export-" + path.Base(*e.ExportArn) }
 func (f *fixture) await(e *description) *description {
 	f.t.Helper()
 	f.d.Await("the export", func() bool {
-		j, err := f.Pipeline().Jobs.Get(f.t.Context(), jobID(e))
+		j, err := f.Env().Jobs.Get(f.t.Context(), jobID(e))
 		return err == nil && !j.Active()
 	})
 	return f.describe(e)

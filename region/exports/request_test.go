@@ -144,10 +144,10 @@ func TestExportStaysInsideFolder(t *testing.T) {
 func TestExportWithoutJobFails(t *testing.T) {
 	run(t, processtest.Options{}, func(t *testing.T, f *fixture) {
 		// This is the record of a request whose node crashed before it submitted the job.
-		e := export.Export{ID: f.Pipeline().NewID(), Started: time.Now(), Request: export.Request{Table: "orders", TableARN: *f.arn("orders")}}
+		e := export.Export{ID: f.Env().NewID(), Started: time.Now(), Request: export.Request{Table: "orders", TableARN: *f.arn("orders")}}
 		record, err := json.Marshal(e)
 		f.must(err)
-		f.must(f.Pipeline().System.Put(t.Context(), "exports", systable.Record{Key: e.ID, Value: record}))
+		f.must(f.Env().System.Put(t.Context(), "exports", systable.Record{Key: e.ID, Value: record}))
 		for _, want := range []types.ExportStatus{"IN_PROGRESS", "FAILED"} {
 			if got := f.describe(&description{ExportArn: new(e.ARN())}).ExportStatus; got != want {
 				t.Errorf("got %s, want %s", got, want)
@@ -209,7 +209,7 @@ func TestTokensAndHistory(t *testing.T) {
 
 // expectLifetime checks the expiry of recent records, since waiting for it would take too long.
 func (f *fixture) expectLifetime(space string, want time.Duration) {
-	records, err := f.Pipeline().System.List(f.t.Context(), space, systable.Range{})
+	records, err := f.Env().System.List(f.t.Context(), space, systable.Range{})
 	f.must(err)
 	if len(records) == 0 {
 		f.t.Errorf("%s has no records", space)

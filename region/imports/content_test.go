@@ -192,7 +192,7 @@ func TestUnreadObjectIsNamedFirstAndFailsTheJob(t *testing.T) {
 			t.Errorf("the message is:\n%s", *d.FailureMessage)
 		}
 		f.expectCount("orders", nil, 3)
-		j, err := f.node.Pipeline().Jobs.Get(t.Context(), "import-"+path.Base(*d.ImportArn))
+		j, err := f.node.Env().Jobs.Get(t.Context(), "import-"+path.Base(*d.ImportArn))
 		if f.must(err); j.State != job.Failed || j.Fraction() > 0.5 || !strings.Contains(j.Error, "orders/b stopped after 1 records") || strings.Contains(j.Error, "secret") {
 			t.Errorf("the job is %s at %.2f: %s", j.State, j.Fraction(), j.Error)
 		}

@@ -91,7 +91,7 @@ func (f *fixture) setOutage(ops ...objstore.Op) {
 
 func (f *fixture) cancel(d *description) {
 	f.t.Helper()
-	f.must(f.node.Pipeline().Jobs.Cancel(f.t.Context(), "import-"+path.Base(*d.ImportArn)))
+	f.must(f.node.Env().Jobs.Cancel(f.t.Context(), "import-"+path.Base(*d.ImportArn)))
 }
 
 // large has more records than one step takes, and 30 of them are invalid. Even compressed, it is

@@ -22,7 +22,7 @@ import (
 // Feature is zero-ETL integrations. It exports the *warehouse.Service.
 func Feature(c warehouse.Config) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
-		s, err := warehouse.New(env.Env, service.Use[*backup.Service](env), c)
+		s, err := warehouse.New(*env, service.Use[*backup.Service](env), c)
 		if err != nil {
 			return service.Service{}, err
 		}

@@ -337,7 +337,7 @@ func TestFailedRegistrationRollsAConversionBack(t *testing.T) {
 		r.must(nil, shared.Catalog().Refresh(r.t.Context()))
 		to := hosted.Located{Table: shared.Catalog().State().Tables[table], Node: shared}
 		for i := range limits.MaxJournalConsumers {
-			r.must(r.n.Pipeline().Feed.At(to).Register(r.t.Context(), to.Table, feed.Registration{Name: fmt.Sprint("filler/", i)}))
+			r.must(r.n.Env().Feed.At(to).Register(r.t.Context(), to.Table, feed.Registration{Name: fmt.Sprint("filler/", i)}))
 		}
 		r.d.Net.HealAll()
 		r.expectRollback("hand over the Kinesis destination")

@@ -236,7 +236,7 @@ func TestDeliveryAcrossOutageSplitAndNodeStop(t *testing.T) {
 
 func TestGapsTTLAndTableDeletion(t *testing.T) {
 	run(t, processtest.Options{Partitions: 1}, func(r *rig) {
-		ctx, journal := r.t.Context(), r.n.Pipeline().Feed
+		ctx, journal := r.t.Context(), r.n.Env().Feed
 		r.enable("ttl")
 		r.must(r.n.Client.UpdateTimeToLive(ctx, &dynamodb.UpdateTimeToLiveInput{
 			TableName: aws.String(table), TimeToLiveSpecification: &types.TimeToLiveSpecification{AttributeName: aws.String("at"), Enabled: aws.Bool(true)},
@@ -593,7 +593,7 @@ func TestEndedSinkReportsNoFailure(t *testing.T) {
 		r.write()
 		time.Sleep(3 * time.Minute)
 		// This ends the sink, as the loss of leadership does.
-		r.must(nil, r.n.Pipeline().Feed.Remove(r.t.Context(), r.n.Record(table), r.consumer()))
+		r.must(nil, r.n.Env().Feed.Remove(r.t.Context(), r.n.Record(table), r.consumer()))
 		time.Sleep(12 * time.Second)
 		if d := r.n.Status(r.t.Context()).Destinations[0]; d.Failing || d.Lag > 0 {
 			r.t.Errorf("the status is %+v", d)

@@ -9,7 +9,7 @@ import (
 // Feature is Kinesis streaming destinations. It exports the *kinesis.Service.
 func Feature(c kinesis.Config) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
-		s, err := kinesis.New(env.Env, c)
+		s, err := kinesis.New(*env, c)
 		if err != nil {
 			return service.Service{}, err
 		}

@@ -23,7 +23,7 @@ func Feature(c function.Config) service.Feature {
 		if err != nil {
 			return service.Service{}, err
 		}
-		s := trigger.New(trigger.Options{Env: env.Env, Functions: functions, MemoryBytes: max(env.NodeMemory/8, minTriggerMemory)})
+		s := trigger.New(trigger.Options{Env: *env, Functions: functions, MemoryBytes: max(env.NodeMemory/8, minTriggerMemory)})
 		api := New(Options{
 			Region: env.Region, Account: env.Account, AccountAliases: env.AccountAliases,
 			Triggers: s, Lookup: env.Node().Lookup, Refresh: env.Node().Catalog().Refresh,

@@ -40,7 +40,6 @@ import (
 	"github.com/roundtabledb/roundtable/region/kinesisdest"
 	"github.com/roundtabledb/roundtable/region/kms"
 	"github.com/roundtabledb/roundtable/region/lambda"
-	"github.com/roundtabledb/roundtable/region/pipeline"
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
 	"github.com/roundtabledb/roundtable/region/pipeline/kinesis"
 	"github.com/roundtabledb/roundtable/region/pipeline/regionrestore"
@@ -116,8 +115,8 @@ func kmsFeature(env *service.Env) (service.Service, error) {
 	return service.Service{Operations: kms.New(env.Tables.Keys()).Operations()}, nil
 }
 
-// Pipeline returns the dependencies of the process's pipeline services.
-func (p *Process) Pipeline() pipeline.Env { return p.env.Env }
+// Env returns what the process gives to its features.
+func (p *Process) Env() *service.Env { return &p.env }
 
 // Indexes returns the service of partitioned indexes.
 func (p *Process) Indexes() *gsi.Service { return service.Use[*gsi.Service](&p.env) }

@@ -159,7 +159,7 @@ func TestMetricHistorySurvivesShutdownAndCompaction(t *testing.T) {
 		d.Start("eu-1")
 		awaitSum(t, d, "eu-1", 1, history.ConsumedWriteCapacityUnits)
 		d.Await("the compaction", func() bool {
-			_, err := d.At("eu-1").Pipeline().System.Get(t.Context(), "metrics/watermark", "hour")
+			_, err := d.At("eu-1").Env().System.Get(t.Context(), "metrics/watermark", "hour")
 			return err == nil
 		})
 		d.At("eu-1").Put("orders", processtest.Item{"pk": processtest.S("b")})
@@ -179,7 +179,7 @@ func TestMetricHistoryDoesNotFillAnotherNodesDisk(t *testing.T) {
 	processtest.Run(t, o, func(t *testing.T, d *processtest.Deployment) {
 		n := d.At("eu-1")
 		n.CreateTable("orders")
-		if err := n.Pipeline().System.Put(t.Context(), "test", systable.Record{Key: "k"}); err != nil {
+		if err := n.Env().System.Put(t.Context(), "test", systable.Record{Key: "k"}); err != nil {
 			t.Fatal(err)
 		}
 		free.Store(8 << 20)

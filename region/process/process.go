@@ -44,7 +44,6 @@ import (
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
 	"github.com/roundtabledb/roundtable/region/internal/problem"
 	"github.com/roundtabledb/roundtable/region/internal/service"
-	"github.com/roundtabledb/roundtable/region/pipeline"
 	"github.com/roundtabledb/roundtable/region/server"
 	"github.com/roundtabledb/roundtable/region/telemetry"
 	"github.com/roundtabledb/roundtable/region/throttle"
@@ -229,11 +228,9 @@ func (p *Process) newEnv() service.Env {
 		home = constraint.Home{Region: p.node.Region(), Account: c.Account, Aliases: strings.Join(c.AccountAliases, " ")}
 	}
 	env := service.Env{
-		Env: pipeline.Env{
-			Region: p.node.Region(), Remotes: slices.Sorted(maps.Keys(c.Remotes)), LinkedRegions: p.replicator.LinkedRegions,
-			Account: c.Account, AccountAliases: c.AccountAliases, Clusters: p.Clusters, System: systable.New(p.node), Keys: c.Node.Keys,
-			Meters: p.telemetry.Meters(), Tracer: c.Node.Tracer, Logger: c.Logger.With("region", p.node.Region(), "node", p.node.ID()),
-		},
+		Region: p.node.Region(), Remotes: slices.Sorted(maps.Keys(c.Remotes)), LinkedRegions: p.replicator.LinkedRegions,
+		Account: c.Account, AccountAliases: c.AccountAliases, Clusters: p.Clusters, System: systable.New(p.node), Keys: c.Node.Keys,
+		Meters: p.telemetry.Meters(), Tracer: c.Node.Tracer, Logger: c.Logger.With("region", p.node.Region(), "node", p.node.ID()),
 		Tables: control.New(control.Options{
 			Region: p.node.Region(), Account: c.Account, AccountAliases: c.AccountAliases, Home: home, Principals: &p.principals,
 			Tables: tables{p.node, p.unions}, Replicas: p.replicator.Tables(), Unions: p.unions,
@@ -241,11 +238,12 @@ func (p *Process) newEnv() service.Env {
 			Changed: p.node.Catalog().Changed, Refresh: p.node.Catalog().Refresh, AwaitTTL: p.awaitTTL, RequireUpgrade: p.requireUpgrade,
 			Prompt: c.Prompt, IndexDelay: p.indexDelay, Encrypted: p.node.Encryption() != "", PretendKeys: c.PretendKeys, Logger: c.Logger, Now: p.now,
 		}),
-		Account: c.Account, Store: p.store.Store, Replicator: p.replicator, Telemetry: p.telemetry, NodeMemory: c.Node.MemoryBudget,
+		Store: p.store.Store, Replicator: p.replicator, NodeMemory: c.Node.MemoryBudget,
 	}
 	if !c.Node.InMemory {
 		env.Dir = c.Node.Dir
 	}
+	env.Export(p.telemetry)
 	return env
 }
 

@@ -23,7 +23,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/certs"
 	"github.com/roundtabledb/roundtable/cmd/dynamo"
 	"github.com/roundtabledb/roundtable/cmd/internal/pace"
-	"github.com/roundtabledb/roundtable/region/pipeline"
+	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 )
 
 // AWS is the Endpoint.URL of Amazon's DynamoDB.
@@ -106,9 +106,9 @@ func awsStreamsURL(ctx context.Context, e dynamo.Endpoint) (string, error) {
 
 func (e Endpoint) config(ctx context.Context) (aws.Config, error) {
 	if e.URL == AWS || e.Profile != "" {
-		return pipeline.LoadAWSConfig(ctx, pipeline.AWSOptions{Sources: pipeline.AWSAllSources, Profile: e.Profile, Region: e.Region, UseDefaultsMode: true})
+		return objstore.LoadAWSConfig(ctx, objstore.AWSOptions{Sources: objstore.AWSAllSources, Profile: e.Profile, Region: e.Region, UseDefaultsMode: true})
 	}
-	c, err := pipeline.LoadAWSConfig(ctx, pipeline.AWSOptions{Sources: pipeline.AWSStaticKeys, Region: e.Region, RequireProfile: true})
+	c, err := objstore.LoadAWSConfig(ctx, objstore.AWSOptions{Sources: objstore.AWSStaticKeys, Region: e.Region, RequireProfile: true})
 	if err != nil {
 		return c, err
 	}

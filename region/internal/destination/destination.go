@@ -12,7 +12,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/feed"
-	"github.com/roundtabledb/roundtable/region/pipeline"
+	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -57,13 +57,13 @@ type Kind struct {
 
 // Manager carries out the state changes of one kind of destination. It is safe for concurrent use.
 type Manager struct {
-	env  pipeline.Env
+	env  service.Env
 	kind Kind
 	gaps atomic.Int64
 }
 
 // NewManager returns a Manager. Its work starts with Run.
-func NewManager(env pipeline.Env, kind Kind) *Manager { return &Manager{env: env, kind: kind} }
+func NewManager(env service.Env, kind Kind) *Manager { return &Manager{env: env, kind: kind} }
 
 // Gaps counts the gaps that this node has recorded.
 func (m *Manager) Gaps() int64 { return m.gaps.Load() }

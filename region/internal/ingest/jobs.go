@@ -8,7 +8,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/job"
 	"github.com/roundtabledb/roundtable/cluster/systable"
-	"github.com/roundtabledb/roundtable/region/pipeline"
+	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -17,7 +17,7 @@ const Retention = 90 * 24 * time.Hour
 
 // Jobs submits and finds the jobs of one kind by the IDs that end their ARNs.
 type Jobs struct {
-	Env  pipeline.Env
+	Env  service.Env
 	Kind string
 	// Space is the part of the system table that maps each ID to its job's subject.
 	Space string

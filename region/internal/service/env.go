@@ -1,6 +1,4 @@
-// Package pipeline holds the dependencies shared by the services that move data into and out of
-// a region. The services are its subpackages; they know nothing of the DynamoDB protocol.
-package pipeline
+package service
 
 import (
 	"fmt"
@@ -16,12 +14,16 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/systable"
 	"github.com/roundtabledb/roundtable/cluster/trace"
+	"github.com/roundtabledb/roundtable/region/control"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
+	"github.com/roundtabledb/roundtable/replication"
+	"github.com/roundtabledb/roundtable/replication/union"
 	"github.com/roundtabledb/roundtable/storage/seal"
 )
 
-// Env is what a process gives to its pipeline services.
+// Env is what a process gives to its features. The first features set Feed, Jobs, TableDebt, Stores, Archive,
+// ScratchDir and MemoryBudget.
 type Env struct {
 	// Region is the region's name.
 	Region string
@@ -34,6 +36,10 @@ type Env struct {
 	LinkedRegions func() []string
 	// Clusters lists the clusters that the process hosts at this moment.
 	Clusters func() hosted.List
+	// Tables carries out the operations on tables, and Store those on items.
+	Tables     *control.Control
+	Store      *union.Store
+	Replicator *replication.Replicator
 	// Feed delivers the change journal to consumers.
 	Feed *feed.Runner
 	// Jobs runs resumable jobs.
@@ -48,22 +54,28 @@ type Env struct {
 	Archive *archive.Archive
 	// Keys are the operator's encryption keys, newest first; empty if disks are not encrypted.
 	Keys []seal.Key
+	// Dir is the data directory, or "" for an in-memory node.
+	Dir string
 	// ScratchDir holds temporary files and is emptied at start. It is not encrypted. It is ""
 	// for an in-memory node.
 	ScratchDir string
+	// NodeMemory is the memory budget of the storage engine, from which features derive theirs.
+	NodeMemory int64
 	// MemoryBudget is how many bytes one task may buffer.
 	MemoryBudget int64
 	Meters       metric.MeterProvider
 	// Tracer is nil if tracing is off.
 	Tracer *trace.Tracer
 	Logger *slog.Logger
+
+	exports []any
 }
 
 // Node is the process's member of the region's own cluster.
-func (e Env) Node() *node.Node { return e.Clusters()[0].Node() }
+func (e *Env) Node() *node.Node { return e.Clusters()[0].Node() }
 
 // LeadsCatalog reports whether the process leads the region's catalog.
-func (e Env) LeadsCatalog() bool { return LeadsCatalog(e.Node()) }
+func (e *Env) LeadsCatalog() bool { return LeadsCatalog(e.Node()) }
 
 // LeadsCatalog reports whether a node leads its cluster's catalog.
 func LeadsCatalog(n *node.Node) bool {
@@ -72,9 +84,22 @@ func LeadsCatalog(n *node.Node) bool {
 }
 
 // RegionID distinguishes the region from others of its name. It is known once the node has joined.
-func (e Env) RegionID() string { return e.Node().Catalog().State().Region.ID }
+func (e *Env) RegionID() string { return e.Node().Catalog().State().Region.ID }
 
 // NewID returns an ID as in DynamoDB's backup, export and import ARNs. IDs sort by time.
-func (e Env) NewID() string {
+func (e *Env) NewID() string {
 	return fmt.Sprintf("%014d-%08x", e.Node().Now().UnixMilli(), rand.Uint32())
+}
+
+// Export makes values available to Use. The process calls it for what is not a feature.
+func (e *Env) Export(values ...any) { e.exports = append(e.exports, values...) }
+
+// Use returns the export of type T. It panics if the list of features is in the wrong order.
+func Use[T any](env *Env) T {
+	for _, export := range env.exports {
+		if found, ok := export.(T); ok {
+			return found
+		}
+	}
+	panic(fmt.Sprintf("service: no earlier feature exports %T", *new(T)))
 }

@@ -46,7 +46,8 @@ func (r *Registry) Open(env *Env, features ...Feature) error {
 			return err
 		}
 		taken := slices.ContainsFunc(r.sections(), func(other Section) bool { return other.key == s.Status.key })
-		r.services, env.exports = append(r.services, s), append(env.exports, s.Exports...)
+		r.services = append(r.services, s)
+		env.Export(s.Exports...)
 		if taken {
 			return fmt.Errorf("status section %q is declared twice", s.Status.key)
 		}

@@ -4,21 +4,15 @@ package service
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/region/access"
-	"github.com/roundtabledb/roundtable/region/control"
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
 	"github.com/roundtabledb/roundtable/region/internal/problem"
 	"github.com/roundtabledb/roundtable/region/opsguard"
-	"github.com/roundtabledb/roundtable/region/pipeline"
-	"github.com/roundtabledb/roundtable/region/telemetry"
 	"github.com/roundtabledb/roundtable/region/usage"
-	"github.com/roundtabledb/roundtable/replication"
-	"github.com/roundtabledb/roundtable/replication/union"
 )
 
 // Feature constructs a service. The node has not joined its region yet, so it must neither use the
@@ -68,31 +62,4 @@ type Service struct {
 
 	// Exports are for later features and the process, which find them with Use.
 	Exports []any
-}
-
-// Env is what a process gives to its features. The first features complete the pipeline.Env.
-type Env struct {
-	pipeline.Env
-	// Account is the account in ARNs, as in pipeline.Env.
-	Account    string
-	Tables     *control.Control
-	Store      *union.Store
-	Replicator *replication.Replicator
-	Telemetry  *telemetry.Telemetry
-	// NodeMemory is the memory budget of the storage engine, from which features derive theirs.
-	NodeMemory int64
-	// Dir is the data directory, or "" for an in-memory node.
-	Dir string
-
-	exports []any
-}
-
-// Use returns the export of type T. It panics if the list of features is in the wrong order.
-func Use[T any](env *Env) T {
-	for _, export := range env.exports {
-		if found, ok := export.(T); ok {
-			return found
-		}
-	}
-	panic(fmt.Sprintf("service: no earlier feature exports %T", *new(T)))
 }

@@ -81,7 +81,7 @@ func TestLateRegistrationIsAGap(t *testing.T) {
 		regional := eu.mark()
 		eu.remove("k0")
 		to := eu.holdConversion()
-		cuttingOver, journal := eu.node.Record(orders), eu.node.Pipeline().Feed.At(to)
+		cuttingOver, journal := eu.node.Record(orders), eu.node.Env().Feed.At(to)
 		// The handover saves its progress, but finds no room for its consumer.
 		for i := range limits.MaxJournalConsumers {
 			_, err := journal.Register(eu.ctx, to.Table, feed.Registration{Name: fmt.Sprint("filler/", i)})

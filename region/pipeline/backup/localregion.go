@@ -9,7 +9,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/region/pipeline"
+	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 )
 
@@ -23,7 +23,7 @@ type localRegion struct {
 	interval time.Duration
 }
 
-func (r localRegion) leadsCatalog() bool { return pipeline.LeadsCatalog(r.node()) }
+func (r localRegion) leadsCatalog() bool { return service.LeadsCatalog(r.node()) }
 
 func (r localRegion) now() time.Time            { return r.node().Now() }
 func (r localRegion) catalog() *catalog.Catalog { return r.node().Catalog() }

@@ -81,7 +81,7 @@ func TestDeletedAndFailedBackupsLeaveNothing(t *testing.T) {
 
 		r.failStore("")
 		overflowed, canceled := r.create(), r.create()
-		r.must(r.node.Pipeline().Jobs.Cancel(r.ctx, "backup-"+canceled.ID))
+		r.must(r.node.Env().Jobs.Cancel(r.ctx, "backup-"+canceled.ID))
 		r.put(40, strings.Repeat("b", 200))
 		r.healStore()
 		for _, b := range []*backup.Backup{overflowed, canceled} {
@@ -106,7 +106,7 @@ func TestHoldWithoutRecordsIsReleased(t *testing.T) {
 	run(t, oneNode, func(r *rig) {
 		r.readBackup(r.create())
 		_, err := r.node.Node().UpdateTable(r.ctx, orders, func(t *catalog.Table) error {
-			t.SetHold("backup-"+r.node.Pipeline().NewID(), true)
+			t.SetHold("backup-"+r.node.Env().NewID(), true)
 			return nil
 		})
 		r.must(err)

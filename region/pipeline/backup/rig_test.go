@@ -130,7 +130,7 @@ func (r *rig) point(at time.Time) backup.Point {
 // read pins a point and reads it from the archive, as a restore does.
 func (r *rig) read(p backup.Point) contents {
 	r.Helper()
-	id := "test-" + r.node.Pipeline().NewID()
+	id := "test-" + r.node.Env().NewID()
 	r.must(r.service().Pin(r.ctx, id, p))
 	var src *archive.Source
 	r.d.Await("the source of "+p.Time.String(), func() bool {
@@ -141,7 +141,7 @@ func (r *rig) read(p backup.Point) contents {
 		return err == nil
 	})
 	all := contents{}
-	for items := r.node.Pipeline().Archive.StateAt(src, archive.Range{}); ; {
+	for items := r.node.Env().Archive.StateAt(src, archive.Range{}); ; {
 		record, err := items.Next(r.ctx)
 		if errors.Is(err, io.EOF) {
 			break
@@ -238,7 +238,7 @@ func (r *rig) systemBackup() *backup.Backup {
 // job returns the newest job of a kind, or nil.
 func (r *rig) job(kind string) *job.Job {
 	r.Helper()
-	all, err := r.node.Pipeline().Jobs.List(r.ctx)
+	all, err := r.node.Env().Jobs.List(r.ctx)
 	r.must(err)
 	for _, j := range all {
 		if j.Kind == kind {

@@ -15,7 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/feed"
 	"github.com/roundtabledb/roundtable/cluster/job"
-	"github.com/roundtabledb/roundtable/region/pipeline"
+	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/storage"
@@ -44,7 +44,7 @@ var (
 // Service serves a region's backups. Its methods work on every node.
 type Service struct {
 	localRegion
-	env pipeline.Env
+	env service.Env
 
 	backups   records[backupRecord]
 	summaries records[summary]
@@ -72,7 +72,7 @@ type Service struct {
 }
 
 // New registers the service's jobs and journal consumer. Call it before env.Jobs and env.Feed run.
-func New(env pipeline.Env) *Service {
+func New(env service.Env) *Service {
 	s := assemble(env)
 	if env.Archive != nil {
 		env.Archive.OnLoss(s.verifier.suspect)
@@ -86,7 +86,7 @@ func New(env pipeline.Env) *Service {
 }
 
 // assemble creates the service and its components, each after those that it uses.
-func assemble(env pipeline.Env) *Service {
+func assemble(env service.Env) *Service {
 	local, sp, writer := localRegion{region: env.Region, node: env.Node, interval: env.Stores.PITRInterval()}, newSpaces(env.System), rand.Text()
 	s := &Service{
 		localRegion: local, env: env, backups: sp.backups, summaries: sp.summaries, sources: sp.sources,

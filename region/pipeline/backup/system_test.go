@@ -114,7 +114,7 @@ func TestCanceledSystemBackupKeepsWhatWasArchived(t *testing.T) {
 		r.put(5, "given up")
 		r.deleteTable()
 		r.d.Await("the job", func() bool { return r.job("system-backup") != nil })
-		r.must(r.node.Pipeline().Jobs.Cancel(r.ctx, r.job("system-backup").ID))
+		r.must(r.node.Env().Jobs.Cancel(r.ctx, r.job("system-backup").ID))
 		r.d.Await("the partitions to go", func() bool { return len(r.node.Node().Catalog().State().Past) == 0 })
 		r.healStore()
 		r.expect("the system backup", r.readBackup(r.systemBackup()), archived.want)

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/job"
-	"github.com/roundtabledb/roundtable/region/pipeline"
+	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
 	"github.com/roundtabledb/roundtable/region/pipeline/format"
 )
@@ -113,12 +113,12 @@ func (e *Export) jobID() string { return jobKind + "-" + e.ID }
 
 // Service runs a region's exports. Its methods work on every node.
 type Service struct {
-	env     pipeline.Env
+	env     service.Env
 	backups *backup.Service
 }
 
 // New registers the export job. Call it before env.Jobs runs.
-func New(env pipeline.Env, backups *backup.Service) *Service {
+func New(env service.Env, backups *backup.Service) *Service {
 	s := &Service{env: env, backups: backups}
 	env.Jobs.Register(job.Kind{Name: jobKind, Plan: s.plan, Step: s.step, Finish: s.finish, Cleanup: s.cleanUp, MaxActive: MaxActive})
 	return s

@@ -8,7 +8,6 @@ import (
 	"github.com/aws/smithy-go"
 
 	"github.com/roundtabledb/roundtable/cluster/job"
-	"github.com/roundtabledb/roundtable/region/pipeline"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
 	"github.com/roundtabledb/roundtable/region/pipeline/format"
@@ -24,7 +23,7 @@ const (
 	maxTaskFiles = 2048
 )
 
-// The values of Outcome.FailureCode. Others come from pipeline.BucketError.
+// The values of Outcome.FailureCode. Others come from objstore.BucketError.
 const (
 	codeNoKey    = "KmsNotFoundException"
 	codeArchive  = "ArchiveUnreadable"
@@ -57,7 +56,7 @@ func bucketError(err error) error {
 	if api, ok := errors.AsType[smithy.APIError](err); ok && api.ErrorCode() == "KMS.NotFoundException" {
 		return job.Fail(codeNoKey, err)
 	}
-	return pipeline.BucketError(err)
+	return objstore.BucketError(err)
 }
 
 func archiveError(err error) error {

@@ -16,7 +16,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/job"
 	"github.com/roundtabledb/roundtable/region/internal/ingest"
-	"github.com/roundtabledb/roundtable/region/pipeline"
+	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/pipeline/format"
 	"github.com/roundtabledb/roundtable/region/pipeline/load"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
@@ -91,12 +91,12 @@ func (sp spec) encode() ([]byte, error) {
 
 // Service runs a region's imports. It is safe for concurrent use.
 type Service struct {
-	env  pipeline.Env
+	env  service.Env
 	jobs ingest.Jobs
 }
 
 // New returns a Service and registers its kind of job.
-func New(env pipeline.Env) *Service {
+func New(env service.Env) *Service {
 	s := &Service{env: env, jobs: ingest.Jobs{Env: env, Kind: jobKind, Space: historySpace}}
 	env.Jobs.Register(job.Kind{
 		Name: jobKind, Plan: s.plan, Step: s.step, Finish: s.finish, Cleanup: s.cleanup,
@@ -161,7 +161,7 @@ func (s *Service) bucket(source Source) (objstore.Store, error) {
 
 func (s *Service) loader() load.Loader { return load.New(s.env.Node()).PacedBy(s.env.TableDebt) }
 
-// The values of Import.FailureCode. Others come from package ingest and pipeline.BucketError.
+// The values of Import.FailureCode. Others come from package ingest and objstore.BucketError.
 const (
 	CodeTableExists = "TableAlreadyExists"
 	CodeInternal    = "InternalServerError"
@@ -172,7 +172,7 @@ func classify(err error) error {
 	if load.Permanent(err) {
 		return job.Permanent(err)
 	}
-	return pipeline.BucketError(err)
+	return objstore.BucketError(err)
 }
 
 func failureCode(j *job.Job) string { return cmp.Or(j.Code, CodeInternal) }

@@ -13,7 +13,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/feed"
 	"github.com/roundtabledb/roundtable/region/internal/destination"
-	"github.com/roundtabledb/roundtable/region/pipeline"
+	"github.com/roundtabledb/roundtable/region/internal/service"
 )
 
 const (
@@ -44,7 +44,7 @@ var (
 
 // Service manages and delivers the Kinesis destinations of a region. It is safe for concurrent use.
 type Service struct {
-	env      pipeline.Env
+	env      service.Env
 	config   Config
 	client   *lazyClient
 	stats    stats
@@ -53,7 +53,7 @@ type Service struct {
 }
 
 // New returns a Service, and lets env.Feed deliver to it.
-func New(env pipeline.Env, c Config) (*Service, error) {
+func New(env service.Env, c Config) (*Service, error) {
 	if err := c.Check(); err != nil {
 		return nil, err
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/feed"
 	"github.com/roundtabledb/roundtable/region/internal/destination"
-	"github.com/roundtabledb/roundtable/region/pipeline"
+	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/storage/journal"
 )
 
@@ -60,7 +60,7 @@ func (k *sink) Deliver(ctx context.Context, b *feed.Batch) (_ []byte, err error)
 	ctx, work := s.env.Tracer.BeginWork(ctx)
 	err = k.send(ctx, now, delivery, b)
 	if work != nil {
-		work.End("deliver.kinesis", err, pipeline.Delivery{
+		work.End("deliver.kinesis", err, service.Delivery{
 			Table: t.Name, Destination: streamName(d.StreamARN), Group: k.source.Partition.Group, Records: len(b.Records),
 			Lag: time.Duration(s.nowMillis()-oldest) * time.Millisecond,
 		}.Attributes()...)

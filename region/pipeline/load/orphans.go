@@ -9,7 +9,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/job"
-	"github.com/roundtabledb/roundtable/region/pipeline"
+	"github.com/roundtabledb/roundtable/region/internal/service"
 )
 
 // orphanInterval is the time that a request has between Create and the submission of its job.
@@ -21,7 +21,7 @@ func (l Loader) DeleteOrphans(ctx context.Context, jobs *job.Manager, log *slog.
 	// A table must be found in two rounds, which does not depend on clocks.
 	var suspects map[string]bool
 	for duty.Sleep(ctx, orphanInterval) {
-		if pipeline.LeadsCatalog(l.node) {
+		if service.LeadsCatalog(l.node) {
 			suspects = l.sweep(ctx, jobs, suspects, log)
 		}
 	}

@@ -1,23 +1,22 @@
-package pipeline
+package objstore
 
 import (
 	"errors"
 
 	"github.com/roundtabledb/roundtable/cluster/job"
-	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 )
 
 // BucketError fails an export or an import, with DynamoDB's FailureCode, if its bucket has refused a
 // request. Outages are retried, and so is a node without an object store, since another may have one.
 func BucketError(err error) error {
 	switch {
-	case job.IsPermanent(err), errors.Is(err, objstore.ErrNotConfigured):
+	case job.IsPermanent(err), errors.Is(err, ErrNotConfigured):
 		return err
-	case errors.Is(err, objstore.ErrNoBucket):
+	case errors.Is(err, ErrNoBucket):
 		return job.Fail("S3NoSuchBucket", err)
-	case errors.Is(err, objstore.ErrDenied):
+	case errors.Is(err, ErrDenied):
 		return job.Fail("S3AccessDenied", err)
-	case objstore.Permanent(err):
+	case Permanent(err):
 		return job.Fail("S3InvalidRequest", err)
 	}
 	return err

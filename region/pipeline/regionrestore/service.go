@@ -14,7 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/job"
 	"github.com/roundtabledb/roundtable/cluster/systable"
-	"github.com/roundtabledb/roundtable/region/pipeline"
+	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
@@ -56,7 +56,7 @@ func (r *record) owns(t *catalog.Table) bool {
 
 // Service implements Region. Its methods work on every node.
 type Service struct {
-	env        pipeline.Env
+	env        service.Env
 	backups    *backup.Service
 	restores   *restore.Service
 	kinds      []Kind
@@ -68,7 +68,7 @@ type Service struct {
 var _ Region = (*Service)(nil)
 
 // New returns a Service.
-func New(env pipeline.Env, backups *backup.Service, restores *restore.Service) *Service {
+func New(env service.Env, backups *backup.Service, restores *restore.Service) *Service {
 	return &Service{env: env, backups: backups, restores: restores}
 }
 

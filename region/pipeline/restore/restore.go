@@ -11,7 +11,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/job"
-	"github.com/roundtabledb/roundtable/region/pipeline"
+	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
 	"github.com/roundtabledb/roundtable/region/pipeline/load"
 	"github.com/roundtabledb/roundtable/storage"
@@ -43,12 +43,12 @@ type Request struct {
 
 // Service runs a region's restores. Its methods work on every node.
 type Service struct {
-	env     pipeline.Env
+	env     service.Env
 	backups *backup.Service
 }
 
 // New registers the restore job. Call it before env.Jobs runs.
-func New(env pipeline.Env, backups *backup.Service) *Service {
+func New(env service.Env, backups *backup.Service) *Service {
 	s := &Service{env: env, backups: backups}
 	env.Jobs.Register(job.Kind{Name: JobKind, Plan: s.plan, Step: s.step, Finish: s.finish, Cleanup: s.cleanUp, MaxActive: MaxActive})
 	return s

@@ -56,7 +56,7 @@ func wait(t *testing.T, n *processtest.Node, table *catalog.Table) *job.Job {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	j, err := n.Pipeline().Jobs.Wait(ctx, table.Loading.Job)
+	j, err := n.Env().Jobs.Wait(ctx, table.Loading.Job)
 	must.Succeed(t, err)
 	return j
 }
@@ -86,7 +86,7 @@ func TestResumesAfterEveryNodeRestarts(t *testing.T) {
 		table, err := start(t, d.At("eu"), p, "restored")
 		must.Succeed(t, err)
 		d.Await("a checkpoint", func() bool {
-			j, err := d.At("eu").Pipeline().Jobs.Get(t.Context(), table.Loading.Job)
+			j, err := d.At("eu").Env().Jobs.Get(t.Context(), table.Loading.Job)
 			return err == nil && j.Progress.Items > 0
 		})
 		if d.At("eu").Record("restored").Loading == nil {
@@ -138,7 +138,7 @@ func TestCancelAndRefusals(t *testing.T) {
 		if _, err := start(t, n, p, "second"); !errors.Is(err, backup.ErrInUse) || n.Record("second") != nil {
 			t.Errorf("concurrent restore of a backup: %v, table %v", err, n.Record("second"))
 		}
-		must.Succeed(t, n.Pipeline().Jobs.Cancel(t.Context(), first.Loading.Job))
+		must.Succeed(t, n.Env().Jobs.Cancel(t.Context(), first.Loading.Job))
 		d.Await("the table's deletion", func() bool { return n.Record("first") == nil })
 
 		second, err := start(t, n, p, "second")
@@ -216,7 +216,7 @@ func TestSortLongerThanTheWatchdogAllows(t *testing.T) {
 		must.Succeed(t, err)
 		// One job waits for a slot, so the others are interrupted after 30 s of silence.
 		var tables []*catalog.Table
-		for i := range n.Pipeline().Jobs.Concurrency() + 1 {
+		for i := range n.Env().Jobs.Concurrency() + 1 {
 			table, err := start(t, n, p, fmt.Sprint("restored", i))
 			must.Succeed(t, err)
 			tables = append(tables, table)
@@ -226,7 +226,7 @@ func TestSortLongerThanTheWatchdogAllows(t *testing.T) {
 				t.Errorf("job: %+v", j)
 			}
 		}
-		if retries := n.Pipeline().Jobs.Stats().Kinds[restore.JobKind].Retries; retries > 0 {
+		if retries := n.Env().Jobs.Stats().Kinds[restore.JobKind].Retries; retries > 0 {
 			t.Errorf("restores were interrupted %d times", retries)
 		}
 	})
@@ -255,7 +255,7 @@ func TestWaitsForTheFirstSnapshot(t *testing.T) {
 		table, err := start(t, n, p, "restored")
 		must.Succeed(t, err)
 		time.Sleep(10 * time.Second)
-		j, err := n.Pipeline().Jobs.Get(t.Context(), table.Loading.Job)
+		j, err := n.Env().Jobs.Get(t.Context(), table.Loading.Job)
 		must.Succeed(t, err)
 		if j.Waiting != backup.ErrNotReady.Error() || j.Retrying != "" {
 			t.Errorf("job: %+v", j)

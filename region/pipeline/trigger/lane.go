@@ -10,7 +10,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/trace"
-	"github.com/roundtabledb/roundtable/region/pipeline"
+	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/pipeline/function"
 )
 
@@ -277,7 +277,7 @@ func (l *lane) endSpan(work *trace.Work, c *config, b *batch, err error, failure
 	if err != nil {
 		err = failure
 	}
-	work.End("deliver.trigger", err, pipeline.Delivery{
+	work.End("deliver.trigger", err, service.Delivery{
 		Table: l.source.Table, Destination: c.Function, Group: l.partition.Group, Records: len(b.records),
 		Lag: l.service.now().Sub(time.UnixMilli(b.records[0].millis)),
 	}.Attributes()...)

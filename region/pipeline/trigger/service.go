@@ -17,7 +17,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/systable"
-	"github.com/roundtabledb/roundtable/region/pipeline"
+	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/pipeline/function"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
@@ -48,7 +48,7 @@ type Functions interface {
 
 // Options configures a Service.
 type Options struct {
-	pipeline.Env
+	service.Env
 	Functions Functions
 	// MemoryBytes is shared by the batches of all mappings on this node.
 	MemoryBytes int64

@@ -11,7 +11,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/trace"
-	"github.com/roundtabledb/roundtable/region/pipeline"
+	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/warehouse/sqldb"
 	"github.com/roundtabledb/roundtable/storage/schema"
@@ -309,7 +309,7 @@ func (r *runner) endSpan(work *trace.Work, watermark time.Time, err error) {
 	if work == nil {
 		return
 	}
-	d := pipeline.Delivery{Table: r.integration.Table, Destination: r.integration.Warehouse}
+	d := service.Delivery{Table: r.integration.Table, Destination: r.integration.Warehouse}
 	if !watermark.IsZero() {
 		d.Lag = r.now().Sub(watermark)
 	}

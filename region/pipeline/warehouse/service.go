@@ -19,7 +19,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/job"
 	"github.com/roundtabledb/roundtable/cluster/systable"
-	"github.com/roundtabledb/roundtable/region/pipeline"
+	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
@@ -39,7 +39,7 @@ const (
 
 // Service runs a region's integrations. Its methods work on every node that has the warehouse.
 type Service struct {
-	env        pipeline.Env
+	env        service.Env
 	backups    *backup.Service
 	warehouses map[string]Warehouse
 	// endpoints are the warehouses that have a URL.
@@ -54,7 +54,7 @@ type Service struct {
 }
 
 // New checks the configuration and registers the load job. Call it before env.Jobs runs.
-func New(env pipeline.Env, backups *backup.Service, c Config) (*Service, error) {
+func New(env service.Env, backups *backup.Service, c Config) (*Service, error) {
 	endpoints, err := c.endpoints()
 	if err != nil {
 		return nil, err

@@ -12,6 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/opsguard"
+	"github.com/roundtabledb/roundtable/region/telemetry"
 )
 
 // Method asks a node for one file. It is in the range that package transport leaves to the layers above it.
@@ -31,7 +32,7 @@ type Sources struct {
 // Feature adds the route, and answers the other nodes.
 func Feature(s Sources) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
-		c := newCollector(files{s, env.Telemetry}.write)
+		c := newCollector(files{s, service.Use[*telemetry.Telemetry](env)}.write)
 		env.Node().Transport().Handle(Method, c.handle)
 		route := opsguard.Route{
 			Pattern: "POST /bug-report", Class: opsguard.Operator, Action: "CreateBugReport", Handler: &handler{node: env.Node()},

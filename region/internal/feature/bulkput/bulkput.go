@@ -62,7 +62,7 @@ type operations struct {
 func Feature(store api.Store, buckets *quota.Limiter, observers *usage.Observers) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
 		o := &operations{
-			env: env, jobs: ingest.Jobs{Env: env.Env, Kind: jobKind, Space: historySpace},
+			env: env, jobs: ingest.Jobs{Env: *env, Kind: jobKind, Space: historySpace},
 			items: api.New(store, env.Tables.Home()), buckets: buckets, failover: service.Use[*failover.Service](env),
 		}
 		o.items.Observers, o.items.Now = usage.Observers{observers}, env.Node().Now

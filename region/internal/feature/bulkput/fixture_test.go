@@ -158,7 +158,7 @@ func (f *fixture) expect(d *description, processed, failed int64) *description {
 func (f *fixture) awaitJob(d *description, what string, ok func(*job.Job) bool) {
 	f.t.Helper()
 	f.Await(what, func() bool {
-		j, err := f.node.Pipeline().Jobs.Get(f.t.Context(), "bulk-put-"+path.Base(*d.BulkOperationArn))
+		j, err := f.node.Env().Jobs.Get(f.t.Context(), "bulk-put-"+path.Base(*d.BulkOperationArn))
 		return err == nil && ok(j)
 	})
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/job"
 	"github.com/roundtabledb/roundtable/cluster/systable"
 	"github.com/roundtabledb/roundtable/region/internal/ingest"
-	"github.com/roundtabledb/roundtable/region/pipeline"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
@@ -39,7 +38,7 @@ func (o *operations) plan(ctx context.Context, j *job.Job) ([]job.Task, error) {
 		return nil, err
 	}
 	tasks, err := o.divide(ctx, sp)
-	return tasks, pipeline.BucketError(err)
+	return tasks, objstore.BucketError(err)
 }
 
 func (o *operations) divide(ctx context.Context, sp *spec) ([]job.Task, error) {
@@ -99,7 +98,7 @@ func (o *operations) finish(ctx context.Context, j *job.Job, tasks []job.Task) e
 		return err
 	}
 	if err := o.writeManifest(ctx, sp, ingest.ID(j), all.Objects); err != nil {
-		return pipeline.BucketError(err)
+		return objstore.BucketError(err)
 	}
 	if j.Tasks == 0 {
 		o.env.Logger.Warn("bulk put found no objects", "job", j.ID, "table", sp.Table)

@@ -144,7 +144,7 @@ func TestRebuiltRegionStaysDisabled(t *testing.T) {
 		w.separate("eu", "us")
 		w.operate("eu", http.MethodPost, "/iam/disable")
 		time.Sleep(25 * time.Second)
-		lost := regionrestore.Request{Region: "eu", RegionID: w.At("eu").Pipeline().RegionID()}
+		lost := regionrestore.Request{Region: "eu", RegionID: w.At("eu").Env().RegionID()}
 		w.Stop("eu-1")
 		w.heal()
 		rebuild()

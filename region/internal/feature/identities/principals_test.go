@@ -323,7 +323,7 @@ func TestRestoredPoliciesFindTheirUsers(t *testing.T) {
 			w.want(w.putTablePolicy("eu", scans("Deny", "user/bob"), scans("Allow", "user/ann")), ok)
 			must.Get(w.At("eu").Backups().EnablePITR(w.t.Context(), "orders", 7))
 			time.Sleep(40 * time.Second)
-			lost := regionrestore.Request{Region: "eu", RegionID: w.At("eu").Pipeline().RegionID(), SkipResources: true}
+			lost := regionrestore.Request{Region: "eu", RegionID: w.At("eu").Env().RegionID(), SkipResources: true}
 			w.Wipe("eu")
 			v["eu"] = true
 			w.Start("eu-1")
@@ -357,7 +357,7 @@ func TestBackupFromBeforeARenameDeniesTheUser(t *testing.T) {
 			w.want(w.rename("eu", "bob", "/", "rob")+w.rename("eu", "rob", "/team/", "bobby"), "okok")
 			time.Sleep(40 * time.Second)
 
-			lost := regionrestore.Request{Region: "eu", RegionID: w.At("eu").Pipeline().RegionID()}
+			lost := regionrestore.Request{Region: "eu", RegionID: w.At("eu").Env().RegionID()}
 			w.Wipe("eu")
 			w.Start("eu-1")
 			time.Sleep(5 * time.Second)
@@ -381,7 +381,7 @@ func TestRestoredPolicyAllowsNoNamesake(t *testing.T) {
 		namesake := w.addPlainUser("eu", "sam")
 		time.Sleep(40 * time.Second)
 
-		lost := regionrestore.Request{Region: "eu", RegionID: w.At("eu").Pipeline().RegionID()}
+		lost := regionrestore.Request{Region: "eu", RegionID: w.At("eu").Env().RegionID()}
 		w.Wipe("eu")
 		w.Start("eu-1")
 		time.Sleep(5 * time.Second)
@@ -406,7 +406,7 @@ func TestDenyOfARenamedUserSurvivesARestoreWithoutUsers(t *testing.T) {
 		_, after := w.getPolicy("eu")
 		w.want(after, before)
 
-		lost := regionrestore.Request{Region: "eu", RegionID: w.At("eu").Pipeline().RegionID(), SkipResources: true}
+		lost := regionrestore.Request{Region: "eu", RegionID: w.At("eu").Env().RegionID(), SkipResources: true}
 		w.Wipe("eu")
 		store = "other"
 		w.Start("eu-1")

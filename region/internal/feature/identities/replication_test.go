@@ -215,7 +215,7 @@ func TestOnlyStoresOfOneNameAreShared(t *testing.T) {
 func TestDefaultNameIsNotKnownToOtherRegions(t *testing.T) {
 	run(t, processtest.Options{Configure: func(c *process.Config) { c.IdentityStore = "" }}, onlyAdmin, func(w *world) {
 		got := w.operate("eu", http.MethodPost, "/iam/enable")
-		if !strings.Contains(got, `"store":"store-`) || strings.Contains(got, w.At("eu").Pipeline().RegionID()) {
+		if !strings.Contains(got, `"store":"store-`) || strings.Contains(got, w.At("eu").Env().RegionID()) {
 			w.t.Error(got)
 		}
 	})

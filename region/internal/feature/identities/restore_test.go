@@ -38,7 +38,7 @@ func TestRestoreOfARegionRestoresItsUsers(t *testing.T) {
 		for o, err := range objstore.All(w.t.Context(), w.Store, "") {
 			w.wantNoSecret(kept, must.Get(o, err).Key, string(must.Get(objstore.GetBytes(w.t.Context(), w.Store, o.Key, 1<<20))))
 		}
-		lost := regionrestore.Request{Region: "eu", RegionID: w.At("eu").Pipeline().RegionID()}
+		lost := regionrestore.Request{Region: "eu", RegionID: w.At("eu").Env().RegionID()}
 		replace := func(newStore string) {
 			store = newStore
 			w.Wipe("eu")
@@ -70,7 +70,7 @@ func TestRestoreOfARegionRestoresItsUsers(t *testing.T) {
 
 		w.operate("eu", http.MethodPost, "/iam/disable")
 		time.Sleep(25 * time.Second)
-		lost.RegionID = w.At("eu").Pipeline().RegionID()
+		lost.RegionID = w.At("eu").Env().RegionID()
 		replace("shop")
 		w.want(w.restore(lost), "DISABLED")
 		w.wantAt(kept, unknown, "eu")

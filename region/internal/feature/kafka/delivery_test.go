@@ -320,7 +320,7 @@ func TestMissingTopicOversizedRecordAndGaps(t *testing.T) {
 		delete(values, "large")
 		must.Succeed(r.t, topic.CheckLast(r.records(), values))
 
-		ctx, journal, consumer := r.t.Context(), r.n.Pipeline().Feed, "kafka/"+r.n.Record(table).Kafka[0].ID
+		ctx, journal, consumer := r.t.Context(), r.n.Env().Feed, "kafka/"+r.n.Record(table).Kafka[0].ID
 		state := must.Get(journal.Status(ctx, r.n.Record(table), consumer))[0].State
 		must.Succeed(r.t, journal.Remove(ctx, r.n.Record(table), consumer))
 		must.Get(journal.Register(ctx, r.n.Record(table), feed.Registration{Name: consumer, OldImages: true, MaxBacklogBytes: 10_000, State: state}))

@@ -40,7 +40,7 @@ func TestBrokerThatAcceptsOnlySessions(t *testing.T) {
 		time.Sleep(40 * time.Second)
 		for range 10 {
 			time.Sleep(7 * time.Second)
-			d, stats := r.n.Status(r.t.Context()).Destinations[0], r.n.Pipeline().Feed.Stats()["kafka"]
+			d, stats := r.n.Status(r.t.Context()).Destinations[0], r.n.Env().Feed.Stats()["kafka"]
 			if !d.Failing || stats.Failing != 1 {
 				r.t.Fatalf("the status is %+v, and the counts are %+v", d, stats)
 			}
@@ -127,7 +127,7 @@ func TestOnlyANewSessionClaims(t *testing.T) {
 		}}))
 		r.put("k", 0)
 		r.expectDelivery()
-		if n := r.n.Pipeline().Feed.Stats()["kafka"].Failures; n > 0 {
+		if n := r.n.Env().Feed.Stats()["kafka"].Failures; n > 0 {
 			r.t.Errorf("a fenced session claimed the partition, and failed %d times", n)
 		}
 	})
@@ -158,7 +158,7 @@ func TestEndedSinkReportsNoFailure(t *testing.T) {
 		r.put("k", 0)
 		r.awaitProblem("destination_failing", true)
 		// This ends the sink, as the loss of leadership does.
-		must.Succeed(r.t, r.n.Pipeline().Feed.Remove(r.t.Context(), r.n.Record(table), "kafka/"+r.n.Record(table).Kafka[0].ID))
+		must.Succeed(r.t, r.n.Env().Feed.Remove(r.t.Context(), r.n.Record(table), "kafka/"+r.n.Record(table).Kafka[0].ID))
 		time.Sleep(12 * time.Second)
 		if d := r.n.Status(r.t.Context()).Destinations[0]; d.Failing || d.Lag > 0 {
 			r.t.Errorf("the status is %+v", d)
@@ -239,7 +239,7 @@ func TestEveryBootstrapAddressIsTried(t *testing.T) {
 		r.create("")
 		r.write()
 		r.expectDelivery()
-		if n := r.n.Pipeline().Feed.Stats()["kafka"].Failures; n > 0 {
+		if n := r.n.Env().Feed.Stats()["kafka"].Failures; n > 0 {
 			r.t.Errorf("%d deliveries failed", n)
 		}
 	})

@@ -30,7 +30,7 @@ const (
 // Feature is Kafka destinations.
 func Feature(c Config) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
-		s, err := newService(env.Env, c)
+		s, err := newService(*env, c)
 		if err != nil {
 			return service.Service{}, err
 		}

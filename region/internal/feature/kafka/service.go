@@ -16,7 +16,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/feed"
 	"github.com/roundtabledb/roundtable/region/internal/destination"
-	"github.com/roundtabledb/roundtable/region/pipeline"
+	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -34,7 +34,7 @@ const (
 
 // Service manages and delivers the Kafka destinations of a region. It is safe for concurrent use.
 type Service struct {
-	env      pipeline.Env
+	env      service.Env
 	clusters map[string]*brokers
 	manager  *destination.Manager
 	attempts destination.Attempts
@@ -45,7 +45,7 @@ type Service struct {
 	sent, skipped, existing atomic.Int64
 }
 
-func newService(env pipeline.Env, c Config) (*Service, error) {
+func newService(env service.Env, c Config) (*Service, error) {
 	clusters, err := c.parse()
 	if err != nil {
 		return nil, err

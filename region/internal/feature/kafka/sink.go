@@ -14,7 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/feed"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/internal/destination"
-	"github.com/roundtabledb/roundtable/region/pipeline"
+	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/storage/journal"
 )
 
@@ -148,7 +148,7 @@ func (k *sink) Deliver(ctx context.Context, b *feed.Batch) (_ []byte, err error)
 	ctx, work := s.env.Tracer.BeginWork(ctx)
 	st, err = k.advance(ctx, t, d, b, st)
 	if work != nil {
-		work.End("deliver.kafka", err, pipeline.Delivery{
+		work.End("deliver.kafka", err, service.Delivery{
 			Table: t.Name, Destination: d.Name, Group: k.source.Partition.Group, Records: len(b.Records),
 			Lag: s.env.Node().Now().Sub(time.UnixMilli(oldest)),
 		}.Attributes()...)

@@ -65,8 +65,9 @@ func (r *Recorder) Feature(env *service.Env) (service.Service, error) {
 		return sum
 	}
 	h := newHistory(env.Node())
-	s := &sampler{recorder: r, storage: storage, requests: env.Telemetry.RequestCount, publish: h.publish}
-	return service.Service{Metrics: r.observe(env.Telemetry, storage), Run: s.run, Routes: []opsguard.Route{s.query(h).Register(env)}, Exports: []any{h}}, nil
+	t := service.Use[*telemetry.Telemetry](env)
+	s := &sampler{recorder: r, storage: storage, requests: t.RequestCount, publish: h.publish}
+	return service.Service{Metrics: r.observe(t, storage), Run: s.run, Routes: []opsguard.Route{s.query(h).Register(env)}, Exports: []any{h}}, nil
 }
 
 func (r *Recorder) observe(t *telemetry.Telemetry, storage func() engine.Stats) *metrics.Set {

@@ -13,7 +13,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/job"
 	"github.com/roundtabledb/roundtable/cluster/systable"
 	"github.com/roundtabledb/roundtable/region/internal/service"
-	"github.com/roundtabledb/roundtable/region/pipeline"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 )
@@ -21,7 +20,7 @@ import (
 // Feature sets Env.Stores, Env.Archive and Env.ScratchDir if the node has an object store.
 func Feature(c objstore.Config) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
-		c.Registry, c.Meters, c.Logger = storeRegistry{&env.Env}, env.Meters, env.Logger
+		c.Registry, c.Meters, c.Logger = storeRegistry{env}, env.Meters, env.Logger
 		c.Encrypted = len(env.Keys) > 0
 		stores, err := objstore.Open(c)
 		if stores == nil { // other nodes may have one
@@ -59,7 +58,7 @@ func resetDir(dir string) error {
 const storeSpace, markerKey = "objstore", "marker"
 
 // storeRegistry keeps the name of the object store's marker in the system table.
-type storeRegistry struct{ env *pipeline.Env }
+type storeRegistry struct{ env *service.Env }
 
 func (r storeRegistry) Marker(ctx context.Context) (string, error) {
 	record, err := r.env.System.Get(ctx, storeSpace, markerKey)

@@ -27,7 +27,7 @@ import (
 // Feature is the restore of a lost region, and the confirmation of a moved one. It exports the *regionrestore.Service.
 func Feature(env *service.Env) (service.Service, error) {
 	backups := service.Use[*backup.Service](env)
-	s := regionrestore.New(env.Env, backups, service.Use[*restore.Service](env))
+	s := regionrestore.New(*env, backups, service.Use[*restore.Service](env))
 	s.Handle(triggers(env), kinesisDestinations(env), kafkaDestinations(env), integrations(env), scalingTargets(env), contributorInsights(env), throttlingModes())
 	cluster := func(*http.Request) string { return arn.Format(opsguard.Service, env.Region, env.Account, "cluster") }
 	confirm := route.JSON(45*time.Second, http.StatusBadRequest, func(ctx context.Context, r *http.Request) (any, error) {

@@ -20,7 +20,7 @@ import (
 
 // Feature exports the metrics.
 func Feature(env *service.Env) (service.Service, error) {
-	return service.Service{Metrics: observeReplication(env.Telemetry, env.Replicator.Metrics), Problems: func(l *problem.List) {
+	return service.Service{Metrics: observeReplication(service.Use[*telemetry.Telemetry](env), env.Replicator.Metrics), Problems: func(l *problem.List) {
 		for _, table := range env.Replicator.Tables().TablesWithUnpublishedProtection() {
 			l.Add(problem.ProtectionUnpublished, problem.Subject{}, "a replica's policies and tags are too large to share, so it would be rebuilt without them").Tables(table)
 		}

@@ -39,9 +39,10 @@ type report struct {
 
 // Feature adds the route.
 func Feature(env *service.Env) (service.Service, error) {
+	t := service.Use[*telemetry.Telemetry](env)
 	q := fanout.Query[report]{
 		Pattern: "GET /slow-requests", Action: "ListSlowRequests", Method: method, Merge: merge,
-		Local: func() report { return report{env.Telemetry.LogsSlowRequests(), env.Telemetry.SlowRequests()} },
+		Local: func() report { return report{t.LogsSlowRequests(), t.SlowRequests()} },
 	}
 	return service.Service{Routes: []opsguard.Route{q.Register(env)}}, nil
 }

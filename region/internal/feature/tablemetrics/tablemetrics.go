@@ -13,6 +13,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
 	"github.com/roundtabledb/roundtable/region/internal/problem"
 	"github.com/roundtabledb/roundtable/region/internal/service"
+	"github.com/roundtabledb/roundtable/region/telemetry"
 )
 
 // historyFlushTimeout bounds how long a shutdown waits for a system table without a quorum.
@@ -41,7 +42,7 @@ func Feature(collector *history.Collector, keepHistory bool) service.Feature {
 		return service.Service{
 			Observer: collector,
 			Run:      r.Run,
-			Metrics:  new(metrics.Set).Adopt(env.Telemetry.ObserveTables(o.Catalog, collector, r.Backlog)),
+			Metrics:  new(metrics.Set).Adopt(service.Use[*telemetry.Telemetry](env).ObserveTables(o.Catalog, collector, r.Backlog)),
 			Problems: r.problems,
 			Flush:    r.flush,
 			Exports:  []any{r.Recorder},

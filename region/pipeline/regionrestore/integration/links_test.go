@@ -31,7 +31,7 @@ func TestLinksAreReportedAndLeftToTheOperator(t *testing.T) {
 		if len(got) != 2 || got[0].Note != prefix+"unlink ap" || got[1].Note != prefix+"link us us-1:1 '[::1]:1' --bandwidth 12.5005MB" {
 			t.Fatalf("the report has %+v", got)
 		}
-		if linked := d.Pipeline().LinkedRegions(); len(linked) > 0 {
+		if linked := d.Env().LinkedRegions(); len(linked) > 0 {
 			t.Errorf("the restore linked %v", linked)
 		}
 		link()

@@ -78,12 +78,12 @@ func TestResourcesReturnDisabled(t *testing.T) {
 			return nil
 		}))
 		time.Sleep(time.Second)
-		must.Get(0, store.New(d.Pipeline().System).Update(ctx, store.TargetsOf(scaled)[0], func(r *store.Record) error {
+		must.Get(0, store.New(d.Env().System).Update(ctx, store.TargetsOf(scaled)[0], func(r *store.Record) error {
 			r.Actions = []store.Action{{Name: "night"}}
 			return nil
 		}))
 		time.Sleep(11 * time.Second)
-		if list := must.Get(json.Marshal(must.Get(d.Pipeline().Archive.ReadResources(ctx, d.Backups().RegionDir())))); bytes.Contains(list, []byte("secret")) {
+		if list := must.Get(json.Marshal(must.Get(d.Env().Archive.ReadResources(ctx, d.Backups().RegionDir())))); bytes.Contains(list, []byte("secret")) {
 			t.Errorf("the store has a function's URL: %s", list)
 		}
 		d.lose("us")
@@ -97,7 +97,7 @@ func TestResourcesReturnDisabled(t *testing.T) {
 		d.Put("orders", processtest.Item{"pk": processtest.S("while disabled")})
 		time.Sleep(5 * time.Second)
 		m, got := d.triggers()[0], d.Record("orders")
-		actions := must.Get(store.New(d.Pipeline().System).Get(ctx, store.TargetsOf(got)[0])).Actions
+		actions := must.Get(store.New(d.Env().System).Get(ctx, store.TargetsOf(got)[0])).Actions
 		if invoked.Load() > 0 || m.BatchSize != 7 || !strings.Contains(m.Function, ":us:") || got.Kinesis[0].Status != catalog.KinesisDisabled ||
 			got.Kafka[0].Status != catalog.KinesisDisabled || got.Kafka[0].Topic != "orders" ||
 			got.Scaling[0].MaxUnits != 9 || len(actions) != 1 || !got.Insights[0].Enabled || got.Insights[0].Index == 0 {
@@ -201,7 +201,7 @@ func TestDrillRegionDoesNotReplaceTheOriginal(t *testing.T) {
 		if _, err := d.service().Plan(t.Context(), regionrestore.Request{Region: "eu"}); err == nil {
 			t.Error("the name alone selected the drill")
 		}
-		own := must.Get(d.Pipeline().Archive.List(t.Context(), d.Backups().RegionDir()))
+		own := must.Get(d.Env().Archive.List(t.Context(), d.Backups().RegionDir()))
 		d.restore(regionrestore.Request{RegionID: own[0].RegionID}, "orders:FAILED")
 		d.restore(regionrestore.Request{Archive: own[0].String(), TargetTable: "first"}, "first:RESTORED")
 		d.restore(regionrestore.Request{Archive: own[1].Name, TargetTable: "first"}, "first:FAILED")

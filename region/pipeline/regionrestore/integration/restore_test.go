@@ -163,7 +163,7 @@ func TestTransactionsStayWholeAndDeletedTablesStayDeleted(t *testing.T) {
 			committed = append(committed, time.Now())
 			time.Sleep(500 * time.Millisecond)
 		}
-		lostID := d.Pipeline().RegionID()
+		lostID := d.Env().RegionID()
 		d.lose("eu")
 		lost := d.objects(lostID)
 
@@ -269,7 +269,7 @@ func TestEncryptedRegionReportsUnencryptedBackups(t *testing.T) {
 			d.lose("eu")
 			d.fill("orders", 1)
 			d.backUp("orders")
-			lostID := d.Pipeline().RegionID()
+			lostID := d.Env().RegionID()
 			d.keys = keys
 			d.lose("eu")
 			if lostKeys == nil {
@@ -294,10 +294,10 @@ func TestInterruptedRestoreGetsItsPITR(t *testing.T) {
 		d.fill("plain", 1)
 		d.backUp("plain")
 		d.enablePITR("orders")
-		lost := regionrestore.Request{RegionID: d.Pipeline().RegionID()}
+		lost := regionrestore.Request{RegionID: d.Env().RegionID()}
 		d.lose("eu")
 		d.Await("the cluster version", func() bool {
-			return d.Pipeline().Node().Catalog().State().Region.Level >= command.LevelReplicaProtection
+			return d.Env().Node().Catalog().State().Region.Level >= command.LevelReplicaProtection
 		})
 		for _, table := range must.Get(d.service().Plan(t.Context(), lost)).Tables {
 			must.Get(d.service().Start(t.Context(), table.Source))
@@ -485,7 +485,7 @@ func TestArchivesOfRebuiltReplicasDoNotHoldUpARestore(t *testing.T) {
 
 		d.lose("eu")
 		d.Await("the replicas' archives", func() bool {
-			dirs := must.Get(d.Pipeline().Archive.List(t.Context(), d.Backups().RegionDir()))
+			dirs := must.Get(d.Env().Archive.List(t.Context(), d.Backups().RegionDir()))
 			return len(dirs) == 2
 		})
 		d.restore(regionrestore.Request{Region: "eu"}, "global:SKIPPED regional:RESTORED strong:SKIPPED")
@@ -525,7 +525,7 @@ func TestRunningRegionIsNotTheDefaultSource(t *testing.T) {
 		running.fill("orders", 1)
 		running.enablePITR("orders")
 		d := &disaster{Deployment: deployment, t: t, Node: deployment.At("staging"), region: "eu"}
-		d.wantRefusal("still archiving", "--source-region-id "+running.Pipeline().RegionID())
+		d.wantRefusal("still archiving", "--source-region-id "+running.Env().RegionID())
 		d.restore(regionrestore.Request{Region: "eu"}, "orders:RESTORED")
 	})
 }

@@ -209,7 +209,7 @@ func TestRecordsOutliveTheRetention(t *testing.T) {
 		defer running.Wait()
 		defer cancel()
 		low := func() (engine.Space, engine.Room) { return engine.Space{Total: 1 << 30, Free: 1 << 20}, engine.Low }
-		running.Go(func() { trigger.New(trigger.Options{Env: r.node.Pipeline(), Space: low}).Run(ctx) })
+		running.Go(func() { trigger.New(trigger.Options{Env: *r.node.Env(), Space: low}).Run(ctx) })
 		r.awaitStatus(large, "the loss", func(s trigger.Status) bool { return s.LostRecords >= 12 && s.BacklogRecords == 2 })
 	})
 }

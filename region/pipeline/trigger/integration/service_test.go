@@ -53,7 +53,7 @@ func TestManagement(t *testing.T) {
 		}
 		_, err := s.Update(ctx, "none", trigger.Change{})
 		refused(err, trigger.ErrNotFound, "none")
-		if r.node.Pipeline().System.Exists() {
+		if r.node.Env().System.Exists() {
 			r.Error("refused requests have created the system table")
 		}
 
@@ -101,7 +101,7 @@ func TestManagement(t *testing.T) {
 
 		// This is what a crash during Delete leaves.
 		orphan := r.create("Orders", "b", trigger.Latest, trigger.Change{})
-		r.must(r.node.Pipeline().System.Delete(ctx, "triggers", orphan, first.UUID))
+		r.must(r.node.Env().System.Delete(ctx, "triggers", orphan, first.UUID))
 		r.d.Await("the cleanup", func() bool { return cursors(r.node) == 0 && r.node.Node().Catalog().State().Region.Triggers == 0 })
 		_, err = s.Get(ctx, orphan)
 		refused(err, trigger.ErrNotFound, orphan)

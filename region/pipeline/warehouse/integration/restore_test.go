@@ -18,7 +18,7 @@ func TestLostRegionsIntegrationWaitsForEnable(t *testing.T) {
 		r.must(r.createRefreshed("copy", time.Minute))
 		r.sync()
 		time.Sleep(11 * time.Second)
-		lost := r.node.Pipeline().RegionID()
+		lost := r.node.Env().RegionID()
 		replaceRegion := func() {
 			r.d.Wipe("eu")
 			r.fake.with(func() { r.fake.connections = 0 })
