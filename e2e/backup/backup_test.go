@@ -18,6 +18,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore/objstoretest"
@@ -39,7 +40,7 @@ func await(t *testing.T, what string, ok func(context.Context) (bool, error)) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	must.Succeed(t, harness.Until(ctx, what, ok))
+	must.Succeed(t, local.Until(ctx, what, ok))
 }
 
 // s3Flags points nodes at an S3 server.
@@ -78,7 +79,7 @@ type client struct {
 }
 
 // newClient retries for as long as a failover can take.
-func newClient(t *testing.T, r *harness.Region) client {
+func newClient(t *testing.T, r *local.Region) client {
 	return client{sdk.Client(r, func(o *dynamodb.Options) { o.RetryMaxAttempts = 20 }), t}
 }
 

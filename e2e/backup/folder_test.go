@@ -13,6 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/must"
@@ -30,7 +31,7 @@ func TestArchiveIsEncryptedWithTheDisks(t *testing.T) {
 				must.Succeed(t, os.WriteFile(keyFile, []byte(strings.Repeat("0a", 32)+"\n"), 0o600))
 				flags = append(flags, "--encryption-key-file", keyFile)
 			}
-			r := harness.Start(t, harness.Options{Nodes: 1, Args: flags}).Regions[0]
+			r := harness.Start(t, local.Options{Nodes: 1, Args: flags}).Regions[0]
 			c, scanned := newClient(t, r), randomItem("customer-scanned", 100<<10)
 			items := contents{"customer-scanned": scanned}
 			c.create("orders", items)
@@ -39,7 +40,7 @@ func TestArchiveIsEncryptedWithTheDisks(t *testing.T) {
 			awaitHealthy(t, r)
 			journaled := randomItem("customer-journaled", 100<<10)
 			c.put("orders", contents{"customer-journaled": journaled})
-			must.Succeed(t, sdk.DropTable(t.Context(), []*harness.Region{r}, "orders")) // archives the last write
+			must.Succeed(t, sdk.DropTable(t.Context(), []*local.Region{r}, "orders")) // archives the last write
 
 			archive := readAll(t, store)
 			for name, it := range map[string]item{"a snapshot": scanned, "the journal": journaled} {
@@ -82,7 +83,7 @@ func TestDevNeedsNoSetup(t *testing.T) {
 			}
 			p := harness.Run(t, "dev", "dev", "--port", port, storage)
 			await(t, "dev to start", func(context.Context) (bool, error) { return strings.Contains(p.Output(), "is ready"), nil })
-			r := &harness.Region{Name: "us-east-1", Endpoint: "http://127.0.0.1:" + port}
+			r := &local.Region{Name: "us-east-1", Endpoint: "http://127.0.0.1:" + port}
 			s, err := operations.Status(t.Context(), r.Endpoint)
 			must.Succeed(t, err)
 			folder := strings.TrimPrefix(s.ObjectStore["dev"].URL, "file://")

@@ -12,6 +12,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/job"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/must"
@@ -73,9 +74,9 @@ func (c client) change(table string) {
 	must.Succeed(c.t, err)
 }
 
-func startGatedRegion(t *testing.T) (*harness.Region, *s3Server) {
+func startGatedRegion(t *testing.T) (*local.Region, *s3Server) {
 	store := newS3Server(t)
-	r := harness.New(t, harness.Options{}).Regions[0]
+	r := harness.New(t, local.Options{}).Regions[0]
 	for _, n := range r.Nodes {
 		n.Args = append(n.Args, store.flags(n.ID)...)
 	}
@@ -83,36 +84,36 @@ func startGatedRegion(t *testing.T) (*harness.Region, *s3Server) {
 	return r, store
 }
 
-func startNodes(t *testing.T, nodes ...*harness.Node) {
+func startNodes(t *testing.T, nodes ...*local.Node) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	must.Succeed(t, harness.Restart(ctx, nodes...))
+	must.Succeed(t, local.Restart(ctx, nodes...))
 }
 
 // killEachNode starts a job and kills one node after the other, first those in the middle of a
 // transfer. Before each kill the gate passes a quarter of the table, so the job advances but cannot
 // end. It must then end without the last node.
-func killEachNode(t *testing.T, r *harness.Region, kind string, g *gate, bucket string, start func()) {
+func killEachNode(t *testing.T, r *local.Region, kind string, g *gate, bucket string, start func()) {
 	t.Helper()
 	g.allow(bucket, 0)
 	start()
-	var restarted *harness.Node
+	var restarted *local.Node
 	for left := slices.Clone(r.Nodes); len(left) > 0; {
 		g.allow(bucket, tableBytes/4)
 		var stalled []string
 		await(t, "the "+kind+" to stall", func(ctx context.Context) (bool, error) {
 			j, err := findJob(ctx, left[0], kind)
 			if err == nil && j.State.Terminal() {
-				err = &harness.GiveUp{Reason: fmt.Sprintf("it ended too early: %+v", j)}
+				err = &local.GiveUp{Reason: fmt.Sprintf("it ended too early: %+v", j)}
 			}
 			stalled = g.stalledCallers()
 			return err == nil && j.State == job.Running && len(stalled) > 0, err
 		})
-		i := max(0, slices.IndexFunc(left, func(n *harness.Node) bool { return slices.Contains(stalled, n.ID) }))
+		i := max(0, slices.IndexFunc(left, func(n *local.Node) bool { return slices.Contains(stalled, n.ID) }))
 		victim := left[i]
 		left = slices.Delete(left, i, i+1)
-		must.Succeed(t, harness.Kill(victim))
+		must.Succeed(t, local.Kill(victim))
 		t.Logf("killed %s during the %s, with transfers of %v under way", victim.ID, kind, stalled)
 		if len(left) == 0 {
 			g.open()
@@ -123,7 +124,7 @@ func killEachNode(t *testing.T, r *harness.Region, kind string, g *gate, bucket 
 	}
 }
 
-func awaitSuccess(t *testing.T, n *harness.Node, kind string) {
+func awaitSuccess(t *testing.T, n *local.Node, kind string) {
 	t.Helper()
 	await(t, "the "+kind+" to succeed", func(ctx context.Context) (bool, error) {
 		j, err := findJob(ctx, n, kind)
@@ -131,14 +132,14 @@ func awaitSuccess(t *testing.T, n *harness.Node, kind string) {
 		case err != nil || j.State == job.Succeeded:
 			return err == nil, err
 		case j.State.Terminal():
-			return false, &harness.GiveUp{Reason: fmt.Sprintf("%+v", j)}
+			return false, &local.GiveUp{Reason: fmt.Sprintf("%+v", j)}
 		}
 		return false, fmt.Errorf("%+v", j)
 	})
 }
 
 // findJob returns the newest job of a kind.
-func findJob(ctx context.Context, n *harness.Node, kind string) (job.Job, error) {
+func findJob(ctx context.Context, n *local.Node, kind string) (job.Job, error) {
 	var jobs []job.Job
 	if err := operations.Read(ctx, http.MethodGet, n.Operations, "/jobs", &jobs); err != nil {
 		return job.Job{}, err

@@ -11,7 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
-	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
@@ -31,7 +31,7 @@ func (c client) awaitBackup(arn *string) {
 		}
 		status := out.BackupDescription.BackupDetails.BackupStatus
 		if status == types.BackupStatusDeleted {
-			return false, &harness.GiveUp{Reason: "the backup failed"}
+			return false, &local.GiveUp{Reason: "the backup failed"}
 		}
 		return status == types.BackupStatusAvailable, nil
 	})

@@ -17,6 +17,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/fault"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
@@ -82,7 +83,7 @@ func TestStoreOutage(t *testing.T) {
 }
 
 func testOutage(t *testing.T, o outage) {
-	d := harness.Start(t, harness.Options{Nodes: o.nodes, Args: o.flags})
+	d := harness.Start(t, local.Options{Nodes: o.nodes, Args: o.flags})
 	r := d.Regions[0]
 	c, items := newClient(t, r), randomItems(20, 100)
 	c.create("orders", items)
@@ -120,7 +121,7 @@ func testOutage(t *testing.T, o outage) {
 	}
 }
 
-func checkOutageShows(ctx context.Context, r *harness.Region, symptom string) error {
+func checkOutageShows(ctx context.Context, r *local.Region, symptom string) error {
 	s, err := r.Status(ctx)
 	if err != nil {
 		return err
@@ -146,7 +147,7 @@ func checkOutageShows(ctx context.Context, r *harness.Region, symptom string) er
 	return err
 }
 
-func checkStatusCommand(t *testing.T, n *harness.Node, symptom string) {
+func checkStatusCommand(t *testing.T, n *local.Node, symptom string) {
 	t.Helper()
 	await(t, "roundtable status to show the outage", func(ctx context.Context) (bool, error) {
 		p := harness.Run(t, "status", "status", "--endpoint", "http://"+n.Operations)
@@ -159,7 +160,7 @@ func checkStatusCommand(t *testing.T, n *harness.Node, symptom string) {
 	})
 }
 
-func awaitHealthy(t *testing.T, r *harness.Region) {
+func awaitHealthy(t *testing.T, r *local.Region) {
 	t.Helper()
 	await(t, "a healthy store and archive", func(ctx context.Context) (bool, error) {
 		time.Sleep(200 * time.Millisecond)
@@ -183,7 +184,7 @@ func awaitHealthy(t *testing.T, r *harness.Region) {
 }
 
 // metrics joins the metrics of all nodes.
-func metrics(ctx context.Context, r *harness.Region) (string, error) {
+func metrics(ctx context.Context, r *local.Region) (string, error) {
 	var all []byte
 	for _, n := range r.Nodes {
 		page, err := n.Ask(ctx, "/metrics")

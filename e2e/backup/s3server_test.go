@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
@@ -167,7 +168,7 @@ func (g *gate) stalledCallers() (callers []string) {
 
 func (g *gate) pass(r *http.Request, size int) error {
 	_, key := callerAndKey(r)
-	return harness.Until(r.Context(), "the gate", func(context.Context) (bool, error) {
+	return local.Until(r.Context(), "the gate", func(context.Context) (bool, error) {
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		delete(g.stalled, r)

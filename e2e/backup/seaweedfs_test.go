@@ -31,7 +31,7 @@ func TestSeaweedFS(t *testing.T) {
 	})
 	t.Run("object lock", func(t *testing.T) { testObjectLock(t, endpoint) })
 	t.Run("region", func(t *testing.T) {
-		r := harness.Start(t, harness.Options{Args: s3Flags(endpoint)}).Regions[0]
+		r := harness.Start(t, local.Options{Args: s3Flags(endpoint)}).Regions[0]
 		c, items := newClient(t, r), randomItems(300, 2000)
 		c.create("orders", nil)
 		c.enablePITR("orders")

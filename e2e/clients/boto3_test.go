@@ -6,12 +6,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/cmd/local"
 )
 
 // boto3 runs testdata/boto3_visit.py, which works on a table as Python programs
 // do, and fails where an assertion of it does.
-func boto3(t *testing.T, d *harness.Deployment) {
+func boto3(t *testing.T, d *local.Deployment) {
 	needs(t, "boto3", "python3", "-c", "import boto3")
 	ctx := within(t, 3*time.Minute)
 	args := []string{"testdata/boto3_visit.py"}

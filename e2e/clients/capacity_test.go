@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
@@ -21,7 +22,7 @@ func TestCapacity(t *testing.T) {
 	harness.SoakOnly(t)
 	needs(t, "boto3", "python3", "-c", "import boto3")
 	needs(t, "the AWS CLI", "aws", "--version")
-	d := harness.Start(t, harness.Options{Regions: 2, Nodes: 1, Args: []string{"--throttling", "enforce"}})
+	d := harness.Start(t, local.Options{Regions: 2, Nodes: 1, Args: []string{"--throttling", "enforce"}})
 	args := []string{"testdata/boto3_capacity.py"}
 	for _, r := range d.Regions {
 		args = append(args, r.Name+"="+r.Nodes[0].Endpoint())
@@ -65,12 +66,12 @@ func throttlingWithCLI(t *testing.T, c cli) {
 		return "file://" + path
 	}
 	// Should capacity have come back since boto3 used it up, the large item uses it up again.
-	must(t, harness.Until(c.ctx, "a throttled write", func(context.Context) (bool, error) {
+	must(t, local.Until(c.ctx, "a throttled write", func(context.Context) (bool, error) {
 		_, err := c.try("put-item", "--table-name", "limited", "--item", file("%s"))
 		return err != nil && strings.Contains(err.Error(), "(ProvisionedThroughputExceededException)"), err
 	}))
 	batch := file(`{"limited": [{"PutRequest": {"Item": %s}}], "spare": [{"PutRequest": {"Item": {"pk": {"S": "b"}}}}]}`)
-	must(t, harness.Until(c.ctx, "an unprocessed item", func(context.Context) (bool, error) {
+	must(t, local.Until(c.ctx, "an unprocessed item", func(context.Context) (bool, error) {
 		answer := c.run("batch-write-item", "--request-items", batch)
 		expectAt(t, answer, "UnprocessedItems.spare", nil)
 		return at(answer, "UnprocessedItems.limited.0.PutRequest.Item.pk.S") == "large", nil
@@ -95,7 +96,7 @@ func autoScalingWithCLI(t *testing.T, c cli) {
 func replicaScalingWithCLI(t *testing.T, c cli) {
 	c.run("update-table-replica-auto-scaling", "--table-name", "scaled", "--provisioned-write-capacity-auto-scaling-update",
 		"MinimumUnits=25,MaximumUnits=90,ScalingPolicyUpdate={TargetTrackingScalingPolicyConfiguration={TargetValue=50}}")
-	must(t, harness.Until(c.ctx, "the new maximum in both regions", func(context.Context) (bool, error) {
+	must(t, local.Until(c.ctx, "the new maximum in both regions", func(context.Context) (bool, error) {
 		answer := c.run("describe-table-replica-auto-scaling", "--table-name", "scaled")
 		const maximum = "TableAutoScalingDescription.Replicas.%d.ReplicaProvisionedWriteCapacityAutoScalingSettings.MaximumUnits"
 		return at(answer, fmt.Sprintf(maximum, 0)) == 90.0 && at(answer, fmt.Sprintf(maximum, 1)) == 90.0, errOr(nil, answer)

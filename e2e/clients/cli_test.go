@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/cmd/local"
 )
 
 const cliTable = "visited-by-cli"
@@ -21,7 +21,7 @@ const cliTable = "visited-by-cli"
 type cli struct {
 	t      *testing.T
 	ctx    context.Context
-	region *harness.Region
+	region *local.Region
 	// service is the CLI's command, dynamodb by default.
 	service   string
 	noRetries bool
@@ -79,7 +79,7 @@ func at(v any, path string) any {
 }
 
 // commandLine works on a table through the AWS CLI.
-func commandLine(t *testing.T, d *harness.Deployment) {
+func commandLine(t *testing.T, d *local.Deployment) {
 	needs(t, "the AWS CLI", "aws", "--version")
 	ctx := within(t, 3*time.Minute)
 	in := func(i int) cli { return cli{t: t, ctx: ctx, region: d.Regions[i]} }
@@ -91,7 +91,7 @@ func commandLine(t *testing.T, d *harness.Deployment) {
 	first.run("wait", "table-exists", "--table-name", cliTable)
 	for i, r := range d.Regions[1:] {
 		first.run("update-table", "--table-name", cliTable, "--replica-updates", "Create={RegionName="+r.Name+"}")
-		must(t, harness.Until(ctx, "the replica in "+r.Name, func(context.Context) (bool, error) {
+		must(t, local.Until(ctx, "the replica in "+r.Name, func(context.Context) (bool, error) {
 			answer, err := first.try("describe-table", "--table-name", cliTable)
 			return at(answer, "Table.TableStatus") == "ACTIVE" && at(answer, fmt.Sprintf("Table.Replicas.%d.ReplicaStatus", i)) == "ACTIVE", err
 		}))
@@ -120,7 +120,7 @@ func commandLine(t *testing.T, d *harness.Deployment) {
 	failWithCLI(t, first)
 
 	first.run("delete-item", "--table-name", cliTable, "--key", cliKey(d.Regions[1].Name, "put"))
-	must(t, harness.Until(ctx, "the deleted item to be gone", func(context.Context) (bool, error) {
+	must(t, local.Until(ctx, "the deleted item to be gone", func(context.Context) (bool, error) {
 		answer, err := in(1).try("get-item", "--table-name", cliTable, "--key", cliKey(d.Regions[1].Name, "put"), "--consistent-read")
 		return answer["Item"] == nil, err
 	}))
@@ -131,13 +131,13 @@ func cliKey(pk, sk string) string { return fmt.Sprintf(`{"pk":{"S":"%s"},"sk":{"
 // readWithCLI reads in one region what another has written.
 func readWithCLI(t *testing.T, ctx context.Context, c cli, from string) {
 	t.Helper()
-	must(t, harness.Until(ctx, "the items of "+from+" in "+c.region.Name, func(context.Context) (bool, error) {
+	must(t, local.Until(ctx, "the items of "+from+" in "+c.region.Name, func(context.Context) (bool, error) {
 		answer, err := c.try("query", "--table-name", cliTable, "--consistent-read", "--key-condition-expression", "pk = :p AND begins_with(sk, :b)",
 			"--expression-attribute-values", fmt.Sprintf(`{":p":{"S":"%s"},":b":{"S":"batch-"}}`, from), "--no-scan-index-forward")
 		return at(answer, "Items.0.sk.S") == "batch-2" && at(answer, "Items.1.sk.S") == "batch-1" && at(answer, "Count") == 2.0,
 			errOr(err, answer)
 	}))
-	must(t, harness.Until(ctx, "the update of "+from+" in "+c.region.Name, func(context.Context) (bool, error) {
+	must(t, local.Until(ctx, "the update of "+from+" in "+c.region.Name, func(context.Context) (bool, error) {
 		answer, err := c.try("get-item", "--table-name", cliTable, "--key", cliKey(from, "put"), "--consistent-read")
 		return at(answer, "Item.n.N") == "2" && at(answer, "Item.tags.SS.1") == "y" && at(answer, "Item.m.M.k.L.0.BOOL") == true, errOr(err, answer)
 	}))

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
@@ -27,7 +28,7 @@ func TestMain(m *testing.M) {
 
 func TestClients(t *testing.T) {
 	harness.SoakOnly(t)
-	d := harness.Start(t, harness.Options{Regions: 3, Nodes: 3, Delay: 10 * time.Millisecond})
+	d := harness.Start(t, local.Options{Regions: 3, Nodes: 3, Delay: 10 * time.Millisecond})
 	t.Run("aws-sdk-go-v2", func(t *testing.T) { sdkForGo(t, d) })
 	t.Run("aws cli", func(t *testing.T) { commandLine(t, d) })
 	t.Run("boto3", func(t *testing.T) { boto3(t, d) })

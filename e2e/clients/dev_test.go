@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/guregu/dynamo/v2"
 
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/clients/known"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
@@ -83,10 +84,10 @@ func development(t *testing.T, args ...string) string {
 	t.Helper()
 	port := harness.ClaimPorts(t).Next(t)
 	p := harness.Run(t, "dev", append([]string{"dev", "--port", fmt.Sprint(port)}, args...)...)
-	must(t, harness.Until(within(t, time.Minute), "dev to be ready", func(context.Context) (bool, error) {
+	must(t, local.Until(within(t, time.Minute), "dev to be ready", func(context.Context) (bool, error) {
 		select {
 		case <-p.Done():
-			return false, &harness.GiveUp{Reason: "it ended: " + p.Output()}
+			return false, &local.GiveUp{Reason: "it ended: " + p.Output()}
 		default:
 			return strings.Contains(p.Output(), "is ready on"), nil
 		}

@@ -25,7 +25,7 @@ func startMoto(t *testing.T) string {
 	must(t, err)
 	t.Cleanup(func() { t.Log(p.Tail(40)); must(t, p.Kill()) })
 	var url string
-	must(t, harness.Until(within(t, 2*time.Minute), "moto to listen", func(context.Context) (bool, error) {
+	must(t, local.Until(within(t, 2*time.Minute), "moto to listen", func(context.Context) (bool, error) {
 		url = regexp.MustCompile(`http://127\.0\.0\.1:\d+`).FindString(p.Output())
 		return url != "", nil
 	}))
@@ -64,7 +64,7 @@ func (m migration) startWriters(table string) *writers {
 // advance waits for some more writes.
 func (w *writers) advance() {
 	goal := w.count.Load() + 30
-	must(w.T, harness.Until(within(w.T, time.Minute), "writes", func(context.Context) (bool, error) { return w.count.Load() >= goal, nil }))
+	must(w.T, local.Until(within(w.T, time.Minute), "writes", func(context.Context) (bool, error) { return w.count.Load() >= goal, nil }))
 }
 
 // migrateLive moves a table under writes, with a kill -9 of the copy, and then back. It calls disturb
@@ -77,7 +77,7 @@ func migrateLive(from, to migration, disturb func()) {
 		p := harness.Run(to.T, "cutover", append([]string{"cutover", state, "--timeout", "1m", "--settle", "0"}, args...)...)
 		must(to.T, p.Wait(to.Context()))
 	}
-	finish := func(w *writers, copying *harness.Process) {
+	finish := func(w *writers, copying *local.Process) {
 		cutover("--ready")
 		w.advance()
 		w.stop()
@@ -117,7 +117,7 @@ func TestMigrateLive(t *testing.T) {
 		from, partitions := side(t, development(t, "--in-memory")), 1
 		migrateLive(from, side(t, development(t, "--in-memory")), func() {
 			partitions *= 2
-			must(t, harness.Split(t.Context(), &harness.Node{Operations: strings.TrimPrefix(from.url, "http://")}, "orders", partitions))
+			must(t, harness.Split(t.Context(), &local.Node{Operations: strings.TrimPrefix(from.url, "http://")}, "orders", partitions))
 		})
 	})
 	run("from moto", func(t *testing.T) {
@@ -143,7 +143,7 @@ func TestMigrateLive(t *testing.T) {
 
 		m.file("state", expired)
 		p = m.start(follow...)
-		must(t, harness.Until(within(t, time.Minute), "the delete", func(context.Context) (bool, error) { return len(m.items("moved")) == 299, nil }))
+		must(t, local.Until(within(t, time.Minute), "the delete", func(context.Context) (bool, error) { return len(m.items("moved")) == 299, nil }))
 		must(t, p.Kill())
 
 		must(t, harness.Run(t, "purge", "purge", "orders", "--stream", "--yes", "--endpoint", m.url).Wait(within(t, time.Minute)))

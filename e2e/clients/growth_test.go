@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
@@ -35,7 +36,7 @@ func TestGrowth(t *testing.T) {
 	g.logf("KCL is reading")
 
 	must(t, g.during(ctx, writers, func(ctx context.Context) error {
-		if err := harness.Restart(ctx, nodes[3:]...); err != nil {
+		if err := local.Restart(ctx, nodes[3:]...); err != nil {
 			return err
 		}
 		joined := []*writer{{node: nodes[3]}, {node: nodes[4]}, {node: nodes[5]}}
@@ -60,7 +61,7 @@ func TestGrowth(t *testing.T) {
 
 // growth is a region of six nodes, of which three run at first, and a region of one.
 type growth struct {
-	*harness.Deployment
+	*local.Deployment
 	*ledger
 	t      *testing.T
 	ctx    context.Context
@@ -70,7 +71,7 @@ type growth struct {
 
 func startGrowth(t *testing.T) *growth {
 	// Splits by load would make the number of partitions depend on the machine.
-	d := harness.New(t, harness.Options{
+	d := harness.New(t, local.Options{
 		Regions: 2, Nodes: 1, NodesIn: map[string]int{"us-east-1": 6}, Args: []string{"--partitions", "1", "--load-splits=false"},
 	})
 	nodes, store := d.Regions[0].Nodes, "file://"+harness.Dir(t)
@@ -78,7 +79,7 @@ func startGrowth(t *testing.T) *growth {
 		n.Args = append(n.Args, "--expect", "3", "--zone", fmt.Sprint("zone-", i%3+1), "--object-store", store)
 	}
 	g := &growth{Deployment: d, ledger: newLedger(), t: t, ctx: within(t, 12*time.Minute), client: defaultClient(nodes[0]), began: time.Now()}
-	must(t, harness.Restart(g.ctx, slices.Concat(nodes[:3], d.Regions[1].Nodes)...))
+	must(t, local.Restart(g.ctx, slices.Concat(nodes[:3], d.Regions[1].Nodes)...))
 	return g
 }
 
@@ -130,7 +131,7 @@ func (g *growth) splitAndSpread(ctx context.Context) error {
 			}
 		}
 		// An even share is eight, but the balancer counts the peers of other tables too.
-		if slices.ContainsFunc(nodes, func(n *harness.Node) bool { return peers[n.ID] < 3 }) {
+		if slices.ContainsFunc(nodes, func(n *local.Node) bool { return peers[n.ID] < 3 }) {
 			return fmt.Errorf("peers by node: %v", peers)
 		}
 		return nil
@@ -209,7 +210,7 @@ func checkItems(ctx context.Context, c *dynamodb.Client, table, index string, wa
 	for pages := dynamodb.NewScanPaginator(c, in); pages.HasMorePages(); {
 		page, err := pages.NextPage(ctx)
 		if err != nil {
-			return &harness.GiveUp{Reason: err.Error()} // the SDK must see no error
+			return &local.GiveUp{Reason: err.Error()} // the SDK must see no error
 		}
 		for _, it := range page.Items {
 			got[it["id"].(*types.AttributeValueMemberS).Value] += itemText(it) // a repeated item differs

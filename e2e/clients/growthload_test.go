@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
@@ -25,7 +26,7 @@ const (
 )
 
 // defaultClient returns a client of one node with the SDK's own retries and timeouts.
-func defaultClient(n *harness.Node) *dynamodb.Client {
+func defaultClient(n *local.Node) *dynamodb.Client {
 	return harness.DefaultClient(n.Region, n.Endpoint())
 }
 
@@ -116,7 +117,7 @@ func (l *ledger) read(ctx context.Context, c *dynamodb.Client, id string) error 
 
 // writer sends the requests of one node. It can be stopped and started again.
 type writer struct {
-	node *harness.Node
+	node *local.Node
 	// insertOnly is for another region, whose changes of one key may be merged on their way.
 	insertOnly bool
 	steps      int

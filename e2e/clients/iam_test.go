@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
@@ -18,7 +19,7 @@ func TestIAM(t *testing.T) {
 	harness.SoakOnly(t)
 	credentials := filepath.Join(t.TempDir(), "credentials.json")
 	must(t, os.WriteFile(credentials, []byte(iamAdminFile), 0o600))
-	n := harness.Start(t, harness.Options{Regions: 2, Nodes: 1, Credentials: credentials}).Nodes()[1]
+	n := harness.Start(t, local.Options{Regions: 2, Nodes: 1, Credentials: credentials}).Nodes()[1]
 	must(t, harness.Run(t, "iam enable", "iam", "enable", "--yes", "--endpoint", n.Operations).Wait(t.Context()))
 	env := []string{"AWS_REGION=" + n.Region, "AWS_DEFAULT_REGION=" + n.Region}
 	t.Run("aws cli", func(t *testing.T) {

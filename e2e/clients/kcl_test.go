@@ -19,7 +19,7 @@ const kclProgram = "kcl/Consumer.java"
 
 // kcl is a running kclProgram.
 type kcl struct {
-	process *harness.Process
+	process *local.Process
 	records string // the file that it appends to
 }
 
@@ -70,7 +70,7 @@ func (k *kcl) await(ctx context.Context, count int) (byKey map[string][]string, 
 	err := pollSlowly(ctx, "KCL to deliver the records", func() error {
 		select {
 		case <-k.process.Done():
-			return &harness.GiveUp{Reason: "KCL has exited"}
+			return &local.GiveUp{Reason: "KCL has exited"}
 		default:
 		}
 		changes, delivered, err := k.changes()
@@ -97,10 +97,10 @@ func (k *kcl) expect(t *testing.T, ctx context.Context, want map[string][]string
 	t.Logf("KCL delivered %d records of %d keys", count, len(want))
 }
 
-// pollSlowly waits until a check passes that is too expensive to repeat at harness.Until's rate.
+// pollSlowly waits until a check passes that is too expensive to repeat at local.Until's rate.
 func pollSlowly(ctx context.Context, what string, check func() error) error {
 	var last error
-	return harness.Until(ctx, what, func(context.Context) (bool, error) {
+	return local.Until(ctx, what, func(context.Context) (bool, error) {
 		// The deadline's own error would hide the reason.
 		if err := check(); err == nil || last == nil || ctx.Err() == nil {
 			last = err

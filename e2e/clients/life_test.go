@@ -12,6 +12,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
@@ -107,7 +108,7 @@ func (r resource) update(t *testing.T, ctx context.Context, names []string, u ty
 func (r resource) settle(t *testing.T, ctx context.Context, want ...string) *types.TableDescription {
 	t.Helper()
 	var out *dynamodb.DescribeTableOutput
-	must(t, harness.Until(ctx, fmt.Sprint("the table to have ", want), func(context.Context) (ok bool, err error) {
+	must(t, local.Until(ctx, fmt.Sprint("the table to have ", want), func(context.Context) (ok bool, err error) {
 		if out, err = r.DescribeTable(ctx, &dynamodb.DescribeTableInput{TableName: &r.name}); err != nil {
 			return false, err
 		}
@@ -131,7 +132,7 @@ func (r resource) expire(t *testing.T, ctx context.Context) {
 		TableName: &r.name, TimeToLiveSpecification: &types.TimeToLiveSpecification{AttributeName: aws.String("ends"), Enabled: aws.Bool(true)},
 	})
 	must(t, err)
-	must(t, harness.Until(ctx, "the time to live", func(context.Context) (bool, error) {
+	must(t, local.Until(ctx, "the time to live", func(context.Context) (bool, error) {
 		out, err := r.DescribeTimeToLive(ctx, &dynamodb.DescribeTimeToLiveInput{TableName: &r.name})
 		return err == nil && out.TimeToLiveDescription.TimeToLiveStatus == types.TimeToLiveStatusEnabled, err
 	}))

@@ -15,6 +15,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
@@ -24,10 +25,10 @@ func TestOptimisticLockingRecipes(t *testing.T) {
 	harness.SoakOnly(t)
 	t.Parallel()
 	const table = "profiles"
-	ctx, d := within(t, 5*time.Minute), harness.Start(t, harness.Options{Regions: 2, Nodes: 1})
+	ctx, d := within(t, 5*time.Minute), harness.Start(t, local.Options{Regions: 2, Nodes: 1})
 	us, eu, client := d.Nodes()[0], d.Nodes()[1], sdk.Client(d.Regions[0])
 	must(t, sdk.CreateTable(ctx, client, table))
-	must(t, harness.Until(ctx, "the merge tags", func(ctx context.Context) (bool, error) {
+	must(t, local.Until(ctx, "the merge tags", func(ctx context.Context) (bool, error) {
 		_, err := client.TagResource(ctx, &dynamodb.TagResourceInput{
 			ResourceArn: new("arn:aws:dynamodb:" + us.Region + ":000000000000:table/" + table),
 			Tags: []types.Tag{

@@ -18,6 +18,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"github.com/roundtabledb/roundtable/cmd/dynamo"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/pipeline/format"
@@ -52,7 +53,7 @@ func (m migration) file(name, content string) string {
 	return path
 }
 
-func (m migration) start(args ...string) *harness.Process {
+func (m migration) start(args ...string) *local.Process {
 	return harness.Run(m.T, args[0], slices.Concat(args[:1], []string{"--endpoint-url", m.url}, args[1:])...)
 }
 

@@ -13,13 +13,13 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
-	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/cmd/local"
 )
 
 const goTable = "visited-by-go"
 
 // sdkForGo works on a table with a sort key through aws-sdk-go-v2.
-func sdkForGo(t *testing.T, d *harness.Deployment) {
+func sdkForGo(t *testing.T, d *local.Deployment) {
 	ctx := within(t, 2*time.Minute)
 	createSorted(t, ctx, d)
 	for _, r := range d.Regions {
@@ -35,7 +35,7 @@ func sdkForGo(t *testing.T, d *harness.Deployment) {
 	settings(t, ctx, d)
 }
 
-func createSorted(t *testing.T, ctx context.Context, d *harness.Deployment) {
+func createSorted(t *testing.T, ctx context.Context, d *local.Deployment) {
 	t.Helper()
 	c := sdk.Client(d.Regions[0])
 	_, err := c.CreateTable(ctx, &dynamodb.CreateTableInput{
@@ -92,7 +92,7 @@ func number(n int) types.AttributeValue {
 // in batches.
 const itemsOfRegion = 41
 
-func writeIn(t *testing.T, ctx context.Context, r *harness.Region) {
+func writeIn(t *testing.T, ctx context.Context, r *local.Region) {
 	t.Helper()
 	c := sdk.Client(r)
 	_, err := c.PutItem(ctx, &dynamodb.PutItemInput{TableName: aws.String(goTable), Item: item(r.Name, 0)})
@@ -125,10 +125,10 @@ func key(region string, n int) map[string]types.AttributeValue {
 }
 
 // readIn reads what one region has written in another, in every way.
-func readIn(t *testing.T, ctx context.Context, from, in *harness.Region) {
+func readIn(t *testing.T, ctx context.Context, from, in *local.Region) {
 	t.Helper()
 	c := sdk.Client(in)
-	must(t, harness.Until(ctx, "the items of "+from.Name+" in "+in.Name, func(ctx context.Context) (bool, error) {
+	must(t, local.Until(ctx, "the items of "+from.Name+" in "+in.Name, func(ctx context.Context) (bool, error) {
 		out, err := c.Query(ctx, &dynamodb.QueryInput{
 			TableName: aws.String(goTable), Select: types.SelectCount, ConsistentRead: aws.Bool(true),
 			KeyConditionExpression:    aws.String("pk = :p"),
@@ -223,7 +223,7 @@ func scan(t *testing.T, ctx context.Context, c *dynamodb.Client, region string) 
 }
 
 // conditions fail with the SDK's own type, which has the item.
-func conditions(t *testing.T, ctx context.Context, d *harness.Deployment) {
+func conditions(t *testing.T, ctx context.Context, d *local.Deployment) {
 	t.Helper()
 	for _, r := range d.Regions {
 		_, err := sdk.Client(r).PutItem(ctx, &dynamodb.PutItemInput{
@@ -248,7 +248,7 @@ func conditions(t *testing.T, ctx context.Context, d *harness.Deployment) {
 }
 
 // deleteInAnother deletes an item of the first region in the last.
-func deleteInAnother(t *testing.T, ctx context.Context, d *harness.Deployment) {
+func deleteInAnother(t *testing.T, ctx context.Context, d *local.Deployment) {
 	t.Helper()
 	first, last := d.Regions[0], d.Regions[len(d.Regions)-1]
 	out, err := sdk.Client(last).DeleteItem(ctx, &dynamodb.DeleteItemInput{
@@ -259,7 +259,7 @@ func deleteInAnother(t *testing.T, ctx context.Context, d *harness.Deployment) {
 		t.Errorf("deleted %s, want %s", got, want)
 	}
 	for _, r := range d.Regions {
-		must(t, harness.Until(ctx, "the deleted item to be gone in "+r.Name, func(ctx context.Context) (bool, error) {
+		must(t, local.Until(ctx, "the deleted item to be gone in "+r.Name, func(ctx context.Context) (bool, error) {
 			out, err := sdk.Client(r).GetItem(ctx, &dynamodb.GetItemInput{TableName: aws.String(goTable), Key: key(first.Name, 7), ConsistentRead: aws.Bool(true)})
 			return err == nil && out.Item == nil, err
 		}))

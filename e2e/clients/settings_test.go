@@ -11,11 +11,11 @@ import (
 	"github.com/aws/smithy-go"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
-	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/cmd/local"
 )
 
 // settings changes a setting of the table in each region, and expects all of them in all.
-func settings(t *testing.T, ctx context.Context, d *harness.Deployment) {
+func settings(t *testing.T, ctx context.Context, d *local.Deployment) {
 	t.Helper()
 	first, last := sdk.Client(d.Regions[0]), sdk.Client(d.Regions[len(d.Regions)-1])
 	table := aws.String(goTable)
@@ -35,12 +35,12 @@ func settings(t *testing.T, ctx context.Context, d *harness.Deployment) {
 	must(t, err)
 	for _, r := range d.Regions {
 		c := sdk.Client(r)
-		must(t, harness.Until(ctx, "the index in "+r.Name, func(ctx context.Context) (bool, error) {
+		must(t, local.Until(ctx, "the index in "+r.Name, func(ctx context.Context) (bool, error) {
 			out, err := c.DescribeTable(ctx, &dynamodb.DescribeTableInput{TableName: table})
 			return err == nil && out.Table.TableStatus == types.TableStatusActive && len(out.Table.GlobalSecondaryIndexes) == 1 &&
 				out.Table.GlobalSecondaryIndexes[0].IndexStatus == types.IndexStatusActive, err
 		}))
-		must(t, harness.Until(ctx, "the attribute that expires in "+r.Name, func(ctx context.Context) (bool, error) {
+		must(t, local.Until(ctx, "the attribute that expires in "+r.Name, func(ctx context.Context) (bool, error) {
 			out, err := c.DescribeTimeToLive(ctx, &dynamodb.DescribeTimeToLiveInput{TableName: table})
 			return err == nil && aws.ToString(out.TimeToLiveDescription.AttributeName) == "until", err
 		}))
@@ -58,7 +58,7 @@ func settings(t *testing.T, ctx context.Context, d *harness.Deployment) {
 }
 
 // keepsStream turns the table's stream on in one region, and tries to turn it off in another.
-func keepsStream(t *testing.T, ctx context.Context, d *harness.Deployment) {
+func keepsStream(t *testing.T, ctx context.Context, d *local.Deployment) {
 	t.Helper()
 	first, last := sdk.Client(d.Regions[0]), sdk.Client(d.Regions[len(d.Regions)-1])
 	stream := func(on bool, view types.StreamViewType) *dynamodb.UpdateTableInput {
@@ -68,7 +68,7 @@ func keepsStream(t *testing.T, ctx context.Context, d *harness.Deployment) {
 	}
 	_, err := first.UpdateTable(ctx, stream(true, types.StreamViewTypeNewImage))
 	must(t, err)
-	must(t, harness.Until(ctx, "the stream in the last region", func(ctx context.Context) (bool, error) {
+	must(t, local.Until(ctx, "the stream in the last region", func(ctx context.Context) (bool, error) {
 		out, err := last.DescribeTable(ctx, &dynamodb.DescribeTableInput{TableName: aws.String(goTable)})
 		return err == nil && out.Table.TableStatus == types.TableStatusActive && out.Table.StreamSpecification != nil &&
 			out.Table.StreamSpecification.StreamViewType == types.StreamViewTypeNewImage, err

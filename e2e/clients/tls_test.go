@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
@@ -20,7 +21,7 @@ func TestClientsByTLS(t *testing.T) {
 	keys := filepath.Join(dir, "credentials")
 	must(t, os.WriteFile(keys, []byte("[app]\naws_access_key_id = APP\naws_secret_access_key = secret\n"), 0o600))
 	ours, strange := harness.Certify(t, dir, "us-east-1", time.Hour), harness.Certify(t, t.TempDir(), "us-east-1", time.Hour)
-	d := harness.Start(t, harness.Options{Nodes: 1, Credentials: keys, Args: ours.Args()})
+	d := harness.Start(t, local.Options{Nodes: 1, Credentials: keys, Args: ours.Args()})
 	endpoint := "https://" + d.Nodes()[0].API
 	run := func(trusted harness.Certificate, command ...string) (string, error) {
 		cmd := exec.CommandContext(within(t, time.Minute), command[0], command[1:]...)

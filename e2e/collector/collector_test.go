@@ -96,7 +96,7 @@ func await(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	if err := harness.Until(ctx, what, func(context.Context) (bool, error) { return ok(), nil }); err != nil {
+	if err := local.Until(ctx, what, func(context.Context) (bool, error) { return ok(), nil }); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -147,7 +147,7 @@ func TestExport(t *testing.T) {
 			} {
 				t.Setenv(name, value)
 			}
-			sendRequests(t, harness.Start(t, harness.Options{Args: []string{"--partitions=1", "--memory-mb=256"}}), table)
+			sendRequests(t, harness.Start(t, local.Options{Args: []string{"--partitions=1", "--memory-mb=256"}}), table)
 			for _, path := range []string{
 				"DynamoDB.PutItem", "DynamoDB.PutItem/commit/wal_sync", "DynamoDB.PutItem/ask/commit/queue", "DynamoDB.PutItem/ask/commit/wal_sync",
 				"DynamoDB.PutItem/ask/commit/quorum", "DynamoDB.PutItem/ask/commit/apply", "DynamoDB.GetItem/read_index", "DynamoDB.GetItem/store_read",
@@ -159,7 +159,7 @@ func TestExport(t *testing.T) {
 }
 
 // sendRequests creates a table, and writes and reads an item at each node.
-func sendRequests(t *testing.T, d *harness.Deployment, table string) {
+func sendRequests(t *testing.T, d *local.Deployment, table string) {
 	key := map[string]types.AttributeValue{"pk": &types.AttributeValueMemberS{Value: secret}}
 	for i, n := range d.Nodes() {
 		client := dynamodb.New(dynamodb.Options{

@@ -26,6 +26,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
@@ -108,7 +109,7 @@ func TestDemo(t *testing.T) {
 	defer cancel()
 	for i, region := range regions {
 		c := d.client(region, i+1)
-		err := harness.Until(ctx, region+" to have both writes", func(context.Context) (bool, error) {
+		err := local.Until(ctx, region+" to have both writes", func(context.Context) (bool, error) {
 			return get(t, c, table, "inside") == "three nodes, no other region" && get(t, c, table, "outside") == "one region less", nil
 		})
 		if err != nil {
@@ -154,7 +155,7 @@ func (d *deployment) checkRouting(table string) {
 	defer cancel()
 	var arn string
 	// The connections between regions may still be recovering from the tour's faults.
-	err := harness.Until(ctx, "an answer from the routing endpoint", func(ctx context.Context) (bool, error) {
+	err := local.Until(ctx, "an answer from the routing endpoint", func(ctx context.Context) (bool, error) {
 		out, err := d.client("eu-west-1", 2).DescribeTable(ctx, &dynamodb.DescribeTableInput{TableName: &table},
 			func(o *dynamodb.Options) { o.BaseEndpoint = aws.String("http://127.0.0.1:" + d.ports + "8111") })
 		if err == nil {

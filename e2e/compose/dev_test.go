@@ -16,6 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"github.com/roundtabledb/roundtable/cmd/dynamo"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
@@ -50,7 +51,7 @@ func TestImages(t *testing.T) {
 	client := harness.DefaultClient("eu-west-1", "http://"+at)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	if err := harness.Until(ctx, "an answer from the container", func(ctx context.Context) (bool, error) {
+	if err := local.Until(ctx, "an answer from the container", func(ctx context.Context) (bool, error) {
 		_, err := client.ListTables(ctx, nil)
 		return err == nil, err
 	}); err != nil {
@@ -74,7 +75,7 @@ func checkDevRegions(t *testing.T, d *deployment, image string) {
 		t.Cleanup(func() { d.docker("rm", "-f", "-v", container) })
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		if err := harness.Until(ctx, "the container to be healthy", func(context.Context) (bool, error) {
+		if err := local.Until(ctx, "the container to be healthy", func(context.Context) (bool, error) {
 			return slices.Equal(d.docker("inspect", "-f", "{{.State.Health.Status}}", container), []string{"healthy"}), nil
 		}); err != nil {
 			t.Fatalf("%v\n%s", err, d.docker("logs", container))
@@ -128,7 +129,7 @@ func checkDevLoad(t *testing.T, d *deployment, image string) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	var body []byte
-	err := harness.Until(ctx, "an answer from the container", func(ctx context.Context) (_ bool, err error) {
+	err := local.Until(ctx, "an answer from the container", func(ctx context.Context) (_ bool, err error) {
 		_, body, err = e.Call(ctx, "DynamoDB_20120810.Scan", `{"TableName":"orders"}`)
 		return err == nil, err
 	})

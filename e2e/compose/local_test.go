@@ -18,6 +18,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"github.com/roundtabledb/roundtable/cmd/dynamo"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
@@ -126,7 +127,7 @@ func (c *localContainer) await(what string, ok func() (bool, error)) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), 2*time.Minute)
 	defer cancel()
-	if err := harness.Until(ctx, what, func(context.Context) (bool, error) { return ok() }); err != nil {
+	if err := local.Until(ctx, what, func(context.Context) (bool, error) { return ok() }); err != nil {
 		c.t.Fatal(err)
 	}
 }

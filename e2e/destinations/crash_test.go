@@ -24,6 +24,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/e2e/destinations/servers"
 	"github.com/roundtabledb/roundtable/e2e/harness"
@@ -60,7 +61,7 @@ func TestDestinationsSurviveCrashesAndASplit(t *testing.T) {
 	must.Succeed(t, harness.Split(ctx, region.Nodes[0], ledgerTable, 5))
 	writers.awaitProgress()
 	db.awaitBlockedRound()
-	must.Succeed(t, harness.Kill(integrationRunner(t, region)))
+	must.Succeed(t, local.Kill(integrationRunner(t, region)))
 	db.expect("ROLLBACK", "") // the dead node's statement runs, and its transaction then aborts
 	db.blockRounds()
 	function.paused.Store(false)
@@ -69,10 +70,10 @@ func TestDestinationsSurviveCrashesAndASplit(t *testing.T) {
 	t.Log("kill the other nodes")
 	function.paused.Store(true)
 	writers.awaitProgress()
-	must.Succeed(t, harness.Kill(region.Nodes...))
+	must.Succeed(t, local.Kill(region.Nodes...))
 	function.paused.Store(false)
 	beforeRestart := writers.transfers.Load()
-	must.Succeed(t, harness.Restart(ctx, region.Nodes...))
+	must.Succeed(t, local.Restart(ctx, region.Nodes...))
 
 	t.Log("kill PostgreSQL once a node has taken over")
 	db.awaitBlockedRound()
@@ -89,7 +90,7 @@ func TestDestinationsSurviveCrashesAndASplit(t *testing.T) {
 }
 
 // createLedger creates the table with a trigger.
-func createLedger(t *testing.T, c *dynamodb.Client, node *harness.Node) {
+func createLedger(t *testing.T, c *dynamodb.Client, node *local.Node) {
 	_, err := c.CreateTable(t.Context(), &dynamodb.CreateTableInput{
 		TableName: aws.String(ledgerTable), BillingMode: types.BillingModePayPerRequest,
 		AttributeDefinitions: []types.AttributeDefinition{{AttributeName: aws.String(sdk.PK), AttributeType: "S"}},
@@ -115,7 +116,7 @@ func enablePITR(t *testing.T, c *dynamodb.Client) {
 
 // createOnce creates the ledger's trigger or integration. It retries, since the node may not yet
 // know the table's settings or the cluster version.
-func createOnce(t *testing.T, node *harness.Node, kind string, args ...string) {
+func createOnce(t *testing.T, node *local.Node, kind string, args ...string) {
 	t.Helper()
 	await(t, "the "+kind+" to be created", func(context.Context) (bool, error) {
 		out, err := roundtable(t, slices.Concat([]string{kind, "create", "--table", ledgerTable, "--endpoint", node.Operations}, args)...)
@@ -123,13 +124,13 @@ func createOnce(t *testing.T, node *harness.Node, kind string, args ...string) {
 	})
 }
 
-func integrationRunner(t *testing.T, r *harness.Region) *harness.Node {
+func integrationRunner(t *testing.T, r *local.Region) *local.Node {
 	t.Helper()
 	i := -1
 	await(t, "a node to run the integration", func(ctx context.Context) (bool, error) {
 		var d warehouse.Description
 		err := operations.Read(ctx, http.MethodGet, r.Nodes[0].Operations, "/integrations/"+ledgerTable, &d)
-		i = slices.IndexFunc(r.Nodes, func(n *harness.Node) bool { return string(n.ID) == string(d.Node) })
+		i = slices.IndexFunc(r.Nodes, func(n *local.Node) bool { return string(n.ID) == string(d.Node) })
 		return i >= 0, err
 	})
 	return r.Nodes[i]

@@ -12,6 +12,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore/objstoretest"
@@ -35,25 +36,25 @@ func await(t *testing.T, what string, ok func(context.Context) (bool, error)) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	must.Succeed(t, harness.Until(ctx, what, ok))
+	must.Succeed(t, local.Until(ctx, what, ok))
 }
 
 // startRegion starts three nodes with the given flags. The client retries for as long as a
 // failover can take.
-func startRegion(t *testing.T, flags ...string) (*harness.Region, *dynamodb.Client) {
+func startRegion(t *testing.T, flags ...string) (*local.Region, *dynamodb.Client) {
 	t.Helper()
-	r := harness.Start(t, harness.Options{Args: flags}).Regions[0]
+	r := harness.Start(t, local.Options{Args: flags}).Regions[0]
 	return r, sdk.Client(r, func(o *dynamodb.Options) { o.RetryMaxAttempts = 20 })
 }
 
 // killLeader kills the node that leads a table, and returns it for Restart.
-func killLeader(t *testing.T, r *harness.Region, table string) (leader *harness.Node) {
+func killLeader(t *testing.T, r *local.Region, table string) (leader *local.Node) {
 	t.Helper()
 	await(t, "a leader of "+table, func(ctx context.Context) (_ bool, err error) {
 		leader, err = r.Leader(ctx, table)
 		return err == nil && leader != nil, err
 	})
-	must.Succeed(t, harness.Kill(leader))
+	must.Succeed(t, local.Kill(leader))
 	return leader
 }
 

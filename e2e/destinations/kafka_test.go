@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/destinations/servers"
 	"github.com/roundtabledb/roundtable/e2e/destinations/topic"
 	"github.com/roundtabledb/roundtable/e2e/harness"
@@ -37,7 +38,7 @@ const (
 // kafkaRun is a table that is sent to a real broker.
 type kafkaRun struct {
 	t      *testing.T
-	region *harness.Region
+	region *local.Region
 	client *dynamodb.Client
 	broker *servers.KafkaServer
 	// values numbers the attempts to write, and written counts those that succeeded.
@@ -62,9 +63,9 @@ func TestKafkaSurvivesCrashes(t *testing.T) {
 		d = k.command("describe", "events")
 		return d.Backlog != nil && d.Backlog.Progress > 0, nil
 	})
-	must.Succeed(t, harness.Kill(k.region.Nodes...))
+	must.Succeed(t, local.Kill(k.region.Nodes...))
 	t.Logf("killed all nodes with %.0f%% of the existing items sent", 100*d.Backlog.Progress)
-	must.Succeed(t, harness.Restart(ctx, k.region.Nodes...))
+	must.Succeed(t, local.Restart(ctx, k.region.Nodes...))
 
 	partitions := 2
 	split := func() {
@@ -74,7 +75,7 @@ func TestKafkaSurvivesCrashes(t *testing.T) {
 	failOver := func() {
 		leader := killLeader(t, k.region, kafkaTable)
 		k.awaitWrites()
-		must.Succeed(t, harness.Restart(ctx, leader))
+		must.Succeed(t, local.Restart(ctx, leader))
 	}
 	withoutBroker := func(meanwhile func()) func() {
 		return func() {

@@ -18,6 +18,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/destinations/servers"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/must"
@@ -162,7 +163,7 @@ func testStatementsParse(t *testing.T, sent []string) {
 func TestRedshiftNodeKilledDuringCopy(t *testing.T) {
 	t.Parallel()
 	s := startStandIn(t)
-	region := harness.Start(t, harness.Options{Nodes: 1, Args: []string{
+	region := harness.Start(t, local.Options{Nodes: 1, Args: []string{
 		"--object-store", "file://" + t.TempDir(), "--warehouse-password-file", "lake=" + s.passwordFile + ",typo=" + s.passwordFile,
 		"--warehouse", "lake=" + s.stagingURL, "--warehouse", "typo=" + strings.Replace(s.stagingURL, "s3://"+standInBucket, "s3://absent", 1),
 	}}).Regions[0]
@@ -203,7 +204,7 @@ func TestRedshiftNodeKilledDuringCopy(t *testing.T) {
 		if strings.HasPrefix(sql, "COPY") {
 			copied.Store(true)
 		} else if sql == "COMMIT" && copied.Load() && !killed.Load() {
-			if err := harness.Kill(node); err != nil {
+			if err := local.Kill(node); err != nil {
 				t.Error(err)
 			}
 			killed.Store(true)
@@ -216,7 +217,7 @@ func TestRedshiftNodeKilledDuringCopy(t *testing.T) {
 	if len(left) != 2 {
 		t.Fatalf("the node left %v", left)
 	}
-	must.Succeed(t, harness.Restart(t.Context(), node))
+	must.Succeed(t, local.Restart(t.Context(), node))
 	integration("ACTIVE", "list")
 	s.expect("SELECT count(*), sum(pk)::int FROM orders", "10|45")
 	if copies, files := len(s.sent("COPY")), s.bucket.keys(); copies != 1 || len(files) > 0 {

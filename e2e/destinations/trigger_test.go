@@ -14,6 +14,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/e2e/destinations/servers"
 	"github.com/roundtabledb/roundtable/e2e/harness"
@@ -25,7 +26,7 @@ import (
 func TestTriggerWithEmulator(t *testing.T) {
 	t.Parallel()
 	emulator := servers.Lambda(t)
-	region := harness.Start(t, harness.Options{Nodes: 1, Args: []string{"--lambda-endpoint", emulator.Endpoint, "--partitions", "1"}}).Regions[0]
+	region := harness.Start(t, local.Options{Nodes: 1, Args: []string{"--lambda-endpoint", emulator.Endpoint, "--partitions", "1"}}).Regions[0]
 	client := sdk.Client(region, func(o *dynamodb.Options) { o.RetryMaxAttempts = 20 })
 	_, err := client.CreateTable(t.Context(), &dynamodb.CreateTableInput{
 		TableName: aws.String("orders"), BillingMode: types.BillingModePayPerRequest,

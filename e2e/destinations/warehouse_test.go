@@ -16,6 +16,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/destinations/servers"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/must"
@@ -73,7 +74,7 @@ const objects = `SELECT relname::text FROM pg_class WHERE relnamespace = 'public
 func TestIntegrationCommands(t *testing.T) {
 	t.Parallel()
 	db := startDatabase(t)
-	region := harness.Start(t, harness.Options{Nodes: 1, Args: []string{
+	region := harness.Start(t, local.Options{Nodes: 1, Args: []string{
 		"--object-store", "file://" + t.TempDir(), "--warehouse", "reports=" + db.url, "--warehouse-password-file", "reports=" + db.passwordFile,
 	}}).Regions[0]
 	client, node, table := sdk.Client(region), region.Nodes[0], aws.String("Orders")

@@ -9,25 +9,8 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/local"
 )
 
-// Aliases of the types that tests use.
-type (
-	Options    = local.Options
-	Deployment = local.Deployment
-	Region     = local.Region
-	Node       = local.Node
-	Process    = local.Process
-	GiveUp     = local.GiveUp
-)
-
-// Aliases of the functions that tests use.
-var (
-	Until   = local.Until
-	Kill    = local.Kill
-	Restart = local.Restart
-)
-
 // New prepares a deployment that belongs to a test, and in which nothing runs yet.
-func New(t testing.TB, o Options) *Deployment {
+func New(t testing.TB, o local.Options) *local.Deployment {
 	t.Helper()
 	o.Binary, o.Folder = binary(t), Dir(t)
 	d, err := local.New(o)
@@ -45,7 +28,7 @@ func New(t testing.TB, o Options) *Deployment {
 
 // Start prepares a deployment and starts it: all nodes are ready when it
 // returns.
-func Start(t testing.TB, o Options) *Deployment {
+func Start(t testing.TB, o local.Options) *local.Deployment {
 	t.Helper()
 	d := New(t, o)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -60,7 +43,7 @@ func Start(t testing.TB, o Options) *Deployment {
 
 // Run starts the binary with arguments. The name is for logs. The process may
 // end by itself: see Wait. At the end of the test it is killed.
-func Run(t testing.TB, name string, args ...string) *Process {
+func Run(t testing.TB, name string, args ...string) *local.Process {
 	t.Helper()
 	p, err := local.Run(name, binary(t), args...)
 	if err != nil {
@@ -79,7 +62,7 @@ func Run(t testing.TB, name string, args ...string) *Process {
 const shownLines = 40
 
 // inspect fails a test whose processes failed, and shows what they logged.
-func inspect(t testing.TB, processes ...*Process) {
+func inspect(t testing.TB, processes ...*local.Process) {
 	for _, p := range processes {
 		if err := p.Failure(); err != nil {
 			t.Error(err)

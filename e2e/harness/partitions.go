@@ -9,11 +9,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/region/server"
 )
 
 // TableCommand runs `roundtable table` of the binary under test against a node, and returns its output.
-func TableCommand(ctx context.Context, n *Node, args ...string) ([]byte, error) {
+func TableCommand(ctx context.Context, n *local.Node, args ...string) ([]byte, error) {
 	args = slices.Concat([]string{"table"}, args, []string{"--endpoint", "http://" + n.Operations})
 	out, err := exec.CommandContext(ctx, os.Getenv(binaryVariable), args...).CombinedOutput()
 	if err != nil {
@@ -23,7 +24,7 @@ func TableCommand(ctx context.Context, n *Node, args ...string) ([]byte, error) 
 }
 
 // Partitions returns what `roundtable table partitions` lists.
-func Partitions(ctx context.Context, n *Node, table string) (list server.PartitionList, _ error) {
+func Partitions(ctx context.Context, n *local.Node, table string) (list server.PartitionList, _ error) {
 	out, err := TableCommand(ctx, n, "partitions", table, "--json")
 	if err != nil {
 		return list, err
@@ -34,7 +35,7 @@ func Partitions(ctx context.Context, n *Node, table string) (list server.Partiti
 
 // Split runs `roundtable table split`, and checks that the table then has that many partitions. A split is
 // canceled if a node stalls, as it may on a busy machine, so the command gets three attempts.
-func Split(ctx context.Context, n *Node, table string, partitions int) error {
+func Split(ctx context.Context, n *local.Node, table string, partitions int) error {
 	var out []byte
 	var err error
 	for range 3 {

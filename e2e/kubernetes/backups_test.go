@@ -51,7 +51,7 @@ func startS3(t *testing.T) string {
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	err = harness.Until(ctx, "SeaweedFS to create the bucket", func(ctx context.Context) (bool, error) {
+	err = local.Until(ctx, "SeaweedFS to create the bucket", func(ctx context.Context) (bool, error) {
 		_, err := client.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: aws.String("backups")})
 		return err == nil, err
 	})
@@ -62,7 +62,7 @@ func startS3(t *testing.T) string {
 }
 
 // enablePITR stands in for the guide's AWS CLI command.
-func enablePITR(t *testing.T, r *harness.Region, table string) {
+func enablePITR(t *testing.T, r *local.Region, table string) {
 	t.Helper()
 	_, err := plain(r).UpdateContinuousBackups(t.Context(), &dynamodb.UpdateContinuousBackupsInput{
 		TableName: &table, PointInTimeRecoverySpecification: &types.PointInTimeRecoverySpecification{PointInTimeRecoveryEnabled: aws.Bool(true)},

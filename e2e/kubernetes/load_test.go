@@ -19,18 +19,19 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
 // plain returns a client with default settings, except for the endpoint and a key, like that of a program that
 // knows nothing of Roundtable.
-func plain(r *harness.Region) *dynamodb.Client {
+func plain(r *local.Region) *dynamodb.Client {
 	return harness.DefaultClient(r.Name, r.Nodes[0].Endpoint(), sdk.Credentials(accessKey, secretKey))
 }
 
 // secure is like plain, but uses HTTPS with the region's own CA. The certificate is for the service's short name,
 // which the test's machine cannot resolve.
-func secure(t *testing.T, r *harness.Region, authority string) *dynamodb.Client {
+func secure(t *testing.T, r *local.Region, authority string) *dynamodb.Client {
 	t.Helper()
 	certificate, err := os.ReadFile(authority)
 	if err != nil {
@@ -68,7 +69,7 @@ type load struct {
 	failed []error
 }
 
-func startLoad(t *testing.T, r *harness.Region, table string) *load {
+func startLoad(t *testing.T, r *local.Region, table string) *load {
 	t.Helper()
 	ctx, end := context.WithCancel(t.Context())
 	l := &load{t: t, client: plain(r), end: end}

@@ -21,7 +21,6 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/cmd/operations"
-	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
 // What clients sign with, those of package sdk included.
@@ -34,8 +33,8 @@ func signed(ctx context.Context) context.Context {
 }
 
 // place is a release of the chart as clients reach it.
-func place(region, namespace string) *harness.Region {
-	return &harness.Region{Name: region, Nodes: []*harness.Node{{
+func place(region, namespace string) *local.Region {
+	return &local.Region{Name: region, Nodes: []*local.Node{{
 		Region: region, API: "roundtable." + namespace + ".svc.cluster.local:8000",
 		Operations: "roundtable-0.roundtable-nodes." + namespace + ".svc.cluster.local:8080",
 	}}}
@@ -157,11 +156,11 @@ kubectl label namespace strict pod-security.kubernetes.io/enforce=restricted pod
 }
 
 // twoRegions checks that two releases are regions of a global table.
-func twoRegions(t *testing.T, eu, us *harness.Region) {
+func twoRegions(t *testing.T, eu, us *local.Region) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	regions := []*harness.Region{eu, us}
+	regions := []*local.Region{eu, us}
 	if err := sdk.AddReplicas(ctx, regions, "orders"); err != nil {
 		t.Fatal(err)
 	}
@@ -192,12 +191,12 @@ func (y *typist) pods() string {
 
 // awaitService waits until a new release's Service accepts connections. Kubernetes routes to the
 // first pods a moment after they are ready, and Helm does not wait for that.
-func awaitService(t *testing.T, r *harness.Region) {
+func awaitService(t *testing.T, r *local.Region) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	dialer := net.Dialer{Timeout: 5 * time.Second}
-	err := harness.Until(ctx, "a connection to the Service", func(ctx context.Context) (bool, error) {
+	err := local.Until(ctx, "a connection to the Service", func(ctx context.Context) (bool, error) {
 		conn, err := dialer.DialContext(ctx, "tcp", r.Nodes[0].API)
 		if err != nil {
 			return false, err
@@ -211,11 +210,11 @@ func awaitService(t *testing.T, r *harness.Region) {
 
 // settled waits until a region has just so many nodes, each with a part of the data, and
 // every partition has its three peers.
-func settled(t *testing.T, r *harness.Region, nodes int) {
+func settled(t *testing.T, r *local.Region, nodes int) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	err := harness.Until(ctx, fmt.Sprintf("%d nodes with a part of the data each", nodes), func(ctx context.Context) (bool, error) {
+	err := local.Until(ctx, fmt.Sprintf("%d nodes with a part of the data each", nodes), func(ctx context.Context) (bool, error) {
 		s, err := r.Nodes[0].Status(signed(ctx))
 		if err != nil {
 			return false, err
@@ -229,10 +228,10 @@ func settled(t *testing.T, r *harness.Region, nodes int) {
 				return false, fmt.Errorf("node %s is not settled: %d peers", n.ID, len(n.Peers))
 			}
 			if slices.ContainsFunc(s.Plain, func(port string) bool { return port != "api" }) {
-				return false, &harness.GiveUp{Reason: fmt.Sprintf("it is more than the API that is reached without TLS: %q", s.Plain)}
+				return false, &local.GiveUp{Reason: fmt.Sprintf("it is more than the API that is reached without TLS: %q", s.Plain)}
 			}
 			if n.Zone == "" {
-				return false, &harness.GiveUp{Reason: fmt.Sprintf("a zone of node %s: it knows none", n.ID)}
+				return false, &local.GiveUp{Reason: fmt.Sprintf("a zone of node %s: it knows none", n.ID)}
 			}
 			for _, p := range n.Peers {
 				holders[p.Group]++

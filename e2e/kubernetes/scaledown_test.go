@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/region/opsguard"
 )
 
@@ -177,7 +177,7 @@ func revisionWithDrainedTo(y *typist) string {
 }
 
 // acceptsDrainedTo adds a fourth node, and removes it with a drainedTo that is true.
-func acceptsDrainedTo(t *testing.T, y *typist, r *harness.Region) {
+func acceptsDrainedTo(t *testing.T, y *typist, r *local.Region) {
 	t.Helper()
 	const node = "kubectl -n eu exec roundtable-0 -- /roundtable node "
 	y.follow("Add nodes")

@@ -12,11 +12,11 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/smithy-go"
 
-	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/cmd/local"
 )
 
 // encrypted encrypts the volumes of a running region, one after the other.
-func encrypted(t *testing.T, y *typist, eu *harness.Region) {
+func encrypted(t *testing.T, y *typist, eu *local.Region) {
 	t.Helper()
 	y.follow("Encrypt the volumes")
 	for node := 2; node >= 0; node-- {
@@ -40,7 +40,7 @@ until kubectl -n eu wait --for=condition=Ready pod/roundtable-%[1]d --timeout=3m
 }
 
 // restricted gives a region users with policies by its Secret, which its nodes notice.
-func restricted(t *testing.T, y *typist, eu *harness.Region, authority string) {
+func restricted(t *testing.T, y *typist, eu *local.Region, authority string) {
 	t.Helper()
 	y.write("credentials", `{"Users": {
   "all": {"AccessKeys": [{"AccessKeyId": "`+accessKey+`", "SecretAccessKey": "`+secretKey+`"}],
@@ -59,7 +59,7 @@ func restricted(t *testing.T, y *typist, eu *harness.Region, authority string) {
 	// A Secret reaches pods within two minutes, and nodes read it half a minute later.
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 	defer cancel()
-	err := harness.Until(ctx, "the new user to do what the policy allows", func(context.Context) (bool, error) {
+	err := local.Until(ctx, "the new user to do what the policy allows", func(context.Context) (bool, error) {
 		err := describe("orders")
 		return err == nil, err
 	})

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
-	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/cmd/local"
 )
 
 func TestClusterWideObjects(t *testing.T) {
@@ -35,7 +35,7 @@ func TestClusterWideObjects(t *testing.T) {
 }
 
 // zonesMatchNodes checks that each node has the zone of the Node that its pod runs on.
-func zonesMatchNodes(t *testing.T, y *typist, r *harness.Region, namespace string) {
+func zonesMatchNodes(t *testing.T, y *typist, r *local.Region, namespace string) {
 	t.Helper()
 	s, err := r.Nodes[0].Status(signed(t.Context()))
 	if err != nil {

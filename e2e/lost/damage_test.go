@@ -17,6 +17,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/must"
 )
@@ -47,18 +48,18 @@ func (p *place) run(args ...string) (string, bool) {
 }
 
 // notReady waits until a node's readiness check fails with a reason.
-func (p *place) notReady(n *harness.Node, reason string) {
+func (p *place) notReady(n *local.Node, reason string) {
 	p.t.Helper()
-	must.Succeed(p.t, harness.Until(p.ctx, n.Name()+" to say "+reason, func(ctx context.Context) (bool, error) {
+	must.Succeed(p.t, local.Until(p.ctx, n.Name()+" to say "+reason, func(ctx context.Context) (bool, error) {
 		_, err := n.Ask(ctx, "/readyz")
 		return err != nil && strings.Contains(err.Error(), reason), err
 	}))
 }
 
 // finding waits for a node's own finding about a file.
-func (p *place) finding(n *harness.Node, file string, ok func(node.Finding) bool) {
+func (p *place) finding(n *local.Node, file string, ok func(node.Finding) bool) {
 	p.t.Helper()
-	must.Succeed(p.t, harness.Until(p.ctx, n.Name()+" to report "+file, func(ctx context.Context) (bool, error) {
+	must.Succeed(p.t, local.Until(p.ctx, n.Name()+" to report "+file, func(ctx context.Context) (bool, error) {
 		s, err := n.Status(ctx)
 		return slices.ContainsFunc(s.Nodes, func(s node.NodeStatus) bool {
 			return slices.ContainsFunc(s.Integrity.Findings, func(f node.Finding) bool { return f.File == file && ok(f) })
@@ -67,7 +68,7 @@ func (p *place) finding(n *harness.Node, file string, ok func(node.Finding) bool
 }
 
 // startDamaged damages stopped nodes and starts them.
-func (p *place) startDamaged(nodes ...*harness.Node) {
+func (p *place) startDamaged(nodes ...*local.Node) {
 	p.t.Helper()
 	for _, n := range nodes {
 		file := damage(p.t, n.Dir, "log/identity")
@@ -89,14 +90,14 @@ func oneNodeDamaged(t *testing.T, p *place) {
 }
 
 // backedUpNode starts a single node with ten items, and returns it and the ARN of their backup.
-func backedUpNode(t *testing.T, p *place) (*harness.Node, *string) {
-	p.Deployment = harness.Start(t, harness.Options{Nodes: 1, Args: []string{"--object-store", "file://" + harness.Dir(t)}})
+func backedUpNode(t *testing.T, p *place) (*local.Node, *string) {
+	p.Deployment = harness.Start(t, local.Options{Nodes: 1, Args: []string{"--object-store", "file://" + harness.Dir(t)}})
 	n := p.Nodes()[0]
 	must.Succeed(t, sdk.CreateTable(p.ctx, p.client(0), table))
 	p.put(0, "first", 10)
 	backup, err := p.client(0).CreateBackup(p.ctx, &dynamodb.CreateBackupInput{TableName: aws.String(table), BackupName: aws.String("nightly")})
 	must.Succeed(t, err)
-	must.Succeed(t, harness.Until(p.ctx, "the backup", func(ctx context.Context) (bool, error) {
+	must.Succeed(t, local.Until(p.ctx, "the backup", func(ctx context.Context) (bool, error) {
 		out, err := p.client(0).DescribeBackup(ctx, &dynamodb.DescribeBackupInput{BackupArn: backup.BackupDetails.BackupArn})
 		return err == nil && out.BackupDescription.BackupDetails.BackupStatus == types.BackupStatusAvailable, err
 	}))
@@ -115,7 +116,7 @@ func lastCopyDamaged(t *testing.T, p *place) {
 	p.stop(n)
 	p.start(n)
 	file := damage(t, n.Dir, "state/*.values")
-	must.Succeed(t, harness.Until(p.ctx, "a scan to report the damage", func(ctx context.Context) (bool, error) {
+	must.Succeed(t, local.Until(p.ctx, "a scan to report the damage", func(ctx context.Context) (bool, error) {
 		_, err := client.Scan(ctx, &dynamodb.ScanInput{TableName: name})
 		return err != nil && strings.Contains(err.Error(), "the table's data is damaged"), err
 	}))
@@ -125,7 +126,7 @@ func lastCopyDamaged(t *testing.T, p *place) {
 	p.finding(n, file, func(f node.Finding) bool { return f.State == node.Repaired })
 	_, err = client.RestoreTableFromBackup(p.ctx, &dynamodb.RestoreTableFromBackupInput{TargetTableName: name, BackupArn: backup})
 	must.Succeed(t, err)
-	must.Succeed(t, harness.Until(p.ctx, "the restore", func(ctx context.Context) (bool, error) {
+	must.Succeed(t, local.Until(p.ctx, "the restore", func(ctx context.Context) (bool, error) {
 		out, err := client.DescribeTable(ctx, &dynamodb.DescribeTableInput{TableName: name})
 		return err == nil && out.Table.TableStatus == types.TableStatusActive, err
 	}))
@@ -212,7 +213,7 @@ func TestDamagedDevelopmentNode(t *testing.T) {
 	must.Succeed(t, err)
 	runUntil := func(says string) {
 		dev := harness.Run(t, "dev", "dev", "--data", dir, "--port", port)
-		must.Succeed(t, harness.Until(ctx, "the node to say "+says, func(context.Context) (bool, error) { return strings.Contains(dev.Output(), says), nil }))
+		must.Succeed(t, local.Until(ctx, "the node to say "+says, func(context.Context) (bool, error) { return strings.Contains(dev.Output(), says), nil }))
 		must.Succeed(t, dev.Terminate(ctx))
 		if strings.Contains(dev.Output(), "restarting") {
 			t.Errorf("the node restarts:\n%s", dev.Output())

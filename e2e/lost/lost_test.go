@@ -17,6 +17,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/must"
 )
@@ -84,22 +85,22 @@ func TestEachRow(t *testing.T) {
 type place struct {
 	t   *testing.T
 	ctx context.Context
-	*harness.Deployment
+	*local.Deployment
 }
 
 // region starts one region of three nodes with a table of ten items.
-func (p *place) region(settings ...string) []*harness.Node {
+func (p *place) region(settings ...string) []*local.Node {
 	p.t.Helper()
-	p.Deployment = harness.Start(p.t, harness.Options{Args: settings})
+	p.Deployment = harness.Start(p.t, local.Options{Args: settings})
 	must.Succeed(p.t, sdk.CreateTable(p.ctx, p.client(0), table))
 	p.put(0, "first", 10)
 	return p.Regions[0].Nodes
 }
 
 // regions starts two regions of one node with a global table of ten items.
-func (p *place) regions() (here, there *harness.Node) {
+func (p *place) regions() (here, there *local.Node) {
 	p.t.Helper()
-	p.Deployment = harness.Start(p.t, harness.Options{Regions: 2, Nodes: 1})
+	p.Deployment = harness.Start(p.t, local.Options{Regions: 2, Nodes: 1})
 	must.Succeed(p.t, sdk.GlobalTable(p.t.Context(), p.Regions, table))
 	p.put(0, "first", 10)
 	p.same(10)
@@ -119,7 +120,7 @@ func (p *place) put(region int, name string, items int) {
 }
 
 // holds makes sure that each node that runs finds so many items.
-func (p *place) holds(items int, nodes ...*harness.Node) {
+func (p *place) holds(items int, nodes ...*local.Node) {
 	p.t.Helper()
 	for _, n := range nodes {
 		held, err := sdk.Scan(p.ctx, sdk.NodeClient(n), table)
@@ -132,25 +133,25 @@ func (p *place) holds(items int, nodes ...*harness.Node) {
 // same waits until all regions have so many items.
 func (p *place) same(items int) {
 	p.t.Helper()
-	must.Succeed(p.t, harness.Until(p.ctx, fmt.Sprint("all regions with ", items, " items"), func(ctx context.Context) (bool, error) {
+	must.Succeed(p.t, local.Until(p.ctx, fmt.Sprint("all regions with ", items, " items"), func(ctx context.Context) (bool, error) {
 		n, err := sdk.Same(ctx, p.Regions, table)
 		return n == items, err
 	}))
 }
 
-func (p *place) stop(nodes ...*harness.Node) {
+func (p *place) stop(nodes ...*local.Node) {
 	p.t.Helper()
 	for _, n := range nodes {
 		must.Succeed(p.t, n.Process().Terminate(p.ctx))
 	}
 }
 
-func (p *place) start(nodes ...*harness.Node) {
+func (p *place) start(nodes ...*local.Node) {
 	p.t.Helper()
-	must.Succeed(p.t, harness.Restart(p.ctx, nodes...))
+	must.Succeed(p.t, local.Restart(p.ctx, nodes...))
 }
 
-func (p *place) lose(nodes ...*harness.Node) {
+func (p *place) lose(nodes ...*local.Node) {
 	p.t.Helper()
 	for _, n := range nodes {
 		must.Succeed(p.t, os.RemoveAll(n.Dir))
@@ -158,7 +159,7 @@ func (p *place) lose(nodes ...*harness.Node) {
 }
 
 // copies copies the disks of stopped nodes, and returns a function that restores them.
-func (p *place) copies(nodes ...*harness.Node) (putBack func()) {
+func (p *place) copies(nodes ...*local.Node) (putBack func()) {
 	p.t.Helper()
 	to := harness.Dir(p.t)
 	for _, n := range nodes {
@@ -174,7 +175,7 @@ func (p *place) copies(nodes ...*harness.Node) (putBack func()) {
 }
 
 // ends starts a node that must refuse to run, and looks for the reason in its output.
-func (p *place) ends(n *harness.Node, reason string) {
+func (p *place) ends(n *local.Node, reason string) {
 	p.t.Helper()
 	must.Succeed(p.t, n.Start())
 	if err := n.Process().Wait(p.ctx); err == nil || !strings.Contains(n.Process().Output(), reason) {

@@ -11,13 +11,14 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 // recovered returns two regions. The second is recovered from a disk that has the first ten of twenty items, and is
 // not running yet.
-func recovered(t *testing.T) (p *place, here, there *harness.Node) {
+func recovered(t *testing.T) (p *place, here, there *local.Node) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	t.Cleanup(cancel)
 	p = &place{t: t, ctx: ctx}

@@ -13,6 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/must"
 )
@@ -36,8 +37,8 @@ func twoSharingRegionsLost(t *testing.T, p *place) {
 	tls := func(region string) []string {
 		return []string{"--tls-ca", filepath.Join(dir, "ca.pem"), "--tls-cert", filepath.Join(dir, region+".pem"), "--tls-key", filepath.Join(dir, region+"-key.pem")}
 	}
-	p.Deployment = harness.New(t, harness.Options{Regions: 3, Nodes: 1, NodesIn: map[string]int{"us-east-1": 3}, Args: key})
-	var here, there []*harness.Node
+	p.Deployment = harness.New(t, local.Options{Regions: 3, Nodes: 1, NodesIn: map[string]int{"us-east-1": 3}, Args: key})
+	var here, there []*local.Node
 	for _, r := range p.Regions {
 		must.Succeed(t, harness.Run(t, "cert", "cert", "--dir", dir, "--region", r.Name).Wait(p.ctx))
 		for _, n := range r.Nodes {
@@ -49,7 +50,7 @@ func twoSharingRegionsLost(t *testing.T, p *place) {
 			there = append(there, r.Nodes...)
 		}
 	}
-	home := slices.IndexFunc(p.Regions, func(r *harness.Region) bool { return r.Name == here[0].Region })
+	home := slices.IndexFunc(p.Regions, func(r *local.Region) bool { return r.Name == here[0].Region })
 	must.Succeed(t, p.Start(p.ctx))
 	must.Succeed(t, sdk.StrongTable(p.ctx, p.Regions, table))
 	online := []string{"--lost-regions", there[0].Region + "," + there[1].Region, "--endpoint", "http://" + here[0].Operations}
@@ -71,7 +72,7 @@ func twoSharingRegionsLost(t *testing.T, p *place) {
 		must.Succeed(t, n.Start())
 	}
 	for _, n := range here {
-		must.Succeed(t, harness.Until(p.ctx, "the region", func(ctx context.Context) (bool, error) {
+		must.Succeed(t, local.Until(p.ctx, "the region", func(ctx context.Context) (bool, error) {
 			_, err := sdk.NodeClient(n, sdk.Once).ListTables(ctx, nil)
 			return err == nil, err
 		}))
@@ -79,7 +80,7 @@ func twoSharingRegionsLost(t *testing.T, p *place) {
 	p.recoverSays(false, online, table, "acknowledged are lost", "nothing was changed")
 	p.recoverSays(true, append(online, "--yes"), "has recovered")
 	p.holds(10, here...)
-	must.Succeed(t, harness.Until(p.ctx, "a regional table", func(ctx context.Context) (bool, error) {
+	must.Succeed(t, local.Until(p.ctx, "a regional table", func(ctx context.Context) (bool, error) {
 		out, err := p.client(home).DescribeTable(ctx, &dynamodb.DescribeTableInput{TableName: aws.String(table)})
 		return err == nil && out.Table.TableStatus == types.TableStatusActive && out.Table.MultiRegionConsistency == "", err
 	}))

@@ -140,13 +140,13 @@ var opsListen = regexp.MustCompile(`ops-listen: (.+)`)
 
 // startNewNodes does what the document does with scp and systemd, and waits until the nodes are ready.
 // It returns them by name.
-func (m *machines) startNewNodes(term *terminal) map[string]*harness.Process {
+func (m *machines) startNewNodes(term *terminal) map[string]*local.Process {
 	m.t.Helper()
 	configs, err := filepath.Glob(filepath.Join(term.tree, "deployment/nodes/*/*/node.yaml"))
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	ready, nodes := "", map[string]*harness.Process{}
+	ready, nodes := "", map[string]*local.Process{}
 	for _, path := range configs {
 		if m.started[path] {
 			continue
@@ -165,7 +165,7 @@ func (m *machines) startNewNodes(term *terminal) map[string]*harness.Process {
 }
 
 // serve runs a node in an empty environment, as systemd does. It would warn of the test's variables.
-func (m *machines) serve(config string) *harness.Process {
+func (m *machines) serve(config string) *local.Process {
 	t := m.t
 	t.Helper()
 	node, err := local.Start(config, "", "env", "-i", "AWS_EC2_METADATA_DISABLED=true", os.Getenv("ROUNDTABLE_BINARY"), "serve", "--config", config)

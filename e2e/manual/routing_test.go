@@ -10,7 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
-	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/cmd/local"
 )
 
 // checkDemoRouting checks that a table change sent to the demo's routing endpoint changes
@@ -20,7 +20,7 @@ func checkDemoRouting(t *testing.T, port int) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	client := func(region string, offset int) *dynamodb.Client {
-		return sdk.NodeClient(&harness.Node{Region: region, API: fmt.Sprintf("127.0.0.1:%d", port+offset)})
+		return sdk.NodeClient(&local.Node{Region: region, API: fmt.Sprintf("127.0.0.1:%d", port+offset)})
 	}
 	const routing = 3
 	us, eu := client("us-east-1", 0), client("eu-west-1", 1)
@@ -36,7 +36,7 @@ func checkDemoRouting(t *testing.T, port int) {
 	}
 	expect := func(name string, c *dynamodb.Client, protected bool) {
 		t.Helper()
-		err := harness.Until(ctx, fmt.Sprintf("deletion protection to be %t in %s", protected, name), func(ctx context.Context) (bool, error) {
+		err := local.Until(ctx, fmt.Sprintf("deletion protection to be %t in %s", protected, name), func(ctx context.Context) (bool, error) {
 			out, err := c.DescribeTable(ctx, &dynamodb.DescribeTableInput{TableName: &table})
 			return err == nil && aws.ToBool(out.Table.DeletionProtectionEnabled) == protected, err
 		})

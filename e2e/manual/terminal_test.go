@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cmd/local"
-	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
 // desk is a new user's environment: an empty home directory and a working directory.
@@ -140,11 +139,11 @@ func (term *terminal) stay(script string, setting ...string) (try string, end fu
 	}
 	waiting, stop := context.WithTimeout(term.t.Context(), 3*time.Minute)
 	defer stop()
-	err = harness.Until(waiting, "words on what to try", func(context.Context) (bool, error) {
+	err = local.Until(waiting, "words on what to try", func(context.Context) (bool, error) {
 		select {
 		case err := <-ended:
 			ended <- err
-			return false, &harness.GiveUp{Reason: "it has ended"}
+			return false, &local.GiveUp{Reason: "it has ended"}
 		default:
 			// All of it comes at once, and ends with a line.
 			_, try, _ = strings.Cut(said(), "\n\n  export ")

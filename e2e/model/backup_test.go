@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/cmd/local"
 )
 
 // restoredCopy is the model of a restore of the table as it is now: regional, and without TTL.
@@ -14,7 +14,7 @@ func (r *run) restoredCopy() *table {
 	t := r.table
 	return &table{
 		name: r.drawName("restored"), kind: regional, keySchema: t.keySchema,
-		indexes: slices.Clone(t.indexes), regions: []*harness.Region{t.home()}, items: maps.Clone(t.items),
+		indexes: slices.Clone(t.indexes), regions: []*local.Region{t.home()}, items: maps.Clone(t.items),
 	}
 }
 

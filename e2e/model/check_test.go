@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/cmd/local"
 )
 
 // checkItem compares one item with the model.
@@ -15,7 +15,7 @@ func (r *run) checkItem(key item) {
 }
 
 // pages returns the items of all pages of a Scan or Query.
-func (r *run) pages(n *harness.Node, req request) (items []rawItem) {
+func (r *run) pages(n *local.Node, req request) (items []rawItem) {
 	for {
 		res := r.okAt(n, req)
 		items = append(items, res.Items...)
@@ -90,7 +90,7 @@ func (r *run) awaitReplication() {
 
 // watermarks describes those of a region. They carry the reasons why senders wait.
 func (r *run) watermarks(name string) string {
-	region := r.Regions[slices.IndexFunc(r.Regions, func(region *harness.Region) bool { return region.Name == name })]
+	region := r.Regions[slices.IndexFunc(r.Regions, func(region *local.Region) bool { return region.Name == name })]
 	s, err := region.Status(r.ctx)
 	if err != nil {
 		return "unknown: " + err.Error()
@@ -131,7 +131,7 @@ func (r *run) awaitActive() {
 
 var ttlStatus = map[bool]string{true: "ENABLED", false: "DISABLED"}
 
-func (t *table) compareDescription(region *harness.Region, d description) error {
+func (t *table) compareDescription(region *local.Region, d description) error {
 	var want []string
 	for _, x := range t.gsis() {
 		want = append(want, "ACTIVE "+x.name)

@@ -13,7 +13,7 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 
-	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/cmd/local"
 )
 
 // The test has its own client because an SDK validates requests and hides retries.
@@ -105,7 +105,7 @@ func status(err error) int {
 
 // send retries throttling and transaction conflicts, which change nothing. It retries
 // server errors only during a fault, so requests sent then must be idempotent.
-func (d *deployment) send(n *harness.Node, req request) (res response, err error) {
+func (d *deployment) send(n *local.Node, req request) (res response, err error) {
 	body, err := json.Marshal(req.body, json.Deterministic(true))
 	if err != nil {
 		return res, err
@@ -129,7 +129,7 @@ func (d *deployment) send(n *harness.Node, req request) (res response, err error
 	return res, err
 }
 
-func (d *deployment) post(ctx context.Context, n *harness.Node, operation string, body []byte) (res response, err error) {
+func (d *deployment) post(ctx context.Context, n *local.Node, operation string, body []byte) (res response, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, n.Endpoint(), bytes.NewReader(body))
 	if err != nil {
 		return res, err
@@ -170,7 +170,7 @@ func (d *deployment) post(ctx context.Context, n *harness.Node, operation string
 }
 
 // node draws a node of the table's home region.
-func (r *run) node() *harness.Node {
+func (r *run) node() *local.Node {
 	for {
 		if n := pick(r, r.table.home().Nodes...); n != r.down {
 			return n
@@ -181,7 +181,7 @@ func (r *run) node() *harness.Node {
 // ok sends a legal request.
 func (r *run) ok(req request) response { return r.okAt(r.node(), req) }
 
-func (r *run) okAt(n *harness.Node, req request) response {
+func (r *run) okAt(n *local.Node, req request) response {
 	for {
 		res, err := r.send(n, req)
 		r.must("legal request", err)
@@ -195,11 +195,11 @@ func (r *run) okAt(n *harness.Node, req request) response {
 // rejected sends an illegal request.
 func (r *run) rejected(req request) { r.rejectedAt(r.node(), req) }
 
-func (r *run) rejectedAt(n *harness.Node, req request) {
+func (r *run) rejectedAt(n *local.Node, req request) {
 	r.failsAt(n, req, "ValidationException", "ValidationError", "SerializationException")
 }
 
-func (r *run) failsAt(n *harness.Node, req request, codes ...string) {
+func (r *run) failsAt(n *local.Node, req request, codes ...string) {
 	_, err := r.send(n, req)
 	if err == nil {
 		err = fmt.Errorf("%s succeeded at %s", req.operation, n.Name())

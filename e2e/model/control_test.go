@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/cmd/local"
 )
 
 // using makes t the table of all requests while do runs.
@@ -28,12 +28,12 @@ func (r *run) withNewTable(t *table, do func()) {
 	})
 }
 
-func regionUpdates(verb string, regions ...*harness.Region) []object {
-	return each(regions, func(region *harness.Region) object { return object{verb: object{"RegionName": region.Name}} })
+func regionUpdates(verb string, regions ...*local.Region) []object {
+	return each(regions, func(region *local.Region) object { return object{verb: object{"RegionName": region.Name}} })
 }
 
-func without(regions []*harness.Region, excluded ...*harness.Region) []*harness.Region {
-	return slices.DeleteFunc(slices.Clone(regions), func(region *harness.Region) bool { return slices.Contains(excluded, region) })
+func without(regions []*local.Region, excluded ...*local.Region) []*local.Region {
+	return slices.DeleteFunc(slices.Clone(regions), func(region *local.Region) bool { return slices.Contains(excluded, region) })
 }
 
 // strongUpdate creates or deletes all other replicas of a strong table, and its witness.
@@ -82,7 +82,7 @@ func (r *run) deleteTable() {
 }
 
 // addReplica starts the creation of a replica.
-func (r *run) addReplica(region *harness.Region) {
+func (r *run) addReplica(region *local.Region) {
 	t := r.table
 	r.ok(t.request("UpdateTable", object{"ReplicaUpdates": regionUpdates("Create", region)}))
 	t.regions = append(t.regions, region)
@@ -90,7 +90,7 @@ func (r *run) addReplica(region *harness.Region) {
 }
 
 // deleteReplica starts the deletion, from the replica's own region or from another.
-func (r *run) deleteReplica(region *harness.Region) {
+func (r *run) deleteReplica(region *local.Region) {
 	t := r.table
 	if t.regions = without(t.regions, region); len(t.regions) == 0 || r.oneIn(2) {
 		r.okAt(pick(r, region.Nodes...), t.request("DeleteTable", object{}))
@@ -121,7 +121,7 @@ func switchRegion(r *run) {
 	if t.home() == next {
 		next = pick(r, t.regions[1:]...)
 	}
-	t.regions = append([]*harness.Region{next}, without(t.regions, next)...)
+	t.regions = append([]*local.Region{next}, without(t.regions, next)...)
 	r.note("to %s", next.Name)
 }
 
@@ -181,7 +181,7 @@ func toggleStream(r *run) {
 }
 
 // openStream enables the stream if needed, and returns an iterator at the end of each shard.
-func (r *run) openStream(n *harness.Node) (iterators []string) {
+func (r *run) openStream(n *local.Node) (iterators []string) {
 	if r.describe().StreamSpecification.StreamViewType == "" {
 		toggleStream(r)
 	}
@@ -190,7 +190,7 @@ func (r *run) openStream(n *harness.Node) (iterators []string) {
 	return iterators
 }
 
-func (r *run) iterators(n *harness.Node, position string) (iterators []string) {
+func (r *run) iterators(n *local.Node, position string) (iterators []string) {
 	arn := r.describe().LatestStreamArn
 	for _, shard := range r.okAt(n, request{"DescribeStream", object{"StreamArn": arn}}).StreamDescription.Shards {
 		res := r.okAt(n, request{"GetShardIterator", object{"StreamArn": arn, "ShardId": shard.ID, "ShardIteratorType": position}})
@@ -323,7 +323,7 @@ func reuseName(r *run) {
 
 // readDeletedStream reads records after the deletion of their table.
 func readDeletedStream(r *run) {
-	var n *harness.Node
+	var n *local.Node
 	var iterators []string
 	r.withNewTable(r.plainTable(r.table.kind), func() {
 		n = r.node()

@@ -35,7 +35,7 @@ type topology struct {
 
 // deployment runs the nodes and watches their health.
 type deployment struct {
-	*harness.Deployment
+	*local.Deployment
 	topology
 	t      *testing.T
 	client *http.Client
@@ -58,7 +58,7 @@ func deploy(t *testing.T, top topology) *deployment {
 	d := &deployment{topology: top, t: t}
 	d.client = &http.Client{Transport: &http.Transport{DisableCompression: true, ExpectContinueTimeout: timeout}}
 	d.ctx, d.abort = context.WithCancelCause(t.Context())
-	o := harness.Options{Regions: 3, Nodes: 1, NodesIn: map[string]int{local.Regions[0]: top.nodes}}
+	o := local.Options{Regions: 3, Nodes: 1, NodesIn: map[string]int{local.Regions[0]: top.nodes}}
 	d.objects = harness.Dir(t)
 	o.Args = []string{"--object-store", "file://" + d.objects, "--object-store-buckets", bulkBucket}
 	if top.encrypted {
@@ -116,7 +116,7 @@ func (d *deployment) await(what string, check func() error) {
 }
 
 // start starts nodes and waits until they are ready.
-func (d *deployment) start(nodes ...*harness.Node) {
+func (d *deployment) start(nodes ...*local.Node) {
 	for _, n := range nodes {
 		d.must("start "+n.Name(), n.Start())
 		p := n.Process()
@@ -131,7 +131,7 @@ func (d *deployment) start(nodes ...*harness.Node) {
 
 // watch aborts the run if a process fails or exceeds the memory bound. It kills the
 // latter at once to protect the machine.
-func (d *deployment) watch(p *harness.Process) {
+func (d *deployment) watch(p *local.Process) {
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
 	for {
@@ -199,7 +199,7 @@ func (d *deployment) healthy() error {
 }
 
 // operate runs an operator's command against a node and returns its output.
-func (d *deployment) operate(n *harness.Node, args ...string) string {
+func (d *deployment) operate(n *local.Node, args ...string) string {
 	ctx, cancel := context.WithTimeout(d.ctx, timeout)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, n.Binary, append(args, "--endpoint", "http://"+n.Operations)...).CombinedOutput()
@@ -208,7 +208,7 @@ func (d *deployment) operate(n *harness.Node, args ...string) string {
 }
 
 // replicated checks that every group of a node's region can lose a node again.
-func (d *deployment) replicated(n *harness.Node) error {
+func (d *deployment) replicated(n *local.Node) error {
 	s, err := n.Status(d.ctx)
 	peers := map[any]int{}
 	for _, node := range s.Nodes {

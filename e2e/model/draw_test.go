@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/cmd/local"
 )
 
 func pick[T any](r *run, choices ...T) T { return choices[r.rand.IntN(len(choices))] }
@@ -69,7 +69,7 @@ func (r *run) plainTable(k kind) *table {
 		name:      r.drawName("table"),
 		kind:      k,
 		keySchema: keySchema{[]attribute{{"pk", "S"}}, []attribute{{"sk", "S"}}},
-		regions:   []*harness.Region{r.Regions[0]},
+		regions:   []*local.Region{r.Regions[0]},
 		items:     map[string]item{},
 	}
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/go-json-experiment/json"
 
-	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/cmd/local"
 )
 
 // A hazard is an input that is small for the API but large for a layer below it, or an
@@ -54,7 +54,7 @@ func largeLock(r *run) {
 
 func largeConflict(r *run) {
 	for _, it := range []item{r.almostMiB(), r.longestKey().grown(maxItem, tinySets)} {
-		r.whileCut(func(other *harness.Region) { r.conflict(other, it, r.drawItem(r.table.key(it))) })
+		r.whileCut(func(other *local.Region) { r.conflict(other, it, r.drawItem(r.table.key(it))) })
 	}
 }
 
@@ -130,7 +130,7 @@ func manyTables(r *run) {
 	longAttribute := func() attribute { return attribute{longName(), "S"} }
 	tables := times(110, func() *table {
 		t := r.plainTable(global)
-		t.name, t.regions = longName(), []*harness.Region{r.Regions[1]}
+		t.name, t.regions = longName(), []*local.Region{r.Regions[1]}
 		t.indexes = times(maxGSIs, func() index {
 			key := keySchema{times(4, longAttribute), times(4, longAttribute)}
 			return index{keySchema: key, name: longName(), projection: "INCLUDE", included: times(5, longName)}

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/cmd/local"
 )
 
 // A three-region deployment takes every hazard under client load, keeps serving and
@@ -58,13 +58,13 @@ const loadAttribute = "load"
 
 // client writes, reads and deletes its own keys at one node. Any error aborts the run.
 type client struct {
-	node       *harness.Node
+	node       *local.Node
 	stop, done chan struct{}
 	rounds     atomic.Int64
 	written    []item // acknowledged and not deleted; read it after done is closed
 }
 
-func (r *run) startClient(n *harness.Node) *client {
+func (r *run) startClient(n *local.Node) *client {
 	c := &client{node: n, stop: make(chan struct{}), done: make(chan struct{})}
 	d, t := r.deployment, r.table
 	d.routines.Go(func() {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/cmd/local"
 )
 
 // withFault runs do, which injects a fault and removes it. Server errors are retried
@@ -25,7 +25,7 @@ func (r *run) withFault(do func()) {
 	r.faultEpoch.Add(1)
 }
 
-func (r *run) count(n *harness.Node) (items int) {
+func (r *run) count(n *local.Node) (items int) {
 	req := r.table.request("Scan", object{"Select": "COUNT", "ConsistentRead": true})
 	for {
 		res := r.okAt(n, req)
@@ -37,7 +37,7 @@ func (r *run) count(n *harness.Node) (items int) {
 }
 
 // bounce stops a node, writes without it if the home region can, and starts it again.
-func (r *run) bounce(stop func(*harness.Process) error) {
+func (r *run) bounce(stop func(*local.Process) error) {
 	n := pick(r, pick(r, r.table.regions...).Nodes...)
 	r.note("%s", n.Name())
 	r.withFault(func() {
@@ -51,17 +51,17 @@ func (r *run) bounce(stop func(*harness.Process) error) {
 	})
 }
 
-func killNode(r *run) { r.bounce((*harness.Process).Kill) }
+func killNode(r *run) { r.bounce((*local.Process).Kill) }
 
 func restartNode(r *run) {
 	ctx, cancel := context.WithTimeout(r.ctx, timeout)
 	defer cancel()
-	r.bounce(func(p *harness.Process) error { return p.Terminate(ctx) })
+	r.bounce(func(p *local.Process) error { return p.Terminate(ctx) })
 }
 
 func killAll(r *run) {
 	r.withFault(func() {
-		r.must("kill all nodes", harness.Kill(r.Nodes()...))
+		r.must("kill all nodes", local.Kill(r.Nodes()...))
 		r.start(r.Nodes()...)
 	})
 	r.checkTable()
@@ -98,7 +98,7 @@ func removeNode(r *run) {
 
 // conflict applies two writes to one key in different regions, and the later one wins.
 // A nil winner is a delete.
-func (r *run) conflict(other *harness.Region, loser, winner item) {
+func (r *run) conflict(other *local.Region, loser, winner item) {
 	t := r.table
 	first, second := r.node(), pick(r, other.Nodes...)
 	if r.oneIn(2) {
@@ -116,7 +116,7 @@ func (r *run) conflict(other *harness.Region, loser, winner item) {
 	}
 }
 
-func (r *run) drawConflicts(other *harness.Region) {
+func (r *run) drawConflicts(other *local.Region) {
 	for range 4 {
 		key := r.drawKey()
 		r.conflict(other, r.drawItem(key), pick(r, nil, r.drawItem(key)))
@@ -126,7 +126,7 @@ func (r *run) drawConflicts(other *harness.Region) {
 }
 
 // whileCut runs do while a region other than the home region is cut off.
-func (r *run) whileCut(do func(other *harness.Region)) {
+func (r *run) whileCut(do func(other *local.Region)) {
 	other := pick(r, r.table.regions[1:]...)
 	r.note("%s", other.Name)
 	r.withFault(func() {
@@ -144,7 +144,7 @@ func cutWithConflicts(r *run) {
 }
 
 func cutMinority(r *run) {
-	r.whileCut(func(*harness.Region) { r.fill(append(times(10, r.newItem), r.largeItem(r.longestKey(), maxItem))...) })
+	r.whileCut(func(*local.Region) { r.fill(append(times(10, r.newItem), r.largeItem(r.longestKey(), maxItem))...) })
 }
 
 func pauseReplication(r *run) {

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/cmd/local"
 )
 
 // run is one deployment, its model, and the steps taken so far. It belongs to the
@@ -21,14 +21,14 @@ type run struct {
 	// table is the one that actions work on.
 	table *table
 	// side has an empty table per region, for transactions of two tables.
-	side map[*harness.Region]*table
+	side map[*local.Region]*table
 	// down is a stopped node that requests avoid.
-	down *harness.Node
+	down *local.Node
 }
 
 // newRun logs the steps and the rerun command last, after the logs of the nodes.
 func newRun(t *testing.T, seed uint64, rerun string) *run {
-	r := &run{rand: rand.New(rand.NewPCG(seed, 0)), side: map[*harness.Region]*table{}}
+	r := &run{rand: rand.New(rand.NewPCG(seed, 0)), side: map[*local.Region]*table{}}
 	t.Cleanup(func() {
 		t.Logf("seed %d:\n%s", seed, strings.Join(r.steps, "\n"))
 		if t.Failed() {

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/cmd/local"
 )
 
 // DynamoDB's limits. They are repeated here so that a wrong one in the server shows.
@@ -97,14 +97,14 @@ type table struct {
 	indexes []index
 	ttl     bool
 	// regions have a replica. Requests go to the first, so that they do not conflict.
-	regions []*harness.Region
-	witness *harness.Region
+	regions []*local.Region
+	witness *local.Region
 	items   map[string]item // by id
 	// loaded is set while background clients write items that the model lacks.
 	loaded bool
 }
 
-func (t *table) home() *harness.Region { return t.regions[0] }
+func (t *table) home() *local.Region { return t.regions[0] }
 
 func (t *table) key(it item) item { return it.only(t.names()) }
 

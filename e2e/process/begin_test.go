@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
@@ -29,8 +30,8 @@ func TestInPlaceOfDynamoDBLocal(t *testing.T) {
 	} {
 		port := ports.Next(t)
 		p := harness.Run(t, "dev", strings.Fields(fmt.Sprintf(tt.typed, port))...)
-		node := &harness.Node{Region: "us-east-1", API: fmt.Sprintf("127.0.0.1:%d", port)}
-		must(t, harness.Until(ctx, fmt.Sprintf("status %d after %s", tt.status, tt.typed), func(context.Context) (bool, error) {
+		node := &local.Node{Region: "us-east-1", API: fmt.Sprintf("127.0.0.1:%d", port)}
+		must(t, local.Until(ctx, fmt.Sprintf("status %d after %s", tt.status, tt.typed), func(context.Context) (bool, error) {
 			answer, err := http.Get(node.Endpoint())
 			if err != nil {
 				return false, err
@@ -39,7 +40,7 @@ func TestInPlaceOfDynamoDBLocal(t *testing.T) {
 			return answer.StatusCode == tt.status, fmt.Errorf("%s", answer.Status)
 		}))
 		must(t, sdk.CreateTable(ctx, sdk.NodeClient(node), "used"))
-		must(t, harness.Until(ctx, "words on what to try", func(context.Context) (bool, error) { return strings.Contains(p.Output(), "Try:"), nil }))
+		must(t, local.Until(ctx, "words on what to try", func(context.Context) (bool, error) { return strings.Contains(p.Output(), "Try:"), nil }))
 		said := strings.Contains(p.Output(), "Initializing DynamoDB Local with the following configuration:\"\nPort:\t"+fmt.Sprint(port))
 		if said != (tt.status == http.StatusBadRequest) {
 			t.Errorf("%s says\n%s", tt.typed, p.Output())

@@ -21,6 +21,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cmd/chaos/fault"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/region/process"
 )
@@ -28,13 +29,13 @@ import (
 // certificateFiles gives each node its own copy of the files. A CA is named by its directory.
 type certificateFiles struct {
 	t    *testing.T
-	dirs map[*harness.Node]string
+	dirs map[*local.Node]string
 }
 
 const certificateValidity = 100 * 24 * time.Hour
 
-func newCertificateFiles(t *testing.T, ca string, nodes ...*harness.Node) certificateFiles {
-	f := certificateFiles{t, map[*harness.Node]string{}}
+func newCertificateFiles(t *testing.T, ca string, nodes ...*local.Node) certificateFiles {
+	f := certificateFiles{t, map[*local.Node]string{}}
 	for _, n := range nodes {
 		dir := t.TempDir()
 		f.dirs[n] = dir
@@ -46,7 +47,7 @@ func newCertificateFiles(t *testing.T, ca string, nodes ...*harness.Node) certif
 	return f
 }
 
-func (f certificateFiles) write(n *harness.Node, name string, sources ...string) {
+func (f certificateFiles) write(n *local.Node, name string, sources ...string) {
 	var text []byte
 	for _, source := range sources {
 		part, err := os.ReadFile(source)
@@ -58,14 +59,14 @@ func (f certificateFiles) write(n *harness.Node, name string, sources ...string)
 	must(f.t, os.Rename(path+".new", path))
 }
 
-func (f certificateFiles) issue(ca string, lasts time.Duration, nodes ...*harness.Node) {
+func (f certificateFiles) issue(ca string, lasts time.Duration, nodes ...*local.Node) {
 	for _, n := range nodes {
 		c := harness.Certify(f.t, ca, n.Region, lasts)
 		f.write(n, "pair.pem", c.Certificate, c.Key)
 	}
 }
 
-func (f certificateFiles) trust(cas []string, nodes ...*harness.Node) {
+func (f certificateFiles) trust(cas []string, nodes ...*local.Node) {
 	var sources []string
 	for _, ca := range cas {
 		sources = append(sources, harness.Certify(f.t, ca, "unused", time.Hour).Authority)
@@ -76,10 +77,10 @@ func (f certificateFiles) trust(cas []string, nodes ...*harness.Node) {
 }
 
 // awaitProblems waits until each node reports exactly these kinds of problems about itself.
-func awaitProblems(ctx context.Context, t *testing.T, nodes []*harness.Node, want ...certs.Kind) {
+func awaitProblems(ctx context.Context, t *testing.T, nodes []*local.Node, want ...certs.Kind) {
 	t.Helper()
 	for _, n := range nodes {
-		must(t, harness.Until(ctx, fmt.Sprintf("%s to report %v", n.Name(), want), func(ctx context.Context) (bool, error) {
+		must(t, local.Until(ctx, fmt.Sprintf("%s to report %v", n.Name(), want), func(ctx context.Context) (bool, error) {
 			s, err := n.Status(ctx)
 			if err != nil {
 				return false, err
@@ -99,13 +100,13 @@ func awaitProblems(ctx context.Context, t *testing.T, nodes []*harness.Node, wan
 }
 
 // expectReported checks that status --check and safe-to-stop fail, and that they and the metric give the cause.
-func expectReported(ctx context.Context, t *testing.T, n *harness.Node, kind certs.Kind, cause string) {
+func expectReported(ctx context.Context, t *testing.T, n *local.Node, kind certs.Kind, cause string) {
 	t.Helper()
 	expectDegraded(ctx, t, n, kind, cause)
 	expectCommandToFail(ctx, t, n, "is not safe to stop", cause, "node", "safe-to-stop", n.ID)
 }
 
-func expectCommandToFail(ctx context.Context, t *testing.T, n *harness.Node, heading, cause string, args ...string) {
+func expectCommandToFail(ctx context.Context, t *testing.T, n *local.Node, heading, cause string, args ...string) {
 	t.Helper()
 	p := harness.Run(t, args[0], append(args, "--endpoint", n.Operations)...)
 	err := p.Wait(ctx)
@@ -115,7 +116,7 @@ func expectCommandToFail(ctx context.Context, t *testing.T, n *harness.Node, hea
 }
 
 // expectDegraded checks that status --check fails, and that it and the metric give the cause.
-func expectDegraded(ctx context.Context, t *testing.T, n *harness.Node, kind certs.Kind, cause string) {
+func expectDegraded(ctx context.Context, t *testing.T, n *local.Node, kind certs.Kind, cause string) {
 	t.Helper()
 	expectCommandToFail(ctx, t, n, "degraded:", cause, "status", "--check")
 	page, err := n.Ask(ctx, "/metrics")
@@ -127,12 +128,12 @@ func expectDegraded(ctx context.Context, t *testing.T, n *harness.Node, kind cer
 	}
 }
 
-func finishCounters(ctx context.Context, t *testing.T, c *sdk.Counters, readers ...*harness.Region) {
+func finishCounters(ctx context.Context, t *testing.T, c *sdk.Counters, readers ...*local.Region) {
 	t.Helper()
 	must(t, c.Progress(ctx, 3))
 	c.Stop()
 	for _, r := range readers {
-		must(t, harness.Until(ctx, r.Name+" to have all writes", func(ctx context.Context) (bool, error) {
+		must(t, local.Until(ctx, r.Name+" to have all writes", func(ctx context.Context) (bool, error) {
 			err := c.Check(ctx, sdk.Client(r))
 			return err == nil, err
 		}))
@@ -145,7 +146,7 @@ func finishCounters(ctx context.Context, t *testing.T, c *sdk.Counters, readers 
 // The CA of three regions is replaced as the manual says, while clients write to a global and a
 // strong table. Then trust is withdrawn from a region and from a node, which lose their open connections.
 func TestCAIsRotatedUnderLoad(t *testing.T) {
-	d := harness.New(t, harness.Options{Regions: 3, Nodes: 1, NodesIn: map[string]int{"us-east-1": 3}})
+	d := harness.New(t, local.Options{Regions: 3, Nodes: 1, NodesIn: map[string]int{"us-east-1": 3}})
 	all, home := d.Nodes(), d.Regions[0]
 	first, second, third := t.TempDir(), t.TempDir(), t.TempDir()
 	files := newCertificateFiles(t, first, all...)
@@ -163,10 +164,10 @@ func TestCAIsRotatedUnderLoad(t *testing.T) {
 	}
 
 	// Files of an unknown CA are refused for the sake of the region, or of the linked regions alone.
-	for _, n := range []*harness.Node{home.Nodes[2], d.Regions[1].Nodes[0]} {
+	for _, n := range []*local.Node{home.Nodes[2], d.Regions[1].Nodes[0]} {
 		files.issue(second, certificateValidity, n)
 		files.trust([]string{second}, n)
-		awaitProblems(ctx, t, []*harness.Node{n}, certs.NotLoaded)
+		awaitProblems(ctx, t, []*local.Node{n}, certs.NotLoaded)
 		must(t, heard(ctx, "rejects the new certificate", n))
 		expectReported(ctx, t, n, certs.NotLoaded, "are not in use")
 		files.issue(first, certificateValidity, n)
@@ -186,7 +187,7 @@ func TestCAIsRotatedUnderLoad(t *testing.T) {
 }
 
 // giveOwnCA moves a node from the shared CA to its own. It restarts, so that all its connections use the new one.
-func giveOwnCA(ctx context.Context, t *testing.T, files certificateFiles, d *harness.Deployment, n *harness.Node, shared, own string) {
+func giveOwnCA(ctx context.Context, t *testing.T, files certificateFiles, d *local.Deployment, n *local.Node, shared, own string) {
 	t.Helper()
 	files.trust([]string{shared, own}, d.Nodes()...)
 	awaitProblems(ctx, t, d.Nodes())
@@ -197,15 +198,15 @@ func giveOwnCA(ctx context.Context, t *testing.T, files certificateFiles, d *har
 	awaitWrite(ctx, t, n, "before")
 }
 
-func awaitWrite(ctx context.Context, t *testing.T, n *harness.Node, key string) {
+func awaitWrite(ctx context.Context, t *testing.T, n *local.Node, key string) {
 	t.Helper()
-	must(t, harness.Until(ctx, n.Name()+" to write to the strong table", func(ctx context.Context) (bool, error) {
+	must(t, local.Until(ctx, n.Name()+" to write to the strong table", func(ctx context.Context) (bool, error) {
 		err := put(ctx, sdk.NodeClient(n), "strong", key, 1)
 		return err == nil, err
 	}))
 }
 
-func withdrawFromRegion(ctx context.Context, t *testing.T, files certificateFiles, d *harness.Deployment, shared, own string) {
+func withdrawFromRegion(ctx context.Context, t *testing.T, files certificateFiles, d *local.Deployment, shared, own string) {
 	region, others := d.Regions[2], slices.Concat(d.Regions[0].Nodes, d.Regions[1].Nodes)
 	giveOwnCA(ctx, t, files, d, region.Nodes[0], shared, own)
 	files.trust([]string{shared}, others...)
@@ -213,7 +214,7 @@ func withdrawFromRegion(ctx context.Context, t *testing.T, files certificateFile
 	expectDegraded(ctx, t, others[0], certs.Untrusted, "rejects the certificate of region "+region.Name)
 	awaitWrite(ctx, t, others[0], "secret")
 	// No connection to that region is left to lose, so it must not prevent restarts.
-	must(t, harness.Until(ctx, "certificates to allow a restart", func(ctx context.Context) (bool, error) {
+	must(t, local.Until(ctx, "certificates to allow a restart", func(ctx context.Context) (bool, error) {
 		page, err := others[0].Ask(ctx, "/nodes/"+others[0].ID+"/safe-to-stop")
 		if err != nil {
 			return false, err
@@ -236,11 +237,11 @@ func withdrawFromRegion(ctx context.Context, t *testing.T, files certificateFile
 	}
 	files.issue(shared, certificateValidity, region.Nodes...)
 	for _, table := range []string{"global", "strong"} {
-		must(t, harness.Until(ctx, "the region to catch up", func(ctx context.Context) (bool, error) { return arrived(ctx, table) }))
+		must(t, local.Until(ctx, "the region to catch up", func(ctx context.Context) (bool, error) { return arrived(ctx, table) }))
 	}
 }
 
-func withdrawFromNode(ctx context.Context, t *testing.T, files certificateFiles, d *harness.Deployment, shared, own string) {
+func withdrawFromNode(ctx context.Context, t *testing.T, files certificateFiles, d *local.Deployment, shared, own string) {
 	others, n := d.Regions[0].Nodes[:2], d.Regions[0].Nodes[2]
 	giveOwnCA(ctx, t, files, d, n, shared, own)
 	files.trust([]string{shared}, others...)
@@ -261,7 +262,7 @@ func withdrawFromNode(ctx context.Context, t *testing.T, files certificateFiles,
 func TestGossipKeyIsRotatedUnderLoadAndExpiryIsReported(t *testing.T) {
 	t.Parallel()
 	old, next := strings.Repeat("o", 32), strings.Repeat("n", 32)
-	d := harness.New(t, harness.Options{Args: []string{"--gossip-key", old, "--shutdown-delay", "0s"}})
+	d := harness.New(t, local.Options{Args: []string{"--gossip-key", old, "--shutdown-delay", "0s"}})
 	r, ca := d.Regions[0], t.TempDir()
 	files := newCertificateFiles(t, ca, r.Nodes...)
 	ctx := within(t, 5*time.Minute)
@@ -325,7 +326,7 @@ func TestAPICertificateIsRotatedUnderLoad(t *testing.T) {
 	}
 	mount(versions[0])
 	args := []string{"--api-tls-cert", filepath.Join(data, "api.pem"), "--api-tls-key", filepath.Join(data, "api-key.pem")}
-	r := harness.Start(t, harness.Options{Nodes: 1, Args: args}).Regions[0]
+	r := harness.Start(t, local.Options{Nodes: 1, Args: args}).Regions[0]
 	ctx := within(t, 2*time.Minute)
 	client := sdk.Client(r, byTLS(&tls.Config{RootCAs: roots}, r.Nodes))
 	must(t, sdk.CreateTable(ctx, client, "counts"))

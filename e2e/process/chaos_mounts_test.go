@@ -27,7 +27,7 @@ func TestKilledChaosLeavesNoMounts(t *testing.T) {
 		return below
 	}
 	p := harness.Run(t, "chaos", "chaos", "--faults", "full-disk", "--seed", "1", "--dir", dir)
-	must(t, harness.Until(within(t, time.Minute), "the disks to be mounted", func(context.Context) (bool, error) {
+	must(t, local.Until(within(t, time.Minute), "the disks to be mounted", func(context.Context) (bool, error) {
 		return len(mounts(p.ID())) == len(local.Regions), nil
 	}))
 	must(t, p.Kill())

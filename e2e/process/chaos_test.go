@@ -19,6 +19,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/chaos"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
@@ -40,11 +41,11 @@ func TestChaos(t *testing.T) {
 // Isolating a node cuts its gossip too.
 func TestCutReachesGossip(t *testing.T) {
 	t.Parallel()
-	d := harness.Start(t, harness.Options{Nodes: 2, Tried: true, Args: []string{"--log-level", "debug"}})
+	d := harness.Start(t, local.Options{Nodes: 2, Tried: true, Args: []string{"--log-level", "debug"}})
 	a, b := d.Nodes()[0], d.Nodes()[1]
 	before := len(a.Process().Output())
 	d.WAN.Cut(b.Name())
-	must(t, harness.Until(within(t, time.Minute), "gossip to miss the node", func(context.Context) (bool, error) {
+	must(t, local.Until(within(t, time.Minute), "gossip to miss the node", func(context.Context) (bool, error) {
 		return strings.Contains(a.Process().Output()[before:], "Suspect b"), nil
 	}))
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/region/server"
 )
@@ -16,14 +17,14 @@ import (
 // One node reports the conflicts of all regions, including those that its own region never saw.
 func TestConflictsOfAllRegions(t *testing.T) {
 	t.Parallel()
-	d := harness.Start(t, harness.Options{Regions: 3, Nodes: 1})
+	d := harness.Start(t, local.Options{Regions: 3, Nodes: 1})
 	us, eu, ap := d.Regions[0], d.Regions[1], d.Regions[2]
 	ctx := within(t, 2*time.Minute)
 	must(t, sdk.GlobalTable(ctx, d.Regions, "orders"))
-	begin := func(r *harness.Region, args ...string) *harness.Process {
+	begin := func(r *local.Region, args ...string) *local.Process {
 		return harness.Run(t, args[0], append(args, "--endpoint", r.Nodes[0].Operations)...)
 	}
-	run := func(r *harness.Region, args ...string) string {
+	run := func(r *local.Region, args ...string) string {
 		t.Helper()
 		p := begin(r, args...)
 		must(t, p.Wait(ctx))
@@ -38,7 +39,7 @@ func TestConflictsOfAllRegions(t *testing.T) {
 	d.WAN.Heal(eu.Name)
 
 	var c server.Conflict
-	must(t, harness.Until(ctx, "the conflict to be followed", func(context.Context) (bool, error) {
+	must(t, local.Until(ctx, "the conflict to be followed", func(context.Context) (bool, error) {
 		err := json.Unmarshal([]byte(regexp.MustCompile(`(?m)^\{.*`).FindString(following.Output())), &c)
 		return err == nil, err
 	}))
@@ -52,7 +53,7 @@ func TestConflictsOfAllRegions(t *testing.T) {
 		t.Errorf("it is not in a table once:\n%s", said)
 	}
 
-	must(t, harness.Kill(us.Nodes[0], eu.Nodes[0]))
+	must(t, local.Kill(us.Nodes[0], eu.Nodes[0]))
 	said := run(ap, "conflicts", "orders")
 	if strings.Contains(said, lost) || !strings.Contains(said, "only in us-east-1 are missing") || !strings.Contains(said, "only in eu-west-1") {
 		t.Errorf("without the regions that know of it:\n%s", said)

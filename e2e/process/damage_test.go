@@ -13,6 +13,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/chaos"
 	"github.com/roundtabledb/roundtable/cmd/chaos/fault"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/cmd/trial"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
@@ -59,8 +60,8 @@ func TestDamageStaysSmall(t *testing.T) {
 	}
 }
 
-func damageRegion(t *testing.T, encrypted bool, conditions *trial.Conditions) *harness.Region {
-	return harness.Start(t, harness.Options{Args: damageArgs(t, encrypted, conditions)}).Regions[0]
+func damageRegion(t *testing.T, encrypted bool, conditions *trial.Conditions) *local.Region {
+	return harness.Start(t, local.Options{Args: damageArgs(t, encrypted, conditions)}).Regions[0]
 }
 
 func damageArgs(t *testing.T, encrypted bool, conditions *trial.Conditions) []string {
@@ -81,7 +82,7 @@ func damageArgs(t *testing.T, encrypted bool, conditions *trial.Conditions) []st
 }
 
 // runDamage ends at the first failure, which may leave a node damaged.
-func runDamage(t *testing.T, r *harness.Region, cases ...fault.Damage) {
+func runDamage(t *testing.T, r *local.Region, cases ...fault.Damage) {
 	var outcome string
 	damage := fault.DamagedDisks(r, func(line string) { outcome = line })
 	for i, d := range cases {
@@ -119,7 +120,7 @@ func chaosWithoutChecksums(t *testing.T, seed uint64) string {
 	r := damageRegion(t, false, &trial.Conditions{IgnoreDamage: true})
 	d := fault.Damage{Seed: seed, File: "SSTable data", Kind: "bit flip", State: "running", Extra: 30}
 	result, err := chaos.Run(within(t, 3*time.Minute), chaos.Options{
-		Duration: time.Second, Regions: []*harness.Region{r}, Table: "chaos", Tell: func(line string) { t.Log(line) },
+		Duration: time.Second, Regions: []*local.Region{r}, Table: "chaos", Tell: func(line string) { t.Log(line) },
 		Plan: chaos.Given(fault.DamagedDisks(r, func(line string) { t.Log(line) })(d, 0)),
 	})
 	must(t, err)

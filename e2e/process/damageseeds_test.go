@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/fault"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/cmd/trial"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
@@ -68,7 +69,7 @@ func damagedItem(seed uint64, table int) fault.Damage {
 
 func (s series) encrypted(seed uint64) bool { return seed%2 == 1 && !s.plain }
 
-func (s series) start(t *testing.T, seed uint64) *harness.Region {
+func (s series) start(t *testing.T, seed uint64) *local.Region {
 	var conditions *trial.Conditions
 	if seed%8 >= 2 {
 		// These nodes start much faster, have several WAL segments, and reuse old ones.
@@ -78,7 +79,7 @@ func (s series) start(t *testing.T, seed uint64) *harness.Region {
 	if s.plain {
 		args = append(args, "--partitions=1") // or most blocks would hold more than items
 	}
-	return harness.Start(t, harness.Options{Nodes: s.nodes, Args: args}).Regions[0]
+	return harness.Start(t, local.Options{Nodes: s.nodes, Args: args}).Regions[0]
 }
 
 // TestDamageSeeds runs all series for DAMAGE_REGIONS seeds from DAMAGE_FROM on. Forty seeds have 1,000

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
@@ -22,7 +23,7 @@ func with(args []string, flag, value string) []string {
 }
 
 // holdsOwn makes sure that a node holds its deployment's items and no others.
-func holdsOwn(ctx context.Context, t *testing.T, n *harness.Node, deployment string, items int) {
+func holdsOwn(ctx context.Context, t *testing.T, n *local.Node, deployment string, items int) {
 	t.Helper()
 	held, err := sdk.Scan(ctx, sdk.NodeClient(n), "orders")
 	if err != nil {
@@ -40,9 +41,9 @@ func holdsOwn(ctx context.Context, t *testing.T, n *harness.Node, deployment str
 }
 
 // heard waits until one of the nodes has logged some words.
-func heard(ctx context.Context, words string, nodes ...*harness.Node) error {
-	return harness.Until(ctx, fmt.Sprintf("a log that says %q", words), func(context.Context) (bool, error) {
-		return slices.ContainsFunc(nodes, func(n *harness.Node) bool {
+func heard(ctx context.Context, words string, nodes ...*local.Node) error {
+	return local.Until(ctx, fmt.Sprintf("a log that says %q", words), func(context.Context) (bool, error) {
+		return slices.ContainsFunc(nodes, func(n *local.Node) bool {
 			return strings.Contains(n.Process().Output(), words)
 		}), nil
 	})
@@ -54,9 +55,9 @@ func TestDeploymentsKeepToThemselves(t *testing.T) {
 	t.Parallel()
 	const items = 10
 	ctx := within(t, 4*time.Minute)
-	deployments := map[string]*harness.Region{}
+	deployments := map[string]*local.Region{}
 	for _, name := range []string{"prod", "staging"} {
-		r := harness.Start(t, harness.Options{}).Regions[0]
+		r := harness.Start(t, local.Options{}).Regions[0]
 		must(t, sdk.CreateTable(ctx, sdk.Client(r), "orders"))
 		for i := range items {
 			must(t, put(ctx, sdk.Client(r), "orders", fmt.Sprint(name, i), i))

@@ -16,12 +16,13 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/fault"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
 // ended waits until a node has stopped by itself, not in good order, and with
 // words for the operator.
-func ended(t *testing.T, ctx context.Context, n *harness.Node, words ...string) {
+func ended(t *testing.T, ctx context.Context, n *local.Node, words ...string) {
 	t.Helper()
 	if err := n.Process().Wait(ctx); err == nil || ctx.Err() != nil {
 		t.Fatalf("%s: %v, want another exit code than 0", n.Name(), err)
@@ -50,7 +51,7 @@ func newDisk(t *testing.T) *fault.Disk {
 // space again, all goes on.
 func TestFullDisks(t *testing.T) {
 	var disks []*fault.Disk
-	d := harness.Start(t, harness.Options{Dir: func(string, string) string {
+	d := harness.Start(t, local.Options{Dir: func(string, string) string {
 		disks = append(disks, newDisk(t))
 		return filepath.Join(disks[len(disks)-1].Dir, "data")
 	}})
@@ -69,7 +70,7 @@ func TestFullDisks(t *testing.T) {
 		must(t, disk.Fill(130<<20))
 	}
 	for _, key := range []string{"one", "two"} {
-		must(t, harness.Until(ctx, "puts to be refused", func(ctx context.Context) (bool, error) {
+		must(t, local.Until(ctx, "puts to be refused", func(ctx context.Context) (bool, error) {
 			err := put(ctx, client, "full", "grows", 1)
 			return sdk.Code(err) == "ItemCollectionSizeLimitExceededException", err
 		}))
@@ -78,13 +79,13 @@ func TestFullDisks(t *testing.T) {
 			TableName: aws.String("full"), Key: map[string]types.AttributeValue{sdk.PK: &types.AttributeValueMemberS{Value: key}},
 		})
 		must(t, err)
-		must(t, harness.Kill(r.Nodes...))
-		must(t, harness.Restart(ctx, r.Nodes...))
+		must(t, local.Kill(r.Nodes...))
+		must(t, local.Restart(ctx, r.Nodes...))
 	}
 	for _, disk := range disks {
 		must(t, disk.Free())
 	}
-	must(t, harness.Until(ctx, "puts to be taken again", func(ctx context.Context) (bool, error) {
+	must(t, local.Until(ctx, "puts to be taken again", func(ctx context.Context) (bool, error) {
 		err := put(ctx, client, "full", "grows", 1)
 		return err == nil, err
 	}))
@@ -105,7 +106,7 @@ func TestLostDisk(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			disk := newDisk(t)
-			d := harness.Start(t, harness.Options{Nodes: 1, Dir: func(string, string) string { return filepath.Join(disk.Dir, "data") }})
+			d := harness.Start(t, local.Options{Nodes: 1, Dir: func(string, string) string { return filepath.Join(disk.Dir, "data") }})
 			n := d.Nodes()[0]
 			ctx := within(t, 2*time.Minute)
 			client := sdk.NodeClient(n, sdk.Once)
@@ -126,7 +127,7 @@ func TestLostDisk(t *testing.T) {
 // is cut off.
 func TestTornLog(t *testing.T) {
 	t.Parallel()
-	d := harness.Start(t, harness.Options{Nodes: 1})
+	d := harness.Start(t, local.Options{Nodes: 1})
 	n := d.Nodes()[0]
 	ctx := within(t, time.Minute)
 	client := sdk.NodeClient(n)
@@ -146,7 +147,7 @@ func TestTornLog(t *testing.T) {
 // must not pretend otherwise, and is rebuilt from the others.
 func TestDamagedLog(t *testing.T) {
 	t.Parallel()
-	d := harness.Start(t, harness.Options{})
+	d := harness.Start(t, local.Options{})
 	r := d.Regions[0]
 	ctx := within(t, time.Minute)
 	must(t, sdk.CreateTable(ctx, sdk.Client(r), "damaged"))
@@ -169,7 +170,7 @@ func TestDamagedLog(t *testing.T) {
 // now, nor what a directory had that everybody could read.
 func TestPrivateFiles(t *testing.T) {
 	t.Parallel()
-	d := harness.Start(t, harness.Options{Nodes: 1})
+	d := harness.Start(t, local.Options{Nodes: 1})
 	n := d.Nodes()[0]
 	ctx := within(t, time.Minute)
 	must(t, sdk.CreateTable(ctx, sdk.NodeClient(n), "private"))

@@ -14,6 +14,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
@@ -30,7 +31,7 @@ func TestEncryptedDisk(t *testing.T) {
 		if encrypted {
 			args = []string{"--encryption-key-file", key}
 		}
-		n := harness.Start(t, harness.Options{Nodes: 1, Args: args}).Nodes()[0]
+		n := harness.Start(t, local.Options{Nodes: 1, Args: args}).Nodes()[0]
 		ctx := within(t, 2*time.Minute)
 		client := sdk.NodeClient(n, sdk.Once)
 		must(t, sdk.CreateTable(ctx, client, "secrets"))

@@ -11,13 +11,14 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
 // TestPlannedFailover follows the runbook in docs/regions/failover.md.
 func TestPlannedFailover(t *testing.T) {
 	t.Parallel()
-	d := harness.Start(t, harness.Options{Regions: 2, Nodes: 1})
+	d := harness.Start(t, local.Options{Regions: 2, Nodes: 1})
 	r := runbook{t, within(t, 2*time.Minute)}
 	us, eu := d.Regions[0], d.Regions[1]
 	must(t, sdk.GlobalTable(r.ctx, d.Regions, "orders"))
@@ -34,7 +35,7 @@ func TestPlannedFailover(t *testing.T) {
 	r.run(eu, "replication wait orders --timeout 200ms", 1, cause)
 	r.run(us, "region evacuate eu-west-1", 1, "use the endpoint of a node in eu-west-1")
 	// On a slow machine, the first attempt may still be waiting for the fences.
-	must(t, harness.Until(r.ctx, "the evacuation to name the pause", func(context.Context) (bool, error) {
+	must(t, local.Until(r.ctx, "the evacuation to name the pause", func(context.Context) (bool, error) {
 		return regexp.MatchString(cause, r.run(eu, "region evacuate eu-west-1 --timeout 500ms", 1, "still refuses writes"))
 	}))
 	if err := put(r.ctx, sdk.Client(eu), "orders", "counter", 0); sdk.Code(err) != "ReadOnlyRegionException" {
@@ -50,7 +51,7 @@ func TestPlannedFailover(t *testing.T) {
 	r.run(us, "region evacuate us-east-1", 1, "nothing was evacuated", "orders: eu-west-1 is evacuated")
 	r.increment(us, 2)
 
-	must(t, harness.Kill(eu.Nodes[0]))
+	must(t, local.Kill(eu.Nodes[0]))
 	must(t, eu.Nodes[0].Restart(r.ctx))
 	r.run(eu, "replication wait orders --to eu-west-1", 0)
 	r.run(eu, "status", 0, "WARNING: .*evacuat", `COMPLETE THROUGH.*\norders +us-east-1`)
@@ -72,7 +73,7 @@ type runbook struct {
 }
 
 // run runs a command against a region, and checks its exit code and output.
-func (r runbook) run(region *harness.Region, command string, want int, patterns ...string) string {
+func (r runbook) run(region *local.Region, command string, want int, patterns ...string) string {
 	r.t.Helper()
 	args := strings.Fields(command)
 	p := harness.Run(r.t, args[0], append(args, "--endpoint", region.Nodes[0].Operations)...)
@@ -93,7 +94,7 @@ func (r runbook) run(region *harness.Region, command string, want int, patterns 
 }
 
 // increment checks that the counter has a value, without waiting for it, and writes the next.
-func (r runbook) increment(region *harness.Region, from int) {
+func (r runbook) increment(region *local.Region, from int) {
 	r.t.Helper()
 	if n, err := get(r.ctx, sdk.Client(region), "orders", "counter"); err != nil || n != from {
 		r.t.Fatalf("the counter in %s is %d, want %d: %v", region.Name, n, from, err)
@@ -102,7 +103,7 @@ func (r runbook) increment(region *harness.Region, from int) {
 }
 
 // traffic makes a load balancer's health check on the API port.
-func (r runbook) traffic(region *harness.Region, want int) {
+func (r runbook) traffic(region *local.Region, want int) {
 	r.t.Helper()
 	req, err := http.NewRequestWithContext(r.ctx, http.MethodGet, region.Nodes[0].Endpoint()+"/readyz/traffic", nil)
 	must(r.t, err)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
@@ -15,7 +16,7 @@ import (
 // nodes, including those of the Raft library.
 func TestJSONLogsHaveUniqueKeys(t *testing.T) {
 	t.Parallel()
-	r := harness.Start(t, harness.Options{Args: []string{"--log-format", "json", "--log-level", "debug"}}).Regions[0]
+	r := harness.Start(t, local.Options{Args: []string{"--log-format", "json", "--log-level", "debug"}}).Regions[0]
 	ctx := within(t, 2*time.Minute)
 	must(t, sdk.CreateTable(ctx, sdk.Client(r), "logged"))
 	must(t, r.Nodes[2].Process().Kill())

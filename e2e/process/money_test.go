@@ -7,13 +7,14 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/fault"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
 // Transfers across tables and partitions preserve the total balance, whichever nodes are killed meanwhile.
 func TestMoneyWhileNodesAreKilled(t *testing.T) {
 	t.Parallel()
-	d := harness.Start(t, harness.Options{Args: []string{"--partitions", "2"}})
+	d := harness.Start(t, local.Options{Args: []string{"--partitions", "2"}})
 	r := d.Regions[0]
 	ctx := within(t, 3*time.Minute)
 	for _, table := range []string{"checking", "savings"} {
@@ -23,7 +24,7 @@ func TestMoneyWhileNodesAreKilled(t *testing.T) {
 	must(t, err)
 	progress := func() error {
 		before := b.Moved()
-		return harness.Until(ctx, "money to be moved", func(context.Context) (bool, error) { return b.Moved() >= before+20, nil })
+		return local.Until(ctx, "money to be moved", func(context.Context) (bool, error) { return b.Moved() >= before+20, nil })
 	}
 	for _, n := range r.Nodes {
 		must(t, progress())
@@ -32,7 +33,7 @@ func TestMoneyWhileNodesAreKilled(t *testing.T) {
 	must(t, fault.Kill(r.Nodes...).During(ctx, func() error { return nil }))
 	must(t, progress())
 	must(t, b.Stop())
-	must(t, harness.Until(ctx, "the accounts to be counted", func(ctx context.Context) (bool, error) {
+	must(t, local.Until(ctx, "the accounts to be counted", func(ctx context.Context) (bool, error) {
 		err := b.Check(ctx)
 		return err == nil, err
 	}))

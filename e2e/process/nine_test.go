@@ -10,11 +10,12 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/chaos/check"
 	"github.com/roundtabledb/roundtable/cmd/chaos/fault"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
 func TestNineNodes(t *testing.T) {
-	d := harness.Start(t, harness.Options{Regions: 3, Nodes: 3, Delay: 10 * time.Millisecond})
+	d := harness.Start(t, local.Options{Regions: 3, Nodes: 3, Delay: 10 * time.Millisecond})
 	must(t, sdk.GlobalTable(t.Context(), d.Regions, "nine"))
 
 	t.Run("each killed in turn", func(t *testing.T) {

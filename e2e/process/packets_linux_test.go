@@ -85,13 +85,13 @@ func inPrivateNetwork(t *testing.T, timeout time.Duration, test func(*testing.T)
 
 // bridged is a deployment in network namespaces, with a global and a strong table.
 type bridged struct {
-	*harness.Deployment
+	*local.Deployment
 	network *bridge
 	test    *partial.Test
 }
 
 func startBridged(t *testing.T, partitions int) bridged {
-	d := harness.New(t, harness.Options{Regions: 3, Nodes: 1, NodesIn: map[string]int{local.Regions[0]: 3}})
+	d := harness.New(t, local.Options{Regions: 3, Nodes: 1, NodesIn: map[string]int{local.Regions[0]: 3}})
 	network := newBridge(t, d, partitions)
 	ctx := within(t, 5*time.Minute)
 	must(t, d.Start(ctx))
@@ -136,7 +136,7 @@ type bridge struct {
 }
 
 // newBridge gives the nodes of a deployment that has not started their namespaces, and direct connections instead of proxies.
-func newBridge(t *testing.T, d *harness.Deployment, partitions int) *bridge {
+func newBridge(t *testing.T, d *local.Deployment, partitions int) *bridge {
 	b := &bridge{ip: map[string]string{}, pid: map[string]int{}}
 	configure := func(pid int, format string, args ...any) {
 		_, err := runInNamespace(pid, fmt.Sprintf(format, args...))

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/proto/peer"
 	"github.com/roundtabledb/roundtable/proto/replication"
@@ -23,13 +24,13 @@ import (
 func TestPortsWithCertificates(t *testing.T) {
 	t.Parallel()
 	dir := harness.Dir(t)
-	d := harness.New(t, harness.Options{Regions: 3, Nodes: 1}) // the others are known, and do not run
+	d := harness.New(t, local.Options{Regions: 3, Nodes: 1}) // the others are known, and do not run
 	n, other, third := d.Nodes()[0], d.Regions[1].Name, d.Regions[2].Name
 	own := harness.Certify(t, dir, n.Region, time.Hour)
 	n.Args = append(append(n.Args, own.Args()...), "--ops-tls")
 	must(t, n.Start())
 	ctx := within(t, time.Minute)
-	must(t, harness.Until(ctx, "the node to be ready", func(ctx context.Context) (bool, error) {
+	must(t, local.Until(ctx, "the node to be ready", func(ctx context.Context) (bool, error) {
 		code, err := fetch(ctx, own.Trust, "https://"+n.Operations+"/readyz")
 		return code == http.StatusOK, err
 	}))

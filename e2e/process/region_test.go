@@ -17,6 +17,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/fault"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
@@ -24,7 +25,7 @@ import (
 // leads: clients that try again, as all SDKs do, notice nothing.
 func TestRollingRestart(t *testing.T) {
 	t.Parallel()
-	d := harness.Start(t, harness.Options{})
+	d := harness.Start(t, local.Options{})
 	r := d.Regions[0]
 	ctx := within(t, 2*time.Minute)
 	must(t, sdk.CreateTable(ctx, sdk.Client(r), "rolling"))
@@ -46,13 +47,13 @@ func TestRollingRestart(t *testing.T) {
 // have noticed.
 func TestNodeSaysThatItStops(t *testing.T) {
 	t.Parallel()
-	d := harness.Start(t, harness.Options{Nodes: 1, Args: []string{"--shutdown-delay", "10m"}})
+	d := harness.Start(t, local.Options{Nodes: 1, Args: []string{"--shutdown-delay", "10m"}})
 	n := d.Nodes()[0]
 	ctx := within(t, time.Minute)
 	client := sdk.NodeClient(n)
 	must(t, sdk.CreateTable(ctx, client, "stopping"))
 	must(t, n.Process().Stop())
-	must(t, harness.Until(ctx, "the node to say that it is not ready", func(ctx context.Context) (bool, error) {
+	must(t, local.Until(ctx, "the node to say that it is not ready", func(ctx context.Context) (bool, error) {
 		_, err := n.Ask(ctx, "/readyz")
 		return err != nil && strings.Contains(err.Error(), "503"), err
 	}))
@@ -68,12 +69,12 @@ func TestNodeSaysThatItStops(t *testing.T) {
 // and stops when told to.
 func TestNodeAlone(t *testing.T) {
 	t.Parallel()
-	d := harness.New(t, harness.Options{})
+	d := harness.New(t, local.Options{})
 	r := d.Regions[0]
 	ctx := within(t, time.Minute)
 	alone := r.Nodes[0]
 	must(t, alone.Start())
-	must(t, harness.Until(ctx, "the node to say that it lives", func(ctx context.Context) (bool, error) {
+	must(t, local.Until(ctx, "the node to say that it lives", func(ctx context.Context) (bool, error) {
 		_, err := alone.Ask(ctx, "/healthz")
 		return err == nil, err
 	}))
@@ -90,16 +91,16 @@ func TestNodeAlone(t *testing.T) {
 	}
 	must(t, alone.Process().Terminate(ctx))
 
-	must(t, harness.Restart(ctx, r.Nodes...))
+	must(t, local.Restart(ctx, r.Nodes...))
 	must(t, sdk.CreateTable(ctx, sdk.Client(r), "waiting"))
 	must(t, put(ctx, sdk.Client(r), "waiting", "k", 7))
-	must(t, harness.Kill(r.Nodes...))
+	must(t, local.Kill(r.Nodes...))
 	must(t, alone.Start())
 	must(t, heard(ctx, "are unreachable: b, c", alone))
 	if n, err := get(ctx, sdk.NodeClient(alone, sdk.Once), "waiting", "k"); err == nil || !strings.Contains(err.Error(), "are unreachable: b, c") {
 		t.Errorf("a node without a quorum answers %d, %v", n, err)
 	}
-	must(t, harness.Restart(ctx, r.Nodes[1:]...))
+	must(t, local.Restart(ctx, r.Nodes[1:]...))
 	must(t, alone.Ready(ctx))
 	if n, err := get(ctx, sdk.NodeClient(alone), "waiting", "k"); n != 7 || err != nil {
 		t.Errorf("the node answers %d, %v when the others are back", n, err)
@@ -110,7 +111,7 @@ func TestNodeAlone(t *testing.T) {
 // more, and does not know it when it goes on. It must not answer strong reads
 // from what it has.
 func TestPausedLeader(t *testing.T) {
-	d := harness.Start(t, harness.Options{})
+	d := harness.Start(t, local.Options{})
 	r := d.Regions[0]
 	ctx := within(t, 2*time.Minute)
 	// Two attempts may pass while another leader is elected, and the next go to the stopped
@@ -184,7 +185,7 @@ type lateReads struct {
 
 // sendReads sends strong reads to one node and returns when they are with the
 // operating system.
-func sendReads(ctx context.Context, n *harness.Node, table, key string, count int) (*lateReads, error) {
+func sendReads(ctx context.Context, n *local.Node, table, key string, count int) (*lateReads, error) {
 	l := &lateReads{}
 	sent := make(chan struct{}, 8*count)
 	traced := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
@@ -230,7 +231,7 @@ func (l *lateReads) wait(t *testing.T) []int {
 // snapshot.
 func TestSnapshotAfterLongAbsence(t *testing.T) {
 	t.Parallel()
-	d := harness.Start(t, harness.Options{Args: []string{
+	d := harness.Start(t, local.Options{Args: []string{
 		"--trailing-logs", "32", "--snapshot-threshold", "16", "--snapshot-interval", "500ms", "--checkpoint-every", "500ms",
 		"--partitions", "1",
 	}})
@@ -242,7 +243,7 @@ func TestSnapshotAfterLongAbsence(t *testing.T) {
 	absent := r.Nodes[2]
 	must(t, absent.Process().Kill())
 	// How far the log reaches back depends on when it is cut.
-	must(t, harness.Until(ctx, "a snapshot for the node that was absent", func(ctx context.Context) (bool, error) {
+	must(t, local.Until(ctx, "a snapshot for the node that was absent", func(ctx context.Context) (bool, error) {
 		if err := c.Progress(ctx, 200); err != nil {
 			return false, err
 		}
@@ -265,9 +266,9 @@ func TestSnapshotAfterLongAbsence(t *testing.T) {
 }
 
 // caughtUp waits until no peer of the region's only table is far behind.
-func caughtUp(ctx context.Context, r *harness.Region) error {
+func caughtUp(ctx context.Context, r *local.Region) error {
 	const far = 20
-	return harness.Until(ctx, "all peers to have caught up", func(ctx context.Context) (bool, error) {
+	return local.Until(ctx, "all peers to have caught up", func(ctx context.Context) (bool, error) {
 		s, err := r.Status(ctx)
 		if err != nil {
 			return false, err

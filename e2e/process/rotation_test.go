@@ -18,6 +18,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/fault"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
@@ -38,15 +39,15 @@ func TestKeysAreRotatedUnderLoad(t *testing.T) {
 	write(access, profile("OLD"))
 	write(disks, oldDisk)
 	certificate := harness.Certify(t, dir, "us-east-1", time.Hour)
-	r := harness.Start(t, harness.Options{Credentials: access, Args: append(certificate.Args(), "--encryption-key-file", disks)}).Regions[0]
+	r := harness.Start(t, local.Options{Credentials: access, Args: append(certificate.Args(), "--encryption-key-file", disks)}).Regions[0]
 	ctx := within(t, 4*time.Minute)
-	client := func(key string, nodes ...*harness.Node) *dynamodb.Client {
+	client := func(key string, nodes ...*local.Node) *dynamodb.Client {
 		return sdk.Client(r, sdk.Credentials(key, "secret"), byTLS(certificate.Trust, nodes))
 	}
 	reload := func(key, answer string) {
 		for _, n := range r.Nodes {
 			must(t, n.Process().Hangup())
-			must(t, harness.Until(ctx, n.Name()+" to read its credentials", func(ctx context.Context) (bool, error) {
+			must(t, local.Until(ctx, n.Name()+" to read its credentials", func(ctx context.Context) (bool, error) {
 				_, err := client(key, n).ListTables(ctx, nil)
 				return sdk.Code(err) == answer && (err == nil) == (answer == ""), err
 			}))
@@ -73,7 +74,7 @@ func TestKeysAreRotatedUnderLoad(t *testing.T) {
 	harness.Certify(t, dir, r.Name, 48*time.Hour)
 	for _, n := range r.Nodes {
 		for _, port := range []string{n.API, n.Peer} {
-			must(t, harness.Until(ctx, port+" to show the new certificate", func(ctx context.Context) (bool, error) {
+			must(t, local.Until(ctx, port+" to show the new certificate", func(ctx context.Context) (bool, error) {
 				conn, err := (&tls.Dialer{Config: certificate.Trust}).DialContext(ctx, "tcp", port)
 				if err != nil {
 					return false, err
@@ -92,7 +93,7 @@ func TestKeysAreRotatedUnderLoad(t *testing.T) {
 }
 
 // byTLS has a client connect by https, to the next of some nodes that accepts.
-func byTLS(trust *tls.Config, nodes []*harness.Node) func(*dynamodb.Options) {
+func byTLS(trust *tls.Config, nodes []*local.Node) func(*dynamodb.Options) {
 	var turn atomic.Int64
 	dial := func(ctx context.Context, network, _ string) (conn net.Conn, err error) {
 		first := int(turn.Add(1))

@@ -17,26 +17,27 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/check"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
 // dev runs `roundtable dev` and waits until it says that it is ready.
-func dev(t *testing.T, ctx context.Context, port int, args ...string) (*harness.Process, *harness.Region) {
+func dev(t *testing.T, ctx context.Context, port int, args ...string) (*local.Process, *local.Region) {
 	t.Helper()
 	begin := time.Now()
 	p := harness.Run(t, "dev", append([]string{"dev", "--port", fmt.Sprint(port)}, args...)...)
-	must(t, harness.Until(ctx, "dev to be ready", func(context.Context) (bool, error) {
+	must(t, local.Until(ctx, "dev to be ready", func(context.Context) (bool, error) {
 		select {
 		case <-p.Done():
-			return false, &harness.GiveUp{Reason: "it ended: " + p.Output()}
+			return false, &local.GiveUp{Reason: "it ended: " + p.Output()}
 		default:
 			return strings.Contains(p.Output(), "is ready on"), nil
 		}
 	}))
 	t.Logf("dev %v was ready after %v", args, time.Since(begin).Round(time.Millisecond))
 	api := fmt.Sprintf("127.0.0.1:%d", port)
-	return p, &harness.Region{Name: "us-east-1", Nodes: []*harness.Node{{Region: "us-east-1", ID: "dev", API: api, Operations: api}}}
+	return p, &local.Region{Name: "us-east-1", Nodes: []*local.Node{{Region: "us-east-1", ID: "dev", API: api, Operations: api}}}
 }
 
 func TestDev(t *testing.T) {
@@ -125,7 +126,7 @@ func TestLossIsNoticed(t *testing.T) {
 	}
 }
 
-func expect(t *testing.T, ctx context.Context, r *harness.Region, want int) {
+func expect(t *testing.T, ctx context.Context, r *local.Region, want int) {
 	t.Helper()
 	if n, err := get(ctx, sdk.Client(r), "kept", "k"); n != want || err != nil {
 		t.Errorf("read %d, %v; want %d", n, err, want)
@@ -137,7 +138,7 @@ func TestCredentials(t *testing.T) {
 	file := filepath.Join(harness.Dir(t), "credentials")
 	write := func(text string) { must(t, os.WriteFile(file, []byte(text), 0o600)) }
 	write("[app]\naws_access_key_id = AKIDOLD\naws_secret_access_key = old-secret\n")
-	d := harness.Start(t, harness.Options{Nodes: 1, Credentials: file})
+	d := harness.Start(t, local.Options{Nodes: 1, Credentials: file})
 	n := d.Regions[0].Nodes[0]
 	ctx := within(t, time.Minute)
 
@@ -161,7 +162,7 @@ func TestCredentials(t *testing.T) {
 
 	write("[app]\naws_access_key_id = AKIDNEW\naws_secret_access_key = new-secret\n")
 	must(t, n.Process().Hangup())
-	must(t, harness.Until(ctx, "the new key to be let in", func(context.Context) (bool, error) {
+	must(t, local.Until(ctx, "the new key to be let in", func(context.Context) (bool, error) {
 		err := call("AKIDNEW", "new-secret")
 		return err == nil, err
 	}))
@@ -169,7 +170,7 @@ func TestCredentials(t *testing.T) {
 
 	write("[app]\nthis is no setting\n")
 	must(t, n.Process().Hangup())
-	must(t, harness.Until(ctx, "the node to say that it cannot read the file", func(context.Context) (bool, error) {
+	must(t, local.Until(ctx, "the node to say that it cannot read the file", func(context.Context) (bool, error) {
 		return strings.Contains(n.Process().Output(), "failed to reload credentials"), nil
 	}))
 	must(t, call("AKIDNEW", "new-secret"))
@@ -187,7 +188,7 @@ func TestServeWithoutCredentials(t *testing.T) {
 
 func TestStatus(t *testing.T) {
 	t.Parallel()
-	d := harness.Start(t, harness.Options{Regions: 2, Nodes: 1})
+	d := harness.Start(t, local.Options{Regions: 2, Nodes: 1})
 	must(t, sdk.GlobalTable(t.Context(), d.Regions, "seen"))
 	ctx := within(t, time.Minute)
 	must(t, put(ctx, sdk.Client(d.Regions[0]), "seen", "k", 1))
@@ -196,7 +197,7 @@ func TestStatus(t *testing.T) {
 		endpoints = append(endpoints, "--endpoint", "http://"+n.Operations)
 	}
 
-	must(t, harness.Until(ctx, "status to show links without a backlog", func(context.Context) (bool, error) {
+	must(t, local.Until(ctx, "status to show links without a backlog", func(context.Context) (bool, error) {
 		p := harness.Run(t, "status", append(slices.Clone(endpoints), "--json")...)
 		if err := p.Wait(ctx); err != nil {
 			return false, err

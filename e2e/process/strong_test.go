@@ -12,6 +12,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
@@ -31,15 +32,15 @@ func spread(nodes []node.NodeStatus, want int) bool {
 // A strong table in three regions behaves as a single table, wherever its clients are. Two regions continue without
 // the third. An isolated region still serves eventually consistent reads.
 func TestStrongTable(t *testing.T) {
-	d := harness.Start(t, harness.Options{Regions: 3, Nodes: 2, Delay: 5 * time.Millisecond})
+	d := harness.Start(t, local.Options{Regions: 3, Nodes: 2, Delay: 5 * time.Millisecond})
 	ctx := within(t, 3*time.Minute)
 	must(t, sdk.StrongTable(ctx, d.Regions, "strong"))
-	must(t, harness.Until(ctx, "the peers to be spread", func(ctx context.Context) (bool, error) {
+	must(t, local.Until(ctx, "the peers to be spread", func(ctx context.Context) (bool, error) {
 		status, err := d.Regions[0].Status(ctx)
 		return err == nil && len(status.StrongClusters) == 1 && spread(status.StrongClusters[0].Nodes, len(d.Nodes())), err
 	}))
 	// Clients of one region and those of another use the same items.
-	everywhere := &harness.Region{Name: d.Regions[0].Name, Nodes: d.Nodes()}
+	everywhere := &local.Region{Name: d.Regions[0].Name, Nodes: d.Nodes()}
 	registers := sdk.StartRegisters(ctx, everywhere, "strong", "r", 7, 9)
 	counters := sdk.StartCounters(ctx, sdk.Client(d.Regions[1]), "strong", "k", 3)
 	must(t, counters.Progress(ctx, 20))
@@ -51,19 +52,19 @@ func TestStrongTable(t *testing.T) {
 		t.Error("a region that is cut off answers consistent reads")
 	}
 	key := map[string]types.AttributeValue{sdk.PK: &types.AttributeValueMemberS{Value: "k-0"}}
-	must(t, harness.Until(ctx, "an eventual read", func(ctx context.Context) (bool, error) {
+	must(t, local.Until(ctx, "an eventual read", func(ctx context.Context) (bool, error) {
 		out, err := sdk.Client(alone).GetItem(ctx, &dynamodb.GetItemInput{TableName: aws.String("strong"), Key: key})
 		return err == nil && out.Item != nil, err
 	}))
 	d.WAN.Heal(alone.Name)
-	must(t, harness.Until(ctx, "the region to serve again", func(ctx context.Context) (bool, error) {
+	must(t, local.Until(ctx, "the region to serve again", func(ctx context.Context) (bool, error) {
 		_, err := get(ctx, sdk.Client(alone), "strong", "k-0")
 		return err == nil, err
 	}))
 
-	must(t, harness.Kill(d.Regions[0].Nodes...))
+	must(t, local.Kill(d.Regions[0].Nodes...))
 	must(t, counters.Progress(ctx, 50))
-	must(t, harness.Restart(ctx, d.Regions[0].Nodes...))
+	must(t, local.Restart(ctx, d.Regions[0].Nodes...))
 	must(t, counters.Progress(ctx, 20))
 	registers.Stop()
 	counters.Stop()

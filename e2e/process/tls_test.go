@@ -13,6 +13,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/fault"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
@@ -36,11 +37,11 @@ func certify(t *testing.T, regions ...string) map[string][]string {
 // refuses peers without them. Clients notice nothing.
 func TestCertificatesForARegionInUse(t *testing.T) {
 	t.Parallel()
-	d := harness.Start(t, harness.Options{Credentials: writeTestKey(t)})
+	d := harness.Start(t, local.Options{Credentials: writeTestKey(t)})
 	r := d.Regions[0]
 	ctx, client := within(t, 4*time.Minute), sdk.Client(r, testKey)
 	must(t, sdk.CreateTable(ctx, client, "counts"))
-	open := map[*harness.Node][]string{}
+	open := map[*local.Node][]string{}
 	for _, n := range r.Nodes {
 		open[n] = n.Args
 	}
@@ -100,7 +101,7 @@ func withoutFlag(args []string, flag string) []string {
 // A start can raise the cluster version, so the refusal must come before it.
 func TestStoredLinkIsRefusedBeforeTheNodeStarts(t *testing.T) {
 	t.Parallel()
-	d := harness.Start(t, harness.Options{Nodes: 1, Credentials: writeTestKey(t)})
+	d := harness.Start(t, local.Options{Nodes: 1, Credentials: writeTestKey(t)})
 	ctx, n := within(t, 2*time.Minute), d.Nodes()[0]
 	closed := slices.Concat([]string{"serve"}, n.Args)
 	must(t, n.Process().Terminate(ctx))
@@ -121,7 +122,7 @@ func TestStoredLinkIsRefusedBeforeTheNodeStarts(t *testing.T) {
 // A single node needs neither certificates nor a gossip key, and no other node or region can reach its data.
 func TestSingleNodeAdmitsNoPeer(t *testing.T) {
 	t.Parallel()
-	d := harness.Start(t, harness.Options{Nodes: 1, Credentials: writeTestKey(t)})
+	d := harness.Start(t, local.Options{Nodes: 1, Credentials: writeTestKey(t)})
 	ctx, n, ports := within(t, 2*time.Minute), d.Nodes()[0], harness.ClaimPorts(t)
 	must(t, sdk.CreateTable(ctx, sdk.NodeClient(n, testKey), "private"))
 	start := func(region string, more ...string) {
@@ -132,7 +133,7 @@ func TestSingleNodeAdmitsNoPeer(t *testing.T) {
 	}
 	start(n.Region, "--seeds", n.Gossip, "--no-bootstrap")
 	start("eu-west-1", "--remotes", n.Region+"="+n.Peer)
-	must(t, harness.Until(ctx, "both strangers to be refused", func(context.Context) (bool, error) {
+	must(t, local.Until(ctx, "both strangers to be refused", func(context.Context) (bool, error) {
 		log := n.Process().Output()
 		return notDecrypted.MatchString(log) && strings.Contains(log, "so it admits none"), nil
 	}))
@@ -148,13 +149,13 @@ func TestSingleNodeAdmitsNoPeer(t *testing.T) {
 // Regions know each other by their certificates.
 func TestRegionsWithCertificates(t *testing.T) {
 	t.Parallel()
-	d := harness.New(t, harness.Options{Regions: 2, Nodes: 1})
+	d := harness.New(t, local.Options{Regions: 2, Nodes: 1})
 	settings := certify(t, d.Regions[0].Name, d.Regions[1].Name)
 	for _, n := range d.Nodes() {
 		n.Args = append(n.Args, settings[n.Region]...)
 	}
 	ctx := within(t, 2*time.Minute)
-	must(t, harness.Restart(ctx, d.Nodes()...))
+	must(t, local.Restart(ctx, d.Nodes()...))
 	must(t, sdk.GlobalTable(t.Context(), d.Regions, "shared"))
 	for i, r := range d.Regions {
 		must(t, put(ctx, sdk.Client(r), "shared", r.Name, i))

@@ -11,6 +11,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cmd/chaos/fault"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
@@ -20,8 +21,8 @@ func TestSuccessiveZoneOutages(t *testing.T) {
 	if os.Getenv("ZONE_OUTAGES") == "" {
 		t.Skip("takes a minute: set ZONE_OUTAGES=1, or run make soak ONLY=zones")
 	}
-	d := harness.New(t, harness.Options{Nodes: 6, Args: []string{"--replace-after", "3s"}})
-	r, zones := d.Regions[0], map[string][]*harness.Node{}
+	d := harness.New(t, local.Options{Nodes: 6, Args: []string{"--replace-after", "3s"}})
+	r, zones := d.Regions[0], map[string][]*local.Node{}
 	for i, n := range r.Nodes {
 		zone := fmt.Sprintf("zone-%d", i%3+1)
 		n.Args[slices.Index(n.Args, "--zone")+1] = zone
@@ -32,7 +33,7 @@ func TestSuccessiveZoneOutages(t *testing.T) {
 	await := func(what string, done func(node.Redundancy) bool) (last node.Redundancy) {
 		t.Helper()
 		began := time.Now()
-		must(t, harness.Until(ctx, what, func(ctx context.Context) (bool, error) {
+		must(t, local.Until(ctx, what, func(ctx context.Context) (bool, error) {
 			s, err := r.Status(ctx)
 			if last = s.Redundancy; err == nil && !done(last) {
 				err = fmt.Errorf("%+v", last)

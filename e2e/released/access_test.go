@@ -9,6 +9,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/iam"
 
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -31,7 +32,7 @@ func TestAccessSurvivesUpgradeAndRollback(t *testing.T) {
 		d.command(r.Nodes[0], "upgrade", "hold")
 	}
 	denied := map[string][]string{} // the keys of the users that a table denies, by its name
-	step := func(binary string, nodes ...*harness.Node) {
+	step := func(binary string, nodes ...*local.Node) {
 		t.Helper()
 		for _, n := range nodes {
 			must.Succeed(t, n.Process().Terminate(d.ctx))
@@ -46,7 +47,7 @@ func TestAccessSurvivesUpgradeAndRollback(t *testing.T) {
 				d.awaitDenial(n, key, table)
 			}
 		}
-		for from, to := range map[*harness.Node]*harness.Node{first: last, last: eu.Nodes[0]} {
+		for from, to := range map[*local.Node]*local.Node{first: last, last: eu.Nodes[0]} {
 			session := must.Get(d.caller(from, d.want.IAM.Keys["reader"].Key).assume(d.want.IAM.Role))
 			must.Succeed(t, d.caller(to, session).checkIdentity("arn:aws:sts::111122223333:assumed-role/auditor/test"))
 		}
@@ -84,7 +85,7 @@ func TestAccessSurvivesUpgradeAndRollback(t *testing.T) {
 const userARN = "arn:aws:iam::111122223333:user/"
 
 // denyNewUser creates a user who may read all tables, and a table of the same name that denies that. It returns the user's key.
-func (d *installed) denyNewUser(n *harness.Node, name string) (key []string) {
+func (d *installed) denyNewUser(n *local.Node, name string) (key []string) {
 	t, admin := d.t, d.caller(n, adminKey)
 	until := func(what string, done string, change func() error) {
 		t.Helper()
@@ -124,7 +125,7 @@ func (d *installed) denyNewUser(n *harness.Node, name string) (key []string) {
 }
 
 // awaitDenial waits until a key reads other tables at a node, and is denied by one table's policy. A read of that table ends the test.
-func (d *installed) awaitDenial(n *harness.Node, key []string, table string) {
+func (d *installed) awaitDenial(n *local.Node, key []string, table string) {
 	d.t.Helper()
 	eventually(d.ctx, d.t, "the Deny of "+table+" at "+n.Name(), func() error {
 		client := d.caller(n, key).dynamodb()

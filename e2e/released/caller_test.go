@@ -21,7 +21,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
-	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/cmd/local"
 )
 
 // recordedCall is a service, an operation in snake case, its request, and fields that its response must have.
@@ -44,12 +44,12 @@ func text(quoted json.RawMessage) string { return strings.Trim(string(quoted), `
 // caller sends recorded requests to a node, signed with a key and the node's time.
 type caller struct {
 	ctx   context.Context
-	node  *harness.Node
+	node  *local.Node
 	key   []string
 	ahead time.Duration
 }
 
-func (d *installed) caller(n *harness.Node, key []string) caller {
+func (d *installed) caller(n *local.Node, key []string) caller {
 	return caller{d.ctx, n, key, d.ahead}
 }
 

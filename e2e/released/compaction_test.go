@@ -13,7 +13,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
-	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/internal/source"
 	"github.com/roundtabledb/roundtable/e2e/must"
 )
@@ -21,7 +21,7 @@ import (
 // On a single node, each release compacts the other's files and is killed. No peer can make up for a loss.
 func TestSingleNodeRollsBackAfterCompactions(t *testing.T) {
 	t.Parallel()
-	u := startPrevious(t, harness.Options{Nodes: 1})
+	u := startPrevious(t, local.Options{Nodes: 1})
 	n, client := u.Nodes()[0], sdk.Client(u.Regions[0])
 	u.expectUpgrade(u.Regions[0], "hold", previous.level, true)
 	documents := u.createDocuments(client)
@@ -29,7 +29,7 @@ func TestSingleNodeRollsBackAfterCompactions(t *testing.T) {
 	u.replace(u.current, n)
 	for _, next := range []string{u.previous, u.current} {
 		documents.reviseUntilCompacted()
-		must.Succeed(t, harness.Kill(n))
+		must.Succeed(t, local.Kill(n))
 		u.replace(next, n)
 		documents.check()
 		u.keptFiles()
@@ -72,7 +72,7 @@ func (u *upgrade) replaceFirstDisk() {
 // reviseUntilCompacted writes until every node of the first region has committed a compaction.
 func (d documents) reviseUntilCompacted() {
 	nodes, client := slices.Clone(d.Regions[0].Nodes), sdk.Client(d.Regions[0])
-	before := map[*harness.Node]uint64{}
+	before := map[*local.Node]uint64{}
 	for _, n := range nodes {
 		before[n] = newestCompacted(d.t, n)
 	}
@@ -87,13 +87,13 @@ func (d documents) reviseUntilCompacted() {
 			}
 			return err
 		})
-		nodes = slices.DeleteFunc(nodes, func(n *harness.Node) bool { return newestCompacted(d.t, n) > before[n] })
+		nodes = slices.DeleteFunc(nodes, func(n *local.Node) bool { return newestCompacted(d.t, n) > before[n] })
 	}
 	d.revise(client) // newer versions above the compacted ones, and in the WAL
 }
 
 // newestCompacted returns the highest ID of an SSTable below level 0 in a node's manifest, or 0.
-func newestCompacted(t *testing.T, n *harness.Node) (newest uint64) {
+func newestCompacted(t *testing.T, n *local.Node) (newest uint64) {
 	f, err := os.Open(filepath.Join(n.Dir, "state", badger.ManifestFilename))
 	must.Succeed(t, err)
 	defer f.Close()

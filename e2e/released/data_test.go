@@ -16,6 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/must"
 )
@@ -51,7 +52,7 @@ func TestDataOpens(t *testing.T) {
 			t.Parallel()
 			dir := harness.Dir(t)
 			unpack(t, filepath.Join("testdata", archive.name+".tar.gz"), dir)
-			d := harness.Start(t, harness.Options{
+			d := harness.Start(t, local.Options{
 				Regions: archive.regions, Nodes: archive.nodes,
 				Dir: func(region, node string) string { return filepath.Join(dir, archive.dir(region, node)) },
 			})
@@ -114,7 +115,7 @@ func recorded(t *testing.T, archive string) items {
 
 // awaitItems waits until a region holds the items, and no others: one that was
 // behind another catches up first.
-func awaitItems(ctx context.Context, t *testing.T, r *harness.Region, want items) {
+func awaitItems(ctx context.Context, t *testing.T, r *local.Region, want items) {
 	t.Helper()
 	client := sdk.Client(r)
 	eventually(ctx, t, "the items in "+r.Name, func() error {
@@ -200,12 +201,12 @@ func sorted(texts []string) []any {
 }
 
 // writeOn writes in each region and waits for it in all.
-func writeOn(ctx context.Context, t *testing.T, d *harness.Deployment) {
+func writeOn(ctx context.Context, t *testing.T, d *local.Deployment) {
 	t.Helper()
 	writeTo(ctx, t, d.Regions, "types")
 }
 
-func writeTo(ctx context.Context, t *testing.T, regions []*harness.Region, table string) {
+func writeTo(ctx context.Context, t *testing.T, regions []*local.Region, table string) {
 	t.Helper()
 	for _, from := range regions {
 		key := primaryKey("written on in "+from.Name, "1")
@@ -213,7 +214,7 @@ func writeTo(ctx context.Context, t *testing.T, regions []*harness.Region, table
 			t.Fatal(err)
 		}
 		for _, to := range regions {
-			err := harness.Until(ctx, "a new item of "+from.Name+" in "+to.Name, func(ctx context.Context) (bool, error) {
+			err := local.Until(ctx, "a new item of "+from.Name+" in "+to.Name, func(ctx context.Context) (bool, error) {
 				out, err := sdk.Client(to).GetItem(ctx, &dynamodb.GetItemInput{
 					TableName: &table, Key: key, ConsistentRead: aws.Bool(true),
 				})

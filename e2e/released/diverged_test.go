@@ -11,6 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/must"
 )
@@ -30,20 +31,20 @@ type recordedBackup struct {
 }
 
 // loadDiverged unpacks 68a1ba69-regions, and returns the options of one node that uses its object store.
-func loadDiverged(t *testing.T) (want divergedContents, dir string, o harness.Options) {
+func loadDiverged(t *testing.T) (want divergedContents, dir string, o local.Options) {
 	dir = load(t, "68a1ba69-regions", &want)
 	us, eu := want.Items["us-east-1"], want.Items["eu-west-1"]
 	must.Succeed(t, compare("the sizes of the record", []int{70, 4495, 210, 70, 70, 70},
 		[]int{len(us["posts"]), len(us["points"]), len(us["padded"]), len(eu["posts"]), len(want.Merged), len(want.Backup.Items)}))
-	return want, dir, harness.Options{Nodes: 1, Args: []string{"--object-store", "file://" + filepath.Join(dir, "objects")}}
+	return want, dir, local.Options{Nodes: 1, Args: []string{"--object-store", "file://" + filepath.Join(dir, "objects")}}
 }
 
-func (d *divergedContents) in(r *harness.Region) *contents {
+func (d *divergedContents) in(r *local.Region) *contents {
 	return &contents{Items: d.Items[r.Name], Descriptions: d.Descriptions}
 }
 
 // await waits until each region has its items, also in its indexes.
-func (d *divergedContents) await(ctx context.Context, t *testing.T, regions []*harness.Region) {
+func (d *divergedContents) await(ctx context.Context, t *testing.T, regions []*local.Region) {
 	t.Helper()
 	for _, r := range regions {
 		want, client := d.in(r), sdk.Client(r)
@@ -57,7 +58,7 @@ func (d *divergedContents) await(ctx context.Context, t *testing.T, regions []*h
 }
 
 // awaitRestored waits until a table and its indexes have the items of the backup.
-func (d *divergedContents) awaitRestored(ctx context.Context, t *testing.T, r *harness.Region, table string) {
+func (d *divergedContents) awaitRestored(ctx context.Context, t *testing.T, r *local.Region, table string) {
 	t.Helper()
 	awaitTable(ctx, t, sdk.Client(r), table, d.Backup.Items, d.in(r).indexes("posts"))
 	awaitVectors(ctx, t, r, table, d.Backup.Items)

@@ -20,6 +20,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/cmd/dynamo"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/must"
 )
@@ -36,14 +37,14 @@ type contents struct {
 // global and strong tables open whole, split and take writes.
 func TestFeaturesOpen(t *testing.T) {
 	t.Parallel()
-	for archive, start := range map[string]func(t *testing.T, dir string) []*harness.Region{
+	for archive, start := range map[string]func(t *testing.T, dir string) []*local.Region{
 		"78477bb-dev":    startDev,
-		"78477bb-killed": func(t *testing.T, dir string) []*harness.Region { return serve(t, dir, harness.Options{}) },
-		"78477bb-regions": func(t *testing.T, dir string) []*harness.Region {
-			return serve(t, dir, harness.Options{Regions: 3, Nodes: 1})
+		"78477bb-killed": func(t *testing.T, dir string) []*local.Region { return serve(t, dir, local.Options{}) },
+		"78477bb-regions": func(t *testing.T, dir string) []*local.Region {
+			return serve(t, dir, local.Options{Regions: 3, Nodes: 1})
 		},
-		"78477bb-encrypted": func(t *testing.T, dir string) []*harness.Region {
-			return serve(t, dir, harness.Options{Nodes: 1, Args: []string{"--encryption-key-file", filepath.Join(dir, "test-key")}})
+		"78477bb-encrypted": func(t *testing.T, dir string) []*local.Region {
+			return serve(t, dir, local.Options{Nodes: 1, Args: []string{"--encryption-key-file", filepath.Join(dir, "test-key")}})
 		},
 	} {
 		t.Run(archive, func(t *testing.T) {
@@ -80,22 +81,22 @@ func load(t *testing.T, archive string, record any) (dir string) {
 }
 
 // serve starts the nodes of an unpacked archive.
-func serve(t *testing.T, dir string, o harness.Options) []*harness.Region {
+func serve(t *testing.T, dir string, o local.Options) []*local.Region {
 	o.Dir = func(region, node string) string { return filepath.Join(dir, perNode(region, node)) }
 	return harness.Start(t, o).Regions
 }
 
-func startDev(t *testing.T, dir string) []*harness.Region {
+func startDev(t *testing.T, dir string) []*local.Region {
 	port := fmt.Sprint(harness.ClaimPorts(t).Next(t))
 	harness.Run(t, "dev", "dev", "--port", port, "--data", filepath.Join(dir, "dev"))
-	node := &harness.Node{Region: "us-east-1", API: "127.0.0.1:" + port, Operations: "127.0.0.1:" + port}
-	return []*harness.Region{{Name: "us-east-1", Nodes: []*harness.Node{node}}}
+	node := &local.Node{Region: "us-east-1", API: "127.0.0.1:" + port, Operations: "127.0.0.1:" + port}
+	return []*local.Region{{Name: "us-east-1", Nodes: []*local.Node{node}}}
 }
 
 func eventually(ctx context.Context, t *testing.T, what string, check func() error) {
 	t.Helper()
 	var last error
-	must.Succeed(t, harness.Until(ctx, what, func(context.Context) (bool, error) {
+	must.Succeed(t, local.Until(ctx, what, func(context.Context) (bool, error) {
 		// The deadline's own error would hide the reason.
 		if err := check(); err == nil || last == nil || ctx.Err() == nil {
 			last = err
@@ -105,7 +106,7 @@ func eventually(ctx context.Context, t *testing.T, what string, check func() err
 }
 
 // await waits until a region has the recorded items and descriptions.
-func (c *contents) await(ctx context.Context, t *testing.T, r *harness.Region) {
+func (c *contents) await(ctx context.Context, t *testing.T, r *local.Region) {
 	t.Helper()
 	if len(c.Items["orders"]) == 0 || len(c.indexes("orders")) == 0 {
 		t.Fatal("the record lacks the items or indexes of orders")
@@ -118,7 +119,7 @@ func (c *contents) await(ctx context.Context, t *testing.T, r *harness.Region) {
 }
 
 // writeIndexed puts an item into every table, waits for it in the indexes, and returns it.
-func (c *contents) writeIndexed(ctx context.Context, t *testing.T, r *harness.Region) map[string]any {
+func (c *contents) writeIndexed(ctx context.Context, t *testing.T, r *local.Region) map[string]any {
 	t.Helper()
 	client := sdk.Client(r)
 	it := primaryKey("new", "1")
@@ -223,7 +224,7 @@ func checkIndexes(ctx context.Context, client *dynamodb.Client, table string, wa
 	return nil
 }
 
-func (c *contents) checkDescription(ctx context.Context, r *harness.Region, table string) error {
+func (c *contents) checkDescription(ctx context.Context, r *local.Region, table string) error {
 	want := c.Descriptions[r.Name][table]
 	described := want["table"].(map[string]any)
 	if want["vectors"] != nil {
@@ -256,7 +257,7 @@ var dummyKeys = aws.Credentials{AccessKeyID: "test", SecretAccessKey: "test"}
 // describeCall is a request, and the member of its response that was recorded, or "" for all of it.
 type describeCall struct{ target, body, member string }
 
-func (c describeCall) send(ctx context.Context, r *harness.Region) (any, error) {
+func (c describeCall) send(ctx context.Context, r *local.Region) (any, error) {
 	endpoint := dynamo.Endpoint{URL: r.Nodes[0].Endpoint(), Region: r.Name, Client: http.DefaultClient, Credentials: dummyKeys}
 	status, body, err := endpoint.Call(ctx, c.target, c.body)
 	if err != nil {
@@ -265,7 +266,7 @@ func (c describeCall) send(ctx context.Context, r *harness.Region) (any, error) 
 	return decode(status, body, c.member)
 }
 
-func (c describeCall) check(ctx context.Context, r *harness.Region, want any, options ...cmp.Option) error {
+func (c describeCall) check(ctx context.Context, r *local.Region, want any, options ...cmp.Option) error {
 	got, err := c.send(ctx, r)
 	if err != nil {
 		return err

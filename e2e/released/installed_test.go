@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/must"
 )
@@ -51,7 +52,7 @@ type installedContents struct {
 
 // installed is the deployment of that archive, with its own users, keys and mTLS.
 type installed struct {
-	*harness.Deployment
+	*local.Deployment
 	want   installedContents
 	t      *testing.T
 	ctx    context.Context
@@ -75,7 +76,7 @@ func loadInstalled(t *testing.T, empty bool) *installed {
 			len(w.Access), len(w.Transfers), len(w.Canceled), len(w.Streams), len(w.Backup.Items)}))
 	server := httptest.NewServer(&d.notify)
 	t.Cleanup(server.Close)
-	o := harness.Options{
+	o := local.Options{
 		Regions: 2, NodesIn: map[string]int{"eu-west-1": 1}, Tried: true, Credentials: filepath.Join(dir, "nodes/us-east-1/a/credentials"),
 		Args: []string{"--function", "notify=" + server.URL, "--kafka-cluster", "events=kafka://" + harness.ClaimPorts(t).Address(t)},
 	}
@@ -105,11 +106,11 @@ func (d *installed) startAt(now time.Time) {
 	for _, n := range d.Nodes() {
 		must.Succeed(d.t, n.Try(d.ahead, 0))
 	}
-	must.Succeed(d.t, harness.Restart(d.ctx, d.Nodes()...))
+	must.Succeed(d.t, local.Restart(d.ctx, d.Nodes()...))
 }
 
 // command runs the binary under test as the administrator until it succeeds, and returns its output.
-func (d *installed) command(n *harness.Node, args ...string) (out []byte) {
+func (d *installed) command(n *local.Node, args ...string) (out []byte) {
 	d.t.Helper()
 	eventually(d.ctx, d.t, fmt.Sprint(args), func() (err error) {
 		cmd := exec.CommandContext(d.ctx, os.Getenv("ROUNDTABLE_BINARY"), append(args, "--endpoint", "http://"+n.Operations)...)
@@ -124,7 +125,7 @@ func (d *installed) command(n *harness.Node, args ...string) (out []byte) {
 	return out
 }
 
-func (d *installed) awaitItems(r *harness.Region, tables map[string][]map[string]any) {
+func (d *installed) awaitItems(r *local.Region, tables map[string][]map[string]any) {
 	d.t.Helper()
 	for table, list := range tables {
 		eventually(d.ctx, d.t, "the items of "+table+" in "+r.Name, func() error {
@@ -138,7 +139,7 @@ func (d *installed) awaitItems(r *harness.Region, tables map[string][]map[string
 }
 
 // awaitIdentities waits until a node has the recorded users, roles and policies, and accepts exactly the valid keys.
-func (d *installed) awaitIdentities(n *harness.Node, want recordedIdentities) {
+func (d *installed) awaitIdentities(n *local.Node, want recordedIdentities) {
 	d.t.Helper()
 	for _, call := range want.Answers {
 		eventually(d.ctx, d.t, "the identities at "+n.Name(), func() error {
@@ -151,7 +152,7 @@ func (d *installed) awaitIdentities(n *harness.Node, want recordedIdentities) {
 }
 
 // awaitAccess waits until a node allows and denies the recorded requests.
-func (d *installed) awaitAccess(n *harness.Node) {
+func (d *installed) awaitAccess(n *local.Node) {
 	d.t.Helper()
 	for _, request := range d.want.Access {
 		eventually(d.ctx, d.t, fmt.Sprintf("the outcome of %s at %s", request, n.Name()), func() (err error) {
@@ -202,7 +203,7 @@ func TestInstalledDeploymentOpens(t *testing.T) {
 		d.awaitAccess(n)
 	}
 
-	must.Succeed(t, harness.Kill(d.Nodes()...))
+	must.Succeed(t, local.Kill(d.Nodes()...))
 	d.startAt(time.Now())
 	d.awaitSettings()
 	for _, r := range d.Regions {
@@ -287,7 +288,7 @@ func TestDevDirectoryOpens(t *testing.T) {
 	dir, port := load(t, "33768b70-dev", &want), fmt.Sprint(harness.ClaimPorts(t).Next(t))
 	must.Succeed(t, compare("the sizes of the record", []int{4, 26, 31}, []int{len(want.Answers), len(want.Items), len(want.Backup.Items)}))
 	harness.Run(t, "dev", "dev", "--port", port, "--data", filepath.Join(dir, "dev"), "--account-id", want.Account)
-	ctx, n := deadline(t), &harness.Node{Region: "us-east-1", API: "127.0.0.1:" + port}
+	ctx, n := deadline(t), &local.Node{Region: "us-east-1", API: "127.0.0.1:" + port}
 	for _, call := range want.Answers {
 		eventually(ctx, t, "the answer to "+text(call[1]), func() error { return caller{ctx: ctx, node: n, key: adminKey}.check(call) })
 	}

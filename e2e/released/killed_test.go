@@ -13,6 +13,7 @@ import (
 	streamtypes "github.com/aws/aws-sdk-go-v2/service/dynamodbstreams/types"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -45,7 +46,7 @@ type killed struct {
 func loadKilled(t *testing.T, archive string, nodes int) (k *killed, dir string) {
 	k = new(killed)
 	dir = load(t, archive, &k.want)
-	k.upgrade = newUpgrade(t, harness.New(t, harness.Options{
+	k.upgrade = newUpgrade(t, harness.New(t, local.Options{
 		Regions: 3, Nodes: 1, NodesIn: map[string]int{"us-east-1": nodes}, Tried: true,
 		Dir: func(region, node string) string { return filepath.Join(dir, perNode(region, node)) },
 	}))
@@ -69,11 +70,11 @@ func (k *killed) startAfter(elapsed time.Duration) {
 	for _, n := range k.Nodes() {
 		must.Succeed(k.t, n.Try(k.ahead, 0))
 	}
-	must.Succeed(k.t, harness.Restart(k.ctx, k.Nodes()...))
+	must.Succeed(k.t, local.Restart(k.ctx, k.Nodes()...))
 }
 
 // awaitTables waits until every node of some regions has the recorded items of some tables, also in their indexes.
-func (k *killed) awaitTables(regions []*harness.Region, tables ...string) {
+func (k *killed) awaitTables(regions []*local.Region, tables ...string) {
 	k.t.Helper()
 	want := k.want.contents
 	want.Items = map[string][]map[string]any{}
@@ -136,8 +137,8 @@ func TestKilledRegionsOpen(t *testing.T) {
 			}
 			k.keptFiles()
 
-			must.Succeed(t, harness.Kill(k.Nodes()...))
-			empty := harness.Start(t, harness.Options{Nodes: 1, Args: store}).Regions[0]
+			must.Succeed(t, local.Kill(k.Nodes()...))
+			empty := harness.Start(t, local.Options{Nodes: 1, Args: store}).Regions[0]
 			restoreTime(k.ctx, t, empty, "ledger", w.Earlier.Time, w.Earlier.Items)
 		})
 	}
@@ -186,7 +187,7 @@ func (k *killed) awaitAnswers() {
 }
 
 // awaitEvents waits until a table's stream has the recorded events of each key, in order.
-func (k *killed) awaitEvents(r *harness.Region, table string) {
+func (k *killed) awaitEvents(r *local.Region, table string) {
 	k.t.Helper()
 	eventually(k.ctx, k.t, "the stream of "+table+" in "+r.Name, func() error {
 		got, err := streamEvents(k.ctx, r, table)
@@ -199,7 +200,7 @@ func (k *killed) awaitEvents(r *harness.Region, table string) {
 }
 
 // streamEvents returns, by "pk/sk", pairs of an event name and the new image, or the old one of a removal.
-func streamEvents(ctx context.Context, r *harness.Region, table string) (map[string][][2]any, error) {
+func streamEvents(ctx context.Context, r *local.Region, table string) (map[string][][2]any, error) {
 	described, err := sdk.Client(r).DescribeTable(ctx, &dynamodb.DescribeTableInput{TableName: &table})
 	if err != nil {
 		return nil, err

@@ -13,15 +13,16 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
-func tableARN(r *harness.Region, table string) *string {
+func tableARN(r *local.Region, table string) *string {
 	return new("arn:aws:dynamodb:" + r.Name + ":000000000000:table/" + table)
 }
 
-func (u *upgrade) tag(r *harness.Region, table, key, value string) error {
+func (u *upgrade) tag(r *local.Region, table, key, value string) error {
 	_, err := sdk.Client(r).TagResource(u.ctx, &dynamodb.TagResourceInput{ResourceArn: tableARN(r, table), Tags: []types.Tag{{Key: &key, Value: &value}}})
 	return err
 }
@@ -32,7 +33,7 @@ func simpleKey(key string) map[string]types.AttributeValue {
 
 // mergedPosts is the table posts of the first two regions, which merges attributes and has the counter likes.
 type mergedPosts struct {
-	*harness.Deployment
+	*local.Deployment
 	t   *testing.T
 	ctx context.Context
 	key func(string) map[string]types.AttributeValue
@@ -42,7 +43,7 @@ type mergedPosts struct {
 // then checks that concurrent increments add up.
 func (p mergedPosts) followCurrentRules() {
 	us, eu, races := p.Regions[0], p.Regions[1], 0
-	for _, pair := range [][2]*harness.Region{{us, eu}, {eu, us}} {
+	for _, pair := range [][2]*local.Region{{us, eu}, {eu, us}} {
 		eventually(p.ctx, p.t, "the current merge rules", func() error {
 			races++
 			if p.updateOutlivesDeletion(fmt.Sprint("race-", races), pair[0], pair[1]) {
@@ -58,7 +59,7 @@ func (p mergedPosts) followCurrentRules() {
 	p.awaitCounter("total", 2)
 }
 
-func (p mergedPosts) updateOutlivesDeletion(key string, deleter, updater *harness.Region) bool {
+func (p mergedPosts) updateOutlivesDeletion(key string, deleter, updater *local.Region) bool {
 	p.increment(deleter, key)
 	p.awaitCounter(key, 1)
 	p.WAN.Cut(p.Regions[1].Name)
@@ -95,7 +96,7 @@ func (p mergedPosts) surviveRestoredDisk() {
 	p.awaitCounter("restored", 4)
 }
 
-func (p mergedPosts) increment(r *harness.Region, key string) {
+func (p mergedPosts) increment(r *local.Region, key string) {
 	p.t.Helper()
 	_, err := sdk.Client(r).UpdateItem(p.ctx, &dynamodb.UpdateItemInput{
 		TableName: new("posts"), Key: p.key(key), UpdateExpression: new("ADD likes :one"),
@@ -105,7 +106,7 @@ func (p mergedPosts) increment(r *harness.Region, key string) {
 }
 
 // counter returns an item's counter, or "" if it has none.
-func (p mergedPosts) counter(r *harness.Region, key string) (string, error) {
+func (p mergedPosts) counter(r *local.Region, key string) (string, error) {
 	out, err := sdk.Client(r).GetItem(p.ctx, &dynamodb.GetItemInput{TableName: new("posts"), Key: p.key(key), ConsistentRead: new(true)})
 	if err != nil {
 		return "", err

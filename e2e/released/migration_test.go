@@ -15,6 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -29,13 +30,13 @@ func TestKillAfterEachStepOfMigration(t *testing.T) {
 	us, ap := k.Regions[0], k.Regions[2]
 	a, b := us.Nodes[0], us.Nodes[1]
 	k.ahead = time.Until(time.Unix(k.want.Made+5, 0))
-	killAfter := func(step func(), sync time.Duration, nodes ...*harness.Node) {
+	killAfter := func(step func(), sync time.Duration, nodes ...*local.Node) {
 		for _, n := range nodes {
 			must.Succeed(t, n.Try(k.ahead, sync))
 			must.Succeed(t, n.Start())
 		}
 		step()
-		must.Succeed(t, harness.Kill(nodes...))
+		must.Succeed(t, local.Kill(nodes...))
 	}
 	write := func(table string) {
 		it := firstKey("written during the migration")
@@ -79,7 +80,7 @@ func TestHoldVersionRefusesMigration(t *testing.T) {
 	plain, encrypted := k.Regions[0].Nodes[0], k.Regions[1].Nodes[0]
 	plain.Args = append(plain.Args, "--object-store", "file://"+filepath.Join(dir, "objects"))
 	encrypted.Args = append(encrypted.Args, "--encryption-key-file", key)
-	for _, n := range []*harness.Node{plain, encrypted} {
+	for _, n := range []*local.Node{plain, encrypted} {
 		n.Args = slices.DeleteFunc(n.Args, func(arg string) bool { return arg == "--any-credentials" })
 		k.refusesMigration(n, "hold-version is set. The directory is unchanged. Either remove that setting", holdFlag, "--credentials", credentials, "--insecure-peers")
 	}
@@ -108,7 +109,7 @@ func awaitsUpgradeOf(nodes string) string {
 }
 
 // awaitLog waits until the current process of each node has logged a text.
-func (u *upgrade) awaitLog(text string, nodes ...*harness.Node) {
+func (u *upgrade) awaitLog(text string, nodes ...*local.Node) {
 	u.t.Helper()
 	for _, n := range nodes {
 		eventually(u.ctx, u.t, n.Name()+" to log "+text, func() error {
@@ -118,13 +119,13 @@ func (u *upgrade) awaitLog(text string, nodes ...*harness.Node) {
 			case running:
 				return fmt.Errorf("its log ends with %s", n.Process().Tail(1))
 			}
-			return &harness.GiveUp{Reason: "it has exited"}
+			return &local.GiveUp{Reason: "it has exited"}
 		})
 	}
 }
 
 // refusesMigration checks that this build exits as a stopped node, and changes nothing in its directory.
-func (u *upgrade) refusesMigration(n *harness.Node, message string, more ...string) {
+func (u *upgrade) refusesMigration(n *local.Node, message string, more ...string) {
 	u.t.Helper()
 	state := func() map[string]string {
 		found := map[string]string{}

@@ -16,29 +16,30 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
 // startOutdated starts regions on a release that cannot work beside this build. The gate skips such tests.
-func startOutdated(t *testing.T, o harness.Options) *upgrade {
+func startOutdated(t *testing.T, o local.Options) *upgrade {
 	binary := outdated.binary(t)
 	o.Args = append(o.Args, "--shutdown-delay=0s")
 	u := newUpgrade(t, harness.New(t, o))
-	must.Succeed(t, harness.Restart(u.ctx, withBinary(binary, u.Nodes()...)...))
+	must.Succeed(t, local.Restart(u.ctx, withBinary(binary, u.Nodes()...)...))
 	u.awaitVersion(outdated.level)
 	return u
 }
 
-func withBinary(binary string, nodes ...*harness.Node) []*harness.Node {
+func withBinary(binary string, nodes ...*local.Node) []*local.Node {
 	for _, n := range nodes {
 		n.Binary = binary
 	}
 	return nodes
 }
 
-func (u *upgrade) stop(nodes ...*harness.Node) {
+func (u *upgrade) stop(nodes ...*local.Node) {
 	for _, n := range nodes {
 		must.Succeed(u.t, n.Process().Terminate(u.ctx))
 	}
@@ -69,7 +70,7 @@ func (s *keySet) delete(c *dynamodb.Client, key string) {
 	delete(s.keys, sdk.Text(value))
 }
 
-func (s *keySet) await(regions ...*harness.Region) {
+func (s *keySet) await(regions ...*local.Region) {
 	s.t.Helper()
 	for _, r := range regions {
 		eventually(s.ctx, s.t, "the keys of "+s.table+" in "+r.Name, func() error {
@@ -83,7 +84,7 @@ func (s *keySet) await(regions ...*harness.Region) {
 func TestOutdatedNodes(t *testing.T) {
 	t.Parallel()
 	tls := harness.Certify(t, t.TempDir(), "us-east-1", 24*time.Hour)
-	u := startOutdated(t, harness.Options{Args: []string{"--tls-ca", tls.Authority, "--tls-cert", tls.Certificate, "--tls-key", tls.Key}})
+	u := startOutdated(t, local.Options{Args: []string{"--tls-ca", tls.Authority, "--tls-cert", tls.Certificate, "--tls-key", tls.Key}})
 	r, items := u.Regions[0], u.keysOf("items")
 	a, b, c := r.Nodes[0], r.Nodes[1], r.Nodes[2]
 	old, client := a.Binary, sdk.Client(r)
@@ -101,7 +102,7 @@ func TestOutdatedNodes(t *testing.T) {
 	u.stop(a, b, c)
 	must.Succeed(t, withBinary(u.current, a)[0].Start())
 	u.awaitLog("msg=starting", a)
-	must.Succeed(t, harness.Kill(a))
+	must.Succeed(t, local.Kill(a))
 	u.expectExit(old, a, fmt.Sprint("cluster version ", command.MinLevel))
 	must.Succeed(t, a.Start())
 	u.awaitLog("msg=starting", a)
@@ -131,7 +132,7 @@ func TestOutdatedNodes(t *testing.T) {
 		t.Error("the old node has received an entry")
 	}
 
-	must.Succeed(t, harness.Restart(u.ctx, withBinary(u.current, c)...))
+	must.Succeed(t, local.Restart(u.ctx, withBinary(u.current, c)...))
 	u.awaitVersion(command.NewestLevel)
 	items.await(r)
 	u.awaitWrites(w)
@@ -145,7 +146,7 @@ func TestOutdatedNodes(t *testing.T) {
 // 1.0.0, which can still be rolled back to.
 func TestOutdatedHoldMoves(t *testing.T) {
 	t.Parallel()
-	u := startOutdated(t, harness.Options{})
+	u := startOutdated(t, local.Options{})
 	r, items := u.Regions[0], u.keysOf("items")
 	must.Succeed(t, sdk.CreateTable(u.ctx, sdk.Client(r), items.table))
 	u.eachStep = func() { items.put(sdk.Client(r), fmt.Sprint(len(items.keys))) }
@@ -160,7 +161,7 @@ func TestOutdatedHoldMoves(t *testing.T) {
 }
 
 // stores reports whether a file of a stopped, unencrypted node contains a text.
-func stores(t *testing.T, n *harness.Node, text string) (found bool) {
+func stores(t *testing.T, n *local.Node, text string) (found bool) {
 	eachFile(t, n.Dir, func(_ string, _ fs.FileInfo, content []byte) { found = found || bytes.Contains(content, []byte(text)) })
 	return found
 }
@@ -181,13 +182,13 @@ func TestOutdatedRegions(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			u := startOutdated(t, harness.Options{Regions: 3, Nodes: 1})
+			u := startOutdated(t, local.Options{Regions: 3, Nodes: 1})
 			l := linkedRegions{u, u.keysOf("shared"), u.keysOf("strong")}
 			binaries := map[rune]string{'o': outdated.binary(t), 'p': previous.binary(t), 'n': u.current}
 			l.createTables(stages)
 			for _, stage := range stages {
-				var serving []*harness.Region
-				runs := map[rune][]*harness.Region{}
+				var serving []*local.Region
+				runs := map[rune][]*local.Region{}
 				for i, letter := range stage {
 					r, release := u.Regions[i], unicode.ToLower(letter)
 					if runs[release] = append(runs[release], r); letter != release {
@@ -218,10 +219,10 @@ type linkedRegions struct {
 	shared, strong *keySet
 }
 
-func doomedKey(stage string, r *harness.Region) string {
+func doomedKey(stage string, r *local.Region) string {
 	return "deleted at " + stage + " in " + r.Name
 }
-func addedKey(stage string, r *harness.Region) string { return "added at " + stage + " in " + r.Name }
+func addedKey(stage string, r *local.Region) string { return "added at " + stage + " in " + r.Name }
 
 func (l linkedRegions) createTables(stages []string) {
 	must.Succeed(l.t, sdk.GlobalTable(l.ctx, l.Regions, l.shared.table))
@@ -250,7 +251,7 @@ func (l linkedRegions) writeShared(stage string) {
 }
 
 // writeStrong checks that exactly some regions serve the strong table.
-func (l linkedRegions) writeStrong(stage string, serving []*harness.Region) {
+func (l linkedRegions) writeStrong(stage string, serving []*local.Region) {
 	for _, r := range serving {
 		l.strong.put(sdk.Client(r), addedKey(stage, r))
 		l.strong.delete(sdk.Client(r), doomedKey(stage, r))
@@ -270,12 +271,12 @@ func (l linkedRegions) writeStrong(stage string, serving []*harness.Region) {
 
 // expectPause checks that upgraded regions say why they do not replicate with outdated ones. Unless a
 // region in between passes them on, neither side has the other's writes.
-func (l linkedRegions) expectPause(stage string, upgraded, old []*harness.Region, bridged bool) {
+func (l linkedRegions) expectPause(stage string, upgraded, old []*local.Region, bridged bool) {
 	for _, r := range upgraded {
 		for _, o := range old {
 			l.awaitStatus(r.Nodes[0], fmt.Sprintf("region %s is unreachable from %s", o.Name, r.Name))
 			l.awaitStatus(r.Nodes[0], fmt.Sprintf("its cluster version is below %d, so replication is paused", command.MinLevel))
-			for from, to := range map[*harness.Region]*harness.Region{r: o, o: r} {
+			for from, to := range map[*local.Region]*local.Region{r: o, o: r} {
 				got, err := sdk.Scan(l.ctx, sdk.Client(to), l.shared.table)
 				must.Succeed(l.t, err)
 				if _, has := got[sdk.Text(&types.AttributeValueMemberS{Value: addedKey(stage, from)})]; has && !bridged {

@@ -15,6 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/must"
 )
@@ -72,7 +73,7 @@ func (p poisoned) run(t *testing.T, recoverFirst bool) {
 			t.Fatalf("%v:\n%s", err, recovery.Output())
 		}
 	}
-	d := harness.Start(t, harness.Options{
+	d := harness.Start(t, local.Options{
 		Regions: p.regions, Nodes: 1,
 		Dir: func(region, node string) string { return filepath.Join(dir, perRegion(region, node)) },
 	})
@@ -82,7 +83,7 @@ func (p poisoned) run(t *testing.T, recoverFirst bool) {
 	// The long key is the one that the interrupted transaction has locked.
 	client := sdk.Client(d.Regions[0])
 	for _, key := range append(slices.Collect(maps.Keys(p.items)), strings.Repeat("k", 2048)) {
-		must.Succeed(t, harness.Until(ctx, "a deletion", func(ctx context.Context) (bool, error) {
+		must.Succeed(t, local.Until(ctx, "a deletion", func(ctx context.Context) (bool, error) {
 			_, err := client.DeleteItem(ctx, &dynamodb.DeleteItemInput{
 				TableName: aws.String("trial"), Key: map[string]types.AttributeValue{"p": repeatedString(key, 1)},
 			})
@@ -95,10 +96,10 @@ func (p poisoned) run(t *testing.T, recoverFirst bool) {
 }
 
 // await waits until a region has exactly these items, and so many of them in the index.
-func (p poisoned) await(ctx context.Context, t *testing.T, r *harness.Region, want poisonedItems, indexed int32) {
+func (p poisoned) await(ctx context.Context, t *testing.T, r *local.Region, want poisonedItems, indexed int32) {
 	t.Helper()
 	client := sdk.Client(r)
-	must.Succeed(t, harness.Until(ctx, fmt.Sprint(len(want), " items in ", r.Name), func(ctx context.Context) (bool, error) {
+	must.Succeed(t, local.Until(ctx, fmt.Sprint(len(want), " items in ", r.Name), func(ctx context.Context) (bool, error) {
 		got := poisonedItems{}
 		pages := dynamodb.NewScanPaginator(client, &dynamodb.ScanInput{TableName: aws.String("trial"), ConsistentRead: aws.Bool(true)})
 		for pages.HasMorePages() {
@@ -116,7 +117,7 @@ func (p poisoned) await(ctx context.Context, t *testing.T, r *harness.Region, wa
 	if p.indexed == 0 {
 		return
 	}
-	must.Succeed(t, harness.Until(ctx, fmt.Sprint(indexed, " items in the index"), func(ctx context.Context) (bool, error) {
+	must.Succeed(t, local.Until(ctx, fmt.Sprint(indexed, " items in the index"), func(ctx context.Context) (bool, error) {
 		out, err := client.Scan(ctx, &dynamodb.ScanInput{TableName: aws.String("trial"), IndexName: aws.String("by-g")})
 		return err == nil && out.Count == indexed, err
 	}))

@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
@@ -15,7 +16,7 @@ func TestRecover(t *testing.T) {
 			t.Parallel()
 			dir := harness.Dir(t)
 			unpack(t, filepath.Join("testdata", archive+".tar.gz"), dir)
-			d := harness.New(t, harness.Options{Dir: func(region, node string) string { return filepath.Join(dir, perNode(region, node)) }})
+			d := harness.New(t, local.Options{Dir: func(region, node string) string { return filepath.Join(dir, perNode(region, node)) }})
 			ctx := deadline(t)
 			left := d.Regions[0].Nodes[2]
 			recovery := harness.Run(t, "recover", "recover", "--data-dir", left.Dir, "--yes")
@@ -25,7 +26,7 @@ func TestRecover(t *testing.T) {
 			if err := left.Restart(ctx); err != nil {
 				t.Fatal(err)
 			}
-			d.Regions[0].Nodes = []*harness.Node{left}
+			d.Regions[0].Nodes = []*local.Node{left}
 			awaitItems(ctx, t, d.Regions[0], recorded(t, archive))
 			writeOn(ctx, t, d)
 		})

@@ -17,8 +17,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/cmd/operations"
-	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/server"
 )
@@ -57,7 +57,7 @@ func expiring(key string, in time.Duration) map[string]types.AttributeValue {
 }
 
 // backfillUnderWrites gives a table with TTL a replica, while clients write to it.
-func backfillUnderWrites(ctx context.Context, table string, from, to *harness.Region) error {
+func backfillUnderWrites(ctx context.Context, table string, from, to *local.Region) error {
 	c := sdk.Client(from)
 	if err := errors.Join(sdk.CreateTable(ctx, c, table), enableTTL(ctx, c, table)); err != nil {
 		return err
@@ -75,12 +75,12 @@ func backfillUnderWrites(ctx context.Context, table string, from, to *harness.Re
 		pending = append(pending[n:], out.UnprocessedItems[table]...)
 	}
 	w := sdk.StartCounters(ctx, c, table, from.Name, 1)
-	err := errors.Join(w.Progress(ctx, 1), sdk.AddReplicas(ctx, []*harness.Region{from, to}, table), w.Progress(ctx, 5))
+	err := errors.Join(w.Progress(ctx, 1), sdk.AddReplicas(ctx, []*local.Region{from, to}, table), w.Progress(ctx, 5))
 	w.Stop()
 	if err != nil || w.Failed() > 0 {
 		return errors.Join(err, fmt.Errorf("the backfill of %s: %v", table, w))
 	}
-	return harness.Until(ctx, "the writes to "+table, func(ctx context.Context) (bool, error) {
+	return local.Until(ctx, "the writes to "+table, func(ctx context.Context) (bool, error) {
 		err := w.Check(ctx, sdk.Client(to))
 		return err == nil, err
 	})
@@ -100,7 +100,7 @@ func (u *upgrade) expiresAndListsConflicts(table string) {
 	}
 	for _, r := range regions {
 		client, key := sdk.Client(r), map[string]types.AttributeValue{sdk.PK: &types.AttributeValueMemberS{Value: r.Name}}
-		must.Succeed(t, harness.Until(ctx, "an item to expire in "+r.Name, func(ctx context.Context) (bool, error) {
+		must.Succeed(t, local.Until(ctx, "an item to expire in "+r.Name, func(ctx context.Context) (bool, error) {
 			out, err := client.GetItem(ctx, &dynamodb.GetItemInput{TableName: &table, Key: key, ConsistentRead: aws.Bool(true)})
 			return err == nil && out.Item == nil, err
 		}))
@@ -116,7 +116,7 @@ func (u *upgrade) expiresAndListsConflicts(table string) {
 }
 
 // listsConflict expects exactly one conflict, and no warning of a region that does not answer.
-func listsConflict(ctx context.Context, binary string, n *harness.Node, table string) error {
+func listsConflict(ctx context.Context, binary string, n *local.Node, table string) error {
 	var warnings strings.Builder
 	cmd := exec.CommandContext(ctx, binary, "conflicts", table, "--json", "--endpoint", "http://"+n.Operations)
 	cmd.Stderr = &warnings
@@ -130,7 +130,7 @@ func listsConflict(ctx context.Context, binary string, n *harness.Node, table st
 }
 
 // cancelsCreation deletes a replica whose backfill is paused.
-func (u *upgrade) cancelsCreation(from, to *harness.Region) {
+func (u *upgrade) cancelsCreation(from, to *local.Region) {
 	const table = "canceled"
 	t, ctx, c := u.t, u.ctx, sdk.Client(from)
 	update := func(change types.ReplicationGroupUpdate) error {
@@ -143,7 +143,7 @@ func (u *upgrade) cancelsCreation(from, to *harness.Region) {
 	}
 	awaitReplica := func(exists bool) {
 		client := sdk.Client(to)
-		must.Succeed(t, harness.Until(ctx, fmt.Sprintf("the canceled replica to exist: %t", exists), func(ctx context.Context) (bool, error) {
+		must.Succeed(t, local.Until(ctx, fmt.Sprintf("the canceled replica to exist: %t", exists), func(ctx context.Context) (bool, error) {
 			_, err := client.DescribeTable(ctx, &dynamodb.DescribeTableInput{TableName: aws.String(table)})
 			return exists && err == nil || !exists && sdk.Code(err) == "ResourceNotFoundException", err
 		}))

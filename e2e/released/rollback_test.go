@@ -13,7 +13,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
-	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
@@ -23,7 +23,7 @@ import (
 // The others have one node, and are held by the flag.
 func TestRollingUpgradeAndRollback(t *testing.T) {
 	t.Parallel()
-	r := &rollout{upgrade: startPrevious(t, harness.Options{Regions: 3, NodesIn: map[string]int{"eu-west-1": 1, "ap-northeast-1": 1}})}
+	r := &rollout{upgrade: startPrevious(t, local.Options{Regions: 3, NodesIn: map[string]int{"eu-west-1": 1, "ap-northeast-1": 1}})}
 	for i, phase := range []func(){r.createTables, r.upgradeFirstNode, r.upgradeUnderHold, r.rollBack, r.finalizeFirstRegion, r.finalizeOtherRegions} {
 		began := time.Now()
 		phase()
@@ -34,7 +34,7 @@ func TestRollingUpgradeAndRollback(t *testing.T) {
 // rollout is the state that the phases of TestRollingUpgradeAndRollback share.
 type rollout struct {
 	*upgrade
-	region    *harness.Region // the first
+	region    *local.Region // the first
 	client    *dynamodb.Client
 	markers   markers
 	documents documents
@@ -99,7 +99,7 @@ func (r *rollout) upgradeUnderHold() {
 
 func (r *rollout) rollBack() {
 	// A bad release is as likely to crash as to stop.
-	must.Succeed(r.t, harness.Kill(r.region.Nodes[0]))
+	must.Succeed(r.t, local.Kill(r.region.Nodes[0]))
 	r.underLoad(func() { r.replace(r.previous, r.region.Nodes[0]) })
 	r.keptFiles()
 	r.replaceFirstDisk() // this build sends snapshots to the release
@@ -150,7 +150,7 @@ func (r *rollout) finalizeOtherRegions() {
 }
 
 // refusesDowngrade checks that the release exits on the data of a finalized node, and that the node then starts again.
-func (u *upgrade) refusesDowngrade(n *harness.Node) {
+func (u *upgrade) refusesDowngrade(n *local.Node) {
 	u.awaitStatus(n, fmt.Sprintf("Cluster version %d\n", command.NewestLevel))
 	must.Succeed(u.t, n.Process().Terminate(u.ctx))
 	u.expectExit(u.previous, n, fmt.Sprint("cluster version ", command.NewestLevel))

@@ -17,6 +17,7 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
@@ -39,7 +40,7 @@ func TestSplitTablesOpen(t *testing.T) {
 	var notify function
 	server := httptest.NewServer(&notify)
 	t.Cleanup(server.Close)
-	regions := serve(t, dir, harness.Options{Args: []string{"--function", "notify=" + server.URL}})
+	regions := serve(t, dir, local.Options{Args: []string{"--function", "notify=" + server.URL}})
 	ctx, r := deadline(t), regions[0]
 
 	want.await(ctx, t, r)
@@ -56,7 +57,7 @@ func TestSplitTablesOpen(t *testing.T) {
 	peersAgree(ctx, t, r)
 }
 
-func (c *splitContents) checkShape(ctx context.Context, r *harness.Region) error {
+func (c *splitContents) checkShape(ctx context.Context, r *local.Region) error {
 	status, err := r.Status(ctx)
 	if err != nil {
 		return err
@@ -79,7 +80,7 @@ func (c *splitContents) checkShape(ctx context.Context, r *harness.Region) error
 	return compare("partitions", c.Shape, got)
 }
 
-func (c *splitContents) checkSettings(ctx context.Context, r *harness.Region) error {
+func (c *splitContents) checkSettings(ctx context.Context, r *local.Region) error {
 	const namespace = `{"ServiceNamespace":"dynamodb"}`
 	for call, want := range map[describeCall]any{
 		{"DynamoDB_20120810.DescribeContributorInsights", `{"TableName":"orders"}`, ""}:   c.Settings.Insights,
@@ -98,7 +99,7 @@ func (c *splitContents) checkSettings(ctx context.Context, r *harness.Region) er
 }
 
 // listTriggers calls Lambda's ListEventSourceMappings without the SDK, to get the JSON that was recorded.
-func listTriggers(ctx context.Context, r *harness.Region) (any, error) {
+func listTriggers(ctx context.Context, r *local.Region) (any, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, r.Nodes[0].Endpoint()+"/2015-03-31/event-source-mappings", nil)
 	if err != nil {
 		return nil, err

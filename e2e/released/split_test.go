@@ -16,20 +16,21 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 // split gives a table two more partitions, once the cluster version allows it.
-func split(ctx context.Context, t *testing.T, r *harness.Region, table string) {
+func split(ctx context.Context, t *testing.T, r *local.Region, table string) {
 	t.Helper()
 	n := r.Nodes[0]
 	list, err := harness.Partitions(ctx, n, table)
 	must.Succeed(t, err)
-	must.Succeed(t, harness.Until(ctx, "the split of "+table+" in "+r.Name, func(ctx context.Context) (bool, error) {
+	must.Succeed(t, local.Until(ctx, "the split of "+table+" in "+r.Name, func(ctx context.Context) (bool, error) {
 		err := harness.Split(ctx, n, table, len(list.Partitions)+2)
 		if err != nil && !strings.Contains(err.Error(), "cluster version") {
-			return false, &harness.GiveUp{Reason: err.Error()}
+			return false, &local.GiveUp{Reason: err.Error()}
 		}
 		return err == nil, err
 	}))
@@ -37,7 +38,7 @@ func split(ctx context.Context, t *testing.T, r *harness.Region, table string) {
 
 // splitsWhole splits the tables of an archive in its first region, and checks items, indexes and the stream.
 // The archive's own stream records have expired. TestKilledRegionsOpen covers those of an earlier release.
-func (c *contents) splitsWhole(ctx context.Context, t *testing.T, regions []*harness.Region) {
+func (c *contents) splitsWhole(ctx context.Context, t *testing.T, regions []*local.Region) {
 	t.Helper()
 	m := markers{region: regions[0], table: "orders"}
 	m.write(ctx, t)
@@ -53,7 +54,7 @@ func (c *contents) splitsWhole(ctx context.Context, t *testing.T, regions []*har
 }
 
 // enableStream enables the stream of a table that has a replica in every region.
-func (u *upgrade) enableStream(r *harness.Region, table string) {
+func (u *upgrade) enableStream(r *local.Region, table string) {
 	_, err := sdk.Client(r).UpdateTable(u.ctx, &dynamodb.UpdateTableInput{
 		TableName:           &table,
 		StreamSpecification: &types.StreamSpecification{StreamEnabled: aws.Bool(true), StreamViewType: types.StreamViewTypeNewAndOldImages},
@@ -69,7 +70,7 @@ const (
 
 // markers are items that are spread over a table's partitions, and whose stream records a test checks.
 type markers struct {
-	region *harness.Region
+	region *local.Region
 	table  string
 	// events are the records that each of them must have.
 	events []streamtypes.OperationType
@@ -134,7 +135,7 @@ func (m *markers) expectInStream(ctx context.Context, t *testing.T) {
 	})
 }
 
-func streamsClient(r *harness.Region, n *harness.Node) *dynamodbstreams.Client {
+func streamsClient(r *local.Region, n *local.Node) *dynamodbstreams.Client {
 	return dynamodbstreams.New(dynamodbstreams.Options{
 		Region: r.Name, BaseEndpoint: aws.String(n.Endpoint()),
 		Credentials: credentials.NewStaticCredentialsProvider("any", "any", ""),
@@ -143,7 +144,7 @@ func streamsClient(r *harness.Region, n *harness.Node) *dynamodbstreams.Client {
 
 // readsStreamAcross alternates a reader's requests between two nodes of the first region, as a load
 // balancer may. Each node must accept the other's sequence numbers and iterators.
-func (u *upgrade) readsStreamAcross(upgraded, old *harness.Node) {
+func (u *upgrade) readsStreamAcross(upgraded, old *local.Node) {
 	ctx, region := u.ctx, u.Regions[0]
 	table, err := sdk.Client(region).DescribeTable(ctx, &dynamodb.DescribeTableInput{TableName: aws.String("shared")})
 	must.Succeed(u.t, err)

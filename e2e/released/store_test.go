@@ -11,6 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/must"
 )
@@ -26,9 +27,9 @@ type storeContents struct {
 }
 
 // loadStore unpacks a7c88cf7-store, and returns the options of one node that uses its object store.
-func loadStore(t *testing.T) (want storeContents, dir string, o harness.Options) {
+func loadStore(t *testing.T) (want storeContents, dir string, o local.Options) {
 	dir = load(t, "a7c88cf7-store", &want)
-	return want, dir, harness.Options{
+	return want, dir, local.Options{
 		Nodes: 1, Args: []string{"--object-store", "file://" + filepath.Join(dir, "objects"), "--object-store-buckets", "exports"},
 	}
 }

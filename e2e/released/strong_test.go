@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/must"
 )
@@ -29,15 +30,15 @@ type strongContents struct {
 }
 
 // loadStrong unpacks bcb3fea6-regions, and returns the options of one node that uses its object store.
-func loadStrong(t *testing.T) (want strongContents, dir string, o harness.Options) {
+func loadStrong(t *testing.T) (want strongContents, dir string, o local.Options) {
 	dir = load(t, "bcb3fea6-regions", &want)
 	must.Succeed(t, compare("the sizes of the record", []int{5, 2, 30, 20, 2, 36},
 		[]int{len(want.Items), len(want.Posts), len(want.Merged), len(want.Transfers), len(want.Earlier.Items), len(want.Backup.Items)}))
-	return want, dir, harness.Options{Nodes: 1, Args: []string{"--object-store", "file://" + filepath.Join(dir, "objects")}}
+	return want, dir, local.Options{Nodes: 1, Args: []string{"--object-store", "file://" + filepath.Join(dir, "objects")}}
 }
 
 // await waits until a region has the items of some tables, also in their indexes.
-func (s *strongContents) await(ctx context.Context, t *testing.T, r *harness.Region, tables ...string) {
+func (s *strongContents) await(ctx context.Context, t *testing.T, r *local.Region, tables ...string) {
 	t.Helper()
 	want := contents{Items: map[string][]map[string]any{}, Descriptions: s.Descriptions}
 	for _, table := range tables {
@@ -49,7 +50,7 @@ func (s *strongContents) await(ctx context.Context, t *testing.T, r *harness.Reg
 }
 
 // startAfter starts all nodes with their clocks at some time after the release stopped.
-func (s *strongContents) startAfter(ctx context.Context, t *testing.T, d *harness.Deployment, elapsed time.Duration) {
+func (s *strongContents) startAfter(ctx context.Context, t *testing.T, d *local.Deployment, elapsed time.Duration) {
 	ahead := time.Until(time.Unix(s.Made, 0).Add(elapsed))
 	for _, n := range d.Nodes() {
 		must.Succeed(t, n.Try(ahead, 0))
@@ -95,7 +96,7 @@ func TestStrongRegionsOpen(t *testing.T) {
 	restore(ctx, t, sdk.Client(us), want.Backup.ARN, "restored")
 	awaitTable(ctx, t, sdk.Client(us), "restored", want.Backup.Items, want.indexes("posts"))
 
-	must.Succeed(t, harness.Kill(d.Nodes()...))
+	must.Succeed(t, local.Kill(d.Nodes()...))
 	want.startAfter(ctx, t, d, 25*time.Hour)
 	want.Items["sessions"] = slices.DeleteFunc(want.Items["sessions"], func(it map[string]any) bool { return it["pk"].(map[string]any)["S"] == "due" })
 	want.await(ctx, t, eu, "sessions")
@@ -118,7 +119,7 @@ func TestStrongArchiveRestores(t *testing.T) {
 }
 
 // restoreTime restores a table of us-east-1 to a time in its archive, and checks its items.
-func restoreTime(ctx context.Context, t *testing.T, r *harness.Region, table, at string, want []map[string]any) {
+func restoreTime(ctx context.Context, t *testing.T, r *local.Region, table, at string, want []map[string]any) {
 	t.Helper()
 	p := harness.Run(t, "backup restore", "backup", "restore", "--source-region", "us-east-1", "--table", table,
 		"--time", at, "--endpoint", "http://"+r.Nodes[0].Operations)

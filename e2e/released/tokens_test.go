@@ -12,14 +12,14 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
-	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 // payments sends transactions with tokens. Each adds 1 to the same items, which are in several partitions.
 type payments struct {
 	*upgrade
-	nodes  []*harness.Node
+	nodes  []*local.Node
 	tables []string // the table of each item
 	// began has the time of each payment's first attempt.
 	began []time.Time

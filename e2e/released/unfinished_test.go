@@ -10,7 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
-	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
@@ -83,7 +83,7 @@ func (k *killed) awaitConversion() (rolledBack bool) {
 	return rolledBack
 }
 
-func (k *killed) awaitAbsence(table string, regions ...*harness.Region) {
+func (k *killed) awaitAbsence(table string, regions ...*local.Region) {
 	for _, r := range regions {
 		eventually(k.ctx, k.t, "the deletion of "+table+" in "+r.Name, func() error {
 			_, err := sdk.Client(r).DescribeTable(k.ctx, &dynamodb.DescribeTableInput{TableName: &table})

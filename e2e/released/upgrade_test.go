@@ -18,6 +18,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -27,13 +28,13 @@ const holdFlag = "--hold-version"
 
 // upgrade is a deployment whose nodes run the previous release or this build.
 type upgrade struct {
-	*harness.Deployment
+	*local.Deployment
 	t   *testing.T
 	ctx context.Context
 	// previous and current are the two binaries.
 	previous, current string
 	// heldByFlag are the nodes that get holdFlag with this build.
-	heldByFlag []*harness.Node
+	heldByFlag []*local.Node
 	// eachStep is called whenever replace has stopped or started a node.
 	eachStep func()
 	// payments take a step whenever replace has restarted a node.
@@ -42,12 +43,12 @@ type upgrade struct {
 	loads int
 }
 
-func newUpgrade(t *testing.T, d *harness.Deployment) *upgrade {
+func newUpgrade(t *testing.T, d *local.Deployment) *upgrade {
 	return &upgrade{Deployment: d, t: t, ctx: deadline(t), current: d.Nodes()[0].Binary, eachStep: func() {}}
 }
 
 // startPrevious starts encrypted regions with an object store on the previous release.
-func startPrevious(t *testing.T, o harness.Options) *upgrade {
+func startPrevious(t *testing.T, o local.Options) *upgrade {
 	binary := previous.binary(t)
 	// Made before the deployment, so that they are removed after the nodes have stopped.
 	store, key := harness.Dir(t), filepath.Join(t.TempDir(), "key")
@@ -63,7 +64,7 @@ func startPrevious(t *testing.T, o harness.Options) *upgrade {
 	for _, n := range u.Nodes() {
 		n.Binary = binary
 	}
-	must.Succeed(t, harness.Restart(u.ctx, u.Nodes()...))
+	must.Succeed(t, local.Restart(u.ctx, u.Nodes()...))
 	u.awaitVersion(previous.level)
 	return u
 }
@@ -95,7 +96,7 @@ func (u *upgrade) underLoad(f func()) {
 }
 
 // replace restarts nodes in turn with a binary.
-func (u *upgrade) replace(binary string, nodes ...*harness.Node) {
+func (u *upgrade) replace(binary string, nodes ...*local.Node) {
 	for _, n := range nodes {
 		if n.Running() {
 			must.Succeed(u.t, n.Process().Terminate(u.ctx))
@@ -112,7 +113,7 @@ func (u *upgrade) replace(binary string, nodes ...*harness.Node) {
 }
 
 // expectExit starts a binary with the settings of a stopped node, and some more. It must fail with a message.
-func (u *upgrade) expectExit(binary string, n *harness.Node, message string, more ...string) {
+func (u *upgrade) expectExit(binary string, n *local.Node, message string, more ...string) {
 	u.t.Helper()
 	out, err := exec.CommandContext(u.ctx, binary, slices.Concat([]string{"serve"}, n.Args, more)...).CombinedOutput()
 	if err == nil || u.ctx.Err() != nil || !strings.Contains(string(out), message) {
@@ -144,7 +145,7 @@ func (u *upgrade) awaitStrongVersion() {
 }
 
 // awaitStatus waits until `roundtable status` prints a line.
-func (u *upgrade) awaitStatus(n *harness.Node, line string) {
+func (u *upgrade) awaitStatus(n *local.Node, line string) {
 	eventually(u.ctx, u.t, line, func() error {
 		out, err := exec.CommandContext(u.ctx, u.current, "status", "--endpoint", "http://"+n.Operations).CombinedOutput()
 		if err != nil || !strings.Contains(string(out), line) {
@@ -154,11 +155,11 @@ func (u *upgrade) awaitStatus(n *harness.Node, line string) {
 	})
 }
 
-func (u *upgrade) upgradeCommand(r *harness.Region, verb string) ([]byte, error) {
+func (u *upgrade) upgradeCommand(r *local.Region, verb string) ([]byte, error) {
 	return exec.CommandContext(u.ctx, u.current, "upgrade", verb, "--json", "--endpoint", "http://"+r.Nodes[0].Operations).CombinedOutput()
 }
 
-func (u *upgrade) expectUpgrade(r *harness.Region, verb string, version command.Level, held bool) (got hosted.Upgrade) {
+func (u *upgrade) expectUpgrade(r *local.Region, verb string, version command.Level, held bool) (got hosted.Upgrade) {
 	u.t.Helper()
 	eventually(u.ctx, u.t, "upgrade "+verb+" in "+r.Name, func() error {
 		out, err := u.upgradeCommand(r, verb)

@@ -9,11 +9,11 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/cmd/local"
 )
 
 // awaitVectors waits until searches of a table's index "similar" agree with brute force.
-func awaitVectors(ctx context.Context, t *testing.T, r *harness.Region, table string, list []map[string]any) {
+func awaitVectors(ctx context.Context, t *testing.T, r *local.Region, table string, list []map[string]any) {
 	t.Helper()
 	// These return all items of posts, and all of a group.
 	searches := []search{{topK: 100}, {topK: 100, group: "g0"}, {topK: 100, group: "g1"}}
@@ -33,7 +33,7 @@ func awaitVectors(ctx context.Context, t *testing.T, r *harness.Region, table st
 }
 
 // awaitPrices searches the table points for some of its prices, and for ranges that begin with them.
-func awaitPrices(ctx context.Context, t *testing.T, r *harness.Region, list []map[string]any) {
+func awaitPrices(ctx context.Context, t *testing.T, r *local.Region, list []map[string]any) {
 	t.Helper()
 	var prices []float64
 	for _, it := range list {
@@ -73,7 +73,7 @@ func vectorOf(it map[string]any) (v [3]float64) {
 }
 
 // check accepts any order among items at the same distance.
-func (s search) check(ctx context.Context, r *harness.Region, table string, all items) error {
+func (s search) check(ctx context.Context, r *local.Region, table string, all items) error {
 	distances := map[string]float64{}
 	for key, it := range all {
 		if price, ok := priceOf(it); s.prices != nil && (!ok || price < s.prices[0] || price > s.prices[1]) {

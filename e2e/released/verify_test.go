@@ -8,12 +8,12 @@ import (
 	"testing"
 
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/cmd/local"
 )
 
 // verify runs `roundtable verify` at an upgraded node until accept takes the result. Any finding fails
 // the test: peers must hash equal whichever releases applied their entries.
-func verify(ctx context.Context, t *testing.T, n *harness.Node, accept func(node.Verification) bool) {
+func verify(ctx context.Context, t *testing.T, n *local.Node, accept func(node.Verification) bool) {
 	t.Helper()
 	var v node.Verification
 	eventually(ctx, t, "the verification at "+n.Name(), func() error {
@@ -31,7 +31,7 @@ func verify(ctx context.Context, t *testing.T, n *harness.Node, accept func(node
 }
 
 // peersAgree checks all files and partitions of a region, its strong tables included.
-func peersAgree(ctx context.Context, t *testing.T, r *harness.Region) {
+func peersAgree(ctx context.Context, t *testing.T, r *local.Region) {
 	t.Helper()
 	if n := r.Nodes[0]; n.Binary != "" { // `roundtable dev` has no other peers
 		verify(ctx, t, n, func(v node.Verification) bool { return len(v.Unchecked) == 0 && v.GroupsCompared > 1 })

@@ -14,6 +14,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"github.com/roundtabledb/roundtable/cmd/dynamo"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 )
@@ -47,7 +48,7 @@ func start(t *testing.T) *deployment {
 
 	address := harness.ClaimPorts(t).Address(t)
 	d.routing = "http://" + address
-	nodes := harness.New(t, harness.Options{Regions: 3, Nodes: 1, Args: []string{
+	nodes := harness.New(t, local.Options{Regions: 3, Nodes: 1, Args: []string{
 		"--object-store", "file://" + t.TempDir(), "--function", "notify=" + function.URL,
 	}})
 	for _, n := range nodes.Nodes() {
@@ -69,7 +70,7 @@ func eventually(t *testing.T, what string, try func(ctx context.Context) error) 
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	check(t, harness.Until(ctx, what, func(ctx context.Context) (bool, error) {
+	check(t, local.Until(ctx, what, func(ctx context.Context) (bool, error) {
 		err := try(ctx)
 		return err == nil, err
 	}))

@@ -12,6 +12,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/iam"
 
 	"github.com/roundtabledb/roundtable/cmd/dynamo"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
@@ -25,7 +26,7 @@ func testIAM(t *testing.T) {
 	harness.SoakOnly(t)
 	file := filepath.Join(t.TempDir(), "credentials.json")
 	check(t, os.WriteFile(file, []byte(adminFile), 0o600))
-	nodes := harness.Start(t, harness.Options{Regions: 2, Nodes: 1, Credentials: file}).Nodes()
+	nodes := harness.Start(t, local.Options{Regions: 2, Nodes: 1, Credentials: file}).Nodes()
 	for _, n := range nodes {
 		check(t, harness.Run(t, "iam enable", "iam", "enable", "--store", "shop", "--yes", "--endpoint", n.Operations).Wait(t.Context()))
 	}
@@ -61,7 +62,7 @@ func testIAM(t *testing.T) {
 }
 
 // addUnmanagedKey gives a user a key that is not in the state, so that only force_destroy can delete the user.
-func addUnmanagedKey(t *testing.T, n *harness.Node, user string) string {
+func addUnmanagedKey(t *testing.T, n *local.Node, user string) string {
 	client := iam.New(iam.Options{
 		Region: n.Region, BaseEndpoint: aws.String(n.Endpoint()), Credentials: credentials.NewStaticCredentialsProvider("key", "secret", ""),
 	})
@@ -71,7 +72,7 @@ func addUnmanagedKey(t *testing.T, n *harness.Node, user string) string {
 }
 
 // withKey returns a function that waits for a text in every node's response. The key is an ID and a secret.
-func withKey(t *testing.T, nodes []*harness.Node, key string) func(operation, body, text string) {
+func withKey(t *testing.T, nodes []*local.Node, key string) func(operation, body, text string) {
 	id, secret, _ := strings.Cut(key, " ")
 	d := &deployment{endpoints: map[string]*dynamo.Endpoint{}}
 	for _, n := range nodes {
