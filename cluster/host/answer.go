@@ -65,7 +65,7 @@ func (h *Host) serveConfirm(_ cluster.NodeID, _ cluster.GroupID, body []byte, re
 	for len(r.Rest) > 0 {
 		id := cluster.GroupID(r.Uvarint())
 		g, ok := h.Group(id)
-		if !ok || !h.knowsTerm(id) {
+		if !ok || !h.guards.knowsTerm(id) {
 			answer = append(answer, 0, 0)
 			continue
 		}

@@ -18,7 +18,7 @@ import (
 // skipped only if the candidate's log is ahead, so that its configuration may be the newer one.
 //
 // The library uses the header's ID for that check alone, and records the vote under its Addr.
-func (h *Host) admitCandidate(id cluster.GroupID, request any) {
+func (ps *guardSet) admitCandidate(id cluster.GroupID, request any) {
 	var header *raft.RPCHeader
 	var theirs group.End
 	switch r := request.(type) {
@@ -29,13 +29,13 @@ func (h *Host) admitCandidate(id cluster.GroupID, request any) {
 	default:
 		return
 	}
-	g, ok := h.Group(id)
+	g, ok := ps.poller.running(id)
 	candidate, err := cluster.ParsePeerID(string(header.ID))
 	if !ok || err != nil {
 		return
 	}
 	v, _ := votersOf(g)
-	if p := h.guards.of(id); p != nil && len(v.peers) == 0 {
+	if p := ps.of(id); p != nil && len(v.peers) == 0 {
 		p.candidate.Store(&candidate) // an empty child learns the voters from it
 	}
 	if len(v.peers) == 0 || slices.Contains(v.peers, candidate) {
@@ -45,7 +45,7 @@ func (h *Host) admitCandidate(id cluster.GroupID, request any) {
 		return
 	}
 	header.ID = []byte(v.peers[0].String())
-	if p := h.guards.of(id); p != nil {
+	if p := ps.of(id); p != nil {
 		p.candidate.Store(&candidate)
 	}
 }

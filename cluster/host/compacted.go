@@ -64,11 +64,11 @@ func skipCompacted(req *raft.AppendEntriesRequest, log hardLog, state func() lay
 }
 
 // appendRewriter returns a peer's transport.GroupHooks.RewriteAppend.
-func (h *Host) appendRewriter(p prepared) func(*raft.AppendEntriesRequest) {
+func (ps *guardSet) appendRewriter(p prepared) func(*raft.AppendEntriesRequest) {
 	state := p.partition.Meta
 	return func(req *raft.AppendEntriesRequest) {
 		if index := skipCompacted(req, p.log, state); index != 0 {
-			h.markDiverged(p.id, index)
+			ps.markDiverged(p.id, index)
 		}
 	}
 }

@@ -29,15 +29,15 @@ const (
 var errDiverged = storage.Errorf(storage.Unavailable, "host: the peer has diverged: it holds committed entries that its group has lost")
 
 // markDiverged records that a leader tried to overwrite entries that the local peer has committed.
-func (h *Host) markDiverged(id cluster.GroupID, index uint64) {
-	if g, ok := h.Group(id); ok && g.Withheld() {
+func (ps *guardSet) markDiverged(id cluster.GroupID, index uint64) {
+	if g, ok := ps.poller.running(id); ok && g.Withheld() {
 		return // its state is wrong, and must not be merged into the group
 	}
-	p := h.guards.of(id)
+	p := ps.of(id)
 	if p == nil || !p.stage.CompareAndSwap(notDiverged, diverged) {
 		return
 	}
-	h.opts.Logger.Error("this node has acknowledged writes that its region lost in a disk rollback on other nodes; it keeps them and stays out of the group until they are restored",
+	ps.logger.Error("this node has acknowledged writes that its region lost in a disk rollback on other nodes; it keeps them and stays out of the group until they are restored",
 		"group", id, "from", index)
 }
 

@@ -26,8 +26,16 @@ func (p *rollbackGuard) unchecked(g *group.Group) bool {
 	return p.suspected() && p.state.Load().alone && g != nil && soleVoter(g)
 }
 
+// fence stops a node whose disk must not start again.
+type fence struct {
+	// tasks must outlast the groups, whose requests raise the fence.
+	tasks  *taskGroup
+	logger *slog.Logger
+	fatal  func(error)
+}
+
 // refuseIfFenced stops the node if a request shows an unchecked peer that its group has other voters.
-func (h *Host) refuseIfFenced(p prepared, guard *rollbackGuard, g *group.Group, request any, own bool) error {
+func (f *fence) refuseIfFenced(p prepared, guard *rollbackGuard, g *group.Group, request any, own bool) error {
 	if guard.fenced.Load() {
 		return errRollbackCheck
 	}
@@ -39,16 +47,8 @@ func (h *Host) refuseIfFenced(p prepared, guard *rollbackGuard, g *group.Group, 
 	if own || !guard.unchecked(g) {
 		return nil
 	}
-	h.fence.raise(p, guard)
+	f.raise(p, guard)
 	return errRollbackCheck
-}
-
-// fence stops a node whose disk must not start again.
-type fence struct {
-	// tasks must outlast the groups, whose requests raise the fence.
-	tasks  *taskGroup
-	logger *slog.Logger
-	fatal  func(error)
 }
 
 // raise marks the peer's hard state and stops the node, once per guard. It does not block.

@@ -51,21 +51,21 @@ type Survivor struct {
 
 // forceRecover makes each peer the only member of its group, if Options.Survive approves. The
 // peers must not be running. It returns those to start.
-func (h *Host) forceRecover(peers []prepared) ([]prepared, error) {
+func (st *peerStore) forceRecover(peers []prepared) ([]prepared, error) {
 	all, err := readSurvivors(peers)
 	if err != nil {
 		return nil, err
 	}
-	if err := h.opts.Survive(all); err != nil {
+	if err := st.survive(all); err != nil {
 		return nil, err
 	}
 	var kept []prepared
 	for _, s := range all {
 		if s.Discard {
 			s.State.Close()
-			err = h.bury(s.Group, s.Peer)
+			err = st.bury(s.Group, s.Peer)
 		} else {
-			kept, err = append(kept, *s.peer), errors.Join(h.reinstate(s.Group, s.peer.log), unfence(*s.peer), s.forceSingleMember())
+			kept, err = append(kept, *s.peer), errors.Join(st.reinstate(s.Group, s.peer.log), unfence(*s.peer), s.forceSingleMember())
 		}
 		if err != nil {
 			return nil, fmt.Errorf("group %v: %w", s.Group, err)
@@ -75,7 +75,7 @@ func (h *Host) forceRecover(peers []prepared) ([]prepared, error) {
 		if s.Discard || s.Nothing {
 			continue
 		}
-		children, err := h.recoverSplit(&s)
+		children, err := st.recoverSplit(&s)
 		for _, p := range append(children, *s.peer) {
 			if err == nil && s.Fence {
 				err = appendRecoveryFence(p)
@@ -91,7 +91,7 @@ func (h *Host) forceRecover(peers []prepared) ([]prepared, error) {
 
 // recoverSplit applies the rest of a survivor's log. If that splits it, the children become single
 // members too: started later, they would wait for the lost voters.
-func (h *Host) recoverSplit(s *Survivor) ([]prepared, error) {
+func (st *peerStore) recoverSplit(s *Survivor) ([]prepared, error) {
 	before := s.State.Meta()
 	for index := before.AppliedIndex + 1; index <= s.Last; index++ {
 		var l raft.Log
@@ -111,7 +111,7 @@ func (h *Host) recoverSplit(s *Survivor) ([]prepared, error) {
 		return nil, nil
 	}
 	ids := childrenOf(after)
-	children, err := h.prepareChildren(slices.DeleteFunc(ids[:], h.hasHardState))
+	children, err := st.prepareChildren(slices.DeleteFunc(ids[:], st.hasHardState))
 	if err != nil {
 		return nil, err
 	}
@@ -143,8 +143,8 @@ func appendRecoveryFence(p prepared) error {
 }
 
 // hasHardState reports whether the local peer of a group has been created completely.
-func (h *Host) hasHardState(id cluster.GroupID) bool {
-	log, ok := h.opts.Log.Lookup(id)
+func (st *peerStore) hasHardState(id cluster.GroupID) bool {
+	log, ok := st.log.Lookup(id)
 	if !ok {
 		return false
 	}

@@ -134,7 +134,7 @@ func (hb *hibernator) update() map[cluster.NodeID][]*idleGroup {
 // candidate returns a record for a group that may hibernate if its followers agree, or else nil.
 func (hb *hibernator) candidate(g *group.Group) *idleGroup {
 	end, ok := g.Idle()
-	if !ok || g.ID() == cluster.CatalogGroup || !hb.host.mayHibernate(g) || g.Machine().Locked() {
+	if !ok || g.ID() == cluster.CatalogGroup || !hb.host.guards.mayHibernate(g) || g.Machine().Locked() {
 		return nil
 	}
 	members, err := g.Members()
@@ -152,9 +152,9 @@ func (hb *hibernator) candidate(g *group.Group) *idleGroup {
 }
 
 // mayHibernate reports whether a peer has passed its rollback check and agrees with its group.
-func (h *Host) mayHibernate(g *group.Group) bool {
-	guard := h.guards.of(g.ID())
-	return guard != nil && guard.state.Load().verified && !h.Contradicted(g.ID()) && !g.Withheld()
+func (ps *guardSet) mayHibernate(g *group.Group) bool {
+	guard := ps.of(g.ID())
+	return guard != nil && guard.state.Load().verified && guard.stage.Load() == notDiverged && !g.Withheld()
 }
 
 // advance pauses or wakes a leader as its followers' responses require. It reports false if the
@@ -225,7 +225,7 @@ func (h *Host) serveIdleHeartbeat(_ cluster.NodeID, _ cluster.GroupID, body []by
 			return
 		}
 		var current byte
-		if g, ok := h.Group(id); ok && h.mayHibernate(g) && g.ConfirmIdle(end) {
+		if g, ok := h.Group(id); ok && h.guards.mayHibernate(g) && g.ConfirmIdle(end) {
 			current = 1
 		}
 		response = append(response, current)

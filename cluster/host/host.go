@@ -23,15 +23,12 @@
 package host
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
@@ -150,6 +147,9 @@ func (o *Options) ensureDefaults() {
 type Host struct {
 	opts        Options
 	registry    *machine.Registry
+	peers       *peerSet
+	store       *peerStore
+	metas       *metaStore
 	checkpoints *checkpointer
 	sweeps      *sweeper
 	beats       *beater
@@ -165,50 +165,8 @@ type Host struct {
 	background  taskGroup // polls and periodic work, stopped before the groups
 	adoptions   taskGroup // work that groups hand off, stopped after them
 	logLimiter  group.LogLimiter
-	sending     snapshotSlots
-	receiving   snapshotSlots
-	partials    *partials
-	traffic     snapshotCounters
-	// metaCopiesFull is set once the node has logged that it exceeds maxMetaCopies.
-	metaCopiesFull atomic.Bool
-
-	mu struct {
-		sync.RWMutex
-		closed  bool
-		running map[cluster.GroupID]*group.Group
-		ordered []*group.Group // running, by group
-		slots   map[cluster.GroupID]*slot
-	}
-}
-
-// slot serialises what happens to this node's peer of a group.
-type slot struct {
-	// life is held while the peer is made, started, replaced or destroyed.
-	life lock
-	// install is held while a snapshot is received.
-	install sync.Mutex
-	// outOfSpace is when a snapshot last ran out of disk space midway. install guards it.
-	outOfSpace time.Time
-	// filling is set while chunks arrive, and spoiled if a damaged file has lost some of them.
-	filling, spoiled atomic.Bool
-	// damagedSender is the node whose snapshot did not match its counts, until another is installed.
-	damagedSender atomic.Pointer[cluster.NodeID]
-}
-
-// lock is a mutex that can be held for seconds: to wait for it is to wait in
-// the sense of testing/synctest, where time goes on meanwhile.
-type lock chan struct{}
-
-func (l lock) Lock()   { l <- struct{}{} }
-func (l lock) Unlock() { <-l }
-
-func (l lock) TryLock() bool {
-	select {
-	case l <- struct{}{}:
-		return true
-	default:
-		return false
-	}
+	sender      *snapshotSender
+	receiver    *snapshotReceiver
 }
 
 // Open opens the groups that live on this node and starts them. It registers
@@ -222,32 +180,43 @@ func Open(o Options) (*Host, error) {
 	h := &Host{
 		opts:       o,
 		registry:   registry,
-		sending:    newSnapshotSlots(),
-		receiving:  newSnapshotSlots(),
+		peers:      newPeerSet(),
 		catchingUp: make(chan struct{}, max(4, 2*duty.CPUs())),
 	}
 	h.background.init()
 	h.adoptions.init()
-	h.guards = newGuardSet(newVoterPoller(h.Group, h.askEnd, o.Tuning), &h.background, o.Doubtful, o.GroupFaults.TrustDisk)
+	h.guards = newGuardSet(newVoterPoller(h.Group, h.askEnd, o.Tuning), &h.background, o.Logger, o.Doubtful, o.GroupFaults.TrustDisk)
 	h.fence = &fence{tasks: &h.adoptions, logger: o.Logger, fatal: o.Fatal}
-	h.mu.running = make(map[cluster.GroupID]*group.Group)
-	h.mu.slots = make(map[cluster.GroupID]*slot)
 	h.sweeps = newSweeper(registry.Registry, o.Logger, o.Fatal)
 	phase := o.CurrentPhase
 	if phase == nil {
 		phase = func() float64 { return o.CheckpointPhase }
 	}
 	h.checkpoints = newCheckpointer(o.CheckpointEvery, phase, h.checkpoint, h.Groups, o.Fatal)
+	h.metas = &metaStore{engine: o.Engine, log: o.Log, checkpoints: h.checkpoints, logger: o.Logger}
+	h.store = &peerStore{
+		node: o.Node, log: o.Log, registry: registry, metas: h.metas,
+		checkpoints: h.checkpoints, sweeps: h.sweeps, survive: o.Survive, logger: o.Logger,
+	}
 	h.beats = newBeater(o.Tuning.WithDefaults().HeartbeatInterval, h.Groups)
 	h.hibernator = newHibernator(h)
 	h.reads = newConfirmer(o.Node, h.Group, o.Transport, o.Tuning)
 	h.wal = newWALBudget(h)
 	h.space = newDiskMonitor(h)
-	h.partials = newPartials(h)
+	h.sender = &snapshotSender{
+		peers: h.peers, transport: o.Transport, bandwidth: o.SnapshotBandwidth, status: h.Status, logger: o.Logger,
+		slots: newSnapshotSlots(),
+	}
+	h.receiver = &snapshotReceiver{
+		peers: h.peers, guards: h.guards, engine: o.Engine, log: o.Log, registry: registry,
+		checkpoints: h.checkpoints, sweeps: h.sweeps, bandwidth: o.SnapshotBandwidth,
+		space: h.Space, replace: h.replace, logger: o.Logger,
+		slots: newSnapshotSlots(), partials: newPartials(h),
+	}
 
-	peers, err := h.load()
+	peers, err := h.store.load()
 	if err == nil && o.Survive != nil {
-		peers, err = h.forceRecover(peers)
+		peers, err = h.store.forceRecover(peers)
 	}
 	if err == nil && slices.ContainsFunc(peers, isFenced) {
 		err = errFenced
@@ -257,7 +226,7 @@ func Open(o Options) (*Host, error) {
 		o.Transport.Handle(transport.GroupStatus, h.serveStatus)
 		o.Transport.Handle(transport.IdleHeartbeat, h.serveIdleHeartbeat)
 		o.Transport.Handle(transport.Space, h.space.serve)
-		o.Transport.HandleSnapshot(h.receiveSnapshot)
+		o.Transport.HandleSnapshot(h.receiver.receiveSnapshot)
 		err = h.startAll(peers)
 	}
 	if err != nil {
@@ -270,31 +239,19 @@ func Open(o Options) (*Host, error) {
 
 // Close stops all groups and waits for everything that the host has started.
 func (h *Host) Close() error {
-	h.mu.Lock()
-	h.mu.closed = true
-	slots := maps.Clone(h.mu.slots)
-	h.mu.Unlock()
-	for _, s := range slots {
-		// Whoever is at work on a peer goes on to the end; nobody begins.
-		s.life.Lock()
-		s.life.Unlock() //nolint:staticcheck // only to have waited
-	}
+	h.peers.closeSlots()
 	h.background.close()
-	h.mu.Lock()
-	groups := h.mu.ordered
-	h.mu.running, h.mu.ordered = make(map[cluster.GroupID]*group.Group), nil
-	h.mu.Unlock()
-
+	groups := h.peers.removeAll()
 	err := errors.Join(duty.Map(groups, stop)...)
 	h.adoptions.close()
-	h.partials.close()
+	h.receiver.partials.close()
 	h.space.close()
 	h.beats.close()
 	h.hibernator.close()
 	h.reads.close()
 	h.checkpoints.close()
 	h.sweeps.close()
-	h.copyMetas(groups, h.opts.Engine.Checkpoint)
+	h.metas.copyMetas(groups, h.opts.Engine.Checkpoint)
 	if err != nil {
 		return fmt.Errorf("host: close: %w", err)
 	}
@@ -303,24 +260,10 @@ func (h *Host) Close() error {
 
 // Group returns this node's running peer of a group. A peer that was replaced
 // by a snapshot is a new one: do not keep it for long.
-func (h *Host) Group(id cluster.GroupID) (*group.Group, bool) {
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	g, ok := h.mu.running[id]
-	return g, ok
-}
+func (h *Host) Group(id cluster.GroupID) (*group.Group, bool) { return h.peers.get(id) }
 
 // Groups returns this node's running peers, ordered by group.
-func (h *Host) Groups() []*group.Group {
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	return slices.Clone(h.mu.ordered)
-}
-
-// positionLocked returns where a group is or belongs in h.mu.ordered, and whether it is there.
-func (h *Host) positionLocked(id cluster.GroupID) (int, bool) {
-	return slices.BinarySearchFunc(h.mu.ordered, id, func(g *group.Group, id cluster.GroupID) int { return cmp.Compare(g.ID(), id) })
-}
+func (h *Host) Groups() []*group.Group { return h.peers.all() }
 
 // ReadIndex calls done once with the index up to which a peer must have applied
 // the log of a group that this node leads, before it may answer a strong read as
@@ -431,37 +374,6 @@ func (w *watchers) tell(id cluster.GroupID, leading bool, term uint64) {
 	for _, f := range w.funcs {
 		f(id, leading, term)
 	}
-}
-
-// slot returns the slot of a group, an error when the host is closed.
-func (h *Host) slot(id cluster.GroupID) (*slot, error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.mu.closed {
-		return nil, errClosed
-	}
-	s, ok := h.mu.slots[id]
-	if !ok {
-		s = &slot{life: make(lock, 1)}
-		h.mu.slots[id] = s
-	}
-	return s, nil
-}
-
-// enter begins work on this node's peer of a group. leave ends it.
-func (h *Host) enter(id cluster.GroupID) (leave func(), err error) {
-	s, err := h.slot(id)
-	if err != nil {
-		return nil, err
-	}
-	s.life.Lock()
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	if h.mu.closed {
-		s.life.Unlock()
-		return nil, errClosed
-	}
-	return s.life.Unlock, nil
 }
 
 var errClosed = storage.Errorf(storage.Unavailable, "host: closed")

@@ -6,17 +6,21 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"math"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/cluster/raftlog"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/codec"
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/layout"
+	"github.com/roundtabledb/roundtable/storage/machine"
 	"github.com/roundtabledb/roundtable/storage/registry"
 )
 
@@ -138,8 +142,29 @@ func decodeInstallReply(b []byte) (installReply, error) {
 	return reply, r.Err(message)
 }
 
+// snapshotReceiver decides whether a peer needs a snapshot, and stores its chunks (step 1).
+type snapshotReceiver struct {
+	peers       *peerSet
+	guards      *guardSet
+	engine      *engine.Engine
+	log         *raftlog.Log
+	registry    *machine.Registry
+	checkpoints *checkpointer
+	sweeps      *sweeper
+	bandwidth   *Bandwidth
+	// space is Host.Space, and replace is Host.replace, which does the other steps.
+	space   func() (engine.Space, engine.Room)
+	replace func(offer, *group.Group, *raftlog.GroupLog, *registry.Installer) ([]byte, error)
+	logger  *slog.Logger
+
+	slots    snapshotSlots
+	partials *partials
+	// These are the values of SnapshotStats.
+	received, resumed, installed atomic.Uint64
+}
+
 // receiveSnapshot is the transport's SnapshotHandler.
-func (h *Host) receiveSnapshot(ctx context.Context, from cluster.NodeID, header []byte, next func() ([]byte, error)) ([]byte, error) {
+func (r *snapshotReceiver) receiveSnapshot(ctx context.Context, from cluster.NodeID, header []byte, next func() ([]byte, error)) ([]byte, error) {
 	o, err := decodeOffer(header)
 	if err != nil {
 		return nil, err
@@ -148,14 +173,14 @@ func (h *Host) receiveSnapshot(ctx context.Context, from cluster.NodeID, header 
 	if err != nil {
 		return nil, err
 	}
-	slots := h.receiving.of(o.group, o.size(meta))
+	slots := r.slots.of(o.group, o.size(meta))
 	select {
 	case slots <- struct{}{}:
 		defer func() { <-slots }()
 	default:
 		return nil, storage.Errorf(storage.Unavailable, "host: too many concurrent incoming snapshots")
 	}
-	s, err := h.slot(o.group)
+	s, err := r.peers.slot(o.group)
 	if err != nil {
 		return nil, err
 	}
@@ -164,13 +189,13 @@ func (h *Host) receiveSnapshot(ctx context.Context, from cluster.NodeID, header 
 	}
 	defer s.install.Unlock()
 
-	g, ok := h.Group(o.group)
+	g, ok := r.peers.get(o.group)
 	if !ok || g.Peer().Replica != o.replica {
 		return nil, storage.Errorf(storage.Unavailable, "host: peer %d of group %v is not running here", o.replica, o.group)
 	}
-	answer, err := h.receive(ctx, o, s, g, next)
+	answer, err := r.receive(ctx, o, s, g, next)
 	if errors.Is(err, registry.ErrSenderDamaged) && s.damagedSender.Swap(&from) == nil {
-		h.opts.Logger.Error("refusing the leader's snapshots", "group", o.group, "peer_node", from, "error", err)
+		r.logger.Error("refusing the leader's snapshots", "group", o.group, "peer_node", from, "error", err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("host: receive snapshot of group %v: %w", o.group, err)
@@ -179,72 +204,72 @@ func (h *Host) receiveSnapshot(ctx context.Context, from cluster.NodeID, header 
 }
 
 // receive fills an installer and puts it in place of g. The caller holds s.install.
-func (h *Host) receive(ctx context.Context, o offer, s *slot, g *group.Group, next func() ([]byte, error)) ([]byte, error) {
-	log, ok := h.opts.Log.Lookup(o.group)
+func (r *snapshotReceiver) receive(ctx context.Context, o offer, s *slot, g *group.Group, next func() ([]byte, error)) ([]byte, error) {
+	log, ok := r.log.Lookup(o.group)
 	if !ok {
 		return nil, storage.Errorf(storage.Internal, "no log")
 	}
 	if time.Since(s.outOfSpace) < noSpacePause {
 		return nil, storage.Errorf(storage.Unavailable, "not enough disk space: the previous attempt ran out of it")
 	}
-	if _, room := h.Space(); room == engine.Full {
+	if _, room := r.space(); room == engine.Full {
 		return nil, storage.Errorf(storage.Unavailable, "not enough disk space: the disk is full")
 	}
 	// A deposed leader must not displace the incomplete snapshot of its successor.
 	if term, err := log.GetUint64(keyCurrentTerm); err == nil && o.term < term {
 		return appendInstallReply(term, false), nil
 	}
-	installer, err := h.installer(o)
+	installer, err := r.installer(o)
 	if err != nil {
 		return nil, err
 	}
-	defer h.sweeps.wake() // for what was replaced or, after Abort, what came
+	defer r.sweeps.wake() // for what was replaced or, after Abort, what came
 	defer installer.Abort()
-	needed, answer, err := h.judge(o, installer.Meta(), g, log)
+	needed, answer, err := r.judge(o, installer.Meta(), g, log)
 	if err != nil || !needed {
 		return answer, err
 	}
-	if err := h.checkSpace(o, installer); err != nil {
+	if err := r.checkSpace(o, installer); err != nil {
 		return nil, err
 	}
 	if o.first != installer.Next() {
 		answer = binary.AppendUvarint(appendInstallReply(o.term, false), uint64(installer.Next()))
-		h.partials.suspend(o.group, installer)
+		r.partials.suspend(o.group, installer)
 		return answer, nil
 	}
 	if o.first > 0 {
-		h.traffic.resumed.Add(1)
-		h.opts.Logger.Info("resuming a snapshot", "group", o.group, "receivedMiB", installer.Received()>>20)
+		r.resumed.Add(1)
+		r.logger.Info("resuming a snapshot", "group", o.group, "receivedMiB", installer.Received()>>20)
 	}
 	s.filling.Store(true)
 	defer s.filling.Store(false)
-	if err := h.fill(ctx, o, s, installer, next); err != nil {
+	if err := r.fill(ctx, o, s, installer, next); err != nil {
 		return nil, err
 	}
-	leave, err := h.enter(o.group)
+	leave, err := r.peers.enter(o.group)
 	if err != nil {
 		return nil, err
 	}
 	defer leave()
-	answer, err = h.replace(o, g, log, installer)
+	answer, err = r.replace(o, g, log, installer)
 	if err == nil {
 		s.damagedSender.Store(nil)
-		h.traffic.installed.Add(1)
-		h.opts.Logger.Info("installed a snapshot to catch up past the compacted log",
+		r.installed.Add(1)
+		r.logger.Info("installed a snapshot to catch up past the compacted log",
 			"group", o.group, "index", installer.Meta().AppliedIndex)
 	}
 	return answer, err
 }
 
-func (h *Host) installer(o offer) (*registry.Installer, error) {
+func (r *snapshotReceiver) installer(o offer) (*registry.Installer, error) {
 	if o.resumable {
-		return h.registry.Resume(uint64(o.group), o.term, o.machine)
+		return r.registry.Resume(uint64(o.group), o.term, o.machine)
 	}
-	return h.registry.Install(uint64(o.group), o.machine)
+	return r.registry.Install(uint64(o.group), o.machine)
 }
 
 // fill adds the incoming chunks. It suspends the installer if the stream breaks.
-func (h *Host) fill(ctx context.Context, o offer, s *slot, installer *registry.Installer, next func() ([]byte, error)) error {
+func (r *snapshotReceiver) fill(ctx context.Context, o offer, s *slot, installer *registry.Installer, next func() ([]byte, error)) error {
 	s.spoiled.Store(false) // Quarantine sets it again if it was meant for this installation
 	for checkpointed := installer.Received(); ; {
 		if s.spoiled.Load() {
@@ -255,25 +280,25 @@ func (h *Host) fill(ctx context.Context, o offer, s *slot, installer *registry.I
 			return nil
 		}
 		if err == nil {
-			err = h.opts.SnapshotBandwidth.in.wait(ctx, len(chunk))
+			err = r.bandwidth.in.wait(ctx, len(chunk))
 		}
 		if err != nil {
 			_ = installer.Flush() // otherwise the next attempt starts at an earlier chunk
-			h.partials.suspend(o.group, installer)
+			r.partials.suspend(o.group, installer)
 			return err
 		}
-		h.traffic.received.Add(uint64(len(chunk)))
+		r.received.Add(uint64(len(chunk)))
 		if err := installer.Add(chunk); err != nil {
 			return err
 		}
-		if err := h.checkSpace(o, installer); err != nil {
+		if err := r.checkSpace(o, installer); err != nil {
 			s.outOfSpace = time.Now()
-			h.opts.Logger.Warn("discarded an incomplete snapshot", "group", o.group, "reason", err, "receivedMiB", installer.Received()>>20)
+			r.logger.Warn("discarded an incomplete snapshot", "group", o.group, "reason", err, "receivedMiB", installer.Received()>>20)
 			return err
 		}
 		if installer.Received()-checkpointed >= checkpointBytes {
 			checkpointed = installer.Received()
-			h.checkpoints.request()
+			r.checkpoints.request()
 		}
 	}
 }
@@ -285,24 +310,24 @@ type hardLog interface {
 }
 
 // judge decides whether a snapshot is needed by a peer.
-func (h *Host) judge(o offer, snapshot layout.Meta, g *group.Group, log hardLog) (needed bool, answer []byte, err error) {
+func (r *snapshotReceiver) judge(o offer, snapshot layout.Meta, g *group.Group, log hardLog) (needed bool, answer []byte, err error) {
 	if g.Withheld() {
-		return h.judgeAsOutvoted(o, snapshot, g.Machine().Meta(), log)
+		return r.judgeAsOutvoted(o, snapshot, g.Machine().Meta(), log)
 	}
 	stage := notDiverged
-	if p := h.guards.of(o.group); p != nil {
+	if p := r.guards.of(o.group); p != nil {
 		stage = p.stage.Load()
 	}
 	if stage == diverged {
 		return false, nil, errDiverged // what the peer holds is still to be given back
 	}
 	if index, lost := o.contradicts(snapshot, g); lost && stage == notDiverged {
-		h.markDiverged(o.group, index)
+		r.guards.markDiverged(o.group, index)
 		return false, nil, errDiverged
 	}
 	needed, answer, err = judge(o, snapshot, g.Machine().Meta(), log, stage == awaitingSnapshot)
 	if errors.Is(err, errDiverged) {
-		h.markDiverged(o.group, snapshot.AppliedIndex)
+		r.guards.markDiverged(o.group, snapshot.AppliedIndex)
 	}
 	return needed, answer, err
 }

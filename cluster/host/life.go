@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
@@ -70,7 +69,7 @@ func (h *Host) CreateEmpty(id cluster.GroupID, self cluster.PeerID) error {
 // its state, and when that is durable the hard state that says so.
 func (h *Host) create(self cluster.PeerID, m layout.Meta) error {
 	id := cluster.GroupID(m.Group)
-	leave, err := h.enter(id)
+	leave, err := h.peers.enter(id)
 	if err != nil {
 		return err
 	}
@@ -82,7 +81,7 @@ func (h *Host) create(self cluster.PeerID, m layout.Meta) error {
 		}
 		return storage.Errorf(storage.ResourceInUse, "host: group %v has peer %v here already", id, g.Peer())
 	}
-	if err := h.clear(id, self); err != nil {
+	if err := h.store.clear(id, self); err != nil {
 		return fmt.Errorf("host: %w", err)
 	}
 	log, err := h.opts.Log.Group(id, self)
@@ -93,7 +92,7 @@ func (h *Host) create(self cluster.PeerID, m layout.Meta) error {
 	if err != nil {
 		return fmt.Errorf("host: group %v: create the state of peer %v: %w", id, self, err)
 	}
-	p, err := h.prepare(peer, log, nil)
+	p, err := h.store.prepare(peer, log, nil)
 	if err != nil {
 		return fmt.Errorf("host: %w", err)
 	}
@@ -107,24 +106,24 @@ func (h *Host) create(self cluster.PeerID, m layout.Meta) error {
 
 // clear makes room for a peer where a crash kept another one of its group from
 // ever being finished.
-func (h *Host) clear(id cluster.GroupID, self cluster.PeerID) error {
-	log, ok := h.opts.Log.Lookup(id)
+func (st *peerStore) clear(id cluster.GroupID, self cluster.PeerID) error {
+	log, ok := st.log.Lookup(id)
 	if !ok || log.Peer() == self {
 		return nil
 	}
-	if _, ok := h.registry.Peer(uint64(id)); ok {
+	if _, ok := st.registry.Peer(uint64(id)); ok {
 		return nil // the registry will refuse
 	}
 	if _, begun, err := hardState(log); err != nil || begun {
 		return err // the log will refuse
 	}
-	return h.opts.Log.Destroy(id, log.Peer())
+	return st.log.Destroy(id, log.Peer())
 }
 
 // Destroy stops this node's peer of a group and forgets it for ever. Its data
 // is deleted in the background. It does nothing if there is no peer.
 func (h *Host) Destroy(id cluster.GroupID) error {
-	leave, err := h.enter(id)
+	leave, err := h.peers.enter(id)
 	if err != nil {
 		return err
 	}
@@ -133,14 +132,14 @@ func (h *Host) Destroy(id cluster.GroupID) error {
 	if !ok {
 		return nil
 	}
-	if g, ok := h.remove(id); ok {
+	if g, ok := h.peers.remove(id); ok {
 		if err := stop(g); err != nil {
 			return fmt.Errorf("host: destroy: %w", err)
 		}
 	}
 	h.guards.set(id, nil)
 	h.opts.OnDestroy(id)
-	if err := h.bury(id, h.self(peer)); err != nil {
+	if err := h.store.bury(id, h.store.self(peer)); err != nil {
 		return fmt.Errorf("host: destroy: %w", err)
 	}
 	return nil
@@ -148,19 +147,19 @@ func (h *Host) Destroy(id cluster.GroupID) error {
 
 // bury makes a stopped peer's end durable: first in the log, which is synced,
 // so that load finishes what a crash interrupts.
-func (h *Host) bury(id cluster.GroupID, self cluster.PeerID) error {
-	if err := h.opts.Log.Destroy(id, self); err != nil {
+func (st *peerStore) bury(id cluster.GroupID, self cluster.PeerID) error {
+	if err := st.log.Destroy(id, self); err != nil {
 		return fmt.Errorf("group %v: destroy the log of %v: %w", id, self, err)
 	}
-	if err := h.registry.Destroy(uint64(id), self.Replica); err != nil {
+	if err := st.registry.Destroy(uint64(id), self.Replica); err != nil {
 		return fmt.Errorf("group %v: destroy the state of %v: %w", id, self, err)
 	}
-	h.sweeps.wake()
+	st.sweeps.wake()
 	return nil
 }
 
-func (h *Host) self(p registry.Peer) cluster.PeerID {
-	return cluster.PeerID{Node: h.opts.Node, Replica: p.Replica}
+func (st *peerStore) self(p registry.Peer) cluster.PeerID {
+	return cluster.PeerID{Node: st.node, Replica: p.Replica}
 }
 
 // prepared is a peer that is fit to be started.
@@ -194,12 +193,12 @@ func (h *Host) start(p prepared) error {
 	}
 	facade.SetHooks(transport.GroupHooks{
 		HeartbeatTimeout: h.opts.Tuning.HeartbeatTimeoutOf(p.id),
-		Snapshot:         h.snapshotSender(p.id),
+		Snapshot:         h.sender.forGroup(p.id),
 		Initialized:      func() bool { return mayVote(p.partition.Meta()) },
 		Durable:          h.durable(p.log),
 		Refuses:          h.refuser(p, probation, &started),
-		RewriteAppend:    h.appendRewriter(p),
-		RewriteVote:      func(request any) { h.admitCandidate(p.id, request) },
+		RewriteAppend:    h.guards.appendRewriter(p),
+		RewriteVote:      func(request any) { h.guards.admitCandidate(p.id, request) },
 		Persist:          true,
 		ElectionBackoff:  p.id != cluster.CatalogGroup,
 		JointPartner:     started.jointPartner,
@@ -227,7 +226,7 @@ func (h *Host) start(p prepared) error {
 		},
 		OnElected:    func(e group.Election) { h.opts.OnElected(p.id, e) },
 		OnCommit:     h.opts.OnCommit,
-		Contradicted: func(index uint64) { h.markDiverged(p.id, index) },
+		Contradicted: func(index uint64) { h.guards.markDiverged(p.id, index) },
 		OnSplit:      h.onSplit(p),
 		KeepLog:      h.keepsLog(p),
 		MayTruncate:  h.wal.mayTruncate,
@@ -248,7 +247,7 @@ func (h *Host) start(p prepared) error {
 		p.partition.Close()
 		return errors.Join(fmt.Errorf("host: start: %w", err), facade.Close())
 	}
-	h.add(g)
+	h.peers.add(g)
 	if withheld {
 		h.watchWithheld(p, g, probation)
 	}
@@ -264,18 +263,6 @@ func (h *Host) catchUp(id cluster.GroupID, facade *transport.GroupTransport) gro
 	return c
 }
 
-// add lists a group among those that run.
-func (h *Host) add(g *group.Group) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.mu.running[g.ID()] = g
-	if at, found := h.positionLocked(g.ID()); found {
-		h.mu.ordered[at] = g
-	} else {
-		h.mu.ordered = slices.Insert(h.mu.ordered, at, g)
-	}
-}
-
 // refuser returns a peer's transport.GroupHooks.Refuses.
 func (h *Host) refuser(p prepared, guard *rollbackGuard, started *startingGroup) func(any, bool) error {
 	self, marked := p.self, isOutvoted(p.log)
@@ -283,7 +270,7 @@ func (h *Host) refuser(p prepared, guard *rollbackGuard, started *startingGroup)
 		if err := h.refuseIfSlow(request, self); err != nil {
 			return err
 		}
-		if err := h.refuseIfFenced(p, guard, started.Load(), request, own); err != nil {
+		if err := h.fence.refuseIfFenced(p, guard, started.Load(), request, own); err != nil {
 			return err
 		}
 		err := guard.refuses(request, own)
@@ -330,18 +317,6 @@ func (h *Host) durable(log *raftlog.GroupLog) func(uint64, func()) bool {
 		return nil
 	}
 	return log.Durable
-}
-
-// remove takes a group out of those that run.
-func (h *Host) remove(id cluster.GroupID) (*group.Group, bool) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	g, ok := h.mu.running[id]
-	delete(h.mu.running, id)
-	if at, found := h.positionLocked(id); found {
-		h.mu.ordered = slices.Delete(h.mu.ordered, at, at+1)
-	}
-	return g, ok
 }
 
 // stop ends a peer's raft and then the use of its state.

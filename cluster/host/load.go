@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
@@ -21,38 +22,52 @@ func mismatch(format string, args ...any) error {
 	return storage.Errorf(storage.Corrupt, "%w: %s", ErrMismatch, fmt.Sprintf(format, args...))
 }
 
+// peerStore manages what a node's disk holds of its peers: their logs and states. It prepares peers
+// to start and destroys stopped ones, but runs none.
+type peerStore struct {
+	node        cluster.NodeID
+	log         *raftlog.Log
+	registry    *machine.Registry
+	metas       *metaStore
+	checkpoints *checkpointer
+	sweeps      *sweeper
+	// survive is Options.Survive.
+	survive func([]Survivor) error
+	logger  *slog.Logger
+}
+
 // load finds the peers that live on this node, finishes what a crash has
 // interrupted, and checks that log and state belong together. It starts
 // nothing. An error means that the node must not run: a peer that has forgotten
 // a vote or an entry can undo what its group has promised.
-func (h *Host) load() ([]prepared, error) {
+func (st *peerStore) load() ([]prepared, error) {
 	var errs []error
 	var peers []prepared
 	known := make(map[cluster.GroupID]bool)
-	for _, peer := range h.registry.Peers() {
+	for _, peer := range st.registry.Peers() {
 		id := cluster.GroupID(peer.Group)
 		known[id] = true
-		if h.opts.Log.Destroyed(id, h.self(peer)) {
-			errs = append(errs, h.bury(id, h.self(peer)))
+		if st.log.Destroyed(id, st.self(peer)) {
+			errs = append(errs, st.bury(id, st.self(peer)))
 			continue
 		}
-		log, ok := h.opts.Log.Lookup(id)
+		log, ok := st.log.Lookup(id)
 		if !ok {
 			var err error
-			if log, err = h.createMissingLog(peer); err != nil {
+			if log, err = st.createMissingLog(peer); err != nil {
 				errs = append(errs, err)
 				continue
 			}
 		}
-		p, err := h.prepare(peer, log, nil)
+		p, err := st.prepare(peer, log, nil)
 		errs = append(errs, err)
 		if err == nil {
 			peers = append(peers, p)
 		}
 	}
-	for _, log := range h.opts.Log.Groups() {
+	for _, log := range st.log.Groups() {
 		if !known[log.ID()] {
-			errs = append(errs, h.checkStray(log))
+			errs = append(errs, st.checkStray(log))
 		}
 	}
 	return peers, errors.Join(errs...)
@@ -60,10 +75,10 @@ func (h *Host) load() ([]prepared, error) {
 
 // checkStray looks at a log whose peer has no state here. That is right when
 // the peer was never finished, or when it is being destroyed.
-func (h *Host) checkStray(log *raftlog.GroupLog) error {
+func (st *peerStore) checkStray(log *raftlog.GroupLog) error {
 	id, self := log.ID(), log.Peer()
-	if h.registry.Destroyed(uint64(id), self.Replica) {
-		return h.opts.Log.Destroy(id, self)
+	if st.registry.Destroyed(uint64(id), self.Replica) {
+		return st.log.Destroy(id, self)
 	}
 	_, begun, err := hardState(log)
 	if err != nil {
@@ -90,21 +105,21 @@ func hardState(log *raftlog.GroupLog) (term uint64, ok bool, err error) {
 
 // prepare opens a peer's state and brings it to where it can be started. last is its previous
 // partition, or nil.
-func (h *Host) prepare(peer registry.Peer, log *raftlog.GroupLog, last *machine.Partition) (prepared, error) {
-	p := prepared{id: cluster.GroupID(peer.Group), self: h.self(peer), log: log}
+func (st *peerStore) prepare(peer registry.Peer, log *raftlog.GroupLog, last *machine.Partition) (prepared, error) {
+	p := prepared{id: cluster.GroupID(peer.Group), self: st.self(peer), log: log}
 	if log.Peer() != p.self {
 		return p, mismatch("group %v: the log belongs to peer %v, but the state belongs to %v", p.id, log.Peer(), p.self)
 	}
-	err := h.openState(&p, peer, last)
+	err := st.openState(&p, peer, last)
 	if err != nil {
 		return p, fmt.Errorf("group %v: open the state of peer %v: %w", p.id, p.self, err)
 	}
-	err = h.finishBirth(p)
+	err = st.finishBirth(p)
 	if err == nil {
-		err = h.discardAtStart(p, peer.Installed)
+		err = st.discardAtStart(p, peer.Installed)
 	}
 	if err == nil && peer.Installed {
-		err = h.settle(p)
+		err = st.settle(p)
 	}
 	if err == nil {
 		err = p.check()
@@ -117,7 +132,7 @@ func (h *Host) prepare(peer registry.Peer, log *raftlog.GroupLog, last *machine.
 
 // finishBirth writes the hard state of a peer that has none yet, once its
 // state is durable.
-func (h *Host) finishBirth(p prepared) error {
+func (st *peerStore) finishBirth(p prepared) error {
 	_, begun, err := hardState(p.log)
 	if err != nil || begun {
 		return err
@@ -127,11 +142,11 @@ func (h *Host) finishBirth(p prepared) error {
 		return mismatch("group %v: peer %v has applied entries up to %d, but has no hard state: it may have forgotten its votes", p.id, p.self, applied)
 	}
 	if !createdBySplit(m) { // a child has been loaded from a checkpoint, or has just had one
-		if err := h.checkpoints.now(context.Background()); err != nil {
+		if err := st.checkpoints.now(context.Background()); err != nil {
 			return fmt.Errorf("group %v: persist the initial state of peer %v: %w", p.id, p.self, err)
 		}
 	}
-	if err := h.markOrigin(p); err != nil {
+	if err := st.markOrigin(p); err != nil {
 		return err
 	}
 	if err := p.log.SetUint64(keyCurrentTerm, max(birthTerm, m.AppliedTerm)); err != nil {
@@ -185,7 +200,7 @@ func (h *Host) startAll(peers []prepared) error {
 }
 
 func (h *Host) startOne(p prepared) error {
-	leave, err := h.enter(p.id)
+	leave, err := h.peers.enter(p.id)
 	if err != nil {
 		return err
 	}

@@ -29,7 +29,7 @@ func (p *prepared) dispensable() uint64 {
 // snapshot. It returns the damage if the peer still needs them.
 func (h *Host) DiscardLost(ctx context.Context, log *raftlog.GroupLog) error {
 	id := log.ID()
-	leave, err := h.enter(id)
+	leave, err := h.peers.enter(id)
 	if err != nil {
 		return err
 	}
@@ -47,15 +47,15 @@ func (h *Host) DiscardLost(ctx context.Context, log *raftlog.GroupLog) error {
 		return err
 	}
 	if lost < applied {
-		return h.discard(log, lost)
+		return h.store.discard(log, lost)
 	}
 	// Raft needs the term of the last applied entry, and takes it from the state only when it starts.
-	h.remove(id)
-	return errors.Join(g.Close(), h.discard(log, lost), h.restart(id, g))
+	h.peers.remove(id)
+	return errors.Join(g.Close(), h.store.discard(log, lost), h.restart(id, g))
 }
 
 // discardAtStart is DiscardLost for a peer that has not started.
-func (h *Host) discardAtStart(p prepared, installed bool) error {
+func (st *peerStore) discardAtStart(p prepared, installed bool) error {
 	lost, damage := p.log.Lost()
 	if damage == nil || installed && !isOutvoted(p.log) { // settle deletes all entries
 		return nil
@@ -67,14 +67,14 @@ func (h *Host) discardAtStart(p prepared, installed bool) error {
 	if err := p.check(); err != nil { // an emptied log would pass it
 		return err
 	}
-	if err := h.checkpoints.now(context.Background()); err != nil {
+	if err := st.checkpoints.now(context.Background()); err != nil {
 		return err
 	}
-	return h.discard(p.log, lost)
+	return st.discard(p.log, lost)
 }
 
-func (h *Host) discard(log *raftlog.GroupLog, lost uint64) error {
-	h.opts.Logger.Warn("truncating the Raft log past a damaged entry that a checkpoint covers", "group", log.ID(), "index", lost)
+func (st *peerStore) discard(log *raftlog.GroupLog, lost uint64) error {
+	st.logger.Warn("truncating the Raft log past a damaged entry that a checkpoint covers", "group", log.ID(), "index", lost)
 	return log.Discard(lost)
 }
 

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -37,19 +39,46 @@ func (h *Host) maintainLog(ctx context.Context) {
 	for duty.Sleep(ctx, copyMetasEvery) {
 		groups := h.Groups()
 		applied := h.wal.beyondTails(groups, h.wal.smallShare(appliedTailShare))
-		h.copyMetas(groups, func() error { return h.checkpoints.next(ctx) })
+		h.metas.copyMetas(groups, func() error { return h.checkpoints.next(ctx) })
 		h.wal.freeSpace(groups)
 		h.wal.release(ctx, applied)
 	}
 }
 
+// metaStore reads the Meta of peers, and maintains the copies.
+type metaStore struct {
+	engine      *engine.Engine
+	log         *raftlog.Log
+	checkpoints *checkpointer
+	logger      *slog.Logger
+	// full is set once the node has logged that it exceeds maxMetaCopies.
+	full atomic.Bool
+}
+
+// storedMeta reads a peer's Meta or, if that is damaged, its copy.
+func (ms *metaStore) storedMeta(peer registry.Peer) (layout.Meta, error) {
+	m, err := retryRead(func() (layout.Meta, error) {
+		b, err := ms.engine.Get(layout.MetaKey(peer.Keyspace, peer.Group))
+		if err != nil {
+			return layout.Meta{}, err
+		}
+		return layout.DecodeMeta(b)
+	})
+	if errors.Is(err, engine.ErrDamagePending) {
+		if copied, ok := ms.copiedMeta(peer); ok {
+			return copied, nil
+		}
+	}
+	return m, err
+}
+
 // copyMetas updates the copies once checkpoint has made the present states durable. After a failure, the
 // old copies remain valid.
-func (h *Host) copyMetas(groups []*group.Group, checkpoint func() error) {
+func (ms *metaStore) copyMetas(groups []*group.Group, checkpoint func() error) {
 	var writes []func() error
 	total := 0
 	for _, g := range groups {
-		log, ok := h.opts.Log.Lookup(g.ID())
+		log, ok := ms.log.Lookup(g.ID())
 		if !ok || log.Peer() != g.Peer() || g.Withheld() {
 			continue
 		}
@@ -61,20 +90,20 @@ func (h *Host) copyMetas(groups []*group.Group, checkpoint func() error) {
 		if old, _ := log.Get(keyMetaCopy); !bytes.Equal(old, value) { // nil if there is none
 			writes = append(writes, func() error {
 				if value != nil && m.AppliedIndex+1 < g.FirstIndex() {
-					return h.advanceMetaCopy(g, log, value, g.FirstIndex()) // truncated meanwhile
+					return ms.advanceMetaCopy(g, log, value, g.FirstIndex()) // truncated meanwhile
 				}
 				return log.Set(keyMetaCopy, value)
 			})
 		}
 	}
-	if total > maxMetaCopies && !h.metaCopiesFull.Swap(true) {
-		h.opts.Logger.Warn("this node has too many peers to copy all their metadata to the log; damage to the rest would need a full rebuild",
+	if total > maxMetaCopies && !ms.full.Swap(true) {
+		ms.logger.Warn("this node has too many peers to copy all their metadata to the log; damage to the rest would need a full rebuild",
 			"bytes", total, "limit", maxMetaCopies)
 	}
 	if len(writes) == 0 {
 		return
 	}
-	if _, room, err := h.opts.Engine.Space(); err != nil || room == engine.Full {
+	if _, room, err := ms.engine.Space(); err != nil || room == engine.Full {
 		return // the rest of the log's space is for votes and deletions
 	}
 	err := checkpoint()
@@ -82,17 +111,17 @@ func (h *Host) copyMetas(groups []*group.Group, checkpoint func() error) {
 		err = errors.Join(duty.Map(writes, func(write func() error) error { return write() })...)
 	}
 	if err != nil { // the engine and the log report their own failures
-		h.opts.Logger.Debug("failed to copy the metadata of some peers to the log", "error", err)
+		ms.logger.Debug("failed to copy the metadata of some peers to the log", "error", err)
 	}
 }
 
 // advanceMetaCopy stores the checkpointed Meta if a log that begins at first would not continue the given copy.
-func (h *Host) advanceMetaCopy(g *group.Group, log *raftlog.GroupLog, value []byte, first uint64) error {
+func (ms *metaStore) advanceMetaCopy(g *group.Group, log *raftlog.GroupLog, value []byte, first uint64) error {
 	prefix := layout.KeyspacePrefix(g.Machine().Keyspace())
 	value, ok := bytes.CutPrefix(value, prefix)
 	old, err := layout.DecodeMeta(value)
 	if ok && err == nil && old.AppliedIndex+1 < first {
-		if m, ok := h.checkpoints.durableMeta(g); ok {
+		if m, ok := ms.checkpoints.durableMeta(g); ok {
 			return log.Set(keyMetaCopy, m.Append(prefix))
 		}
 	}
@@ -100,8 +129,8 @@ func (h *Host) advanceMetaCopy(g *group.Group, log *raftlog.GroupLog, value []by
 }
 
 // copiedMeta returns a peer's copy, if its log leads from there to the lost Meta.
-func (h *Host) copiedMeta(peer registry.Peer) (m layout.Meta, ok bool) {
-	log, ok := h.opts.Log.Lookup(cluster.GroupID(peer.Group))
+func (ms *metaStore) copiedMeta(peer registry.Peer) (m layout.Meta, ok bool) {
+	log, ok := ms.log.Lookup(cluster.GroupID(peer.Group))
 	if !ok || peer.Installed {
 		return m, false
 	}

@@ -20,11 +20,11 @@ var keyIndependent = []byte("IndependentKeyspace")
 
 // Independent reports whether a peer's state is known not to be an unconfirmed copy of another's.
 func (h *Host) Independent(g *group.Group) bool {
-	return h.independent(g.ID(), g.Machine().Keyspace())
+	return h.store.independent(g.ID(), g.Machine().Keyspace())
 }
 
-func (h *Host) independent(id cluster.GroupID, ks layout.Keyspace) bool {
-	log, ok := h.opts.Log.Lookup(id)
+func (st *peerStore) independent(id cluster.GroupID, ks layout.Keyspace) bool {
+	log, ok := st.log.Lookup(id)
 	if !ok {
 		return false
 	}
@@ -34,7 +34,7 @@ func (h *Host) independent(id cluster.GroupID, ks layout.Keyspace) bool {
 
 // MarkIndependent records that a peer has compared equal to all voters of its group.
 func (h *Host) MarkIndependent(g *group.Group) error {
-	leave, err := h.enter(g.ID())
+	leave, err := h.peers.enter(g.ID())
 	if err != nil {
 		return err
 	}
@@ -49,7 +49,7 @@ func (h *Host) MarkIndependent(g *group.Group) error {
 // CorrectCounts makes a peer's counts match its items. The peer stops being independent, so that it
 // cannot outvote a complete one that is absent now.
 func (h *Host) CorrectCounts(g *group.Group, c *machine.Correction) error {
-	leave, err := h.enter(g.ID())
+	leave, err := h.peers.enter(g.ID())
 	if err != nil {
 		return err
 	}
@@ -66,9 +66,9 @@ func (h *Host) CorrectCounts(g *group.Group, c *machine.Correction) error {
 
 // markOrigin marks a new peer as independent if it is an initial peer of a new table, or has split
 // from an independent one.
-func (h *Host) markOrigin(p prepared) error {
+func (st *peerStore) markOrigin(p prepared) error {
 	m, ks := p.partition.Meta(), p.partition.Keyspace()
-	if m.AppliedIndex != birthIndex || m.Parent != 0 && !h.independent(cluster.GroupID(m.Parent), ks) {
+	if m.AppliedIndex != birthIndex || m.Parent != 0 && !st.independent(cluster.GroupID(m.Parent), ks) {
 		return nil
 	}
 	if err := p.log.SetUint64(keyIndependent, uint64(ks)); err != nil {

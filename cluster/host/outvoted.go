@@ -34,7 +34,7 @@ var errOutvoted = storage.Errorf(storage.Unavailable, "host: the peer's state is
 // Without rebuild, it accepts no snapshot before the node restarts.
 func (h *Host) Outvote(ctx context.Context, g *group.Group, rebuild bool) error {
 	id := g.ID()
-	leave, err := h.enter(id)
+	leave, err := h.peers.enter(id)
 	if err != nil {
 		return err
 	}
@@ -59,7 +59,7 @@ func (h *Host) mark(ctx context.Context, g *group.Group, log *raftlog.GroupLog, 
 	if g.IsLeader() {
 		_ = g.TransferLeadership(ctx, cluster.PeerID{}) // otherwise the others hold an election
 	}
-	h.remove(id)
+	h.peers.remove(id)
 	return errors.Join(g.Close(), h.restart(id, g))
 }
 
@@ -99,8 +99,8 @@ func (p *rollbackGuard) rejectAsWithheld(request any, own, marked bool) error {
 
 // judgeAsOutvoted is judge for an outvoted peer. It takes any snapshot that leaves no gap before the
 // entries that it has acknowledged.
-func (h *Host) judgeAsOutvoted(o offer, snapshot, own layout.Meta, log hardLog) (needed bool, answer []byte, err error) {
-	if p := h.guards.of(o.group); p == nil || p.noRebuild.Load() || !isOutvoted(log) {
+func (r *snapshotReceiver) judgeAsOutvoted(o offer, snapshot, own layout.Meta, log hardLog) (needed bool, answer []byte, err error) {
+	if p := r.guards.of(o.group); p == nil || p.noRebuild.Load() || !isOutvoted(log) {
 		return false, nil, errOutvoted
 	}
 	first, err := log.FirstIndex()
@@ -125,10 +125,10 @@ func continues(log hardLog, state layout.Meta) (bool, error) {
 }
 
 // reinstate returns an outvoted peer to service as it is, because it is the last copy of its group.
-func (h *Host) reinstate(id cluster.GroupID, log *raftlog.GroupLog) error {
+func (st *peerStore) reinstate(id cluster.GroupID, log *raftlog.GroupLog) error {
 	if !isOutvoted(log) {
 		return nil
 	}
-	h.opts.Logger.Warn("recovering a group from a peer whose state was damaged or differed from the other peers'; it may lack writes", "group", id)
+	st.logger.Warn("recovering a group from a peer whose state was damaged or differed from the other peers'; it may lack writes", "group", id)
 	return log.SetUint64(keyOutvoted, 0)
 }

@@ -55,7 +55,7 @@ func (h *Host) Copy(id cluster.GroupID) (c Copy, ok bool, err error) {
 
 // inspect returns a nil Meta if there is no peer.
 func (h *Host) inspect(id cluster.GroupID) (Copy, *layout.Meta, error) {
-	s, err := h.slot(id)
+	s, err := h.peers.slot(id)
 	if err != nil {
 		return Copy{}, nil, err
 	}
@@ -72,7 +72,7 @@ func (h *Host) inspect(id cluster.GroupID) (Copy, *layout.Meta, error) {
 	var m layout.Meta
 	if g, running := h.Group(id); running {
 		m, c.Sole = g.Machine().Meta(), soleVoter(g)
-	} else if m, err = h.storedMeta(peer); err != nil {
+	} else if m, err = h.metas.storedMeta(peer); err != nil {
 		return Copy{}, nil, err
 	}
 	log, ok := h.opts.Log.Lookup(id)
@@ -89,23 +89,6 @@ func retryRead[T any](read func() (T, error)) (result T, err error) {
 		}
 	}
 	return result, err
-}
-
-// storedMeta reads a peer's Meta or, if that is damaged, its copy.
-func (h *Host) storedMeta(peer registry.Peer) (layout.Meta, error) {
-	m, err := retryRead(func() (layout.Meta, error) {
-		b, err := h.opts.Engine.Get(layout.MetaKey(peer.Keyspace, peer.Group))
-		if err != nil {
-			return layout.Meta{}, err
-		}
-		return layout.DecodeMeta(b)
-	})
-	if errors.Is(err, engine.ErrDamagePending) {
-		if copied, ok := h.copiedMeta(peer); ok {
-			return copied, nil
-		}
-	}
-	return m, err
 }
 
 // Affected returns the peers that may own lost keys. The error matches engine.ErrDamagePending if a peer
@@ -161,7 +144,7 @@ func (h *Host) Quarantine(ctx context.Context, l registry.Loss, peers []Copy, di
 	// Installations come before the second look at the peers, because they turn into peers.
 	if active := h.registry.DiscardAffected(l); len(active) > 0 {
 		for _, id := range active {
-			if s, err := h.slot(cluster.GroupID(id)); err == nil {
+			if s, err := h.peers.slot(cluster.GroupID(id)); err == nil {
 				s.spoiled.Store(true)
 			}
 		}
@@ -185,7 +168,7 @@ func (h *Host) Quarantine(ctx context.Context, l registry.Loss, peers []Copy, di
 }
 
 func (h *Host) quarantine(ctx context.Context, c Copy) error {
-	leave, err := h.enter(c.Group)
+	leave, err := h.peers.enter(c.Group)
 	if err != nil {
 		return err
 	}
@@ -202,7 +185,7 @@ func (h *Host) quarantine(ctx context.Context, c Copy) error {
 	}
 	m := g.Machine().Meta()
 	// The peer may have started from an older copy, while its Meta could not be read.
-	if stored, err := h.storedMeta(registry.Peer{Group: m.Group, Keyspace: c.Keyspace}); err == nil && stored.AppliedIndex > m.AppliedIndex {
+	if stored, err := h.metas.storedMeta(registry.Peer{Group: m.Group, Keyspace: c.Keyspace}); err == nil && stored.AppliedIndex > m.AppliedIndex {
 		m = stored
 	}
 	return h.registry.RewriteMeta(c.Keyspace, m)

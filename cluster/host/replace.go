@@ -18,12 +18,12 @@ func (h *Host) replace(o offer, g *group.Group, log *raftlog.GroupLog, installer
 	if now, ok := h.Group(o.group); !ok || now != g {
 		return nil, errors.New("the peer was stopped meanwhile")
 	}
-	h.remove(o.group)
+	h.peers.remove(o.group)
 	err := g.Close()
 	if err != nil {
 		return nil, errors.Join(err, h.restart(o.group, g))
 	}
-	needed, answer, err := h.judge(o, installer.Meta(), g, log)
+	needed, answer, err := h.receiver.judge(o, installer.Meta(), g, log)
 	surrendered := h.Contradicted(o.group) && needed
 	rebuilt := surrendered || g.Withheld()
 	if rebuilt {
@@ -82,11 +82,11 @@ func (h *Host) restart(id cluster.GroupID, old *group.Group) error {
 		if !ok {
 			return fmt.Errorf("group %v: the peer is gone", id)
 		}
-		log, err := h.opts.Log.Group(id, h.self(peer))
+		log, err := h.opts.Log.Group(id, h.store.self(peer))
 		if err != nil {
 			return err
 		}
-		p, err := h.prepare(peer, log, old.Machine())
+		p, err := h.store.prepare(peer, log, old.Machine())
 		if err != nil {
 			return err
 		}
@@ -101,8 +101,8 @@ func (h *Host) restart(id cluster.GroupID, old *group.Group) error {
 
 // settle is step 5 for a peer whose state was replaced: it makes the log
 // continue the state. It may be repeated.
-func (h *Host) settle(p prepared) error {
-	if err := h.checkpoints.now(context.Background()); err != nil {
+func (st *peerStore) settle(p prepared) error {
+	if err := st.checkpoints.now(context.Background()); err != nil {
 		return err
 	}
 	// An outvoted peer may have acknowledged entries beyond its snapshot.
@@ -114,10 +114,10 @@ func (h *Host) settle(p prepared) error {
 	if err != nil {
 		return fmt.Errorf("group %v: reset the log of peer %v: %w", p.id, p.self, err)
 	}
-	if err := h.registry.Settled(uint64(p.id)); err != nil {
+	if err := st.registry.Settled(uint64(p.id)); err != nil {
 		return fmt.Errorf("group %v: finish the snapshot installation of peer %v: %w", p.id, p.self, err)
 	}
-	if err := h.checkpoints.now(context.Background()); err != nil || !outvoted {
+	if err := st.checkpoints.now(context.Background()); err != nil || !outvoted {
 		return err
 	}
 	return p.log.SetUint64(keyOutvoted, 0)

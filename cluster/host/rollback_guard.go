@@ -1,6 +1,7 @@
 package host
 
 import (
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -156,6 +157,7 @@ func (p *rollbackGuard) allowsVote(term uint64, candidate group.End, own bool) b
 type guardSet struct {
 	poller *voterPoller
 	tasks  *taskGroup
+	logger *slog.Logger
 	// doubtful is Options.Doubtful. trustDisk is a fault for tests, which skips all checks.
 	doubtful  func() bool
 	trustDisk bool
@@ -164,9 +166,9 @@ type guardSet struct {
 	byID map[cluster.GroupID]*rollbackGuard
 }
 
-func newGuardSet(poller *voterPoller, tasks *taskGroup, doubtful func() bool, trustDisk bool) *guardSet {
+func newGuardSet(poller *voterPoller, tasks *taskGroup, logger *slog.Logger, doubtful func() bool, trustDisk bool) *guardSet {
 	return &guardSet{
-		poller: poller, tasks: tasks, doubtful: doubtful, trustDisk: trustDisk,
+		poller: poller, tasks: tasks, logger: logger, doubtful: doubtful, trustDisk: trustDisk,
 		byID: make(map[cluster.GroupID]*rollbackGuard),
 	}
 }
@@ -215,15 +217,15 @@ func (ps *guardSet) doubts(groups []*group.Group) []Doubt {
 }
 
 // knowsTerm reports whether the local peer of a group can trust its term.
-func (h *Host) knowsTerm(id cluster.GroupID) bool {
-	p := h.guards.of(id)
+func (ps *guardSet) knowsTerm(id cluster.GroupID) bool {
+	p := ps.of(id)
 	return p == nil || p.knowsTerm()
 }
 
 // TermTold returns the term to report to a leader that is confirming its leadership. It is
 // 0 while the peer may have forgotten a later term.
 func (h *Host) TermTold(g *group.Group) uint64 {
-	if !h.knowsTerm(g.ID()) {
+	if !h.guards.knowsTerm(g.ID()) {
 		return 0
 	}
 	return g.Term()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"log/slog"
 	"sync/atomic"
 	"time"
 
@@ -28,20 +29,31 @@ type SnapshotStats struct {
 	Resumed, Installed uint64
 }
 
-type snapshotCounters struct{ sent, received, resumed, installed atomic.Uint64 }
-
 // SnapshotStats returns the current counts.
 func (h *Host) SnapshotStats() SnapshotStats {
-	c := &h.traffic
-	return SnapshotStats{SentBytes: c.sent.Load(), ReceivedBytes: c.received.Load(), Resumed: c.resumed.Load(), Installed: c.installed.Load()}
+	r := h.receiver
+	return SnapshotStats{SentBytes: h.sender.sent.Load(), ReceivedBytes: r.received.Load(), Resumed: r.resumed.Load(), Installed: r.installed.Load()}
 }
 
-// snapshotSender serves raft's InstallSnapshot for a group led here. It sends
+// snapshotSender sends the snapshots of the groups that a node leads.
+type snapshotSender struct {
+	peers     *peerSet
+	transport *transport.Transport
+	bandwidth *Bandwidth
+	// status is Host.Status.
+	status func(context.Context, cluster.GroupID, cluster.PeerID) (Status, error)
+	logger *slog.Logger
+
+	slots snapshotSlots
+	sent  atomic.Uint64 // bytes
+}
+
+// forGroup serves raft's InstallSnapshot for a group led here. It sends
 // the very snapshot that raft has opened, because raft goes on right after it.
 // The transport calls it again after an interruption.
-func (h *Host) snapshotSender(id cluster.GroupID) transport.SnapshotSender {
+func (s *snapshotSender) forGroup(id cluster.GroupID) transport.SnapshotSender {
 	return func(ctx context.Context, target cluster.PeerID, req *raft.InstallSnapshotRequest) (*raft.InstallSnapshotResponse, error) {
-		g, ok := h.Group(id)
+		g, ok := s.peers.get(id)
 		if !ok {
 			return nil, errClosed
 		}
@@ -61,14 +73,14 @@ func (h *Host) snapshotSender(id cluster.GroupID) transport.SnapshotSender {
 		o := offer{group: id, replica: target.Replica, term: req.Term, resumable: true, machine: snapshot.Header()}
 		o.history, _ = g.TermHistory(req.LastLogIndex) // an unreadable entry may be the reason for this snapshot
 		o.journalBytes = g.JournalBytes()
-		resp, err := h.send(ctx, target.Node, o, transfer)
+		resp, err := s.send(ctx, target.Node, o, transfer)
 		mismatch, damaged := errors.AsType[*layout.CountMismatch](err)
 		switch {
 		case damaged:
 			g.Machine().SetCountMismatch(mismatch) // the integrity checker has the peer rebuilt
 		case err == nil && resp.Success:
 			transfer.Delivered(func(ctx context.Context) (uint64, error) {
-				status, err := h.Status(ctx, id, target)
+				status, err := s.status(ctx, id, target)
 				return status.LastIndex, err
 			})
 		case err == nil:
@@ -85,9 +97,9 @@ func (h *Host) snapshotSender(id cluster.GroupID) transport.SnapshotSender {
 }
 
 // send makes one attempt. It first asks the receiver where to start.
-func (h *Host) send(ctx context.Context, to cluster.NodeID, o offer, transfer *group.Transfer) (*raft.InstallSnapshotResponse, error) {
+func (s *snapshotSender) send(ctx context.Context, to cluster.NodeID, o offer, transfer *group.Transfer) (*raft.InstallSnapshotResponse, error) {
 	snapshot := transfer.Snapshot()
-	slots := h.sending.of(o.group, o.size(snapshot.Meta()))
+	slots := s.slots.of(o.group, o.size(snapshot.Meta()))
 	select {
 	case slots <- struct{}{}:
 		defer func() { <-slots }()
@@ -97,7 +109,7 @@ func (h *Host) send(ctx context.Context, to cluster.NodeID, o offer, transfer *g
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stalled := time.AfterFunc(snapshotStall, func() {
-		h.opts.Logger.Warn("a snapshot has stalled and will be retried; check the receiver's disk and --snapshot-bandwidth",
+		s.logger.Warn("a snapshot has stalled and will be retried; check the receiver's disk and --snapshot-bandwidth",
 			"group", o.group, "peer_node", to, "after", snapshotStall)
 		cancel()
 	})
@@ -107,7 +119,7 @@ func (h *Host) send(ctx context.Context, to cluster.NodeID, o offer, transfer *g
 		return context.Cause(ctx)
 	})
 	exchange := func(chunks iter.Seq2[[]byte, error]) (installReply, error) {
-		answer, err := h.opts.Transport.SendSnapshot(ctx, to, o.append(nil), chunks)
+		answer, err := s.transport.SendSnapshot(ctx, to, o.append(nil), chunks)
 		if err != nil {
 			return installReply{}, err
 		}
@@ -119,7 +131,7 @@ func (h *Host) send(ctx context.Context, to cluster.NodeID, o offer, transfer *g
 		return &position.InstallSnapshotResponse, err
 	}
 	o.first = position.next
-	reply, err := exchange(h.paced(ctx, snapshot.Chunks(o.first), stalled, transfer))
+	reply, err := exchange(s.paced(ctx, snapshot.Chunks(o.first), stalled, transfer))
 	if err == nil && reply.incomplete {
 		err = storage.Errorf(storage.Unavailable, "the receiver expects chunk %d instead of %d", reply.next, o.first)
 	}
@@ -127,18 +139,18 @@ func (h *Host) send(ctx context.Context, to cluster.NodeID, o offer, transfer *g
 }
 
 // paced limits and counts outgoing chunks. Each restarts the timer.
-func (h *Host) paced(ctx context.Context, chunks iter.Seq2[[]byte, error], stalled *time.Timer, transfer *group.Transfer) iter.Seq2[[]byte, error] {
+func (s *snapshotSender) paced(ctx context.Context, chunks iter.Seq2[[]byte, error], stalled *time.Timer, transfer *group.Transfer) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		for chunk, err := range chunks {
 			if err == nil {
-				err = h.opts.SnapshotBandwidth.out.wait(ctx, len(chunk))
+				err = s.bandwidth.out.wait(ctx, len(chunk))
 			}
 			if !yield(chunk, err) || err != nil {
 				return
 			}
 			stalled.Reset(snapshotStall)
 			transfer.Sent(len(chunk))
-			h.traffic.sent.Add(uint64(len(chunk)))
+			s.sent.Add(uint64(len(chunk)))
 		}
 	}
 }

@@ -23,13 +23,13 @@ const (
 )
 
 // checkSpace returns an error if the rest of a snapshot would leave the disk nearly full.
-func (h *Host) checkSpace(o offer, installer *registry.Installer) error {
+func (r *snapshotReceiver) checkSpace(o offer, installer *registry.Installer) error {
 	size := max(o.size(installer.Meta()), installer.Received())
 	rest, limit := size-installer.Received(), engine.Tight
 	if size <= smallSnapshot {
 		rest, limit = 0, engine.Full
 	}
-	space, room, err := h.opts.Engine.SpaceAfter(rest)
+	space, room, err := r.engine.SpaceAfter(rest)
 	if err == nil && room >= limit {
 		err = storage.Errorf(storage.Unavailable,
 			"not enough disk space: %d MiB are free, and about %d MiB more would leave the disk nearly full", space.Free>>20, rest>>20)

@@ -42,7 +42,7 @@ func (h *Host) onSplit(p prepared) func(leading bool) {
 	return func(leading bool) {
 		h.sweeps.wake() // the range of a child that this node had already is garbage
 		parent := p.partition.Meta()
-		verified := h.opts.GroupFaults.TrustChildren || h.firstApplied(p.id, parent.Split.Index)
+		verified := h.opts.GroupFaults.TrustChildren || h.guards.firstApplied(p.id, parent.Split.Index)
 		h.adoptions.wg.Go(func() {
 			children := childrenOf(parent)
 			if !h.adoptWithRetries(children, verified) || !leading {
@@ -57,9 +57,9 @@ func (h *Host) onSplit(p prepared) func(leading bool) {
 
 // firstApplied reports whether this node cannot have applied an entry before a disk rollback. If it
 // had, the entry would have been committed, and so within the logs that verified the peer.
-func (h *Host) firstApplied(id cluster.GroupID, index uint64) bool {
-	guard := h.guards.of(id)
-	if guard == nil || h.opts.Doubtful() || guard.stage.Load() != notDiverged {
+func (ps *guardSet) firstApplied(id cluster.GroupID, index uint64) bool {
+	guard := ps.of(id)
+	if guard == nil || ps.doubtful() || guard.stage.Load() != notDiverged {
 		return false
 	}
 	s := guard.state.Load()
@@ -85,7 +85,7 @@ func (h *Host) adoptWithRetries(children [2]cluster.GroupID, verified bool) bool
 func (h *Host) adopt(children [2]cluster.GroupID, verified bool) error {
 	var ids []cluster.GroupID
 	for _, id := range children {
-		leave, err := h.enter(id)
+		leave, err := h.peers.enter(id)
 		if err != nil {
 			return err
 		}
@@ -94,7 +94,7 @@ func (h *Host) adopt(children [2]cluster.GroupID, verified bool) error {
 			ids = append(ids, id)
 		}
 	}
-	peers, err := h.prepareChildren(ids)
+	peers, err := h.store.prepareChildren(ids)
 	if err != nil {
 		return err
 	}
@@ -110,27 +110,27 @@ func (h *Host) adopt(children [2]cluster.GroupID, verified bool) error {
 }
 
 // prepareChildren makes registered children durable with one checkpoint, since writes wait for it.
-func (h *Host) prepareChildren(ids []cluster.GroupID) ([]prepared, error) {
+func (st *peerStore) prepareChildren(ids []cluster.GroupID) ([]prepared, error) {
 	var peers []registry.Peer
 	var logs []*raftlog.GroupLog
 	for _, id := range ids {
-		peer, ok := h.registry.Peer(uint64(id))
+		peer, ok := st.registry.Peer(uint64(id))
 		if !ok {
 			continue // this node has destroyed its peer of the child
 		}
-		log, err := h.opts.Log.Group(id, h.self(peer))
+		log, err := st.log.Group(id, st.self(peer))
 		if err != nil {
 			return nil, fmt.Errorf("group %v: create the log: %w", id, err)
 		}
 		peers, logs = append(peers, peer), append(logs, log)
 	}
-	if err := h.checkpoints.now(context.Background()); err != nil {
+	if err := st.checkpoints.now(context.Background()); err != nil {
 		return nil, err
 	}
 	all := make([]prepared, len(peers))
 	for i, peer := range peers {
 		var err error
-		if all[i], err = h.prepare(peer, logs[i], nil); err != nil {
+		if all[i], err = st.prepare(peer, logs[i], nil); err != nil {
 			return nil, err
 		}
 	}
@@ -142,16 +142,16 @@ func createdBySplit(m layout.Meta) bool { return m.Parent != 0 && m.AppliedIndex
 
 // createMissingLog creates the log of a child that a checkpoint made durable first. Any other peer
 // without a log is damaged.
-func (h *Host) createMissingLog(peer registry.Peer) (*raftlog.GroupLog, error) {
+func (st *peerStore) createMissingLog(peer registry.Peer) (*raftlog.GroupLog, error) {
 	id := cluster.GroupID(peer.Group)
-	m, err := h.storedMeta(peer)
+	m, err := st.metas.storedMeta(peer)
 	if err != nil {
 		return nil, fmt.Errorf("group %v: %w", id, err)
 	}
 	if !createdBySplit(m) {
-		return nil, mismatch("group %v: peer %v has its state on this node, but no log", id, h.self(peer))
+		return nil, mismatch("group %v: peer %v has its state on this node, but no log", id, st.self(peer))
 	}
-	return h.opts.Log.Group(id, h.self(peer))
+	return st.log.Group(id, st.self(peer))
 }
 
 // electFirstLeader campaigns as soon as a quorum of a new child runs. An earlier campaign would fail,

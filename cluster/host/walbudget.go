@@ -242,7 +242,7 @@ func (w *walBudget) compact(all []truncation) {
 			continue
 		}
 		// The lock keeps a snapshot from replacing the state that the index refers to.
-		s, err := h.slot(g.ID())
+		s, err := h.peers.slot(g.ID())
 		if err != nil || !s.life.TryLock() {
 			continue
 		}
@@ -267,7 +267,7 @@ func (w *walBudget) compact(all []truncation) {
 func (w *walBudget) prepare(t truncation) (before uint64) {
 	_, err := t.group.RecordTerms(t.Before)
 	copied, _ := t.Group.Get(keyMetaCopy) // nil if there is none
-	if err != nil || w.host.advanceMetaCopy(t.group, t.Group, copied, t.Before) != nil {
+	if err != nil || w.host.metas.advanceMetaCopy(t.group, t.Group, copied, t.Before) != nil {
 		return 0
 	}
 	return t.Before

@@ -33,10 +33,10 @@ var errSuspended = storage.Errorf(storage.Unavailable, "%w", clientError(`a file
 
 // openState opens a peer's partition, or only its metadata if the peer has to be withheld. last is its
 // previous partition, or nil.
-func (h *Host) openState(p *prepared, peer registry.Peer, last *machine.Partition) (err error) {
+func (st *peerStore) openState(p *prepared, peer registry.Peer, last *machine.Partition) (err error) {
 	// A forced recovery reinstates marked peers.
-	if !isOutvoted(p.log) || peer.Installed || h.opts.Survive != nil {
-		p.partition, err = h.registry.Open(peer.Group)
+	if !isOutvoted(p.log) || peer.Installed || st.survive != nil {
+		p.partition, err = st.registry.Open(peer.Group)
 		if p.suspended = errors.Is(err, engine.ErrDamagePending); !p.suspended {
 			return err
 		}
@@ -44,10 +44,10 @@ func (h *Host) openState(p *prepared, peer registry.Peer, last *machine.Partitio
 	var m layout.Meta
 	if last != nil && last.Keyspace() == peer.Keyspace {
 		m = last.Meta()
-	} else if m, err = h.storedMeta(peer); err != nil {
+	} else if m, err = st.metas.storedMeta(peer); err != nil {
 		return err
 	}
-	p.partition = h.registry.Closed(peer.Keyspace, m)
+	p.partition = st.registry.Closed(peer.Keyspace, m)
 	return nil
 }
 
@@ -73,23 +73,11 @@ func (h *Host) onFailure(p prepared) func(error) {
 	}
 }
 
-// ifCurrent enters the slot of a peer and calls f, unless the peer has been stopped or restarted.
-func (h *Host) ifCurrent(p prepared, f func(*group.Group)) {
-	leave, err := h.enter(p.id)
-	if err != nil {
-		return // the host is closed
-	}
-	defer leave()
-	if g, ok := h.Group(p.id); ok && g.Machine() == p.partition {
-		f(g)
-	}
-}
-
 // suspend restarts a peer that has failed to apply an entry, on its log alone.
 func (h *Host) suspend(p prepared) {
-	h.ifCurrent(p, func(g *group.Group) {
+	h.peers.ifCurrent(p, func(g *group.Group) {
 		h.opts.Logger.Warn("suspended a peer that cannot read its state; it keeps voting and will retry", "group", p.id)
-		h.remove(p.id)
+		h.peers.remove(p.id)
 		err := stop(g)
 		p.suspended, p.partition = true, h.registry.Closed(p.partition.Keyspace(), p.partition.Meta())
 		if err = errors.Join(err, h.start(p)); err != nil {
@@ -100,13 +88,13 @@ func (h *Host) suspend(p prepared) {
 
 // resume restarts a suspended peer if its state opens.
 func (h *Host) resume(p prepared) {
-	h.ifCurrent(p, func(g *group.Group) {
+	h.peers.ifCurrent(p, func(g *group.Group) {
 		partition, err := h.registry.Open(uint64(p.id))
 		if errors.Is(err, engine.ErrDamagePending) {
 			return
 		}
 		if err == nil {
-			h.remove(p.id)
+			h.peers.remove(p.id)
 			p.suspended, p.partition = false, partition
 			err = errors.Join(g.Close(), h.start(p))
 		}
