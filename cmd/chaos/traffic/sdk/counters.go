@@ -83,7 +83,7 @@ func (w *Counters) count(ctx context.Context, c *dynamodb.Client, key string) {
 	}
 }
 
-// number is that of a counter, 0 if it is not there.
+// number returns 0 for a missing or malformed counter, which the checkers report as a loss.
 func number(item map[string]types.AttributeValue) int {
 	v, ok := item["n"].(*types.AttributeValueMemberN)
 	if !ok {

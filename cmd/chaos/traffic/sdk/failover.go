@@ -4,7 +4,6 @@ import (
 	"context"
 	"math/rand/v2"
 	"net/http"
-	"strconv"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
@@ -23,7 +22,7 @@ func NewFailover(regions []*local.Region, table string) *traffic.Failover {
 	for _, r := range regions {
 		f.Regions, clients = append(f.Regions, r.Name), append(clients, Client(r, Once))
 	}
-	key := map[string]types.AttributeValue{PK: &types.AttributeValueMemberS{Value: "counter"}}
+	key := map[string]types.AttributeValue{PK: str("counter")}
 	f.Increment = func(ctx context.Context, region int) (int, check.Outcome) {
 		out, err := clients[region].UpdateItem(ctx, &dynamodb.UpdateItemInput{
 			TableName: &table, Key: key, UpdateExpression: aws.String("ADD n :one"), ReturnValues: types.ReturnValueAllNew,
@@ -34,14 +33,14 @@ func NewFailover(regions []*local.Region, table string) *traffic.Failover {
 		} else if err != nil {
 			return 0, check.Unknown
 		}
-		return counterValue(out.Attributes), check.Done
+		return number(out.Attributes), check.Done
 	}
 	f.Read = func(ctx context.Context, region int) (int, error) {
 		out, err := clients[region].GetItem(ctx, &dynamodb.GetItemInput{TableName: &table, Key: key, ConsistentRead: aws.Bool(true)})
 		if err != nil {
 			return 0, err
 		}
-		return counterValue(out.Item), nil
+		return number(out.Item), nil
 	}
 	f.Post = func(ctx context.Context, region int, path string) error {
 		nodes := regions[region].Nodes
@@ -49,12 +48,4 @@ func NewFailover(regions []*local.Region, table string) *traffic.Failover {
 		return err
 	}
 	return f
-}
-
-// counterValue returns 0 for a missing or malformed counter, which the checker reports as a loss.
-func counterValue(item map[string]types.AttributeValue) (value int) {
-	if n, ok := item["n"].(*types.AttributeValueMemberN); ok {
-		value, _ = strconv.Atoi(n.Value)
-	}
-	return value
 }
