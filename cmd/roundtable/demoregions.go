@@ -6,17 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
-	"net"
 	"path/filepath"
 	"slices"
-	"sync"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/certs"
 	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cmd/tools/inprocess"
 	"github.com/roundtabledb/roundtable/cmd/tour"
 	"github.com/roundtabledb/roundtable/cmd/wan"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
@@ -36,6 +32,7 @@ type demo struct {
 
 	logger *slog.Logger
 	wan    *wan.Network
+	nodes  *inprocess.Deployment
 	failed chan error
 	fronts []*front
 	// routing balances the routing endpoint over the nodes of routingRegion.
@@ -43,13 +40,12 @@ type demo struct {
 	// secured is the certificates of each region's nodes, and gossipKey what all encrypt gossip with.
 	secured   []tlsSettings
 	gossipKey [32]byte
-
-	mu    sync.Mutex
-	nodes map[place]*process.Process
 }
 
 // place is a region and a node by number.
 type place struct{ region, node int }
+
+func (p place) name() string { return fmt.Sprintf("%s-%c", demoRegions[p.region], 'a'+p.node) }
 
 var _ tour.Environment = (*demo)(nil)
 
@@ -67,7 +63,6 @@ func (d *demo) start(ctx context.Context) error {
 	}
 	d.wan = wan.New(d.wanDelay)
 	d.failed = make(chan error, 1)
-	d.nodes = map[place]*process.Process{}
 	for i := range demoRegions {
 		f, err := newFront(d.endpoint(i))
 		if err != nil {
@@ -79,19 +74,21 @@ func (d *demo) start(ctx context.Context) error {
 	if d.routing, err = newFront(d.routingEndpoint()); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
-	errs := make(chan error, len(demoRegions)*demoNodes)
-	for r := range demoRegions {
+	var places []place
+	o := inprocess.Options{WAN: d.wan}
+	for r, region := range demoRegions {
 		for n := range demoNodes {
-			go func() { errs <- d.startNode(ctx, place{r, n}) }()
+			at := place{r, n}
+			places = append(places, at)
+			o.Nodes = append(o.Nodes, inprocess.Node{Name: at.name(), Region: region, Peer: d.peerAddress(at), Gossip: d.gossipAddress(at)})
 		}
 	}
-	var all []error
-	for range cap(errs) {
-		all = append(all, <-errs)
+	if d.nodes, err = inprocess.New(o); err != nil {
+		return err
 	}
-	return errors.Join(all...)
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	return errors.Join(duty.Map(places, func(at place) error { return d.startNode(ctx, at) })...)
 }
 
 // secure makes what nodes know each other by, as `roundtable cert` does. Clients need none of it.
@@ -113,74 +110,39 @@ func (d *demo) secure() error {
 
 // startNode starts a node and returns when it is ready.
 func (d *demo) startNode(ctx context.Context, at place) error {
-	listener, err := net.Listen("tcp", d.peerAddress(at))
-	if err != nil {
-		return err
-	}
-	region := demoRegions[at.region]
 	api := d.fronts[at.region].backend()
-	c := process.Config{
-		Remotes: map[string][]string{},
-		DialRemote: func(_ context.Context, to, address string) (net.Conn, error) {
-			return d.wan.Dial(region, to, address), nil
-		},
-		API:             api,
-		OperationsOnAPI: true,
-		Console:         true,
-		ConsoleRouting:  true,
-		ConsoleURLs:     map[string]string{},
-		MetricHistory:   true,
-		ObjectStore:     d.store,
-		Destinations:    d.destinations,
-		Logger:          d.logger,
-		Node: node.Config{
-			ID:     cluster.NodeID(fmt.Sprintf("%s-%c", region, 'a'+at.node)),
-			Region: region,
-			Zone:   fmt.Sprintf("%s-zone-%d", region, at.node+1),
-			Dir:    filepath.Join(d.data.dir, region, string(rune('a'+at.node))),
-			// Nine nodes share this machine's memory and disk.
-			MemoryBudget:    48 << 20,
-			LogSegmentBytes: 4 << 20,
-			Listener:        listener,
-			Expect:          demoNodes,
-			Gossip:          &node.Gossip{Bind: d.gossipAddress(at), Advertise: d.gossipAddress(at), Key: d.gossipKey[:]},
-			Fatal:           d.fail,
-		},
-	}
-	for n := range demoNodes {
-		c.Node.Gossip.Seeds = append(c.Node.Gossip.Seeds, d.gossipAddress(place{at.region, n}))
-	}
-	for r, name := range demoRegions {
-		c.ConsoleURLs[name] = "http://" + d.endpoint(r)
-		for n := range demoNodes {
-			if r != at.region {
-				c.Remotes[name] = append(c.Remotes[name], d.peerAddress(place{r, n}))
-			}
-		}
-	}
 	var routing *backend
-	if at.region == routingRegion {
-		routing = d.routing.backend()
-		c.Routing = routing
-	}
-	if err := d.secured[at.region].apply(&c); err != nil {
-		return errors.Join(err, listener.Close())
-	}
-	p, err := newProcess(c)
+	err := d.nodes.Start(ctx, at.name(), func(c *process.Config) error {
+		if c.API = api; at.region == routingRegion {
+			routing = d.routing.backend()
+			c.Routing = routing
+		}
+		return d.configure(c, at)
+	})
 	if err != nil {
 		return err
-	}
-	d.mu.Lock()
-	d.nodes[at] = p
-	d.mu.Unlock()
-	if err := p.Start(ctx); err != nil {
-		return fmt.Errorf("start node %s: %w", c.Node.ID, err)
 	}
 	d.fronts[at.region].admit(at.node, api)
 	if routing != nil {
 		d.routing.admit(at.node, routing)
 	}
 	return nil
+}
+
+func (d *demo) configure(c *process.Config, at place) error {
+	c.OperationsOnAPI, c.Console, c.ConsoleRouting, c.MetricHistory = true, true, true, true
+	c.ObjectStore, c.Destinations, c.Logger = d.store, d.destinations, d.logger
+	c.ConsoleURLs = map[string]string{}
+	for _, r := range d.regions() {
+		c.ConsoleURLs[r.Name] = r.Endpoint
+	}
+	n := &c.Node
+	n.Zone = fmt.Sprintf("%s-zone-%d", n.Region, at.node+1)
+	n.Dir = filepath.Join(d.data.dir, n.Region, string(rune('a'+at.node)))
+	n.Gossip.Key, n.Fatal, n.Version = d.gossipKey[:], d.fail, version()
+	// Nine nodes share this machine's memory and disk.
+	n.MemoryBudget, n.LogSegmentBytes = 48<<20, 4<<20
+	return d.secured[at.region].apply(c)
 }
 
 func (d *demo) fail(err error) {
@@ -206,15 +168,11 @@ func (d *demo) StopNode(_ context.Context, region string) error {
 	if err != nil {
 		return err
 	}
-	d.mu.Lock()
-	p := d.nodes[at]
-	delete(d.nodes, at)
-	d.mu.Unlock()
 	d.fronts[at.region].dismiss(at.node)
 	if at.region == routingRegion {
 		d.routing.dismiss(at.node)
 	}
-	return p.Close()
+	return d.nodes.Stop(at.name())
 }
 
 // StartNode starts it again.
@@ -243,11 +201,10 @@ func (d *demo) close() error {
 	ended, end := context.WithCancel(context.Background())
 	end()
 	endAfter(ended, demoNodes*closeTimeout, d.logger)
-	d.mu.Lock()
-	nodes := d.nodes
-	d.nodes = nil
-	d.mu.Unlock()
-	all := duty.Map(slices.Collect(maps.Values(nodes)), (*process.Process).Close)
+	var err error
+	if d.nodes != nil {
+		err = d.nodes.Close()
+	}
 	for _, f := range d.fronts {
 		f.close()
 	}
@@ -257,5 +214,5 @@ func (d *demo) close() error {
 	if d.wan != nil {
 		d.wan.Close()
 	}
-	return errors.Join(append(all, d.data.close())...)
+	return errors.Join(err, d.data.close())
 }

@@ -239,7 +239,8 @@ func (s *devSettings) run(ctx context.Context) error {
 	procs := newProcessors(dir != "")
 	defer procs.close()
 	endAfter(ctx, devDrain+closeTimeout, logger)
-	c := testkit.NodeConfig(s.region, dir, peer)
+	c := process.Config{Node: node.Config{Region: s.region, Listener: peer}}
+	testkit.ConfigureNode(&c, dir)
 	s.configure(&c)
 	s.allowFaults(&c, faults)
 	c.API, c.MaxConns, c.ObjectStore, c.Logger = api, maxConnections(1024), s.store, logger

@@ -23,10 +23,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 
-	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/member/memnet"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cmd/tools/inprocess"
 	"github.com/roundtabledb/roundtable/e2e/sim/simnet"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/region/process"
@@ -84,12 +83,12 @@ type Deployment struct {
 	// HTTP reaches the nodes from 127.0.0.1, as an account that can read their files. Stranger cannot.
 	HTTP, Stranger *http.Client
 
-	t       T
-	opts    Options
-	dir     string
-	gossip  *memnet.Network
-	nodes   map[string]*Node
-	running map[string]bool
+	t        T
+	opts     Options
+	dir      string
+	gossip   *memnet.Network
+	nodes    map[string]*Node
+	launcher *inprocess.Deployment
 	// localKeys has an *opsguard.LocalKey for each OperationsURL.
 	localKeys sync.Map
 }
@@ -103,10 +102,7 @@ type Node struct {
 	// Client signs with a dummy key and does not retry.
 	Client *dynamodb.Client
 
-	d           *Deployment
-	peerAddress string
-	// reserved holds the loopback port of peerAddress until the first start.
-	reserved net.Listener
+	d *Deployment
 }
 
 // Run starts a deployment in a synctest bubble, calls test, and stops the nodes. Set
@@ -150,7 +146,7 @@ func newDeployment(t T, o Options) *Deployment {
 	o.Names = o.names()
 	d := &Deployment{
 		Net: simnet.New(1), Store: objstore.NewMemory(),
-		t: t, opts: o, dir: t.TempDir(), nodes: map[string]*Node{}, running: map[string]bool{},
+		t: t, opts: o, dir: t.TempDir(), nodes: map[string]*Node{},
 	}
 	d.gossip = memnet.New(d.Net.Link)
 	dial := func(ctx context.Context, _, address string) (net.Conn, error) {
@@ -161,29 +157,34 @@ func newDeployment(t T, o Options) *Deployment {
 		transport = &http.Transport{MaxIdleConnsPerHost: 32}
 	}
 	d.HTTP, d.Stranger = &http.Client{Transport: operatorTransport{transport, d}}, &http.Client{Transport: transport}
-	for region, names := range o.Names {
-		for _, name := range names {
-			n := &Node{Name: name, Region: region, d: d}
-			if o.Loopback {
-				n.reserved = d.listen(anyPort)
-				n.peerAddress = n.reserved.Addr().String()
-			} else {
-				n.URL, n.OperationsURL, n.peerAddress = "http://"+name+apiPort, "http://"+name+operationsPort, name+peerPort
+	var launch inprocess.Options
+	if !o.Loopback {
+		launch.Listen = d.Net.Listen
+	}
+	for subnet, region := range slices.Sorted(maps.Keys(o.Names)) {
+		for i, name := range o.Names[region] {
+			n, member := &Node{Name: name, Region: region, d: d}, inprocess.Node{Name: name, Region: region}
+			if !o.Loopback {
+				n.URL, n.OperationsURL, member.Peer = "http://"+name+apiPort, "http://"+name+operationsPort, name+peerPort
 				n.Client = n.ClientAs("key", "secret")
 			}
-			d.nodes[name] = n
+			if len(o.Names[region]) > 1 || slices.Contains(o.Gossip, region) {
+				member.Gossip = fmt.Sprintf("10.0.%d.%d:7001", subnet, i+1)
+			}
+			d.nodes[name], launch.Nodes = n, append(launch.Nodes, member)
 		}
 	}
+	var err error
+	d.launcher, err = inprocess.New(launch)
+	d.must(err)
 	return d
 }
 
 func (d *Deployment) close() {
 	d.HTTP.CloseIdleConnections()
-	d.Stop(slices.Collect(maps.Keys(d.running))...)
-	for _, n := range d.nodes {
-		if n.reserved != nil {
-			_ = n.reserved.Close()
-		}
+	d.Stop(slices.Collect(maps.Keys(d.launcher.Processes()))...)
+	if err := d.launcher.Close(); err != nil {
+		d.t.Errorf("release the ports: %v", err)
 	}
 	if !d.opts.Loopback {
 		time.Sleep(time.Minute) // memberlist's timers outlive it
@@ -210,9 +211,9 @@ func (d *Deployment) At(name string) *Node {
 func (d *Deployment) Open(name string) (*process.Process, error) {
 	d.t.Helper()
 	n := d.At(name)
-	p, err := process.New(d.config(n))
+	p, err := d.launcher.Open(n.Name, n.configure)
 	if err == nil {
-		n.Process, d.running[n.Name] = p, true
+		n.Process = p
 		d.localKeys.Store(n.OperationsURL, p.LocalKey())
 	}
 	return p, err
@@ -246,11 +247,10 @@ func (d *Deployment) Start(names ...string) {
 func (d *Deployment) Stop(names ...string) {
 	for _, name := range names {
 		n := d.At(name)
-		if err := n.Close(); err != nil && d.opts.CheckClose {
+		if err := d.launcher.Stop(n.Name); err != nil && d.opts.CheckClose {
 			d.t.Errorf("close %s: %v", n.Name, err)
 		}
 		d.Net.Crash(n.Name)
-		delete(d.running, n.Name)
 	}
 }
 
@@ -296,42 +296,29 @@ func (d *Deployment) logger() *slog.Logger {
 	return slog.New(slog.NewTextHandler(d.t.Output(), &slog.HandlerOptions{Level: level}))
 }
 
-func (d *Deployment) config(n *Node) process.Config {
-	c := process.Config{
-		Remotes:     map[string][]string{},
-		ObjectStore: objstore.Config{Backend: d.Store, Buckets: []string{"*"}},
-		Logger:      d.logger(),
-		Node: node.Config{
-			ID: cluster.NodeID(n.Name), Region: n.Region, InMemory: !d.opts.Durable, MemoryBudget: 64 << 20, LogSegmentBytes: 1 << 20,
-			Expect: len(d.opts.Names[n.Region]), Partitions: cmp.Or(d.opts.Partitions, 2),
-			Fatal: func(err error) { d.t.Errorf("node %s failed: %v", n.Name, err) },
-		},
-	}
+func (n *Node) configure(c *process.Config) (err error) {
+	d := n.d
+	c.ObjectStore, c.Logger = objstore.Config{Backend: d.Store, Buckets: []string{"*"}}, d.logger()
+	c.Node.MemoryBudget, c.Node.LogSegmentBytes, c.Node.Partitions = 64<<20, 1<<20, cmp.Or(d.opts.Partitions, 2)
+	c.Node.Fatal = func(err error) { d.t.Errorf("node %s failed: %v", n.Name, err) }
 	// Other tests share the real CPU, so its load must not throttle this one.
 	c.AdmissionControl, c.Tuning.CPUBusy = true, func() bool { return false }
-	d.connect(n, &c)
-	if d.opts.Durable {
+	if c.Node.InMemory = !d.opts.Durable; d.opts.Durable {
 		c.Node.Dir = n.Dir()
 	}
-	for _, other := range slices.Sorted(maps.Keys(d.nodes)) {
-		if region := d.nodes[other].Region; region != n.Region {
-			c.Remotes[region] = append(c.Remotes[region], d.nodes[other].peerAddress)
-		}
-	}
-	if c.Node.Expect > 1 || slices.Contains(d.opts.Gossip, n.Region) {
-		c.Node.Gossip = d.joinGossip(n)
+	d.connect(n, c)
+	if g := c.Node.Gossip; g != nil {
+		g.Transport, err = d.gossip.Attach(n.Name, g.Bind)
+		d.must(err)
 	}
 	if d.opts.Configure != nil {
-		d.opts.Configure(&c)
+		d.opts.Configure(c)
 	}
-	return c
+	return nil
 }
 
-// connect gives a node its listeners and dialers.
+// connect gives a node its dialers, and its listeners for clients.
 func (d *Deployment) connect(n *Node, c *process.Config) {
-	if c.Node.Listener, n.reserved = n.reserved, nil; c.Node.Listener == nil {
-		c.Node.Listener = d.listen(n.peerAddress)
-	}
 	if d.opts.Loopback {
 		c.API, c.OperationsOnAPI = d.listen(anyPort), true
 		n.URL = "http://" + c.API.Addr().String()
@@ -344,22 +331,6 @@ func (d *Deployment) connect(n *Node, c *process.Config) {
 	if d.opts.Routing {
 		c.Routing = d.listen(n.RoutingAddress())
 	}
-}
-
-func (d *Deployment) joinGossip(n *Node) *node.Gossip {
-	subnet := slices.Index(slices.Sorted(maps.Keys(d.opts.Names)), n.Region)
-	g := new(node.Gossip)
-	for i, name := range d.NodesOf(n.Region) {
-		address := fmt.Sprintf("10.0.%d.%d:7001", subnet, i+1)
-		g.Seeds = append(g.Seeds, address)
-		if name == n.Name {
-			g.Bind, g.Advertise = address, address
-		}
-	}
-	var err error
-	g.Transport, err = d.gossip.Attach(n.Name, g.Bind)
-	d.must(err)
-	return g
 }
 
 // Dir returns the data directory of a durable node.

@@ -50,7 +50,7 @@ func (n *Node) split(at hosted.Located, p *catalog.Partition, key []byte) {
 	}
 	n.d.must(err)
 	state := at.Node.Catalog().State()
-	for name := range n.d.running {
+	for name := range n.d.launcher.Processes() {
 		for _, member := range n.d.At(name).Clusters().Nodes() {
 			n.d.Await("the split to reach "+name, func() bool {
 				s := member.Catalog().State()

@@ -37,7 +37,7 @@ func (n *Node) AwaitActive(table string) {
 	for _, name := range n.d.NodesOf(n.Region) {
 		n.d.Await("table "+table+" to be ACTIVE at "+name, func() bool {
 			t := n.d.At(name).Record(table)
-			return !n.d.running[name] || t != nil && t.Status == catalog.Active
+			return n.d.launcher.Process(name) == nil || t != nil && t.Status == catalog.Active
 		})
 	}
 }

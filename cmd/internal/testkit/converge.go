@@ -65,7 +65,7 @@ func (r *Regions) converge(ctx context.Context) error {
 // differingIdentities has a cause unless all regions have the same users, roles, policies and keys.
 func (r *Regions) differingIdentities() (pending []string) {
 	digests := map[uint64]bool{}
-	for _, p := range r.processes() {
+	for _, p := range r.Processes() {
 		digests[p.IdentityDigest()] = true
 	}
 	if len(digests) > 1 {
@@ -76,7 +76,7 @@ func (r *Regions) differingIdentities() (pending []string) {
 
 // mergesAttributes reports whether any item may have merge metadata.
 func (r *Regions) mergesAttributes() bool {
-	for _, p := range r.processes() {
+	for _, p := range r.Processes() {
 		for _, t := range p.Node().Catalog().State().Tables {
 			if t.Global.MergeUsed() {
 				return true
@@ -91,7 +91,7 @@ func (r *Regions) mergesAttributes() bool {
 func (r *Regions) awaitDelivery(ctx context.Context) error {
 	before, applied := time.Now(), r.strongPeers()
 	return await(ctx, "convergence", func() (pending []string) {
-		for region, p := range r.processes() {
+		for region, p := range r.Processes() {
 			for _, t := range p.Node().Catalog().State().Tables {
 				if t.Global == nil && t.Strong == nil {
 					continue
@@ -196,7 +196,7 @@ func (r *Regions) strongPeers() map[strongPartition]map[string]uint64 {
 }
 
 func (r *Regions) eachStrongPeer(visit func(id strongPartition, t *catalog.Table, region string, m *machine.Partition)) {
-	for region, p := range r.processes() {
+	for region, p := range r.Processes() {
 		for _, n := range p.Clusters()[1:].Nodes() {
 			for name, t := range n.Catalog().State().Tables {
 				for _, partition := range t.Partitions {
@@ -228,7 +228,7 @@ func (r *Regions) laggingPeers(start map[strongPartition]map[string]uint64) (pen
 func (r *Regions) expire(ctx context.Context, at time.Time) error {
 	applied := r.strongPeers()
 	return await(ctx, "expiry, after the time was advanced", func() (pending []string) {
-		for region, p := range r.processes() {
+		for region, p := range r.Processes() {
 			for _, n := range p.Clusters().Nodes() {
 				for _, table := range n.ExpireNow(ctx, at) {
 					pending = append(pending, fmt.Sprintf("table %s in %s", table, region))
