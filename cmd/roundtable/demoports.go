@@ -10,15 +10,15 @@ import (
 // endpoint, then the peer and gossip ports. They avoid the ports of deploy/compose, which begin at 8101.
 const demoPorts = 62
 
-func (d *demo) endpoint(region int) string { return local(d.port + region) }
+func (d *demo) endpoint(region int) string { return loopback(d.port + region) }
 
-func (d *demo) routingEndpoint() string { return local(d.port + len(demoRegions)) }
+func (d *demo) routingEndpoint() string { return loopback(d.port + len(demoRegions)) }
 
-func (d *demo) peerAddress(p place) string { return local(d.port + 10 + 10*p.region + p.node) }
+func (d *demo) peerAddress(p place) string { return loopback(d.port + 10 + 10*p.region + p.node) }
 
-func (d *demo) gossipAddress(p place) string { return local(d.port + 40 + 10*p.region + p.node) }
+func (d *demo) gossipAddress(p place) string { return loopback(d.port + 40 + 10*p.region + p.node) }
 
-func local(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }
+func loopback(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }
 
 // choosePorts checks that all ports are free before anything starts. If the user did not choose them, it takes the
 // first free block.
