@@ -147,7 +147,7 @@ func (o *Options) ensureDefaults() {
 type Host struct {
 	opts        Options
 	registry    *machine.Registry
-	peers       *peerSet
+	peers       peerSet
 	store       *peerStore
 	metas       *metaStore
 	checkpoints *checkpointer
@@ -180,9 +180,9 @@ func Open(o Options) (*Host, error) {
 	h := &Host{
 		opts:       o,
 		registry:   registry,
-		peers:      newPeerSet(),
 		catchingUp: make(chan struct{}, max(4, 2*duty.CPUs())),
 	}
+	h.peers.init()
 	h.background.init()
 	h.adoptions.init()
 	h.guards = newGuardSet(newVoterPoller(h.Group, h.askEnd, o.Tuning), &h.background, o.Logger, o.Doubtful, o.GroupFaults.TrustDisk)
@@ -204,11 +204,11 @@ func Open(o Options) (*Host, error) {
 	h.wal = newWALBudget(h)
 	h.space = newDiskMonitor(h)
 	h.sender = &snapshotSender{
-		peers: h.peers, transport: o.Transport, bandwidth: o.SnapshotBandwidth, status: h.Status, logger: o.Logger,
+		peers: &h.peers, transport: o.Transport, bandwidth: o.SnapshotBandwidth, status: h.Status, logger: o.Logger,
 		slots: newSnapshotSlots(),
 	}
 	h.receiver = &snapshotReceiver{
-		peers: h.peers, guards: h.guards, engine: o.Engine, log: o.Log, registry: registry,
+		peers: &h.peers, guards: h.guards, engine: o.Engine, log: o.Log, registry: registry,
 		checkpoints: h.checkpoints, sweeps: h.sweeps, bandwidth: o.SnapshotBandwidth,
 		space: h.Space, replace: h.replace, logger: o.Logger,
 		slots: newSnapshotSlots(), partials: newPartials(h),

@@ -12,7 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/group"
 )
 
-// peerSet holds the running peers of a node, and the slot of each group.
+// peerSet holds the running peers of a node, and the slot of each group. The zero value has no peers.
 type peerSet struct {
 	mu struct {
 		sync.RWMutex
@@ -23,11 +23,9 @@ type peerSet struct {
 	}
 }
 
-func newPeerSet() *peerSet {
-	ps := new(peerSet)
+func (ps *peerSet) init() {
 	ps.mu.running = make(map[cluster.GroupID]*group.Group)
 	ps.mu.slots = make(map[cluster.GroupID]*slot)
-	return ps
 }
 
 func (ps *peerSet) get(id cluster.GroupID) (*group.Group, bool) {
