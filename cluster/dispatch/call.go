@@ -227,7 +227,7 @@ func (d *Dispatcher) collect(ctx context.Context, pending []*call, done <-chan a
 		select {
 		case a := <-done:
 			if a.call.open {
-				d.endAttempt(a.call, &a)
+				d.tracing.endAttempt(a.call, &a)
 				a.call.end(a)
 				d.note(a.call)
 				waiting--
@@ -246,7 +246,7 @@ func (d *Dispatcher) collect(ctx context.Context, pending []*call, done <-chan a
 				default:
 					continue
 				}
-				d.endAttempt(c, &answer{err: errNoAnswer})
+				d.tracing.endAttempt(c, &answer{err: errNoAnswer})
 				c.end(answer{call: c, err: storage.Errorf(storage.Ambiguous, "node %s %s", c.node, why)})
 				d.note(c)
 				waiting--
@@ -255,7 +255,7 @@ func (d *Dispatcher) collect(ctx context.Context, pending []*call, done <-chan a
 		case <-ctx.Done():
 			for _, c := range pending {
 				if c.open {
-					d.endAttempt(c, &answer{err: ctx.Err()})
+					d.tracing.endAttempt(c, &answer{err: ctx.Err()})
 				}
 			}
 			return false
@@ -390,7 +390,7 @@ func (d *Dispatcher) remote(c *call, method transport.Method, done chan<- answer
 }
 
 func (d *Dispatcher) send(c *call, method transport.Method, body []byte, done chan<- answer) {
-	d.transport.CallTraced(d.beginAttempt(c, trace.Ask), c.node, d.lane(c), method, c.target.Group, body, c.timeout(), d.answered(c, done))
+	d.transport.CallTraced(d.tracing.beginAttempt(c, trace.Ask), c.node, d.lane(c), method, c.target.Group, body, c.timeout(), d.answered(c, done))
 }
 
 // answered is the Reply that ends an attempt.
@@ -406,7 +406,7 @@ func (d *Dispatcher) answered(c *call, done chan<- answer) transport.Reply {
 			done <- refused(c, cluster.NodeID(reply[1:]))
 		default:
 			if !c.anyPeer {
-				d.noteReply(c.target.Group)
+				d.outages.noteReply(c.target.Group)
 			}
 			a := answer{call: c, reply: reply[1:]}
 			if reply[0] == replyTimed {

@@ -52,9 +52,9 @@ func (d *Dispatcher) prune(directory Directory) {
 			d.leaders.Delete(id)
 		}
 	}
-	for id := range d.windows.Range {
+	for id := range d.windows.byGroup.Range {
 		if gone(id.(cluster.GroupID)) {
-			d.windows.Delete(id)
+			d.windows.byGroup.Delete(id)
 		}
 	}
 

@@ -75,15 +75,15 @@ func TestPruneDropsDeletedGroups(t *testing.T) {
 		d.following.behind[id], d.outages.groups[id] = time.Now(), new(outage)
 		d.outages.setAged(id, true)
 	}
-	kept, dropped := d.window(2).begin(), d.window(3).begin()
+	kept, dropped := d.windows.window(2).begin(), d.windows.window(3).begin()
 	d.prune(directory{2: "a"})
 	if _, ok := d.leaders.Load(cluster.GroupID(3)); ok || len(d.following.behind) != 1 || len(d.outages.groups) != 1 || len(d.outages.aged) != 1 {
 		t.Error("state of the deleted group remains")
 	}
-	if next := d.window(2).begin(); next.Session != kept.Session || next.Seq != kept.Seq+1 {
+	if next := d.windows.window(2).begin(); next.Session != kept.Session || next.Seq != kept.Seq+1 {
 		t.Errorf("request %+v follows %+v", next, kept)
 	}
-	if again := d.window(3).begin(); again.Seq != 1 || again.Session == dropped.Session {
+	if again := d.windows.window(3).begin(); again.Seq != 1 || again.Session == dropped.Session {
 		t.Errorf("request %+v follows %+v of a pruned window", again, dropped)
 	}
 }

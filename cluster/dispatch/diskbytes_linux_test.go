@@ -31,7 +31,7 @@ func TestStoreReadTellsDiskFromMemory(t *testing.T) {
 		spans := tracetest.NewSpanRecorder()
 		ctx, _ := sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans)).Tracer("").Start(t.Context(), "request")
 		ctx = new(trace.Recorder).Start(ctx, time.Now())
-		if n, err := timeStoreRead(ctx, new(Dispatcher), 7, func() (int, error) { return f.ReadAt(data, 0) }); n != len(data) || err != nil {
+		if n, err := timeStoreRead(ctx, new(tracing), 7, func() (int, error) { return f.ReadAt(data, 0) }); n != len(data) || err != nil {
 			t.Fatalf("read %d bytes: %v", n, err)
 		}
 		for _, a := range spans.Ended()[0].Attributes() {

@@ -18,7 +18,6 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/budget"
 	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/host"
@@ -80,24 +79,19 @@ type Dispatcher struct {
 	self      cluster.NodeID
 	host      *host.Host
 	transport *transport.Transport
-	// sessions is the last session id given to a window. Ids are odd, so none is 0.
-	sessions atomic.Uint64
 
 	// leaders remembers where each group's leader was last met:
 	// cluster.GroupID → cluster.NodeID.
 	leaders sync.Map
-	// windows has the sequence numbers in use: cluster.GroupID → *window.
-	windows sync.Map
+	// windows has the sequence numbers in use.
+	windows windowSet
 
 	// looks has stopped timers of calls that have ended: *time.Timer. It is not
 	// shared with other dispatchers, whose time may be another in tests.
 	looks sync.Pool
 
-	serving sync.WaitGroup // page reads under way for other nodes
-	memory  budget.Serving
-	// isSystem may be nil.
-	isSystem func(cluster.GroupID) bool
-
+	responder  Responder
+	tracing    tracing
 	demand     demand
 	following  following
 	outages    outages
@@ -105,11 +99,8 @@ type Dispatcher struct {
 
 	overloadRefusals atomic.Int64
 
-	tracer *trace.Tracer // nil if nothing is traced
-	near   func(cluster.NodeID) bool
-	find   func(cluster.GroupID) (*group.Group, bool)
-	// tableName may be nil.
-	tableName func(cluster.GroupID) string
+	near func(cluster.NodeID) bool
+	find func(cluster.GroupID) (*group.Group, bool)
 	// admitBackup may be nil.
 	admitBackup func(*machine.Partition) error
 }
@@ -125,8 +116,8 @@ func New(self cluster.NodeID, h *host.Host, t *transport.Transport) (*Dispatcher
 	if _, err := rand.Read(id[:]); err != nil {
 		return nil, fmt.Errorf("dispatch: session id: %w", err)
 	}
-	d := &Dispatcher{self: self, host: h, transport: t}
-	d.sessions.Store(binary.BigEndian.Uint64(id[:]) | 1)
+	d := &Dispatcher{self: self, host: h, transport: t, responder: Responder{self: self, transport: t}}
+	d.windows.sessions.Store(binary.BigEndian.Uint64(id[:]) | 1)
 	d.following.asking = make(map[linkTo][]follower)
 	d.following.behind = make(map[cluster.GroupID]time.Time)
 	t.HandleContext(transport.Execute, d.serveExecute)
@@ -149,7 +140,7 @@ func New(self cluster.NodeID, h *host.Host, t *transport.Transport) (*Dispatcher
 
 // Close waits until nothing is being served any more. The transport must have
 // been closed before.
-func (d *Dispatcher) Close() { d.serving.Wait() }
+func (d *Dispatcher) Close() { d.responder.serving.Wait() }
 
 // Execute carries out one command.
 func (d *Dispatcher) Execute(ctx context.Context, t Target, cmd *command.Command) (command.Result, error) {
@@ -164,7 +155,7 @@ func (d *Dispatcher) ExecuteAll(ctx context.Context, writes []Write) []Outcome {
 	for i, w := range writes {
 		c := &calls[i]
 		c.target = w.Target
-		c.window = d.window(w.Target.Group)
+		c.window = d.windows.window(w.Target.Group)
 		w.Command.Request = c.window.begin()
 		c.seq = w.Command.Request.Seq
 		if c.body, c.err = encodeCommand(w.Command); c.err == nil {
@@ -196,7 +187,7 @@ func (d *Dispatcher) propose(c *call, done chan<- answer) {
 		d.remote(c, transport.Execute, done)
 		return
 	}
-	parent := d.beginAttempt(c, trace.Commit)
+	parent := d.tracing.beginAttempt(c, trace.Commit)
 	g, ok := d.peer(c.target.Group)
 	if !ok {
 		done <- refused(c, "")
@@ -210,13 +201,13 @@ func (d *Dispatcher) propose(c *call, done chan<- answer) {
 			return
 		}
 		d.demand.write(c.target.Group, d.self, c.body)
-		d.committed(parent, c.target.Group, &result)
+		d.tracing.committed(parent, c.target.Group, &result)
 		done <- answer{call: c, result: result, times: commitTimesOf(arrived, timing), local: true, err: err}
 	})
 }
 
 func (d *Dispatcher) isClientWrite(id cluster.GroupID, cmd []byte) bool {
-	return command.Writes(cmd) > 0 && !d.exempt(id)
+	return command.Writes(cmd) > 0 && !d.responder.exempt(id)
 }
 
 // queueDeadline is zero for internal commands, which wait however long it takes.
@@ -229,11 +220,11 @@ func (d *Dispatcher) queueDeadline(id cluster.GroupID, cmd []byte, arrived time.
 
 // serveExecute answers the propose of another node.
 func (d *Dispatcher) serveExecute(ctx context.Context, from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
-	if len(body) <= unreservedCommand || d.exempt(id) || !d.leads(id) {
+	if len(body) <= unreservedCommand || d.responder.exempt(id) || !d.leads(id) {
 		d.proposeFor(ctx, from, id, body, reply) // a follower redirects, which takes no memory
 		return
 	}
-	d.reserveCommand(ctx, body, reply, func(reply transport.Reply) { d.proposeFor(ctx, from, id, body, reply) })
+	d.responder.reserveCommand(ctx, body, reply, func(reply transport.Reply) { d.proposeFor(ctx, from, id, body, reply) })
 }
 
 // leads reports whether the local peer is a group's leader, even if it is not ready yet.
@@ -260,10 +251,10 @@ func (d *Dispatcher) proposeFor(ctx context.Context, from cluster.NodeID, id clu
 		}
 		d.demand.write(id, from, body)
 		times := commitTimesOf(arrived, timing)
-		if parent := d.tracer.Of(ctx); parent != "" {
-			d.committed(parent, id, &result)
+		if parent := d.tracing.tracer.Of(ctx); parent != "" {
+			d.tracing.committed(parent, id, &result)
 			if parts := times.parts(); times.known() {
-				trace.Split(ctx, arrived, parts[:], d.attributes(id)...)
+				trace.Split(ctx, arrived, parts[:], d.tracing.attributes(id)...)
 			}
 		}
 		reply(encodeResult(&result, times), nil)

@@ -114,7 +114,7 @@ func (d *Dispatcher) serveEvents(ctx context.Context, from cluster.NodeID, id cl
 	}
 	d.admit(ctx, from, id, flags, reply, func(m *machine.Partition) {
 		events := func(ctx context.Context) (journal.Events, error) { return d.await(ctx, m, &req) }
-		respondWith(ctx, d, from, flags, reply, events, EventBytes, appendEvents)
+		respondWith(ctx, &d.responder, from, flags, reply, events, EventBytes, appendEvents)
 	})
 }
 

@@ -71,7 +71,7 @@ func (d *Dispatcher) follow(c *call, done chan<- answer) bool {
 	if behind {
 		return false
 	}
-	to, read := linkTo{id, c.node}, follower{c, done, d.beginAttempt(c, trace.ReadIndex)}
+	to, read := linkTo{id, c.node}, follower{c, done, d.tracing.beginAttempt(c, trace.ReadIndex)}
 	f.Lock()
 	next, busy := f.asking[to]
 	if busy {
@@ -127,7 +127,7 @@ func (d *Dispatcher) told(to linkTo, reads []follower, reply []byte, err error) 
 		r := codec.Reader{Rest: reply[1:]}
 		index := r.Uvarint()
 		if err = r.Err(message); err == nil {
-			d.noteReply(to.group)
+			d.outages.noteReply(to.group)
 			d.readFrom(to, index, reads)
 			return
 		}

@@ -35,7 +35,7 @@ func (d *Dispatcher) serveGetAll(ctx context.Context, from cluster.NodeID, id cl
 	}
 	d.admit(ctx, from, id, flags, reply, func(m *machine.Partition) {
 		all := func(ctx context.Context) ([]layout.Record, error) { return d.localGetAll(ctx, m, keys) }
-		respondWith(ctx, d, from, flags, reply, all, StoredBytes, appendAllStored)
+		respondWith(ctx, &d.responder, from, flags, reply, all, StoredBytes, appendAllStored)
 	})
 }
 

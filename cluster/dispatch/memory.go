@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"sync"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/budget"
@@ -20,16 +21,30 @@ import (
 // unreservedCommand is the size up to which another node's command needs no reservation.
 const unreservedCommand = 16 << 10
 
+// Responder limits the memory with which a node's peers serve requests, and owns the goroutines that
+// reply to other nodes.
+type Responder struct {
+	self      cluster.NodeID
+	transport *transport.Transport
+	memory    budget.Serving
+	// isSystem may be nil.
+	isSystem func(cluster.GroupID) bool
+	serving  sync.WaitGroup // requests under way for other nodes
+}
+
+// Responder returns the node's Responder.
+func (d *Dispatcher) Responder() *Responder { return &d.responder }
+
 // UseMemory limits the memory with which local peers serve requests. It must be called before the
 // node serves or calls.
-func (d *Dispatcher) UseMemory(m budget.Serving) { d.memory = m }
+func (d *Dispatcher) UseMemory(m budget.Serving) { d.responder.memory = m }
 
 // ExemptSystemTable names the groups of the system table. It must be called before the node serves or calls.
-func (d *Dispatcher) ExemptSystemTable(has func(cluster.GroupID) bool) { d.isSystem = has }
+func (d *Dispatcher) ExemptSystemTable(has func(cluster.GroupID) bool) { d.responder.isSystem = has }
 
 // exempt reports whether a group belongs to the control plane, which must not wait for clients.
-func (d *Dispatcher) exempt(id cluster.GroupID) bool {
-	return id == cluster.CatalogGroup || d.isSystem != nil && d.isSystem(id)
+func (rs *Responder) exempt(id cluster.GroupID) bool {
+	return id == cluster.CatalogGroup || rs.isSystem != nil && rs.isSystem(id)
 }
 
 // searchMemoryWait makes a peer report a lack of memory before the caller's search gives up on it.
@@ -50,19 +65,19 @@ func servingContext(ctx context.Context, flags byte) context.Context {
 
 // errNoMemory is Unavailable, which nodes of every release retry.
 // It does not wrap budget.ErrBusy, which would tell a client that its whole request had no effect.
-func (d *Dispatcher) errNoMemory() error {
-	return errcode.NoMemory.Wrap(storage.Errorf(storage.Unavailable, "node %s has no memory for the request", d.self))
+func (rs *Responder) errNoMemory() error {
+	return errcode.NoMemory.Wrap(storage.Errorf(storage.Unavailable, "node %s has no memory for the request", rs.self))
 }
 
 // readStore runs a read of the local store with a reservation for its largest result.
 func readStore[T any](ctx context.Context, d *Dispatcher, id cluster.GroupID, largest int, read func() (T, error)) (T, error) {
-	r := budget.Reservation{Pool: d.memory.Reads}
-	if size := int64(largest); !r.TryGrow(size) && !d.exempt(id) && r.Grow(ctx, size) != nil {
+	r := budget.Reservation{Pool: d.responder.memory.Reads}
+	if size := int64(largest); !r.TryGrow(size) && !d.responder.exempt(id) && r.Grow(ctx, size) != nil {
 		var none T
-		return none, d.errNoMemory()
+		return none, d.responder.errNoMemory()
 	}
 	defer r.Release()
-	return timeStoreRead(ctx, d, id, read)
+	return timeStoreRead(ctx, &d.tracing, id, read)
 }
 
 func (d *Dispatcher) localGet(ctx context.Context, id cluster.GroupID, m *machine.Partition, key []byte) (layout.Record, error) {
@@ -91,35 +106,35 @@ func largestPage(maxBytes int) int {
 // Respond answers another node's read on the Client lane, and holds memory for the reply until it is
 // sent. read returns the size of its result and a function that encodes it, and is called again if
 // it has to wait for memory. Respond blocks, so it must not run on the transport's reader.
-func (d *Dispatcher) Respond(ctx context.Context, to cluster.NodeID, reply transport.Reply, read func(context.Context) (encode func() []byte, size int, err error)) {
+func (rs *Responder) Respond(ctx context.Context, to cluster.NodeID, reply transport.Reply, read func(context.Context) (encode func() []byte, size int, err error)) {
 	account := new(budget.Account)
-	account.Open(d.memory.Replies)
+	account.Open(rs.memory.Replies)
 	ctx = budget.WithAccount(ctx, account)
 	encode, err := budget.Read(ctx, account, func() (func() []byte, int, error) { return read(ctx) })
 	if err != nil {
 		account.Settle(0)
 		if errors.Is(err, budget.ErrBusy) {
-			err = d.errNoMemory()
+			err = rs.errNoMemory()
 		}
 		reply(nil, err)
 		return
 	}
-	d.replyAndRelease(to, reply, encode(), account)
+	rs.replyAndRelease(to, reply, encode(), account)
 }
 
-func (d *Dispatcher) replyAndRelease(to cluster.NodeID, reply transport.Reply, body []byte, account *budget.Account) {
+func (rs *Responder) replyAndRelease(to cluster.NodeID, reply transport.Reply, body []byte, account *budget.Account) {
 	small := len(body) <= budget.Allowance
 	if reply(body, nil); small {
 		account.Settle(0)
 		return
 	}
-	d.transport.AfterReplies(to, transport.Client, func() { account.Settle(0) })
+	rs.transport.AfterReplies(to, transport.Client, func() { account.Settle(0) })
 }
 
 // respondWith calls Respond on a new goroutine.
-func respondWith[T any](ctx context.Context, d *Dispatcher, to cluster.NodeID, flags byte, reply transport.Reply, read func(context.Context) (T, error), sizeOf func(T) int, encode func([]byte, T) []byte) {
-	d.serving.Go(func() {
-		d.Respond(servingContext(ctx, flags), to, reply, func(ctx context.Context) (func() []byte, int, error) {
+func respondWith[T any](ctx context.Context, rs *Responder, to cluster.NodeID, flags byte, reply transport.Reply, read func(context.Context) (T, error), sizeOf func(T) int, encode func([]byte, T) []byte) {
+	rs.serving.Go(func() {
+		rs.Respond(servingContext(ctx, flags), to, reply, func(ctx context.Context) (func() []byte, int, error) {
 			found, err := read(ctx)
 			size := sizeOf(found)
 			return func() []byte { return encode(append(make([]byte, 0, size+size/16+64), replyDone), found) }, size, err
@@ -128,15 +143,15 @@ func respondWith[T any](ctx context.Context, d *Dispatcher, to cluster.NodeID, f
 }
 
 // respondWithLargeItem answers a Get without blocking. If no memory is free, it reads the item again later.
-func (d *Dispatcher) respondWithLargeItem(ctx context.Context, to cluster.NodeID, flags byte, reply transport.Reply, m *machine.Partition, key []byte, stored layout.Record) {
+func (rs *Responder) respondWithLargeItem(ctx context.Context, to cluster.NodeID, flags byte, reply transport.Reply, m *machine.Partition, key []byte, stored layout.Record) {
 	size, account := storedBytes(stored), new(budget.Account)
-	account.Open(d.memory.Replies)
+	account.Open(rs.memory.Replies)
 	if account.TryReserve(size) {
 		body := appendStored([]byte{replyDone}, stored)
-		d.serving.Go(func() { d.replyAndRelease(to, reply, body, account) })
+		rs.serving.Go(func() { rs.replyAndRelease(to, reply, body, account) })
 		return
 	}
-	respondWith(ctx, d, to, flags, reply, func(ctx context.Context) (layout.Record, error) {
+	respondWith(ctx, rs, to, flags, reply, func(ctx context.Context) (layout.Record, error) {
 		if err := budget.AccountOf(ctx).Reserve(ctx, size); err != nil {
 			return layout.Record{}, err
 		}
@@ -146,15 +161,15 @@ func (d *Dispatcher) respondWithLargeItem(ctx context.Context, to cluster.NodeID
 
 // reserveCommand reserves memory for another node's command, and calls propose with a Reply that
 // releases it. Otherwise it replies with a refusal. It does not block.
-func (d *Dispatcher) reserveCommand(ctx context.Context, body []byte, reply transport.Reply, propose func(transport.Reply)) {
-	r, size := budget.Reservation{Pool: d.memory.Commands}, int64(len(body))
+func (rs *Responder) reserveCommand(ctx context.Context, body []byte, reply transport.Reply, propose func(transport.Reply)) {
+	r, size := budget.Reservation{Pool: rs.memory.Commands}, int64(len(body))
 	release := func(body []byte, err error) {
 		r.Release()
 		reply(body, err)
 	}
 	reserved := r.TryGrow(size)
 	if !reserved && command.Writes(body) == 0 {
-		r.Pool = d.memory.Internal
+		r.Pool = rs.memory.Internal
 		reserved = r.TryGrow(size)
 	}
 	if reserved {
@@ -163,12 +178,12 @@ func (d *Dispatcher) reserveCommand(ctx context.Context, body []byte, reply tran
 	}
 	wait, err := r.Enqueue(size)
 	if err != nil {
-		reply(nil, d.errNoMemory())
+		reply(nil, rs.errNoMemory())
 		return
 	}
-	d.serving.Go(func() {
+	rs.serving.Go(func() {
 		if wait(ctx) != nil {
-			reply(nil, d.errNoMemory())
+			reply(nil, rs.errNoMemory())
 			return
 		}
 		propose(release)

@@ -20,10 +20,10 @@ import (
 
 func TestServingWithoutMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := Dispatcher{transport: transport.New(transport.Options{Self: "a"}), memory: budget.NewServing(1 << 20)}
-		defer d.transport.Close()
+		d := Dispatcher{responder: Responder{transport: transport.New(transport.Options{Self: "a"}), memory: budget.NewServing(1 << 20)}}
+		defer d.responder.transport.Close()
 		read := func(size int) (result error) {
-			d.Respond(t.Context(), "b", func(_ []byte, err error) { result = err }, func(context.Context) (func() []byte, int, error) {
+			d.responder.Respond(t.Context(), "b", func(_ []byte, err error) { result = err }, func(context.Context) (func() []byte, int, error) {
 				return func() []byte { return make([]byte, size) }, size, nil
 			})
 			return result
@@ -34,7 +34,7 @@ func TestServingWithoutMemory(t *testing.T) {
 				t.Errorf("got %v, want a retryable refusal", err)
 			}
 		}
-		other := budget.Reservation{Pool: d.memory.Replies}
+		other := budget.Reservation{Pool: d.responder.memory.Replies}
 		other.Set(1 << 20)
 		wantRefusal(read(400 << 10))
 		small := read(1 << 10)
@@ -44,11 +44,11 @@ func TestServingWithoutMemory(t *testing.T) {
 		}
 		var reply transport.Reply
 		put := encoded(command.Put, 400<<10)
-		d.reserveCommand(t.Context(), put, func([]byte, error) {}, func(r transport.Reply) { reply = r })
-		d.reserveCommand(t.Context(), put, func(_ []byte, err error) { wantRefusal(err) }, nil)
+		d.responder.reserveCommand(t.Context(), put, func([]byte, error) {}, func(r transport.Reply) { reply = r })
+		d.responder.reserveCommand(t.Context(), put, func(_ []byte, err error) { wantRefusal(err) }, nil)
 		d.Close()
 		reply(nil, nil)
-		if s := budget.StatsOf(d.memory.Replies, d.memory.Commands); s.Reserved != 0 || s.Rejected != 2 {
+		if s := budget.StatsOf(d.responder.memory.Replies, d.responder.memory.Commands); s.Reserved != 0 || s.Rejected != 2 {
 			t.Errorf("afterwards: %+v", s)
 		}
 	})
@@ -56,8 +56,8 @@ func TestServingWithoutMemory(t *testing.T) {
 
 func TestFullReadPoolThrottlesAllButTheControlPlane(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := Dispatcher{memory: budget.NewServing(1 << 20)}
-		(&budget.Reservation{Pool: d.memory.Reads}).Set(1 << 20)
+		d := Dispatcher{responder: Responder{memory: budget.NewServing(1 << 20)}}
+		(&budget.Reservation{Pool: d.responder.memory.Reads}).Set(1 << 20)
 		d.ExemptSystemTable(func(id cluster.GroupID) bool { return id == 8 })
 		p := machinetest.New(t, layout.Meta{Group: 7}, "here")
 		for id, want := range map[cluster.GroupID]error{7: budget.ErrBusy, 8: nil, cluster.CatalogGroup: nil} {
@@ -78,13 +78,13 @@ func encoded(kind command.Kind, size int) []byte {
 
 func TestFullCommandPool(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := Dispatcher{host: new(host.Host), memory: budget.NewServing(1 << 20)}
+		d := Dispatcher{host: new(host.Host), responder: Responder{memory: budget.NewServing(1 << 20)}}
 		send := func(kind command.Kind, size int) chan error {
 			done := make(chan error, 1)
-			d.reserveCommand(t.Context(), encoded(kind, size), func(_ []byte, err error) { done <- err }, func(r transport.Reply) { r(nil, nil) })
+			d.responder.reserveCommand(t.Context(), encoded(kind, size), func(_ []byte, err error) { done <- err }, func(r transport.Reply) { r(nil, nil) })
 			return done
 		}
-		clients := budget.Reservation{Pool: d.memory.Commands}
+		clients := budget.Reservation{Pool: d.responder.memory.Commands}
 		clients.Set(1 << 20)
 		for _, kind := range []command.Kind{command.Merge, command.UpdateIndex, command.Commit, command.Import, command.Load} {
 			if err := <-send(kind, 400<<10); err != nil {
@@ -112,16 +112,16 @@ func TestFullCommandPool(t *testing.T) {
 
 func TestBusyPeerDoesNotCauseStaleReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := Dispatcher{host: new(host.Host), memory: budget.NewServing(1 << 20)}
+		d := Dispatcher{host: new(host.Host), responder: Responder{memory: budget.NewServing(1 << 20)}}
 		defer d.Close()
-		clients := budget.Reservation{Pool: d.memory.Reads}
+		clients := budget.Reservation{Pool: d.responder.memory.Reads}
 		clients.Set(1 << 20)
 		time.AfterFunc(2*time.Second, clients.Release)
 		search := func(try attempt) *call {
 			return d.search(t.Context(), &call{target: Target{Group: 7}, anyPeer: true, body: []byte{0}}, try)
 		}
 		c := search(func(c *call, done chan<- answer) {
-			d.serving.Go(func() {
+			d.responder.serving.Go(func() {
 				_, err := readStore(servingContext(t.Context(), c.body[0]), &d, 7, 1<<20, func() (int, error) { return 0, nil })
 				done <- answer{call: c, err: err}
 			})

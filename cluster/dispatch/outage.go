@@ -71,8 +71,7 @@ func (d *Dispatcher) note(c *call) {
 
 // noteReply ends an outage when the leader replies, even to an attempt that was given up. A removed
 // peer never hears of a leader, so its node would otherwise give up on a distant one for ever.
-func (d *Dispatcher) noteReply(id cluster.GroupID) {
-	o := &d.outages
+func (o *outages) noteReply(id cluster.GroupID) {
 	if !o.some.Load() {
 		return
 	}

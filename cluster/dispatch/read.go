@@ -174,7 +174,7 @@ func (d *Dispatcher) tryRead(c *call, done chan<- answer) {
 		return
 	}
 	id := c.target.Group
-	d.beginAttempt(c, trace.ReadIndex)
+	d.tracing.beginAttempt(c, trace.ReadIndex)
 	if _, ok := d.peer(id); !ok {
 		done <- refused(c, "")
 		return
@@ -204,13 +204,13 @@ func (d *Dispatcher) serveGet(ctx context.Context, from cluster.NodeID, id clust
 // goroutine of its own.
 func (d *Dispatcher) getFor(ctx context.Context, to cluster.NodeID, id cluster.GroupID, flags byte, reply transport.Reply, m *machine.Partition, key []byte) {
 	if m.GetMayBlock(key) {
-		d.serving.Go(func() {
+		d.responder.serving.Go(func() {
 			stored, err := d.localGet(servingContext(ctx, flags), id, m, key)
 			d.respondWithItem(ctx, to, id, flags, reply, m, key, stored, err)
 		})
 		return
 	}
-	stored, err := timeStoreRead(ctx, d, id, func() (layout.Record, error) { return m.Get(key) })
+	stored, err := timeStoreRead(ctx, &d.tracing, id, func() (layout.Record, error) { return m.Get(key) })
 	d.respondWithItem(ctx, to, id, flags, reply, m, key, stored, err)
 }
 
@@ -219,8 +219,8 @@ func (d *Dispatcher) respondWithItem(ctx context.Context, to cluster.NodeID, id 
 	switch {
 	case err != nil:
 		reply(nil, err)
-	case storedBytes(stored) > budget.Allowance && !d.exempt(id):
-		d.respondWithLargeItem(ctx, to, flags, reply, m, key, stored)
+	case storedBytes(stored) > budget.Allowance && !d.responder.exempt(id):
+		d.responder.respondWithLargeItem(ctx, to, flags, reply, m, key, stored)
 	default:
 		reply(appendStored([]byte{replyDone}, stored), nil)
 	}
@@ -237,7 +237,7 @@ func (d *Dispatcher) servePage(ctx context.Context, from cluster.NodeID, id clus
 		serveMuch(ctx, d, from, id, flags, reply, versionsReader(req), appendVersions)
 		return
 	}
-	if d.exempt(id) {
+	if d.responder.exempt(id) {
 		serveMuch(ctx, d, from, id, flags, reply, d.pageReader(ctx, req, flags&flagConsistent != 0), appendPage)
 		return
 	}
@@ -245,7 +245,7 @@ func (d *Dispatcher) servePage(ctx context.Context, from cluster.NodeID, id clus
 		page := func(ctx context.Context) (machine.Page, error) {
 			return d.pageReader(ctx, req, flags&flagConsistent != 0)(m)
 		}
-		respondWith(ctx, d, from, flags, reply, page, pageBytes, appendPage)
+		respondWith(ctx, &d.responder, from, flags, reply, page, pageBytes, appendPage)
 	})
 }
 
@@ -253,7 +253,7 @@ func (d *Dispatcher) servePage(ctx context.Context, from cluster.NodeID, id clus
 // it takes a while.
 func serveMuch[T any](ctx context.Context, d *Dispatcher, from cluster.NodeID, id cluster.GroupID, flags byte, reply transport.Reply, read func(*machine.Partition) (T, error), encode func([]byte, T) []byte) {
 	d.admit(ctx, from, id, flags, reply, func(m *machine.Partition) {
-		d.serving.Go(func() {
+		d.responder.serving.Go(func() {
 			found, err := read(m)
 			if err != nil {
 				reply(nil, err)
@@ -282,7 +282,7 @@ func (d *Dispatcher) admit(ctx context.Context, from cluster.NodeID, id cluster.
 
 // confirmFor is admit for a consistent read.
 func (d *Dispatcher) confirmFor(ctx context.Context, from cluster.NodeID, id cluster.GroupID, asker host.Asker, reply transport.Reply, read func(*machine.Partition)) {
-	timer := d.begin(ctx, trace.ReadIndex, id)
+	timer := d.tracing.begin(ctx, trace.ReadIndex, id)
 	d.host.Confirm(id, asker, func(g *group.Group, err error) {
 		timer.End(err)
 		if err != nil {

@@ -18,7 +18,7 @@ func TestForwardedGetsLeaveTheReaderWhileReadsAreSlow(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		d := Dispatcher{memory: budget.NewServing(32 << 20)}
+		d := Dispatcher{responder: Responder{memory: budget.NewServing(32 << 20)}}
 		replies := make(chan error, gets)
 		get := func(key byte) {
 			d.getFor(t.Context(), "b", 7, flagConsistent, func(_ []byte, err error) { replies <- err }, p, []byte{key})

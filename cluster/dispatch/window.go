@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -21,14 +22,21 @@ type window struct {
 	}
 }
 
+// windowSet holds the windows of a node.
+type windowSet struct {
+	// sessions is the last session id given to a window. Ids are odd, so none is 0.
+	sessions atomic.Uint64
+	byGroup  sync.Map // cluster.GroupID → *window
+}
+
 // window finds the window of a group.
-func (d *Dispatcher) window(id cluster.GroupID) *window {
-	if w, ok := d.windows.Load(id); ok {
+func (ws *windowSet) window(id cluster.GroupID) *window {
+	if w, ok := ws.byGroup.Load(id); ok {
 		return w.(*window)
 	}
-	fresh := &window{session: d.sessions.Add(2)}
+	fresh := &window{session: ws.sessions.Add(2)}
 	fresh.mu.low = 1
-	w, _ := d.windows.LoadOrStore(id, fresh)
+	w, _ := ws.byGroup.LoadOrStore(id, fresh)
 	return w.(*window)
 }
 

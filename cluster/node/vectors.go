@@ -38,7 +38,7 @@ func (n *Node) wireVectors() {
 		n.vectorClient.Near = n.neighbour
 	}
 	n.router.UseVectors(n.vectorClient)
-	n.vectors.UseResponder(n.dispatcher)
+	n.vectors.UseResponder(n.dispatcher.Responder())
 	n.transport.HandleContext(transport.VectorSearch, n.vectors.ServeSearch)
 	n.transport.Handle(transport.VectorStatus, n.vectors.ServeStatus)
 }

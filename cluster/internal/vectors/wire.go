@@ -116,7 +116,7 @@ func readGroups(r *codec.Reader) (groups []cluster.GroupID) {
 	return groups
 }
 
-// Responder answers another node within the memory for replies. dispatch.Dispatcher implements it.
+// Responder answers another node within the memory for replies. dispatch.Responder implements it.
 type Responder interface {
 	Respond(ctx context.Context, to cluster.NodeID, reply transport.Reply, read func(context.Context) (encode func() []byte, size int, err error))
 }
