@@ -11,14 +11,14 @@ import (
 )
 
 // describeEndpoints sends clients to where they are: the host that they called.
-func (a *Control) describeEndpoints(_ context.Context, r *awsjson.Request, dst []byte) ([]byte, error) {
+func describeEndpoints(_ context.Context, r *awsjson.Request, dst []byte) ([]byte, error) {
 	return awsjson.AppendShape(dst, &dynamodb.DescribeEndpointsOutput{
 		Endpoints: []types.Endpoint{{Address: aws.String(r.Host), CachePeriodInMinutes: 1440}},
 	}), nil
 }
 
 // describeLimits answers with DynamoDB's default quotas. Nothing enforces them.
-func (a *Control) describeLimits(context.Context, *dynamodb.DescribeLimitsInput) (*dynamodb.DescribeLimitsOutput, error) {
+func describeLimits(context.Context, *dynamodb.DescribeLimitsInput) (*dynamodb.DescribeLimitsOutput, error) {
 	return &dynamodb.DescribeLimitsOutput{
 		AccountMaxReadCapacityUnits:  aws.Int64(80_000),
 		AccountMaxWriteCapacityUnits: aws.Int64(80_000),

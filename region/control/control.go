@@ -140,84 +140,90 @@ type Options struct {
 
 // Control carries out the operations. It is safe for concurrent use.
 type Control struct {
-	region, account string
-	accountAliases  []string
-	home            constraint.Home
-	tables          Tables
-	tableSize       func(t *catalog.Table) (items, bytes int64)
-	indexSize       func(t *catalog.Table, id uint16) (items, bytes int64)
-	vectorSizes     func(ctx context.Context, t *catalog.Table) (map[uint16]router.VectorIndexSize, error)
-	replicas        Replicas
-	unions          Unions
-	changed         func() <-chan struct{}
-	refresh         func(ctx context.Context) error
-	awaitTTL        func(ctx context.Context, t *catalog.Table) error
-	configure       func(ctx context.Context, t *catalog.Table) error
-	requireUpgrade  func(level command.Level, feature string) error
-	principals      Principals
-	prompt          bool
-	indexDelay      *indexdelay.Tracker
-	encrypted       bool
-	pretendKeys     bool
-	log             *slog.Logger
-	now             func() time.Time
+	region     string
+	home       constraint.Home
+	tables     Tables
+	replicas   Replicas
+	unions     Unions
+	changed    func() <-chan struct{}
+	refresh    func(ctx context.Context) error
+	awaitTTL   func(ctx context.Context, t *catalog.Table) error
+	configure  func(ctx context.Context, t *catalog.Table) error
+	prompt     bool
+	indexDelay *indexdelay.Tracker
+	log        *slog.Logger
+	now        func() time.Time
+
+	encryption *encryption
+	policies   *policyChecker
+	describer  *describer
 }
 
 // New makes a Control.
 func New(o Options) *Control {
+	if o.Logger == nil {
+		o.Logger = slog.Default()
+	}
+	if o.Now == nil {
+		o.Now = time.Now
+	}
+	if o.Account == "" {
+		o.Account = cluster.DefaultAccount
+	}
+	if o.TableSize == nil {
+		o.TableSize = func(*catalog.Table) (int64, int64) { return 0, 0 }
+	}
+	if o.IndexSize == nil {
+		o.IndexSize = func(*catalog.Table, uint16) (int64, int64) { return 0, 0 }
+	}
 	a := &Control{
-		region: o.Region, account: o.Account, accountAliases: o.AccountAliases, home: o.Home,
-		requireUpgrade: o.RequireUpgrade, configure: o.ApplySettings, indexDelay: o.IndexDelay, principals: o.Principals,
-		tables: o.Tables, tableSize: o.TableSize, indexSize: o.IndexSize, vectorSizes: o.VectorIndexSizes, replicas: o.Replicas, unions: o.Unions,
-		changed: o.Changed, awaitTTL: o.AwaitTTL, refresh: o.Refresh, prompt: o.Prompt, encrypted: o.Encrypted, pretendKeys: o.PretendKeys, log: o.Logger, now: o.Now,
+		region: o.Region, home: o.Home, tables: o.Tables, replicas: o.Replicas, unions: o.Unions,
+		changed: o.Changed, refresh: o.Refresh, awaitTTL: o.AwaitTTL, configure: o.ApplySettings,
+		prompt: o.Prompt, indexDelay: o.IndexDelay, log: o.Logger, now: o.Now,
 	}
-	if a.log == nil {
-		a.log = slog.Default()
+	a.encryption = &encryption{region: o.Region, account: o.Account, encrypted: o.Encrypted, pretendKeys: o.PretendKeys, log: o.Logger}
+	a.policies = &policyChecker{
+		region: o.Region, account: o.Account, accountAliases: o.AccountAliases,
+		principals: o.Principals, requireUpgrade: o.RequireUpgrade, log: o.Logger,
 	}
-	if a.now == nil {
-		a.now = time.Now
-	}
-	if a.account == "" {
-		a.account = cluster.DefaultAccount
-	}
-	if a.tableSize == nil {
-		a.tableSize = func(*catalog.Table) (int64, int64) { return 0, 0 }
-	}
-	if a.indexSize == nil {
-		a.indexSize = func(*catalog.Table, uint16) (int64, int64) { return 0, 0 }
+	a.describer = &describer{
+		region: o.Region, account: o.Account, encryption: a.encryption,
+		tableSize: o.TableSize, indexSize: o.IndexSize, vectorSizes: o.VectorIndexSizes,
+		replicas: o.Replicas, unions: o.Unions, indexDelay: o.IndexDelay, log: o.Logger, now: o.Now,
 	}
 	return a
 }
 
 // Operations returns the operations with their permissions.
 func (a *Control) Operations() access.Operations {
+	needs := &replicaNeeds{region: a.region, tables: a.tables}
 	return access.Operations{
 		access.DynamoDB("CreateTable", access.Decoded(createTableNeeds), awsjson.Shaped(a.createTable)),
 		access.DynamoDB("DescribeTable", onTable, awsjson.Shaped(a.describeWithThrottling)),
 		access.DynamoDB("ListTables", onAllTables, awsjson.Shaped(a.listTables)),
-		access.DynamoDB("UpdateTable", also(onTable, a.updateTableNeeds), awsjson.Shaped(a.updateTable)),
+		access.DynamoDB("UpdateTable", also(onTable, needs.updateTableNeeds), awsjson.Shaped(a.updateTable)),
 		access.DynamoDB("DeleteTable", onTable, awsjson.Shaped(a.deleteTable)),
 
-		access.DynamoDB("TagResource", access.Decoded(a.tagNeeds), silent(a.tagResource)),
-		access.DynamoDB("UntagResource", access.Decoded(a.untagNeeds), silent(a.untagResource)),
+		access.DynamoDB("TagResource", access.Decoded(needs.tagNeeds), silent(a.tagResource)),
+		access.DynamoDB("UntagResource", access.Decoded(needs.untagNeeds), silent(a.untagResource)),
 		access.DynamoDB("ListTagsOfResource", onNamed, awsjson.Shaped(a.listTags)),
 
 		access.DynamoDB("PutResourcePolicy", also(onNamed, putPolicyNeeds), awsjson.Shaped(a.putResourcePolicy)),
 		access.DynamoDB("GetResourcePolicy", onNamed, awsjson.Shaped(a.getResourcePolicy)),
 		access.DynamoDB("DeleteResourcePolicy", onNamed, awsjson.Shaped(a.deleteResourcePolicy)),
 
-		access.DynamoDB("DescribeEndpoints", onAllTables, a.describeEndpoints),
-		access.DynamoDB("DescribeLimits", onAllTables, awsjson.Shaped(a.describeLimits)),
+		access.DynamoDB("DescribeEndpoints", onAllTables, describeEndpoints),
+		access.DynamoDB("DescribeLimits", onAllTables, awsjson.Shaped(describeLimits)),
 		access.DynamoDB("DescribeTimeToLive", onTable, awsjson.Shaped(a.describeTimeToLive)),
-		access.DynamoDB("UpdateTimeToLive", also(onTable, a.updateTimeToLiveNeeds), awsjson.Shaped(a.updateTimeToLive)),
+		access.DynamoDB("UpdateTimeToLive", also(onTable, needs.updateTimeToLiveNeeds), awsjson.Shaped(a.updateTimeToLive)),
 		access.DynamoDB("DescribeContinuousBackups", onTable, awsjson.Shaped(a.describeContinuousBackups)).AsFallback(),
 
-		access.DynamoDB("CreateGlobalTable", also(onReplica, createGlobalTableNeeds), awsjson.Shaped(a.createGlobalTable)),
-		access.DynamoDB("UpdateGlobalTable", also(onReplica, updateGlobalTableNeeds), awsjson.Shaped(a.updateGlobalTable)),
-		access.DynamoDB("DescribeGlobalTable", onGlobalTable, awsjson.Shaped(a.describeGlobalTable)),
-		access.DynamoDB("ListGlobalTables", onAllTables, awsjson.Shaped(a.listGlobalTables)),
-		access.DynamoDB("DescribeGlobalTableSettings", onGlobalTable, awsjson.Shaped(a.describeGlobalTableSettings)),
-		access.DynamoDB("UpdateGlobalTableSettings", onReplica, awsjson.Shaped(a.updateGlobalTableSettings)),
+		access.DynamoDB("CreateGlobalTable", also(onReplica, createGlobalTableNeeds), awsjson.Shaped(createGlobalTable)),
+		access.DynamoDB("UpdateGlobalTable", also(onReplica, updateGlobalTableNeeds), awsjson.Shaped(updateGlobalTable)),
+		access.DynamoDB("DescribeGlobalTable", onGlobalTable, awsjson.Shaped(describeGlobalTable)),
+		access.DynamoDB("ListGlobalTables", onAllTables, awsjson.Shaped(listGlobalTables)),
+		access.DynamoDB("DescribeGlobalTableSettings", onGlobalTable, awsjson.Shaped(describeGlobalTableSettings)),
+		access.DynamoDB("UpdateGlobalTableSettings", onReplica, awsjson.Shaped(updateGlobalTableSettings)),
 	}
 }
 

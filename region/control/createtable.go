@@ -73,7 +73,7 @@ func (a *Control) Define(in *CreateTableInput) (*schema.Table, error) {
 	if err := a.checkWriteRegions(nil, table.Tags); err != nil {
 		return nil, err
 	}
-	if err := a.checkMergeTags(table, false, nil, table.Tags); err != nil {
+	if err := checkMergeTags(table, false, nil, table.Tags); err != nil {
 		return nil, err
 	}
 	if err := table.Validate(); err != nil {
@@ -93,7 +93,7 @@ func (a *Control) createTable(ctx context.Context, in *CreateTableInput) (*table
 	case storage.KindOf(err) != storage.ResourceNotFound:
 		return nil, err
 	}
-	if err := a.bindPolicies(ctx, table); err != nil {
+	if err := a.policies.bindPolicies(ctx, table); err != nil {
 		return nil, err
 	}
 	created, err := a.tables.CreateTable(ctx, *table, nil)
@@ -101,11 +101,11 @@ func (a *Control) createTable(ctx context.Context, in *CreateTableInput) (*table
 		return nil, err
 	}
 	a.warnOfIdleCounters(created)
-	a.tellPretended(ctx, table.Name, in.SSESpecification)
+	a.encryption.tellPretended(ctx, table.Name, in.SSESpecification)
 	if in.ResourcePolicy != nil {
-		a.lintPolicy(ctx, table.Name, "", *in.ResourcePolicy)
+		a.policies.lintPolicy(ctx, table.Name, "", *in.ResourcePolicy)
 	}
-	d := a.describe(a.finish(ctx, created))
+	d := a.describer.describe(a.finish(ctx, created))
 	// The answer says less than DescribeTable will.
 	if in.WarmThroughput == nil {
 		d.WarmThroughput = nil
@@ -243,7 +243,7 @@ func (a *Control) checkSupported(in *dynamodb.CreateTableInput) error {
 			return awsjson.Validationf("One or more parameter values were invalid: Table is being created with a stream enabled, UpdateViewType is required")
 		}
 	}
-	if err := a.checkEncryption(in.SSESpecification); err != nil {
+	if err := a.encryption.checkEncryption(in.SSESpecification); err != nil {
 		return err
 	}
 	if in.GlobalTableSourceArn != nil {
@@ -262,7 +262,7 @@ func (a *Control) newTable(name string, in *dynamodb.CreateTableInput) (*schema.
 		DeletionProtection: aws.ToBool(in.DeletionProtectionEnabled),
 	}
 	if s := in.SSESpecification; s != nil && aws.ToBool(s.Enabled) {
-		t.PretendedKey = a.keyARN(s.KMSMasterKeyId)
+		t.PretendedKey = a.encryption.keyARN(s.KMSMasterKeyId)
 	}
 	if err := setThroughput(t, in); err != nil {
 		return nil, err
@@ -274,7 +274,7 @@ func (a *Control) newTable(name string, in *dynamodb.CreateTableInput) (*schema.
 		}
 	}
 	if in.ResourcePolicy != nil {
-		document, err := a.normalizePolicy(*in.ResourcePolicy, false)
+		document, err := a.policies.normalizePolicy(*in.ResourcePolicy, false)
 		if err != nil {
 			return nil, err
 		}

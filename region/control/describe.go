@@ -1,6 +1,8 @@
 package control
 
 import (
+	"context"
+	"log/slog"
 	"slices"
 	"strings"
 	"time"
@@ -9,6 +11,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/router"
+	"github.com/roundtabledb/roundtable/region/internal/arn"
+	"github.com/roundtabledb/roundtable/region/internal/indexdelay"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
@@ -30,12 +35,27 @@ type tableThroughputModeSummary struct {
 // tableOutput is what the operations answer with that change a table.
 type tableOutput struct{ TableDescription *tableDescription }
 
+// describer turns the record of a table into what the API shows of it.
+type describer struct {
+	region, account string
+	encryption      *encryption
+	// The rest is as in Options.
+	tableSize   func(t *catalog.Table) (items, bytes int64)
+	indexSize   func(t *catalog.Table, id uint16) (items, bytes int64)
+	vectorSizes func(ctx context.Context, t *catalog.Table) (map[uint16]router.VectorIndexSize, error)
+	replicas    Replicas
+	unions      Unions
+	indexDelay  *indexdelay.Tracker
+	log         *slog.Logger
+	now         func() time.Time
+}
+
 // describe is what the API shows of a table.
-func (a *Control) describe(t *catalog.Table) *tableDescription {
-	items, bytes := a.tableSize(t)
+func (ds *describer) describe(t *catalog.Table) *tableDescription {
+	items, bytes := ds.tableSize(t)
 	d := &tableDescription{TableDescription: types.TableDescription{
 		TableName:                 aws.String(t.Name),
-		TableArn:                  aws.String(a.arn(t.Name)),
+		TableArn:                  aws.String(ds.arn(t.Name)),
 		TableId:                   aws.String(t.ID),
 		TableStatus:               types.TableStatus(t.Status),
 		CreationDateTime:          aws.Time(time.UnixMilli(t.CreatedMillis)),
@@ -43,35 +63,35 @@ func (a *Control) describe(t *catalog.Table) *tableDescription {
 		ItemCount:                 aws.Int64(items),
 		TableSizeBytes:            aws.Int64(bytes),
 	}}
-	if t.AwaitsOnlyVectorIndex(a.region) {
+	if t.AwaitsOnlyVectorIndex(ds.region) {
 		d.TableStatus = types.TableStatusActive
 	}
-	if a.leaving(t) {
+	if ds.leaving(t) {
 		d.TableStatus = types.TableStatusDeleting
 	}
 	describeKeys(d, &t.Table)
-	describeThroughput(d, &t.Table, a.now())
+	describeThroughput(d, &t.Table, ds.now())
 	if t.TableClass != "" {
 		d.TableClassSummary = &types.TableClassSummary{TableClass: types.TableClass(t.TableClass), LastUpdateDateTime: moment(t.TableClassMillis)}
 	}
-	d.SSEDescription = a.encryptionOf(&t.Table)
-	a.describeIndexes(d, t)
-	a.describeDeletingIndex(d, t)
-	a.describeVectorIndexes(d, t)
-	a.describeStream(d, t)
-	a.describeReplicas(d, t)
-	a.describeStrong(d, t)
+	d.SSEDescription = ds.encryption.encryptionOf(&t.Table)
+	ds.describeIndexes(d, t)
+	ds.describeDeletingIndex(d, t)
+	ds.describeVectorIndexes(d, t)
+	ds.describeStream(d, t)
+	ds.describeReplicas(d, t)
+	ds.describeStrong(d, t)
 	describeRestoring(d, t)
 	return d
 }
 
 // leaving reports whether this region's replica of a table is being deleted:
 // it is drained, and the other regions are told, first.
-func (a *Control) leaving(t *catalog.Table) bool {
+func (ds *describer) leaving(t *catalog.Table) bool {
 	if t.Global == nil {
 		return false
 	}
-	self, known := t.Global.Members[a.region]
+	self, known := t.Global.Members[ds.region]
 	return known && (!self.Present || self.Drain.Started)
 }
 
@@ -124,4 +144,11 @@ func moment(millis int64) *time.Time {
 		return nil
 	}
 	return aws.Time(time.UnixMilli(millis))
+}
+
+// arn is a table's Amazon Resource Name.
+func (ds *describer) arn(table string) string { return ds.arnIn(ds.region, table) }
+
+func (ds *describer) arnIn(region, table string) string {
+	return arn.Table(region, ds.account, table)
 }

@@ -34,8 +34,16 @@ func requireEncryption(c *constraint.Set, s *types.SSESpecification) {
 // maxKeyID is how long the id or the ARN of a key may be.
 const maxKeyID = limits.MaxKMSKeyLength
 
+// encryption validates, stores and describes the keys that tables are asked to use.
+type encryption struct {
+	region, account string
+	// encrypted and pretendKeys are as in Options.
+	encrypted, pretendKeys bool
+	log                    *slog.Logger
+}
+
 // checkEncryption validates a specification. Like DynamoDB, it sets Enabled if only SSEType is given.
-func (a *Control) checkEncryption(s *types.SSESpecification) error {
+func (e *encryption) checkEncryption(s *types.SSESpecification) error {
 	if s == nil {
 		return nil
 	}
@@ -53,21 +61,21 @@ func (a *Control) checkEncryption(s *types.SSESpecification) error {
 		return awsjson.Validationf(invalid + "SSEType KMS is required if KMSMasterKeyId is specified")
 	}
 	switch {
-	case !aws.ToBool(s.Enabled), a.pretendKeys:
+	case !aws.ToBool(s.Enabled), e.pretendKeys:
 		return nil
-	case !a.encrypted:
+	case !e.encrypted:
 		return notYet("SSESpecification.Enabled")
-	case s.KMSMasterKeyId != nil && !a.Keys().IsDefault(*s.KMSMasterKeyId):
+	case s.KMSMasterKeyId != nil && !e.keysIn(e.region).IsDefault(*s.KMSMasterKeyId):
 		return notYet("SSESpecification.KMSMasterKeyId")
 	}
 	return nil
 }
 
 // setEncryption changes or removes the key that a table reports.
-func (a *Control) setEncryption(t *schema.Table, s *types.SSESpecification) error {
+func (e *encryption) setEncryption(t *schema.Table, s *types.SSESpecification) error {
 	switch {
 	case aws.ToBool(s.Enabled):
-		t.PretendedKey = a.keyARN(s.KMSMasterKeyId)
+		t.PretendedKey = e.keyARN(s.KMSMasterKeyId)
 	case t.PretendedKey == "":
 		return awsjson.Validationf(invalid + "Table is already encrypted by default")
 	default:
@@ -77,47 +85,49 @@ func (a *Control) setEncryption(t *schema.Table, s *types.SSESpecification) erro
 }
 
 // encryptionOf describes the key that was requested for a table, or returns nil if there is none.
-func (a *Control) encryptionOf(t *schema.Table) *types.SSEDescription {
-	return a.encryptionIn(a.region, t)
+func (e *encryption) encryptionOf(t *schema.Table) *types.SSEDescription {
+	return e.encryptionIn(e.region, t)
 }
 
 // encryptionIn is encryptionOf of a region's replica. Each region has keys of its own.
-func (a *Control) encryptionIn(region string, t *schema.Table) *types.SSEDescription {
-	arn, keys := t.PretendedKey, a.keysIn(region)
+func (e *encryption) encryptionIn(region string, t *schema.Table) *types.SSEDescription {
+	arn, keys := t.PretendedKey, e.keysIn(region)
 	switch {
-	case arn == "" || !a.encrypted && !a.pretendKeys:
+	case arn == "" || !e.encrypted && !e.pretendKeys:
 		return nil
 	case arn == verbatim+keys.ARN(kms.DefaultAlias):
 		arn = keys.ARN(kms.DefaultAlias)
-	case a.encrypted || ownKey(arn):
+	case e.encrypted || ownKey(arn):
 		arn = keys.Resolve(kms.DefaultAlias) // another region or a development node may have created the table
 	}
 	return &types.SSEDescription{Status: types.SSEStatusEnabled, SSEType: types.SSETypeKms, KMSMasterKeyArn: aws.String(arn)}
 }
 
 // tellPretended logs that a table is not encrypted as requested.
-func (a *Control) tellPretended(ctx context.Context, table string, s *types.SSESpecification) {
-	if s != nil && aws.ToBool(s.Enabled) && !a.encrypted {
-		a.log.LogAttrs(ctx, slog.LevelWarn, "SSESpecification is accepted, but the table is not encrypted: this node has no encryption key", slog.String("table", table))
+func (e *encryption) tellPretended(ctx context.Context, table string, s *types.SSESpecification) {
+	if s != nil && aws.ToBool(s.Enabled) && !e.encrypted {
+		e.log.LogAttrs(ctx, slog.LevelWarn, "SSESpecification is accepted, but the table is not encrypted: this node has no encryption key", slog.String("table", table))
 	}
 }
 
 // Keys names the KMS keys of this region.
-func (a *Control) Keys() kms.Keys { return a.keysIn(a.region) }
+func (a *Control) Keys() kms.Keys { return a.encryption.keysIn(a.region) }
 
-func (a *Control) keysIn(region string) kms.Keys { return kms.Keys{Region: region, Account: a.account} }
+func (e *encryption) keysIn(region string) kms.Keys {
+	return kms.Keys{Region: region, Account: e.account}
+}
 
 // verbatim prefixes the stored alias ARN of the default key if the request had that very ARN. It is
 // then described as it was given, because Terraform compares the two. Older nodes ignore the prefix.
 const verbatim = "verbatim:"
 
 // keyARN is keyIn for this region.
-func (a *Control) keyARN(named *string) string { return a.keyIn(a.region, named) }
+func (e *encryption) keyARN(named *string) string { return e.keyIn(e.region, named) }
 
 // keyIn returns the stored form of the key that a request names by ARN, ID or alias, or not at all.
 // The default key is stored as its alias ARN, which all releases and regions recognize.
-func (a *Control) keyIn(region string, named *string) string {
-	id, keys := aws.ToString(named), a.keysIn(region)
+func (e *encryption) keyIn(region string, named *string) string {
+	id, keys := aws.ToString(named), e.keysIn(region)
 	switch {
 	case id == keys.ARN(kms.DefaultAlias):
 		return verbatim + id
@@ -136,9 +146,9 @@ func ownKey(arn string) bool { return strings.HasSuffix(arn, ":"+kms.DefaultAlia
 
 // replicaKey returns the key that a new replica reports. It is empty for the AWS managed key. All replicas must
 // have the same kind of key.
-func (a *Control) replicaKey(t *catalog.Table, region string, named *string) (string, error) {
-	key := a.keyIn(region, named)
-	switch custom := !a.encrypted && t.PretendedKey != "" && !ownKey(t.PretendedKey); {
+func (e *encryption) replicaKey(t *catalog.Table, region string, named *string) (string, error) {
+	key := e.keyIn(region, named)
+	switch custom := !e.encrypted && t.PretendedKey != "" && !ownKey(t.PretendedKey); {
 	case custom && named == nil, named != nil && t.PretendedKey == "":
 		return "", keyOfEach()
 	case named == nil:

@@ -25,19 +25,8 @@ func (a *Control) ttlInEffect(ctx context.Context, t *catalog.Table, timeout tim
 	return a.awaitTTL == nil || a.awaitTTL(ctx, t) == nil
 }
 
-// catchUp keeps a node from reporting DISABLED after another node has enabled TTL. Without a
-// catalog leader, the node answers from the records it has.
-func (a *Control) catchUp(ctx context.Context) {
-	if a.refresh == nil {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, aMoment)
-	defer cancel()
-	_ = a.refresh(ctx)
-}
-
 func (a *Control) describeTimeToLive(ctx context.Context, in *dynamodb.DescribeTimeToLiveInput) (*dynamodb.DescribeTimeToLiveOutput, error) {
-	a.catchUp(ctx)
+	a.CatchUp(ctx) // another node may just have enabled TTL
 	t, err := a.settingsOf(in.TableName)
 	if err != nil {
 		return nil, err

@@ -23,10 +23,10 @@ func (a *Control) Region() string { return a.region }
 func (a *Control) Home() constraint.Home { return a.home }
 
 // TableARN is the ARN of a table in this region.
-func (a *Control) TableARN(name string) string { return a.arn(name) }
+func (a *Control) TableARN(name string) string { return a.describer.arn(name) }
 
 // TableARNIn is the ARN of a table in any region.
-func (a *Control) TableARNIn(region, name string) string { return a.arnIn(region, name) }
+func (a *Control) TableARNIn(region, name string) string { return a.describer.arnIn(region, name) }
 
 // TableName validates a required TableName parameter, which may be an ARN, and returns the name.
 func (a *Control) TableName(name *string) (string, error) { return a.tableName(name) }
@@ -36,17 +36,26 @@ func (a *Control) Lookup(name string, missing error) (*catalog.Table, error) {
 	return a.lookup(name, missing)
 }
 
-// CatchUp waits briefly until Lookup reflects the changes made through other nodes.
-func (a *Control) CatchUp(ctx context.Context) { a.catchUp(ctx) }
+// CatchUp waits briefly until Lookup reflects the changes made through other nodes. Without a
+// catalog leader, the node answers from the records it has.
+func (a *Control) CatchUp(ctx context.Context) {
+	if a.refresh == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, aMoment)
+	defer cancel()
+	_ = a.refresh(ctx)
+}
 
 // Describe returns what DescribeTable shows of a table.
 func (a *Control) Describe(t *catalog.Table) *types.TableDescription {
-	return &a.describe(t).TableDescription
+	return &a.describer.describe(t).TableDescription
 }
 
 // DescribeSchema is Describe for a table that need not exist. Its counts are zero.
 func (a *Control) DescribeSchema(t *schema.Table) *types.TableDescription {
-	offline := New(Options{Region: a.region, Account: a.account, AccountAliases: a.accountAliases, Encrypted: a.encrypted, PretendKeys: a.pretendKeys, Now: a.now})
+	e := a.encryption
+	offline := New(Options{Region: e.region, Account: e.account, Encrypted: e.encrypted, PretendKeys: e.pretendKeys, Now: a.now})
 	return offline.Describe(&catalog.Table{Table: *t, Status: catalog.Active})
 }
 

@@ -15,7 +15,7 @@ import (
 // This file is the operations on global tables of version 2017.11.29. DynamoDB
 // refuses to make any; so there are none. Today's are made with UpdateTable.
 
-func (a *Control) createGlobalTable(_ context.Context, in *dynamodb.CreateGlobalTableInput) (*dynamodb.CreateGlobalTableOutput, error) {
+func createGlobalTable(_ context.Context, in *dynamodb.CreateGlobalTableInput) (*dynamodb.CreateGlobalTableOutput, error) {
 	if len(in.ReplicationGroup) == 0 {
 		return nil, awsjson.Validationf("One or more parameter values were invalid: Global table must have atleast one replica")
 	}
@@ -32,13 +32,13 @@ func legacyGlobalTable() error {
 		"We recommend using DynamoDB global tables version 2019.11.21, instead of version 2017.11.29 (Legacy).")
 }
 
-func (a *Control) listGlobalTables(context.Context, *dynamodb.ListGlobalTablesInput) (*dynamodb.ListGlobalTablesOutput, error) {
+func listGlobalTables(context.Context, *dynamodb.ListGlobalTablesInput) (*dynamodb.ListGlobalTablesOutput, error) {
 	return &dynamodb.ListGlobalTablesOutput{GlobalTables: []types.GlobalTable{}}, nil
 }
 
 // updateGlobalTable refuses a new replica before it looks for the table, and
 // finds none to take a replica from.
-func (a *Control) updateGlobalTable(_ context.Context, in *dynamodb.UpdateGlobalTableInput) (*dynamodb.UpdateGlobalTableOutput, error) {
+func updateGlobalTable(_ context.Context, in *dynamodb.UpdateGlobalTableInput) (*dynamodb.UpdateGlobalTableOutput, error) {
 	if len(in.ReplicaUpdates) == 0 {
 		return nil, awsjson.Validationf("One or more parameter values were invalid")
 	}
@@ -59,15 +59,15 @@ func (a *Control) updateGlobalTable(_ context.Context, in *dynamodb.UpdateGlobal
 	return nil, noGlobalTable(in.GlobalTableName)
 }
 
-func (a *Control) describeGlobalTable(_ context.Context, in *dynamodb.DescribeGlobalTableInput) (*dynamodb.DescribeGlobalTableOutput, error) {
+func describeGlobalTable(_ context.Context, in *dynamodb.DescribeGlobalTableInput) (*dynamodb.DescribeGlobalTableOutput, error) {
 	return nil, noGlobalTable(in.GlobalTableName)
 }
 
-func (a *Control) describeGlobalTableSettings(_ context.Context, in *dynamodb.DescribeGlobalTableSettingsInput) (*dynamodb.DescribeGlobalTableSettingsOutput, error) {
+func describeGlobalTableSettings(_ context.Context, in *dynamodb.DescribeGlobalTableSettingsInput) (*dynamodb.DescribeGlobalTableSettingsOutput, error) {
 	return nil, noGlobalTable(in.GlobalTableName)
 }
 
-func (a *Control) updateGlobalTableSettings(_ context.Context, in *dynamodb.UpdateGlobalTableSettingsInput) (*dynamodb.UpdateGlobalTableSettingsOutput, error) {
+func updateGlobalTableSettings(_ context.Context, in *dynamodb.UpdateGlobalTableSettingsInput) (*dynamodb.UpdateGlobalTableSettingsOutput, error) {
 	return nil, noGlobalTable(in.GlobalTableName)
 }
 

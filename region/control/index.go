@@ -294,7 +294,7 @@ func (a *Control) scaleNewIndexes(t *catalog.Table, in *dynamodb.UpdateTableInpu
 }
 
 // describeIndexes shows a table's indexes.
-func (a *Control) describeIndexes(d *tableDescription, t *catalog.Table) {
+func (ds *describer) describeIndexes(d *tableDescription, t *catalog.Table) {
 	for i := range t.Indexes {
 		x := &t.Indexes[i]
 		var keys []types.KeySchemaElement
@@ -305,8 +305,8 @@ func (a *Control) describeIndexes(d *tableDescription, t *catalog.Table) {
 			keys = append(keys, types.KeySchemaElement{AttributeName: aws.String(k.Name), KeyType: types.KeyTypeRange})
 		}
 		projection := &types.Projection{ProjectionType: types.ProjectionType(x.Projection), NonKeyAttributes: sortedProjection(x.NonKey)}
-		arn := aws.String(a.arn(t.Name) + "/index/" + x.Name)
-		items, bytes := a.indexSize(t, x.ID)
+		arn := aws.String(ds.arn(t.Name) + "/index/" + x.Name)
+		items, bytes := ds.indexSize(t, x.ID)
 		if x.Local {
 			d.LocalSecondaryIndexes = append(d.LocalSecondaryIndexes, types.LocalSecondaryIndexDescription{
 				IndexName: aws.String(x.Name), IndexArn: arn, KeySchema: keys, Projection: projection,
@@ -318,7 +318,7 @@ func (a *Control) describeIndexes(d *tableDescription, t *catalog.Table) {
 			IndexName: aws.String(x.Name), IndexArn: arn, KeySchema: keys, Projection: projection,
 			IndexSizeBytes: aws.Int64(bytes), ItemCount: aws.Int64(items),
 			IndexStatus:           types.IndexStatusActive,
-			ProvisionedThroughput: describeProvisioned(catalog.IndexCapacity(&t.Table, x), a.now()),
+			ProvisionedThroughput: describeProvisioned(catalog.IndexCapacity(&t.Table, x), ds.now()),
 		}
 		if t.BillingMode == schema.PayPerRequest && (x.MaxReadUnits != 0 || x.MaxWriteUnits != 0) {
 			global.OnDemandThroughput = &types.OnDemandThroughput{MaxReadRequestUnits: orUnits(nil, x.MaxReadUnits), MaxWriteRequestUnits: orUnits(nil, x.MaxWriteUnits)}

@@ -7,8 +7,8 @@ import (
 )
 
 // describeDeletingIndex adds the GSI whose deletion is delayed. The table's record no longer has it.
-func (a *Control) describeDeletingIndex(d *tableDescription, t *catalog.Table) {
-	x, ok := a.indexDelay.Deleting(t)
+func (ds *describer) describeDeletingIndex(d *tableDescription, t *catalog.Table) {
+	x, ok := ds.indexDelay.Deleting(t)
 	if !ok {
 		return
 	}
@@ -17,7 +17,7 @@ func (a *Control) describeDeletingIndex(d *tableDescription, t *catalog.Table) {
 	withIndex.AddIndex(x).ID = x.ID // this defines its keys again
 	d.AttributeDefinitions = nil
 	describeKeys(d, &withIndex.Table)
-	a.describeIndexes(d, &withIndex)
+	ds.describeIndexes(d, &withIndex)
 	shown := &d.GlobalSecondaryIndexes[len(d.GlobalSecondaryIndexes)-1]
 	shown.IndexStatus, shown.WarmThroughput.Status, shown.Backfilling = types.IndexStatusDeleting, types.IndexStatusDeleting, nil
 }

@@ -18,7 +18,7 @@ func invalidMergeTag(value string, cause error) error {
 
 // checkMergeTags checks the merge tags that t is to get in place of old. It skips unchanged ones:
 // Terraform repeats them in each replica, and an earlier release may have stored any value.
-func (a *Control) checkMergeTags(t *schema.Table, strong bool, old, tags map[string]string) error {
+func checkMergeTags(t *schema.Table, strong bool, old, tags map[string]string) error {
 	for _, key := range [...]string{catalog.ConflictResolutionTag, catalog.CountersTag} {
 		value, tagged := tags[key]
 		if before, had := old[key]; !tagged || had && before == value {

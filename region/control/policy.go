@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"log/slog"
 	"math"
 	"strconv"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/policy"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/limits"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
@@ -26,8 +28,18 @@ const (
 	noPolicy = "NO_POLICY"
 )
 
+// policyChecker validates resource policies, and converts them to and from their stored form.
+type policyChecker struct {
+	region, account string
+	accountAliases  []string
+	// principals and requireUpgrade may be nil.
+	principals     Principals
+	requireUpgrade func(level command.Level, feature string) error
+	log            *slog.Logger
+}
+
 // normalizePolicy validates a new policy of a table or a stream, and returns the text to store.
-func (a *Control) normalizePolicy(text string, ofStream bool) (string, error) {
+func (pc *policyChecker) normalizePolicy(text string, ofStream bool) (string, error) {
 	if len(text) > maxPolicy {
 		return "", awsjson.Validationf(invalid+"Maximum policy size of %d bytes exceeded", maxPolicy)
 	}
@@ -38,27 +50,27 @@ func (a *Control) normalizePolicy(text string, ofStream bool) (string, error) {
 	if err != nil {
 		return "", awsjson.Validationf(invalid+"Invalid policy document: %v", err)
 	}
-	return text, a.checkEnforceable(text)
+	return text, pc.checkEnforceable(text)
 }
 
 // checkEnforceable refuses a policy that is weaker than it reads, or that another node of the region could not enforce.
-func (a *Control) checkEnforceable(text string) error {
+func (pc *policyChecker) checkEnforceable(text string) error {
 	d, err := policy.ParseResource([]byte(text))
 	if err != nil {
 		return err
 	}
-	account := a.policyAccount()
+	account := pc.policyAccount()
 	if err := account.Check(d); err != nil {
 		return awsjson.Validationf(invalid+"The policy is weaker than it reads: %v", err)
 	}
-	if version, reason := account.Resolve(d).VersionToSave(); version > 0 && a.requireUpgrade != nil {
-		return a.requireUpgrade(version, "A policy "+reason)
+	if version, reason := account.Resolve(d).VersionToSave(); version > 0 && pc.requireUpgrade != nil {
+		return pc.requireUpgrade(version, "A policy "+reason)
 	}
 	return nil
 }
 
-func (a *Control) policyAccount() policy.Account {
-	return policy.Account{ID: a.account, Aliases: a.accountAliases}
+func (pc *policyChecker) policyAccount() policy.Account {
+	return policy.Account{ID: pc.account, Aliases: pc.accountAliases}
 }
 
 // governed is a table or stream to which a resource policy or tags can be attached.
@@ -165,11 +177,11 @@ func (a *Control) putResourcePolicy(ctx context.Context, in *dynamodb.PutResourc
 	if err != nil {
 		return nil, err
 	}
-	text, err := a.normalizePolicy(*in.Policy, g.label != "")
+	text, err := a.policies.normalizePolicy(*in.Policy, g.label != "")
 	if err != nil {
 		return nil, err
 	}
-	if text, err = a.bindPolicy(ctx, text); err != nil {
+	if text, err = a.policies.bindPolicy(ctx, text); err != nil {
 		return nil, err
 	}
 	var now schema.Policy
@@ -181,7 +193,7 @@ func (a *Control) putResourcePolicy(ctx context.Context, in *dynamodb.PutResourc
 		t.Policies[g.label] = now
 	})
 	if err == nil {
-		a.lintPolicy(ctx, g.table.Name, g.label, *in.Policy)
+		a.policies.lintPolicy(ctx, g.table.Name, g.label, *in.Policy)
 	}
 	return &dynamodb.PutResourcePolicyOutput{RevisionId: revision(now)}, err
 }
@@ -210,7 +222,7 @@ func (a *Control) getResourcePolicy(ctx context.Context, in *dynamodb.GetResourc
 	if !ok {
 		return nil, policyNotFound("%s", g.arn)
 	}
-	text, err := a.showPolicy(ctx, p.Text)
+	text, err := a.policies.showPolicy(ctx, p.Text)
 	if err != nil {
 		return nil, err
 	}

@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 
+	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/policy"
 )
 
@@ -11,17 +12,17 @@ const maxFindings = 20
 
 // lintPolicy logs the statements of a new resource policy that can never match. They are not an
 // error: DynamoDB accepts an Allow for another account, so templates written for it have those.
-func (a *Control) lintPolicy(ctx context.Context, table, streamLabel, text string) {
+func (pc *policyChecker) lintPolicy(ctx context.Context, table, streamLabel, text string) {
 	d, err := policy.ParseResource([]byte(text))
 	if err != nil {
 		return // normalizePolicy refuses it
 	}
-	arn := a.arn(table)
+	resource := arn.Table(pc.region, pc.account, table)
 	if streamLabel != "" {
-		arn += "/stream/" + streamLabel
+		resource += "/stream/" + streamLabel
 	}
-	findings := a.policyAccount().Resolve(d).Lint(policy.Scope{Account: a.account, Resource: arn})
+	findings := pc.policyAccount().Resolve(d).Lint(policy.Scope{Account: pc.account, Resource: resource})
 	for _, f := range findings[:min(len(findings), maxFindings)] {
-		a.log.WarnContext(ctx, "policy statement can never match", "policy", arn, "statement", f.Statement, "reason", f.Reason, "total", len(findings))
+		pc.log.WarnContext(ctx, "policy statement can never match", "policy", resource, "statement", f.Statement, "reason", f.Reason, "total", len(findings))
 	}
 }

@@ -18,11 +18,11 @@ type Principals interface {
 	Show(ctx context.Context, stored string) (text string, err error)
 }
 
-func (a *Control) bindPolicy(ctx context.Context, text string) (string, error) {
-	if a.principals == nil {
+func (pc *policyChecker) bindPolicy(ctx context.Context, text string) (string, error) {
+	if pc.principals == nil {
 		return text, nil
 	}
-	stored, err := a.principals.Bind(ctx, text)
+	stored, err := pc.principals.Bind(ctx, text)
 	if unknown, ok := errors.AsType[identity.UnknownPrincipalError](err); ok {
 		return "", awsjson.Validationf(invalid+"Invalid principal in policy document: %v", unknown)
 	}
@@ -30,9 +30,9 @@ func (a *Control) bindPolicy(ctx context.Context, text string) (string, error) {
 }
 
 // bindPolicies binds the policies of a table that is about to be created.
-func (a *Control) bindPolicies(ctx context.Context, t *schema.Table) (err error) {
+func (pc *policyChecker) bindPolicies(ctx context.Context, t *schema.Table) (err error) {
 	for label, p := range t.Policies {
-		if p.Text, err = a.bindPolicy(ctx, p.Text); err != nil {
+		if p.Text, err = pc.bindPolicy(ctx, p.Text); err != nil {
 			return err
 		}
 		t.Policies[label] = p
@@ -40,10 +40,10 @@ func (a *Control) bindPolicies(ctx context.Context, t *schema.Table) (err error)
 	return nil
 }
 
-func (a *Control) showPolicy(ctx context.Context, stored string) (string, error) {
-	if a.principals == nil {
+func (pc *policyChecker) showPolicy(ctx context.Context, stored string) (string, error) {
+	if pc.principals == nil {
 		p, err := policy.DecodeBound(stored)
 		return p.Text, err
 	}
-	return a.principals.Show(ctx, stored)
+	return pc.principals.Show(ctx, stored)
 }

@@ -39,9 +39,15 @@ func inRegions(table *string, regions []string, actions ...string) (needs []acce
 	return needs
 }
 
+// replicaNeeds finds the permissions of requests that also change a table's replicas in other regions.
+type replicaNeeds struct {
+	region string
+	tables Tables
+}
+
 // otherReplicas lists the other regions in which a table has a replica.
-func (a *Control) otherReplicas(table *string) ([]string, error) {
-	t, err := a.tables.Lookup(constraint.TableName(aws.ToString(table)))
+func (rn *replicaNeeds) otherReplicas(table *string) ([]string, error) {
+	t, err := rn.tables.Lookup(constraint.TableName(aws.ToString(table)))
 	if storage.KindOf(err) == storage.ResourceNotFound {
 		return nil, nil
 	} else if err != nil {
@@ -59,21 +65,21 @@ func (a *Control) otherReplicas(table *string) ([]string, error) {
 		}
 	}
 	slices.Sort(regions)
-	return slices.DeleteFunc(regions, func(region string) bool { return region == a.region }), nil
+	return slices.DeleteFunc(regions, func(region string) bool { return region == rn.region }), nil
 }
 
-func (a *Control) updateTimeToLiveNeeds(in *dynamodb.UpdateTimeToLiveInput) ([]access.Need, error) {
-	others, err := a.otherReplicas(in.TableName)
+func (rn *replicaNeeds) updateTimeToLiveNeeds(in *dynamodb.UpdateTimeToLiveInput) ([]access.Need, error) {
+	others, err := rn.otherReplicas(in.TableName)
 	return inRegions(in.TableName, others, "UpdateTimeToLive"), err
 }
 
-func (a *Control) updateTableNeeds(in *UpdateTableInput) (needs []access.Need, err error) {
+func (rn *replicaNeeds) updateTableNeeds(in *UpdateTableInput) (needs []access.Need, err error) {
 	if err := checkRegionUpdates(len(in.ReplicaUpdates) + len(in.GlobalTableWitnessUpdates)); err != nil {
 		return nil, err
 	}
 	var changed []string // regions whose settings change
 	if in.changesSharedSettings() {
-		if changed, err = a.otherReplicas(in.TableName); err != nil {
+		if changed, err = rn.otherReplicas(in.TableName); err != nil {
 			return nil, err
 		}
 	}
@@ -113,11 +119,11 @@ func (a *Control) updateTableNeeds(in *UpdateTableInput) (needs []access.Need, e
 	requireUntagged(replicas.created, createReplicaActions...)
 	require(replicas.deleted, deleteReplicaActions...)
 	if len(witnesses.created) > 0 {
-		require([]string{a.region}, "CreateGlobalTableWitness")
+		require([]string{rn.region}, "CreateGlobalTableWitness")
 		requireUntagged(slices.Concat(replicas.created, witnesses.created), "CreateGlobalTableWitness")
 	}
 	if len(witnesses.deleted) > 0 {
-		require(slices.Concat([]string{a.region}, replicas.deleted), "DeleteGlobalTableWitness")
+		require(slices.Concat([]string{rn.region}, replicas.deleted), "DeleteGlobalTableWitness")
 		requireUntagged(witnesses.deleted, "DeleteGlobalTableWitness")
 	}
 	// DynamoDB asks for UpdateTable in the called region only, so policies written for it have no

@@ -243,7 +243,7 @@ func (a *Control) addReplica(ctx context.Context, t *catalog.Table, region strin
 	if err := a.checkWriteScaling(ctx, t); err != nil {
 		return err
 	}
-	key, err := a.replicaKey(t, region, s.key)
+	key, err := a.encryption.replicaKey(t, region, s.key)
 	if err != nil {
 		return err
 	}
@@ -276,13 +276,13 @@ func (a *Control) overrideReplicas(ctx context.Context, t *catalog.Table, update
 
 // describeReplicas describes the other regions of a global table, in the order in which they joined. Without any,
 // the table is described as a regional table.
-func (a *Control) describeReplicas(d *tableDescription, t *catalog.Table) {
+func (ds *describer) describeReplicas(d *tableDescription, t *catalog.Table) {
 	if t.Global == nil {
 		return
 	}
 	var regions []string
 	for region, m := range t.Global.Members {
-		if region != a.region && (m.Present || m.Status == catalog.ReplicaDeleting) {
+		if region != ds.region && (m.Present || m.Status == catalog.ReplicaDeleting) {
 			regions = append(regions, region)
 		}
 	}
@@ -293,12 +293,12 @@ func (a *Control) describeReplicas(d *tableDescription, t *catalog.Table) {
 		return cmp.Or(t.Global.Members[r].Version.Compare(t.Global.Members[s].Version), cmp.Compare(r, s))
 	})
 	var waits map[string][]string
-	if a.replicas != nil {
-		waits = a.replicas.Waits(t)
+	if ds.replicas != nil {
+		waits = ds.replicas.Waits(t)
 	}
 	for _, region := range regions {
-		r := a.describeReplica(t, region)
-		describeWaits(&r, waits[a.region], waits[region])
+		r := ds.describeReplica(t, region)
+		describeWaits(&r, waits[ds.region], waits[region])
 		d.Replicas = append(d.Replicas, r)
 	}
 	d.DisassociationProtectionEnabled = aws.Bool(!t.Disassociable)
@@ -307,19 +307,19 @@ func (a *Control) describeReplicas(d *tableDescription, t *catalog.Table) {
 }
 
 // describeReplica shows another region's replica, with those of its settings that differ from this region's.
-func (a *Control) describeReplica(t *catalog.Table, region string) types.ReplicaDescription {
+func (ds *describer) describeReplica(t *catalog.Table, region string) types.ReplicaDescription {
 	there, status := &t.Table, cmp.Or(t.Global.Members[region].ReplicaStatus(), catalog.ReplicaActive)
-	if a.replicas != nil {
-		there = a.replicas.Elsewhere(t, region)
+	if ds.replicas != nil {
+		there = ds.replicas.Elsewhere(t, region)
 	}
-	if status == catalog.ReplicaActive && (a.replicas == nil || !a.replicas.Linked(region)) {
+	if status == catalog.ReplicaActive && (ds.replicas == nil || !ds.replicas.Linked(region)) {
 		status = string(types.ReplicaStatusRegionDisabled)
 	}
 	reads, writes := warm(there)
 	r := types.ReplicaDescription{
 		RegionName:    aws.String(region),
 		ReplicaStatus: types.ReplicaStatus(status),
-		ReplicaArn:    aws.String(a.arnIn(region, t.Name)),
+		ReplicaArn:    aws.String(ds.arnIn(region, t.Name)),
 		WarmThroughput: &types.TableWarmThroughputDescription{
 			ReadUnitsPerSecond: aws.Int64(reads), WriteUnitsPerSecond: aws.Int64(writes), Status: types.TableStatusActive,
 		},
@@ -331,7 +331,7 @@ func (a *Control) describeReplica(t *catalog.Table, region string) types.Replica
 	if there.TableClass != "" {
 		r.ReplicaTableClassSummary = &types.TableClassSummary{TableClass: types.TableClass(there.TableClass), LastUpdateDateTime: moment(there.TableClassMillis)}
 	}
-	if sse := a.encryptionIn(region, there); sse != nil {
+	if sse := ds.encryption.encryptionIn(region, there); sse != nil {
 		r.KMSMasterKeyId = sse.KMSMasterKeyArn
 	}
 	describeOverrides(&r, &t.Table, there)
@@ -375,13 +375,13 @@ func describeWaits(r *types.ReplicaDescription, own, theirs []string) {
 }
 
 // describeProgress adds the backfill progress of replicas that are being created.
-func (a *Control) describeProgress(ctx context.Context, d *tableDescription, t *catalog.Table) {
+func (ds *describer) describeProgress(ctx context.Context, d *tableDescription, t *catalog.Table) {
 	for i := range d.Replicas {
 		r := &d.Replicas[i]
-		if r.ReplicaStatus != types.ReplicaStatusCreating || a.replicas == nil {
+		if r.ReplicaStatus != types.ReplicaStatusCreating || ds.replicas == nil {
 			continue
 		}
-		if copied, ok := a.replicas.Copied(ctx, t, *r.RegionName); ok {
+		if copied, ok := ds.replicas.Copied(ctx, t, *r.RegionName); ok {
 			r.ReplicaStatusPercentProgress = aws.String(fmt.Sprintf("%d", int(100*copied)))
 		}
 	}

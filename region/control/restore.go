@@ -59,7 +59,7 @@ func (a *Control) CheckOverrides(o *RestoreOverrides) error {
 	case len(o.LocalIndexes) > maxLocalIndexes:
 		return awsjson.Validationf(invalid+"Number of LocalSecondaryIndexes exceeds per-table limit of %d", maxLocalIndexes)
 	}
-	return a.checkEncryption(o.Encryption)
+	return a.encryption.checkEncryption(o.Encryption)
 }
 
 // DefineRestore returns the table that a restore of source creates, given checked overrides. It
@@ -82,7 +82,7 @@ func (a *Control) DefineRestore(name string, source *schema.Table, o *RestoreOve
 	case s == nil:
 		t.PretendedKey = source.PretendedKey
 	case aws.ToBool(s.Enabled):
-		t.PretendedKey = a.keyARN(s.KMSMasterKeyId)
+		t.PretendedKey = a.encryption.keyARN(s.KMSMasterKeyId)
 	}
 	return t, t.Validate()
 }
@@ -205,7 +205,7 @@ func (a *Control) CheckRestoreTarget(ctx context.Context, name string) error {
 // DescribeRestore returns the response to a restore that has created t. It says which time was restored
 // even if it has waited for the end, when the table no longer knows.
 func (a *Control) DescribeRestore(ctx context.Context, t *catalog.Table, o *RestoreOverrides) *types.TableDescription {
-	a.tellPretended(ctx, t.Name, o.Encryption)
+	a.encryption.tellPretended(ctx, t.Name, o.Encryption)
 	finished := a.finish(ctx, t)
 	d := a.Describe(finished)
 	if restoring(t) {
@@ -280,7 +280,7 @@ func (a *Control) PromptWait() time.Duration {
 
 // LookupLatest is Lookup after catching up with the catalog, unless that takes more than a moment.
 func (a *Control) LookupLatest(ctx context.Context, name string, missing error) (*catalog.Table, error) {
-	a.catchUp(ctx)
+	a.CatchUp(ctx)
 	return a.lookup(name, missing)
 }
 

@@ -65,7 +65,7 @@ func (a *Control) replicaCapacity(t *catalog.Table) ReplicaCapacity {
 // UpdateScaling changes the scalable targets of a table. change edits t.Scaling, perhaps more than
 // once. Write targets reach all replicas, and read targets stay in this region.
 func (a *Control) UpdateScaling(ctx context.Context, table string, change func(*catalog.Table) error) (*catalog.Table, error) {
-	a.catchUp(ctx) // a strong table's change is first tried on this node's copy of the record
+	a.CatchUp(ctx) // a strong table's change is first tried on this node's copy of the record
 	return a.tables.UpdateTable(ctx, table, func(t *catalog.Table) error {
 		if err := alive(t); err != nil {
 			return err
@@ -253,7 +253,7 @@ func (a *Control) checkWriteScaling(ctx context.Context, t *catalog.Table) error
 	if requireWriteScaling(t) == nil {
 		return nil
 	}
-	a.catchUp(ctx)
+	a.CatchUp(ctx)
 	t, err := a.lookup(t.Name, tableNotFound(t.Name))
 	if err != nil {
 		return err

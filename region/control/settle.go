@@ -47,7 +47,7 @@ func (a *Control) settled(ctx context.Context, t *catalog.Table, patience time.D
 }
 
 func (a *Control) settledNow(t *catalog.Table) bool {
-	return t.Status == catalog.Active && !a.leaving(t) && t.Global.Settled(a.region)
+	return t.Status == catalog.Active && !a.describer.leaving(t) && t.Global.Settled(a.region)
 }
 
 // finish waits for the change that an operation started, if the Prompt option promises that to clients.

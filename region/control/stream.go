@@ -48,12 +48,12 @@ func (a *Control) updateStream(t *catalog.Table, s *types.StreamSpecification) e
 	return nil
 }
 
-func (a *Control) describeStream(d *tableDescription, t *catalog.Table) {
+func (ds *describer) describeStream(d *tableDescription, t *catalog.Table) {
 	s, _ := t.ShownStream()
 	if s == nil {
 		return
 	}
-	d.LatestStreamArn, d.LatestStreamLabel = aws.String(streams.ARN(a.region, a.account, t.Name, s)), aws.String(s.Label())
+	d.LatestStreamArn, d.LatestStreamLabel = aws.String(streams.ARN(ds.region, ds.account, t.Name, s)), aws.String(s.Label())
 	if s.ClosedMillis == 0 {
 		d.StreamSpecification = &types.StreamSpecification{StreamEnabled: aws.Bool(true), StreamViewType: types.StreamViewType(s.View)}
 	}

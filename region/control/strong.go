@@ -218,19 +218,19 @@ func (a *Control) checkWeaken(t *catalog.Table, _ *dynamodb.UpdateTableInput, re
 var errOneReplica = awsjson.Validationf("Deletion of only one table replica is not supported for global tables with MultiRegionConsistency set to STRONG.")
 
 // describeStrong describes the other regions of a strong table.
-func (a *Control) describeStrong(d *tableDescription, t *catalog.Table) {
-	if t.Strong == nil || len(t.Strong.Regions) < 2 && !a.describeMove(d, t) {
+func (ds *describer) describeStrong(d *tableDescription, t *catalog.Table) {
+	if t.Strong == nil || len(t.Strong.Regions) < 2 && !ds.describeMove(d, t) {
 		return
 	}
 	for _, region := range t.Strong.Regions {
-		if region != a.region {
+		if region != ds.region {
 			r := types.ReplicaDescription{
 				RegionName:    aws.String(region),
 				ReplicaStatus: types.ReplicaStatus(t.Strong.Status(region)),
-				ReplicaArn:    aws.String(a.arnIn(region, t.Name)),
+				ReplicaArn:    aws.String(ds.arnIn(region, t.Name)),
 			}
-			if a.unions != nil {
-				describeOverrides(&r, &t.Table, a.unions.Elsewhere(t, region))
+			if ds.unions != nil {
+				describeOverrides(&r, &t.Table, ds.unions.Elsewhere(t, region))
 			}
 			d.Replicas = append(d.Replicas, r)
 		}
@@ -249,7 +249,7 @@ func (a *Control) describeStrong(d *tableDescription, t *catalog.Table) {
 
 // describeMove shows deleted replicas as DELETING while the table still needs their regions, and
 // reports whether there are any.
-func (a *Control) describeMove(d *tableDescription, t *catalog.Table) bool {
+func (ds *describer) describeMove(d *tableDescription, t *catalog.Table) bool {
 	m := t.Moving()
 	if m == nil {
 		return false
@@ -258,7 +258,7 @@ func (a *Control) describeMove(d *tableDescription, t *catalog.Table) bool {
 		r := types.ReplicaDescription{
 			RegionName:                   aws.String(region),
 			ReplicaStatus:                types.ReplicaStatusDeleting,
-			ReplicaArn:                   aws.String(a.arnIn(region, t.Name)),
+			ReplicaArn:                   aws.String(ds.arnIn(region, t.Name)),
 			ReplicaStatusPercentProgress: aws.String(fmt.Sprint(m.Percent)),
 		}
 		if m.Stalled != "" {
@@ -266,7 +266,7 @@ func (a *Control) describeMove(d *tableDescription, t *catalog.Table) bool {
 		}
 		d.Replicas = append(d.Replicas, r)
 	}
-	if m.Witness != "" && m.Witness != a.region {
+	if m.Witness != "" && m.Witness != ds.region {
 		d.GlobalTableWitnesses = []types.GlobalTableWitnessDescription{{RegionName: aws.String(m.Witness), WitnessStatus: types.WitnessStatusDeleting}}
 	}
 	return len(m.Replicas) > 0

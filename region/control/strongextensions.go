@@ -17,7 +17,7 @@ func (a *Control) syncStrong(ctx context.Context, t *catalog.Table) error {
 }
 
 // setExtensions gives effect to catalog.StrongExtensionsTag, or to its removal.
-func (a *Control) setExtensions(t *catalog.Table, on bool) error {
+func setExtensions(t *catalog.Table, on bool) error {
 	if t.Strong == nil || t.Strong.Extensions == on {
 		return nil
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
-	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -79,23 +78,23 @@ func (a *Control) describeTable(ctx context.Context, in *dynamodb.DescribeTableI
 	t, err := a.tableOf(in.TableName)
 	if err == nil && t.Status == catalog.Active {
 		// A waiter takes ACTIVE to mean that an update is complete, even one that another node has just accepted.
-		a.catchUp(ctx)
+		a.CatchUp(ctx)
 		t, err = a.tableOf(in.TableName)
 	}
 	if err != nil {
 		return nil, err
 	}
 	if now := a.settled(ctx, t, aMoment); now != nil {
-		d := a.describe(now)
-		a.describeProgress(ctx, d, now)
-		a.describeVectorSizes(ctx, d, now)
+		d := a.describer.describe(now)
+		a.describer.describeProgress(ctx, d, now)
+		a.describer.describeVectorSizes(ctx, d, now)
 		return &describeTableOutput{Table: d}, nil
 	}
 	// It is gone, and there may be another one of its name.
 	if t, err = a.tableOf(in.TableName); err != nil {
 		return nil, err
 	}
-	return &describeTableOutput{Table: a.describe(t)}, nil
+	return &describeTableOutput{Table: a.describer.describe(t)}, nil
 }
 
 func (a *Control) listTables(_ context.Context, in *dynamodb.ListTablesInput) (*dynamodb.ListTablesOutput, error) {
@@ -135,7 +134,7 @@ func (a *Control) deleteTable(ctx context.Context, in *dynamodb.DeleteTableInput
 	if t, err = a.remove(ctx, t); err != nil {
 		return nil, err
 	}
-	d := a.describe(a.finish(ctx, t))
+	d := a.describer.describe(a.finish(ctx, t))
 	d.TableStatus = types.TableStatusDeleting
 	// The answer says less than DescribeTable would.
 	d.CreationDateTime, d.KeySchema, d.AttributeDefinitions, d.WarmThroughput = nil, nil, nil, nil
@@ -215,11 +214,4 @@ func idle(t *catalog.Table) error {
 		being = "updated"
 	}
 	return storage.Errorf(storage.ResourceInUse, "Attempt to change a resource which is still in use: Table is being %s: %s", being, t.Name)
-}
-
-// arn is a table's Amazon Resource Name.
-func (a *Control) arn(table string) string { return a.arnIn(a.region, table) }
-
-func (a *Control) arnIn(region, table string) string {
-	return arn.Table(region, a.account, table)
 }

@@ -22,17 +22,17 @@ func requestTags(tags []types.Tag) map[string]string {
 	return byKey
 }
 
-func (a *Control) tagNeeds(in *dynamodb.TagResourceInput) ([]access.Need, error) {
-	return a.tagChangeNeeds(in.ResourceArn, access.Need{SetTags: requestTags(in.Tags)})
+func (rn *replicaNeeds) tagNeeds(in *dynamodb.TagResourceInput) ([]access.Need, error) {
+	return rn.tagChangeNeeds(in.ResourceArn, access.Need{SetTags: requestTags(in.Tags)})
 }
 
-func (a *Control) untagNeeds(in *dynamodb.UntagResourceInput) ([]access.Need, error) {
-	return a.tagChangeNeeds(in.ResourceArn, access.Need{RemoveTags: in.TagKeys})
+func (rn *replicaNeeds) untagNeeds(in *dynamodb.UntagResourceInput) ([]access.Need, error) {
+	return rn.tagChangeNeeds(in.ResourceArn, access.Need{RemoveTags: in.TagKeys})
 }
 
 // tagChangeNeeds applies a change to a resource. A Deny in any replica's region also refuses a change
 // of a shared tag, as for UpdateTable.
-func (a *Control) tagChangeNeeds(resourceARN *string, change access.Need) ([]access.Need, error) {
+func (rn *replicaNeeds) tagChangeNeeds(resourceARN *string, change access.Need) ([]access.Need, error) {
 	parsed, _ := arn.Parse(aws.ToString(resourceARN))
 	change.Resource = parsed.Resource
 	needs := []access.Need{change}
@@ -42,7 +42,7 @@ func (a *Control) tagChangeNeeds(resourceARN *string, change access.Need) ([]acc
 	}) {
 		return needs, nil
 	}
-	others, err := a.otherReplicas(resourceARN)
+	others, err := rn.otherReplicas(resourceARN)
 	for _, region := range others {
 		change.Region, change.DenyOnly = region, true
 		needs = append(needs, change)

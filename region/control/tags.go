@@ -189,12 +189,12 @@ func (a *Control) tagResource(ctx context.Context, in *dynamodb.TagResourceInput
 		if err := a.checkWriteRegions(t, tags); err != nil {
 			return err
 		}
-		if err := a.checkMergeTags(&t.Table, t.Strong != nil, t.Tags, tags); err != nil {
+		if err := checkMergeTags(&t.Table, t.Strong != nil, t.Tags, tags); err != nil {
 			return err
 		}
 		dropInheritedTags(t, "", change)
 		if a.setTags(t, tags); extensions {
-			return a.setExtensions(t, true)
+			return setExtensions(t, true)
 		}
 		return nil
 	})
@@ -257,7 +257,7 @@ func (a *Control) untagResource(ctx context.Context, in *dynamodb.UntagResourceI
 		maps.DeleteFunc(tags, func(key, _ string) bool { return slices.Contains(in.TagKeys, key) })
 		dropInheritedTags(t, "", change)
 		if a.setTags(t, tags); extensions {
-			return a.setExtensions(t, false)
+			return setExtensions(t, false)
 		}
 		return nil
 	})

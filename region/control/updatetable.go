@@ -59,8 +59,8 @@ func (a *Control) updateTable(ctx context.Context, request *UpdateTableInput) (*
 	if err != nil {
 		return nil, err
 	}
-	a.tellPretended(ctx, name, in.SSESpecification)
-	d := a.describe(a.finish(ctx, t))
+	a.encryption.tellPretended(ctx, name, in.SSESpecification)
+	d := a.describer.describe(a.finish(ctx, t))
 	if answersUpdating(in) {
 		// The change is being carried out, or was just now.
 		d.TableStatus = types.TableStatusUpdating
@@ -201,7 +201,7 @@ func (a *Control) checkUpdateTable(in *dynamodb.UpdateTableInput) error {
 	} else if s != nil && !*s.StreamEnabled && s.StreamViewType != "" {
 		return awsjson.Validationf(invalid + "If stream is being disabled, then UpdateViewType must not be specified")
 	}
-	return a.checkEncryption(in.SSESpecification)
+	return a.encryption.checkEncryption(in.SSESpecification)
 }
 
 // checkAlone checks that a request changes one thing, as most changes must be
@@ -263,7 +263,7 @@ func nothingToDo(in *dynamodb.UpdateTableInput) error {
 // applySettings changes the settings of a table as a request says.
 func (a *Control) applySettings(t *schema.Table, in *dynamodb.UpdateTableInput, now time.Time) error {
 	if in.SSESpecification != nil {
-		return a.setEncryption(t, in.SSESpecification)
+		return a.encryption.setEncryption(t, in.SSESpecification)
 	}
 	if err := setBilling(t, in, now); err != nil {
 		return err

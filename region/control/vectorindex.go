@@ -222,10 +222,10 @@ func sameVectorIndex(a, b *schema.VectorIndex) bool {
 		len(a.Filters) == len(b.Filters) && !slices.ContainsFunc(a.Filters, func(k schema.KeyAttribute) bool { return !slices.Contains(b.Filters, k) })
 }
 
-func (a *Control) describeVectorIndexes(d *tableDescription, t *catalog.Table) {
+func (ds *describer) describeVectorIndexes(d *tableDescription, t *catalog.Table) {
 	for _, x := range t.VectorIndexes {
 		v := types.VectorIndexDescription{
-			IndexName: aws.String(x.Name), IndexArn: aws.String(a.arn(t.Name) + "/index/" + x.Name), IndexStatus: types.IndexStatusActive,
+			IndexName: aws.String(x.Name), IndexArn: aws.String(ds.arn(t.Name) + "/index/" + x.Name), IndexStatus: types.IndexStatusActive,
 			VectorAttribute: &types.VectorAttributeDefinition{AttributeName: aws.String(x.Attribute)},
 			Dimensions:      aws.Int64(int64(x.Dimensions)), DistanceFunction: types.VectorDistanceFunction(x.Distance),
 			Projection: &types.Projection{ProjectionType: types.ProjectionType(x.Projection), NonKeyAttributes: sortedProjection(x.NonKey)},
@@ -249,15 +249,15 @@ func (a *Control) describeVectorIndexes(d *tableDescription, t *catalog.Table) {
 }
 
 // describeVectorSizes adds the sizes, which take a request to other nodes. They stay 0 if it fails.
-func (a *Control) describeVectorSizes(ctx context.Context, d *tableDescription, t *catalog.Table) {
-	if len(t.VectorIndexes) == 0 || a.vectorSizes == nil || t.Status == catalog.Creating || t.Status == catalog.Deleting {
+func (ds *describer) describeVectorSizes(ctx context.Context, d *tableDescription, t *catalog.Table) {
+	if len(t.VectorIndexes) == 0 || ds.vectorSizes == nil || t.Status == catalog.Creating || t.Status == catalog.Deleting {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, vectorSizeWait)
 	defer cancel()
-	sizes, err := a.vectorSizes(ctx, t)
+	sizes, err := ds.vectorSizes(ctx, t)
 	if err != nil {
-		a.log.Debug("failed to get the sizes of vector indexes", "table", t.Name, "error", err)
+		ds.log.Debug("failed to get the sizes of vector indexes", "table", t.Name, "error", err)
 		return
 	}
 	for i, x := range t.VectorIndexes {

@@ -51,7 +51,7 @@ func TestTableIsActiveWhileOnlyAVectorIndexIsBuilt(t *testing.T) {
 	table.AddVectorIndex(schema.VectorIndex{Name: "new", Attribute: "v", Building: true})
 	expect := func(want types.TableStatus) {
 		t.Helper()
-		if d := a.describe(table); d.TableStatus != want || d.VectorIndexes[0].IndexStatus != types.IndexStatusCreating {
+		if d := a.describer.describe(table); d.TableStatus != want || d.VectorIndexes[0].IndexStatus != types.IndexStatusCreating {
 			t.Errorf("the table is %s and its index %s, want %s and CREATING", d.TableStatus, d.VectorIndexes[0].IndexStatus, want)
 		}
 	}
