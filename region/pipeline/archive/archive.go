@@ -45,19 +45,15 @@ type Config struct {
 // Archive reads and writes the archives of all regions in a store. It is safe for concurrent use.
 type Archive struct {
 	store       objstore.Store
+	objects     *objectStore
 	account     string
-	keys        *keyring
-	zstd        compressor
 	scratchDir  string
 	memoryBytes int64
 	pace        func(context.Context) error
 	onLoss      func(context.Context, Dir, string)
-	// acceptUnencrypted is Config.AcceptUnencrypted.
-	acceptUnencrypted bool
-	// moveOf and confirmed are nil without SetRegion.
-	moveOf    func(context.Context, Dir) (string, error)
-	confirmed func(context.Context) bool
-	merges    *semaphore.Weighted
+	// moveOf is nil without SetRegion.
+	moveOf func(context.Context, Dir) (string, error)
+	merges *semaphore.Weighted
 	// blockBytes, pageRefs and minMerged are smaller in tests.
 	blockBytes, pageRefs, minMerged int
 }
@@ -65,21 +61,24 @@ type Archive struct {
 // New returns an Archive. It does no I/O.
 func New(c Config) *Archive {
 	a := &Archive{
-		store: c.Store, account: c.Account, zstd: newCompressor(), acceptUnencrypted: c.AcceptUnencrypted,
+		store: c.Store, account: c.Account,
 		scratchDir: c.ScratchDir, memoryBytes: cmp.Or(c.MemoryBytes, 32<<20),
 		blockBytes: BlockBytes, pageRefs: 256, minMerged: defaultMinMerged, merges: semaphore.NewWeighted(maxMerges),
 	}
 	if a.pace = c.Pace; a.pace == nil {
 		a.pace = context.Context.Err
 	}
-	a.keys = newKeyring(a, c.Keys)
+	a.objects = &objectStore{store: c.Store, zstd: newCompressor(), pace: a.pace, acceptUnencrypted: c.AcceptUnencrypted}
+	a.objects.keys = newKeyring(a.objects, c.Keys)
 	return a
 }
 
 // WithoutCachedKeys returns a copy that loads archive keys from the store again, as a new process would.
 func (a *Archive) WithoutCachedKeys() *Archive {
-	fresh := *a
-	fresh.keys = newKeyring(&fresh, a.keys.keys)
+	fresh, objects := *a, *a.objects
+	objects.keys = newKeyring(&objects, a.objects.keys.keys)
+	objects.keys.confirmed = a.objects.keys.confirmed
+	fresh.objects = &objects
 	return &fresh
 }
 

@@ -34,7 +34,7 @@ type block struct {
 
 func (a *Archive) readBlock(ctx context.Context, dir Dir, ref Ref) (block, error) {
 	name := dir.in(dataArea) + ref.ID
-	payload, encrypted, err := a.get(ctx, name, ref.Sum)
+	payload, encrypted, err := a.objects.get(ctx, name, ref.Sum)
 	if err != nil {
 		return block{}, a.reportLoss(ctx, dir, ref, err)
 	}

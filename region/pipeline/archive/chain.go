@@ -91,7 +91,7 @@ func (a *Archive) appendBlocks(ctx context.Context, dir Dir, folder string, star
 			c.Records++
 		}
 		ref.Bytes = int64(len(payload))
-		if ref.Sum, err = a.put(ctx, dir.Region, dir.in(dataArea)+ref.ID, payload); err != nil {
+		if ref.Sum, err = a.objects.put(ctx, dir.Region, dir.in(dataArea)+ref.ID, payload); err != nil {
 			return start, err
 		}
 		c.Recent = append(slices.Clip(c.Recent), ref)
@@ -120,7 +120,7 @@ func (a *Archive) extendIndex(ctx context.Context, dir Dir, folder string, c Cha
 	for _, r := range c.Recent {
 		ref.Max = max(ref.Max, r.Max)
 	}
-	ref.Sum, err = a.putJSON(ctx, dir.Region, dir.in(dataArea)+ref.ID, p)
+	ref.Sum, err = a.objects.putJSON(ctx, dir.Region, dir.in(dataArea)+ref.ID, p)
 	return ref, p.Refs[len(p.Refs)-1], err
 }
 
@@ -151,7 +151,7 @@ func (a *Archive) readPage(ctx context.Context, dir Dir, ref Ref) (p page, _ err
 	if !ref.valid() { // checksums rule out cycles
 		return p, damaged(name, "its reference has no checksum")
 	}
-	if err := a.getJSON(ctx, name, ref.Sum, &p); err != nil {
+	if err := a.objects.getJSON(ctx, name, ref.Sum, &p); err != nil {
 		return page{}, a.reportLoss(ctx, dir, ref, err)
 	}
 	return p, nil
@@ -181,13 +181,13 @@ func (a *Archive) FinishSnapshot(ctx context.Context, dir Dir, s Snapshot, parts
 		s.Bytes += p.Items.Bytes
 	}
 	s.Parts = Ref{ID: snapshotFolder(s.ID) + uniqueName() + ".parts"}
-	s.Parts.Sum, err = a.putJSON(ctx, dir.Region, dir.in(dataArea)+s.Parts.ID, parts)
+	s.Parts.Sum, err = a.objects.putJSON(ctx, dir.Region, dir.in(dataArea)+s.Parts.ID, parts)
 	return s, err
 }
 
 func (a *Archive) readParts(ctx context.Context, dir Dir, s Snapshot) (parts []Part, err error) {
 	name := dir.in(dataArea) + s.Parts.ID
-	if err := a.getJSON(ctx, name, s.Parts.Sum, &parts); err != nil {
+	if err := a.objects.getJSON(ctx, name, s.Parts.Sum, &parts); err != nil {
 		return nil, a.reportLoss(ctx, dir, s.Parts, err)
 	}
 	if !contiguous(parts) {

@@ -126,13 +126,13 @@ func (d Dir) suspectKey() string { return d.in(suspectArea) + "object" }
 
 // WriteDamage replaces what ReadManifest returns as Manifest.Damage.
 func (a *Archive) WriteDamage(ctx context.Context, dir Dir, d Damage) error {
-	_, err := a.putJSON(ctx, dir.Region, dir.damageKey(), d)
+	_, err := a.objects.putJSON(ctx, dir.Region, dir.damageKey(), d)
 	return err
 }
 
 // readDamage ignores an unreadable record: readers still check every object that they use.
 func (a *Archive) readDamage(ctx context.Context, m *Manifest) error {
-	if err := a.getJSON(ctx, m.Dir.damageKey(), nil, &m.Damage); !Permanent(err) {
+	if err := a.objects.getJSON(ctx, m.Dir.damageKey(), nil, &m.Damage); !Permanent(err) {
 		return err
 	}
 	m.Damage = nil

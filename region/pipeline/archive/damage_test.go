@@ -199,7 +199,7 @@ func FuzzDecode(f *testing.F) {
 	for _, name := range append(objectNames(f, w.store, dataArea), objectNames(f, w.store, manifestArea)...) {
 		data := must.Get(download(f.Context(), w.store, name))
 		f.Add(data[:len(data)-sha256.Size])
-		f.Add(must.Get(w.archive.decode(must.Get(parseObject(name, data)), archiveKey{})))
+		f.Add(must.Get(w.archive.objects.decode(must.Get(parseObject(name, data)), archiveKey{})))
 	}
 	manifest := objectNames(f, w.store, manifestArea)[0]
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -210,7 +210,7 @@ func FuzzDecode(f *testing.F) {
 		}
 		o, err := parseObject("name", withChecksum("name", data))
 		if expect(err); err == nil {
-			_, err = w.archive.decode(o, archiveKey{})
+			_, err = w.archive.objects.decode(o, archiveKey{})
 			expect(err)
 		}
 		b, err := openBlock("name", data)
@@ -224,7 +224,7 @@ func FuzzDecode(f *testing.F) {
 			}
 		}
 		expect(err)
-		must.Get(w.archive.put(t.Context(), testDir.Region, manifest, data))
+		must.Get(w.archive.objects.put(t.Context(), testDir.Region, manifest, data))
 		_, err = latest(t, w.archive)
 		expect(err)
 	})

@@ -24,7 +24,7 @@ type pin struct {
 // Pin protects a source from Collect and Delete until Unpin or until it expires. Pins are kept in
 // the store, so a region honors those of other regions.
 func (a *Archive) Pin(ctx context.Context, name string, src *Source, expires time.Time) error {
-	_, err := a.putJSON(ctx, src.Dir.Region, src.Dir.in(pinArea)+escape(name), pin{Source: *src, Expires: expires})
+	_, err := a.objects.putJSON(ctx, src.Dir.Region, src.Dir.in(pinArea)+escape(name), pin{Source: *src, Expires: expires})
 	return err
 }
 
@@ -39,7 +39,7 @@ func (a *Archive) Pinned(ctx context.Context, dir Dir, name string) (*Source, er
 
 func (a *Archive) readPin(ctx context.Context, dir Dir, name string) (pin, error) {
 	p, key := pin{name: name}, dir.in(pinArea)+escape(name)
-	err := a.getJSON(ctx, key, nil, &p)
+	err := a.objects.getJSON(ctx, key, nil, &p)
 	if isMissing(err, key) {
 		err = fmt.Errorf("pin %s: %w", name, ErrNotFound)
 	}
@@ -109,7 +109,7 @@ const maxCandidates = 3_000_000
 func (a *Archive) Collect(ctx context.Context, m *Manifest, grace time.Duration, runningSnapshotIDs ...string) (deleted int, err error) {
 	name := m.Dir.in(garbageArea) + "candidates"
 	var previous, next candidates
-	if err := a.getJSON(ctx, name, nil, &previous); Permanent(err) {
+	if err := a.objects.getJSON(ctx, name, nil, &previous); Permanent(err) {
 		previous = candidates{}
 	} else if err != nil {
 		return 0, err
@@ -148,7 +148,7 @@ func (a *Archive) Collect(ctx context.Context, m *Manifest, grace time.Duration,
 	}
 	slices.Sort(next.Objects)
 	next.Time = time.Now()
-	_, err = a.putJSON(ctx, m.Dir.Region, name, next)
+	_, err = a.objects.putJSON(ctx, m.Dir.Region, name, next)
 	return deleted, err
 }
 

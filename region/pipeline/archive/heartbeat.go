@@ -35,7 +35,7 @@ func (d Dir) heartbeat() string { return d.in(heartbeatArea) + "resolved" }
 
 // readHeartbeat returns the zero value for a missing or damaged heartbeat.
 func (a *Archive) readHeartbeat(ctx context.Context, dir Dir) (beat ownHeartbeat, _ error) {
-	if err := a.getJSON(ctx, dir.heartbeat(), nil, &beat); !Permanent(err) {
+	if err := a.objects.getJSON(ctx, dir.heartbeat(), nil, &beat); !Permanent(err) {
 		return beat, err
 	}
 	return ownHeartbeat{}, nil
@@ -54,7 +54,7 @@ type sharedReader func(context.Context, Dir) (sharedHeartbeats, error)
 
 // readShared returns nil if the object is missing or damaged.
 func (a *Archive) readShared(ctx context.Context, region Dir) (all sharedHeartbeats, _ error) {
-	if err := a.getJSON(ctx, region.sharedHeartbeats(), nil, &all); !Permanent(err) {
+	if err := a.objects.getJSON(ctx, region.sharedHeartbeats(), nil, &all); !Permanent(err) {
 		return all, err
 	}
 	return nil, nil
@@ -88,7 +88,7 @@ func (a *Archive) WriteSharedHeartbeats(ctx context.Context, region Dir, manifes
 	for _, m := range manifests {
 		all[m.Dir.Name] = heartbeatOf(m)
 	}
-	_, err = a.putJSON(ctx, region.Region, region.sharedHeartbeats(), all)
+	_, err = a.objects.putJSON(ctx, region.Region, region.sharedHeartbeats(), all)
 	return err
 }
 

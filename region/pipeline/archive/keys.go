@@ -40,16 +40,18 @@ func (key archiveKey) fresh() bool { return time.Since(key.checked) < keyCheckIn
 
 // keyring caches archive keys. Nodes that race create one key each, which is harmless.
 type keyring struct {
-	archive *Archive
+	objects *objectStore
 	keys    []seal.Key
 	opened  sync.Map // ID to archiveKey
 	writing sync.Map // region to archiveKey
 	// refreshing keeps concurrent writers from creating a key each. Keys are never deleted.
 	refreshing *semaphore.Weighted
+	// confirmed is nil without Archive.SetRegion.
+	confirmed func(context.Context) bool
 }
 
-func newKeyring(a *Archive, keys []seal.Key) *keyring {
-	return &keyring{archive: a, keys: keys, refreshing: semaphore.NewWeighted(1)}
+func newKeyring(objects *objectStore, keys []seal.Key) *keyring {
+	return &keyring{objects: objects, keys: keys, refreshing: semaphore.NewWeighted(1)}
 }
 
 // lostKey returns the object of an archive key, if err says that it is missing or damaged.
@@ -104,13 +106,13 @@ func (k *keyring) current(ctx context.Context, region string) (key archiveKey, e
 // reached yet know only the older ones. But a key that a copy has added must not open the original's objects,
 // and the original may come to use an archive key that the copy has created.
 func (k *keyring) operatorsFor(ctx context.Context, region string, key archiveKey) ([]seal.Key, error) {
-	if confirmed := k.archive.confirmed; len(k.keys) == 1 || confirmed == nil || confirmed(ctx) {
+	if confirmed := k.confirmed; len(k.keys) == 1 || confirmed == nil || confirmed(ctx) {
 		return k.keys, nil
 	}
 	if !key.created {
 		return k.keys[:1], nil
 	}
-	copies, err := listNames(ctx, k.archive.store, KeyPrefix(region))
+	copies, err := listNames(ctx, k.objects.store, KeyPrefix(region))
 	return slices.DeleteFunc(slices.Clone(k.keys), func(operator seal.Key) bool {
 		id := operator.ID()
 		return id != k.keys[0].ID() && !slices.ContainsFunc(copies, func(name string) bool { return path.Base(name) == id })
@@ -135,7 +137,7 @@ func (k *keyring) findOrCreate(ctx context.Context, region string) (archiveKey, 
 }
 
 func (k *keyring) list(ctx context.Context, prefix string) (ids []string, err error) {
-	names, err := listNames(ctx, k.archive.store, keyArea+prefix)
+	names, err := listNames(ctx, k.objects.store, keyArea+prefix)
 	for _, name := range names {
 		if id := path.Dir(prefix + name); keyIDPattern.MatchString(id) {
 			ids = append(ids, id)
@@ -151,7 +153,7 @@ func (k *keyring) open(ctx context.Context, id string) (archiveKey, error) {
 	if cached, ok := k.opened.Load(id); ok {
 		return cached.(archiveKey), nil
 	}
-	operators, err := listNames(ctx, k.archive.store, keyArea+id+"/")
+	operators, err := listNames(ctx, k.objects.store, keyArea+id+"/")
 	if err != nil {
 		return archiveKey{}, fmt.Errorf("list archive keys: %v", err)
 	}
@@ -176,11 +178,11 @@ func (k *keyring) open(ctx context.Context, id string) (archiveKey, error) {
 
 func (k *keyring) unwrap(ctx context.Context, id string, operator seal.Key) (archiveKey, error) {
 	name := keyArea + id + "/" + operator.ID()
-	o, err := k.archive.getObject(ctx, name, nil)
+	o, err := k.objects.getObject(ctx, name, nil)
 	if err != nil {
 		return archiveKey{}, err
 	}
-	wrapped, err := k.archive.decode(o, archiveKey{})
+	wrapped, err := k.objects.decode(o, archiveKey{})
 	if err != nil {
 		return archiveKey{}, err
 	}
@@ -204,6 +206,6 @@ func (k *keyring) wrap(ctx context.Context, key archiveKey, operator seal.Key) e
 		wrapped = key.wrapped
 	}
 	// The object's checksum ties the copy to its name, so that no writer adopts the wrong secret.
-	_, err = k.archive.putWith(ctx, archiveKey{}, keyArea+key.id+"/"+operator.ID(), wrapped)
+	_, err = k.objects.putWith(ctx, archiveKey{}, keyArea+key.id+"/"+operator.ID(), wrapped)
 	return err
 }

@@ -20,7 +20,7 @@ func plaintext(t *testing.T, store objstore.Store) (names []string) {
 	for _, name := range objectNames(t, store, "") {
 		data := must.Get(download(t.Context(), store, name))
 		if o, err := parseObject(name, data); err == nil {
-			payload, _ := open(store).decode(o, archiveKey{})
+			payload, _ := open(store).objects.decode(o, archiveKey{})
 			data = append(data, payload...)
 		}
 		if bytes.Contains(bytes.ToLower(append(data, name...)), []byte("confidential")) {
@@ -63,10 +63,10 @@ func (s slowList) List(ctx context.Context, prefix, after string, limit int) ([]
 func TestConcurrentWritersShareOneKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := open(slowList{objstore.NewMemory()}, oldKey)
-		a.zstd = newCompressor() // its channels belong to the bubble that first uses it
+		a.objects.zstd = newCompressor() // its channels belong to the bubble that first uses it
 		var writers sync.WaitGroup
 		for range 8 {
-			writers.Go(func() { must.Get(a.put(t.Context(), "eu", uniqueName(), nil)) })
+			writers.Go(func() { must.Get(a.objects.put(t.Context(), "eu", uniqueName(), nil)) })
 		}
 		writers.Wait()
 		if keys := must.Get(a.Keys(t.Context(), "eu")); len(keys) != 1 {
@@ -92,7 +92,7 @@ func TestEncryptionEnabledHalfway(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	accepting := open(w.store, oldKey)
-	accepting.acceptUnencrypted = true
+	accepting.objects.acceptUnencrypted = true
 	w.expectLatest(accepting)
 }
 
@@ -124,7 +124,7 @@ func TestRotation(t *testing.T) {
 
 func TestRewrapRepairsACopyAndReportsForeignKeys(t *testing.T) {
 	w, ctx := smallWorld(t, newKey, oldKey), t.Context()
-	must.Get(open(w.store, otherKey).put(ctx, "us-east-1", "data/other", []byte("payload")))
+	must.Get(open(w.store, otherKey).objects.put(ctx, "us-east-1", "data/other", []byte("payload")))
 	id := must.Get(w.archive.Keys(ctx, testDir.Region))[0].ID
 	check(t, objstore.PutBytes(ctx, w.store, keyArea+id+"/"+newKey.ID(), []byte("damaged")))
 	a := open(w.store, newKey, oldKey)
@@ -139,7 +139,7 @@ func TestRewrapRepairsACopyAndReportsForeignKeys(t *testing.T) {
 
 func TestSwappedArchiveKeysAreNamed(t *testing.T) {
 	w, ctx := smallWorld(t, oldKey), t.Context()
-	must.Get(w.archive.put(ctx, "us-east-1", "data/other", []byte("payload")))
+	must.Get(w.archive.objects.put(ctx, "us-east-1", "data/other", []byte("payload")))
 	names := objectNames(t, w.store, keyArea)
 	check(t, objstore.PutBytes(ctx, w.store, names[0], must.Get(download(ctx, w.store, names[1]))))
 	w.expectNamed(open(w.store, oldKey), names[0], "swapped")
@@ -183,9 +183,9 @@ func TestRetireSparesARunningRegionOfTheSameName(t *testing.T) {
 // The original is stopped, and rotates to the same key as its copy, which has added a further one.
 func TestKeyThatACopyHasAddedOpensNothingOfTheOriginal(t *testing.T) {
 	store := objstore.NewMemory()
-	write := func(a *Archive, name string) { must.Get(a.put(t.Context(), "eu", name, nil)) }
+	write := func(a *Archive, name string) { must.Get(a.objects.put(t.Context(), "eu", name, nil)) }
 	opens := func(key seal.Key, name string) bool {
-		_, _, err := open(store, key).get(t.Context(), name, nil)
+		_, _, err := open(store, key).objects.get(t.Context(), name, nil)
 		return err == nil
 	}
 	write(open(store, oldKey), "before")
@@ -219,7 +219,7 @@ func TestUnencryptedObjectsNeedAVoucher(t *testing.T) {
 		}
 	}
 	accepting := open(w.store, oldKey)
-	accepting.acceptUnencrypted = true
+	accepting.objects.acceptUnencrypted = true
 	check(t, errors.Join(reads(accepting)...))
 	w.expectLatest(accepting)
 

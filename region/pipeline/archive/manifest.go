@@ -99,11 +99,11 @@ func (a *Archive) ReadSurvivingManifest(ctx context.Context, dir Dir) (*Manifest
 }
 
 func (a *Archive) readVersion(ctx context.Context, dir Dir, name string) (*Manifest, error) {
-	payload, encrypted, err := a.get(ctx, name, nil)
+	payload, encrypted, err := a.objects.get(ctx, name, nil)
 	if err != nil {
 		return nil, err
 	}
-	m := &Manifest{Unauthenticated: !encrypted && len(a.keys.keys) > 0}
+	m := &Manifest{Unauthenticated: !encrypted && len(a.objects.keys.keys) > 0}
 	if err := json.Unmarshal(payload, m); err != nil {
 		return nil, damaged(name, err)
 	}

@@ -76,7 +76,7 @@ func (a *Archive) mergeTail(ctx context.Context, dir Dir, folder string, p page)
 		payload = append(payload, b.r.Rest...)
 	}
 	merged.Bytes = int64(len(payload))
-	if merged.Sum, err = a.put(ctx, dir.Region, dir.in(dataArea)+merged.ID, payload); err != nil {
+	if merged.Sum, err = a.objects.put(ctx, dir.Region, dir.in(dataArea)+merged.ID, payload); err != nil {
 		return p
 	}
 	p.Refs = append(slices.Clip(p.Refs[:len(p.Refs)-len(tail)]), merged)
@@ -93,7 +93,7 @@ func (a *Archive) readTail(ctx context.Context, dir Dir, refs []Ref) ([]Ref, []b
 		for i := start; i < end; i++ {
 			group.Go(func() error {
 				name := dir.in(dataArea) + refs[i].ID
-				payload, _, err := a.get(ctx, name, refs[i].Sum)
+				payload, _, err := a.objects.get(ctx, name, refs[i].Sum)
 				if err == nil {
 					blocks[i], err = openBlock(name, payload)
 				}

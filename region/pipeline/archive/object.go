@@ -62,20 +62,30 @@ func checksum(name string, content []byte) []byte {
 	return h.Sum(nil)
 }
 
+// objectStore reads and writes objects in this format.
+type objectStore struct {
+	store objstore.Store
+	keys  *keyring
+	zstd  compressor
+	// pace and acceptUnencrypted are as in Config.
+	pace              func(context.Context) error
+	acceptUnencrypted bool
+}
+
 // put stores an object and returns its checksum. It is encrypted with a key of region.
-func (a *Archive) put(ctx context.Context, region, name string, payload []byte) ([]byte, error) {
-	key, err := a.keys.current(ctx, region)
+func (s *objectStore) put(ctx context.Context, region, name string, payload []byte) ([]byte, error) {
+	key, err := s.keys.current(ctx, region)
 	if err != nil {
 		return nil, err
 	}
-	return a.putWith(ctx, key, name, payload)
+	return s.putWith(ctx, key, name, payload)
 }
 
-func (a *Archive) putWith(ctx context.Context, key archiveKey, name string, payload []byte) ([]byte, error) {
+func (s *objectStore) putWith(ctx context.Context, key archiveKey, name string, payload []byte) ([]byte, error) {
 	if len(payload) > maxPayloadBytes {
 		return nil, invalid("%s would have %d bytes, above the limit of %d", name, len(payload), maxPayloadBytes)
 	}
-	encoder, err := a.zstd.encoder()
+	encoder, err := s.zstd.encoder()
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +95,7 @@ func (a *Archive) putWith(ctx context.Context, key archiveKey, name string, payl
 	header, about := len(data), checksum(name, data)
 	data = key.sealer.Seal(encoder.EncodeAll(payload, data), header, about)
 	sum := checksum(name, data)
-	if err := objstore.PutBytes(ctx, a.store, name, append(data, sum...)); err != nil {
+	if err := objstore.PutBytes(ctx, s.store, name, append(data, sum...)); err != nil {
 		return nil, fmt.Errorf("write %s: %w", name, err)
 	}
 	return sum, nil
@@ -103,11 +113,11 @@ type object struct {
 }
 
 // getObject downloads an object. If sum is not nil, it must be the object's checksum.
-func (a *Archive) getObject(ctx context.Context, name string, sum []byte) (object, error) {
+func (s *objectStore) getObject(ctx context.Context, name string, sum []byte) (object, error) {
 	if sum != nil { // table data: a task that fails here has to download it again
-		ctx = objstore.WithRetries(ctx, a.pace)
+		ctx = objstore.WithRetries(ctx, s.pace)
 	}
-	data, err := download(ctx, a.store, name)
+	data, err := download(ctx, s.store, name)
 	if err != nil {
 		return object{}, err
 	}
@@ -120,30 +130,30 @@ func (a *Archive) getObject(ctx context.Context, name string, sum []byte) (objec
 }
 
 // get returns an object's payload, and whether it was encrypted.
-func (a *Archive) get(ctx context.Context, name string, sum []byte) (payload []byte, encrypted bool, err error) {
-	o, err := a.getObject(ctx, name, sum)
+func (s *objectStore) get(ctx context.Context, name string, sum []byte) (payload []byte, encrypted bool, err error) {
+	o, err := s.getObject(ctx, name, sum)
 	if err != nil {
 		return nil, false, err
 	}
-	payload, err = a.payloadOf(ctx, o)
+	payload, err = s.payloadOf(ctx, o)
 	return payload, o.keyID != "", err
 }
 
 // trusts reports whether an object may be used. A referenced one is as authentic as the manifest or pin that leads
 // to it, so an encrypted archive can keep its older, unencrypted data. Presence records are never encrypted.
-func (a *Archive) trusts(o object) bool {
-	return o.keyID != "" || o.referenced || len(a.keys.keys) == 0 || a.acceptUnencrypted || strings.HasPrefix(o.name, presenceArea)
+func (s *objectStore) trusts(o object) bool {
+	return o.keyID != "" || o.referenced || len(s.keys.keys) == 0 || s.acceptUnencrypted || strings.HasPrefix(o.name, presenceArea)
 }
 
-func (a *Archive) payloadOf(ctx context.Context, o object) ([]byte, error) {
-	if !a.trusts(o) {
+func (s *objectStore) payloadOf(ctx context.Context, o object) ([]byte, error) {
+	if !s.trusts(o) {
 		return nil, fmt.Errorf("%w (archive object %s)", ErrUnencrypted, o.name) // the status cuts off a long text
 	}
-	key, err := a.keys.open(ctx, o.keyID)
+	key, err := s.keys.open(ctx, o.keyID)
 	if err != nil {
 		return nil, fmt.Errorf("decrypt %s: %w", o.name, err)
 	}
-	return a.decode(o, key)
+	return s.decode(o, key)
 }
 
 func download(ctx context.Context, store objstore.Store, name string) ([]byte, error) {
@@ -184,12 +194,12 @@ func parseObject(name string, data []byte) (object, error) {
 }
 
 // decode decrypts and decompresses an object.
-func (a *Archive) decode(o object, key archiveKey) ([]byte, error) {
+func (s *objectStore) decode(o object, key archiveKey) ([]byte, error) {
 	body, err := key.sealer.Open(o.body, checksum(o.name, o.header))
 	if err != nil {
 		return nil, damaged(o.name, err)
 	}
-	decoder, err := a.zstd.decoder()
+	decoder, err := s.zstd.decoder()
 	if err != nil {
 		return nil, err
 	}
@@ -200,16 +210,16 @@ func (a *Archive) decode(o object, key archiveKey) ([]byte, error) {
 	return payload, nil
 }
 
-func (a *Archive) putJSON(ctx context.Context, region, name string, v any) ([]byte, error) {
+func (s *objectStore) putJSON(ctx context.Context, region, name string, v any) ([]byte, error) {
 	payload, err := json.Marshal(v)
 	if err != nil {
 		return nil, invalid("encode %s: %v", name, err)
 	}
-	return a.put(ctx, region, name, payload)
+	return s.put(ctx, region, name, payload)
 }
 
-func (a *Archive) getJSON(ctx context.Context, name string, sum []byte, v any) error {
-	payload, _, err := a.get(ctx, name, sum)
+func (s *objectStore) getJSON(ctx context.Context, name string, sum []byte, v any) error {
+	payload, _, err := s.get(ctx, name, sum)
 	if err != nil {
 		return err
 	}

@@ -15,13 +15,13 @@ func (d Dir) presence() string {
 // WritePresence replaces the counter by which copies of a region notice each other. It is not
 // encrypted, because they may have different keys.
 func (a *Archive) WritePresence(ctx context.Context, region Dir, counter int64) error {
-	_, err := a.putWith(ctx, archiveKey{}, region.presence(), strconv.AppendInt(nil, counter, 10))
+	_, err := a.objects.putWith(ctx, archiveKey{}, region.presence(), strconv.AppendInt(nil, counter, 10))
 	return err
 }
 
 // ReadPresence returns a region's counter, or 0 if it is missing or damaged.
 func (a *Archive) ReadPresence(ctx context.Context, region Dir) (counter int64, err error) {
-	if err = a.getJSON(ctx, region.presence(), nil, &counter); Permanent(err) {
+	if err = a.objects.getJSON(ctx, region.presence(), nil, &counter); Permanent(err) {
 		return 0, nil
 	}
 	return counter, err
@@ -41,13 +41,13 @@ func (d Dir) keepAlive() string {
 
 // WriteKeepAlive replaces the token by which a region shows that it is running.
 func (a *Archive) WriteKeepAlive(ctx context.Context, region Dir, token int64) error {
-	_, err := a.putWith(ctx, archiveKey{}, region.keepAlive(), strconv.AppendInt(nil, token, 10))
+	_, err := a.objects.putWith(ctx, archiveKey{}, region.keepAlive(), strconv.AppendInt(nil, token, 10))
 	return err
 }
 
 // ReadKeepAlive returns that token, or 0 if it is missing or damaged.
 func (a *Archive) ReadKeepAlive(ctx context.Context, region Dir) (token int64, err error) {
-	if err = a.getJSON(ctx, region.keepAlive(), nil, &token); Permanent(err) {
+	if err = a.objects.getJSON(ctx, region.keepAlive(), nil, &token); Permanent(err) {
 		return 0, nil
 	}
 	return token, err
@@ -59,13 +59,13 @@ func (d Dir) confirmation() string {
 
 // WriteConfirmation stores the number of the operator's latest confirmation, which earlier disks do not know.
 func (a *Archive) WriteConfirmation(ctx context.Context, region Dir, number int64) error {
-	_, err := a.putWith(ctx, archiveKey{}, region.confirmation(), strconv.AppendInt(nil, number, 10))
+	_, err := a.objects.putWith(ctx, archiveKey{}, region.confirmation(), strconv.AppendInt(nil, number, 10))
 	return err
 }
 
 // ReadConfirmation returns that number, or 0 if it is missing or damaged.
 func (a *Archive) ReadConfirmation(ctx context.Context, region Dir) (number int64, err error) {
-	if err = a.getJSON(ctx, region.confirmation(), nil, &number); Permanent(err) {
+	if err = a.objects.getJSON(ctx, region.confirmation(), nil, &number); Permanent(err) {
 		return 0, nil
 	}
 	return number, err

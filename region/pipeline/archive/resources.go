@@ -99,25 +99,25 @@ func (r *Resources) OutdatedBy(m *Manifest) bool {
 
 // WriteResources replaces a region's list.
 func (a *Archive) WriteResources(ctx context.Context, region Dir, r *Resources) error {
-	_, err := a.putJSON(ctx, region.Region, region.resources(), r)
+	_, err := a.objects.putJSON(ctx, region.Region, region.resources(), r)
 	return err
 }
 
 // ReadResources returns a region's list, or ErrNotFound.
 func (a *Archive) ReadResources(ctx context.Context, region Dir) (*Resources, error) {
 	name := region.resources()
-	o, err := a.getObject(ctx, name, nil)
+	o, err := a.objects.getObject(ctx, name, nil)
 	if isMissing(err, name) {
 		return nil, fmt.Errorf("%s: %w", name, ErrNotFound)
 	} else if err != nil {
 		return nil, err
 	}
-	payload, err := a.payloadOf(ctx, o)
+	payload, err := a.objects.payloadOf(ctx, o)
 	if err != nil {
 		return nil, err
 	}
 	r := new(Resources)
-	if keys := a.keys.keys; len(keys) > 0 {
+	if keys := a.objects.keys.keys; len(keys) > 0 {
 		r.Unauthenticated, r.OtherKey = o.keyID == "", !createdUnder(o.keyID, keys[0].ID())
 	}
 	if err := json.Unmarshal(payload, r); err != nil {

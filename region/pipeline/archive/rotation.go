@@ -38,7 +38,7 @@ func (a *Archive) Keys(ctx context.Context, region string) (keys []KeyInfo, err 
 	if region != "" {
 		prefix = escape(region) + "/"
 	}
-	ids, err := a.keys.list(ctx, prefix)
+	ids, err := a.objects.keys.list(ctx, prefix)
 	if err != nil {
 		return nil, err
 	}
@@ -48,8 +48,8 @@ func (a *Archive) Keys(ctx context.Context, region string) (keys []KeyInfo, err 
 		if info.Operators, err = listNames(ctx, a.store, keyArea+id+"/"); err != nil {
 			return nil, err
 		}
-		if len(a.keys.keys) > 0 {
-			_, err := a.keys.unwrap(ctx, id, a.keys.keys[0])
+		if len(a.objects.keys.keys) > 0 {
+			_, err := a.objects.keys.unwrap(ctx, id, a.objects.keys.keys[0])
 			if err != nil && !Permanent(err) {
 				return nil, err
 			}
@@ -63,7 +63,7 @@ func (a *Archive) Keys(ctx context.Context, region string) (keys []KeyInfo, err 
 // Rewrap makes the archive keys of a region, or of all regions, readable with the newest operator
 // key, and returns how many it wrapped. It continues past keys that it cannot open, and reports them.
 func (a *Archive) Rewrap(ctx context.Context, region string) (wrapped int, err error) {
-	if len(a.keys.keys) == 0 {
+	if len(a.objects.keys.keys) == 0 {
 		return 0, errNoKey
 	}
 	keys, err := a.Keys(ctx, region)
@@ -75,13 +75,13 @@ func (a *Archive) Rewrap(ctx context.Context, region string) (wrapped int, err e
 		if info.Current {
 			continue
 		}
-		key, err := a.keys.open(ctx, info.ID)
+		key, err := a.objects.keys.open(ctx, info.ID)
 		if Permanent(err) {
 			unreadable = append(unreadable, fmt.Errorf("%s%s: %w", keyArea, info.ID, err))
 			continue
 		}
 		if err == nil {
-			err = a.keys.wrap(ctx, key, a.keys.keys[0])
+			err = a.objects.keys.wrap(ctx, key, a.objects.keys.keys[0])
 		}
 		if err != nil {
 			return wrapped, err
@@ -97,9 +97,9 @@ func (a *Archive) Rewrap(ctx context.Context, region string) (wrapped int, err e
 // It ignores the regions with the IDs lostIDs, which the caller knows to be lost.
 func (a *Archive) Retire(ctx context.Context, region, operatorID string, lostIDs []string) (deleted int, err error) {
 	switch {
-	case len(a.keys.keys) == 0:
+	case len(a.objects.keys.keys) == 0:
 		return 0, errNoKey
-	case a.keys.keys[0].ID() == operatorID:
+	case a.objects.keys.keys[0].ID() == operatorID:
 		return 0, refusal(operatorID + " is the newest key: put its replacement on the first line of the key file")
 	}
 	keys, err := a.Keys(ctx, region)
@@ -109,7 +109,7 @@ func (a *Archive) Retire(ctx context.Context, region, operatorID string, lostIDs
 	keys = slices.DeleteFunc(keys, func(k KeyInfo) bool { return !slices.Contains(k.Operators, operatorID) })
 	for _, k := range keys {
 		if !k.Current {
-			return 0, refusal(fmt.Sprintf("key %s does not open %s%s yet: rewrap first", a.keys.keys[0].ID(), keyArea, k.ID))
+			return 0, refusal(fmt.Sprintf("key %s does not open %s%s yet: rewrap first", a.objects.keys.keys[0].ID(), keyArea, k.ID))
 		}
 	}
 	if err := a.checkUnused(ctx, region, operatorID, lostIDs); err != nil {
@@ -149,7 +149,7 @@ func (a *Archive) checkUnused(ctx context.Context, region, operatorID string, lo
 		if !ok || time.Since(listed.Modified) >= KeyUseWindow || slices.Contains(lostIDs, d.RegionID) {
 			continue
 		}
-		switch o, err := a.getObject(ctx, listed.Key, nil); {
+		switch o, err := a.objects.getObject(ctx, listed.Key, nil); {
 		case err != nil:
 			return fmt.Errorf("cannot tell whether region %s with ID %s needs key %s: %w", d.Region, d.RegionID, operatorID, err)
 		case createdUnder(o.keyID, operatorID):

@@ -43,8 +43,8 @@ type Scrubber struct {
 func (a *Archive) NewScrubber() *Scrubber {
 	s := new(Scrubber)
 	// The keys that a has cached would hide their loss from the store.
-	s.archive = New(Config{Store: meteredStore{a.store, &s.Cost}, Keys: a.keys.keys, AcceptUnencrypted: a.acceptUnencrypted})
-	s.archive.zstd = a.zstd
+	s.archive = New(Config{Store: meteredStore{a.store, &s.Cost}, Keys: a.objects.keys.keys, AcceptUnencrypted: a.objects.acceptUnencrypted})
+	s.archive.objects.zstd = a.objects.zstd
 	return s
 }
 
@@ -68,9 +68,9 @@ func (s *Scrubber) Intact(ctx context.Context, object string) (bool, error) {
 
 // check verifies an object's checksum, and opens its archive key.
 func (s *Scrubber) check(ctx context.Context, ref Ref) error {
-	o, err := s.archive.getObject(ctx, s.Manifest.Dir.in(dataArea)+ref.ID, ref.Sum)
+	o, err := s.archive.objects.getObject(ctx, s.Manifest.Dir.in(dataArea)+ref.ID, ref.Sum)
 	if err == nil {
-		_, err = s.archive.keys.open(ctx, o.keyID)
+		_, err = s.archive.objects.keys.open(ctx, o.keyID)
 	}
 	return err
 }

@@ -47,13 +47,13 @@ func (u *unlisted) mayHave(ctx context.Context, a *Archive, dir Dir, id string) 
 func (a *Archive) lastChange(ctx context.Context, name string) (last uint64, _ error) {
 	if strings.HasSuffix(name, pageSuffix) {
 		var p page
-		err := a.getJSON(ctx, name, nil, &p)
+		err := a.objects.getJSON(ctx, name, nil, &p)
 		for _, ref := range append(p.Refs, p.Previous) {
 			last = max(last, ref.Max)
 		}
 		return last, err
 	}
-	payload, _, err := a.get(ctx, name, nil)
+	payload, _, err := a.objects.get(ctx, name, nil)
 	if err != nil {
 		return 0, err
 	}

@@ -37,7 +37,7 @@ func (a *Archive) Verify(ctx context.Context, m *Manifest) (Report, error) {
 		heartbeats = append(heartbeats, m.Dir.sharedHeartbeats())
 	}
 	for _, name := range heartbeats {
-		if err := a.getJSON(ctx, name, nil, new(heartbeat)); !isMissing(err, name) && !errors.Is(err, ErrUnencrypted) {
+		if err := a.objects.getJSON(ctx, name, nil, new(heartbeat)); !isMissing(err, name) && !errors.Is(err, ErrUnencrypted) {
 			if err := v.record(err); err != nil {
 				return v.Report, err
 			}

@@ -40,7 +40,7 @@ var sharedZstd = newCompressor()
 // open returns an archive with tiny blocks and index pages.
 func open(store objstore.Store, keys ...seal.Key) *Archive {
 	a := New(Config{Store: store, Keys: keys})
-	a.blockBytes, a.pageRefs, a.zstd = 150, 8, sharedZstd
+	a.blockBytes, a.pageRefs, a.objects.zstd = 150, 8, sharedZstd
 	return a
 }
 

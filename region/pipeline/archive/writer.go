@@ -78,7 +78,7 @@ func (w *ManifestWriter) WriteResolved(ctx context.Context, m *Manifest) error {
 	if len(w.versions) > 0 {
 		beat.Oldest = w.versions[0]
 	}
-	_, err := w.archive.putJSON(ctx, m.Dir.Region, m.Dir.heartbeat(), beat)
+	_, err := w.archive.objects.putJSON(ctx, m.Dir.Region, m.Dir.heartbeat(), beat)
 	return err
 }
 
@@ -97,7 +97,7 @@ func (a *Archive) putManifest(ctx context.Context, m *Manifest) (version string,
 	m.Account = cmp.Or(m.Account, a.account)
 	m.Sequence++
 	version = fmt.Sprintf("%016x-%016x-%s", m.Epoch, m.Sequence, uniqueName())
-	if _, err := a.putJSON(ctx, m.Dir.Region, m.Dir.in(manifestArea)+version, m); err != nil {
+	if _, err := a.objects.putJSON(ctx, m.Dir.Region, m.Dir.in(manifestArea)+version, m); err != nil {
 		return "", err
 	}
 	if err := objstore.PutBytes(ctx, a.store, m.Dir.in(commitArea)+version, nil); err != nil {

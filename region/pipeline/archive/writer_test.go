@@ -43,7 +43,7 @@ func (s *versioned) List(ctx context.Context, prefix, after string, limit int) (
 // openInBubble does not use sharedZstd, whose channels would belong to the first bubble that used it.
 func openInBubble(store objstore.Store) *Archive {
 	a := open(store)
-	a.zstd = newCompressor()
+	a.objects.zstd = newCompressor()
 	return a
 }
 
@@ -116,7 +116,7 @@ func putHeartbeat(w *ManifestWriter, m *Manifest, stored []byte) error {
 func TestManifestBeforeTheHeartbeatsOldestIsFound(t *testing.T) {
 	a, ctx := open(objstore.NewMemory()), t.Context()
 	check(t, a.WriteManifest(ctx, emptyManifest(testDir, 1)))
-	must.Get(a.putJSON(ctx, testDir.Region, testDir.heartbeat(), ownHeartbeat{Oldest: strings.Repeat("ffffffffffffffff-", 2) + uniqueName()}))
+	must.Get(a.objects.putJSON(ctx, testDir.Region, testDir.heartbeat(), ownHeartbeat{Oldest: strings.Repeat("ffffffffffffffff-", 2) + uniqueName()}))
 	if m, err := a.ReadManifest(ctx, testDir); err != nil || m.Epoch != 1 {
 		t.Errorf("got %+v, %v", m, err)
 	}
