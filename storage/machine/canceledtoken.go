@@ -22,7 +22,7 @@ func InProgress() *storage.Error {
 // cancellationKey names a cancellation like a client's token, so that it expires, splits and moves with those.
 // No client's token begins with 0xff, which is invalid in UTF-8.
 func (a *applier) cancellationKey(t *command.Txn, primary []byte) tokenKey {
-	return a.p.keyedClientToken(append(codec.AppendBytes([]byte{0xff}, t.Token), t.Digest...), primary)
+	return a.p.tokens.keyedClientToken(append(codec.AppendBytes([]byte{0xff}, t.Token), t.Digest...), primary)
 }
 
 // canceledAt returns the time of a transaction's cancellation, or 0 if it has none.

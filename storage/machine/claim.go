@@ -24,7 +24,7 @@ func (a *applier) claimToken(c *command.Command, res *command.Result) error {
 	if a.millis-a.entryMillis > maxClaimClockLead {
 		a.resetClock(version.FromMillis(a.entryMillis))
 	}
-	key := a.p.keyedToken(tokenOfClaim, [16]byte{}, c.Key)
+	key := a.p.tokens.keyedToken(tokenOfClaim, [16]byte{}, c.Key)
 	stored, renewed, err := a.findClaim(key)
 	if err != nil {
 		return err
@@ -65,12 +65,12 @@ func (a *applier) findClaim(key tokenKey) (_ *command.Claim, renewed int64, _ er
 
 // revocationKey names a revocation like a client's token, as cancellationKey does.
 func (a *applier) revocationKey(t *command.Txn, primary []byte) tokenKey {
-	return a.p.keyedClientToken(append([]byte{0xfe}, t.Claim[:]...), primary)
+	return a.p.tokens.keyedClientToken(append([]byte{0xfe}, t.Claim[:]...), primary)
 }
 
 // revokeClaim executes RevokeClaim.
 func (a *applier) revokeClaim(c *command.Command, res *command.Result) error {
-	_, used, err := a.p.findClientToken(&a.meta, c.Txn.Token, c.Key, a.millis, a.tokenRecord)
+	_, used, err := a.p.tokens.findClientToken(&a.meta, c.Txn.Token, c.Key, a.millis, a.tokenRecord)
 	switch {
 	case err != nil:
 	case used:

@@ -108,7 +108,7 @@ func (a *applier) reportSizes(ops []command.Command, res *command.Result) error 
 // isDuplicate reports whether a transaction's token was already used. If it was used for a
 // different request, isDuplicate also sets res.Err.
 func (a *applier) isDuplicate(t *command.Txn, primary []byte, res *command.Result) (bool, error) {
-	digest, known, err := a.p.findClientToken(&a.meta, t.Token, primary, a.millis, a.tokenRecord)
+	digest, known, err := a.p.tokens.findClientToken(&a.meta, t.Token, primary, a.millis, a.tokenRecord)
 	if known && !bytes.Equal(digest, t.Digest) {
 		res.Err = errMismatch(digest)
 	}
@@ -148,11 +148,11 @@ func (a *applier) tokenRecord(key []byte) ([]byte, error) {
 	if record, ok := a.tokens.pending[string(key)]; ok {
 		return record, nil
 	}
-	return a.p.committedToken(key)
+	return a.p.tokens.committedToken(key)
 }
 
-func (p *Partition) committedToken(key []byte) ([]byte, error) {
-	record, err := p.engine.Get(key)
+func (ts *tokenStore) committedToken(key []byte) ([]byte, error) {
+	record, err := ts.engine.Get(key)
 	if errors.Is(err, engine.ErrNotFound) {
 		return nil, nil
 	}
@@ -172,7 +172,7 @@ func (p *Partition) TokenUsed(key []byte, t *command.Txn, nowMillis int64) (bool
 	if p.Recovering() {
 		return false, errRecovering()
 	}
-	digest, known, err := p.findClientToken(m, t.Token, key, max(nowMillis, m.WallMillis), p.committedToken)
+	digest, known, err := p.tokens.findClientToken(m, t.Token, key, max(nowMillis, m.WallMillis), p.tokens.committedToken)
 	if err != nil {
 		return false, p.readError(err)
 	}

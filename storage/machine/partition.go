@@ -43,9 +43,8 @@ type Partition struct {
 	// were committed here and may not have finished.
 	locked lockCount
 	undone atomic.Int64
-	// tokenCursors holds for both sections of tokens a key below which TrimDue has found none.
-	tokenCursors [2]atomic.Pointer[[]byte]
-	due          dueCursor
+	tokens tokenStore
+	due    dueCursor
 	// strayCursor is where Strays resumes.
 	strayCursor atomic.Pointer[strayCursor]
 	// skipLimit is maxSkippedKeys, except in tests.
@@ -95,6 +94,7 @@ func Open(e *engine.Engine, ks layout.Keyspace, group uint64, region string) (*P
 	}
 	p := &Partition{engine: e, ks: ks, group: group, region: region, journal: journal.New(e, ks, group), skipLimit: maxSkippedKeys}
 	p.garbageLimit = MaxPageGarbage
+	p.tokens = tokenStore{engine: e, ks: ks, group: group}
 	p.retired.Store(m.Retired())
 	p.meta.Store(&m)
 	p.deletions.floor = m.GCFloor

@@ -40,6 +40,7 @@ func (r *Registry) Open(group uint64) (*Partition, error) {
 // Closed returns a closed partition that knows only its metadata. It reads nothing.
 func (r *Registry) Closed(ks layout.Keyspace, m layout.Meta) *Partition {
 	p := &Partition{engine: r.engine, ks: ks, group: m.Group, region: r.region, journal: journal.New(r.engine, ks, m.Group)}
+	p.tokens = tokenStore{engine: r.engine, ks: ks, group: m.Group}
 	p.retired.Store(m.Retired())
 	p.meta.Store(&m)
 	p.consumers.Store(&map[string]ConsumerState{})

@@ -84,8 +84,8 @@ func (a *applier) resetClock(lead version.Timestamp) bool {
 		}
 		// The queues are not replicated state. They must not skip what a restarted peer would find.
 		a.tokens.byGroup, a.tokens.keyed, a.tokens.newPeriod = tokenQueue{}, tokenQueue{}, true
-		for i := range a.p.tokenCursors {
-			a.p.tokenCursors[i].Store(nil)
+		for i := range a.p.tokens.cursors {
+			a.p.tokens.cursors[i].Store(nil)
 		}
 	}
 	if a.inFuture(m.GCFloor.Millis()) {

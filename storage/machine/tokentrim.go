@@ -52,7 +52,7 @@ func (a *applier) findExpiredTokens(section byte, q *tokenQueue) (err error) {
 	if period < 2 || q.scannedPeriod == period {
 		return nil
 	}
-	q.expired, err = a.p.tokensBefore(&a.meta, section, q.cursor, period-1, tokenScanBatch)
+	q.expired, err = a.p.tokens.tokensBefore(&a.meta, section, q.cursor, period-1, tokenScanBatch)
 	if len(q.expired) < tokenScanBatch {
 		q.scannedPeriod = period
 	}
@@ -63,10 +63,10 @@ func (a *applier) findExpiredTokens(section byte, q *tokenQueue) (err error) {
 }
 
 // tokenBounds returns the range of a section's tokens from a cursor, which may be nil, until a period.
-func (p *Partition) tokenBounds(section byte, cursor []byte, period uint64) (lo, hi []byte) {
-	lo, hi = layout.TokenKey(p.ks, p.group, 0, nil), layout.TokenKey(p.ks, p.group, period, nil)
+func (ts *tokenStore) tokenBounds(section byte, cursor []byte, period uint64) (lo, hi []byte) {
+	lo, hi = layout.TokenKey(ts.ks, ts.group, 0, nil), layout.TokenKey(ts.ks, ts.group, period, nil)
 	if section == layout.KeyedTokens {
-		lo, hi = layout.KeyedTokenPrefix(p.ks, 0), layout.KeyedTokenPrefix(p.ks, period)
+		lo, hi = layout.KeyedTokenPrefix(ts.ks, 0), layout.KeyedTokenPrefix(ts.ks, period)
 	}
 	if cursor != nil {
 		lo = cursor
@@ -75,12 +75,12 @@ func (p *Partition) tokenBounds(section byte, cursor []byte, period uint64) (lo,
 }
 
 // tokensBefore returns the keys of up to limit of the partition's tokens within tokenBounds.
-func (p *Partition) tokensBefore(m *layout.Meta, section byte, cursor []byte, period uint64, limit int) (keys [][]byte, err error) {
-	lo, hi := p.tokenBounds(section, cursor, period)
+func (ts *tokenStore) tokensBefore(m *layout.Meta, section byte, cursor []byte, period uint64, limit int) (keys [][]byte, err error) {
+	lo, hi := ts.tokenBounds(section, cursor, period)
 	if bytes.Compare(lo, hi) >= 0 || section == layout.KeyedTokens && m.Retired() {
 		return nil, nil
 	}
-	view := p.engine.View()
+	view := ts.engine.View()
 	defer view.Close()
 	for lo != nil && bytes.Compare(lo, hi) < 0 && err == nil {
 		lo, err = collectTokens(view, m, lo, hi, limit, &keys)
@@ -103,28 +103,25 @@ func collectTokens(view *engine.View, m *layout.Meta, lo, hi []byte, limit int, 
 	return nil, it.Err()
 }
 
-// tokensDue resumes at tokenCursors, so it skips each deleted token once, and an idle partition
+// tokensDue resumes at cursors, so it skips each deleted token once, and an idle partition
 // opens one iterator per section and token period.
-func (p *Partition) tokensDue(m *layout.Meta, now int64) (bool, error) {
-	if p.Recovering() {
-		return false, nil
-	}
+func (ts *tokenStore) tokensDue(m *layout.Meta, now int64) (bool, error) {
 	period := max(tokenPeriod(now), 1) - 1
 	for i, section := range [...]byte{layout.Tokens, layout.KeyedTokens} {
 		var cursor []byte
-		if saved := p.tokenCursors[i].Load(); saved != nil {
+		if saved := ts.cursors[i].Load(); saved != nil {
 			cursor = *saved
 		}
-		found, err := p.tokensBefore(m, section, cursor, period, 1)
+		found, err := ts.tokensBefore(m, section, cursor, period, 1)
 		if err != nil {
 			return false, err
 		}
 		if len(found) > 0 {
-			p.tokenCursors[i].Store(&found[0])
+			ts.cursors[i].Store(&found[0])
 			return true, nil
 		}
-		if _, end := p.tokenBounds(section, nil, period); bytes.Compare(end, cursor) > 0 {
-			p.tokenCursors[i].Store(&end)
+		if _, end := ts.tokenBounds(section, nil, period); bytes.Compare(end, cursor) > 0 {
+			ts.cursors[i].Store(&end)
 		}
 	}
 	return false, nil

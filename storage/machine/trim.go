@@ -73,7 +73,13 @@ func (p *Partition) TrimDue(nowMillis int64) (bool, error) {
 		return true, nil
 	}
 	m := p.meta.Load()
-	for _, check := range [...]func(*layout.Meta, int64) (bool, error){p.journal.EventsDue, p.journal.ConflictsDue, p.changesDue, p.tokensDue} {
+	tokensDue := func(m *layout.Meta, now int64) (bool, error) {
+		if p.Recovering() {
+			return false, nil
+		}
+		return p.tokens.tokensDue(m, now)
+	}
+	for _, check := range [...]func(*layout.Meta, int64) (bool, error){p.journal.EventsDue, p.journal.ConflictsDue, p.changesDue, tokensDue} {
 		due, err := check(m, nowMillis)
 		if errors.Is(err, engine.ErrNotFound) {
 			return true, nil // a concurrent entry trimmed the oldest record, and may have left others

@@ -293,9 +293,9 @@ func (a *applier) recordOutcome(key []byte, id command.TxnID, d verdict, forReco
 		value = append(binary.AppendUvarint(value, uint64(d.millis)), forRecovery...)
 	}
 	if a.keysTokens() {
-		a.putToken(a.p.keyedToken(tokenOfItem, id, key), value)
+		a.putToken(a.p.tokens.keyedToken(tokenOfItem, id, key), value)
 	} else {
-		a.putToken(a.p.groupToken(outcomeToken(key, id)), value)
+		a.putToken(a.p.tokens.groupToken(outcomeToken(key, id)), value)
 	}
 }
 
@@ -305,10 +305,10 @@ func (a *applier) txnOutcome(key []byte, id command.TxnID) (verdict, error) {
 	var known bool
 	var err error
 	if a.keysTokens() {
-		d, known, err = findToken(a.p.keyedToken(tokenOfItem, id, key), a.millis, a.tokenRecord)
+		d, known, err = findToken(a.p.tokens.keyedToken(tokenOfItem, id, key), a.millis, a.tokenRecord)
 	}
 	if err == nil && !known && (!a.keysTokens() || a.millis < a.meta.UnkeyedTokensUntil) {
-		d, known, err = findToken(a.p.groupToken(outcomeToken(key, id)), a.millis, a.tokenRecord)
+		d, known, err = findToken(a.p.tokens.groupToken(outcomeToken(key, id)), a.millis, a.tokenRecord)
 	}
 	if err != nil || !known {
 		return verdict{}, err
