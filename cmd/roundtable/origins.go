@@ -3,7 +3,7 @@ package main
 import (
 	"fmt"
 
-	"github.com/roundtabledb/roundtable/region/server"
+	"github.com/roundtabledb/roundtable/region/process"
 )
 
 const (
@@ -12,7 +12,7 @@ const (
 )
 
 func checkOrigins(list []string) error {
-	if err := server.Origins(splitList(list...)).Validate(); err != nil {
+	if err := process.Origins(splitList(list...)).Validate(); err != nil {
 		return fmt.Errorf("--%s: %w", corsFlag, err)
 	}
 	return nil

@@ -28,7 +28,6 @@ import (
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/region/printable"
 	"github.com/roundtabledb/roundtable/region/process"
-	"github.com/roundtabledb/roundtable/region/server"
 	"github.com/roundtabledb/roundtable/region/telemetry"
 )
 
@@ -444,7 +443,7 @@ func (s *serveSettings) validate() error {
 	case s.slowRequest < 0:
 		return errors.New("--slow-request-threshold must not be negative; 0 disables the log")
 	}
-	if err := server.Proxies(splitList(s.proxies...)).Validate(); err != nil {
+	if err := process.Proxies(splitList(s.proxies...)).Validate(); err != nil {
 		return fmt.Errorf("--proxy-protocol-from: %w", err)
 	}
 	return cmp.Or(checkOrigins(s.cors), s.account.check())

@@ -19,9 +19,12 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/api/apitest"
 	"github.com/roundtabledb/roundtable/region/auth"
+	"github.com/roundtabledb/roundtable/region/control"
 	"github.com/roundtabledb/roundtable/region/kms"
+	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/region/server"
 )
 
@@ -54,10 +57,11 @@ func serve(t *testing.T) func(user, signingName, target, body string) string {
 	must(err)
 	store := apitest.New(t)
 	keys := kms.Keys{Region: apitest.Region, Account: cluster.DefaultAccount}
-	s, err := server.Prepare(server.Options{
-		Region: apitest.Region, API: listener, Store: store, Tables: store, Encrypted: true,
-		Authenticate: verifier.Verify, Logger: slog.New(slog.DiscardHandler),
-		Features: kms.New(keys).Operations(),
+	s, err := processtest.PrepareServer(process.ServerOptions{
+		Options: server.Options{Region: apitest.Region, Tables: store, Logger: slog.New(slog.DiscardHandler)},
+		API:     listener, Store: store, Control: control.New(control.Options{Region: keys.Region, Tables: store, Encrypted: true}),
+		Authenticate: verifier.Verify,
+		Features:     kms.New(keys).Operations(),
 	})
 	must(err)
 	s.Open()

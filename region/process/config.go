@@ -20,7 +20,6 @@ import (
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/region/pipeline/warehouse"
 	"github.com/roundtabledb/roundtable/region/policy"
-	"github.com/roundtabledb/roundtable/region/server"
 	"github.com/roundtabledb/roundtable/replication"
 	"github.com/roundtabledb/roundtable/replication/union"
 )
@@ -83,8 +82,8 @@ type Config struct {
 	// region switcher links, by region. They may include this region.
 	ConsoleURLs map[string]string
 	// Origins are the web pages that may call the API, and Proxies the load balancers in front of it.
-	Origins server.Origins
-	Proxies server.Proxies
+	Origins Origins
+	Proxies Proxies
 	// InPlaceOfLocal has the API answer as DynamoDB Local does where programs that
 	// start that one look whether it is there.
 	InPlaceOfLocal bool

@@ -33,7 +33,6 @@ import (
 	"github.com/roundtabledb/roundtable/region/fair"
 	"github.com/roundtabledb/roundtable/region/history"
 	"github.com/roundtabledb/roundtable/region/httpserve"
-	"github.com/roundtabledb/roundtable/region/insights"
 	"github.com/roundtabledb/roundtable/region/internal/admission"
 	"github.com/roundtabledb/roundtable/region/internal/feature/accountid"
 	"github.com/roundtabledb/roundtable/region/internal/feature/events"
@@ -44,9 +43,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
 	"github.com/roundtabledb/roundtable/region/internal/problem"
 	"github.com/roundtabledb/roundtable/region/internal/service"
-	"github.com/roundtabledb/roundtable/region/server"
 	"github.com/roundtabledb/roundtable/region/telemetry"
-	"github.com/roundtabledb/roundtable/region/throttle"
 	"github.com/roundtabledb/roundtable/replication"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/replication/regional"
@@ -66,7 +63,7 @@ type Process struct {
 	operators  operatorAccess
 	audit      *audit.Log // nil for none
 	telemetry  *telemetry.Telemetry
-	server     *server.Server
+	server     *Server
 	collector  *history.Collector
 	stats      nodestats.Recorder
 	events     events.Log
@@ -223,16 +220,12 @@ func (p *Process) openFeatures() error {
 
 func (p *Process) newEnv() service.Env {
 	c := &p.config
-	var home constraint.Home
-	if !p.anybody() {
-		home = constraint.Home{Region: p.node.Region(), Account: c.Account, Aliases: strings.Join(c.AccountAliases, " ")}
-	}
 	env := service.Env{
 		Region: p.node.Region(), Remotes: slices.Sorted(maps.Keys(c.Remotes)), LinkedRegions: p.replicator.LinkedRegions,
 		Account: c.Account, AccountAliases: c.AccountAliases, Clusters: p.Clusters, System: systable.New(p.node), Keys: c.Node.Keys,
 		Meters: p.telemetry.Meters(), Tracer: c.Node.Tracer, Logger: c.Logger.With("region", p.node.Region(), "node", p.node.ID()),
 		Tables: control.New(control.Options{
-			Region: p.node.Region(), Account: c.Account, AccountAliases: c.AccountAliases, Home: home, Principals: &p.principals,
+			Region: p.node.Region(), Account: c.Account, AccountAliases: c.AccountAliases, Home: p.home(), Principals: &p.principals,
 			Tables: tables{p.node, p.unions}, Replicas: p.replicator.Tables(), Unions: p.unions,
 			TableSize: p.store.TableSize, IndexSize: p.store.IndexSize, VectorIndexSizes: p.store.VectorIndexSizes, ApplySettings: p.node.ApplySettings,
 			Changed: p.node.Catalog().Changed, Refresh: p.node.Catalog().Refresh, AwaitTTL: p.awaitTTL, RequireUpgrade: p.requireUpgrade,
@@ -245,6 +238,14 @@ func (p *Process) newEnv() service.Env {
 	}
 	env.Export(p.telemetry)
 	return env
+}
+
+// home is the region and account that ARNs must name.
+func (p *Process) home() constraint.Home {
+	if p.anybody() {
+		return constraint.Home{}
+	}
+	return constraint.Home{Region: p.node.Region(), Account: p.config.Account, Aliases: strings.Join(p.config.AccountAliases, " ")}
 }
 
 func (p *Process) openTelemetry() (err error) {
@@ -282,7 +283,7 @@ func (p *Process) anybody() bool { return p.config.Credentials == "" }
 // clients when the node can answer them. Until then they hear what it waits for. It returns then, or with ctx.
 func (p *Process) Start(ctx context.Context) error {
 	var err error
-	if p.server, err = server.Prepare(p.serverOptions()); err != nil {
+	if p.server, err = Prepare(p.serverOptions()); err != nil {
 		return fmt.Errorf("start the API server: %w", err)
 	}
 	if err := p.joinAndDiagnose(ctx); err != nil {
@@ -294,98 +295,6 @@ func (p *Process) Start(ctx context.Context) error {
 	p.services.Start()
 	p.server.Open()
 	return nil
-}
-
-func (p *Process) serverOptions() server.Options {
-	return p.withReplicationRoutes(server.Options{
-		Region:          p.node.Region(),
-		Account:         p.config.Account,
-		AccountAliases:  p.config.AccountAliases,
-		AnyHome:         p.anybody(),
-		Node:            string(p.node.ID()),
-		API:             p.config.API,
-		Routing:         p.config.Routing,
-		Regions:         p.replicator,
-		Operations:      p.config.Operations,
-		TLS:             p.config.Certificate.Clients(),
-		OperationsTLS:   p.config.OperationsTLS,
-		OperationsOnAPI: p.config.OperationsOnAPI,
-		RemoteOperators: p.config.RemoteOperators,
-		LocalKey:        p.operators.key,
-		MetricsToken:    p.operators.token,
-		Console:         p.console(),
-		ConsoleURLs:     p.config.ConsoleURLs,
-		Origins:         p.config.Origins,
-		Proxies:         p.config.Proxies,
-		InPlaceOfLocal:  p.config.InPlaceOfLocal,
-		Store:           p.store,
-		Interceptor:     p.config.Interceptor,
-		WrapAPI:         p.config.WrapAPI,
-		StreamReads:     p.collector.ObserveStreamRead,
-		Observers:       p.services.Observers,
-		CachedTable:     func(name string) *catalog.Table { return p.node.Catalog().State().Tables[name] },
-		Admission:       p.admission,
-		Throttle:        service.Use[*throttle.Limiter](&p.env),
-		Tables:          tables{p.node, p.unions},
-		Control:         p.env.Tables,
-		Features:        p.services.Operations,
-		PastTables:      p.store.Past,
-		TableSize:       p.store.TableSize,
-		Authenticate:    p.verifier.Verify,
-		Plausible:       p.verifier.Plausible,
-		AwaitAccess:     p.startCheck.AwaitAccess,
-		Sessions:        p.verifier,
-		Identities:      &p.principals,
-		Audit:           p.audit,
-		Shares:          p.shares,
-		Connections:     &p.connections,
-		MaxConns:        p.config.MaxConns,
-		IdleTimeout:     p.config.IdleTimeout,
-		Now:             p.now,
-		Telemetry:       p.telemetry,
-		Profile:         p.config.Profile,
-		Ready:           p.ready,
-		RegionReady:     p.regionReady,
-		Serving:         p.Serving,
-		PodReady:        p.traffic().CheckPod,
-		TrafficReady:    p.services.TrafficReady,
-		Nodes:           operator{p},
-		CheckStop:       operator{p}.CheckStop,
-		Links:           operator{p},
-		Status:          func(ctx context.Context) any { return p.Status(ctx) },
-		VerifyIndexes:   operator{p}.VerifyIndexes,
-		Verify:          operator{p}.Verify,
-		VerifyResuming:  operator{p}.VerifyResuming,
-		VerifyKeeping:   operator{p}.VerifyKeeping,
-		Jobs:            p.env.Jobs,
-		Routes:          p.services.Routes,
-		Restore:         p.RegionRestore(),
-		HotKeys:         service.Use[*insights.Service](&p.env).HotKeys,
-		Purge:           operator{p}.Purge,
-		ResetVersions:   p.resetVersions,
-		Partitions:      operator{p},
-		RemovePolicy:    operator{p}.RemovePolicy,
-		Logger:          p.config.Logger,
-
-		RestrictedStatus:  p.restrictedStatus,
-		RefreshPartitions: p.refreshPartitions,
-		RequireUpgrade:    p.requireUpgrade,
-	})
-}
-
-// withReplicationRoutes adds what operators do with global and strong tables.
-func (p *Process) withReplicationRoutes(o server.Options) server.Options {
-	o.Recover, o.Conflicts, o.VerifyReplicas = p.unions.Recover, p.replicator.Conflicts, p.replicator.Verify
-	o.Drains, o.AcceptIncomplete = p.replicator.Tables(), p.replicator.Tables().AcceptIncomplete
-	o.RemoteRefusal = p.replicator.Refusal
-	return o
-}
-
-func (p *Process) console() *server.Console {
-	if !p.config.Console {
-		return nil
-	}
-	return &server.Console{Version: p.config.Node.Version, Routing: p.config.ConsoleRouting}
 }
 
 // awaitTTL waits until a table's TTL setting is in effect in this region and in its replicas.

@@ -1,10 +1,4 @@
-// Package server is a region's front door at one node: it composes the
-// operations, the check of who calls and the measurements into an HTTP server
-// for the API, and serves the node's operators on a port of their own.
-//
-// It knows the parts of the front door. What is behind it comes in as the
-// interfaces that those parts declare.
-package server
+package process
 
 import (
 	"cmp"
@@ -17,19 +11,14 @@ import (
 	"net/http"
 	"runtime/debug"
 	"slices"
-	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/region/access"
 	"github.com/roundtabledb/roundtable/region/api"
-	"github.com/roundtabledb/roundtable/region/audit"
-	"github.com/roundtabledb/roundtable/region/auth"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
 	"github.com/roundtabledb/roundtable/region/control"
@@ -38,29 +27,22 @@ import (
 	"github.com/roundtabledb/roundtable/region/internal/admission"
 	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/internal/iam"
-	"github.com/roundtabledb/roundtable/region/opsguard"
-	"github.com/roundtabledb/roundtable/region/pipeline/regionrestore"
 	"github.com/roundtabledb/roundtable/region/policy"
 	"github.com/roundtabledb/roundtable/region/routing"
+	"github.com/roundtabledb/roundtable/region/server"
 	"github.com/roundtabledb/roundtable/region/streams"
 	"github.com/roundtabledb/roundtable/region/telemetry"
 	"github.com/roundtabledb/roundtable/region/throttle"
 	"github.com/roundtabledb/roundtable/region/usage"
-	"github.com/roundtabledb/roundtable/replication/link"
-	"github.com/roundtabledb/roundtable/replication/repair"
-	"github.com/roundtabledb/roundtable/storage/command"
 )
 
-// Options say what a Server serves, and where.
-type Options struct {
-	// Region is this region's name, Node this node's.
-	Region, Node string
-	// Account is the account number in ARNs. Empty means 000000000000.
-	Account string
-	// AccountAliases are other IDs that policies and requests may use for it.
-	AccountAliases []string
-	// AnyHome takes ARNs of any region and account for this region's.
-	AnyHome bool
+// ServerOptions say what a Server serves, and where.
+type ServerOptions struct {
+	// Options are those of the operator routes. The API shares the identity, the tables and the logs.
+	// Prepare sets Options.Store and InProcess.
+	server.Options
+	// Home is the region and account that ARNs must name. The zero value takes any for this region's.
+	Home constraint.Home
 
 	// API accepts the clients' connections. The Server closes it. nil serves none: see Handler.
 	API net.Listener
@@ -78,11 +60,6 @@ type Options struct {
 	// OperationsOnAPI serves operators on the API's port too. It is for
 	// development. The same access rules apply on both ports.
 	OperationsOnAPI bool
-	// RemoteOperators is opsguard.Options.RemoteOperators.
-	RemoteOperators bool
-	// LocalKey and MetricsToken are those of opsguard.Options.
-	LocalKey     *opsguard.LocalKey
-	MetricsToken *opsguard.Token
 	// Console serves the web console. nil serves none.
 	Console *Console
 	// ConsoleURLs are the origins of other regions' consoles, by region.
@@ -90,7 +67,7 @@ type Options struct {
 	// Origins are the web pages that may call the API, and Proxies the load balancers in front of it.
 	Origins Origins
 	Proxies Proxies
-	// InPlaceOfLocal answers visits as DynamoDB Local does: see local.go.
+	// InPlaceOfLocal answers visits as DynamoDB Local does: see server_local.go.
 	InPlaceOfLocal bool
 
 	// Store holds the items, and what happened to them.
@@ -111,62 +88,21 @@ type Options struct {
 	Admission *admission.Controller
 	// StreamReads, if set, is told about each successful GetRecords.
 	StreamReads func(usage.StreamRead)
-	// Tables is the tables.
-	Tables interface {
-		control.Tables
-		access.Tables
-	}
-	// Control carries out the operations on tables. The default is made from these options.
+	// Control carries out the operations on tables.
 	Control *control.Control
 	// Features are further control-plane operations, of any awsjson.Service.
 	Features access.Operations
-	// PastTables are those that were deleted, by id, whose streams are still there. nil means
-	// none.
-	PastTables func() map[string]*catalog.Table
 	// RefreshPartitions is streams.Options.Refresh.
 	RefreshPartitions func(ctx context.Context, tableID string) error
-	// RequireUpgrade is control.Options.RequireUpgrade.
-	RequireUpgrade func(level command.Level, feature string) error
-	// Partitions lists and splits partitions for operators. nil does neither.
-	Partitions Partitions
 	// TableSize is about how large a table is. nil means that nobody counts.
 	TableSize func(t *catalog.Table) (items, bytes int64)
-	// IndexSize is the same of one of its indexes.
-	IndexSize func(t *catalog.Table, id uint16) (items, bytes int64)
-	// Replicas spreads tables over regions. nil means one region.
-	Replicas control.Replicas
-	// Drains ends the drains of deleted replicas for operators. nil means one region.
-	Drains Drains
-	// Links manages the links to other regions for operators. It is optional.
-	Links Links
-	// RemoteRefusal tells a resume whether the other region still pauses. It may be nil.
-	RemoteRefusal RefusalFunc
-	// AcceptIncomplete activates a replica whose backfill has lost all its sources. It may be nil.
-	AcceptIncomplete func(ctx context.Context, table, region string) error
-	// Unions has tables that are strongly consistent in several regions. nil means none.
-	Unions control.Unions
-	// TablesChanged returns a channel that is closed when a table's record changes.
-	// nil means that nobody waits for tables.
-	TablesChanged func() <-chan struct{}
-	// Prompt has operations on tables answer when what they ask for is done.
-	Prompt bool
-	// Encrypted says that the node encrypts its disk.
-	Encrypted bool
-	// PretendKeys takes tables that are to be encrypted with a key, and does not.
-	PretendKeys bool
 	// Authenticate finds out who calls. nil lets everybody in.
 	Authenticate func(r *http.Request, body []byte) (*policy.Principal, error)
-	// AwaitAccess, if set, delays a request until the users and policies that authorize it are current. An error refuses it.
-	AwaitAccess func(context.Context) error
-	// Sessions has users take on roles, and verifies operators' signatures. nil does neither.
-	Sessions *auth.Verifier
 	// Identities is what the IAM API serves, together with Sessions. nil serves none.
 	Identities iam.Store
 	// Plausible checks the same as far as that goes before the body is read. nil
 	// lets everybody send large ones.
 	Plausible func(r *http.Request) error
-	// Audit hears who changes tables, and who is refused. nil is nobody.
-	Audit *audit.Log
 	// Shares is what requests may take of the node. nil is without limits.
 	Shares *fair.Shares
 	// MaxConns bounds the clients' connections. 0 is no bound.
@@ -176,67 +112,6 @@ type Options struct {
 	// IdleTimeout is how long a client may keep a connection without a request.
 	// 0 means 5 minutes.
 	IdleTimeout time.Duration
-	// Now is the region's time. The default is time.Now.
-	Now func() time.Time
-	// Telemetry is the node's measurements. nil measures nothing.
-	Telemetry *telemetry.Telemetry
-
-	// Profile serves Go's profiles to operators, below /debug/pprof/.
-	Profile bool
-	// Ready says why a rolling restart should wait for the node, nil if it need not.
-	Ready func() error
-	// RegionReady is Ready without regard to strong tables. The default is Ready.
-	RegionReady func() error
-	// Serving says why a load balancer should avoid the node, with or without regard to strong tables.
-	// The default is RegionReady.
-	Serving func(strong bool) error
-	// PodReady turns the result of Ready or RegionReady into that of a Kubernetes pod. It may be nil.
-	PodReady func(restart error) error
-	// TrafficReady says why a health check should send clients to another region, nil if it should not.
-	TrafficReady func(*http.Request) error
-	// Status is what /status shows, as JSON. nil shows nothing.
-	Status func(ctx context.Context) any
-	// RestrictedStatus replaces Status for a caller who is not an operator. nil refuses such callers.
-	RestrictedStatus func(ctx context.Context, mayDescribe func(table string) bool) any
-	// VerifyIndexes compares a part of a table's indexes with its items. nil is refused.
-	VerifyIndexes func(ctx context.Context, table string, from []byte) (router.Verified, error)
-	// Conflicts is a part of those that a region keeps of a table, this one or another. nil is refused.
-	Conflicts func(ctx context.Context, t *catalog.Table, region, from string) (link.Journal, error)
-	// VerifyReplicas compares a table with other regions, and tells how far a run is that is
-	// named, as JSON. nil is refused.
-	VerifyReplicas func(ctx context.Context, table, run string) (repair.Verified, error)
-	// Verify runs the integrity checks for operators. nil disables the routes.
-	Verify VerifyFunc
-	// VerifyResuming returns a Verify that skips what earlier calls of a run have checked. It may be nil.
-	VerifyResuming func(run uint64) VerifyFunc
-	// VerifyKeeping returns a Verify that keeps a node's copy where the peers have no majority. It may be nil.
-	VerifyKeeping func(node string) VerifyFunc
-	// Jobs lists and cancels jobs for operators. nil disables the routes.
-	Jobs Jobs
-	// Routes are additional routes of the operations port.
-	Routes []opsguard.Route
-	// Restore restores a lost region's tables for operators. nil disables the routes.
-	Restore regionrestore.Region
-	// HotKeys reports hot keys to operators. nil disables the route.
-	HotKeys HotKeysFunc
-	// Purge deletes stream and conflict records for operators. nil disables the route.
-	Purge PurgeFunc
-	// ResetVersions replaces item versions that are far in the future. nil disables the route.
-	ResetVersions ResetVersionsFunc
-	// RemovePolicy removes resource policies for operators. nil disables the routes.
-	RemovePolicy RemovePolicyFunc
-	// Recover recovers strong tables for operators. nil disables the route.
-	Recover RecoverFunc
-	// RefreshTables is control.Options.Refresh.
-	RefreshTables func(ctx context.Context) error
-	// AwaitTTL is control.Options.AwaitTTL.
-	AwaitTTL func(ctx context.Context, t *catalog.Table) error
-	// Nodes lets operators move its region's peers. nil lets nobody.
-	Nodes Nodes
-	// CheckStop tells operators whether a node is safe to stop. nil disables the route.
-	CheckStop CheckStopFunc
-	// Logger is where trouble is told. nil means slog.Default.
-	Logger *slog.Logger
 }
 
 // Server is a running front door.
@@ -250,29 +125,15 @@ type Server struct {
 	forwarded *routing.Target
 	// handler is that of the API port.
 	handler http.Handler
-	// inProcess is the API for operator routes.
-	inProcess http.Handler
-	serving   sync.WaitGroup
-
-	// opened is closed by Open.
-	opened chan struct{}
-	mu     struct {
-		sync.Mutex
-		draining bool
-		failed   error
-	}
-	ready, regionReady func() error
-	trafficReady       func(*http.Request) error
-	getsTraffic        func(strong bool) error
-	podReady           func(error) error
-	// wasReady is set once a readiness check that covers strong tables has passed.
-	wasReady atomic.Bool
-	log      *slog.Logger
+	// admin answers operators and health checks.
+	admin   *server.Server
+	serving sync.WaitGroup
+	log     *slog.Logger
 }
 
 // Prepare begins to serve operators, so that they see a node that starts. Clients
 // are told to wait until Open. Serving ends with Close.
-func Prepare(o Options) (*Server, error) {
+func Prepare(o ServerOptions) (*Server, error) {
 	if o.Logger == nil {
 		o.Logger = slog.Default()
 	}
@@ -282,32 +143,30 @@ func Prepare(o Options) (*Server, error) {
 	if err := errors.Join(o.Origins.Validate(), o.Proxies.Validate()); err != nil {
 		return nil, fmt.Errorf("server: %w", err)
 	}
-	s := &Server{ready: o.Ready, regionReady: o.RegionReady, trafficReady: o.TrafficReady, log: o.Logger, opened: make(chan struct{})}
-	s.getsTraffic, s.podReady = o.Serving, o.PodReady
 	handler, inProcess, err := newHandlers(o)
 	if err != nil {
 		return nil, err
 	}
-	s.inProcess = s.untilOpen(inProcess)
+	o.Options.Store, o.InProcess = o.Store, inProcess
+	s := &Server{log: o.Logger}
+	if s.admin, err = server.New(o.Options); err != nil {
+		return nil, err
+	}
 	handler = dated(o.afterAccess(handler), o.Now, o.Sessions)
 	handler = o.traced(withOrigins(handler, o))
 	// Other regions get the API only: no operations routes, and no further forwarding.
-	s.forwarded = routing.NewTarget(tellPanics(handler, o.Logger), s.preferred)
+	s.forwarded = routing.NewTarget(tellPanics(handler, o.Logger), s.admin.Preferred)
 	if o.InPlaceOfLocal {
 		handler = inPlaceOfLocal(handler)
 	}
-	handler = s.withHealthChecks(s.untilOpen(handler))
-	guard, err := s.operationsHandler(o)
-	if err != nil {
-		return nil, err
-	}
+	handler = s.admin.WithHealthChecks(s.admin.UntilOpen(handler))
 	withRouting, err := s.routingMiddleware(o)
 	if err != nil {
 		return nil, err
 	}
 	consoleAPI := withRouting(handler)
 	if o.OperationsOnAPI {
-		handler = both(guard, handler)
+		handler = s.admin.WithRoutes(handler)
 	}
 	conns := o.MaxConns
 	if o.Routing != nil {
@@ -330,7 +189,7 @@ func Prepare(o Options) (*Server, error) {
 		o.Regions.ServeRequests(s.forwarded)
 	}
 	if o.Operations != nil {
-		operations := tellPanics(withConsole(o, guard, consoleAPI, true), o.Logger)
+		operations := tellPanics(withConsole(o, s.admin.Handler(), consoleAPI, true), o.Logger)
 		s.operations = httpserve.New(newHTTPServer(operations, o.Logger))
 		if !o.OperationsTLS {
 			o.TLS = nil
@@ -340,17 +199,17 @@ func Prepare(o Options) (*Server, error) {
 	return s, nil
 }
 
-func newClientServer(o Options, h http.Handler, maxConns int) *httpserve.Server {
+func newClientServer(o ServerOptions, h http.Handler, maxConns int) *httpserve.Server {
 	settings := newHTTPServer(tellPanics(h, o.Logger), o.Logger)
 	settings.IdleTimeout = cmp.Or(o.IdleTimeout, idleTimeout)
-	server := httpserve.New(settings)
-	server.MaxConns(maxConns)
-	o.Connections.Add(server)
-	return server
+	s := httpserve.New(settings)
+	s.MaxConns(maxConns)
+	o.Connections.Add(s)
+	return s
 }
 
 // clientListener adds TLS and, with admission control, the pacing of new connections.
-func (o *Options) clientListener(s *httpserve.Server, l net.Listener) net.Listener {
+func (o *ServerOptions) clientListener(s *httpserve.Server, l net.Listener) net.Listener {
 	if o.Admission != nil {
 		l = s.Pace(l, duty.CPUs(), o.Admission.Contended)
 	}
@@ -369,18 +228,14 @@ func (s *Server) Handler() http.Handler { return tellPanics(s.handler, s.log) }
 
 // Open begins to carry out what clients ask for. It is called once.
 func (s *Server) Open() {
-	close(s.opened)
+	s.admin.Open()
 	s.forwarded.Open()
 }
 
 // newHandlers makes the handlers of the API: for clients, and for operator routes.
-func newHandlers(o Options) (public, inProcess http.Handler, err error) {
+func newHandlers(o ServerOptions) (public, inProcess http.Handler, err error) {
 	account := cmp.Or(o.Account, cluster.DefaultAccount)
-	var home constraint.Home
-	if !o.AnyHome {
-		home = constraint.Home{Region: o.Region, Account: account, Aliases: strings.Join(o.AccountAliases, " ")}
-	}
-	items := api.New(o.Store, home)
+	items := api.New(o.Store, o.Home)
 	items.Region = o.Region
 	items.TableSize = o.TableSize
 	items.Admission = o.Admission
@@ -389,7 +244,6 @@ func newHandlers(o Options) (public, inProcess http.Handler, err error) {
 	if o.Interceptor != nil {
 		items.Intercept(o.Interceptor)
 	}
-	tables := o.control(account, home)
 	read := streams.Options{
 		Region: o.Region, Account: account, Store: o.Store, TableNames: o.Tables.TableNames, Past: o.PastTables, Now: o.Now,
 		Record: o.Tables.Lookup, Report: o.StreamReads, Refresh: o.RefreshPartitions,
@@ -400,7 +254,7 @@ func newHandlers(o Options) (public, inProcess http.Handler, err error) {
 			return nil, nil, fmt.Errorf("server: %w", err)
 		}
 	}
-	all := slices.Concat(items.Operations(), tables.Operations(), o.Features, streams.New(read).Operations())
+	all := slices.Concat(items.Operations(), o.Control.Operations(), o.Features, streams.New(read).Operations())
 	if err := all.Validate(); err != nil {
 		return nil, nil, fmt.Errorf("server: %w", err)
 	}
@@ -424,19 +278,7 @@ func newHandlers(o Options) (public, inProcess http.Handler, err error) {
 		wire.Observe = o.Telemetry.ExplainRequests(requests.Observe, guard.TableNames)
 		wire.RecordStages = o.Telemetry.LogsSlowRequests()
 	}
-	return withSessions(awsjson.NewHandler(wire), o, guard), newInProcessHandler(wire), nil
-}
-
-func (o *Options) control(account string, home constraint.Home) *control.Control {
-	if o.Control != nil {
-		return o.Control
-	}
-	return control.New(control.Options{
-		Region: o.Region, Account: account, AccountAliases: o.AccountAliases, Home: home,
-		Tables: o.Tables, TableSize: o.TableSize, IndexSize: o.IndexSize, Replicas: o.Replicas, Unions: o.Unions,
-		Changed: o.TablesChanged, AwaitTTL: o.AwaitTTL, Refresh: o.RefreshTables, RequireUpgrade: o.RequireUpgrade,
-		Prompt: o.Prompt, Encrypted: o.Encrypted, PretendKeys: o.PretendKeys, Logger: o.Logger, Now: o.Now,
-	})
+	return withSessions(awsjson.NewHandler(wire), o, guard), server.NewInProcessHandler(wire), nil
 }
 
 // Times that a client may take. Requests are small, and the handler gives large ones
@@ -444,7 +286,6 @@ func (o *Options) control(account string, home constraint.Home) *control.Control
 const (
 	headerTimeout = 10 * time.Second
 	bodyTimeout   = 25 * time.Second
-	answerTimeout = 2 * time.Minute
 	idleTimeout   = 5 * time.Minute
 	maxHeader     = 64 << 10
 )
@@ -454,7 +295,7 @@ func newHTTPServer(h http.Handler, log *slog.Logger) *http.Server {
 		Handler:           h,
 		ReadHeaderTimeout: headerTimeout,
 		ReadTimeout:       bodyTimeout,
-		WriteTimeout:      answerTimeout,
+		WriteTimeout:      server.AnswerTimeout,
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    maxHeader,
 		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
@@ -488,19 +329,13 @@ func (s *Server) serve(name string, server *httpserve.Server, l net.Listener) {
 			return
 		}
 		s.log.Error("server stopped unexpectedly", "server", name, "err", err)
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.mu.failed = fmt.Errorf("server: %s: %w", name, err)
+		s.admin.Fail(fmt.Errorf("server: %s: %w", name, err))
 	})
 }
 
 // Drain makes the node look not ready, so that load balancers send no more
 // requests. It goes on answering.
-func (s *Server) Drain() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.mu.draining = true
-}
+func (s *Server) Drain() { s.admin.Drain() }
 
 // Close stops to accept requests and waits for those under way until ctx ends;
 // then it cuts them off.
@@ -519,9 +354,7 @@ func (s *Server) Close(ctx context.Context) error {
 		err = errors.Join(err, shutdown(ctx, s.operations))
 	}
 	s.serving.Wait()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return errors.Join(err, s.mu.failed)
+	return errors.Join(err, s.admin.Err())
 }
 
 // shutdown returns when what requests were doing has ended, too, those that were cut off
@@ -532,34 +365,4 @@ func shutdown(ctx context.Context, server *httpserve.Server) error {
 		err = errors.Join(fmt.Errorf("server: shutdown aborted requests in progress: %w", err), server.Close())
 	}
 	return err
-}
-
-var (
-	errStarting = errors.New("starting")
-	errDraining = errors.New("draining")
-)
-
-func (s *Server) notReady() error { return s.check(s.ready) }
-
-func (s *Server) check(ready func() error) error {
-	s.mu.Lock()
-	draining, failed := s.mu.draining, s.mu.failed
-	s.mu.Unlock()
-	switch {
-	case failed != nil:
-		return failed
-	case draining:
-		return errDraining
-	}
-	if ready != nil {
-		if err := ready(); err != nil {
-			return err
-		}
-	}
-	select {
-	case <-s.opened:
-		return nil
-	default:
-		return errStarting
-	}
 }

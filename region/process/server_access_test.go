@@ -1,4 +1,4 @@
-package server_test
+package process_test
 
 import (
 	"crypto/sha256"
@@ -102,7 +102,7 @@ func createGames(t *testing.T, c *dynamodb.Client) (stream string) {
 		t.Fatal(err)
 	}
 	for _, player := range []string{"anna", "otto"} {
-		if _, err := c.PutItem(t.Context(), &dynamodb.PutItemInput{TableName: aws.String("games"), Item: attrs{"pk": str(player), "sk": num("1"), "score": str("a"), "secret": str("x")}}); err != nil {
+		if _, err := c.PutItem(t.Context(), &dynamodb.PutItemInput{TableName: aws.String("games"), Item: attrs{"pk": strValue(player), "sk": num("1"), "score": strValue("a"), "secret": strValue("x")}}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -1,4 +1,4 @@
-package server_test
+package process_test
 
 import (
 	"errors"
@@ -14,7 +14,7 @@ import (
 // this region and account only.
 func TestTableNamesMayBeARNs(t *testing.T) {
 	c, _, _ := newClient(t)
-	createTable(t, c, "named")
+	createSDKTable(t, c, "named")
 	for arn, want := range map[string]string{
 		"arn:aws:dynamodb:eu-test-1:000000000000:table/named":         "",
 		"arn:aws:dynamodb:us-test-1:000000000000:table/named":         "ValidationException",
@@ -30,9 +30,9 @@ func TestTableNamesMayBeARNs(t *testing.T) {
 			}
 			t.Errorf("%s of %s: %v, want %s", operation, arn, err, want)
 		}
-		_, err := c.GetItem(t.Context(), &dynamodb.GetItemInput{TableName: &arn, Key: attrs{"pk": str("a"), "sk": num("1")}})
+		_, err := c.GetItem(t.Context(), &dynamodb.GetItemInput{TableName: &arn, Key: attrs{"pk": strValue("a"), "sk": num("1")}})
 		check("GetItem", err)
-		_, err = c.PutItem(t.Context(), &dynamodb.PutItemInput{TableName: &arn, Item: attrs{"pk": str("a"), "sk": num("1")}})
+		_, err = c.PutItem(t.Context(), &dynamodb.PutItemInput{TableName: &arn, Item: attrs{"pk": strValue("a"), "sk": num("1")}})
 		check("PutItem", err)
 		described, err := c.DescribeTable(t.Context(), &dynamodb.DescribeTableInput{TableName: &arn})
 		check("DescribeTable", err)

@@ -1,4 +1,4 @@
-package server
+package process
 
 import (
 	"cmp"
@@ -20,7 +20,7 @@ var refusals = map[string]bool{
 
 // auditing returns a function that writes audit events: for every denied request, and for listed requests whatever
 // their outcome. An empty eventSource means that of each request's target.
-func auditing(o Options, guard *access.Guard, eventSource string, listed func(r *awsjson.Request) bool) func(r *awsjson.Request, exception string) {
+func auditing(o ServerOptions, guard *access.Guard, eventSource string, listed func(r *awsjson.Request) bool) func(r *awsjson.Request, exception string) {
 	if o.Audit == nil {
 		return nil
 	}

@@ -1,4 +1,4 @@
-package server_test
+package process_test
 
 import (
 	"encoding/json"
@@ -14,6 +14,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/region/api/apitest"
 	"github.com/roundtabledb/roundtable/region/audit"
+	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/region/server"
 )
 
@@ -90,7 +91,7 @@ func TestAuditOfOperators(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = log.Close() })
 	store := apitest.New(t)
-	here, _ := operated(t, server.Options{Store: store, Tables: store, Nodes: new(departures), Audit: log})
+	here, _ := operated(t, process.ServerOptions{Options: server.Options{Tables: store, Nodes: new(departures), Audit: log}, Store: store})
 	for _, path := range []string{"/nodes/a/drain", "/nodes/c/keep"} {
 		answer, err := http.Post(here+path, "", nil)
 		if err != nil {

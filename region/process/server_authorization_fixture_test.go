@@ -1,4 +1,4 @@
-package server_test
+package process_test
 
 import (
 	"context"
@@ -15,6 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/api/apitest"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/policy"
+	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/region/server"
 )
 
@@ -43,8 +44,9 @@ func newIAMFixture(t *testing.T) *iamFixture {
 		t.Fatal(err)
 	}
 	f := &iamFixture{t: t, url: "http://" + listener.Addr().String(), store: apitest.New(t)}
-	s := start(t, server.Options{
-		Region: apitest.Region, API: listener, Store: f.store, Tables: f.store,
+	s := startServer(t, process.ServerOptions{
+		Options: server.Options{Region: apitest.Region, Tables: f.store},
+		API:     listener, Store: f.store,
 		Authenticate: func(*http.Request, []byte) (*policy.Principal, error) { return f.caller.Load(), nil },
 	})
 	t.Cleanup(func() {

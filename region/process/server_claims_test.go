@@ -1,4 +1,4 @@
-package server_test
+package process_test
 
 import (
 	"log/slog"
@@ -59,7 +59,7 @@ func TestSessionsKeepClaims(t *testing.T) {
 		t.Fatal(err)
 	}
 	get := func(as aws.CredentialsProvider, key string) error {
-		_, err := client.GetItem(t.Context(), &dynamodb.GetItemInput{TableName: aws.String("games"), Key: attrs{"pk": str(key), "sk": num("1")}}, func(o *dynamodb.Options) { o.Credentials = as })
+		_, err := client.GetItem(t.Context(), &dynamodb.GetItemInput{TableName: aws.String("games"), Key: attrs{"pk": strValue(key), "sk": num("1")}}, func(o *dynamodb.Options) { o.Credentials = as })
 		return err
 	}
 	const onlyAnna = `{"Statement": {"Sid": "", "Effect": "Allow", "Action": "*", "Resource": "*", "Condition": {"StringEquals": {"issuer.example/Cluster:sub": "anna"}}}}`

@@ -1,4 +1,4 @@
-package server_test
+package process_test
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/api/apitest"
+	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/region/server"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage"
@@ -38,7 +39,7 @@ func TestConflictsAreShown(t *testing.T) {
 		whole.Item = item.Encode(it.With("v", item.Num(item.NumberFromInt(7))))
 		return link.Journal{Conflicts: []link.Conflict{whole, c}, Next: "1.4", More: true}, nil
 	}
-	here, far := operated(t, server.Options{Store: store, Tables: store, Conflicts: conflicts})
+	here, far := operated(t, process.ServerOptions{Options: server.Options{Tables: store, Conflicts: conflicts}, Store: store})
 	const write = `{"region":"eu","at":"1970-01-01T00:00:01Z","version":"1000.0"}`
 	one := `{"table":"orders","key":{"id":{"S":"k"}},"met":"1970-01-01T00:00:01.5Z","won":{"region":"us","at":"1970-01-01T00:00:01.001Z","version":"1001.0"},"lost":` + write + `,"item":`
 	for _, tt := range []struct {

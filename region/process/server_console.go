@@ -1,4 +1,4 @@
-package server
+package process
 
 import (
 	"cmp"
@@ -18,13 +18,12 @@ type Console struct {
 }
 
 // forwards reports whether any port forwards requests to linked regions.
-func (o *Options) forwards() bool { return o.Routing != nil || o.Console != nil && o.Console.Routing }
-
-// checksCredentials reports whether a signature proves who calls.
-func (o *Options) checksCredentials() bool { return o.Sessions != nil && !o.Sessions.AcceptsAny() }
+func (o *ServerOptions) forwards() bool {
+	return o.Routing != nil || o.Console != nil && o.Console.Routing
+}
 
 // withConsole adds the console to the handler of a port. api serves the console's API requests.
-func withConsole(o Options, port, api http.Handler, operationsPort bool) http.Handler {
+func withConsole(o ServerOptions, port, api http.Handler, operationsPort bool) http.Handler {
 	if o.Console == nil || !operationsPort && !o.OperationsOnAPI {
 		return port
 	}
@@ -35,7 +34,7 @@ func withConsole(o Options, port, api http.Handler, operationsPort bool) http.Ha
 	return console.Mount(console.Options{
 		Config: console.Config{
 			Region: o.Region, Node: o.Node, Account: cmp.Or(o.Account, cluster.DefaultAccount), Version: o.Console.Version,
-			SignIn: o.checksCredentials(), Regions: []string{o.Region}, URLs: o.ConsoleURLs, Routing: o.forwards(),
+			SignIn: o.ChecksCredentials(), Regions: []string{o.Region}, URLs: o.ConsoleURLs, Routing: o.forwards(),
 		},
 		LinkedRegions: linked, API: api, OperationsPort: operationsPort, APIHasTLS: o.TLS != nil,
 	}, port)

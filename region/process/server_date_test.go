@@ -1,4 +1,4 @@
-package server
+package process
 
 import (
 	"net/http"

@@ -1,4 +1,4 @@
-package server
+package process
 
 import (
 	"testing"
@@ -6,11 +6,12 @@ import (
 
 	"github.com/roundtabledb/roundtable/region/api/apitest"
 	"github.com/roundtabledb/roundtable/region/control"
+	"github.com/roundtabledb/roundtable/region/server"
 )
 
 func TestFeaturesCannotReplaceOperations(t *testing.T) {
 	store := apitest.New(t)
-	o := Options{Store: store, Tables: store, Now: time.Now}
+	o := ServerOptions{Options: server.Options{Tables: store, Now: time.Now}, Store: store, Control: control.New(control.Options{Tables: store})}
 	if _, _, err := newHandlers(o); err != nil {
 		t.Fatal(err)
 	}

@@ -1,16 +1,18 @@
-package server_test
+package process_test
 
 import (
 	"errors"
 	"sync/atomic"
 	"testing"
 
+	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/api/apitest"
+	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/region/server"
 )
 
 func TestHealthChecksOnTheAPIPort(t *testing.T) {
-	for name, o := range map[string]server.Options{
+	for name, o := range map[string]process.ServerOptions{
 		"serve": {},
 		"dev":   {OperationsOnAPI: true},
 		"local": {OperationsOnAPI: true, InPlaceOfLocal: true},
@@ -18,7 +20,7 @@ func TestHealthChecksOnTheAPIPort(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			store, front := apitest.New(t), newPipes()
 			o.Region, o.API, o.Store, o.Tables = apitest.Region, front, store, store
-			s, err := server.Prepare(o)
+			s, err := processtest.PrepareServer(o)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -26,7 +28,7 @@ func TestHealthChecksOnTheAPIPort(t *testing.T) {
 			expect := func(state string, ready int) {
 				t.Helper()
 				for path, want := range map[string]int{"/healthz": 200, "/readyz": ready, "/ping": ready, "/shell": ready, "/shell/": ready} {
-					if status, body := get(t, client, path); status != want {
+					if status, body := getPath(t, client, path); status != want {
 						t.Errorf("%s: GET %s = %d %q, want %d", state, path, status, body, want)
 					}
 				}
@@ -46,10 +48,13 @@ func TestHealthChecksOnTheAPIPort(t *testing.T) {
 func TestReadinessModesForStrongTables(t *testing.T) {
 	var up atomic.Bool
 	store, front := apitest.New(t), newPipes()
-	s, err := server.Prepare(server.Options{
-		Region: apitest.Region, API: front, Store: store, Tables: store,
-		RegionReady: func() error { return nil },
-		Ready:       func() error { return map[bool]error{false: errors.New("no leader")}[up.Load()] },
+	s, err := processtest.PrepareServer(process.ServerOptions{
+		Options: server.Options{
+			Region: apitest.Region, Tables: store,
+			RegionReady: func() error { return nil },
+			Ready:       func() error { return map[bool]error{false: errors.New("no leader")}[up.Load()] },
+		},
+		API: front, Store: store,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -67,7 +72,7 @@ func TestReadinessModesForStrongTables(t *testing.T) {
 		{true, "ignore&check=other", 400}, {false, "require&check=traffic", 200}, {false, "require&check=kubernetes", 503},
 	} {
 		up.Store(step.up)
-		if status, body := get(t, client, "/readyz?strong="+step.mode); status != step.want {
+		if status, body := getPath(t, client, "/readyz?strong="+step.mode); status != step.want {
 			t.Errorf("step %d, %+v: %d %q", i, step, status, body)
 		}
 	}

@@ -1,4 +1,4 @@
-package server_test
+package process_test
 
 import (
 	"context"
@@ -17,6 +17,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/region/api/apitest"
 	"github.com/roundtabledb/roundtable/region/audit"
+	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/region/server"
 	"github.com/roundtabledb/roundtable/storage"
 )
@@ -60,8 +61,9 @@ func TestVerifyRoute(t *testing.T) {
 		defer log.Close()
 		var running atomic.Bool
 		port := newPipes()
-		s := start(t, server.Options{
-			Region: apitest.Region, API: newPipes(), Operations: loopbackPipes{port}, Store: store, Tables: store, Audit: log, Verify: slowVerify(&running),
+		s := startServer(t, process.ServerOptions{
+			Options: server.Options{Region: apitest.Region, Tables: store, Audit: log, Verify: slowVerify(&running)},
+			API:     newPipes(), Operations: loopbackPipes{port}, Store: store,
 		})
 		defer s.Close(context.Background())
 		client := port.client(t)

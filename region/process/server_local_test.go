@@ -1,17 +1,20 @@
-package server_test
+package process_test
 
 import (
 	"net/http"
 	"testing"
 
+	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/api/apitest"
+	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/region/server"
 )
 
 func TestRootAnswersLikeDynamoDBLocal(t *testing.T) {
 	store, front := apitest.New(t), newPipes()
-	s, err := server.Prepare(server.Options{
-		Region: apitest.Region, API: front, Store: store, Tables: store, OperationsOnAPI: true, InPlaceOfLocal: true,
+	s, err := processtest.PrepareServer(process.ServerOptions{
+		Options: server.Options{Region: apitest.Region, Tables: store},
+		API:     front, Store: store, OperationsOnAPI: true, InPlaceOfLocal: true,
 	})
 	if err != nil {
 		t.Fatal(err)

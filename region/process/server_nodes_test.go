@@ -1,4 +1,4 @@
-package server_test
+package process_test
 
 import (
 	"context"
@@ -15,6 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/api/apitest"
+	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/region/server"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/item"
@@ -35,7 +36,7 @@ func (d *departures) Keep(_ context.Context, id cluster.NodeID) error {
 
 // operated starts an operations server. It returns its local address, and a second way to reach it that counts as
 // remote.
-func operated(t *testing.T, o server.Options) (here string, far *pipes) {
+func operated(t *testing.T, o process.ServerOptions) (here string, far *pipes) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -44,7 +45,7 @@ func operated(t *testing.T, o server.Options) (here string, far *pipes) {
 	far = newPipes()
 	for _, o.Operations = range []net.Listener{l, far} {
 		o.Region, o.API = apitest.Region, newPipes()
-		s := start(t, o)
+		s := startServer(t, o)
 		t.Cleanup(func() { _ = s.Close(context.Background()) })
 	}
 	return "http://" + l.Addr().String(), far
@@ -57,7 +58,7 @@ func TestChangesComeFromHere(t *testing.T) {
 	if _, err := store.CreateTable(t.Context(), schema.Table{Name: "orders", Partition: schema.KeyAttribute{Name: "id", Kind: item.S}}, global); err != nil {
 		t.Fatal(err)
 	}
-	here, far := operated(t, server.Options{Store: store, Tables: store, Nodes: asked})
+	here, far := operated(t, process.ServerOptions{Options: server.Options{Tables: store, Nodes: asked}, Store: store})
 	for _, tt := range []struct {
 		client       *http.Client
 		path, origin string

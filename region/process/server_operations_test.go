@@ -1,4 +1,4 @@
-package server_test
+package process_test
 
 import (
 	"bytes"
@@ -15,7 +15,9 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/api/apitest"
+	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/region/server"
 	"github.com/roundtabledb/roundtable/region/telemetry"
 )
@@ -66,10 +68,10 @@ func (p *pipes) client(t *testing.T) *http.Client {
 	return &http.Client{Transport: transport}
 }
 
-// start serves clients at once.
-func start(t *testing.T, o server.Options) *server.Server {
+// startServer serves clients at once.
+func startServer(t *testing.T, o process.ServerOptions) *process.Server {
 	t.Helper()
-	s, err := server.Prepare(o)
+	s, err := processtest.PrepareServer(o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,7 +79,7 @@ func start(t *testing.T, o server.Options) *server.Server {
 	return s
 }
 
-func get(t *testing.T, c *http.Client, path string) (int, string) {
+func getPath(t *testing.T, c *http.Client, path string) (int, string) {
 	t.Helper()
 	r, err := c.Get("http://ops" + path)
 	if err != nil {
@@ -121,15 +123,18 @@ func TestOperators(t *testing.T) {
 	store := apitest.New(t)
 	front, back := newPipes(), newPipes()
 	var notReady atomic.Pointer[error]
-	s := start(t, server.Options{
-		Region: apitest.Region, Node: "n1", API: front, Operations: back, Store: store, Tables: store, Telemetry: measured,
-		Ready: func() error {
-			if err := notReady.Load(); err != nil {
-				return *err
-			}
-			return nil
+	s := startServer(t, process.ServerOptions{
+		Options: server.Options{
+			Region: apitest.Region, Node: "n1", Tables: store, Telemetry: measured,
+			Ready: func() error {
+				if err := notReady.Load(); err != nil {
+					return *err
+				}
+				return nil
+			},
+			Status: func(context.Context) any { return map[string]int{"partitions": 3} },
 		},
-		Status: func(context.Context) any { return map[string]int{"partitions": 3} },
+		API: front, Operations: back, Store: store,
 	})
 	api, ops := front.client(t), back.client(t)
 
@@ -140,14 +145,14 @@ func TestOperators(t *testing.T) {
 		t.Fatalf("%d %s %v", status, body, err)
 	}
 	for path, want := range map[string]string{"/healthz": "ok\n", "/readyz": "ok\n", "/status": "{\n  \"partitions\": 3\n}\n"} {
-		if status, body := get(t, ops, path); status != 200 || body != want {
+		if status, body := getPath(t, ops, path); status != 200 || body != want {
 			t.Errorf("%s: %d %s", path, status, body)
 		}
 	}
-	if status, _ := get(t, ops, "/other"); status != 404 {
+	if status, _ := getPath(t, ops, "/other"); status != 404 {
 		t.Errorf("/other: %d", status)
 	}
-	_, metrics := get(t, ops, "/metrics")
+	_, metrics := getPath(t, ops, "/metrics")
 	for _, want := range []string{
 		`roundtable_requests_total{exception="",operation="ListTables",status="200"} 1`,
 		`roundtable_requests_total{exception="ValidationException",operation="GetItem",status="400"} 1`,
@@ -164,12 +169,12 @@ func TestOperators(t *testing.T) {
 
 	reason := errors.New("catching up")
 	notReady.Store(&reason)
-	if status, body := get(t, ops, "/readyz"); status != 503 || body != "catching up\n" {
+	if status, body := getPath(t, ops, "/readyz"); status != 503 || body != "catching up\n" {
 		t.Errorf("/readyz: %d %s", status, body)
 	}
 	notReady.Store(nil)
 	s.Drain()
-	if status, body := get(t, ops, "/readyz"); status != 503 || body != "draining\n" {
+	if status, body := getPath(t, ops, "/readyz"); status != 503 || body != "draining\n" {
 		t.Errorf("/readyz: %d %s", status, body)
 	}
 	if status, _, err := post(t, api, "ListTables", "{}"); err != nil || status != 200 {
@@ -185,7 +190,7 @@ func TestOperators(t *testing.T) {
 // any path.
 func TestOneDoor(t *testing.T) {
 	store, front := apitest.New(t), newPipes()
-	s := start(t, server.Options{Region: apitest.Region, API: front, OperationsOnAPI: true, Store: store, Tables: store})
+	s := startServer(t, process.ServerOptions{Options: server.Options{Region: apitest.Region, Tables: store}, API: front, OperationsOnAPI: true, Store: store})
 	client := front.client(t)
 	for path, want := range map[string]int{"": 200, "/": 200, "//": 200, "/./db//": 200, "/healthz": 200} {
 		if status, body, err := postTo(t, client, path, "ListTables", "{}"); err != nil || status != want {
@@ -193,7 +198,7 @@ func TestOneDoor(t *testing.T) {
 		}
 	}
 	for path, want := range map[string]int{"/": 200, "/healthz": 200, "/other": 404} {
-		if status, body := get(t, client, path); status != want {
+		if status, body := getPath(t, client, path); status != want {
 			t.Errorf("GET %s: %d %s", path, status, body)
 		}
 	}
@@ -214,7 +219,7 @@ func TestCloseWaitsForRequests(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				store := apitest.New(t)
 				front := newPipes()
-				s := start(t, server.Options{Region: apitest.Region, API: front, Store: store, Tables: store})
+				s := startServer(t, process.ServerOptions{Options: server.Options{Region: apitest.Region, Tables: store}, API: front, Store: store})
 				api := front.client(t)
 				if status, body, err := post(t, api, "CreateTable", tab); status != 200 {
 					t.Fatalf("%d %s %v", status, body, err)
@@ -260,14 +265,17 @@ func TestCloseWaitsForOperators(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, front, back := apitest.New(t), newPipes(), newPipes()
 		var ended atomic.Bool
-		s := start(t, server.Options{
-			Region: apitest.Region, API: front, Operations: back, Store: store, Tables: store,
-			Status: func(ctx context.Context) any {
-				<-ctx.Done()
-				time.Sleep(time.Second)
-				ended.Store(true)
-				return nil
+		s := startServer(t, process.ServerOptions{
+			Options: server.Options{
+				Region: apitest.Region, Tables: store,
+				Status: func(ctx context.Context) any {
+					<-ctx.Done()
+					time.Sleep(time.Second)
+					ended.Store(true)
+					return nil
+				},
 			},
+			API: front, Operations: back, Store: store,
 		})
 		answered := make(chan error, 1)
 		go func() {
@@ -296,9 +304,12 @@ func TestPanic(t *testing.T) {
 	store.FailGet = func(context.Context, *catalog.Table, []byte) error { panic("of a store") }
 	var log bytes.Buffer
 	front := newPipes()
-	s := start(t, server.Options{
-		Region: apitest.Region, API: front, Store: store, Tables: store,
-		Logger: slog.New(slog.NewTextHandler(&log, nil)), // of what is no less than Info
+	s := startServer(t, process.ServerOptions{
+		Options: server.Options{
+			Region: apitest.Region, Tables: store,
+			Logger: slog.New(slog.NewTextHandler(&log, nil)),
+		},
+		API: front, Store: store, // of what is no less than Info,
 	})
 	api := front.client(t)
 	if status, body, err := post(t, api, "CreateTable", tab); status != 200 {

@@ -1,4 +1,4 @@
-package server
+package process
 
 import (
 	"fmt"
@@ -67,8 +67,8 @@ func portOf(u *url.URL) string {
 
 // withOrigins refuses the requests of other pages. Leaving out the CORS headers would only hide the response, and
 // not even that from a page whose DNS name has been pointed at this node.
-func withOrigins(h http.Handler, o Options) http.Handler {
-	if o.checksCredentials() && len(o.Origins) == 0 || slices.Contains(o.Origins, "*") {
+func withOrigins(h http.Handler, o ServerOptions) http.Handler {
+	if o.ChecksCredentials() && len(o.Origins) == 0 || slices.Contains(o.Origins, "*") {
 		return h
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

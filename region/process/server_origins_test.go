@@ -1,4 +1,4 @@
-package server_test
+package process_test
 
 import (
 	"net/http"
@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/roundtabledb/roundtable/region/api/apitest"
+	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/region/server"
 )
 
@@ -25,7 +26,7 @@ func TestOrigins(t *testing.T) {
 		{"app.example other.example:443", "http://app.example:81 https://app.example https://other.example", "https://a.app.example http://other.example"},
 	} {
 		store := apitest.New(t)
-		s := start(t, server.Options{Region: apitest.Region, Store: store, Tables: store, Origins: strings.Fields(c.list)})
+		s := startServer(t, process.ServerOptions{Options: server.Options{Region: apitest.Region, Tables: store}, Store: store, Origins: strings.Fields(c.list)})
 		for origins, status := range map[string]int{c.allowed: http.StatusOK, c.refused: http.StatusForbidden} {
 			for origin := range strings.FieldsSeq(origins) {
 				for _, method := range []string{http.MethodOptions, http.MethodPost} {
@@ -43,7 +44,7 @@ func TestOrigins(t *testing.T) {
 		}
 	}
 	for _, entry := range []string{"", "https://", "*.example", "https://app.example/page", "https://user@app.example", "app.example:port", "a b"} {
-		if (server.Origins{entry}).Validate() == nil {
+		if (process.Origins{entry}).Validate() == nil {
 			t.Errorf("%q is accepted", entry)
 		}
 	}

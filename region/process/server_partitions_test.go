@@ -1,4 +1,4 @@
-package server_test
+package process_test
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/region/api/apitest"
 	"github.com/roundtabledb/roundtable/region/audit"
+	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/region/server"
 	"github.com/roundtabledb/roundtable/storage"
 )
@@ -38,7 +39,7 @@ func TestSplitIsGuardedAndAudited(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = log.Close() })
 	store, table := apitest.New(t), new(onePartition)
-	local, far := operated(t, server.Options{Store: store, Tables: store, Audit: log, Partitions: table})
+	local, far := operated(t, process.ServerOptions{Options: server.Options{Tables: store, Audit: log, Partitions: table}, Store: store})
 	for i, tt := range []struct {
 		client       *http.Client
 		path, origin string

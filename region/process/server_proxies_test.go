@@ -1,4 +1,4 @@
-package server_test
+package process_test
 
 import (
 	"bufio"
@@ -14,6 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/api/apitest"
 	"github.com/roundtabledb/roundtable/region/policy"
+	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/region/server"
 )
 
@@ -36,8 +37,9 @@ func TestProxyProtocolGivesPoliciesTheClientsAddress(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			store, l := apitest.New(t), must.Get(net.Listen("tcp", "127.0.0.1:0"))
-			s := start(t, server.Options{
-				Region: apitest.Region, API: l, Store: store, Tables: store, Proxies: strings.Fields(c.proxies),
+			s := startServer(t, process.ServerOptions{
+				Options: server.Options{Region: apitest.Region, Tables: store},
+				API:     l, Store: store, Proxies: strings.Fields(c.proxies),
 				Authenticate: func(*http.Request, []byte) (*policy.Principal, error) { return caller, nil },
 			})
 			defer s.Close(t.Context())
@@ -56,7 +58,7 @@ func TestProxyProtocolGivesPoliciesTheClientsAddress(t *testing.T) {
 			}
 		})
 	}
-	if err := (server.Proxies{"balancer.example"}).Validate(); err == nil {
+	if err := (process.Proxies{"balancer.example"}).Validate(); err == nil {
 		t.Error("a host name is accepted")
 	}
 }

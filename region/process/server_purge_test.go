@@ -1,4 +1,4 @@
-package server_test
+package process_test
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/region/api/apitest"
 	"github.com/roundtabledb/roundtable/region/audit"
+	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/region/server"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
@@ -30,7 +31,7 @@ func TestPurgeIsGuardedAndAudited(t *testing.T) {
 		return 0, false, nil
 	}
 	store := apitest.New(t)
-	local, far := operated(t, server.Options{Store: store, Tables: store, Audit: log, Purge: purge})
+	local, far := operated(t, process.ServerOptions{Options: server.Options{Tables: store, Audit: log, Purge: purge}, Store: store})
 	for i, tt := range []struct {
 		client       *http.Client
 		path, origin string

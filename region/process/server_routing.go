@@ -1,4 +1,4 @@
-package server
+package process
 
 import (
 	"context"
@@ -20,7 +20,7 @@ type Regions interface {
 }
 
 // linkTo returns the current link to a region, or nil.
-func (o *Options) linkTo(region string) routing.Link {
+func (o *ServerOptions) linkTo(region string) routing.Link {
 	if region == o.Region { // most requests, which need no copy of the links
 		return nil
 	}
@@ -32,7 +32,7 @@ func (o *Options) linkTo(region string) routing.Link {
 
 // routingMiddleware returns a function that makes a handler forward the requests that are signed for
 // a linked region, if the node forwards any. All such handlers share one set of limits.
-func (s *Server) routingMiddleware(o Options) (func(local http.Handler) http.Handler, error) {
+func (s *Server) routingMiddleware(o ServerOptions) (func(local http.Handler) http.Handler, error) {
 	if o.Regions == nil || !o.forwards() {
 		return func(local http.Handler) http.Handler { return local }, nil
 	}
@@ -44,7 +44,7 @@ func (s *Server) routingMiddleware(o Options) (func(local http.Handler) http.Han
 	if err != nil {
 		return nil, err
 	}
-	forward := s.untilOpen(o.traced(forwarder))
+	forward := s.admin.UntilOpen(o.traced(forwarder))
 	return func(local http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if forwarder.Handles(r) {
@@ -56,12 +56,9 @@ func (s *Server) routingMiddleware(o Options) (func(local http.Handler) http.Han
 	}, nil
 }
 
-// preferred reports whether other regions should forward to this node rather than to another.
-func (s *Server) preferred() bool { return s.checkTraffic(true) == nil }
-
 // warnOfMisdirectedChanges logs control-plane changes that are signed for a linked region, whether
 // they are executed or refused. It wraps only those operations, so others parse no credential scope.
-func warnOfMisdirectedChanges(o Options, wire *awsjson.Options, controlPlane map[string]bool) {
+func warnOfMisdirectedChanges(o ServerOptions, wire *awsjson.Options, controlPlane map[string]bool) {
 	if o.Regions == nil {
 		return
 	}

@@ -1,4 +1,4 @@
-package server_test
+package process_test
 
 import (
 	"bytes"
@@ -20,6 +20,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/roundtabledb/roundtable/region/api/apitest"
+	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/region/server"
 )
 
@@ -32,7 +33,7 @@ func newClient(t *testing.T) (*dynamodb.Client, *apitest.Store, string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := start(t, server.Options{Region: apitest.Region, API: listener, Store: store, Tables: store})
+	s := startServer(t, process.ServerOptions{Options: server.Options{Region: apitest.Region, Tables: store}, API: listener, Store: store})
 	t.Cleanup(func() {
 		if err := s.Close(context.Background()); err != nil {
 			t.Error(err)
@@ -70,8 +71,8 @@ func (p plainBodies) RoundTrip(r *http.Request) (*http.Response, error) {
 
 type attrs = map[string]types.AttributeValue
 
-func str(v string) types.AttributeValue { return &types.AttributeValueMemberS{Value: v} }
-func num(v string) types.AttributeValue { return &types.AttributeValueMemberN{Value: v} }
+func strValue(v string) types.AttributeValue { return &types.AttributeValueMemberS{Value: v} }
+func num(v string) types.AttributeValue      { return &types.AttributeValueMemberN{Value: v} }
 
 var ignoreSerde = cmpopts.IgnoreUnexported(
 	types.AttributeValueMemberS{}, types.AttributeValueMemberN{}, types.AttributeValueMemberM{},
@@ -79,8 +80,8 @@ var ignoreSerde = cmpopts.IgnoreUnexported(
 	types.AttributeValueMemberNULL{}, types.AttributeValueMemberB{},
 )
 
-// createTable makes a table with a partition key pk and a sort key sk.
-func createTable(t *testing.T, c *dynamodb.Client, name string) {
+// createSDKTable makes a table with a partition key pk and a sort key sk.
+func createSDKTable(t *testing.T, c *dynamodb.Client, name string) {
 	t.Helper()
 	out, err := c.CreateTable(t.Context(), &dynamodb.CreateTableInput{
 		TableName:   aws.String(name),
@@ -104,10 +105,10 @@ func createTable(t *testing.T, c *dynamodb.Client, name string) {
 
 func TestItemLife(t *testing.T) {
 	c, _, _ := newClient(t)
-	createTable(t, c, "life")
+	createSDKTable(t, c, "life")
 	ctx := t.Context()
 	item := attrs{
-		"pk": str("a"), "sk": num("1"), "text": str("grüße \"\\\n\u2028"),
+		"pk": strValue("a"), "sk": num("1"), "text": strValue("grüße \"\\\n\u2028"),
 		"doc":    &types.AttributeValueMemberM{Value: attrs{"list": &types.AttributeValueMemberL{Value: []types.AttributeValue{num("3.14"), &types.AttributeValueMemberBOOL{Value: true}, &types.AttributeValueMemberNULL{Value: true}}}}},
 		"set":    &types.AttributeValueMemberSS{Value: []string{"a", "b"}},
 		"bytes_": &types.AttributeValueMemberB{Value: []byte{0, 1, 255}},
@@ -115,7 +116,7 @@ func TestItemLife(t *testing.T) {
 	if _, err := c.PutItem(ctx, &dynamodb.PutItemInput{TableName: aws.String("life"), Item: item}); err != nil {
 		t.Fatal(err)
 	}
-	key := attrs{"pk": str("a"), "sk": num("1")}
+	key := attrs{"pk": strValue("a"), "sk": num("1")}
 	got, err := c.GetItem(ctx, &dynamodb.GetItemInput{TableName: aws.String("life"), Key: key, ConsistentRead: aws.Bool(true), ReturnConsumedCapacity: types.ReturnConsumedCapacityIndexes})
 	if err != nil {
 		t.Fatal(err)
@@ -165,12 +166,12 @@ func TestItemLife(t *testing.T) {
 
 func TestQueryPages(t *testing.T) {
 	c, _, _ := newClient(t)
-	createTable(t, c, "pages")
+	createSDKTable(t, c, "pages")
 	ctx := t.Context()
 	for i := range 10 {
 		for _, pk := range []string{"a", "b"} {
 			if _, err := c.PutItem(ctx, &dynamodb.PutItemInput{TableName: aws.String("pages"), Item: attrs{
-				"pk": str(pk), "sk": num(fmt.Sprint(i - 3)), "even": &types.AttributeValueMemberBOOL{Value: i%2 == 0},
+				"pk": strValue(pk), "sk": num(fmt.Sprint(i - 3)), "even": &types.AttributeValueMemberBOOL{Value: i%2 == 0},
 			}}); err != nil {
 				t.Fatal(err)
 			}
@@ -198,7 +199,7 @@ func TestQueryPages(t *testing.T) {
 			in := &dynamodb.QueryInput{
 				TableName:                 aws.String("pages"),
 				KeyConditionExpression:    aws.String("pk = :pk"),
-				ExpressionAttributeValues: attrs{":pk": str("a")},
+				ExpressionAttributeValues: attrs{":pk": strValue("a")},
 				ScanIndexForward:          aws.Bool(!tc.backward),
 				ConsistentRead:            aws.Bool(true),
 			}
@@ -236,13 +237,13 @@ func TestQueryPages(t *testing.T) {
 
 func TestScanSegments(t *testing.T) {
 	c, _, _ := newClient(t)
-	createTable(t, c, "scanned")
+	createSDKTable(t, c, "scanned")
 	ctx := t.Context()
 	var want []string
 	for i := range 60 {
 		pk := fmt.Sprintf("%02d", i)
 		want = append(want, pk)
-		if _, err := c.PutItem(ctx, &dynamodb.PutItemInput{TableName: aws.String("scanned"), Item: attrs{"pk": str(pk), "sk": num("0")}}); err != nil {
+		if _, err := c.PutItem(ctx, &dynamodb.PutItemInput{TableName: aws.String("scanned"), Item: attrs{"pk": strValue(pk), "sk": num("0")}}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -274,11 +275,11 @@ func TestScanSegments(t *testing.T) {
 // TestPageOfOneMegabyte reads items that fill more than a page.
 func TestPageOfOneMegabyte(t *testing.T) {
 	c, _, _ := newClient(t)
-	createTable(t, c, "large")
+	createSDKTable(t, c, "large")
 	ctx := t.Context()
 	for i := range 5 {
 		_, err := c.PutItem(ctx, &dynamodb.PutItemInput{TableName: aws.String("large"), Item: attrs{
-			"pk": str("a"), "sk": num(fmt.Sprint(i)), "fill": str(strings.Repeat("x", 300_000)),
+			"pk": strValue("a"), "sk": num(fmt.Sprint(i)), "fill": strValue(strings.Repeat("x", 300_000)),
 		}})
 		if err != nil {
 			t.Fatal(err)
@@ -286,7 +287,7 @@ func TestPageOfOneMegabyte(t *testing.T) {
 	}
 	page, err := c.Query(ctx, &dynamodb.QueryInput{
 		TableName: aws.String("large"), KeyConditionExpression: aws.String("pk = :a"),
-		ExpressionAttributeValues: attrs{":a": str("a")}, ReturnConsumedCapacity: types.ReturnConsumedCapacityTotal,
+		ExpressionAttributeValues: attrs{":a": strValue("a")}, ReturnConsumedCapacity: types.ReturnConsumedCapacityTotal,
 	})
 	if err != nil {
 		t.Fatal(err)

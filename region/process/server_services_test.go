@@ -1,4 +1,4 @@
-package server_test
+package process_test
 
 import (
 	"context"
@@ -24,6 +24,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/audit"
 	"github.com/roundtabledb/roundtable/region/auth"
 	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/region/server"
 )
 
@@ -63,8 +64,9 @@ func probeServer(t *testing.T) (url, auditFile string) {
 		t.Fatal(err)
 	}
 	store := apitest.New(t)
-	s := start(t, server.Options{
-		Region: apitest.Region, API: listener, Store: store, Tables: store, Audit: log, Logger: logger,
+	s := startServer(t, process.ServerOptions{
+		Options: server.Options{Region: apitest.Region, Tables: store, Audit: log, Logger: logger},
+		API:     listener, Store: store,
 		Authenticate: verifier.Verify, Plausible: verifier.Plausible,
 		Features: probeOperations(),
 	})

@@ -1,4 +1,4 @@
-package server
+package process
 
 import (
 	"net/http"
@@ -12,7 +12,7 @@ import (
 )
 
 // withSessions serves STS and IAM requests on the DynamoDB endpoint, so that clients need no second address.
-func withSessions(h http.Handler, o Options, guard *access.Guard) http.Handler {
+func withSessions(h http.Handler, o ServerOptions, guard *access.Guard) http.Handler {
 	if o.Sessions == nil {
 		return h
 	}

@@ -1,4 +1,4 @@
-package server_test
+package process_test
 
 import (
 	"encoding/json"
@@ -83,7 +83,7 @@ func TestRoles(t *testing.T) {
 	role := stscreds.NewAssumeRoleProvider(stsClient(t, first, "anna"), "arn:aws:iam::000000000000:role/reader", func(o *stscreds.AssumeRoleOptions) {
 		o.ExternalID, o.RoleSessionName = aws.String("magic"), "lunch"
 	})
-	get := &dynamodb.GetItemInput{TableName: aws.String("games"), Key: attrs{"pk": str("anna"), "sk": num("1")}}
+	get := &dynamodb.GetItemInput{TableName: aws.String("games"), Key: attrs{"pk": strValue("anna"), "sk": num("1")}}
 	if out, err := client.GetItem(t.Context(), get, as(role)); err != nil || len(out.Item) == 0 {
 		t.Errorf("%v, %v", out, err)
 	}

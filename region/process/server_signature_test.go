@@ -1,4 +1,4 @@
-package server_test
+package process_test
 
 import (
 	"context"
@@ -20,6 +20,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/api/apitest"
 	"github.com/roundtabledb/roundtable/region/audit"
 	"github.com/roundtabledb/roundtable/region/auth"
+	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/region/server"
 )
 
@@ -59,7 +60,7 @@ func auditedDoor(t *testing.T, keys string, log *audit.Log) (url string) {
 		t.Fatal(err)
 	}
 	store := apitest.New(t)
-	s := start(t, server.Options{Region: apitest.Region, API: listener, Store: store, Tables: store, Authenticate: verifier.Verify, Plausible: verifier.Plausible, Sessions: verifier, Audit: log})
+	s := startServer(t, process.ServerOptions{Options: server.Options{Region: apitest.Region, Tables: store, Sessions: verifier, Audit: log}, API: listener, Store: store, Authenticate: verifier.Verify, Plausible: verifier.Plausible})
 	t.Cleanup(func() {
 		if err := s.Close(context.Background()); err != nil {
 			t.Error(err)

@@ -1,4 +1,4 @@
-package server_test
+package process_test
 
 import (
 	"bufio"
@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/region/api/apitest"
+	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/region/server"
 )
 
@@ -93,7 +94,7 @@ func TestSlowClients(t *testing.T) {
 			t.Run(name+" in "+protocol, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					store, front := apitest.New(t), newPipes()
-					s := start(t, server.Options{Region: apitest.Region, API: front, Store: store, Tables: store, IdleTimeout: 10 * time.Minute})
+					s := startServer(t, process.ServerOptions{Options: server.Options{Region: apitest.Region, Tables: store}, API: front, Store: store, IdleTimeout: 10 * time.Minute})
 					conn, err := front.dial(t.Context(), "", "")
 					if err != nil {
 						t.Fatal(err)

@@ -1,4 +1,4 @@
-package server_test
+package process_test
 
 import (
 	"context"
@@ -12,7 +12,9 @@ import (
 	"testing"
 
 	"github.com/roundtabledb/roundtable/cluster/router"
+	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/api/apitest"
+	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/region/server"
 	"github.com/roundtabledb/roundtable/storage"
 )
@@ -22,19 +24,22 @@ import (
 func TestVerifyIndexes(t *testing.T) {
 	store := apitest.New(t)
 	front, back := newPipes(), newPipes()
-	s, err := server.Prepare(server.Options{
-		Region: apitest.Region, API: front, Operations: back, OperationsOnAPI: true, Store: store, Tables: store,
-		VerifyIndexes: func(_ context.Context, table string, from []byte) (router.Verified, error) {
-			switch {
-			case table == "busy":
-				return router.Verified{}, storage.Errorf(storage.Unavailable, "no leader")
-			case table != "orders":
-				return router.Verified{}, storage.Errorf(storage.ResourceNotFound, "no %s", table)
-			case len(from) == 0:
-				return router.Verified{Items: 5, Next: []byte{0xff, 0xfe}}, nil
-			}
-			return router.Verified{Items: len(from), Stale: 1}, nil
+	s, err := processtest.PrepareServer(process.ServerOptions{
+		Options: server.Options{
+			Region: apitest.Region, Tables: store,
+			VerifyIndexes: func(_ context.Context, table string, from []byte) (router.Verified, error) {
+				switch {
+				case table == "busy":
+					return router.Verified{}, storage.Errorf(storage.Unavailable, "no leader")
+				case table != "orders":
+					return router.Verified{}, storage.Errorf(storage.ResourceNotFound, "no %s", table)
+				case len(from) == 0:
+					return router.Verified{Items: 5, Next: []byte{0xff, 0xfe}}, nil
+				}
+				return router.Verified{Items: len(from), Stale: 1}, nil
+			},
 		},
+		API: front, Operations: back, OperationsOnAPI: true, Store: store,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -67,7 +72,7 @@ func TestVerifyIndexes(t *testing.T) {
 			}
 		}
 	}
-	if status, _ := get(t, back.client(t), "/indexes/verify"); status != http.StatusMethodNotAllowed {
+	if status, _ := getPath(t, back.client(t), "/indexes/verify"); status != http.StatusMethodNotAllowed {
 		t.Errorf("GET: %d", status)
 	}
 	if status, body, err := postTo(t, front.client(t), "/indexes/verify", "ListTables", "{}"); err != nil || status != 200 {

@@ -8,10 +8,10 @@ import (
 	"github.com/roundtabledb/roundtable/region/internal/route"
 )
 
-// withHealthChecks answers health checks on the API port, which is the only one that many load
+// WithHealthChecks answers health checks on the API port, which is the only one that many load
 // balancers and container definitions know. /ping and /shell are what setups written for
 // DynamoDB Local poll before they send requests, so they report readiness.
-func (s *Server) withHealthChecks(api http.Handler) http.Handler {
+func (s *Server) WithHealthChecks(api http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodGet || r.Method == http.MethodHead {
 			switch r.URL.Path {
@@ -118,3 +118,6 @@ func (s *Server) serveTrafficReadiness(w http.ResponseWriter, r *http.Request) {
 	}
 	s.serveCheck(w, r, "restart") // another region can help with a fault that all nodes here share
 }
+
+// Preferred reports whether other regions should forward to this node rather than to another.
+func (s *Server) Preferred() bool { return s.checkTraffic(true) == nil }

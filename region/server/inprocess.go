@@ -15,9 +15,9 @@ import (
 
 type principalKey struct{}
 
-// newInProcessHandler returns the API's handler for callers whom the operations port has already
+// NewInProcessHandler returns the API's handler for callers whom the operations port has already
 // authenticated. Policies, limits and the audit log apply as usual. It must not be served on a port.
-func newInProcessHandler(wire awsjson.Options) http.Handler {
+func NewInProcessHandler(wire awsjson.Options) http.Handler {
 	wire.Plausible, wire.Observe, wire.RecordStages = nil, nil, false
 	wire.Authenticate = func(r *http.Request, _ []byte) (*policy.Principal, error) {
 		return r.Context().Value(principalKey{}).(*policy.Principal), nil

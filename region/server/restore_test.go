@@ -20,7 +20,6 @@ import (
 	"github.com/roundtabledb/roundtable/region/opsguard"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/regionrestore"
-	"github.com/roundtabledb/roundtable/region/routing"
 )
 
 const restoreUsers = `{"Users": {
@@ -58,7 +57,7 @@ func TestRestoreRoutesNeedAnOperator(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	region, s := new(countingRegion), &Server{log: slog.New(slog.DiscardHandler), opened: make(chan struct{}), forwarded: routing.NewTarget(nil, nil)}
+	region, s := new(countingRegion), &Server{log: slog.New(slog.DiscardHandler), opened: make(chan struct{})}
 	localKey := must.Get(opsguard.NewLocalKey("[::1]:8080", ""))
 	guard, err := s.operationsHandler(Options{Region: "eu", Now: time.Now, Sessions: sessions, Restore: region, LocalKey: localKey})
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/audit"
 	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/opsguard"
+	"github.com/roundtabledb/roundtable/region/policy"
 )
 
 // operationsHandler builds the only handler through which operator routes are served.
@@ -21,7 +22,7 @@ func (s *Server) operationsHandler(o Options) (*opsguard.Guard, error) {
 	}
 	o.Account = cmp.Or(o.Account, cluster.DefaultAccount)
 	policies := &access.Guard{Region: o.Region, Account: o.Account, AccountAliases: o.AccountAliases, Tables: o.Tables, Now: o.Now}
-	guard := opsguard.Options{Region: o.Region, Authorize: policies.Operate, ChecksCredentials: o.checksCredentials()}
+	guard := opsguard.Options{Region: o.Region, Authorize: policies.Operate, ChecksCredentials: o.ChecksCredentials()}
 	guard.RemoteOperators, guard.LocalKey, guard.MetricsToken, guard.Logger = o.RemoteOperators, o.LocalKey, o.MetricsToken, s.log
 	if o.Sessions != nil {
 		guard.Authenticate = o.verifyOperator
@@ -33,6 +34,23 @@ func (s *Server) operationsHandler(o Options) (*opsguard.Guard, error) {
 		}
 	}
 	return opsguard.New(guard, s.routes(o))
+}
+
+// ChecksCredentials reports whether a signature proves who calls.
+func (o *Options) ChecksCredentials() bool { return o.Sessions != nil && !o.Sessions.AcceptsAny() }
+
+// verifyOperator checks the signature of a request to the operations port, after AwaitAccess. Where anybody
+// can create a key, a signature grants nothing.
+func (o *Options) verifyOperator(service string, r *http.Request, body []byte) (*policy.Principal, error) {
+	if !o.ChecksCredentials() {
+		return nil, nil
+	}
+	if o.AwaitAccess != nil {
+		if err := o.AwaitAccess(r.Context()); err != nil {
+			return nil, err
+		}
+	}
+	return o.Sessions.VerifyFor(service, r, body)
 }
 
 // routes is the route table of the operations port.
@@ -53,18 +71,6 @@ func withCallers(o Options) []opsguard.Route {
 	return routes
 }
 
-// both serves operators and clients on one port. Clients may use any path, and name their
-// operation in a header.
-func both(operations *opsguard.Guard, api http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if (r.Method == http.MethodGet || r.Header.Get("X-Amz-Target") == "") && operations.Matches(r) {
-			operations.ServeHTTP(w, r)
-		} else {
-			api.ServeHTTP(w, r)
-		}
-	})
-}
-
 func (s *Server) healthRoutes(o Options) (routes []opsguard.Route) {
 	add := func(pattern string, h http.HandlerFunc) {
 		routes = append(routes, opsguard.Route{Pattern: pattern, Class: opsguard.Public, Handler: h})
@@ -75,7 +81,7 @@ func (s *Server) healthRoutes(o Options) (routes []opsguard.Route) {
 	return append(routes, opsguard.Route{
 		Pattern: "GET " + trafficPath, Class: opsguard.Metrics, Action: "GetMetrics", Handler: http.HandlerFunc(s.serveTrafficReadiness),
 		Resource: func(*http.Request) string { return arn.Format(opsguard.Service, o.Region, o.Account, "cluster") },
-		IsPublic: func(r *http.Request) bool { return !o.checksCredentials() || !r.URL.Query().Has("table") },
+		IsPublic: func(r *http.Request) bool { return !o.ChecksCredentials() || !r.URL.Query().Has("table") },
 	})
 }
 

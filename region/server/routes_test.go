@@ -46,12 +46,14 @@ const operatorUsers = `{"Users": {
 func serveOperator(t *testing.T, o Options, r *http.Request) *httptest.ResponseRecorder {
 	t.Helper()
 	o.Region, o.Now = "eu", time.Now
-	guard, err := (&Server{log: slog.New(slog.DiscardHandler)}).operationsHandler(o)
+	s := &Server{log: slog.New(slog.DiscardHandler)}
+	var err error
+	s.guard, err = s.operationsHandler(o)
 	if err != nil {
 		t.Fatal(err)
 	}
 	w := httptest.NewRecorder()
-	both(guard, http.NotFoundHandler()).ServeHTTP(w, r)
+	s.WithRoutes(http.NotFoundHandler()).ServeHTTP(w, r)
 	return w
 }
 

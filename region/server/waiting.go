@@ -11,9 +11,9 @@ import (
 // startTime is how long a starting node delays requests instead of refusing them.
 const startTime = 2 * time.Second
 
-// untilOpen handles requests in place of h until the server is open. A node that waits for other nodes responds
+// UntilOpen handles requests in place of h until the server is open. A node that waits for other nodes responds
 // with what it is waiting for, in an error that SDKs retry.
-func (s *Server) untilOpen(h http.Handler) http.Handler {
+func (s *Server) UntilOpen(h http.Handler) http.Handler {
 	giveUp := time.Now().Add(startTime)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		select {

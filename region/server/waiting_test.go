@@ -8,16 +8,14 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/roundtabledb/roundtable/region/routing"
 )
 
 // Requests to a starting node first wait briefly, then fail fast with the reason, and succeed once the node is
 // ready.
 func TestClientsOfANodeThatWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &Server{opened: make(chan struct{}), forwarded: routing.NewTarget(nil, nil), ready: func() error { return errors.New("two nodes are missing") }}
-		h := s.untilOpen(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusOK) }))
+		s := &Server{opened: make(chan struct{}), ready: func() error { return errors.New("two nodes are missing") }}
+		h := s.UntilOpen(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusOK) }))
 		call := func() *httptest.ResponseRecorder {
 			w := httptest.NewRecorder()
 			h.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/", nil))
@@ -39,8 +37,8 @@ func TestClientsOfANodeThatWaits(t *testing.T) {
 		}
 	})
 	synctest.Test(t, func(t *testing.T) {
-		s := &Server{opened: make(chan struct{}), forwarded: routing.NewTarget(nil, nil)}
-		h := s.untilOpen(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusOK) }))
+		s := &Server{opened: make(chan struct{})}
+		h := s.UntilOpen(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusOK) }))
 		time.AfterFunc(startTime/2, s.Open)
 		w := httptest.NewRecorder()
 		if h.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/", nil)); w.Code != http.StatusOK {

@@ -14,7 +14,9 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cmd/bench/wire"
+	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/api/apitest"
+	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/region/server"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/schema"
@@ -36,7 +38,7 @@ func TestFollow(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := server.Prepare(server.Options{Region: apitest.Region, API: front, Store: store, Tables: store})
+	s, err := processtest.PrepareServer(process.ServerOptions{Options: server.Options{Region: apitest.Region, Tables: store}, API: front, Store: store})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,12 +23,14 @@ import (
 	"github.com/aws/smithy-go"
 
 	"github.com/roundtabledb/roundtable/cmd/dynamo"
+	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/api/apitest"
 	"github.com/roundtabledb/roundtable/region/audit"
 	"github.com/roundtabledb/roundtable/region/auth"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/cloudwatch"
 	"github.com/roundtabledb/roundtable/region/history"
+	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/region/server"
 )
 
@@ -174,9 +176,10 @@ func newFixture(t *testing.T) *fixture {
 	log := must(audit.Open(f.logFile, logger))(t)
 	store := apitest.New(t)
 	api := cloudwatch.New(cloudwatch.Options{History: f.fakeHistory, Region: apitest.Region, Now: func() time.Time { return now }})
-	s := must(server.Prepare(server.Options{
-		Region: apitest.Region, API: listener, Store: store, Tables: store, Audit: log, Logger: logger,
-		Authenticate: verifier.Verify, Plausible: verifier.Plausible, Sessions: verifier,
+	s := must(processtest.PrepareServer(process.ServerOptions{
+		Options: server.Options{Region: apitest.Region, Tables: store, Audit: log, Logger: logger, Sessions: verifier},
+		API:     listener, Store: store,
+		Authenticate: verifier.Verify, Plausible: verifier.Plausible,
 		Features: api.Operations(),
 	}))(t)
 	s.Open()
