@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
@@ -221,8 +222,8 @@ func (d *Dispatcher) retry(ctx context.Context, pending []*call, try attempt) {
 // first. It gives up those that wait for a node that leads no more, or for a group
 // without a quorum. The calls have begun at start.
 func (d *Dispatcher) collect(ctx context.Context, pending []*call, done <-chan answer, start time.Time) bool {
-	look := d.lookTimer()
-	defer d.putLookTimer(look)
+	look := d.looks.lookTimer()
+	defer d.looks.putLookTimer(look)
 	for waiting := len(pending); waiting > 0; {
 		select {
 		case a := <-done:
@@ -264,10 +265,15 @@ func (d *Dispatcher) collect(ctx context.Context, pending []*call, done <-chan a
 	return true
 }
 
+// timerPool reuses the timers of calls.
+type timerPool struct {
+	timers sync.Pool // *time.Timer, stopped
+}
+
 // lookTimer is a timer that has lookEvery to go. To make one for each call costs
 // more than to wind one up.
-func (d *Dispatcher) lookTimer() *time.Timer {
-	if t, ok := d.looks.Get().(*time.Timer); ok {
+func (p *timerPool) lookTimer() *time.Timer {
+	if t, ok := p.timers.Get().(*time.Timer); ok {
 		t.Reset(lookEvery)
 		return t
 	}
@@ -276,9 +282,9 @@ func (d *Dispatcher) lookTimer() *time.Timer {
 
 // putLookTimer takes a timer back. Nothing is received from a timer that was
 // stopped, so it need not be drained.
-func (d *Dispatcher) putLookTimer(t *time.Timer) {
+func (p *timerPool) putLookTimer(t *time.Timer) {
 	t.Stop()
-	d.looks.Put(t)
+	p.timers.Put(t)
 }
 
 // deposed reports whether this node's peer of a call's group has heard of

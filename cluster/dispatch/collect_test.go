@@ -13,17 +13,17 @@ func TestLookTimersAreUsedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var d Dispatcher
 		for _, used := range []time.Duration{0, lookEvery / 2, lookEvery, 3 * lookEvery} {
-			look := d.lookTimer()
+			look := d.looks.lookTimer()
 			time.Sleep(used)
-			d.putLookTimer(look)
+			d.looks.putLookTimer(look)
 			time.Sleep(2 * lookEvery)
 			begin := time.Now()
-			look = d.lookTimer()
+			look = d.looks.lookTimer()
 			<-look.C
 			if took := time.Since(begin); took != lookEvery {
 				t.Errorf("used for %v before, a timer goes off after %v", used, took)
 			}
-			d.putLookTimer(look)
+			d.looks.putLookTimer(look)
 		}
 	})
 }

@@ -86,9 +86,9 @@ type Dispatcher struct {
 	// windows has the sequence numbers in use.
 	windows windowSet
 
-	// looks has stopped timers of calls that have ended: *time.Timer. It is not
+	// looks has stopped timers of calls that have ended. It is not
 	// shared with other dispatchers, whose time may be another in tests.
-	looks sync.Pool
+	looks timerPool
 
 	responder  Responder
 	tracing    tracing
