@@ -29,8 +29,10 @@ const (
 
 // markQuery selects the senders of a global table toward a region, for one membership of either side.
 type markQuery struct {
-	Table, Remote            string
-	SelfJoined, RemoteJoined version.Version
+	Table        string          `json:"Table"`
+	Remote       string          `json:"Remote"`
+	SelfJoined   version.Version `json:"SelfJoined"`
+	RemoteJoined version.Version `json:"RemoteJoined"`
 }
 
 // markRound collects the marks of all partitions. Once done is closed, replica is nil if any is missing.

@@ -19,8 +19,9 @@ const MaxStateBytes = limits.MaxJournalStateBytes
 // rollback, changes delivered earlier may also have been undone. After the clock was set back to
 // UntilMillis, they may have later times than the changes that follow.
 type Gap struct {
-	AfterMillis, UntilMillis int64
-	Reason                   command.GapReason
+	AfterMillis int64             `json:"AfterMillis"`
+	UntilMillis int64             `json:"UntilMillis"`
+	Reason      command.GapReason `json:"Reason"`
 }
 
 // Batch is the next part of one partition's journal. All times are commit times in Unix milliseconds.

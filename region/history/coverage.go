@@ -24,19 +24,23 @@ const (
 )
 
 // span is the minutes from From and before Until.
-type span struct{ From, Until minute }
+type span struct {
+	From  minute `json:"From"`
+	Until minute `json:"Until"`
+}
 
 // coverage says which minutes a process has recorded.
 type coverage struct {
-	Node    cluster.NodeID
-	Process uint64
+	Node    cluster.NodeID `json:"Node"`
+	Process uint64         `json:"Process"`
 	// The process has recorded all its traffic from From and before Until, except in Lost.
-	From, Until minute
-	Lost        []span `json:",omitempty"`
+	From  minute `json:"From"`
+	Until minute `json:"Until"`
+	Lost  []span `json:"Lost,omitempty"`
 	// Stopped is set after a clean shutdown, which also records the minute Until.
-	Stopped bool `json:",omitempty"`
+	Stopped bool `json:"Stopped,omitempty"`
 	// Off is set if the process serves requests and keeps no history.
-	Off bool `json:",omitempty"`
+	Off bool `json:"Off,omitempty"`
 }
 
 // lose adds a minute to Lost. It replaces the slice, which copies of c share.

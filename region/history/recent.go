@@ -21,14 +21,14 @@ const (
 
 // recentRequest asks a node for its coverage, and for rows that it has not stored yet.
 type recentRequest struct {
-	Tables    []string `json:",omitempty"`
-	AllTables bool     `json:",omitempty"`
-	Minutes   span
+	Tables    []string `json:"Tables,omitempty"`
+	AllTables bool     `json:"AllTables,omitempty"`
+	Minutes   span     `json:"Minutes"`
 }
 
 type recentReply struct {
-	Coverage coverage
-	Batches  []batch `json:",omitempty"`
+	Coverage coverage `json:"Coverage"`
+	Batches  []batch  `json:"Batches,omitempty"`
 }
 
 // Serve answers another node's Options.Call. It does not block.

@@ -45,9 +45,9 @@ type Options struct {
 
 // batch is the rows of one process and minute, by table.
 type batch struct {
-	ID     uint64
-	Minute minute
-	Rows   map[string]row
+	ID     uint64         `json:"ID"`
+	Minute minute         `json:"Minute"`
+	Rows   map[string]row `json:"Rows"`
 }
 
 func (b *batch) size() (bytes int) {

@@ -12,15 +12,15 @@ import (
 type Progress struct {
 	sender.Status
 	// Copied is the backfilled fraction of the partition, from 0 to 1.
-	Copied float64
+	Copied float64 `json:"Copied"`
 	// Epoch is a settings epoch that the partition had applied before Status was taken.
-	Epoch uint64
+	Epoch uint64 `json:"Epoch"`
 	// Collected is the time through which the partition may have collected tombstones. 1.0.0 omits it.
-	Collected version.Timestamp `json:",omitempty"`
+	Collected version.Timestamp `json:"Collected,omitempty"`
 	// Fenced says that clients can no longer change the partition. Unsent estimates how many
 	// changes from before the fence the region lacks. It is 0 only if there are none.
-	Fenced bool
-	Unsent uint64
+	Fenced bool   `json:"Fenced"`
+	Unsent uint64 `json:"Unsent"`
 }
 
 // StalledTables, in place of a global ID, asks for the progress of one stalled sender per table.

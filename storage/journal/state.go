@@ -57,7 +57,11 @@ type Consumer struct {
 
 // Epoch is the records of one Raft term. A forced recovery can reuse a term number, so ID is the
 // timestamp of the entry with the first record.
-type Epoch struct{ ID, Term, FirstSeq uint64 }
+type Epoch struct {
+	ID       uint64 `json:"ID"`
+	Term     uint64 `json:"Term"`
+	FirstSeq uint64 `json:"FirstSeq"`
+}
 
 // Position identifies a record in one history of a partition. Seq 0 precedes all records.
 type Position struct {

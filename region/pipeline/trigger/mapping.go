@@ -61,21 +61,21 @@ const Unlimited = -1
 type Settings struct {
 	// Function is a name or an ARN. It is passed to the function client as it is, and two mappings
 	// have the same function if these strings are equal.
-	Function                       string
-	Enabled                        bool
-	BatchSize                      int
-	MaximumBatchingWindowInSeconds int
-	ParallelizationFactor          int
-	MaximumRetryAttempts           int
-	MaximumRecordAgeInSeconds      int
-	BisectBatchOnFunctionError     bool
+	Function                       string `json:"Function"`
+	Enabled                        bool   `json:"Enabled"`
+	BatchSize                      int    `json:"BatchSize"`
+	MaximumBatchingWindowInSeconds int    `json:"MaximumBatchingWindowInSeconds"`
+	ParallelizationFactor          int    `json:"ParallelizationFactor"`
+	MaximumRetryAttempts           int    `json:"MaximumRetryAttempts"`
+	MaximumRecordAgeInSeconds      int    `json:"MaximumRecordAgeInSeconds"`
+	BisectBatchOnFunctionError     bool   `json:"BisectBatchOnFunctionError"`
 	// ReportBatchItemFailures is the only value of FunctionResponseTypes.
-	ReportBatchItemFailures bool
+	ReportBatchItemFailures bool `json:"ReportBatchItemFailures"`
 	// Filters are the patterns of FilterCriteria.
-	Filters []string
+	Filters []string `json:"Filters"`
 	// OnFailure is an S3 ARN, arn:aws:s3:::bucket or arn:aws:s3:::bucket/prefix, or empty.
-	OnFailure string
-	Tags      map[string]string
+	OnFailure string            `json:"OnFailure"`
+	Tags      map[string]string `json:"Tags"`
 }
 
 // Change sets the Settings whose fields are not nil. An empty Filters or OnFailure removes the setting.

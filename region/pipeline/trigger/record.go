@@ -26,18 +26,20 @@ type record struct {
 	Mapping
 	// TableID is the region's ID of the table. Stream is a copy, because held records can outlive
 	// the catalog's.
-	TableID, Table string
-	Stream         schema.Stream
+	TableID string        `json:"TableID"`
+	Table   string        `json:"Table"`
+	Stream  schema.Stream `json:"Stream"`
 	// Version counts the changes of Mapping.
-	Version uint64
+	Version uint64 `json:"Version"`
 	// Started is when the mapping was created or last resumed, or zero if that is LastModified. An earlier
 	// release drops it when it rewrites the record.
-	Started time.Time `json:",omitzero"`
+	Started time.Time `json:"Started,omitzero"`
 
 	// The nodes that deliver the mapping report the rest.
-	Processed       bool                       `json:",omitempty"`
-	Lost, Discarded uint64                     `json:",omitempty"`
-	Problems        map[cluster.NodeID]problem `json:",omitempty"`
+	Processed bool                       `json:"Processed,omitempty"`
+	Lost      uint64                     `json:"Lost,omitempty"`
+	Discarded uint64                     `json:"Discarded,omitempty"`
+	Problems  map[cluster.NodeID]problem `json:"Problems,omitempty"`
 
 	revision systable.Revision
 }
@@ -51,8 +53,9 @@ func (r *record) started() time.Time {
 
 // problem is a node's latest failure. The node renews it while it lasts.
 type problem struct {
-	Text           string
-	Since, Renewed time.Time
+	Text    string    `json:"Text"`
+	Since   time.Time `json:"Since"`
+	Renewed time.Time `json:"Renewed"`
 }
 
 func notFound(uuid string) error {

@@ -38,10 +38,11 @@ const (
 
 // Partition is the report of a partition's confirmed leader.
 type Partition struct {
-	Lo, Hi []byte
+	Lo []byte `json:"Lo"`
+	Hi []byte `json:"Hi"`
 	// Process is a random ID that the leader's process has only in memory.
-	Process uint64
-	History History
+	Process uint64  `json:"Process"`
+	History History `json:"History"`
 }
 
 func (p Partition) start() uint32 { return uint32(xxhash.Sum64(p.Lo)) }

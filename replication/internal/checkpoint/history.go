@@ -14,8 +14,8 @@ const maxEpochs = 64
 // partition uses the numbers of its lost marks again, but in another epoch.
 type Mark struct {
 	// Epoch is the random ID of the sender that wrote the mark.
-	Epoch  uint32
-	Number uint64
+	Epoch  uint32 `json:"Epoch"`
+	Number uint64 `json:"Number"`
 }
 
 // append writes the epoch as a u32 and the number as a uvarint.
@@ -34,11 +34,11 @@ func readUint32(r *codec.Reader) uint32 {
 // History lists the marks that a partition and its ancestors have committed. The zero value has none.
 type History struct {
 	// Head is the end of the change log at the last mark.
-	Head uint64
+	Head uint64 `json:"Head"`
 	// Trimmed is the number of the last mark whose epoch has been dropped.
-	Trimmed uint64
+	Trimmed uint64 `json:"Trimmed"`
 	// Epochs has the last mark of each epoch, oldest first. It is replaced, never modified.
-	Epochs []Mark
+	Epochs []Mark `json:"Epochs"`
 }
 
 // Covers reports whether the last mark follows all changes up to head.

@@ -58,8 +58,8 @@ func Feature(interval time.Duration) service.Feature {
 
 // Status is the feature's section of /status.
 type Status struct {
-	Watermarks  []Watermark
-	Evacuations []Evacuation
+	Watermarks  []Watermark  `json:"Watermarks"`
+	Evacuations []Evacuation `json:"Evacuations"`
 }
 
 func (s *Service) status() Status {
