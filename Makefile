@@ -59,7 +59,7 @@ CORE          = $(CORE_NAMED) $(filter-out $(CORE_NAMED) $(SLOW) $(INTEGRATION) 
 FEATURES      = $(SLOW) $(filter-out $(SLOW) $(CORE) $(INTEGRATION),$(call tested,))
 CORE_NAMED   := e2e/conformance region/api
 SLOW         := cluster/node region/process cmd/roundtable region/pipeline/backup storage/engine replication replication/union \
-  storage/machine cluster/host cluster/raftlog region/pipeline/format region/pipeline/archive
+  storage/machine cluster/host cluster/raftlog region/pipeline/format region/pipeline/archive e2e/tidy/formats
 # tested lists the packages that have tests. With an argument, their tests must depend on it.
 tested = $(or $(shell $(GO) list -test -f '{{.ImportPath}} {{if eq .Name "main"}}{{.Deps}}{{end}}' ./... | \
   sed -n 's|^[^ ]*db/roundtable/\([^ ]*\)\.test .*$(1).*|\1|p'),$(error go list found no packages))
