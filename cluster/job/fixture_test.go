@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/internal/background"
+	"github.com/roundtabledb/roundtable/cluster/background"
 	"github.com/roundtabledb/roundtable/cluster/job"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/systable"

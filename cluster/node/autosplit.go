@@ -1,9 +1,9 @@
 package node
 
 import (
-	"github.com/roundtabledb/roundtable/cluster/internal/autosplit"
-	"github.com/roundtabledb/roundtable/cluster/internal/load"
-	"github.com/roundtabledb/roundtable/cluster/internal/status"
+	"github.com/roundtabledb/roundtable/cluster/autosplit"
+	"github.com/roundtabledb/roundtable/cluster/load"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 )
 

@@ -3,7 +3,7 @@ package node
 import (
 	"context"
 
-	"github.com/roundtabledb/roundtable/cluster/internal/diskusage"
+	"github.com/roundtabledb/roundtable/cluster/diskusage"
 )
 
 // DiskUsage is the disk space of a node and its embedded nodes, by kind.

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
-	"github.com/roundtabledb/roundtable/cluster/internal/topology"
+	"github.com/roundtabledb/roundtable/cluster/datadir"
+	"github.com/roundtabledb/roundtable/cluster/topology"
 )
 
 // EmbeddedDir is the subdirectory that holds the data directories of embedded nodes.

@@ -6,8 +6,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/internal/handshake"
-	"github.com/roundtabledb/roundtable/cluster/internal/recovery"
 	"github.com/roundtabledb/roundtable/cluster/internal/version"
+	"github.com/roundtabledb/roundtable/cluster/recovery"
 )
 
 func TestShareReportsWhatDoesNotFit(t *testing.T) {

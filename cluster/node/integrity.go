@@ -5,10 +5,10 @@ import (
 	"context"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/internal/checkresult"
+	"github.com/roundtabledb/roundtable/cluster/checkresult"
+	"github.com/roundtabledb/roundtable/cluster/integrity"
 	"github.com/roundtabledb/roundtable/cluster/internal/diskrepair"
-	"github.com/roundtabledb/roundtable/cluster/internal/integrity"
-	"github.com/roundtabledb/roundtable/cluster/internal/status"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/machine"

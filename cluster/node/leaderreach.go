@@ -1,6 +1,6 @@
 package node
 
-import "github.com/roundtabledb/roundtable/cluster/internal/readiness"
+import "github.com/roundtabledb/roundtable/cluster/readiness"
 
 // LeaderReach counts the groups whose leaders a node does not reach.
 type LeaderReach = readiness.LeaderReach

@@ -6,7 +6,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/internal/maintenance"
+	"github.com/roundtabledb/roundtable/cluster/maintenance"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 

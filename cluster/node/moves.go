@@ -2,7 +2,7 @@ package node
 
 import (
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/internal/status"
+	"github.com/roundtabledb/roundtable/cluster/status"
 )
 
 // MoveWait is a set of groups whose peers must move and cannot, for one reason.

@@ -2,7 +2,7 @@ package node
 
 import (
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/internal/reach"
+	"github.com/roundtabledb/roundtable/cluster/reach"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/internal/status"
+	"github.com/roundtabledb/roundtable/cluster/status"
 )
 
 type (

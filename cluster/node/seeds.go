@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/datadir"
 	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
 )
 
 // maxStoredSeeds bounds the gossip addresses in the identity file.

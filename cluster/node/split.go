@@ -5,7 +5,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/internal/splitter"
+	"github.com/roundtabledb/roundtable/cluster/splitter"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/clock"
-	"github.com/roundtabledb/roundtable/cluster/internal/versionreset"
+	"github.com/roundtabledb/roundtable/cluster/versionreset"
 )
 
 // ClockReport is how a node's time compares with other regions, and what that does to the tables of

@@ -7,8 +7,8 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/host"
-	"github.com/roundtabledb/roundtable/cluster/internal/status"
 	"github.com/roundtabledb/roundtable/cluster/placement"
+	"github.com/roundtabledb/roundtable/cluster/status"
 )
 
 // Catalog is the part of catalog.Catalog that this package uses.

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/background"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/internal/ann"
-	"github.com/roundtabledb/roundtable/cluster/internal/background"
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/layout"
