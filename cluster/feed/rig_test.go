@@ -50,7 +50,6 @@ type rig struct {
 	mu sync.Mutex
 	// batches holds every delivery. A sink's state is the batch's index, so the committed ones form a chain.
 	batches        []feed.Batch
-	position       journal.Position
 	inFlight, peak int
 }
 
@@ -131,14 +130,19 @@ func (r *rig) space() (engine.Space, engine.Room) {
 	return engine.Space{Free: 1 << 39, Total: 1 << 40}, engine.Roomy
 }
 
-func (r *rig) Position(context.Context) (journal.Position, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	// A contradiction is then found after the outage, and not before or during the registration's barrier.
-	if r.position != (journal.Position{}) && r.down.Load() {
-		return journal.Position{}, errors.New("the sink is down")
+// drop records a gap in every partition.
+func (r *rig) drop(reason command.GapReason) {
+	for _, p := range r.table.Partitions {
+		client := r.node.GroupClient(p.Group)
+		s, err := client.Journal(r.ctx)
+		r.must(err)
+		c := s.Consumer(r.node.Region(), name)
+		req := command.JournalRequest{Op: command.JournalDrop, Region: c.Region, Name: name, Gap: reason, Revision: c.Revision}
+		res, err := client.Execute(r.ctx, &command.Command{Kind: command.Journal, Journal: &req})
+		if r.must(err); res.Err != nil || !res.JournalReply().Applied {
+			r.Fatalf("drop the backlog of %v: %+v", p.Group, res)
+		}
 	}
-	return r.position, nil
 }
 
 func (*rig) Prepare(context.Context) {}

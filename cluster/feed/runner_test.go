@@ -12,7 +12,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/storage/command"
-	"github.com/roundtabledb/roundtable/storage/journal"
 )
 
 // All writes of a transaction have one commit time, so no cut divides it. Clocks differ, and a node fails.
@@ -152,14 +151,15 @@ func TestGaps(t *testing.T) {
 				reg.MaxBacklogBytes = 1 << 20
 			case command.GapDiskSpace:
 				r.lowDisk.Store(true)
-			default:
-				r.position = journal.Position{Epoch: 1, Seq: 1}
 			}
 			r.region(1)
 			r.down.Store(true)
 			since := r.register(reg)
 			r.fill(4, 300<<10)
 			time.Sleep(35 * time.Second)
+			if reason == command.GapRollback {
+				r.drop(reason)
+			}
 			r.down.Store(false)
 			before, _ := r.drain()
 			r.fill(1, 1)

@@ -63,14 +63,6 @@ type Sink interface {
 	Prepare(ctx context.Context)
 }
 
-// Resumer is a Sink that stores its position outside the partition. If the journal contradicts that
-// position, after a disk rollback or a forced recovery, the next batch has a Gap.
-type Resumer interface {
-	Sink
-	// Position returns the End of the partition's last batch that took effect, or the zero Position.
-	Position(ctx context.Context) (journal.Position, error)
-}
-
 // Source names what a sink receives.
 type Source struct {
 	// Consumer is the name of the registration.

@@ -136,36 +136,10 @@ func (w *worker) open(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, deliverTimeout)
 	defer cancel()
 	sink, err := w.kind.Open(ctx, w.source)
-	if resumer, ok := sink.(Resumer); ok && err == nil {
-		err = w.checkPosition(ctx, resumer)
-	}
 	if err == nil {
 		w.sink = sink
 	}
 	return err
-}
-
-// checkPosition records a gap if the sink has seen records that the partition has lost.
-func (w *worker) checkPosition(ctx context.Context, sink Resumer) error {
-	position, err := sink.Position(ctx)
-	if err != nil || position == (journal.Position{}) {
-		return err
-	}
-	for {
-		// A consistent read, because the local peer may be behind the one that delivered last.
-		s, err := w.client().Journal(ctx)
-		if err != nil || s.Contains(position) {
-			return err
-		}
-		c := s.Consumer(w.region, w.name)
-		if c == nil || c.Drained {
-			return errFinished
-		}
-		drop := command.JournalRequest{Op: command.JournalDrop, Gap: command.GapRollback, Revision: c.Revision}
-		if applied, err := w.moveCursor(ctx, drop); applied || err != nil {
-			return err
-		}
-	}
 }
 
 func (w *worker) awaitBatch(ctx context.Context) error {
