@@ -4,6 +4,8 @@
 // finds the registrations that the node is responsible for and passes their records to a Sink, at
 // least once. Cursors are stored in the partitions. See docs/design/journal.md.
 //
+// The Runner, and triggers, which follow streams, start and stop their workers with a Scheduler.
+//
 // Next follows the change log instead, which has no item images.
 package feed
 

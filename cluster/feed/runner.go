@@ -5,7 +5,6 @@ import (
 	"context"
 	"log/slog"
 	"maps"
-	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -24,7 +23,7 @@ import (
 )
 
 const (
-	// pollInterval is how often local peers are checked for registrations. It reads only memory.
+	// pollInterval is how often local peers are checked for registrations and leadership. It reads only memory.
 	pollInterval = time.Second
 	// staleAfter is how long a follower delivers without hearing from its leader.
 	staleAfter = 10 * time.Second
@@ -50,10 +49,9 @@ type Options struct {
 // Runner runs the sinks that one process is responsible for. It is safe for concurrent use.
 type Runner struct {
 	*Client
-	opts    Options
-	memory  *semaphore.Weighted
-	tasks   sync.WaitGroup
-	workers duty.Workers[registrationID, *worker]
+	opts      Options
+	memory    *semaphore.Weighted
+	scheduler Scheduler[registrationID, *worker]
 
 	mu struct {
 		sync.Mutex
@@ -118,36 +116,33 @@ func kindOf(consumer string) string {
 
 // Run delivers until ctx ends, then waits for the sinks.
 func (r *Runner) Run(ctx context.Context) {
-	defer r.workers.Wait()
-	defer r.tasks.Wait()
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
 	// These wait for other nodes, and must not delay deliveries or each other.
-	r.tasks.Go(func() { r.every(ctx, pollInterval, (&diskGuard{runner: r}).protect) })
-	r.tasks.Go(func() { r.every(ctx, collectInterval, (&collector{runner: r}).collect) })
-	ticker := time.NewTicker(pollInterval)
-	defer ticker.Stop()
-	var seen map[*node.Node]*catalog.State
-	for ctx.Err() == nil {
-		// A catalog changes when the children of a split have leaders. They need not wait for a poll.
-		wake, states := []any{r.registered, ctx.Done(), ticker.C}, map[*node.Node]*catalog.State{}
-		firstCatalog := len(wake)
-		for _, n := range r.opts.Clusters().Nodes() {
-			wake = append(wake, n.Catalog().Changed())
+	tasks.Go(func() { r.every(ctx, pollInterval, (&diskGuard{runner: r}).protect) })
+	tasks.Go(func() { r.every(ctx, collectInterval, (&collector{runner: r}).collect) })
+	var states map[*node.Node]*catalog.State
+	r.scheduler.Run(ctx, r.opts.Clusters, r.registered, func(pass *Pass[registrationID, *worker]) {
+		seen := states
+		states = map[*node.Node]*catalog.State{}
+		for _, n := range pass.Nodes {
 			states[n] = n.Catalog().State()
 		}
-		if peers, all := affectedPeers(seen, states); all {
-			r.schedule(ctx, r.registrations(), func(*group.Group) bool { return true })
-		} else {
-			affected := r.registrationsAt(func(n *node.Node) []*group.Group { return peers[n] })
-			covered := map[*group.Group]bool{}
-			for _, g := range slices.Concat(slices.Collect(maps.Values(peers))...) {
-				covered[g] = true
-			}
-			r.schedule(ctx, affected, func(g *group.Group) bool { return covered[g] })
-		}
-		if seen = states; awaitAny(wake) < firstCatalog {
+		if !pass.CatalogChange {
 			seen = nil
 		}
-	}
+		peers, all := affectedPeers(seen, states)
+		if all {
+			r.assign(pass, r.registrations())
+			return
+		}
+		r.assign(pass, r.registrationsAt(func(n *node.Node) []*group.Group { return peers[n] }))
+		covered := map[*group.Group]bool{}
+		for _, g := range slices.Concat(slices.Collect(maps.Values(peers))...) {
+			covered[g] = true
+		}
+		pass.Keep = func(id registrationID) bool { return !covered[id.peer] }
+	})
 }
 
 // affectedPeers returns the local peers that the changes of the catalogs concern, or reports that
@@ -168,16 +163,6 @@ func affectedPeers(seen, states map[*node.Node]*catalog.State) (peers map[*node.
 	return peers, len(seen) != len(states) || seen == nil
 }
 
-// awaitAny receives from one of the channels, and returns its index.
-func awaitAny(channels []any) int {
-	cases := make([]reflect.SelectCase, len(channels))
-	for i, c := range channels {
-		cases[i] = reflect.SelectCase{Dir: reflect.SelectRecv, Chan: reflect.ValueOf(c)}
-	}
-	chosen, _, _ := reflect.Select(cases)
-	return chosen
-}
-
 func (r *Runner) every(ctx context.Context, interval time.Duration, f func(context.Context, []registration)) {
 	for ctx.Err() == nil {
 		f(ctx, r.registrations())
@@ -185,23 +170,17 @@ func (r *Runner) every(ctx context.Context, interval time.Duration, f func(conte
 	}
 }
 
-// schedule starts and stops the workers of the covered peers, given all their registrations.
-func (r *Runner) schedule(ctx context.Context, all []registration, covered func(*group.Group) bool) {
+// assign assigns the registrations that this node has to deliver.
+func (r *Runner) assign(pass *Pass[registrationID, *worker], all []registration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	current := map[registrationID]bool{}
 	for _, g := range all {
 		k := r.mu.kinds[kindOf(g.name)]
 		if !g.responsible || g.source.Table == nil || k == nil || g.consumer.Drained && k.KeepDrained {
 			continue
 		}
-		current[g.registrationID] = true
-		if _, running := r.workers.Get(g.registrationID); !running {
-			w := &worker{registration: g, runner: r, kind: k}
-			r.workers.Start(ctx, g.registrationID, w, w.run)
-		}
+		pass.Assign(g.registrationID, func() *worker { return &worker{registration: g, runner: r, kind: k} })
 	}
-	r.workers.Retain(func(id registrationID, _ *worker) bool { return current[id] || !covered(id.peer) })
 }
 
 // registrations lists the consumers of all local peers, of any region.

@@ -34,7 +34,7 @@ func (r *Runner) Stats() map[string]Stats {
 	for name, k := range r.mu.kinds {
 		all[name] = Stats{Records: k.records.Load(), Failures: k.failures.Load(), Gaps: k.gaps.Load()}
 	}
-	for _, w := range r.workers.All() {
+	for _, w := range r.scheduler.Workers() {
 		s, c, err := w.current()
 		if err != nil {
 			continue

@@ -48,7 +48,8 @@ type worker struct {
 	due, last time.Time
 }
 
-func (w *worker) run(ctx context.Context) {
+// Run implements Worker.
+func (w *worker) Run(ctx context.Context) {
 	defer func() {
 		if closer, ok := w.sink.(io.Closer); ok {
 			_ = closer.Close() // whatever it has not committed is delivered again

@@ -2,7 +2,6 @@ package trigger
 
 import (
 	"context"
-	"reflect"
 	"slices"
 	"sync"
 	"time"
@@ -13,7 +12,7 @@ import (
 )
 
 const (
-	// pollInterval is how often leadership is checked while there are mappings. It reads only memory.
+	// pollInterval is how often a worker repeats a check that has no notification.
 	pollInterval = time.Second
 	// minMemoryBytes is the smallest share of a mapping.
 	minMemoryBytes = 512 << 10
@@ -29,31 +28,16 @@ type workerID struct {
 func (s *Service) Run(ctx context.Context) {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
-	defer s.workers.Wait()
 	// These wait for other nodes, and must not delay the scheduler or each other.
 	tasks.Go(func() { (&watcher{Service: s}).run(ctx) })
 	tasks.Go(func() { s.guardDisk(ctx) })
-	for ctx.Err() == nil {
-		wake := []any{s.wake, ctx.Done()}
-		mappings := s.deliveries()
-		if len(mappings) > 0 {
-			wake = append(wake, time.After(pollInterval))
-			// A catalog changes when a split is published or a table has moved.
-			for _, n := range s.opts.Clusters().Nodes() {
-				wake = append(wake, n.Catalog().Changed())
-			}
-		}
-		s.schedule(ctx, mappings)
-		cases := make([]reflect.SelectCase, len(wake))
-		for i, c := range wake {
-			cases[i] = reflect.SelectCase{Dir: reflect.SelectRecv, Chan: reflect.ValueOf(c)}
-		}
-		reflect.Select(cases)
-	}
+	s.scheduler.Run(ctx, s.opts.Clusters, s.wake, s.plan)
 }
 
-// schedule starts and stops workers, and divides the memory among their mappings.
-func (s *Service) schedule(ctx context.Context, mappings []*delivery) {
+// plan assigns the workers, and divides the memory among their mappings.
+func (s *Service) plan(pass *feed.Pass[workerID, *worker]) {
+	mappings := s.deliveries()
+	pass.Idle = len(mappings) == 0
 	wanted := map[workerID]assignment{}
 	var active []*delivery
 	for _, d := range mappings {
@@ -65,15 +49,8 @@ func (s *Service) schedule(ctx context.Context, mappings []*delivery) {
 	for _, d := range active {
 		d.memory.setLimit(max(s.opts.MemoryBytes/int64(len(active)), minMemoryBytes))
 	}
-	s.workers.Retain(func(id workerID, _ *worker) bool {
-		_, ok := wanted[id]
-		return ok
-	})
 	for id, a := range wanted {
-		if _, running := s.workers.Get(id); !running {
-			w := newWorker(s, a)
-			s.workers.Start(ctx, id, w, w.run)
-		}
+		pass.Assign(id, func() *worker { return newWorker(s, a) })
 	}
 }
 
@@ -116,7 +93,7 @@ func (s *Service) workersByMapping() map[*delivery][]*worker {
 	for _, d := range s.deliveries() {
 		all[d] = nil
 	}
-	for id, w := range s.workers.All() {
+	for id, w := range s.scheduler.Workers() {
 		if workers, ok := all[id.mapping]; ok {
 			all[id.mapping] = append(workers, w)
 		}

@@ -15,7 +15,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/feed"
 	"github.com/roundtabledb/roundtable/cluster/systable"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/pipeline/function"
@@ -62,8 +62,8 @@ type Service struct {
 	// readers has a slot for each page of records that is being read and encoded.
 	readers chan struct{}
 	// wake asks the scheduler for a pass.
-	wake    chan struct{}
-	workers duty.Workers[workerID, *worker]
+	wake      chan struct{}
+	scheduler feed.Scheduler[workerID, *worker]
 
 	mu struct {
 		sync.Mutex

@@ -74,9 +74,9 @@ func newWorker(s *Service, a assignment) *worker {
 	}
 }
 
-// run returns when the partition is finished or something fails. The scheduler then starts another
+// Run returns when the partition is finished or something fails. The scheduler then starts another
 // worker if one is needed.
-func (w *worker) run(ctx context.Context) {
+func (w *worker) Run(ctx context.Context) {
 	ctx, w.stop = context.WithCancel(ctx)
 	defer w.stop()
 	err := w.ensureCursor(ctx)
