@@ -9,8 +9,9 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/region/access"
 	"github.com/roundtabledb/roundtable/region/internal/arn"
+	"github.com/roundtabledb/roundtable/region/internal/destination"
+	"github.com/roundtabledb/roundtable/region/internal/problem"
 	"github.com/roundtabledb/roundtable/region/internal/route"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/opsguard"
@@ -19,8 +20,22 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 )
 
-// Feature is zero-ETL integrations. It exports the *warehouse.Service.
-func Feature(c warehouse.Config) service.Feature {
+// Driver is zero-ETL integrations. Its feature exports the *warehouse.Service.
+func Driver(c warehouse.Config) destination.Driver {
+	return destination.Driver{
+		Name: "integration", Feature: feature(c), Check: c.Check, Space: "integrations", Detach: warehouse.Detach,
+		Settings: func() map[string][]string { return map[string][]string{"warehouse": c.Names()} },
+		Alert: func(d service.Destination, a *destination.Alert) {
+			if a.Subject.Integration = d.Name; d.Loading {
+				a.Behind = problem.IntegrationLoading
+			} else {
+				a.MaxLag = d.ExpectedLag + 2*time.Minute
+			}
+		},
+	}
+}
+
+func feature(c warehouse.Config) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
 		s, err := warehouse.New(*env, service.Use[*backup.Service](env), c)
 		if err != nil {
@@ -40,7 +55,7 @@ func Feature(c warehouse.Config) service.Feature {
 				}
 				return all
 			},
-			Exports: []any{s},
+			Exports: []any{s, restoreKind(s)},
 		}, nil
 	}
 }
@@ -70,7 +85,7 @@ func Routes(s *warehouse.Service, region, account string) []opsguard.Route {
 			return s.Create(ctx, warehouse.Request{
 				Name: r.PathValue("name"), Table: q.Get("source"), Warehouse: q.Get("warehouse"), RefreshInterval: interval,
 				TargetSchema: q.Get("target-schema"), TargetTable: q.Get("target-table"), ReuseTarget: q.Get("reuse-target") == "true",
-			}, func(t *catalog.Table) error { return authorizeRead(ctx, t) })
+			}, func(t *catalog.Table) error { return destination.AuthorizeRead(ctx, t, readHint) })
 		}),
 		declare("POST /integrations/{name}/update", "UpdateIntegration", one, func(ctx context.Context, r *http.Request) (any, error) {
 			interval, err := refreshInterval(r.URL.Query())
@@ -80,7 +95,7 @@ func Routes(s *warehouse.Service, region, account string) []opsguard.Route {
 			return s.SetRefreshInterval(ctx, r.PathValue("name"), *interval)
 		}),
 		declare("POST /integrations/{name}/enable", "CreateIntegration", one, func(ctx context.Context, r *http.Request) (any, error) {
-			return s.Enable(ctx, r.PathValue("name"), func(t *catalog.Table) error { return authorizeRead(ctx, t) })
+			return s.Enable(ctx, r.PathValue("name"), func(t *catalog.Table) error { return destination.AuthorizeRead(ctx, t, readHint) })
 		}),
 		declare("POST /integrations/{name}/delete", "DeleteIntegration", one, func(ctx context.Context, r *http.Request) (any, error) {
 			q := r.URL.Query()
@@ -102,11 +117,5 @@ func refreshInterval(q url.Values) (*time.Duration, error) {
 	return &d, nil
 }
 
-// authorizeRead requires the right to scan all items and attributes, and no Deny of any read.
-func authorizeRead(ctx context.Context, t *catalog.Table) error {
-	scan := access.FullScan(t.Name, " (an integration copies all items of the table)")
-	if err := access.Require(ctx, scan); err != nil {
-		return err
-	}
-	return access.CheckCopy(ctx, access.Source{Table: t.Name, Policy: t.Policies[""].Text})
-}
+// readHint explains why an integration needs the right to read its whole table.
+const readHint = " (an integration copies all items of the table)"

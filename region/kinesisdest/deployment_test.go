@@ -213,7 +213,7 @@ func TestDeliveryAcrossOutageSplitAndNodeStop(t *testing.T) {
 		var victim string
 		r.d.Await("a node to report lag", func() bool {
 			for _, victim = range r.d.NodesOf("eu") {
-				if r.d.At(victim).Kinesis().Stats().Lag > time.Second {
+				if r.d.At(victim).Kinesis().Lag() > time.Second {
 					return true
 				}
 			}
@@ -257,7 +257,7 @@ func TestGapsTTLAndTableDeletion(t *testing.T) {
 		r.must(nil, journal.Remove(ctx, r.n.Record(table), r.consumer()))
 		r.must(journal.Register(ctx, r.n.Record(table), feed.Registration{Name: r.consumer(), OldImages: true, MaxBacklogBytes: 10_000}))
 		r.n.Put(table, processtest.Item{"pk": processtest.S("lost"), "v": processtest.S(strings.Repeat("x", 20_000))})
-		r.d.Await("the gap to be counted", func() bool { return r.n.Kinesis().Stats().Gaps == 3 })
+		r.d.Await("the gap to be counted", func() bool { return r.n.Kinesis().Gaps() == 3 })
 		r.expectDescription("backlog limit exceeded")
 		r.write()
 		r.awaitDelivery("after a gap")
@@ -292,7 +292,7 @@ func TestGapsTTLAndTableDeletion(t *testing.T) {
 		if all := r.destinations(r.n); len(all) != 0 {
 			r.t.Errorf("the new table has %d destinations", len(all))
 		}
-		r.d.Await("the lag to be zero", func() bool { return r.n.Kinesis().Stats().Lag == 0 })
+		r.d.Await("the lag to be zero", func() bool { return r.n.Kinesis().Lag() == 0 })
 
 		r.stream = "unreachable"
 		r.must(r.requestEnable(r.n.Client))
@@ -582,7 +582,7 @@ func TestLagIncludesTheWaitForMemory(t *testing.T) {
 			}))
 		}
 		r.awaitDelivery("once there is memory")
-		r.d.Await("the lag to be zero", func() bool { return r.n.Kinesis().Stats().Lag == 0 })
+		r.d.Await("the lag to be zero", func() bool { return r.n.Kinesis().Lag() == 0 })
 	})
 }
 

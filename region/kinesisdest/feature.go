@@ -1,33 +1,36 @@
 package kinesisdest
 
 import (
-	"github.com/roundtabledb/roundtable/region/internal/metrics"
+	"fmt"
+	"time"
+
+	"github.com/roundtabledb/roundtable/region/internal/destination"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/pipeline/kinesis"
 )
 
-// Feature is Kinesis streaming destinations. It exports the *kinesis.Service.
-func Feature(c kinesis.Config) service.Feature {
+// Driver is Kinesis streaming destinations. Its feature exports the *kinesis.Service.
+func Driver(c kinesis.Config) destination.Driver {
+	return destination.Driver{
+		Name: "kinesis", Feature: feature(c), Check: c.Check,
+		Settings: func() map[string][]string {
+			return map[string][]string{
+				"kinesis-endpoint": {fmt.Sprint(c.Endpoint != "")}, "kinesis-unordered": {fmt.Sprint(c.Unordered)}, "kinesis-streams": c.Streams,
+			}
+		},
+		Alert: func(_ service.Destination, a *destination.Alert) { a.MaxLag, a.Remedy = 5*time.Minute, "" },
+	}
+}
+
+func feature(c kinesis.Config) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
 		s, err := kinesis.New(*env, c)
 		if err != nil {
 			return service.Service{}, err
 		}
-		observed, err := s.Observe()
-		return service.Service{
-			Operations: New(s, env.Tables).Operations(),
-			Run:        s.Run,
-			Destinations: func() (all []service.Destination) {
-				for _, d := range s.Deliveries() {
-					all = append(all, service.Destination{Kind: "kinesis", Name: d.Stream, Table: d.Table, Lag: d.Lag, Failing: d.Failing})
-				}
-				return all
-			},
-			Metrics:  new(metrics.Set).Adopt(observed.Unregister, err),
-			CatchUp:  s.CatchUp,
-			HandOver: s.HandOver,
-			Close:    s.Close,
-			Exports:  []any{s},
-		}, nil
+		hooks := s.Hooks()
+		hooks.Operations, hooks.Metrics, hooks.Close = New(s, env.Tables).Operations(), s.Observe(), s.Close
+		hooks.Exports = []any{s, restoreKind(env)}
+		return hooks, nil
 	}
 }

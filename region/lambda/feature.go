@@ -2,10 +2,12 @@ package lambda
 
 import (
 	"context"
+	"fmt"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/roundtabledb/roundtable/region/internal/destination"
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
 	"github.com/roundtabledb/roundtable/region/internal/problem"
 	"github.com/roundtabledb/roundtable/region/internal/service"
@@ -16,8 +18,22 @@ import (
 // minTriggerMemory leaves room for batches of the largest size on the smallest nodes.
 const minTriggerMemory = 16 << 20
 
-// Feature is triggers. It exports the *trigger.Service.
-func Feature(c function.Config) service.Feature {
+// Driver is triggers. Its feature exports the *trigger.Service.
+func Driver(c function.Config) destination.Driver {
+	return destination.Driver{
+		Name: "trigger", Feature: feature(c), Space: "triggers", Detach: trigger.Detach,
+		Check: func() error {
+			_, err := function.New(c)
+			return err
+		},
+		Settings: func() map[string][]string {
+			return map[string][]string{"function": c.Names(), "lambda-endpoint": {fmt.Sprint(c.Endpoint != "")}}
+		},
+		Alert: func(d service.Destination, a *destination.Alert) { a.Subject.Mapping = d.Name },
+	}
+}
+
+func feature(c function.Config) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
 		functions, err := function.New(c)
 		if err != nil {
@@ -49,7 +65,7 @@ func Feature(c function.Config) service.Feature {
 			},
 			Metrics: observeTriggers(env.Meters, s.Stats),
 			Close:   func() error { functions.Close(); return nil },
-			Exports: []any{s},
+			Exports: []any{s, restoreKind(env, s)},
 		}, nil
 	}
 }

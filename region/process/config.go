@@ -15,10 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/gsi"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/region/api"
-	"github.com/roundtabledb/roundtable/region/pipeline/function"
-	"github.com/roundtabledb/roundtable/region/pipeline/kinesis"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
-	"github.com/roundtabledb/roundtable/region/pipeline/warehouse"
 	"github.com/roundtabledb/roundtable/region/policy"
 	"github.com/roundtabledb/roundtable/replication"
 	"github.com/roundtabledb/roundtable/replication/union"
@@ -151,15 +148,6 @@ type Config struct {
 
 func (c *Config) account() policy.Account {
 	return policy.Account{ID: c.Account, Aliases: c.AccountAliases}
-}
-
-// Destinations are the external systems that may receive the changes of tables. API callers select
-// them by name, and never supply an address.
-type Destinations struct {
-	Warehouses warehouse.Config
-	Functions  function.Config
-	Kinesis    kinesis.Config
-	Kafka      KafkaConfig
 }
 
 // Tuning lets a simulation shorten intervals, shrink batches and replace disks.

@@ -10,6 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/imports"
 	"github.com/roundtabledb/roundtable/region/insights"
 	"github.com/roundtabledb/roundtable/region/integrations"
+	"github.com/roundtabledb/roundtable/region/internal/destination"
 	"github.com/roundtabledb/roundtable/region/internal/feature/accountid"
 	"github.com/roundtabledb/roundtable/region/internal/feature/attributes"
 	"github.com/roundtabledb/roundtable/region/internal/feature/background"
@@ -41,6 +42,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/kms"
 	"github.com/roundtabledb/roundtable/region/lambda"
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
+	"github.com/roundtabledb/roundtable/region/pipeline/function"
 	"github.com/roundtabledb/roundtable/region/pipeline/kinesis"
 	"github.com/roundtabledb/roundtable/region/pipeline/regionrestore"
 	"github.com/roundtabledb/roundtable/region/pipeline/restore"
@@ -49,10 +51,29 @@ import (
 	"github.com/roundtabledb/roundtable/region/replicascaling"
 )
 
+// Destinations are the external systems that may receive the changes of tables. API callers select
+// them by name, and never supply an address.
+type Destinations struct {
+	Warehouses warehouse.Config
+	Functions  function.Config
+	Kinesis    kinesis.Config
+	Kafka      KafkaConfig
+}
+
+// Drivers lists the kinds of destination. Their order is that of the resources in a region's backup.
+func (d Destinations) Drivers() []destination.Driver {
+	return []destination.Driver{
+		lambda.Driver(d.Functions),
+		kinesisdest.Driver(d.Kinesis),
+		kafka.Driver(d.Kafka),
+		integrations.Driver(d.Warehouses),
+	}
+}
+
 // features lists the features in start order. Each may use those before it.
 func (p *Process) features() []service.Feature {
 	c := &p.config
-	return []service.Feature{
+	all := []service.Feature{
 		nodemetrics.Feature(c.Node.Version, p.Plain, p.certificateExpires),
 		certificates.Feature(c.Node.Peers, c.Certificate, p.certificateTargets, p.dialTarget),
 		p.stats.Feature,
@@ -95,19 +116,18 @@ func (p *Process) features() []service.Feature {
 		exports.Feature,
 		imports.Feature,
 		bulkput.Feature(jobStore{p.store}, p.buckets, &p.services.Observers),
-
-		integrations.Feature(c.Destinations.Warehouses),
-		lambda.Feature(c.Destinations.Functions),
+	}
+	for _, d := range c.Destinations.Drivers() {
+		all = append(all, d.Feature)
+	}
+	return append(all,
 		tagcheck.Feature,
-		kinesisdest.Feature(c.Destinations.Kinesis),
-		kafka.Feature(c.Destinations.Kafka),
-
 		recovery.Feature,
 		p.identitiesFeature,
 		p.principals.Feature,
 		drill.Feature,
 		p.bugReportFeature,
-	}
+	)
 }
 
 // kmsFeature cannot be in package kms, which service imports through control.

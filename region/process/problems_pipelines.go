@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/roundtabledb/roundtable/region/internal/destination"
 	"github.com/roundtabledb/roundtable/region/internal/problem"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 )
@@ -90,27 +91,20 @@ func (r *rules) checkPITR() {
 }
 
 func (r *rules) checkDeliveries() {
+	drivers := Destinations{}.Drivers()
 	for _, d := range r.s.Destinations {
-		at, behind, maxLag := subject{Kind: d.Kind}, problem.DestinationBehind, 15*time.Minute
-		remedy := fmt.Sprintf("Run roundtable %s describe %s for the cause.", d.Kind, d.Name)
-		switch {
-		case d.Kind == "kinesis":
-			maxLag, remedy = 5*time.Minute, ""
-		case d.Kind == "kafka":
-			at.Resource, maxLag, remedy = d.Name, 5*time.Minute, ""
-		case d.Kind == "trigger":
-			at.Mapping = d.Name
-		case d.Loading:
-			at.Integration, behind = d.Name, problem.IntegrationLoading
-		default:
-			at.Integration, maxLag = d.Name, d.ExpectedLag+2*time.Minute
+		a := destination.DefaultAlert(d)
+		for _, driver := range drivers {
+			if driver.Name == d.Kind {
+				driver.Alert(d, &a)
+			}
 		}
 		var failing *problem.Entry
 		if d.Failing {
-			failing = r.Add(problem.DestinationFailing, at, "%s %s is failing", d.Kind, d.Name).Tables(d.Table).Remedy(remedy)
+			failing = r.Add(problem.DestinationFailing, a.Subject, "%s %s is failing", d.Kind, d.Name).Tables(d.Table).Remedy(a.Remedy)
 		}
-		if d.Lag > maxLag {
-			r.Add(behind, at, "%s %s lags by %v", d.Kind, d.Name, d.Lag.Round(time.Second)).Tables(d.Table).Remedy(remedy).EffectOf(failing)
+		if d.Lag > a.MaxLag {
+			r.Add(a.Behind, a.Subject, "%s %s lags by %v", d.Kind, d.Name, d.Lag.Round(time.Second)).Tables(d.Table).Remedy(a.Remedy).EffectOf(failing)
 		}
 	}
 	for _, kind := range slices.Sorted(maps.Keys(r.s.Jobs)) {

@@ -22,7 +22,7 @@ type sharedSettings struct {
 }
 
 func (p *Process) sharedSettings() sharedSettings {
-	c, d := &p.config, &p.config.Destinations
+	c := &p.config
 	s := sharedSettings{HasStore: p.env.Stores != nil, Values: map[string]string{
 		"credentials":          p.verifier.Digest(),
 		"account-id-aliases":   canonicalList(c.AccountAliases),
@@ -31,15 +31,12 @@ func (p *Process) sharedSettings() sharedSettings {
 		"partitioned-indexes":  fmt.Sprint(c.PartitionedIndexes),
 		"pitr-interval":        p.env.Stores.PITRInterval().String(),
 		"throttling":           string(c.Node.Throttling),
-		// Each node may reach a destination at an address of its own.
-		"warehouse":         canonicalList(d.Warehouses.Names()),
-		"kafka-cluster":     canonicalList(d.Kafka.Names()),
-		"function":          canonicalList(d.Functions.Names()),
-		"lambda-endpoint":   fmt.Sprint(d.Functions.Endpoint != ""),
-		"kinesis-endpoint":  fmt.Sprint(d.Kinesis.Endpoint != ""),
-		"kinesis-unordered": fmt.Sprint(d.Kinesis.Unordered),
-		"kinesis-streams":   canonicalList(d.Kinesis.Streams),
 	}}
+	for _, d := range c.Destinations.Drivers() {
+		for name, values := range d.Settings() {
+			s.Values[name] = canonicalList(values)
+		}
+	}
 	for _, key := range c.Node.Keys {
 		s.Keys = append(s.Keys, key.ID())
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/roundtabledb/roundtable/region/internal/feature/nextstart"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/opsguard"
-	"github.com/roundtabledb/roundtable/region/pipeline/function"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 )
 
@@ -41,16 +40,12 @@ func (c *Config) Check() error {
 	if _, err := opsguard.ReadToken(c.MetricsTokenFile); err != nil {
 		return err
 	}
-	if _, err := function.New(c.Destinations.Functions); err != nil {
-		return err
+	for _, d := range c.Destinations.Drivers() {
+		if err := d.Check(); err != nil {
+			return err
+		}
 	}
-	if err := c.Destinations.Kinesis.Check(); err != nil {
-		return err
-	}
-	if err := c.Destinations.Kafka.Check(); err != nil {
-		return err
-	}
-	return c.Destinations.Warehouses.Check()
+	return nil
 }
 
 func (p *Process) nextStartFeature(env *service.Env) (service.Service, error) {

@@ -18,8 +18,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/systable"
-	"github.com/roundtabledb/roundtable/region/pipeline/trigger"
-	"github.com/roundtabledb/roundtable/region/pipeline/warehouse"
+	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/replication/globaltable"
 	"github.com/roundtabledb/roundtable/replication/union"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -119,19 +118,15 @@ func rewrite(ctx context.Context, c node.Config, n *node.Node, report *Report) e
 	if err := clearSystem(ctx, system); err != nil {
 		return fmt.Errorf("forget backups and jobs: %w", err)
 	}
-	mappings, err := trigger.Detach(ctx, system)
-	if err != nil {
-		return fmt.Errorf("disable triggers: %w", err)
-	}
-	for _, m := range mappings {
-		report.Disabled = append(report.Disabled, fmt.Sprintf("trigger %s (%s)", m.UUID, m.Function))
-	}
-	integrations, err := warehouse.Detach(ctx, system)
-	if err != nil {
-		return fmt.Errorf("disable integrations: %w", err)
-	}
-	for _, name := range integrations {
-		report.Disabled = append(report.Disabled, "integration "+name)
+	for _, d := range (process.Destinations{}).Drivers() {
+		if d.Detach == nil {
+			continue
+		}
+		disabled, err := d.Detach(ctx, system)
+		if err != nil {
+			return fmt.Errorf("disable %s: %w", d.Space, err)
+		}
+		report.Disabled = append(report.Disabled, disabled...)
 	}
 	return nil
 }
@@ -237,7 +232,15 @@ func removeFences(ctx context.Context, n *node.Node, t *catalog.Table) error {
 // keptSpaces lists the spaces of the system table that a copy keeps, up to their first slash. Any
 // other, including that of a later feature, may name objects or jobs of the original. A drill's
 // record only deletes its temporary table.
-var keptSpaces = []string{"autoscaling", "drills", "identities", "integrations", "metrics", "triggers"}
+func keptSpaces() []string {
+	kept := []string{"autoscaling", "drills", "identities", "metrics"}
+	for _, d := range (process.Destinations{}).Drivers() {
+		if d.Detach != nil {
+			kept = append(kept, d.Space)
+		}
+	}
+	return kept
+}
 
 func clearSystem(ctx context.Context, system *systable.Table) error {
 	spaces, err := system.Spaces(ctx)
@@ -245,7 +248,7 @@ func clearSystem(ctx context.Context, system *systable.Table) error {
 		return err
 	}
 	for _, space := range spaces {
-		if feature, _, _ := strings.Cut(space, "/"); slices.Contains(keptSpaces, feature) {
+		if feature, _, _ := strings.Cut(space, "/"); slices.Contains(keptSpaces(), feature) {
 			continue
 		}
 		var keys []string

@@ -5,19 +5,17 @@ import (
 	"maps"
 	"sync"
 	"time"
-
-	"github.com/roundtabledb/roundtable/cluster/feed"
 )
 
 // retryWindow is longer than the pause before a failed batch is retried. A sink that has not come
 // back by then has ended.
 const retryWindow = 30 * time.Second
 
-// Attempts tracks the batches that this node's sinks are trying to send. A sink is identified by the
-// address of its Source. The zero value is ready, and safe for concurrent use.
-type Attempts struct {
+// attempts tracks the batches that this node's sinks are trying to send. The zero value
+// is ready, and safe for concurrent use.
+type attempts struct {
 	mu      sync.Mutex
-	batches map[*feed.Source]attempt
+	batches map[*Sink]attempt
 }
 
 type attempt struct {
@@ -35,26 +33,26 @@ type Progress struct {
 	Err error
 }
 
-// Begin notes an attempt to send changes.
-func (a *Attempts) Begin(sink *feed.Source, oldestMillis int64) {
+// begin notes an attempt to send changes.
+func (a *attempts) begin(sink *Sink, oldestMillis int64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.batches == nil {
-		a.batches = map[*feed.Source]attempt{}
+		a.batches = map[*Sink]attempt{}
 	}
 	a.batches[sink] = attempt{oldestMillis: oldestMillis, err: a.batches[sink].err}
 }
 
-// Wait notes that a sink has changes to send, which it cannot read yet. The lag of a retry is kept.
-func (a *Attempts) Wait(sink *feed.Source, now time.Time) {
+// wait notes that a sink has changes to send, which it cannot read yet. The lag of a retry is kept.
+func (a *attempts) wait(sink *Sink, now time.Time) {
 	a.mu.Lock()
 	oldest := cmp.Or(a.batches[sink].oldestMillis, now.UnixMilli())
 	a.mu.Unlock()
-	a.Begin(sink, oldest)
+	a.begin(sink, oldest)
 }
 
-// End notes the result of the attempt.
-func (a *Attempts) End(sink *feed.Source, err error) {
+// end notes the result of the attempt.
+func (a *attempts) end(sink *Sink, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if err == nil {
@@ -65,22 +63,22 @@ func (a *Attempts) End(sink *feed.Source, err error) {
 	a.pruneLocked()
 }
 
-func (a *Attempts) pruneLocked() {
-	maps.DeleteFunc(a.batches, func(_ *feed.Source, b attempt) bool { return !b.failed.IsZero() && time.Since(b.failed) > retryWindow })
+func (a *attempts) pruneLocked() {
+	maps.DeleteFunc(a.batches, func(_ *Sink, b attempt) bool { return !b.failed.IsZero() && time.Since(b.failed) > retryWindow })
 }
 
-// ByConsumer returns the worst progress of each consumer that has an unsent batch.
-func (a *Attempts) ByConsumer(now time.Time) map[string]Progress {
+// byConsumer returns the worst progress of each consumer that has an unsent batch.
+func (a *attempts) byConsumer(now time.Time) map[string]Progress {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.pruneLocked()
 	all := map[string]Progress{}
 	for sink, b := range a.batches {
-		worst := all[sink.Consumer]
+		worst := all[sink.Source.Consumer]
 		if worst.Lag = max(worst.Lag, time.Duration(now.UnixMilli()-b.oldestMillis)*time.Millisecond); b.err != nil {
 			worst.Err = b.err
 		}
-		all[sink.Consumer] = worst
+		all[sink.Source.Consumer] = worst
 	}
 	return all
 }

@@ -1,6 +1,9 @@
-// Package destination is what Kinesis and Kafka destinations share: the format of their records, and the
-// life cycle of a journal consumer that belongs to an entry in a table's record. The catalog's leader
-// carries out the changes of state.
+// Package destination is what the systems that receive the changes of tables have in common.
+//
+// Each kind of destination is a Driver, which region/process/features.go registers. The kinds that follow
+// the journal, Kinesis and Kafka, also share the format of their records and a Manager. That runs the
+// life cycle of a journal consumer that belongs to an entry in a table's record, and reports its
+// progress. The catalog's leader carries out the changes of state.
 package destination
 
 import (
@@ -9,12 +12,16 @@ import (
 	"iter"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/feed"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/storage"
 )
+
+// Linger is the least time between two batches of a partition.
+const Linger = 100 * time.Millisecond
 
 // ErrSuperseded ends a step whose destination or table has changed meanwhile.
 var ErrSuperseded = errors.New("the destination has changed")
@@ -39,6 +46,12 @@ type Kind struct {
 	Explain func(cause error) string
 	// Waiver tells callers how to give up a destination's backlog.
 	Waiver func(t *catalog.Table, id string) string
+	// Describe completes a destination's row of the status, and reports whether it is shown.
+	Describe func(Status, *service.Destination) bool
+	// NewSink completes the sink of one partition.
+	NewSink func(*Sink) feed.Sink
+	// BatchBytes bounds a batch of journal records, and MemoryBytes all batches of a node.
+	BatchBytes, MemoryBytes int64
 
 	// The others are optional.
 
@@ -57,13 +70,32 @@ type Kind struct {
 
 // Manager carries out the state changes of one kind of destination. It is safe for concurrent use.
 type Manager struct {
-	env  service.Env
-	kind Kind
-	gaps atomic.Int64
+	env      service.Env
+	kind     Kind
+	gaps     atomic.Int64
+	attempts attempts
 }
 
-// NewManager returns a Manager. Its work starts with Run.
-func NewManager(env service.Env, kind Kind) *Manager { return &Manager{env: env, kind: kind} }
+// NewManager returns a Manager, and lets env.Feed deliver to its sinks. Its own work starts with Run.
+func NewManager(env service.Env, kind Kind) *Manager {
+	m := &Manager{env: env, kind: kind}
+	env.Feed.Handle(kind.Consumer, feed.Handler{
+		Open: func(_ context.Context, src feed.Source) (feed.Sink, error) {
+			return kind.NewSink(&Sink{Source: src, manager: m}), nil
+		},
+		Wanted: func(ctx context.Context, src feed.Source) (bool, error) {
+			t, _, err := m.Of(ctx, src)
+			return t != nil, err
+		},
+		Linger: Linger, Interval: time.Hour, BatchBytes: kind.BatchBytes, MemoryBytes: kind.MemoryBytes,
+	})
+	return m
+}
+
+// Hooks returns the part of a kind's service that the Manager provides.
+func (m *Manager) Hooks() service.Service {
+	return service.Service{Run: m.Run, Destinations: m.Deliveries, CatchUp: m.CatchUp, HandOver: m.HandOver}
+}
 
 // Gaps counts the gaps that this node has recorded.
 func (m *Manager) Gaps() int64 { return m.gaps.Load() }
@@ -176,12 +208,6 @@ func (m *Manager) Of(ctx context.Context, src feed.Source) (*catalog.Table, cata
 			return nil, catalog.Delivery{}, err
 		}
 	}
-}
-
-// Wanted is feed.Handler.Wanted.
-func (m *Manager) Wanted(ctx context.Context, src feed.Source) (bool, error) {
-	t, _, err := m.Of(ctx, src)
-	return t != nil, err
 }
 
 func (m *Manager) catalog() *catalog.Catalog { return m.env.Node().Catalog() }

@@ -48,8 +48,8 @@ func (m *Manager) RecordGap(ctx context.Context, t *catalog.Table, d catalog.Del
 	return err
 }
 
-// RecordJournalGap records the gap of a batch, if it has one.
-func (m *Manager) RecordJournalGap(ctx context.Context, t *catalog.Table, d catalog.Delivery, g *feed.Gap) error {
+// recordJournalGap records the gap of a batch, if it has one.
+func (m *Manager) recordJournalGap(ctx context.Context, t *catalog.Table, d catalog.Delivery, g *feed.Gap) error {
 	if g == nil {
 		return nil
 	}

@@ -103,3 +103,13 @@ func Use[T any](env *Env) T {
 	}
 	panic(fmt.Sprintf("service: no earlier feature exports %T", *new(T)))
 }
+
+// UseAll returns the exports of type T, in the order of the features.
+func UseAll[T any](env *Env) (all []T) {
+	for _, export := range env.exports {
+		if found, ok := export.(T); ok {
+			all = append(all, found)
+		}
+	}
+	return all
+}

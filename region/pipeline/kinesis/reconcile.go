@@ -12,27 +12,13 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kinesis/types"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/hosted"
+	"github.com/roundtabledb/roundtable/cluster/feed"
 	"github.com/roundtabledb/roundtable/region/internal/destination"
+	"github.com/roundtabledb/roundtable/region/internal/service"
 )
 
 // noPermission is how DynamoDB describes a stream that is missing or forbidden.
 const noPermission = "User does not have a permission to use kinesis stream"
-
-// Run carries out the state changes of destinations until ctx ends. Several nodes may attempt a step.
-func (s *Service) Run(ctx context.Context) { s.manager.Run(ctx) }
-
-// CatchUp fails unless a table's destination has sent the changes made so far.
-func (s *Service) CatchUp(ctx context.Context, t *catalog.Table) error {
-	return s.manager.CatchUp(ctx, t)
-}
-
-// HandOver continues a table's destination in the partitions that are about to serve it. The old
-// ones must be fenced, and the table must be CuttingOver. If it fails, as with a backlog that Kinesis
-// does not take at once, the old partitions must stay in use.
-func (s *Service) HandOver(ctx context.Context, t *catalog.Table, from, to hosted.Located) error {
-	return s.manager.HandOver(ctx, t, from, to)
-}
 
 // kind lists only the last destination of a table, since no other can be live.
 func (s *Service) kind() destination.Kind {
@@ -42,6 +28,12 @@ func (s *Service) kind() destination.Kind {
 	}
 	return destination.Kind{
 		Consumer: consumerKind, Title: "Kinesis", List: listLive, Put: putLast, Target: arn, GivesUp: true,
+		NewSink:    func(shared *destination.Sink) feed.Sink { return &sink{Sink: shared, service: s} },
+		BatchBytes: batchBytes, MemoryBytes: memoryBytes,
+		Describe: func(d destination.Status, row *service.Destination) bool {
+			row.Name = streamName(arn(d.Table, d.ID))
+			return d.Status != catalog.KinesisEnabling
+		},
 		Waiver:  func(*catalog.Table, string) string { return "disable it" },
 		Permits: func(t *catalog.Table, id string) bool { return s.config.permit(streamName(arn(t, id))) == nil },
 		Check:   func(ctx context.Context, t *catalog.Table, id string) error { return s.checkStream(ctx, arn(t, id)) },

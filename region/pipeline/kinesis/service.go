@@ -8,10 +8,8 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/feed"
 	"github.com/roundtabledb/roundtable/region/internal/destination"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 )
@@ -20,8 +18,6 @@ const (
 	consumerKind = "kinesis"
 	// maxDestinations bounds a table's list. The oldest disabled or failed ones are dropped.
 	maxDestinations = 10
-	// linger is the least time between two batches of a partition.
-	linger = 100 * time.Millisecond
 	// batchBytes bounds a batch of journal records, and memoryBytes all batches of a node.
 	batchBytes, memoryBytes = 512 << 10, 8 << 20
 )
@@ -44,12 +40,11 @@ var (
 
 // Service manages and delivers the Kinesis destinations of a region. It is safe for concurrent use.
 type Service struct {
-	env      service.Env
-	config   Config
-	client   *lazyClient
-	stats    stats
-	manager  *destination.Manager
-	attempts destination.Attempts
+	*destination.Manager
+	env    service.Env
+	config Config
+	client *lazyClient
+	stats  stats
 }
 
 // New returns a Service, and lets env.Feed deliver to it.
@@ -58,10 +53,7 @@ func New(env service.Env, c Config) (*Service, error) {
 		return nil, err
 	}
 	s := &Service{env: env, config: c, client: &lazyClient{config: c, region: env.Region}}
-	s.manager = destination.NewManager(env, s.kind())
-	env.Feed.Handle(consumerKind, feed.Handler{
-		Open: s.openSink, Wanted: s.manager.Wanted, Linger: linger, Interval: time.Hour, BatchBytes: batchBytes, MemoryBytes: memoryBytes,
-	})
+	s.Manager = destination.NewManager(env, s.kind())
 	return s, nil
 }
 
@@ -122,11 +114,10 @@ func (s *Service) changeActive(ctx context.Context, table, arn string, change fu
 
 // changeTable passes change a copy of a table's record, with its own list of destinations.
 func (s *Service) changeTable(ctx context.Context, name string, change func(*catalog.State, *catalog.Table) error) error {
-	return s.manager.ChangeTable(ctx, name, func(state *catalog.State, t *catalog.Table) error {
+	return s.ChangeTable(ctx, name, func(state *catalog.State, t *catalog.Table) error {
 		t.Kinesis = slices.Clone(t.Kinesis)
 		return change(state, t)
 	})
 }
 
-func (s *Service) catalog() *catalog.Catalog { return s.env.Node().Catalog() }
-func (s *Service) nowMillis() int64          { return s.env.Node().Now().UnixMilli() }
+func (s *Service) nowMillis() int64 { return s.env.Node().Now().UnixMilli() }

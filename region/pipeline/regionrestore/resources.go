@@ -24,19 +24,6 @@ const (
 	resourceBatch = 100
 )
 
-// Kind saves and restores one kind of resource: something that belongs to a table, but not to its definition.
-type Kind struct {
-	Name string
-	// List calls add for the resources of the tables, which are by name. Those of one table must have a
-	// stable order. A spec is stored as JSON, and must hold no secrets.
-	List func(ctx context.Context, tables map[string]*catalog.Table, add func(t *catalog.Table, name string, spec any)) error
-	// Restore attaches a resource to a restored table. It must be idempotent.
-	Restore func(ctx context.Context, t *catalog.Table, spec []byte) (state State, note string, err error)
-}
-
-// Handle adds kinds of resource. Call it before the service is used.
-func (s *Service) Handle(kinds ...Kind) { s.kinds = append(s.kinds, kinds...) }
-
 // Resource is the outcome for a resource of the lost region.
 type Resource struct {
 	Table string `json:"table"`

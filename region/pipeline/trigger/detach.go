@@ -2,12 +2,13 @@ package trigger
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/roundtabledb/roundtable/cluster/systable"
 )
 
-// Detach disables all mappings in a copy of a region, and returns them. No Service may be running.
-func Detach(ctx context.Context, system *systable.Table) (disabled []Mapping, _ error) {
+// Detach disables all mappings in a copy of a region, and describes them. No Service may be running.
+func Detach(ctx context.Context, system *systable.Table) (disabled []string, _ error) {
 	for stored, err := range system.All(ctx, space, systable.Range{Before: guardKey}) {
 		if err != nil {
 			return nil, err
@@ -23,7 +24,7 @@ func Detach(ctx context.Context, system *systable.Table) (disabled []Mapping, _ 
 		if err := system.Put(ctx, space, r.encode()); err != nil {
 			return nil, err
 		}
-		disabled = append(disabled, r.Mapping)
+		disabled = append(disabled, fmt.Sprintf("trigger %s (%s)", r.UUID, r.Function))
 	}
 	return disabled, nil
 }

@@ -94,7 +94,7 @@ func (l *loader) settle(b *feed.Batch) {
 		l.next, l.resume, l.work = l.page.next, time.Now().Add(l.source.Charge(l.work)), 0
 		l.discard()
 	}
-	if b.NextWithin = linger; l.page == nil {
+	if b.NextWithin = destination.Linger; l.page == nil {
 		b.NextWithin = max(time.Until(l.resume), time.Millisecond)
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/region/access"
 	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/internal/destination"
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
@@ -27,23 +26,33 @@ const (
 	slowDeletion = 30 * time.Second
 )
 
-// Feature is Kafka destinations.
-func Feature(c Config) service.Feature {
+// Driver is Kafka destinations.
+func Driver(c Config) destination.Driver {
+	return destination.Driver{
+		Name: consumerKind, Feature: feature(c), Check: c.Check,
+		Settings: func() map[string][]string { return map[string][]string{"kafka-cluster": c.Names()} },
+		Alert: func(d service.Destination, a *destination.Alert) {
+			a.Subject.Resource, a.MaxLag, a.Remedy = d.Name, 5*time.Minute, ""
+		},
+	}
+}
+
+func feature(c Config) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
 		s, err := newService(*env, c)
 		if err != nil {
 			return service.Service{}, err
 		}
-		return service.Service{
-			Routes: s.routes(arn.Format(opsguard.Service, env.Region, env.Account, "")),
-			Run: func(ctx context.Context) {
-				var watcher sync.WaitGroup
-				watcher.Go(func() { s.watchLoads(ctx) })
-				s.manager.Run(ctx)
-				watcher.Wait()
-			},
-			Destinations: s.deliveries, Problems: s.problems, Metrics: s.observe(), CatchUp: s.manager.CatchUp, HandOver: s.manager.HandOver,
-		}, nil
+		hooks := s.manager.Hooks()
+		hooks.Routes, hooks.Problems, hooks.Metrics = s.routes(arn.Format(opsguard.Service, env.Region, env.Account, "")), s.problems, s.observe()
+		hooks.Exports = []any{restoreKind(env)}
+		hooks.Run = func(ctx context.Context) {
+			var watcher sync.WaitGroup
+			watcher.Go(func() { s.watchLoads(ctx) })
+			s.manager.Run(ctx)
+			watcher.Wait()
+		}
+		return hooks, nil
 	}
 }
 
@@ -69,7 +78,9 @@ func (s *Service) routes(prefix string) []opsguard.Route {
 			}
 			return s.Create(ctx, Request{
 				Name: r.PathValue("name"), Table: q.Get("source"), Cluster: q.Get("to"), Topic: q.Get("topic"), ExistingItems: existing,
-			}, func(t *catalog.Table) error { return authorizeRead(ctx, t) })
+			}, func(t *catalog.Table) error {
+				return destination.AuthorizeRead(ctx, t, " (a Kafka destination receives all items of the table)")
+			})
 		}),
 		declare("POST /kafka/{name}/delete", "DeleteKafkaDestination", one, func(ctx context.Context, r *http.Request) (any, error) {
 			switch discard, err := boolParameter(r, "discard-backlog"); {
@@ -98,37 +109,19 @@ func boolParameter(r *http.Request, name string) (bool, error) {
 	return value == "true", nil
 }
 
-// authorizeRead requires the right to scan all items and attributes, and no Deny of any read.
-func authorizeRead(ctx context.Context, t *catalog.Table) error {
-	if err := access.Require(ctx, access.FullScan(t.Name, " (a Kafka destination receives all items of the table)")); err != nil {
-		return err
+func (s *Service) describeRow(status destination.Status, row *service.Destination) bool {
+	d := byID(status.Table, status.ID)
+	if row.Name, row.Loading = d.Name, d.Loading; d.Loading {
+		row.Progress = (*s.progress.Load())[d.ID]
 	}
-	return access.CheckCopy(ctx, access.Source{Table: t.Name, Policy: t.Policies[""].Text})
-}
-
-func (s *Service) deliveries() (all []service.Destination) {
-	unsent, progress := s.attempts.ByConsumer(s.env.Node().Now()), *s.progress.Load()
-	for t, d := range s.destinations {
-		if p := unsent[s.manager.Consumer(d.ID)]; d.Live() {
-			row := service.Destination{Kind: consumerKind, Name: d.Name, Table: t.Name, Lag: p.Lag, Failing: p.Err != nil, Loading: d.Loading}
-			if d.Loading {
-				row.Progress = progress[d.ID]
-			}
-			all = append(all, row)
-		}
-	}
-	return all
+	return true
 }
 
 func (s *Service) problems(l *problem.List) {
 	now := s.env.Node().Now()
-	unsent := s.attempts.ByConsumer(now)
-	for t, d := range s.destinations {
-		if !d.Live() {
-			continue
-		}
+	for _, status := range s.manager.Statuses() {
+		t, d, err := status.Table, byID(status.Table, status.ID), status.Err
 		at := problem.Subject{Kind: consumerKind, Resource: d.Name}
-		err := unsent[s.manager.Consumer(d.ID)].Err
 		switch record, oversized := errors.AsType[oversizedError](err); {
 		case oversized:
 			l.Add(problem.KafkaRecordTooLarge, at, "Kafka destination %s has stopped: %v", d.Name, record).Remedy(record.remedy(d.Name)).Tables(t.Name)
@@ -156,11 +149,7 @@ func (s *Service) observe() *metrics.Set {
 	skipped := m.IntCounter("roundtable.kafka.skipped", "{record}", "Records that were too large for their Kafka topic and were left out.")
 	gaps := m.IntCounter("roundtable.kafka.gaps", "{gap}", "Periods of which changes may be missing in a Kafka topic. Normally 0.")
 	return m.OnScrape(func(_ context.Context, o metric.Observer) {
-		var worst time.Duration
-		for _, p := range s.attempts.ByConsumer(s.env.Node().Now()) {
-			worst = max(worst, p.Lag)
-		}
-		o.ObserveFloat64(lag, worst.Seconds())
+		o.ObserveFloat64(lag, s.manager.Lag().Seconds())
 		o.ObserveInt64(sent, s.sent.Load())
 		o.ObserveInt64(existing, s.existing.Load())
 		o.ObserveInt64(skipped, s.skipped.Load())

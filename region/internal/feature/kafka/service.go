@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/feed"
 	"github.com/roundtabledb/roundtable/region/internal/destination"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/storage"
@@ -24,8 +23,6 @@ const (
 	consumerKind = "kafka"
 	// maxDestinations bounds a table's list.
 	maxDestinations = 8
-	// linger is the least time between two batches of a partition.
-	linger = 100 * time.Millisecond
 	// batchBytes bounds a batch of journal records, and memoryBytes all batches of a node.
 	batchBytes, memoryBytes = 2 << 20, 16 << 20
 	// statusTimeout bounds the reads of the partitions for a description.
@@ -37,7 +34,6 @@ type Service struct {
 	env      service.Env
 	clusters map[string]*brokers
 	manager  *destination.Manager
-	attempts destination.Attempts
 	// pages has an element for each page of existing items that a sink holds.
 	pages chan struct{}
 	// progress has the share of the existing items that is sent, by destination ID, at the catalog's leader.
@@ -53,7 +49,7 @@ func newService(env service.Env, c Config) (*Service, error) {
 	s := &Service{env: env, clusters: clusters, pages: make(chan struct{}, maxPages)}
 	s.progress.Store(&map[string]float64{})
 	s.manager = destination.NewManager(env, destination.Kind{
-		Consumer: consumerKind, Title: "Kafka",
+		Consumer: consumerKind, Title: "Kafka", NewSink: s.newSink, BatchBytes: batchBytes, MemoryBytes: memoryBytes, Describe: s.describeRow,
 		Waiver: func(t *catalog.Table, id string) string {
 			return "run roundtable kafka delete " + byID(t, id).Name + " --discard-backlog"
 		},
@@ -77,9 +73,6 @@ func newService(env service.Env, c Config) (*Service, error) {
 			st, _ := decodeState(data) // a sink sends nothing with a state that it cannot read
 			return st.loading
 		},
-	})
-	env.Feed.Handle(consumerKind, feed.Handler{
-		Open: s.openSink, Wanted: s.manager.Wanted, Linger: linger, Interval: time.Hour, BatchBytes: batchBytes, MemoryBytes: memoryBytes,
 	})
 	return s, nil
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/feed"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/internal/destination"
-	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/storage/journal"
 )
 
@@ -58,8 +57,8 @@ func decodeState(data []byte) (state, error) {
 // sink sends one partition's changes to a destination. docs/design/kafka.md explains why no old record
 // can be the last of its key.
 type sink struct {
+	*destination.Sink
 	service *Service
-	source  feed.Source
 	session *session
 	// opened says that the current batch has tried to open a session, and openErr why that failed.
 	opened  bool
@@ -71,17 +70,14 @@ type sink struct {
 	stoppedAfter journal.Position
 }
 
-func (s *Service) openSink(_ context.Context, src feed.Source) (feed.Sink, error) {
-	k := &sink{service: s, source: src}
-	k.loader = loader{service: s, source: &k.source}
-	return k, nil
+func (s *Service) newSink(shared *destination.Sink) feed.Sink {
+	return &sink{Sink: shared, service: s, loader: loader{service: s, source: &shared.Source}}
 }
 
 // Close ends the session, and the sink's share of the status.
 func (k *sink) Close() error {
 	k.disconnect()
-	k.service.attempts.End(&k.source, nil)
-	return nil
+	return k.Sink.Close()
 }
 
 // disconnect ends the session. The next one aborts its transaction, if it has one.
@@ -96,17 +92,16 @@ func (k *sink) disconnect() {
 func (k *sink) connect(ctx context.Context, d catalog.KafkaDestination) error {
 	if k.session == nil && !k.opened {
 		k.opened = true
-		k.session, k.openErr = k.service.openSession(ctx, d, fmt.Sprint(uint64(k.source.Partition.Group)))
+		k.session, k.openErr = k.service.openSession(ctx, d, fmt.Sprint(uint64(k.Source.Partition.Group)))
 	}
 	return k.openErr
 }
 
 // Prepare implements feed.Sink, so that a broker that does not answer ties up no memory.
 func (k *sink) Prepare(ctx context.Context) {
-	s := k.service
-	s.attempts.Wait(&k.source, s.env.Node().Now())
+	k.Sink.Prepare(ctx)
 	k.opened, k.openErr = false, nil
-	if t, delivery, _ := s.manager.Of(ctx, k.source); t != nil {
+	if t, delivery, _ := k.service.manager.Of(ctx, k.Source); t != nil {
 		_ = k.connect(ctx, byID(t, delivery.ID)) // Deliver meets both errors again
 	}
 }
@@ -114,22 +109,17 @@ func (k *sink) Prepare(ctx context.Context) {
 // Deliver implements feed.Sink. Once the existing items are sent, a batch without records does not
 // depend on Kafka.
 func (k *sink) Deliver(ctx context.Context, b *feed.Batch) (_ []byte, err error) {
-	s, oldest := k.service, b.ResolvedMillis
-	if len(b.Records) > 0 {
-		oldest = b.Records[0].Millis
-	}
-	s.attempts.Begin(&k.source, oldest)
 	defer func() {
 		if k.opened, k.openErr = false, nil; !b.Repeat { // a claim does not show that records can be sent
-			s.attempts.End(&k.source, err)
+			k.End(err)
 		}
 	}()
-	t, delivery, err := s.manager.Of(ctx, k.source)
+	t, delivery, err := k.Begin(ctx, b)
 	if t == nil {
 		k.disconnect()
 		return b.State, err
 	}
-	if err := s.manager.RecordJournalGap(ctx, t, delivery, b.Gap); err != nil {
+	if err != nil {
 		return nil, err
 	}
 	st, err := decodeState(b.State)
@@ -145,14 +135,10 @@ func (k *sink) Deliver(ctx context.Context, b *feed.Batch) (_ []byte, err error)
 		return b.State, nil
 	}
 	d := byID(t, delivery.ID)
-	ctx, work := s.env.Tracer.BeginWork(ctx)
-	st, err = k.advance(ctx, t, d, b, st)
-	if work != nil {
-		work.End("deliver.kafka", err, service.Delivery{
-			Table: t.Name, Destination: d.Name, Group: k.source.Partition.Group, Records: len(b.Records),
-			Lag: s.env.Node().Now().Sub(time.UnixMilli(oldest)),
-		}.Attributes()...)
-	}
+	err = k.Trace(ctx, t.Name, d.Name, b, func(ctx context.Context) (err error) {
+		st, err = k.advance(ctx, t, d, b, st)
+		return err
+	})
 	if err != nil {
 		k.disconnect()
 		return nil, fmt.Errorf("send the changes of table %s to Kafka destination %s: %w", t.Name, d.Name, err)
@@ -164,7 +150,7 @@ func (k *sink) Deliver(ctx context.Context, b *feed.Batch) (_ []byte, err error)
 // advance claims the partition for the sink's session, or else sends the batch.
 func (k *sink) advance(ctx context.Context, t *catalog.Table, d catalog.KafkaDestination, b *feed.Batch, st state) (_ state, err error) {
 	s := k.service
-	if !t.CuttingOver() && !s.serves(t, &k.source) {
+	if !t.CuttingOver() && !s.serves(t, &k.Source) {
 		return st, errors.New("the table is served by other partitions")
 	}
 	if k.session != nil && st.owner != k.session.token && !k.opened {
@@ -207,7 +193,7 @@ func (k *sink) send(ctx context.Context, t *catalog.Table, d catalog.KafkaDestin
 		return nil
 	}
 	s, skipped := k.service, 0
-	encoder := destination.Encoder{Region: s.env.Region, Table: &t.Table, Group: k.source.Partition.Group}
+	encoder := destination.Encoder{Region: s.env.Region, Table: &t.Table, Group: k.Source.Partition.Group}
 	count, err := k.session.send(ctx, func(yield func(*kgo.Record, error) bool) {
 		for _, r := range slices.Concat(changes, items) {
 			record, err := k.encode(encoder, &r)
@@ -240,7 +226,7 @@ func (k *sink) leaveOut(ctx context.Context, d catalog.KafkaDestination, r overs
 	if !r.skipped(d) {
 		return r
 	}
-	t, delivery, err := k.service.manager.Of(ctx, k.source)
+	t, delivery, err := k.service.manager.Of(ctx, k.Source)
 	if t == nil {
 		return err
 	}

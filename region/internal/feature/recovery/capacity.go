@@ -21,7 +21,7 @@ type scalingSpec struct {
 
 func scalingTargets(env *service.Env) regionrestore.Kind {
 	records := store.New(env.System)
-	return kind("auto-scaling", func(ctx context.Context, all tables, add func(*catalog.Table, string, scalingSpec)) error {
+	return regionrestore.NewKind("auto-scaling", func(ctx context.Context, all regionrestore.Tables, add func(*catalog.Table, string, scalingSpec)) error {
 		specs := map[string]scalingSpec{}
 		for r, err := range records.Records(ctx, "", "") {
 			if err != nil {
@@ -54,7 +54,7 @@ func scalingTargets(env *service.Env) regionrestore.Kind {
 			return nil
 		})
 		if err == nil {
-			err = updateTable(ctx, env, t, func(t *catalog.Table) { t.SetScalingTarget(spec.Target) })
+			err = regionrestore.UpdateTable(ctx, env, t, func(t *catalog.Table) { t.SetScalingTarget(spec.Target) })
 		}
 		return regionrestore.Restored, "", err
 	})
@@ -74,7 +74,7 @@ type insightsSpec struct {
 
 func contributorInsights(env *service.Env) regionrestore.Kind {
 	s := service.Use[*insights.Service](env)
-	return kind("insights", func(_ context.Context, all tables, add func(*catalog.Table, string, insightsSpec)) error {
+	return regionrestore.NewKind("insights", func(_ context.Context, all regionrestore.Tables, add func(*catalog.Table, string, insightsSpec)) error {
 		for _, t := range all {
 			for _, setting := range t.Insights {
 				switch i := slices.IndexFunc(t.Indexes, func(i schema.Index) bool { return i.ID == setting.Index }); {
@@ -97,7 +97,7 @@ func contributorInsights(env *service.Env) regionrestore.Kind {
 
 // throttlingModes only reports, because the new region's --throttling decides for a table without the tag.
 func throttlingModes() regionrestore.Kind {
-	return kind("throttling", func(_ context.Context, all tables, add func(*catalog.Table, string, catalog.ThrottlingMode)) error {
+	return regionrestore.NewKind("throttling", func(_ context.Context, all regionrestore.Tables, add func(*catalog.Table, string, catalog.ThrottlingMode)) error {
 		for _, t := range all {
 			if mode := t.ThrottlingMode(); mode != catalog.ThrottlingOff {
 				add(t, string(mode), mode)

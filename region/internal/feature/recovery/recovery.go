@@ -1,17 +1,13 @@
 // Package recovery connects the restore of a lost region with the features whose resources it restores.
-// Whatever sends data elsewhere is restored disabled, because the new region may be a rehearsal.
 package recovery
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"net/http"
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
 
-	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
 	"github.com/roundtabledb/roundtable/region/internal/problem"
@@ -25,10 +21,12 @@ import (
 )
 
 // Feature is the restore of a lost region, and the confirmation of a moved one. It exports the *regionrestore.Service.
+// Earlier features add their resources by exporting a regionrestore.Kind.
 func Feature(env *service.Env) (service.Service, error) {
 	backups := service.Use[*backup.Service](env)
 	s := regionrestore.New(*env, backups, service.Use[*restore.Service](env))
-	s.Handle(triggers(env), kinesisDestinations(env), kafkaDestinations(env), integrations(env), scalingTargets(env), contributorInsights(env), throttlingModes())
+	s.Handle(service.UseAll[regionrestore.Kind](env)...)
+	s.Handle(scalingTargets(env), contributorInsights(env), throttlingModes())
 	cluster := func(*http.Request) string { return arn.Format(opsguard.Service, env.Region, env.Account, "cluster") }
 	confirm := route.JSON(45*time.Second, http.StatusBadRequest, func(ctx context.Context, r *http.Request) (any, error) {
 		return backups.ConfirmMove(ctx, r.Method != http.MethodPost)
@@ -62,41 +60,5 @@ func observe(meters metric.MeterProvider, s *regionrestore.Service) *metrics.Set
 	failing := m.IntGauge("roundtable.backup.resources.failing", "", "1 if this node failed to update the object store's list of tables, triggers and other resources.")
 	return m.OnScrape(func(_ context.Context, o metric.Observer) {
 		o.ObserveInt64(failing, metrics.Bool(s.RecordFailing()))
-	})
-}
-
-type tables = map[string]*catalog.Table
-
-// kind returns a kind whose specs have type T. The name and T's JSON are a stored format.
-func kind[T any](
-	name string,
-	list func(context.Context, tables, func(*catalog.Table, string, T)) error,
-	attach func(context.Context, *catalog.Table, T) (regionrestore.State, string, error),
-) regionrestore.Kind {
-	return regionrestore.Kind{
-		Name: name,
-		List: func(ctx context.Context, all tables, add func(*catalog.Table, string, any)) error {
-			return list(ctx, all, func(t *catalog.Table, name string, spec T) { add(t, name, spec) })
-		},
-		Restore: func(ctx context.Context, t *catalog.Table, data []byte) (regionrestore.State, string, error) {
-			var spec T
-			if err := json.Unmarshal(data, &spec); err != nil {
-				return regionrestore.Failed, "", err
-			}
-			return attach(ctx, t, spec)
-		},
-	}
-}
-
-// updateTable changes a table's record in this region only.
-func updateTable(ctx context.Context, env *service.Env, t *catalog.Table, change func(*catalog.Table)) error {
-	return env.Node().Catalog().Update(ctx, func(txn *catalog.Txn) error {
-		current, ok := txn.Table(t.Name)
-		if !ok || current.ID != t.ID {
-			return errors.New("its table was deleted")
-		}
-		change(current)
-		txn.PutTable(current)
-		return nil
 	})
 }
