@@ -3,7 +3,6 @@ package replication
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -20,15 +19,15 @@ import (
 // This file takes checkpoints of this region's replicas for the senders of other regions.
 
 const (
-	// markTimeout bounds a leader's work for one checkpoint.
-	markTimeout = 3 * time.Second
+	// MarkTimeout bounds a leader's work for one checkpoint.
+	MarkTimeout = 3 * time.Second
 	// Every remote partition asks about all local ones. The pause between two rounds lets requests share one.
 	roundPausePerPartition = 50 * time.Millisecond
 	maxRoundPause          = 500 * time.Millisecond
 )
 
-// markQuery selects the senders of a global table toward a region, for one membership of either side.
-type markQuery struct {
+// MarkQuery selects the senders of a global table toward a region, for one membership of either side.
+type MarkQuery struct {
 	Table        string          `json:"Table"`
 	Remote       string          `json:"Remote"`
 	SelfJoined   version.Version `json:"SelfJoined"`
@@ -49,7 +48,7 @@ func (h handler) Checkpoint(ctx context.Context, from string, s *link.Shipment, 
 	if r.config.NoCheckpoints {
 		return "", checkpoint.Unsupported, nil
 	}
-	round := r.joinMarkRound(markQuery{Table: s.Table, Remote: from, SelfJoined: s.TargetJoined, RemoteJoined: s.SourceJoined})
+	round := r.joinMarkRound(MarkQuery{Table: s.Table, Remote: from, SelfJoined: s.TargetJoined, RemoteJoined: s.SourceJoined})
 	select {
 	case <-round.done:
 	case <-ctx.Done():
@@ -64,7 +63,7 @@ func (h handler) Checkpoint(ctx context.Context, from string, s *link.Shipment, 
 }
 
 // joinMarkRound returns a round that starts after the call.
-func (r *Replicator) joinMarkRound(q markQuery) *markRound {
+func (r *Replicator) joinMarkRound(q MarkQuery) *markRound {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	round, running := r.mu.markRounds[q]
@@ -83,7 +82,7 @@ func (r *Replicator) joinMarkRound(q markQuery) *markRound {
 }
 
 // runMarkRounds returns once no request is waiting.
-func (r *Replicator) runMarkRounds(q markQuery) {
+func (r *Replicator) runMarkRounds(q MarkQuery) {
 	for round := r.nextMarkRound(q); round != nil; round = r.nextMarkRound(q) {
 		var partitions int
 		round.replica, partitions = r.collectMarks(q)
@@ -92,7 +91,7 @@ func (r *Replicator) runMarkRounds(q markQuery) {
 	}
 }
 
-func (r *Replicator) nextMarkRound(q markQuery) *markRound {
+func (r *Replicator) nextMarkRound(q MarkQuery) *markRound {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	round := r.mu.markRounds[q]
@@ -103,12 +102,10 @@ func (r *Replicator) nextMarkRound(q markQuery) *markRound {
 }
 
 // collectMarks also returns how many partitions have replied.
-func (r *Replicator) collectMarks(q markQuery) (checkpoint.Replica, int) {
-	query, _ := json.Marshal(q) // it has only strings and integers
+func (r *Replicator) collectMarks(q MarkQuery) (checkpoint.Replica, int) {
 	var all []checkpoint.Partition
-	for body := range r.config.Cluster.AskMarks(r.ctx, query, markTimeout) {
-		var some []checkpoint.Partition
-		if json.Unmarshal(body, &some) != nil {
+	for some, err := range r.config.Cluster.AskMarks(r.ctx, q) {
+		if err != nil {
 			continue
 		}
 		all = append(all, some...)
@@ -120,12 +117,7 @@ func (r *Replicator) collectMarks(q markQuery) (checkpoint.Replica, int) {
 }
 
 // ServeMarks answers Cluster.AskMarks for the partitions that this node leads. It does not block.
-func (r *Replicator) ServeMarks(query []byte, reply func([]byte, error)) {
-	var q markQuery
-	if err := json.Unmarshal(query, &q); err != nil {
-		reply(nil, err)
-		return
-	}
+func (r *Replicator) ServeMarks(q MarkQuery, reply func([]checkpoint.Partition, error)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.ctx.Err() != nil {
@@ -139,12 +131,12 @@ func (r *Replicator) ServeMarks(query []byte, reply func([]byte, error)) {
 			senders = append(senders, s)
 		}
 	}
-	r.tasks.Go(func() { reply(json.Marshal(slices.Concat(duty.Map(senders, r.mark)...))) })
+	r.tasks.Go(func() { reply(slices.Concat(duty.Map(senders, r.mark)...), nil) })
 }
 
 // mark returns the report of a sender's partition, or nothing if it cannot be known to be current.
 func (r *Replicator) mark(s *running) []checkpoint.Partition {
-	ctx, cancel := context.WithTimeout(r.ctx, markTimeout)
+	ctx, cancel := context.WithTimeout(r.ctx, MarkTimeout)
 	defer cancel()
 	group := cluster.GroupID(s.partition.ID())
 	var history checkpoint.History

@@ -19,8 +19,10 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/clock"
 	"github.com/roundtabledb/roundtable/cluster/router"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 	"github.com/roundtabledb/roundtable/replication"
 	"github.com/roundtabledb/roundtable/replication/globaltable"
+	"github.com/roundtabledb/roundtable/replication/internal/checkpoint"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/replication/sender"
 	"github.com/roundtabledb/roundtable/storage"
@@ -479,13 +481,15 @@ func (n *node) ConfirmLeader(_ context.Context, group cluster.GroupID) error {
 	return nil
 }
 
-func (n *node) AskMarks(_ context.Context, query []byte, _ time.Duration) iter.Seq[[]byte] {
-	return func(yield func([]byte) bool) {
+func (n *node) AskMarks(_ context.Context, q replication.MarkQuery) iter.Seq2[[]checkpoint.Partition, error] {
+	return func(yield func([]checkpoint.Partition, error) bool) {
 		for _, m := range n.region.nodes {
 			if r := m.replicator.Load(); r != nil {
-				reply := make(chan []byte, 1)
-				r.ServeMarks(query, func(body []byte, _ error) { reply <- body })
-				if !yield(<-reply) {
+				reply := make(chan rpc.Result[[]checkpoint.Partition], 1)
+				r.ServeMarks(q, func(marks []checkpoint.Partition, err error) {
+					reply <- rpc.Result[[]checkpoint.Partition]{Value: marks, Err: err}
+				})
+				if got := <-reply; !yield(got.Value, got.Err) {
 					return
 				}
 			}

@@ -36,6 +36,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/cluster/trace"
 	"github.com/roundtabledb/roundtable/replication/globaltable"
+	"github.com/roundtabledb/roundtable/replication/internal/checkpoint"
 	"github.com/roundtabledb/roundtable/replication/internal/flow"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/replication/receiver"
@@ -66,8 +67,8 @@ type Cluster interface {
 	Conflicts(ctx context.Context, table, from string) (router.ConflictPage, error)
 	// ConfirmLeader returns once this node's peer leads a group and has applied all that was committed before the call.
 	ConfirmLeader(ctx context.Context, group cluster.GroupID) error
-	// AskMarks yields what the nodes of the region pass to the reply of ServeMarks within a timeout.
-	AskMarks(ctx context.Context, query []byte, timeout time.Duration) iter.Seq[[]byte]
+	// AskMarks yields what the nodes of the region pass to the reply of ServeMarks within MarkTimeout.
+	AskMarks(ctx context.Context, q MarkQuery) iter.Seq2[[]checkpoint.Partition, error]
 	// Barrier returns a position in the change log of a partition that this node leads. Every write
 	// that was acknowledged before the call is at or before it.
 	Barrier(ctx context.Context, group cluster.GroupID) (seq uint64, err error)
@@ -183,7 +184,7 @@ type Replicator struct {
 		meters   map[receiver.Source]*sender.Meter // by region shipped to
 		gcRounds map[cluster.GroupID]gcRound
 		// markRounds has an entry while rounds are running: the next one, or nil.
-		markRounds map[markQuery]*markRound
+		markRounds map[MarkQuery]*markRound
 	}
 }
 
@@ -194,7 +195,7 @@ func Start(c Config) (*Replicator, error) {
 	r := &Replicator{config: c, pacer: flow.NewPacer(c.Clients), started: time.Now()}
 	r.mu.senders = map[route]*running{}
 	r.mu.gcRounds = map[cluster.GroupID]gcRound{}
-	r.mu.markRounds, r.markProcess = map[markQuery]*markRound{}, newMarkProcess()
+	r.mu.markRounds, r.markProcess = map[MarkQuery]*markRound{}, newMarkProcess()
 	r.mu.meters = map[receiver.Source]*sender.Meter{}
 	r.receiver = receiver.New(receiver.Options{
 		Region:  c.Self.Region,

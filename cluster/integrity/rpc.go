@@ -2,7 +2,6 @@ package integrity
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"sync"
@@ -13,10 +12,11 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
-// The operations of transport.Integrity. Requests and responses are JSON.
+// The operations of Method.
 const (
 	// opScrub and opCompare queue a check and return its ID. With that ID, they poll it.
 	opScrub   = "scrub"
@@ -118,19 +118,20 @@ var (
 	errForgotten   = errors.New("it has restarted or abandoned the check")
 )
 
-// Serve answers transport.Integrity.
-func (c *Checker) Serve(from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
-	var req request
-	if err := json.Unmarshal(body, &req); err != nil {
-		reply(nil, storage.Errorf(storage.Corrupt, "integrity: malformed request: %w", err))
-		return
-	}
+// Method carries all operations. Their failures are in the response.
+var Method = rpc.Method[request, response]{
+	Number: transport.Integrity, Lane: transport.Control,
+	Malformed: func(err error) error { return storage.Errorf(storage.Corrupt, "integrity: malformed request: %w", err) },
+}
+
+// Serve answers Method.
+func (c *Checker) Serve(from cluster.NodeID, id cluster.GroupID, req request, reply rpc.Reply[response]) {
 	c.opts.Go(func(ctx context.Context) {
 		resp, err := c.handle(ctx, from, id, req)
 		if err != nil {
 			resp = response{Failure: err.Error()}
 		}
-		reply(json.Marshal(resp))
+		reply(resp, nil)
 	})
 }
 
@@ -169,22 +170,18 @@ func (c *Checker) handle(ctx context.Context, from cluster.NodeID, id cluster.Gr
 }
 
 // call sends one request. Its errors complete a sentence that names the node.
-func (c *Checker) call(ctx context.Context, to cluster.NodeID, id cluster.GroupID, req request) (resp response, err error) {
-	body, err := json.Marshal(req)
-	if err != nil {
-		return resp, err
-	}
+func (c *Checker) call(ctx context.Context, to cluster.NodeID, id cluster.GroupID, req request) (response, error) {
 	timeout := callTimeout
 	if req.Op == opConclude || req.Op == opCorrect {
 		timeout = hashLease / 2 // an outvoted leader first hands over its group, and a correction takes a checkpoint
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	body, err = c.opts.Transport.CallWait(ctx, to, transport.Control, transport.Integrity, id, body)
-	if err != nil {
+	resp, err := Method.For(id).Call(ctx, c.opts.Transport, to, req)
+	if err != nil && !rpc.IsMalformed(err) {
 		return resp, fmt.Errorf("%w: %s", errUnreachable, absence.Reason(err))
 	}
-	if err = json.Unmarshal(body, &resp); err == nil && resp.Failure != "" {
+	if resp.Failure != "" {
 		err = errors.New(resp.Failure)
 	}
 	return resp, err

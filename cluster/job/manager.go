@@ -15,7 +15,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/systable"
-	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -56,7 +55,7 @@ func New(o Options) *Manager {
 	m := &Manager{opts: o, store: store{o.Table}, kinds: map[string]*Kind{}, submitting: make(chan struct{}, 1)}
 	m.budget.node, m.budget.requests, m.budget.sampled = o.Node.BackgroundBudget(), o.Requests, time.Now()
 	m.worker.m, m.worker.attempts = m, map[assignment]*attempt{}
-	o.Node.Transport().Handle(transport.Job, m.serve)
+	method.Handle(o.Node.Transport(), m.serve)
 	o.Node.PaceBackups(m.budget.start)
 	return m
 }

@@ -2,12 +2,12 @@ package job
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 )
 
 const (
@@ -67,18 +67,12 @@ func (r *response) err() error {
 	return nil
 }
 
-func (r request) encode() []byte {
-	body, _ := json.Marshal(r) // cannot fail for this type
-	return body
-}
+var method = rpc.Method[request, response]{Number: transport.Job, Lane: transport.Client, Timeout: lease}
 
-// serve is the transport's handler, and must not block.
-func (m *Manager) serve(_ cluster.NodeID, _ cluster.GroupID, body []byte, reply transport.Reply) {
-	respond := func(r response) { reply(json.Marshal(r)) }
-	var req request
-	switch err := json.Unmarshal(body, &req); {
-	case err != nil:
-		reply(nil, err)
+// serve answers method, and must not block.
+func (m *Manager) serve(_ cluster.NodeID, _ cluster.GroupID, req request, reply rpc.Reply[response]) {
+	respond := func(r response) { reply(r, nil) }
+	switch {
 	case req.Changed != "":
 		if c := m.coordinator.Load(); c != nil {
 			c.changed(req.Changed)
@@ -91,21 +85,15 @@ func (m *Manager) serve(_ cluster.NodeID, _ cluster.GroupID, body []byte, reply 
 	}
 }
 
-func (m *Manager) call(ctx context.Context, to cluster.NodeID, req request) (resp response, err error) {
-	ctx, cancel := context.WithTimeout(ctx, lease)
-	defer cancel()
-	body, err := m.opts.Node.Transport().CallWait(ctx, to, transport.Client, transport.Job, 0, req.encode())
-	if err == nil {
-		err = json.Unmarshal(body, &resp)
-	}
-	return resp, err
+func (m *Manager) call(ctx context.Context, to cluster.NodeID, req request) (response, error) {
+	return method.Call(ctx, m.opts.Node.Transport(), to, req)
 }
 
 // notify tells the coordinator about a change. Its periodic scan covers a lost message.
 func (m *Manager) notify(id string) {
 	if p := m.partition(); p != nil {
 		for _, to := range p.Nodes() {
-			m.opts.Node.Transport().Call(to, transport.Client, transport.Job, 0, request{Changed: id}.encode(), lease, func([]byte, error) {})
+			method.Send(m.opts.Node.Transport(), to, request{Changed: id}, nil)
 		}
 	}
 }

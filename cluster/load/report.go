@@ -6,13 +6,13 @@
 package load
 
 import (
-	"encoding/json"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/layout"
@@ -123,15 +123,14 @@ func NewReporter(o ReporterOptions) *Reporter {
 	return &Reporter{opts: o, sampler: sampler{dispatcher: o.Dispatcher}}
 }
 
-// Serve answers another node's poll.
-func (r *Reporter) Serve(_ cluster.NodeID, _ cluster.GroupID, body []byte, reply transport.Reply) {
-	var req request
-	if err := json.Unmarshal(body, &req); err != nil {
-		reply(nil, storage.Validationf("malformed load request: %v", err))
-		return
-	}
-	reply(json.Marshal(r.report(req)))
+// Method polls a node. It avoids the control lane, where a report of thousands of groups would delay heartbeats.
+var Method = rpc.Method[request, report]{
+	Number: transport.Load, Lane: transport.Client, Group: cluster.CatalogGroup,
+	Malformed: func(err error) error { return storage.Validationf("malformed load request: %v", err) },
 }
+
+// Serve answers another node's poll.
+func (r *Reporter) Serve(req request) (report, error) { return r.report(req), nil }
 
 func (r *Reporter) report(req request) report {
 	space, room := r.opts.Host.Space()

@@ -2,7 +2,6 @@ package load
 
 import (
 	"context"
-	"encoding/json"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -10,7 +9,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/placement"
-	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 )
 
 const (
@@ -76,21 +75,16 @@ func (s *Snapshot) Usage(p *catalog.Partition) placement.Usage {
 	return u
 }
 
-// Transport is the part of transport.Transport that this package uses.
-type Transport interface {
-	CallWait(ctx context.Context, to cluster.NodeID, lane transport.Lane, m transport.Method, g cluster.GroupID, body []byte) ([]byte, error)
-}
-
 // Tracker polls the nodes of a region. Latest is safe for concurrent use.
 type Tracker struct {
 	self      cluster.NodeID
 	local     *Reporter
-	transport Transport
+	transport rpc.Caller
 	latest    atomic.Pointer[Snapshot]
 }
 
 // NewTracker returns a Tracker for the node that has the given Reporter.
-func NewTracker(self cluster.NodeID, local *Reporter, t Transport) *Tracker {
+func NewTracker(self cluster.NodeID, local *Reporter, t rpc.Caller) *Tracker {
 	return &Tracker{self: self, local: local, transport: t}
 }
 
@@ -125,20 +119,11 @@ func (t *Tracker) Poll(ctx context.Context, s *catalog.State, sample map[cluster
 	return snapshot
 }
 
-func (t *Tracker) ask(ctx context.Context, id cluster.NodeID, req request) (r report, err error) {
+func (t *Tracker) ask(ctx context.Context, id cluster.NodeID, req request) (report, error) {
 	if id == t.self {
 		return t.local.report(req), nil
 	}
-	body, err := json.Marshal(req)
-	if err != nil {
-		return r, err
-	}
-	// Not the control lane: a report of thousands of groups would delay heartbeats.
-	reply, err := t.transport.CallWait(ctx, id, transport.Client, transport.Load, cluster.CatalogGroup, body)
-	if err != nil {
-		return r, err
-	}
-	return r, json.Unmarshal(reply, &r)
+	return Method.Call(ctx, t.transport, id, req)
 }
 
 // nextSnapshot combines reports with the previous snapshot, which may be nil.

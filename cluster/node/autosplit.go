@@ -4,7 +4,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/autosplit"
 	"github.com/roundtabledb/roundtable/cluster/load"
 	"github.com/roundtabledb/roundtable/cluster/status"
-	"github.com/roundtabledb/roundtable/cluster/transport"
 )
 
 // DefaultPartitionBytes is the size above which a partition splits.
@@ -39,7 +38,7 @@ func (n *Node) wireAutoSplit() {
 		Split:   n.Split,
 		Logger:  n.logger,
 	})
-	n.transport.Handle(transport.Load, n.loadReporter.Serve)
+	load.Method.HandleFunc(n.transport, n.loadReporter.Serve)
 }
 
 // PartitionBytes returns the size above which a partition splits, or the default if none does.

@@ -9,7 +9,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/integrity"
 	"github.com/roundtabledb/roundtable/cluster/internal/diskrepair"
 	"github.com/roundtabledb/roundtable/cluster/status"
-	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
@@ -105,5 +104,5 @@ func (n *Node) wireIntegrity() {
 		Logger:       n.logger,
 	})
 	n.dispatcher.GuardBackups(func(m *machine.Partition) error { return n.checker.AdmitCopy(m, time.Second) })
-	n.transport.Handle(transport.Integrity, n.checker.Serve)
+	integrity.Method.Handle(n.transport, n.checker.Serve)
 }

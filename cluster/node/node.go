@@ -24,6 +24,8 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/host"
+	"github.com/roundtabledb/roundtable/cluster/internal/bootstrap"
+	"github.com/roundtabledb/roundtable/cluster/internal/catalogrpc"
 	"github.com/roundtabledb/roundtable/cluster/internal/diskrepair"
 	"github.com/roundtabledb/roundtable/cluster/internal/rollback"
 	"github.com/roundtabledb/roundtable/cluster/internal/version"
@@ -32,6 +34,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/raftlog"
 	"github.com/roundtabledb/roundtable/cluster/raftlog/memfs"
 	"github.com/roundtabledb/roundtable/cluster/router"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/engine"
@@ -332,10 +335,10 @@ func (n *Node) openServices() error {
 	n.wireSplitter()
 	n.wireIntegrity()
 	n.wireBackground()
-	n.transport.Handle(transport.Catalog, n.catalogServer.Serve)
+	catalogrpc.Method.Handle(n.transport, n.catalogServer.Serve)
 	n.transport.Handle(transport.LedGroups, n.leaderProbe.Serve)
-	n.transport.Handle(transport.NodeStatus, n.serveStatus)
-	n.transport.Handle(transport.Found, n.joiner.Serve)
+	status.Method.Handle(n.transport, n.serveStatus)
+	bootstrap.Method.Handle(n.transport, n.joiner.Serve)
 	n.server = transport.NewServer(n.config.Peers, n.config.ServerOptions...)
 	n.transport.Register(n.server)
 	return nil

@@ -2,14 +2,14 @@ package node
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/datadir"
 	"github.com/roundtabledb/roundtable/cluster/internal/diskrepair"
 	"github.com/roundtabledb/roundtable/cluster/internal/peerrepair"
-	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/cluster/status"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 )
 
 // ErrRestart matches, with errors.Is, an error from New, Start or Config.Fatal if the node has to be
@@ -51,14 +51,14 @@ func (n *Node) openDir() (err error) {
 // serveStatus answers another node's status request. A node that has just started may have connected
 // to a stand-in before it read its catalog. The stand-in then reports itself as unreachable, because the
 // replacement of its disk waits for all reachable nodes to have the latest catalog.
-func (n *Node) serveStatus(from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
+func (n *Node) serveStatus(from cluster.NodeID, id cluster.GroupID, body []byte, reply rpc.Reply[status.Node]) {
 	if !n.disk.StandIn() {
 		n.status.Serve(from, id, body, reply)
 		return
 	}
 	s := n.Status()
 	s.Reachable = false
-	reply(json.Marshal(s))
+	reply(s, nil)
 }
 
 // openPeerRepairs returns engine.Options.Damaged. All damage is fatal to a recovery, which repairs nothing.

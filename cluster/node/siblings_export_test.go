@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/integrity"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/layout"
@@ -24,6 +25,6 @@ func (n *Node) SetStrayTTLEntry(p *machine.Partition, present bool) error {
 // RewriteIntegrityRequests passes each request through rewrite.
 func (n *Node) RewriteIntegrityRequests(rewrite func(id cluster.GroupID, body []byte) []byte) {
 	n.transport.Handle(transport.Integrity, func(from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
-		n.checker.Serve(from, id, rewrite(id, bytes.Clone(body)), reply)
+		integrity.Method.Bind(n.checker.Serve)(from, id, rewrite(id, bytes.Clone(body)), reply)
 	})
 }

@@ -6,7 +6,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/splitter"
-	"github.com/roundtabledb/roundtable/cluster/transport"
 )
 
 type (
@@ -33,8 +32,8 @@ func (n *Node) wireSplitter() {
 		Events: n.emit,
 		Logger: n.logger,
 	})
-	n.transport.Handle(transport.SplitKey, n.splitter.ServeKey)
-	n.transport.Handle(transport.SplitReady, n.splitter.ServeReady)
+	splitter.KeyMethod.Handle(n.transport, n.splitter.ServeKey)
+	splitter.ReadyMethod.Handle(n.transport, n.splitter.ServeReady)
 	n.host.OnLeader(func(id cluster.GroupID, leads bool, _ uint64) {
 		// The splitter checks all groups, so it is woken only for those with a split on record.
 		if p := n.catalog.State().Groups[id]; leads && p != nil && p.Split != nil {

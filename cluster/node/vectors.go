@@ -40,7 +40,7 @@ func (n *Node) wireVectors() {
 	n.router.UseVectors(n.vectorClient)
 	n.vectors.UseResponder(n.dispatcher.Responder())
 	n.transport.HandleContext(transport.VectorSearch, n.vectors.ServeSearch)
-	n.transport.Handle(transport.VectorStatus, n.vectors.ServeStatus)
+	vectors.StatusMethod.Handle(n.transport, n.vectors.ServeStatus)
 }
 
 // VectorsBuilt returns a check that searches find all items that a table had when it was first checked. The

@@ -7,7 +7,6 @@ package recovery
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"maps"
 	"net"
 	"slices"
@@ -189,9 +188,8 @@ func (as *Assessor) checkQuorumLost(ctx context.Context, addresses map[cluster.N
 
 // probeLeader returns an error if a node knows a leader of the catalog.
 func probeLeader(ctx context.Context, t *transport.Transport, id cluster.NodeID) (answered bool, _ error) {
-	var report status.Node
-	reply, err := t.CallWait(ctx, id, transport.Control, transport.NodeStatus, cluster.CatalogGroup, nil)
-	if err != nil || json.Unmarshal(reply, &report) != nil {
+	report, err := status.Method.Call(ctx, t, id, nil)
+	if err != nil {
 		return false, nil // unreachable
 	}
 	for _, peer := range report.Peers {

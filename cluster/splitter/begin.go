@@ -11,6 +11,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -99,9 +100,7 @@ func (s *Splitter) askForKey(ctx context.Context, id cluster.GroupID, reason cat
 		return key, err
 	}
 	for _, peer := range state.Groups[id].Peers {
-		attempt, cancel := context.WithTimeout(ctx, stepTimeout)
-		key, err = s.opts.Transport.CallWait(attempt, peer.Node, transport.Client, transport.SplitKey, id, []byte(reason))
-		cancel()
+		key, err = KeyMethod.For(id).Call(ctx, s.opts.Transport, peer.Node, []byte(reason))
 		if err == nil || storage.KindOf(err) == storage.Validation {
 			break
 		}
@@ -109,8 +108,15 @@ func (s *Splitter) askForKey(ctx context.Context, id cluster.GroupID, reason cat
 	return key, err
 }
 
-// ServeKey answers transport.SplitKey.
-func (s *Splitter) ServeKey(_ cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
+var (
+	// KeyMethod sends a catalog.SplitReason, and returns the key.
+	KeyMethod = rpc.Method[[]byte, []byte]{Number: transport.SplitKey, Lane: transport.Client, Timeout: stepTimeout}
+	// ReadyMethod returns once the node has taken a checkpoint.
+	ReadyMethod = rpc.Method[rpc.None, rpc.None]{Number: transport.SplitReady, Lane: transport.Client}
+)
+
+// ServeKey answers KeyMethod.
+func (s *Splitter) ServeKey(_ cluster.NodeID, id cluster.GroupID, body []byte, reply rpc.Reply[[]byte]) {
 	reason := catalog.SplitReason(body)
 	s.opts.Go(func(context.Context) { reply(s.middleKey(id, reason)) })
 }
@@ -131,8 +137,8 @@ func (s *Splitter) middleKey(id cluster.GroupID, reason catalog.SplitReason) ([]
 	return key, err
 }
 
-// ServeReady answers transport.SplitReady. The checkpoint leaves little for the one that writes wait
+// ServeReady answers ReadyMethod. The checkpoint leaves little for the one that writes wait
 // for during the split, and fails on a disk that is too full for it.
-func (s *Splitter) ServeReady(_ cluster.NodeID, _ cluster.GroupID, _ []byte, reply transport.Reply) {
-	s.opts.Go(func(ctx context.Context) { reply(nil, s.opts.Host.Checkpoint(ctx)) })
+func (s *Splitter) ServeReady(_ cluster.NodeID, _ cluster.GroupID, _ rpc.None, reply rpc.Reply[rpc.None]) {
+	s.opts.Go(func(ctx context.Context) { reply(rpc.None{}, s.opts.Host.Checkpoint(ctx)) })
 }

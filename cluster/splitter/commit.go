@@ -12,7 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
@@ -178,7 +178,7 @@ func (r *run) checkVoters(ctx context.Context) error {
 }
 
 func (r *run) checkpoint(ctx context.Context, peer cluster.PeerID) error {
-	if _, err := r.opts.Transport.CallWait(ctx, peer.Node, transport.Client, transport.SplitReady, r.group.ID(), nil); err != nil {
+	if _, err := ReadyMethod.For(r.group.ID()).Call(ctx, r.opts.Transport, peer.Node, rpc.None{}); err != nil {
 		return fmt.Errorf("node %s did not take a checkpoint: %w", peer.Node, err)
 	}
 	return nil

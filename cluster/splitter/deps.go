@@ -6,7 +6,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/group"
-	"github.com/roundtabledb/roundtable/cluster/transport"
 )
 
 // Catalog is the part of catalog.Catalog that this package uses.
@@ -25,9 +24,4 @@ type Host interface {
 	Everywhere(ctx context.Context, g *group.Group, index uint64, peers []cluster.PeerID) bool
 	Group(id cluster.GroupID) (*group.Group, bool)
 	Groups() []*group.Group
-}
-
-// Transport is the part of transport.Transport that this package uses.
-type Transport interface {
-	CallWait(ctx context.Context, to cluster.NodeID, lane transport.Lane, method transport.Method, id cluster.GroupID, body []byte) ([]byte, error)
 }

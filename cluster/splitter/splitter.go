@@ -12,6 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
@@ -29,7 +30,7 @@ const (
 type Options struct {
 	Catalog   Catalog
 	Host      Host
-	Transport Transport
+	Transport rpc.Caller
 	// Now returns the region's time.
 	Now    func() (time.Time, error)
 	Budget *background.Budget

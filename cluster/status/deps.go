@@ -1,15 +1,12 @@
 package status
 
 import (
-	"context"
-
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/clock"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/placement"
 	"github.com/roundtabledb/roundtable/cluster/raftlog"
-	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/layout"
 )
@@ -27,11 +24,6 @@ type Host interface {
 	Group(id cluster.GroupID) (*group.Group, bool)
 	Groups() []*group.Group
 	Space() (engine.Space, engine.Room)
-}
-
-// Transport is the part of transport.Transport that this package uses.
-type Transport interface {
-	CallWait(ctx context.Context, to cluster.NodeID, lane transport.Lane, m transport.Method, g cluster.GroupID, body []byte) ([]byte, error)
 }
 
 // Clock is the part of clock.Clock that this package uses.

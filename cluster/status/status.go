@@ -21,6 +21,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/reach"
 	"github.com/roundtabledb/roundtable/cluster/topology"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
@@ -38,7 +39,7 @@ type Options struct {
 	EncryptionKey string
 	Catalog       Catalog
 	Host          Host
-	Transport     Transport
+	Transport     rpc.Caller
 	Clock         Clock
 	Maintenance   Maintenance
 	Topology      Topology
@@ -160,6 +161,9 @@ func (col *Collector) BackfillRemaining(g *group.Group) int64 {
 	return col.opts.Maintenance.BackfillRemaining(&meta)
 }
 
+// Method asks a node for its status. The request is empty, or wantUsage.
+var Method = rpc.Method[[]byte, Node]{Number: transport.NodeStatus, Lane: transport.Control, Group: cluster.CatalogGroup}
+
 // wantUsage is the body of a status request that asks for Disk.Usage.
 const wantUsage = "usage"
 
@@ -182,12 +186,12 @@ func (col *Collector) report(usage *diskusage.Usage) Node {
 }
 
 // Serve answers another node's status request.
-func (col *Collector) Serve(_ cluster.NodeID, _ cluster.GroupID, body []byte, reply transport.Reply) {
+func (col *Collector) Serve(_ cluster.NodeID, _ cluster.GroupID, body []byte, reply rpc.Reply[Node]) {
 	if string(body) == wantUsage && col.opts.DiskMeter != nil {
-		col.opts.Go(func(ctx context.Context) { reply(json.Marshal(col.answer(ctx, wantUsage))) })
+		col.opts.Go(func(ctx context.Context) { reply(col.answer(ctx, wantUsage), nil) })
 		return
 	}
-	reply(json.Marshal(col.report(nil)))
+	reply(col.report(nil), nil)
 }
 
 // Region asks every node of the region for its status, in order of id.
@@ -227,11 +231,7 @@ func (col *Collector) ask(ctx context.Context, node *catalog.Node, request strin
 	if node.ID == col.opts.ID {
 		return col.answer(ctx, request)
 	}
-	var status Node
-	reply, err := col.opts.Transport.CallWait(ctx, node.ID, transport.Control, transport.NodeStatus, cluster.CatalogGroup, []byte(request))
-	if err == nil {
-		err = json.Unmarshal(reply, &status)
-	}
+	status, err := Method.Call(ctx, col.opts.Transport, node.ID, []byte(request))
 	if err != nil {
 		return Node{ID: node.ID, Region: node.Region, Zone: node.Zone, Address: node.Address}
 	}

@@ -161,6 +161,16 @@ const (
 	NextStart Method = 114
 	// StartCheck asks a node whether the other regions have confirmed its region's state since it started.
 	StartCheck Method = 68
+	// ProductionCheck asks a node for the items of the production checklist that it does not meet.
+	ProductionCheck Method = 86
+	// PushSample gives another node this one's newest sample.
+	PushSample Method = 110
+	// SampleHistory asks a node for the samples that it holds of all nodes.
+	SampleHistory Method = 111
+	// SlowRequests asks a node for its recent slow requests.
+	SlowRequests Method = 112
+	// BugReportFile asks a node for one file of a bug report.
+	BugReportFile Method = 113
 	// FirstTestMethod and the numbers above are never used outside tests.
 	FirstTestMethod Method = 240
 )

@@ -2,14 +2,14 @@ package history
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 )
 
 const (
@@ -31,17 +31,16 @@ type recentReply struct {
 	Batches  []batch  `json:"Batches,omitempty"`
 }
 
-// Serve answers another node's Options.Call. It does not block.
-func (r *Recorder) Serve(request []byte) ([]byte, error) {
-	var req recentRequest
-	if err := json.Unmarshal(request, &req); err != nil {
-		return nil, err
+// Method asks a node for its recent metrics.
+var Method = rpc.Method[recentRequest, *recentReply]{Number: transport.RecentMetrics, Lane: transport.Client, Timeout: callTimeout}
+
+// Serve answers Method.
+func (r *Recorder) Serve(_ cluster.NodeID, _ cluster.GroupID, req recentRequest, reply rpc.Reply[*recentReply]) {
+	if resp := r.unstored(req); resp.Coverage.From == 0 {
+		reply(nil, errors.New("the node is starting"))
+	} else {
+		reply(resp, nil)
 	}
-	reply := r.unstored(req)
-	if reply.Coverage.From == 0 {
-		return nil, errors.New("the node is starting")
-	}
-	return json.Marshal(reply)
 }
 
 func (r *Recorder) unstored(req recentRequest) *recentReply {
@@ -87,29 +86,12 @@ func (r *Recorder) recent(ctx context.Context, req recentRequest) (map[cluster.N
 		return nil, ErrDisabled
 	}
 	r.begin() // the first request may overtake Run
-	request, err := json.Marshal(req)
-	if err != nil {
-		return nil, err
-	}
-	calling, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
 	replies := map[cluster.NodeID]*recentReply{r.opts.Node: r.unstored(req)}
-	var mu sync.Mutex
-	var calls sync.WaitGroup
-	for id := range r.opts.Catalog().Nodes {
-		if id == r.opts.Node {
-			continue
+	others := slices.DeleteFunc(r.opts.Catalog().NodeIDs(), func(id cluster.NodeID) bool { return id == r.opts.Node })
+	for _, result := range Method.Gather(ctx, r.opts.Transport, others, req) {
+		if result.Err == nil {
+			replies[result.Node] = result.Value
 		}
-		calls.Go(func() {
-			reply := new(recentReply)
-			body, err := r.opts.Call(calling, id, request)
-			if err == nil && json.Unmarshal(body, reply) == nil {
-				mu.Lock()
-				defer mu.Unlock()
-				replies[id] = reply
-			}
-		})
 	}
-	calls.Wait()
 	return replies, ctx.Err()
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 	"github.com/roundtabledb/roundtable/replication"
 )
 
@@ -38,9 +39,9 @@ type Options struct {
 	// Size measures a table, or its index of an ID other than 0.
 	Size        func(t *catalog.Table, index uint16) (items, bytes int64)
 	Replication func() replication.Metrics
-	// Call passes a request to Serve on another node.
-	Call   func(ctx context.Context, to cluster.NodeID, request []byte) ([]byte, error)
-	Logger *slog.Logger
+	// Transport reaches Serve on the other nodes.
+	Transport rpc.Caller
+	Logger    *slog.Logger
 }
 
 // batch is the rows of one process and minute, by table.

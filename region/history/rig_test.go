@@ -17,6 +17,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/systable"
+	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/region/usage"
 	"github.com/roundtabledb/roundtable/replication"
 	"github.com/roundtabledb/roundtable/storage/schema"
@@ -175,6 +176,15 @@ func (r *rig) leader() cluster.NodeID {
 	return slices.Min(slices.Collect(maps.Keys(r.nodes)))
 }
 
+func (r *rig) CallWait(_ context.Context, to cluster.NodeID, _ transport.Lane, _ transport.Method, g cluster.GroupID, request []byte) (body []byte, err error) {
+	peer := r.at(to)
+	if peer == nil {
+		return nil, errFault
+	}
+	Method.Bind(peer.Serve)("", g, request, func(b []byte, e error) { body, err = b, e })
+	return body, err
+}
+
 func (r *rig) start(id cluster.NodeID, store Store) {
 	n := &testNode{Collector: NewCollector()}
 	n.Recorder = NewRecorder(Options{
@@ -183,12 +193,7 @@ func (r *rig) start(id cluster.NodeID, store Store) {
 		Size:        func(*catalog.Table, uint16) (int64, int64) { return 1, r.size.Load() },
 		Replication: func() replication.Metrics { return replication.Metrics{} },
 		Logger:      slog.New(slog.DiscardHandler),
-		Call: func(_ context.Context, to cluster.NodeID, request []byte) ([]byte, error) {
-			if peer := r.at(to); peer != nil {
-				return peer.Serve(request)
-			}
-			return nil, errFault
-		},
+		Transport:   r,
 	})
 	ctx, cancel := context.WithCancel(r.t.Context())
 	n.kill = func() {

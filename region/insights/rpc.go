@@ -2,16 +2,14 @@ package insights
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -24,7 +22,14 @@ const (
 	sentWindowBytes = 24 << 10
 )
 
-// request is the body of transport.HotKeys. One without rules only makes the node apply Revision.
+var method = rpc.Method[request, []result]{
+	Number: transport.HotKeys, Lane: transport.Client,
+	Malformed: func(err error) error {
+		return storage.Errorf(storage.Corrupt, "decode the request for hot keys: %w", err)
+	},
+}
+
+// request is a wire format. One without rules only makes the node apply Revision.
 type request struct {
 	Revision uint64 `json:"revision"`
 	// History is the rules to read over Span.
@@ -44,11 +49,11 @@ type result struct {
 	Windows []window  `json:"windows"`
 }
 
-func (s *Service) serve(_ cluster.NodeID, _ cluster.GroupID, body []byte, reply transport.Reply) {
+func (s *Service) serve(_ cluster.NodeID, _ cluster.GroupID, req request, reply rpc.Reply[[]result]) {
 	s.mu.Lock()
 	ctx := s.mu.running
 	started := ctx != nil && s.handlers.TryGo(func() error {
-		reply(s.answer(ctx, body))
+		reply(s.answer(ctx, req))
 		return nil
 	})
 	s.mu.Unlock()
@@ -57,11 +62,7 @@ func (s *Service) serve(_ cluster.NodeID, _ cluster.GroupID, body []byte, reply 
 	}
 }
 
-func (s *Service) answer(ctx context.Context, body []byte) ([]byte, error) {
-	var req request
-	if err := json.Unmarshal(body, &req); err != nil {
-		return nil, storage.Errorf(storage.Corrupt, "decode the request for hot keys: %w", err)
-	}
+func (s *Service) answer(ctx context.Context, req request) ([]result, error) {
 	waiting, cancel := context.WithTimeout(ctx, catalogTimeout)
 	defer cancel()
 	// A node whose catalog lags still reports what it has.
@@ -82,7 +83,7 @@ func (s *Service) answer(ctx context.Context, body []byte) ([]byte, error) {
 			r.Windows[i].Summary = r.Windows[i].Summary.Trim(sentWindowBytes)
 		}
 	}
-	return json.Marshal(results)
+	return results, nil
 }
 
 func (s *Service) sample(ctx context.Context, ids []ruleID, duration time.Duration) (results []result, err error) {
@@ -107,31 +108,25 @@ func (s *Service) sample(ctx context.Context, ids []ruleID, duration time.Durati
 func (s *Service) gather(ctx context.Context, req request) (map[ruleID]result, []MissingNode, error) {
 	state := s.state()
 	req.Revision = state.Revision
-	body, err := json.Marshal(req)
-	if err != nil {
-		return nil, nil, err
-	}
 	ctx, cancel := context.WithTimeout(ctx, req.SampleFor+callTimeout)
 	defer cancel()
 	nodes := state.NodeIDs()
-	responses, errs := make([][]result, len(nodes)), make([]error, len(nodes))
-	var calls sync.WaitGroup
-	for i, id := range nodes {
-		calls.Go(func() { responses[i], errs[i] = s.call(ctx, id, slices.Clone(body)) })
-	}
-	calls.Wait()
-
+	var all []result
 	var missing []MissingNode
-	for i, err := range errs {
-		if err != nil {
-			missing = append(missing, MissingNode{Node: string(nodes[i]), Reason: err.Error()})
+	for _, r := range method.Gather(ctx, s.node.Transport(), nodes, req) {
+		if rpc.IsMalformed(r.Err) {
+			r.Err = fmt.Errorf("decode the response: %w", r.Err)
 		}
+		if r.Err != nil {
+			missing = append(missing, MissingNode{Node: string(r.Node), Reason: r.Err.Error()})
+		}
+		all = append(all, r.Value...)
 	}
 	if len(missing) > 0 && len(missing) == len(nodes) {
 		return nil, nil, storage.Errorf(storage.Unavailable, "no node reported its hot keys: %s", missing[0].Reason)
 	}
 	results := map[ruleID]result{}
-	for _, r := range slices.Concat(responses...) {
+	for _, r := range all {
 		earlier, ok := results[r.Rule]
 		if ok && earlier.Since.Before(r.Since) {
 			r.Since = earlier.Since
@@ -140,16 +135,4 @@ func (s *Service) gather(ctx context.Context, req request) (map[ruleID]result, [
 		results[r.Rule] = r
 	}
 	return results, missing, nil
-}
-
-func (s *Service) call(ctx context.Context, to cluster.NodeID, body []byte) ([]result, error) {
-	body, err := s.node.Transport().CallWait(ctx, to, transport.Client, transport.HotKeys, 0, body)
-	if err != nil {
-		return nil, err
-	}
-	var results []result
-	if err := json.Unmarshal(body, &results); err != nil {
-		return nil, fmt.Errorf("decode the response: %w", err)
-	}
-	return results, nil
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/region/usage"
 )
 
@@ -35,7 +34,7 @@ type Service struct {
 func New(n *node.Node, log *slog.Logger) *Service {
 	s := &Service{node: n, log: log}
 	s.handlers.SetLimit(maxHandlers)
-	n.Transport().Handle(transport.HotKeys, s.serve)
+	method.Handle(n.Transport(), s.serve)
 	return s
 }
 

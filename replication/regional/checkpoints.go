@@ -3,13 +3,14 @@ package regional
 import (
 	"context"
 	"iter"
-	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/host"
 	"github.com/roundtabledb/roundtable/cluster/transport"
-	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
+	"github.com/roundtabledb/roundtable/replication"
+	"github.com/roundtabledb/roundtable/replication/internal/checkpoint"
 )
 
 // ConfirmLeader implements replication.Cluster. It does not wake a hibernating group.
@@ -19,32 +20,20 @@ func (r *Node) ConfirmLeader(ctx context.Context, id cluster.GroupID) error {
 	})
 }
 
-// AskMarks implements replication.Cluster.
-func (r *Node) AskMarks(ctx context.Context, query []byte, timeout time.Duration) iter.Seq[[]byte] {
-	return func(yield func([]byte) bool) {
-		nodes := r.State().NodeIDs()
-		replies := make(chan []byte, len(nodes))
-		for _, id := range nodes {
-			r.node.Transport().Call(id, transport.Control, transport.ReplicationMarks, 0, query, timeout, func(body []byte, _ error) { replies <- body })
-		}
-		for range nodes {
-			select {
-			case body := <-replies:
-				if !yield(body) {
-					return
-				}
-			case <-ctx.Done():
-				return
-			}
-		}
-	}
+var marksMethod = rpc.Method[replication.MarkQuery, []checkpoint.Partition]{
+	Number: transport.ReplicationMarks, Lane: transport.Control, Timeout: replication.MarkTimeout,
 }
 
-func (r *Node) serveMarks(_ cluster.NodeID, _ cluster.GroupID, body []byte, reply transport.Reply) {
+// AskMarks implements replication.Cluster.
+func (r *Node) AskMarks(ctx context.Context, q replication.MarkQuery) iter.Seq2[[]checkpoint.Partition, error] {
+	return marksMethod.Stream(ctx, r.node.Transport(), r.State().NodeIDs(), q)
+}
+
+func (r *Node) serveMarks(_ cluster.NodeID, _ cluster.GroupID, q replication.MarkQuery, reply rpc.Reply[[]checkpoint.Partition]) {
 	replicator := r.replicator.Load()
 	if replicator == nil {
-		reply(nil, storage.Errorf(storage.Unavailable, "replication is not running on this node"))
+		reply(nil, errNotRunning)
 		return
 	}
-	replicator.ServeMarks(body, reply)
+	replicator.ServeMarks(q, reply)
 }

@@ -2,13 +2,15 @@ package regional
 
 import (
 	"context"
-	"encoding/json"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage"
 )
+
+var memberMethod = rpc.Method[rpc.None, link.Member]{Number: transport.ReplicationMember, Lane: transport.Control}
 
 // Members implements replication.Cluster.
 func (r *Node) Members() link.Members { return r }
@@ -25,30 +27,18 @@ func (r *Node) Nodes() (nodes []string) {
 func (r *Node) Member(ctx context.Context, node string) (m link.Member, err error) {
 	id := cluster.NodeID(node)
 	if id == r.node.ID() {
-		return r.ownMember()
+		return r.serveMember(rpc.None{})
 	}
 	if r.State().Nodes[id] == nil {
 		return m, storage.Errorf(storage.Unavailable, "the region has no node %.80q", node)
 	}
-	body, err := r.node.Transport().CallWait(ctx, id, transport.Control, transport.ReplicationMember, 0, nil)
-	if err == nil {
-		err = json.Unmarshal(body, &m)
-	}
-	return m, err
+	return memberMethod.Call(ctx, r.node.Transport(), id, rpc.None{})
 }
 
-func (r *Node) ownMember() (link.Member, error) {
+func (r *Node) serveMember(rpc.None) (link.Member, error) {
 	replicator := r.replicator.Load()
 	if replicator == nil {
-		return link.Member{}, storage.Errorf(storage.Unavailable, "replication is not running on this node")
+		return link.Member{}, errNotRunning
 	}
 	return replicator.Member(), nil
-}
-
-func (r *Node) serveMember(_ cluster.NodeID, _ cluster.GroupID, _ []byte, reply transport.Reply) {
-	if m, err := r.ownMember(); err != nil {
-		reply(nil, err)
-	} else {
-		reply(json.Marshal(m))
-	}
 }

@@ -7,7 +7,6 @@ package regional
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -16,11 +15,11 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/clock"
-	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 	"github.com/roundtabledb/roundtable/replication"
 	"github.com/roundtabledb/roundtable/replication/globaltable"
 	"github.com/roundtabledb/roundtable/replication/sender"
@@ -49,10 +48,10 @@ var _ replication.Cluster = (*Node)(nil)
 func New(n *node.Node) *Node {
 	r := &Node{node: n}
 	r.mu.led = make(chan struct{})
-	n.Transport().Handle(transport.ReplicationMarks, r.serveMarks)
-	n.Transport().Handle(transport.ReplicationProgress, r.serveProgress)
-	n.Transport().Handle(transport.ReplicationWatermarks, r.serveWatermarks)
-	n.Transport().Handle(transport.ReplicationMember, r.serveMember)
+	marksMethod.Handle(n.Transport(), r.serveMarks)
+	progressMethod.HandleFunc(n.Transport(), r.serveProgress)
+	watermarksMethod.Handle(n.Transport(), r.serveWatermarks)
+	memberMethod.HandleFunc(n.Transport(), r.serveMember)
 	n.Host().OnLeader(func(cluster.GroupID, bool, uint64) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -179,33 +178,29 @@ type progressQuery struct {
 // progressTimeout is how long Progress waits for the slowest node.
 const progressTimeout = 3 * time.Second
 
+var progressMethod = rpc.Method[progressQuery, []globaltable.Progress]{
+	Number: transport.ReplicationProgress, Lane: transport.Control, Timeout: progressTimeout,
+	Malformed: func(error) error { return errNotRunning },
+}
+
+var errNotRunning = storage.Errorf(storage.Unavailable, "replication is not running on this node")
+
 // Progress asks every node of the region. What a node that does not answer
 // would say is missing.
 func (r *Node) Progress(ctx context.Context, globalID, remote string) ([]globaltable.Progress, error) {
-	query, err := json.Marshal(progressQuery{globalID, remote})
-	if err != nil {
-		return nil, err
+	var all []globaltable.Progress
+	for _, result := range progressMethod.Gather(ctx, r.node.Transport(), r.State().NodeIDs(), progressQuery{globalID, remote}) {
+		all = append(all, result.Value...)
 	}
-	asking, cancel := context.WithTimeout(ctx, progressTimeout)
-	defer cancel()
-	all := duty.Map(r.State().NodeIDs(), func(id cluster.NodeID) (some []globaltable.Progress) {
-		body, err := r.node.Transport().CallWait(asking, id, transport.Control, transport.ReplicationProgress, 0, query)
-		if err != nil || json.Unmarshal(body, &some) != nil {
-			return nil
-		}
-		return some
-	})
-	return slices.Concat(all...), ctx.Err()
+	return all, ctx.Err()
 }
 
-func (r *Node) serveProgress(_ cluster.NodeID, _ cluster.GroupID, body []byte, reply transport.Reply) {
+func (r *Node) serveProgress(query progressQuery) ([]globaltable.Progress, error) {
 	replicator := r.replicator.Load()
-	var query progressQuery
-	if err := json.Unmarshal(body, &query); err != nil || replicator == nil {
-		reply(nil, storage.Errorf(storage.Unavailable, "replication is not running on this node"))
-		return
+	if replicator == nil {
+		return nil, errNotRunning
 	}
-	reply(json.Marshal(replicator.Progress(query.GlobalID, query.Remote)))
+	return replicator.Progress(query.GlobalID, query.Remote), nil
 }
 
 // partition is a group as a sender needs it.

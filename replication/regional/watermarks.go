@@ -2,7 +2,6 @@ package regional
 
 import (
 	"context"
-	"encoding/json"
 	"iter"
 	"time"
 
@@ -11,6 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/host"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 	"github.com/roundtabledb/roundtable/replication"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage"
@@ -21,6 +21,11 @@ const (
 	watermarksTimeout = time.Second
 	applyTimeout      = 5 * time.Second
 )
+
+var watermarksMethod = rpc.Method[link.WatermarkQuery, []replication.PartitionWatermark]{
+	Number: transport.ReplicationWatermarks, Lane: transport.Control, Timeout: watermarksTimeout,
+	Malformed: func(error) error { return errNotRunning },
+}
 
 // Barrier implements replication.Cluster. Like a consistent read, it does not wake a hibernating group.
 func (r *Node) Barrier(ctx context.Context, id cluster.GroupID) (uint64, error) {
@@ -58,22 +63,7 @@ func await(ctx context.Context, start func(done func(error))) error {
 // AskWatermarks implements replication.Cluster. It leaves out nodes that do not respond.
 func (r *Node) AskWatermarks(ctx context.Context, q link.WatermarkQuery) iter.Seq[replication.PartitionWatermark] {
 	return func(yield func(replication.PartitionWatermark) bool) {
-		query, _ := json.Marshal(q) // it has only strings
-		nodes := r.State().NodeIDs()
-		replies := make(chan []byte, len(nodes))
-		for _, id := range nodes {
-			r.node.Transport().Call(id, transport.Control, transport.ReplicationWatermarks, 0, query, watermarksTimeout, func(body []byte, _ error) { replies <- body })
-		}
-		for range nodes {
-			var partitions []replication.PartitionWatermark
-			select {
-			case body := <-replies:
-				if json.Unmarshal(body, &partitions) != nil {
-					continue
-				}
-			case <-ctx.Done():
-				return
-			}
+		for partitions := range watermarksMethod.Stream(ctx, r.node.Transport(), r.State().NodeIDs(), q) {
 			for _, p := range partitions {
 				if !yield(p) {
 					return
@@ -83,12 +73,11 @@ func (r *Node) AskWatermarks(ctx context.Context, q link.WatermarkQuery) iter.Se
 	}
 }
 
-func (r *Node) serveWatermarks(_ cluster.NodeID, _ cluster.GroupID, body []byte, reply transport.Reply) {
+func (r *Node) serveWatermarks(_ cluster.NodeID, _ cluster.GroupID, q link.WatermarkQuery, reply rpc.Reply[[]replication.PartitionWatermark]) {
 	replicator := r.replicator.Load()
-	var q link.WatermarkQuery
-	if err := json.Unmarshal(body, &q); err != nil || replicator == nil {
-		reply(nil, storage.Errorf(storage.Unavailable, "replication is not running on this node"))
+	if replicator == nil {
+		reply(nil, errNotRunning)
 		return
 	}
-	replicator.ServeWatermarks(q, func(all []replication.PartitionWatermark) { reply(json.Marshal(all)) })
+	replicator.ServeWatermarks(q, func(all []replication.PartitionWatermark) { reply(all, nil) })
 }

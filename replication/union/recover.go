@@ -2,7 +2,6 @@ package union
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -14,7 +13,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/replication/union/internal/generation"
 	"github.com/roundtabledb/roundtable/storage"
 )
@@ -178,18 +176,10 @@ func (r *recovery) inventoryOf(ctx context.Context, id cluster.NodeID, req inven
 	if id == r.home.ID() {
 		return r.inspector.localInventory(ctx, req)
 	}
-	body, err := json.Marshal(req)
-	if err != nil {
-		return nil, err
-	}
 	for deadline := time.Now().Add(reconnectTimeout); ; duty.Sleep(ctx, reconnectInterval) {
-		reply, err := r.home.Transport().CallWait(ctx, id, transport.Control, transport.RecoveryInventory, 0, body)
-		if err == nil {
-			inv := new(inventory)
-			return inv, json.Unmarshal(reply, inv)
-		}
+		inv, err := inventoryMethod.Call(ctx, r.home.Transport(), id, req)
 		if storage.KindOf(err) != storage.Unavailable || ctx.Err() != nil || time.Now().After(deadline) {
-			return nil, err
+			return inv, err
 		}
 	}
 }

@@ -2,7 +2,6 @@ package union
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"sync"
@@ -15,6 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 	pb "github.com/roundtabledb/roundtable/proto/union"
 	"github.com/roundtabledb/roundtable/replication/union/internal/embedded"
 	"github.com/roundtabledb/roundtable/replication/union/internal/generation"
@@ -30,6 +30,11 @@ const (
 	// before its commit point, the node then restarts unchanged.
 	stopFor = recoverTimeout + 15*time.Second
 )
+
+var inventoryMethod = rpc.Method[inventoryRequest, *inventory]{
+	Number: transport.RecoveryInventory, Lane: transport.Control,
+	Malformed: func(err error) error { return storage.Validationf("malformed inventory request: %v", err) },
+}
 
 type inventoryRequest struct {
 	Cluster string `json:"cluster"`
@@ -72,12 +77,7 @@ func (in *inspector) close() {
 	in.requests.Wait()
 }
 
-func (in *inspector) serveInventory(_ cluster.NodeID, _ cluster.GroupID, body []byte, reply transport.Reply) {
-	var req inventoryRequest
-	if err := json.Unmarshal(body, &req); err != nil {
-		reply(nil, storage.Validationf("malformed inventory request: %v", err))
-		return
-	}
+func (in *inspector) serveInventory(_ cluster.NodeID, _ cluster.GroupID, req inventoryRequest, reply rpc.Reply[*inventory]) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if in.closed {
@@ -87,11 +87,7 @@ func (in *inspector) serveInventory(_ cluster.NodeID, _ cluster.GroupID, body []
 	in.requests.Go(func() {
 		ctx, cancel := context.WithTimeout(in.ctx, inventoryTimeout)
 		defer cancel()
-		if inv, err := in.localInventory(ctx, req); err != nil {
-			reply(nil, err)
-		} else {
-			reply(json.Marshal(inv))
-		}
+		reply(in.localInventory(ctx, req))
 	})
 }
 

@@ -26,7 +26,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/certs"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/systable"
-	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/replication/union/internal/embedded"
 	"github.com/roundtabledb/roundtable/replication/union/internal/tunnel"
@@ -143,7 +142,7 @@ func Start(o Options) *Unions {
 		mover:     &mover{at, nodes, replicas, archives, txns, make(chan struct{}, maxMoves)},
 		recovery:  &recovery{at, o.Like.InMemory, txns, &inspector{site: at, remotes: remotes, nodes: nodes, ctx: active}},
 	}
-	o.Home.Transport().Handle(transport.RecoveryInventory, u.recovery.inspector.serveInventory)
+	inventoryMethod.Handle(o.Home.Transport(), u.recovery.inspector.serveInventory)
 	o.Home.DelayRemoval(func(id cluster.NodeID) bool { return u.Clusters().Needs(id) })
 	u.tasks.Go(func() { syncDepartures(ctx, u.Clusters, o.Coordinator, o.Logger) })
 	u.tasks.Go(func() { scheduler.run(ctx, changed) })

@@ -2,7 +2,6 @@ package bootstrap
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/datadir"
 	"github.com/roundtabledb/roundtable/cluster/host"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
@@ -93,18 +93,18 @@ type request struct {
 	Invite []cluster.NodeID `json:"invite,omitempty"`
 }
 
+// Method proposes or commits a bootstrap. The response is one byte: the cluster version that the receiver offers.
+var Method = rpc.Method[request, []byte]{
+	Number: transport.Found, Lane: transport.Control, Group: cluster.CatalogGroup, Timeout: 5 * time.Second,
+	Malformed: func(err error) error { return storage.Errorf(storage.Validation, "decode bootstrap request: %w", err) },
+}
+
 // send returns the cluster version that the receiver offers.
 func (j *Joiner) send(ctx context.Context, id cluster.NodeID, req request) (command.Level, error) {
 	if id == j.opts.ID {
 		return j.offeredLevel(), j.accept(req)
 	}
-	body, err := json.Marshal(req)
-	if err != nil {
-		return 0, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-	defer cancel()
-	offer, err := j.opts.Transport.CallWait(ctx, id, transport.Control, transport.Found, cluster.CatalogGroup, body)
+	offer, err := Method.Call(ctx, j.opts.Transport, id, req)
 	if len(offer) == 0 { // 1.0.0 sends none
 		return command.MinLevel, err
 	}
@@ -121,13 +121,8 @@ func (j *Joiner) offeredLevel() command.Level {
 }
 
 // Serve handles another node's bootstrap request.
-func (j *Joiner) Serve(_ cluster.NodeID, _ cluster.GroupID, body []byte, reply transport.Reply) {
+func (j *Joiner) Serve(_ cluster.NodeID, _ cluster.GroupID, req request, reply rpc.Reply[[]byte]) {
 	j.opts.Go(func(context.Context) {
-		var req request
-		if err := json.Unmarshal(body, &req); err != nil {
-			reply(nil, storage.Errorf(storage.Validation, "decode bootstrap request: %w", err))
-			return
-		}
 		if len(req.Invite) > 0 {
 			j.invited.Store(&req.Invite)
 			reply(nil, nil)

@@ -27,11 +27,6 @@ type Host interface {
 	Group(id cluster.GroupID) (*group.Group, bool)
 }
 
-// Transport is the part of transport.Transport that this package uses.
-type Transport interface {
-	CallWait(ctx context.Context, to cluster.NodeID, lane transport.Lane, m transport.Method, g cluster.GroupID, body []byte) ([]byte, error)
-}
-
 // Clock is the part of clock.Clock that this package uses.
 type Clock interface {
 	Await(ctx context.Context) error

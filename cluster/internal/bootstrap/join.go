@@ -18,6 +18,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/internal/handshake"
 	"github.com/roundtabledb/roundtable/cluster/internal/version"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
@@ -63,7 +64,7 @@ type Options struct {
 	Identity  *datadir.Identity
 	Catalog   Catalog
 	Host      Host
-	Transport Transport
+	Transport rpc.Caller
 	Clock     Clock
 	Discovery Discovery
 	Versions  Versions

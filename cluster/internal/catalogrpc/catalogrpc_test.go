@@ -19,7 +19,7 @@ func (noPeers) Group(cluster.GroupID) (*group.Group, bool) { return nil, false }
 type loopback struct{ server *Server }
 
 func (l loopback) CallWait(_ context.Context, _ cluster.NodeID, _ transport.Lane, _ transport.Method, g cluster.GroupID, body []byte) (reply []byte, err error) {
-	l.server.Serve("a", g, body, func(b []byte, e error) { reply, err = b, e })
+	Method.Bind(l.server.Serve)("a", g, body, func(b []byte, e error) { reply, err = b, e })
 	return reply, err
 }
 

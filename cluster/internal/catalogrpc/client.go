@@ -5,14 +5,13 @@ package catalogrpc
 import (
 	"context"
 	"encoding/binary"
-	"encoding/json"
 	"slices"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/dispatch"
-	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/layout"
@@ -25,7 +24,7 @@ type ClientOptions struct {
 	// Recovering is set if the node was opened for disaster recovery.
 	Recovering bool
 	Host       Host
-	Transport  Transport
+	Transport  rpc.Caller
 	Dispatcher Dispatcher
 	Discovery  Discovery
 	// State returns the cached catalog.
@@ -114,15 +113,9 @@ func (cl *Client) WatchNode(ctx context.Context, peer cluster.NodeID, after uint
 }
 
 func (cl *Client) callWatch(ctx context.Context, peer cluster.NodeID, body []byte) (catalog.Page, error) {
-	ctx, cancel := context.WithTimeout(ctx, 6*time.Second)
-	defer cancel()
-	reply, err := cl.opts.Transport.CallWait(ctx, peer, transport.Control, transport.Catalog, cluster.CatalogGroup, body)
-	if err != nil {
-		return catalog.Page{}, err
+	page, err := Method.Call(ctx, cl.opts.Transport, peer, body)
+	if rpc.IsMalformed(err) {
+		err = storage.Errorf(storage.Corrupt, "catalog: answer of %s: %w", peer, err)
 	}
-	var page catalog.Page
-	if err := json.Unmarshal(reply, &page); err != nil {
-		return catalog.Page{}, storage.Errorf(storage.Corrupt, "catalog: answer of %s: %w", peer, err)
-	}
-	return page, nil
+	return page, err
 }

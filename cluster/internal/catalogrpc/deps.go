@@ -7,7 +7,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/dispatch"
 	"github.com/roundtabledb/roundtable/cluster/group"
-	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/layout"
 )
@@ -15,11 +14,6 @@ import (
 // Host is the part of host.Host that this package uses.
 type Host interface {
 	Group(id cluster.GroupID) (*group.Group, bool)
-}
-
-// Transport is the part of transport.Transport that this package uses.
-type Transport interface {
-	CallWait(ctx context.Context, to cluster.NodeID, lane transport.Lane, m transport.Method, g cluster.GroupID, body []byte) ([]byte, error)
 }
 
 // Dispatcher is the part of dispatch.Dispatcher that this package uses.

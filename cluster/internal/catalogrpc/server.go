@@ -3,17 +3,20 @@ package catalogrpc
 import (
 	"context"
 	"encoding/binary"
-	"encoding/json"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
 // leaderTimeout is how long a peer may go without hearing from a leader before it counts as stale.
 const leaderTimeout = 10 * time.Second
+
+// Method watches the catalog. The request is a revision, the kind of watch and, for a paged one, a key.
+var Method = rpc.Method[[]byte, catalog.Page]{Number: transport.Catalog, Lane: transport.Control, Group: cluster.CatalogGroup, Timeout: 6 * time.Second}
 
 // ServerOptions configures a Server.
 type ServerOptions struct {
@@ -35,11 +38,11 @@ func NewServer(o ServerOptions) *Server {
 }
 
 // Serve answers a watch. Watches block, so each gets a goroutine; a node sends one at a time.
-func (srv *Server) Serve(_ cluster.NodeID, _ cluster.GroupID, body []byte, reply transport.Reply) {
+func (srv *Server) Serve(_ cluster.NodeID, _ cluster.GroupID, body []byte, reply rpc.Reply[catalog.Page]) {
 	paged := len(body) > 8 && body[8] == pagedWatch
 	partial := len(body) == 9 && body[8] == partialWatch
 	if !paged && !partial {
-		reply(nil, storage.Errorf(storage.Corrupt, "catalog: malformed watch request"))
+		reply(catalog.Page{}, storage.Errorf(storage.Corrupt, "catalog: malformed watch request"))
 		return
 	}
 	after := catalog.Cursor{Revision: binary.BigEndian.Uint64(body)}
@@ -48,7 +51,7 @@ func (srv *Server) Serve(_ cluster.NodeID, _ cluster.GroupID, body []byte, reply
 	}
 	// "No change" from a node that gets no updates itself would keep the watcher here for ever.
 	if after.Key == "" && srv.opts.Catalog.State().Revision <= after.Revision && !srv.receivesCatalog() {
-		reply(nil, storage.Errorf(storage.Unavailable, "catalog: node %s is not in contact with the leader", srv.opts.ID))
+		reply(catalog.Page{}, storage.Errorf(storage.Unavailable, "catalog: node %s is not in contact with the leader", srv.opts.ID))
 		return
 	}
 	srv.opts.Go(func(ctx context.Context) {
@@ -60,10 +63,10 @@ func (srv *Server) Serve(_ cluster.NodeID, _ cluster.GroupID, body []byte, reply
 			page, err = srv.opts.Catalog.WatchPage(ctx, after)
 		}
 		if err != nil {
-			reply(nil, storage.Errorf(storage.Unavailable, "catalog: %w", err))
+			reply(catalog.Page{}, storage.Errorf(storage.Unavailable, "catalog: %w", err))
 			return
 		}
-		reply(json.Marshal(page))
+		reply(page, nil)
 	})
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/trace"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/limits"
 )
@@ -32,7 +33,7 @@ const (
 
 // Transport is the part of transport.Transport that this package uses.
 type Transport interface {
-	CallWait(ctx context.Context, to cluster.NodeID, lane transport.Lane, m transport.Method, g cluster.GroupID, body []byte) ([]byte, error)
+	rpc.Caller
 	CallWaitTraced(ctx context.Context, parent trace.Parent, to cluster.NodeID, lane transport.Lane, m transport.Method, g cluster.GroupID, body []byte) ([]byte, error)
 }
 

@@ -2,7 +2,6 @@ package vectors
 
 import (
 	"context"
-	"encoding/json"
 	"maps"
 	"math"
 	"slices"
@@ -10,15 +9,21 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
 // statusTimeout bounds the wait for a node's status.
 const statusTimeout = 1500 * time.Millisecond
 
-// The bodies of transport.VectorStatus are JSON: a list of index IDs, and an indexStatus for each.
+// StatusMethod returns an indexStatus for each index of the request.
+var StatusMethod = rpc.Method[[]indexID, []indexStatus]{
+	Number: transport.VectorStatus, Lane: transport.Client, Timeout: statusTimeout,
+	Malformed: func(err error) error {
+		return storage.Errorf(storage.Corrupt, "a request for the status of vector indexes cannot be read: %w", err)
+	},
+}
 
 // indexStatus is a node's share of an index.
 type indexStatus struct {
@@ -64,14 +69,9 @@ func (s *Service) status(ids []indexID) []indexStatus {
 	return all
 }
 
-// ServeStatus is the handler of transport.VectorStatus.
-func (s *Service) ServeStatus(_ cluster.NodeID, _ cluster.GroupID, body []byte, respond transport.Reply) {
-	var ids []indexID
-	if err := json.Unmarshal(body, &ids); err != nil {
-		respond(nil, storage.Errorf(storage.Corrupt, "a request for the status of vector indexes cannot be read: %w", err))
-		return
-	}
-	s.tasks.Go(func() { respond(json.Marshal(s.status(ids))) })
+// ServeStatus answers StatusMethod.
+func (s *Service) ServeStatus(_ cluster.NodeID, _ cluster.GroupID, ids []indexID, reply rpc.Reply[[]indexStatus]) {
+	s.tasks.Go(func() { reply(s.status(ids), nil) })
 }
 
 func idsOf(t *catalog.Table) []indexID {
@@ -84,8 +84,6 @@ func idsOf(t *catalog.Table) []indexID {
 
 // survey returns the status of a table's indexes on each of its nodes that answers.
 func (c *Client) survey(ctx context.Context, t *catalog.Table) map[cluster.NodeID][]indexStatus {
-	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
-	defer cancel()
 	ids, up := idsOf(t), c.Up()
 	var nodes []cluster.NodeID
 	for _, p := range t.Partitions {
@@ -95,21 +93,11 @@ func (c *Client) survey(ctx context.Context, t *catalog.Table) map[cluster.NodeI
 			}
 		}
 	}
-	question, _ := json.Marshal(ids) // arrays of bytes cannot fail
-	answers := duty.Map(nodes, func(node cluster.NodeID) (answer []indexStatus) {
-		if node == c.Self {
-			return c.Local.status(ids)
-		}
-		body, err := c.Transport.CallWait(ctx, node, transport.Client, transport.VectorStatus, 0, question)
-		if err != nil || json.Unmarshal(body, &answer) != nil {
-			return nil
-		}
-		return answer
-	})
+	method := StatusMethod.WithLocal(c.Self, func() []indexStatus { return c.Local.status(ids) })
 	all := map[cluster.NodeID][]indexStatus{}
-	for i, answer := range answers {
-		if len(answer) == len(ids) {
-			all[nodes[i]] = answer
+	for _, r := range method.Gather(ctx, c.Transport, nodes, ids) {
+		if len(r.Value) == len(ids) {
+			all[r.Node] = r.Value
 		}
 	}
 	return all

@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"compress/gzip"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -20,7 +19,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/absence"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/cluster/transport"
 )
 
 const (
@@ -163,14 +161,10 @@ func (a *archive) fetch(ctx context.Context, id cluster.NodeID, r request) ([]by
 	if ctx.Err() != nil {
 		return nil, errReportTimeout
 	}
-	body, err := json.Marshal(r)
-	if err != nil {
-		return nil, err
-	}
 	start, timeout := time.Now(), r.Duration+fileTimeout
 	call, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	switch file, err := a.node.Transport().CallWait(call, id, transport.Client, Method, 0, body); {
+	switch file, err := method.Call(call, a.node.Transport(), id, r); {
 	case err == nil:
 		return file, nil
 	case ctx.Err() != nil:

@@ -9,14 +9,15 @@ import (
 	"net/http"
 
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/opsguard"
 	"github.com/roundtabledb/roundtable/region/telemetry"
 )
 
-// Method asks a node for one file. It is in the range that package transport leaves to the layers above it.
-const Method transport.Method = 113
+// method asks a node for one file, which it compresses with gzip.
+var method = rpc.Method[request, []byte]{Number: transport.BugReportFile, Lane: transport.Client}
 
 // Sources is what a process contributes to a report.
 type Sources struct {
@@ -33,7 +34,7 @@ type Sources struct {
 func Feature(s Sources) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
 		c := newCollector(files{s, service.Use[*telemetry.Telemetry](env)}.write)
-		env.Node().Transport().Handle(Method, c.handle)
+		method.Handle(env.Node().Transport(), c.handle)
 		route := opsguard.Route{
 			Pattern: "POST /bug-report", Class: opsguard.Operator, Action: "CreateBugReport", Handler: &handler{node: env.Node()},
 			Resource: func(*http.Request) string { return arn.Format(opsguard.Service, env.Region, env.Account, "cluster") },

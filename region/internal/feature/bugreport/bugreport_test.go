@@ -113,7 +113,7 @@ func TestCollectorIsolatesFiles(t *testing.T) {
 	expect := func(file, want string) {
 		t.Helper()
 		result := make(chan error, 1)
-		c.handle("a", 0, fmt.Appendf(nil, `{"file":%q}`, file), func(_ []byte, err error) { result <- err })
+		method.Bind(c.handle)("a", 0, fmt.Appendf(nil, `{"file":%q}`, file), func(_ []byte, err error) { result <- err })
 		if err := <-result; !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: got %v, want %s", file, err, want)
 		}

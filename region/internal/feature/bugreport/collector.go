@@ -3,7 +3,6 @@ package bugreport
 import (
 	"compress/gzip"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -11,7 +10,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 )
 
 const (
@@ -22,7 +21,7 @@ const (
 	maxProfile  = 30 * time.Second
 )
 
-// request is the body of Method. The reply is the file, compressed with gzip.
+// request is a wire format.
 type request struct {
 	File     string        `json:"file"`
 	Duration time.Duration `json:"duration,omitempty"`
@@ -46,18 +45,13 @@ func newCollector(write func(context.Context, request, io.Writer) error) *collec
 	return c
 }
 
-func (c *collector) handle(_ cluster.NodeID, _ cluster.GroupID, body []byte, reply transport.Reply) {
-	var r request
-	err := json.Unmarshal(body, &r)
-	if err == nil {
-		err = c.start(r, reply)
-	}
-	if err != nil {
+func (c *collector) handle(_ cluster.NodeID, _ cluster.GroupID, r request, reply rpc.Reply[[]byte]) {
+	if err := c.start(r, reply); err != nil {
 		reply(nil, err)
 	}
 }
 
-func (c *collector) start(r request, reply transport.Reply) error {
+func (c *collector) start(r request, reply rpc.Reply[[]byte]) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/transport"
-	"github.com/roundtabledb/roundtable/region/internal/fanout"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/opsguard"
 )
@@ -79,14 +79,17 @@ func (l *Log) List() []Event {
 	return slices.Clone(l.events)
 }
 
+var method = rpc.Method[rpc.None, []Event]{Number: transport.EventLog, Lane: transport.Client}
+
 // Feature adds the route, and watches the nodes.
 func (l *Log) Feature(env *service.Env) (service.Service, error) {
-	q := fanout.Query[[]Event]{Pattern: "GET /events", Action: "ListEvents", Method: transport.EventLog, Local: l.List, Merge: merge}
+	method.HandleFunc(env.Node().Transport(), func(rpc.None) ([]Event, error) { return l.List(), nil })
+	route := service.GatherRoute(env, "GET /events", "ListEvents", method, l.List, merge)
 	run := func(ctx context.Context) { l.watchNodes(ctx, env.Node()) }
-	return service.Service{Run: run, Routes: []opsguard.Route{q.Register(env)}}, nil
+	return service.Service{Run: run, Routes: []opsguard.Route{route}}, nil
 }
 
-func merge(reports []fanout.Report[[]Event], unreachable []cluster.NodeID) any {
+func merge(reports []rpc.Result[[]Event], unreachable []cluster.NodeID) any {
 	var all []Event
 	for _, r := range reports {
 		for _, e := range slices.Backward(r.Value) {

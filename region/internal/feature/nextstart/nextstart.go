@@ -4,7 +4,6 @@ package nextstart
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"sync"
 	"time"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 )
 
@@ -26,6 +26,8 @@ const (
 type response struct {
 	Fails bool `json:"fails,omitempty"`
 }
+
+var method = rpc.Method[rpc.None, response]{Number: transport.NextStart, Lane: transport.Client}
 
 // Checker asks the nodes of a region, and answers them.
 type Checker struct {
@@ -43,7 +45,7 @@ func Feature(check func() error) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
 		c := &Checker{env: env, check: check}
 		c.running.SetLimit(maxRunning)
-		env.Node().Transport().Handle(transport.NextStart, func(_ cluster.NodeID, _ cluster.GroupID, _ []byte, reply transport.Reply) {
+		method.Handle(env.Node().Transport(), func(_ cluster.NodeID, _ cluster.GroupID, _ rpc.None, reply rpc.Reply[response]) {
 			c.answer(reply)
 		})
 		return service.Service{Close: c.close, Exports: []any{c}}, nil
@@ -51,15 +53,15 @@ func Feature(check func() error) service.Feature {
 }
 
 // answer does not block.
-func (c *Checker) answer(reply transport.Reply) {
+func (c *Checker) answer(reply rpc.Reply[response]) {
 	c.mu.Lock()
 	started := !c.closed && c.running.TryGo(func() error {
-		reply(json.Marshal(response{Fails: c.fails()}))
+		reply(response{Fails: c.fails()}, nil)
 		return nil
 	})
 	c.mu.Unlock()
 	if !started {
-		reply(nil, errors.New("the node is stopping, or still busy with earlier checks"))
+		reply(response{}, errors.New("the node is stopping, or still busy with earlier checks"))
 	}
 }
 
@@ -85,28 +87,16 @@ func (c *Checker) close() error {
 func (c *Checker) Fails(ctx context.Context, id cluster.NodeID) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	body, err := c.ask(ctx, id)
-	var r response
-	if err == nil {
-		err = json.Unmarshal(body, &r)
-	}
-	return r.Fails, err
-}
-
-func (c *Checker) ask(ctx context.Context, id cluster.NodeID) ([]byte, error) {
 	if n := c.env.Node(); id != n.ID() {
-		return n.Transport().CallWait(ctx, id, transport.Client, transport.NextStart, 0, nil)
+		r, err := method.Call(ctx, n.Transport(), id, rpc.None{})
+		return r.Fails, err
 	}
-	var body []byte
-	done := make(chan error, 1)
-	c.answer(func(answer []byte, err error) {
-		body = answer
-		done <- err
-	})
+	done := make(chan rpc.Result[response], 1)
+	c.answer(func(r response, err error) { done <- rpc.Result[response]{Value: r, Err: err} })
 	select {
-	case err := <-done:
-		return body, err
+	case r := <-done:
+		return r.Value.Fails, r.Err
 	case <-ctx.Done():
-		return nil, ctx.Err()
+		return false, ctx.Err()
 	}
 }

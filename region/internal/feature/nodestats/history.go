@@ -1,9 +1,7 @@
 package nodestats
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"maps"
 	"slices"
 	"sync"
@@ -13,12 +11,12 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 )
 
-// These are in the range that package transport leaves to the layers above it.
-const (
-	pushSample  transport.Method = 110
-	readHistory transport.Method = 111
+var (
+	pushMethod    = rpc.Method[pushedSample, rpc.None]{Number: transport.PushSample, Lane: transport.Client, Timeout: callTimeout}
+	historyMethod = rpc.Method[rpc.None, heldSamples]{Number: transport.SampleHistory, Lane: transport.Client, Timeout: callTimeout}
 )
 
 const (
@@ -39,30 +37,32 @@ type History struct {
 
 func newHistory(n *node.Node) *History {
 	h := &History{node: n, samples: map[cluster.NodeID][]Sample{}}
-	n.Transport().Handle(pushSample, func(from cluster.NodeID, _ cluster.GroupID, body []byte, reply transport.Reply) {
-		var s Sample
-		err := json.Unmarshal(body, &s)
-		if err == nil {
-			h.add(from, s)
-		}
-		reply(nil, err)
+	pushMethod.Handle(n.Transport(), func(from cluster.NodeID, _ cluster.GroupID, s pushedSample, reply rpc.Reply[rpc.None]) {
+		h.add(from, Sample(s))
+		reply(rpc.None{}, nil)
 	})
-	n.Transport().Handle(readHistory, func(_ cluster.NodeID, _ cluster.GroupID, _ []byte, reply transport.Reply) {
-		all, count := h.All(), 0
-		for _, samples := range all {
-			count += len(samples)
-		}
-		reply(encode(all, count))
-	})
+	historyMethod.HandleFunc(n.Transport(), func(rpc.None) (heldSamples, error) { return h.All(), nil })
 	return h
 }
 
-// encode pads the JSON of so many samples to a fixed length. They hold the real CPU and memory use,
-// which must not change the traffic of a simulation, or it would not replay.
-func encode(v any, samples int) ([]byte, error) {
-	const sampleBytes = 400
-	body, err := json.Marshal(v)
-	return append(body, bytes.Repeat([]byte(" "), max(0, samples*sampleBytes-len(body)))...), err
+// sampleBytes is the size to which the JSON of a sample is padded. Samples hold the real CPU and memory
+// use, which must not change the traffic of a simulation, or it would not replay.
+const sampleBytes = 400
+
+type (
+	pushedSample Sample
+	heldSamples  map[cluster.NodeID][]Sample
+)
+
+// PaddedSize implements rpc.Padded.
+func (pushedSample) PaddedSize() int { return sampleBytes }
+
+// PaddedSize implements rpc.Padded.
+func (all heldSamples) PaddedSize() (size int) {
+	for _, samples := range all {
+		size += len(samples) * sampleBytes
+	}
+	return size
 }
 
 // All returns the samples by node. The caller must not change them.
@@ -85,10 +85,8 @@ func (h *History) add(id cluster.NodeID, samples ...Sample) {
 func (h *History) publish(ctx context.Context, s Sample) {
 	h.add(h.node.ID(), s)
 	others := slices.DeleteFunc(h.node.LiveNodes(), func(id cluster.NodeID) bool { return id == h.node.ID() })
-	if body, err := encode(s, 1); err == nil {
-		for _, id := range others {
-			h.node.Transport().Call(id, transport.Client, pushSample, 0, slices.Clone(body), callTimeout, func([]byte, error) {})
-		}
+	for _, id := range others {
+		pushMethod.Send(h.node.Transport(), id, pushedSample(s), nil)
 	}
 	if !h.fetched {
 		sources := others[:min(len(others), historySources)]
@@ -98,17 +96,11 @@ func (h *History) publish(ctx context.Context, s Sample) {
 }
 
 func (h *History) fetch(ctx context.Context, from cluster.NodeID) bool {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	var all map[cluster.NodeID][]Sample
-	body, err := h.node.Transport().CallWait(ctx, from, transport.Client, readHistory, 0, nil)
-	if err != nil || json.Unmarshal(body, &all) != nil {
-		return false
-	}
+	all, err := historyMethod.Call(ctx, h.node.Transport(), from, rpc.None{})
 	for id, samples := range all {
 		h.add(id, samples...)
 	}
-	return true
+	return err == nil
 }
 
 func (h *History) expire() {

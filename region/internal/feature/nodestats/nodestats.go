@@ -18,6 +18,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/opsguard"
@@ -67,7 +68,9 @@ func (r *Recorder) Feature(env *service.Env) (service.Service, error) {
 	h := newHistory(env.Node())
 	t := service.Use[*telemetry.Telemetry](env)
 	s := &sampler{recorder: r, storage: storage, requests: t.RequestCount, publish: h.publish}
-	return service.Service{Metrics: r.observe(t, storage), Run: s.run, Routes: []opsguard.Route{s.query(h).Register(env)}, Exports: []any{h}}, nil
+	samplesMethod.HandleFunc(env.Node().Transport(), func(rpc.None) ([]Sample, error) { return s.list(), nil })
+	route := service.GatherRoute(env, "GET /nodes/metrics", "GetNodeMetrics", samplesMethod, s.list, h.merge)
+	return service.Service{Metrics: r.observe(t, storage), Run: s.run, Routes: []opsguard.Route{route}, Exports: []any{h}}, nil
 }
 
 func (r *Recorder) observe(t *telemetry.Telemetry, storage func() engine.Stats) *metrics.Set {

@@ -11,7 +11,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/transport"
-	"github.com/roundtabledb/roundtable/region/internal/fanout"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 	"github.com/roundtabledb/roundtable/storage/engine"
 )
 
@@ -117,11 +117,9 @@ func (s *sampler) list() []Sample {
 	return slices.Clone(s.samples)
 }
 
-func (s *sampler) query(h *History) fanout.Query[[]Sample] {
-	return fanout.Query[[]Sample]{Pattern: "GET /nodes/metrics", Action: "GetNodeMetrics", Method: transport.NodeSamples, Local: s.list, Merge: h.merge}
-}
+var samplesMethod = rpc.Method[rpc.None, []Sample]{Number: transport.NodeSamples, Lane: transport.Client}
 
-func (h *History) merge(reports []fanout.Report[[]Sample], unreachable []cluster.NodeID) any {
+func (h *History) merge(reports []rpc.Result[[]Sample], unreachable []cluster.NodeID) any {
 	response := Response{IntervalSeconds: int(interval / time.Second), Unreachable: unreachable}
 	for _, r := range reports {
 		response.Nodes = append(response.Nodes, Series{r.Node, append([]Sample{}, r.Value...)}) // never null

@@ -13,7 +13,6 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/region/httpserve"
 	"github.com/roundtabledb/roundtable/region/internal/admission"
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
@@ -63,7 +62,7 @@ func Feature(enabled bool, m Machine, memory, connections Shortage) service.Feat
 			Exports: []any{(*admission.Controller)(nil)},
 		}
 		if enabled {
-			env.Node().Transport().Handle(transport.Pressure, peers.handler(c))
+			peers.serve(c)
 			s.Run, s.Exports = c.Run, []any{c}
 		}
 		return s, nil

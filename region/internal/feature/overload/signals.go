@@ -1,7 +1,6 @@
 package overload
 
 import (
-	"encoding/json"
 	"maps"
 	"slices"
 	"sync"
@@ -11,6 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 	"github.com/roundtabledb/roundtable/region/internal/admission"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 )
@@ -21,7 +21,9 @@ const (
 	signalLifetime = time.Second
 )
 
-// signal is the answer to transport.Pressure. Its JSON is a wire format.
+var method = rpc.Method[rpc.None, signal]{Number: transport.Pressure, Lane: transport.Control, Timeout: signalLifetime}
+
+// signal is the response of method. Its JSON is a wire format.
 type signal struct {
 	Busy float64 `json:"busy,omitempty"`
 	Debt float64 `json:"debt,omitempty"`
@@ -41,12 +43,13 @@ type signals struct {
 	received map[cluster.NodeID]signal
 }
 
-func (s *signals) handler(c *admission.Controller) transport.Handler {
+// serve makes the node report its load to the others.
+func (s *signals) serve(c *admission.Controller) {
 	n := s.env.Node()
-	return func(_ cluster.NodeID, _ cluster.GroupID, _ []byte, reply transport.Reply) {
+	method.HandleFunc(n.Transport(), func(rpc.None) (signal, error) {
 		busy, short := c.Report()
-		reply(json.Marshal(signal{Busy: busy, Debt: s.machine.debt(n), Short: short}))
-	}
+		return signal{Busy: busy, Debt: s.machine.debt(n), Short: short}, nil
+	})
 }
 
 // pollDue returns true once in every pollEvery.
@@ -65,9 +68,9 @@ func (s *signals) poll(n *node.Node) {
 		if id == n.ID() {
 			continue
 		}
-		n.Transport().Call(id, transport.Control, transport.Pressure, 0, nil, signalLifetime, func(body []byte, err error) {
-			got := signal{at: time.Now()}
-			if err == nil && json.Unmarshal(body, &got) == nil {
+		method.Send(n.Transport(), id, rpc.None{}, func(got signal, err error) {
+			if err == nil {
+				got.at = time.Now()
 				s.mu.Lock()
 				defer s.mu.Unlock()
 				s.received[id] = got

@@ -6,17 +6,17 @@ package production
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/transport"
-	"github.com/roundtabledb/roundtable/region/internal/fanout"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/opsguard"
 )
 
-// method is in the range that package transport leaves to the layers above it.
-const method transport.Method = 86
+var method = rpc.Method[rpc.None, []Finding]{Number: transport.ProductionCheck, Lane: transport.Client}
 
 // maxWaiting bounds the requests of other nodes that wait for a slow file system.
 const maxWaiting = 16
@@ -47,32 +47,36 @@ func Feature(s Settings) service.Feature {
 			env.Logger.Warn("a secret is not protected", "problem", f.Problem, "remedy", f.Remedy)
 		}
 		// The check looks at files, which may block.
-		requests := make(chan func(), maxWaiting)
-		query := fanout.Query[[]Finding]{
-			Pattern: "GET /production", Action: "CheckProduction", Method: method, Queue: requests,
-			Local: func() []Finding { return s.check(env.Node().Encryption() != "") },
-			Merge: func(reports []fanout.Report[[]Finding], silent []cluster.NodeID) any {
-				r := merge(reports, silent)
-				r.Findings = append(r.Findings, checkRegion(env.Node().Catalog().State(), env.Region)...)
-				return r
-			},
-		}
+		check := func() []Finding { return s.check(env.Node().Encryption() != "") }
+		requests := make(chan rpc.Reply[[]Finding], maxWaiting)
+		method.Handle(env.Node().Transport(), func(_ cluster.NodeID, _ cluster.GroupID, _ rpc.None, reply rpc.Reply[[]Finding]) {
+			select {
+			case requests <- reply:
+			default:
+				reply(nil, errors.New("too many requests are waiting"))
+			}
+		})
+		route := service.GatherRoute(env, "GET /production", "CheckProduction", method, check, func(reports []rpc.Result[[]Finding], silent []cluster.NodeID) any {
+			r := merge(reports, silent)
+			r.Findings = append(r.Findings, checkRegion(env.Node().Catalog().State(), env.Region)...)
+			return r
+		})
 		run := func(ctx context.Context) {
 			for {
 				select {
-				case answer := <-requests:
-					answer()
+				case reply := <-requests:
+					reply(check(), nil)
 				case <-ctx.Done():
 					return
 				}
 			}
 		}
-		return service.Service{Routes: []opsguard.Route{query.Register(env)}, Run: run, Problems: s.problems}, nil
+		return service.Service{Routes: []opsguard.Route{route}, Run: run, Problems: s.problems}, nil
 	}
 }
 
 // merge lists a problem that several nodes have once.
-func merge(reports []fanout.Report[[]Finding], silent []cluster.NodeID) Report {
+func merge(reports []rpc.Result[[]Finding], silent []cluster.NodeID) Report {
 	r := Report{Findings: []Finding{}, Unchecked: silent}
 	for _, report := range reports {
 		r.Checked = append(r.Checked, report.Node)

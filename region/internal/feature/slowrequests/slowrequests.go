@@ -6,14 +6,13 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/transport"
-	"github.com/roundtabledb/roundtable/region/internal/fanout"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/opsguard"
 	"github.com/roundtabledb/roundtable/region/telemetry"
 )
 
-// method is in the range that package transport leaves to the layers above it.
-const method transport.Method = 112
+var method = rpc.Method[rpc.None, report]{Number: transport.SlowRequests, Lane: transport.Client}
 
 const maxListed = 500
 
@@ -40,14 +39,13 @@ type report struct {
 // Feature adds the route.
 func Feature(env *service.Env) (service.Service, error) {
 	t := service.Use[*telemetry.Telemetry](env)
-	q := fanout.Query[report]{
-		Pattern: "GET /slow-requests", Action: "ListSlowRequests", Method: method, Merge: merge,
-		Local: func() report { return report{t.LogsSlowRequests(), t.SlowRequests()} },
-	}
-	return service.Service{Routes: []opsguard.Route{q.Register(env)}}, nil
+	local := func() report { return report{t.LogsSlowRequests(), t.SlowRequests()} }
+	method.HandleFunc(env.Node().Transport(), func(rpc.None) (report, error) { return local(), nil })
+	route := service.GatherRoute(env, "GET /slow-requests", "ListSlowRequests", method, local, merge)
+	return service.Service{Routes: []opsguard.Route{route}}, nil
 }
 
-func merge(reports []fanout.Report[report], unreachable []cluster.NodeID) any {
+func merge(reports []rpc.Result[report], unreachable []cluster.NodeID) any {
 	all, disabled := []Request{}, []cluster.NodeID{}
 	for _, r := range reports {
 		if !r.Value.Enabled {

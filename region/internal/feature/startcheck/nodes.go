@@ -2,14 +2,15 @@ package startcheck
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 )
 
 // A restore restarts all nodes of a region. A node that finds another one past its check is therefore part of a
@@ -17,6 +18,8 @@ import (
 
 // nodeTimeout bounds the wait for the other nodes.
 const nodeTimeout = time.Second
+
+var nodeMethod = rpc.Method[rpc.None, nodeReport]{Number: transport.StartCheck, Lane: transport.Control, Timeout: nodeTimeout}
 
 // nodeReport is a wire format.
 type nodeReport struct {
@@ -28,42 +31,24 @@ type nodeReport struct {
 	Start uint64 `json:"start,omitempty"`
 }
 
-func (s *Service) serveNode(_ cluster.NodeID, _ cluster.GroupID, _ []byte, reply transport.Reply) {
+func (s *Service) serveNode(rpc.None) (nodeReport, error) {
 	st := s.state.Load()
-	reply(json.Marshal(nodeReport{Confirmed: st == nil || st.vouched, Released: st == nil || st.released(), Start: s.start.Load()}))
+	return nodeReport{Confirmed: st == nil || st.vouched, Released: st == nil || st.released(), Start: s.start.Load()}, nil
 }
 
 // askNodes returns the most advanced report of the other nodes, and adopts the start of those that are unconfirmed.
 func (s *Service) askNodes(ctx context.Context) (best nodeReport) {
 	n := s.env.Node()
-	ids := n.Catalog().State().NodeIDs()
-	reports := make(chan nodeReport, len(ids))
-	for _, id := range ids {
-		if id == n.ID() {
-			reports <- nodeReport{}
-			continue
+	others := slices.DeleteFunc(n.Catalog().State().NodeIDs(), func(id cluster.NodeID) bool { return id == n.ID() })
+	for r, err := range nodeMethod.Stream(ctx, n.Transport(), others, rpc.None{}) {
+		if errors.Is(err, errcode.UnknownMethod) { // a rolling upgrade
+			return nodeReport{Confirmed: true, Released: true}
 		}
-		n.Transport().Call(id, transport.Control, transport.StartCheck, 0, nil, nodeTimeout, func(body []byte, err error) {
-			var r nodeReport
-			if errors.Is(err, errcode.UnknownMethod) { // a rolling upgrade
-				r = nodeReport{Confirmed: true, Released: true}
-			} else if err != nil || json.Unmarshal(body, &r) != nil {
-				r = nodeReport{}
-			}
-			reports <- r
-		})
-	}
-	for range ids {
-		select {
-		case r := <-reports:
-			if r.Confirmed {
-				return r
-			}
-			s.adoptStart(r.Start)
-			best.Released = best.Released || r.Released
-		case <-ctx.Done():
-			return best
+		if r.Confirmed {
+			return r
 		}
+		s.adoptStart(r.Start)
+		best.Released = best.Released || r.Released
 	}
 	return best
 }

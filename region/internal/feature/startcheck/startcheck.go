@@ -13,7 +13,6 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/region/internal/problem"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/replication/globaltable"
@@ -88,7 +87,7 @@ func New() *Service {
 // Feature exports s. It must precede the feature that calls UseUsers.
 func (s *Service) Feature(env *service.Env) (service.Service, error) {
 	s.env = env
-	env.Node().Transport().Handle(transport.StartCheck, s.serveNode)
+	nodeMethod.HandleFunc(env.Node().Transport(), s.serveNode)
 	return service.Service{Prepare: s.prepare, Run: s.run, AdmitWrite: s.admitWrite, Problems: s.problems, Exports: []any{s}}, nil
 }
 

@@ -30,15 +30,13 @@ func Feature(collector *history.Collector, keepHistory bool) service.Feature {
 		r := &recorder{env: env, node: n}
 		o := history.Options{
 			Collector: collector, Node: n.ID(), Catalog: n.Catalog().State, Now: n.Now, Size: env.Store.IndexSize,
-			Replication: env.Replicator.Metrics, Leads: env.LeadsCatalog, DiskFull: r.systemDiskFull, Call: r.askForMetrics, Logger: env.Logger,
+			Replication: env.Replicator.Metrics, Leads: env.LeadsCatalog, DiskFull: r.systemDiskFull, Transport: r, Logger: env.Logger,
 		}
 		if keepHistory {
 			o.Store = env.System
 		}
 		r.Recorder = history.NewRecorder(o)
-		n.Transport().Handle(transport.RecentMetrics, func(_ cluster.NodeID, _ cluster.GroupID, request []byte, reply transport.Reply) {
-			reply(r.Serve(request))
-		})
+		history.Method.Handle(n.Transport(), r.Serve)
 		return service.Service{
 			Observer: collector,
 			Run:      r.Run,
@@ -64,13 +62,14 @@ func (r *recorder) problems(l *problem.List) {
 	}
 }
 
-func (r *recorder) askForMetrics(ctx context.Context, to cluster.NodeID, request []byte) ([]byte, error) {
+// CallWait implements rpc.Caller, with awayTimeout.
+func (r *recorder) CallWait(ctx context.Context, to cluster.NodeID, lane transport.Lane, m transport.Method, g cluster.GroupID, body []byte) ([]byte, error) {
 	if r.node.Transport().Away(to) {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, awayTimeout)
 		defer cancel()
 	}
-	return r.node.Transport().CallWait(ctx, to, transport.Client, transport.RecentMetrics, 0, request)
+	return r.node.Transport().CallWait(ctx, to, lane, m, g, body)
 }
 
 // systemDiskFull reports whether a node that stores the system table, or may be chosen to, is

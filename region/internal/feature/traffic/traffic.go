@@ -6,7 +6,6 @@ package traffic
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"os"
 	"sync"
@@ -17,6 +16,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 )
 
@@ -71,7 +71,7 @@ func Feature(credentials Credentials, path string) service.Feature {
 			reports: map[cluster.NodeID]*received{}, shared: map[cluster.NodeID]fileVersion{},
 		}
 		m.file.note(credentials.Digest(), time.Now(), m.fileWritten)
-		m.node.Transport().Handle(transport.TrafficReport, m.serve)
+		method.Handle(m.node.Transport(), m.serve)
 		return service.Service{Prepare: m.prepare, Run: m.run, Exports: []any{m}}, nil
 	}
 }
@@ -258,15 +258,18 @@ func (m *Monitor) useReport(id cluster.NodeID) (report, bool) {
 	return r.report, true
 }
 
+// method sends the digest of the sender's credentials file.
+var method = rpc.Method[[]byte, report]{Number: transport.TrafficReport, Lane: transport.Control, Group: cluster.CatalogGroup, Timeout: callTimeout}
+
 // ask requests a node's report. The result is closed once the call has ended.
 func (m *Monitor) ask(id cluster.NodeID) <-chan struct{} {
 	done, digest := make(chan struct{}), m.credentials.Digest()
-	m.node.Transport().Call(id, transport.Control, transport.TrafficReport, cluster.CatalogGroup, []byte(digest), callTimeout, func(body []byte, err error) {
+	method.Send(m.node.Transport(), id, []byte(digest), func(r report, err error) {
 		defer close(done)
-		r := report{node: id}
-		if err != nil || json.Unmarshal(body, &r) != nil {
+		if err != nil {
 			return
 		}
+		r.node = id
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		m.reports[id] = &received{report: r, askedWith: digest}
@@ -274,8 +277,8 @@ func (m *Monitor) ask(id cluster.NodeID) <-chan struct{} {
 	return done
 }
 
-// serve answers a request, whose body is the digest of the sender's credentials file.
-func (m *Monitor) serve(from cluster.NodeID, _ cluster.GroupID, body []byte, reply transport.Reply) {
+// serve answers method.
+func (m *Monitor) serve(from cluster.NodeID, _ cluster.GroupID, body []byte, reply rpc.Reply[report]) {
 	m.mu.Lock()
 	digest, keys := m.credentials.Digest(), []string(nil)
 	if len(body) > 0 && string(body) != digest {
@@ -291,5 +294,5 @@ func (m *Monitor) serve(from cluster.NodeID, _ cluster.GroupID, body []byte, rep
 	}
 	m.mu.Unlock()
 	r.File.Keys = keys
-	reply(json.Marshal(r))
+	reply(r, nil)
 }

@@ -85,8 +85,8 @@ func TestFailedNodeHasEventsAndKeepsItsSamples(t *testing.T) {
 func TestBugReportWithoutQuorumNamesWhatIsMissing(t *testing.T) {
 	processtest.Run(t, processtest.Options{Regions: map[string]int{"eu": 5}}, func(t *testing.T, d *processtest.Deployment) {
 		d.Await("the nodes", func() bool { return len(d.At("eu-1").Node().Catalog().State().Nodes) == 5 })
-		d.At("eu-3").Node().Transport().Handle(bugreport.Method, nil) // answers with an error
-		d.At("eu-4").Node().Transport().Handle(bugreport.Method, func(cluster.NodeID, cluster.GroupID, []byte, transport.Reply) {})
+		d.At("eu-3").Node().Transport().Handle(transport.BugReportFile, nil) // answers with an error
+		d.At("eu-4").Node().Transport().Handle(transport.BugReportFile, func(cluster.NodeID, cluster.GroupID, []byte, transport.Reply) {})
 		d.Stop("eu-5")
 		post := func(want int) io.ReadCloser {
 			r := must.Get(http.NewRequestWithContext(t.Context(), http.MethodPost, d.At("eu-1").OperationsURL+"/bug-report", nil))
