@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/internal/days"
 	"github.com/roundtabledb/roundtable/cmd/internal/migrate"
 	"github.com/roundtabledb/roundtable/cmd/operations"
@@ -70,12 +71,12 @@ A check that lacks data or a permission says so. Findings do not change the exit
 	f.DurationVar(&s.sample, "sample", 5*time.Second, "how long to sample keys where Contributor Insights is off; 0 skips it")
 	f.StringVar(&s.prices, "prices", "", "price file to use instead of the built-in one")
 	f.BoolVar(&s.printPrices, "print-prices", false, "print the built-in price file and exit")
-	jsonFlag(cmd)
+	cli.JSONFlag(cmd)
 	return cmd
 }
 
 func (s *adviseSettings) writePrices(cmd *cobra.Command, args []string) error {
-	if len(args) > 0 || wantsJSON(cmd) {
+	if len(args) > 0 || cli.WantsJSON(cmd) {
 		return errors.New("--print-prices takes no table and no --json")
 	}
 	_, err := io.WriteString(cmd.OutOrStdout(), pricing.DefaultFile)
@@ -121,8 +122,8 @@ func (s *adviseSettings) run(cmd *cobra.Command, table string) error {
 		return err
 	}
 	report := advise.Analyze(observed, prices)
-	if wantsJSON(cmd) {
-		return printIndented(cmd.OutOrStdout(), report)
+	if cli.WantsJSON(cmd) {
+		return cli.PrintJSON(cmd.OutOrStdout(), report)
 	}
 	_, err = io.WriteString(cmd.OutOrStdout(), report.Text())
 	return err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cmd/operations"
 )
 
 func backgroundCommand() *cobra.Command {
@@ -56,18 +57,10 @@ below the default minimum lowers the minimum too.`,
 
 // shareCommand makes cmd send a request, and print the share with which the node responds.
 func shareCommand(method string, path func() string, cmd *cobra.Command) *cobra.Command {
-	var endpoint string
 	cmd.Args = cobra.NoArgs
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		var s catalog.BackgroundShare
-		if err := read(cmd.Context(), method, endpoint, path(), &s); err != nil {
-			return fmt.Errorf("%s: %w", endpoint, err)
-		}
-		return printResult(cmd, s, showShare)
-	}
-	endpointFlag(cmd, &endpoint)
-	jsonFlag(cmd)
-	return cmd
+	return requestCommand(cmd, showShare, func([]string) operations.Request[catalog.BackgroundShare] {
+		return operations.Request[catalog.BackgroundShare]{Method: method, Path: path()}
+	})
 }
 
 func showShare(w io.Writer, s catalog.BackgroundShare) error {

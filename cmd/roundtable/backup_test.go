@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/region/pipeline/regionrestore"
@@ -152,7 +153,7 @@ func TestBackupRestoreReport(t *testing.T) {
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case regionrestore.PlanPath:
-			_ = printIndented(w, regionrestore.Plan{Time: archiveTime(2000), Tables: []regionrestore.Table{
+			_ = cli.PrintJSON(w, regionrestore.Plan{Time: archiveTime(2000), Tables: []regionrestore.Table{
 				{Name: "Good", Status: pending, Source: regionrestore.Source{Settings: "good"}}, {Name: "Bad", Status: pending},
 			}})
 		case regionrestore.StartPath:
@@ -160,9 +161,9 @@ func TestBackupRestoreReport(t *testing.T) {
 				http.Error(w, "archive object x is missing", http.StatusBadRequest)
 				return
 			}
-			_ = printIndented(w, regionrestore.Status{State: regionrestore.Restoring, Fraction: 0.5})
+			_ = cli.PrintJSON(w, regionrestore.Status{State: regionrestore.Restoring, Fraction: 0.5})
 		default:
-			_ = printIndented(w, regionrestore.Status{State: regionrestore.Restored, Time: archiveTime(1000), Items: 7})
+			_ = cli.PrintJSON(w, regionrestore.Status{State: regionrestore.Restored, Time: archiveTime(1000), Items: 7})
 		}
 	}))
 	defer node.Close()
@@ -197,12 +198,12 @@ func TestBackupRestoreFailsUnlessItGivesWhatWasAsked(t *testing.T) {
 		switch r.URL.Path {
 		case "/healthz":
 		case regionrestore.PlanPath:
-			_ = printIndented(w, plan)
+			_ = cli.PrintJSON(w, plan)
 		case regionrestore.ResourcesPath:
-			_ = printIndented(w, []regionrestore.Resource{{Table: "Older", Kind: "trigger", Name: "ship", State: regionrestore.Failed, Note: "no stream"}})
+			_ = cli.PrintJSON(w, []regionrestore.Resource{{Table: "Older", Kind: "trigger", Name: "ship", State: regionrestore.Failed, Note: "no stream"}})
 		default:
 			starts++
-			_ = printIndented(w, regionrestore.Status{State: regionrestore.Restored, Time: older.Time})
+			_ = cli.PrintJSON(w, regionrestore.Status{State: regionrestore.Restored, Time: older.Time})
 		}
 	}))
 	defer node.Close()

@@ -5,17 +5,16 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/internal/drill"
 	"github.com/roundtabledb/roundtable/region/printable"
 )
 
 func backupDrillCommand() *cobra.Command {
-	var endpoint string
 	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use:   "drill TABLE",
@@ -28,24 +27,21 @@ It exits with status 1 if an item differs, or if the restore or the cleanup fail
 		Example: `  roundtable backup drill Orders
   roundtable backup drill Orders --timeout 30m --json`,
 		Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			ctx, cancel := context.WithTimeoutCause(cmd.Context(), timeout, fmt.Errorf("not finished within --timeout %v", timeout))
-			defer cancel()
-			r, err := drill.Drill{Table: args[0], Post: remoteRegion(endpoint).post, Progress: cmd.ErrOrStderr()}.Run(ctx)
-			if r == nil {
-				return err
-			}
-			return cmp.Or(err, printResult(cmd, r, showDrill))
-		},
 	}
-	endpointFlag(cmd, &endpoint)
 	cmd.Flags().DurationVar(&timeout, "timeout", 12*time.Hour, "clean up and fail after this time")
-	jsonFlag(cmd)
-	return cmd
+	return operatorCommand(cmd, func(endpoint string, args []string) error {
+		ctx, cancel := context.WithTimeoutCause(cmd.Context(), timeout, fmt.Errorf("not finished within --timeout %v", timeout))
+		defer cancel()
+		r, err := drill.Drill{Table: args[0], Post: remoteRegion(endpoint).post, Progress: cmd.ErrOrStderr()}.Run(ctx)
+		if r == nil {
+			return err
+		}
+		return cmp.Or(err, cli.PrintResult(cmd, r, showDrill))
+	})
 }
 
 func showDrill(out io.Writer, r *drill.Report) error {
-	w := tabwriter.NewWriter(out, 2, 4, 2, ' ', 0)
+	w := cli.NewTable(out)
 	fmt.Fprintf(w, "Restored:\t%s as of %s, %d items\n", r.Table, showArchiveTime(r.Time), r.TargetItems)
 	fmt.Fprintf(w, "Duration:\t%.1f s for the restore, %.1f s in all\n", r.RestoreSeconds, r.TotalSeconds)
 	fmt.Fprintf(w, "Compared:\tall attributes of the %d items that the live table had then\n", r.SourceItems)

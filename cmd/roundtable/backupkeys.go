@@ -6,10 +6,10 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
+	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/region/printable"
@@ -34,19 +34,19 @@ on the first line of the key file, opens them all: until then, keep the older ke
 		case len(keys) == 0:
 			return fmt.Errorf("found no encrypted backups in %s", s.store.URL)
 		}
-		err = printResult(cmd, keys, showArchiveKeys)
+		err = cli.PrintResult(cmd, keys, showArchiveKeys)
 		if stale := slices.DeleteFunc(keys, func(k archive.KeyInfo) bool { return k.Current }); len(stale) > 0 {
 			return fmt.Errorf("the newest key does not open %s: keep the older keys, and run \"roundtable backup keys rewrap\"", stale[0].ID)
 		}
 		return err
 	})
-	jsonFlag(cmd)
+	cli.JSONFlag(cmd)
 	cmd.AddCommand(rewrapCommand(), retireKeyCommand())
 	return cmd
 }
 
 func showArchiveKeys(out io.Writer, keys []archive.KeyInfo) error {
-	w := tabwriter.NewWriter(out, 2, 4, 2, ' ', 0)
+	w := cli.NewTable(out)
 	fmt.Fprintln(w, "ARCHIVE KEY\tWRAPPED WITH\tOPENS WITH NEWEST KEY")
 	for _, k := range keys {
 		current := "no"
@@ -79,9 +79,9 @@ covers regions that no longer run.`,
 		if err != nil {
 			return fmt.Errorf("keep the older keys: %w", err)
 		}
-		return printOutcome(cmd, object{"rewrapped": wrapped}, "Archive keys rewrapped: %d. The newest key opens them all.", wrapped)
+		return cli.PrintOutcome(cmd, cli.Object{"rewrapped": wrapped}, "Archive keys rewrapped: %d. The newest key opens them all.", wrapped)
 	})
-	jsonFlag(cmd)
+	cli.JSONFlag(cmd)
 	return cmd
 }
 
@@ -130,10 +130,10 @@ key still opens and exits with status 1, as it does if it may not list versions.
 		if err := checkRetired(cmd.Context(), s.store, regions[0], args[0]); err != nil {
 			return err
 		}
-		return printOutcome(cmd, object{"retired": args[0], "region": regions[0]}, "Key %s no longer opens the backups of %s.", args[0], regions[0])
+		return cli.PrintOutcome(cmd, cli.Object{"retired": args[0], "region": regions[0]}, "Key %s no longer opens the backups of %s.", args[0], regions[0])
 	})
 	cmd.Flags().StringSliceVar(&lostIDs, "lost-region-id", nil, "ID of a region that used the key recently, but is gone for good")
-	jsonFlag(cmd)
+	cli.JSONFlag(cmd)
 	return cmd
 }
 

@@ -10,11 +10,11 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/regionrestore"
 	"github.com/roundtabledb/roundtable/region/printable"
@@ -150,7 +150,7 @@ running region. It reads manifests only, and exits with status 1 if one cannot b
 		return reportArchives(cmd, rows, "EARLIEST\tLATEST\tARCHIVE\tNOTE", (*archiveRow).listed)
 	})
 	cmd.Flags().StringVar(&table, "table", "", "only the backups of this table")
-	jsonFlag(cmd)
+	cli.JSONFlag(cmd)
 	return cmd
 }
 
@@ -211,7 +211,7 @@ there is nothing to verify. It changes nothing, and regions may be running.`,
 		return errors.Join(err, verifyResources(cmd.Context(), a, existing, s.region, table))
 	})
 	cmd.Flags().StringVar(&table, "table", "", "only the backups of this table")
-	jsonFlag(cmd)
+	cli.JSONFlag(cmd)
 	return cmd
 }
 
@@ -300,7 +300,7 @@ func (r *archiveRow) verified() string {
 
 // reportArchives prints the rows, and returns their problems as an error.
 func reportArchives(cmd *cobra.Command, rows []*archiveRow, header string, columns func(*archiveRow) string) error {
-	err := printResult(cmd, rows, func(out io.Writer, rows []*archiveRow) error { return showArchives(out, rows, header, columns) })
+	err := cli.PrintResult(cmd, rows, func(out io.Writer, rows []*archiveRow) error { return showArchives(out, rows, header, columns) })
 	var problems []string
 	failed := 0
 	for _, r := range rows {
@@ -313,7 +313,7 @@ func reportArchives(cmd *cobra.Command, rows []*archiveRow, header string, colum
 }
 
 func showArchives(out io.Writer, rows []*archiveRow, header string, columns func(*archiveRow) string) error {
-	w := tabwriter.NewWriter(out, 2, 4, 2, ' ', 0)
+	w := cli.NewTable(out)
 	if len(rows) == 0 {
 		fmt.Fprintln(w, "No backups.")
 	}

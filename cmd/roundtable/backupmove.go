@@ -3,15 +3,15 @@ package main
 import (
 	"fmt"
 	"io"
-	"net/http"
 
 	"github.com/spf13/cobra"
 
+	"github.com/roundtabledb/roundtable/cmd/cli"
+	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
 )
 
 func confirmMoveCommand() *cobra.Command {
-	var endpoint string
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "confirm-move",
@@ -23,30 +23,27 @@ Run it only for the original, once every copy is detached or stopped for good. I
 has found, and asks for the region's name. It refuses while other disks are still archiving.`,
 		Example: "  roundtable backup confirm-move",
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			var c backup.Confirmation
-			if err := read(cmd.Context(), http.MethodGet, endpoint, "/backups/move", &c); err != nil {
+	}
+	cmd.Flags().BoolVar(&yes, "yes", false, "skip the confirmation prompt")
+	return operatorCommand(cmd, func(endpoint string, _ []string) error {
+		c, err := operations.Get[backup.Confirmation]("/backups/move").WithoutEndpoint().Do(cmd.Context(), endpoint)
+		if err != nil {
+			return err
+		}
+		if c.Needed() {
+			showMove(cmd.ErrOrStderr(), c)
+			if err := confirmRegion(c.Region, yes, cmd.InOrStdin(), cmd.ErrOrStderr()); err != nil {
 				return err
 			}
-			if c.Needed() {
-				showMove(cmd.ErrOrStderr(), c)
-				if err := confirmRegion(c.Region, yes, cmd.InOrStdin(), cmd.ErrOrStderr()); err != nil {
-					return err
-				}
-				if err := read(cmd.Context(), http.MethodPost, endpoint, "/backups/move/confirm", &c); err != nil {
-					return fmt.Errorf("the confirmation may be incomplete, so run the command again: %w", err)
-				}
+			if c, err = operations.Post[backup.Confirmation]("/backups/move/confirm").WithoutEndpoint().Do(cmd.Context(), endpoint); err != nil {
+				return fmt.Errorf("the confirmation may be incomplete, so run the command again: %w", err)
 			}
-			if !c.Confirmed {
-				return printOutcome(cmd, c, "Region %s has nothing to confirm.", c.Region)
-			}
-			return printOutcome(cmd, c, "Region %s is confirmed as the original. Its cleanup resumes within a minute.", c.Region)
-		},
-	}
-	endpointFlag(cmd, &endpoint)
-	cmd.Flags().BoolVar(&yes, "yes", false, "skip the confirmation prompt")
-	jsonFlag(cmd)
-	return cmd
+		}
+		if !c.Confirmed {
+			return cli.PrintOutcome(cmd, c, "Region %s has nothing to confirm.", c.Region)
+		}
+		return cli.PrintOutcome(cmd, c, "Region %s is confirmed as the original. Its cleanup resumes within a minute.", c.Region)
+	})
 }
 
 func showMove(out io.Writer, c backup.Confirmation) {

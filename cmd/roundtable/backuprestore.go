@@ -10,23 +10,22 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/regionrestore"
-	"github.com/roundtabledb/roundtable/region/printable"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
 // regionRestore is the settings of `roundtable backup restore`.
 type regionRestore struct {
 	regionrestore.Request
-	endpoint, at string
-	dryRun       bool
+	at     string
+	dryRun bool
 }
 
 func restoreRegionCommand() *cobra.Command {
@@ -58,19 +57,7 @@ to restore.`,
   roundtable backup restore --source-region eu-west-1 --time 2026-03-01T14:30:00Z
   roundtable backup restore --archive pitr-01772375412345-5f3a9c1e --target-table OrdersCopy`,
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			if cmd.Flags().Changed("time") {
-				if r.Time, err = regionrestore.ParseTime(r.at); err != nil {
-					return fmt.Errorf("--time: %w", err)
-				}
-			}
-			if cmd.Flags().Changed("archive") && r.Archive == "" {
-				return errors.New("--archive is empty")
-			}
-			return r.run(cmd, remoteRegion(r.endpoint))
-		},
 	}
-	endpointFlag(cmd, &r.endpoint)
 	f := cmd.Flags()
 	f.StringVar(&r.Region, "source-region", "", "name of the lost region (default: this region's name, if the object store leaves no doubt)")
 	f.StringVar(&r.RegionID, "source-region-id", "", "ID of the lost region, if several had its name; see backup list")
@@ -85,8 +72,17 @@ to restore.`,
 	f.BoolVar(&r.SkipPolicies, "skip-policies", false, "restore tables without their resource policies")
 	f.BoolVar(&r.ReplicasLost, "replicas-lost", false, "restore global tables too, because no other region has their items")
 	f.BoolVar(&r.dryRun, "dry-run", false, "show what would be restored")
-	jsonFlag(cmd)
-	return cmd
+	return operatorCommand(cmd, func(endpoint string, _ []string) (err error) {
+		if cmd.Flags().Changed("time") {
+			if r.Time, err = regionrestore.ParseTime(r.at); err != nil {
+				return fmt.Errorf("--time: %w", err)
+			}
+		}
+		if cmd.Flags().Changed("archive") && r.Archive == "" {
+			return errors.New("--archive is empty")
+		}
+		return r.run(cmd, remoteRegion(endpoint))
+	})
 }
 
 func (r *regionRestore) run(cmd *cobra.Command, region regionrestore.Region) error {
@@ -111,7 +107,7 @@ func (r *regionRestore) run(cmd *cobra.Command, region regionrestore.Region) err
 			err = r.check(p)
 		}
 	}
-	err = cmp.Or(err, printResult(cmd, p, showRestore))
+	err = cmp.Or(err, cli.PrintResult(cmd, p, showRestore))
 	if failed := p.Count(regionrestore.Failed); err == nil && failed > 0 {
 		return fmt.Errorf("%d of %d tables cannot be restored", failed, len(p.Tables))
 	}
@@ -180,7 +176,7 @@ func restoreProgress(out io.Writer, p *regionrestore.Plan) func() {
 }
 
 func showRestore(out io.Writer, p *regionrestore.Plan) error {
-	w := tabwriter.NewWriter(out, 2, 4, 2, ' ', 0)
+	w := cli.NewTable(out)
 	fmt.Fprintf(w, "Region %s, ID %s\nTABLE\tSTATE\tFROM\tTIME\tITEMS\tNOTE\n", p.Region, p.RegionID)
 	for _, t := range p.Tables {
 		items := "-"
@@ -189,13 +185,13 @@ func showRestore(out io.Writer, p *regionrestore.Plan) error {
 		} else if t.State == regionrestore.Restored {
 			items = fmt.Sprint(t.Items)
 		}
-		printable.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", cmp.Or(t.Name, t.ID), t.State, orDash(t.From), showArchiveTime(t.Time), items, orDash(cmp.Or(t.Reason, t.Note)))
+		w.Row(cmp.Or(t.Name, t.ID), t.State, orDash(t.From), showArchiveTime(t.Time), items, orDash(cmp.Or(t.Reason, t.Note)))
 	}
 	if len(p.Resources) > 0 {
 		fmt.Fprintln(w, "\nTABLE\tRESOURCE\tNAME\tSTATE\tNOTE")
 	}
 	for _, r := range p.Resources {
-		printable.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", orDash(r.Table), r.Kind, orDash(r.Name), r.State, orDash(r.Note))
+		w.Row(orDash(r.Table), r.Kind, orDash(r.Name), r.State, orDash(r.Note))
 	}
 	fmt.Fprintln(w)
 	if !p.Time.IsZero() && p.Archive == "" {
@@ -249,7 +245,7 @@ func (r remoteRegion) post(ctx context.Context, path string, body, into any) err
 	if refused, ok := errors.AsType[*operations.Refusal](err); ok && refused.Code == http.StatusBadRequest {
 		return storage.Validationf("%s", refused.Text)
 	} else if err != nil {
-		return fmt.Errorf("%s: %w", r, explain(err))
+		return fmt.Errorf("%s: %w", r, operations.Explain(err))
 	}
 	return nil
 }

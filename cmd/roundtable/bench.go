@@ -14,6 +14,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/bench"
 	"github.com/roundtabledb/roundtable/cmd/bench/workload"
+	"github.com/roundtabledb/roundtable/cmd/cli"
 )
 
 // benchSettings is what `roundtable bench` can be told.
@@ -242,7 +243,7 @@ func (s *benchSettings) report(results []bench.Result) error {
 		}
 	}
 	if s.json == "-" || s.json == "true" { // as ROUNDTABLE_JSON is for other commands
-		return printIndented(os.Stdout, results)
+		return cli.PrintJSON(os.Stdout, results)
 	}
 	if err := bench.WriteTable(os.Stdout, results); err != nil || s.json == "" || s.json == "false" {
 		return err
@@ -251,5 +252,5 @@ func (s *benchSettings) report(results []bench.Result) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(printIndented(f, results), f.Close())
+	return errors.Join(cli.PrintJSON(f, results), f.Close())
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/internal/migrate"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/region/process"
@@ -69,11 +70,11 @@ users remain. FILE must not exist; the default is roundtable-bug-report-TIME.zip
 			} else if err != nil {
 				return err
 			}
-			return printResult(cmd, report, showBugReport)
+			return cli.PrintResult(cmd, report, showBugReport)
 		},
 	}
 	readEndpointFlag(cmd, &endpoint)
-	jsonFlag(cmd)
+	cli.JSONFlag(cmd)
 	cmd.Flags().DurationVar(&profile, "cpu-duration", 5*time.Second, "length of the CPU profiles, at most 30s; 0 omits them")
 	return cmd
 }
@@ -83,7 +84,7 @@ func (r *bugReport) download(ctx context.Context, endpoint string, profile time.
 	ctx, cancel := context.WithTimeoutCause(ctx, bugReportTimeout, errors.New("the node did not finish in two minutes: ask another one with --endpoint"))
 	defer cancel()
 	body, err := operations.Stream(ctx, http.MethodPost, endpoint, "/bug-report?cpu="+url.QueryEscape(profile.String()))
-	if err = explain(err); errors.Is(err, errNoRoute) {
+	if err = operations.Explain(err); errors.Is(err, operations.ErrNoRoute) {
 		return fmt.Errorf("%w, or ask an upgraded node with --endpoint", err)
 	} else if err != nil {
 		return err

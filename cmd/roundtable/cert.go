@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/roundtabledb/roundtable/cluster/certs"
+	"github.com/roundtabledb/roundtable/cmd/cli"
 )
 
 // certSettings holds the flags of `roundtable cert`.
@@ -63,7 +64,7 @@ that a node has refused.`,
 	f.BoolVar(&s.renew, "renew", false, "fail unless the directory has the CA, and either the previous certificates or --host is given")
 	f.BoolVar(&s.newCA, "new-ca", false, "create a CA although the directory has certificates of another; an existing CA is never overwritten")
 	f.BoolVar(&s.secrets, "secrets", false, "also create "+gossipConfigFile+" for serve --config, and "+metricsTokenFile+" for --metrics-token-file, unless they exist")
-	jsonFlag(cmd)
+	cli.JSONFlag(cmd)
 	return cmd
 }
 
@@ -102,8 +103,8 @@ func (s *certSettings) run(cmd *cobra.Command) error {
 			return err
 		}
 	}
-	return narrate(cmd, func(text io.Writer) (any, error) {
-		var issued []object
+	return cli.Narrate(cmd, func(text io.Writer) (any, error) {
+		var issued []cli.Object
 		for i, region := range s.regions {
 			plan := plans[i]
 			certificate, key, err := authority.Issue(s.dir, region, plan.deployment, plan.hosts, s.validFor)
@@ -114,7 +115,7 @@ func (s *certSettings) run(cmd *cobra.Command) error {
 			if len(plan.dropped) > 0 {
 				fmt.Fprintf(cmd.ErrOrStderr(), "Warning: the certificate of %s is no longer valid for %s\n", region, strings.Join(plan.dropped, ", "))
 			}
-			issued = append(issued, object{
+			issued = append(issued, cli.Object{
 				"region": region, "certificate": certificate, "key": key, "hosts": plan.hosts, "droppedHosts": plan.dropped, "newCA": createsCA,
 			})
 		}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/chaos"
 	"github.com/roundtabledb/roundtable/cmd/chaos/fault"
+	"github.com/roundtabledb/roundtable/cmd/cli"
 )
 
 // chaosSettings holds the flags of `roundtable chaos`.
@@ -90,7 +91,7 @@ Ctrl-C ends the current round, heals the fault, runs the checks and prints the r
 			if s.accessKey == "" && s.secret == "" {
 				s.accessKey, s.secret = target.accessKey, target.secretKey
 			}
-			s.tls, s.json = target.tls, wantsJSON(cmd)
+			s.tls, s.json = target.tls, cli.WantsJSON(cmd)
 			return s.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
 	}
@@ -105,7 +106,7 @@ Ctrl-C ends the current round, heals the fault, runs the checks and prints the r
 	f.StringVar(&s.accessKey, "access-key", "", "access key ID for --endpoint (default with https: AWS_ACCESS_KEY_ID, with its secret)")
 	f.StringVar(&s.secret, "secret-key", "", "secret access key for --endpoint")
 	f.StringArrayVar(&s.own, "fault", nil, "custom fault, as name=inject command;heal command (repeatable)")
-	jsonFlag(cmd)
+	cli.JSONFlag(cmd)
 	return cmd
 }
 
@@ -218,7 +219,7 @@ func (s *chaosSettings) attempt(ctx context.Context, o chaos.Options, out io.Wri
 	}
 	complete(result)
 	if s.json {
-		err = printIndented(out, result)
+		err = cli.PrintJSON(out, result)
 	} else {
 		fmt.Fprintln(out)
 		err = result.Write(out)

@@ -6,20 +6,20 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net/http"
 	"net/url"
 	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cmd/cli"
+	"github.com/roundtabledb/roundtable/cmd/operations"
 )
 
 // maxResetPasses is when a reset gives up. The second pass normally finds nothing.
 const maxResetPasses = 5
 
 func resetVersionsCommand() *cobra.Command {
-	var endpoint string
 	cmd := &cobra.Command{
 		Use:   "reset-versions TABLE",
 		Short: "Recover a table from item versions that are far in the future",
@@ -34,15 +34,10 @@ The command can be interrupted and repeated, and succeeds only after a scan of t
 has found no such version.`,
 		Example: `  roundtable replication reset-versions orders`,
 		Args:    cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return narrate(cmd, func(text io.Writer) (any, error) {
-				return resetVersions(cmd.Context(), endpoint, args[0], text, cmd.ErrOrStderr())
-			})
-		},
 	}
-	endpointFlag(cmd, &endpoint)
-	jsonFlag(cmd)
-	return cmd
+	return narratedCommand(cmd, func(endpoint string, args []string, text io.Writer) (any, error) {
+		return resetVersions(cmd.Context(), endpoint, args[0], text, cmd.ErrOrStderr())
+	})
 }
 
 // resetVersions makes passes over a table until one changes nothing.
@@ -52,10 +47,10 @@ func resetVersions(ctx context.Context, endpoint, table string, out, progress io
 		changed := false
 		total.Scanned = 0
 		for from, more := []byte(nil), true; more; {
-			var part node.VersionReset
-			path := "/replication/" + url.PathEscape(table) + "/reset-versions?from=" + url.QueryEscape(base64.StdEncoding.EncodeToString(from))
-			if err := read(ctx, http.MethodPost, endpoint, path, &part); err != nil {
-				return nil, fmt.Errorf("%s: %w", endpoint, err)
+			query := url.Values{"from": {base64.StdEncoding.EncodeToString(from)}}
+			part, err := operations.Post[node.VersionReset]("/replication/%s/reset-versions", table).WithQuery(query).Do(ctx, endpoint)
+			if err != nil {
+				return nil, err
 			}
 			changed = changed || part.Partitions+part.Renewed > 0 || len(part.Yielded) > 0
 			total.Scanned += part.Scanned
@@ -77,7 +72,7 @@ func resetVersions(ctx context.Context, endpoint, table string, out, progress io
 			fmt.Fprintf(out, "%s: nothing to reset in this region; other regions were not checked\n", table)
 		}
 		_, err := fmt.Fprintf(out, "%s: reset %d versions; checked %d items, and none is in the future\n", table, total.Renewed, total.Scanned)
-		return object{"table": table, "scanned": total.Scanned, "renewed": total.Renewed, "yielded": total.Yielded}, err
+		return cli.Object{"table": table, "scanned": total.Scanned, "renewed": total.Renewed, "yielded": total.Yielded}, err
 	}
 	return nil, fmt.Errorf("table %s still gets future versions after %d passes: check the clocks in roundtable status, and repeat", table, maxResetPasses)
 }

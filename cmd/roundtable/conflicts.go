@@ -3,20 +3,19 @@ package main
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
-	"net/http"
 	"net/url"
 	"slices"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cmd/cli"
+	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/region/printable"
 	"github.com/roundtabledb/roundtable/region/server"
 	"github.com/roundtabledb/roundtable/storage/schema"
@@ -41,7 +40,7 @@ Run it with sudo on any node's machine, or with authorized AWS credentials.`,
   roundtable conflicts orders --endpoint http://127.0.0.1:8080 --follow --json`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			l.table, l.asJSON, l.out, l.warnings = args[0], wantsJSON(cmd), cmd.OutOrStdout(), cmd.ErrOrStderr()
+			l.table, l.asJSON, l.out, l.warnings = args[0], cli.WantsJSON(cmd), cmd.OutOrStdout(), cmd.ErrOrStderr()
 			for {
 				err := l.list(cmd.Context())
 				if follow && cmd.Context().Err() != nil {
@@ -58,7 +57,7 @@ Run it with sudo on any node's machine, or with authorized AWS credentials.`,
 	}
 	readEndpointFlag(cmd, &l.endpoints)
 	cmd.Flags().BoolVar(&follow, "follow", false, "keep printing new conflicts")
-	jsonFlag(cmd)
+	cli.JSONFlag(cmd)
 	return cmd
 }
 
@@ -164,9 +163,9 @@ func (l *listing) read(ctx context.Context, s source) (server.Conflicts, error) 
 		l.journals[s] = new(journal)
 	}
 	for j := l.journals[s]; ; {
-		var found server.Conflicts
 		query := url.Values{"region": {s.region}, "from": {j.from}}
-		if err := read(ctx, http.MethodGet, s.endpoint, "/conflicts/"+url.PathEscape(l.table)+"?"+query.Encode(), &found); err != nil {
+		found, err := operations.Get[server.Conflicts]("/conflicts/%s", l.table).WithQuery(query).WithoutEndpoint().Do(ctx, s.endpoint)
+		if err != nil {
 			return found, err
 		}
 		*j = journal{from: found.Next}
@@ -216,15 +215,9 @@ func (l *listing) showRows() error {
 	l.rows = nil
 	slices.SortStableFunc(rows, func(a, b server.Conflict) int { return a.Lost.At.Compare(b.Lost.At) })
 	if l.asJSON {
-		lines := json.NewEncoder(l.out)
-		for _, c := range rows {
-			if err := lines.Encode(c); err != nil {
-				return err
-			}
-		}
-		return nil
+		return cli.PrintJSONLines(l.out, "", rows...)
 	}
-	table := tabwriter.NewWriter(l.out, 0, 0, 2, ' ', 0)
+	table := cli.NewTable(l.out)
 	if len(rows) > 0 && !l.hasHeader {
 		l.hasHeader = true
 		fmt.Fprintln(table, "WRITTEN (UTC)\tREGION\tLOST TO\tLATER BY\tKEY\tLOST WRITE")

@@ -8,11 +8,11 @@ import (
 	"io"
 	"path/filepath"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/internal/detach"
 )
 
@@ -45,7 +45,7 @@ If it is interrupted, the node does not start until you have run it again.`,
 			if o.Node.Keys, err = encryption.keys(cmd.Context()); err != nil {
 				return err
 			}
-			return narrate(cmd, func(text io.Writer) (any, error) { return detachCopy(cmd.Context(), o, yes, cmd.InOrStdin(), text) })
+			return cli.Narrate(cmd, func(text io.Writer) (any, error) { return detachCopy(cmd.Context(), o, yes, cmd.InOrStdin(), text) })
 		},
 	}
 	cmd.Flags().StringVar(&o.Node.Dir, "data-dir", "", "data directory of the copy")
@@ -57,7 +57,7 @@ If it is interrupted, the node does not start until you have run it again.`,
 		ignoreVariable(cmd, name)
 	}
 	encryption.flags(cmd.Flags())
-	jsonFlag(cmd)
+	cli.JSONFlag(cmd)
 	return cmd
 }
 
@@ -121,7 +121,7 @@ func detachCopy(ctx context.Context, o detach.Options, yes bool, in io.Reader, o
 }
 
 func showDetached(out io.Writer, r *detach.Report) error {
-	w := tabwriter.NewWriter(out, 2, 4, 2, ' ', 0)
+	w := cli.NewTable(out)
 	fmt.Fprintln(w, "TABLE\tORIGINAL\tITEMS")
 	for _, t := range r.Tables {
 		note := ""

@@ -9,12 +9,13 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cmd/cli"
+	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/region/printable"
 	"github.com/roundtabledb/roundtable/region/process"
 )
@@ -40,7 +41,7 @@ nodes restart. Run the command again to go on waiting.`,
 			var report struct {
 				Tables []process.EvacuatedTable `json:"tables"`
 			}
-			path := "/regions/" + url.PathEscape(args[0])
+			path := operations.Path("/regions/%s", args[0])
 			err := w.wait(cmd, &report, func(query url.Values, first bool) (string, string) {
 				if query.Del("force"); first {
 					if force {
@@ -60,7 +61,7 @@ nodes restart. Run the command again to go on waiting.`,
 				}
 				return fmt.Errorf("%w\nregion %s %s writes: run the command again, or roundtable region resume %s", err, args[0], refuses, scope)
 			}
-			if err == nil && !wantsJSON(cmd) {
+			if err == nil && !cli.WantsJSON(cmd) {
 				err = showEvacuated(cmd.OutOrStdout(), args[0], report.Tables)
 			}
 			// Another region may have been evacuated at the same time.
@@ -90,7 +91,7 @@ func unwritable(tables []process.EvacuatedTable) (names []string) {
 }
 
 func showEvacuated(out io.Writer, region string, tables []process.EvacuatedTable) error {
-	w, local := tabwriter.NewWriter(out, 2, 4, 2, ' ', 0), 0
+	w, local := cli.NewTable(out), 0
 	heading, verdict := "ALL WRITES ARE IN", "no write was lost"
 	if slices.ContainsFunc(tables, func(t process.EvacuatedTable) bool { return len(t.Relayed)+len(t.Unchecked) > 0 }) {
 		heading, verdict = "ITS WRITES ARE IN", "the regions above have all the writes that it has"
@@ -119,7 +120,7 @@ func showEvacuated(out io.Writer, region string, tables []process.EvacuatedTable
 		case t.ReadOnly:
 			note = "read-only there: change the tag " + catalog.WriteRegionsTag
 		}
-		printable.Fprintf(w, "%s\t%s\t%s\n", t.Name, cmp.Or(strings.Join(t.Replicas, ", "), region+" only"), note)
+		w.Row(t.Name, cmp.Or(strings.Join(t.Replicas, ", "), region+" only"), note)
 	}
 	fmt.Fprintf(w, "\nEvacuated %s from %s; %s.\n%s", plural(len(tables)-local, "replicated table"), region, verdict, warnings)
 	if names := unwritable(tables); len(names) > 0 {
@@ -148,9 +149,9 @@ was evacuated with --table is resumed with --table. The endpoint must be a node 
 			repeated := false // an earlier request may have made the change
 			err := w.wait(cmd, &left, func(_ url.Values, first bool) (string, string) {
 				repeated = !first
-				return http.MethodPost, "/regions/" + url.PathEscape(args[0]) + "/resume"
+				return http.MethodPost, operations.Path("/regions/%s/resume", args[0])
 			})
-			if err != nil || wantsJSON(cmd) {
+			if err != nil || cli.WantsJSON(cmd) {
 				return err
 			}
 			if table := cmd.Flag("table").Value.String(); table != "" {

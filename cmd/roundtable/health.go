@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 )
 
@@ -41,16 +42,16 @@ the container. Load balancers should ask /readyz?strong=ignore instead.`,
 			deadline := time.Now().Add(wait)
 			chooseSchemes(cmd, deadline)
 			applyTrust(cmd)
-			return narrate(cmd, func(io.Writer) (any, error) {
+			return cli.Narrate(cmd, func(io.Writer) (any, error) {
 				if err := health(cmd.Context(), endpoint, strong, time.Until(deadline)); err != nil {
-					return object{"ready": false, "reason": err.Error()}, err
+					return cli.Object{"ready": false, "reason": err.Error()}, err
 				}
-				return object{"ready": true}, nil
+				return cli.Object{"ready": true}, nil
 			})
 		},
 	}
 	operationsFlags(cmd, &endpoint)
-	jsonFlag(cmd)
+	cli.JSONFlag(cmd)
 	cmd.Flags().DurationVar(&wait, "timeout", 0, "how long to wait for the node to become ready (default: check once)")
 	ignoreVariable(cmd, "timeout") // a variable for other commands must not delay a container's health check
 	cmd.Flags().Duration("wait", 0, "how long to wait for the node to become ready")
@@ -84,7 +85,7 @@ func ready(ctx context.Context, endpoint, strong string) error {
 		return fmt.Errorf("%s is not ready: %s", endpoint, refused.Text)
 	}
 	if err != nil {
-		return fmt.Errorf("%s: %w", endpoint, explain(err))
+		return fmt.Errorf("%s: %w", endpoint, operations.Explain(err))
 	}
 	return nil
 }

@@ -1,17 +1,17 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/roundtabledb/roundtable/cmd/cli"
+	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/region/printable"
 )
 
@@ -41,7 +41,6 @@ type importedIdentities struct {
 }
 
 func iamCommand() *cobra.Command {
-	var endpoint string
 	cmd := &cobra.Command{
 		Use:   "iam",
 		Short: "Show, enable or disable the IAM API",
@@ -53,30 +52,22 @@ exits with status 1 if an exchange fails or a stored identity needs attention.`,
 		Example: `  roundtable iam
   roundtable iam enable --import --keep admin --yes`,
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			var s identityStore
-			if err := callIAM(cmd.Context(), http.MethodGet, endpoint, "", nil, &s); err != nil {
-				return err
-			}
-			return s.show(cmd)
-		},
 	}
-	endpointFlag(cmd, &endpoint)
-	jsonFlag(cmd)
 	cmd.AddCommand(enableIAMCommand(), disableIAMCommand(), resolveIAMCommand())
-	return cmd
+	return operatorCommand(cmd, func(endpoint string, _ []string) error {
+		s, err := getIdentityStore.Do(cmd.Context(), endpoint)
+		if err != nil {
+			return err
+		}
+		return s.show(cmd)
+	})
 }
 
-func callIAM(ctx context.Context, method, endpoint, path string, query url.Values, into any) error {
-	if err := read(ctx, method, endpoint, strings.TrimSuffix("/iam"+path+"?"+query.Encode(), "?"), into); err != nil {
-		return fmt.Errorf("%s: %w", endpoint, err)
-	}
-	return nil
-}
+var getIdentityStore = operations.Get[identityStore]("/iam")
 
 // iamEnabler has the flags of "iam enable".
 type iamEnabler struct {
-	endpoint, store                         string
+	store                                   string
 	importFile, rename, acceptUnshared, yes bool
 	keep                                    []string
 }
@@ -97,10 +88,7 @@ remove them from it. The users in --keep stay in the file only, as a way back in
 		Example: `  roundtable iam enable --import --keep admin
   roundtable iam enable --store "$NAME" --yes`,
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return e.run(cmd) },
 	}
-	endpointFlag(cmd, &e.endpoint)
-	jsonFlag(cmd)
 	cmd.Flags().StringVar(&e.store, "store", "", "name of the identity store (default: its current name, or a random one)")
 	cmd.Flags().BoolVar(&e.rename, "rename", false, "let --store change the name of an existing store, and with it the regions that share it")
 	cmd.Flags().BoolVar(&e.acceptUnshared, "accept-unshared", false, "stop reporting the regions that no longer share the store")
@@ -108,20 +96,20 @@ remove them from it. The users in --keep stay in the file only, as a way back in
 	cmd.Flags().StringArrayVar(&e.keep, "keep", nil, "a user that --import leaves out; may be repeated")
 	cmd.MarkFlagsRequiredTogether("import", "keep")
 	cmd.Flags().BoolVar(&e.yes, "yes", false, "confirm the change")
-	return cmd
+	return operatorCommand(cmd, func(endpoint string, _ []string) error { return e.run(cmd, endpoint) })
 }
 
-func (e *iamEnabler) run(cmd *cobra.Command) error {
+func (e *iamEnabler) run(cmd *cobra.Command, endpoint string) (err error) {
 	ctx, keep := cmd.Context(), url.Values{"keep": e.keep}
 	var s identityStore
 	var imported *importedIdentities
 	if e.importFile { // a file that cannot be imported must leave the API as it is
-		if err := callIAM(ctx, http.MethodGet, e.endpoint, "/import", keep, &imported); err != nil {
+		if imported, err = operations.Get[*importedIdentities]("/iam/import").WithQuery(keep).Do(ctx, endpoint); err != nil {
 			return err
 		}
 	}
 	if !e.yes {
-		if err := callIAM(ctx, http.MethodGet, e.endpoint, "", nil, &s); err != nil {
+		if s, err = getIdentityStore.Do(ctx, endpoint); err != nil {
 			return err
 		}
 		plan := describeManagers(s.Managers) + imported.describe("Would import")
@@ -131,23 +119,22 @@ func (e *iamEnabler) run(cmd *cobra.Command) error {
 		return fmt.Errorf("nothing was changed.\n%sAdd --yes to confirm", plan)
 	}
 	options := url.Values{"store": {e.store}, "rename": {strconv.FormatBool(e.rename)}, "accept-unshared": {strconv.FormatBool(e.acceptUnshared)}}
-	if err := callIAM(ctx, http.MethodPost, e.endpoint, "/enable", options, &s); err != nil {
+	if s, err = operations.Post[identityStore]("/iam/enable").WithQuery(options).Do(ctx, endpoint); err != nil {
 		return err
 	}
 	if e.importFile {
-		if err := callIAM(ctx, http.MethodPost, e.endpoint, "/import", keep, &imported); err != nil {
+		if imported, err = operations.Post[*importedIdentities]("/iam/import").WithQuery(keep).Do(ctx, endpoint); err != nil {
 			return fmt.Errorf("the IAM API is enabled, but: %w", err)
 		}
-		s = identityStore{Imported: imported}
-		if err := callIAM(ctx, http.MethodGet, e.endpoint, "", nil, &s); err != nil {
+		if s, err = getIdentityStore.Do(ctx, endpoint); err != nil {
 			return fmt.Errorf("the file is imported, but: %w", err)
 		}
+		s.Imported = imported
 	}
 	return s.show(cmd)
 }
 
 func disableIAMCommand() *cobra.Command {
-	var endpoint string
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "disable",
@@ -156,25 +143,21 @@ func disableIAMCommand() *cobra.Command {
 again after "roundtable iam enable". A region that is rebuilt under the same name stays disabled.`,
 		Example: `  roundtable iam disable --yes`,
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if !yes {
-				return errors.New("this locks out every user and role that is not in the credentials file: add --yes to confirm")
-			}
-			var s identityStore
-			if err := callIAM(cmd.Context(), http.MethodPost, endpoint, "/disable", nil, &s); err != nil {
-				return err
-			}
-			return printOutcome(cmd, object{"enabled": false, "store": s.Store}, "the IAM API is turned off in this region")
-		},
 	}
-	endpointFlag(cmd, &endpoint)
-	jsonFlag(cmd)
 	cmd.Flags().BoolVar(&yes, "yes", false, "confirm the change")
-	return cmd
+	return operatorCommand(cmd, func(endpoint string, _ []string) error {
+		if !yes {
+			return errors.New("this locks out every user and role that is not in the credentials file: add --yes to confirm")
+		}
+		s, err := operations.Post[identityStore]("/iam/disable").Do(cmd.Context(), endpoint)
+		if err != nil {
+			return err
+		}
+		return cli.PrintOutcome(cmd, cli.Object{"enabled": false, "store": s.Store}, "the IAM API is turned off in this region")
+	})
 }
 
 func resolveIAMCommand() *cobra.Command {
-	var endpoint string
 	var all bool
 	cmd := &cobra.Command{
 		Use:   "resolve {user/NAME | role/NAME}...",
@@ -183,26 +166,24 @@ func resolveIAMCommand() *cobra.Command {
 and "roundtable iam" lists it. Check and correct its policies, tags and path with the IAM API first.
 This command then gives it the access that they describe, in all regions.`,
 		Example: `  roundtable iam resolve user/orders role/reports`,
-		RunE: func(cmd *cobra.Command, names []string) error {
-			var result struct {
-				Resolved []string `json:"resolved"`
-			}
-			query := url.Values{"name": names, "all": {strconv.FormatBool(all)}}
-			if err := callIAM(cmd.Context(), http.MethodPost, endpoint, "/resolve", query, &result); err != nil {
-				return err
-			}
-			return printOutcome(cmd, object{"resolved": result.Resolved}, "resolved: %s", orDash(strings.Join(result.Resolved, ", ")))
-		},
 	}
-	endpointFlag(cmd, &endpoint)
-	jsonFlag(cmd)
 	cmd.Flags().BoolVar(&all, "all", false, "accept the changes to all such users and roles")
-	return cmd
+	return operatorCommand(cmd, func(endpoint string, names []string) error {
+		type response struct {
+			Resolved []string `json:"resolved"`
+		}
+		query := url.Values{"name": names, "all": {strconv.FormatBool(all)}}
+		result, err := operations.Post[response]("/iam/resolve").WithQuery(query).Do(cmd.Context(), endpoint)
+		if err != nil {
+			return err
+		}
+		return cli.PrintOutcome(cmd, cli.Object{"resolved": result.Resolved}, "resolved: %s", orDash(strings.Join(result.Resolved, ", ")))
+	})
 }
 
 // show prints s, and fails if something in it needs attention.
 func (s identityStore) show(cmd *cobra.Command) error {
-	if err := printResult(cmd, s, showIdentityStore); err != nil {
+	if err := cli.PrintResult(cmd, s, showIdentityStore); err != nil {
 		return err
 	}
 	for _, r := range s.Regions {

@@ -6,12 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"net/url"
 
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cluster/router"
+	"github.com/roundtabledb/roundtable/cmd/operations"
 )
 
 func indexCommand() *cobra.Command {
@@ -24,7 +24,6 @@ func indexCommand() *cobra.Command {
 }
 
 func indexVerifyCommand() *cobra.Command {
-	var endpoint string
 	cmd := &cobra.Command{
 		Use:   "verify TABLE",
 		Short: "Check a table's indexes against its items and repair them",
@@ -35,24 +34,20 @@ not block reads or writes, and can be interrupted and run again.`,
 		Example: `  roundtable index verify orders
   roundtable index verify orders --endpoint http://10.0.1.5:8080`,
 		Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return narrate(cmd, func(text io.Writer) (any, error) {
-				return verifyIndexes(cmd.Context(), endpoint, args[0], text, cmd.ErrOrStderr())
-			})
-		},
 	}
-	endpointFlag(cmd, &endpoint)
-	jsonFlag(cmd)
-	return cmd
+	return narratedCommand(cmd, func(endpoint string, args []string, text io.Writer) (any, error) {
+		return verifyIndexes(cmd.Context(), endpoint, args[0], text, cmd.ErrOrStderr())
+	})
 }
 
 // verifyIndexes verifies one range after another, and prints the progress and a final summary.
 func verifyIndexes(ctx context.Context, endpoint, table string, out, progress io.Writer) (any, error) {
 	var sum router.Verified
 	for {
-		part, err := verifyPart(ctx, endpoint, table, sum.Next)
+		query := url.Values{"table": {table}, "from": {base64.StdEncoding.EncodeToString(sum.Next)}}
+		part, err := operations.Post[router.Verified]("/indexes/verify").WithQuery(query).Do(ctx, endpoint)
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", endpoint, err)
+			return nil, err
 		}
 		sum.Items += part.Items
 		sum.Entries += part.Entries
@@ -81,10 +76,4 @@ func told(table string, v router.Verified) string {
 		return looked + fmt.Sprintf("found %s; %d remain until a partitioned index is rebuilt (see `roundtable status`)", found, v.Rebuilding)
 	}
 	return looked + "repaired " + found
-}
-
-func verifyPart(ctx context.Context, endpoint, table string, from []byte) (part router.Verified, err error) {
-	query := url.Values{"table": {table}, "from": {base64.StdEncoding.EncodeToString(from)}}
-	err = read(ctx, http.MethodPost, endpoint, "/indexes/verify?"+query.Encode(), &part)
-	return part, err
 }

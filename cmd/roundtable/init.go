@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/internal/install"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/region/process"
@@ -69,7 +70,7 @@ overwritten, and nothing is changed if the command fails.`,
 			if err != nil {
 				return err
 			}
-			return printResult(cmd, result, showInstallation)
+			return cli.PrintResult(cmd, result, showInstallation)
 		},
 	}
 	f := cmd.Flags()
@@ -79,7 +80,7 @@ overwritten, and nothing is changed if the command fails.`,
 	f.StringSliceVar(&o.Hosts, "host", nil, "further host names and IP addresses that clients connect to, such as a load balancer's")
 	f.StringArrayVar(&settings, "set", nil, "further setting of roundtable serve for the new nodes, as NAME=VALUE (repeatable)")
 	f.BoolVar(&o.InPlace, "in-place", false, "run each node from its folder and keep its data there, as for several nodes on one machine")
-	jsonFlag(cmd)
+	cli.JSONFlag(cmd)
 	return cmd
 }
 

@@ -4,18 +4,17 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/roundtabledb/roundtable/cmd/cli"
+	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/region/pipeline/warehouse"
-	"github.com/roundtabledb/roundtable/region/printable"
 )
 
 func warehouseFlags(f *pflag.FlagSet, c *warehouse.Config) {
@@ -37,18 +36,12 @@ or at a refresh interval. The table needs point-in-time recovery, and the nodes 
 	return cmd
 }
 
-func integrationPath(name string) string { return "/integrations/" + url.PathEscape(name) }
-
-// integrationName accepts one argument that can be a segment of a path.
-func integrationName(cmd *cobra.Command, args []string) error {
-	if len(args) == 1 && strings.Trim(args[0], ".") == "" {
-		return fmt.Errorf("%q is not the name of an integration", args[0])
-	}
-	return cobra.ExactArgs(1)(cmd, args)
+var integrations = destinationKind[warehouse.Description]{
+	collection: "/integrations", reserved: ".", invalidName: "%q is not the name of an integration", omitEndpoint: true,
+	showList: showIntegrations, show: showIntegration,
 }
 
 func createIntegrationCommand() *cobra.Command {
-	var endpoint string
 	var r warehouse.Request
 	var interval time.Duration
 	cmd := &cobra.Command{
@@ -59,32 +52,7 @@ the load is complete. An existing table is refused, except that --reuse-target t
 that a deleted integration has left.`,
 		Example: `  roundtable integration create orders --table Orders --to reports
   roundtable integration create orders-eu --table Orders --to reports --target-schema eu`,
-		Args: integrationName,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			// A URL may have a password, which must not reach the audit log.
-			if r.Table == "" || r.Warehouse == "" || strings.ContainsAny(r.Warehouse, ":@=") {
-				return errors.New("set --table to the source table, and --to to the name of a warehouse in the nodes' --warehouse")
-			}
-			query := url.Values{"source": {r.Table}, "warehouse": {r.Warehouse}, "target-schema": {r.TargetSchema}, "target-table": {r.TargetTable}}
-			if r.ReuseTarget {
-				query.Set("reuse-target", "true")
-			}
-			if cmd.Flags().Changed("refresh-interval") {
-				query.Set("refresh-interval", interval.String())
-			}
-			var d warehouse.Description
-			if err := read(cmd.Context(), http.MethodPost, endpoint, integrationPath(args[0])+"/create?"+query.Encode(), &d); err != nil {
-				return err
-			}
-			if interval != 0 && d.RefreshInterval() != interval {
-				return fmt.Errorf("integration %s was created, but the node is too old for a refresh interval: upgrade, and run roundtable integration update", d.Name)
-			}
-			return printOutcome(cmd, d, "Created integration %s. Loading table %s into %s of warehouse %s. Changes are applied %s.",
-				d.Name, d.Table, d.Target, d.Warehouse, refreshSchedule(d.RefreshInterval()))
-		},
 	}
-	endpointFlag(cmd, &endpoint)
-	jsonFlag(cmd)
 	f := cmd.Flags()
 	f.StringVar(&r.Table, "table", "", "source table")
 	// Not --warehouse, which would take the nodes' URLs from ROUNDTABLE_WAREHOUSE.
@@ -93,13 +61,35 @@ that a deleted integration has left.`,
 	f.StringVar(&r.TargetTable, "target-table", "", "name of the target table (default: the source's, in lower case)")
 	f.BoolVar(&r.ReuseTarget, "reuse-target", false, "replace the rows of a target table that a deleted integration has left, keeping its views and grants")
 	f.DurationVar(&interval, "refresh-interval", 0, refreshIntervalHelp+" (default: 15m for Redshift, 0 for PostgreSQL)")
-	return cmd
+	return integrations.change(cmd, destinationChange[warehouse.Description]{
+		action: "create",
+		request: func() (url.Values, any, error) {
+			// A URL may have a password, which must not reach the audit log.
+			if r.Table == "" || r.Warehouse == "" || strings.ContainsAny(r.Warehouse, ":@=") {
+				return nil, nil, errors.New("set --table to the source table, and --to to the name of a warehouse in the nodes' --warehouse")
+			}
+			query := url.Values{"source": {r.Table}, "warehouse": {r.Warehouse}, "target-schema": {r.TargetSchema}, "target-table": {r.TargetTable}}
+			if r.ReuseTarget {
+				query.Set("reuse-target", "true")
+			}
+			if f.Changed("refresh-interval") {
+				query.Set("refresh-interval", interval.String())
+			}
+			return query, nil, nil
+		},
+		outcome: func(d *warehouse.Description) (string, error) {
+			if interval != 0 && d.RefreshInterval() != interval {
+				return "", fmt.Errorf("integration %s was created, but the node is too old for a refresh interval: upgrade, and run roundtable integration update", d.Name)
+			}
+			return fmt.Sprintf("Created integration %s. Loading table %s into %s of warehouse %s. Changes are applied %s.",
+				d.Name, d.Table, d.Target, d.Warehouse, refreshSchedule(d.RefreshInterval())), nil
+		},
+	})
 }
 
 const refreshIntervalHelp = "time between updates of the warehouse, in whole minutes up to 12h; 0 applies changes continuously"
 
 func updateIntegrationCommand() *cobra.Command {
-	var endpoint string
 	var interval time.Duration
 	cmd := &cobra.Command{
 		Use:   "update NAME",
@@ -107,23 +97,35 @@ func updateIntegrationCommand() *cobra.Command {
 		Long: `With a refresh interval, an integration uses its warehouse only at multiples of the interval, and
 only if the table has changed. Changes that are waiting are applied when the interval changes.`,
 		Example: `  roundtable integration update orders --refresh-interval 1h`,
-		Args:    integrationName,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if !cmd.Flags().Changed("refresh-interval") {
-				return errors.New("set --refresh-interval")
-			}
-			query := url.Values{"refresh-interval": {interval.String()}}
-			var d warehouse.Description
-			if err := read(cmd.Context(), http.MethodPost, endpoint, integrationPath(args[0])+"/update?"+query.Encode(), &d); err != nil {
-				return err
-			}
-			return printOutcome(cmd, d, "Updated integration %s. Changes are applied %s.", d.Name, refreshSchedule(d.RefreshInterval()))
-		},
 	}
-	endpointFlag(cmd, &endpoint)
-	jsonFlag(cmd)
 	cmd.Flags().DurationVar(&interval, "refresh-interval", 0, refreshIntervalHelp)
-	return cmd
+	return integrations.change(cmd, destinationChange[warehouse.Description]{
+		action: "update",
+		request: func() (url.Values, any, error) {
+			if !cmd.Flags().Changed("refresh-interval") {
+				return nil, nil, errors.New("set --refresh-interval")
+			}
+			return url.Values{"refresh-interval": {interval.String()}}, nil, nil
+		},
+		outcome: func(d *warehouse.Description) (string, error) {
+			return fmt.Sprintf("Updated integration %s. Changes are applied %s.", d.Name, refreshSchedule(d.RefreshInterval())), nil
+		},
+	})
+}
+
+func enableIntegrationCommand() *cobra.Command {
+	return integrations.change(&cobra.Command{
+		Use:   "enable NAME",
+		Short: "Start an integration that was restored with a lost region",
+		Long: `Takes over the target table of the lost region's integration and reloads it. Readers see the old
+rows until the load is complete. Do not use it while the original region still writes that table.`,
+		Example: `  roundtable integration enable orders`,
+	}, destinationChange[warehouse.Description]{
+		action: "enable",
+		outcome: func(d *warehouse.Description) (string, error) {
+			return fmt.Sprintf("Enabled integration %s. Loading table %s into %s of warehouse %s.", d.Name, d.Table, d.Target, d.Warehouse), nil
+		},
+	})
 }
 
 func refreshSchedule(interval time.Duration) string {
@@ -134,49 +136,24 @@ func refreshSchedule(interval time.Duration) string {
 }
 
 func listIntegrationsCommand() *cobra.Command {
-	var endpoint string
-	cmd := &cobra.Command{
+	return integrations.list(&cobra.Command{
 		Use:     "list",
 		Short:   "List the region's integrations",
 		Long:    `Lists the region's integrations with their state, lag and current error.`,
 		Example: `  roundtable integration list`,
-		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			var all []warehouse.Description
-			if err := read(cmd.Context(), http.MethodGet, endpoint, "/integrations", &all); err != nil {
-				return err
-			}
-			return printResult(cmd, all, showIntegrations)
-		},
-	}
-	endpointFlag(cmd, &endpoint)
-	jsonFlag(cmd)
-	return cmd
+	}, nil)
 }
 
 func describeIntegrationCommand() *cobra.Command {
-	var endpoint string
-	cmd := &cobra.Command{
+	return integrations.describe(&cobra.Command{
 		Use:     "describe NAME",
 		Short:   "Show an integration's state, lag and last error",
 		Long:    `Shows an integration's target, state, lag, row counts and last error.`,
 		Example: `  roundtable integration describe orders`,
-		Args:    integrationName,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			var d warehouse.Description
-			if err := read(cmd.Context(), http.MethodGet, endpoint, integrationPath(args[0]), &d); err != nil {
-				return err
-			}
-			return printResult(cmd, d, showIntegration)
-		},
-	}
-	endpointFlag(cmd, &endpoint)
-	jsonFlag(cmd)
-	return cmd
+	})
 }
 
 func deleteIntegrationCommand() *cobra.Command {
-	var endpoint string
 	var o warehouse.DeleteOptions
 	cmd := &cobra.Command{
 		Use:   "delete NAME",
@@ -184,26 +161,23 @@ func deleteIntegrationCommand() *cobra.Command {
 		Long:  `Stops an integration and removes its state from the warehouse. The target table is kept unless --drop-table is set.`,
 		Example: `  roundtable integration delete orders
   roundtable integration delete orders --drop-table`,
-		Args: integrationName,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			query := url.Values{"drop-table": {strconv.FormatBool(o.DropTable)}, "force": {strconv.FormatBool(o.Force)}}
-			if err := change(cmd.Context(), endpoint, integrationPath(args[0])+"/delete?"+query.Encode()); err != nil {
-				return err
-			}
-			outcome := "Its target table was kept."
-			if o.Force {
-				outcome = "Its tables may remain in the warehouse."
-			} else if o.DropTable {
-				outcome = "Its target table was dropped."
-			}
-			return printOutcome(cmd, object{"deleted": args[0], "dropTable": o.DropTable, "force": o.Force}, "Deleted integration %s. %s", args[0], outcome)
-		},
+		Args: integrations.checkName,
 	}
-	endpointFlag(cmd, &endpoint)
-	jsonFlag(cmd)
 	cmd.Flags().BoolVar(&o.DropTable, "drop-table", false, "also drop the target table and its view")
 	cmd.Flags().BoolVar(&o.Force, "force", false, "delete the integration even if the warehouse cannot be cleaned up")
-	return cmd
+	return operatorCommand(cmd, func(endpoint string, args []string) error {
+		query := url.Values{"drop-table": {strconv.FormatBool(o.DropTable)}, "force": {strconv.FormatBool(o.Force)}}
+		if err := operations.Change(cmd.Context(), endpoint, operations.Path("/integrations/%s/delete?", args[0])+query.Encode()); err != nil {
+			return err
+		}
+		outcome := "Its target table was kept."
+		if o.Force {
+			outcome = "Its tables may remain in the warehouse."
+		} else if o.DropTable {
+			outcome = "Its target table was dropped."
+		}
+		return cli.PrintOutcome(cmd, cli.Object{"deleted": args[0], "dropTable": o.DropTable, "force": o.Force}, "Deleted integration %s. %s", args[0], outcome)
+	})
 }
 
 func integrationState(d warehouse.Description) string {
@@ -222,20 +196,13 @@ func integrationLag(d warehouse.Description) time.Duration {
 }
 
 func showIntegrations(out io.Writer, all []warehouse.Description) error {
-	if len(all) == 0 {
-		_, err := fmt.Fprintln(out, "No integrations.")
-		return err
-	}
-	w := tabwriter.NewWriter(out, 2, 4, 2, ' ', 0)
-	fmt.Fprintln(w, "NAME\tTABLE\tWAREHOUSE\tTARGET\tSTATE\tLAG\tERROR")
-	for _, d := range all {
+	return cli.PrintList(out, all, "No integrations.", "NAME\tTABLE\tWAREHOUSE\tTARGET\tSTATE\tLAG\tERROR", func(d warehouse.Description) []any {
 		problem := "-"
 		if d.Failing {
 			problem = oneLine(d.LastError)
 		}
-		printable.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", d.Name, d.Table, d.Warehouse, d.Target, integrationState(d), integrationLag(d), problem)
-	}
-	return w.Flush()
+		return []any{d.Name, d.Table, d.Warehouse, d.Target, integrationState(d), integrationLag(d), problem}
+	})
 }
 
 func showIntegration(out io.Writer, d warehouse.Description) error {
@@ -254,15 +221,11 @@ func showIntegration(out io.Writer, d warehouse.Description) error {
 	if d.RefreshSeconds > 0 && d.State == warehouse.Active && !d.NextRefresh.IsZero() {
 		refresh += ", next due at " + d.NextRefresh.Format(time.RFC3339)
 	}
-	w := tabwriter.NewWriter(out, 2, 4, 2, ' ', 0)
-	for _, line := range [][2]string{
+	return cli.PrintFields(out, [][2]string{
 		{"Name", d.Name}, {"Table", d.Table}, {"Warehouse", d.Warehouse}, {"Target", d.Target.String()},
 		{"Key columns", strings.Join(keys, ", ")}, {"State", integrationState(d)}, {"Node", string(d.Node)}, {"Load job", d.Job},
 		{"Watermark", watermark}, {"Lag", integrationLag(d).String()}, {"Refresh", refresh},
 		{"Rows written", strconv.FormatInt(d.Rows, 10)}, {"Rows altered", strconv.FormatInt(d.Altered, 10)},
 		{"Last reload", d.ReloadReason}, {"Last error", lastError},
-	} {
-		printable.Fprintf(w, "%s:\t%s\n", line[0], orDash(line[1]))
-	}
-	return w.Flush()
+	})
 }

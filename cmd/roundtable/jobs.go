@@ -4,22 +4,19 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"net/http"
-	"net/url"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cluster/job"
-	"github.com/roundtabledb/roundtable/region/printable"
+	"github.com/roundtabledb/roundtable/cmd/cli"
+	"github.com/roundtabledb/roundtable/cmd/operations"
 )
 
 func jobsCommand() *cobra.Command {
-	var endpoint string
 	var active bool
 	cmd := &cobra.Command{
 		Use:   "jobs",
@@ -32,50 +29,38 @@ omitted while they are unknown. "roundtable background" changes how fast jobs ma
 		Example: `  roundtable jobs
   roundtable jobs --active --json`,
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			var jobs []job.Job
-			if err := read(cmd.Context(), http.MethodGet, endpoint, "/jobs", &jobs); err != nil {
-				return fmt.Errorf("%s: %w", endpoint, err)
-			}
-			jobs = slices.DeleteFunc(jobs, func(j job.Job) bool { return active && !j.Active() })
-			return printResult(cmd, jobs, showJobs)
-		},
 	}
-	endpointFlag(cmd, &endpoint)
-	jsonFlag(cmd)
 	cmd.Flags().BoolVar(&active, "active", false, "omit jobs that have ended")
 	cmd.AddCommand(cancelJobCommand())
-	return cmd
+	return operatorCommand(cmd, func(endpoint string, _ []string) error {
+		jobs, err := operations.Get[[]job.Job]("/jobs").Do(cmd.Context(), endpoint)
+		if err != nil {
+			return err
+		}
+		jobs = slices.DeleteFunc(jobs, func(j job.Job) bool { return active && !j.Active() })
+		return cli.PrintResult(cmd, jobs, showJobs)
+	})
 }
 
 func cancelJobCommand() *cobra.Command {
-	var endpoint string
 	cmd := &cobra.Command{
 		Use:     "cancel ID",
 		Short:   "Cancel a job",
 		Long:    `Stops a job and starts its cleanup. A job that is already finishing cannot be canceled.`,
 		Example: `  roundtable jobs cancel ID`,
 		Args:    cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := change(cmd.Context(), endpoint, "/jobs/"+url.PathEscape(args[0])+"/cancel"); err != nil {
-				return err
-			}
-			return printOutcome(cmd, object{"canceled": args[0]}, "Canceled job %s. Its cleanup runs in the background.", args[0])
-		},
 	}
-	endpointFlag(cmd, &endpoint)
-	jsonFlag(cmd)
-	return cmd
+	return operatorCommand(cmd, func(endpoint string, args []string) error {
+		if err := operations.Change(cmd.Context(), endpoint, operations.Path("/jobs/%s/cancel", args[0])); err != nil {
+			return err
+		}
+		return cli.PrintOutcome(cmd, cli.Object{"canceled": args[0]}, "Canceled job %s. Its cleanup runs in the background.", args[0])
+	})
 }
 
 func showJobs(out io.Writer, jobs []job.Job) error {
-	if len(jobs) == 0 {
-		_, err := fmt.Fprintln(out, "No jobs.")
-		return err
-	}
-	w := tabwriter.NewWriter(out, 2, 4, 2, ' ', 0)
-	fmt.Fprintln(w, "ID\tKIND\tSUBJECT\tSTATE\tPROGRESS\tTASKS\tITEMS\tRATE\tCREATED\tEXPECTED END\tERROR")
-	for _, j := range jobs {
+	const header = "ID\tKIND\tSUBJECT\tSTATE\tPROGRESS\tTASKS\tITEMS\tRATE\tCREATED\tEXPECTED END\tERROR"
+	return cli.PrintList(out, jobs, "No jobs.", header, func(j job.Job) []any {
 		state, problem := string(j.State), "-"
 		if j.State == job.Succeeded && j.Progress.Skipped > 0 {
 			state = "COMPLETED_WITH_ERRORS"
@@ -97,10 +82,11 @@ func showJobs(out io.Writer, jobs []job.Job) error {
 		if !j.Rate.ExpectedEnd.IsZero() {
 			end = j.Rate.ExpectedEnd.Format(time.RFC3339)
 		}
-		printable.Fprintf(w, "%s\t%s\t%s\t%s\t%d%%\t%d/%d\t%d\t%s\t%s\t%s\t%s\n", j.ID, j.Kind, orDash(j.Subject), state,
-			int(100*j.Fraction()), j.TasksDone, j.Tasks, j.Progress.Items, jobRate(j.Rate), j.Created.Format(time.RFC3339), end, problem)
-	}
-	return w.Flush()
+		return []any{
+			j.ID, j.Kind, orDash(j.Subject), state, fmt.Sprintf("%d%%", int(100*j.Fraction())), fmt.Sprintf("%d/%d", j.TasksDone, j.Tasks),
+			j.Progress.Items, jobRate(j.Rate), j.Created.Format(time.RFC3339), end, problem,
+		}
+	})
 }
 
 func jobRate(r job.Rate) string {

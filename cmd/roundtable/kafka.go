@@ -4,16 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/roundtabledb/roundtable/region/printable"
+	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -35,18 +33,13 @@ each item. The nodes need --kafka-cluster.`,
 	return cmd
 }
 
-func kafkaPath(name string) string { return "/kafka/" + url.PathEscape(name) }
-
-// kafkaName accepts one argument that can be a segment of a path.
-func kafkaName(cmd *cobra.Command, args []string) error {
-	if len(args) == 1 && strings.Trim(args[0], ".") == "" {
-		return fmt.Errorf("%q is not the name of a Kafka destination", args[0])
-	}
-	return cobra.ExactArgs(1)(cmd, args)
+var kafkaDestinations = destinationKind[process.KafkaDestination]{
+	collection: "/kafka", reserved: ".", invalidName: "%q is not the name of a Kafka destination", omitEndpoint: true,
+	showList: showKafkaDestinations, show: showKafkaDestination,
 }
 
 func createKafkaCommand() *cobra.Command {
-	var endpoint, table, cluster, topic string
+	var table, cluster, topic string
 	var existing bool
 	cmd := &cobra.Command{
 		Use:   "create NAME",
@@ -55,79 +48,52 @@ func createKafkaCommand() *cobra.Command {
 Every change after the command has returned is sent.`,
 		Example: `  roundtable kafka create orders --table Orders --to events --topic orders
   roundtable kafka create orders --table Orders --to events --topic orders --existing-items`,
-		Args: kafkaName,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			// A URL may have a password, which must not reach the audit log.
-			if table == "" || topic == "" || cluster == "" || strings.ContainsAny(cluster, ":@=") {
-				return errors.New("set --table, --topic, and --to to the name of a cluster in the nodes' --kafka-cluster")
-			}
-			query := url.Values{"source": {table}, "to": {cluster}, "topic": {topic}, "existing-items": {strconv.FormatBool(existing)}}
-			var d process.KafkaDestination
-			if err := read(cmd.Context(), http.MethodPost, endpoint, kafkaPath(args[0])+"/create?"+query.Encode(), &d); err != nil {
-				return err
-			}
-			what := "changes"
-			if existing {
-				what = "items and changes"
-			}
-			return printOutcome(cmd, d, "Created Kafka destination %s. Sending the %s of table %s to topic %s.", d.Name, what, d.Table, d.Topic)
-		},
 	}
-	endpointFlag(cmd, &endpoint)
-	jsonFlag(cmd)
 	f := cmd.Flags()
 	f.StringVar(&table, "table", "", "source table")
 	// Not --kafka-cluster, which would take the nodes' URLs from the environment.
 	f.StringVar(&cluster, "to", "", "name of a Kafka cluster that is configured on the nodes")
 	f.StringVar(&topic, "topic", "", "existing topic that receives the records")
 	f.BoolVar(&existing, "existing-items", false, "also send the items that the table already has")
-	return cmd
+	return kafkaDestinations.change(cmd, destinationChange[process.KafkaDestination]{
+		action: "create",
+		request: func() (url.Values, any, error) {
+			// A URL may have a password, which must not reach the audit log.
+			if table == "" || topic == "" || cluster == "" || strings.ContainsAny(cluster, ":@=") {
+				return nil, nil, errors.New("set --table, --topic, and --to to the name of a cluster in the nodes' --kafka-cluster")
+			}
+			return url.Values{"source": {table}, "to": {cluster}, "topic": {topic}, "existing-items": {strconv.FormatBool(existing)}}, nil, nil
+		},
+		outcome: func(d *process.KafkaDestination) (string, error) {
+			what := "changes"
+			if existing {
+				what = "items and changes"
+			}
+			return fmt.Sprintf("Created Kafka destination %s. Sending the %s of table %s to topic %s.", d.Name, what, d.Table, d.Topic), nil
+		},
+	})
 }
 
 func listKafkaCommand() *cobra.Command {
-	var endpoint string
-	cmd := &cobra.Command{
+	return kafkaDestinations.list(&cobra.Command{
 		Use:     "list",
 		Short:   "List the region's Kafka destinations",
 		Long:    `Lists the region's Kafka destinations with their topics and states. roundtable status shows their lag.`,
 		Example: `  roundtable kafka list`,
-		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			var all []process.KafkaDestination
-			if err := read(cmd.Context(), http.MethodGet, endpoint, "/kafka", &all); err != nil {
-				return err
-			}
-			return printResult(cmd, all, showKafkaDestinations)
-		},
-	}
-	endpointFlag(cmd, &endpoint)
-	jsonFlag(cmd)
-	return cmd
+	}, nil)
 }
 
 func describeKafkaCommand() *cobra.Command {
-	var endpoint string
-	cmd := &cobra.Command{
+	return kafkaDestinations.describe(&cobra.Command{
 		Use:     "describe NAME",
 		Short:   "Show a Kafka destination's state, backlog and latest gap",
 		Long:    `Shows a Kafka destination's topic, state, backlog and latest gap. roundtable status shows whether it is failing.`,
 		Example: `  roundtable kafka describe orders`,
-		Args:    kafkaName,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			var d process.KafkaDestination
-			if err := read(cmd.Context(), http.MethodGet, endpoint, kafkaPath(args[0]), &d); err != nil {
-				return err
-			}
-			return printResult(cmd, d, showKafkaDestination)
-		},
-	}
-	endpointFlag(cmd, &endpoint)
-	jsonFlag(cmd)
-	return cmd
+	})
 }
 
 func skipKafkaCommand() *cobra.Command {
-	var endpoint, record string
+	var record string
 	var all bool
 	cmd := &cobra.Command{
 		Use:   "skip NAME",
@@ -137,32 +103,28 @@ record. This command lets it go on without the record, so the topic then differs
 To lose nothing, raise the topic's max.message.bytes instead.`,
 		Example: `  roundtable kafka skip orders --record 0b9f6c1e-5d0a-5c57-9a53-3f0d1c2b7e44
   roundtable kafka skip orders --all`,
-		Args: kafkaName,
-		RunE: func(cmd *cobra.Command, args []string) error {
+	}
+	cmd.Flags().StringVar(&record, "record", "", "ID of the record, from roundtable status")
+	cmd.Flags().BoolVar(&all, "all", false, "leave out every oversized record that has been written so far")
+	return kafkaDestinations.change(cmd, destinationChange[process.KafkaDestination]{
+		action: "skip",
+		request: func() (url.Values, any, error) {
 			if all == (record != "") {
-				return errors.New("set either --record or --all")
+				return nil, nil, errors.New("set either --record or --all")
 			}
-			query := url.Values{"record": {record}, "all": {strconv.FormatBool(all)}}
-			var d process.KafkaDestination
-			if err := read(cmd.Context(), http.MethodPost, endpoint, kafkaPath(args[0])+"/skip?"+query.Encode(), &d); err != nil {
-				return err
-			}
+			return url.Values{"record": {record}, "all": {strconv.FormatBool(all)}}, nil, nil
+		},
+		outcome: func(d *process.KafkaDestination) (string, error) {
 			what := "record " + record + " if it is too large"
 			if all {
 				what = "the oversized records that have been written so far"
 			}
-			return printOutcome(cmd, d, "Kafka destination %s will leave out %s. Check with roundtable status that it resumes.", d.Name, what)
+			return fmt.Sprintf("Kafka destination %s will leave out %s. Check with roundtable status that it resumes.", d.Name, what), nil
 		},
-	}
-	endpointFlag(cmd, &endpoint)
-	jsonFlag(cmd)
-	cmd.Flags().StringVar(&record, "record", "", "ID of the record, from roundtable status")
-	cmd.Flags().BoolVar(&all, "all", false, "leave out every oversized record that has been written so far")
-	return cmd
+	})
 }
 
 func deleteKafkaCommand() *cobra.Command {
-	var endpoint string
 	var discard bool
 	cmd := &cobra.Command{
 		Use:   "delete NAME",
@@ -171,29 +133,27 @@ func deleteKafkaCommand() *cobra.Command {
 If that takes over 50 seconds, the command fails and the destination keeps sending: run it again.`,
 		Example: `  roundtable kafka delete orders
   roundtable kafka delete orders --discard-backlog`,
-		Args: kafkaName,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			var d process.KafkaDestination
-			if err := read(cmd.Context(), http.MethodPost, endpoint, kafkaPath(args[0])+"/delete?discard-backlog="+strconv.FormatBool(discard), &d); err != nil {
-				return err
-			}
-			var missing string
+	}
+	cmd.Flags().BoolVar(&discard, "discard-backlog", false, "delete it at once, and give up the changes that it has not sent")
+	return kafkaDestinations.change(cmd, destinationChange[process.KafkaDestination]{
+		action: "delete",
+		request: func() (url.Values, any, error) {
+			return url.Values{"discard-backlog": {strconv.FormatBool(discard)}}, nil, nil
+		},
+		outcome: func(d *process.KafkaDestination) (string, error) {
+			line := "Deleted Kafka destination " + d.Name + "."
 			if d.Backlog != nil && d.Backlog.Bytes > 0 {
-				missing = fmt.Sprintf(" Discarded a backlog of %d bytes.", d.Backlog.Bytes)
+				line += fmt.Sprintf(" Discarded a backlog of %d bytes.", d.Backlog.Bytes)
 			}
 			if d.Loading {
-				missing += " Not all existing items may have been sent."
+				line += " Not all existing items may have been sent."
 			}
 			if d.Gap != "" {
-				missing += " " + d.Gap + "."
+				line += " " + d.Gap + "."
 			}
-			return printOutcome(cmd, d, "Deleted Kafka destination %s.%s", d.Name, missing)
+			return line, nil
 		},
-	}
-	endpointFlag(cmd, &endpoint)
-	jsonFlag(cmd)
-	cmd.Flags().BoolVar(&discard, "discard-backlog", false, "delete it at once, and give up the changes that it has not sent")
-	return cmd
+	})
 }
 
 func kafkaState(d process.KafkaDestination) string {
@@ -209,16 +169,9 @@ func kafkaState(d process.KafkaDestination) string {
 }
 
 func showKafkaDestinations(out io.Writer, all []process.KafkaDestination) error {
-	if len(all) == 0 {
-		_, err := fmt.Fprintln(out, "No Kafka destinations.")
-		return err
-	}
-	w := tabwriter.NewWriter(out, 2, 4, 2, ' ', 0)
-	fmt.Fprintln(w, "NAME\tTABLE\tCLUSTER\tTOPIC\tSTATE")
-	for _, d := range all {
-		printable.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", d.Name, d.Table, d.Cluster, d.Topic, kafkaState(d))
-	}
-	return w.Flush()
+	return cli.PrintList(out, all, "No Kafka destinations.", "NAME\tTABLE\tCLUSTER\tTOPIC\tSTATE", func(d process.KafkaDestination) []any {
+		return []any{d.Name, d.Table, d.Cluster, d.Topic, kafkaState(d)}
+	})
 }
 
 func showKafkaDestination(out io.Writer, d process.KafkaDestination) error {
@@ -228,11 +181,7 @@ func showKafkaDestination(out io.Writer, d process.KafkaDestination) error {
 	} else if d.State == "ACTIVE" {
 		backlog = "unknown: a partition did not answer"
 	}
-	w := tabwriter.NewWriter(out, 2, 4, 2, ' ', 0)
-	for _, line := range [][2]string{
+	return cli.PrintFields(out, [][2]string{
 		{"Name", d.Name}, {"Table", d.Table}, {"Cluster", d.Cluster}, {"Topic", d.Topic}, {"State", kafkaState(d)}, {"Backlog", backlog}, {"Latest gap", d.Gap},
-	} {
-		printable.Fprintf(w, "%s:\t%s\n", line[0], orDash(line[1]))
-	}
-	return w.Flush()
+	})
 }

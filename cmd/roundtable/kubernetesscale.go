@@ -19,6 +19,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/region/auth"
 	"github.com/roundtabledb/roundtable/region/process"
@@ -37,7 +38,7 @@ var (
 
 // checkScaleDownCommand is the Helm chart's hook before an upgrade or a rollback.
 func checkScaleDownCommand() *cobra.Command {
-	var endpoint, keyFile string
+	var keyFile string
 	var wait time.Duration
 	var allowUnreachable bool
 	var s scaleDown
@@ -46,37 +47,34 @@ func checkScaleDownCommand() *cobra.Command {
 		Short:  "Exit 0 if the pods that a StatefulSet would lose are drained",
 		Hidden: true,
 		Args:   cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if s.statefulSet == "" || s.replicas < 1 {
-				return errors.New("--statefulset and --replicas are required")
-			}
-			err := s.check(cmd.Context(), endpoint, keyFile, wait)
-			if name, wrong := errors.AsType[x509.HostnameError](err); wrong { // the region is up, and may not be drained
-				return fmt.Errorf("refusing to scale down to %d nodes: %w. Set tls.serverName to a name in the certificate of tls.clients", s.replicas, name)
-			}
-			if errors.Is(err, errDrainUnknown) {
-				if allowUnreachable && !errors.Is(err, errStatusDenied) && cmd.Context().Err() == nil {
-					return printOutcome(cmd, object{"replicas": s.replicas, "unverified": err.Error()},
-						"warning: accepting %s without verification: %v", plural(s.replicas, "node"), err)
-				}
-				return fmt.Errorf("refusing to scale down to %d nodes: %w. "+
-					"If you know that they are, repeat the Helm command with --no-hooks", s.replicas, err)
-			}
-			if err != nil {
-				return err
-			}
-			return printOutcome(cmd, object{"replicas": s.replicas}, "all data is on the %s that remain", plural(s.replicas, "node"))
-		},
 	}
-	endpointFlag(cmd, &endpoint)
-	jsonFlag(cmd)
 	cmd.Flags().StringVar(&s.namespace, "namespace", "default", "namespace of the StatefulSet")
 	cmd.Flags().StringVar(&s.statefulSet, "statefulset", "", "name of the StatefulSet")
 	cmd.Flags().StringVar(&keyFile, "credentials", "", "the nodes' credentials file, with whose keys the request is signed")
 	cmd.Flags().IntVar(&s.replicas, "replicas", 0, "number of pods that remain")
 	cmd.Flags().DurationVar(&wait, "timeout", 30*time.Second, "how long to wait for the region's status")
 	cmd.Flags().BoolVar(&allowUnreachable, "allow-unreachable", false, "warn and exit 0 if the region does not report its status in time")
-	return cmd
+	return operatorCommand(cmd, func(endpoint string, _ []string) error {
+		if s.statefulSet == "" || s.replicas < 1 {
+			return errors.New("--statefulset and --replicas are required")
+		}
+		err := s.check(cmd.Context(), endpoint, keyFile, wait)
+		if name, wrong := errors.AsType[x509.HostnameError](err); wrong { // the region is up, and may not be drained
+			return fmt.Errorf("refusing to scale down to %d nodes: %w. Set tls.serverName to a name in the certificate of tls.clients", s.replicas, name)
+		}
+		if errors.Is(err, errDrainUnknown) {
+			if allowUnreachable && !errors.Is(err, errStatusDenied) && cmd.Context().Err() == nil {
+				return cli.PrintOutcome(cmd, cli.Object{"replicas": s.replicas, "unverified": err.Error()},
+					"warning: accepting %s without verification: %v", plural(s.replicas, "node"), err)
+			}
+			return fmt.Errorf("refusing to scale down to %d nodes: %w. "+
+				"If you know that they are, repeat the Helm command with --no-hooks", s.replicas, err)
+		}
+		if err != nil {
+			return err
+		}
+		return cli.PrintOutcome(cmd, cli.Object{"replicas": s.replicas}, "all data is on the %s that remain", plural(s.replicas, "node"))
+	})
 }
 
 func (s scaleDown) check(ctx context.Context, endpoint, keyFile string, wait time.Duration) error {
@@ -148,7 +146,7 @@ func askWithKeyFile(ctx context.Context, endpoint, keyFile string) (s process.St
 		key := credentials.NewStaticCredentialsProvider(id, keys[id].Secret, keys[id].SessionToken)
 		s, err = operations.Status(operations.WithCredentials(ctx, key), endpoint)
 		if refusal, ok := errors.AsType[*operations.Refusal](err); !ok || !refusal.Denied() {
-			return s, explain(err)
+			return s, operations.Explain(err)
 		}
 	}
 	return s, fmt.Errorf("%w: %w", errStatusDenied, cmp.Or(unreadable, err))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/dynamo"
 	"github.com/roundtabledb/roundtable/cmd/lab"
 )
@@ -53,14 +54,14 @@ use --endpoint.`,
 			if err := settle(cmd); err != nil {
 				return err
 			}
-			s.json = wantsJSON(cmd)
+			s.json = cli.WantsJSON(cmd)
 			return s.run(cmd.Context(), args, cmd.OutOrStdout())
 		},
 	}
 	f := cmd.Flags()
 	f.BoolVar(&s.list, "list", false, "list the built-in scenarios")
 	f.BoolVar(&s.show, "show", false, "print the scenario's file instead of replaying it")
-	jsonFlag(cmd)
+	cli.JSONFlag(cmd)
 	declareEndpoint(cmd, &s.endpoints, "API port of an existing region, as REGION=URL or REGION=HOST:PORT")
 	f.StringArrayVar(&s.operations, "operations", nil, "a node's operations port, local or tunneled, as region=URL (once per region)")
 	f.Lookup("operations").Value, f.Lookup("operations").DefValue = newEndpointValue(f.Lookup("operations").Value), ""
@@ -85,7 +86,7 @@ func (s *labSettings) run(ctx context.Context, args []string, out io.Writer) err
 			return fmt.Errorf("unknown scenario %q; built-in scenarios: %s", args[0], strings.Join(lab.Shipped(), ", "))
 		}
 		if s.json {
-			return printIndented(out, object{"name": args[0], "text": string(text)})
+			return cli.PrintJSON(out, cli.Object{"name": args[0], "text": string(text)})
 		}
 		_, err := out.Write(text)
 		return err
@@ -112,7 +113,7 @@ func (s *labSettings) run(ctx context.Context, args []string, out io.Writer) err
 }
 
 func (s *labSettings) listScenarios(out io.Writer) error {
-	var list []object
+	var list []cli.Object
 	var table strings.Builder
 	for _, name := range lab.Shipped() {
 		text, _ := lab.ShippedText(name)
@@ -120,11 +121,11 @@ func (s *labSettings) listScenarios(out io.Writer) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
-		list = append(list, object{"name": name, "title": scenario.Title})
+		list = append(list, cli.Object{"name": name, "title": scenario.Title})
 		fmt.Fprintf(&table, "%-10s %s\n", name, scenario.Title)
 	}
 	if s.json {
-		return printIndented(out, list)
+		return cli.PrintJSON(out, list)
 	}
 	_, err := io.WriteString(out, table.String())
 	return err

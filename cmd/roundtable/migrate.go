@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/internal/migrate"
 	"github.com/roundtabledb/roundtable/cmd/internal/project"
 	"github.com/roundtabledb/roundtable/region/pipeline/format"
@@ -17,11 +18,11 @@ import (
 // consoleFlags adds --json to a command of package migrate, whose text is all on standard error. The
 // result is one line, because it may follow the differences that compare prints. It wraps cmd.RunE.
 func consoleFlags(cmd *cobra.Command, console *migrate.Console) {
-	jsonFlag(cmd)
+	cli.JSONFlag(cmd)
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		var printErr error
-		if *console = migrate.NewConsole(cmd.ErrOrStderr()); wantsJSON(cmd) {
+		if *console = migrate.NewConsole(cmd.ErrOrStderr()); cli.WantsJSON(cmd) {
 			console.OnResult = func(result migrate.Result) { printErr = json.NewEncoder(cmd.OutOrStdout()).Encode(result) }
 		}
 		err := run(cmd, args)
@@ -98,7 +99,7 @@ is complete. It is not a snapshot: writes during the scan may or may not be incl
 			if job.Format, err = parseFileFormat(formatName); err != nil {
 				return err
 			}
-			if job.Path == "-" && job.Format == format.Ion && wantsJSON(cmd) {
+			if job.Path == "-" && job.Format == format.Ion && cli.WantsJSON(cmd) {
 				return errors.New("--json cannot be used while Ion goes to standard output")
 			}
 			if job.Source, err = endpoint.Connect(cmd.Context()); err != nil {

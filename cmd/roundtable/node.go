@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net/url"
 	"slices"
 	"strings"
 	"syscall"
@@ -18,6 +17,8 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cmd/cli"
+	"github.com/roundtabledb/roundtable/cmd/operations"
 )
 
 func nodeCommand() *cobra.Command {
@@ -38,24 +39,19 @@ Run it with sudo on any running node's machine, or with authorized AWS credentia
 			"Cancels a drain or a pending removal. Partitions are rebalanced back onto the node.",
 			"stays in the region"},
 	} {
-		var endpoint, region string
+		var region string
 		var fewer bool
 		sub := &cobra.Command{
 			Use: verb.name + " NODE", Short: verb.short, Long: verb.long, Args: cobra.ExactArgs(1),
 			Example: "  roundtable node " + verb.name + " d",
-			RunE: func(cmd *cobra.Command, args []string) error {
-				return narrate(cmd, func(text io.Writer) (any, error) {
-					return runNodeChange(cmd.Context(), text, endpoint, region, args[0], verb.name, verb.done, fewer)
-				})
-			},
 		}
-		endpointFlag(sub, &endpoint)
-		jsonFlag(sub)
 		sub.Flags().StringVar(&region, "expect-region", "", "refuse unless the endpoint belongs to this region")
 		if verb.name != "keep" {
 			sub.Flags().BoolVar(&fewer, "fewer-peers", false, "proceed even if partitions are left with fewer than three peers")
 		}
-		cmd.AddCommand(sub)
+		cmd.AddCommand(narratedCommand(sub, func(endpoint string, args []string, text io.Writer) (any, error) {
+			return runNodeChange(sub.Context(), text, endpoint, region, args[0], verb.name, verb.done, fewer)
+		}))
 	}
 	cmd.AddCommand(safeToStopCommand(), checkScaleDownCommand())
 	return cmd
@@ -84,20 +80,20 @@ func runNodeChange(ctx context.Context, out io.Writer, endpoint, region, id, ver
 		return nil, err
 	}
 	fmt.Fprintf(out, "node %s %s\n", id, done)
-	return object{"node": id, "action": verb, "confirmed": confirmed}, nil
+	return cli.Object{"node": id, "action": verb, "confirmed": confirmed}, nil
 }
 
 func disconnected(err error) bool {
-	return errors.Is(err, errNothingRuns) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+	return errors.Is(err, operations.ErrNothingRuns) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
 // changeNode asks a node to change another node's membership in the region.
 func changeNode(ctx context.Context, endpoint, id, what string, fewer bool) error {
-	path := "/nodes/" + url.PathEscape(id) + "/" + what
+	path := operations.Path("/nodes/%s/%s", id, what)
 	if fewer {
 		path += "?fewer-peers"
 	}
-	return change(ctx, endpoint, path)
+	return operations.Change(ctx, endpoint, path)
 }
 
 // awaitNode waits until a node holds no data or has left, and prints the progress.

@@ -7,17 +7,16 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net/http"
 	"net/url"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/internal/days"
-	"github.com/roundtabledb/roundtable/region/printable"
+	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/region/server"
 )
 
@@ -42,17 +41,14 @@ Run it with sudo on any node's machine, or with authorized AWS credentials.`,
 		Example: `  roundtable replication outage orders
   roundtable replication outage orders --source us-east-1 --since 2h --until 30m --json`,
 		Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			r.table, r.asJSON, r.out, r.notes = args[0], wantsJSON(cmd), cmd.OutOrStdout(), cmd.ErrOrStderr()
-			return r.run(cmd.Context(), url.Values{"source": {source}, "since": {days.Expand(since)}, "until": {days.Expand(until)}})
-		},
 	}
-	endpointFlag(cmd, &r.endpoint)
 	cmd.Flags().StringVar(&source, "source", "", "region whose writes were delayed (default: any other replica)")
 	cmd.Flags().StringVar(&since, "since", "", "start of the period: an RFC 3339 time, or an age such as 90m or 2d (default: that of the latest outage)")
 	cmd.Flags().StringVar(&until, "until", "", "end of the period, in the same form (default: that of the outage, or now with --since)")
-	jsonFlag(cmd)
-	return cmd
+	return operatorCommand(cmd, func(endpoint string, args []string) error {
+		r.endpoint, r.table, r.asJSON, r.out, r.notes = endpoint, args[0], cli.WantsJSON(cmd), cmd.OutOrStdout(), cmd.ErrOrStderr()
+		return r.run(cmd.Context(), url.Values{"source": {source}, "since": {days.Expand(since)}, "until": {days.Expand(until)}})
+	})
 }
 
 // outageReport prints late writes page by page, so its memory does not grow with the table.
@@ -93,9 +89,9 @@ type lateWrite struct {
 	Current       json.RawMessage `json:"current"`
 }
 
-func (r *outageReport) run(ctx context.Context, query url.Values) error {
+func (r *outageReport) run(ctx context.Context, query url.Values) (err error) {
 	s := &r.summary
-	if err := r.read(ctx, "", query, s); err != nil {
+	if *s, err = operations.Get[outageSummary]("/outage/%s", r.table).WithQuery(query).WithoutEndpoint().Do(ctx, r.endpoint); err != nil {
 		return err
 	}
 	for _, p := range s.Periods {
@@ -108,7 +104,7 @@ func (r *outageReport) run(ctx context.Context, query url.Values) error {
 		r.addGaps(fmt.Sprintf("the list of conflicts stopped early: %v", err))
 	}
 	if r.asJSON {
-		if err := printJSONLines(r.out, "summary", s); err != nil {
+		if err := cli.PrintJSONLines(r.out, "summary", s); err != nil {
 			return err
 		}
 	}
@@ -122,10 +118,6 @@ func (r *outageReport) run(ctx context.Context, query url.Values) error {
 	return nil
 }
 
-func (r *outageReport) read(ctx context.Context, suffix string, query url.Values, into any) error {
-	return read(ctx, http.MethodGet, r.endpoint, "/outage/"+url.PathEscape(r.table)+suffix+"?"+query.Encode(), into)
-}
-
 func (r *outageReport) addGaps(gaps ...string) {
 	for _, gap := range gaps {
 		if gap != "" && !slices.Contains(r.summary.Gaps, gap) {
@@ -136,17 +128,18 @@ func (r *outageReport) addGaps(gaps ...string) {
 
 func (r *outageReport) listLate(ctx context.Context, p outagePeriod) error {
 	query := url.Values{"source": {p.Source}, "since": {p.Since.Format(time.RFC3339Nano)}, "until": {p.Until.Format(time.RFC3339Nano)}}
+	type response struct {
+		Writes    []lateWrite
+		Rewritten int
+		Gaps      []string
+		Next      string
+	}
 	for {
-		var page struct {
-			Writes    []lateWrite
-			Rewritten int
-			Gaps      []string
-			Next      string
-		}
-		if err := r.read(ctx, "/writes", query, &page); err != nil {
+		page, err := operations.Get[response]("/outage/%s/writes", r.table).WithQuery(query).WithoutEndpoint().Do(ctx, r.endpoint)
+		if err != nil {
 			return err
 		}
-		err := r.printLate(page.Writes)
+		err = r.printLate(page.Writes)
 		r.summary.Late += len(page.Writes)
 		r.summary.Rewritten += page.Rewritten
 		r.addGaps(page.Gaps...)
@@ -159,10 +152,9 @@ func (r *outageReport) listLate(ctx context.Context, p outagePeriod) error {
 
 func (r *outageReport) printLate(writes []lateWrite) error {
 	if r.asJSON {
-		return printJSONLines(r.out, "late", writes...)
+		return cli.PrintJSONLines(r.out, "late", writes...)
 	}
-	const columnWidth = 25 // keeps the pages aligned with each other
-	table := tabwriter.NewWriter(r.out, columnWidth, 0, 2, ' ', 0)
+	table := cli.NewPagedTable(r.out, 25)
 	if r.summary.Late == 0 && len(writes) > 0 {
 		fmt.Fprintln(table, "WRITTEN (UTC)\tREGION\tLATE WRITE\tKEY")
 	}
@@ -177,7 +169,7 @@ func (r *outageReport) printLate(writes []lateWrite) error {
 		if string(w.Current) == "null" {
 			state += " (deleted)"
 		}
-		printable.Fprintf(table, "%s\t%s\t%s\t%s%s\n", w.Written.At.Format(writeTimeLayout), w.Written.Region, state, w.Key, kept)
+		table.Row(w.Written.At.Format(writeTimeLayout), w.Written.Region, state, string(w.Key)+kept)
 	}
 	return table.Flush()
 }
@@ -194,21 +186,10 @@ func (r *outageReport) listLost(ctx context.Context) error {
 	r.addGaps(slices.Sorted(maps.Values(l.notices))...)
 	r.summary.Lost = len(l.rows)
 	if r.asJSON {
-		return cmp.Or(err, printJSONLines(r.out, "lost", l.rows...))
+		return cmp.Or(err, cli.PrintJSONLines(r.out, "lost", l.rows...))
 	}
 	if r.summary.Late > 0 && r.summary.Lost > 0 {
 		fmt.Fprintln(r.out)
 	}
 	return cmp.Or(err, l.showRows())
-}
-
-// printJSONLines prints each value as the only member of an object.
-func printJSONLines[T any](out io.Writer, member string, values ...T) error {
-	lines := json.NewEncoder(out)
-	for _, v := range values {
-		if err := lines.Encode(map[string]T{member: v}); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/region/server"
 )
@@ -16,7 +17,7 @@ import (
 func setPause(cmd *cobra.Command, endpoint, table, region, verb string) error {
 	body, err := operations.Ask(cmd.Context(), http.MethodPost, endpoint, replicationPath(table, region, verb)+"?report=true")
 	if err != nil {
-		return fmt.Errorf("%s: %w", endpoint, explain(err))
+		return fmt.Errorf("%s: %w", endpoint, operations.Explain(err))
 	}
 	result := struct {
 		Action string `json:"action"`
@@ -31,7 +32,7 @@ func setPause(cmd *cobra.Command, endpoint, table, region, verb string) error {
 	} else if verb == "resume" {
 		result.Unconfirmed = "this node's release does not check it"
 	}
-	return printOutcome(cmd, result, "%s", describePause(result.PauseOutcome, table, region, verb))
+	return cli.PrintOutcome(cmd, result, "%s", describePause(result.PauseOutcome, table, region, verb))
 }
 
 func describePause(o server.PauseOutcome, table, region, verb string) string {

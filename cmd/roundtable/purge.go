@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
@@ -14,6 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cmd/cli"
+	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/region/server"
 )
@@ -50,23 +51,20 @@ machine of a node. "roundtable status" shows how much stream data each table ret
 			}
 			return nil
 		},
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if o.allDeleted {
-				return narrate(cmd, func(text io.Writer) (any, error) { return o.runAllDeleted(cmd.Context(), text, cmd.ErrOrStderr()) })
-			}
-			return narrate(cmd, func(text io.Writer) (any, error) { return o.run(cmd.Context(), args[0], text, cmd.ErrOrStderr()) })
-		},
 	}
 	flags := cmd.Flags()
-	endpointFlag(cmd, &o.endpoint)
-	jsonFlag(cmd)
 	flags.BoolVar(&o.stream, "stream", false, "purge stream records, including those of disabled streams")
 	flags.BoolVar(&o.conflicts, "conflicts", false, "purge conflict records")
 	flags.BoolVar(&o.deleted, "deleted", false, "purge the deleted tables of this name instead of the existing one")
 	flags.BoolVar(&o.allDeleted, "all-deleted", false, "purge all deleted tables, in place of TABLE")
 	flags.DurationVar(&o.olderThan, "older-than", 0, "keep records younger than this")
 	flags.BoolVar(&o.yes, "yes", false, "confirm that the records are deleted permanently")
-	return cmd
+	return narratedCommand(cmd, func(endpoint string, args []string, text io.Writer) (any, error) {
+		if o.endpoint = endpoint; o.allDeleted {
+			return o.runAllDeleted(cmd.Context(), text, cmd.ErrOrStderr())
+		}
+		return o.run(cmd.Context(), args[0], text, cmd.ErrOrStderr())
+	})
 }
 
 // kinds returns the kinds of records to purge, if the flags confirm that for a subject.
@@ -91,9 +89,9 @@ func (o *purgeOptions) runAllDeleted(ctx context.Context, out, progress io.Write
 	if _, err := o.kinds("all deleted tables"); err != nil {
 		return nil, err
 	}
-	var status process.Status
-	if err := read(ctx, http.MethodGet, o.endpoint, "/status", &status); err != nil {
-		return nil, fmt.Errorf("%s: %w", o.endpoint, err)
+	status, err := operations.Get[process.Status]("/status").Do(ctx, o.endpoint)
+	if err != nil {
+		return nil, err
 	}
 	o.deleted = true
 	tables, done := []any{}, map[string]bool{}
@@ -113,7 +111,7 @@ func (o *purgeOptions) runAllDeleted(ctx context.Context, out, progress io.Write
 		return nil, fmt.Errorf("%d of %d deleted tables were not purged: %w", len(errs), len(done), errs[0])
 	}
 	fmt.Fprintf(out, "purged %d deleted tables\n", len(tables))
-	return object{"tables": tables}, ctx.Err()
+	return cli.Object{"tables": tables}, ctx.Err()
 }
 
 func (o *purgeOptions) run(ctx context.Context, table string, out, progress io.Writer) (any, error) {
@@ -124,12 +122,11 @@ func (o *purgeOptions) run(ctx context.Context, table string, out, progress io.W
 	query := url.Values{"older-than": {o.olderThan.String()}, "deleted": {strconv.FormatBool(o.deleted)}}
 	purged := map[string]uint64{}
 	for _, kind := range kinds {
-		path := "/purge/" + url.PathEscape(table) + "/" + kind + "?" + query.Encode()
 		var total uint64
 		for {
-			var part server.Purged
-			if err := read(ctx, http.MethodPost, o.endpoint, path, &part); err != nil {
-				return nil, fmt.Errorf("%s: %w", o.endpoint, err)
+			part, err := operations.Post[server.Purged]("/purge/%s/%s", table, kind).WithQuery(query).Do(ctx, o.endpoint)
+			if err != nil {
+				return nil, err
 			}
 			if total += part.Records; !part.More {
 				break
@@ -141,7 +138,7 @@ func (o *purgeOptions) run(ctx context.Context, table string, out, progress io.W
 		}
 		purged[kind] = total
 	}
-	return object{"table": table, "purged": purged}, nil
+	return cli.Object{"table": table, "purged": purged}, nil
 }
 
 // showRetained is the part of "roundtable status" that lists what a purge could free.

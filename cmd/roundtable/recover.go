@@ -11,14 +11,13 @@ import (
 	"slices"
 	"strings"
 	"syscall"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
-	"github.com/roundtabledb/roundtable/region/printable"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -64,7 +63,7 @@ region is reachable. If this region has lost its quorum too, recover it first.`,
 				if err := connect(cmd, operations.Unambiguous); err != nil {
 					return err
 				}
-				return narrate(cmd, func(text io.Writer) (any, error) { return strong.run(cmd.Context(), yes, cmd.InOrStdin(), text) })
+				return cli.Narrate(cmd, func(text io.Writer) (any, error) { return strong.run(cmd.Context(), yes, cmd.InOrStdin(), text) })
 			}
 			if dir == "" {
 				return errors.New("specify --data-dir or --lost-regions")
@@ -73,7 +72,7 @@ region is reachable. If this region has lost its quorum too, recover it first.`,
 			if err != nil {
 				return err
 			}
-			return narrate(cmd, func(text io.Writer) (any, error) {
+			return cli.Narrate(cmd, func(text io.Writer) (any, error) {
 				return recoverRegion(cmd.Context(), node.Config{Dir: dir, Keys: keys, Cluster: name}, &tls, yes, cmd.InOrStdin(), text)
 			})
 		},
@@ -88,7 +87,7 @@ region is reachable. If this region has lost its quorum too, recover it first.`,
 	allowFailover(cmd)
 	operationsFlags(cmd, &strong.endpoint)
 	cmd.Flag("endpoint").Usage = "with --lost-regions: " + endpointUsage
-	jsonFlag(cmd)
+	cli.JSONFlag(cmd)
 	return cmd
 }
 
@@ -142,11 +141,11 @@ func recoverRegion(ctx context.Context, c node.Config, tls *tlsSettings, yes boo
 		return nil, err
 	}
 	fmt.Fprintf(out, "\nStart this node normally, and the other nodes with empty data directories. After they join,\npartitions are replicated to three peers again.\n")
-	partitions := []object{}
+	partitions := []cli.Object{}
 	for _, p := range done.Partitions {
-		partitions = append(partitions, object{"table": p.Table, "group": p.Group, "items": p.Items, "missing": p.Missing, "behind": p.Behind, "damaged": p.Damaged})
+		partitions = append(partitions, cli.Object{"table": p.Table, "group": p.Group, "items": p.Items, "missing": p.Missing, "behind": p.Behind, "damaged": p.Damaged})
 	}
-	return object{"region": done.Region, "node": done.Node, "partitions": partitions}, nil
+	return cli.Object{"region": done.Region, "node": done.Node, "partitions": partitions}, nil
 }
 
 // confirmRegion asks for the operator's agreement.
@@ -211,7 +210,7 @@ func nodeNames(r *node.Remains) []string {
 
 // showRemains prints the surviving state of each partition.
 func showRemains(out io.Writer, r *node.Remains) error {
-	w := tabwriter.NewWriter(out, 2, 4, 2, ' ', 0)
+	w := cli.NewTable(out)
 	fmt.Fprintln(w, "TABLE\tGROUP\tITEMS\tLAST ENTRY\tNEWEST WRITE\tNOTE")
 	for _, p := range r.Partitions {
 		note, written := "-", "-"
@@ -228,7 +227,7 @@ func showRemains(out io.Writer, r *node.Remains) error {
 		if !p.Written.IsZero() {
 			written = p.Written.UTC().Format(time.RFC3339)
 		}
-		printable.Fprintf(w, "%s\t%s\t%d\t%d\t%s\t%s\n", p.Table, p.Group, p.Items, p.Last, written, note)
+		w.Row(p.Table, p.Group, p.Items, p.Last, written, note)
 	}
 	return w.Flush()
 }

@@ -8,15 +8,14 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net/http"
-	"net/url"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cmd/cli"
+	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/region/printable"
 	"github.com/roundtabledb/roundtable/replication/union"
 )
@@ -39,11 +38,8 @@ These tables will become regional tables of %s. This cannot be undone.
 `
 
 func (o *strongRecovery) call(ctx context.Context, what string) (*union.RecoveryReport, error) {
-	report := new(union.RecoveryReport)
-	if err := read(ctx, http.MethodPost, o.endpoint, "/recover/"+url.PathEscape(strings.Join(o.lost, ","))+"/"+what, report); err != nil {
-		return nil, fmt.Errorf("%s: %w", o.endpoint, err)
-	}
-	return report, nil
+	report, err := operations.Post[union.RecoveryReport]("/recover/%s/%s", strings.Join(o.lost, ","), what).Do(ctx, o.endpoint)
+	return &report, err
 }
 
 func (o *strongRecovery) run(ctx context.Context, yes bool, in io.Reader, out io.Writer) (any, error) {
@@ -79,7 +75,7 @@ func showTransactions(out io.Writer, found *union.TransactionFindings) error {
 	if found == nil {
 		return nil
 	}
-	w := tabwriter.NewWriter(out, 2, 4, 2, ' ', 0)
+	w := cli.NewTable(out)
 	if n := len(found.Partial) + found.Omitted; n > 0 {
 		fmt.Fprintf(w, "\nWarning: %s took effect only in part. Repair these items:\n\nTRANSACTION\tCOMMITTED\tWRITE\tTABLE\tKEY\n", plural(n, "transaction"))
 	}
@@ -128,7 +124,7 @@ func (o *strongRecovery) start(ctx context.Context, r *union.RecoveryReport, yes
 }
 
 func showCopies(out io.Writer, r *union.RecoveryReport) error {
-	w := tabwriter.NewWriter(out, 2, 4, 2, ' ', 0)
+	w := cli.NewTable(out)
 	fmt.Fprintln(w, "TABLE\tGROUP\tNODE\tITEMS\tLAST ENTRY\tNEWEST WRITE\tNOTE")
 	for _, t := range r.Tables {
 		name := cmp.Or(t.Name, "id "+t.ID)
@@ -153,7 +149,7 @@ func showCopies(out io.Writer, r *union.RecoveryReport) error {
 			if c.Written.UnixMilli() > 0 {
 				written = c.Written.UTC().Format(time.RFC3339)
 			}
-			printable.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%s\t%s\n", name, c.Group, c.Peer.Node, c.Items, c.Last, written, note)
+			w.Row(name, c.Group, c.Peer.Node, c.Items, c.Last, written, note)
 		}
 	}
 	if r.CatalogDamaged {

@@ -5,18 +5,18 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"net/http"
 	"net/url"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cmd/cli"
+	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/region/server"
 	"github.com/roundtabledb/roundtable/replication/link"
 )
@@ -42,7 +42,7 @@ Run it with sudo on any running node's machine, or with authorized AWS credentia
 }
 
 func regionLinkCommand() *cobra.Command {
-	var endpoint, bandwidth, accept string
+	var bandwidth, accept string
 	var useRemotes bool
 	cmd := &cobra.Command{
 		Use:   "link REGION [HOST:PORT...]",
@@ -61,48 +61,44 @@ unavailable until they have been backfilled. Run the command in each of the othe
   roundtable region link us-east-1 --bandwidth 10MB
   roundtable region link us-east-1 --bandwidth none`,
 		Args: cobra.MinimumNArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			query := url.Values{}
-			if len(args) > 1 {
-				query.Set("addresses", strings.Join(splitList(args[1:]...), ","))
-			}
-			if useRemotes {
-				query.Set("use-remotes", "")
-			}
-			if cmd.Flags().Changed("accept") {
-				query.Set("accept", accept)
-			}
-			if cmd.Flags().Changed("bandwidth") {
-				bytes, err := parseBandwidth("bandwidth", bandwidth)
-				if err != nil {
-					return err
-				}
-				query.Set("bandwidth", strconv.FormatInt(bytes, 10))
-			}
-			if err := changeLink(cmd.Context(), endpoint, args[0], "link", query); err != nil {
-				return err
-			}
-			return narrate(cmd, func(text io.Writer) (any, error) {
-				fmt.Fprintf(text, "region %s is linked\n", args[0])
-				links, err := awaitLink(cmd.Context(), endpoint, args[0])
-				if err != nil { // the caller may lack only the permission to list
-					fmt.Fprintf(cmd.ErrOrStderr(), "the link's state is unknown: %v\n", err)
-					return object{"linked": args[0]}, nil
-				}
-				return object{"linked": args[0], "links": links}, showLinks(text, links)
-			})
-		},
 	}
-	endpointFlag(cmd, &endpoint)
-	jsonFlag(cmd)
 	cmd.Flags().StringVar(&bandwidth, "bandwidth", "", "cap per second, such as 500KB, 10MB, 8MiB or 100Mbit, or none")
 	cmd.Flags().StringVar(&accept, "accept", "", "make the cluster with this `ID` the region, in place of the known one")
 	cmd.Flags().BoolVar(&useRemotes, "use-remotes", false, "drop the stored addresses and use those in --remotes")
-	return cmd
+	return operatorCommand(cmd, func(endpoint string, args []string) error {
+		query := url.Values{}
+		if len(args) > 1 {
+			query.Set("addresses", strings.Join(splitList(args[1:]...), ","))
+		}
+		if useRemotes {
+			query.Set("use-remotes", "")
+		}
+		if cmd.Flags().Changed("accept") {
+			query.Set("accept", accept)
+		}
+		if cmd.Flags().Changed("bandwidth") {
+			bytes, err := parseBandwidth("bandwidth", bandwidth)
+			if err != nil {
+				return err
+			}
+			query.Set("bandwidth", strconv.FormatInt(bytes, 10))
+		}
+		if err := changeLink(cmd.Context(), endpoint, args[0], "link", query); err != nil {
+			return err
+		}
+		return cli.Narrate(cmd, func(text io.Writer) (any, error) {
+			fmt.Fprintf(text, "region %s is linked\n", args[0])
+			links, err := awaitLink(cmd.Context(), endpoint, args[0])
+			if err != nil { // the caller may lack only the permission to list
+				fmt.Fprintf(cmd.ErrOrStderr(), "the link's state is unknown: %v\n", err)
+				return cli.Object{"linked": args[0]}, nil
+			}
+			return cli.Object{"linked": args[0], "links": links}, showLinks(text, links)
+		})
+	})
 }
 
 func regionUnlinkCommand() *cobra.Command {
-	var endpoint string
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "unlink REGION",
@@ -115,56 +111,39 @@ replicas become REGION_DISABLED, and changes are kept for them until they are de
 UpdateTable. Strong tables continue as if REGION were unreachable.`,
 		Example: "  roundtable region unlink us-east-1",
 		Args:    cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			query := url.Values{}
-			if force {
-				query.Set("force", "")
-			}
-			if err := changeLink(cmd.Context(), endpoint, args[0], "unlink", query); err != nil {
-				return err
-			}
-			return printOutcome(cmd, object{"unlinked": args[0]}, "region %s is unlinked", args[0])
-		},
 	}
-	endpointFlag(cmd, &endpoint)
-	jsonFlag(cmd)
 	cmd.Flags().BoolVar(&force, "force", false, "unlink the region even if it shares tables with this one")
-	return cmd
+	return operatorCommand(cmd, func(endpoint string, args []string) error {
+		query := url.Values{}
+		if force {
+			query.Set("force", "")
+		}
+		if err := changeLink(cmd.Context(), endpoint, args[0], "unlink", query); err != nil {
+			return err
+		}
+		return cli.PrintOutcome(cmd, cli.Object{"unlinked": args[0]}, "region %s is unlinked", args[0])
+	})
 }
 
 func regionListCommand() *cobra.Command {
-	var endpoint string
-	cmd := &cobra.Command{
+	return requestCommand(&cobra.Command{
 		Use:   "list",
 		Short: "List the links to other regions",
 		Long: `Lists each link with the source of its addresses (catalog or remotes) and its bandwidth cap.
 Every node is asked whether it is connected, and why not.`,
 		Example: "  roundtable region list\n  roundtable region list --json",
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			links, err := listLinks(cmd.Context(), endpoint)
-			if err != nil {
-				return fmt.Errorf("%s: %w", endpoint, err)
-			}
-			return printResult(cmd, links, showLinks)
-		},
-	}
-	endpointFlag(cmd, &endpoint)
-	jsonFlag(cmd)
-	return cmd
+	}, showLinks, func([]string) operations.Request[[]server.LinkStatus] { return getLinks })
 }
 
 func changeLink(ctx context.Context, endpoint, region, verb string, query url.Values) error {
 	if strings.Trim(region, "./") == "" || strings.Contains(region, "=") {
 		return fmt.Errorf("invalid region name %q: expected a name such as us-east-1, with any addresses as further arguments", region)
 	}
-	return change(ctx, endpoint, "/regions/"+url.PathEscape(region)+"/"+verb+"?"+query.Encode())
+	return operations.Change(ctx, endpoint, operations.Path("/regions/%s/%s?", region, verb)+query.Encode())
 }
 
-func listLinks(ctx context.Context, endpoint string) (links []server.LinkStatus, err error) {
-	err = read(ctx, http.MethodGet, endpoint, "/regions", &links)
-	return links, err
-}
+var getLinks = operations.Get[[]server.LinkStatus]("/regions")
 
 // awaitLink lists one link, once it is up or has had time to connect.
 func awaitLink(ctx context.Context, endpoint, region string) ([]server.LinkStatus, error) {
@@ -172,7 +151,7 @@ func awaitLink(ctx context.Context, endpoint, region string) ([]server.LinkStatu
 		if !duty.Sleep(ctx, connectPoll) {
 			return nil, context.Cause(ctx)
 		}
-		links, err := listLinks(ctx, endpoint)
+		links, err := getLinks.WithoutEndpoint().Do(ctx, endpoint)
 		links = slices.DeleteFunc(links, func(l server.LinkStatus) bool { return l.Region != region })
 		if len(links) == 0 || links[0].State == server.LinkUp || time.Now().After(deadline) {
 			return links, err
@@ -185,7 +164,7 @@ func showLinks(out io.Writer, links []server.LinkStatus) error {
 		_, err := fmt.Fprintln(out, "No regions are linked.")
 		return err
 	}
-	w := tabwriter.NewWriter(out, 2, 4, 2, ' ', 0)
+	w := cli.NewTable(out)
 	fmt.Fprintln(w, "REGION\tSOURCE\tSTATE\tNODES\tBANDWIDTH\tADDRESSES")
 	var notes []string
 	for _, l := range links {

@@ -4,11 +4,12 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net/http"
 	"net/url"
 
 	"github.com/spf13/cobra"
 
+	"github.com/roundtabledb/roundtable/cmd/cli"
+	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/replication/repair"
 )
 
@@ -40,23 +41,19 @@ The verify command can be run from anywhere.`,
 			"Makes the replica in REGION ACTIVE although it LACKS ITEMS. It is refused while another replica can finish the backfill. Run it in REGION.",
 			"the replica of %s in %s becomes ACTIVE with the items that it has"},
 	} {
-		var endpoint string
 		sub := &cobra.Command{
 			Use: verb.name + " TABLE REGION", Short: verb.short, Long: verb.long, Args: cobra.ExactArgs(2),
 			Example: "  roundtable replication " + verb.name + " orders us-east-1",
-			RunE: func(cmd *cobra.Command, args []string) error {
-				if verb.name == "pause" || verb.name == "resume" {
-					return setPause(cmd, endpoint, args[0], args[1], verb.name)
-				}
-				if err := changeReplication(cmd.Context(), endpoint, args[0], args[1], verb.name); err != nil {
-					return err
-				}
-				return printOutcome(cmd, object{"table": args[0], "region": args[1], "action": verb.name}, verb.done, args[0], args[1])
-			},
 		}
-		endpointFlag(sub, &endpoint)
-		jsonFlag(sub)
-		cmd.AddCommand(sub)
+		cmd.AddCommand(operatorCommand(sub, func(endpoint string, args []string) error {
+			if verb.name == "pause" || verb.name == "resume" {
+				return setPause(sub, endpoint, args[0], args[1], verb.name)
+			}
+			if err := changeReplication(sub.Context(), endpoint, args[0], args[1], verb.name); err != nil {
+				return err
+			}
+			return cli.PrintOutcome(sub, cli.Object{"table": args[0], "region": args[1], "action": verb.name}, verb.done, args[0], args[1])
+		}))
 	}
 	cmd.AddCommand(replicationWaitCommand(), replicationVerifyCommand(), resetVersionsCommand(), outageCommand())
 	return cmd
@@ -64,15 +61,15 @@ The verify command can be run from anywhere.`,
 
 // changeReplication asks a node to pause or resume a table's replication with another region.
 func changeReplication(ctx context.Context, endpoint, table, region, verb string) error {
-	return change(ctx, endpoint, replicationPath(table, region, verb))
+	return operations.Change(ctx, endpoint, replicationPath(table, region, verb))
 }
 
 func replicationPath(table, region, verb string) string {
-	return "/replication/" + url.PathEscape(table) + "/" + url.PathEscape(region) + "/" + verb
+	return operations.Path("/replication/%s/%s/%s", table, region, verb)
 }
 
 func replicationVerifyCommand() *cobra.Command {
-	var endpoint, resume string
+	var resume string
 	cmd := &cobra.Command{
 		Use:   "verify TABLE",
 		Short: "Compare a table with other regions and repair differences",
@@ -85,16 +82,11 @@ name that it has printed.`,
 		Example: `  roundtable replication verify orders
   roundtable replication verify orders --endpoint http://10.0.1.5:8080`,
 		Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return narrate(cmd, func(text io.Writer) (any, error) {
-				return verifyReplicas(cmd.Context(), endpoint, args[0], resume, text, cmd.ErrOrStderr())
-			})
-		},
 	}
 	resumeFlag(cmd, &resume)
-	endpointFlag(cmd, &endpoint)
-	jsonFlag(cmd)
-	return cmd
+	return narratedCommand(cmd, func(endpoint string, args []string, text io.Writer) (any, error) {
+		return verifyReplicas(cmd.Context(), endpoint, args[0], resume, text, cmd.ErrOrStderr())
+	})
 }
 
 // verifyReplicas starts or resumes a comparison, and prints its progress and its result.
@@ -108,10 +100,9 @@ func verifyReplicas(ctx context.Context, endpoint, table, resume string, out, pr
 	}
 	hint := resumeHint(progress)
 	for told := v; !v.Done; {
-		path := "/replication/" + url.PathEscape(table) + "/verify?run=" + url.QueryEscape(v.Run)
-		v = repair.Verified{}
-		if err := read(ctx, http.MethodPost, endpoint, path, &v); err != nil {
-			return nil, fmt.Errorf("%s: %w", endpoint, err)
+		var err error
+		if v, err = operations.Post[repair.Verified]("/replication/%s/verify", table).WithQuery(url.Values{"run": {v.Run}}).Do(ctx, endpoint); err != nil {
+			return nil, err
 		}
 		hint(v.Run)
 		if !v.Done && (v.Items > told.Items || v.Percent > told.Percent) {

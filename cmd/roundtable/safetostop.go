@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
-	"net/url"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cluster/hosted"
+	"github.com/roundtabledb/roundtable/cmd/cli"
+	"github.com/roundtabledb/roundtable/cmd/operations"
 )
 
 var (
@@ -20,7 +20,6 @@ var (
 )
 
 func safeToStopCommand() *cobra.Command {
-	var endpoint string
 	cmd := &cobra.Command{
 		Use:   "safe-to-stop NODE",
 		Short: "Check that all partitions keep a quorum without a node",
@@ -33,22 +32,19 @@ The exit status is 0 if the node is safe to stop, 69 if it is not, 75 if some pa
 not be checked, and 1 for other errors, such as an unknown node or an unreachable endpoint.`,
 		Example: `  roundtable node safe-to-stop d && systemctl restart roundtable`,
 		Args:    cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return safeToStop(cmd.Context(), cmd.OutOrStdout(), endpoint, args[0], wantsJSON(cmd))
-		},
 	}
-	endpointFlag(cmd, &endpoint)
-	jsonFlag(cmd)
-	return cmd
+	return operatorCommand(cmd, func(endpoint string, args []string) error {
+		return safeToStop(cmd.Context(), cmd.OutOrStdout(), endpoint, args[0], cli.WantsJSON(cmd))
+	})
 }
 
 func safeToStop(ctx context.Context, out io.Writer, endpoint, id string, asJSON bool) error {
-	var report hosted.StopReport
-	if err := read(ctx, http.MethodGet, endpoint, "/nodes/"+url.PathEscape(id)+"/safe-to-stop", &report); err != nil {
+	report, err := operations.Get[hosted.StopReport]("/nodes/%s/safe-to-stop", id).WithoutEndpoint().Do(ctx, endpoint)
+	if err != nil {
 		return err
 	}
 	if asJSON {
-		if err := printIndented(out, report); err != nil {
+		if err := cli.PrintJSON(out, report); err != nil {
 			return err
 		}
 	} else {

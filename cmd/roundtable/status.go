@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,6 +16,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/clock"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/region/printable"
 	"github.com/roundtabledb/roundtable/region/process"
@@ -43,7 +43,7 @@ Each list starts with what needs attention. Long lists are cut short, unless you
   roundtable status --endpoint http://127.0.0.1:8001 --endpoint http://127.0.0.1:8002 --json`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if len(filter.tables) > 0 && (production || wantsJSON(cmd)) {
+			if len(filter.tables) > 0 && (production || cli.WantsJSON(cmd)) {
 				return errors.New("--table cannot be used with --json or --production, which always cover all tables")
 			}
 			var all []process.Status
@@ -63,14 +63,14 @@ Each list starts with what needs attention. Long lists are cut short, unless you
 			if err := filter.check(all); err != nil {
 				return err
 			}
-			if err := printResult(cmd, all, filter.showRegions); err != nil || !check {
+			if err := cli.PrintResult(cmd, all, filter.showRegions); err != nil || !check {
 				return err
 			}
 			return checkRegions(all)
 		},
 	}
 	readEndpointFlag(cmd, &endpoints)
-	jsonFlag(cmd)
+	cli.JSONFlag(cmd)
 	cmd.Flags().StringSliceVar(&filter.tables, "table", nil, "show only these tables, in full; * matches any text (repeatable)")
 	ignoreVariable(cmd, "table")
 	cmd.Flags().BoolVar(&filter.all, "all", false, "do not cut long lists short")
@@ -96,12 +96,12 @@ func ask(ctx context.Context, endpoint string) (process.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	s, err := operations.Status(ctx, endpoint)
-	return s, explain(err)
+	return s, operations.Explain(err)
 }
 
 // show prints a region as tables for people.
 func (f statusFilter) show(out io.Writer, status process.Status) error {
-	w, v := tabwriter.NewWriter(out, 2, 4, 2, ' ', 0), f.view(status)
+	w, v := cli.NewTable(out), f.view(status)
 	s := v.Status
 	fmt.Fprintf(w, "REGION %s\treported by node %s\n\n", s.Region, s.Node)
 	if s.Restricted {

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/region/printable"
 	"github.com/roundtabledb/roundtable/region/process"
@@ -46,7 +47,7 @@ func checkProduction(cmd *cobra.Command, endpoints []string, statuses []process.
 		}
 		results = append(results, r)
 	}
-	return errors.Join(printResult(cmd, results, showProduction), verdict)
+	return errors.Join(cli.PrintResult(cmd, results, showProduction), verdict)
 }
 
 func productionResultOf(ctx context.Context, endpoint string, s process.Status) productionResult {
@@ -77,7 +78,7 @@ func productionResultOf(ctx context.Context, endpoint string, s process.Status) 
 	case refused && refusal.Denied():
 		r.skip(nil, skipped+": "+oneLine(refusal.Text), "load an admin profile, or use keys that allow roundtable:CheckProduction")
 	case err != nil:
-		r.skip(nil, skipped+": "+oneLine(explain(err).Error()), "run the check again")
+		r.skip(nil, skipped+": "+oneLine(operations.Explain(err).Error()), "run the check again")
 	default:
 		r.Checked, r.Findings = append(r.Checked, report.Checked...), append(r.Findings, report.Findings...)
 		if len(report.Unchecked) > 0 {

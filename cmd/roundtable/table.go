@@ -1,16 +1,14 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"io"
-	"net/http"
-	"net/url"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
+	"github.com/roundtabledb/roundtable/cmd/cli"
+	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/region/server"
 )
 
@@ -24,8 +22,7 @@ func tableCommand() *cobra.Command {
 }
 
 func tablePartitionsCommand() *cobra.Command {
-	var endpoint string
-	cmd := &cobra.Command{
+	return requestCommand(&cobra.Command{
 		Use:   "partitions TABLE",
 		Short: "List a table's partitions",
 		Long: `Lists a table's partitions in key order, with their Raft groups, ranges of partition key
@@ -34,28 +31,15 @@ stream and conflict records.`,
 		Example: `  roundtable table partitions orders
   roundtable table partitions orders --json`,
 		Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			list, err := listPartitions(cmd.Context(), endpoint, args[0])
-			if err != nil {
-				return err
-			}
-			return printResult(cmd, list, showPartitionList)
-		},
-	}
-	endpointFlag(cmd, &endpoint)
-	jsonFlag(cmd)
-	return cmd
+	}, showPartitionList, func(args []string) operations.Request[server.PartitionList] { return getPartitions(args[0]) })
 }
 
-func listPartitions(ctx context.Context, endpoint, table string) (list server.PartitionList, _ error) {
-	if err := read(ctx, http.MethodGet, endpoint, "/partitions/"+url.PathEscape(table), &list); err != nil {
-		return list, fmt.Errorf("%s: %w", endpoint, err)
-	}
-	return list, nil
+func getPartitions(table string) operations.Request[server.PartitionList] {
+	return operations.Get[server.PartitionList]("/partitions/%s", table)
 }
 
 func showPartitionList(out io.Writer, list server.PartitionList) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := cli.NewTable(out)
 	fmt.Fprintln(w, "GROUP\tSTATE\tHASHES\tITEMS\tBYTES\tLEADER\tNODES")
 	row := func(p server.Partition, state string) {
 		nodes := make([]string, len(p.Nodes))

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,6 +18,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/errcode"
+	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/region/server"
 )
@@ -43,7 +43,7 @@ type tableSplit struct {
 
 	mu            sync.Mutex // serializes the output of concurrent splits
 	out, progress io.Writer
-	done          []object
+	done          []cli.Object
 }
 
 func tableSplitCommand() *cobra.Command {
@@ -61,29 +61,26 @@ the splits in progress still finish.`,
 		Example: `  roundtable table split orders --partitions 16
   roundtable table split orders --group g1798443038120417`,
 		Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if cmd.Flags().Changed("partitions") && (s.partitions < 1 || s.partitions > maxSplitPartitions) {
-				return fmt.Errorf("--partitions must be between 1 and %d", maxSplitPartitions)
-			}
-			split := s.splitLargest
-			if cmd.Flags().Changed("group") {
-				split = s.splitGroup
-			}
-			return narrate(cmd, func(text io.Writer) (any, error) {
-				s.table, s.out, s.progress, s.done = args[0], text, cmd.ErrOrStderr(), []object{}
-				if err := split(cmd.Context()); err != nil {
-					return nil, err
-				}
-				return object{"table": s.table, "splits": s.done}, nil
-			})
-		},
 	}
-	endpointFlag(cmd, &s.endpoint)
-	jsonFlag(cmd)
 	cmd.Flags().StringVar(&s.group, "group", "", `split the partition of this Raft group, as listed by "roundtable table partitions"`)
 	cmd.Flags().IntVar(&s.partitions, "partitions", 0, "split until the table has this many partitions")
 	cmd.MarkFlagsMutuallyExclusive("group", "partitions")
-	return cmd
+	return operatorCommand(cmd, func(endpoint string, args []string) error {
+		if cmd.Flags().Changed("partitions") && (s.partitions < 1 || s.partitions > maxSplitPartitions) {
+			return fmt.Errorf("--partitions must be between 1 and %d", maxSplitPartitions)
+		}
+		split := s.splitLargest
+		if cmd.Flags().Changed("group") {
+			split = s.splitGroup
+		}
+		return cli.Narrate(cmd, func(text io.Writer) (any, error) {
+			s.endpoint, s.table, s.out, s.progress, s.done = endpoint, args[0], text, cmd.ErrOrStderr(), []cli.Object{}
+			if err := split(cmd.Context()); err != nil {
+				return nil, err
+			}
+			return cli.Object{"table": s.table, "splits": s.done}, nil
+		})
+	})
 }
 
 func (s *tableSplit) splitGroup(ctx context.Context) error {
@@ -97,7 +94,7 @@ func (s *tableSplit) splitGroup(ctx context.Context) error {
 // splitLargest splits in rounds until the table has enough partitions: by default, one more.
 func (s *tableSplit) splitLargest(ctx context.Context) error {
 	for {
-		list, err := listPartitions(ctx, s.endpoint, s.table)
+		list, err := getPartitions(s.table).Do(ctx, s.endpoint)
 		if err != nil {
 			return err
 		}
@@ -172,7 +169,7 @@ func (s *tableSplit) split(ctx context.Context, group cluster.GroupID) error {
 
 // splitOnce begins a split and waits for its children.
 func (s *tableSplit) splitOnce(ctx context.Context, group cluster.GroupID) error {
-	path := fmt.Sprintf("/partitions/%s/%d/split", url.PathEscape(s.table), uint64(group))
+	path := operations.Path("/partitions/%s/%s/split", s.table, strconv.FormatUint(uint64(group), 10))
 	start, query := time.Now(), ""
 	for {
 		var p server.SplitProgress
@@ -180,13 +177,13 @@ func (s *tableSplit) splitOnce(ctx context.Context, group cluster.GroupID) error
 		err := operations.Read(request, http.MethodPost, s.endpoint, path+query, &p)
 		cancel()
 		if err != nil {
-			return fmt.Errorf("%s: split %v: %w", s.endpoint, group, errcode.Of(err).Wrap(explain(err)))
+			return fmt.Errorf("%s: split %v: %w", s.endpoint, group, errcode.Of(err).Wrap(operations.Explain(err)))
 		}
 		if p.Done {
 			s.print(s.out, "split %v into %v and %v", group, p.Left, p.Right)
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			s.done = append(s.done, object{"group": group, "left": p.Left, "right": p.Right})
+			s.done = append(s.done, cli.Object{"group": group, "left": p.Left, "right": p.Right})
 			return nil
 		}
 		s.print(s.progress, "still splitting %v after %v", group, time.Since(start).Round(time.Second))

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/internal/top"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/region/insights"
@@ -36,11 +37,11 @@ Run it with sudo on any node's machine, or with authorized AWS credentials.`,
 				return fmt.Errorf("--limit must be between 1 and %d", insights.MaxKeys)
 			}
 			query.Sample, query.TableOnly = view.Interval, query.Index == ""
-			view.JSON, view.Out, view.Warnings = wantsJSON(cmd), cmd.OutOrStdout(), cmd.ErrOrStderr()
+			view.JSON, view.Out, view.Warnings = cli.WantsJSON(cmd), cmd.OutOrStdout(), cmd.ErrOrStderr()
 			view.Fetch = func(ctx context.Context) (*insights.Report, error) {
 				return operations.HotKeys(ctx, endpoint, args[0], query)
 			}
-			return explain(view.Run(cmd.Context()))
+			return operations.Explain(view.Run(cmd.Context()))
 		},
 	}
 	f := cmd.Flags()
@@ -49,6 +50,6 @@ Run it with sudo on any node's machine, or with authorized AWS credentials.`,
 	f.IntVar(&query.Limit, "limit", 10, "number of keys in each list")
 	f.BoolVar(&view.Once, "once", false, "print one report and exit")
 	readEndpointFlag(cmd, &endpoint)
-	jsonFlag(cmd)
+	cli.JSONFlag(cmd)
 	return cmd
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/tour"
 )
 
@@ -54,20 +55,20 @@ partition. These commands run in a shell with the region's name in $REGION.`,
 			default:
 				return errors.New("--cut, --heal, --stop-node and --start-node must be set together")
 			}
-			return narrate(cmd, func(text io.Writer) (any, error) {
+			return cli.Narrate(cmd, func(text io.Writer) (any, error) {
 				var checks []tour.Check
 				o.Out, o.OnCheck = text, func(c tour.Check) { checks = append(checks, c) }
 				err := tour.Run(cmd.Context(), o)
 				if len(checks) == 0 {
 					return nil, err
 				}
-				return object{"ok": err == nil, "checks": checks}, reported(err)
+				return cli.Object{"ok": err == nil, "checks": checks}, reported(err)
 			})
 		},
 	}
 	f := cmd.Flags()
 	declareEndpoint(cmd, &endpoints, "API port of a region, as REGION=URL or REGION=HOST:PORT")
-	jsonFlag(cmd)
+	cli.JSONFlag(cmd)
 	f.StringVar(&key, "access-key", "", "access key id")
 	f.StringVar(&secret, "secret-key", "", "secret access key")
 	f.StringVar(&cut, "cut", "", "command that partitions $REGION from the other regions")

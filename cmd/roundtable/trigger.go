@@ -1,19 +1,15 @@
 package main
 
 import (
-	"context"
+	"cmp"
 	"errors"
 	"fmt"
-	"net/http"
 	"net/url"
 	"reflect"
-	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/region/lambda"
 )
 
@@ -28,36 +24,19 @@ event source mappings of the Lambda API. Nodes find functions with --function or
 	return cmd
 }
 
-// triggerClient holds the flags of every trigger command.
-type triggerClient struct{ endpoint string }
-
-func (c *triggerClient) flags(cmd *cobra.Command) {
-	endpointFlag(cmd, &c.endpoint)
-	jsonFlag(cmd)
+var triggers = destinationKind[lambda.Description]{
+	collection: "/triggers", reserved: "./", invalidName: `invalid trigger ID %q: "roundtable trigger list" shows the IDs`,
+	showList: showTriggers, show: showTrigger,
 }
 
-// post sends a change and reports the resulting trigger.
-func (c *triggerClient) post(cmd *cobra.Command, path string, request any, verb string) error {
-	ctx, cancel := context.WithTimeout(cmd.Context(), time.Minute)
-	defer cancel()
-	d := lambda.Description{Configuration: new(lambda.Configuration)}
-	if err := operations.Send(ctx, http.MethodPost, c.endpoint, path, request, &d); err != nil {
-		return fmt.Errorf("%s: %w", c.endpoint, explain(err))
+func triggerOutcome(verb string) func(*lambda.Description) (string, error) {
+	return func(d *lambda.Description) (string, error) {
+		d.Configuration = cmp.Or(d.Configuration, new(lambda.Configuration)) // the response may have none of its fields
+		return fmt.Sprintf("%s trigger %s from table %s to function %s.", verb, d.UUID, d.Table, functionName(*d)), nil
 	}
-	return printOutcome(cmd, d, "%s trigger %s from table %s to function %s.", verb, d.UUID, d.Table, functionName(d))
-}
-
-func triggerPath(id string) string { return "/triggers/" + url.PathEscape(id) }
-
-func triggerIDArgument(cmd *cobra.Command, args []string) error {
-	if len(args) == 1 && strings.Trim(args[0], "./") == "" {
-		return fmt.Errorf("invalid trigger ID %q: \"roundtable trigger list\" shows the IDs", args[0])
-	}
-	return cobra.ExactArgs(1)(cmd, args)
 }
 
 func createTriggerCommand() *cobra.Command {
-	var c triggerClient
 	var request lambda.OperatorCreate
 	cmd := &cobra.Command{
 		Use:   "create --table TABLE --function FUNCTION",
@@ -66,106 +45,75 @@ func createTriggerCommand() *cobra.Command {
 must have a stream. By default, a failed batch is retried until it succeeds.`,
 		Example: `  roundtable trigger create --table orders --function notify
   roundtable trigger create --table orders --function notify --filter '{"eventName":["INSERT"]}'`,
-		Args: cobra.NoArgs,
 	}
 	settings := triggerFlags(cmd, true)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
-		if request.Settings, err = settings(); err != nil {
-			return err
-		}
-		if request.Table == "" || request.FunctionName == nil {
-			return errors.New("--table and --function are required")
-		}
-		request.StartingPosition = strings.ToUpper(strings.ReplaceAll(request.StartingPosition, "-", "_"))
-		return c.post(cmd, "/triggers", request, "Created")
-	}
 	cmd.Flags().StringVar(&request.Table, "table", "", "table whose stream the trigger reads")
 	cmd.Flags().StringVar(&request.StartingPosition, "starting-position", "LATEST", "LATEST for new changes only, or TRIM_HORIZON for all that the stream holds")
-	c.flags(cmd)
-	return cmd
+	return triggers.change(cmd, destinationChange[lambda.Description]{
+		request: func() (url.Values, any, error) {
+			var err error
+			if request.Settings, err = settings(); err != nil {
+				return nil, nil, err
+			}
+			if request.Table == "" || request.FunctionName == nil {
+				return nil, nil, errors.New("--table and --function are required")
+			}
+			request.StartingPosition = strings.ToUpper(strings.ReplaceAll(request.StartingPosition, "-", "_"))
+			return nil, request, nil
+		},
+		outcome: triggerOutcome("Created"),
+	})
 }
 
 func listTriggersCommand() *cobra.Command {
-	var c triggerClient
 	var table string
 	cmd := &cobra.Command{
 		Use:     "list",
 		Short:   "List the region's triggers",
 		Long:    `Lists the region's triggers with their state and the result of their last invocation.`,
 		Example: `  roundtable trigger list --table orders`,
-		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			var list []lambda.Description
-			if err := read(cmd.Context(), http.MethodGet, c.endpoint, "/triggers", &list); err != nil {
-				return fmt.Errorf("%s: %w", c.endpoint, err)
-			}
-			list = slices.DeleteFunc(list, func(d lambda.Description) bool { return table != "" && d.Table != table })
-			return printResult(cmd, list, showTriggers)
-		},
 	}
 	cmd.Flags().StringVar(&table, "table", "", "only the triggers of this table")
-	c.flags(cmd)
-	return cmd
+	return triggers.list(cmd, func(d lambda.Description) bool { return table != "" && d.Table != table })
 }
 
 func describeTriggerCommand() *cobra.Command {
-	var c triggerClient
-	cmd := &cobra.Command{
+	return triggers.describe(&cobra.Command{
 		Use:   "describe ID",
 		Short: "Show a trigger's settings, lag, backlog and last error",
 		Long: `Shows a trigger's settings and its progress over all shards. The lag is the age of the oldest
 record that the function has not handled.`,
 		Example: `  roundtable trigger describe ID`,
-		Args:    triggerIDArgument,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			var d lambda.Description
-			if err := read(cmd.Context(), http.MethodGet, c.endpoint, triggerPath(args[0]), &d); err != nil {
-				return fmt.Errorf("%s: %w", c.endpoint, err)
-			}
-			return printResult(cmd, d, showTrigger)
-		},
-	}
-	c.flags(cmd)
-	return cmd
+	})
 }
 
 func updateTriggerCommand() *cobra.Command {
-	var c triggerClient
 	cmd := &cobra.Command{
 		Use:   "update ID",
 		Short: "Change, pause or resume a trigger",
 		Long:  `Changes the settings that are given. The trigger keeps its position in the stream.`,
 		Example: `  roundtable trigger update ID --enabled=false
   roundtable trigger update ID --max-retries 5 --bisect-on-error --on-failure failed-batches`,
-		Args: triggerIDArgument,
 	}
 	settings := triggerFlags(cmd, false)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		s, err := settings()
-		if err != nil {
-			return err
-		}
-		if reflect.ValueOf(s).IsZero() {
-			return errors.New("nothing to update: give at least one setting")
-		}
-		return c.post(cmd, triggerPath(args[0])+"/update", s, "Updated")
-	}
-	c.flags(cmd)
-	return cmd
+	return triggers.change(cmd, destinationChange[lambda.Description]{
+		action: "update",
+		request: func() (url.Values, any, error) {
+			s, err := settings()
+			if err == nil && reflect.ValueOf(s).IsZero() {
+				err = errors.New("nothing to update: give at least one setting")
+			}
+			return nil, s, err
+		},
+		outcome: triggerOutcome("Updated"),
+	})
 }
 
 func deleteTriggerCommand() *cobra.Command {
-	var c triggerClient
-	cmd := &cobra.Command{
+	return triggers.change(&cobra.Command{
 		Use:     "delete ID",
 		Short:   "Delete a trigger",
 		Long:    `Deletes a trigger. Its backlog is not delivered, and records older than 24 hours that only it retained are deleted.`,
 		Example: `  roundtable trigger delete ID`,
-		Args:    triggerIDArgument,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return c.post(cmd, triggerPath(args[0])+"/delete", nil, "Deleted")
-		},
-	}
-	c.flags(cmd)
-	return cmd
+	}, destinationChange[lambda.Description]{action: "delete", outcome: triggerOutcome("Deleted")})
 }

@@ -5,11 +5,12 @@ import (
 	"io"
 	"net/http"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cluster/hosted"
+	"github.com/roundtabledb/roundtable/cmd/cli"
+	"github.com/roundtabledb/roundtable/cmd/operations"
 )
 
 func upgradeCommand() *cobra.Command {
@@ -31,24 +32,13 @@ run it afterwards. A hold delays that until you finalize the upgrade. Each regio
 }
 
 func upgradeStep(name, method, path, short string) *cobra.Command {
-	var endpoint string
-	cmd := &cobra.Command{
-		Use: name, Short: short, Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			var u hosted.Upgrade
-			if err := read(cmd.Context(), method, endpoint, path, &u); err != nil {
-				return err
-			}
-			return printResult(cmd, u, showUpgrade)
-		},
-	}
-	endpointFlag(cmd, &endpoint)
-	jsonFlag(cmd)
-	return cmd
+	return requestCommand(&cobra.Command{Use: name, Short: short, Args: cobra.NoArgs}, showUpgrade, func([]string) operations.Request[hosted.Upgrade] {
+		return operations.Request[hosted.Upgrade]{Method: method, Path: path, OmitEndpoint: true}
+	})
 }
 
 func showUpgrade(out io.Writer, u hosted.Upgrade) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := cli.NewTable(out)
 	held := "not held"
 	if u.Held {
 		held = "held"

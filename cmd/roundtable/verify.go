@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
 	"slices"
 	"time"
 
@@ -16,6 +15,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/region/server"
@@ -89,13 +89,13 @@ func verifyCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return showVerification(cmd.OutOrStdout(), result, wantsJSON(cmd))
+			return showVerification(cmd.OutOrStdout(), result, cli.WantsJSON(cmd))
 		},
 	}
 	f := cmd.Flags()
 	allowFailover(cmd)
 	operationsFlags(cmd, &endpoint)
-	jsonFlag(cmd)
+	cli.JSONFlag(cmd)
 	f.StringVar(&dir, "data-dir", "", "data directory of a stopped node")
 	// A node's container sets the variable, and the command must still reach that node there.
 	ignoreVariable(cmd, "data-dir")
@@ -138,10 +138,10 @@ func verifyRegion(ctx context.Context, endpoint, keep, run string, table []strin
 	}
 	path := "/verify"
 	if keep != "" {
-		path = "/keep-copy/" + url.PathEscape(keep)
+		path = operations.Path("/keep-copy/%s", keep)
 	}
 	if len(table) > 0 {
-		path += "/" + url.PathEscape(table[0])
+		path += operations.Path("/%s", table[0])
 	}
 	show, hint := progressPrinter(progress), resumeHint(progress)
 	last, err := followVerification(ctx, endpoint, path+"?run="+run, func(v node.Verification) {
@@ -157,7 +157,7 @@ func verifyRegion(ctx context.Context, endpoint, keep, run string, table []strin
 		v.Unchecked = append(v.Unchecked, "the rest: interrupted")
 		return v, nil
 	case refused && refusal.Code != http.StatusServiceUnavailable:
-		return v, explain(err)
+		return v, operations.Explain(err)
 	case refused:
 		v.Unchecked = append(v.Unchecked, "everything: "+oneLine(refusal.Text))
 	default:
@@ -270,7 +270,7 @@ func showVerification(out io.Writer, v node.Verification, asJSON bool) error {
 		verdict = errors.New("could not check everything")
 	}
 	if asJSON {
-		return errors.Join(verdict, printIndented(out, struct {
+		return errors.Join(verdict, cli.PrintJSON(out, struct {
 			OK       bool `json:"ok"`
 			Complete bool `json:"complete"`
 			node.Verification

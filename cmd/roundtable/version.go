@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -79,9 +80,9 @@ func versionCommand() *cobra.Command {
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			v, revision, _ := strings.Cut(version(), " ")
-			return printOutcome(cmd, object{"version": v, "commit": revision}, "%s version %s", cmd.Root().Name(), version())
+			return cli.PrintOutcome(cmd, cli.Object{"version": v, "commit": revision}, "%s version %s", cmd.Root().Name(), version())
 		},
 	}
-	jsonFlag(cmd)
+	cli.JSONFlag(cmd)
 	return cmd
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 )
 
@@ -52,9 +53,9 @@ strong table it returns at once.`,
 				if elapsed := time.Since(began); !first {
 					query.Set("elapsed", (elapsed - elapsed/1000).String()) // less what clock rates may differ
 				}
-				return http.MethodPost, "/replication/" + url.PathEscape(args[0]) + "/wait"
+				return http.MethodPost, operations.Path("/replication/%s/wait", args[0])
 			})
-			if err == nil && !wantsJSON(cmd) {
+			if err == nil && !cli.WantsJSON(cmd) {
 				scope, note := scopeQuery(cmd), ""
 				if scope.Has("from") {
 					note = " (only those made in " + scope.Get("from") + " were checked)"
@@ -100,7 +101,7 @@ func (w *waiter) flags(cmd *cobra.Command, timeout time.Duration) {
 	}
 	endpointFlag(cmd, &w.endpoint)
 	cmd.Flags().DurationVar(&w.timeout, "timeout", timeout, "fail after this time")
-	jsonFlag(cmd)
+	cli.JSONFlag(cmd)
 }
 
 // wait repeats the request that next returns, and prints what it waits for. Once a node has accepted
@@ -119,14 +120,14 @@ func (w *waiter) wait(cmd *cobra.Command, result any, next func(query url.Values
 		refusal, answered := errors.AsType[*operations.Refusal](err)
 		pending := answered && refusal.Code == http.StatusGatewayTimeout
 		switch {
-		case err == nil && wantsJSON(cmd):
-			return printIndented(cmd.OutOrStdout(), result)
+		case err == nil && cli.WantsJSON(cmd):
+			return cli.PrintJSON(cmd.OutOrStdout(), result)
 		case err == nil, told == "" && errors.Is(err, syscall.ECONNREFUSED), answered && refusal.Code < http.StatusInternalServerError:
-			return explain(err)
+			return operations.Explain(err)
 		case told == "" && !pending:
-			return fmt.Errorf("%w: %w", errOutcomeUnknown, explain(err))
+			return fmt.Errorf("%w: %w", errOutcomeUnknown, operations.Explain(err))
 		}
-		causes := "\n  " + strings.ReplaceAll(explain(err).Error(), "\n", "\n  ")
+		causes := "\n  " + strings.ReplaceAll(operations.Explain(err).Error(), "\n", "\n  ")
 		if !time.Now().Before(deadline) || !duty.Sleep(ctx, connectPoll) {
 			return fmt.Errorf("%w for:%s", errStillWaiting, causes)
 		}
