@@ -52,7 +52,7 @@ must have a stream. By default, a failed batch is retried until it succeeds.`,
 	return triggers.change(cmd, destinationChange[lambda.Description]{
 		request: func() (url.Values, any, error) {
 			var err error
-			if request.Settings, err = settings(); err != nil {
+			if request.Parameters, err = settings(); err != nil {
 				return nil, nil, err
 			}
 			if request.Table == "" || request.FunctionName == nil {

@@ -24,7 +24,7 @@ func functionFlags(f *pflag.FlagSet, c *function.Config) {
 
 // triggerFlags adds the flags that create and update share. The returned function reads those that
 // were set, so that an update changes nothing else.
-func triggerFlags(cmd *cobra.Command, withDefaults bool) func() (lambda.Settings, error) {
+func triggerFlags(cmd *cobra.Command, withDefaults bool) func() (lambda.Parameters, error) {
 	f := cmd.Flags()
 	number := func(name string, value int32, usage string) *int32 {
 		if !withDefaults {
@@ -47,10 +47,10 @@ func triggerFlags(cmd *cobra.Command, withDefaults bool) func() (lambda.Settings
 		failures = f.String("on-failure", "", "where to write discarded batches, as bucket or bucket/prefix; an empty value removes it")
 	)
 	ignoreVariable(cmd, "function")
-	return func() (lambda.Settings, error) {
+	return func() (lambda.Parameters, error) {
 		window, windowErr := window()
 		age, ageErr := age()
-		s := lambda.Settings{
+		s := lambda.Parameters{
 			FunctionName: ifSet(f, "function", name), Enabled: ifSet(f, "enabled", enabled), BatchSize: ifSet(f, "batch-size", size),
 			MaximumBatchingWindowInSeconds: window,
 			ParallelizationFactor:          ifSet(f, "parallelization-factor", parallel),

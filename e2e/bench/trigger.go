@@ -104,7 +104,7 @@ func createTrigger(ctx context.Context, e endpoints, node string) error {
 	if err := errors.Join(err, e.awaitTable(ctx, table)); err != nil {
 		return err
 	}
-	in := lambda.OperatorCreate{Table: table, StartingPosition: "LATEST", Settings: lambda.Settings{FunctionName: aws.String("probed")}}
+	in := lambda.OperatorCreate{Table: table, StartingPosition: "LATEST", Parameters: lambda.Parameters{FunctionName: aws.String("probed")}}
 	return retry(ctx, func() error {
 		return operations.Send(ctx, http.MethodPost, node, "/triggers", in, &lambda.Description{})
 	})

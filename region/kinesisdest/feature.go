@@ -29,7 +29,7 @@ func feature(c kinesis.Config) service.Feature {
 			return service.Service{}, err
 		}
 		hooks := s.Hooks()
-		hooks.Operations, hooks.Metrics, hooks.Close = New(s, env.Tables).Operations(), s.Observe(), s.Close
+		hooks.Operations, hooks.Metrics, hooks.Close = NewAPI(s, env.Tables).Operations(), s.Observe(), s.Close
 		hooks.Exports = []any{s, restoreKind(env)}
 		return hooks, nil
 	}

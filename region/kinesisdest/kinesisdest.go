@@ -29,8 +29,10 @@ type API struct {
 	tables  *control.Control
 }
 
-// New returns an API.
-func New(s *kinesis.Service, tables *control.Control) *API { return &API{service: s, tables: tables} }
+// NewAPI returns an API.
+func NewAPI(s *kinesis.Service, tables *control.Control) *API {
+	return &API{service: s, tables: tables}
+}
 
 // Operations returns the operations with their permissions. Enable also calls access.CheckCopy.
 func (a *API) Operations() access.Operations {

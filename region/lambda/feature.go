@@ -23,7 +23,7 @@ func Driver(c function.Config) destination.Driver {
 	return destination.Driver{
 		Name: "trigger", Feature: feature(c), Space: "triggers", Detach: trigger.Detach,
 		Check: func() error {
-			_, err := function.New(c)
+			_, err := function.NewClient(c)
 			return err
 		},
 		Settings: func() map[string][]string {
@@ -35,12 +35,12 @@ func Driver(c function.Config) destination.Driver {
 
 func feature(c function.Config) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
-		functions, err := function.New(c)
+		functions, err := function.NewClient(c)
 		if err != nil {
 			return service.Service{}, err
 		}
 		s := trigger.New(trigger.Options{Env: *env, Functions: functions, MemoryBytes: max(env.NodeMemory/8, minTriggerMemory)})
-		api := New(Options{
+		api := NewAPI(APIOptions{
 			Region: env.Region, Account: env.Account, AccountAliases: env.AccountAliases,
 			Triggers: s, Lookup: env.Node().Lookup, Refresh: env.Node().Catalog().Refresh,
 		})

@@ -31,8 +31,8 @@ type Triggers interface {
 	Status(ctx context.Context, uuid string) (trigger.Status, error)
 }
 
-// Options configure an API. All fields are required.
-type Options struct {
+// APIOptions configure an API. All fields are required.
+type APIOptions struct {
 	// Region and Account are those of ARNs.
 	Region, Account string
 	// AccountAliases are other IDs that requests may use for Account.
@@ -44,10 +44,10 @@ type Options struct {
 }
 
 // API serves the operations. It is safe for concurrent use.
-type API struct{ o Options }
+type API struct{ o APIOptions }
 
-// New returns an API.
-func New(o Options) *API { return &API{o} }
+// NewAPI returns an API.
+func NewAPI(o APIOptions) *API { return &API{o} }
 
 // Operations returns the operations with their permissions. These depend on the stored mapping.
 func (a *API) Operations() access.Operations {
@@ -67,7 +67,7 @@ func (a *API) Operations() access.Operations {
 func operation[In, Out any](call func(context.Context, *awsjson.Request, *In) (*Out, error)) awsjson.Operation {
 	return func(ctx context.Context, r *awsjson.Request, dst []byte) ([]byte, error) {
 		in := new(In)
-		if err := decode(r.Body, in); err != nil {
+		if err := decodeRequest(r.Body, in); err != nil {
 			return dst, err
 		}
 		out, err := call(ctx, r, in)

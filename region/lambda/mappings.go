@@ -97,7 +97,7 @@ func (a *API) updateMapping(ctx context.Context, r *awsjson.Request, in *updateI
 	if err != nil {
 		return nil, err
 	}
-	change, err := a.change(&in.Settings)
+	change, err := a.change(&in.Parameters)
 	if err != nil {
 		return nil, err
 	}

@@ -24,7 +24,7 @@ const (
 
 // OperatorCreate is the body of POST /triggers. It names a table in place of EventSourceArn.
 type OperatorCreate struct {
-	Settings
+	Parameters
 	Table, StartingPosition string
 }
 
@@ -34,12 +34,12 @@ type Description struct {
 	*Configuration
 	LocalWritesOnly bool `json:",omitempty"`
 	// Status is only in the response for one mapping. StatusError says why it is missing there.
-	Status      *Status `json:",omitempty"`
-	StatusError string  `json:",omitempty"`
+	Status      *Progress `json:",omitempty"`
+	StatusError string    `json:",omitempty"`
 }
 
-// Status is the progress of a mapping. The fields are those of trigger.Status.
-type Status struct {
+// Progress is the backlog and the last error of a mapping. The fields are those of trigger.Status.
+type Progress struct {
 	Shards                        int
 	LagSeconds                    float64
 	BacklogRecords                uint64
@@ -87,7 +87,7 @@ func readBody(r *http.Request, in any) error {
 	if err != nil {
 		return invalidf("read the request: %v", err)
 	}
-	err = decode(body, in)
+	err = decodeRequest(body, in)
 	if x, ok := errors.AsType[*awsjson.Exception](err); ok && x.Message == "" {
 		return invalidf("the request is not a JSON object")
 	}
@@ -127,7 +127,7 @@ func (a *API) operatorCreate(ctx context.Context, r *http.Request) (any, error) 
 	if err != nil {
 		return nil, err
 	}
-	req, err := a.createRequest(&CreateInput{Settings: in.Settings, EventSourceArn: stream, StartingPosition: in.StartingPosition})
+	req, err := a.createRequest(&CreateInput{Parameters: in.Parameters, EventSourceArn: stream, StartingPosition: in.StartingPosition})
 	if err != nil {
 		return nil, err
 	}
@@ -153,7 +153,7 @@ func (a *API) operatorDescribe(ctx context.Context, r *http.Request) (any, error
 	if s, err := a.o.Triggers.Status(ctx, m.UUID); err != nil {
 		d.StatusError = err.Error()
 	} else {
-		d.Status = &Status{
+		d.Status = &Progress{
 			Shards: s.Shards, LagSeconds: s.Lag.Seconds(), BacklogRecords: s.BacklogRecords, BacklogBytes: s.BacklogBytes,
 			LostRecords: s.LostRecords, DiscardedRecords: s.DiscardedRecords, LastError: s.LastError, LastErrorTime: s.LastErrorTime,
 		}
@@ -162,7 +162,7 @@ func (a *API) operatorDescribe(ctx context.Context, r *http.Request) (any, error
 }
 
 func (a *API) operatorUpdate(ctx context.Context, r *http.Request) (any, error) {
-	var in Settings
+	var in Parameters
 	if err := readBody(r, &in); err != nil {
 		return nil, err
 	}

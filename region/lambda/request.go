@@ -10,8 +10,8 @@ import (
 	"github.com/roundtabledb/roundtable/region/pipeline/trigger"
 )
 
-// Settings are the parameters that creating and updating a mapping share. A nil field is not changed.
-type Settings struct {
+// Parameters are what creating and updating a mapping share. A nil field is not changed.
+type Parameters struct {
 	FunctionName                   *string
 	Enabled                        *bool
 	BatchSize                      *int32
@@ -45,20 +45,20 @@ type Destination struct{ Destination string }
 
 // CreateInput is the request of CreateEventSourceMapping.
 type CreateInput struct {
-	Settings
+	Parameters
 	EventSourceArn   string
 	StartingPosition string
 	Tags             map[string]string
 }
 
 type updateInput struct {
-	Settings
+	Parameters
 	UUID string
 }
 
-// decode refuses the parameters that in lacks, unless they are empty: Terraform sends empty values to
+// decodeRequest refuses the parameters that in lacks, unless they are empty: Terraform sends empty values to
 // remove settings.
-func decode(body []byte, in any) error {
+func decodeRequest(body []byte, in any) error {
 	var members map[string]json.RawMessage
 	if err := json.Unmarshal(body, &members); err != nil {
 		return awsjson.Serializationf("")
@@ -91,7 +91,7 @@ func isEmpty(value any) bool {
 }
 
 // change converts settings. Package trigger checks their ranges and compiles the filters.
-func (a *API) change(s *Settings) (trigger.Change, error) {
+func (a *API) change(s *Parameters) (trigger.Change, error) {
 	c := trigger.Change{
 		Enabled: s.Enabled, BisectBatchOnFunctionError: s.BisectBatchOnFunctionError,
 		BatchSize:                      widen(s.BatchSize),
@@ -159,7 +159,7 @@ func (a *API) createRequest(in *CreateInput) (trigger.CreateRequest, error) {
 		return req, err
 	}
 	var err error
-	req.Change, err = a.change(&in.Settings)
+	req.Change, err = a.change(&in.Parameters)
 	if req.SetTags == nil {
 		req.SetTags = map[string]string{}
 	}

@@ -28,7 +28,7 @@ func (lateTags) Update(_ context.Context, uuid string, change trigger.Change) (t
 }
 
 func TestTagChangeIsAuthorizedAgainstTheEditedMapping(t *testing.T) {
-	operations := lambda.New(lambda.Options{Region: "eu", Account: "000000000000", Triggers: lateTags{}}).Operations()
+	operations := lambda.NewAPI(lambda.APIOptions{Region: "eu", Account: "000000000000", Triggers: lateTags{}}).Operations()
 	guard := &access.Guard{Region: "eu", Account: "000000000000", Needs: operations.Needs()}
 	targets, err := guard.Operations(operations.Targets())
 	must.Succeed(t, err)

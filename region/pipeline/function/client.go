@@ -31,7 +31,7 @@ type Client struct {
 	endpoint  *url.URL // nil without Lambda's API
 	signer    *signer
 	// emulators has a semaphore for each host that may be an emulator, which fails or crashes when
-	// invocations overlap. The map is not modified after New.
+	// invocations overlap. The map is not modified after NewClient.
 	emulators map[string]chan struct{}
 }
 
@@ -42,8 +42,8 @@ type target struct {
 	signed     bool
 }
 
-// New validates c. It does not use the network.
-func New(c Config) (*Client, error) {
+// NewClient validates c. It does not use the network.
+func NewClient(c Config) (*Client, error) {
 	if c.Timeout < 0 {
 		return nil, errors.New("--function-timeout must not be negative")
 	}
@@ -184,7 +184,7 @@ func (c *Client) invoke(parent context.Context, name Name, payload []byte) (Resu
 	response, body, err := c.send(request)
 	switch {
 	case err == nil:
-		result, err := interpret(response, body, t.signed || emulated)
+		result, err := readResult(response, body, t.signed || emulated)
 		if t.signed {
 			result.LambdaRequestID = result.RequestID
 		}

@@ -42,7 +42,7 @@ func newClient(t *testing.T, f transport, change ...func(*Config)) *Client {
 	for _, apply := range change {
 		apply(&config)
 	}
-	c, err := New(config)
+	c, err := NewClient(config)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -161,7 +161,7 @@ func TestCredentialsNeedTLS(t *testing.T) {
 		{URLs: []string{"web=http://web.test"}, HeaderFiles: headers},
 		{URLs: []string{"web=HTTP://user:secret@web.test"}}, {URLs: []string{"web=http://web.test/?token=secret"}},
 	} {
-		if _, err := New(c); err == nil || !strings.Contains(err.Error(), plaintextScheme) || strings.Contains(err.Error(), "secret") {
+		if _, err := NewClient(c); err == nil || !strings.Contains(err.Error(), plaintextScheme) || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%s: %v", c.URLs, err)
 		}
 	}
@@ -199,7 +199,7 @@ func TestErrorsHideSecrets(t *testing.T) {
 		{URLs: web, HeaderFiles: []string{"web=Bearer secret"}}, {URLs: web, HeaderFiles: []string{"web=" + bare}},
 		{URLs: web, HeaderFiles: []string{"web=" + os.DevNull}},
 	} {
-		if _, err := New(config); err == nil || strings.Contains(err.Error(), "secret") {
+		if _, err := NewClient(config); err == nil || strings.Contains(err.Error(), "secret") {
 			t.Errorf("configuration %d: %v", i, err)
 		}
 	}

@@ -45,9 +45,9 @@ func tokenOf(value string) string {
 	return ""
 }
 
-// interpret classifies a response. invokeAPI says that the server implements Lambda's Invoke API,
+// readResult classifies a response. invokeAPI says that the server implements Lambda's Invoke API,
 // where an HTTP error comes from the service and not from the function.
-func interpret(response *http.Response, body []byte, invokeAPI bool) (Result, error) {
+func readResult(response *http.Response, body []byte, invokeAPI bool) (Result, error) {
 	status, header := response.StatusCode, response.Header
 	version, reported := header.Get("X-Amz-Executed-Version"), header.Get("X-Amz-Function-Error")
 	result := Result{
