@@ -107,7 +107,7 @@ func (l *lab) runBulk(ctx context.Context, count int, results bulkResults) error
 		run  func(context.Context) error
 	}{
 		{"", newRegion},
-		{"", func(ctx context.Context) error { return r.createTable(ctx, table, hashed) }},
+		{"", func(ctx context.Context) error { return r.createTable(ctx, table) }},
 		{"BatchWriteItem", func(ctx context.Context) error { return r.fill(ctx, l, count, plainItem) }},
 		{"backup", r.backUp},
 		{"", r.enablePITR},
@@ -161,10 +161,6 @@ func (r *bulkRun) backUp(ctx context.Context) (err error) {
 
 // createBackup returns once the backup is available.
 func (e *endpoints) createBackup(ctx context.Context) (arn *string, err error) {
-	return e.createBackupOf(ctx, table)
-}
-
-func (e *endpoints) createBackupOf(ctx context.Context, table string) (arn *string, err error) {
 	c := e.client(0)
 	created, err := c.CreateBackup(ctx, &dynamodb.CreateBackupInput{TableName: aws.String(table), BackupName: aws.String("bench")})
 	if err != nil {

@@ -94,7 +94,7 @@ func measureDiskUse(ctx context.Context, l *lab) error {
 		}
 		r := &diskRun{endpoints: endpointsOf(nodes), lab: l, nodes: nodes, values: values, sizes: make([]int64, items)}
 		r.name = name
-		if err := r.createTable(ctx, table, hashed); err != nil {
+		if err := r.createTable(ctx, table); err != nil {
 			return err
 		}
 		runs = append(runs, r)
@@ -178,10 +178,10 @@ func (r *diskRun) startClients(all *errgroup.Group, client func(n int, c *wire.C
 // write puts a value, or deletes the item if valueBytes is 0. It retries, so that the live data is known.
 func (r *diskRun) write(ctx context.Context, c *wire.Client, key, valueBytes int) error {
 	pk := peer.Key(uint64(key))
-	target, body, size := "DeleteItem", fmt.Appendf(nil, `{%s,"Key":{"pk":{"S":%q}}}`, inTable, pk), int64(0)
+	target, body, size := "DeleteItem", fmt.Appendf(nil, `{"TableName":%q,"Key":{"pk":{"S":%q}}}`, table, pk), int64(0)
 	if n := valueBytes / 3 * 4; n > 0 {
 		value := r.values[rand.IntN(len(r.values)-n):][:n]
-		body = fmt.Appendf(nil, `{%s,"Item":{"pk":{"S":%q},"v":{"B":"%s"}}}`, inTable, pk, value)
+		body = fmt.Appendf(nil, `{"TableName":%q,"Item":{"pk":{"S":%q},"v":{"B":"%s"}}}`, table, pk, value)
 		target, size = "PutItem", int64(len("pkv")+len(pk)+valueBytes)
 	}
 	if err := retry(ctx, func() error {

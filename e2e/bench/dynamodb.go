@@ -58,15 +58,8 @@ func (e *endpoints) client(n int) *dynamodb.Client {
 	})
 }
 
-// hashed and ranged are the tables that are measured: with a key of one
-// attribute, and with a sort key.
-const (
-	hashed = false
-	ranged = true
-)
-
 // createTable makes a table and waits until it can be used.
-func (e *endpoints) createTable(ctx context.Context, name string, sorted bool, tags ...types.Tag) error {
+func (e *endpoints) createTable(ctx context.Context, name string, tags ...types.Tag) error {
 	c := e.client(0)
 	in := &dynamodb.CreateTableInput{
 		TableName:            aws.String(name),
@@ -74,10 +67,6 @@ func (e *endpoints) createTable(ctx context.Context, name string, sorted bool, t
 		BillingMode:          types.BillingModePayPerRequest,
 		AttributeDefinitions: []types.AttributeDefinition{{AttributeName: aws.String("pk"), AttributeType: types.ScalarAttributeTypeS}},
 		KeySchema:            []types.KeySchemaElement{{AttributeName: aws.String("pk"), KeyType: types.KeyTypeHash}},
-	}
-	if sorted {
-		in.AttributeDefinitions = append(in.AttributeDefinitions, types.AttributeDefinition{AttributeName: aws.String("sk"), AttributeType: types.ScalarAttributeTypeS})
-		in.KeySchema = append(in.KeySchema, types.KeySchemaElement{AttributeName: aws.String("sk"), KeyType: types.KeyTypeRange})
 	}
 	if _, err := c.CreateTable(ctx, in); err != nil {
 		return fmt.Errorf("%s: %w", e.name, err)

@@ -63,7 +63,7 @@ func (p *puts) start(ctx context.Context, l *lab) error {
 		return err
 	}
 	p.region = endpointsOf(r)
-	if err := p.region.createTable(ctx, table, hashed); err != nil {
+	if err := p.region.createTable(ctx, table); err != nil {
 		return err
 	}
 	if p.etcd, p.noEtcd, err = peerOf(l, "etcd", func(dir string) (*peer.Etcd, error) { return peer.StartEtcd(ctx, dir, l.keys) }); err != nil {
@@ -78,7 +78,7 @@ func (p *puts) start(ctx context.Context, l *lab) error {
 	if p.raft, _, err = peerOf(l, "hashicorp/raft", func(dir string) (*peer.Raft, error) { return peer.StartRaft(ctx, dir, l.keys) }); err != nil {
 		return err
 	}
-	if p.badger, _, err = peerOf(l, "Badger", func(dir string) (*peer.Badger, error) { return peer.OpenBadger(dir, l.keys, true) }); err != nil {
+	if p.badger, _, err = peerOf(l, "Badger", func(dir string) (*peer.Badger, error) { return peer.OpenBadger(dir, l.keys) }); err != nil {
 		return err
 	}
 	p.append, _, err = peerOf(l, "append+fdatasync", peer.OpenAppend)
@@ -127,7 +127,7 @@ func (p *puts) measurements(ctx context.Context, l *lab) ([]measurement, error) 
 	}
 	if p.dynalite != nil {
 		d := endpoints{name: dynaliteName, urls: []string{p.dynalite.Endpoint}, region: p.region.region, processes: p.dynalite.Processes()}
-		if err := d.createTable(ctx, table, hashed); err != nil {
+		if err := d.createTable(ctx, table); err != nil {
 			return nil, err
 		}
 		all = append(all, l.requests(d, []string{"put"}, putClients[0]))

@@ -33,7 +33,7 @@ func measureReads(ctx context.Context, l *lab) error {
 		return err
 	}
 	ours := endpointsOf(region)
-	if err := ours.createTable(ctx, table, hashed); err != nil {
+	if err := ours.createTable(ctx, table); err != nil {
 		return err
 	}
 	etcd, noEtcd, err := peerOf(l, "etcd", func(dir string) (*peer.Etcd, error) { return peer.StartEtcd(ctx, dir, l.keys) })

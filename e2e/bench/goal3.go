@@ -27,7 +27,7 @@ func measureDev(ctx context.Context, l *lab) error {
 	if err != nil {
 		return err
 	}
-	if err := dev.createTable(ctx, table, hashed); err != nil {
+	if err := dev.createTable(ctx, table); err != nil {
 		return err
 	}
 	echo, err := l.echo(ctx)
@@ -45,7 +45,7 @@ func measureDev(ctx context.Context, l *lab) error {
 	}
 	if dynalite != nil {
 		d := endpoints{name: dynaliteOnDisk, urls: []string{dynalite.Endpoint}, region: dev.region, processes: dynalite.Processes()}
-		if err := d.createTable(ctx, table, hashed); err != nil {
+		if err := d.createTable(ctx, table); err != nil {
 			return err
 		}
 		all = append(all, l.requests(d, workloads, devClients))
@@ -64,15 +64,14 @@ func measureDev(ctx context.Context, l *lab) error {
 	return nil
 }
 
-// dev starts `roundtable dev`, durable unless its options say otherwise, which ends
-// with the goal.
-func (l *lab) dev(ctx context.Context, options ...string) (endpoints, error) {
+// dev starts `roundtable dev`, which ends with the goal.
+func (l *lab) dev(ctx context.Context) (endpoints, error) {
 	l.progress.say("start roundtable dev")
 	dir, err := l.newDir("dev")
 	if err != nil {
 		return endpoints{}, err
 	}
-	p, url, err := l.startDev(ctx, dir, options...)
+	p, url, err := l.startDev(ctx, dir)
 	if err != nil {
 		return endpoints{}, err
 	}
@@ -81,7 +80,7 @@ func (l *lab) dev(ctx context.Context, options ...string) (endpoints, error) {
 }
 
 // startDev starts `roundtable dev` and waits until it is ready for requests.
-func (l *lab) startDev(ctx context.Context, dir string, options ...string) (*server.Process, string, error) {
+func (l *lab) startDev(ctx context.Context, dir string) (*server.Process, string, error) {
 	addresses, err := server.Addresses(1)
 	if err != nil {
 		return nil, "", err
@@ -90,10 +89,7 @@ func (l *lab) startDev(ctx context.Context, dir string, options ...string) (*ser
 	if err != nil {
 		return nil, "", err
 	}
-	if len(options) == 0 {
-		options = []string{"--data", filepath.Join(dir, "data")}
-	}
-	p, err := server.Start(filepath.Join(dir, "dev.log"), l.binary, append([]string{"dev", "--port", port}, options...)...)
+	p, err := server.Start(filepath.Join(dir, "dev.log"), l.binary, "dev", "--port", port, "--data", filepath.Join(dir, "data"))
 	if err != nil {
 		return nil, "", err
 	}

@@ -113,7 +113,7 @@ func (w *world) start(ctx context.Context) error {
 }
 
 func (w *world) createGlobalTable(ctx context.Context, table string, tags ...types.Tag) error {
-	if err := w.ends[0].createTable(ctx, table, hashed, tags...); err != nil {
+	if err := w.ends[0].createTable(ctx, table, tags...); err != nil {
 		return err
 	}
 	for i := range w.ends[1:] {

@@ -58,7 +58,7 @@ func (l *lab) devMemory(ctx context.Context) error {
 		}
 		first = append(first, time.Since(begin).Seconds()*1e3)
 		dev := endpoints{name: "roundtable dev", urls: []string{url}, region: "us-east-1"}
-		if err := dev.createTable(ctx, table, hashed); err != nil {
+		if err := dev.createTable(ctx, table); err != nil {
 			return err
 		}
 		duty.Sleep(ctx, idleTime)
@@ -97,7 +97,7 @@ func (l *lab) idleMemory(ctx context.Context) error {
 			return err
 		}
 		e := endpointsOf(r)
-		if err := e.createTable(ctx, table, hashed); err != nil {
+		if err := e.createTable(ctx, table); err != nil {
 			return err
 		}
 		duty.Sleep(ctx, idleTime)
@@ -134,7 +134,7 @@ func (l *lab) loadedMemory(ctx context.Context) error {
 		return err
 	}
 	e := endpointsOf(r)
-	if err := e.createTable(ctx, table, hashed); err != nil {
+	if err := e.createTable(ctx, table); err != nil {
 		return err
 	}
 	watch := watchMemory(ctx, e.processes)

@@ -111,7 +111,7 @@ func measureKafka(ctx context.Context, l *lab) error {
 		return err
 	}
 	e, node, path := endpointsOf(r), r.Nodes[0].Operations, "/kafka/"+table
-	if err := e.createTable(ctx, table, hashed); err != nil {
+	if err := e.createTable(ctx, table); err != nil {
 		return err
 	}
 	rate, err := l.halfPutRate(ctx, e)

@@ -37,8 +37,6 @@ type lab struct {
 
 	dynaliteProgram string
 	noDynalite      error
-	dynoxideProgram string
-	noDynoxide      error
 }
 
 func newLab(s settings) (*lab, error) {

@@ -279,7 +279,7 @@ func (l *lab) compareSmallTables(ctx context.Context, builds []build) error {
 			return err
 		}
 		e := endpointsOf(r)
-		if err := e.createTable(ctx, table, hashed); err != nil {
+		if err := e.createTable(ctx, table); err != nil {
 			return err
 		}
 		ends[b.name], both = e, append(both, system{name: b.name, settle: context.Cause})

@@ -54,42 +54,22 @@ func goals() []goal {
 		{1, "puts", "durable puts beside etcd's", durationOfPuts, measurePuts},
 		{2, "reads", "reads beside etcd's", durationOfReads, measureReads},
 		{3, "dev", "roundtable dev beside dynalite", durationOfDev, measureDev},
-		{4, "partitions", "many groups", durationOfGroups, measureGroups},
 		{5, "replication", "replication between regions", durationOfReplication, measureReplication},
-		{6, "growth", "growth", durationOfGrowth, measureGrowth},
 		{7, "memory", "memory", durationOfMemory, measureMemory},
-		{8, "large-items", "large items beside small ones", durationOfLarge, measureLarge},
-		{9, "emulators", "roundtable dev beside other emulators", durationOfEmulators, measureEmulators},
 		{10, "indexes-streams", "indexes and streams", durationOfFollowed, measureFollowed},
 		{11, "transactions", "transactions", durationOfTransactions, measureTransactions},
-		{12, "flow-control", "backfill, backlog and large items between regions", durationOfFlowControl, measureFlowControl},
-		{13, "tls", "TLS", durationOfTLS, measureTLS},
 		{14, "strong-tables", "strong tables", durationOfStrong, measureStrong},
 		{15, "backups", "backup, restore, export and import", durationOfBackups, measureBackups},
 		{16, "pitr", "puts beside PITR and backups", durationOfPITR, measurePITR},
-		{17, "capacity", "the cost of metrics, throttling and insights", durationOfCapacity, measureCapacity},
 		{18, "index-queries", "index queries on many partitions", durationOfIndexQueries, measureIndexQueries},
 		{19, "partition-puts", "puts on many partitions beside one", durationOfPartitionPuts, measurePartitionPuts},
-		{20, "split", "the write pause of a split", durationOfSplit, measureSplit},
 		{21, "scale-out", "six capped nodes beside three", durationOfScaleOut, measureScaleOut},
 		{22, "warehouse-lag", "the lag of a zero-ETL integration", durationOfWarehouseLag, measureWarehouseLag},
-		{23, "warehouse-load", "the initial load of a zero-ETL integration", durationOfWarehouseLoad, measureWarehouseLoad},
 		{24, "trigger-latency", "the latency of a trigger", durationOfTriggerLatency, measureTriggerLatency},
-		{25, "integrity", "the cost of integrity checks", durationOfIntegrity, measureIntegrity},
-		{26, "snapshot", "the transfer of a Raft snapshot", durationOfSnapshot, measureSnapshot},
-		{27, "catalog", "the cost of a catalog change", durationOfCatalog, measureCatalog},
-		{28, "load-split", "a split by load on six capped nodes", durationOfLoadSplit, measureLoadSplit},
-		{29, "warehouse-report", "a report on the JSON view of a zero-ETL integration", durationOfWarehouseReport, measureWarehouseReport},
-		{30, "migration", "a live copy at half load, and its write pause", durationOfMigration, measureMigration},
-		{31, "migration-memory", "the memory of copy and compare at ten times the size", durationOfMigrationMemory, measureMigrationMemory},
-		{32, "production", "YCSB on 32 partitions, ten million items and a GSI", durationOfProduction, measureProduction},
-		{33, "latency", "latency against throughput beside etcd", durationOfLatency, measureLatency},
 		{34, "attribute-merge", "the cost of attribute-level merge", durationOfAttributeMerge, measureAttributeMerge},
 		{35, "vector-search", "vector search beside pgvector", durationOfVectorSearch, measureVectorSearch},
-		{36, "compaction", "write amplification and CPU per put beside an earlier release", durationOfCompaction, measureCompaction},
 		{37, "overload", "YCSB A at 3 and 1.5 times the capacity", durationOfOverload, measureOverload},
 		{38, "isolation", "a light table beside an overloaded one, and beside Scans", durationOfIsolation, measureIsolation},
-		{39, "request-memory", "memory under the largest requests of 500 clients", durationOfRequestMemory, measureRequestMemory},
 		{40, "disk-use", "disk use under overwrites, shrinking and deletions", durationOfDiskUse, measureDiskUse},
 		{41, "large-table-load", "bytes written while loading a large table, beside an earlier release", durationOfLargeLoad, measureLargeLoad},
 		{42, "large-table", "YCSB on a large table beside an earlier release and MongoDB", durationOfLargeTable, measureLargeTable},
@@ -98,17 +78,11 @@ func goals() []goal {
 		{45, "vector-filters", "vector search with range filters beside pgvector", durationOfVectorFilters, measureVectorFilters},
 		{46, "tracing", "the cost of the slow-request log and of traces", durationOfTracing, measureTracing},
 		{47, "strong-transactions", "transactions on strong tables", durationOfStrongTransactions, measureStrongTransactions},
-		{48, "contention", "transactions that compete for two items", durationOfContention, measureContention},
 		{49, "reference-reads", "one node of the reference deployment beside an unencrypted and a smaller one", referenceDuration(40 * time.Minute), measureReferenceReads},
-		{50, "reference-delete", "the space that DeleteTable frees in the reference deployment", referenceDuration(4 * time.Minute), measureReferenceDelete},
-		{51, "reference-queue", "the head of a queue in the reference deployment", referenceDuration(10 * time.Minute), measureReferenceQueue},
-		{52, "reference-outage", "a node of the reference deployment that is down for five minutes", referenceDuration(6 * time.Minute), measureReferenceOutage},
 		{53, "reference-operations", "start, verify, backup and node replacement in the reference deployment", referenceDuration(90 * time.Minute), measureReferenceOperations},
 		{54, "bursts", "bursts, a failover, slow syncs and a distant quorum, none of which is overload", durationOfBursts, measureBursts},
-		{55, "background", "backfill, backup, restore and verify beside a light load and at half load", durationOfIdleTime, measureIdleTime},
 		{56, "large-table-tail", "tail latency at half load and with PITR, beside an earlier release", durationOfTail, measureTail},
 		{57, "reference-latency", "latency against rate in the reference deployment", durationOfReferenceLatency, measureReferenceLatency},
-		{58, "identities", "the cost of 10,000 stored access keys", durationOfIdentities, measureIdentities},
 		{59, "kafka", "delivery to a Kafka broker that is 50 ms away, at half load", durationOfKafka, measureKafka},
 		{60, "reference-workloads", "maximum rates and latency at half load in the reference deployment", durationOfReferenceWorkloads, measureReferenceWorkloads},
 	}
@@ -117,7 +91,6 @@ func goals() []goal {
 // settings are what the command line says.
 type settings struct {
 	quick, alone      bool
-	consume           bool
 	goals             string
 	binary, dir, json string
 	previous, mongod  string
@@ -141,18 +114,17 @@ func run(ctx context.Context, arguments []string) error {
 	f.BoolVar(&s.quick, "quick", false, "run puts, reads and dev in less than two minutes; with -goals, run small versions")
 	f.StringVar(&s.goals, "goals", "", "comma-separated benchmarks, by name or number (default: all): "+listGoals(goals()))
 	f.StringVar(&s.binary, "binary", ".roundtable/optimized/roundtable", "the program to measure")
-	f.StringVar(&s.previous, "previous", "", "the binary of an earlier release, as a baseline for transactions, pitr, capacity, tracing, integrity, compaction, attribute-merge and the large-table benchmarks")
+	f.StringVar(&s.previous, "previous", "", "the binary of an earlier release, as a baseline for transactions, pitr, tracing, attribute-merge and the large-table benchmarks")
 	f.StringVar(&s.mongod, "mongod", "", "a release build of mongod, for large-table (default: 7.0 from conda-forge)")
 	f.StringVar(&s.dir, "dir", ".roundtable/bench", "where servers keep their data; on the disk that is to be measured")
 	f.StringVar(&s.json, "json", ".roundtable/bench/latest.json", "file to write the results to")
 	f.IntVar(&s.rounds, "rounds", 0, "rounds over everything (default: 5, quick 3; for the large-table benchmarks 3, quick 1)")
-	f.DurationVar(&s.duration, "duration", 0, "how long to measure each time (default: 3s, quick 0.8s; longer for overload, isolation, request-memory, disk-use and the large-table benchmarks)")
-	f.Float64Var(&s.scale, "scale", 1, "fraction of the full duration and data size for production, partitions, replication, growth, memory, large-items, flow-control, backups, pitr, split, load-split, snapshot, catalog, warehouse-lag, warehouse-load, warehouse-report, migration, migration-memory, integrity, compaction, vector-search, vector-filters, overload, isolation, request-memory, disk-use, background, and the large-table and reference benchmarks")
-	f.StringVar(&s.cases, "cases", "", "comma-separated cases of one benchmark: flow-control (backfill, backlog, long-link), overload (3x, 1.5x), isolation (overload, limited, scans), bursts (puts, batches, failover, slow-syncs, strong), request-memory (operations), disk-use (4, 256), large-table (latency, maximum, small, mongodb), large-table-tail (half, small, pitr, single), large-table-background (backup, verify, index, expiry, replica), background (backfill, backup, restore, verify), reference-operations (start, verify, backup, replacement), reference-workloads (small, large, uniform) or large-table-slow-disk (ycsb-b, updates) (default: all)")
-	f.IntVar(&s.items, "items", 0, "how many items each case of flow-control transfers, or the table of overload, isolation, disk-use, background or the large-table and reference benchmarks has (default: depends on the case and on -quick)")
+	f.DurationVar(&s.duration, "duration", 0, "how long to measure each time (default: 3s, quick 0.8s; longer for overload, isolation, disk-use and the large-table benchmarks)")
+	f.Float64Var(&s.scale, "scale", 1, "fraction of the full duration and data size for replication, memory, backups, pitr, warehouse-lag, vector-search, vector-filters, overload, isolation, bursts, disk-use, and the large-table and reference benchmarks")
+	f.StringVar(&s.cases, "cases", "", "comma-separated cases of one benchmark: overload (3x, 1.5x), isolation (overload, limited, scans), bursts (puts, batches, failover, slow-syncs, strong), disk-use (4, 256), large-table (latency, maximum, small, mongodb), large-table-tail (half, small, pitr, single), large-table-background (backup, verify, index, expiry, replica), reference-operations (start, verify, backup, replacement), reference-workloads (small, large, uniform) or large-table-slow-disk (ycsb-b, updates) (default: all)")
+	f.IntVar(&s.items, "items", 0, "how many items the table of overload, isolation, bursts, disk-use, or the large-table and reference benchmarks has (default: depends on -scale and -quick)")
 	f.DurationVar(&s.limit, "limit", jobTimeout, "how long the work of each case of large-table-background may take")
-	f.IntVar(&s.nodes, "nodes", 1, "how many nodes each region of attribute-merge, background and reference-delete has")
-	f.BoolVar(&s.consume, "consume", false, "let reference-delete destroy the kept data, instead of a copy")
+	f.IntVar(&s.nodes, "nodes", 1, "how many nodes each region of attribute-merge has")
 	f.BoolVar(&s.alone, "alone", false, "run vector-search and vector-filters without pgvector")
 	s.resourceSettings.register(f)
 	if err := f.Parse(arguments); err != nil {
@@ -207,24 +179,18 @@ func checkCases(chosen []goal, s settings) (err error) {
 	}
 	for _, g := range chosen {
 		switch g.name {
-		case "flow-control":
-			_, err = chooseFlowCases(s)
 		case "overload":
 			_, err = chooseCases(s, overloadCases)
 		case "bursts":
 			_, err = chooseCases(s, burstCases)
 		case "isolation":
 			_, err = chooseCases(s, isolationCases)
-		case "request-memory":
-			_, err = chooseCases(s, largestOperations)
 		case "disk-use":
 			_, err = chooseCases(s, diskPartitions)
 		case "large-table":
 			_, err = chooseCases(s, largeTableCases)
 		case "large-table-background":
 			_, err = chooseCases(s, backgroundCases)
-		case "background":
-			_, err = chooseCases(s, idleTimeCases)
 		case "reference-operations":
 			_, err = chooseCases(s, referenceOperations)
 		case "reference-workloads":

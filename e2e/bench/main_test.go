@@ -35,7 +35,7 @@ func TestChoose(t *testing.T) {
 		t.Errorf("some: %s", diff)
 	}
 	for _, g := range goals() {
-		if diff := cmp.Diff([]int{4, g.number}, numbers(settings{goals: "4, " + g.name})); diff != "" {
+		if diff := cmp.Diff([]int{5, g.number}, numbers(settings{goals: "5, " + g.name})); diff != "" {
 			t.Errorf("%s: %s", g.name, diff)
 		}
 	}
@@ -131,22 +131,5 @@ func TestAGoalFails(t *testing.T) {
 	}
 	if len(rows) != 2 || rows[0].Met != nil || rows[0].Note == "" || !*rows[1].Met || rows[1].Goal != 2 || rows[1].Note == "" {
 		t.Errorf("%s", text)
-	}
-}
-
-func TestChooseFlowCases(t *testing.T) {
-	cases, err := chooseFlowCases(settings{cases: "long-link, backfill"})
-	if err != nil || len(cases) != 2 || cases[0].name != "long-link" || cases[1].name != "backfill" {
-		t.Fatalf("%v, %v", cases, err)
-	}
-	for want, s := range map[int]settings{5_000_000: {scale: 1}, 200_000: {scale: 1, quick: true}, 7: {scale: 1, quick: true, items: 7}} {
-		if got := cases[1].size(&lab{settings: s}); got != want {
-			t.Errorf("%+v: %d items, want %d", s, got, want)
-		}
-	}
-	for _, bad := range []settings{{cases: "back"}, {cases: "backlog,"}, {items: -1}} {
-		if _, err := chooseFlowCases(bad); err == nil {
-			t.Errorf("%+v is accepted", bad)
-		}
 	}
 }

@@ -114,7 +114,7 @@ func (t *loadedRegion) createTables(ctx context.Context, items int) error {
 	if err := t.createIndexedTable(ctx); err != nil {
 		return err
 	}
-	if err := t.createTable(ctx, otherTable, hashed); err != nil {
+	if err := t.createTable(ctx, otherTable); err != nil {
 		return err
 	}
 	return t.fill(ctx, t.lab, items, productionItem)

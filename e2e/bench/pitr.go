@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -54,7 +53,7 @@ func (l *lab) putsWithPITR(ctx context.Context) error {
 			return err
 		}
 		e := endpointsOf(r)
-		if err := e.createTable(ctx, table, hashed); err != nil {
+		if err := e.createTable(ctx, table); err != nil {
 			return err
 		}
 		if name == with {
@@ -98,7 +97,7 @@ func (l *lab) putsDuringBackup(ctx context.Context) error {
 		return err
 	}
 	e := endpointsOf(r)
-	if err := e.createTable(ctx, table, hashed); err != nil {
+	if err := e.createTable(ctx, table); err != nil {
 		return err
 	}
 	if err := e.fill(ctx, l, l.scaledCount(largeBackup), plainItem); err != nil {
@@ -117,8 +116,8 @@ func (l *lab) putsDuringBackup(ctx context.Context) error {
 
 // interference is the p99 of puts with and without a background task, by round.
 type interference struct {
-	// usual and during are medians over consecutive windows, usualWorst and duringWorst the maxima.
-	usual, during, usualWorst, duringWorst []float64
+	// usual and during are medians over consecutive windows.
+	usual, during []float64
 	// seconds is how long the task took.
 	seconds []float64
 }
@@ -147,7 +146,6 @@ func (l *lab) putsDuring(ctx context.Context, e endpoints, name string, task fun
 			quiet = append(quiet, s)
 		}
 		p.usual, p.during = append(p.usual, judge.Median(quiet.p99())), append(p.during, judge.Median(busy.p99()))
-		p.usualWorst, p.duringWorst = append(p.usualWorst, slices.Max(quiet.p99())), append(p.duringWorst, slices.Max(busy.p99()))
 	}
 	return p, nil
 }

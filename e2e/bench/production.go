@@ -6,23 +6,17 @@ import (
 	"math/rand/v2"
 	"os"
 	"strings"
-	"time"
 
 	"github.com/roundtabledb/roundtable/cmd/bench/workload"
-	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 	"github.com/roundtabledb/roundtable/e2e/bench/peer"
 )
 
-// production: YCSB A and B on 32 partitions with ten million items of 1 KB and one GSI. Each runs in
-// a closed loop, and then on a fixed schedule at half that rate, for long enough to include compactions.
+// The table of the large-table and overload benchmarks: 32 partitions, items of 1 KB and one GSI.
 
 const (
-	productionItems      = 10_000_000
 	productionPartitions = 32
 	productionClients    = 64
-	productionProbe      = 30 * time.Second
-	productionTime       = 3 * time.Minute
 	// An update replaces one field of fieldBytes, as in YCSB, and the GSI's key.
 	fieldBytes    = 100
 	indexKeyBytes = 16
@@ -30,59 +24,6 @@ const (
 )
 
 var productionWorkloads = []string{"ycsb-a", "ycsb-b"}
-
-func durationOfProduction(l *lab) time.Duration {
-	return l.scaled(30*time.Minute + time.Duration(len(productionWorkloads))*(productionProbe+productionTime))
-}
-
-func measureProduction(ctx context.Context, l *lab) error {
-	r, err := l.region(ctx, 3, fmt.Sprint("--partitions=", productionPartitions), noLoadSplits, "--partition-bytes=0")
-	if err != nil {
-		return err
-	}
-	e, items := endpointsOf(r), l.scaledCount(productionItems)
-	if err := e.createIndexedTable(ctx); err != nil {
-		return err
-	}
-	began, before := time.Now(), bytesWritten(e.processes)
-	if err := e.fill(ctx, l, items, productionItem); err != nil {
-		return err
-	}
-	tell := func(name, unit string, value float64, note string) {
-		row := judge.Alone(l.goal, name, unit, []float64{value}, judge.Target{})
-		row.Note = note
-		l.tell(l.noteScale(row))
-	}
-	tell(fmt.Sprintf("BatchWriteItem of %d items", items), "items/s", float64(items)/time.Since(began).Seconds(), "")
-	e.awaitIdle(ctx, l)
-	if written := bytesWritten(e.processes) - before; written > 0 {
-		tell("write amplification of that load, per node", "bytes/byte", float64(written)/float64(len(r.Nodes)*items*1000), "")
-	}
-	for _, name := range productionWorkloads {
-		open, err := e.ycsb(name, items)
-		if err != nil {
-			return err
-		}
-		l.progress.say("%s in a closed loop", name)
-		o := processorOf(e.processes)
-		o.Clients, o.WarmUp, o.Duration = productionClients, l.warmUp, l.scaled(productionProbe)
-		most, err := load.Run(ctx, o, open)
-		if err != nil {
-			return err
-		}
-		tell(fmt.Sprintf("%s, %d clients", name, productionClients), "op/s", most.PerSecond, series{most}.errors())
-		name = fmt.Sprintf("%s at %.0f op/s", name, most.PerSecond/2)
-		l.progress.say("%s", name)
-		ticks := readCPUTicks()
-		s := atRate(ctx, most.PerSecond/2, l.scaled(productionTime), e.processes, open)
-		tell(name+": achieved", "op/s", s.PerSecond, series{s}.errors())
-		tell(name+": p50", "ms", s.P50, "")
-		tell(name+": p99", "ms", s.P99, "stolen CPU time "+readCPUTicks().stolenSince(ticks))
-		tell(name+": p99.9", "ms", s.P999, "")
-		tell(name+": server CPU", "µs", s.ServerCPU, "")
-	}
-	return ctx.Err()
-}
 
 func (e *endpoints) createIndexedTable(ctx context.Context) error {
 	c, err := e.wire(0)

@@ -24,7 +24,7 @@ const (
 // reference is the reference deployment: nodes as `roundtable init` configures them, with far more
 // data than memory, in a table with a GSI and TTL. Its data is kept between runs.
 //
-// A benchmark calls lab.loadReferences, then start or startCopy, and finally reportMemory.
+// A benchmark calls lab.loadReferences, then start, and finally reportMemory.
 type reference struct {
 	endpoints
 	lab              *lab
@@ -93,20 +93,6 @@ func (r *reference) start(ctx context.Context, arguments ...string) error {
 		return err
 	}
 	return r.settle(ctx)
-}
-
-// startCopy is start on a temporary copy, for a benchmark that would spoil the kept data.
-func (r *reference) startCopy(ctx context.Context) error {
-	kept := r.dir
-	r.dir = filepath.Join(r.lab.dir, filepath.Base(kept))
-	if err := server.RequireSpace(r.lab.dir, r.diskBytes()); err != nil {
-		return err
-	}
-	r.lab.progress.say("copy %s", kept)
-	if err := copyData(ctx, kept, r.dir); err != nil {
-		return err
-	}
-	return r.start(ctx)
 }
 
 // launch starts the nodes that are down, and waits until they are ready.

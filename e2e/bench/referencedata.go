@@ -15,7 +15,6 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/bench"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
-	"github.com/roundtabledb/roundtable/e2e/bench/load"
 	"github.com/roundtabledb/roundtable/e2e/bench/server"
 )
 
@@ -29,8 +28,6 @@ const (
 	distantExpiry = 4_000_000_000
 	// loadSteps is how often a load records its position.
 	loadSteps = 80
-	// referenceWriteRate is that of the writes beside a measurement, per second.
-	referenceWriteRate = 200
 )
 
 // loadRecord is the position and the cost of a load. It is kept with the data.
@@ -203,15 +200,6 @@ func (r *reference) item(i int, value string) string {
 	return fmt.Sprintf(`{%s,"g":{"S":"%s"},"e":{"N":"%d"},"v":{"S":"%s"}}`, r.key(i), scatteredKey(i), distantExpiry+int64(i), value)
 }
 
-// overwriteSteadily gives items new values through all nodes but the last. The table keeps its keys and its size.
-func (r *reference) overwriteSteadily(ctx context.Context) (stop func() load.Sample) {
-	e := r.endpoints
-	e.urls = e.urls[:max(1, len(e.urls)-1)]
-	return steadily(ctx, referenceWriteRate, 16, e.callers(func(c *caller) (string, func([]byte) error) {
-		return r.overwrite(c, c.random.IntN(r.items))
-	}))
-}
-
 // overwrite builds a request that gives an item a new value.
 func (r *reference) overwrite(c *caller, i int) (string, func([]byte) error) {
 	fmt.Fprintf(&c.body, `{"TableName":%q,"Item":%s}`, table, r.item(i, c.value(referenceValueBytes)))
@@ -222,16 +210,4 @@ func (r *reference) overwrite(c *caller, i int) (string, func([]byte) error) {
 func (r *reference) get(c *caller, i int) (string, func([]byte) error) {
 	fmt.Fprintf(&c.body, `{"TableName":%q,"Key":{%s},"ConsistentRead":true}`, table, r.key(i))
 	return "GetItem", hasItem
-}
-
-// requireWrites does not count a target as met if overwriteSteadily fell short of its rate.
-func requireWrites(row judge.Row, writes load.Sample) judge.Row {
-	row = row.With("beside %.0f writes/s", writes.PerSecond)
-	if writes.Errors > 0 {
-		row = row.With("%.300s", series{writes}.errors())
-	}
-	if writes.PerSecond < 0.9*referenceWriteRate && row.Met != nil && *row.Met {
-		return unjudged(row, "too few writes")
-	}
-	return row
 }

@@ -10,11 +10,10 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 )
 
-// reference-operations, reference-outage and reference-delete: what an operator does to the reference deployment.
+// reference-operations: what an operator does to the reference deployment.
 
 var referenceOperations = []string{"start", "verify", "backup", "replacement"}
 
@@ -123,112 +122,4 @@ func (r *reference) timeReplacement(ctx context.Context) (time.Duration, error) 
 		err = fmt.Errorf("the new node counts as caught up with only %d bytes", size.total())
 	}
 	return took, err
-}
-
-func measureReferenceOutage(ctx context.Context, l *lab) error {
-	small, _ := l.referenceSizes()
-	r, outage := l.reference(3, small), 5*time.Minute
-	if l.settings.quick {
-		outage = 5 * time.Second
-	}
-	outage = l.loadTime(outage)
-	if err := l.loadReferences(ctx, r); err != nil {
-		return err
-	}
-	if err := r.start(ctx); err != nil {
-		return err
-	}
-	stop := r.overwriteSteadily(ctx)
-	took, err := r.timeCatchUp(ctx, outage)
-	writes := stop()
-	if err != nil {
-		return err
-	}
-	received, err := snapshotCounter(ctx, r.lastNode().Nodes[0], "received_bytes")
-	if err != nil {
-		return err
-	}
-	l.report(requireWrites(l.valueRow(fmt.Sprintf("snapshots received after %v down", outage), "bytes", received, judge.AtMost(0)), writes))
-	l.report(l.valueRow("caught up after", "s", took.Seconds(), judge.Target{}))
-	r.reportMemory(ctx, "outage")
-	return nil
-}
-
-func (r *reference) timeCatchUp(ctx context.Context, outage time.Duration) (time.Duration, error) {
-	last := r.lastNode()
-	if err := errors.Join(last.Ended(), last.Kill()); err != nil {
-		return 0, err
-	}
-	r.lab.progress.say("one node is down for %v", outage)
-	defer r.profile(ctx, "outage", outage)()
-	if !duty.Sleep(ctx, outage) {
-		return 0, ctx.Err()
-	}
-	began := time.Now()
-	if err := r.launch(ctx, last); err != nil {
-		return 0, err
-	}
-	err := r.awaitCaughtUp(ctx)
-	return time.Since(began), err
-}
-
-func measureReferenceDelete(ctx context.Context, l *lab) error {
-	_, large := l.referenceSizes()
-	r := l.reference(l.settings.nodes, large)
-	if err := l.loadReferences(ctx, r); err != nil {
-		return err
-	}
-	if !l.settings.consume {
-		if err := r.startCopy(ctx); err != nil {
-			return err
-		}
-		return r.deleteTable(ctx)
-	}
-	if err := r.start(ctx); err != nil {
-		return err
-	}
-	if err := os.Remove(r.recordFile()); err != nil {
-		return err
-	}
-	return errors.Join(r.deleteTable(ctx), l.cleanUp(), os.RemoveAll(r.dir))
-}
-
-// deleteTable judges the stores alone, because the WALs keep their files for reuse.
-func (r *reference) deleteTable(ctx context.Context) error {
-	const limit, percent = 2 * time.Minute, 90
-	before, err := r.allocated()
-	if err != nil {
-		return err
-	}
-	defer r.profile(ctx, "delete", 10*time.Second)()
-	began := time.Now()
-	if err := r.call(ctx, "DeleteTable", ""); err != nil {
-		return err
-	}
-	now, freed := before, 0.0
-	for freed < percent && time.Since(began) < limit-time.Second {
-		if !duty.Sleep(ctx, time.Second) {
-			return ctx.Err()
-		}
-		if now, err = r.allocated(); err != nil {
-			return err
-		}
-		freed = 100 * (1 - float64(now.state)/float64(before.state))
-		r.lab.progress.tick("%.0f%% freed", freed)
-	}
-	r.lab.report(r.lab.valueRow(fmt.Sprintf("%s: space freed within %v of DeleteTable", r.name, limit), "%", freed, judge.AtLeast(percent)).
-		With("from %.0f to %.0f MiB in %v, besides %.0f MiB of WAL", mebibytes(before.state), mebibytes(now.state), time.Since(began).Round(time.Second), mebibytes(now.wal)))
-	r.reportMemory(ctx, "DeleteTable")
-	return nil
-}
-
-func (r *reference) allocated() (sum diskSample, _ error) {
-	for _, n := range r.nodes.Nodes {
-		s, err := allocatedBytes(n.Dir)
-		if err != nil {
-			return sum, err
-		}
-		sum.state, sum.wal = sum.state+s.state, sum.wal+s.wal
-	}
-	return sum, nil
 }

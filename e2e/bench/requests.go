@@ -20,8 +20,8 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/bench/peer"
 )
 
-// What goals 5 and 6 ask for, written by hand: tables that are too large to be
-// filled again for each round, pages, and probes.
+// Requests that are written by hand: for tables that are too large to be filled
+// again for each round, pages, and probes.
 
 // wire is a fast client of one of the endpoints.
 func (e *endpoints) wire(n int) (*wire.Client, error) {
@@ -102,25 +102,8 @@ func (c *caller) value(n int) string {
 	return c.padding[from : from+n]
 }
 
-// plainValue is the size of v in an item of the usual size without a sort key,
-// sortedValue of one with it, see itemKey.
-const (
-	plainValue  = peer.ItemBytes - len("pk") - len("user000000000000") - len("v")
-	sortedValue = plainValue - len("sk") - len("00000000")
-)
-
-// putOrGet puts an item or reads it strongly, one as often as the other.
-func putOrGet(keys int) func(c *caller) (string, func([]byte) error) {
-	return func(c *caller) (string, func([]byte) error) {
-		key := peer.Key(c.random.Uint64N(uint64(keys)))
-		if c.random.IntN(2) == 0 {
-			c.put(table, key)
-			return "PutItem", anything
-		}
-		c.get(key, true)
-		return "GetItem", hasItem
-	}
-}
+// plainValue is the size of v in an item of the usual size.
+const plainValue = peer.ItemBytes - len("pk") - len("user000000000000") - len("v")
 
 // get writes a request for an item.
 func (c *caller) get(key string, strong bool) {
@@ -155,10 +138,6 @@ func putRequests(item func(i int) string) func(int) string {
 
 // writeRange sends the write requests from first to n-1 in batches.
 func (e *endpoints) writeRange(ctx context.Context, l *lab, first, n int, request func(i int) string) error {
-	return e.writeRangeOf(ctx, l, table, first, n, request)
-}
-
-func (e *endpoints) writeRangeOf(ctx context.Context, l *lab, table string, first, n int, request func(i int) string) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var next atomic.Int64
@@ -218,17 +197,6 @@ func writeBatch(ctx context.Context, c *wire.Client, table string, from, to int,
 // plainItem is item i of a table without a sort key.
 func plainItem(i int) string {
 	return fmt.Sprintf(`{"pk":{"S":%q},"v":{"S":%q}}`, peer.Key(uint64(i)), fixedValue(i, plainValue))
-}
-
-// Items of a table with a sort key stand in collections of pageItems.
-const pageItems = 100
-
-func itemKey(i int) string {
-	return fmt.Sprintf(`"pk":{"S":%q},"sk":{"S":"%08d"}`, peer.Key(uint64(i/pageItems)), i%pageItems)
-}
-
-func sortedItem(i int) string {
-	return fmt.Sprintf(`{%s,"v":{"S":%q}}`, itemKey(i), fixedValue(i, sortedValue))
 }
 
 func fixedValue(i, n int) string {

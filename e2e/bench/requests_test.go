@@ -6,14 +6,12 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/roundtabledb/roundtable/cmd/bench"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 	"github.com/roundtabledb/roundtable/e2e/bench/peer"
 )
@@ -29,23 +27,21 @@ func (i item) size() int {
 	return n
 }
 
-// Items are of the usual size, as DynamoDB counts it, with a sort key or without.
+// Items are of the usual size, as DynamoDB counts it.
 func TestItemsHaveTheirSize(t *testing.T) {
-	for name, make := range map[string]func(int) string{"plain": plainItem, "sorted": sortedItem} {
-		keys := map[string]bool{}
-		for i := range 1000 {
-			var it item
-			if err := json.Unmarshal([]byte(make(i)), &it); err != nil {
-				t.Fatalf("%s: %v", make(i), err)
-			}
-			if it.size() != peer.ItemBytes {
-				t.Fatalf("%s item %d has %d bytes", name, i, it.size())
-			}
-			keys[it["pk"]["S"]+"/"+it["sk"]["S"]] = true
+	keys := map[string]bool{}
+	for i := range 1000 {
+		var it item
+		if err := json.Unmarshal([]byte(plainItem(i)), &it); err != nil {
+			t.Fatalf("%s: %v", plainItem(i), err)
 		}
-		if len(keys) != 1000 {
-			t.Errorf("%s: 1000 items have %d keys", name, len(keys))
+		if it.size() != peer.ItemBytes {
+			t.Fatalf("item %d has %d bytes", i, it.size())
 		}
+		keys[it["pk"]["S"]] = true
+	}
+	if len(keys) != 1000 {
+		t.Errorf("1000 items have %d keys", len(keys))
 	}
 }
 
@@ -67,14 +63,12 @@ func TestParsePage(t *testing.T) {
 	}
 }
 
-// shelf is as much of a table as tables are filled and scanned with.
+// shelf is as much of a table as tables are filled with.
 type shelf struct {
-	t        *testing.T
-	perPage  int
-	mu       sync.Mutex
-	keys     []string
-	refuse   int
-	requests []string
+	t      *testing.T
+	mu     sync.Mutex
+	keys   []string
+	refuse int
 }
 
 func (s *shelf) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -85,14 +79,12 @@ func (s *shelf) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.t.Error(err)
 	}
 	var request struct {
-		RequestItems      map[string][]struct{ PutRequest struct{ Item item } }
-		ExclusiveStartKey item
+		RequestItems map[string][]struct{ PutRequest struct{ Item item } }
 	}
 	if err := json.Unmarshal(body, &request); err != nil {
 		s.t.Errorf("%s: %v", body, err)
 	}
 	_, name, _ := strings.Cut(r.Header.Get("X-Amz-Target"), ".")
-	s.requests = append(s.requests, name)
 	answer := map[string]any{}
 	switch {
 	case name == "BatchWriteItem" && s.refuse > 0:
@@ -103,23 +95,15 @@ func (s *shelf) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			s.keys = append(s.keys, put.PutRequest.Item["pk"]["S"])
 		}
 		answer["UnprocessedItems"] = map[string]any{}
-	case name == "Scan":
-		from := 1 + slices.Index(s.keys, request.ExclusiveStartKey["pk"]["S"])
-		to := min(from+s.perPage, len(s.keys))
-		answer["Count"] = to - from
-		if to < len(s.keys) {
-			answer["LastEvaluatedKey"] = item{"pk": {"S": s.keys[to-1]}}
-		}
 	}
 	if err := json.NewEncoder(w).Encode(answer); err != nil {
 		s.t.Error(err)
 	}
 }
 
-// A table is filled with every item once, though batches be refused, and a scan
-// goes over all of it.
-func TestFillAndScan(t *testing.T) {
-	s := &shelf{t: t, perPage: 7, refuse: 2}
+// A table is filled with every item once, though batches be refused.
+func TestFill(t *testing.T) {
+	s := &shelf{t: t, refuse: 2}
 	server := httptest.NewServer(s)
 	defer server.Close()
 	l := newTestLab(t)
@@ -138,36 +122,6 @@ func TestFillAndScan(t *testing.T) {
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
-	}
-	c, err := e.scanner(n)(0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.requests = nil
-	if err := c.Do(t.Context()); err != nil || len(s.requests) != n/s.perPage {
-		t.Errorf("%v after %d pages", err, len(s.requests))
-	}
-	s.keys = s.keys[1:]
-	if err := c.Do(t.Context()); err == nil {
-		t.Error("nobody misses an item")
-	}
-}
-
-// Of large mixes only the small items count.
-func TestSmallKinds(t *testing.T) {
-	r := bench.Result{Kinds: []bench.Kind{
-		{Operation: "put", ItemBytes: 100_000, Latency: bench.Latency{P99: 90}},
-		{Operation: "put", ItemBytes: 256, Latency: bench.Latency{P99: 3}},
-		{Operation: "batch-write", Latency: bench.Latency{P99: 80}},
-		{Operation: "get-strong", ItemBytes: 256, Latency: bench.Latency{P99: 2}},
-	}}
-	s, err := smallKinds(&r)
-	if err != nil || s[0].P99 != 3 || s[1].P99 != 2 {
-		t.Errorf("%+v, %v", s, err)
-	}
-	r.Kinds = r.Kinds[:2]
-	if _, err := smallKinds(&r); err == nil {
-		t.Error("an operation that was not measured is not missed")
 	}
 }
 

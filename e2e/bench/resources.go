@@ -19,22 +19,21 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/bench/server"
 )
 
-// Settings and helpers of overload, isolation, request-memory and disk-use.
+// Settings and helpers of overload, isolation and disk-use.
 
 const resourceRegionName = "local-1"
 
 type resourceSettings struct {
-	keep, profiles  string
-	serve           []string
-	tls             bool
-	memoryMB, walMB int
-	clients         int
-	writeMB         float64
-	idle            time.Duration
+	keep, profiles string
+	serve          []string
+	tls            bool
+	walMB          int
+	writeMB        float64
+	idle           time.Duration
 }
 
 func (s *resourceSettings) register(f *flag.FlagSet) {
-	const all = "overload, isolation, request-memory, disk-use, and the large-table and reference benchmarks"
+	const all = "overload, isolation, disk-use, and the large-table and reference benchmarks"
 	f.StringVar(&s.keep, "keep", "", "keep the loaded tables of overload, isolation and the large-table benchmarks in this directory, and reuse them; the reference benchmarks keep theirs in -dir otherwise")
 	f.StringVar(&s.profiles, "profiles", "", "write the first node's CPU and heap profiles to this directory, for each case of "+all)
 	f.Func("serve", "a further argument of serve, for "+all+"; may be repeated", func(argument string) error {
@@ -42,16 +41,14 @@ func (s *resourceSettings) register(f *flag.FlagSet) {
 		return nil
 	})
 	f.BoolVar(&s.tls, "tls", false, "run overload, isolation and bursts on what init writes, with TLS and encryption at rest")
-	f.IntVar(&s.memoryMB, "memory-mb", 0, "the nodes' --memory-mb in request-memory (default: 256, then 1024)")
-	f.IntVar(&s.clients, "clients", requestMemoryClients, "the number of clients in request-memory")
 	f.IntVar(&s.walMB, "wal-mb", 128, "the nodes' --wal-mb in disk-use; 0 omits the flag and allows for the largest default")
 	f.Float64Var(&s.writeMB, "write-mb", 4, "megabytes per second that each case of disk-use writes")
 	f.DurationVar(&s.idle, "idle", 0, "how long disk-use waits after its last write (default: 5m)")
 }
 
 func (s *resourceSettings) validate() error {
-	if s.memoryMB < 0 || s.walMB < 0 || s.idle < 0 || s.clients < 1 || !(s.writeMB > 0) {
-		return errors.New("-memory-mb, -wal-mb and -idle must not be negative, and -clients and -write-mb must be positive")
+	if s.walMB < 0 || s.idle < 0 || !(s.writeMB > 0) {
+		return errors.New("-wal-mb and -idle must not be negative, and -write-mb must be positive")
 	}
 	return nil
 }

@@ -50,7 +50,7 @@ func measurePartitionPuts(ctx context.Context, l *lab) error {
 			return err
 		}
 		e := endpointsOf(r)
-		if err := e.createTable(ctx, table, hashed); err != nil {
+		if err := e.createTable(ctx, table); err != nil {
 			return err
 		}
 		for _, clients := range []int{1, partitionClients} {
@@ -123,7 +123,7 @@ func cappedCores() float64 { return min(1, cappedShare*float64(runtime.NumCPU())
 // capWithTable creates the table, and limits each node to so many cores.
 func (l *lab) capWithTable(ctx context.Context, r *server.Region, cores float64) (e endpoints, method string, err error) {
 	e = endpointsOf(r)
-	if err := e.createTable(ctx, table, hashed); err != nil {
+	if err := e.createTable(ctx, table); err != nil {
 		return e, "", err
 	}
 	for _, n := range r.Nodes {

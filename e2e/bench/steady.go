@@ -1,11 +1,8 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"fmt"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,7 +12,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cmd/bench"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
-	"github.com/roundtabledb/roundtable/e2e/bench/peer"
 )
 
 // recorder collects latencies for as long as some background work takes. Percentiles of fixed
@@ -47,14 +43,6 @@ func (r *recorder) sample() load.Sample {
 	s.P50, s.P99 = float64(r.micros.ValueAtQuantile(50))/1e3, float64(r.micros.ValueAtQuantile(99))/1e3
 	s.P999 = float64(r.micros.ValueAtQuantile(99.9)) / 1e3
 	return s
-}
-
-// putSteadily puts items on a fixed schedule until stop is called.
-func (e *endpoints) putSteadily(ctx context.Context, rate float64) (stop func() load.Sample) {
-	return steadily(ctx, rate, 32, e.callers(func(c *caller) (string, func([]byte) error) {
-		c.put(table, peer.Key(rand.Uint64N(foregroundKeys)))
-		return "PutItem", anything
-	}))
 }
 
 // awaitIdle waits for the compactions that a fill has left, for two minutes at most. They would
@@ -159,67 +147,5 @@ func steadily(ctx context.Context, rate float64, concurrency int, open func(int)
 		s := r.sample()
 		s.PerSecond = float64(r.micros.TotalCount()-s.Errors) / time.Since(begin).Seconds()
 		return s
-	}
-}
-
-// lagWrite is an item whose arrival in the other region is awaited.
-type lagWrite struct {
-	key          string
-	acknowledged time.Time
-}
-
-// sampleLag writes 20 new items a second to the other table until stop is called, whether or not
-// earlier ones have arrived. The lag lasts from a write's acknowledgement until it and all earlier
-// ones can be read in the other region, so it includes the network's delay.
-func sampleLag(ctx context.Context, from, to endpoints, prefix string) (stop func() load.Sample) {
-	running, cancel := context.WithCancel(ctx)
-	reading, giveUp := context.WithCancel(ctx)
-	r, written := newRecorder(), make(chan lagWrite, 1<<16)
-	var both sync.WaitGroup
-	both.Go(func() {
-		defer close(written)
-		c, err := from.wire(0)
-		if err != nil {
-			r.record(0, err)
-			return
-		}
-		defer c.Close()
-		for n := 0; len(written) < cap(written) && duty.Sleep(running, 50*time.Millisecond); n++ {
-			key := fmt.Sprintf(`{"pk":{"S":"%s-%d"}}`, prefix, n)
-			if _, err := c.Call(ctx, "PutItem", fmt.Appendf(nil, `{"TableName":%q,"Item":%s}`, otherTable, key)); err != nil {
-				r.record(0, err)
-				continue
-			}
-			written <- lagWrite{key, time.Now()}
-		}
-	})
-	both.Go(func() { awaitWrites(reading, to, written, r) })
-	return func() load.Sample {
-		cancel()
-		defer time.AfterFunc(10*time.Second, giveUp).Stop()
-		both.Wait()
-		giveUp()
-		return r.sample()
-	}
-}
-
-func awaitWrites(ctx context.Context, e endpoints, written <-chan lagWrite, r *recorder) {
-	c, err := e.wire(0)
-	if err != nil {
-		r.record(0, err)
-		return
-	}
-	defer c.Close()
-	for w := range written {
-		request := fmt.Appendf(nil, `{"TableName":%q,"Key":%s}`, otherTable, w.key)
-		duty.Sleep(ctx, wanDelay-time.Since(w.acknowledged))
-		for {
-			answer, err := c.Call(ctx, "GetItem", request)
-			if err != nil || bytes.Contains(answer, []byte(`"Item"`)) {
-				r.record(time.Since(w.acknowledged), err)
-				break
-			}
-			duty.Sleep(ctx, 10*time.Millisecond)
-		}
 	}
 }

@@ -115,7 +115,7 @@ func (w *strongWorld) createTable(ctx context.Context) error {
 
 // createStrongTable returns the regions that have a replica.
 func (w *world) createStrongTable(ctx context.Context, table string, witness bool, tags ...types.Tag) ([]endpoints, error) {
-	if err := w.ends[0].createTable(ctx, table, hashed, tags...); err != nil {
+	if err := w.ends[0].createTable(ctx, table, tags...); err != nil {
 		return nil, err
 	}
 	in := &dynamodb.UpdateTableInput{TableName: aws.String(table), MultiRegionConsistency: types.MultiRegionConsistencyStrong}

@@ -62,7 +62,7 @@ func measureTransactions(ctx context.Context, l *lab) error {
 	}
 	e := endpointsOf(r)
 	for n := range 5 {
-		if err := e.createTable(ctx, tableOf(n), hashed); err != nil {
+		if err := e.createTable(ctx, tableOf(n)); err != nil {
 			return err
 		}
 	}
@@ -114,7 +114,7 @@ func (l *lab) earlierTransactions(ctx context.Context) (all []measurement, _ err
 		return nil, err
 	}
 	e := endpointsOf(r)
-	if err := errors.Join(e.createTable(ctx, tableOf(0), hashed), e.createTable(ctx, tableOf(1), hashed)); err != nil {
+	if err := errors.Join(e.createTable(ctx, tableOf(0)), e.createTable(ctx, tableOf(1))); err != nil {
 		return nil, err
 	}
 	for _, t := range transactions[:2] {

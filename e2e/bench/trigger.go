@@ -58,7 +58,7 @@ func measureTriggerLatency(ctx context.Context, l *lab) error {
 		return err
 	}
 	e := endpointsOf(r)
-	if err := e.createTable(ctx, table, hashed); err != nil {
+	if err := e.createTable(ctx, table); err != nil {
 		return err
 	}
 	rate, err := l.halfPutRate(ctx, e)

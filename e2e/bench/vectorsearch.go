@@ -145,7 +145,7 @@ func (l *lab) startVectorRun(ctx context.Context, data *vectorData, filters ...v
 		return nil, err
 	}
 	r := &vectorRun{endpoints: endpointsOf(region), data: data, filters: filters}
-	if err := r.createTable(ctx, table, hashed); err != nil {
+	if err := r.createTable(ctx, table); err != nil {
 		return nil, err
 	}
 	if err := r.fill(ctx, l, data.items, func(id int) string { return r.item(id, data.vector(id)) }); err != nil {

@@ -26,14 +26,12 @@ import (
 )
 
 // Goal 22: at half load, PostgreSQL trails the table by less than 60 s.
-// Goal 23: the initial load of a million items stays within --memory-mb.
 
 const (
 	// warehouseLagTime is long enough for a warehouse that falls behind to miss the goal.
 	warehouseLagTime = 3 * time.Minute
 	// warehouseKeys are so many that a round of the integration can merge few puts.
 	warehouseKeys    = 1_000_000
-	warehouseItems   = 1_000_000
 	warehouseClients = 32
 	clockInterval    = 250 * time.Millisecond
 )
@@ -50,13 +48,7 @@ func (l *lab) warehouseLagTime() time.Duration {
 	return l.scaled(warehouseLagTime / time.Duration(l.quickFraction()))
 }
 
-func (l *lab) warehouseItems() int { return l.scaledCount(warehouseItems / l.quickFraction()) }
-
 func durationOfWarehouseLag(l *lab) time.Duration { return l.warehouseLagTime() + time.Minute }
-
-func durationOfWarehouseLoad(l *lab) time.Duration {
-	return 3*time.Duration(l.warehouseItems())*time.Second/fillRate + 30*time.Second
-}
 
 // warehouseRun is a region with an empty table, and a PostgreSQL server with its default settings.
 type warehouseRun struct {
@@ -65,7 +57,7 @@ type warehouseRun struct {
 	sql   *pgconn.PgConn
 }
 
-func (l *lab) startWarehouseRun(ctx context.Context, arguments ...string) (*warehouseRun, error) {
+func (l *lab) startWarehouseRun(ctx context.Context) (*warehouseRun, error) {
 	l.progress.say("start PostgreSQL")
 	db, err := servers.StartPostgres(ctx)
 	if err != nil {
@@ -82,14 +74,14 @@ func (l *lab) startWarehouseRun(ctx context.Context, arguments ...string) (*ware
 	if err := errors.Join(err, os.WriteFile(passwordFile, []byte(db.Password), 0o600)); err != nil {
 		return nil, err
 	}
-	r.nodes, err = l.region(ctx, 3, slices.Concat(arguments, store, []string{
+	r.nodes, err = l.region(ctx, 3, slices.Concat(store, []string{
 		"--warehouse", "reports=" + strings.Replace(db.URL, ":"+db.Password, "", 1), "--warehouse-password-file", "reports=" + passwordFile,
 	})...)
 	if err != nil {
 		return nil, err
 	}
 	r.endpoints = endpointsOf(r.nodes)
-	return r, r.createTable(ctx, table, hashed)
+	return r, r.createTable(ctx, table)
 }
 
 // integrate creates an integration, and waits for its initial load.
@@ -221,35 +213,4 @@ func (r *warehouseRun) probeLag(ctx, probing context.Context) (lags []float64, _
 		lags = append(lags, time.Since(time.UnixMilli(written)).Seconds())
 	}
 	return lags, nil
-}
-
-func measureWarehouseLoad(ctx context.Context, l *lab) error {
-	r, err := l.startWarehouseRun(ctx, "--memory-mb", fmt.Sprint(budgetMB))
-	if err != nil {
-		return err
-	}
-	count := l.warehouseItems()
-	if err := r.fill(ctx, l, count, plainItem); err != nil {
-		return err
-	}
-	duty.Sleep(ctx, jobPause)
-	l.progress.say("take PITR's first snapshot of %d items, and load them", count)
-	watch, begin := watchMemory(ctx, r.processes), time.Now()
-	if err = r.enablePITR(ctx); err == nil {
-		err = r.integrate(ctx)
-	}
-	took, peak := time.Since(begin), watch()
-	if err != nil {
-		return err
-	}
-	if rows, err := r.number(ctx, "SELECT count(*) FROM "+table); err != nil || rows != int64(count) {
-		return errors.Join(fmt.Errorf("the warehouse has %d rows for %d items", rows, count), err)
-	}
-	name := fmt.Sprintf("initial load of %d items", count)
-	l.tell(
-		judge.Alone(l.goal, name+", with PITR's first snapshot", "s", []float64{took.Seconds()}, judge.Target{}),
-		judge.Beside(l.goal, name+": most anonymous memory", "MB", []float64{float64(peak.Anonymous) / megabyte},
-			"--memory-mb", []float64{budgetMB << 20 / megabyte}, judge.AtMost(1)),
-	)
-	return nil
 }

@@ -2,7 +2,6 @@ package peer
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"net/http/httptest"
 	"os"
@@ -127,18 +126,12 @@ func TestAlone(t *testing.T) {
 		do(t, a.Batches(appendRoom/ItemBytes/2)) // so that it begins anew
 	})
 	t.Run("badger", func(t *testing.T) {
-		b, err := OpenBadger(t.TempDir(), 500, false)
+		b, err := OpenBadger(t.TempDir(), 500)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer b.Close()
-		if err := b.Load(); err != nil {
-			t.Fatal(err)
-		}
 		do(t, b.Put)
-		if n, err := b.Iterate(context.Background()); n != 500 || err != nil {
-			t.Errorf("%d items, %v", n, err)
-		}
 	})
 	t.Run("raft", func(t *testing.T) {
 		r, err := StartRaft(t.Context(), t.TempDir(), 10)
