@@ -75,12 +75,6 @@ func measureBackups(ctx context.Context, l *lab) error {
 	return nil
 }
 
-// storeArguments make nodes share a new folder as their object store.
-func (l *lab) storeArguments() ([]string, error) {
-	dir, err := l.newDir("objects")
-	return []string{"--object-store", "file://" + dir, "--object-store-buckets", exportBucket}, err
-}
-
 // runBulk restores and imports into empty regions, as BatchWriteItem wrote into one. Otherwise each
 // load would also pay for compacting the earlier ones.
 func (l *lab) runBulk(ctx context.Context, count int, results bulkResults) error {
@@ -141,17 +135,6 @@ func (r *bulkRun) measure(ctx context.Context, name string, run func(context.Con
 	results.rates[name] = append(results.rates[name], float64(r.count)/took.Seconds())
 	results.memory[name] = append(results.memory[name], float64(peak.Anonymous)/megabyte)
 	return err
-}
-
-// poll calls done until it returns true or an error.
-func poll(ctx context.Context, done func() (bool, error)) error {
-	deadline, ok := ctx.Deadline()
-	if !ok {
-		deadline = time.Now().Add(jobTimeout)
-	}
-	ctx, cancel := context.WithDeadline(ctx, deadline)
-	defer cancel()
-	return duty.Poll(ctx, 25*time.Millisecond, done)
 }
 
 func (r *bulkRun) backUp(ctx context.Context) (err error) {
@@ -264,3 +247,6 @@ func (r *bulkRun) checkCount(ctx context.Context) error {
 		return err
 	})
 }
+
+// fillRate is a guess, for the time that all will take.
+const fillRate = 25_000

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -273,4 +274,11 @@ func (r *diskRun) reportBusy() {
 
 func (r *diskRun) reportIdle() {
 	r.reportWorst(fmt.Sprint("idle for ", r.lab.diskIdleTime()), r.idle[len(r.idle)-1:], idleDiskFactor)
+}
+
+// randomBinary returns n incompressible bytes in base64.
+func randomBinary(n int) string {
+	value := make([]byte, n)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(value) // never fails
+	return base64.StdEncoding.EncodeToString(value)
 }

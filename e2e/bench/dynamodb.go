@@ -188,3 +188,21 @@ func sampleOf(r *bench.Result) load.Sample {
 	}
 	return s
 }
+
+// foreground writes in one region.
+func foreground(ctx context.Context, l *lab, e endpoints, rate float64, duration time.Duration) (load.Sample, error) {
+	o := l.options(e)
+	o.Keys, o.Duration, o.Rate, o.Clients = foregroundKeys, duration, rate, []int{32}
+	s, err := samples(ctx, o, []string{"put"})
+	if err != nil {
+		return load.Sample{}, fmt.Errorf("%s: %w", e.name, err)
+	}
+	return s[0], nil
+}
+
+// halfPutRate returns half of the rate of puts that a region can take.
+func (l *lab) halfPutRate(ctx context.Context, e endpoints) (float64, error) {
+	l.progress.say("measure the maximum rate of puts")
+	most, err := foreground(ctx, l, e, 0, l.durationOf(1)/2)
+	return most.PerSecond / 2, errors.Join(err, most.First)
+}

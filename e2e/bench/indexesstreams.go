@@ -107,3 +107,14 @@ func (l *lab) streamLag(ctx context.Context, o bench.Options) error {
 	l.tell(judge.Alone(l.goal, what+": p50", "ms", p50, judge.Below(10)), judge.Alone(l.goal, what+": p99", "ms", p99, judge.Below(100)))
 	return nil
 }
+
+// halfLoad is half of what the region does at most.
+func (l *lab) halfLoad(ctx context.Context, o bench.Options) (float64, error) {
+	l.progress.say("find out what half load is")
+	o.Clients = []int{64}
+	results, err := bench.Run(ctx, o)
+	if err != nil {
+		return 0, err
+	}
+	return results[0].PerSecond / 2, nil
+}

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
-	"syscall"
+	"strings"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -51,15 +51,6 @@ func measureBackground(ctx context.Context, l *lab) error {
 		}
 		return r.measure(ctx, name)
 	})
-}
-
-func copyData(ctx context.Context, from, to string) error {
-	// cp keeps files sparse. Hard links would not do, because Badger truncates a file before it deletes it.
-	if out, err := exec.CommandContext(ctx, "cp", "-Rp", from, to).CombinedOutput(); err != nil {
-		return fmt.Errorf("copy the table: %w: %s", err, out)
-	}
-	syscall.Sync()
-	return nil
 }
 
 func (r *backgroundRun) startCopy(ctx context.Context, name string) error {
@@ -234,4 +225,31 @@ func (r *backgroundRun) awaitReplica(ctx context.Context) error {
 	receiver.awaitCompactions(ctx, r.lab)
 	r.awaitCompactions(ctx, r.lab)
 	return errors.Join(err, ctx.Err())
+}
+
+func (l *lab) verify(ctx context.Context, r *server.Region) error {
+	out, err := exec.CommandContext(ctx, l.binary, "verify", "--endpoint", "http://"+r.Nodes[0].Operations).CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("roundtable verify: %w: %s", err, strings.TrimSpace(string(out[max(0, len(out)-1000):])))
+	}
+	return nil
+}
+
+// awaitSameCount waits until both regions hold as many items.
+func (w *world) awaitSameCount(ctx context.Context) error {
+	for begin := time.Now(); ; {
+		var items [2]int64
+		for i := range items {
+			var err error
+			if items[i], err = countItems(ctx, w.regions[i]); err != nil {
+				return err
+			}
+		}
+		if items[0] == items[1] {
+			return nil
+		}
+		if time.Since(begin) > time.Minute || !duty.Sleep(ctx, 250*time.Millisecond) {
+			return fmt.Errorf("the regions hold %d and %d items", items[0], items[1])
+		}
+	}
 }

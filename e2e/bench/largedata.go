@@ -8,10 +8,13 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"syscall"
 	"time"
 
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
+	"github.com/roundtabledb/roundtable/e2e/bench/load"
 	"github.com/roundtabledb/roundtable/e2e/bench/server"
 )
 
@@ -30,15 +33,6 @@ const (
 	expiryAttribute = "e"
 	stateDir        = "state"
 )
-
-// largeSize returns the items of the large table, the rounds, and how long each measures latency.
-func (l *lab) largeSize() (items, rounds int, d time.Duration) {
-	s := l.settings
-	if s.quick {
-		return cmp.Or(s.items, 30_000), cmp.Or(s.rounds, 1), cmp.Or(s.duration, 4*time.Second)
-	}
-	return cmp.Or(s.items, l.scaledCount(largeTableItems)), cmp.Or(s.rounds, 3), l.loadTime(largeTableTime)
-}
 
 // build is a binary that is measured.
 type build struct {
@@ -234,5 +228,22 @@ func measureLargeLoad(ctx context.Context, l *lab) error {
 	}
 	l.report(l.ratioRow(fmt.Sprintf("BatchWriteItem of %d items", items), "items/s", rate[0], builds[1].name, rate[1], judge.Target{}))
 	l.report(l.ratioRow("written at the device, per node", "bytes/byte", amplification[0], builds[1].name, amplification[1], judge.AtMost(0.65)))
+	return nil
+}
+
+func (t *keptTable) system(l *lab) system {
+	return system{
+		name: t.name, processes: t.processes, table: t,
+		clients: func(workload string) (func(int) (load.Client, error), error) { return t.ycsb(workload, t.items) },
+		settle:  func(ctx context.Context) error { t.awaitCompactions(ctx, l); return ctx.Err() },
+	}
+}
+
+func copyData(ctx context.Context, from, to string) error {
+	// cp keeps files sparse. Hard links would not do, because Badger truncates a file before it deletes it.
+	if out, err := exec.CommandContext(ctx, "cp", "-Rp", from, to).CombinedOutput(); err != nil {
+		return fmt.Errorf("copy the table: %w: %s", err, out)
+	}
+	syscall.Sync()
 	return nil
 }

@@ -1,14 +1,21 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/e2e/bench/server"
 )
 
 // cpuTicks is the machine's CPU time since boot, and the part that its hypervisor gave to others.
@@ -64,4 +71,66 @@ func parseBytesWritten(stat string) (int64, error) {
 	}
 	sectors, err := strconv.ParseInt(fields[column], 10, 64)
 	return sectors * sectorBytes, err
+}
+
+// mostMemory is the most that any of the processes holds.
+func mostMemory(processes []int) (server.Memory, error) {
+	var most server.Memory
+	for _, p := range processes {
+		m, err := server.MemoryOf(p)
+		if err != nil {
+			return most, err
+		}
+		most.Resident, most.Anonymous = max(most.Resident, m.Resident), max(most.Anonymous, m.Anonymous)
+	}
+	return most, nil
+}
+
+// watchMemory looks at processes until it is called, and returns the most that
+// one of them has held.
+func watchMemory(ctx context.Context, processes []int) func() server.Memory {
+	return watchMemoryEvery(ctx, processes, 200*time.Millisecond)
+}
+
+func watchMemoryEvery(ctx context.Context, processes []int, interval time.Duration) func() server.Memory {
+	processes = slices.Clone(processes)
+	ctx, cancel := context.WithCancel(ctx)
+	var peak server.Memory
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for running := true; running; {
+			running = duty.Sleep(ctx, interval) // the last sample is taken at the end
+			m, err := mostMemory(processes)
+			if err != nil {
+				return // a process that has ended is missed elsewhere
+			}
+			peak.Resident, peak.Anonymous = max(peak.Resident, m.Resident), max(peak.Anonymous, m.Anonymous)
+		}
+	})
+	return func() server.Memory {
+		cancel()
+		wg.Wait()
+		return peak
+	}
+}
+
+func mebibytes(n int64) float64 { return float64(n) / (1 << 20) }
+
+// bytesWritten returns how much processes have written to files, or 0 where the kernel does not tell.
+func bytesWritten(processes []int) int64 { return ioCounter(processes, "write_bytes") }
+
+// bytesRead returns how much processes have read from disks, page faults included.
+func bytesRead(processes []int) int64 { return ioCounter(processes, "read_bytes") }
+
+func ioCounter(processes []int, name string) (sum int64) {
+	for _, pid := range processes {
+		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid))
+		_, value, _ := strings.Cut(string(text), "\n"+name+":")
+		var n int64
+		if _, err := fmt.Sscan(value, &n); err != nil {
+			return 0
+		}
+		sum += n
+	}
+	return sum
 }

@@ -145,12 +145,6 @@ func (l *lab) bestRate(ctx context.Context, nodes *server.Region, clients func(i
 	return best, nil
 }
 
-func (l *lab) reportFailures(name string, s load.Sample) {
-	row := l.valueRow(name+": rejected or failed", "requests", float64(s.Errors), judge.AtMost(0))
-	row.Note = series{s}.errors()
-	l.report(row)
-}
-
 // prepareOverload connects the clients for a rate.
 func (t *loadedRegion) prepareOverload(ctx context.Context, rate float64) (*offeredLoad, error) {
 	connector, err := newConnector(ctx, t.clients)
@@ -257,12 +251,5 @@ func (t *loadedRegion) measureOverload(ctx context.Context, c overloadCase, befo
 	return after, nil
 }
 
-// reportLatency requires a median and a p99 within a multiple of the baseline's, and no failure in either.
-func (l *lab) reportLatency(name string, s load.Sample, baseline string, base load.Sample, multiple float64) {
-	l.report(l.ratioRow(name+": p50", "ms", s.P50, baseline, base.P50, judge.AtMost(multiple)))
-	l.report(l.ratioRow(name+": p99", "ms", s.P99, baseline, base.P99, judge.AtMost(multiple)))
-	l.reportFailures(name, s)
-	if base.Errors > 0 {
-		l.reportFailures(name+", "+baseline, base)
-	}
-}
+// otherTable is the light table beside an overloaded one.
+const otherTable = "other"

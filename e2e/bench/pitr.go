@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"path/filepath"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -22,8 +21,6 @@ const (
 	// pitrWindow spans one upload of changes, so that every sample pays for it.
 	pitrWindow = 10 * time.Second
 )
-
-var errNoPrevious = errors.New("pass -previous with the binary of an earlier release")
 
 func durationOfPITR(l *lab) time.Duration {
 	return time.Duration(l.scaledCount(largeBackup))*time.Second/fillRate + time.Duration(l.rounds)*(3*pitrWindow+time.Minute)
@@ -80,15 +77,6 @@ func (l *lab) regionWithStore(ctx context.Context) (*server.Region, error) {
 		return nil, err
 	}
 	return l.region(ctx, 3, arguments...)
-}
-
-// previousRegion starts three nodes of the binary that -previous names.
-func (l *lab) previousRegion(ctx context.Context, arguments ...string) (*server.Region, error) {
-	binary, err := filepath.Abs(l.settings.previous)
-	if err != nil {
-		return nil, err
-	}
-	return l.regionOf(ctx, binary, 3, arguments...)
 }
 
 func (l *lab) putsDuringBackup(ctx context.Context) error {

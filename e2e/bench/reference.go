@@ -172,8 +172,3 @@ func (r *reference) memoryRow(phase string, peak int64) judge.Row {
 	}
 	return row
 }
-
-func unjudged(row judge.Row, reason string) judge.Row {
-	row.Met = nil
-	return row.With("not judged: %.300s", reason)
-}

@@ -200,3 +200,10 @@ func (r *reference) readUncached(ctx context.Context, read string) (_ load.Sampl
 	s.PerSecond, s.ServerCPU = requests/elapsed.Seconds(), float64(cpu.Microseconds())/requests
 	return s, diskBytes / requests, nil
 }
+
+func exactly(got, want int) error {
+	if got != want {
+		return fmt.Errorf("%d items were found of %d", got, want)
+	}
+	return nil
+}

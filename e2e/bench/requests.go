@@ -235,3 +235,16 @@ func field(answer []byte, name string, into any) (bool, error) {
 	}
 	return true, json.NewDecoder(bytes.NewReader(answer[at+len(name):])).Decode(into)
 }
+
+// itemRequest makes a PutItem or an eventually consistent GetItem.
+func itemRequest(operation string, keys int) func(*caller) (string, func([]byte) error) {
+	return func(c *caller) (string, func([]byte) error) {
+		key := peer.Key(c.random.Uint64N(uint64(keys)))
+		if operation == "GetItem" {
+			c.get(key, false)
+			return operation, hasItem
+		}
+		c.put(table, key)
+		return operation, anything
+	}
+}

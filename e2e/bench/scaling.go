@@ -16,8 +16,6 @@ import (
 
 const (
 	partitionClients = 64
-	// noLoadSplits keeps a saturated table at the number of partitions that is being measured.
-	noLoadSplits = "--load-splits=false"
 
 	// Six capped nodes together get this part of the machine. The rest is for the load generator.
 	cappedShare        = 0.6

@@ -93,15 +93,6 @@ func measureStrong(ctx context.Context, l *lab) error {
 	return nil
 }
 
-// retry calls f until it succeeds, for a minute at most.
-func retry(ctx context.Context, f func() error) error {
-	for begin := time.Now(); ; {
-		if err := f(); err == nil || time.Since(begin) > time.Minute || !duty.Sleep(ctx, 50*time.Millisecond) {
-			return err
-		}
-	}
-}
-
 func (w *strongWorld) createTable(ctx context.Context) error {
 	replicas, err := w.createStrongTable(ctx, table, w.witness)
 	if err != nil {
@@ -111,33 +102,6 @@ func (w *strongWorld) createTable(ctx context.Context) error {
 		w.replicas = append(w.replicas, e.items(0))
 	}
 	return w.writeEverywhere(ctx, -1)
-}
-
-// createStrongTable returns the regions that have a replica.
-func (w *world) createStrongTable(ctx context.Context, table string, witness bool, tags ...types.Tag) ([]endpoints, error) {
-	if err := w.ends[0].createTable(ctx, table, tags...); err != nil {
-		return nil, err
-	}
-	in := &dynamodb.UpdateTableInput{TableName: aws.String(table), MultiRegionConsistency: types.MultiRegionConsistencyStrong}
-	replicas := w.ends
-	if witness {
-		replicas = w.ends[:2]
-		in.GlobalTableWitnessUpdates = []types.GlobalTableWitnessGroupUpdate{{Create: &types.CreateGlobalTableWitnessGroupMemberAction{RegionName: &w.ends[2].region}}}
-	}
-	for _, e := range replicas[1:] {
-		in.ReplicaUpdates = append(in.ReplicaUpdates, types.ReplicationGroupUpdate{Create: &types.CreateReplicationGroupMemberAction{RegionName: &e.region}})
-	}
-	client := w.ends[0].client(0)
-	// The request is refused until the regions are linked.
-	if err := retry(ctx, func() error { _, err := client.UpdateTable(ctx, in); return err }); err != nil {
-		return nil, err
-	}
-	for _, e := range replicas {
-		if err := e.awaitReplicas(ctx, table, len(replicas)-1); err != nil {
-			return nil, err
-		}
-	}
-	return replicas, nil
 }
 
 // find returns the index of a region that has a role for the first partition.
@@ -200,26 +164,6 @@ func (w *strongWorld) latencies(ctx context.Context, l *lab) error {
 		l.tell(judge.Beside(l.goal, name, "ms", medians, "round trip", trips, m.target))
 	}
 	return nil
-}
-
-// openLoop starts requests on schedule and returns their median latency in ms. Clients in a closed
-// loop would fall into step with the leader's batches and never wait for one.
-func openLoop(ctx context.Context, rate int, duration time.Duration, request func(key string) error) (float64, error) {
-	interval := time.Second / time.Duration(rate)
-	latencies := make([]float64, max(1, duration/interval))
-	errs := make([]error, len(latencies))
-	var requests sync.WaitGroup
-	begin := time.Now()
-	for i := range latencies {
-		due := begin.Add(time.Duration(i) * interval)
-		duty.Sleep(ctx, time.Until(due))
-		requests.Go(func() {
-			errs[i] = request(strconv.Itoa(i % failoverKeys))
-			latencies[i] = time.Since(due).Seconds() * 1e3
-		})
-	}
-	requests.Wait()
-	return judge.Median(latencies), cmp.Or(errs...)
 }
 
 // failovers judges the slowest trial, because the goal is a bound.

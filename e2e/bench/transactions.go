@@ -102,8 +102,6 @@ func measureTransactions(ctx context.Context, l *lab) error {
 	return nil
 }
 
-const earlierRelease = "the earlier release"
-
 // earlierTransactions returns the measurements of the binary that -previous names, if any.
 func (l *lab) earlierTransactions(ctx context.Context) (all []measurement, _ error) {
 	if l.settings.previous == "" {

@@ -117,13 +117,6 @@ func (r *warehouseRun) number(ctx context.Context, query string) (int64, error) 
 	return strconv.ParseInt(string(result.Rows[0][0]), 10, 64)
 }
 
-// halfPutRate returns half of the rate of puts that a region can take.
-func (l *lab) halfPutRate(ctx context.Context, e endpoints) (float64, error) {
-	l.progress.say("measure the maximum rate of puts")
-	most, err := foreground(ctx, l, e, 0, l.durationOf(1)/2)
-	return most.PerSecond / 2, errors.Join(err, most.First)
-}
-
 func measureWarehouseLag(ctx context.Context, l *lab) error {
 	r, err := l.startWarehouseRun(ctx)
 	if err != nil {
@@ -189,11 +182,6 @@ func (c *scheduledClient) Do(ctx context.Context) error {
 	}
 	c.next = c.next.Add(c.interval)
 	return c.Client.Do(ctx)
-}
-
-// tellHalfLoad shows whether the clients reached the rate that they were given.
-func (l *lab) tellHalfLoad(puts series, rate float64) {
-	l.beside("PutItem meanwhile", "op/s", puts, "half of the maximum", slices.Repeat(series{{PerSecond: rate}}, len(puts)), nil, series.perSecond, judge.AtLeast(0.95))
 }
 
 // probeLag writes the time to an item until probing ends, and samples the age in seconds of the time

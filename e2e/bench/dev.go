@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
-	"github.com/roundtabledb/roundtable/e2e/bench/peer"
 	"github.com/roundtabledb/roundtable/e2e/bench/server"
 )
 
@@ -100,42 +99,4 @@ func (l *lab) startDev(ctx context.Context, dir string) (*server.Process, string
 		return nil, "", errors.Join(err, p.Kill())
 	}
 	return p, url, nil
-}
-
-// The names of dynalite.
-const (
-	dynaliteName   = "dynalite in memory"
-	dynaliteOnDisk = "dynalite on disk"
-)
-
-// dynalite starts dynalite, if npm has it, in memory or on disk.
-func (l *lab) dynalite(ctx context.Context, onDisk bool) (*peer.Emulator, error, error) {
-	return peerOf(l, "dynalite", func(dir string) (*peer.Emulator, error) {
-		program, err := l.findDynalite(ctx)
-		if err != nil {
-			return nil, err
-		}
-		data := ""
-		if onDisk {
-			data = filepath.Join(dir, "data")
-		}
-		return peer.StartDynalite(ctx, program, filepath.Join(dir, "dynalite.log"), data)
-	})
-}
-
-// findDynalite finds dynalite's program once in a run.
-func (l *lab) findDynalite(ctx context.Context) (string, error) {
-	if l.dynaliteProgram == "" && l.noDynalite == nil {
-		dir, err := filepath.Abs(filepath.Join(l.settings.dir, "dynalite"))
-		if err != nil {
-			return "", err
-		}
-		patience := time.Minute
-		if l.settings.quick {
-			patience = 10 * time.Second
-		}
-		l.progress.say("ask npm for dynalite, for %v at most", patience)
-		l.dynaliteProgram, l.noDynalite = peer.FindDynalite(ctx, dir, patience)
-	}
-	return l.dynaliteProgram, l.noDynalite
 }

@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"os"
-	"strings"
 
 	"github.com/roundtabledb/roundtable/cmd/bench/workload"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
@@ -83,23 +81,4 @@ func (e *endpoints) ycsb(name string, items int) (func(int) (load.Client, error)
 func (c *caller) update(key string) {
 	fmt.Fprintf(&c.body, `{"TableName":%q,"Key":{"pk":{"S":%q}},"UpdateExpression":"SET f = :f, g = :g","ExpressionAttributeValues":{":f":{"S":"%s"},":g":{"S":"%s"}}}`,
 		table, key, c.value(fieldBytes), c.value(indexKeyBytes))
-}
-
-// bytesWritten returns how much processes have written to files, or 0 where the kernel does not tell.
-func bytesWritten(processes []int) int64 { return ioCounter(processes, "write_bytes") }
-
-// bytesRead returns how much processes have read from disks, page faults included.
-func bytesRead(processes []int) int64 { return ioCounter(processes, "read_bytes") }
-
-func ioCounter(processes []int, name string) (sum int64) {
-	for _, pid := range processes {
-		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid))
-		_, value, _ := strings.Cut(string(text), "\n"+name+":")
-		var n int64
-		if _, err := fmt.Sscan(value, &n); err != nil {
-			return 0
-		}
-		sum += n
-	}
-	return sum
 }

@@ -9,14 +9,10 @@ import (
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
-	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
-	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
-	"github.com/roundtabledb/roundtable/e2e/bench/server"
 )
 
 // Goal 5: three regions at half load; a write is seen in the others, beyond the
@@ -35,22 +31,8 @@ const (
 	foregroundKeys = 1000
 )
 
-// worldRegions have one node each: nine nodes would not leave this goal's
-// subject, the links, a core to run on.
-var worldRegions = []string{"us-east-1", "eu-west-1", "ap-northeast-1"}
-
 func durationOfReplication(l *lab) time.Duration {
 	return 20*time.Second + time.Duration(l.rounds)*(l.scaled(lagTime)+2*time.Second)
-}
-
-// world is regions and the network between them.
-type world struct {
-	wan     *server.WAN
-	regions []*server.Region
-	ends    []endpoints
-	// rate is half load: how many writes a second each region takes while the
-	// others take as many.
-	rate float64
 }
 
 func measureReplication(ctx context.Context, l *lab) error {
@@ -67,107 +49,6 @@ func measureReplication(ctx context.Context, l *lab) error {
 	return w.lag(ctx, l)
 }
 
-// startWorld starts single-node regions with a one-way delay between them and extra arguments of serve.
-func (l *lab) startWorld(ctx context.Context, delay time.Duration, names []string, arguments ...string) (*world, error) {
-	w, err := l.prepareWorld(delay, names, arguments...)
-	if err != nil {
-		return nil, err
-	}
-	return w, w.start(ctx)
-}
-
-// prepareWorld is startWorld without the start, so that regions can get arguments of their own.
-func (l *lab) prepareWorld(delay time.Duration, names []string, arguments ...string) (*world, error) {
-	return l.prepareWorldOf(l.binary, 1, delay, names, arguments...)
-}
-
-func (l *lab) prepareWorldOf(binary string, nodes int, delay time.Duration, names []string, arguments ...string) (*world, error) {
-	l.progress.say("start %d regions", len(names))
-	w := &world{wan: server.NewWAN(delay)}
-	l.keep(w.wan)
-	for _, name := range names {
-		dir, err := l.newDir(name)
-		if err != nil {
-			return nil, err
-		}
-		r, err := server.NewRegion(server.RegionOptions{Binary: binary, Dir: dir, Name: name, Nodes: nodes, Arguments: arguments})
-		if err != nil {
-			return nil, err
-		}
-		w.regions = append(w.regions, r)
-		l.keepRegion(r)
-	}
-	return w, w.wan.Connect(w.regions...)
-}
-
-func (w *world) start(ctx context.Context) error {
-	for _, r := range w.regions {
-		if err := r.Start(ctx); err != nil {
-			return err
-		}
-		e := endpointsOf(r)
-		e.name = r.Name
-		w.ends = append(w.ends, e)
-	}
-	return nil
-}
-
-func (w *world) createGlobalTable(ctx context.Context, table string, tags ...types.Tag) error {
-	if err := w.ends[0].createTable(ctx, table, tags...); err != nil {
-		return err
-	}
-	for i := range w.ends[1:] {
-		if err := w.ends[0].addReplica(ctx, table, w.ends[i+1].region); err != nil {
-			return err
-		}
-		for j := range w.ends[:i+2] {
-			if err := w.ends[j].awaitReplicas(ctx, table, i+1); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-func (e *endpoints) addReplica(ctx context.Context, table, region string) error {
-	_, err := e.client(0).UpdateTable(ctx, &dynamodb.UpdateTableInput{
-		TableName: aws.String(table),
-		ReplicaUpdates: []types.ReplicationGroupUpdate{
-			{Create: &types.CreateReplicationGroupMemberAction{RegionName: aws.String(region)}},
-		},
-	})
-	if err != nil {
-		return fmt.Errorf("add a replica: %w", err)
-	}
-	return nil
-}
-
-// awaitReplicas waits until a table and its other replicas are active.
-func (e *endpoints) awaitReplicas(ctx context.Context, table string, replicas int) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
-	defer cancel()
-	c := e.client(0)
-	for {
-		out, err := c.DescribeTable(ctx, &dynamodb.DescribeTableInput{TableName: aws.String(table)})
-		if err == nil && out.Table.TableStatus == types.TableStatusActive && activeReplicas(out.Table) >= replicas {
-			return nil
-		}
-		if !duty.Sleep(ctx, 50*time.Millisecond) {
-			return errors.Join(fmt.Errorf("%s: the replicas do not become active", e.name), err)
-		}
-	}
-}
-
-func activeReplicas(t *types.TableDescription) int {
-	n := 0
-	for _, r := range t.Replicas {
-		if r.ReplicaStatus == types.ReplicaStatusActive {
-			n++
-		}
-	}
-	return n
-}
-
 // everywhereAtOnce runs a workload in all regions at the same time. A rate of 0
 // is as much as goes.
 func (w *world) everywhereAtOnce(ctx context.Context, l *lab, rate float64, duration time.Duration) ([]load.Sample, error) {
@@ -179,17 +60,6 @@ func (w *world) everywhereAtOnce(ctx context.Context, l *lab, rate float64, dura
 	}
 	wg.Wait()
 	return all, errors.Join(errs...)
-}
-
-// foreground writes in one region.
-func foreground(ctx context.Context, l *lab, e endpoints, rate float64, duration time.Duration) (load.Sample, error) {
-	o := l.options(e)
-	o.Keys, o.Duration, o.Rate, o.Clients = foregroundKeys, duration, rate, []int{32}
-	s, err := samples(ctx, o, []string{"put"})
-	if err != nil {
-		return load.Sample{}, fmt.Errorf("%s: %w", e.name, err)
-	}
-	return s[0], nil
 }
 
 func (w *world) findHalfLoad(ctx context.Context, l *lab) error {

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cmd/bench"
+	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 )
 
@@ -43,33 +45,6 @@ func (r *recorder) sample() load.Sample {
 	s.P50, s.P99 = float64(r.micros.ValueAtQuantile(50))/1e3, float64(r.micros.ValueAtQuantile(99))/1e3
 	s.P999 = float64(r.micros.ValueAtQuantile(99.9)) / 1e3
 	return s
-}
-
-// awaitIdle waits for the compactions that a fill has left, for two minutes at most. They would
-// lower the next measurement, and any rate that is derived from it.
-func (e *endpoints) awaitIdle(ctx context.Context, l *lab) {
-	const idleShare = 0.3
-	for range 120 {
-		before := bench.CPU(e.processes...)
-		if !duty.Sleep(ctx, time.Second) || (bench.CPU(e.processes...)-before).Seconds() < idleShare {
-			return
-		}
-		l.progress.tick("%s: wait for compactions", e.name)
-	}
-	l.progress.say("%s is still busy; measuring anyway", e.name)
-}
-
-// awaitCompactions also waits until the servers stop writing. A compaction that is paced, or waits
-// for the disk, uses too little CPU time for awaitIdle.
-func (e *endpoints) awaitCompactions(ctx context.Context, l *lab) {
-	for ctx.Err() == nil {
-		before := bytesWritten(e.processes)
-		e.awaitIdle(ctx, l)
-		if bytesWritten(e.processes)-before <= 1<<20 {
-			return
-		}
-		l.progress.tick("%s: wait for compactions", e.name)
-	}
 }
 
 // reuseClients keeps clients open between calls of atRate. The TLS handshakes of new ones would be the
@@ -148,4 +123,24 @@ func steadily(ctx context.Context, rate float64, concurrency int, open func(int)
 		s.PerSecond = float64(r.micros.TotalCount()-s.Errors) / time.Since(begin).Seconds()
 		return s
 	}
+}
+
+// openLoop starts requests on schedule and returns their median latency in ms. Clients in a closed
+// loop would fall into step with the leader's batches and never wait for one.
+func openLoop(ctx context.Context, rate int, duration time.Duration, request func(key string) error) (float64, error) {
+	interval := time.Second / time.Duration(rate)
+	latencies := make([]float64, max(1, duration/interval))
+	errs := make([]error, len(latencies))
+	var requests sync.WaitGroup
+	begin := time.Now()
+	for i := range latencies {
+		due := begin.Add(time.Duration(i) * interval)
+		duty.Sleep(ctx, time.Until(due))
+		requests.Go(func() {
+			errs[i] = request(strconv.Itoa(i % failoverKeys))
+			latencies[i] = time.Since(due).Seconds() * 1e3
+		})
+	}
+	requests.Wait()
+	return judge.Median(latencies), cmp.Or(errs...)
 }

@@ -21,8 +21,6 @@ func (l *lab) readClients() []int {
 	return []int{64, 256}
 }
 
-const echoName = "net/http JSON echo"
-
 func durationOfReads(l *lab) time.Duration {
 	return 10*time.Second + l.durationOf(5*len(l.readClients())) + time.Duration(l.rounds)*time.Duration(l.keys)*250*time.Microsecond
 }
@@ -74,13 +72,4 @@ func measureReads(ctx context.Context, l *lab) error {
 
 func etcdRange(kind string, clients int) string {
 	return fmt.Sprintf("etcd %s range, %d clients", kind, clients)
-}
-
-// echo starts the server that only does HTTP and JSON.
-func (l *lab) echo(ctx context.Context) (endpoints, error) {
-	e, _, err := peerOf(l, echoName, func(dir string) (*peer.Echo, error) { return peer.StartEcho(ctx, l.self, dir) })
-	if err != nil {
-		return endpoints{}, err
-	}
-	return endpoints{name: echoName, urls: []string{e.Endpoint}, region: "local-1", processes: e.Processes()}, nil
 }

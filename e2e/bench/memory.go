@@ -3,8 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
@@ -114,19 +112,6 @@ func (l *lab) idleMemory(ctx context.Context) error {
 	return nil
 }
 
-// mostMemory is the most that any of the processes holds.
-func mostMemory(processes []int) (server.Memory, error) {
-	var most server.Memory
-	for _, p := range processes {
-		m, err := server.MemoryOf(p)
-		if err != nil {
-			return most, err
-		}
-		most.Resident, most.Anonymous = max(most.Resident, m.Resident), max(most.Anonymous, m.Anonymous)
-	}
-	return most, nil
-}
-
 // loadedMemory keeps nodes busy and remembers the most that one of them held.
 func (l *lab) loadedMemory(ctx context.Context) error {
 	r, err := l.region(ctx, 3, "--memory-mb", fmt.Sprint(budgetMB))
@@ -156,32 +141,4 @@ func (l *lab) loadedMemory(ctx context.Context) error {
 	l.tell(l.noteScale(row), l.noteScale(judge.Beside(l.goal, "node under load: most anonymous", "MB",
 		[]float64{float64(peak.Anonymous) / megabyte}, "--memory-mb", budget, judge.Target{})))
 	return nil
-}
-
-// watchMemory looks at processes until it is called, and returns the most that
-// one of them has held.
-func watchMemory(ctx context.Context, processes []int) func() server.Memory {
-	return watchMemoryEvery(ctx, processes, 200*time.Millisecond)
-}
-
-func watchMemoryEvery(ctx context.Context, processes []int, interval time.Duration) func() server.Memory {
-	processes = slices.Clone(processes)
-	ctx, cancel := context.WithCancel(ctx)
-	var peak server.Memory
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		for running := true; running; {
-			running = duty.Sleep(ctx, interval) // the last sample is taken at the end
-			m, err := mostMemory(processes)
-			if err != nil {
-				return // a process that has ended is missed elsewhere
-			}
-			peak.Resident, peak.Anonymous = max(peak.Resident, m.Resident), max(peak.Anonymous, m.Anonymous)
-		}
-	})
-	return func() server.Memory {
-		cancel()
-		wg.Wait()
-		return peak
-	}
 }

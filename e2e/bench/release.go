@@ -2,10 +2,10 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os/exec"
 	"path/filepath"
-	"strings"
 
 	"github.com/roundtabledb/roundtable/e2e/bench/server"
 )
@@ -37,10 +37,15 @@ func (l *lab) baselineRelease(ctx context.Context, commit string) (name, binary 
 	return commit, binary, err
 }
 
-func (l *lab) verify(ctx context.Context, r *server.Region) error {
-	out, err := exec.CommandContext(ctx, l.binary, "verify", "--endpoint", "http://"+r.Nodes[0].Operations).CombinedOutput()
+var errNoPrevious = errors.New("pass -previous with the binary of an earlier release")
+
+// previousRegion starts three nodes of the binary that -previous names.
+func (l *lab) previousRegion(ctx context.Context, arguments ...string) (*server.Region, error) {
+	binary, err := filepath.Abs(l.settings.previous)
 	if err != nil {
-		return fmt.Errorf("roundtable verify: %w: %s", err, strings.TrimSpace(string(out[max(0, len(out)-1000):])))
+		return nil, err
 	}
-	return nil
+	return l.regionOf(ctx, binary, 3, arguments...)
 }
+
+const earlierRelease = "the earlier release"
