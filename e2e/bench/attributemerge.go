@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"sync/atomic"
 	"time"
 
@@ -20,7 +19,7 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/bench/peer"
 )
 
-// Goal 34: with attribute-level merge, an UpdateItem on a global table takes at most 1.25 times the CPU
+// attribute-merge: with attribute-level merge, an UpdateItem on a global table takes at most 1.25 times the CPU
 // time of all regions. A table without it costs what it did in the earlier release.
 
 const (
@@ -38,6 +37,8 @@ type mergeWorkload struct {
 	name   string
 	update func(c *caller, region int) (expression, values string)
 }
+
+func (w mergeWorkload) String() string { return w.name }
 
 var mergeWorkloads = []mergeWorkload{
 	{"SET of an attribute", func(c *caller, region int) (string, string) {
@@ -64,26 +65,25 @@ func durationOfAttributeMerge(l *lab) time.Duration {
 
 func measureAttributeMerge(ctx context.Context, l *lab) error {
 	with, without := mergeVariant{"attribute-level merge", l.binary, true}, mergeVariant{"last-writer-wins", l.binary, false}
-	previous := mergeVariant{name: "the earlier release"}
+	previous := mergeVariant{name: earlierRelease}
 	variants, missing := []mergeVariant{with, without}, errNoPrevious
 	if l.settings.previous != "" {
-		if previous.binary, missing = filepath.Abs(l.settings.previous); missing != nil {
+		if previous.binary, missing = l.previousBinary(); missing != nil {
 			return missing
 		}
 		variants = append(variants, previous)
 	}
-	taken := map[string]series{}
-	for n := range l.rounds {
-		// Identical regions differ for as long as they run, so each round has its own, in a new order.
-		variants = append(variants[1:], variants[0])
-		if err := errors.Join(l.sampleMerge(ctx, n, variants, taken), l.cleanUp()); err != nil {
-			return err
-		}
+	start := func(variants []mergeVariant) ([]*world, error) { return l.startMergeWorlds(ctx, variants) }
+	taken, err := atOnce(l, variants, caseNames(mergeWorkloads), start, func(w *world, workload int) (load.Sample, error) {
+		return w.sampleUpdates(ctx, mergeWorkloads[workload], l.duration)
+	})
+	if err != nil {
+		return err
 	}
-	for _, w := range mergeWorkloads {
+	for i, w := range mergeWorkloads {
 		compare := func(v, baseline mergeVariant, missing error, target float64) {
-			l.beside(fmt.Sprintf("CPU per %s with %s", w.name, v.name), "µs", taken[v.name+w.name],
-				baseline.name, taken[baseline.name+w.name], missing, series.serverCPU, judge.AtMost(target))
+			l.beside(fmt.Sprintf("CPU per %s with %s", w.name, v.name), "µs", taken[i][v],
+				baseline.name, taken[i][baseline], missing, series.serverCPU, judge.AtMost(target))
 		}
 		compare(with, without, nil, 1.25)
 		compare(without, previous, missing, 1.03)
@@ -91,14 +91,13 @@ func measureAttributeMerge(ctx context.Context, l *lab) error {
 	return nil
 }
 
-// sampleMerge adds a sample of each variant and workload to taken. It loads all variants at once,
-// because a machine's speed drifts by more than they differ.
-func (l *lab) sampleMerge(ctx context.Context, round int, variants []mergeVariant, taken map[string]series) error {
+// startMergeWorlds starts three regions for each variant.
+func (l *lab) startMergeWorlds(ctx context.Context, variants []mergeVariant) ([]*world, error) {
 	worlds := make([]*world, len(variants))
 	for i, v := range variants {
 		var err error
 		if worlds[i], err = l.prepareWorldOf(v.binary, l.settings.nodes, mergeDelay, worldRegions); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	// All ports are chosen by now. A process that is being started would briefly inherit a probed one.
@@ -106,27 +105,7 @@ func (l *lab) sampleMerge(ctx context.Context, round int, variants []mergeVarian
 	for i, v := range variants {
 		starting.Go(func() error { return worlds[i].startMergeTable(ctx, l, v) })
 	}
-	if err := starting.Wait(); err != nil {
-		return err
-	}
-	for _, workload := range mergeWorkloads {
-		l.progress.say("round %d of %d: %s in all regions", round+1, l.rounds, workload.name)
-		samples := make([]load.Sample, len(worlds))
-		var all errgroup.Group
-		for i, w := range worlds {
-			all.Go(func() (err error) {
-				samples[i], err = w.sampleUpdates(ctx, workload, l.duration)
-				return err
-			})
-		}
-		if err := all.Wait(); err != nil {
-			return err
-		}
-		for i, v := range variants {
-			taken[v.name+workload.name] = append(taken[v.name+workload.name], samples[i])
-		}
-	}
-	return nil
+	return worlds, starting.Wait()
 }
 
 // startMergeTable starts the regions, creates the table, and has each region update every item.

@@ -14,10 +14,9 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
-	"github.com/roundtabledb/roundtable/e2e/bench/server"
 )
 
-// Goal 15: backup, restore, export and import take linear time and stay within --memory-mb.
+// backups: backup, restore, export and import take linear time and stay within --memory-mb.
 // Restore and import reach four and three times the rate of BatchWriteItem.
 
 const (
@@ -35,7 +34,6 @@ func durationOfBackups(l *lab) time.Duration {
 // bulkRun fills a table and copies it in each way.
 type bulkRun struct {
 	endpoints
-	nodes     *server.Region
 	count     int
 	backupARN *string
 	// exported is the prefix of the latest export's data files.
@@ -234,14 +232,8 @@ func (r *bulkRun) importExport(ctx context.Context) error {
 // checkCount makes sure that the region's only table is complete.
 func (r *bulkRun) checkCount(ctx context.Context) error {
 	return retry(ctx, func() error {
-		s, err := r.nodes.Nodes[0].Status(ctx)
-		count := 0
-		for _, t := range s.Tables {
-			for _, p := range t.Partitions {
-				count += int(p.Items)
-			}
-		}
-		if err == nil && count != r.count {
+		count, err := countItems(ctx, r.nodes)
+		if err == nil && count != int64(r.count) {
 			err = fmt.Errorf("the copy holds %d items, not %d", count, r.count)
 		}
 		return err
@@ -250,3 +242,11 @@ func (r *bulkRun) checkCount(ctx context.Context) error {
 
 // fillRate is a guess, for the time that all will take.
 const fillRate = 25_000
+
+func repeated(x float64, n int) []float64 {
+	all := make([]float64, n)
+	for i := range all {
+		all[i] = x
+	}
+	return all
+}

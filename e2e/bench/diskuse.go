@@ -21,7 +21,6 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/bench/wire"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/peer"
-	"github.com/roundtabledb/roundtable/e2e/bench/server"
 )
 
 // disk-use: the nodes' allocated bytes against the live data, under a steady write load and after it.
@@ -67,7 +66,6 @@ func (s diskSample) String() string {
 type diskRun struct {
 	endpoints
 	lab    *lab
-	nodes  *server.Region
 	values string // in base64
 	// sizes has each key's item size, or 0. Only client n writes the keys that are n modulo diskClients.
 	sizes                  []int64
@@ -93,7 +91,7 @@ func measureDiskUse(ctx context.Context, l *lab) error {
 		if err != nil {
 			return err
 		}
-		r := &diskRun{endpoints: endpointsOf(nodes), lab: l, nodes: nodes, values: values, sizes: make([]int64, items)}
+		r := &diskRun{endpoints: endpointsOf(nodes), lab: l, values: values, sizes: make([]int64, items)}
 		r.name = name
 		if err := r.createTable(ctx, table); err != nil {
 			return err

@@ -32,6 +32,8 @@ type endpoints struct {
 	urls      []string
 	region    string
 	processes []int
+	// nodes is nil unless the endpoints are a region of Roundtable.
+	nodes *server.Region
 	// tls says whom clients trust, where the URLs have https.
 	tls *tls.Config
 	// accessKey and secretKey replace those of package server, if they are set.
@@ -43,7 +45,7 @@ func (e *endpoints) keys() (access, secret string) {
 }
 
 func endpointsOf(r *server.Region) endpoints {
-	return endpoints{name: "Roundtable", urls: r.Endpoints(), region: r.Name, processes: r.Processes()}
+	return endpoints{name: "Roundtable", urls: r.Endpoints(), region: r.Name, processes: r.Processes(), nodes: r}
 }
 
 // client is an SDK's client of one of the endpoints. It is for what need not be
@@ -205,4 +207,34 @@ func (l *lab) halfPutRate(ctx context.Context, e endpoints) (float64, error) {
 	l.progress.say("measure the maximum rate of puts")
 	most, err := foreground(ctx, l, e, 0, l.durationOf(1)/2)
 	return most.PerSecond / 2, errors.Join(err, most.First)
+}
+
+// call sends one request that has the table's name and further members.
+func (e *endpoints) call(ctx context.Context, operation, members string) error {
+	c, err := e.wire(0)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	if _, err := c.Call(ctx, operation, fmt.Appendf(nil, `{"TableName":%q%s}`, table, members)); err != nil {
+		return fmt.Errorf("%s: %w", operation, err)
+	}
+	return nil
+}
+
+// createTableWith creates an on-demand table from members of CreateTable, and waits until it is active.
+func (e *endpoints) createTableWith(ctx context.Context, members string) error {
+	if err := e.call(ctx, "CreateTable", `,"BillingMode":"PAY_PER_REQUEST",`+members); err != nil {
+		return err
+	}
+	return e.awaitTable(ctx, table)
+}
+
+// sampleOnce runs one workload with one number of clients.
+func sampleOnce(ctx context.Context, o bench.Options, workload string) (load.Sample, error) {
+	all, err := samples(ctx, o, []string{workload})
+	if err != nil {
+		return load.Sample{}, err
+	}
+	return all[0], nil
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 )
 
-// Goal 10: a GSI adds less to a put than a second put would cost. At half load, a change appears in the table's
+// indexes-streams: a GSI adds less to a put than a second put would cost. At half load, a change appears in the table's
 // stream within 10 ms of its acknowledgement (p50), and within 100 ms (p99).
 
 // followed is a table configuration with indexes or a stream.
@@ -32,80 +32,51 @@ var followedTables = []followed{
 
 const followedClients = 64
 
-func durationOfFollowed(l *lab) time.Duration {
-	loading := time.Duration(l.rounds*len(followedTables)*l.keys) * 200 * time.Microsecond
-	return 10*time.Second + loading + l.durationOf(len(followedTables)+1)
+func indexesAndStreams(l *lab) *comparison {
+	c := &comparison{extra: l.durationOf(1) + time.Duration(l.rounds*len(followedTables)*l.keys)*200*time.Microsecond}
+	region := &setup{create: func(*endpoints, context.Context) error { return nil }} // each sample creates its own table
+	without := c.add(followedTables[0].name, region, followedTables[0].puts(l))
+	for _, f := range followedTables[1:] {
+		with := c.add(f.name, region, f.puts(l))
+		c.figures = append(c.figures, figure{"a put with " + f.name, "server µs", series.serverCPU, with, without.name, without, f.target})
+	}
+	c.then = func(ctx context.Context) error { return l.streamLag(ctx, without.region) }
+	return c
 }
 
-func measureFollowed(ctx context.Context, l *lab) error {
-	r, err := l.region(ctx, 3)
-	if err != nil {
-		return err
+// puts uses a new table in each round, because a table that is being deleted still holds its name.
+func (f followed) puts(l *lab) loadFunc {
+	round := 0
+	return func(ctx context.Context, e endpoints) (load.Sample, error) {
+		e.awaitIdle(ctx, l) // the previous case's table is still being deleted
+		round++
+		o := l.options(e)
+		o.Clients, o.Indexes, o.Stream = []int{followedClients}, f.indexes, f.stream
+		o.Table = fmt.Sprintf("%s-%d-%t-%d", table, f.indexes, f.stream, round)
+		return sampleOnce(ctx, o, "put")
 	}
-	e := endpointsOf(r)
-	options := l.options(e)
-	options.Clients = []int{followedClients}
+}
+
+// streamLag measures how far a reader is behind at half load.
+func (l *lab) streamLag(ctx context.Context, e endpoints) error {
 	put, err := workload.ParseMix("put")
 	if err != nil {
 		return err
 	}
-	options.Workloads = []workload.Mix{put}
-	var all []measurement
-	for _, f := range followedTables {
-		m := f.measurement(options)
-		all = append(all, measurement{m.names, func(ctx context.Context) ([]load.Sample, error) {
-			e.awaitIdle(ctx, l) // the previous case's table is still being deleted
-			return m.measure(ctx)
-		}})
-	}
-	taken, err := l.inRounds(ctx, all)
-	if err != nil {
+	o := l.options(e)
+	o.Clients, o.Workloads, o.Stream, o.Table = []int{followedClients}, []workload.Mix{put}, true, table+"-lag"
+	if o.Rate, err = l.halfLoad(ctx, o); err != nil {
 		return err
 	}
-	without := followedTables[0].name
-	for _, f := range followedTables[1:] {
-		l.beside("a put with "+f.name, "server µs", taken[f.name], without, taken[without], nil, series.serverCPU, f.target)
-	}
-	options.Stream, options.Table = true, table+"-lag"
-	return l.streamLag(ctx, options)
-}
-
-// measurement uses a new table in each round, because a table that is being deleted still holds its name.
-func (f followed) measurement(o bench.Options) measurement {
-	o.Indexes, o.Stream = f.indexes, f.stream
-	round := 0
-	return measurement{[]string{f.name}, func(ctx context.Context) ([]load.Sample, error) {
-		round++
-		o.Table = fmt.Sprintf("%s-%d-%t-%d", table, f.indexes, f.stream, round)
+	name := fmt.Sprintf("lag of a stream's reader, %.0f puts/s", o.Rate)
+	return l.lagInRounds(name, judge.Below(10), judge.Below(100), func(round int) (load.Sample, error) {
+		o.Table = fmt.Sprintf("%s-lag-%d", table, round)
 		results, err := bench.Run(ctx, o)
 		if err != nil {
-			return nil, err
+			return load.Sample{}, err
 		}
-		return []load.Sample{sampleOf(&results[0])}, nil
-	}}
-}
-
-// streamLag measures how far a reader is behind at half load.
-func (l *lab) streamLag(ctx context.Context, o bench.Options) error {
-	rate, err := l.halfLoad(ctx, o)
-	if err != nil {
-		return err
-	}
-	o.Rate = rate
-	var p50, p99 []float64
-	for n := range l.rounds {
-		l.progress.say("round %d of %d: lag of a stream", n+1, l.rounds)
-		o.Table = fmt.Sprintf("%s-lag-%d", table, n)
-		results, err := bench.Run(ctx, o)
-		if err != nil {
-			return err
-		}
-		lag := results[0].StreamLag
-		p50, p99 = append(p50, lag.P50), append(p99, lag.P99)
-	}
-	what := fmt.Sprintf("lag of a stream's reader, %.0f puts/s", rate)
-	l.tell(judge.Alone(l.goal, what+": p50", "ms", p50, judge.Below(10)), judge.Alone(l.goal, what+": p99", "ms", p99, judge.Below(100)))
-	return nil
+		return load.Sample{P50: results[0].StreamLag.P50, P99: results[0].StreamLag.P99}, nil
+	})
 }
 
 // halfLoad is half of what the region does at most.

@@ -14,16 +14,15 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
-	"github.com/roundtabledb/roundtable/e2e/bench/server"
 )
 
 // indexProbers follow writes into the index at the same time.
 const indexProbers = 4
 
 // awaitPartitionedIndex waits until the region's one GSI has moved and its old entries are gone.
-func awaitPartitionedIndex(ctx context.Context, r *server.Region) error {
+func (e *endpoints) awaitPartitionedIndex(ctx context.Context) error {
 	return poll(ctx, func() (bool, error) {
-		s, err := r.Nodes[0].Status(ctx)
+		s, err := e.nodes.Nodes[0].Status(ctx)
 		return err == nil && len(s.PartitionedIndexes) == 1 && s.PartitionedIndexes[0].Phase == catalog.IndexActive, err
 	})
 }
@@ -42,9 +41,7 @@ func (l *lab) indexLag(ctx context.Context, e endpoints) error {
 	}
 	rate := full.PerSecond / 2
 	puts = paced(puts, time.Duration(float64(o.Clients)/rate*float64(time.Second)))
-	var p50, p99 []float64
-	for n := range l.rounds {
-		l.progress.say("round %d of %d: lag of a partitioned GSI", n+1, l.rounds)
+	return l.lagInRounds(fmt.Sprintf("lag of a partitioned GSI, %.0f puts/s", rate), judge.Target{}, judge.Below(100), func(int) (load.Sample, error) {
 		tasks, ctx := errgroup.WithContext(ctx)
 		tasks.Go(func() error {
 			_, err := load.Run(ctx, o, puts)
@@ -59,14 +56,10 @@ func (l *lab) indexLag(ctx context.Context, e endpoints) error {
 			})
 		}
 		if err := tasks.Wait(); err != nil {
-			return err
+			return load.Sample{}, err
 		}
-		lags := slices.Sorted(slices.Values(slices.Concat(seen...)))
-		p50, p99 = append(p50, lags[len(lags)/2]), append(p99, lags[len(lags)*99/100])
-	}
-	what := fmt.Sprintf("lag of a partitioned GSI, %.0f puts/s", rate)
-	l.tell(judge.Alone(l.goal, what+": p50", "ms", p50, judge.Target{}), judge.Alone(l.goal, what+": p99", "ms", p99, judge.Below(100)))
-	return nil
+		return percentiles(slices.Concat(seen...)), nil
+	})
 }
 
 // pacedClient starts at most one operation per tick.

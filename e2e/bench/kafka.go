@@ -17,7 +17,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
-// Goal 59: delivery to a Kafka broker that is 50 ms away keeps up with half of the maximum put rate.
+// kafka: delivery to a Kafka broker that is 50 ms away keeps up with half of the maximum put rate.
 
 const kafkaRoundTrip = 50 * time.Millisecond
 
@@ -106,14 +106,11 @@ func measureKafka(ctx context.Context, l *lab) error {
 	if err != nil {
 		return err
 	}
-	r, err := l.region(ctx, 3, "--kafka-cluster", "distant=kafka://"+broker.address)
+	e, err := l.start(ctx, setup{arguments: []string{"--kafka-cluster", "distant=kafka://" + broker.address}})
 	if err != nil {
 		return err
 	}
-	e, node, path := endpointsOf(r), r.Nodes[0].Operations, "/kafka/"+table
-	if err := e.createTable(ctx, table); err != nil {
-		return err
-	}
+	node, path := e.nodes.Nodes[0].Operations, "/kafka/"+table
 	rate, err := l.halfPutRate(ctx, e)
 	if err != nil {
 		return err

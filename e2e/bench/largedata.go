@@ -15,7 +15,6 @@ import (
 
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
-	"github.com/roundtabledb/roundtable/e2e/bench/server"
 )
 
 // The data of the large-table benchmarks, and large-table-load, which measures how it is written.
@@ -58,7 +57,6 @@ type keptTable struct {
 	// size is the number of nodes, and memory their --memory-mb.
 	size, memory int
 	dir          string
-	nodes        *server.Region
 }
 
 func (l *lab) keptDir(name string) string {

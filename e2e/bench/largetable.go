@@ -105,12 +105,8 @@ func (l *lab) compareSmallTables(ctx context.Context, builds []build) error {
 	var both []system
 	ends := map[string]endpoints{}
 	for _, b := range builds {
-		r, err := l.regionOf(ctx, b.binary, 3, append([]string{noLoadSplits}, b.arguments...)...)
+		e, err := l.start(ctx, setup{binary: b.binary, arguments: append([]string{noLoadSplits}, b.arguments...)})
 		if err != nil {
-			return err
-		}
-		e := endpointsOf(r)
-		if err := e.createTable(ctx, table); err != nil {
 			return err
 		}
 		ends[b.name], both = e, append(both, system{name: b.name, settle: context.Cause})
@@ -121,11 +117,7 @@ func (l *lab) compareSmallTables(ctx context.Context, builds []build) error {
 			o := l.options(ends[s.name])
 			_, _, d := l.largeSize()
 			o.Clients, o.Duration = []int{productionClients}, min(closedLoopTime(d), 5*time.Second)
-			all, err := samples(ctx, o, []string{workload})
-			if err != nil {
-				return load.Sample{}, err
-			}
-			return all[0], nil
+			return sampleOnce(ctx, o, workload)
 		})
 		if err != nil {
 			return err

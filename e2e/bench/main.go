@@ -1,10 +1,10 @@
 // Command bench measures Roundtable beside its peers and judges its goals of
-// speed. Each goal has a file of its own; docs/design/testing/benchmarks.md says how to read
-// the results.
+// speed. scenarios.go has the table of benchmarks; docs/design/testing/benchmarks.md
+// says how to read the results.
 //
-//	make bench QUICK=1        goals 1 to 3 in less than two minutes
-//	make bench                all goals; eight hours or so
-//	make bench GOALS=puts,4   some of them, by name or number
+//	make bench QUICK=1        puts, reads and dev in less than two minutes
+//	make bench                all benchmarks, which takes hours
+//	make bench GOALS=puts,5   some of them, by name or number
 //
 // Everything runs on this machine, in the same rounds: what Roundtable gets of
 // it, its peers get as well. A goal is a ratio, so that it means the same on
@@ -53,7 +53,7 @@ func run(ctx context.Context, arguments []string) error {
 	f.IntVar(&s.rounds, "rounds", 0, "rounds over everything (default: 5, quick 3; for the large-table benchmarks 3, quick 1)")
 	f.DurationVar(&s.duration, "duration", 0, "how long to measure each time (default: 3s, quick 0.8s; longer for overload, isolation, disk-use and the large-table benchmarks)")
 	f.Float64Var(&s.scale, "scale", 1, "fraction of the full duration and data size for replication, memory, backups, pitr, warehouse-lag, vector-search, vector-filters, overload, isolation, bursts, disk-use, and the large-table and reference benchmarks")
-	f.StringVar(&s.cases, "cases", "", "comma-separated cases of one benchmark: overload (3x, 1.5x), isolation (overload, limited, scans), bursts (puts, batches, failover, slow-syncs, strong), disk-use (4, 256), large-table (latency, maximum, small, mongodb), large-table-tail (half, small, pitr, single), large-table-background (backup, verify, index, expiry, replica), reference-operations (start, verify, backup, replacement), reference-workloads (small, large, uniform) or large-table-slow-disk (ycsb-b, updates) (default: all)")
+	f.StringVar(&s.cases, "cases", "", "comma-separated cases of one benchmark (default: all): "+listCases(goals()))
 	f.IntVar(&s.items, "items", 0, "how many items the table of overload, isolation, bursts, disk-use, or the large-table and reference benchmarks has (default: depends on -scale and -quick)")
 	f.DurationVar(&s.limit, "limit", jobTimeout, "how long the work of each case of large-table-background may take")
 	f.IntVar(&s.nodes, "nodes", 1, "how many nodes each region of attribute-merge has")

@@ -99,14 +99,14 @@ func TestAGoalFails(t *testing.T) {
 	broken := errors.New("broken")
 	takes := func(*lab) time.Duration { return 0 }
 	err := l.measure(t.Context(), []goal{
-		{1, "one", "first", takes, func(_ context.Context, l *lab) error {
+		{1, "one", "first", nil, takes, func(_ context.Context, l *lab) error {
 			l.keep(closer(func() error { closed++; return nil }))
 			if _, err := l.newDir("x"); err != nil {
 				return err
 			}
 			return broken
 		}},
-		{2, "two", "second", takes, func(_ context.Context, l *lab) error {
+		{2, "two", "second", nil, takes, func(_ context.Context, l *lab) error {
 			l.beside("x", "op/s", series{{PerSecond: 4, Errors: 1, First: broken}}, "peer", series{{PerSecond: 2}}, nil, series.perSecond, judge.AtLeast(2))
 			return nil
 		}},
@@ -131,5 +131,26 @@ func TestAGoalFails(t *testing.T) {
 	}
 	if len(rows) != 2 || rows[0].Met != nil || rows[0].Note == "" || !*rows[1].Met || rows[1].Goal != 2 || rows[1].Note == "" {
 		t.Errorf("%s", text)
+	}
+}
+
+func TestCheckCases(t *testing.T) {
+	for _, c := range []struct {
+		settings settings
+		valid    bool
+	}{
+		{settings{goals: "overload", cases: "1.5x, 3x"}, true},
+		{settings{goals: "puts,disk-use", cases: "256"}, true},
+		{settings{goals: "overload,bursts", cases: "3x"}, false},
+		{settings{goals: "bursts", cases: "puts,"}, false},
+		{settings{items: -1}, false},
+	} {
+		chosen, err := choose(goals(), c.settings)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := checkCases(chosen, c.settings); (err == nil) != c.valid {
+			t.Errorf("%+v: %v", c.settings, err)
+		}
 	}
 }

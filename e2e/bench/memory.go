@@ -90,12 +90,8 @@ func (l *lab) idleMemory(ctx context.Context) error {
 	var resident []float64
 	for n := range l.rounds {
 		l.progress.say("round %d of %d: start three nodes and leave them alone", n+1, l.rounds)
-		r, err := l.region(ctx, 3)
+		e, err := l.start(ctx, setup{})
 		if err != nil {
-			return err
-		}
-		e := endpointsOf(r)
-		if err := e.createTable(ctx, table); err != nil {
 			return err
 		}
 		duty.Sleep(ctx, idleTime)
@@ -104,7 +100,7 @@ func (l *lab) idleMemory(ctx context.Context) error {
 			return err
 		}
 		resident = append(resident, float64(worst.Resident)/megabyte)
-		if err := r.Kill(); err != nil {
+		if err := e.nodes.Kill(); err != nil {
 			return err
 		}
 	}
@@ -114,12 +110,8 @@ func (l *lab) idleMemory(ctx context.Context) error {
 
 // loadedMemory keeps nodes busy and remembers the most that one of them held.
 func (l *lab) loadedMemory(ctx context.Context) error {
-	r, err := l.region(ctx, 3, "--memory-mb", fmt.Sprint(budgetMB))
+	e, err := l.start(ctx, setup{arguments: []string{"--memory-mb", fmt.Sprint(budgetMB)}})
 	if err != nil {
-		return err
-	}
-	e := endpointsOf(r)
-	if err := e.createTable(ctx, table); err != nil {
 		return err
 	}
 	watch := watchMemory(ctx, e.processes)

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"sync"
 	"time"
 
@@ -48,7 +47,6 @@ func durationOfOverload(l *lab) time.Duration {
 type loadedRegion struct {
 	endpoints
 	lab     *lab
-	nodes   *server.Region
 	clients func(int) (load.Client, error) // of YCSB A
 	// caFile is empty without TLS.
 	caFile string
@@ -57,7 +55,7 @@ type loadedRegion struct {
 // startLoadedRegion loads the tables unless an earlier goal or run has done so.
 func (l *lab) startLoadedRegion(ctx context.Context) (*loadedRegion, error) {
 	items := cmp.Or(l.settings.items, l.scaledCount(overloadItems))
-	dir := filepath.Join(cmp.Or(l.settings.keep, l.sharedDir()), fmt.Sprint("items-", items))
+	dir := l.keptDir(fmt.Sprint("items-", items))
 	t := &loadedRegion{lab: l}
 	start := t.startPlain
 	if l.settings.tls {
@@ -67,12 +65,11 @@ func (l *lab) startLoadedRegion(ctx context.Context) (*loadedRegion, error) {
 	if err != nil {
 		return nil, err
 	}
-	marker := filepath.Join(dir, "loaded")
-	if _, err := os.Stat(marker); err != nil {
+	if !isLoaded(dir) {
 		if err := t.createTables(ctx, items); err != nil {
 			return nil, fmt.Errorf("load the tables (remove %s if an earlier load was interrupted): %w", dir, err)
 		}
-		if err := os.WriteFile(marker, nil, 0o644); err != nil {
+		if err := markLoaded(dir); err != nil {
 			return nil, err
 		}
 	}
@@ -103,7 +100,7 @@ func (t *loadedRegion) startEncrypted(ctx context.Context, dir string) error {
 	if err := d.Start(ctx); err != nil {
 		return err
 	}
-	t.nodes, t.endpoints, t.caFile = &d.Region, endpointsOf(&d.Region), d.CAFile()
+	t.endpoints, t.caFile = endpointsOf(&d.Region), d.CAFile()
 	t.tls, t.accessKey, t.secretKey = d.TLS.Clone(), d.AccessKey, d.SecretKey
 	// One CPU cannot make thousands of post-quantum keys a second.
 	t.tls.CurvePreferences = []tls.CurveID{tls.X25519}

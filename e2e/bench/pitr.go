@@ -10,10 +10,9 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
-	"github.com/roundtabledb/roundtable/e2e/bench/server"
 )
 
-// Goal 16: puts keep 0.8 of their throughput with PITR and lose none without it. At half load,
+// pitr: puts keep 0.8 of their throughput with PITR and lose none without it. At half load,
 // their p99 less than doubles during a backup.
 
 const (
@@ -22,70 +21,32 @@ const (
 	pitrWindow = 10 * time.Second
 )
 
-func durationOfPITR(l *lab) time.Duration {
-	return time.Duration(l.scaledCount(largeBackup))*time.Second/fillRate + time.Duration(l.rounds)*(3*pitrWindow+time.Minute)
-}
-
-func measurePITR(ctx context.Context, l *lab) error {
-	if err := errors.Join(l.putsWithPITR(ctx), l.cleanUp()); err != nil {
-		return err
-	}
-	return l.putsDuringBackup(ctx)
-}
-
-func (l *lab) putsWithPITR(ctx context.Context) error {
-	const with, without, previous = "with PITR", "without PITR", "the earlier release"
-	var all []measurement
-	missing := errNoPrevious
-	for _, name := range []string{with, without, previous} {
-		start := l.regionWithStore
-		if name == previous {
-			if l.settings.previous == "" {
-				continue
-			}
-			start, missing = func(ctx context.Context) (*server.Region, error) { return l.previousRegion(ctx) }, nil
-		}
-		r, err := start(ctx)
-		if err != nil {
-			return err
-		}
-		e := endpointsOf(r)
-		if err := e.createTable(ctx, table); err != nil {
-			return err
-		}
-		if name == with {
-			if err := e.enablePITR(ctx); err != nil {
-				return err
-			}
-		}
+func pitrCosts(l *lab) *comparison {
+	puts := func(ctx context.Context, e endpoints) (load.Sample, error) {
 		o := l.options(e)
 		o.Clients, o.Duration = []int{pitrClients}, max(l.duration, pitrWindow)
-		all = append(all, measurement{[]string{name}, func(ctx context.Context) ([]load.Sample, error) { return samples(ctx, o, []string{"put"}) }})
+		return sampleOnce(ctx, o, "put")
 	}
-	taken, err := l.inRounds(ctx, all)
-	if err != nil {
-		return err
+	c := &comparison{extra: time.Duration(l.scaledCount(largeBackup))*time.Second/fillRate + time.Duration(l.rounds)*(2*pitrWindow+time.Minute)}
+	with := c.add("with PITR", &setup{objectStore: true, prepare: (*endpoints).enablePITR}, puts)
+	without := c.add("without PITR", &setup{objectStore: true}, puts)
+	earlier := c.add(earlierRelease, &setup{previous: true}, puts)
+	c.figures = []figure{
+		{"PutItem with PITR", "op/s", series.perSecond, with, without.name, without, judge.AtLeast(0.8)},
+		{"PutItem without PITR", "op/s", series.perSecond, without, earlier.name, earlier, judge.AtLeast(0.97)},
 	}
-	l.beside("PutItem with PITR", "op/s", taken[with], without, taken[without], nil, series.perSecond, judge.AtLeast(0.8))
-	l.beside("PutItem without PITR", "op/s", taken[without], previous, taken[previous], missing, series.perSecond, judge.AtLeast(0.97))
-	return nil
-}
-
-func (l *lab) regionWithStore(ctx context.Context) (*server.Region, error) {
-	arguments, err := l.storeArguments()
-	if err != nil {
-		return nil, err
+	c.then = func(ctx context.Context) error {
+		if err := l.cleanUp(); err != nil {
+			return err
+		}
+		return l.putsDuringBackup(ctx)
 	}
-	return l.region(ctx, 3, arguments...)
+	return c
 }
 
 func (l *lab) putsDuringBackup(ctx context.Context) error {
-	r, err := l.regionWithStore(ctx)
+	e, err := l.start(ctx, setup{objectStore: true})
 	if err != nil {
-		return err
-	}
-	e := endpointsOf(r)
-	if err := e.createTable(ctx, table); err != nil {
 		return err
 	}
 	if err := e.fill(ctx, l, l.scaledCount(largeBackup), plainItem); err != nil {

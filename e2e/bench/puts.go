@@ -58,12 +58,9 @@ func measurePuts(ctx context.Context, l *lab) error {
 var putClients = []int{64, 256}
 
 func (p *puts) start(ctx context.Context, l *lab) error {
-	r, err := l.region(ctx, 3, noLoadSplits)
+	var err error
+	p.region, err = l.start(ctx, setup{arguments: []string{noLoadSplits}})
 	if err != nil {
-		return err
-	}
-	p.region = endpointsOf(r)
-	if err := p.region.createTable(ctx, table); err != nil {
 		return err
 	}
 	if p.etcd, p.noEtcd, err = peerOf(l, "etcd", func(dir string) (*peer.Etcd, error) { return peer.StartEtcd(ctx, dir, l.keys) }); err != nil {

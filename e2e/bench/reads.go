@@ -26,12 +26,8 @@ func durationOfReads(l *lab) time.Duration {
 }
 
 func measureReads(ctx context.Context, l *lab) error {
-	region, err := l.region(ctx, 3) // with three nodes, each holds every item
+	ours, err := l.start(ctx, setup{}) // with three nodes, each holds every item
 	if err != nil {
-		return err
-	}
-	ours := endpointsOf(region)
-	if err := ours.createTable(ctx, table); err != nil {
 		return err
 	}
 	etcd, noEtcd, err := peerOf(l, "etcd", func(dir string) (*peer.Etcd, error) { return peer.StartEtcd(ctx, dir, l.keys) })

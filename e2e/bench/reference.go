@@ -31,7 +31,7 @@ type reference struct {
 	nodeCount, items int
 	encrypted        bool
 	dir              string
-	nodes            *server.Deployment
+	deployment       *server.Deployment
 	loaded           loadRecord
 
 	// watchers each return the peak memory of one process, and then end.
@@ -84,7 +84,8 @@ func (r *reference) start(ctx context.Context, arguments ...string) error {
 	if err != nil {
 		return err
 	}
-	r.nodes, r.urls, r.tls, r.accessKey, r.secretKey = d, d.Endpoints(), d.TLS, d.AccessKey, d.SecretKey
+	r.deployment, r.nodes = d, &d.Region
+	r.urls, r.tls, r.accessKey, r.secretKey = d.Endpoints(), d.TLS, d.AccessKey, d.SecretKey
 	l.keep(closer(func() error {
 		defer r.stopWatchers()
 		return d.Stop(context.WithoutCancel(ctx))
@@ -122,7 +123,7 @@ func (r *reference) awaitCaughtUp(ctx context.Context) error {
 	var unsafe error
 	err := duty.Poll(ctx, time.Second, func() (bool, error) {
 		r.lab.progress.tick("%s: wait until all nodes have caught up", r.name)
-		unsafe = r.nodes.Command(ctx, "node", "safe-to-stop", server.NodeID(0))
+		unsafe = r.deployment.Command(ctx, "node", "safe-to-stop", server.NodeID(0))
 		return unsafe == nil, r.nodes.Ended()
 	})
 	return errors.Join(err, unsafe)
@@ -138,7 +139,7 @@ func (r *reference) settle(ctx context.Context) error {
 
 // profile records the first node during the next d, if -profiles is set.
 func (r *reference) profile(ctx context.Context, what string, d time.Duration) (wait func()) {
-	return r.lab.profile(ctx, &r.nodes.Region, r.name+"-"+what, d)
+	return r.lab.profile(ctx, r.nodes, r.name+"-"+what, d)
 }
 
 func (r *reference) watch(ctx context.Context, processes []int) {

@@ -160,30 +160,14 @@ func (r *reference) startLoad(ctx context.Context) error {
 	if err := r.start(ctx); err != nil || c.Items > 0 {
 		return err
 	}
-	if err := r.call(ctx, "CreateTable", `,"BillingMode":"PAY_PER_REQUEST",
+	if err := r.createTableWith(ctx, `
 		"AttributeDefinitions":[{"AttributeName":"pk","AttributeType":"S"},{"AttributeName":"sk","AttributeType":"S"},{"AttributeName":"g","AttributeType":"S"}],
 		"KeySchema":[{"AttributeName":"pk","KeyType":"HASH"},{"AttributeName":"sk","KeyType":"RANGE"}],
 		"GlobalSecondaryIndexes":[{"IndexName":"by-g","Projection":{"ProjectionType":"KEYS_ONLY"},
 			"KeySchema":[{"AttributeName":"g","KeyType":"HASH"},{"AttributeName":"sk","KeyType":"RANGE"}]}]`); err != nil {
 		return err
 	}
-	if err := r.awaitTable(ctx, table); err != nil {
-		return err
-	}
 	return r.call(ctx, "UpdateTimeToLive", `,"TimeToLiveSpecification":{"AttributeName":"e","Enabled":true}`)
-}
-
-// call sends one request that has the table's name and further members.
-func (r *reference) call(ctx context.Context, operation, members string) error {
-	c, err := r.wire(0)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	if _, err := c.Call(ctx, operation, fmt.Appendf(nil, `{"TableName":%q%s}`, table, members)); err != nil {
-		return fmt.Errorf("%s: %w", operation, err)
-	}
-	return nil
 }
 
 // scatteredKey maps numbers to distinct keys in no particular order.

@@ -65,17 +65,7 @@ func measureReferenceLatency(ctx context.Context, l *lab) error {
 
 // ycsb returns clients that read consistently and replace items. The table keeps its keys and its size.
 func (r *reference) ycsb(name string) (func(int) (load.Client, error), error) {
-	generator, err := ycsbRequests(name, r.items)
-	return func(n int) (load.Client, error) {
-		requests := generator(n)
-		return r.callers(func(c *caller) (string, func([]byte) error) {
-			q := requests.Next()
-			if q.Op.Writes() {
-				return r.overwrite(c, int(q.Keys[0]))
-			}
-			return r.get(c, int(q.Keys[0]))
-		})(n)
-	}, err
+	return r.ycsbOf(name, r.items, r.get, r.overwrite)
 }
 
 // highestRate returns the rate up to which the median p99 stays below a limit and no request fails, or 0.

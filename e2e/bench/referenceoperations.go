@@ -68,7 +68,7 @@ func (r *reference) timeOperation(ctx context.Context, name string) (time.Durati
 	began := time.Now()
 	switch name {
 	case "verify":
-		err := r.nodes.Command(ctx, "verify")
+		err := r.deployment.Command(ctx, "verify")
 		return time.Since(began), err
 	case "backup":
 		ctx, cancel := context.WithTimeout(ctx, copyTimeout)
@@ -90,7 +90,7 @@ func (r *reference) timeStart(ctx context.Context) (time.Duration, error) {
 		return 0, err
 	}
 	began := time.Now()
-	if err := r.launch(ctx, &r.nodes.Region); err != nil {
+	if err := r.launch(ctx, r.nodes); err != nil {
 		return 0, err
 	}
 	err := retry(ctx, func() error { return r.call(ctx, "GetItem", `,"ConsistentRead":true,"Key":{`+r.key(0)+`}`) })

@@ -1,9 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 
 	"github.com/roundtabledb/roundtable/e2e/bench/server"
@@ -70,5 +72,61 @@ func newProfiledRegion(binary, dir string, nodes, partitions int, arguments []st
 }
 
 func profiledArguments(partitions int, more []string) []string {
-	return append([]string{"--pprof", fmt.Sprint("--partitions=", partitions), noLoadSplits, "--partition-bytes=0"}, more...)
+	return slices.Concat(fixedPartitions(partitions), []string{"--pprof", "--partition-bytes=0"}, more)
 }
+
+// setup describes a region and its table. The zero value is three nodes of the measured binary,
+// with an empty table that has only a partition key.
+type setup struct {
+	name  string
+	nodes int
+	// binary replaces the measured one. So does that of -previous, if previous is set.
+	binary   string
+	previous bool
+	// arguments are further ones of serve, and environment has further variables.
+	arguments   []string
+	environment map[string]string
+	objectStore bool
+	// create replaces the creation of the usual table, and prepare follows it. Either may be nil.
+	create, prepare func(e *endpoints, ctx context.Context) error
+}
+
+// start starts a region that ends with the benchmark. It returns errNoPrevious if the setup needs -previous.
+func (l *lab) start(ctx context.Context, s setup) (e endpoints, err error) {
+	if s.previous {
+		if s.binary, err = l.previousBinary(); err != nil {
+			return e, err
+		}
+	}
+	if s.objectStore {
+		store, err := l.storeArguments()
+		if err != nil {
+			return e, err
+		}
+		s.arguments = slices.Concat(store, s.arguments)
+	}
+	for name, value := range s.environment { // the nodes inherit it
+		if err := os.Setenv(name, value); err != nil {
+			return e, err
+		}
+		defer func() { err = errors.Join(err, os.Unsetenv(name)) }()
+	}
+	r, err := l.regionOf(ctx, cmp.Or(s.binary, l.binary), cmp.Or(s.nodes, 3), s.arguments...)
+	if err != nil {
+		return e, err
+	}
+	e = endpointsOf(r)
+	e.name = cmp.Or(s.name, e.name)
+	if s.create != nil {
+		err = s.create(&e, ctx)
+	} else {
+		err = e.createTable(ctx, table)
+	}
+	if err == nil && s.prepare != nil {
+		err = s.prepare(&e, ctx)
+	}
+	return e, err
+}
+
+// fixedPartitions are the arguments that give a table a number of partitions, whatever its load.
+func fixedPartitions(n int) []string { return []string{fmt.Sprint("--partitions=", n), noLoadSplits} }

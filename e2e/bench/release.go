@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
-
-	"github.com/roundtabledb/roundtable/e2e/bench/server"
 )
 
 // buildRelease builds an earlier release with its own profile, which Go finds by the name default.pgo.
@@ -30,8 +28,8 @@ func (l *lab) buildRelease(ctx context.Context, commit string) (string, error) {
 // baselineRelease returns the binary of -previous, or else builds a commit.
 func (l *lab) baselineRelease(ctx context.Context, commit string) (name, binary string, err error) {
 	if l.settings.previous != "" {
-		binary, err = filepath.Abs(l.settings.previous)
-		return "the earlier release", binary, err
+		binary, err = l.previousBinary()
+		return earlierRelease, binary, err
 	}
 	binary, err = l.buildRelease(ctx, commit)
 	return commit, binary, err
@@ -39,13 +37,12 @@ func (l *lab) baselineRelease(ctx context.Context, commit string) (name, binary 
 
 var errNoPrevious = errors.New("pass -previous with the binary of an earlier release")
 
-// previousRegion starts three nodes of the binary that -previous names.
-func (l *lab) previousRegion(ctx context.Context, arguments ...string) (*server.Region, error) {
-	binary, err := filepath.Abs(l.settings.previous)
-	if err != nil {
-		return nil, err
-	}
-	return l.regionOf(ctx, binary, 3, arguments...)
-}
-
 const earlierRelease = "the earlier release"
+
+// previousBinary returns the binary that -previous names, or errNoPrevious.
+func (l *lab) previousBinary() (string, error) {
+	if l.settings.previous == "" {
+		return "", errNoPrevious
+	}
+	return filepath.Abs(l.settings.previous)
+}

@@ -170,14 +170,6 @@ func follow(ctx context.Context, from, at *items, key string) (time.Duration, er
 	}
 }
 
-func repeated(x float64, n int) []float64 {
-	all := make([]float64, n)
-	for i := range all {
-		all[i] = x
-	}
-	return all
-}
-
 // pending is how many changes of the first region another has not acknowledged.
 func (w *world) pending(ctx context.Context, region string) (uint64, error) {
 	s, err := w.regions[0].Nodes[0].Status(ctx)

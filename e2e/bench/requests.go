@@ -236,10 +236,13 @@ func field(answer []byte, name string, into any) (bool, error) {
 	return true, json.NewDecoder(bytes.NewReader(answer[at+len(name):])).Decode(into)
 }
 
+// smallKeys is the number of keys that itemRequest uses.
+const smallKeys = 10_000
+
 // itemRequest makes a PutItem or an eventually consistent GetItem.
-func itemRequest(operation string, keys int) func(*caller) (string, func([]byte) error) {
+func itemRequest(operation string) func(*caller) (string, func([]byte) error) {
 	return func(c *caller) (string, func([]byte) error) {
-		key := peer.Key(c.random.Uint64N(uint64(keys)))
+		key := peer.Key(c.random.Uint64N(smallKeys))
 		if operation == "GetItem" {
 			c.get(key, false)
 			return operation, hasItem

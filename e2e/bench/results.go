@@ -34,21 +34,6 @@ func (s series) p99() []float64 { return s.of(func(x load.Sample) float64 { retu
 
 func (s series) p999() []float64 { return s.of(func(x load.Sample) float64 { return x.P999 }) }
 
-// noteScale makes sure that a part is not taken for the whole.
-func (l *lab) noteScale(r judge.Row) judge.Row {
-	if l.settings.scale == 1 {
-		return r
-	}
-	return r.With("at %v of the scale", l.settings.scale)
-}
-
-// tell adds rows to the results.
-func (l *lab) tell(rows ...judge.Row) {
-	for _, r := range rows {
-		r.Benchmark = l.benchmark
-		l.rows = append(l.rows, r)
-	}
-}
 func (s series) serverCPU() []float64 {
 	return s.of(func(x load.Sample) float64 { return x.ServerCPU })
 }
@@ -66,6 +51,22 @@ func (s series) errors() string {
 		return ""
 	}
 	return fmt.Sprintf("%d operations failed, the first with: %v", n, first)
+}
+
+// noteScale makes sure that a part is not taken for the whole.
+func (l *lab) noteScale(r judge.Row) judge.Row {
+	if l.settings.scale == 1 {
+		return r
+	}
+	return r.With("at %v of the scale", l.settings.scale)
+}
+
+// tell adds rows to the results.
+func (l *lab) tell(rows ...judge.Row) {
+	for _, r := range rows {
+		r.Benchmark = l.benchmark
+		l.rows = append(l.rows, r)
+	}
 }
 
 // beside judges one number of a series by the same of a peer. A peer that was

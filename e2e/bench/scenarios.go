@@ -15,48 +15,64 @@ type goal struct {
 	number int
 	name   string
 	title  string
+	// cases are the names that -cases accepts. A benchmark without any ignores that flag.
+	cases []string
 	// takes is about how long it takes to measure.
 	takes func(l *lab) time.Duration
 	// measure measures it, and tells the lab its rows.
 	measure func(ctx context.Context, l *lab) error
 }
 
+// goals is the table of benchmarks. A number identifies a benchmark in the results, so it is never reused.
 func goals() []goal {
 	return []goal{
-		{1, "puts", "durable puts beside etcd's", durationOfPuts, measurePuts},
-		{2, "reads", "reads beside etcd's", durationOfReads, measureReads},
-		{3, "dev", "roundtable dev beside dynalite", durationOfDev, measureDev},
-		{5, "replication", "replication between regions", durationOfReplication, measureReplication},
-		{7, "memory", "memory", durationOfMemory, measureMemory},
-		{10, "indexes-streams", "indexes and streams", durationOfFollowed, measureFollowed},
-		{11, "transactions", "transactions", durationOfTransactions, measureTransactions},
-		{14, "strong-tables", "strong tables", durationOfStrong, measureStrong},
-		{15, "backups", "backup, restore, export and import", durationOfBackups, measureBackups},
-		{16, "pitr", "puts beside PITR and backups", durationOfPITR, measurePITR},
-		{18, "index-queries", "index queries on many partitions", durationOfIndexQueries, measureIndexQueries},
-		{19, "partition-puts", "puts on many partitions beside one", durationOfPartitionPuts, measurePartitionPuts},
-		{21, "scale-out", "six capped nodes beside three", durationOfScaleOut, measureScaleOut},
-		{22, "warehouse-lag", "the lag of a zero-ETL integration", durationOfWarehouseLag, measureWarehouseLag},
-		{24, "trigger-latency", "the latency of a trigger", durationOfTriggerLatency, measureTriggerLatency},
-		{34, "attribute-merge", "the cost of attribute-level merge", durationOfAttributeMerge, measureAttributeMerge},
-		{35, "vector-search", "vector search beside pgvector", durationOfVectorSearch, measureVectorSearch},
-		{37, "overload", "YCSB A at 3 and 1.5 times the capacity", durationOfOverload, measureOverload},
-		{38, "isolation", "a light table beside an overloaded one, and beside Scans", durationOfIsolation, measureIsolation},
-		{40, "disk-use", "disk use under overwrites, shrinking and deletions", durationOfDiskUse, measureDiskUse},
-		{41, "large-table-load", "bytes written while loading a large table, beside an earlier release", durationOfLargeLoad, measureLargeLoad},
-		{42, "large-table", "YCSB on a large table beside an earlier release and MongoDB", durationOfLargeTable, measureLargeTable},
-		{43, "large-table-background", "p99 on a large table during background work", durationOfBackground, measureBackground},
-		{44, "large-table-slow-disk", "uncached data on a slow disk, beside an earlier release", durationOfSlowDisk, measureSlowDisk},
-		{45, "vector-filters", "vector search with range filters beside pgvector", durationOfVectorFilters, measureVectorFilters},
-		{46, "tracing", "the cost of the slow-request log and of traces", durationOfTracing, measureTracing},
-		{47, "strong-transactions", "transactions on strong tables", durationOfStrongTransactions, measureStrongTransactions},
-		{49, "reference-reads", "one node of the reference deployment beside an unencrypted and a smaller one", referenceDuration(40 * time.Minute), measureReferenceReads},
-		{53, "reference-operations", "start, verify, backup and node replacement in the reference deployment", referenceDuration(90 * time.Minute), measureReferenceOperations},
-		{54, "bursts", "bursts, a failover, slow syncs and a distant quorum, none of which is overload", durationOfBursts, measureBursts},
-		{56, "large-table-tail", "tail latency at half load and with PITR, beside an earlier release", durationOfTail, measureTail},
-		{57, "reference-latency", "latency against rate in the reference deployment", durationOfReferenceLatency, measureReferenceLatency},
-		{59, "kafka", "delivery to a Kafka broker that is 50 ms away, at half load", durationOfKafka, measureKafka},
-		{60, "reference-workloads", "maximum rates and latency at half load in the reference deployment", durationOfReferenceWorkloads, measureReferenceWorkloads},
+		// A small table, beside other systems.
+		{1, "puts", "durable puts beside etcd's", nil, durationOfPuts, measurePuts},
+		{2, "reads", "reads beside etcd's", nil, durationOfReads, measureReads},
+		{3, "dev", "roundtable dev beside dynalite", nil, durationOfDev, measureDev},
+		{7, "memory", "memory", nil, durationOfMemory, measureMemory},
+
+		// Partitions and features.
+		compared(19, "partition-puts", "puts on many partitions beside one", partitionPuts),
+		compared(21, "scale-out", "six capped nodes beside three", scaleOut),
+		compared(18, "index-queries", "index queries on many partitions", indexQueries),
+		compared(10, "indexes-streams", "indexes and streams", indexesAndStreams),
+		compared(11, "transactions", "transactions", transactionCosts),
+		compared(16, "pitr", "puts beside PITR and backups", pitrCosts),
+		{15, "backups", "backup, restore, export and import", nil, durationOfBackups, measureBackups},
+		{46, "tracing", "the cost of the slow-request log and of traces", nil, durationOfTracing, measureTracing},
+		{35, "vector-search", "vector search beside pgvector", nil, durationOfVectorSearch, measureVectorSearch},
+		{45, "vector-filters", "vector search with range filters beside pgvector", nil, durationOfVectorFilters, measureVectorFilters},
+
+		// Several regions.
+		{5, "replication", "replication between regions", nil, durationOfReplication, measureReplication},
+		{34, "attribute-merge", "the cost of attribute-level merge", nil, durationOfAttributeMerge, measureAttributeMerge},
+		{14, "strong-tables", "strong tables", nil, durationOfStrong, measureStrong},
+		{47, "strong-transactions", "transactions on strong tables", nil, durationOfStrongTransactions, measureStrongTransactions},
+
+		// Delivery of changes.
+		{24, "trigger-latency", "the latency of a trigger", nil, durationOfTriggerLatency, measureTriggerLatency},
+		{59, "kafka", "delivery to a Kafka broker that is 50 ms away, at half load", nil, durationOfKafka, measureKafka},
+		{22, "warehouse-lag", "the lag of a zero-ETL integration", nil, durationOfWarehouseLag, measureWarehouseLag},
+
+		// Overload and resource limits.
+		{37, "overload", "YCSB A at 3 and 1.5 times the capacity", caseNames(overloadCases), durationOfOverload, measureOverload},
+		{38, "isolation", "a light table beside an overloaded one, and beside Scans", isolationCases, durationOfIsolation, measureIsolation},
+		{54, "bursts", "bursts, a failover, slow syncs and a distant quorum, none of which is overload", burstCases, durationOfBursts, measureBursts},
+		{40, "disk-use", "disk use under overwrites, shrinking and deletions", caseNames(diskPartitions), durationOfDiskUse, measureDiskUse},
+
+		// Large tables.
+		{41, "large-table-load", "bytes written while loading a large table, beside an earlier release", nil, durationOfLargeLoad, measureLargeLoad},
+		{42, "large-table", "YCSB on a large table beside an earlier release and MongoDB", largeTableCases, durationOfLargeTable, measureLargeTable},
+		{56, "large-table-tail", "tail latency at half load and with PITR, beside an earlier release", tailCases, durationOfTail, measureTail},
+		{43, "large-table-background", "p99 on a large table during background work", backgroundCases, durationOfBackground, measureBackground},
+		{44, "large-table-slow-disk", "uncached data on a slow disk, beside an earlier release", slowDiskCases, durationOfSlowDisk, measureSlowDisk},
+
+		// The reference deployment.
+		{60, "reference-workloads", "maximum rates and latency at half load in the reference deployment", referenceWorkloadCases, durationOfReferenceWorkloads, measureReferenceWorkloads},
+		{57, "reference-latency", "latency against rate in the reference deployment", nil, durationOfReferenceLatency, measureReferenceLatency},
+		{49, "reference-reads", "one node of the reference deployment beside an unencrypted and a smaller one", nil, referenceDuration(40 * time.Minute), measureReferenceReads},
+		{53, "reference-operations", "start, verify, backup and node replacement in the reference deployment", referenceOperations, referenceDuration(90 * time.Minute), measureReferenceOperations},
 	}
 }
 
@@ -83,38 +99,35 @@ func choose(all []goal, s settings) ([]goal, error) {
 }
 
 // checkCases validates -cases and -items before anything is measured.
-func checkCases(chosen []goal, s settings) (err error) {
+func checkCases(chosen []goal, s settings) error {
 	if s.items < 0 {
 		return fmt.Errorf("-items must not be negative: %d", s.items)
 	}
 	for _, g := range chosen {
-		switch g.name {
-		case "overload":
-			_, err = chooseCases(s, overloadCases)
-		case "bursts":
-			_, err = chooseCases(s, burstCases)
-		case "isolation":
-			_, err = chooseCases(s, isolationCases)
-		case "disk-use":
-			_, err = chooseCases(s, diskPartitions)
-		case "large-table":
-			_, err = chooseCases(s, largeTableCases)
-		case "large-table-background":
-			_, err = chooseCases(s, backgroundCases)
-		case "reference-operations":
-			_, err = chooseCases(s, referenceOperations)
-		case "reference-workloads":
-			_, err = chooseCases(s, referenceWorkloadCases)
-		case "large-table-tail":
-			_, err = chooseCases(s, tailCases)
-		case "large-table-slow-disk":
-			_, err = chooseCases(s, slowDiskCases)
-		}
-		if err != nil {
+		if _, err := chooseCases(s, g.cases); err != nil && g.cases != nil {
 			return fmt.Errorf("%s: %w", g.name, err)
 		}
 	}
 	return nil
+}
+
+// caseNames returns the names by which chooseCases finds cases.
+func caseNames[T any](all []T) (names []string) {
+	for _, c := range all {
+		names = append(names, fmt.Sprint(c))
+	}
+	return names
+}
+
+// listCases formats the names that -cases accepts.
+func listCases(all []goal) string {
+	var lists []string
+	for _, g := range all {
+		if g.cases != nil {
+			lists = append(lists, fmt.Sprintf("%s (%s)", g.name, strings.Join(g.cases, ", ")))
+		}
+	}
+	return strings.Join(lists, ", ")
 }
 
 // chooseCases returns the cases that -cases names, by their default format.

@@ -19,7 +19,7 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 )
 
-// Goal 14: with a 40 ms round trip between regions, a write to a strong table in the leader's
+// strong-tables: with a 40 ms round trip between regions, a write to a strong table in the leader's
 // region takes at most 1.3 round trips (p50), and writes resume within 3 s of losing a region.
 
 const (

@@ -5,14 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 	"github.com/roundtabledb/roundtable/e2e/bench/peer"
 )
 
-// Goal 11: a transaction over two partitions takes less than three times as long as a put, and puts keep 90 % of
+// transactions: a transaction over two partitions takes less than three times as long as a put, and puts keep 90 % of
 // their throughput when every tenth client runs transactions.
 
 // transaction describes how many items a transaction puts, and into how many tables. Each table has one partition.
@@ -53,112 +54,68 @@ const (
 	otherClients = 7
 )
 
-func durationOfTransactions(l *lab) time.Duration { return 10*time.Second + l.durationOf(13) }
-
-func measureTransactions(ctx context.Context, l *lab) error {
-	r, err := l.region(ctx, 3)
-	if err != nil {
-		return err
+func transactionCosts(l *lab) *comparison {
+	c := &comparison{}
+	add := func(on *setup, t transaction) (alone, many *loadCase) {
+		name := fmt.Sprintf("%s, %v", on.name, t)
+		return c.add(name+", one client", on, l.clients(1, t.write)), c.add(name, on, l.clients(transactingClients, t.write))
 	}
-	e := endpointsOf(r)
-	for n := range 5 {
-		if err := e.createTable(ctx, tableOf(n)); err != nil {
-			return err
-		}
-	}
-	cpu := processorOf(e.processes)
-	var all []measurement
-	for _, t := range append([]transaction{single}, transactions...) {
-		for _, clients := range []int{1, transactingClients} {
-			all = append(all, l.one(t.with(clients), clients, cpu, e.transact(t)))
-		}
-	}
-	all = append(all, l.one(contended.with(fewKeys), transactingClients, cpu, e.transact(contended)),
-		l.putsBeside(&e, single), l.putsBeside(&e, twoApart))
-	earlier, err := l.earlierTransactions(ctx)
-	if err != nil {
-		return err
-	}
-	taken, err := l.inRounds(ctx, append(all, earlier...))
-	if err != nil {
-		return err
-	}
-	if earlier != nil {
-		l.compareTransactions(taken)
-	}
+	region := &setup{name: "this build", create: createTables(5)}
+	putAlone, putMany := add(region, single)
+	alone, many := map[transaction]*loadCase{}, map[transaction]*loadCase{}
 	for _, t := range transactions {
 		var target judge.Target
 		if t == twoApart {
 			target = judge.Below(3)
 		}
-		l.beside(t.String()+", one client: p50", "ms", taken[t.with(1)], "a put", taken[single.with(1)], nil, series.p50, target)
-		l.beside(fmt.Sprintf("%v, %d clients", t, transactingClients), "op/s", taken[t.with(transactingClients)],
-			"puts", taken[single.with(transactingClients)], nil, series.perSecond, judge.Target{})
+		alone[t], many[t] = add(region, t)
+		c.figures = append(c.figures,
+			figure{t.String() + ", one client: p50", "ms", series.p50, alone[t], "a put", putAlone, target},
+			figure{fmt.Sprintf("%v, %d clients", t, transactingClients), "op/s", series.perSecond, many[t], "puts", putMany, judge.Target{}})
 	}
-	l.beside(fmt.Sprintf("%v, among %d items", contended, 2*fewKeys), "op/s", taken[contended.with(fewKeys)],
-		"among many", taken[twoApart.with(transactingClients)], nil, series.perSecond, judge.Target{})
-	l.beside("puts, every tenth client makes transactions", "op/s", taken[besides(twoApart)],
-		"all put", taken[besides(single)], nil, series.perSecond, judge.AtLeast(0.9))
-	return nil
-}
-
-// earlierTransactions returns the measurements of the binary that -previous names, if any.
-func (l *lab) earlierTransactions(ctx context.Context) (all []measurement, _ error) {
+	few := c.add(fmt.Sprintf("%v, among %d items", contended, 2*fewKeys), region, l.clients(transactingClients, contended.write))
+	allPut := c.add("puts beside puts", region, l.putsBeside(single))
+	mixed := c.add("puts, every tenth client makes transactions", region, l.putsBeside(twoApart))
+	c.figures = append(c.figures,
+		figure{few.name, "op/s", series.perSecond, few, "among many", many[twoApart], judge.Target{}},
+		figure{mixed.name, "op/s", series.perSecond, mixed, "all put", allPut, judge.AtLeast(0.9)})
 	if l.settings.previous == "" {
-		return nil, nil
+		return c
 	}
-	r, err := l.previousRegion(ctx)
-	if err != nil {
-		return nil, err
-	}
-	e := endpointsOf(r)
-	if err := errors.Join(e.createTable(ctx, tableOf(0)), e.createTable(ctx, tableOf(1))); err != nil {
-		return nil, err
-	}
+	earlier := &setup{name: earlierRelease, previous: true, create: createTables(2)}
 	for _, t := range transactions[:2] {
-		for _, clients := range []int{1, transactingClients} {
-			all = append(all, l.one(earlierRelease+t.with(clients), clients, processorOf(e.processes), e.transact(t)))
-		}
+		earlierAlone, earlierMany := add(earlier, t)
+		c.figures = append(c.figures,
+			figure{t.String() + ": p50 of one client", "ms", series.p50, alone[t], earlierRelease, earlierAlone, judge.Target{}},
+			figure{t.String() + ": maximum", "op/s", series.perSecond, many[t], earlierRelease, earlierMany, judge.Target{}},
+			figure{t.String() + ": CPU time", "µs", series.serverCPU, many[t], earlierRelease, earlierMany, judge.Target{}})
 	}
-	return all, nil
+	return c
 }
 
-func (l *lab) compareTransactions(taken map[string]series) {
-	for _, t := range transactions[:2] {
-		compare := func(what, unit string, clients int, value func(series) []float64) {
-			l.beside(t.String()+what, unit, taken[t.with(clients)], earlierRelease, taken[earlierRelease+t.with(clients)], nil, value, judge.Target{})
+// createTables creates the first n tables of tableOf.
+func createTables(n int) func(*endpoints, context.Context) error {
+	return func(e *endpoints, ctx context.Context) (err error) {
+		for i := 0; err == nil && i < n; i++ {
+			err = e.createTable(ctx, tableOf(i))
 		}
-		compare(": p50 of one client", "ms", 1, series.p50)
-		compare(": maximum", "op/s", transactingClients, series.perSecond)
-		compare(": CPU time", "µs", transactingClients, series.serverCPU)
+		return err
 	}
 }
-
-func (t transaction) with(clients int) string { return fmt.Sprintf("%v, %d", t, clients) }
-
-func besides(t transaction) string { return "puts beside: " + t.String() }
 
 func tableOf(n int) string { return fmt.Sprint(table, "-", n) }
 
 // putsBeside measures clients that put while others do something else.
-func (l *lab) putsBeside(e *endpoints, other transaction) measurement {
-	m := l.one(besides(other), transactingClients, load.Options{}, e.transact(single))
-	puts, others := m.measure, l.one("", otherClients, load.Options{}, e.transact(other)).measure
-	m.measure = func(ctx context.Context) ([]load.Sample, error) {
-		failed := make(chan error, 1)
-		go func() {
-			_, err := others(ctx)
-			failed <- err
-		}()
-		samples, err := puts(ctx)
-		return samples, errors.Join(err, <-failed)
+func (l *lab) putsBeside(other transaction) loadFunc {
+	return func(ctx context.Context, e endpoints) (load.Sample, error) {
+		var others errgroup.Group
+		others.Go(func() error {
+			_, err := l.clients(otherClients, other.write)(ctx, e)
+			return err
+		})
+		s, err := l.clients(transactingClients, single.write)(ctx, e)
+		return s, errors.Join(err, others.Wait())
 	}
-	return m
-}
-
-// transact returns clients that run transactions, or puts, in a closed loop.
-func (e *endpoints) transact(t transaction) func(n int) (load.Client, error) {
-	return e.callers(t.write)
 }
 
 // write builds a request, for different items than the previous one.

@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"regexp"
-	"slices"
 	"sync"
 	"time"
 
@@ -20,10 +19,11 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
+	"github.com/roundtabledb/roundtable/e2e/bench/load"
 	"github.com/roundtabledb/roundtable/region/lambda"
 )
 
-// Goal 24: at half load, a trigger with the default settings invokes its function within 50 ms of a
+// trigger-latency: at half load, a trigger with the default settings invokes its function within 50 ms of a
 // write's acknowledgement (p50).
 
 // triggerProbeInterval does not depend on deliveries, so a stalled trigger shows in every probe
@@ -53,50 +53,41 @@ func measureTriggerLatency(ctx context.Context, l *lab) error {
 	function := &probedFunction{}
 	listener := httptest.NewServer(function)
 	l.keep(closer(func() error { listener.Close(); return nil }))
-	r, err := l.region(ctx, 3, "--function", "probed="+listener.URL)
+	e, err := l.start(ctx, setup{arguments: []string{"--function", "probed=" + listener.URL}})
 	if err != nil {
-		return err
-	}
-	e := endpointsOf(r)
-	if err := e.createTable(ctx, table); err != nil {
 		return err
 	}
 	rate, err := l.halfPutRate(ctx, e)
 	if err != nil {
 		return err
 	}
-	if err := createTrigger(ctx, e, r.Nodes[0].Operations); err != nil {
+	if err := createTrigger(ctx, e); err != nil {
 		return err
 	}
-	var p50, p99 []float64
 	var puts series
-	for n := range l.rounds {
-		l.progress.say("round %d of %d: follow writes to the function at %.0f puts/s", n+1, l.rounds, rate)
+	err = l.lagInRounds("from acknowledgement to invocation at half load", judge.Below(50), judge.Target{}, func(round int) (load.Sample, error) {
 		var acknowledged map[string]time.Time
 		var probe errgroup.Group
 		probe.Go(func() (err error) {
 			duty.Sleep(ctx, l.warmUp)
-			acknowledged, err = writeProbes(ctx, e, n, time.Now().Add(l.duration))
+			acknowledged, err = writeProbes(ctx, e, round, time.Now().Add(l.duration))
 			return err
 		})
 		s, err := foreground(ctx, l, e, rate, l.duration)
 		if err := errors.Join(err, probe.Wait()); err != nil {
-			return err
+			return s, err
 		}
-		latencies, err := function.latencies(ctx, acknowledged)
-		if err != nil {
-			return err
-		}
-		puts, p50, p99 = append(puts, s), append(p50, latencies[len(latencies)/2]), append(p99, latencies[len(latencies)*99/100])
+		puts = append(puts, s)
+		return function.latencies(ctx, acknowledged)
+	})
+	if err == nil {
+		l.tellHalfLoad(puts, rate)
 	}
-	const name = "from acknowledgement to invocation at half load"
-	l.tell(judge.Alone(l.goal, name+": p50", "ms", p50, judge.Below(50)), judge.Alone(l.goal, name+": p99", "ms", p99, judge.Target{}))
-	l.tellHalfLoad(puts, rate)
-	return nil
+	return err
 }
 
 // createTrigger enables the table's stream, and maps it to the function.
-func createTrigger(ctx context.Context, e endpoints, node string) error {
+func createTrigger(ctx context.Context, e endpoints) error {
 	_, err := e.client(0).UpdateTable(ctx, &dynamodb.UpdateTableInput{
 		TableName:           aws.String(table),
 		StreamSpecification: &types.StreamSpecification{StreamEnabled: aws.Bool(true), StreamViewType: types.StreamViewTypeNewAndOldImages},
@@ -106,7 +97,7 @@ func createTrigger(ctx context.Context, e endpoints, node string) error {
 	}
 	in := lambda.OperatorCreate{Table: table, StartingPosition: "LATEST", Parameters: lambda.Parameters{FunctionName: aws.String("probed")}}
 	return retry(ctx, func() error {
-		return operations.Send(ctx, http.MethodPost, node, "/triggers", in, &lambda.Description{})
+		return operations.Send(ctx, http.MethodPost, e.nodes.Nodes[0].Operations, "/triggers", in, &lambda.Description{})
 	})
 }
 
@@ -129,19 +120,18 @@ func writeProbes(ctx context.Context, e endpoints, round int, end time.Time) (ma
 	return acknowledged, nil
 }
 
-// latencies waits for all probes, and returns their sorted latencies in milliseconds. An invocation
+// latencies waits for all probes, and returns the percentiles of their latencies. An invocation
 // that overtakes the acknowledgement counts as 0.
-func (f *probedFunction) latencies(ctx context.Context, acknowledged map[string]time.Time) ([]float64, error) {
+func (f *probedFunction) latencies(ctx context.Context, acknowledged map[string]time.Time) (load.Sample, error) {
 	var all []float64
 	for key, written := range acknowledged {
 		invoked, ok := f.invoked.Load(key)
 		if !ok {
 			if err := poll(ctx, func() (bool, error) { invoked, ok = f.invoked.Load(key); return ok, nil }); err != nil {
-				return nil, fmt.Errorf("%s has not reached the function: %w", key, err)
+				return load.Sample{}, fmt.Errorf("%s has not reached the function: %w", key, err)
 			}
 		}
 		all = append(all, max(0, invoked.(time.Time).Sub(written).Seconds()*1e3))
 	}
-	slices.Sort(all)
-	return all, nil
+	return percentiles(all), nil
 }

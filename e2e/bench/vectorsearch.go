@@ -24,7 +24,7 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/bench/server"
 )
 
-// Goal 35: on real embeddings, SearchVectors finds 95% of the ten nearest items, and answers at least
+// vector-search: on real embeddings, SearchVectors finds 95% of the ten nearest items, and answers at least
 // half as many queries per core as pgvector's HNSW index does at that recall.
 
 const (
@@ -140,14 +140,11 @@ func megabytes(n int64) []float64 { return []float64{float64(n) / megabyte} }
 
 // startVectorRun loads a table, and then adds the index to it.
 func (l *lab) startVectorRun(ctx context.Context, data *vectorData, filters ...vectorAttribute) (*vectorRun, error) {
-	region, err := l.region(ctx, 1, "--memory-mb", strconv.Itoa(data.memoryMB()))
+	e, err := l.start(ctx, setup{nodes: 1, arguments: []string{"--memory-mb", strconv.Itoa(data.memoryMB())}})
 	if err != nil {
 		return nil, err
 	}
-	r := &vectorRun{endpoints: endpointsOf(region), data: data, filters: filters}
-	if err := r.createTable(ctx, table); err != nil {
-		return nil, err
-	}
+	r := &vectorRun{endpoints: e, data: data, filters: filters}
 	if err := r.fill(ctx, l, data.items, func(id int) string { return r.item(id, data.vector(id)) }); err != nil {
 		return nil, err
 	}
@@ -165,11 +162,11 @@ func (l *lab) startVectorRun(ctx context.Context, data *vectorData, filters ...v
 		return nil, err
 	}
 	r.result.buildCPU = []float64{(bench.CPU(r.processes...) - cpu).Seconds()}
-	index, err := region.Nodes[0].Metric(ctx, "roundtable_vector_index_stored_bytes")
+	index, err := r.nodes.Nodes[0].Metric(ctx, "roundtable_vector_index_stored_bytes")
 	if err != nil {
 		return nil, err
 	}
-	disk, err := storeBytes(region.Nodes[0])
+	disk, err := storeBytes(r.nodes.Nodes[0])
 	r.result.diskMB, r.result.indexMB = megabytes(disk), megabytes(int64(index))
 	return r, err
 }

@@ -20,12 +20,11 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 	"github.com/roundtabledb/roundtable/e2e/bench/peer"
-	"github.com/roundtabledb/roundtable/e2e/bench/server"
 	"github.com/roundtabledb/roundtable/e2e/destinations/servers"
 	"github.com/roundtabledb/roundtable/region/pipeline/warehouse"
 )
 
-// Goal 22: at half load, PostgreSQL trails the table by less than 60 s.
+// warehouse-lag: at half load, PostgreSQL trails the table by less than 60 s.
 
 const (
 	// warehouseLagTime is long enough for a warehouse that falls behind to miss the goal.
@@ -53,8 +52,7 @@ func durationOfWarehouseLag(l *lab) time.Duration { return l.warehouseLagTime() 
 // warehouseRun is a region with an empty table, and a PostgreSQL server with its default settings.
 type warehouseRun struct {
 	endpoints
-	nodes *server.Region
-	sql   *pgconn.PgConn
+	sql *pgconn.PgConn
 }
 
 func (l *lab) startWarehouseRun(ctx context.Context) (*warehouseRun, error) {
@@ -69,19 +67,14 @@ func (l *lab) startWarehouseRun(ctx context.Context) (*warehouseRun, error) {
 		return nil, err
 	}
 	l.keep(closer(func() error { return r.sql.Close(context.Background()) }))
-	store, err := l.storeArguments()
 	passwordFile := filepath.Join(l.dir, "warehouse-password")
-	if err := errors.Join(err, os.WriteFile(passwordFile, []byte(db.Password), 0o600)); err != nil {
+	if err := os.WriteFile(passwordFile, []byte(db.Password), 0o600); err != nil {
 		return nil, err
 	}
-	r.nodes, err = l.region(ctx, 3, slices.Concat(store, []string{
+	r.endpoints, err = l.start(ctx, setup{objectStore: true, arguments: []string{
 		"--warehouse", "reports=" + strings.Replace(db.URL, ":"+db.Password, "", 1), "--warehouse-password-file", "reports=" + passwordFile,
-	})...)
-	if err != nil {
-		return nil, err
-	}
-	r.endpoints = endpointsOf(r.nodes)
-	return r, r.createTable(ctx, table)
+	}})
+	return r, err
 }
 
 // integrate creates an integration, and waits for its initial load.

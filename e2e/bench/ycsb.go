@@ -24,18 +24,10 @@ const (
 var productionWorkloads = []string{"ycsb-a", "ycsb-b"}
 
 func (e *endpoints) createIndexedTable(ctx context.Context) error {
-	c, err := e.wire(0)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	if _, err := c.Call(ctx, "CreateTable", fmt.Appendf(nil, `{"TableName":%q,"BillingMode":"PAY_PER_REQUEST",
+	return e.createTableWith(ctx, `
 		"AttributeDefinitions":[{"AttributeName":"pk","AttributeType":"S"},{"AttributeName":"g","AttributeType":"S"}],
 		"KeySchema":[{"AttributeName":"pk","KeyType":"HASH"}],
-		"GlobalSecondaryIndexes":[{"IndexName":"by-g","KeySchema":[{"AttributeName":"g","KeyType":"HASH"}],"Projection":{"ProjectionType":"KEYS_ONLY"}}]}`, table)); err != nil {
-		return err
-	}
-	return e.awaitTable(ctx, table)
+		"GlobalSecondaryIndexes":[{"IndexName":"by-g","KeySchema":[{"AttributeName":"g","KeyType":"HASH"}],"Projection":{"ProjectionType":"KEYS_ONLY"}}]`)
 }
 
 func productionItem(i int) string {
@@ -62,17 +54,27 @@ func ycsbRequests(name string, items int) (func(client int) *workload.Generator,
 
 // ycsb returns clients that read consistently and update.
 func (e *endpoints) ycsb(name string, items int) (func(int) (load.Client, error), error) {
+	read := func(c *caller, i int) (string, func([]byte) error) {
+		c.get(peer.Key(uint64(i)), true)
+		return "GetItem", hasItem
+	}
+	return e.ycsbOf(name, items, read, func(c *caller, i int) (string, func([]byte) error) {
+		c.update(peer.Key(uint64(i)))
+		return "UpdateItem", anything
+	})
+}
+
+// ycsbOf returns clients of a workload, for which read and write build the requests for item i.
+func (e *endpoints) ycsbOf(name string, items int, read, write func(c *caller, i int) (string, func([]byte) error)) (func(int) (load.Client, error), error) {
 	generator, err := ycsbRequests(name, items)
 	return func(n int) (load.Client, error) {
 		requests := generator(n)
 		return e.callers(func(c *caller) (string, func([]byte) error) {
 			q := requests.Next()
-			if !q.Op.Writes() {
-				c.get(peer.Key(q.Keys[0]), true)
-				return "GetItem", hasItem
+			if q.Op.Writes() {
+				return write(c, int(q.Keys[0]))
 			}
-			c.update(peer.Key(q.Keys[0]))
-			return "UpdateItem", anything
+			return read(c, int(q.Keys[0]))
 		})(n)
 	}, err
 }
