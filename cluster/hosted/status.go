@@ -6,7 +6,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
@@ -20,9 +20,9 @@ type Status struct {
 	// Misplaced lists the groups that violate the rule of one voter per region.
 	Misplaced []cluster.GroupID `json:"misplaced,omitempty"`
 	// Redundancy says how well the cluster's partitions are replicated.
-	Redundancy node.Redundancy `json:"redundancy,omitzero"`
+	Redundancy status.Redundancy `json:"redundancy,omitzero"`
 	// Nodes is empty until this process has joined the cluster, unless its member has findings.
-	Nodes []node.NodeStatus `json:"nodes"`
+	Nodes []status.Node `json:"nodes"`
 }
 
 // Status asks the nodes of every cluster. The result is in the order of the list.
@@ -41,7 +41,7 @@ func (l List) Status(ctx context.Context) []Status {
 }
 
 func statusOf(ctx context.Context, c Cluster) Status {
-	s := Status{Name: c.Name(), Regions: c.Regions(), Redundancy: node.Redundancy{Unchecked: notRunning}}
+	s := Status{Name: c.Name(), Regions: c.Regions(), Redundancy: status.Redundancy{Unchecked: notRunning}}
 	if err := c.Ready(); err != nil {
 		s.NotReady = err.Error()
 	}
@@ -49,7 +49,7 @@ func statusOf(ctx context.Context, c Cluster) Status {
 		s.Nodes, s.Misplaced = n.RegionStatus(ctx), n.Misplaced()
 		s.Redundancy = n.Redundancy(s.Nodes)
 		// A node that waits to be rebuilt has no catalog, and only it knows why.
-		if !slices.ContainsFunc(s.Nodes, func(m node.NodeStatus) bool { return m.ID == n.ID() }) {
+		if !slices.ContainsFunc(s.Nodes, func(m status.Node) bool { return m.ID == n.ID() }) {
 			if own := n.Status(); len(own.Integrity.Findings) > 0 {
 				s.Nodes = append(s.Nodes, own)
 			}
@@ -64,7 +64,7 @@ func (s Status) remaining(id cluster.NodeID) int {
 	if len(s.Nodes) == 0 {
 		return 1
 	}
-	at := slices.IndexFunc(s.Nodes, func(n node.NodeStatus) bool { return n.ID == id })
+	at := slices.IndexFunc(s.Nodes, func(n status.Node) bool { return n.ID == id })
 	if at < 0 {
 		return 0
 	}

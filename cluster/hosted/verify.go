@@ -5,14 +5,14 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/integrity"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
 // Verify is node.Verify for all clusters or, unless table is empty, for that table and its
 // partitioned indexes. The clusters share disks, so they take turns. It fails only if the table or
 // the node o.Keep cannot be found. Whatever else goes wrong is listed as unchecked.
-func (l List) Verify(ctx context.Context, table string, o node.VerifyOptions, progress func(node.Verification)) (sum node.Verification, _ error) {
+func (l List) Verify(ctx context.Context, table string, o integrity.VerifyOptions, progress func(integrity.Verification)) (sum integrity.Verification, _ error) {
 	var tableIDs []string
 	if table != "" {
 		at, err := l.LocateByName(ctx, table)
@@ -34,7 +34,7 @@ func (l List) Verify(ctx context.Context, table string, o node.VerifyOptions, pr
 			sum.Unchecked = append(sum.Unchecked, fmt.Sprintf("cluster %s: this node's member is not running: %v", c.Name(), c.Ready()))
 			continue
 		}
-		result, err := c.Node().Verify(ctx, tableIDs, o, func(v node.Verification) { progress(addVerifications(sum, v)) })
+		result, err := c.Node().Verify(ctx, tableIDs, o, func(v integrity.Verification) { progress(addVerifications(sum, v)) })
 		sum = addVerifications(sum, result)
 		if err != nil {
 			sum.Unchecked = append(sum.Unchecked, fmt.Sprintf("cluster %s: %v", c.Name(), err))
@@ -43,8 +43,8 @@ func (l List) Verify(ctx context.Context, table string, o node.VerifyOptions, pr
 	return sum, nil
 }
 
-func addVerifications(a, b node.Verification) node.Verification {
-	return node.Verification{
+func addVerifications(a, b integrity.Verification) integrity.Verification {
+	return integrity.Verification{
 		Nodes: a.Nodes + b.Nodes, NodesScrubbed: a.NodesScrubbed + b.NodesScrubbed,
 		Groups: a.Groups + b.Groups, GroupsCompared: a.GroupsCompared + b.GroupsCompared,
 		Bytes: a.Bytes + b.Bytes, BytesScrubbed: a.BytesScrubbed + b.BytesScrubbed,

@@ -6,20 +6,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/status"
 )
 
-// DefaultPartitionBytes is the size above which a partition splits.
-const DefaultPartitionBytes = autosplit.DefaultPartitionBytes
-
-type (
-	// AutoSplitConfig says when partitions split.
-	AutoSplitConfig = autosplit.Config
-	// HotKey is a key that has most of a partition's load.
-	HotKey = status.HotKey
-	// Oversized is a partition above the size limit.
-	Oversized = status.Oversized
-	// Bucket is a key range of a partition that has a throughput limit of its own.
-	Bucket = load.Bucket
-)
-
 // wireAutoSplit needs the leader balancer, and precedes the rebalancer.
 func (n *Node) wireAutoSplit() {
 	n.loadReporter = load.NewReporter(load.ReporterOptions{
@@ -46,11 +32,11 @@ func (n *Node) PartitionBytes() int64 {
 	if size := n.config.AutoSplit.PartitionBytes; size > 0 {
 		return size
 	}
-	return DefaultPartitionBytes
+	return autosplit.DefaultPartitionBytes
 }
 
 // AutoSplitStatus is zero unless this node leads the catalog.
 func (n *Node) AutoSplitStatus() status.AutoSplit { return n.autoSplit.Status() }
 
 // Throttled records that a partition's limit has rejected a request. If that lasts, the partition splits.
-func (n *Node) Throttled(b Bucket, key []byte) { n.loadReporter.Throttled(b, key) }
+func (n *Node) Throttled(b load.Bucket, key []byte) { n.loadReporter.Throttled(b, key) }

@@ -15,16 +15,19 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/cluster/integrity"
 	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
-func (r *splitRig) verify(at cluster.NodeID) node.Verification {
+func (r *splitRig) verify(at cluster.NodeID) integrity.Verification {
 	r.t.Helper()
-	v, err := r.nodes[at].Verify(r.t.Context(), nil, node.VerifyOptions{}, func(node.Verification) {})
+	v, err := r.nodes[at].Verify(r.t.Context(), nil, integrity.VerifyOptions{}, func(integrity.Verification) {})
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -40,7 +43,7 @@ func (r *splitRig) verifyClean(at cluster.NodeID) {
 }
 
 // finds verifies, and returns the one finding that it expects.
-func (r *splitRig) finds(at cluster.NodeID, want node.Finding) node.Finding {
+func (r *splitRig) finds(at cluster.NodeID, want checkresult.Finding) checkresult.Finding {
 	r.t.Helper()
 	v := r.verify(at)
 	if len(v.Findings) != 1 || v.Findings[0].Kind != want.Kind || v.Findings[0].Node != want.Node || v.Findings[0].Group != want.Group {
@@ -81,7 +84,7 @@ func (r *splitRig) repaired(partitions int) {
 	r.t.Helper()
 	for id, n := range r.nodes {
 		r.await(fmt.Sprintf("the findings of node %s to be repaired", id), func() bool {
-			return !slices.ContainsFunc(n.Integrity().Findings, func(f node.Finding) bool { return f.State != node.Repaired })
+			return !slices.ContainsFunc(n.Integrity().Findings, func(f checkresult.Finding) bool { return f.State != checkresult.Repaired })
 		})
 		r.intact(id, partitions, "old")
 		r.readsAll(id, false)
@@ -125,8 +128,8 @@ func (r *splitRig) keepWriting(at cluster.NodeID) (stop func()) {
 
 func TestVerifySkipsOnlyWhatItsOwnRunHasChecked(t *testing.T) {
 	withSplitRig(t, func(r *splitRig) {
-		verify := func(ctx context.Context, run uint64) node.Verification {
-			v, _ := r.nodes["a"].Verify(ctx, nil, node.VerifyOptions{Run: run}, nil)
+		verify := func(ctx context.Context, run uint64) integrity.Verification {
+			v, _ := r.nodes["a"].Verify(ctx, nil, integrity.VerifyOptions{Run: run}, nil)
 			return v
 		}
 		verify(r.t.Context(), 1)
@@ -163,7 +166,7 @@ func TestOutvotedPeerIsRebuilt(t *testing.T) {
 			}
 			r.lose(victim, "3")
 			stop := r.keepWriting("a")
-			r.finds("b", node.Finding{Kind: node.DivergentPeer, Node: victim, Group: r.parent})
+			r.finds("b", checkresult.Finding{Kind: checkresult.DivergentPeer, Node: victim, Group: r.parent})
 			r.readsAll(victim, true)
 			stop()
 			r.repaired(1)
@@ -183,7 +186,7 @@ func TestOutvotedPeerStaysOutOfServiceAfterRestart(t *testing.T) {
 			return r.peer(victim, r.parent).Holds(r.peer(leader, r.parent).LastIndex())
 		})
 		r.stallRebuild(victim, r.parent)
-		if f := r.finds(leader, node.Finding{Kind: node.DivergentPeer, Node: victim, Group: r.parent}); f.State != node.Repairing {
+		if f := r.finds(leader, checkresult.Finding{Kind: checkresult.DivergentPeer, Node: victim, Group: r.parent}); f.State != checkresult.Repairing {
 			r.t.Errorf("finding: %+v", f)
 		}
 		r.readsAll(victim, false)
@@ -197,7 +200,7 @@ func TestOutvotedPeerStaysOutOfServiceAfterRestart(t *testing.T) {
 			r.t.Error("the outvoted peer can be scanned after a restart")
 		}
 		r.readsAll(victim, false)
-		r.finds(leader, node.Finding{Kind: node.DivergentPeer, Node: victim, Group: r.parent})
+		r.finds(leader, checkresult.Finding{Kind: checkresult.DivergentPeer, Node: victim, Group: r.parent})
 
 		// The group now needs the outvoted peer's vote, and then its acknowledgements.
 		r.stop(leader)
@@ -229,7 +232,7 @@ func TestOutvotedCatalogPeerIsRebuilt(t *testing.T) {
 		}
 		_, others := r.roles(cluster.CatalogGroup)
 		r.finds(slices.DeleteFunc(others, func(id cluster.NodeID) bool { return id == victim })[0],
-			node.Finding{Kind: node.DivergentPeer, Node: victim, Group: cluster.CatalogGroup})
+			checkresult.Finding{Kind: checkresult.DivergentPeer, Node: victim, Group: cluster.CatalogGroup})
 		r.repaired(1)
 	})
 }
@@ -240,13 +243,13 @@ func TestNothingIsRebuiltWithoutMajority(t *testing.T) {
 		r.alter(others[0], "3")
 		r.alter(others[1], "4")
 		r.stop(others[1])
-		want := node.Finding{Kind: node.NoMajority, Group: r.parent}
-		if f := r.finds(leader, want); f.State != node.Blocked || !strings.Contains(f.Remedy, "available") {
+		want := checkresult.Finding{Kind: checkresult.NoMajority, Group: r.parent}
+		if f := r.finds(leader, want); f.State != checkresult.Blocked || !strings.Contains(f.Remedy, "available") {
 			r.t.Errorf("with an absent peer: %+v", f)
 		}
 		r.start(3, others[1])
 		r.isReady(abc...)
-		if f := r.finds(leader, want); f.State != node.Blocked || !strings.Contains(f.Remedy, "backup") {
+		if f := r.finds(leader, want); f.State != checkresult.Blocked || !strings.Contains(f.Remedy, "backup") {
 			r.t.Errorf("with three different peers: %+v", f)
 		}
 		if !r.independent(others[0], r.parent) || !r.independent(others[1], r.parent) {
@@ -280,14 +283,14 @@ func TestPeerIsNotRebuiltForEver(t *testing.T) {
 	withSplitRig(t, func(r *splitRig) {
 		_, others := r.roles(r.parent)
 		victim := others[0]
-		var f node.Finding
+		var f checkresult.Finding
 		for range 4 {
 			r.repaired(1)
 			r.lose(victim, "3")
-			f = r.finds("a", node.Finding{Kind: node.DivergentPeer, Node: victim, Group: r.parent})
+			f = r.finds("a", checkresult.Finding{Kind: checkresult.DivergentPeer, Node: victim, Group: r.parent})
 		}
 		time.Sleep(20 * time.Second)
-		if f.State != node.Blocked || f.Remedy == "" || !r.peer(victim, r.parent).Withheld() {
+		if f.State != checkresult.Blocked || f.Remedy == "" || !r.peer(victim, r.parent).Withheld() {
 			r.t.Fatalf("after the fourth difference: %+v", f)
 		}
 		r.fill(victim, "old")
@@ -309,7 +312,7 @@ func TestDifferenceFollowsASplit(t *testing.T) {
 		r.drop(func(m transport.Message) bool {
 			return m.Method == transport.Integrity && m.Group == r.parent && m.From == victim && m.Reply && replies.Add(1) > 1 && !split.Load()
 		})
-		verified := make(chan node.Verification)
+		verified := make(chan integrity.Verification)
 		go func() { verified <- r.verify(leader) }()
 		r.await("the hashes", func() bool { return replies.Load() > 1 })
 		if _, err := r.nodes[leader].Split(r.t.Context(), r.parent, nil, catalog.SplitManual); err != nil {
@@ -317,7 +320,7 @@ func TestDifferenceFollowsASplit(t *testing.T) {
 		}
 		split.Store(true)
 		v := <-verified
-		if v.Groups != 4 || !slices.ContainsFunc(v.Findings, func(f node.Finding) bool { return f.Node == victim && f.Group > r.parent }) {
+		if v.Groups != 4 || !slices.ContainsFunc(v.Findings, func(f checkresult.Finding) bool { return f.Node == victim && f.Group > r.parent }) {
 			r.t.Errorf("no child was outvoted: %+v", v)
 		}
 		r.repaired(2)
@@ -333,7 +336,7 @@ func TestComparisonOfALostLeaderYields(t *testing.T) {
 		})
 		interrupted, lost := make(chan error), r.nodes[leader]
 		go func() {
-			_, err := lost.Verify(r.t.Context(), nil, node.VerifyOptions{}, nil)
+			_, err := lost.Verify(r.t.Context(), nil, integrity.VerifyOptions{}, nil)
 			interrupted <- err
 		}()
 		r.await("the hashes", func() bool { return replies.Load() >= 2 })
@@ -364,9 +367,9 @@ func TestVerifyReportsDamageOnAnotherNode(t *testing.T) {
 		r.start(3, "b")
 		r.isReady(abc...)
 		path := r.flipBit("b", logIdentity)
-		verified, a := make(chan node.Verification), r.nodes["a"]
+		verified, a := make(chan integrity.Verification), r.nodes["a"]
 		go func() {
-			v, _ := a.Verify(r.t.Context(), nil, node.VerifyOptions{}, nil)
+			v, _ := a.Verify(r.t.Context(), nil, integrity.VerifyOptions{}, nil)
 			verified <- v
 		}()
 		<-failed
@@ -399,7 +402,7 @@ func TestVerifyStopsAtTheFirstDamagedNode(t *testing.T) {
 			r.isReady(abc...)
 			r.flipBit(id, logIdentity)
 		}
-		v, err := r.nodes["a"].Verify(r.t.Context(), nil, node.VerifyOptions{}, nil)
+		v, err := r.nodes["a"].Verify(r.t.Context(), nil, integrity.VerifyOptions{}, nil)
 		if err != nil || len(v.Findings) != 1 || !strings.Contains(fmt.Sprint(v.Unchecked), "once node b is repaired") {
 			r.t.Errorf("got %+v, %v", v, err)
 		}
@@ -481,19 +484,19 @@ func TestVerifyCoversOnlyTheNamedTables(t *testing.T) {
 		var wg sync.WaitGroup
 		for _, at := range abc {
 			wg.Go(func() {
-				v, err := r.nodes[at].Verify(r.t.Context(), []string{other}, node.VerifyOptions{}, nil)
+				v, err := r.nodes[at].Verify(r.t.Context(), []string{other}, integrity.VerifyOptions{}, nil)
 				if err != nil || v.Groups != 1 || v.GroupsCompared != 1 || v.NodesScrubbed != 3 || len(v.Findings)+len(v.Unchecked) > 0 {
 					r.t.Errorf("verification at node %s: %+v, %v", at, v, err)
 				}
 			})
 		}
 		wg.Wait()
-		if _, err := r.nodes["a"].Verify(r.t.Context(), []string{"unknown"}, node.VerifyOptions{}, nil); err == nil {
+		if _, err := r.nodes["a"].Verify(r.t.Context(), []string{"unknown"}, integrity.VerifyOptions{}, nil); err == nil {
 			r.t.Error("an unknown table was verified")
 		}
 		ctx, cancel := context.WithCancel(r.t.Context())
 		cancel()
-		if v, err := r.nodes["a"].Verify(ctx, nil, node.VerifyOptions{}, nil); err == nil || len(v.Unchecked) == 0 {
+		if v, err := r.nodes["a"].Verify(ctx, nil, integrity.VerifyOptions{}, nil); err == nil || len(v.Unchecked) == 0 {
 			r.t.Errorf("a canceled verification: %+v, %v", v, err)
 		}
 	})
@@ -514,7 +517,7 @@ func TestChecksOutliveAWrongClock(t *testing.T) {
 			began := r.wall("a")
 			r.await("both checks", func() bool {
 				s := r.nodes["a"].Integrity()
-				recent := func(c node.CheckStatus) bool { return c.Completed.After(began) && !c.Completed.After(r.wall("a")) }
+				recent := func(c status.Check) bool { return c.Completed.After(began) && !c.Completed.After(r.wall("a")) }
 				return recent(s.Scrub) && recent(s.Comparison)
 			})
 		}

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/autosplit"
 	"github.com/roundtabledb/roundtable/cluster/background"
 	"github.com/roundtabledb/roundtable/cluster/budget"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
@@ -112,7 +113,7 @@ type Config struct {
 	// placement.Partitions says.
 	Partitions int
 	// AutoSplit says when partitions split. That of the catalog's leader applies.
-	AutoSplit AutoSplitConfig
+	AutoSplit autosplit.Config
 	// CPU returns the fraction of the node's CPU that is in use, or 0 if that is unknown. Without it,
 	// partitions do not split by load.
 	CPU func() float64

@@ -6,11 +6,8 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/diskusage"
 )
 
-// DiskUsage is the disk space of a node and its embedded nodes, by kind.
-type DiskUsage = diskusage.Usage
-
 // DiskUsage returns a recent measurement. It is nil if there is none, and for an in-memory or embedded node.
-func (n *Node) DiskUsage(ctx context.Context) *DiskUsage { return n.diskMeter.Usage(ctx) }
+func (n *Node) DiskUsage(ctx context.Context) *diskusage.Usage { return n.diskMeter.Usage(ctx) }
 
 func (n *Node) startDiskMeter() {
 	if !n.config.InMemory && !n.config.Lent {
@@ -19,7 +16,7 @@ func (n *Node) startDiskMeter() {
 	}
 }
 
-func (n *Node) measureDisk(ctx context.Context) *DiskUsage {
+func (n *Node) measureDisk(ctx context.Context) *diskusage.Usage {
 	stores := map[string]diskusage.Store{}
 	for _, m := range n.processNodes() {
 		stores[m.config.Dir] = m.describeStore()

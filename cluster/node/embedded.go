@@ -4,12 +4,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/roundtabledb/roundtable/cluster/datadir"
 	"github.com/roundtabledb/roundtable/cluster/topology"
 )
-
-// EmbeddedDir is the subdirectory that holds the data directories of embedded nodes.
-const EmbeddedDir = datadir.EmbeddedDir
 
 // minCacheFraction is how far caches and write buffers may shrink.
 const minCacheFraction = 1.0 / 8

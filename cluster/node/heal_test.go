@@ -13,6 +13,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/storage/engine"
 )
 
@@ -111,7 +112,7 @@ func TestDrainWaitsForSpaceAndSaysSo(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(20 * time.Second)
-		var waits []node.MoveWait
+		var waits []status.MoveWait
 		for _, n := range d.RegionStatus(t.Context()) {
 			if waits = append(waits, n.MoveWaits...); n.ID == "c" && n.Assigned != 1 {
 				t.Errorf("node c has %d peers left, want 1", n.Assigned)

@@ -5,37 +5,11 @@ import (
 	"context"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/integrity"
 	"github.com/roundtabledb/roundtable/cluster/internal/diskrepair"
 	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/machine"
-)
-
-type (
-	// IntegrityStatus is what a node's data integrity checks have found.
-	IntegrityStatus = status.Integrity
-	// CheckStatus is the state of the scrub or of the comparison of peers.
-	CheckStatus = status.Check
-	// Finding is a damaged file, or a difference between the peers of a group.
-	Finding = checkresult.Finding
-	// VerifyOptions are the options of Node.Verify.
-	VerifyOptions = integrity.VerifyOptions
-	// Verification is the progress or the result of Node.Verify.
-	Verification = integrity.Verification
-)
-
-// The kinds of findings and the states of their repairs.
-const (
-	DamagedFile   = checkresult.DamagedFile
-	DivergentPeer = checkresult.DivergentPeer
-	NoMajority    = checkresult.NoMajority
-	CountMismatch = checkresult.CountMismatch
-
-	Repairing = checkresult.Repairing
-	Repaired  = checkresult.Repaired
-	Blocked   = checkresult.Blocked
 )
 
 const (
@@ -56,7 +30,7 @@ type IntegrityConfig struct {
 // With o.Keep, it resolves each comparison that has no winner by overwriting the other peers with the
 // copy on that node, whose counts are corrected if they do not match. A group in which that copy
 // cannot be kept is left alone, and listed as unchecked with the reason.
-func (n *Node) Verify(ctx context.Context, tableIDs []string, o VerifyOptions, progress func(Verification)) (Verification, error) {
+func (n *Node) Verify(ctx context.Context, tableIDs []string, o integrity.VerifyOptions, progress func(integrity.Verification)) (integrity.Verification, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(n.ctx, func() { cancel(storage.Errorf(storage.Unavailable, "node %s is stopping", n.config.ID)) })()
@@ -76,7 +50,7 @@ func (n *Node) PaceBackups(start func(context.Context) (pause func() error)) {
 }
 
 // Integrity returns what this node's checks have found.
-func (n *Node) Integrity() IntegrityStatus { return n.checker.Status() }
+func (n *Node) Integrity() status.Integrity { return n.checker.Status() }
 
 func (n *Node) wireIntegrity() {
 	dir := n.config.Dir

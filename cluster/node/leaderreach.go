@@ -2,12 +2,9 @@ package node
 
 import "github.com/roundtabledb/roundtable/cluster/readiness"
 
-// LeaderReach counts the groups whose leaders a node does not reach.
-type LeaderReach = readiness.LeaderReach
-
 // ProbeLeaders starts a probe of all leaders, and returns the result of the earlier ones without
 // waiting. It expects a single caller, once a second.
-func (n *Node) ProbeLeaders() LeaderReach { return n.leaderProbe.Probe() }
+func (n *Node) ProbeLeaders() readiness.LeaderReach { return n.leaderProbe.Probe() }
 
 // BootstrapHindrance says why a node with Gossip.ListenFirst does not bootstrap a region, or returns "".
 func (n *Node) BootstrapHindrance() string { return n.joiner.Hindrance() }

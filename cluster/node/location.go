@@ -13,11 +13,8 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/transport"
 )
 
-// Location says where a data directory is. Compare two with Matches.
-type Location = datadir.Location
-
 // Location is that of the node's data directory. It is unknown without Config.Host.
-func (n *Node) Location() Location { return n.location }
+func (n *Node) Location() datadir.Location { return n.location }
 
 // openCopyGuard fails if the data directory is known to be a copy of another node's.
 func (n *Node) openCopyGuard() (err error) {

@@ -5,16 +5,13 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/status"
 )
 
-// MoveWait is a set of groups whose peers must move and cannot, for one reason.
-type MoveWait = status.MoveWait
-
 func (n *Node) leadsCatalog() bool {
 	g, ok := n.host.Group(cluster.CatalogGroup)
 	return ok && g.IsLeader()
 }
 
 // moveWaits is empty unless this node leads the catalog.
-func (n *Node) moveWaits() []MoveWait {
+func (n *Node) moveWaits() []status.MoveWait {
 	if !n.leadsCatalog() {
 		return nil
 	}

@@ -47,7 +47,7 @@ type Node struct {
 	config   Config
 	logger   *slog.Logger
 	identity *datadir.Identity
-	location Location
+	location datadir.Location
 	sealer   *seal.Sealer // nil if the disk is not encrypted
 
 	engine     *engine.Engine

@@ -6,9 +6,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/transport"
 )
 
-// BrokenLink is a link over which a node gets no answers.
-type BrokenLink = reach.BrokenLink
-
 func (n *Node) wireReach() {
 	n.reach = reach.New(reach.Options{
 		ID:        n.config.ID,
@@ -20,7 +17,7 @@ func (n *Node) wireReach() {
 }
 
 // BrokenLinks lists the nodes and regions from which this node gets no answers.
-func (n *Node) BrokenLinks() []BrokenLink { return n.reach.View().BrokenLinks() }
+func (n *Node) BrokenLinks() []reach.BrokenLink { return n.reach.View().BrokenLinks() }
 
 // Reaches reports whether the link to another node is not broken.
 func (n *Node) Reaches(id cluster.NodeID) bool { return n.reach.View().Reaches(id) }

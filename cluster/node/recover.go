@@ -16,17 +16,6 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 )
 
-type (
-	// Remains describes what one disk holds of a region.
-	Remains = recovery.Remains
-	// PartitionRemains describes what the disk holds of one partition.
-	PartitionRemains = recovery.PartitionRemains
-	// Inventory lists what one node can contribute to the recovery of its cluster.
-	Inventory = recovery.Inventory
-	// Copy describes a peer that holds data.
-	Copy = recovery.Copy
-)
-
 // Recover rebuilds a region from the disk in c.Dir after the other nodes are permanently lost. The
 // local peers become the only members of their groups, and the region gets a new id, so the old
 // nodes are refused. Writes that only they had are lost, and a partition without a local copy
@@ -35,7 +24,7 @@ type (
 // c.Cluster may rename the cluster. agree sees the data as of the last checkpoint before anything
 // changes, and aborts by returning an error. Recover refuses while the other nodes have a catalog
 // leader, and if a file is damaged or the disk is being rebuilt. If interrupted, it must be repeated before the node can start.
-func Recover(ctx context.Context, c Config, agree func(*Remains) error) (*Remains, error) {
+func Recover(ctx context.Context, c Config, agree func(*recovery.Remains) error) (*recovery.Remains, error) {
 	f, err := datadir.ReadRecord(c.Dir)
 	if err != nil {
 		return nil, err
@@ -88,7 +77,7 @@ func checkCatalogIntact(dir string, survivors []host.Survivor) error {
 }
 
 // remains describes the running peers.
-func (n *Node) remains(assessor *recovery.Assessor) *Remains {
+func (n *Node) remains(assessor *recovery.Assessor) *recovery.Remains {
 	return assessor.Report(n.catalog.State(), func(id cluster.GroupID) int64 {
 		g, ok := n.host.Group(id)
 		if !ok {
@@ -99,13 +88,13 @@ func (n *Node) remains(assessor *recovery.Assessor) *Remains {
 }
 
 // BestCopies picks each group's most up-to-date copy, by Raft's election rule.
-func BestCopies(nodes []*Inventory) map[cluster.GroupID]Copy {
+func BestCopies(nodes []*recovery.Inventory) map[cluster.GroupID]recovery.Copy {
 	return recovery.BestCopies(nodes)
 }
 
 // PlanRecovery plans how a cluster continues with the given nodes, of which there must be at
 // least one. previous is the plan to supersede, or nil.
-func PlanRecovery(nodes []*Inventory, previous *catalog.Recovery) *catalog.Recovery {
+func PlanRecovery(nodes []*recovery.Inventory, previous *catalog.Recovery) *catalog.Recovery {
 	return recovery.Plan(nodes, previous)
 }
 
@@ -140,7 +129,7 @@ func ApplyRecovery(ctx context.Context, c Config, plan *catalog.Recovery, tables
 }
 
 // Inventory describes a running node.
-func (n *Node) Inventory() (*Inventory, error) {
+func (n *Node) Inventory() (*recovery.Inventory, error) {
 	peers, err := n.host.Survivors()
 	if err != nil {
 		return nil, err
@@ -151,7 +140,7 @@ func (n *Node) Inventory() (*Inventory, error) {
 var errInspected = errors.New("the data directory was only opened for inspection")
 
 // Inspect describes a stopped node without starting or changing its peers.
-func Inspect(c Config) (inv *Inventory, err error) {
+func Inspect(c Config) (inv *recovery.Inventory, err error) {
 	c.isolate()
 	c.Fatal = func(error) {} // no peer runs, and New returns disk errors
 	c.survive = func(n *Node, peers []host.Survivor) (err error) {

@@ -12,6 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/recovery"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/schema"
 	"github.com/roundtabledb/roundtable/storage/version"
@@ -24,10 +25,10 @@ func (r *region) disk(id cluster.NodeID) node.Config {
 }
 
 // recover rebuilds a region from one node's disk.
-func (r *region) recover(id cluster.NodeID) *node.Remains {
+func (r *region) recover(id cluster.NodeID) *recovery.Remains {
 	r.t.Helper()
-	var agreed *node.Remains
-	done, err := node.Recover(r.t.Context(), r.disk(id), func(what *node.Remains) error {
+	var agreed *recovery.Remains
+	done, err := node.Recover(r.t.Context(), r.disk(id), func(what *recovery.Remains) error {
 		agreed = what
 		return nil
 	})
@@ -57,7 +58,7 @@ func TestRecover(t *testing.T) {
 		before := map[cluster.NodeID]string{"a": r.dirs["a"], "b": r.dirs["b"]}
 
 		declined := errors.New("declined")
-		if _, err := node.Recover(t.Context(), r.disk("c"), func(*node.Remains) error { return declined }); !errors.Is(err, declined) {
+		if _, err := node.Recover(t.Context(), r.disk("c"), func(*recovery.Remains) error { return declined }); !errors.Is(err, declined) {
 			t.Errorf("a recovery that nobody wants: %v", err)
 		}
 		r.start(3, "b", "c") // which changed nothing
@@ -124,7 +125,7 @@ func TestRecoverIsInterrupted(t *testing.T) {
 		r.stopAll()
 
 		ctx, cancel := context.WithCancel(t.Context())
-		if _, err := node.Recover(ctx, r.disk("c"), func(*node.Remains) error { cancel(); return nil }); err == nil {
+		if _, err := node.Recover(ctx, r.disk("c"), func(*recovery.Remains) error { cancel(); return nil }); err == nil {
 			t.Error("an interrupted recovery is said to be done")
 		}
 		if _, err := r.open("c", 3); err == nil || !strings.Contains(err.Error(), "run roundtable recover again") {
@@ -141,7 +142,7 @@ func TestRecoverIsInterrupted(t *testing.T) {
 		r.stop("c")
 		third := r.disk("c")
 		third.Cluster = "third"
-		if _, err := node.Recover(t.Context(), third, func(*node.Remains) error { return nil }); err != nil {
+		if _, err := node.Recover(t.Context(), third, func(*recovery.Remains) error { return nil }); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := r.open("c", 3); err == nil || !strings.Contains(err.Error(), "belongs to cluster third, not to cluster other") {
@@ -216,7 +217,7 @@ func TestRecoverWhatLives(t *testing.T) {
 		r.table("a", "orders")
 		time.Sleep(time.Second)
 		r.stop("c")
-		_, err := node.Recover(t.Context(), r.disk("c"), func(*node.Remains) error {
+		_, err := node.Recover(t.Context(), r.disk("c"), func(*recovery.Remains) error {
 			t.Error("somebody is asked to agree")
 			return nil
 		})
@@ -234,7 +235,7 @@ func TestRecoverNeedsTheDisk(t *testing.T) {
 		r := newRegion(t)
 		defer r.stopAll()
 		r.start(1, "a")
-		_, err := node.Recover(t.Context(), r.disk("a"), func(*node.Remains) error {
+		_, err := node.Recover(t.Context(), r.disk("a"), func(*recovery.Remains) error {
 			t.Error("somebody is asked to agree")
 			return nil
 		})

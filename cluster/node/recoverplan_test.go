@@ -11,14 +11,15 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/recovery"
 )
 
 func TestPlanRecovery(t *testing.T) {
-	holding := func(id cluster.NodeID, term, last uint64) *node.Inventory {
-		c := node.Copy{Group: 7, Peer: cluster.PeerID{Node: id}, TableID: "t", Lo: []byte("h"), Hi: []byte("p"), Term: term, Last: last}
-		return &node.Inventory{Node: id, Copies: []node.Copy{c}}
+	holding := func(id cluster.NodeID, term, last uint64) *recovery.Inventory {
+		c := recovery.Copy{Group: 7, Peer: cluster.PeerID{Node: id}, TableID: "t", Lo: []byte("h"), Hi: []byte("p"), Term: term, Last: last}
+		return &recovery.Inventory{Node: id, Copies: []recovery.Copy{c}}
 	}
-	plan := node.PlanRecovery([]*node.Inventory{holding("a", 2, 90), holding("b", 3, 20), holding("c", 3, 21), holding("d", 3, 19)}, nil)
+	plan := node.PlanRecovery([]*recovery.Inventory{holding("a", 2, 90), holding("b", 3, 20), holding("c", 3, 21), holding("d", 3, 19)}, nil)
 	for table, want := range map[string]string{"t": "-h[] h-p[c] p-[] ", "absent": "-[] "} {
 		got := ""
 		for _, p := range node.RecoveredPartitions(plan, table) {
@@ -46,7 +47,7 @@ func TestApplyRecoveryResumes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		first := node.PlanRecovery([]*node.Inventory{inv}, nil)
+		first := node.PlanRecovery([]*recovery.Inventory{inv}, nil)
 		ctx, interrupt := context.WithCancel(t.Context())
 		defer interrupt()
 		if err := node.ApplyRecovery(ctx, c, first, func(*catalog.Txn) bool { interrupt(); return false }); !errors.Is(err, context.Canceled) {
@@ -56,7 +57,7 @@ func TestApplyRecoveryResumes(t *testing.T) {
 			t.Fatal("a half-recovered node opens", n.Close())
 		}
 		// A superseded plan, as a stale catalog may show it, must have no effect.
-		second := node.PlanRecovery([]*node.Inventory{inv}, first)
+		second := node.PlanRecovery([]*recovery.Inventory{inv}, first)
 		for _, plan := range []*catalog.Recovery{first, second, first} {
 			if err := node.ApplyRecovery(t.Context(), c, plan, func(*catalog.Txn) bool { return false }); err != nil {
 				t.Fatal(err)

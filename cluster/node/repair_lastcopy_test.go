@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/recovery"
 )
 
 func TestTheOnlyCopyStaysInPlace(t *testing.T) {
@@ -20,7 +22,7 @@ func TestTheOnlyCopyStaysInPlace(t *testing.T) {
 			ended := r.standIn("a", 1)
 			time.Sleep(3 * time.Minute)
 			f := r.finding("a")
-			if len(ended) > 0 || f.State != node.Blocked || f.File != path || !strings.Contains(f.Remedy, "backup restore") {
+			if len(ended) > 0 || f.State != checkresult.Blocked || f.File != path || !strings.Contains(f.Remedy, "backup restore") {
 				r.t.Errorf("the finding is %+v", f)
 			}
 			clustertest.WantError(r.t, r.nodes["a"].Damage(), path+" is damaged, and cannot be repaired")
@@ -33,7 +35,7 @@ func TestTheOnlyCopyStaysInPlace(t *testing.T) {
 		if delete(after, r.path("a", "damage.json")); !maps.Equal(before, after) {
 			r.t.Error("the files have changed")
 		}
-		_, err := node.Recover(r.t.Context(), r.disk("a"), func(*node.Remains) error { return nil })
+		_, err := node.Recover(r.t.Context(), r.disk("a"), func(*recovery.Remains) error { return nil })
 		clustertest.WantError(r.t, err, path+" is damaged")
 
 		r.flipBit("a", firstSegment)
@@ -43,7 +45,7 @@ func TestTheOnlyCopyStaysInPlace(t *testing.T) {
 		}
 		r.flipBit("a", "damage.json")
 		r.start(1, "a")
-		r.awaitFinding("a", node.Repaired)
+		r.awaitFinding("a", checkresult.Repaired)
 		if got := r.get("a", "orders", "k"); got != "v" {
 			r.t.Errorf("with the restored file, the item is %q", got)
 		}
@@ -55,7 +57,7 @@ func TestSalvageOfTheOnlyCopy(t *testing.T) {
 	withSingleNode(t, nil, func(r *region) {
 		r.damageLastCopy()
 		r.stop("a")
-		_, err := node.Recover(r.t.Context(), r.disk("a"), func(left *node.Remains) error {
+		_, err := node.Recover(r.t.Context(), r.disk("a"), func(left *recovery.Remains) error {
 			if p := left.Partitions[0]; p.Table != "orders" || !p.Damaged {
 				r.t.Errorf("the operator is told %+v", p)
 			}
@@ -66,7 +68,7 @@ func TestSalvageOfTheOnlyCopy(t *testing.T) {
 		if got := r.get("a", "orders", "k"); got != "v" {
 			r.t.Errorf("the undamaged item is %q", got)
 		}
-		if f := r.awaitFinding("a", node.Repaired); !strings.Contains(f.Detail, "items may be missing") {
+		if f := r.awaitFinding("a", checkresult.Repaired); !strings.Contains(f.Detail, "items may be missing") {
 			r.t.Errorf("the finding is %+v", f)
 		}
 	})
@@ -83,7 +85,7 @@ func TestDamagedNodesWaitForAQuorum(t *testing.T) {
 			ended[id] = r.standIn(id, 3)
 		}
 		for _, id := range abc {
-			if f := r.awaitFinding(id, node.Blocked); !strings.Contains(f.Remedy, "roundtable recover") || len(r.setAside(id)) > 0 {
+			if f := r.awaitFinding(id, checkresult.Blocked); !strings.Contains(f.Remedy, "roundtable recover") || len(r.setAside(id)) > 0 {
 				r.t.Errorf("the finding of node %s is %+v", id, f)
 			}
 		}
@@ -95,7 +97,7 @@ func TestDamagedNodesWaitForAQuorum(t *testing.T) {
 		r.admitted("c", ended["c"], 2*time.Minute)
 		r.start(3, "c")
 		for _, id := range abc {
-			r.awaitFinding(id, node.Repaired)
+			r.awaitFinding(id, checkresult.Repaired)
 			r.intact(id, 1, "old")
 		}
 	})

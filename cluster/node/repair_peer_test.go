@@ -11,9 +11,12 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/host"
+	"github.com/roundtabledb/roundtable/cluster/integrity"
 	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/recovery"
 )
 
 // largeValue is stored in the value log, where damage affects exactly one item.
@@ -55,7 +58,7 @@ func TestDamageOnTwoNodesRebuildsOnePeerEach(t *testing.T) {
 			_, _, _ = r.nodes[id].ScrubFiles(r.t.Context()) // in case another peer has answered
 		}
 		for id, table := range tables {
-			if f := r.awaitFinding(id, node.Repaired); f.File != paths[id] || !strings.Contains(f.Detail, "copies of "+table+";") {
+			if f := r.awaitFinding(id, checkresult.Repaired); f.File != paths[id] || !strings.Contains(f.Detail, "copies of "+table+";") {
 				r.t.Errorf("the finding is %+v", f)
 			}
 			if rebuilt := slices.DeleteFunc(r.keyspaces(id), func(p string) bool { return slices.Contains(before[id], p) }); len(rebuilt) != 1 {
@@ -69,7 +72,7 @@ func TestDamageOnTwoNodesRebuildsOnePeerEach(t *testing.T) {
 func (r *splitRig) verifiesClean() {
 	r.t.Helper()
 	time.Sleep(5 * time.Second) // for the old keys to be swept
-	if v, err := r.nodes["c"].Verify(r.t.Context(), nil, node.VerifyOptions{}, nil); err != nil || len(v.Findings)+len(v.Unchecked) > 0 {
+	if v, err := r.nodes["c"].Verify(r.t.Context(), nil, integrity.VerifyOptions{}, nil); err != nil || len(v.Findings)+len(v.Unchecked) > 0 {
 		r.t.Errorf("the verification reports %+v, %v", v, err)
 	}
 }
@@ -81,7 +84,7 @@ func TestRepairOfRegistryAndCatalog(t *testing.T) {
 		r.start(3, "a")
 		r.flipBit("a", "state/*.sst")
 		_, _, _ = r.nodes["a"].ScrubFiles(r.t.Context())
-		if f := r.awaitFinding("a", node.Repaired); !strings.Contains(f.Detail, "the catalog") {
+		if f := r.awaitFinding("a", checkresult.Repaired); !strings.Contains(f.Detail, "the catalog") {
 			r.t.Errorf("the finding is %+v", f)
 		}
 		r.table("a", "users")
@@ -101,7 +104,7 @@ func (r *region) damageLastCopy() {
 	r.start(1, "a")
 	r.isReady("a")
 	r.failsAsDamaged("large", true)
-	if f := r.awaitFinding("a", node.Blocked); f.File != path || !strings.Contains(f.Detail, "copies of orders;") {
+	if f := r.awaitFinding("a", checkresult.Blocked); f.File != path || !strings.Contains(f.Detail, "copies of orders;") {
 		r.t.Errorf("the finding is %+v", f)
 	}
 }
@@ -130,15 +133,15 @@ func TestSingleNodeServesItsOtherTables(t *testing.T) {
 		clustertest.Must(r.t, r.nodes["a"].Ready())
 		r.put("a", "users", "k", "v")
 		r.failsAsDamaged("k", false)
-		if all := r.nodes["a"].Integrity().Findings; len(all) != 1 || all[0].State != node.Blocked {
+		if all := r.nodes["a"].Integrity().Findings; len(all) != 1 || all[0].State != checkresult.Blocked {
 			r.t.Errorf("after a restart, the findings are %+v", all)
 		}
-		if v, err := r.nodes["a"].Verify(r.t.Context(), nil, node.VerifyOptions{}, nil); err != nil || len(v.Findings) != 1 || v.GroupsCompared != v.Groups-1 {
+		if v, err := r.nodes["a"].Verify(r.t.Context(), nil, integrity.VerifyOptions{}, nil); err != nil || len(v.Findings) != 1 || v.GroupsCompared != v.Groups-1 {
 			r.t.Errorf("the verification reports %+v, %v", v, err)
 		}
 		began := time.Now()
 		(&splitRig{region: r}).update("a", func(t *catalog.Table) { t.Status = catalog.Deleting })
-		if r.awaitFinding("a", node.Repaired); time.Since(began) > 10*time.Second {
+		if r.awaitFinding("a", checkresult.Repaired); time.Since(began) > 10*time.Second {
 			r.t.Errorf("the deletion took %v", time.Since(began))
 		}
 		r.table("a", "orders")
@@ -161,16 +164,16 @@ func TestDamageToTheOnlyCatalogStopsTheNode(t *testing.T) {
 		}
 		r.stop("a")
 		r.standIn("a", 1)
-		if f := r.awaitFinding("a", node.Blocked); f.File != path {
+		if f := r.awaitFinding("a", checkresult.Blocked); f.File != path {
 			r.t.Errorf("the finding is %+v", f)
 		}
 	})
 }
 
 func TestRecoveryPrefersAnUndamagedCopy(t *testing.T) {
-	damaged := &node.Inventory{Copies: []node.Copy{{Group: 5, Last: 9, Damaged: true}}}
-	older := &node.Inventory{Copies: []node.Copy{{Group: 5, Last: 8}}}
-	for _, nodes := range [][]*node.Inventory{{damaged, older}, {older, damaged}} {
+	damaged := &recovery.Inventory{Copies: []recovery.Copy{{Group: 5, Last: 9, Damaged: true}}}
+	older := &recovery.Inventory{Copies: []recovery.Copy{{Group: 5, Last: 8}}}
+	for _, nodes := range [][]*recovery.Inventory{{damaged, older}, {older, damaged}} {
 		if best := node.BestCopies(nodes)[5]; best.Last != 8 || !best.Outdated {
 			t.Errorf("the best copy is %+v", best)
 		}
@@ -187,7 +190,7 @@ func TestDamagedParentDuringASplit(t *testing.T) {
 				r.flipText(id, "*.values", "ordersvvv")
 				_, _, _ = r.nodes[id].ScrubFiles(r.t.Context())
 				r.dropNothing()
-				r.awaitFinding(id, node.Repaired)
+				r.awaitFinding(id, checkresult.Repaired)
 				r.await("the end of the split", func() bool { return !r.orders(id).Splitting() })
 				r.verifiesClean()
 			})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/raftlog/memfs"
 )
@@ -55,7 +56,7 @@ func TestReadErrorsAtTheStart(t *testing.T) {
 				r.admitted("a", r.standIn("a", 1), time.Minute)
 			}
 			r.start(1, "a")
-			r.awaitFinding("a", node.Repaired)
+			r.awaitFinding("a", checkresult.Repaired)
 		}
 		if got := r.get("a", "orders", "k"); got != "v" {
 			r.t.Errorf("the item is %q", got)
@@ -72,7 +73,7 @@ func TestTwoStandInsReturnToTheirFiles(t *testing.T) {
 			failReads(disks[id], 1<<30, syscall.EIO)
 			ended[id] = r.standIn(id, 3)
 		}
-		r.awaitFinding("c", node.Blocked)
+		r.awaitFinding("c", checkresult.Blocked)
 		disks["b"].Intercept(nil)
 		disks["c"].Intercept(nil)
 		for _, id := range abc[1:] {
@@ -83,7 +84,7 @@ func TestTwoStandInsReturnToTheirFiles(t *testing.T) {
 			if len(r.setAside(id)) > 0 {
 				r.t.Errorf("node %s is being rebuilt", id)
 			}
-			r.awaitFinding(id, node.Repaired)
+			r.awaitFinding(id, checkresult.Repaired)
 			if got := r.get(id, "orders", "k"); got != "v" {
 				r.t.Errorf("the item is %q", got)
 			}

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/checkresult"
+	"github.com/roundtabledb/roundtable/cluster/datadir"
 	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/storage/seal"
@@ -84,7 +86,7 @@ func TestScrubRewritesSmallFiles(t *testing.T) {
 		for _, name := range []string{"node.json", "encryption.json", "damage.json"} {
 			path := r.flipBit("a", name)
 			_, _, err := r.nodes["a"].ScrubFiles(r.t.Context())
-			if f := r.finding("a"); err != nil || f.File != path || f.State != node.Repaired {
+			if f := r.finding("a"); err != nil || f.File != path || f.State != checkresult.Repaired {
 				r.t.Errorf("after damage to %s, the finding is %+v: %v", name, f, err)
 			}
 		}
@@ -113,7 +115,7 @@ func TestRepeatedCrashesCauseVerification(t *testing.T) {
 		began := time.Now()
 		r.start(1, "a")
 		r.isReady("a")
-		if f := r.awaitFinding("a", node.Blocked); !strings.HasSuffix(f.File, ".values") || !f.Confined || time.Since(began) > time.Minute {
+		if f := r.awaitFinding("a", checkresult.Blocked); !strings.HasSuffix(f.File, ".values") || !f.Confined || time.Since(began) > time.Minute {
 			r.t.Errorf("the finding is %+v", f)
 		}
 	})
@@ -164,7 +166,7 @@ func TestVerifyDirCoversEmbeddedNodes(t *testing.T) {
 		r.stop("a")
 		embedded := r.t.TempDir()
 		clustertest.Must(r.t, os.CopyFS(filepath.Join(embedded, "strong"), os.DirFS(r.dirs["a"])))
-		clustertest.Must(r.t, os.Symlink(embedded, filepath.Join(r.dirs["a"], node.EmbeddedDir)))
+		clustertest.Must(r.t, os.Symlink(embedded, filepath.Join(r.dirs["a"], datadir.EmbeddedDir)))
 		want := []string{r.flipBit("a", "node.json"), r.flipBit("a", "state/*.sst"), r.flipBit("a", "unions/strong/"+firstSegment)}
 		before := files(r.t, r.dirs["a"])
 		if got := r.verifyDir("a"); fmt.Sprint(got) != fmt.Sprint(want) || !maps.Equal(before, files(r.t, r.dirs["a"])) {

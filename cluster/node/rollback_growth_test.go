@@ -9,6 +9,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/recovery"
 )
 
 func TestDiskFromBeforeTheRegionGrewIsFenced(t *testing.T) {
@@ -58,7 +59,7 @@ func TestDiskFromBeforeTheRegionGrewIsFenced(t *testing.T) {
 
 		r.stop("b")
 		r.stop("c")
-		if _, err := node.Recover(t.Context(), node.Config{Dir: old, Dial: r.net.Dialer("a"), LogSegmentBytes: logSegmentBytes}, func(*node.Remains) error { return nil }); err != nil {
+		if _, err := node.Recover(t.Context(), node.Config{Dir: old, Dial: r.net.Dialer("a"), LogSegmentBytes: logSegmentBytes}, func(*recovery.Remains) error { return nil }); err != nil {
 			t.Fatal(err)
 		}
 		r.start(1, "a")

@@ -8,15 +8,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/splitter"
 )
 
-type (
-	// SplitOutcome is why a split began and how it ended.
-	SplitOutcome = splitter.Outcome
-)
-
-// SplitPeersMoving is in the error of a split that can be repeated once its partition has moved.
-// Test for that error with errcode.SplitPeersMoving.
-const SplitPeersMoving = splitter.PeersMoving
-
 func (n *Node) wireSplitter() {
 	n.splitter = splitter.New(splitter.Options{
 		Catalog:   n.catalog,

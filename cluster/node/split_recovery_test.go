@@ -12,6 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/recovery"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/item"
@@ -28,7 +29,7 @@ func TestRecoverDuringSplit(t *testing.T) {
 				var items int64
 				disk := r.disk(id)
 				r.configure(&disk)
-				done, err := node.Recover(r.t.Context(), disk, func(*node.Remains) error { return nil })
+				done, err := node.Recover(r.t.Context(), disk, func(*recovery.Remains) error { return nil })
 				if err != nil {
 					r.t.Fatal(err)
 				}
@@ -61,7 +62,7 @@ func TestRecoveryPlanMissesASplit(t *testing.T) {
 		if err != nil {
 			r.t.Fatal(err)
 		}
-		plan := node.PlanRecovery([]*node.Inventory{inventory}, nil)
+		plan := node.PlanRecovery([]*recovery.Inventory{inventory}, nil)
 		if err := node.ApplyRecovery(r.t.Context(), disk, plan, func(*catalog.Txn) bool { return false }); err != nil {
 			r.t.Fatal(err)
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/splitter"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -256,7 +257,7 @@ func TestSplitUnderWrites(t *testing.T) {
 		var published uint64
 		for id, n := range r.nodes {
 			stats := n.SplitStats()
-			published += stats.Outcomes[node.SplitOutcome{Reason: catalog.SplitManual, Outcome: "published"}]
+			published += stats.Outcomes[splitter.Outcome{Reason: catalog.SplitManual, Outcome: "published"}]
 			if stats.PauseMax > time.Second { // of virtual time
 				r.t.Errorf("a split at node %s waited %v for an election timeout", id, stats.PauseMax)
 			}

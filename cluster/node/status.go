@@ -9,17 +9,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/status"
 )
 
-type (
-	// NodeStatus is a node's status report.
-	NodeStatus = status.Node
-	// DiskStatus describes a node's disk.
-	DiskStatus = status.Disk
-	// PeerStatus describes one peer of a group.
-	PeerStatus = status.Peer
-	// Retained counts a partition's stream and conflict records.
-	Retained = status.Retained
-)
-
 // Ready returns why the node is not ready, or nil once all its groups have leaders and their peers
 // have caught up.
 func (n *Node) Ready() error {
@@ -27,12 +16,12 @@ func (n *Node) Ready() error {
 }
 
 // Status describes this node.
-func (n *Node) Status() NodeStatus {
+func (n *Node) Status() status.Node {
 	return n.status.Local()
 }
 
 // RegionStatus asks every node of the region for its status, in order of id.
-func (n *Node) RegionStatus(ctx context.Context) []NodeStatus {
+func (n *Node) RegionStatus(ctx context.Context) []status.Node {
 	return n.status.RegionWithUsage(ctx)
 }
 

@@ -30,14 +30,11 @@ func (n *Node) ClockReport() ClockReport {
 	return r
 }
 
-// VersionReset is the result of one call of ResetVersions.
-type VersionReset = versionreset.Progress
-
 // ResetVersions gives present versions to the items of a table whose versions are far in the future.
 // It continues a pass over the table from a position, nil for the start, until the deadline. The table
 // is clean once a whole pass has changed nothing. maxSkew is how far ahead of its clock the region
 // accepts replicated versions.
-func (n *Node) ResetVersions(ctx context.Context, table string, from []byte, maxSkew time.Duration, deadline time.Time) (VersionReset, error) {
+func (n *Node) ResetVersions(ctx context.Context, table string, from []byte, maxSkew time.Duration, deadline time.Time) (versionreset.Progress, error) {
 	o := versionreset.Options{Region: n.config.Region, Router: n.router, Clock: n.clock, MaxSkew: maxSkew, Budget: n.BackgroundBudget()}
 	return versionreset.Run(ctx, o, table, from, deadline)
 }

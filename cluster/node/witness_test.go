@@ -11,7 +11,9 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/errcode"
+	"github.com/roundtabledb/roundtable/cluster/integrity"
 	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/storage/layout"
@@ -23,7 +25,7 @@ func (r *splitRig) independent(at cluster.NodeID, id cluster.GroupID) bool {
 }
 
 func (r *splitRig) keep(id cluster.NodeID) {
-	_, err := r.nodes["a"].Verify(r.t.Context(), nil, node.VerifyOptions{Keep: id}, nil)
+	_, err := r.nodes["a"].Verify(r.t.Context(), nil, integrity.VerifyOptions{Keep: id}, nil)
 	clustertest.Must(r.t, err)
 }
 
@@ -42,7 +44,7 @@ func TestOneCompletePeerRebuildsTwo(t *testing.T) {
 		stop := r.keepWriting("a")
 		v := r.verify("a")
 		stop()
-		if len(v.Findings) != 2 || slices.ContainsFunc(v.Findings, func(f node.Finding) bool { return f.Node == others[1] }) {
+		if len(v.Findings) != 2 || slices.ContainsFunc(v.Findings, func(f checkresult.Finding) bool { return f.Node == others[1] }) {
 			r.t.Errorf("verification: %+v", v)
 		}
 		r.repaired(1)
@@ -81,7 +83,7 @@ func TestCopyIsNoSecondWitness(t *testing.T) {
 		r.alter(leader, "3")
 		r.replaceDisk(others[0])
 		r.intact(others[0], 1, "old")
-		r.finds("a", node.Finding{Kind: node.NoMajority, Group: r.parent})
+		r.finds("a", checkresult.Finding{Kind: checkresult.NoMajority, Group: r.parent})
 
 		_, err := r.nodes[leader].Split(r.t.Context(), r.parent, nil, catalog.SplitManual)
 		clustertest.Must(r.t, err)
@@ -111,8 +113,8 @@ func TestPeersKeepServingIfNoneIsComplete(t *testing.T) {
 		r.lose("b", "3")
 		r.lose("c", "4")
 		v := r.verify("a")
-		if len(v.Findings) != 3 || slices.ContainsFunc(v.Findings, func(f node.Finding) bool {
-			return f.Kind != node.CountMismatch || f.State != node.Blocked || !strings.Contains(f.Remedy, "--keep")
+		if len(v.Findings) != 3 || slices.ContainsFunc(v.Findings, func(f checkresult.Finding) bool {
+			return f.Kind != checkresult.CountMismatch || f.State != checkresult.Blocked || !strings.Contains(f.Remedy, "--keep")
 		}) {
 			r.t.Errorf("verification: %+v", v)
 		}
@@ -204,7 +206,7 @@ func TestSingleNodeAcceptsItsLoss(t *testing.T) {
 func TestRefusedChoiceOverwritesNothing(t *testing.T) {
 	withSplitRig(t, func(r *splitRig) {
 		r.alter("b", "3")
-		v, err := r.nodes["a"].Verify(r.t.Context(), nil, node.VerifyOptions{Keep: "b"}, nil)
+		v, err := r.nodes["a"].Verify(r.t.Context(), nil, integrity.VerifyOptions{Keep: "b"}, nil)
 		if err != nil || len(v.Findings) > 0 || len(v.Unchecked) != 1 || !strings.Contains(v.Unchecked[0], "refused to keep") {
 			r.t.Errorf("verification: %+v, %v", v, err)
 		}

@@ -12,8 +12,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/autosplit"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -29,7 +30,7 @@ func TestPartitionBytesFlag(t *testing.T) {
 		s.flags(flags)
 		err := flags.Set("partition-bytes", value)
 		switch got := s.config().PartitionBytes; {
-		case want == refused && (err == nil || got != node.DefaultPartitionBytes):
+		case want == refused && (err == nil || got != autosplit.DefaultPartitionBytes):
 			t.Errorf("%q was accepted as %d", value, got)
 		case want != refused && (err != nil || got != want):
 			t.Errorf("%q = %d, %v; want %d", value, got, err, want)
@@ -42,7 +43,7 @@ func TestStatusShowsSplitsAndHotKeys(t *testing.T) {
 	var out strings.Builder
 	s := process.Status{
 		Splits:  []process.SplitStatus{{Table: "t", Group: 2, Children: [2]cluster.GroupID{5, 6}, Reason: catalog.SplitSize, Began: now.Add(-time.Minute)}},
-		HotKeys: []node.HotKey{{Table: "t", Group: 4, Hash: "0123456789abcdef", Share: 0.9, Reason: catalog.SplitLoad, Isolated: true}},
+		HotKeys: []status.HotKey{{Table: "t", Group: 4, Hash: "0123456789abcdef", Share: 0.9, Reason: catalog.SplitLoad, Isolated: true}},
 	}
 	showSplits(&out, s, now)
 	for _, want := range []string{

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/versionreset"
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 )
@@ -42,13 +42,13 @@ has found no such version.`,
 
 // resetVersions makes passes over a table until one changes nothing.
 func resetVersions(ctx context.Context, endpoint, table string, out, progress io.Writer) (any, error) {
-	total := node.VersionReset{Yielded: map[string]int64{}}
+	total := versionreset.Progress{Yielded: map[string]int64{}}
 	for pass := 1; pass <= maxResetPasses; pass++ {
 		changed := false
 		total.Scanned = 0
 		for from, more := []byte(nil), true; more; {
 			query := url.Values{"from": {base64.StdEncoding.EncodeToString(from)}}
-			part, err := operations.Post[node.VersionReset]("/replication/%s/reset-versions", table).WithQuery(query).Do(ctx, endpoint)
+			part, err := operations.Post[versionreset.Progress]("/replication/%s/reset-versions", table).WithQuery(query).Do(ctx, endpoint)
 			if err != nil {
 				return nil, err
 			}

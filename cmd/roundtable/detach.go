@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/recovery"
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/internal/detach"
 )
@@ -97,7 +98,7 @@ func detachCopy(ctx context.Context, o detach.Options, yes bool, in io.Reader, o
 		if err := showDetached(out, r); err != nil {
 			return err
 		}
-		nodes := nodeNames(&node.Remains{Others: r.Nodes})
+		nodes := nodeNames(&recovery.Remains{Others: r.Nodes})
 		fmt.Fprintf(out, detachConsequences, r.Deployment, strings.Join(nodes, ", "), cmp.Or(strings.Join(r.Regions, ", "), "none"), dir)
 		return confirmRegion(r.Region, yes, in, out)
 	}

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/region/opsguard"
 	"github.com/roundtabledb/roundtable/region/process"
 )
@@ -125,21 +125,21 @@ func TestKubernetesNodeFlag(t *testing.T) {
 func TestKubernetesScaleDown(t *testing.T) {
 	const drain = "kubectl --namespace eu exec db-0 -- /roundtable node drain "
 	for name, c := range map[string]struct {
-		node          node.NodeStatus
+		node          status.Node
 		waiting, want string
 	}{
-		"drained":        {node: node.NodeStatus{ID: "db-3", Leaving: "drained"}},
-		"being removed":  {node: node.NodeStatus{ID: "db-3", Leaving: "removed"}},
-		"not a pod":      {node: node.NodeStatus{ID: "db-old-3", Assigned: 1}},
-		"holds data":     {node: node.NodeStatus{ID: "db-10", Assigned: 1}, want: drain + "db-10"},
-		"only empty":     {node: node.NodeStatus{ID: "db-3"}, want: drain + "db-3"},
-		"replaced disk":  {node: node.NodeStatus{ID: "db-3", Leaving: "replaced"}, want: drain + "db-3"},
-		"draining":       {node: node.NodeStatus{ID: "db-3", Leaving: "drained", Assigned: 1}, want: drain + "db-3"},
-		"still has peer": {node: node.NodeStatus{ID: "db-3", Leaving: "drained", Peers: make([]node.PeerStatus, 1)}, want: drain + "db-3"},
+		"drained":        {node: status.Node{ID: "db-3", Leaving: "drained"}},
+		"being removed":  {node: status.Node{ID: "db-3", Leaving: "removed"}},
+		"not a pod":      {node: status.Node{ID: "db-old-3", Assigned: 1}},
+		"holds data":     {node: status.Node{ID: "db-10", Assigned: 1}, want: drain + "db-10"},
+		"only empty":     {node: status.Node{ID: "db-3"}, want: drain + "db-3"},
+		"replaced disk":  {node: status.Node{ID: "db-3", Leaving: "replaced"}, want: drain + "db-3"},
+		"draining":       {node: status.Node{ID: "db-3", Leaving: "drained", Assigned: 1}, want: drain + "db-3"},
+		"still has peer": {node: status.Node{ID: "db-3", Leaving: "drained", Peers: make([]status.Peer, 1)}, want: drain + "db-3"},
 		"not joined":     {waiting: "two more nodes", want: "cannot tell"},
 	} {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			s := process.Status{Region: "eu", Node: "db-2", Waiting: c.waiting, Nodes: []node.NodeStatus{{ID: "db-2", Assigned: 1}, c.node}}
+			s := process.Status{Region: "eu", Node: "db-2", Waiting: c.waiting, Nodes: []status.Node{{ID: "db-2", Assigned: 1}, c.node}}
 			if err := json.NewEncoder(w).Encode(s); err != nil {
 				t.Error(err)
 			}
@@ -168,7 +168,7 @@ func TestKubernetesScaleDownSigns(t *testing.T) {
 		case !strings.Contains(r.Header.Get("Authorization"), "Credential=KNOWN/"):
 			w.WriteHeader(http.StatusForbidden)
 		default:
-			s := process.Status{Region: "eu", Node: "db-2", Nodes: []node.NodeStatus{{ID: "db-3", Leaving: "drained"}}}
+			s := process.Status{Region: "eu", Node: "db-2", Nodes: []status.Node{{ID: "db-3", Leaving: "drained"}}}
 			if err := json.NewEncoder(w).Encode(s); err != nil {
 				t.Error(err)
 			}
@@ -187,7 +187,7 @@ func TestKubernetesScaleDownSigns(t *testing.T) {
 // A certificate without the expected name must not pass for a region that is down.
 func TestKubernetesScaleDownNeedsTheCertificateName(t *testing.T) {
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		s := process.Status{Region: "eu", Node: "db-2", Nodes: []node.NodeStatus{{ID: "db-3", Leaving: "drained"}}}
+		s := process.Status{Region: "eu", Node: "db-2", Nodes: []status.Node{{ID: "db-3", Leaving: "drained"}}}
 		if err := json.NewEncoder(w).Encode(s); err != nil {
 			t.Error(err)
 		}

@@ -18,7 +18,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/region/auth"
@@ -104,14 +104,14 @@ func (s scaleDown) check(ctx context.Context, endpoint, keyFile string, wait tim
 }
 
 // loses reports whether scaling down deletes a node's pod.
-func (s scaleDown) loses(n node.NodeStatus) bool {
+func (s scaleDown) loses(n status.Node) bool {
 	suffix, ours := strings.CutPrefix(string(n.ID), s.statefulSet+"-")
 	ordinal, err := strconv.Atoi(suffix)
 	return ours && err == nil && ordinal >= s.replicas
 }
 
 // drained requires the mark as well as an empty node, which could otherwise get a peer at any time.
-func drained(n node.NodeStatus) bool {
+func drained(n status.Node) bool {
 	why := catalog.Leaving(n.Leaving)
 	return (why == catalog.Drained || why == catalog.Removed) && n.Assigned == 0 && len(n.Peers) == 0
 }

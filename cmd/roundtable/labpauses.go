@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/cmd/lab"
 	processes "github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/cmd/operations"
@@ -94,6 +94,6 @@ func (l *labPauses) awaitKnown(ctx context.Context, region string) error {
 				newest = max(newest, n.Catalog)
 			}
 		}
-		return !slices.ContainsFunc(s.Nodes, func(n node.NodeStatus) bool { return n.Reachable && n.Catalog < newest }), nil
+		return !slices.ContainsFunc(s.Nodes, func(n status.Node) bool { return n.Reachable && n.Catalog < newest }), nil
 	})
 }

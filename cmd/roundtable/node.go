@@ -16,7 +16,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 )
@@ -106,7 +106,7 @@ func awaitNode(ctx context.Context, out io.Writer, endpoint string, id cluster.N
 		if err != nil {
 			return fmt.Errorf("%s: %w; the operation continues, run roundtable status against another node to follow it", endpoint, err)
 		}
-		var found *node.NodeStatus
+		var found *status.Node
 		for i := range s.Nodes {
 			if s.Nodes[i].ID == id {
 				found = &s.Nodes[i]

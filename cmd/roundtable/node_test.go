@@ -10,7 +10,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -22,11 +22,11 @@ func TestDrainReportsALostStrongQuorum(t *testing.T) {
 			return
 		}
 		poll := polls.Add(1)
-		s := process.Status{Region: "us", Node: "b", Nodes: []node.NodeStatus{{ID: "a", Leaving: "drained", Assigned: 1}}}
-		s.StrongClusters = []hosted.Status{{Regions: []string{"ap", "eu", "us"}, Nodes: []node.NodeStatus{
+		s := process.Status{Region: "us", Node: "b", Nodes: []status.Node{{ID: "a", Leaving: "drained", Assigned: 1}}}
+		s.StrongClusters = []hosted.Status{{Regions: []string{"ap", "eu", "us"}, Nodes: []status.Node{
 			{ID: "a@ap"},
 			{ID: "a@eu", Reachable: poll == 1},
-			{ID: "a@us", Reachable: true, Peers: []node.PeerStatus{{Group: cluster.CatalogGroup, Leads: poll == 1}}},
+			{ID: "a@us", Reachable: true, Peers: []status.Peer{{Group: cluster.CatalogGroup, Leads: poll == 1}}},
 		}}}
 		if poll > 2 {
 			s.Nodes[0].Assigned = 0

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/region/process"
@@ -152,7 +152,7 @@ func showRetained(w io.Writer, tables []process.TableStatus) {
 	}
 }
 
-func retainedBy(t process.TableStatus) (sum node.Retained) {
+func retainedBy(t process.TableStatus) (sum status.Retained) {
 	for _, p := range slices.Concat(t.Retired, t.Partitions) {
 		sum.StreamRecords += p.Retained.StreamRecords
 		sum.StreamBytes += p.Retained.StreamBytes

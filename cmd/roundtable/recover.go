@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/recovery"
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/region/process"
@@ -112,7 +113,7 @@ func recoverRegion(ctx context.Context, c node.Config, tls *tlsSettings, yes boo
 	c.Region, c.Peers = stored.Region, secured.Node.Peers
 	renamed := stored.Cluster != "" && secured.Cluster != stored.Cluster
 	keepPrivate()
-	done, err := node.Recover(ctx, c, func(r *node.Remains) error {
+	done, err := node.Recover(ctx, c, func(r *recovery.Remains) error {
 		fmt.Fprintf(out, "Node %s of region %s. Disk contents at the last checkpoint:\n\n", r.Node, r.Region)
 		if err := showRemains(out, r); err != nil {
 			return err
@@ -180,13 +181,13 @@ Region %s will be rebuilt from this disk alone:
 `
 
 // warnOfDamagedReplica says what the operator must check, because the disk's view of other regions may be stale.
-func warnOfDamagedReplica(out io.Writer, r *node.Remains, table string) {
+func warnOfDamagedReplica(out io.Writer, r *recovery.Remains, table string) {
 	g := r.Catalog.Tables[table].Global
 	if g == nil || !g.Shared(r.Region) {
 		return
 	}
 	has := func(discarded bool) bool {
-		return slices.ContainsFunc(r.Partitions, func(p node.PartitionRemains) bool { return p.Table == table && p.Damaged && p.Missing == discarded })
+		return slices.ContainsFunc(r.Partitions, func(p recovery.PartitionRemains) bool { return p.Table == table && p.Damaged && p.Missing == discarded })
 	}
 	others := strings.Join(g.Others(r.Region), " or ")
 	if has(true) {
@@ -197,7 +198,7 @@ func warnOfDamagedReplica(out io.Writer, r *node.Remains, table string) {
 	}
 }
 
-func nodeNames(r *node.Remains) []string {
+func nodeNames(r *recovery.Remains) []string {
 	names := []string{}
 	for _, id := range r.Others {
 		names = append(names, string(id))
@@ -209,7 +210,7 @@ func nodeNames(r *node.Remains) []string {
 }
 
 // showRemains prints the surviving state of each partition.
-func showRemains(out io.Writer, r *node.Remains) error {
+func showRemains(out io.Writer, r *recovery.Remains) error {
 	w := cli.NewTable(out)
 	fmt.Fprintln(w, "TABLE\tGROUP\tITEMS\tLAST ENTRY\tNEWEST WRITE\tNOTE")
 	for _, p := range r.Partitions {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/recovery"
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/region/printable"
@@ -165,13 +166,13 @@ directories of other nodes, start the nodes, and then run:
 `
 
 // showStrong is the part of a regional recovery's report that covers the multi-region clusters.
-func showStrong(out io.Writer, c node.Config, r *node.Remains, renamed bool) error {
+func showStrong(out io.Writer, c node.Config, r *recovery.Remains, renamed bool) error {
 	clusters, err := union.Inspect(c, r.Catalog)
 	for _, s := range clusters {
 		others := cmp.Or(strings.Join(s.Others, ","), "REGION,REGION")
 		fmt.Fprintf(out, "\nStrong tables of multi-region cluster %s:\n\n", s.Cluster)
 		for _, t := range s.Tables {
-			held := slices.DeleteFunc(t.Copies, func(c *node.Copy) bool { return c == nil })
+			held := slices.DeleteFunc(t.Copies, func(c *recovery.Copy) bool { return c == nil })
 			fmt.Fprintf(out, "  %s (partitions on this disk: %d)\n", cmp.Or(t.Name, "id "+t.ID), len(held))
 		}
 		if len(s.Tables) == 0 {

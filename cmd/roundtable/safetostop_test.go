@@ -12,7 +12,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 )
 
@@ -76,21 +76,21 @@ func TestOnlyASafeVerdictExitsWithZero(t *testing.T) {
 }
 
 func TestShowRedundancy(t *testing.T) {
-	one := node.PartitionList{Count: 1, First: []node.PartitionVoters{
+	one := status.Partitions{Count: 1, First: []status.Partition{
 		{Group: 7, Table: "orders", Voters: []cluster.NodeID{"a", "b", "c"}, Live: []cluster.NodeID{"a", "b"}},
 	}}
-	unknown := node.PartitionList{Count: 3, First: []node.PartitionVoters{{Group: 1, Reason: "none of its peers answered"}}}
-	for want, r := range map[string]node.Redundancy{
+	unknown := status.Partitions{Count: 3, First: []status.Partition{{Group: 1, Reason: "none of its peers answered"}}}
+	for want, r := range map[string]status.Redundancy{
 		"unknown, because this node's release does not check it\n": {},
 		"ok, 1 partition checked\nSurviving the loss of a node takes three nodes. Needed now: a\n": {
-			Partitions: 1, CriticalNodes: []node.Critical{{Name: "a", Unavoidable: true, Partitions: one}},
+			Partitions: 1, CriticalNodes: []status.Critical{{Name: "a", Unavoidable: true, Partitions: one}},
 		},
 		"unknown, 2 partitions checked\nCould not be checked: 3 partitions\n  g1 of the catalog: none of its peers answered\n  and 2 more\n": {
 			Partitions: 5, Unknown: unknown,
 		},
 		"degraded, 2 partitions checked\nUnder-replicated: 1 partition\n  g7 of orders: voters a, b, c (down or behind)\n" +
 			"Losing zone z would stop 1 partition: g7 of orders\n": {
-			Partitions: 2, UnderReplicated: one, CriticalZones: []node.Critical{{Name: "z", Partitions: one}},
+			Partitions: 2, UnderReplicated: one, CriticalZones: []status.Critical{{Name: "z", Partitions: one}},
 		},
 	} {
 		var out strings.Builder

@@ -15,7 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/clock"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/region/printable"
@@ -229,7 +229,7 @@ func showStrongCluster(w io.Writer, c hosted.Status) {
 }
 
 // showClusterVersion prints the cluster version, and what keeps it from rising.
-func showClusterVersion(w io.Writer, version command.Level, held bool, nodes []node.NodeStatus) {
+func showClusterVersion(w io.Writer, version command.Level, held bool, nodes []status.Node) {
 	if version == 0 { // the node has not joined
 		return
 	}
@@ -280,7 +280,7 @@ func news(r process.RemoteStatus) string {
 }
 
 // disk is how much of a disk is free, whether that is too little, and which key encrypts it.
-func disk(d node.DiskStatus) string {
+func disk(d status.Disk) string {
 	if d.TotalBytes == 0 {
 		return "-"
 	}

@@ -9,16 +9,17 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/diskusage"
+	"github.com/roundtabledb/roundtable/cluster/status"
 )
 
 // showDiskUsage prints the disk use of the nodes that report it.
-func showDiskUsage(w io.Writer, nodes []node.NodeStatus) {
-	if !slices.ContainsFunc(nodes, func(n node.NodeStatus) bool { return n.Disk.Usage != nil }) {
+func showDiskUsage(w io.Writer, nodes []status.Node) {
+	if !slices.ContainsFunc(nodes, func(n status.Node) bool { return n.Disk.Usage != nil }) {
 		return
 	}
 	fmt.Fprint(w, "\nDISK USE\tTOTAL")
-	for kind := range new(node.DiskUsage).Kinds {
+	for kind := range new(diskusage.Usage).Kinds {
 		fmt.Fprint(w, "\t", strings.ToUpper(kind))
 	}
 	for _, n := range nodes {

@@ -8,12 +8,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/checkresult"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
 // allNodes lists the nodes of a region, followed by those of its strong tables' clusters.
-func allNodes(s process.Status) []node.NodeStatus {
+func allNodes(s process.Status) []status.Node {
 	nodes := slices.Clone(s.Nodes)
 	for _, c := range s.StrongClusters {
 		nodes = append(nodes, c.Nodes...)
@@ -25,16 +26,16 @@ func allNodes(s process.Status) []node.NodeStatus {
 func showIntegrity(w io.Writer, s process.Status, now time.Time) {
 	fmt.Fprintln(w, "\nINTEGRITY\tLAST SCRUB\tLAST COMPARISON\tFINDINGS")
 	for _, n := range allNodes(s) {
-		if i := n.Integrity; i.Scrub == (node.CheckStatus{}) && i.Comparison == (node.CheckStatus{}) && len(i.Findings) == 0 {
+		if i := n.Integrity; i.Scrub == (status.Check{}) && i.Comparison == (status.Check{}) && len(i.Findings) == 0 {
 			fmt.Fprintf(w, "%s\tnot reported\tnot reported\tnot reported\n", n.ID)
 		} else {
 			fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", n.ID, checkState(i.Scrub, now), checkState(i.Comparison, now), countFindings(i.Findings))
 		}
 	}
 	for _, n := range allNodes(s) {
-		var repaired node.Finding
+		var repaired checkresult.Finding
 		for _, f := range n.Integrity.Findings {
-			if f.State == node.Repaired {
+			if f.State == checkresult.Repaired {
 				repaired = f
 			}
 		}
@@ -44,7 +45,7 @@ func showIntegrity(w io.Writer, s process.Status, now time.Time) {
 	}
 }
 
-func checkState(c node.CheckStatus, now time.Time) string {
+func checkState(c status.Check, now time.Time) string {
 	state := "never"
 	if !c.Completed.IsZero() {
 		state = c.Completed.UTC().Format(time.RFC3339)
@@ -67,13 +68,13 @@ func checkState(c node.CheckStatus, now time.Time) string {
 	return state
 }
 
-func countFindings(findings []node.Finding) string {
+func countFindings(findings []checkresult.Finding) string {
 	counts := map[string]int{}
 	for _, f := range findings {
 		counts[string(f.State)]++
 	}
 	var parts []string
-	for _, state := range []string{string(node.Blocked), string(node.Repairing), string(node.Repaired)} {
+	for _, state := range []string{string(checkresult.Blocked), string(checkresult.Repairing), string(checkresult.Repaired)} {
 		if counts[state] > 0 {
 			parts = append(parts, fmt.Sprintf("%d %s", counts[state], state))
 		}
@@ -82,16 +83,16 @@ func countFindings(findings []node.Finding) string {
 }
 
 // describeFinding says what was found, where, and what becomes of it.
-func describeFinding(f node.Finding) string {
+func describeFinding(f checkresult.Finding) string {
 	var text string
 	switch f.Kind {
-	case node.DamagedFile:
+	case checkresult.DamagedFile:
 		text = "damaged file " + f.File
-	case node.DivergentPeer:
+	case checkresult.DivergentPeer:
 		text = fmt.Sprintf("divergent peer of partition %s", f.Group)
-	case node.CountMismatch:
+	case checkresult.CountMismatch:
 		text = fmt.Sprintf("count mismatch in partition %s", f.Group)
-	case node.NoMajority:
+	case checkresult.NoMajority:
 		text = fmt.Sprintf("no majority among the peers of partition %s", f.Group)
 	default:
 		text = string(f.Kind)

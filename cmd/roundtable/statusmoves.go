@@ -7,12 +7,12 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/region/printable"
 )
 
 // leavingState describes a node that is being drained or removed.
-func leavingState(n node.NodeStatus) string {
+func leavingState(n status.Node) string {
 	left := max(n.Assigned, len(n.Peers))
 	switch {
 	case n.Leaving == string(catalog.Replaced):
@@ -26,7 +26,7 @@ func leavingState(n node.NodeStatus) string {
 }
 
 // moveWaits has a line for each reason why the peers of one node cannot move.
-func moveWaits(nodes []node.NodeStatus, only cluster.NodeID) string {
+func moveWaits(nodes []status.Node, only cluster.NodeID) string {
 	var lines strings.Builder
 	for _, n := range nodes {
 		for _, w := range n.MoveWaits {

@@ -4,14 +4,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
 func TestStatusShowsWhyADrainWaits(t *testing.T) {
-	nodes := []node.NodeStatus{
-		{ID: "a", Reachable: true, MoveWaits: []node.MoveWait{{Node: "b", Groups: 2, Reason: "no space"}, {Groups: 1, Reason: "no node"}}},
-		{ID: "b", Reachable: true, Leaving: "drained", Peers: make([]node.PeerStatus, 2)},
+	nodes := []status.Node{
+		{ID: "a", Reachable: true, MoveWaits: []status.MoveWait{{Node: "b", Groups: 2, Reason: "no space"}, {Groups: 1, Reason: "no node"}}},
+		{ID: "b", Reachable: true, Leaving: "drained", Peers: make([]status.Peer, 2)},
 	}
 	var out strings.Builder
 	if err := new(statusFilter).show(&out, process.Status{Nodes: nodes}); err != nil {

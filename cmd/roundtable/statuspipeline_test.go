@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/region/process"
@@ -16,7 +16,7 @@ func TestStatusShowsBackups(t *testing.T) {
 	at := time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC)
 	var out strings.Builder
 	err := new(statusFilter).show(&out, process.Status{
-		Nodes: []node.NodeStatus{{ID: "a", Reachable: true}, {ID: "b", Reachable: true}, {ID: "c", Reachable: true}},
+		Nodes: []status.Node{{ID: "a", Reachable: true}, {ID: "b", Reachable: true}, {ID: "c", Reachable: true}},
 		ObjectStore: map[cluster.NodeID]objstore.Health{
 			"a": {URL: "s3://b", State: objstore.OK},
 			"b": {URL: "s3://b", State: objstore.Failing, Since: at, Error: "bad\r\ngateway"},

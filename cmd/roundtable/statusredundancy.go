@@ -7,13 +7,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/region/printable"
 )
 
 // showRedundancy prints what is wrong with a cluster's replication, and which failures it would not
 // survive. zone is what the cluster calls its zones.
-func showRedundancy(w io.Writer, r node.Redundancy, zone string) {
+func showRedundancy(w io.Writer, r status.Redundancy, zone string) {
 	switch {
 	case r.Unchecked != "":
 		fmt.Fprintf(w, "\nRedundancy: unknown, because %s\n", r.Unchecked)
@@ -33,14 +33,14 @@ func showRedundancy(w io.Writer, r node.Redundancy, zone string) {
 }
 
 // redundancyState tells a cluster with known problems from one that could not be checked completely.
-func redundancyState(r node.Redundancy) string {
-	if r.Unknown = (node.PartitionList{}); r.Partitions == 0 || r.Healthy() {
+func redundancyState(r status.Redundancy) string {
+	if r.Unknown = (status.Partitions{}); r.Partitions == 0 || r.Healthy() {
 		return "unknown"
 	}
 	return "degraded"
 }
 
-func showCritical(w io.Writer, kind string, all []node.Critical) {
+func showCritical(w io.Writer, kind string, all []status.Critical) {
 	if len(all) > 0 && all[0].Unavoidable {
 		var names []string
 		for _, c := range all {
@@ -66,7 +66,7 @@ func showCritical(w io.Writer, kind string, all []node.Critical) {
 }
 
 // showPartitions prints a list under a title, unless it is empty.
-func showPartitions(w io.Writer, title string, l node.PartitionList) {
+func showPartitions(w io.Writer, title string, l status.Partitions) {
 	if l.Count == 0 {
 		return
 	}
@@ -87,7 +87,7 @@ func showPartitions(w io.Writer, title string, l node.PartitionList) {
 	}
 }
 
-func partitionName(p node.PartitionVoters) string {
+func partitionName(p status.Partition) string {
 	return fmt.Sprintf("%s of %s", p.Group, cmp.Or(p.Table, "the catalog"))
 }
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
 	"github.com/roundtabledb/roundtable/region/process"
 )
@@ -86,13 +86,13 @@ func (f statusFilter) view(s process.Status) *statusView {
 	v.partitions = pick(v, v.partitions, shownPartitions, "partition", func(p partitionRow) (string, bool) {
 		return p.table.Name, p.Leader == "" || p.Behind > 0 || p.table.Status != catalog.Active
 	})
-	v.retaining = slices.DeleteFunc(slices.Concat(s.Tables, s.DeletedTables), func(t process.TableStatus) bool { return retainedBy(t) == node.Retained{} })
+	v.retaining = slices.DeleteFunc(slices.Concat(s.Tables, s.DeletedTables), func(t process.TableStatus) bool { return retainedBy(t) == status.Retained{} })
 	slices.SortStableFunc(v.retaining, func(a, b process.TableStatus) int {
 		return cmp.Compare(retainedBy(b).StreamBytes, retainedBy(a).StreamBytes)
 	})
 	v.retaining = pick(v, v.retaining, shownRows, "retention row", func(t process.TableStatus) (string, bool) { return t.Name, false })
 	v.Splits = pick(v, s.Splits, shownRows, "split", func(x process.SplitStatus) (string, bool) { return x.Table, false })
-	v.HotKeys = pick(v, s.HotKeys, shownRows, "hot key", func(k node.HotKey) (string, bool) { return k.Table, false })
+	v.HotKeys = pick(v, s.HotKeys, shownRows, "hot key", func(k status.HotKey) (string, bool) { return k.Table, false })
 	v.PartitionedIndexes = pick(v, s.PartitionedIndexes, shownRows, "partitioned index row", func(x process.IndexStatus) (string, bool) {
 		return x.Table, x.Phase != catalog.IndexActive || x.Damage != ""
 	})

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
 	"github.com/roundtabledb/roundtable/region/process"
 )
@@ -21,7 +21,7 @@ func largeRegion() process.Status {
 	s := process.Status{Region: "eu"}
 	for i := range 536 {
 		name := fmt.Sprintf("t%03d", i)
-		partition := process.PartitionStatus{Leader: "a", Items: 4, Retained: node.Retained{StreamBytes: 1}}
+		partition := process.PartitionStatus{Leader: "a", Items: 4, Retained: status.Retained{StreamBytes: 1}}
 		s.Tables = append(s.Tables, process.TableStatus{Name: name, Status: catalog.Active, Partitions: []process.PartitionStatus{partition}})
 		s.PITR = append(s.PITR, backup.TableStats{Table: name, Archived: time.Unix(1, 0)})
 		s.Watermarks = append(s.Watermarks, process.Watermark{Table: name, Source: "us", State: "CURRENT"})

@@ -13,7 +13,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/errcode"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/region/server"
 )
@@ -117,7 +117,7 @@ func TestNearlyEmptyPartitionsSplitByHashRange(t *testing.T) {
 
 func TestStatusCountsRecordsOfRetiredPartitions(t *testing.T) {
 	holding := func(records uint64) []process.PartitionStatus {
-		return []process.PartitionStatus{{Retained: node.Retained{StreamRecords: records}}}
+		return []process.PartitionStatus{{Retained: status.Retained{StreamRecords: records}}}
 	}
 	var out strings.Builder
 	showRetained(&out, []process.TableStatus{{Name: "orders", Partitions: holding(1), Retired: holding(40)}})

@@ -13,7 +13,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/roundtabledb/roundtable/cluster/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/integrity"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
@@ -80,7 +82,7 @@ func verifyCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			var result node.Verification
+			var result integrity.Verification
 			if offline {
 				result, err = verifyDir(cmd.Context(), dir, &encryption, cmd.ErrOrStderr())
 			} else {
@@ -106,19 +108,19 @@ func verifyCommand() *cobra.Command {
 	return cmd
 }
 
-func verifyDir(ctx context.Context, dir string, encryption *encryptionSettings, progress io.Writer) (node.Verification, error) {
+func verifyDir(ctx context.Context, dir string, encryption *encryptionSettings, progress io.Writer) (integrity.Verification, error) {
 	keys, err := encryption.keys(ctx)
 	if err != nil {
-		return node.Verification{}, err
+		return integrity.Verification{}, err
 	}
 	fmt.Fprintln(progress, "--data-dir checks only checksums; to look for missing items, start the node and run roundtable verify")
-	v, show := node.Verification{Nodes: 1}, progressPrinter(progress)
+	v, show := integrity.Verification{Nodes: 1}, progressPrinter(progress)
 	v.Findings, err = node.VerifyDir(ctx, node.Config{Dir: dir, Keys: keys}, func(bytes int64) {
 		v.BytesScrubbed += bytes
 		show(v)
 	})
 	for i, f := range v.Findings {
-		if f.State == node.Repairing {
+		if f.State == checkresult.Repairing {
 			v.Findings[i].State = "" // nothing is repaired while the node is stopped
 		}
 	}
@@ -131,10 +133,10 @@ func verifyDir(ctx context.Context, dir string, encryption *encryptionSettings, 
 }
 
 // verifyRegion returns an error only if the checks could not begin.
-func verifyRegion(ctx context.Context, endpoint, keep, run string, table []string, progress io.Writer) (node.Verification, error) {
+func verifyRegion(ctx context.Context, endpoint, keep, run string, table []string, progress io.Writer) (integrity.Verification, error) {
 	before, err := ask(ctx, endpoint)
 	if err != nil {
-		return node.Verification{}, fmt.Errorf("%s: %w", endpoint, err)
+		return integrity.Verification{}, fmt.Errorf("%s: %w", endpoint, err)
 	}
 	path := "/verify"
 	if keep != "" {
@@ -144,7 +146,7 @@ func verifyRegion(ctx context.Context, endpoint, keep, run string, table []strin
 		path += operations.Path("/%s", table[0])
 	}
 	show, hint := progressPrinter(progress), resumeHint(progress)
-	last, err := followVerification(ctx, endpoint, path+"?run="+run, func(v node.Verification) {
+	last, err := followVerification(ctx, endpoint, path+"?run="+run, func(v integrity.Verification) {
 		if show(v); keep == "" {
 			hint(run)
 		}
@@ -177,7 +179,7 @@ func verifyRegion(ctx context.Context, endpoint, keep, run string, table []strin
 }
 
 // followVerification returns the last report that the node has sent.
-func followVerification(ctx context.Context, endpoint, path string, show func(node.Verification)) (last server.VerifyProgress, _ error) {
+func followVerification(ctx context.Context, endpoint, path string, show func(integrity.Verification)) (last server.VerifyProgress, _ error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	silence := time.AfterFunc(verifySilence, func() { cancel(fmt.Errorf("no progress report for %v", verifySilence)) })
@@ -201,11 +203,11 @@ func followVerification(ctx context.Context, endpoint, path string, show func(no
 
 // awaitFindings returns the findings in the status that are new or not repaired. It waits for a
 // node that restarts, and stops at the first new finding or after the given number of answers.
-func awaitFindings(ctx context.Context, endpoint string, before process.Status, attempts int) []node.Finding {
+func awaitFindings(ctx context.Context, endpoint string, before process.Status, attempts int) []checkresult.Finding {
 	ctx, cancel := context.WithTimeout(ctx, verifySilence)
 	defer cancel()
 	known := findingsOf(before)
-	isNew := func(f node.Finding) bool { return !containsFinding(known, f) }
+	isNew := func(f checkresult.Finding) bool { return !containsFinding(known, f) }
 	found := slices.Clone(known)
 	for ctx.Err() == nil {
 		if s, err := ask(ctx, endpoint); err == nil {
@@ -216,10 +218,10 @@ func awaitFindings(ctx context.Context, endpoint string, before process.Status, 
 		}
 		duty.Sleep(ctx, time.Second)
 	}
-	return slices.DeleteFunc(found, func(f node.Finding) bool { return f.State == node.Repaired && !isNew(f) })
+	return slices.DeleteFunc(found, func(f checkresult.Finding) bool { return f.State == checkresult.Repaired && !isNew(f) })
 }
 
-func findingsOf(s process.Status) (all []node.Finding) {
+func findingsOf(s process.Status) (all []checkresult.Finding) {
 	for _, n := range allNodes(s) {
 		all = append(all, n.Integrity.Findings...)
 	}
@@ -227,15 +229,15 @@ func findingsOf(s process.Status) (all []node.Finding) {
 }
 
 // containsFinding ignores what changes during a repair.
-func containsFinding(list []node.Finding, f node.Finding) bool {
-	return slices.ContainsFunc(list, func(o node.Finding) bool {
+func containsFinding(list []checkresult.Finding, f checkresult.Finding) bool {
+	return slices.ContainsFunc(list, func(o checkresult.Finding) bool {
 		return o.Time.Equal(f.Time) && o.Kind == f.Kind && o.Node == f.Node && o.File == f.File && o.Group == f.Group
 	})
 }
 
-func progressPrinter(w io.Writer) func(node.Verification) {
+func progressPrinter(w io.Writer) func(integrity.Verification) {
 	var printed time.Time
-	return func(v node.Verification) {
+	return func(v integrity.Verification) {
 		if time.Since(printed) >= verifyProgressEvery {
 			printed = time.Now()
 			fmt.Fprintln(w, "in progress:", verified(v))
@@ -243,7 +245,7 @@ func progressPrinter(w io.Writer) func(node.Verification) {
 	}
 }
 
-func verified(v node.Verification) string {
+func verified(v integrity.Verification) string {
 	text := fmt.Sprintf("scrubbed %d of %d nodes (%.1f", v.NodesScrubbed, v.Nodes, float64(v.BytesScrubbed)/(1<<20))
 	if v.Bytes > v.BytesScrubbed && v.NodesScrubbed < v.Nodes {
 		text += fmt.Sprintf(" of about %.1f", float64(v.Bytes)/(1<<20))
@@ -258,7 +260,7 @@ func verified(v node.Verification) string {
 }
 
 // showVerification prints the result, and returns an error unless everything was checked and is intact.
-func showVerification(out io.Writer, v node.Verification, asJSON bool) error {
+func showVerification(out io.Writer, v integrity.Verification, asJSON bool) error {
 	complete := len(v.Unchecked) == 0 && v.NodesScrubbed >= v.Nodes && v.GroupsCompared >= v.Groups
 	var verdict error
 	switch {
@@ -273,7 +275,7 @@ func showVerification(out io.Writer, v node.Verification, asJSON bool) error {
 		return errors.Join(verdict, cli.PrintJSON(out, struct {
 			OK       bool `json:"ok"`
 			Complete bool `json:"complete"`
-			node.Verification
+			integrity.Verification
 		}{verdict == nil, complete, v}))
 	}
 	text := verified(v)

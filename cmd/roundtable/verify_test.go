@@ -15,16 +15,18 @@ import (
 	"testing"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/integrity"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/region/server"
 )
 
 var (
 	foundAt     = time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC)
-	oldFinding  = node.Finding{Time: foundAt, Kind: node.DivergentPeer, State: node.Repaired, Node: "b", Group: 7, Detail: "outvoted"}
-	lastCopyBad = node.Finding{Time: foundAt, Kind: node.DamagedFile, State: node.Blocked, Node: "a", File: "1.sst", Detail: "bad checksum", Remedy: "restore a backup"}
+	oldFinding  = checkresult.Finding{Time: foundAt, Kind: checkresult.DivergentPeer, State: checkresult.Repaired, Node: "b", Group: 7, Detail: "outvoted"}
+	lastCopyBad = checkresult.Finding{Time: foundAt, Kind: checkresult.DamagedFile, State: checkresult.Blocked, Node: "a", File: "1.sst", Detail: "bad checksum", Remedy: "restore a backup"}
 )
 
 func runVerify(t *testing.T, args ...string) (string, error) {
@@ -51,7 +53,7 @@ func TestVerifyReportsEveryOutcome(t *testing.T) {
 	}{
 		"intact":    {output: counts + ": no findings\n"},
 		"json":      {flag: "--json", output: "{\n  \"ok\": true,\n  \"complete\": true,\n  \"nodes\": 3,"},
-		"finding":   {edit: func(p *server.VerifyProgress) { p.Findings = []node.Finding{lastCopyBad} }, output: counts + damage, err: "found damage"},
+		"finding":   {edit: func(p *server.VerifyProgress) { p.Findings = []checkresult.Finding{lastCopyBad} }, output: counts + damage, err: "found damage"},
 		"unchecked": {edit: func(p *server.VerifyProgress) { p.Unchecked = []string{"node c"} }, output: counts + "\nNot checked: node c\n", err: "could not check"},
 		"short":     {edit: func(p *server.VerifyProgress) { p.GroupsCompared-- }, flag: "--json", output: "{\n  \"ok\": false,\n  \"complete\": false", err: "could not check"},
 		"restart":   {restarts: true, output: counts + damage + "Not checked: the rest: lost the connection to node a", err: "found damage"},
@@ -65,11 +67,11 @@ func TestVerifyReportsEveryOutcome(t *testing.T) {
 		var called atomic.Bool
 		mux := http.NewServeMux()
 		mux.HandleFunc("GET /status", func(w http.ResponseWriter, _ *http.Request) {
-			findings := []node.Finding{oldFinding}
+			findings := []checkresult.Finding{oldFinding}
 			if c.restarts && called.Load() {
 				findings = append(findings, lastCopyBad)
 			}
-			_ = json.NewEncoder(w).Encode(process.Status{Region: "eu", Node: "a", Nodes: []node.NodeStatus{{Integrity: node.IntegrityStatus{Findings: findings}}}})
+			_ = json.NewEncoder(w).Encode(process.Status{Region: "eu", Node: "a", Nodes: []status.Node{{Integrity: status.Integrity{Findings: findings}}}})
 		})
 		mux.HandleFunc("POST /verify/orders", func(w http.ResponseWriter, r *http.Request) {
 			if run, ok := strings.CutPrefix(c.flag, "--resume="); ok && r.FormValue("run") != run {
@@ -79,7 +81,7 @@ func TestVerifyReportsEveryOutcome(t *testing.T) {
 				http.Error(w, "no", c.refusal)
 				return
 			}
-			p := server.VerifyProgress{Verification: node.Verification{Nodes: 3, NodesScrubbed: 3, Groups: 4, GroupsCompared: 4}, Done: !c.restarts}
+			p := server.VerifyProgress{Verification: integrity.Verification{Nodes: 3, NodesScrubbed: 3, Groups: 4, GroupsCompared: 4}, Done: !c.restarts}
 			if c.edit != nil {
 				c.edit(&p)
 			}
@@ -144,13 +146,13 @@ func TestStatusShowsIntegrity(t *testing.T) {
 		Problems: []process.Problem{{
 			Code: "repair_blocked", Severity: "critical", Message: "damaged file 1.sst on node a (blocked)", Detail: "bad checksum", Remedy: "restore a backup.",
 		}},
-		Nodes: []node.NodeStatus{
-			{ID: "a", Reachable: true, Integrity: node.IntegrityStatus{Findings: []node.Finding{oldFinding, lastCopyBad}}},
-			{ID: "b", Reachable: true, Disk: node.DiskStatus{Slow: true, SyncMillis: 1200}},
+		Nodes: []status.Node{
+			{ID: "a", Reachable: true, Integrity: status.Integrity{Findings: []checkresult.Finding{oldFinding, lastCopyBad}}},
+			{ID: "b", Reachable: true, Disk: status.Disk{Slow: true, SyncMillis: 1200}},
 		},
-		StrongClusters: []hosted.Status{{Nodes: []node.NodeStatus{{ID: "a@eu", Integrity: node.IntegrityStatus{
-			Scrub:      node.CheckStatus{IntervalSeconds: 60, Running: true, Done: 1, Total: 4},
-			Comparison: node.CheckStatus{IntervalSeconds: 60, Completed: foundAt, Due: time.Unix(1, 0), Incomplete: "g7 has no leader"},
+		StrongClusters: []hosted.Status{{Nodes: []status.Node{{ID: "a@eu", Integrity: status.Integrity{
+			Scrub:      status.Check{IntervalSeconds: 60, Running: true, Done: 1, Total: 4},
+			Comparison: status.Check{IntervalSeconds: 60, Completed: foundAt, Due: time.Unix(1, 0), Incomplete: "g7 has no leader"},
 		}}}}},
 	}
 	const blocked = "CRITICAL: damaged file 1.sst on node a (blocked): bad checksum [repair_blocked]\n Remedy: restore a backup."
@@ -180,9 +182,9 @@ func TestStatusShowsIntegrity(t *testing.T) {
 
 func TestProgressOfAScrub(t *testing.T) {
 	for want, got := range map[string]string{
-		"never, will resume at 25%":                             checkState(node.CheckStatus{IntervalSeconds: 60, Began: foundAt, Done: 1, Total: 4}, time.Time{}),
-		"never, running, counted 2 of 5 peers":                  checkState(node.CheckStatus{Running: true, Done: 4, Total: 4, Peers: 5, PeersCounted: 2}, time.Time{}),
-		"scrubbed 0 of 3 nodes (1.0 MiB, counted 2 of 5 peers)": verified(node.Verification{Nodes: 3, BytesScrubbed: 1 << 20, Peers: 5, PeersCounted: 2}),
+		"never, will resume at 25%":                             checkState(status.Check{IntervalSeconds: 60, Began: foundAt, Done: 1, Total: 4}, time.Time{}),
+		"never, running, counted 2 of 5 peers":                  checkState(status.Check{Running: true, Done: 4, Total: 4, Peers: 5, PeersCounted: 2}, time.Time{}),
+		"scrubbed 0 of 3 nodes (1.0 MiB, counted 2 of 5 peers)": verified(integrity.Verification{Nodes: 3, BytesScrubbed: 1 << 20, Peers: 5, PeersCounted: 2}),
 	} {
 		if got != want {
 			t.Errorf("got %q, want %q", got, want)

@@ -17,7 +17,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/cmd/operations"
@@ -224,7 +224,7 @@ func settled(t *testing.T, r *local.Region, nodes int) {
 		}
 		holders := map[cluster.GroupID]int{}
 		for _, n := range s.Nodes {
-			if !n.Reachable || len(n.Peers) == 0 || slices.ContainsFunc(n.Peers, func(p node.PeerStatus) bool { return p.Changing }) {
+			if !n.Reachable || len(n.Peers) == 0 || slices.ContainsFunc(n.Peers, func(p status.Peer) bool { return p.Changing }) {
 				return false, fmt.Errorf("node %s is not settled: %d peers", n.ID, len(n.Peers))
 			}
 			if slices.ContainsFunc(s.Plain, func(port string) bool { return port != "api" }) {

@@ -15,7 +15,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/recovery"
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/process"
@@ -118,7 +120,7 @@ func (s *singles) loseItems(region string, n int) {
 }
 
 func blocked(n *node.Node) bool {
-	return slices.ContainsFunc(n.Integrity().Findings, func(f node.Finding) bool { return f.State == node.Blocked })
+	return slices.ContainsFunc(n.Integrity().Findings, func(f checkresult.Finding) bool { return f.State == checkresult.Blocked })
 }
 
 func (s *singles) awaitBlocked() {
@@ -257,7 +259,7 @@ func TestRecoveryReportsAnIncompletePeer(t *testing.T) {
 		s.loseItem()
 		s.Stop("eu")
 		c := node.Config{Dir: s.eu.Dir(), Region: "eu", Dial: s.Net.Dialer("eu"), MemoryBudget: 32 << 20}
-		done, err := node.Recover(s.t.Context(), c, func(*node.Remains) error { return nil })
+		done, err := node.Recover(s.t.Context(), c, func(*recovery.Remains) error { return nil })
 		must.Succeed(s.t, err)
 		if p := done.Partitions[0]; !p.Damaged || p.Missing {
 			s.t.Errorf("the recovery reports %+v", p)

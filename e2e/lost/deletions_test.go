@@ -12,6 +12,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/recovery"
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
@@ -92,7 +93,7 @@ func TestRecoveryFromAnOldDiskRevivesNothing(t *testing.T) {
 		r.deleteAndCollect()
 		restore()
 		c := node.Config{Dir: r.At("eu").Dir(), Region: "eu", Dial: r.Net.Dialer("eu"), MemoryBudget: 32 << 20}
-		_, err := node.Recover(r.t.Context(), c, func(*node.Remains) error { return nil })
+		_, err := node.Recover(r.t.Context(), c, func(*recovery.Remains) error { return nil })
 		must.Succeed(r.t, err)
 		r.Start("eu")
 		r.await("a write", func() bool { return r.put("eu", "later") == nil })

@@ -12,7 +12,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/roundtabledb/roundtable/cluster/integrity"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/recovery"
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 )
@@ -24,7 +26,7 @@ func (s *singles) quarantine() {
 	s.Stop("eu")
 	s.Start("eu")
 	damage(s.t, s.eu.Dir(), "state/*.values")
-	_, err := s.eu.Node().Verify(s.t.Context(), nil, node.VerifyOptions{}, nil)
+	_, err := s.eu.Node().Verify(s.t.Context(), nil, integrity.VerifyOptions{}, nil)
 	must.Succeed(s.t, err)
 	s.awaitBlocked()
 }
@@ -39,7 +41,7 @@ func TestDeletedTableKeepsNoUnreadableStream(t *testing.T) {
 		_, err := s.eu.Client.DeleteTable(s.t.Context(), &dynamodb.DeleteTableInput{TableName: aws.String(table)})
 		must.Succeed(s.t, err)
 		time.Sleep(30 * time.Second)
-		if v, err := s.eu.Node().Verify(s.t.Context(), nil, node.VerifyOptions{}, nil); err != nil || len(v.Findings)+len(v.Unchecked) > 0 {
+		if v, err := s.eu.Node().Verify(s.t.Context(), nil, integrity.VerifyOptions{}, nil); err != nil || len(v.Findings)+len(v.Unchecked) > 0 {
 			s.t.Errorf("the verification reports %+v, %v", v, err)
 		}
 	})
@@ -62,7 +64,7 @@ func TestDamagedReplicaIsReplaced(t *testing.T) {
 
 		s.Stop("eu")
 		c := node.Config{Dir: s.eu.Dir(), Region: "eu", Dial: s.Net.Dialer("eu"), MemoryBudget: 32 << 20}
-		if _, err := node.Recover(s.t.Context(), c, func(*node.Remains) error { return nil }); err == nil || !strings.Contains(err.Error(), "force-delete") {
+		if _, err := node.Recover(s.t.Context(), c, func(*recovery.Remains) error { return nil }); err == nil || !strings.Contains(err.Error(), "force-delete") {
 			s.t.Errorf("the salvage ends with %v", err)
 		}
 
@@ -82,7 +84,7 @@ var largeItem = processtest.Item{"pk": processtest.S("large"), "padding": proces
 func (w *world) quarantineAlone(host string, n *node.Node, pattern string) {
 	must.Succeed(w.t, n.Host().Checkpoint(w.t.Context()))
 	damage(w.t, w.At(host).Dir(), pattern)
-	_, err := n.Verify(w.t.Context(), nil, node.VerifyOptions{}, nil)
+	_, err := n.Verify(w.t.Context(), nil, integrity.VerifyOptions{}, nil)
 	must.Succeed(w.t, err)
 	w.await("a blocked repair", func() bool { return blocked(n) })
 }
@@ -106,12 +108,12 @@ func TestRecoveryBackfillsADamagedReplica(t *testing.T) {
 		c := node.Config{Dir: a.Dir(), Region: "us", Dial: w.Net.Dialer("a"), MemoryBudget: 32 << 20}
 		interrupted, interrupt := context.WithCancel(w.t.Context())
 		defer interrupt()
-		if _, err := node.Recover(interrupted, c, func(*node.Remains) error { interrupt(); return nil }); !errors.Is(err, context.Canceled) {
+		if _, err := node.Recover(interrupted, c, func(*recovery.Remains) error { interrupt(); return nil }); !errors.Is(err, context.Canceled) {
 			w.t.Fatalf("the interrupted recovery ends with %v", err)
 		}
-		done, err := node.Recover(w.t.Context(), c, func(*node.Remains) error { return nil })
+		done, err := node.Recover(w.t.Context(), c, func(*recovery.Remains) error { return nil })
 		must.Succeed(w.t, err)
-		lost := slices.DeleteFunc(done.Partitions, func(p node.PartitionRemains) bool { return !p.Missing && !p.Damaged })
+		lost := slices.DeleteFunc(done.Partitions, func(p recovery.PartitionRemains) bool { return !p.Missing && !p.Damaged })
 		if len(lost) != 1 || !lost[0].Missing || !lost[0].Damaged {
 			w.t.Errorf("the recovery reports %+v", lost)
 		}

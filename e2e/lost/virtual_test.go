@@ -19,7 +19,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/datadir"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/recovery"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
@@ -56,7 +58,7 @@ func (w *world) lose(hosts ...string) {
 		entries, err := os.ReadDir(w.At(host).Dir())
 		must.Succeed(w.t, err)
 		for _, e := range entries {
-			if !w.keepEmbedded || e.Name() != node.EmbeddedDir {
+			if !w.keepEmbedded || e.Name() != datadir.EmbeddedDir {
 				must.Succeed(w.t, os.RemoveAll(filepath.Join(w.At(host).Dir(), e.Name())))
 			}
 		}
@@ -162,7 +164,7 @@ func (w *world) recoverRegion(host string) (lost []string) {
 	w.lose(lost...)
 	w.Stop(host)
 	c := node.Config{Dir: w.At(host).Dir(), Region: "us", Dial: w.Net.Dialer(host), MemoryBudget: 32 << 20}
-	_, err := node.Recover(w.t.Context(), c, func(r *node.Remains) error {
+	_, err := node.Recover(w.t.Context(), c, func(r *recovery.Remains) error {
 		stored, err := union.Inspect(c, r.Catalog)
 		if len(stored) != 1 || stored[0].Err != nil || stored[0].Misplaced || len(stored[0].Tables) != 1 || stored[0].Tables[0].Name != table {
 			w.t.Errorf("the disk's strong tables are reported as %+v", stored)

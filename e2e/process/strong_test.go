@@ -10,7 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
@@ -18,10 +18,10 @@ import (
 
 // spread reports whether the nodes hold equal shares of the peers, and none is moving. A partition
 // does not survive the loss of a region in the moment in which its voter moves there.
-func spread(nodes []node.NodeStatus, want int) bool {
+func spread(nodes []status.Node, want int) bool {
 	var counts []int
 	for _, n := range nodes {
-		if len(n.Peers) != n.Assigned || slices.ContainsFunc(n.Peers, func(p node.PeerStatus) bool { return p.Changing }) {
+		if len(n.Peers) != n.Assigned || slices.ContainsFunc(n.Peers, func(p status.Peer) bool { return p.Changing }) {
 			return false
 		}
 		counts = append(counts, n.Assigned)

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/cmd/chaos/fault"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/cmd/local"
@@ -30,7 +30,7 @@ func TestSuccessiveZoneOutages(t *testing.T) {
 	}
 	ctx := within(t, 6*time.Minute)
 	must(t, d.Start(ctx))
-	await := func(what string, done func(node.Redundancy) bool) (last node.Redundancy) {
+	await := func(what string, done func(status.Redundancy) bool) (last status.Redundancy) {
 		t.Helper()
 		began := time.Now()
 		must(t, local.Until(ctx, what, func(ctx context.Context) (bool, error) {
@@ -43,27 +43,27 @@ func TestSuccessiveZoneOutages(t *testing.T) {
 		t.Logf("waited %v for %s", time.Since(began).Round(time.Millisecond), what)
 		return last
 	}
-	allLed := func(s node.Redundancy) bool { return s.Partitions > 0 && s.Leaderless.Count+s.Unknown.Count == 0 }
+	allLed := func(s status.Redundancy) bool { return s.Partitions > 0 && s.Leaderless.Count+s.Unknown.Count == 0 }
 
 	must(t, sdk.CreateTable(ctx, sdk.Client(r), "zones"))
 	// Without retries, each write checks that it replaces the last acknowledged one.
 	writers := sdk.StartCounters(ctx, sdk.Client(r, sdk.Once), "zones", "k", 24)
 	defer writers.Stop()
 	must(t, writers.Progress(ctx, 5))
-	await("a healthy region", node.Redundancy.Healthy)
+	await("a healthy region", status.Redundancy.Healthy)
 
-	var weakest node.Critical
+	var weakest status.Critical
 	must(t, fault.Kill(zones["zone-3"]...).During(ctx, func() error {
-		s := await("re-replication", func(s node.Redundancy) bool {
+		s := await("re-replication", func(s status.Redundancy) bool {
 			return allLed(s) && s.UnderReplicated.Count == 0 && len(s.CriticalZones) > 0
 		})
 		if s.Healthy() {
 			t.Errorf("a region that depends on one zone is healthy: %+v", s)
 		}
-		weakest = slices.MaxFunc(s.CriticalZones, func(a, b node.Critical) int { return a.Partitions.Count - b.Partitions.Count })
+		weakest = slices.MaxFunc(s.CriticalZones, func(a, b status.Critical) int { return a.Partitions.Count - b.Partitions.Count })
 		return writers.Progress(ctx, 5)
 	}))
-	await("the spread over three zones", node.Redundancy.Healthy)
+	await("the spread over three zones", status.Redundancy.Healthy)
 
 	must(t, fault.Kill(zones[weakest.Name]...).During(ctx, func() error {
 		await("a leader of every partition without "+weakest.Name, allLed)

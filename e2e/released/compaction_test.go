@@ -11,7 +11,7 @@ import (
 
 	"github.com/dgraph-io/badger/v4"
 
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/integrity"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/internal/source"
@@ -39,7 +39,7 @@ func TestSingleNodeRollsBackAfterCompactions(t *testing.T) {
 // keptFiles verifies the first region, and checks that no repair has hidden an unreadable file.
 func (u *upgrade) keptFiles() {
 	u.t.Helper()
-	verify(u.ctx, u.t, u.Nodes()[0], func(v node.Verification) bool {
+	verify(u.ctx, u.t, u.Nodes()[0], func(v integrity.Verification) bool {
 		// A group of the strong table may have no peer on this build.
 		return v.GroupsCompared > 1 && !slices.ContainsFunc(v.Unchecked, func(why string) bool { return !strings.Contains(why, "its nodes run a release") })
 	})

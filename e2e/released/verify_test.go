@@ -7,19 +7,19 @@ import (
 	"os/exec"
 	"testing"
 
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/integrity"
 	"github.com/roundtabledb/roundtable/cmd/local"
 )
 
 // verify runs `roundtable verify` at an upgraded node until accept takes the result. Any finding fails
 // the test: peers must hash equal whichever releases applied their entries.
-func verify(ctx context.Context, t *testing.T, n *local.Node, accept func(node.Verification) bool) {
+func verify(ctx context.Context, t *testing.T, n *local.Node, accept func(integrity.Verification) bool) {
 	t.Helper()
-	var v node.Verification
+	var v integrity.Verification
 	eventually(ctx, t, "the verification at "+n.Name(), func() error {
 		// The exit status is not 0 if something is unchecked.
 		out, _ := exec.CommandContext(ctx, n.Binary, "verify", "--json", "--endpoint", "http://"+n.Operations).Output()
-		v = node.Verification{}
+		v = integrity.Verification{}
 		if err := json.Unmarshal(out, &v); err != nil || len(v.Findings) == 0 && !accept(v) {
 			return fmt.Errorf("%v: %s", err, out)
 		}
@@ -34,6 +34,6 @@ func verify(ctx context.Context, t *testing.T, n *local.Node, accept func(node.V
 func peersAgree(ctx context.Context, t *testing.T, r *local.Region) {
 	t.Helper()
 	if n := r.Nodes[0]; n.Binary != "" { // `roundtable dev` has no other peers
-		verify(ctx, t, n, func(v node.Verification) bool { return len(v.Unchecked) == 0 && v.GroupsCompared > 1 })
+		verify(ctx, t, n, func(v integrity.Verification) bool { return len(v.Unchecked) == 0 && v.GroupsCompared > 1 })
 	}
 }

@@ -10,7 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/checkresult"
+	"github.com/roundtabledb/roundtable/cluster/integrity"
 	"github.com/roundtabledb/roundtable/cmd/chaos/check"
 	"github.com/roundtabledb/roundtable/cmd/chaos/fault"
 )
@@ -152,9 +153,9 @@ func (w *World) repairDamage(ctx context.Context, rec *Record) error {
 
 // onlyDamagedFiles refuses a difference between peers: the comparison would repair it, and so hide
 // that a node has applied commands to a wrong state.
-func onlyDamagedFiles(findings []node.Finding) error {
+func onlyDamagedFiles(findings []checkresult.Finding) error {
 	for _, f := range findings {
-		if f.Kind != node.DamagedFile {
+		if f.Kind != checkresult.DamagedFile {
 			return &check.Violation{Promise: "peers of a group hold the same", Detail: fmt.Sprintf("%+v", f)}
 		}
 	}
@@ -170,7 +171,7 @@ func (r *Region) awaitRepair(ctx context.Context) error {
 				continue
 			}
 			for _, f := range n.process().Node.Integrity().Findings {
-				if f.State != node.Repaired {
+				if f.State != checkresult.Repaired {
 					trouble = fmt.Errorf("%s: %+v", n.host, f)
 				}
 			}
@@ -185,7 +186,7 @@ func (r *Region) awaitRepair(ctx context.Context) error {
 }
 
 // verify runs Verify on the first node, while the controller restarts a node that finds damage.
-func (r *Region) verify(ctx context.Context) (v node.Verification, err error) {
+func (r *Region) verify(ctx context.Context) (v integrity.Verification, err error) {
 	p := r.Nodes[0].process()
 	running, done := context.WithCancel(ctx)
 	defer context.AfterFunc(p.ctx, done)()
@@ -193,7 +194,7 @@ func (r *Region) verify(ctx context.Context) (v node.Verification, err error) {
 	go func() {
 		defer close(ended)
 		defer done()
-		v, err = p.Node.Verify(running, nil, node.VerifyOptions{}, func(node.Verification) {})
+		v, err = p.Node.Verify(running, nil, integrity.VerifyOptions{}, func(integrity.Verification) {})
 	}()
 	if failed := r.world.pause(running, patience); running.Err() == nil && failed != nil {
 		r.world.unexpected(failed)

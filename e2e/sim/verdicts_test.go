@@ -11,8 +11,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/job"
-	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cmd/chaos/check"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic"
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
@@ -171,8 +171,8 @@ func TestPartitionVerdicts(t *testing.T) {
 		"rebuild after crashes":              {rebuilt(Event{Kind: KillAll, Region: 1}, Event{Kind: LoseDisk, Region: 1}), NoRebuild},
 		"rebuild after a rollback elsewhere": {rebuilt(Event{Kind: PutBack}), NoRebuild},
 
-		"damaged file":   {onlyDamagedFiles([]node.Finding{{Kind: node.DamagedFile}}), ""},
-		"divergent peer": {onlyDamagedFiles([]node.Finding{{Kind: node.DivergentPeer}}), "peers of a group"},
+		"damaged file":   {onlyDamagedFiles([]checkresult.Finding{{Kind: checkresult.DamagedFile}}), ""},
+		"divergent peer": {onlyDamagedFiles([]checkresult.Finding{{Kind: checkresult.DivergentPeer}}), "peers of a group"},
 	}.expect(t)
 }
 

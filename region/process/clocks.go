@@ -9,6 +9,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/clock"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/versionreset"
 )
 
 // defaultMaxSkew is what replication uses if Config.MaxSkew is 0.
@@ -31,6 +32,6 @@ func clockStatus(reports map[cluster.NodeID]report) node.ClockReport {
 	return all
 }
 
-func (p *Process) resetVersions(ctx context.Context, table string, from []byte, deadline time.Time) (node.VersionReset, error) {
+func (p *Process) resetVersions(ctx context.Context, table string, from []byte, deadline time.Time) (versionreset.Progress, error) {
 	return p.node.ResetVersions(ctx, table, from, cmp.Or(p.config.MaxSkew, defaultMaxSkew), deadline)
 }

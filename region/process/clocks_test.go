@@ -15,11 +15,11 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/versionreset"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
-func (r *region) resetVersions(t *testing.T, table string) (result node.VersionReset, refusal string) {
+func (r *region) resetVersions(t *testing.T, table string) (result versionreset.Progress, refusal string) {
 	t.Helper()
 	answer, err := http.Post(r.url+"/replication/"+table+"/reset-versions", "", nil)
 	if err != nil {

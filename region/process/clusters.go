@@ -7,7 +7,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/integrity"
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/region/server"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -59,18 +59,18 @@ func (o operator) Purge(ctx context.Context, table string, deleted bool, req com
 	return o.process.Clusters().Purge(ctx, table, deleted, req, deadline)
 }
 
-func (o operator) Verify(ctx context.Context, table string, progress func(node.Verification)) (node.Verification, error) {
-	return o.process.Clusters().Verify(ctx, table, node.VerifyOptions{}, progress)
+func (o operator) Verify(ctx context.Context, table string, progress func(integrity.Verification)) (integrity.Verification, error) {
+	return o.process.Clusters().Verify(ctx, table, integrity.VerifyOptions{}, progress)
 }
 
 func (o operator) VerifyResuming(run uint64) server.VerifyFunc {
-	return func(ctx context.Context, table string, progress func(node.Verification)) (node.Verification, error) {
-		return o.process.Clusters().Verify(ctx, table, node.VerifyOptions{Run: run}, progress)
+	return func(ctx context.Context, table string, progress func(integrity.Verification)) (integrity.Verification, error) {
+		return o.process.Clusters().Verify(ctx, table, integrity.VerifyOptions{Run: run}, progress)
 	}
 }
 
 func (o operator) VerifyKeeping(keep string) server.VerifyFunc {
-	return func(ctx context.Context, table string, progress func(node.Verification)) (node.Verification, error) {
-		return o.process.Clusters().Verify(ctx, table, node.VerifyOptions{Keep: cluster.NodeID(keep)}, progress)
+	return func(ctx context.Context, table string, progress func(integrity.Verification)) (integrity.Verification, error) {
+		return o.process.Clusters().Verify(ctx, table, integrity.VerifyOptions{Keep: cluster.NodeID(keep)}, progress)
 	}
 }

@@ -5,7 +5,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/gsi"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/region/internal/feature/indexes"
 	"github.com/roundtabledb/roundtable/region/internal/feature/vectors"
 )
@@ -28,7 +28,7 @@ type IndexStatus struct {
 }
 
 // indexStatus lists the partitioned indexes, and the tables that would gain from them.
-func indexStatus(state *catalog.State, nodes []node.NodeStatus, lags map[string]time.Duration) (all []IndexStatus, suggested []string) {
+func indexStatus(state *catalog.State, nodes []status.Node, lags map[string]time.Duration) (all []IndexStatus, suggested []string) {
 	for _, name := range state.TableNames() {
 		if gsi.Suggested(state, state.Tables[name]) {
 			suggested = append(suggested, name)

@@ -14,7 +14,8 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/splitter"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/region/server"
 	"github.com/roundtabledb/roundtable/storage"
 )
@@ -28,7 +29,7 @@ func (o operator) ListPartitions(ctx context.Context, table string) (server.Part
 	return server.PartitionList{Partitions: describePartitions(at.Table.Partitions, nodes), Retired: describePartitions(at.Table.Retired, nodes)}, nil
 }
 
-func describePartitions(partitions []*catalog.Partition, nodes []node.NodeStatus) []server.Partition {
+func describePartitions(partitions []*catalog.Partition, nodes []status.Node) []server.Partition {
 	described := make([]server.Partition, len(partitions))
 	for i, p := range partitions {
 		status := partitionStatus(p, nodes)
@@ -89,7 +90,7 @@ func findOrBeginSplit(ctx context.Context, at hosted.Located, table string, grou
 	switch p := all[i]; {
 	case left != 0 && (p.Split == nil || p.Split.Left != left):
 		err := storage.Errorf(storage.Unavailable, "the split of partition %v was canceled: %s", group, cmp.Or(p.SplitFailure, "see the log of its leader"))
-		if strings.Contains(p.SplitFailure, node.SplitPeersMoving) { // the catalog stores only the text
+		if strings.Contains(p.SplitFailure, splitter.PeersMoving) { // the catalog stores only the text
 			return nil, errcode.SplitPeersMoving.Wrap(err)
 		}
 		return nil, err

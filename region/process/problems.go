@@ -8,7 +8,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/region/internal/feature/nodemetrics"
 	"github.com/roundtabledb/roundtable/region/internal/problem"
 	"github.com/roundtabledb/roundtable/region/internal/service"
@@ -89,7 +89,7 @@ func (p *Process) scrapeProblems(ctx context.Context) problem.Scrape {
 	for i, c := range clusters {
 		statuses[i] = hosted.Status{Name: c.Name(), Regions: c.Regions()}
 		if s, n := &statuses[i], c.Node(); n != nil {
-			s.Nodes, s.Misplaced, s.ClusterVersion = []node.NodeStatus{n.Status()}, n.Misplaced(), n.Level()
+			s.Nodes, s.Misplaced, s.ClusterVersion = []status.Node{n.Status()}, n.Misplaced(), n.Level()
 			s.Redundancy = n.Redundancy(s.Nodes)
 		}
 	}

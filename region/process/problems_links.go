@@ -8,7 +8,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/reach"
 	"github.com/roundtabledb/roundtable/region/internal/problem"
 )
 
@@ -44,7 +44,7 @@ func (r *rules) checkRegionLinks(joining *problem.Entry) {
 		}
 		for _, n := range r.s.Nodes {
 			var detail string
-			if i := slices.IndexFunc(n.BrokenLinks, func(l node.BrokenLink) bool { return l.Region == region && l.Partial }); i >= 0 {
+			if i := slices.IndexFunc(n.BrokenLinks, func(l reach.BrokenLink) bool { return l.Region == region && l.Partial }); i >= 0 {
 				detail = "since " + timestamp(n.BrokenLinks[i].Since)
 			} else if remote.Linked == 0 || !slices.Contains(remote.Unlinked, n.ID) {
 				continue
@@ -65,7 +65,7 @@ func (r *rules) regionLinkProblem(from, to cluster.NodeID) *problem.Entry {
 
 // checkNodeLinks reports the broken links between running nodes. Those between the same two regions are one problem.
 func (r *rules) checkNodeLinks(c hosted.Status) {
-	var groups [][]node.BrokenLink
+	var groups [][]reach.BrokenLink
 	byRegions := map[[2]string]int{}
 	for _, n := range c.Nodes {
 		for _, l := range n.BrokenLinks {
@@ -80,7 +80,7 @@ func (r *rules) checkNodeLinks(c hosted.Status) {
 			if i, ok := byRegions[regions]; ok && from != to {
 				groups[i] = append(groups[i], l)
 			} else {
-				byRegions[regions], groups = len(groups), append(groups, []node.BrokenLink{l})
+				byRegions[regions], groups = len(groups), append(groups, []reach.BrokenLink{l})
 			}
 		}
 	}
@@ -92,7 +92,7 @@ func (r *rules) checkNodeLinks(c hosted.Status) {
 	}
 }
 
-func (r *rules) addLinks(links []node.BrokenLink) *problem.Entry {
+func (r *rules) addLinks(links []reach.BrokenLink) *problem.Entry {
 	from, to := r.hostOf(links[0].From), r.hostOf(links[0].To)
 	if len(links) == 1 {
 		return r.Add(problem.LinkDown, subject{Node: from, RemoteNode: to}, "the link between nodes %s and %s is down", from, to).Detail("since " + timestamp(links[0].Since))

@@ -7,8 +7,9 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/region/internal/problem"
 )
 
@@ -18,7 +19,7 @@ func (r *rules) hostOf(id cluster.NodeID) cluster.NodeID {
 	return cluster.NodeID(strings.TrimSuffix(string(id), "@"+r.s.Region))
 }
 
-func (r *rules) checkNode(n node.NodeStatus) {
+func (r *rules) checkNode(n status.Node) {
 	id := r.hostOf(n.ID)
 	at := subject{Node: id}
 	if why := r.s.NotReady[id]; why != "" && (id != r.s.Node || r.s.Waiting == "") {
@@ -49,8 +50,8 @@ func (r *rules) checkNode(n node.NodeStatus) {
 	}
 }
 
-func (r *rules) checkIntegrity(n node.NodeStatus) {
-	check := func(name string, c node.CheckStatus) {
+func (r *rules) checkIntegrity(n status.Node) {
+	check := func(name string, c status.Check) {
 		if at := (subject{Node: n.ID, Check: name}); c.Overdue(r.now) {
 			r.Add(problem.IntegrityCheckOverdue, at, "the %s of node %s is overdue", name, n.ID).Detail(c.Incomplete)
 		} else if c.Incomplete != "" {
@@ -63,9 +64,9 @@ func (r *rules) checkIntegrity(n node.NodeStatus) {
 		at := subject{Node: cmp.Or(f.Node, n.ID)}
 		what := strings.ReplaceAll(string(f.Kind), "-", " ") + " " + cmp.Or(f.File, "in partition "+f.Group.String())
 		switch {
-		case f.State == node.Blocked: // each has its own remedy
+		case f.State == checkresult.Blocked: // each has its own remedy
 			r.Add(problem.RepairBlocked, at, "%s on node %s (blocked)", what, at.Node).Detail(f.Detail).Remedy(f.Remedy)
-		case f.State != node.Repaired:
+		case f.State != checkresult.Repaired:
 			r.Add(problem.DataDamaged, at, "damage on node %s is being repaired", at.Node).Detail(what + ": " + f.Detail).Remedy(f.Remedy)
 		case r.now.Sub(f.Time) < 24*time.Hour:
 			r.Add(problem.DataRepaired, at, "damage on node %s has been repaired", at.Node).Detail(what + ": " + f.Detail)

@@ -12,7 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/region/internal/problem"
 )
 
@@ -79,7 +79,7 @@ func (r *rules) checkRedundancy(c hosted.Status, joining *problem.Entry) {
 			r.Add(problem.PeerMoveWaiting, subject{Cluster: c.Name, Node: w.Node}, "waiting to %s", goal).Detail(w.Reason).EffectOf(r.silent[w.Node])
 		}
 	}
-	unknown := node.PartitionList{Count: found.Unknown.Count + found.Leaderless.Count, First: slices.Concat(found.Unknown.First, found.Leaderless.First)}
+	unknown := status.Partitions{Count: found.Unknown.Count + found.Leaderless.Count, First: slices.Concat(found.Unknown.First, found.Leaderless.First)}
 	if found.Partitions == 0 || unknown.Count > 0 {
 		r.Add(problem.RedundancyUnknown, at, "the redundancy of %s is unknown", title).Detail(found.Unchecked).Detail(partitionNames(unknown)).EffectOf(anySilent)
 	}
@@ -96,9 +96,9 @@ func (r *rules) checkRedundancy(c hosted.Status, joining *problem.Entry) {
 	r.checkCritical(c, "zone", found.CriticalZones)
 }
 
-func (r *rules) checkCritical(c hosted.Status, kind string, all []node.Critical) {
+func (r *rules) checkCritical(c hosted.Status, kind string, all []status.Critical) {
 	var names []string
-	var partitions []node.PartitionVoters
+	var partitions []status.Partition
 	for _, critical := range all {
 		if !critical.Unavoidable {
 			names, partitions = append(names, critical.Name), append(partitions, critical.Partitions.First...)
@@ -115,7 +115,7 @@ func (r *rules) checkCritical(c hosted.Status, kind string, all []node.Critical)
 }
 
 // silentVoter returns the problem of a node that did not answer, if each partition has a voter on such a node.
-func (r *rules) silentVoter(partitions []node.PartitionVoters) (cause *problem.Entry) {
+func (r *rules) silentVoter(partitions []status.Partition) (cause *problem.Entry) {
 	for _, p := range partitions {
 		i := slices.IndexFunc(p.Voters, func(id cluster.NodeID) bool { return r.silent[id] != nil })
 		if i < 0 {
@@ -127,7 +127,7 @@ func (r *rules) silentVoter(partitions []node.PartitionVoters) (cause *problem.E
 }
 
 // brokenLink returns the problem of a link, if each partition has voters at both ends of a broken one.
-func (r *rules) brokenLink(partitions []node.PartitionVoters) (cause *problem.Entry) {
+func (r *rules) brokenLink(partitions []status.Partition) (cause *problem.Entry) {
 	for _, p := range partitions {
 		var found *problem.Entry
 		for _, from := range p.Voters {
@@ -143,7 +143,7 @@ func (r *rules) brokenLink(partitions []node.PartitionVoters) (cause *problem.En
 	return cause
 }
 
-func partitionNames(l node.PartitionList) string {
+func partitionNames(l status.Partitions) string {
 	var names []string
 	for _, p := range l.First {
 		names = append(names, strings.TrimSuffix(fmt.Sprintf("%s of %s (%s)", p.Group, cmp.Or(p.Table, "the catalog"), p.Reason), " ()"))

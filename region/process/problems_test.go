@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -133,7 +133,7 @@ func TestBrokenLinksHaveTwoEnds(t *testing.T) {
 }
 
 func TestListIsNotEmptyIfReportsAreLacking(t *testing.T) {
-	s := process.Status{Node: "a", Nodes: []node.NodeStatus{{ID: "a", Reachable: true}}, Redundancy: node.Redundancy{Partitions: 1}}
+	s := process.Status{Node: "a", Nodes: []status.Node{{ID: "a", Reachable: true}}, Redundancy: status.Redundancy{Partitions: 1}}
 	for report, want := range map[string]string{
 		`{"problems": []}`:                     "",
 		`{"problems": [], "incomplete": true}`: "status_incomplete",

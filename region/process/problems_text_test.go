@@ -8,8 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/clock"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
 	"github.com/roundtabledb/roundtable/region/process"
 )
@@ -51,7 +53,7 @@ func TestProblemsThatDegradeARegion(t *testing.T) {
 		`{"destinations": [{"kind": "trigger", "name": "mail", "failing": true}]}`:                   "trigger mail is failing",
 		`{"jobs": {"export": {"retrying": 2}}}`:                                                      "retrying 2 export jobs",
 	} {
-		s := process.Status{Nodes: []node.NodeStatus{{ID: "a", Reachable: true}}, Redundancy: node.Redundancy{Partitions: 1}}
+		s := process.Status{Nodes: []status.Node{{ID: "a", Reachable: true}}, Redundancy: status.Redundancy{Partitions: 1}}
 		if err := json.Unmarshal([]byte(change), &s); err != nil {
 			t.Fatal(err)
 		}
@@ -89,15 +91,15 @@ func TestProblemsExplainTheirCauses(t *testing.T) {
 			},
 		},
 		"splits": {
-			of(process.Status{Splits: []process.SplitStatus{{Table: "t", Group: 2}}, Oversized: []node.Oversized{
+			of(process.Status{Splits: []process.SplitStatus{{Table: "t", Group: 2}}, Oversized: []status.Oversized{
 				{Table: "t", Group: 2, Bytes: 11e9, Waiting: "the split is in progress"},
 				{Table: "t", Group: 3, Bytes: 12e9, Waiting: "node c is unreachable"},
 			}}),
 			map[string]bool{"waiting to split [t]: g3 of t has 12 GB: node c is unreachable": true, "g2 of t has": false},
 		},
 		"integrity": {
-			of(process.Status{Nodes: []node.NodeStatus{{ID: "a", Reachable: true, Integrity: node.IntegrityStatus{Findings: []node.Finding{
-				{Kind: node.DamagedFile, State: node.Blocked, File: "1.sst", Detail: "bad checksum", Remedy: "restore a backup"},
+			of(process.Status{Nodes: []status.Node{{ID: "a", Reachable: true, Integrity: status.Integrity{Findings: []checkresult.Finding{
+				{Kind: checkresult.DamagedFile, State: checkresult.Blocked, File: "1.sst", Detail: "bad checksum", Remedy: "restore a backup"},
 			}}}}}),
 			map[string]bool{"damaged file 1.sst on node a (blocked) []: bad checksum. restore a backup": true},
 		},
@@ -106,12 +108,12 @@ func TestProblemsExplainTheirCauses(t *testing.T) {
 			map[string]bool{"comparison of node b is overdue []: g7 has no leader": true},
 		},
 		"slow disk": {
-			of(process.Status{Nodes: []node.NodeStatus{{ID: "b", Reachable: true, Disk: node.DiskStatus{Slow: true, SyncMillis: 1200}}}}),
+			of(process.Status{Nodes: []status.Node{{ID: "b", Reachable: true, Disk: status.Disk{Slow: true, SyncMillis: 1200}}}}),
 			map[string]bool{"node b has a slow disk []: its latest fsync took 1200 ms": true},
 		},
 		"moves": {
-			of(process.Status{Nodes: []node.NodeStatus{
-				{ID: "a", Reachable: true, MoveWaits: []node.MoveWait{{Node: "b", Groups: 2, Reason: "no space"}, {Groups: 1, Reason: "no node"}}},
+			of(process.Status{Nodes: []status.Node{
+				{ID: "a", Reachable: true, MoveWaits: []status.MoveWait{{Node: "b", Groups: 2, Reason: "no space"}, {Groups: 1, Reason: "no node"}}},
 			}}),
 			map[string]bool{"move 2 partitions off node b []: no space": true, "copies or zones of 1 partition []: no node": true},
 		},

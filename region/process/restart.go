@@ -6,7 +6,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/region/auth"
 	"github.com/roundtabledb/roundtable/region/internal/feature/nextstart"
 	"github.com/roundtabledb/roundtable/region/internal/service"
@@ -64,7 +64,7 @@ func (p *Process) checkRestart(ctx context.Context, report *hosted.StopReport) {
 			report.Verdict, report.Certificates = hosted.Unsafe, append(report.Certificates, problem.String())
 		}
 	}
-	if !slices.ContainsFunc(s.Nodes, func(n node.NodeStatus) bool { return n.ID == report.Node && n.Reachable }) {
+	if !slices.ContainsFunc(s.Nodes, func(n status.Node) bool { return n.ID == report.Node && n.Reachable }) {
 		return
 	}
 	switch fails, err := service.Use[*nextstart.Checker](&p.env).Fails(ctx, report.Node); {

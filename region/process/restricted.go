@@ -9,6 +9,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/region/internal/problem"
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
@@ -39,8 +40,8 @@ func (s Status) restrict(mayDescribe func(table string) bool) Status {
 		FanOutTables:       v.names(s.FanOutTables),
 		BlockedIndexTables: v.names(s.BlockedIndexTables),
 		Splits:             visible(v, s.Splits, func(x SplitStatus) string { return x.Table }),
-		HotKeys:            visible(v, s.HotKeys, func(k node.HotKey) string { return k.Table }),
-		Oversized:          visible(v, s.Oversized, func(o node.Oversized) string { return o.Table }),
+		HotKeys:            visible(v, s.HotKeys, func(k status.HotKey) string { return k.Table }),
+		Oversized:          visible(v, s.Oversized, func(o status.Oversized) string { return o.Table }),
 		PITR:               visible(v, s.PITR, func(t backup.TableStats) string { return t.Table }),
 		Destinations:       visible(v, s.Destinations, func(d DestinationStatus) string { return d.Table }),
 		Watermarks:         visible(v, s.Watermarks, func(w Watermark) string { return w.Table }),
@@ -124,16 +125,16 @@ func summarize(code string, s subject) string {
 	return text
 }
 
-func (v view) nodes(all []node.NodeStatus) []node.NodeStatus {
-	shown := make([]node.NodeStatus, len(all))
+func (v view) nodes(all []status.Node) []status.Node {
+	shown := make([]status.Node, len(all))
 	for i, n := range all {
-		out := node.NodeStatus{
+		out := status.Node{
 			ID: n.ID, Region: n.Region, Zone: n.Zone, Address: n.Address, Version: n.Version, MaxClusterVersion: n.MaxClusterVersion,
 			Reachable: n.Reachable, Leaving: n.Leaving, Assigned: n.Assigned, PeerLimit: n.PeerLimit, Catalog: n.Catalog, Clock: n.Clock,
 			Disk: n.Disk, BrokenLinks: n.BrokenLinks,
 		}
 		for _, p := range n.Peers {
-			out.Peers = append(out.Peers, node.PeerStatus{Group: p.Group, Leads: p.Leads, Leader: p.Leader, Term: p.Term})
+			out.Peers = append(out.Peers, status.Peer{Group: p.Group, Leads: p.Leads, Leader: p.Leader, Term: p.Term})
 		}
 		for _, w := range n.MoveWaits {
 			w.Reason = withhold(w.Reason)
@@ -151,16 +152,16 @@ func (v view) nodes(all []node.NodeStatus) []node.NodeStatus {
 	return shown
 }
 
-func (v view) redundancy(r node.Redundancy) node.Redundancy {
+func (v view) redundancy(r status.Redundancy) status.Redundancy {
 	r.Unchecked, r.CriticalNodes, r.CriticalZones = withhold(r.Unchecked), slices.Clone(r.CriticalNodes), slices.Clone(r.CriticalZones)
-	lists := []*node.PartitionList{&r.Leaderless, &r.Unknown, &r.UnderReplicated, &r.Misplaced}
-	for _, critical := range [][]node.Critical{r.CriticalNodes, r.CriticalZones} {
+	lists := []*status.Partitions{&r.Leaderless, &r.Unknown, &r.UnderReplicated, &r.Misplaced}
+	for _, critical := range [][]status.Critical{r.CriticalNodes, r.CriticalZones} {
 		for i := range critical {
 			lists = append(lists, &critical[i].Partitions)
 		}
 	}
 	for _, l := range lists {
-		l.First = slices.DeleteFunc(slices.Clone(l.First), func(p node.PartitionVoters) bool { return v.hides(p.Table) })
+		l.First = slices.DeleteFunc(slices.Clone(l.First), func(p status.Partition) bool { return v.hides(p.Table) })
 	}
 	return r
 }

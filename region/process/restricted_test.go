@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/hosted"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
@@ -96,7 +96,7 @@ func TestRestrictedStatusHasNoFieldThatNamesAHiddenTable(t *testing.T) {
 	if string(must.Get(json.Marshal(s))) != before {
 		t.Error("the original has changed")
 	}
-	s.Tables, s.DeletedTables, s.StrongClusters[0].Redundancy = nil, nil, node.Redundancy{}
+	s.Tables, s.DeletedTables, s.StrongClusters[0].Redundancy = nil, nil, status.Redundancy{}
 	if leaks := slices.DeleteFunc(paths(true), neverTables.MatchString); len(leaks) > 0 {
 		t.Errorf("these fields pass a text that names no known table: %v", leaks)
 	}
@@ -121,11 +121,11 @@ func TestRestrictedStatusKeepsEveryProblem(t *testing.T) {
 }
 
 func TestRestrictedStatusHidesTablesThatTheRegionLacks(t *testing.T) {
-	leaderless := node.PartitionList{Count: 1, First: []node.PartitionVoters{{Group: 2, Table: "witnessed"}}}
+	leaderless := status.Partitions{Count: 1, First: []status.Partition{{Group: 2, Table: "witnessed"}}}
 	s := Status{
 		Tables:         []TableStatus{{Name: "orders"}},
-		StrongClusters: []hosted.Status{{Redundancy: node.Redundancy{Leaderless: leaderless}}},
-		Nodes:          []node.NodeStatus{{ID: "a", Reachable: true, PeerLimitWait: "the new replica of table layoffs waits: no room"}},
+		StrongClusters: []hosted.Status{{Redundancy: status.Redundancy{Leaderless: leaderless}}},
+		Nodes:          []status.Node{{ID: "a", Reachable: true, PeerLimitWait: "the new replica of table layoffs waits: no room"}},
 	}
 	s.Nodes[0].PeerLimit.Reached = true
 	s.Problems = append(findProblems(&s, nil, time.Time{}), Problem{Message: "no leader", Subject: subject{Cluster: "strong"}, Detail: partitionNames(leaderless), Tables: []string{"orders"}})

@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/integrity"
 	"github.com/roundtabledb/roundtable/region/api/apitest"
 	"github.com/roundtabledb/roundtable/region/audit"
 	"github.com/roundtabledb/roundtable/region/process"
@@ -36,7 +36,7 @@ func (loopbackConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127
 
 // slowVerify takes ten minutes, which is beyond all of the server's timeouts.
 func slowVerify(running *atomic.Bool) server.VerifyFunc {
-	return func(ctx context.Context, table string, progress func(node.Verification)) (v node.Verification, _ error) {
+	return func(ctx context.Context, table string, progress func(integrity.Verification)) (v integrity.Verification, _ error) {
 		if table == "absent" {
 			return v, storage.Errorf(storage.ResourceNotFound, "table absent not found")
 		}

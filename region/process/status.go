@@ -15,6 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/gsi"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/region/internal/feature/failover"
 	"github.com/roundtabledb/roundtable/region/internal/feature/jobs"
 	"github.com/roundtabledb/roundtable/region/internal/service"
@@ -45,14 +46,14 @@ type Status struct {
 	CertificateProblems []CertificateProblem `json:"certificateProblems,omitempty"`
 	// Waiting is what the node waits for while it joins its region. It knows nothing of
 	// the rest then.
-	Waiting string            `json:"waiting,omitempty"`
-	Nodes   []node.NodeStatus `json:"nodes"`
+	Waiting string        `json:"waiting,omitempty"`
+	Nodes   []status.Node `json:"nodes"`
 	// NotReady is why nodes that answer should not be counted on.
 	NotReady map[cluster.NodeID]string `json:"notReady,omitempty"`
 	// Exhausted names what overloaded nodes are short of: cpu, storage, memory, connections, wal or partition.
 	Exhausted map[cluster.NodeID][]string `json:"exhausted,omitempty"`
 	// Redundancy says how well the region's own partitions are replicated.
-	Redundancy node.Redundancy `json:"redundancy,omitzero"`
+	Redundancy status.Redundancy `json:"redundancy,omitzero"`
 	// StrongClusters is the multi-region clusters that store strong tables.
 	StrongClusters []hosted.Status `json:"strongClusters,omitempty"`
 	// Tables is the region's tables in order of name.
@@ -68,9 +69,9 @@ type Status struct {
 	// DeletedTables is the deleted tables whose streams are still retained.
 	DeletedTables []TableStatus `json:"deletedTables,omitempty"`
 	// Splits is those in progress. HotKeys and Oversized are findings of automatic splits.
-	Splits    []SplitStatus    `json:"splits,omitempty"`
-	HotKeys   []node.HotKey    `json:"hotKeys,omitempty"`
-	Oversized []node.Oversized `json:"oversized,omitempty"`
+	Splits    []SplitStatus      `json:"splits,omitempty"`
+	HotKeys   []status.HotKey    `json:"hotKeys,omitempty"`
+	Oversized []status.Oversized `json:"oversized,omitempty"`
 	// ObjectStore is the health of the object store at each node that has one.
 	ObjectStore map[cluster.NodeID]objstore.Health `json:"objectStore,omitempty"`
 	// PITR is the archive of each table with point-in-time recovery, in order of name.
@@ -143,7 +144,7 @@ type PartitionStatus struct {
 	// Behind is how many of the items are still to be put into new indexes.
 	Behind int64 `json:"behind,omitempty"`
 	// Retained is the stream and conflict records that the partition keeps.
-	Retained node.Retained `json:"retained,omitzero"`
+	Retained status.Retained `json:"retained,omitzero"`
 }
 
 // RemoteStatus is what the region's nodes know of another region.
@@ -274,7 +275,7 @@ func (p *Process) assembleStatus(clusters hosted.List, statuses []hosted.Status)
 	s.ClusterVersion, s.StrongClusters = statuses[0].ClusterVersion, statuses[1:]
 	s.VersionHeld = state.VersionHeld
 	s.Redundancy = statuses[0].Redundancy
-	members := map[*node.Node][]node.NodeStatus{}
+	members := map[*node.Node][]status.Node{}
 	for i, c := range clusters {
 		members[c.Node()] = statuses[i].Nodes
 	}
@@ -344,7 +345,7 @@ func take[T any](sections map[string]any, key string, field *T) {
 	delete(sections, key)
 }
 
-func tableStatus(t *catalog.Table, region string, partitions []*catalog.Partition, nodes []node.NodeStatus) TableStatus {
+func tableStatus(t *catalog.Table, region string, partitions []*catalog.Partition, nodes []status.Node) TableStatus {
 	status := TableStatus{Name: t.Name, Status: t.Status, ConversionError: t.ConversionError, Partitions: []PartitionStatus{}}
 	if t.Global != nil {
 		if t.Global.Members[region].Drain.Started {
@@ -386,7 +387,7 @@ func tableStatus(t *catalog.Table, region string, partitions []*catalog.Partitio
 	return status
 }
 
-func partitionStatus(p *catalog.Partition, nodes []node.NodeStatus) PartitionStatus {
+func partitionStatus(p *catalog.Partition, nodes []status.Node) PartitionStatus {
 	status := PartitionStatus{Group: p.Group, Peers: p.Nodes()}
 	var children []cluster.GroupID
 	for i := range nodes {
@@ -438,7 +439,7 @@ func (r *RemoteStatus) addUncounted(s *catalog.State, tables []TableStatus) {
 }
 
 // reportsOf decodes the reports of the nodes that have answered.
-func reportsOf[R any](nodes []node.NodeStatus) map[cluster.NodeID]R {
+func reportsOf[R any](nodes []status.Node) map[cluster.NodeID]R {
 	all := map[cluster.NodeID]R{}
 	for i := range nodes {
 		var r R
@@ -498,7 +499,7 @@ func (p *Process) remotes(reports map[cluster.NodeID]report) []RemoteStatus {
 }
 
 // deletedTables describes the deleted tables that still retain a stream.
-func (p *Process) deletedTables(clusters hosted.List, members map[*node.Node][]node.NodeStatus) (tables []TableStatus) {
+func (p *Process) deletedTables(clusters hosted.List, members map[*node.Node][]status.Node) (tables []TableStatus) {
 	for _, at := range clusters.Deleted() {
 		status := tableStatus(at.Table, p.node.Region(), at.Table.AllPartitions(), members[at.Node])
 		status.Replicas = nil

@@ -4,12 +4,12 @@ import (
 	"testing"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 func TestOnlyANewIndexMakesPartitionsBehind(t *testing.T) {
-	nodes := []node.NodeStatus{{ID: "a", Peers: []node.PeerStatus{{Group: 2, Leads: true, Items: 9, Behind: 7}}}}
+	nodes := []status.Node{{ID: "a", Peers: []status.Peer{{Group: 2, Leads: true, Items: 9, Behind: 7}}}}
 	for name, c := range map[string]struct {
 		indexes []schema.Index
 		want    int64

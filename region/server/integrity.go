@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/integrity"
 	"github.com/roundtabledb/roundtable/region/internal/route"
 )
 
@@ -29,11 +29,11 @@ const keepPath = "/keep-copy/{node}"
 
 // VerifyFunc checks the integrity of a table, or of all data if table is empty. It calls progress
 // on the caller's goroutine.
-type VerifyFunc func(ctx context.Context, table string, progress func(node.Verification)) (node.Verification, error)
+type VerifyFunc func(ctx context.Context, table string, progress func(integrity.Verification)) (integrity.Verification, error)
 
 // VerifyProgress is the state of a verification. Done marks the result.
 type VerifyProgress struct {
-	node.Verification
+	integrity.Verification
 	Done bool `json:"done,omitempty"`
 }
 
@@ -83,7 +83,7 @@ func (s *Server) verifyData(o Options) http.HandlerFunc {
 				cancel(err)
 			}
 		}
-		result, err := verify(ctx, r.PathValue("table"), func(v node.Verification) {
+		result, err := verify(ctx, r.PathValue("table"), func(v integrity.Verification) {
 			send(VerifyProgress{Verification: v})
 			if errors.Is(s.check(nil), errDraining) { // a shutdown waits for requests
 				cancel(errVerifyStopped)

@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/versionreset"
 	"github.com/roundtabledb/roundtable/region/internal/route"
 )
 
@@ -15,13 +15,13 @@ import (
 const resetSlice = 5 * time.Second
 
 // ResetVersionsFunc continues a pass over a table until the deadline, as node.Node.ResetVersions does.
-type ResetVersionsFunc func(ctx context.Context, table string, from []byte, deadline time.Time) (node.VersionReset, error)
+type ResetVersionsFunc func(ctx context.Context, table string, from []byte, deadline time.Time) (versionreset.Progress, error)
 
 // resetVersions replaces versions that are far in the future, in a part of a table:
 //
 //	POST /replication/{table}/reset-versions?from=…
 //
-// The response is a node.VersionReset, as JSON. Its next is the from of the following request. It is
+// The response is a versionreset.Progress, as JSON. Its next is the from of the following request. It is
 // encrypted, and other nodes answer it with 421 Misdirected Request.
 func (s *Server) resetVersions(reset ResetVersionsFunc) http.Handler {
 	return route.JSON(changeTimeout, http.StatusConflict, func(ctx context.Context, r *http.Request) (any, error) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/datadir"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/replication/union/internal/embedded"
 	"github.com/roundtabledb/roundtable/replication/union/internal/generation"
@@ -39,7 +40,7 @@ func Detach(ctx context.Context, c node.Config, home *node.Node) error {
 func planAlone(c node.Config, home *node.Node, union *catalog.Union) (*catalog.Recovery, error) {
 	disk, err := node.Inspect(node.Config{
 		ID: cluster.NodeID(tunnel.Address{Node: home.ID(), Region: home.Region()}.String()), Region: union.Name, Lent: true,
-		Dir: filepath.Join(c.Dir, node.EmbeddedDir, union.Name), Keys: c.Keys, Logger: c.Logger,
+		Dir: filepath.Join(c.Dir, datadir.EmbeddedDir, union.Name), Keys: c.Keys, Logger: c.Logger,
 		MemoryBudget: embedded.MinMemory, LogSegmentBytes: c.LogSegmentBytes,
 	})
 	if err != nil {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/datadir"
 	"github.com/roundtabledb/roundtable/cluster/member/memnet"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/e2e/sim/simnet"
@@ -113,7 +114,9 @@ func (f *fleet) boot(hosts ...*fleetHost) {
 
 func (h *fleetHost) dir() string { return filepath.Join(h.f.dir, fleetIP(h.region, h.slot)) }
 
-func (h *fleetHost) dirOf(name string) string { return filepath.Join(h.dir(), node.EmbeddedDir, name) }
+func (h *fleetHost) dirOf(name string) string {
+	return filepath.Join(h.dir(), datadir.EmbeddedDir, name)
+}
 
 func (h *fleetHost) hasDir(name string) bool {
 	_, err := os.Stat(h.dirOf(name))

@@ -6,7 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/checkresult"
+	"github.com/roundtabledb/roundtable/cluster/integrity"
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/registry"
@@ -18,8 +19,8 @@ func TestDivergentPeerOfAStrongTableIsRebuilt(t *testing.T) {
 		a.begin("orders")
 		f.serve("orders", 0, a, b, c)
 		a.fill("orders")
-		verify := func() node.Verification {
-			v, err := a.Clusters().Verify(t.Context(), "orders", node.VerifyOptions{}, func(node.Verification) {})
+		verify := func() integrity.Verification {
+			v, err := a.Clusters().Verify(t.Context(), "orders", integrity.VerifyOptions{}, func(integrity.Verification) {})
 			f.must(err)
 			return v
 		}
@@ -31,10 +32,10 @@ func TestDivergentPeerOfAStrongTableIsRebuilt(t *testing.T) {
 		c.restartWithoutAnItem("orders")
 		f.serve("orders", 0, a, b, c)
 
-		if v := verify(); len(v.Findings) != 1 || v.Findings[0].Kind != node.DivergentPeer || v.Findings[0].Node != id {
+		if v := verify(); len(v.Findings) != 1 || v.Findings[0].Kind != checkresult.DivergentPeer || v.Findings[0].Node != id {
 			t.Fatalf("verification with a divergent peer on %s: %+v", id, v)
 		}
-		f.await("the repair", func() bool { return c.nodes.All()[0].Integrity().Findings[0].State == node.Repaired })
+		f.await("the repair", func() bool { return c.nodes.All()[0].Integrity().Findings[0].State == checkresult.Repaired })
 		if v := verify(); len(v.Findings)+len(v.Unchecked) > 0 {
 			t.Errorf("verification after the repair: %+v", v)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	noderecovery "github.com/roundtabledb/roundtable/cluster/recovery"
 	"github.com/roundtabledb/roundtable/replication/union/internal/generation"
 	"github.com/roundtabledb/roundtable/storage"
 )
@@ -213,7 +214,7 @@ func (r *recovery) recoveryProgress(union *catalog.Union, nodes []*inventory) *R
 }
 
 func (r *recovery) planRecovery(union *catalog.Union, nodes []*inventory) (*RecoveryReport, *catalog.Recovery) {
-	var disks []*node.Inventory
+	var disks []*noderecovery.Inventory
 	for _, n := range nodes {
 		disks = append(disks, &n.Inventory)
 	}

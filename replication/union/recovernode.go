@@ -12,7 +12,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	noderecovery "github.com/roundtabledb/roundtable/cluster/recovery"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 	pb "github.com/roundtabledb/roundtable/proto/union"
@@ -44,7 +44,7 @@ type inventoryRequest struct {
 
 // inventory is one node's answer to an inventoryRequest.
 type inventory struct {
-	node.Inventory
+	noderecovery.Inventory
 	// Tables is listTables of the node's catalog peer.
 	Tables map[string]string `json:"tables,omitempty"`
 	// Alive names another region that is not lost. Lost is as in RecoveryReport.

@@ -12,7 +12,9 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/datadir"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	noderecovery "github.com/roundtabledb/roundtable/cluster/recovery"
 	"github.com/roundtabledb/roundtable/replication/union/internal/embedded"
 	"github.com/roundtabledb/roundtable/replication/union/internal/generation"
 )
@@ -41,13 +43,13 @@ type RecoveryTable struct {
 	// NameTaken means that the region has another table of that name.
 	NameTaken bool `json:"nameTaken,omitempty"`
 	// Copies is in key order, with nil for a key range that has none.
-	Copies []*node.Copy `json:"copies"`
+	Copies []*noderecovery.Copy `json:"copies"`
 }
 
 // Incomplete reports whether a key range or a table definition has no intact copy.
 func (r *RecoveryReport) Incomplete() bool {
 	return r.CatalogDamaged || slices.ContainsFunc(r.Tables, func(t RecoveryTable) bool {
-		return t.Name == "" || slices.ContainsFunc(t.Copies, func(c *node.Copy) bool { return c == nil || c.Damaged || c.Outdated })
+		return t.Name == "" || slices.ContainsFunc(t.Copies, func(c *noderecovery.Copy) bool { return c == nil || c.Damaged || c.Outdated })
 	})
 }
 
@@ -95,7 +97,7 @@ func dependents(home *catalog.State, name string) map[string]*catalog.Table {
 }
 
 // addTables reports every table that either catalog lists, or that has a copy.
-func (r *RecoveryReport) addTables(home *catalog.State, listed map[string]string, plan *catalog.Recovery, copies map[cluster.GroupID]node.Copy) {
+func (r *RecoveryReport) addTables(home *catalog.State, listed map[string]string, plan *catalog.Recovery, copies map[cluster.GroupID]noderecovery.Copy) {
 	r.CatalogDamaged = copies[cluster.CatalogGroup].Damaged || copies[cluster.CatalogGroup].Outdated
 	names := map[string]string{}
 	for id, c := range copies {
@@ -140,7 +142,7 @@ type Stored struct {
 // Inspect lists the multi-region clusters of a stopped node, and changes none of their data. c has
 // the node's Dir, Region and Keys. home is its copy of the region's catalog, which may be stale.
 func Inspect(c node.Config, home *catalog.State) ([]Stored, error) {
-	dir := filepath.Join(c.Dir, node.EmbeddedDir)
+	dir := filepath.Join(c.Dir, datadir.EmbeddedDir)
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, fmt.Errorf("list the multi-region clusters: %w", err)
@@ -156,14 +158,14 @@ func Inspect(c node.Config, home *catalog.State) ([]Stored, error) {
 		s := Stored{RecoveryReport: RecoveryReport{Region: c.Region, Cluster: name, Started: generation.Recovered(unions[name])}}
 		s.Others = slices.DeleteFunc(slices.Clone(unions[name].Regions), func(r string) bool { return r == c.Region })
 		embedded := node.Config{Dir: filepath.Join(dir, name), Lent: true, Keys: c.Keys, MemoryBudget: embedded.MinMemory, Logger: c.Logger}
-		var inv *node.Inventory
+		var inv *noderecovery.Inventory
 		if err := embedded.Identify(); err == nil {
 			inv, s.Err = node.Inspect(embedded)
 		} else if !errors.Is(err, os.ErrNotExist) {
 			s.Err = err
 		}
-		inv = cmp.Or(inv, new(node.Inventory))
-		disks := []*node.Inventory{inv}
+		inv = cmp.Or(inv, new(noderecovery.Inventory))
+		disks := []*noderecovery.Inventory{inv}
 		s.addTables(home, listTables(inv.Catalog, c.Region), node.PlanRecovery(disks, nil), node.BestCopies(disks))
 		s.Misplaced = dependsOnNeighbours(inv, c.Region)
 		all = append(all, s)
@@ -171,7 +173,7 @@ func Inspect(c node.Config, home *catalog.State) ([]Stored, error) {
 	return all, nil
 }
 
-func dependsOnNeighbours(inv *node.Inventory, region string) bool {
+func dependsOnNeighbours(inv *noderecovery.Inventory, region string) bool {
 	if inv.Catalog == nil {
 		return false
 	}

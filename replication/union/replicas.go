@@ -10,7 +10,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/replication/union/internal/embedded"
 	"github.com/roundtabledb/roundtable/replication/union/internal/tunnel"
 	"github.com/roundtabledb/roundtable/storage"
@@ -233,7 +233,7 @@ func (r *replicas) nodesJoined(ctx context.Context, l *embedded.Node) error {
 	// The revision is fixed while nodes catch up. In a busy catalog they never have the latest one.
 	revision := r.state().Revision
 	nodes := r.home.RegionStatus(ctx)
-	outdated := func(n node.NodeStatus) bool { return n.Reachable && n.Catalog < revision }
+	outdated := func(n status.Node) bool { return n.Reachable && n.Catalog < revision }
 	pause := duty.Backoff{Min: 50 * time.Millisecond, Max: time.Second}
 	for try := 0; try < 5 && slices.ContainsFunc(nodes, outdated); try++ {
 		if !pause.Sleep(ctx) {
@@ -248,7 +248,7 @@ func (r *replicas) nodesJoined(ctx context.Context, l *embedded.Node) error {
 		case !n.Reachable:
 		case outdated(n):
 			return waitError{fmt.Errorf("node %s has an outdated catalog", n.ID)}
-		case n.Leaving == "" && !slices.ContainsFunc(joined, func(e node.NodeStatus) bool { return e.Reachable && e.Address == address }):
+		case n.Leaving == "" && !slices.ContainsFunc(joined, func(e status.Node) bool { return e.Reachable && e.Address == address }):
 			return waitError{fmt.Errorf("node %s has not joined the multi-region cluster", n.ID)}
 		}
 	}

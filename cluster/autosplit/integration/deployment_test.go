@@ -16,15 +16,16 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/autosplit"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/storage/item"
 )
 
 // quick shortens the minute for which load must last.
-var quick = node.AutoSplitConfig{Interval: time.Second, Sustain: 2 * time.Second, MinWrites: 10}
+var quick = autosplit.Config{Interval: time.Second, Sustain: 2 * time.Second, MinWrites: 10}
 
 func items(count, size int) (all []processtest.Item) {
 	for i := range count {
@@ -51,7 +52,7 @@ func spread(s process.Status) bool {
 			peers[id]++
 		}
 	}
-	return !slices.ContainsFunc(s.Nodes, func(n node.NodeStatus) bool {
+	return !slices.ContainsFunc(s.Nodes, func(n status.Node) bool {
 		return peers[n.ID] < 7 || peers[n.ID] > 9 || leaders[n.ID] < 1 || leaders[n.ID] > 4
 	})
 }
@@ -222,7 +223,7 @@ func scrape(t *testing.T, d *processtest.Deployment) string {
 
 func TestStrongTableSplitsBySize(t *testing.T) {
 	configure := func(c *process.Config) {
-		c.Node.AutoSplit = node.AutoSplitConfig{PartitionBytes: 9000, Interval: time.Second}
+		c.Node.AutoSplit = autosplit.Config{PartitionBytes: 9000, Interval: time.Second}
 	}
 	o := processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}, Partitions: 1, Configure: configure}
 	processtest.Run(t, o, func(t *testing.T, d *processtest.Deployment) {

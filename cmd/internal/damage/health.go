@@ -10,8 +10,9 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/integrity"
 	"github.com/roundtabledb/roundtable/cmd/local"
 )
 
@@ -90,14 +91,14 @@ func (r *Region) health(ctx context.Context, cause string) error {
 }
 
 // checkFindings returns an error unless a node's findings of this case are expected and repaired.
-func (r *Region) checkFindings(id cluster.NodeID, findings []node.Finding, cause string) error {
+func (r *Region) checkFindings(id cluster.NodeID, findings []checkresult.Finding, cause string) error {
 	i := slices.IndexFunc(r.victims, func(v *victim) bool { return v.ID == string(id) })
 	for _, f := range findings {
 		switch {
 		case f.Time.Before(r.since):
-		case f.Kind != node.DamagedFile || i < 0:
+		case f.Kind != checkresult.DamagedFile || i < 0:
 			return giveUp("the damage has spread: node %s reports %+v", id, f)
-		case f.State != node.Repaired:
+		case f.State != checkresult.Repaired:
 			return fmt.Errorf("the repair is incomplete: %+v", f)
 		case r.victims[i].foundBy == "":
 			r.victims[i].foundBy = cause
@@ -147,11 +148,11 @@ func (r *Region) checkIntact(ctx context.Context) error {
 
 // verify runs `roundtable verify` through a healthy node until it has a finding or has checked
 // everything. Unless the run must be complete, it also ends when a damaged node is not ready.
-func (r *Region) verify(ctx context.Context, complete bool) (v node.Verification, _ error) {
+func (r *Region) verify(ctx context.Context, complete bool) (v integrity.Verification, _ error) {
 	through := r.undamaged()
 	err := local.Until(ctx, "a complete run of verify", func(ctx context.Context) (bool, error) {
 		out, exit := exec.CommandContext(ctx, through.Binary, "verify", "--json", "--endpoint", "http://"+through.Operations).Output()
-		v = node.Verification{}
+		v = integrity.Verification{}
 		if err := json.Unmarshal(out, &v); err != nil {
 			if failed, ok := errors.AsType[*exec.ExitError](exit); ok {
 				out = failed.Stderr

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/checkresult"
 	"github.com/roundtabledb/roundtable/cmd/local"
 )
 
@@ -116,7 +116,7 @@ func (v *victim) remedy(ctx context.Context) string {
 	status, _ := v.Status(ctx) // callers ask again
 	for _, n := range status.Nodes {
 		for _, f := range n.Integrity.Findings {
-			if string(n.ID) == v.ID && f.Kind == node.DamagedFile && f.State == node.Blocked {
+			if string(n.ID) == v.ID && f.Kind == checkresult.DamagedFile && f.State == checkresult.Blocked {
 				return f.Remedy
 			}
 		}

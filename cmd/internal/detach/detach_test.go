@@ -19,7 +19,9 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/datadir"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/recovery"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
 	"github.com/roundtabledb/roundtable/region/pipeline/function"
@@ -204,7 +206,7 @@ func TestOneNodeOfThree(t *testing.T) {
 		time.Sleep(time.Second)
 		w.Stop("eu-3")
 		// Which strong partitions a node holds varies. This one has none.
-		w.must(nil, os.RemoveAll(filepath.Join(w.At("eu-3").Dir(), node.EmbeddedDir)))
+		w.must(nil, os.RemoveAll(filepath.Join(w.At("eu-3").Dir(), datadir.EmbeddedDir)))
 		_, err := w.detach("eu-3", false)
 		w.refused(err, "Strong: this disk has only 0 of its partitions")
 		w.must(w.detach("eu-3", true))
@@ -314,8 +316,8 @@ func TestMistakes(t *testing.T) {
 
 		for _, early := range []error{errors.New("interrupted"), nil} {
 			w.refused(node.Detach(t.Context(), w.config("eu"), node.DetachSteps{
-				Confirm: func(string, *node.Remains) error { return nil },
-				Check:   func(*node.Remains) error { return early },
+				Confirm: func(string, *recovery.Remains) error { return nil },
+				Check:   func(*recovery.Remains) error { return early },
 				Rewrite: func(context.Context, *node.Node) error { return errors.New("interrupted") },
 			}), "interrupted")
 			_, err = w.Open("eu")
@@ -367,7 +369,7 @@ func TestLinkedDirectoryIsRefused(t *testing.T) {
 func TestConvertingTableIsReported(t *testing.T) {
 	table := &catalog.Table{Strong: new(catalog.Strong)}
 	table.Name = "Orders"
-	partitions := []node.PartitionRemains{{Items: 3}, {Missing: true}}
+	partitions := []recovery.PartitionRemains{{Items: 3}, {Missing: true}}
 	var converting Report
 	if converting.addTable(table, partitions); len(converting.Missing) != 1 || !slices.Equal(converting.Tables, []Table{{"Orders", "regional", 3}}) {
 		t.Errorf("before the commit: %+v", converting)

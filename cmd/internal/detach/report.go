@@ -9,7 +9,9 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/datadir"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/recovery"
 	"github.com/roundtabledb/roundtable/replication/union"
 )
 
@@ -38,13 +40,13 @@ type Table struct {
 	Items int64 `json:"items"`
 }
 
-func describe(c node.Config, deployment string, disk *node.Remains) (*Report, error) {
+func describe(c node.Config, deployment string, disk *recovery.Remains) (*Report, error) {
 	s := disk.Catalog
 	r := &Report{Deployment: deployment, Region: disk.Region, Node: disk.Node, Nodes: disk.Others, Regions: otherRegions(s)}
 	if err := r.addStrong(c, s); err != nil {
 		return nil, err
 	}
-	partitions := map[string][]node.PartitionRemains{}
+	partitions := map[string][]recovery.PartitionRemains{}
 	for _, p := range disk.Partitions {
 		partitions[p.Table] = append(partitions[p.Table], p)
 	}
@@ -61,7 +63,7 @@ func describe(c node.Config, deployment string, disk *node.Remains) (*Report, er
 	return r, nil
 }
 
-func (r *Report) addTable(t *catalog.Table, partitions []node.PartitionRemains) {
+func (r *Report) addTable(t *catalog.Table, partitions []recovery.PartitionRemains) {
 	if t.PITR != nil {
 		r.Disabled = append(r.Disabled, "point-in-time recovery of "+t.Name)
 	}
@@ -93,7 +95,7 @@ func (r *Report) addTable(t *catalog.Table, partitions []node.PartitionRemains) 
 }
 
 // count returns the number of a table's items, and notes the partitions that are not intact.
-func (r *Report) count(table string, partitions []node.PartitionRemains) (items int64) {
+func (r *Report) count(table string, partitions []recovery.PartitionRemains) (items int64) {
 	var missing, damaged, behind int
 	for _, p := range partitions {
 		switch items += p.Items; {
@@ -125,7 +127,7 @@ func (r *Report) addStrong(c node.Config, s *catalog.State) error {
 	for _, stored := range clusters {
 		if stored.Err != nil {
 			return fmt.Errorf("read the strong tables: %w; to continue without their items, move %s out of the copy",
-				stored.Err, filepath.Join(c.Dir, node.EmbeddedDir, stored.Cluster))
+				stored.Err, filepath.Join(c.Dir, datadir.EmbeddedDir, stored.Cluster))
 		}
 		if s.Unions[stored.Cluster] == nil {
 			continue // the region had not recorded the cluster yet
@@ -142,10 +144,10 @@ func (r *Report) addStrong(c node.Config, s *catalog.State) error {
 
 func (r *Report) addStrongTable(t union.RecoveryTable) {
 	name := cmp.Or(t.Name, "id "+t.ID)
-	var partitions []node.PartitionRemains
+	var partitions []recovery.PartitionRemains
 	for _, c := range t.Copies {
 		if c != nil {
-			partitions = append(partitions, node.PartitionRemains{Items: c.Items, Damaged: c.Damaged, Behind: c.Behind})
+			partitions = append(partitions, recovery.PartitionRemains{Items: c.Items, Damaged: c.Damaged, Behind: c.Behind})
 		}
 	}
 	switch {

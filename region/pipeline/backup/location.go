@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/datadir"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/job"
-	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/systable"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
@@ -39,7 +39,7 @@ var errUnconfirmed = errors.New("the expiry and deletion of backups are paused")
 type locations map[cluster.NodeID]nodeLocation
 
 type nodeLocation struct {
-	node.Location
+	datadir.Location
 	// Override names the object that confirms the location. It is empty once that is confirmed.
 	Override string `json:"override,omitempty"`
 	// SinceMillis is when the node was first seen at an unconfirmed location.

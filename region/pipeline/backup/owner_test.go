@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/recovery"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
@@ -96,7 +97,7 @@ func (c *clone) recoverDisk(r *rig) {
 	r.d.Stop("eu")
 	c.copyDisk(r)
 	r.d.Start("eu")
-	_, err := node.Recover(r.ctx, node.Config{Dir: c.dir, Dial: r.d.Net.Dialer("clone-1")}, func(*node.Remains) error { return nil })
+	_, err := node.Recover(r.ctx, node.Config{Dir: c.dir, Dial: r.d.Net.Dialer("clone-1")}, func(*recovery.Remains) error { return nil })
 	r.must(err)
 }
 

@@ -14,7 +14,9 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/cluster/integrity"
 	"github.com/roundtabledb/roundtable/cluster/member/memnet"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/e2e/iofault/internal/plan"
@@ -195,7 +197,7 @@ func (r *region) snapshot(receiver int) {
 // verify is roundtable verify.
 func (r *region) verify() {
 	r.step("verify", func() error {
-		v, err := r.nodes[subject].Verify(ctx, nil, node.VerifyOptions{}, func(node.Verification) {})
+		v, err := r.nodes[subject].Verify(ctx, nil, integrity.VerifyOptions{}, func(integrity.Verification) {})
 		if err == nil && len(v.Findings)+len(v.Unchecked) > 0 {
 			err = fmt.Errorf("%+v", v)
 		}
@@ -211,7 +213,7 @@ func (r *region) checkFindings() error {
 			if !requested && !strings.Contains(f.Detail, "input/output error") {
 				fail("the fault has caused a finding: %+v", f)
 			}
-			if f.State != node.Repaired {
+			if f.State != checkresult.Repaired {
 				return fmt.Errorf("a finding is open: %+v", f)
 			}
 		}

@@ -6,15 +6,17 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/roundtabledb/roundtable/cluster/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
 )
 
 // integrityFacts sums up the members of a process.
 type integrityFacts struct {
 	// scrubs and comparisons have an element for each member.
-	scrubs, comparisons []node.CheckStatus
-	findings            []node.Finding
+	scrubs, comparisons []status.Check
+	findings            []checkresult.Finding
 	slowDisk            bool
 	lastSync            time.Duration
 }
@@ -37,7 +39,7 @@ func integrityMetrics(m *metrics.Set) func(o metric.Observer, f integrityFacts, 
 	return func(o metric.Observer, f integrityFacts, now time.Time) {
 		o.ObserveInt64(slow, metrics.Bool(f.slowDisk))
 		o.ObserveFloat64(sync, f.lastSync.Seconds())
-		for name, members := range map[string][]node.CheckStatus{"scrub": f.scrubs, "comparison": f.comparisons} {
+		for name, members := range map[string][]status.Check{"scrub": f.scrubs, "comparison": f.comparisons} {
 			var oldest time.Time
 			var late bool
 			for i, c := range members {
@@ -57,8 +59,8 @@ func integrityMetrics(m *metrics.Set) func(o metric.Observer, f integrityFacts, 
 			counts[[2]string{string(finding.Kind), string(finding.State)}]++
 		}
 		o.ObserveInt64(found, latest)
-		for _, kind := range []string{string(node.DamagedFile), string(node.CountMismatch), string(node.DivergentPeer), string(node.NoMajority)} {
-			for _, state := range []string{string(node.Repairing), string(node.Repaired), string(node.Blocked)} {
+		for _, kind := range []string{string(checkresult.DamagedFile), string(checkresult.CountMismatch), string(checkresult.DivergentPeer), string(checkresult.NoMajority)} {
+			for _, state := range []string{string(checkresult.Repairing), string(checkresult.Repaired), string(checkresult.Blocked)} {
 				o.ObserveInt64(findings, counts[[2]string{kind, state}], metric.WithAttributes(attribute.String("kind", kind), attribute.String("state", state)))
 			}
 		}

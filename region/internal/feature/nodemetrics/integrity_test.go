@@ -8,7 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/checkresult"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/region/telemetry"
 )
 
@@ -19,9 +20,9 @@ func TestIntegrityMetricsShowTheWorstMember(t *testing.T) {
 	}
 	defer meters.Close()
 	facts := nodeFacts{now: time.Unix(9000, 0), integrity: integrityFacts{
-		scrubs:      []node.CheckStatus{{Completed: time.Unix(7, 0)}, {IntervalSeconds: 60, Due: time.Unix(5000, 0)}},
-		comparisons: []node.CheckStatus{{Completed: time.Unix(9, 0), IntervalSeconds: 60, Due: time.Unix(6000, 0)}, {Completed: time.Unix(8, 0)}},
-		findings:    []node.Finding{{Time: time.Unix(5, 0), Kind: node.DamagedFile, State: node.Blocked}, {Time: time.Unix(4, 0), Kind: node.DamagedFile, State: node.Blocked}},
+		scrubs:      []status.Check{{Completed: time.Unix(7, 0)}, {IntervalSeconds: 60, Due: time.Unix(5000, 0)}},
+		comparisons: []status.Check{{Completed: time.Unix(9, 0), IntervalSeconds: 60, Due: time.Unix(6000, 0)}, {Completed: time.Unix(8, 0)}},
+		findings:    []checkresult.Finding{{Time: time.Unix(5, 0), Kind: checkresult.DamagedFile, State: checkresult.Blocked}, {Time: time.Unix(4, 0), Kind: checkresult.DamagedFile, State: checkresult.Blocked}},
 		slowDisk:    true,
 	}}
 	if err := observeNode(meters.Meters(), func() nodeFacts { return facts }).Err(); err != nil {

@@ -6,7 +6,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
 )
 
@@ -22,7 +22,7 @@ func (s Survey) atRisk() map[failureDomain]int {
 			counts[failureDomain{"zone", m.Zone}] = 0
 		}
 	}
-	for kind, all := range map[string][]node.Critical{"node": s.Redundancy.CriticalNodes, "zone": s.Redundancy.CriticalZones} {
+	for kind, all := range map[string][]status.Critical{"node": s.Redundancy.CriticalNodes, "zone": s.Redundancy.CriticalZones} {
 		for _, c := range all {
 			if !c.Unavoidable {
 				counts[failureDomain{kind, c.Name}] = c.Partitions.Count
@@ -39,7 +39,7 @@ func observeRedundancy(m *metrics.Set, surveys *Surveys) {
 	m.OnScrape(func(ctx context.Context, o metric.Observer) {
 		for name, survey := range surveys.Latest(ctx) {
 			r := survey.Redundancy
-			for problem, list := range map[string]node.PartitionList{
+			for problem, list := range map[string]status.Partitions{
 				"under_replicated": r.UnderReplicated, "misplaced": r.Misplaced, "leaderless": r.Leaderless, "unknown": r.Unknown,
 			} {
 				o.ObserveInt64(partitions, int64(list.Count), metric.WithAttributes(attribute.String("cluster_name", name), attribute.String("problem", problem)))

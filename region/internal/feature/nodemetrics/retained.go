@@ -7,7 +7,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
 	"github.com/roundtabledb/roundtable/region/internal/problem"
 	"github.com/roundtabledb/roundtable/region/internal/service"
@@ -16,8 +16,8 @@ import (
 
 // retainedStreams sums, by table name, the stream records of the partitions that this process
 // leads. It includes strong and deleted tables.
-func retainedStreams(env *service.Env) map[string]node.Retained {
-	sums := map[string]node.Retained{}
+func retainedStreams(env *service.Env) map[string]status.Retained {
+	sums := map[string]status.Retained{}
 	for _, n := range env.Clusters().Nodes() {
 		state := n.Catalog().State()
 		for _, g := range n.Host().Groups() {

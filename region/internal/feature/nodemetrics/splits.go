@@ -11,7 +11,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/splitter"
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 )
@@ -22,7 +22,7 @@ func observeSplits(m *metrics.Set, env *service.Env) {
 	pause := m.FloatCounter("roundtable.partition.split.pause", "s", "Time for which the splits that the node committed have paused writes.")
 	longest := m.FloatGauge("roundtable.partition.split.pause.max", "s", "Longest write pause of a split that the node has committed since it started.")
 	m.OnScrape(func(_ context.Context, o metric.Observer) {
-		counts := map[node.SplitOutcome]uint64{}
+		counts := map[splitter.Outcome]uint64{}
 		var total, most time.Duration
 		for _, n := range env.Clusters().Nodes() {
 			stats := n.SplitStats()

@@ -7,7 +7,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 )
 
 const (
@@ -20,8 +20,8 @@ const (
 
 // Survey is the reports of a cluster's nodes. It must not be changed.
 type Survey struct {
-	Nodes      []node.NodeStatus
-	Redundancy node.Redundancy
+	Nodes      []status.Node
+	Redundancy status.Redundancy
 }
 
 // Surveys asks the nodes of the clusters whose catalog this process leads, so that each cluster is surveyed

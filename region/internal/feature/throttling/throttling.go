@@ -8,7 +8,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/load"
 	"github.com/roundtabledb/roundtable/cluster/quota"
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
 	"github.com/roundtabledb/roundtable/region/internal/service"
@@ -34,7 +34,7 @@ func (s storedPartitions) Stored(t *catalog.Table) *catalog.Table {
 
 func (s storedPartitions) Rejected(r throttle.Rejection) {
 	if at, err := s.clusters().Locate(r.Table); err == nil {
-		at.Node.Throttled(node.Bucket{Group: r.Group, Range: r.Range, Write: r.Write}, r.Key)
+		at.Node.Throttled(load.Bucket{Group: r.Group, Range: r.Range, Write: r.Write}, r.Key)
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/readiness"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 	"github.com/roundtabledb/roundtable/region/internal/service"
@@ -219,7 +220,7 @@ func (m *Monitor) observe(s *catalog.State) observation {
 		if !servesTablesOf(s, m.env.Region, c.Name()) {
 			continue
 		}
-		var strong node.LeaderReach
+		var strong readiness.LeaderReach
 		if n := c.Node(); n != nil {
 			strong = n.ProbeLeaders()
 		}

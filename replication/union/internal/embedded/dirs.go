@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/datadir"
 	"github.com/roundtabledb/roundtable/replication/union/internal/generation"
 )
 
@@ -22,7 +22,7 @@ const (
 
 // dirOf is the data directory of an embedded node.
 func (sv *Supervisor) dirOf(name string) string {
-	return filepath.Join(sv.options.Like.Dir, node.EmbeddedDir, name)
+	return filepath.Join(sv.options.Like.Dir, datadir.EmbeddedDir, name)
 }
 
 func (sv *Supervisor) hasDir(name string) bool {

@@ -7,11 +7,12 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/recovery"
 )
 
 // Inventory lists this process's copies of a cluster. If stopFor is positive, it first closes the
 // node for that long or until there is a recovery plan. Otherwise it passes an open node to inspect.
-func (sv *Supervisor) Inventory(ctx context.Context, union *catalog.Union, stopFor time.Duration, inspect func(*Node)) (disk *node.Inventory, err error) {
+func (sv *Supervisor) Inventory(ctx context.Context, union *catalog.Union, stopFor time.Duration, inspect func(*Node)) (disk *recovery.Inventory, err error) {
 	done := make(chan struct{})
 	call := func() {
 		defer close(done)
