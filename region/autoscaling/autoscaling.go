@@ -13,6 +13,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/autoscaling/controller"
 	"github.com/roundtabledb/roundtable/region/autoscaling/store"
 	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/control"
 	"github.com/roundtabledb/roundtable/region/history"
 	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/internal/service"
@@ -33,7 +34,7 @@ func New(env controller.Env, region, account string) *API {
 // Feature is Application Auto Scaling. The catalog's leader runs its controller.
 func Feature(env *service.Env) (service.Service, error) {
 	scaling := controller.Env{
-		Catalog: env.Node().Catalog(), Tables: env.Tables, Store: store.New(env.System),
+		Catalog: env.Node().Catalog(), Tables: service.Use[*control.Control](env), Store: store.New(env.System),
 		History: service.Use[*history.Recorder](env), Now: env.Node().Now, Logger: env.Logger,
 	}
 	return service.Service{

@@ -6,18 +6,20 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/region/control"
 	"github.com/roundtabledb/roundtable/region/internal/service"
+	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
 	"github.com/roundtabledb/roundtable/region/pipeline/restore"
 )
 
 // Feature is backups, PITR and restores. It exports the *backup.Service and the *restore.Service.
 func Feature(env *service.Env) (service.Service, error) {
-	backups := backup.New(*env)
+	backups := backup.New(*env, service.Use[*archive.Archive](env))
 	backups.SetInquirer(env.Replicator.Tables().PresenceIn)
 	restores := restore.New(*env, backups)
 	api := New(Options{
-		Tables: env.Tables, Backups: backups, Restores: restores, HasStore: env.Archive != nil, ExistsIn: env.Replicator.Tables().ExistsIn,
+		Tables: service.Use[*control.Control](env), Backups: backups, Restores: restores, HasStore: backups.Archive() != nil, ExistsIn: env.Replicator.Tables().ExistsIn,
 	})
 	return service.Service{
 		Operations: api.Operations(),

@@ -40,7 +40,7 @@ func New(tables *control.Control, service *export.Service) *API {
 
 // Feature is exports.
 func Feature(env *service.Env) (service.Service, error) {
-	api := New(env.Tables, export.New(*env, service.Use[*backup.Service](env)))
+	api := New(service.Use[*control.Control](env), export.New(*env, service.Use[*backup.Service](env)))
 	return service.Service{Operations: api.Operations()}, nil
 }
 

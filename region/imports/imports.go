@@ -40,7 +40,7 @@ func New(tables *control.Control, service *importer.Service) *API {
 // Feature is imports. It also deletes the tables that failed imports and restores have left.
 func Feature(env *service.Env) (service.Service, error) {
 	return service.Service{
-		Operations: New(env.Tables, importer.New(*env)).Operations(),
+		Operations: New(service.Use[*control.Control](env), importer.New(*env)).Operations(),
 		Run:        func(ctx context.Context) { load.New(env.Node()).DeleteOrphans(ctx, env.Jobs, env.Logger) },
 	}, nil
 }

@@ -23,7 +23,7 @@ func NewAPI(s *Service, tables *control.Control) *API { return &API{service: s, 
 // Feature is Contributor Insights. It exports the *Service.
 func Feature(env *service.Env) (service.Service, error) {
 	s := New(env.Node(), env.Logger)
-	return service.Service{Operations: NewAPI(s, env.Tables).Operations(), Observer: s.Observer(), Run: s.Run, Exports: []any{s}}, nil
+	return service.Service{Operations: NewAPI(s, service.Use[*control.Control](env)).Operations(), Observer: s.Observer(), Run: s.Run, Exports: []any{s}}, nil
 }
 
 // Operations returns the operations with their permissions. GetInsightRuleReport also calls

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/roundtabledb/roundtable/region/control"
 	"github.com/roundtabledb/roundtable/region/internal/destination"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/pipeline/kinesis"
@@ -29,7 +30,7 @@ func feature(c kinesis.Config) service.Feature {
 			return service.Service{}, err
 		}
 		hooks := s.Hooks()
-		hooks.Operations, hooks.Metrics, hooks.Close = NewAPI(s, env.Tables).Operations(), s.Observe(), s.Close
+		hooks.Operations, hooks.Metrics, hooks.Close = NewAPI(s, service.Use[*control.Control](env)).Operations(), s.Observe(), s.Close
 		hooks.Exports = []any{s, restoreKind(env)}
 		return hooks, nil
 	}

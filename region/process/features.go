@@ -5,6 +5,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/autoscaling"
 	"github.com/roundtabledb/roundtable/region/backups"
 	"github.com/roundtabledb/roundtable/region/cloudwatch"
+	"github.com/roundtabledb/roundtable/region/control"
 	"github.com/roundtabledb/roundtable/region/exports"
 	"github.com/roundtabledb/roundtable/region/history"
 	"github.com/roundtabledb/roundtable/region/imports"
@@ -132,7 +133,7 @@ func (p *Process) features() []service.Feature {
 
 // kmsFeature cannot be in package kms, which service imports through control.
 func kmsFeature(env *service.Env) (service.Service, error) {
-	return service.Service{Operations: kms.New(env.Tables.Keys()).Operations()}, nil
+	return service.Service{Operations: kms.New(service.Use[*control.Control](env).Keys()).Operations()}, nil
 }
 
 // Env returns what the process gives to its features.

@@ -63,6 +63,7 @@ type Process struct {
 	operators  operatorAccess
 	audit      *audit.Log // nil for none
 	telemetry  *telemetry.Telemetry
+	control    *control.Control
 	server     *Server
 	collector  *history.Collector
 	stats      nodestats.Recorder
@@ -220,23 +221,23 @@ func (p *Process) openFeatures() error {
 
 func (p *Process) newEnv() service.Env {
 	c := &p.config
+	p.control = control.New(control.Options{
+		Region: p.node.Region(), Account: c.Account, AccountAliases: c.AccountAliases, Home: p.home(), Principals: &p.principals,
+		Tables: tables{p.node, p.unions}, Replicas: p.replicator.Tables(), Unions: p.unions,
+		TableSize: p.store.TableSize, IndexSize: p.store.IndexSize, VectorIndexSizes: p.store.VectorIndexSizes, ApplySettings: p.node.ApplySettings,
+		Changed: p.node.Catalog().Changed, Refresh: p.node.Catalog().Refresh, AwaitTTL: p.awaitTTL, RequireUpgrade: p.requireUpgrade,
+		Prompt: c.Prompt, IndexDelay: p.indexDelay, Encrypted: p.node.Encryption() != "", PretendKeys: c.PretendKeys, Logger: c.Logger, Now: p.now,
+	})
 	env := service.Env{
 		Region: p.node.Region(), Remotes: slices.Sorted(maps.Keys(c.Remotes)), LinkedRegions: p.replicator.LinkedRegions,
 		Account: c.Account, AccountAliases: c.AccountAliases, Clusters: p.Clusters, System: systable.New(p.node), Keys: c.Node.Keys,
 		Meters: p.telemetry.Meters(), Tracer: c.Node.Tracer, Logger: c.Logger.With("region", p.node.Region(), "node", p.node.ID()),
-		Tables: control.New(control.Options{
-			Region: p.node.Region(), Account: c.Account, AccountAliases: c.AccountAliases, Home: p.home(), Principals: &p.principals,
-			Tables: tables{p.node, p.unions}, Replicas: p.replicator.Tables(), Unions: p.unions,
-			TableSize: p.store.TableSize, IndexSize: p.store.IndexSize, VectorIndexSizes: p.store.VectorIndexSizes, ApplySettings: p.node.ApplySettings,
-			Changed: p.node.Catalog().Changed, Refresh: p.node.Catalog().Refresh, AwaitTTL: p.awaitTTL, RequireUpgrade: p.requireUpgrade,
-			Prompt: c.Prompt, IndexDelay: p.indexDelay, Encrypted: p.node.Encryption() != "", PretendKeys: c.PretendKeys, Logger: c.Logger, Now: p.now,
-		}),
 		Store: p.store.Store, Replicator: p.replicator, NodeMemory: c.Node.MemoryBudget,
 	}
 	if !c.Node.InMemory {
 		env.Dir = c.Node.Dir
 	}
-	env.Export(p.telemetry)
+	env.Export(p.telemetry, p.control)
 	return env
 }
 

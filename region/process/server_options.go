@@ -34,7 +34,7 @@ func (p *Process) serverOptions() ServerOptions {
 		CachedTable:       func(name string) *catalog.Table { return p.node.Catalog().State().Tables[name] },
 		Admission:         p.admission,
 		Throttle:          service.Use[*throttle.Limiter](&p.env),
-		Control:           p.env.Tables,
+		Control:           p.control,
 		Features:          p.services.Operations,
 		TableSize:         p.store.TableSize,
 		Authenticate:      p.verifier.Verify,

@@ -44,7 +44,7 @@ func New(o Options) *API {
 // Feature is the auto scaling settings of replicas.
 func Feature(metricHistory bool) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
-		api := New(Options{Tables: env.Tables, NoHistory: !metricHistory, Now: env.Node().Now})
+		api := New(Options{Tables: service.Use[*control.Control](env), NoHistory: !metricHistory, Now: env.Node().Now})
 		return service.Service{Operations: api.Operations()}, nil
 	}
 }

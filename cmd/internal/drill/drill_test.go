@@ -167,7 +167,7 @@ func TestWritesAndSplitsAreNoDifference(t *testing.T) {
 // The archive is intact by its checksums, but has lost changes.
 func TestWrongArchiveIsADifference(t *testing.T) {
 	run(t, nil, func(t *testing.T, r *rig) {
-		ctx, store := t.Context(), r.Env().Archive
+		ctx, store := t.Context(), r.Backups().Archive()
 		r.CreateTable("orders")
 		r.protect("orders")
 		r.put("orders", "lost", "a", "added")

@@ -14,16 +14,14 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/systable"
 	"github.com/roundtabledb/roundtable/cluster/trace"
-	"github.com/roundtabledb/roundtable/region/control"
-	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/replication"
 	"github.com/roundtabledb/roundtable/replication/union"
 	"github.com/roundtabledb/roundtable/storage/seal"
 )
 
-// Env is what a process gives to its features. The first features set Feed, Jobs, TableDebt, Stores, Archive,
-// ScratchDir and MemoryBudget.
+// Env is what a process gives to its features. The first features set Feed, Jobs, TableDebt, Stores, ScratchDir
+// and MemoryBudget.
 type Env struct {
 	// Region is the region's name.
 	Region string
@@ -36,8 +34,7 @@ type Env struct {
 	LinkedRegions func() []string
 	// Clusters lists the clusters that the process hosts at this moment.
 	Clusters func() hosted.List
-	// Tables carries out the operations on tables, and Store those on items.
-	Tables     *control.Control
+	// Store carries out the operations on items.
 	Store      *union.Store
 	Replicator *replication.Replicator
 	// Feed delivers the change journal to consumers.
@@ -50,8 +47,6 @@ type Env struct {
 	System *systable.Table
 	// Stores is nil if no object store is configured.
 	Stores *objstore.Stores
-	// Archive is nil if no object store is configured.
-	Archive *archive.Archive
 	// Keys are the operator's encryption keys, newest first; empty if disks are not encrypted.
 	Keys []seal.Key
 	// Dir is the data directory, or "" for an in-memory node.

@@ -205,7 +205,7 @@ func (a *archiver) prepareTimeline(ctx context.Context, t *catalog.Table) error 
 
 // noteReplaced records what other disks have archived in the manifest that a confirmed branch is about to replace.
 func (a *archiver) noteReplaced(ctx context.Context) error {
-	entries, err := a.env.Archive.ReadManifests(ctx, a.dir)
+	entries, err := a.archive.ReadManifests(ctx, a.dir)
 	for _, e := range entries {
 		if since := a.line.Moves[0].Since; e.Manifest != nil && e.Manifest.Resolved > since {
 			a.line.Replaced = append(a.line.Replaced, archive.Gap{From: since, To: e.Manifest.Resolved})
@@ -228,7 +228,7 @@ func (a *archiver) adoptCheck() {
 
 // takeOver reads the manifest, and chooses an epoch that supersedes earlier archivers.
 func (a *archiver) takeOver(ctx context.Context, t *catalog.Table) error {
-	if a.env.Archive == nil {
+	if a.archive == nil {
 		return objstore.ErrNotConfigured
 	}
 	// This read also keeps an isolated former leader from taking over.
@@ -262,7 +262,7 @@ func (a *archiver) takeOver(ctx context.Context, t *catalog.Table) error {
 		}
 	}
 	a.line.Epoch = max(a.line.Epoch+1, sum.Intent.Epoch+1, uint64(a.now().UnixMilli()))
-	a.written, a.lostSince, a.writer = nil, time.Time{}, a.env.Archive.NewManifestWriter()
+	a.written, a.lostSince, a.writer = nil, time.Time{}, a.archive.NewManifestWriter()
 	return nil
 }
 
@@ -457,7 +457,7 @@ func (a *archiver) deleteGarbage(ctx context.Context) error {
 	if err = cmp.Or(err, a.location.checkConfirmed(ctx)); err != nil || len(others) > 0 {
 		return ignore(err, errUnconfirmed) // more frequent tasks report both reasons
 	}
-	m, err := a.env.Archive.ReadManifest(ctx, a.dir)
+	m, err := a.archive.ReadManifest(ctx, a.dir)
 	if err != nil {
 		return err
 	}
@@ -469,6 +469,6 @@ func (a *archiver) deleteGarbage(ctx context.Context) error {
 	if l.state.Scan != nil {
 		running = append(running, l.state.Scan.ID)
 	}
-	_, err = a.env.Archive.Collect(ctx, m, day, running...)
+	_, err = a.archive.Collect(ctx, m, day, running...)
 	return err
 }

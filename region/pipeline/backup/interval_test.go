@@ -50,7 +50,7 @@ func (r *rig) monthlyCost(period time.Duration, during func()) (tables, region f
 func (r *rig) checkLags(tables int) {
 	r.Helper()
 	const most = 150 * time.Second
-	entries, err := r.node.Env().Archive.Inventory(r.ctx, archive.Dir{})
+	entries, err := r.node.Backups().Archive().Inventory(r.ctx, archive.Dir{})
 	r.must(err)
 	stats := r.service().Stats()
 	if len(entries) != tables || len(stats) != tables {

@@ -44,7 +44,7 @@ func (a *archiver) recoverTimeline(ctx context.Context, t *catalog.Table, sum *s
 // rebuildTimeline extends an earlier manifest with the partitions' progress. It returns nil unless
 // that yields all of the lost manifest's history, because collection would delete the rest.
 func (a *archiver) rebuildTimeline(ctx context.Context, t *catalog.Table, sum *summary) (*timeline, error) {
-	m, err := a.env.Archive.ReadSurvivingManifest(ctx, a.dir)
+	m, err := a.archive.ReadSurvivingManifest(ctx, a.dir)
 	if err != nil {
 		return nil, ignore(err, archive.ErrNotFound)
 	}

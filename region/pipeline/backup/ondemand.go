@@ -136,7 +136,7 @@ func (s *Service) finishBackup(ctx context.Context, j *job.Job, tasks []job.Task
 		return job.Permanent(err)
 	}
 	start := sc.Snapshot.Start
-	err = s.env.Archive.WriteManifest(ctx, &archive.Manifest{
+	err = s.archive.WriteManifest(ctx, &archive.Manifest{
 		Dir: b.Dir, Epoch: uint64(sc.Snapshot.End), Earliest: start, Resolved: p.Resolved,
 		Backup:    &archive.Backup{ID: b.ID, Name: b.Name, Type: string(User), Time: start, Unconfirmed: override},
 		Schemas:   []archive.Schema{{Since: start, Table: b.Table, Policy: b.Policy, StreamPolicy: b.StreamPolicy, Replicas: b.Replicas}},

@@ -123,7 +123,7 @@ func (r *rig) awaitConflict() (override string) {
 func (r *rig) manifest() *archive.Manifest {
 	r.Helper()
 	t := r.node.Record(orders)
-	m, err := r.node.Env().Archive.ReadManifest(r.ctx, archive.Dir{Region: "eu", RegionID: t.PITR.RegionID, TableID: t.ID, Name: t.PITR.ID})
+	m, err := r.node.Backups().Archive().ReadManifest(r.ctx, archive.Dir{Region: "eu", RegionID: t.PITR.RegionID, TableID: t.ID, Name: t.PITR.ID})
 	r.must(err)
 	return m
 }

@@ -117,8 +117,8 @@ func (s *Service) Unpin(ctx context.Context, jobID string, p Point) error {
 			return err
 		}
 	}
-	unpin := func(ctx context.Context) error { return s.env.Archive.Unpin(ctx, p.dir(), s.pins.pinName(jobID)) }
-	if s.env.Archive == nil || s.owner.mayWriteTo(ctx, p.dir()) != nil || s.location.checkLocation(ctx) != nil || within(ctx, probeTimeout, unpin) != nil {
+	unpin := func(ctx context.Context) error { return s.archive.Unpin(ctx, p.dir(), s.pins.pinName(jobID)) }
+	if s.archive == nil || s.owner.mayWriteTo(ctx, p.dir()) != nil || s.location.checkLocation(ctx) != nil || within(ctx, probeTimeout, unpin) != nil {
 		return nil // sweep retries
 	}
 	return s.pins.records.delete(ctx, s.pins.pinKey(jobID, &p))
@@ -130,10 +130,10 @@ func Permanent(err error) bool { return errors.Is(err, ErrPITRDisabled) || archi
 // Source returns the objects that hold a pinned point. It returns ErrNotReady while a snapshot or
 // the last changes are still being uploaded.
 func (s *Service) Source(ctx context.Context, jobID string, p Point) (*archive.Source, error) {
-	if s.env.Archive == nil {
+	if s.archive == nil {
 		return nil, objstore.ErrNotConfigured
 	}
-	src, err := s.env.Archive.Pinned(ctx, p.dir(), s.pins.pinName(jobID))
+	src, err := s.archive.Pinned(ctx, p.dir(), s.pins.pinName(jobID))
 	if !errors.Is(err, archive.ErrNotFound) {
 		return src, err
 	}
@@ -143,7 +143,7 @@ func (s *Service) Source(ctx context.Context, jobID string, p Point) (*archive.S
 	if src, err = s.findSource(ctx, &p); err != nil {
 		return nil, err
 	}
-	return src, s.env.Archive.Pin(ctx, s.pins.pinName(jobID), src, time.Now().Add(pinLifetime))
+	return src, s.archive.Pin(ctx, s.pins.pinName(jobID), src, time.Now().Add(pinLifetime))
 }
 
 func (s *Service) findSource(ctx context.Context, p *Point) (*archive.Source, error) {
@@ -153,7 +153,7 @@ func (s *Service) findSource(ctx context.Context, p *Point) (*archive.Source, er
 		return nil, err
 	}
 	live := t != nil && archivesTo(t, p.Archive)
-	m, err := s.env.Archive.ReadManifest(ctx, p.dir())
+	m, err := s.archive.ReadManifest(ctx, p.dir())
 	if live && errors.Is(err, archive.ErrNotFound) {
 		// Unless it was lost, the first manifest has yet to be written.
 		if sum, err := s.summaryOf(ctx, t); err == nil && sum.Resolved != 0 {

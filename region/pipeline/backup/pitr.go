@@ -153,9 +153,9 @@ func (s *Service) confirmedWindow(ctx context.Context, t *catalog.Table) (Window
 	if err != nil {
 		return Window{}, err
 	}
-	if sum.Resolved != 0 && s.env.Archive != nil {
+	if sum.Resolved != 0 && s.archive != nil {
 		err := within(ctx, probeTimeout, func(ctx context.Context) error {
-			_, err := s.env.Archive.ReadManifest(ctx, sum.Dir)
+			_, err := s.archive.ReadManifest(ctx, sum.Dir)
 			return err
 		})
 		if err == nil {

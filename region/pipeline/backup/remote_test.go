@@ -33,7 +33,7 @@ func TestRemoteArchiveIsChosenByIdentity(t *testing.T) {
 		r.healStore()
 		r.read(r.point(time.Time{}))
 
-		a := us.node.Env().Archive
+		a := us.node.Backups().Archive()
 		entries, err := a.Inventory(r.ctx, archive.Dir{})
 		r.must(err)
 		for _, region := range [][2]string{{"eu", "drill"}, {"unlinked", "one"}, {"unlinked", "two"}} {

@@ -46,7 +46,7 @@ func (s *Service) checkEncrypted(ctx context.Context, dir archive.Dir) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	if _, err := s.env.Archive.ReadManifest(ctx, dir); errors.Is(err, archive.ErrUnencrypted) {
+	if _, err := s.archive.ReadManifest(ctx, dir); errors.Is(err, archive.ErrUnencrypted) {
 		return storeError(err)
 	}
 	return nil

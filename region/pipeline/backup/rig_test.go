@@ -141,7 +141,7 @@ func (r *rig) read(p backup.Point) contents {
 		return err == nil
 	})
 	all := contents{}
-	for items := r.node.Env().Archive.StateAt(src, archive.Range{}); ; {
+	for items := r.node.Backups().Archive().StateAt(src, archive.Range{}); ; {
 		record, err := items.Next(r.ctx)
 		if errors.Is(err, io.EOF) {
 			break

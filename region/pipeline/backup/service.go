@@ -44,7 +44,8 @@ var (
 // Service serves a region's backups. Its methods work on every node.
 type Service struct {
 	localRegion
-	env service.Env
+	env     service.Env
+	archive *archive.Archive
 
 	backups   records[backupRecord]
 	summaries records[summary]
@@ -72,11 +73,12 @@ type Service struct {
 }
 
 // New registers the service's jobs and journal consumer. Call it before env.Jobs and env.Feed run.
-func New(env service.Env) *Service {
-	s := assemble(env)
-	if env.Archive != nil {
-		env.Archive.OnLoss(s.verifier.suspect)
-		env.Archive.SetRegion(s.location.moveOf, s.location.mayShareKeys)
+// The archive is nil if the node has no object store.
+func New(env service.Env, stored *archive.Archive) *Service {
+	s := assemble(env, stored)
+	if stored != nil {
+		stored.OnLoss(s.verifier.suspect)
+		stored.SetRegion(s.location.moveOf, s.location.mayShareKeys)
 	}
 	env.Feed.Handle(consumerKind, feed.Handler{Open: s.openSink, Wanted: s.captures.consumerWanted, Interval: s.interval, KeepDrained: true})
 	env.Jobs.Register(job.Kind{Name: backupJob, Plan: s.scanner.planScan, Step: s.scanner.stepScan, Finish: s.finishBackup, Cleanup: s.cleanUpBackup, MaxActive: job.MaxActive / 2})
@@ -85,11 +87,14 @@ func New(env service.Env) *Service {
 	return s
 }
 
+// Archive returns the archive that the service writes, or nil if the node has no object store.
+func (s *Service) Archive() *archive.Archive { return s.archive }
+
 // assemble creates the service and its components, each after those that it uses.
-func assemble(env service.Env) *Service {
+func assemble(env service.Env, stored *archive.Archive) *Service {
 	local, sp, writer := localRegion{region: env.Region, node: env.Node, interval: env.Stores.PITRInterval()}, newSpaces(env.System), rand.Text()
 	s := &Service{
-		localRegion: local, env: env, backups: sp.backups, summaries: sp.summaries, sources: sp.sources,
+		localRegion: local, env: env, archive: stored, backups: sp.backups, summaries: sp.summaries, sources: sp.sources,
 		rounds: make(semaphore, 64), collections: make(semaphore, 2),
 	}
 	s.health = newHealthTracker(local, env.Logger)
@@ -100,36 +105,36 @@ func assemble(env service.Env) *Service {
 	s.registry = &backupRegistry{localRegion: local, backups: sp.backups, reviews: sp.reviews, captures: s.captures}
 	s.pins = &pinTracker{localRegion: local, jobs: env.Jobs, records: sp.pins}
 	s.location = &locationGuard{
-		localRegion: local, system: env.System, archive: env.Archive, stores: env.Stores, logger: env.Logger,
+		localRegion: local, system: env.System, archive: stored, stores: env.Stores, logger: env.Logger,
 		summaries: sp.summaries, reviews: sp.reviews, moves: sp.moves, registry: s.registry, health: s.health,
 	}
 	s.owner = &ownerGuard{
-		localRegion: local, archive: env.Archive, logger: env.Logger,
+		localRegion: local, archive: stored, logger: env.Logger,
 		conflicts: sp.conflicts, summaries: sp.summaries, location: s.location, writer: writer, started: time.Now(),
 	}
 	s.presence = &presenceGuard{
-		localRegion: local, archive: env.Archive, logger: env.Logger,
+		localRegion: local, archive: stored, logger: env.Logger,
 		presence: sp.presence, registry: s.registry, owner: s.owner, health: s.health, writer: writer,
 	}
 	s.verifier = &verifier{
-		localRegion: local, archive: env.Archive, stores: env.Stores, logger: env.Logger,
+		localRegion: local, archive: stored, stores: env.Stores, logger: env.Logger,
 		backups: sp.backups, summaries: sp.summaries, owner: s.owner, location: s.location, health: s.health,
 		suspected: make(chan struct{}, 1),
 	}
 	s.sweeper = &sweeper{
-		localRegion: local, archive: env.Archive, jobs: env.Jobs, logger: env.Logger,
+		localRegion: local, archive: stored, jobs: env.Jobs, logger: env.Logger,
 		backups: sp.backups, reviews: sp.reviews, summaries: sp.summaries, sources: sp.sources,
 		handovers: sp.handovers, handoverParts: sp.handoverParts,
 		registry: s.registry, captures: s.captures, pins: s.pins, owner: s.owner, presence: s.presence,
 	}
 	s.scanner = &scanner{
-		localRegion: local, clusters: env.Clusters, feed: env.Feed, jobs: env.Jobs, archive: env.Archive,
+		localRegion: local, clusters: env.Clusters, feed: env.Feed, jobs: env.Jobs, archive: stored,
 		captures: s.captures, owner: s.owner, location: s.location,
 	}
-	s.finder = &archiveFinder{localRegion: local, archive: env.Archive}
+	s.finder = &archiveFinder{localRegion: local, archive: stored}
 	s.holds = &holdCopier{localRegion: local, clusters: env.Clusters}
-	s.heartbeats = &heartbeatWriter{localRegion: local, archive: env.Archive, wake: make(chan struct{}, 1)}
-	s.keepAlive = &keepAlive{localRegion: local, archive: env.Archive, presence: sp.presence, owner: s.owner, health: s.health}
+	s.heartbeats = &heartbeatWriter{localRegion: local, archive: stored, wake: make(chan struct{}, 1)}
+	s.keepAlive = &keepAlive{localRegion: local, archive: stored, presence: sp.presence, owner: s.owner, health: s.health}
 	return s
 }
 
@@ -150,7 +155,7 @@ func (s *Service) Run(ctx context.Context) {
 	} else {
 		defer func() { _ = metrics.Unregister() }()
 	}
-	if s.env.Archive != nil {
+	if s.archive != nil {
 		wg.Go(func() { s.every(ctx, sweepInterval, "clean up", s.sweeper.sweep) })
 		wg.Go(func() { s.presence.runPresence(ctx) })
 		wg.Go(func() { s.location.runLocations(ctx) })
@@ -182,7 +187,7 @@ func (s *Service) rewrap(ctx context.Context) {
 				return
 			}
 		}
-		_, err := s.env.Archive.Rewrap(ctx, s.env.Region)
+		_, err := s.archive.Rewrap(ctx, s.env.Region)
 		if err == nil || ctx.Err() != nil {
 			return
 		}
@@ -195,7 +200,7 @@ func (s *Service) rewrap(ctx context.Context) {
 
 // available refuses a feature that the region cannot provide.
 func (s *Service) available(feature string) error {
-	if s.env.Archive == nil {
+	if s.archive == nil {
 		return storage.Validationf("%s is unavailable: %v", feature, objstore.ErrNotConfigured)
 	}
 	return nil

@@ -62,10 +62,10 @@ type sink struct {
 }
 
 func (s *Service) openSink(_ context.Context, src feed.Source) (feed.Sink, error) {
-	if s.env.Archive == nil {
+	if s.archive == nil {
 		return nil, objstore.ErrNotConfigured
 	}
-	return sink{localRegion: s.localRegion, archive: s.env.Archive, captures: s.captures, owner: s.owner, source: src}, nil
+	return sink{localRegion: s.localRegion, archive: s.archive, captures: s.captures, owner: s.owner, source: src}, nil
 }
 
 // Prepare implements feed.Sink.

@@ -29,7 +29,7 @@ func (r *rig) awaitParentsReleased() {
 
 func (r *rig) verifyStored() {
 	r.Helper()
-	report, err := r.node.Env().Archive.Verify(r.ctx, r.manifest())
+	report, err := r.node.Backups().Archive().Verify(r.ctx, r.manifest())
 	if err != nil || len(report.Problems) > 0 || report.Records == 0 {
 		r.Errorf("verification: %+v, %v", report, err)
 	}

@@ -151,10 +151,10 @@ func (s *Service) stepSystemBackup(ctx context.Context, j *job.Job, _ *job.Task)
 		}
 		return false, err
 	}
-	if s.env.Archive == nil {
+	if s.archive == nil {
 		return false, objstore.ErrNotConfigured
 	}
-	m, err := s.env.Archive.ReadManifest(ctx, *dir)
+	m, err := s.archive.ReadManifest(ctx, *dir)
 	if errors.Is(err, archive.ErrNotFound) || err == nil && m.Backup == nil {
 		return false, job.Permanent(errors.New("the table's last writes could not be archived"))
 	}
@@ -179,7 +179,7 @@ func (a *archiver) release(ctx context.Context, t *catalog.Table) error {
 	}
 	var next *catalog.PITR
 	if t.Status == catalog.Deleting {
-		err = a.env.Archive.MarkDeleted(ctx, a.dir)
+		err = a.archive.MarkDeleted(ctx, a.dir)
 	} else {
 		next, err = a.newArchive(ctx, t, t.PITR.Days)
 	}

@@ -48,5 +48,5 @@ func (s *Service) Undo(ctx context.Context, t *catalog.Table, since time.Time, k
 	if err != nil {
 		return nil, err
 	}
-	return s.env.Archive.Undo(src, keys), nil
+	return s.archive.Undo(src, keys), nil
 }

@@ -82,7 +82,7 @@ func TestLostChangesShrinkTheWindowUntilTheyAreBack(t *testing.T) {
 		r.put(2, "c")
 		r.check(before, r.mark())
 		r.refused(lost.at)
-		stored, err := r.node.Env().Archive.Inventory(r.ctx, archive.Dir{})
+		stored, err := r.node.Backups().Archive().Inventory(r.ctx, archive.Dir{})
 		if r.must(err); len(stored[0].Manifest.Lost()) != 1 || len(stored[0].Manifest.Snapshots) != 2 {
 			r.Errorf("the store has %+v", stored[0].Manifest)
 		}

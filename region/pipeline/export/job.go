@@ -83,7 +83,7 @@ func (s *Service) plan(ctx context.Context, j *job.Job) ([]job.Task, error) {
 	}
 	// Half of the budget sorts changes, and a task of that size need not spill them.
 	taskBytes := max(min(s.env.MemoryBudget/2, maxTaskBytes), src.Snapshot.Bytes/maxTasks)
-	parts, err := s.env.Archive.Plan(ctx, src, taskBytes)
+	parts, err := s.backups.Archive().Plan(ctx, src, taskBytes)
 	if err != nil {
 		return nil, archiveError(err)
 	}

@@ -78,9 +78,9 @@ func (s *Service) newWorker(ctx context.Context, j *job.Job, t *job.Task) (*work
 		return nil, archiveError(err)
 	}
 	if keys := task.Range.After(w.After); sp.Request.Incremental == nil {
-		w.records = s.env.Archive.StateAt(src, keys)
+		w.records = s.backups.Archive().StateAt(src, keys)
 	} else {
-		w.records = s.env.Archive.Diff(src, keys)
+		w.records = s.backups.Archive().Diff(src, keys)
 	}
 	return w, nil
 }

@@ -23,7 +23,7 @@ func (s *Service) applyOverrides(ctx context.Context, entries []archive.Entry) (
 	for _, e := range entries {
 		name := overrideOf(e)
 		if _, asked := found[name]; !asked {
-			if found[name], err = s.env.Archive.HasOverride(ctx, name); err != nil {
+			if found[name], err = s.archive.HasOverride(ctx, name); err != nil {
 				return err
 			}
 		}

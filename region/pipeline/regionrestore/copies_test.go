@@ -9,7 +9,7 @@ import (
 
 func TestBackupOfAPossibleCopyNeedsItsOverride(t *testing.T) {
 	s, store := new(Service), objstore.NewMemory()
-	s.env.Archive = archive.New(archive.Config{Store: store})
+	s.archive = archive.New(archive.Config{Store: store})
 	entries := []archive.Entry{userBackup("orders", 10), userBackup("orders", 20)}
 	entries[1].Manifest.Backup.Unconfirmed = "X"
 	expect := func(at archive.Time, warnings int) {

@@ -24,7 +24,7 @@ func (s *Service) findArchive(ctx context.Context, r Request) (archive.Dir, []ar
 	if len(dirs) != 1 {
 		return archive.Dir{}, nil, storage.Validationf("the object store has %d archives named %q: use one that \"roundtable backup list --config FILE\" shows, or its directory from --json", len(dirs), r.Archive)
 	}
-	m, err := s.env.Archive.ReadManifest(ctx, dirs[0])
+	m, err := s.archive.ReadManifest(ctx, dirs[0])
 	return dirs[0], []archive.Entry{{Dir: dirs[0], Manifest: m}}, err
 }
 
@@ -61,11 +61,11 @@ func (s *Service) checkPredecessor(ctx context.Context, lost archive.Dir, dirs [
 // rebuiltAfter reports whether this region has archived only replicas, which get their PITR back without a restore,
 // and none that is older than the other region's first table. A drill's tables are newer than the original's.
 func (s *Service) rebuiltAfter(ctx context.Context, other archive.Dir) (bool, error) {
-	entries, err := s.env.Archive.Outline(ctx, other)
+	entries, err := s.archive.Outline(ctx, other)
 	if err != nil {
 		return false, err
 	}
-	own, err := s.env.Archive.List(ctx, s.backups.RegionDir())
+	own, err := s.archive.List(ctx, s.backups.RegionDir())
 	if err != nil {
 		return false, err
 	}

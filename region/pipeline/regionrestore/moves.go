@@ -18,21 +18,21 @@ const noMove = "none"
 
 // listWithBranches returns the directories and the branches under filter.
 func (s *Service) listWithBranches(ctx context.Context, filter archive.Dir) ([]archive.Dir, error) {
-	dirs, err := s.env.Archive.List(ctx, filter)
+	dirs, err := s.archive.List(ctx, filter)
 	if err != nil {
 		return nil, err
 	}
-	branches, err := s.env.Archive.Branches(ctx, filter)
+	branches, err := s.archive.Branches(ctx, filter)
 	return append(dirs, branches...), err
 }
 
 // history returns the entries of one history of a region.
 func (s *Service) history(ctx context.Context, region archive.Dir, move string) ([]archive.Entry, error) {
-	entries, err := s.env.Archive.Outline(ctx, region)
+	entries, err := s.archive.Outline(ctx, region)
 	if err != nil {
 		return nil, err
 	}
-	branches, err := s.env.Archive.BranchInventory(ctx, region)
+	branches, err := s.archive.BranchInventory(ctx, region)
 	switch {
 	case err != nil:
 		return nil, err

@@ -27,7 +27,7 @@ const (
 // Record keeps the list of the region's tables and resources in the object store, while this node
 // leads the catalog and the region has backups. It returns when ctx ends.
 func (s *Service) Record(ctx context.Context) {
-	if s.env.Archive == nil || s.env.System.Await(ctx) != nil {
+	if s.archive == nil || s.env.System.Await(ctx) != nil {
 		return
 	}
 	for r := (recorder{Service: s}); ctx.Err() == nil; {
@@ -76,7 +76,7 @@ func (r *recorder) takeOver(ctx context.Context) error {
 		return nil
 	}
 	if r.awaitsCleanup {
-		if r.used, err = r.env.Archive.IsEmpty(ctx, r.backups.RegionDir()); err != nil {
+		if r.used, err = r.archive.IsEmpty(ctx, r.backups.RegionDir()); err != nil {
 			return err
 		}
 	}
@@ -97,13 +97,13 @@ func (r *recorder) update(ctx context.Context) error {
 	}
 	if !needed {
 		if err = r.backups.CheckWriter(ctx); err == nil {
-			err = r.env.Archive.DeleteResources(ctx, region)
+			err = r.archive.DeleteResources(ctx, region)
 		}
 		r.stored, r.used = nil, err != nil
 		return err
 	}
 	if r.stored == nil {
-		if r.stored, err = r.env.Archive.ReadResources(ctx, region); err != nil && !archive.Permanent(err) {
+		if r.stored, err = r.archive.ReadResources(ctx, region); err != nil && !archive.Permanent(err) {
 			return err
 		}
 	}
@@ -120,7 +120,7 @@ func (r *recorder) update(ctx context.Context) error {
 		return err
 	}
 	r.stored = current
-	return r.env.Archive.WriteResources(ctx, region, current)
+	return r.archive.WriteResources(ctx, region, current)
 }
 
 func (s *Service) listResources(ctx context.Context) (*archive.Resources, error) {

@@ -38,7 +38,7 @@ type Resource struct {
 
 // readResources returns the lost region's list, or nil, and what the operator should know about it.
 func (s *Service) readResources(ctx context.Context, lost archive.Dir, last archive.Time) (_ *archive.Resources, warnings []string, _ error) {
-	list, err := s.env.Archive.ReadResources(ctx, lost)
+	list, err := s.archive.ReadResources(ctx, lost)
 	switch {
 	case errors.Is(err, archive.ErrNotFound):
 		return nil, []string{"the store has no list of the region's tables and resources, as before cluster version 9. " + unknownResources}, nil
@@ -103,7 +103,7 @@ func (s *Service) RestoreResources(ctx context.Context, lost archive.Dir, tableI
 	if err != nil {
 		return nil, err
 	}
-	list, err := s.env.Archive.ReadResources(ctx, lost)
+	list, err := s.archive.ReadResources(ctx, lost)
 	if err != nil {
 		return nil, final(err)
 	}

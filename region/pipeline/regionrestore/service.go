@@ -58,6 +58,7 @@ func (r *record) owns(t *catalog.Table) bool {
 type Service struct {
 	env        service.Env
 	backups    *backup.Service
+	archive    *archive.Archive
 	restores   *restore.Service
 	kinds      []Kind
 	identities identityHooks
@@ -69,7 +70,7 @@ var _ Region = (*Service)(nil)
 
 // New returns a Service.
 func New(env service.Env, backups *backup.Service, restores *restore.Service) *Service {
-	return &Service{env: env, backups: backups, restores: restores}
+	return &Service{env: env, backups: backups, archive: backups.Archive(), restores: restores}
 }
 
 // final turns the errors that a retry cannot fix into refusals.
@@ -82,7 +83,7 @@ func final(err error) error {
 
 // state returns the latest catalog.
 func (s *Service) state(ctx context.Context) (*catalog.State, error) {
-	if s.env.Archive == nil {
+	if s.archive == nil {
 		return nil, final(objstore.ErrNotConfigured)
 	}
 	c := s.env.Node().Catalog()
@@ -276,7 +277,7 @@ func (s *Service) Start(ctx context.Context, src Source) (Status, error) {
 	if err != nil {
 		return Status{}, err
 	}
-	settings, err := s.env.Archive.ReadManifest(ctx, src.settingsDir())
+	settings, err := s.archive.ReadManifest(ctx, src.settingsDir())
 	if err != nil {
 		return Status{}, final(err)
 	}
@@ -324,12 +325,12 @@ func (s *Service) create(ctx context.Context, src Source, settings *archive.Mani
 // recoveryDays returns the PITR period of dir's table, or 0.
 func (s *Service) recoveryDays(ctx context.Context, dir archive.Dir) (days int, err error) {
 	dir.Name = ""
-	dirs, err := s.env.Archive.List(ctx, dir)
+	dirs, err := s.archive.List(ctx, dir)
 	if err != nil || len(dirs) == 0 {
 		return 0, err
 	}
 	// The current PITR archive sorts last. A damaged one must not keep a backup from being restored.
-	switch m, err := s.env.Archive.ReadManifest(ctx, dirs[len(dirs)-1]); {
+	switch m, err := s.archive.ReadManifest(ctx, dirs[len(dirs)-1]); {
 	case err == nil && m.Backup == nil:
 		return m.RecoveryDays, nil
 	case archive.Permanent(err):
@@ -340,7 +341,7 @@ func (s *Service) recoveryDays(ctx context.Context, dir archive.Dir) (days int, 
 }
 
 func (s *Service) request(ctx context.Context, src Source, settings *archive.Manifest) (r restore.Request, err error) {
-	m, err := s.env.Archive.ReadManifest(ctx, src.Dir)
+	m, err := s.archive.ReadManifest(ctx, src.Dir)
 	if err != nil {
 		return r, err
 	}

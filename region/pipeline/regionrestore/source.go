@@ -62,7 +62,7 @@ func (s *Service) source(ctx context.Context, state *catalog.State, r Request) (
 // candidates returns the regions that could be the lost one. A region that has lost all its manifests
 // is known by its list of tables, so that its predecessor is not restored in its place.
 func (s *Service) candidates(ctx context.Context, state *catalog.State, dirs []archive.Dir, r Request) ([]archive.Dir, error) {
-	listed, err := s.env.Archive.RegionsWithResources(ctx, "")
+	listed, err := s.archive.RegionsWithResources(ctx, "")
 	if err != nil {
 		return nil, err
 	}
@@ -159,7 +159,7 @@ func (s *Service) growing(ctx context.Context, region archive.Dir, move string, 
 func (s *Service) refuse(ctx context.Context, reason string, regions []archive.Dir) error {
 	var choices strings.Builder
 	for _, d := range regions {
-		entries, err := s.env.Archive.Outline(ctx, d)
+		entries, err := s.archive.Outline(ctx, d)
 		if err != nil {
 			return err
 		}

@@ -63,7 +63,7 @@ func (s *Service) plan(ctx context.Context, j *job.Job) ([]job.Task, error) {
 		return nil, classify(err)
 	}
 	size := max(sp.Point.Bytes, src.Snapshot.Bytes)
-	ranges, err := s.env.Archive.Plan(ctx, src, max(minTaskBytes, size/targetTasks))
+	ranges, err := s.backups.Archive().Plan(ctx, src, max(minTaskBytes, size/targetTasks))
 	if err != nil {
 		return nil, classify(err)
 	}
@@ -106,7 +106,7 @@ func (s *Service) open(ctx context.Context, j *job.Job, t *job.Task) (*copier, e
 	if err != nil {
 		return nil, err
 	}
-	from := s.env.Archive
+	from := s.backups.Archive()
 	if sp.Drill { // it must not pass with a key that only this node's memory still has
 		from = from.WithoutCachedKeys()
 	}

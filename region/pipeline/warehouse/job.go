@@ -92,7 +92,7 @@ func (s *Service) planLoad(ctx context.Context, j *job.Job) (tasks []job.Task, _
 	if s.bucket(&load.Integration) != nil {
 		taskBytes, spec = copyTaskBytes, taskSpec{BatchBytes: copyBatchBytes, ChangeBytes: copyRowBytes}
 	}
-	parts, err := s.env.Archive.Plan(ctx, src, max(taskBytes, src.Snapshot.Bytes/maxTasks))
+	parts, err := s.backups.Archive().Plan(ctx, src, max(taskBytes, src.Snapshot.Bytes/maxTasks))
 	for _, part := range parts {
 		spec.Range = part.Range
 		tasks = append(tasks, job.Task{Spec: encode(spec), Progress: job.Progress{Total: max(1, part.Bytes)}})
@@ -144,7 +144,7 @@ func (s *Service) newWorker(ctx context.Context, j *job.Job, t *job.Task) (*work
 	if w.target, err = s.connect(ctx, &spec.Integration); err != nil {
 		return nil, err
 	}
-	w.records = s.env.Archive.StateAt(src, w.Range.After(w.After))
+	w.records = s.backups.Archive().StateAt(src, w.Range.After(w.After))
 	return w, nil
 }
 

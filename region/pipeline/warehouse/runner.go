@@ -250,7 +250,7 @@ func (r *runner) nextPeriod(ctx context.Context, limit int64) (period, error) {
 	if err != nil {
 		return period{}, err
 	}
-	size, err := r.env.Archive.LimitChanges(ctx, src, limit)
+	size, err := r.backups.Archive().LimitChanges(ctx, src, limit)
 	return period{source: src, until: src.Time, bytes: size, partial: size >= limit}, err
 }
 
@@ -322,7 +322,7 @@ func (r *runner) apply(ctx context.Context, target Target, p period) error {
 	}
 	var changes func(func(sqldb.Change, error) bool)
 	if p.bytes > 0 {
-		records := r.env.Archive.Changes(p.source, archive.Range{})
+		records := r.backups.Archive().Changes(p.source, archive.Range{})
 		defer records.Close()
 		// The first record takes the download and the sort, for which no transaction should be open.
 		record, err := records.Next(ctx)

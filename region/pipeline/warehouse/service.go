@@ -171,7 +171,7 @@ func (s *Service) archiveOf(t *catalog.Table) archive.Dir {
 
 func (s *Service) checkArchived(t *catalog.Table) error {
 	switch {
-	case s.env.Archive == nil:
+	case s.backups.Archive() == nil:
 		return storage.Validationf("an integration needs point-in-time recovery, which is unavailable: %v", objstore.ErrNotConfigured)
 	case t.PITR == nil:
 		return storage.Validationf("an integration needs point-in-time recovery, which is disabled for table %[1]s. Enable it with: "+

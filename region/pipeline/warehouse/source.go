@@ -25,7 +25,7 @@ var errNoManifest = errors.New("the archive has no manifest yet")
 // that the manifest will not grow.
 func (r *runner) readSource(ctx context.Context) (final bool, err error) {
 	r.stale = nil
-	if r.env.Archive == nil {
+	if r.backups.Archive() == nil {
 		return false, objstore.ErrNotConfigured
 	}
 	state, err := r.catalog(ctx)
@@ -63,11 +63,11 @@ func (r *runner) poll(ctx context.Context) (err error) {
 	old, began := r.manifest, time.Now()
 	switch {
 	case old == nil || old.Dir != r.status.Archive:
-		r.manifest, err = r.env.Archive.ReadManifest(ctx, r.status.Archive)
+		r.manifest, err = r.backups.Archive().ReadManifest(ctx, r.status.Archive)
 	case !r.needsPoll():
 		return nil
 	default:
-		if r.manifest, err = r.env.Archive.RefreshManifest(ctx, old); err == nil && r.manifest.Resolved > old.Resolved {
+		if r.manifest, err = r.backups.Archive().RefreshManifest(ctx, old); err == nil && r.manifest.Resolved > old.Resolved {
 			r.unchanged = r.polled
 		}
 	}
@@ -111,7 +111,7 @@ func (r *runner) readFinalManifest(ctx context.Context) (err error) {
 	if r.status.State == Stopped {
 		return r.stop()
 	}
-	if r.manifest, err = r.env.Archive.ReadManifest(ctx, r.status.Archive); errors.Is(err, archive.ErrNotFound) {
+	if r.manifest, err = r.backups.Archive().ReadManifest(ctx, r.status.Archive); errors.Is(err, archive.ErrNotFound) {
 		return r.stop()
 	} else if err != nil {
 		return fmt.Errorf("read the archive of the deleted table: %w", err)

@@ -51,6 +51,7 @@ const (
 // operations runs a region's bulk operations. It is safe for concurrent use.
 type operations struct {
 	env      *service.Env
+	tables   *control.Control
 	jobs     ingest.Jobs
 	items    *api.API
 	buckets  *quota.Limiter
@@ -61,9 +62,10 @@ type operations struct {
 // only once all features are constructed.
 func Feature(store api.Store, buckets *quota.Limiter, observers *usage.Observers) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
+		ctl := service.Use[*control.Control](env)
 		o := &operations{
-			env: env, jobs: ingest.Jobs{Env: *env, Kind: jobKind, Space: historySpace},
-			items: api.New(store, env.Tables.Home()), buckets: buckets, failover: service.Use[*failover.Service](env),
+			env: env, tables: ctl, jobs: ingest.Jobs{Env: *env, Kind: jobKind, Space: historySpace},
+			items: api.New(store, ctl.Home()), buckets: buckets, failover: service.Use[*failover.Service](env),
 		}
 		o.items.Observers, o.items.Now = usage.Observers{observers}, env.Node().Now
 		env.Jobs.Register(job.Kind{
@@ -133,7 +135,7 @@ func (o *operations) find(ctx context.Context, in *operationInput) (*job.Job, er
 	if !ok || parsed.Service != "dynamodb" || !isOperation || !constraint.IsName(id) || len(id) > constraint.MaxName {
 		return nil, awsjson.Validationf("Invalid Bulk Operation ARN")
 	}
-	if !o.env.Tables.Home().Owns(parsed) {
+	if !o.tables.Home().Owns(parsed) {
 		return nil, constraint.AccessDenied()
 	}
 	j, err := o.jobs.Get(ctx, id)

@@ -61,7 +61,7 @@ func (o *operations) parse(in *dynamodb.StartBulkPutItemsInput) (*spec, error) {
 	if err := checkModel(in); err != nil {
 		return nil, err
 	}
-	table, err := o.env.Tables.TableName(in.TableName)
+	table, err := o.tables.TableName(in.TableName)
 	if err != nil {
 		return nil, err
 	}

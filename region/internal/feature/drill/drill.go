@@ -124,7 +124,7 @@ func (s *server) source(ctx context.Context, name string) (*catalog.Table, error
 	switch {
 	case t == nil || t.Status == catalog.Deleting:
 		return nil, storage.Errorf(storage.ResourceNotFound, "table %q does not exist", name)
-	case t.PITR == nil || s.env.Archive == nil:
+	case t.PITR == nil || s.backups.Archive() == nil:
 		return nil, storage.Validationf("a drill needs point-in-time recovery, which is not enabled for table %s. \"roundtable backup verify\" checks on-demand backups", name)
 	}
 	return t, access.CheckCopy(ctx, access.Source{Table: name, Policy: t.Policies[""].Text})

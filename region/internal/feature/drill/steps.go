@@ -16,6 +16,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/systable"
 	"github.com/roundtabledb/roundtable/region/control"
 	"github.com/roundtabledb/roundtable/region/internal/arn"
+	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
 	"github.com/roundtabledb/roundtable/region/pipeline/restore"
@@ -163,7 +164,7 @@ func (d *drill) start(ctx context.Context) (*catalog.Table, error) {
 	if err != nil {
 		return nil, err
 	}
-	t, err := d.env.Tables.DefineRestore(d.name, &point.Table, new(control.RestoreOverrides))
+	t, err := service.Use[*control.Control](d.env).DefineRestore(d.name, &point.Table, new(control.RestoreOverrides))
 	if err != nil {
 		return nil, err
 	}

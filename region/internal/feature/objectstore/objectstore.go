@@ -17,14 +17,14 @@ import (
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 )
 
-// Feature sets Env.Stores, Env.Archive and Env.ScratchDir if the node has an object store.
+// Feature sets Env.Stores and Env.ScratchDir, and exports the *archive.Archive. All are zero without an object store.
 func Feature(c objstore.Config) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
 		c.Registry, c.Meters, c.Logger = storeRegistry{env}, env.Meters, env.Logger
 		c.Encrypted = len(env.Keys) > 0
 		stores, err := objstore.Open(c)
 		if stores == nil { // other nodes may have one
-			return service.Service{Status: section(func() objstore.Health { return objstore.Health{} })}, err
+			return service.Service{Status: section(func() objstore.Health { return objstore.Health{} }), Exports: []any{(*archive.Archive)(nil)}}, err
 		}
 		if env.Stores = stores; env.Dir != "" {
 			env.ScratchDir = filepath.Join(env.Dir, "roundtable-scratch")
@@ -32,11 +32,11 @@ func Feature(c objstore.Config) service.Feature {
 				env.Logger.Warn("failed to prepare the scratch directory; large restores and exports may fail", "error", err)
 			}
 		}
-		env.Archive = archive.New(archive.Config{
+		stored := archive.New(archive.Config{
 			Account: env.Account, Store: stores.Archive(), Keys: env.Keys, AcceptUnencrypted: c.AcceptUnencrypted,
 			ScratchDir: env.ScratchDir, MemoryBytes: env.MemoryBudget / 2, Pace: job.Pace,
 		})
-		return service.Service{Run: stores.Run, Status: section(stores.Health), Close: stores.Close}, nil
+		return service.Service{Run: stores.Run, Status: section(stores.Health), Close: stores.Close, Exports: []any{stored}}, nil
 	}
 }
 

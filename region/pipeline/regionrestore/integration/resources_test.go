@@ -83,7 +83,7 @@ func TestResourcesReturnDisabled(t *testing.T) {
 			return nil
 		}))
 		time.Sleep(11 * time.Second)
-		if list := must.Get(json.Marshal(must.Get(d.Env().Archive.ReadResources(ctx, d.Backups().RegionDir())))); bytes.Contains(list, []byte("secret")) {
+		if list := must.Get(json.Marshal(must.Get(d.Backups().Archive().ReadResources(ctx, d.Backups().RegionDir())))); bytes.Contains(list, []byte("secret")) {
 			t.Errorf("the store has a function's URL: %s", list)
 		}
 		d.lose("us")
@@ -201,7 +201,7 @@ func TestDrillRegionDoesNotReplaceTheOriginal(t *testing.T) {
 		if _, err := d.service().Plan(t.Context(), regionrestore.Request{Region: "eu"}); err == nil {
 			t.Error("the name alone selected the drill")
 		}
-		own := must.Get(d.Env().Archive.List(t.Context(), d.Backups().RegionDir()))
+		own := must.Get(d.Backups().Archive().List(t.Context(), d.Backups().RegionDir()))
 		d.restore(regionrestore.Request{RegionID: own[0].RegionID}, "orders:FAILED")
 		d.restore(regionrestore.Request{Archive: own[0].String(), TargetTable: "first"}, "first:RESTORED")
 		d.restore(regionrestore.Request{Archive: own[1].Name, TargetTable: "first"}, "first:FAILED")

@@ -485,7 +485,7 @@ func TestArchivesOfRebuiltReplicasDoNotHoldUpARestore(t *testing.T) {
 
 		d.lose("eu")
 		d.Await("the replicas' archives", func() bool {
-			dirs := must.Get(d.Env().Archive.List(t.Context(), d.Backups().RegionDir()))
+			dirs := must.Get(d.Backups().Archive().List(t.Context(), d.Backups().RegionDir()))
 			return len(dirs) == 2
 		})
 		d.restore(regionrestore.Request{Region: "eu"}, "global:SKIPPED regional:RESTORED strong:SKIPPED")

@@ -26,7 +26,7 @@ func TestRotationAfterALossWaitsOnlyForTheLostRegion(t *testing.T) {
 		d.Deployment.Start("eu-1")
 		time.Sleep(15 * time.Second)
 
-		a := d.Env().Archive
+		a := d.Backups().Archive()
 		if _, err := a.Retire(ctx, "eu", old.ID(), nil); err == nil || !strings.Contains(err.Error(), lost.RegionID) {
 			t.Fatalf("got %v, want a refusal that names the other region", err)
 		}
