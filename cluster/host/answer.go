@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/group"
@@ -31,6 +32,9 @@ import (
 //	             answer    as for 1. With flagLogged, three lists of peers come before the count:
 //	                       the voters of the newest configuration in the log, its outgoing and
 //	                       incoming voter or none, and the adjacent voters
+//	             question  3, and an age in milliseconds
+//	             answer    as for 2. flagVerified says that a read of the peer's whole state has begun
+//	                       within that age, and succeeded. Release 1.0.0 never sets it
 //
 // ConfirmTerm reads the terms after the question has come: see confirmer.
 
@@ -123,6 +127,8 @@ type report struct {
 	end              group.End
 	// stateless says that the voter is withheld or empty, and suspect that it lacks or cannot read some keys.
 	stateless, suspect bool
+	// verified is flagVerified.
+	verified bool
 	// voters are those by the newest configuration that it has applied.
 	voters voters
 	// logged are those by the newest configuration in its log. They are empty if it cannot read that.
@@ -132,7 +138,11 @@ type report struct {
 
 // askEnd asks another voter where its log ends.
 func (h *Host) askEnd(ctx context.Context, id cluster.GroupID, peer cluster.PeerID) report {
-	body, err := h.opts.Transport.CallWait(ctx, peer.Node, transport.Control, transport.GroupStatus, id, []byte{askLogged})
+	return h.askReport(ctx, id, peer, []byte{askLogged})
+}
+
+func (h *Host) askReport(ctx context.Context, id cluster.GroupID, peer cluster.PeerID, question []byte) report {
+	body, err := h.opts.Transport.CallWait(ctx, peer.Node, transport.Control, transport.GroupStatus, id, question)
 	if err != nil {
 		return report{err: err}
 	}
@@ -180,7 +190,7 @@ func decodeReport(peer cluster.PeerID, body []byte) report {
 	answer.tells = true
 	flags := r.Uvarint()
 	answer.led, answer.free, answer.eager = flags&flagLed != 0, flags&flagFree != 0, flags&flagEager != 0
-	answer.suspect = flags&flagSuspect != 0
+	answer.suspect, answer.verified = flags&flagSuspect != 0, flags&flagVerified != 0
 	answer.end = group.End{Term: r.Uvarint(), Index: r.Uvarint()}
 	answer.voters.index = r.Uvarint()
 	answer.voters.end = answer.end
@@ -232,13 +242,19 @@ const (
 	flagEager
 	flagSuspect
 	flagLogged
+	flagVerified
 )
 
-// askLogged is the question of a node that can read flagLogged.
-const askLogged = 2
+const (
+	// askLogged is the question of a node that can read flagLogged.
+	askLogged = 2
+	// askVerified also has the peer read its whole state.
+	askVerified = 3
+)
 
 // appendReport appends what a rollbackGuard wants to know besides a status.
-func (h *Host) appendReport(answer []byte, g *group.Group, withLogged bool) []byte {
+func (h *Host) appendReport(answer []byte, g *group.Group, question []byte) []byte {
+	withLogged := question[0] >= askLogged
 	end, ok := g.End()
 	c, err := g.Configuration()
 	if !ok || err != nil {
@@ -257,6 +273,9 @@ func (h *Host) appendReport(answer []byte, g *group.Group, withLogged bool) []by
 	}
 	if h.Unreadable(g.ID()) || g.Machine().CheckCopyable() != nil {
 		flags |= flagSuspect
+	} else if age, n := binary.Uvarint(question[1:]); question[0] == askVerified && n > 0 && !g.Withheld() &&
+		h.verifier.verified(g.ID(), g.Machine(), time.Now().Add(-time.Duration(age)*time.Millisecond)) {
+		flags |= flagVerified
 	}
 	if withLogged {
 		flags |= flagLogged
@@ -301,7 +320,7 @@ func (h *Host) serveStatus(_ cluster.NodeID, id cluster.GroupID, question []byte
 	answer = binary.AppendUvarint(answer, last)
 	answer = binary.AppendUvarint(answer, g.Machine().Meta().AppliedIndex)
 	if len(question) > 0 {
-		answer = h.appendReport(answer, g, question[0] >= askLogged)
+		answer = h.appendReport(answer, g, question)
 	} else if latency := h.DiskLatency(); latency.Slow || latency.Suspect {
 		answer = append(answer, 1)
 	}

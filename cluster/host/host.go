@@ -162,6 +162,7 @@ type Host struct {
 	watchers    watchers
 	guards      *guardSet
 	fence       *fence
+	verifier    *copyVerifier
 	background  taskGroup // polls and periodic work, stopped before the groups
 	adoptions   taskGroup // work that groups hand off, stopped after them
 	logLimiter  group.LogLimiter
@@ -180,6 +181,7 @@ func Open(o Options) (*Host, error) {
 	h := &Host{
 		opts:       o,
 		registry:   registry,
+		verifier:   newCopyVerifier(),
 		catchingUp: make(chan struct{}, max(4, 2*duty.CPUs())),
 	}
 	h.peers.init()
@@ -241,6 +243,7 @@ func Open(o Options) (*Host, error) {
 func (h *Host) Close() error {
 	h.peers.closeSlots()
 	h.background.close()
+	h.verifier.close()
 	groups := h.peers.removeAll()
 	err := errors.Join(duty.Map(groups, stop)...)
 	h.adoptions.close()

@@ -2,9 +2,11 @@ package host
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/duty"
@@ -122,15 +124,17 @@ func (h *Host) Unreadable(id cluster.GroupID) bool {
 }
 
 // HealthyElsewhere reports whether another voter confirms that it has every entry that the local peer
-// has applied, and a state without known damage.
-func (h *Host) HealthyElsewhere(ctx context.Context, id cluster.GroupID) bool {
+// has applied, and that it has read its whole state without an error since the given time. The first
+// call only starts those reads, so the caller must poll.
+func (h *Host) HealthyElsewhere(ctx context.Context, id cluster.GroupID, since time.Time) bool {
 	g, ok := h.Group(id)
 	if !ok {
 		return false
 	}
 	m := g.Machine().Meta()
-	return slices.ContainsFunc(h.askVoters(ctx, g), func(r report) bool {
-		return !r.stateless && !r.suspect && !r.end.Before(group.End{Term: m.AppliedTerm, Index: m.AppliedIndex})
+	question := binary.AppendUvarint([]byte{askVerified}, uint64(time.Since(since).Milliseconds()))
+	return slices.ContainsFunc(h.askVoters(ctx, g, question), func(r report) bool {
+		return r.verified && !r.stateless && !r.suspect && !r.end.Before(group.End{Term: m.AppliedTerm, Index: m.AppliedIndex})
 	})
 }
 

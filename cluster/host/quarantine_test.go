@@ -275,7 +275,6 @@ func TestUnreadableFileOnAllNodesHeals(t *testing.T) {
 					_ = n.scrub()
 				}
 				_ = leader.put(hurt, fmt.Sprint(tt.key), "new")
-				// A node that restarts before it has saved the finding takes its copy for healthy.
 				r.eventually("the leader records the damage", func() bool { return leader.host.Unreadable(hurt) })
 				leader.stop()
 				leader.start()
@@ -304,6 +303,37 @@ func TestUnreadableFileOnAllNodesHeals(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The leader restarts without its finding, so it reports no damage until it reads the file again.
+func TestUnreadableFileIsKeptIfAnotherNodeIsUnawareOfItsOwn(t *testing.T) {
+	withRepairs(t, 3, func(r *region) {
+		var restores []func()
+		leader := r.leader(hurt)
+		for _, n := range r.nodes {
+			n.repair.unreadable.Store(true)
+			restores = append(restores, n.damage(4))
+			_ = n.scrub()
+		}
+		leader.stop()
+		leader.repair.dir = r.t.TempDir()
+		leader.start()
+		time.Sleep(time.Minute)
+		for _, n := range r.nodes {
+			if n.quarantined() {
+				r.t.Fatalf("node %s has given up its copy", n.id)
+			}
+			n.awaitFinding(checkresult.Blocked, "keeps the file")
+		}
+		for _, restore := range restores {
+			restore()
+		}
+		for _, n := range r.nodes {
+			n.awaitFinding(checkresult.Repaired, "no longer occurs")
+		}
+		r.leader(hurt).mustPut(hurt, "4", "new")
+		r.same(hurt, r.nodes...)
+	})
 }
 
 func TestUnreadableFileHealsBesideALastingOne(t *testing.T) {
@@ -339,12 +369,30 @@ func TestUnreadableFileIsDiscardedIfNothingIsLost(t *testing.T) {
 	}
 }
 
+// healthyElsewhere asks twice, because the first question only starts the other voters' reads.
+func (n *node) healthyElsewhere(since time.Time) bool {
+	n.host.HealthyElsewhere(n.region.t.Context(), hurt, since)
+	time.Sleep(time.Second)
+	return n.host.HealthyElsewhere(n.region.t.Context(), hurt, since)
+}
+
+func TestEarlierReadProvesNoHealthyCopy(t *testing.T) {
+	withRepairs(t, 2, func(r *region) {
+		r.same(hurt, r.nodes...)
+		n := r.nodes[0]
+		if !n.healthyElsewhere(time.Now().Add(-time.Second)) || n.host.HealthyElsewhere(r.t.Context(), hurt, time.Now()) {
+			r.t.Error("only a read that begins after the given time must count")
+		}
+	})
+}
+
 func TestPeerThatLacksItemsIsNoHealthyCopy(t *testing.T) {
 	withRepairs(t, 2, func(r *region) {
 		r.same(hurt, r.nodes...)
-		before := r.nodes[0].host.HealthyElsewhere(r.t.Context(), hurt)
+		since := time.Now().Add(-time.Second)
+		before := r.nodes[0].healthyElsewhere(since)
 		r.nodes[1].group(hurt).Machine().SetCountMismatch(&layout.CountMismatch{})
-		if after := r.nodes[0].host.HealthyElsewhere(r.t.Context(), hurt); !before || after {
+		if after := r.nodes[0].healthyElsewhere(since); !before || after {
 			r.t.Errorf("healthy before the mismatch: %v, after: %v", before, after)
 		}
 	})

@@ -168,7 +168,10 @@ func TestAcceptedLossCanBeCopiedAndSplit(t *testing.T) {
 		r.verify("a")
 		r.stop("b")
 		r.start(3, "b")
-		if r.peer("b", r.parent).Machine().CheckCopyable() == nil || r.nodes["a"].Host().HealthyElsewhere(r.t.Context(), r.parent) {
+		since := time.Now().Add(-time.Second)
+		healthy := func() bool { return r.nodes["a"].Host().HealthyElsewhere(r.t.Context(), r.parent, since) }
+		cleared := r.peer("b", r.parent).Machine().CheckCopyable() == nil || healthy()
+		if time.Sleep(time.Second); cleared || healthy() {
 			r.t.Error("the restart has cleared the mismatch")
 		}
 		r.isReady(abc...)

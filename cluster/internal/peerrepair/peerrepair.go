@@ -246,7 +246,7 @@ func (r *Repairer) discard(ctx context.Context, x *repair, d engine.Damage) erro
 		if time.Since(x.since) < unreadableGrace {
 			return nil
 		}
-		if slices.Contains(duty.Map(owners, func(c host.Copy) bool { return r.dispensable(ctx, c) }), false) {
+		if slices.Contains(duty.Map(owners, func(c host.Copy) bool { return r.dispensable(ctx, c, x.since) }), false) {
 			x.obstacle = remedyUnreadable
 			return nil
 		}
@@ -267,9 +267,9 @@ func sameRange(a, b engine.KeyRange) bool {
 	return slices.Equal(a.First, b.First) && slices.Equal(a.Last, b.Last)
 }
 
-// dispensable reports whether giving up a copy loses nothing.
-func (r *Repairer) dispensable(ctx context.Context, c host.Copy) bool {
-	return c.Empty || !r.opts.Host.Contradicted(c.Group) && r.opts.Host.HealthyElsewhere(ctx, c.Group)
+// dispensable reports whether giving up a copy loses nothing. since is when its damage was located.
+func (r *Repairer) dispensable(ctx context.Context, c host.Copy, since time.Time) bool {
+	return c.Empty || !r.opts.Host.Contradicted(c.Group) && r.opts.Host.HealthyElsewhere(ctx, c.Group, since)
 }
 
 // dropUnmarked forgets the peers that turned out to need no rebuild.
