@@ -7,7 +7,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/diskusage"
 	"github.com/roundtabledb/roundtable/cluster/integrity"
 	"github.com/roundtabledb/roundtable/cluster/internal/bootstrap"
-	"github.com/roundtabledb/roundtable/cluster/internal/catalogleader"
 	"github.com/roundtabledb/roundtable/cluster/internal/catalogrpc"
 	"github.com/roundtabledb/roundtable/cluster/internal/discovery"
 	"github.com/roundtabledb/roundtable/cluster/internal/diskrepair"
@@ -26,6 +25,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/tables"
 	"github.com/roundtabledb/roundtable/cluster/topology"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/cluster/work/leader"
 )
 
 // components holds the parts of a node that live in cluster/internal.
@@ -55,7 +55,7 @@ type components struct {
 	loadReporter   *load.Reporter
 	loadTracker    *load.Tracker
 	autoSplit      *autosplit.Controller
-	jobs           *catalogleader.Runner
+	jobs           *leader.Runner
 	splitter       *splitter.Splitter
 	checker        *integrity.Checker
 	scrubber       *diskrepair.Scrubber
@@ -341,7 +341,7 @@ func (n *Node) wireJobs() {
 		Load:         n.loadTracker,
 		Logger:       n.logger,
 	})
-	n.jobs = catalogleader.New(catalogleader.Options{
+	n.jobs = leader.New(catalogleader.Options{
 		Catalog:    n.catalog,
 		Leads:      n.leadsCatalog,
 		Versions:   n.versions,

@@ -1,4 +1,4 @@
-package catalogleader
+package leader
 
 import (
 	"context"

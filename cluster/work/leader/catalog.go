@@ -1,6 +1,6 @@
-// Package catalogleader runs region-wide background work on the leader of the catalog group. A job's
+// Package leader runs region-wide background work on the leader of the catalog group. A job's
 // progress is in the catalog, so any new leader can resume it.
-package catalogleader
+package leader
 
 import (
 	"context"
