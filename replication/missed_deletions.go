@@ -15,6 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/router"
+	"github.com/roundtabledb/roundtable/cluster/work/leader"
 	"github.com/roundtabledb/roundtable/replication/globaltable"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage"
@@ -46,21 +47,16 @@ type searchKey struct{ tableID, set string }
 
 // searchMissedDeletions runs the searches of the region while this node is its coordinator, until ctx ends.
 func (r *Replicator) searchMissedDeletions(ctx context.Context) {
-	var searches duty.Workers[searchKey, struct{}]
-	defer searches.Wait()
-	for {
-		changed := r.config.Cluster.Changed()
-		var due []searchKey
-		for _, t := range r.config.Cluster.State().Tables {
-			if t.Global != nil && globaltable.MayHaveMissedDeletions(t.Global, r.config.Self.Region) && r.config.Cluster.Coordinator() {
-				due = append(due, searchKey{t.ID, t.Global.Set()})
+	c := r.config.Cluster
+	due := func() (keys []searchKey) {
+		for _, t := range c.State().Tables {
+			if t.Global != nil && globaltable.MayHaveMissedDeletions(t.Global, r.config.Self.Region) {
+				keys = append(keys, searchKey{t.ID, t.Global.Set()})
 			}
 		}
-		searches.Sync(ctx, slices.Values(due), r.searchTable)
-		if !duty.Wait(ctx, reconcileEvery, changed) {
-			return
-		}
+		return keys
 	}
+	leader.Supervise(ctx, c.Coordinator, duty.Wakeups(ctx, reconcileEvery, c.Changed), due, r.searchTable)
 }
 
 // deletionsApplied implements globaltable.Options.DeletionsApplied.

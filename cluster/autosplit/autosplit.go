@@ -20,6 +20,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/load"
 	"github.com/roundtabledb/roundtable/cluster/status"
+	"github.com/roundtabledb/roundtable/cluster/work/leader"
 )
 
 // DefaultPartitionBytes is the size above which a partition splits, as in DynamoDB.
@@ -102,21 +103,21 @@ func (c *Controller) Run(ctx context.Context) {
 	var splits sync.WaitGroup
 	defer splits.Wait()
 	var sample map[cluster.NodeID][]cluster.GroupID
-	for ctx.Err() == nil {
-		s := c.opts.Catalog.State()
-		if !c.opts.Leads() {
+	var pause time.Duration
+	leader.Loop{
+		Leads:    c.opts.Leads,
+		Schedule: duty.Pauses(ctx, func() time.Duration { return pause }),
+		Reset: func() {
 			c.reset()
-			sample = nil
-			duty.Sleep(ctx, min(c.opts.Config.Interval, time.Second))
-			continue
-		}
-		d := c.plan(c.opts.Tracker.Poll(ctx, s, sample))
+			sample, pause = nil, min(c.opts.Config.Interval, time.Second)
+		},
+	}.Run(ctx, func(ctx context.Context) {
+		d := c.plan(c.opts.Tracker.Poll(ctx, c.opts.Catalog.State(), sample))
 		for _, next := range d.splits {
 			splits.Go(func() { c.split(ctx, next) })
 		}
-		sample = d.sample
-		duty.Sleep(ctx, c.opts.Config.Interval)
-	}
+		sample, pause = d.sample, c.opts.Config.Interval
+	})
 }
 
 // reset forgets what this node learned as the leader.

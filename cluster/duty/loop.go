@@ -32,6 +32,32 @@ func Ticks(ctx context.Context, interval time.Duration) func(yield func() bool) 
 	}
 }
 
+// Sleeps yields after each interval until ctx ends. Unlike that of Ticks, the interval begins when the loop's body ends.
+func Sleeps(ctx context.Context, interval time.Duration) func(yield func() bool) {
+	return Pauses(ctx, func() time.Duration { return interval })
+}
+
+// Pauses is Sleeps with an interval that varies.
+func Pauses(ctx context.Context, next func() time.Duration) func(yield func() bool) {
+	return func(yield func() bool) {
+		for Sleep(ctx, next()) && yield() {
+		}
+	}
+}
+
+// Wakeups is Changes, but also yields after an interval without a change.
+func Wakeups(ctx context.Context, interval time.Duration, changed func() <-chan struct{}) func(yield func() bool) {
+	return func(yield func() bool) {
+		for ctx.Err() == nil {
+			next := changed()
+			if !yield() {
+				return
+			}
+			Wait(ctx, interval, next)
+		}
+	}
+}
+
 // Changes yields at once and after each change, until ctx ends. It gets the channel of the next
 // change before it yields, so that none is missed.
 func Changes(ctx context.Context, changed func() <-chan struct{}) func(yield func() bool) {

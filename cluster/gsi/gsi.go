@@ -16,7 +16,6 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/feed"
@@ -85,12 +84,11 @@ func (s *Service) Run(ctx context.Context) {
 	var migrations duty.Workers[string, struct{}]
 	defer migrations.Wait()
 	var planned *catalog.State
-	for ctx.Err() == nil {
-		changed := s.node.Catalog().Changed()
+	for range duty.Wakeups(ctx, pollInterval, s.node.Catalog().Changed) {
 		state := s.state()
 		s.lags.expire()
 		s.report(ctx, "failed to record this node's default for partitioned indexes; will retry", s.announce(ctx, state))
-		if s.leadsCatalog() {
+		if s.node.LeadsCatalog() {
 			if state != planned {
 				err := s.createIndexTables(ctx, state)
 				s.report(ctx, "failed to create a partitioned index; will retry", err)
@@ -102,7 +100,6 @@ func (s *Service) Run(ctx context.Context) {
 				migrations.Start(ctx, id, struct{}{}, (&migration{Service: s, id: id}).run)
 			}
 		}
-		duty.Wait(ctx, pollInterval, changed)
 	}
 }
 
@@ -110,11 +107,6 @@ func (s *Service) Run(ctx context.Context) {
 func (s *Service) Rebuilds() uint64 { return s.rebuilds.Load() }
 
 func (s *Service) state() *catalog.State { return s.node.Catalog().State() }
-
-func (s *Service) leadsCatalog() bool {
-	g, ok := s.node.Host().Group(cluster.CatalogGroup)
-	return ok && g.IsLeader()
-}
 
 // journals addresses the region's own partitions of a table, even while it is converted to STRONG.
 func (s *Service) journals(base *catalog.Table) *feed.Client {

@@ -56,7 +56,7 @@ type sample struct {
 
 func (m *migration) run(ctx context.Context) {
 	failing := false
-	for ctx.Err() == nil && m.leadsCatalog() {
+	for ctx.Err() == nil && m.node.LeadsCatalog() {
 		changed := m.node.Catalog().Changed()
 		state := m.state()
 		x, ok := lookup(state, m.id)

@@ -20,7 +20,7 @@ func (n *Node) wireAutoSplit() {
 		Config:  n.config.AutoSplit,
 		Catalog: n.catalog,
 		Tracker: n.loadTracker,
-		Leads:   n.leadsCatalog,
+		Leads:   n.LeadsCatalog,
 		Split:   n.Split,
 		Logger:  n.logger,
 	})

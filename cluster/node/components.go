@@ -341,9 +341,9 @@ func (n *Node) wireJobs() {
 		Load:         n.loadTracker,
 		Logger:       n.logger,
 	})
-	n.jobs = leader.New(catalogleader.Options{
+	n.jobs = leader.New(leader.Options{
 		Catalog:    n.catalog,
-		Leads:      n.leadsCatalog,
+		Leads:      n.LeadsCatalog,
 		Versions:   n.versions,
 		Rebalancer: n.rebalancer,
 		Tables:     n.tables,

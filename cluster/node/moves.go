@@ -5,14 +5,15 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/status"
 )
 
-func (n *Node) leadsCatalog() bool {
+// LeadsCatalog reports whether the node leads its cluster's catalog.
+func (n *Node) LeadsCatalog() bool {
 	g, ok := n.host.Group(cluster.CatalogGroup)
 	return ok && g.IsLeader()
 }
 
 // moveWaits is empty unless this node leads the catalog.
 func (n *Node) moveWaits() []status.MoveWait {
-	if !n.leadsCatalog() {
+	if !n.LeadsCatalog() {
 		return nil
 	}
 	return n.rebalancer.Waits()

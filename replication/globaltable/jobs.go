@@ -8,6 +8,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/work/leader"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
 
@@ -25,21 +26,11 @@ const (
 // work does the jobs of the region's global tables while this node is the
 // coordinator.
 func (m *Manager) work(ctx context.Context) {
-	for ctx.Err() == nil {
-		changed := m.options.Catalog.Changed()
-		if m.options.Coordinator() {
-			m.round(ctx)
-		}
-		if !duty.Wait(ctx, jobEvery, changed) {
-			return
-		}
-	}
+	leader.Loop{Leads: m.options.Coordinator, Schedule: duty.Wakeups(ctx, jobEvery, m.options.Catalog.Changed), Timeout: jobTimeout}.Run(ctx, m.round)
 }
 
 // round carries every global table one step on.
 func (m *Manager) round(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, jobTimeout)
-	defer cancel()
 	s := m.options.Catalog.State()
 	m.bringTogether(ctx, s)
 	m.mergeTags.activateMergeTags(ctx, s)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/work/leader"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
 
@@ -49,21 +50,13 @@ type reporter struct {
 
 // publishReports keeps this region's reports current while this node is the coordinator.
 func (r *reporter) publishReports(ctx context.Context) {
-	for duty.Sleep(ctx, pollEvery) {
-		if r.coordinator() {
-			r.round(ctx)
-		} else {
-			r.reset()
-		}
-	}
+	leader.Loop{Leads: r.coordinator, Schedule: duty.Sleeps(ctx, pollEvery), Timeout: jobTimeout, Reset: r.reset}.Run(ctx, r.round)
 }
 
 // reset forgets the earlier polls, which are out of date once another node has been the coordinator.
 func (r *reporter) reset() { r.previous, r.stalled, r.written = nil, nil, nil }
 
 func (r *reporter) round(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, jobTimeout)
-	defer cancel()
 	tables := slices.DeleteFunc(r.local.globalTables(), func(t *catalog.Table) bool { return t.Status == catalog.Deleting })
 	r.previous, r.stalled = r.stalled, r.stalledRoutes(ctx, tables)
 	if r.previous == nil {

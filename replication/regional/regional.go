@@ -164,10 +164,7 @@ func (r *Node) Everywhere(ctx context.Context, id cluster.GroupID, index uint64)
 }
 
 // Coordinator reports whether the node leads the catalog.
-func (r *Node) Coordinator() bool {
-	g, ok := r.node.Host().Group(cluster.CatalogGroup)
-	return ok && g.IsLeader()
-}
+func (r *Node) Coordinator() bool { return r.node.LeadsCatalog() }
 
 // progressQuery asks a node for Replicator.Progress.
 type progressQuery struct {

@@ -15,6 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/work/leader"
 	"github.com/roundtabledb/roundtable/replication/union/internal/embedded"
 	"github.com/roundtabledb/roundtable/replication/union/internal/tunnel"
 )
@@ -105,12 +106,9 @@ func (c multiRegion) inUse() bool {
 
 // syncDepartures extends drain and remove to the embedded nodes while this node is the coordinator.
 func syncDepartures(ctx context.Context, clusters func() hosted.List, coordinator func() bool, logger *slog.Logger) {
-	for duty.Sleep(ctx, pollInterval) {
-		if !coordinator() {
-			continue
-		}
+	leader.Loop{Leads: coordinator, Schedule: duty.Sleeps(ctx, pollInterval)}.Run(ctx, func(ctx context.Context) {
 		if err := clusters().SyncDepartures(ctx); err != nil && ctx.Err() == nil {
 			logger.Warn("failed to decommission a node from strong tables; retrying", "error", err)
 		}
-	}
+	})
 }

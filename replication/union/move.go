@@ -10,6 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
+	"github.com/roundtabledb/roundtable/cluster/work/leader"
 	"github.com/roundtabledb/roundtable/replication/internal/relocate"
 	"github.com/roundtabledb/roundtable/replication/union/internal/embedded"
 	"github.com/roundtabledb/roundtable/storage"
@@ -140,21 +141,15 @@ func (mv *mover) shouldMove(t *catalog.Table) bool {
 
 // runMoves keeps one goroutine for each table that has to move, while this node is the coordinator.
 func (mv *mover) runMoves(ctx context.Context, coordinator func() bool) {
-	var moves duty.Workers[string, struct{}]
-	defer moves.Wait()
-	for ctx.Err() == nil {
-		changed := mv.home.Catalog().Changed()
-		var due []string
-		if coordinator() {
-			for _, t := range mv.state().Tables {
-				if mv.shouldMove(t) {
-					due = append(due, t.ID)
-				}
+	due := func() (ids []string) {
+		for _, t := range mv.state().Tables {
+			if mv.shouldMove(t) {
+				ids = append(ids, t.ID)
 			}
 		}
-		moves.Sync(ctx, slices.Values(due), mv.moveHome)
-		duty.Wait(ctx, pollInterval, changed)
+		return ids
 	}
+	leader.Supervise(ctx, coordinator, duty.Wakeups(ctx, pollInterval, mv.home.Catalog().Changed), due, mv.moveHome)
 }
 
 // moveHome works on one table until ctx ends.

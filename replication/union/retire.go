@@ -63,8 +63,7 @@ type observation struct {
 // manage drives the bootstrap, suspension and retirement of the region's clusters.
 func (m *membership) manage(ctx context.Context, resolveOrphan func(context.Context, *catalog.Table) error) {
 	observed := map[string]*observation{}
-	for ctx.Err() == nil {
-		changed := m.home.Catalog().Changed()
+	for range duty.Wakeups(ctx, pollInterval, m.home.Catalog().Changed) {
 		s := m.state()
 		maps.DeleteFunc(observed, func(name string, _ *observation) bool { return !m.manages(generation.Record(s, name)) })
 		for union := range generation.Records(s) {
@@ -83,7 +82,6 @@ func (m *membership) manage(ctx context.Context, resolveOrphan func(context.Cont
 				}
 			}
 		}
-		duty.Wait(ctx, pollInterval, changed)
 	}
 }
 

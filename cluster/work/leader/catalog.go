@@ -1,5 +1,3 @@
-// Package leader runs region-wide background work on the leader of the catalog group. A job's
-// progress is in the catalog, so any new leader can resume it.
 package leader
 
 import (
@@ -49,15 +47,11 @@ func (run *Runner) Run(ctx context.Context) {
 	var rebalancing sync.WaitGroup
 	defer rebalancing.Wait()
 	rebalancing.Go(func() { run.rebalance(ctx) })
-	for ctx.Err() == nil {
-		changed := run.opts.Catalog.Changed()
+	Loop{Leads: run.opts.Leads, Schedule: duty.Wakeups(ctx, interval, run.opts.Catalog.Changed)}.Run(ctx, func(ctx context.Context) {
 		s := run.opts.Catalog.State()
-		if run.opts.Leads() {
-			run.do(ctx, "start idle streams", func(ctx context.Context) error { return run.opts.Tables.StartIdleStreams(ctx, s) })
-			run.round(ctx, s)
-		}
-		duty.Wait(ctx, interval, changed)
-	}
+		run.do(ctx, "start idle streams", func(ctx context.Context) error { return run.opts.Tables.StartIdleStreams(ctx, s) })
+		run.round(ctx, s)
+	})
 }
 
 // rebalance runs the rebalancer until ctx ends.

@@ -7,7 +7,6 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
-	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/feed"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/job"
@@ -70,13 +69,7 @@ type Env struct {
 func (e *Env) Node() *node.Node { return e.Clusters()[0].Node() }
 
 // LeadsCatalog reports whether the process leads the region's catalog.
-func (e *Env) LeadsCatalog() bool { return LeadsCatalog(e.Node()) }
-
-// LeadsCatalog reports whether a node leads its cluster's catalog.
-func LeadsCatalog(n *node.Node) bool {
-	g, ok := n.Host().Group(cluster.CatalogGroup)
-	return ok && g.IsLeader()
-}
+func (e *Env) LeadsCatalog() bool { return e.Node().LeadsCatalog() }
 
 // RegionID distinguishes the region from others of its name. It is known once the node has joined.
 func (e *Env) RegionID() string { return e.Node().Catalog().State().Region.ID }

@@ -14,6 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/job"
+	"github.com/roundtabledb/roundtable/cluster/work/leader"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 )
@@ -79,10 +80,14 @@ func (s *Service) superviseArchivers(ctx context.Context) {
 	}
 	var archivers duty.Workers[string, *handle]
 	defer archivers.Wait()
-	for ctx.Err() == nil {
-		changed, leads, wanted := s.catalog().Changed(), s.env.LeadsCatalog(), map[string]bool{}
+	leader.Loop{
+		Leads:    s.env.LeadsCatalog,
+		Schedule: duty.Wakeups(ctx, time.Second, s.catalog().Changed),
+		Reset:    func() { archivers.Retain(func(string, *handle) bool { return false }) },
+	}.Run(ctx, func(ctx context.Context) {
+		wanted := map[string]bool{}
 		for _, t := range s.storedTables() {
-			if !leads || t.PITR == nil {
+			if t.PITR == nil {
 				continue
 			}
 			wanted[t.PITR.ID] = true
@@ -97,8 +102,7 @@ func (s *Service) superviseArchivers(ctx context.Context) {
 			}
 		}
 		archivers.Retain(func(id string, _ *handle) bool { return wanted[id] })
-		duty.Wait(ctx, time.Second, changed)
-	}
+	})
 }
 
 func (a *archiver) run(ctx context.Context) {

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/work/leader"
 )
 
 const (
@@ -128,6 +130,12 @@ func (ht *healthTracker) noteOutcome(ctx context.Context, task string, err error
 	}
 	ht.failures[task] = task + ": " + errorText(err)
 	return err
+}
+
+// maintain runs a task on the catalog's leader, and notes its outcomes. A node that does not lead has no failure.
+func (ht *healthTracker) maintain(ctx context.Context, schedule leader.Schedule, name string, task func(context.Context) error) {
+	note := func(err error) { _ = ht.noteOutcome(ctx, name, err) }
+	leader.Loop{Leads: ht.leadsCatalog, Schedule: schedule, Reset: func() { note(nil) }}.Run(ctx, func(ctx context.Context) { note(task(ctx)) })
 }
 
 // setTargets takes ownership of the map. It is nil once this node has stopped verifying.

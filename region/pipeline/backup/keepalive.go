@@ -43,20 +43,18 @@ func (k *keepAlive) enabled() bool {
 
 // run also wakes when the timeout ends, so that of two processes that wait, the older goes first.
 func (k *keepAlive) run(ctx context.Context) {
-	for {
-		wait := keepAliveInterval
+	schedule := duty.Pauses(ctx, func() time.Duration {
 		if left := keepAliveTimeout - time.Since(k.owner.started); left > 0 {
-			wait = min(wait, left)
+			return min(keepAliveInterval, left)
 		}
-		if !duty.Sleep(ctx, wait) {
-			return
+		return keepAliveInterval
+	})
+	k.health.maintain(ctx, schedule, "write the region's keep-alive", func(ctx context.Context) error {
+		if !k.enabled() || !slices.ContainsFunc(k.storedTables(), func(t *catalog.Table) bool { return t.PITR != nil }) {
+			return nil
 		}
-		var err error
-		if k.leadsCatalog() && k.enabled() && slices.ContainsFunc(k.storedTables(), func(t *catalog.Table) bool { return t.PITR != nil }) {
-			err = within(ctx, keepAliveInterval, k.renew)
-		}
-		_ = k.health.noteOutcome(ctx, "write the region's keep-alive", err)
-	}
+		return within(ctx, keepAliveInterval, k.renew)
+	})
 }
 
 // renew replaces the token, unless this process may belong to a copy.

@@ -9,7 +9,6 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 )
 
@@ -23,7 +22,7 @@ type localRegion struct {
 	interval time.Duration
 }
 
-func (r localRegion) leadsCatalog() bool { return service.LeadsCatalog(r.node()) }
+func (r localRegion) leadsCatalog() bool { return r.node().LeadsCatalog() }
 
 func (r localRegion) now() time.Time            { return r.node().Now() }
 func (r localRegion) catalog() *catalog.Catalog { return r.node().Catalog() }

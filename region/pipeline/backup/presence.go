@@ -111,13 +111,10 @@ func (g *presenceGuard) mayDelete(ctx context.Context) error {
 // runPresence announces the region more often than it cleans up, so that an original does so before
 // its copy's first cleanup. The jitter keeps one from always overwriting the other's value unread.
 func (g *presenceGuard) runPresence(ctx context.Context) {
-	for duty.Sleep(ctx, sweepInterval*2/3+mathrand.N(sweepInterval/6)) {
-		var err error
-		if g.leadsCatalog() {
-			err = within(ctx, 3*watchTime(g.interval), g.announce)
-		}
-		_ = g.health.noteOutcome(ctx, "check for copies of the region", err)
-	}
+	schedule := duty.Pauses(ctx, func() time.Duration { return sweepInterval*2/3 + mathrand.N(sweepInterval/6) })
+	g.health.maintain(ctx, schedule, "check for copies of the region", func(ctx context.Context) error {
+		return within(ctx, 3*watchTime(g.interval), g.announce)
+	})
 }
 
 // announce raises the counter while the region has backups.

@@ -144,9 +144,11 @@ func (s *Service) Run(ctx context.Context) {
 	defer wg.Wait()
 	// A region that has lost its disks may have no system table until this creates it.
 	wg.Go(func() {
-		s.every(ctx, time.Second, "restore the point-in-time recovery of a rebuilt replica or a restored table", s.restorePITR)
+		s.health.maintain(ctx, duty.Sleeps(ctx, time.Second), "restore the point-in-time recovery of a rebuilt replica or a restored table", s.restorePITR)
 	})
-	wg.Go(func() { s.every(ctx, time.Second, "update holds on strong tables", s.holds.syncHolds) })
+	wg.Go(func() {
+		s.health.maintain(ctx, duty.Sleeps(ctx, time.Second), "update holds on strong tables", s.holds.syncHolds)
+	})
 	if s.env.System.Await(ctx) != nil {
 		return
 	}
@@ -156,7 +158,7 @@ func (s *Service) Run(ctx context.Context) {
 		defer func() { _ = metrics.Unregister() }()
 	}
 	if s.archive != nil {
-		wg.Go(func() { s.every(ctx, sweepInterval, "clean up", s.sweeper.sweep) })
+		wg.Go(func() { s.health.maintain(ctx, duty.Sleeps(ctx, sweepInterval), "clean up", s.sweeper.sweep) })
 		wg.Go(func() { s.presence.runPresence(ctx) })
 		wg.Go(func() { s.location.runLocations(ctx) })
 		wg.Go(func() { s.rewrap(ctx) })
@@ -165,17 +167,6 @@ func (s *Service) Run(ctx context.Context) {
 		wg.Go(func() { s.keepAlive.run(ctx) })
 	}
 	s.superviseArchivers(ctx)
-}
-
-// every runs a task periodically on the catalog leader.
-func (s *Service) every(ctx context.Context, interval time.Duration, name string, task func(context.Context) error) {
-	for duty.Sleep(ctx, interval) {
-		var err error
-		if s.env.LeadsCatalog() {
-			err = task(ctx)
-		}
-		_ = s.health.noteOutcome(ctx, name, err)
-	}
 }
 
 // rewrap encrypts the archive's keys with the newest operator key, so that older ones can be retired.

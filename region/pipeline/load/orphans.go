@@ -9,7 +9,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/job"
-	"github.com/roundtabledb/roundtable/region/internal/service"
+	"github.com/roundtabledb/roundtable/cluster/work/leader"
 )
 
 // orphanInterval is the time that a request has between Create and the submission of its job.
@@ -20,17 +20,12 @@ const orphanInterval = time.Minute
 func (l Loader) DeleteOrphans(ctx context.Context, jobs *job.Manager, log *slog.Logger) {
 	// A table must be found in two rounds, which does not depend on clocks.
 	var suspects map[string]bool
-	for duty.Sleep(ctx, orphanInterval) {
-		if service.LeadsCatalog(l.node) {
-			suspects = l.sweep(ctx, jobs, suspects, log)
-		}
-	}
+	loop := leader.Loop{Leads: l.node.LeadsCatalog, Schedule: duty.Sleeps(ctx, orphanInterval), Timeout: orphanInterval / 2}
+	loop.Run(ctx, func(ctx context.Context) { suspects = l.sweep(ctx, jobs, suspects, log) })
 }
 
 // sweep deletes the orphans that are among the suspects, and returns all orphans.
 func (l Loader) sweep(ctx context.Context, jobs *job.Manager, suspects map[string]bool, log *slog.Logger) map[string]bool {
-	ctx, cancel := context.WithTimeout(ctx, orphanInterval/2)
-	defer cancel()
 	orphans := map[string]bool{}
 	for _, t := range l.node.Catalog().State().Tables {
 		if t.Loading == nil || t.Status == catalog.Deleting {

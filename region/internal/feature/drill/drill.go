@@ -16,6 +16,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/systable"
+	"github.com/roundtabledb/roundtable/cluster/work/leader"
 	"github.com/roundtabledb/roundtable/region/access"
 	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/internal/route"
@@ -154,16 +155,13 @@ func (s *server) temporaryTables() (names []string) {
 
 // sweep cleans up after clients that were killed.
 func (s *server) sweep(ctx context.Context) {
-	for duty.Sleep(ctx, sweepInterval) {
-		if !s.env.LeadsCatalog() {
-			continue
-		}
+	leader.Loop{Leads: s.env.LeadsCatalog, Schedule: duty.Sleeps(ctx, sweepInterval)}.Run(ctx, func(ctx context.Context) {
 		for _, name := range s.temporaryTables() {
 			if err := s.endIfAbandoned(ctx, name); err != nil && ctx.Err() == nil {
 				s.env.Logger.Warn("failed to clean up after a restore drill; will retry", "table", name, "error", err)
 			}
 		}
-	}
+	})
 }
 
 func (s *server) endIfAbandoned(ctx context.Context, name string) error {

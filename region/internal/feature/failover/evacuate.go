@@ -260,7 +260,7 @@ func (s *Service) resume(ctx context.Context, sc scope) (*resumed, error) {
 // updateRecords deletes the evacuations of deleted tables, and copies the others to the
 // multi-region clusters, whose leaders then avoid this region.
 func (s *Service) updateRecords(ctx context.Context) error {
-	if !s.leadsCatalog() {
+	if !s.node.LeadsCatalog() {
 		return nil
 	}
 	return errors.Join(duty.Map(s.env.Clusters().Nodes(), func(n *node.Node) error {

@@ -13,7 +13,6 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
-	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
@@ -78,11 +77,6 @@ func (s *Service) run(ctx context.Context) {
 }
 
 func (s *Service) state() *catalog.State { return s.node.Catalog().State() }
-
-func (s *Service) leadsCatalog() bool {
-	g, ok := s.node.Peer(cluster.CatalogGroup)
-	return ok && g.IsLeader()
-}
 
 // table returns the newest record of a table.
 func (s *Service) table(ctx context.Context, name string) (*catalog.Table, error) {

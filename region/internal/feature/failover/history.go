@@ -10,6 +10,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/systable"
+	"github.com/roundtabledb/roundtable/cluster/work/leader"
 )
 
 const (
@@ -109,10 +110,9 @@ func (s *Service) persist(ctx context.Context) {
 		}
 	}
 	var saved time.Time
-	for range duty.Ticks(ctx, s.interval) {
-		if !s.leadsCatalog() {
-			saved = time.Time{}
-		} else if s.unsaved.Swap(false) || time.Since(saved) >= saveInterval {
+	loop := leader.Loop{Leads: s.node.LeadsCatalog, Schedule: duty.Ticks(ctx, s.interval), Reset: func() { saved = time.Time{} }}
+	loop.Run(ctx, func(ctx context.Context) {
+		if s.unsaved.Swap(false) || time.Since(saved) >= saveInterval {
 			saved = time.Now()
 			if err := s.save(ctx); err != nil && ctx.Err() == nil {
 				s.env.Logger.Warn("failover: failed to store the watermarks, will retry", "error", err)
@@ -120,7 +120,7 @@ func (s *Service) persist(ctx context.Context) {
 				duty.Sleep(ctx, stepTimeout)
 			}
 		}
-	}
+	})
 }
 
 // load restores the stored watermarks. If the whole region was down, that time was an outage.
@@ -139,7 +139,7 @@ func (s *Service) load(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	leads := s.leadsCatalog()
+	leads := s.node.LeadsCatalog()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for id := range s.sourceIDs() {
@@ -188,7 +188,7 @@ func (s *Service) save(ctx context.Context) error {
 }
 
 func (s *Service) flush(ctx context.Context, final bool) {
-	if final || !s.leadsCatalog() || !s.env.System.Exists() {
+	if final || !s.node.LeadsCatalog() || !s.env.System.Exists() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second)

@@ -5,7 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/status"
 )
@@ -87,7 +86,7 @@ func (s *Surveys) refresh() (newest, previous map[string]*surveyRun) {
 		if n == nil || s.ctx.Err() != nil {
 			continue
 		}
-		if g, ok := n.Host().Group(cluster.CatalogGroup); !ok || !g.IsLeader() {
+		if !n.LeadsCatalog() {
 			continue
 		}
 		newest[name], previous[name] = s.newest[name], s.previous[name]
