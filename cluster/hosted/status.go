@@ -7,41 +7,25 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/status"
-	"github.com/roundtabledb/roundtable/storage/command"
 )
-
-// Status is one cluster as this process sees it.
-type Status struct {
-	Name           string        `json:"name"`
-	Regions        []string      `json:"regions"`
-	ClusterVersion command.Level `json:"clusterVersion,omitempty"`
-	// NotReady is why this process's member is not ready.
-	NotReady string `json:"notReady,omitempty"`
-	// Misplaced lists the groups that violate the rule of one voter per region.
-	Misplaced []cluster.GroupID `json:"misplaced,omitempty"`
-	// Redundancy says how well the cluster's partitions are replicated.
-	Redundancy status.Redundancy `json:"redundancy,omitzero"`
-	// Nodes is empty until this process has joined the cluster, unless its member has findings.
-	Nodes []status.Node `json:"nodes"`
-}
 
 // Status asks the nodes of every cluster. The result is in the order of the list.
 //
 // For a node that is leaving the region, Assigned in the first status covers all clusters, so it
 // reaches zero only when the node can be switched off.
-func (l List) Status(ctx context.Context) []Status {
-	all := duty.Map(l, func(c Cluster) Status { return statusOf(ctx, c) })
+func (l List) Status(ctx context.Context) []status.Cluster {
+	all := duty.Map(l, func(c Cluster) status.Cluster { return statusOf(ctx, c) })
 	for i := range all[0].Nodes {
 		host := &all[0].Nodes[i]
 		for j := 1; j < len(l) && host.Leaving != ""; j++ {
-			host.Assigned += all[j].remaining(l[j].MemberID(host.ID))
+			host.Assigned += remaining(all[j], l[j].MemberID(host.ID))
 		}
 	}
 	return all
 }
 
-func statusOf(ctx context.Context, c Cluster) Status {
-	s := Status{Name: c.Name(), Regions: c.Regions(), Redundancy: status.Redundancy{Unchecked: notRunning}}
+func statusOf(ctx context.Context, c Cluster) status.Cluster {
+	s := status.Cluster{Name: c.Name(), Regions: c.Regions(), Redundancy: status.Redundancy{Unchecked: notRunning}}
 	if err := c.Ready(); err != nil {
 		s.NotReady = err.Error()
 	}
@@ -60,7 +44,7 @@ func statusOf(ctx context.Context, c Cluster) Status {
 }
 
 // remaining is how many peers a leaving member still holds. It is at least 1 while that is unknown.
-func (s Status) remaining(id cluster.NodeID) int {
+func remaining(s status.Cluster, id cluster.NodeID) int {
 	if len(s.Nodes) == 0 {
 		return 1
 	}
@@ -69,14 +53,14 @@ func (s Status) remaining(id cluster.NodeID) int {
 		return 0
 	}
 	member := s.Nodes[at]
-	if member.Leaving == "" || !member.Reachable && !s.stable() {
+	if member.Leaving == "" || !member.Reachable && !stable(s) {
 		return max(member.Assigned, 1)
 	}
 	return max(member.Assigned, len(member.Peers))
 }
 
 // stable reports whether every group has a leader and no membership change in progress.
-func (s Status) stable() bool {
+func stable(s status.Cluster) bool {
 	groups := map[cluster.GroupID]bool{}
 	for _, n := range s.Nodes {
 		for _, p := range n.Peers {

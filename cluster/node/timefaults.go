@@ -5,24 +5,12 @@ import (
 	"maps"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/clock"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/cluster/versionreset"
 )
 
-// ClockReport is how a node's time compares with other regions, and what that does to the tables of
-// which it leads a partition.
-type ClockReport struct {
-	// Remotes is the clocks of the other regions, by name.
-	Remotes map[string]clock.Remote `json:"remotes,omitempty"`
-	// TTLSuspended is why no item expires, by table.
-	TTLSuspended map[string]string `json:"ttlSuspended,omitempty"`
-	// VersionsAhead is how far new item versions are in the future, by table. It lists the tables that
-	// need ResetVersions.
-	VersionsAhead map[string]time.Duration `json:"versionsAheadNanos,omitempty"`
-}
-
 // ClockReport describes the node as it is now. TTLSuspended includes the tables of its embedded nodes.
-func (n *Node) ClockReport() ClockReport {
+func (n *Node) ClockReport() status.ClockReport {
 	r := n.time.report()
 	for _, embedded := range n.processNodes()[1:] {
 		maps.Copy(r.TTLSuspended, embedded.time.report().TTLSuspended)

@@ -10,6 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/clock"
 	"github.com/roundtabledb/roundtable/cluster/host"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
@@ -114,8 +115,8 @@ func (k *timekeeper) passed(t *catalog.Table) (time.Time, string) {
 	return k.clock.Passed(t.Global.Others(k.region))
 }
 
-func (k *timekeeper) report() ClockReport {
-	r := ClockReport{Remotes: k.clock.Remotes(), TTLSuspended: map[string]string{}, VersionsAhead: map[string]time.Duration{}}
+func (k *timekeeper) report() status.ClockReport {
+	r := status.ClockReport{Remotes: k.clock.Remotes(), TTLSuspended: map[string]string{}, VersionsAhead: map[string]time.Duration{}}
 	now, err := k.clock.Now()
 	if err != nil {
 		return r

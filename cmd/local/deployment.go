@@ -16,7 +16,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cmd/trial"
 	"github.com/roundtabledb/roundtable/cmd/wan"
-	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 )
 
 // Regions are the names of a deployment's regions, as far as it has that many.
@@ -245,18 +245,18 @@ func Kill(nodes ...*Node) error {
 func each(nodes []*Node, do func(*Node) error) error { return errors.Join(duty.Map(nodes, do)...) }
 
 // Status is what a node of the region that runs says of it.
-func (r *Region) Status(ctx context.Context) (process.Status, error) {
+func (r *Region) Status(ctx context.Context) (status.Status, error) {
 	err := fmt.Errorf("no node of region %s is running", r.Name)
 	for _, n := range r.Nodes {
 		if !n.Running() {
 			continue
 		}
-		var s process.Status
+		var s status.Status
 		if s, err = n.Status(ctx); err == nil {
 			return s, nil
 		}
 	}
-	return process.Status{}, err
+	return status.Status{}, err
 }
 
 // Leader is the node that leads a table's first partition.
@@ -273,7 +273,7 @@ func (r *Region) Leader(ctx context.Context, table string) (*Node, error) {
 	return leader, err
 }
 
-func leaderOf(s process.Status, table string) cluster.NodeID {
+func leaderOf(s status.Status, table string) cluster.NodeID {
 	for _, t := range s.Tables {
 		if t.Name == table && len(t.Partitions) > 0 {
 			return t.Partitions[0].Leader

@@ -9,7 +9,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/cmd/trial"
-	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 )
 
 // Node is one `roundtable serve`, which may be stopped and started again. Its
@@ -97,7 +97,7 @@ func (n *Node) Try(ahead, sync time.Duration) error {
 }
 
 // Status is what the node says of its region.
-func (n *Node) Status(ctx context.Context) (process.Status, error) {
+func (n *Node) Status(ctx context.Context) (status.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	s, err := operations.Status(ctx, n.Operations)

@@ -14,7 +14,7 @@ import (
 	"strings"
 
 	"github.com/roundtabledb/roundtable/cluster/errcode"
-	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 )
 
 // Refusal is an error response of the operations port.
@@ -142,7 +142,7 @@ func Send(ctx context.Context, method, endpoint, path string, request, into any)
 }
 
 // Status returns a node's status report for its region.
-func Status(ctx context.Context, endpoint string) (s process.Status, err error) {
+func Status(ctx context.Context, endpoint string) (s status.Status, err error) {
 	body, err := Ask(ctx, http.MethodGet, endpoint, "/status")
 	if err != nil {
 		return s, err

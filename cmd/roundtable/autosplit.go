@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/roundtabledb/roundtable/cluster/autosplit"
-	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 )
 
 // minPartitionBytes holds two items of the maximum size.
@@ -66,7 +66,7 @@ func (b *partitionBytes) Set(value string) error {
 }
 
 // showSplits prints the splits in progress, and hot keys.
-func showSplits(w io.Writer, s process.Status, now time.Time) {
+func showSplits(w io.Writer, s status.Status, now time.Time) {
 	if len(s.Splits) > 0 {
 		fmt.Fprintln(w, "\nSPLITTING TABLE\tGROUP\tINTO\tREASON\tFOR")
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/autosplit"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/status"
-	"github.com/roundtabledb/roundtable/region/process"
+	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
 )
 
 func TestPartitionBytesFlag(t *testing.T) {
@@ -41,8 +41,8 @@ func TestPartitionBytesFlag(t *testing.T) {
 func TestStatusShowsSplitsAndHotKeys(t *testing.T) {
 	now := time.Unix(1000, 0)
 	var out strings.Builder
-	s := process.Status{
-		Splits:  []process.SplitStatus{{Table: "t", Group: 2, Children: [2]cluster.GroupID{5, 6}, Reason: catalog.SplitSize, Began: now.Add(-time.Minute)}},
+	s := regionstatus.Status{
+		Splits:  []regionstatus.SplitStatus{{Table: "t", Group: 2, Children: [2]cluster.GroupID{5, 6}, Reason: catalog.SplitSize, Began: now.Add(-time.Minute)}},
 		HotKeys: []status.HotKey{{Table: "t", Group: 4, Hash: "0123456789abcdef", Share: 0.9, Reason: catalog.SplitLoad, Isolated: true}},
 	}
 	showSplits(&out, s, now)

@@ -16,6 +16,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/printable"
 	"github.com/roundtabledb/roundtable/region/process"
 )
@@ -143,8 +144,8 @@ was evacuated with --table is resumed with --table. The endpoint must be a node 
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var left struct {
-				Evacuations []process.Evacuation `json:"evacuations"`
-				Unchanged   bool                 `json:"unchanged,omitempty"`
+				Evacuations []status.Evacuation `json:"evacuations"`
+				Unchanged   bool                `json:"unchanged,omitempty"`
 			}
 			repeated := false // an earlier request may have made the change
 			err := w.wait(cmd, &left, func(_ url.Values, first bool) (string, string) {

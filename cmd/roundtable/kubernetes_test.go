@@ -16,8 +16,8 @@ import (
 	"testing/synctest"
 
 	"github.com/roundtabledb/roundtable/cluster/status"
+	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/opsguard"
-	"github.com/roundtabledb/roundtable/region/process"
 )
 
 func writeFilesIn(t *testing.T, dir string, files map[string]string) {
@@ -139,7 +139,7 @@ func TestKubernetesScaleDown(t *testing.T) {
 		"not joined":     {waiting: "two more nodes", want: "cannot tell"},
 	} {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			s := process.Status{Region: "eu", Node: "db-2", Waiting: c.waiting, Nodes: []status.Node{{ID: "db-2", Assigned: 1}, c.node}}
+			s := regionstatus.Status{Region: "eu", Node: "db-2", Waiting: c.waiting, Nodes: []status.Node{{ID: "db-2", Assigned: 1}, c.node}}
 			if err := json.NewEncoder(w).Encode(s); err != nil {
 				t.Error(err)
 			}
@@ -168,7 +168,7 @@ func TestKubernetesScaleDownSigns(t *testing.T) {
 		case !strings.Contains(r.Header.Get("Authorization"), "Credential=KNOWN/"):
 			w.WriteHeader(http.StatusForbidden)
 		default:
-			s := process.Status{Region: "eu", Node: "db-2", Nodes: []status.Node{{ID: "db-3", Leaving: "drained"}}}
+			s := regionstatus.Status{Region: "eu", Node: "db-2", Nodes: []status.Node{{ID: "db-3", Leaving: "drained"}}}
 			if err := json.NewEncoder(w).Encode(s); err != nil {
 				t.Error(err)
 			}
@@ -187,7 +187,7 @@ func TestKubernetesScaleDownSigns(t *testing.T) {
 // A certificate without the expected name must not pass for a region that is down.
 func TestKubernetesScaleDownNeedsTheCertificateName(t *testing.T) {
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		s := process.Status{Region: "eu", Node: "db-2", Nodes: []status.Node{{ID: "db-3", Leaving: "drained"}}}
+		s := regionstatus.Status{Region: "eu", Node: "db-2", Nodes: []status.Node{{ID: "db-3", Leaving: "drained"}}}
 		if err := json.NewEncoder(w).Encode(s); err != nil {
 			t.Error(err)
 		}

@@ -21,8 +21,8 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
+	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/auth"
-	"github.com/roundtabledb/roundtable/region/process"
 )
 
 // scaleDown is a StatefulSet that is about to shrink to a number of replicas.
@@ -117,7 +117,7 @@ func drained(n status.Node) bool {
 }
 
 // awaitRegionStatus retries until a node that has joined the region answers.
-func awaitRegionStatus(ctx context.Context, endpoint, keyFile string, wait time.Duration) (process.Status, error) {
+func awaitRegionStatus(ctx context.Context, endpoint, keyFile string, wait time.Duration) (regionstatus.Status, error) {
 	for giveUp := time.Now().Add(wait); ; {
 		s, err := askWithKeyFile(ctx, endpoint, keyFile)
 		if err == nil && (s.Waiting != "" || len(s.Nodes) == 0) {
@@ -131,7 +131,7 @@ func awaitRegionStatus(ctx context.Context, endpoint, keyFile string, wait time.
 
 // askWithKeyFile tries each key of a credentials file, because the nodes may not have loaded the newest
 // ones. It asks even if the file is unreadable, to tell a region that refuses from one that is not there.
-func askWithKeyFile(ctx context.Context, endpoint, keyFile string) (s process.Status, err error) {
+func askWithKeyFile(ctx context.Context, endpoint, keyFile string) (s regionstatus.Status, err error) {
 	var keys auth.Keys
 	text, unreadable := os.ReadFile(keyFile)
 	if unreadable == nil {

@@ -15,7 +15,6 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
@@ -137,7 +136,7 @@ func awaitNode(ctx context.Context, out io.Writer, endpoint string, id cluster.N
 
 // strongObstacles has a line for each multi-region cluster that cannot move peers. It does not go
 // by readiness: a node without a peer stays ready when the cluster loses its quorum.
-func strongObstacles(clusters []hosted.Status) string {
+func strongObstacles(clusters []status.Cluster) string {
 	var lines strings.Builder
 	for _, c := range clusters {
 		var down []string

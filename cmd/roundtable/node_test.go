@@ -9,9 +9,8 @@ import (
 	"testing"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/status"
-	"github.com/roundtabledb/roundtable/region/process"
+	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
 )
 
 // The quorum is lost between two polls, while the count stays the same and the asked node is ready.
@@ -22,8 +21,8 @@ func TestDrainReportsALostStrongQuorum(t *testing.T) {
 			return
 		}
 		poll := polls.Add(1)
-		s := process.Status{Region: "us", Node: "b", Nodes: []status.Node{{ID: "a", Leaving: "drained", Assigned: 1}}}
-		s.StrongClusters = []hosted.Status{{Regions: []string{"ap", "eu", "us"}, Nodes: []status.Node{
+		s := regionstatus.Status{Region: "us", Node: "b", Nodes: []status.Node{{ID: "a", Leaving: "drained", Assigned: 1}}}
+		s.StrongClusters = []status.Cluster{{Regions: []string{"ap", "eu", "us"}, Nodes: []status.Node{
 			{ID: "a@ap"},
 			{ID: "a@eu", Reachable: poll == 1},
 			{ID: "a@us", Reachable: true, Peers: []status.Peer{{Group: cluster.CatalogGroup, Leads: poll == 1}}},
@@ -49,7 +48,7 @@ func TestNodeRemoveChecksTheRegion(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodPost {
 			changes.Add(1)
-		} else if err := json.NewEncoder(w).Encode(process.Status{Region: "us", Node: "b"}); err != nil {
+		} else if err := json.NewEncoder(w).Encode(regionstatus.Status{Region: "us", Node: "b"}); err != nil {
 			t.Error(err)
 		}
 	}))

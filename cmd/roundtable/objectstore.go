@@ -13,8 +13,8 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
-	"github.com/roundtabledb/roundtable/region/process"
 )
 
 // objectStoreFlags adds the flags that locate the archive.
@@ -99,7 +99,7 @@ func defaultStore(c *objstore.Config, dataDir string) (cleanup func(), err error
 }
 
 // showObjectStore prints each node's view of the object store, if any node has one.
-func showObjectStore(w io.Writer, s process.Status) {
+func showObjectStore(w io.Writer, s status.Status) {
 	if len(s.ObjectStore) == 0 {
 		return
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
-	"github.com/roundtabledb/roundtable/region/process"
+	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/server"
 )
 
@@ -89,7 +89,7 @@ func (o *purgeOptions) runAllDeleted(ctx context.Context, out, progress io.Write
 	if _, err := o.kinds("all deleted tables"); err != nil {
 		return nil, err
 	}
-	status, err := operations.Get[process.Status]("/status").Do(ctx, o.endpoint)
+	status, err := operations.Get[regionstatus.Status]("/status").Do(ctx, o.endpoint)
 	if err != nil {
 		return nil, err
 	}
@@ -142,7 +142,7 @@ func (o *purgeOptions) run(ctx context.Context, table string, out, progress io.W
 }
 
 // showRetained is the part of "roundtable status" that lists what a purge could free.
-func showRetained(w io.Writer, tables []process.TableStatus) {
+func showRetained(w io.Writer, tables []regionstatus.TableStatus) {
 	if len(tables) > 0 {
 		fmt.Fprintln(w, "\nRETAINED (see roundtable purge)\tSTATUS\tSTREAM RECORDS\tSTREAM BYTES\tCONFLICTS")
 	}
@@ -152,7 +152,7 @@ func showRetained(w io.Writer, tables []process.TableStatus) {
 	}
 }
 
-func retainedBy(t process.TableStatus) (sum status.Retained) {
+func retainedBy(t regionstatus.TableStatus) (sum status.Retained) {
 	for _, p := range slices.Concat(t.Retired, t.Partitions) {
 		sum.StreamRecords += p.Retained.StreamRecords
 		sum.StreamBytes += p.Retained.StreamBytes

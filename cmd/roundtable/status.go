@@ -14,12 +14,11 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/clock"
-	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
+	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/printable"
-	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
@@ -46,7 +45,7 @@ Each list starts with what needs attention. Long lists are cut short, unless you
 			if len(filter.tables) > 0 && (production || cli.WantsJSON(cmd)) {
 				return errors.New("--table cannot be used with --json or --production, which always cover all tables")
 			}
-			var all []process.Status
+			var all []regionstatus.Status
 			for _, e := range endpoints {
 				s, err := ask(cmd.Context(), e)
 				if err != nil {
@@ -80,7 +79,7 @@ Each list starts with what needs attention. Long lists are cut short, unless you
 	return cmd
 }
 
-func (f statusFilter) showRegions(out io.Writer, all []process.Status) error {
+func (f statusFilter) showRegions(out io.Writer, all []regionstatus.Status) error {
 	for i, s := range all {
 		if i > 0 {
 			fmt.Fprintln(out)
@@ -92,7 +91,7 @@ func (f statusFilter) showRegions(out io.Writer, all []process.Status) error {
 	return nil
 }
 
-func ask(ctx context.Context, endpoint string) (process.Status, error) {
+func ask(ctx context.Context, endpoint string) (regionstatus.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	s, err := operations.Status(ctx, endpoint)
@@ -100,7 +99,7 @@ func ask(ctx context.Context, endpoint string) (process.Status, error) {
 }
 
 // show prints a region as tables for people.
-func (f statusFilter) show(out io.Writer, status process.Status) error {
+func (f statusFilter) show(out io.Writer, status regionstatus.Status) error {
 	w, v := cli.NewTable(out), f.view(status)
 	s := v.Status
 	fmt.Fprintf(w, "REGION %s\treported by node %s\n\n", s.Region, s.Node)
@@ -176,7 +175,7 @@ func showTables(w io.Writer, partitions []partitionRow) {
 	}
 }
 
-func showConversions(w io.Writer, s process.Status) {
+func showConversions(w io.Writer, s regionstatus.Status) {
 	for _, t := range s.Tables {
 		if m := t.Move; m != nil {
 			fmt.Fprintf(w, "\nTable %s is moving into this region and still needs the others: %d%% copied\n", t.Name, m.Percent)
@@ -193,7 +192,7 @@ func sizeColumns(leader cluster.NodeID, items, bytes int64) string {
 }
 
 // showRemotes prints how far each other region is.
-func showRemotes(w io.Writer, s process.Status) {
+func showRemotes(w io.Writer, s regionstatus.Status) {
 	if len(s.Replication) > 0 {
 		fmt.Fprintln(w, "\nTO REGION\tLINKED NODES\tPENDING CHANGES\tLAG\tNOTES")
 		for _, r := range s.Replication {
@@ -201,7 +200,7 @@ func showRemotes(w io.Writer, s process.Status) {
 		}
 		var uncounted []string
 		for _, t := range s.Tables {
-			if len(t.Replicas) > 0 && slices.ContainsFunc(t.Partitions, func(p process.PartitionStatus) bool { return p.Leader == "" }) {
+			if len(t.Replicas) > 0 && slices.ContainsFunc(t.Partitions, func(p regionstatus.PartitionStatus) bool { return p.Leader == "" }) {
 				uncounted = append(uncounted, t.Name)
 			}
 		}
@@ -212,7 +211,7 @@ func showRemotes(w io.Writer, s process.Status) {
 }
 
 // showStrongCluster prints the members of a cluster that stores strong tables.
-func showStrongCluster(w io.Writer, c hosted.Status) {
+func showStrongCluster(w io.Writer, c status.Cluster) {
 	fmt.Fprintf(w, "\nSTRONG TABLES OF %s\n\nNODE\tSTATE\tPEERS\tVERSION\n", strings.Join(c.Regions, ", "))
 	for _, n := range c.Nodes {
 		state := "up"
@@ -256,7 +255,7 @@ func showClusterVersion(w io.Writer, version command.Level, held bool, nodes []s
 }
 
 // news is what has happened to another region.
-func news(r process.RemoteStatus) string {
+func news(r regionstatus.RemoteStatus) string {
 	var all []string
 	if !r.FoundedAnew.IsZero() {
 		all = append(all, "bootstrapped again, first seen at "+r.FoundedAnew.Format(time.RFC3339))

@@ -5,11 +5,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 )
 
 func TestStatusShowsDiskUsage(t *testing.T) {
-	var s process.Status
+	var s status.Status
 	if err := json.Unmarshal([]byte(`{"nodes": [{"id": "unmeasured", "reachable": true}, {"id": "a",
 		"disk": {"usage": {"totalBytes": 30, "walBytes": 10, "ageSeconds": 90, "estimated": {"itemBytes": 20}}}}]}`), &s); err != nil {
 		t.Fatal(err)

@@ -6,13 +6,14 @@ import (
 	"io"
 	"strings"
 
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
 var errDegraded = errors.New("degraded")
 
 // checkRegions returns errDegraded with all causes, or nil.
-func checkRegions(all []process.Status) error {
+func checkRegions(all []status.Status) error {
 	var text strings.Builder
 	for _, s := range all {
 		for _, p := range s.Problems {

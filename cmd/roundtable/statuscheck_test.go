@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 )
 
 func TestStatusCheck(t *testing.T) {
@@ -19,11 +19,11 @@ func TestStatusCheck(t *testing.T) {
 		`{"problems": [{"severity": "notice"}]}`:                                "",
 		`{"problems": [{"severity": "new", "code": "new", "message": "text"}]}`: "text [new]",
 	} {
-		var s process.Status
+		var s status.Status
 		if err := json.Unmarshal([]byte(change), &s); err != nil {
 			t.Fatal(err)
 		}
-		err := checkRegions([]process.Status{s})
+		err := checkRegions([]status.Status{s})
 		if (err == nil) != (want == "") || err != nil && (exitStatus(err) != 69 || !strings.Contains(err.Error(), want)) {
 			t.Errorf("%s: got %v, want %q", change, err, want)
 		}

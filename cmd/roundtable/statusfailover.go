@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 )
 
-func showEvacuations(w io.Writer, all []process.Evacuation) {
+func showEvacuations(w io.Writer, all []status.Evacuation) {
 	for _, e := range all {
 		fmt.Fprintf(w, "Warning: %s\n", describeEvacuation(e))
 	}
@@ -18,7 +18,7 @@ func showEvacuations(w io.Writer, all []process.Evacuation) {
 	}
 }
 
-func describeEvacuation(e process.Evacuation) string {
+func describeEvacuation(e status.Evacuation) string {
 	what := "the region"
 	if e.Table != "" {
 		what = "table " + e.Table
@@ -27,7 +27,7 @@ func describeEvacuation(e process.Evacuation) string {
 }
 
 // showWatermarks prints how complete the region's replicas are.
-func showWatermarks(out io.Writer, all []process.Watermark) {
+func showWatermarks(out io.Writer, all []status.Watermark) {
 	if len(all) > 0 {
 		fmt.Fprintln(out, "\nTABLE\tFROM REGION\tCOMPLETE THROUGH\tSTALENESS\tNOTES")
 	}

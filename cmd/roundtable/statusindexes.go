@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 )
 
 // showIndexes prints the partitioned indexes.
-func showIndexes(w io.Writer, s process.Status) {
+func showIndexes(w io.Writer, s status.Status) {
 	if len(s.PartitionedIndexes) > 0 {
 		fmt.Fprintln(w, "\nPARTITIONED INDEX\tPHASE\tPARTITIONS\tENTRIES\tBYTES\tLAG\tNOTES")
 	}
@@ -36,7 +36,7 @@ func showIndexes(w io.Writer, s process.Status) {
 	}
 }
 
-func showVectorIndexes(w io.Writer, s process.Status) {
+func showVectorIndexes(w io.Writer, s status.Status) {
 	if len(s.VectorIndexes) > 0 {
 		fmt.Fprintln(w, "\nVECTOR INDEX\tSTATE\tPEERS INDEXED\tENTRIES (ALL PEERS)\tBYTES\tQUEUED\tLAG")
 	}
@@ -46,7 +46,7 @@ func showVectorIndexes(w io.Writer, s process.Status) {
 	}
 }
 
-func vectorIndexState(x process.VectorIndexStatus) string {
+func vectorIndexState(x status.VectorIndexStatus) string {
 	if x.Backfilling {
 		return "backfilling"
 	}

@@ -10,11 +10,11 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/status"
-	"github.com/roundtabledb/roundtable/region/process"
+	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
 )
 
 // allNodes lists the nodes of a region, followed by those of its strong tables' clusters.
-func allNodes(s process.Status) []status.Node {
+func allNodes(s regionstatus.Status) []status.Node {
 	nodes := slices.Clone(s.Nodes)
 	for _, c := range s.StrongClusters {
 		nodes = append(nodes, c.Nodes...)
@@ -23,7 +23,7 @@ func allNodes(s process.Status) []status.Node {
 }
 
 // showIntegrity prints when each node last checked its data, and its latest repair.
-func showIntegrity(w io.Writer, s process.Status, now time.Time) {
+func showIntegrity(w io.Writer, s regionstatus.Status, now time.Time) {
 	fmt.Fprintln(w, "\nINTEGRITY\tLAST SCRUB\tLAST COMPARISON\tFINDINGS")
 	for _, n := range allNodes(s) {
 		if i := n.Integrity; i.Scrub == (status.Check{}) && i.Comparison == (status.Check{}) && len(i.Findings) == 0 {

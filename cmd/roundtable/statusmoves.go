@@ -6,7 +6,6 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/region/printable"
 )
@@ -39,7 +38,7 @@ func moveWaits(nodes []status.Node, only cluster.NodeID) string {
 }
 
 // strongMoveWaits is moveWaits for the leaving members that a region has in multi-region clusters.
-func strongMoveWaits(clusters []hosted.Status, region string) string {
+func strongMoveWaits(clusters []status.Cluster, region string) string {
 	var lines strings.Builder
 	for _, c := range clusters {
 		for _, n := range c.Nodes {

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/roundtabledb/roundtable/cluster/status"
-	"github.com/roundtabledb/roundtable/region/process"
+	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
 )
 
 func TestStatusShowsWhyADrainWaits(t *testing.T) {
@@ -14,7 +14,7 @@ func TestStatusShowsWhyADrainWaits(t *testing.T) {
 		{ID: "b", Reachable: true, Leaving: "drained", Peers: make([]status.Peer, 2)},
 	}
 	var out strings.Builder
-	if err := new(statusFilter).show(&out, process.Status{Nodes: nodes}); err != nil {
+	if err := new(statusFilter).show(&out, regionstatus.Status{Nodes: nodes}); err != nil {
 		t.Fatal(err)
 	}
 	const drain = "Waiting to move 2 partitions off node b: no space\n"

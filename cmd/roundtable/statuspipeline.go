@@ -9,13 +9,12 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/roundtabledb/roundtable/region/pipeline/backup"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/printable"
-	"github.com/roundtabledb/roundtable/region/process"
 )
 
 // showPITR prints the archive of each table with point-in-time recovery, and its gaps.
-func showPITR(w io.Writer, s process.Status) {
+func showPITR(w io.Writer, s status.Status) {
 	if len(s.PITR) == 0 {
 		return
 	}
@@ -38,13 +37,13 @@ func showPITR(w io.Writer, s process.Status) {
 	}
 }
 
-func pitrState(t backup.TableStats) string {
+func pitrState(t status.PITRStatus) string {
 	switch {
 	case t.Error != "":
 		return "failing: " + oneLine(t.Error)
 	case t.Archived.IsZero():
 		return "not yet reported by the catalog leader"
-	case slices.ContainsFunc(t.Gaps, func(g backup.Gap) bool { return g.To.IsZero() }):
+	case slices.ContainsFunc(t.Gaps, func(g status.ArchiveGap) bool { return g.To.IsZero() }):
 		return "interrupted"
 	case t.Snapshotting:
 		return "taking a snapshot"
@@ -53,7 +52,7 @@ func pitrState(t backup.TableStats) string {
 }
 
 // showArchiveHealth prints how many backups have been verified.
-func showArchiveHealth(w io.Writer, h *backup.Health) {
+func showArchiveHealth(w io.Writer, h *status.ArchiveHealth) {
 	if h == nil || h.Archives == 0 {
 		return
 	}
@@ -62,7 +61,7 @@ func showArchiveHealth(w io.Writer, h *backup.Health) {
 }
 
 // showActiveJobs prints how many jobs of each kind are unfinished.
-func showActiveJobs(w io.Writer, s process.Status) {
+func showActiveJobs(w io.Writer, s status.Status) {
 	if len(s.Jobs) == 0 {
 		return
 	}
@@ -79,7 +78,7 @@ func oneLine(text string) string {
 }
 
 // showDestinations prints the lag of each integration, Kafka or Kinesis destination and enabled trigger.
-func showDestinations(w io.Writer, s process.Status) {
+func showDestinations(w io.Writer, s status.Status) {
 	if len(s.Destinations) == 0 {
 		return
 	}
@@ -89,7 +88,7 @@ func showDestinations(w io.Writer, s process.Status) {
 	}
 }
 
-func destinationState(d process.DestinationStatus) string {
+func destinationState(d status.Destination) string {
 	switch {
 	case !d.Failing && d.Kind == "kafka" && d.Loading:
 		return fmt.Sprintf("sending existing items: %d%%", int(100*d.Progress))

@@ -7,27 +7,26 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/status"
-	"github.com/roundtabledb/roundtable/region/pipeline/backup"
+	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
-	"github.com/roundtabledb/roundtable/region/process"
 )
 
 func TestStatusShowsBackups(t *testing.T) {
 	at := time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC)
 	var out strings.Builder
-	err := new(statusFilter).show(&out, process.Status{
+	err := new(statusFilter).show(&out, regionstatus.Status{
 		Nodes: []status.Node{{ID: "a", Reachable: true}, {ID: "b", Reachable: true}, {ID: "c", Reachable: true}},
 		ObjectStore: map[cluster.NodeID]objstore.Health{
 			"a": {URL: "s3://b", State: objstore.OK},
 			"b": {URL: "s3://b", State: objstore.Failing, Since: at, Error: "bad\r\ngateway"},
 		},
-		PITR: []backup.TableStats{
+		PITR: []regionstatus.PITRStatus{
 			{Table: "fine", Days: 35, Archived: at, Lag: 12 * time.Second},
-			{Table: "late", Days: 7, Archived: at, Lag: time.Hour, Error: "disk full", Gaps: []backup.Gap{{From: at, Reason: "overflow"}}},
+			{Table: "late", Days: 7, Archived: at, Lag: time.Hour, Error: "disk full", Gaps: []regionstatus.ArchiveGap{{From: at, Reason: "overflow"}}},
 			{Table: "new", Days: 1},
 		},
-		Jobs: map[string]process.JobCount{"backup": {Active: 2, Retrying: 1}},
-		Destinations: []process.DestinationStatus{
+		Jobs: map[string]regionstatus.JobCount{"backup": {Active: 2, Retrying: 1}},
+		Destinations: []regionstatus.Destination{
 			{Kind: "integration", Name: "sales", Table: "fine", Lag: 20 * time.Second},
 			{Kind: "trigger", Name: "id", Table: "late", Lag: time.Minute, Failing: true},
 		},

@@ -15,6 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/printable"
 	"github.com/roundtabledb/roundtable/region/process"
 )
@@ -35,7 +36,7 @@ type productionResult struct {
 }
 
 // checkProduction prints the results for the regions, whose statuses came from the endpoints.
-func checkProduction(cmd *cobra.Command, endpoints []string, statuses []process.Status) error {
+func checkProduction(cmd *cobra.Command, endpoints []string, statuses []status.Status) error {
 	var results []productionResult
 	var verdict error
 	for i, s := range statuses {
@@ -50,7 +51,7 @@ func checkProduction(cmd *cobra.Command, endpoints []string, statuses []process.
 	return errors.Join(cli.PrintResult(cmd, results, showProduction), verdict)
 }
 
-func productionResultOf(ctx context.Context, endpoint string, s process.Status) productionResult {
+func productionResultOf(ctx context.Context, endpoint string, s status.Status) productionResult {
 	r := productionResult{Region: s.Region, Checked: []cluster.NodeID{}, Findings: []process.ProductionFinding{}, Unchecked: []process.ProductionFinding{}}
 	for _, p := range s.Problems {
 		if p.Degrades() {

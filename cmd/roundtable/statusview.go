@@ -10,7 +10,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/status"
-	"github.com/roundtabledb/roundtable/region/pipeline/backup"
+	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -33,14 +33,14 @@ func (f statusFilter) matches(table string) bool {
 }
 
 // check fails if a pattern selects nothing, because an empty list would look like a healthy table.
-func (f statusFilter) check(regions []process.Status) error {
+func (f statusFilter) check(regions []regionstatus.Status) error {
 	for _, pattern := range f.tables {
 		if _, err := path.Match(pattern, ""); err != nil {
 			return fmt.Errorf("invalid --table %q: %w", pattern, err)
 		}
 		one := statusFilter{tables: []string{pattern}}
-		if !slices.ContainsFunc(regions, func(s process.Status) bool {
-			return s.Waiting != "" || slices.ContainsFunc(slices.Concat(withSystemTable(s), s.DeletedTables), func(t process.TableStatus) bool { return one.matches(t.Name) })
+		if !slices.ContainsFunc(regions, func(s regionstatus.Status) bool {
+			return s.Waiting != "" || slices.ContainsFunc(slices.Concat(withSystemTable(s), s.DeletedTables), func(t regionstatus.TableStatus) bool { return one.matches(t.Name) })
 		}) {
 			return fmt.Errorf("no table matches --table %q", pattern)
 		}
@@ -48,22 +48,22 @@ func (f statusFilter) check(regions []process.Status) error {
 	return nil
 }
 
-func withSystemTable(s process.Status) []process.TableStatus {
-	return append([]process.TableStatus{{Name: catalog.SystemTableName, Status: catalog.Active, Partitions: s.System}}, s.Tables...)
+func withSystemTable(s regionstatus.Status) []regionstatus.TableStatus {
+	return append([]regionstatus.TableStatus{{Name: catalog.SystemTableName, Status: catalog.Active, Partitions: s.System}}, s.Tables...)
 }
 
 // partitionRow is a partition with its table.
 type partitionRow struct {
-	table *process.TableStatus
-	process.PartitionStatus
+	table *regionstatus.TableStatus
+	regionstatus.PartitionStatus
 }
 
 // statusView is the part of a status that is printed. In each list, the rows that need attention come first.
 type statusView struct {
-	process.Status
+	regionstatus.Status
 	partitions []partitionRow
 	// retaining is the tables that retain records, the largest first.
-	retaining []process.TableStatus
+	retaining []regionstatus.TableStatus
 
 	filter statusFilter
 	// troubled has the tables that a problem names.
@@ -72,7 +72,7 @@ type statusView struct {
 	omitted []string
 }
 
-func (f statusFilter) view(s process.Status) *statusView {
+func (f statusFilter) view(s regionstatus.Status) *statusView {
 	v := &statusView{Status: s, filter: f, troubled: map[string]bool{}}
 	var problems int
 	if v.Problems = v.pickProblems(s.Problems, &problems); problems > 0 {
@@ -86,24 +86,28 @@ func (f statusFilter) view(s process.Status) *statusView {
 	v.partitions = pick(v, v.partitions, shownPartitions, "partition", func(p partitionRow) (string, bool) {
 		return p.table.Name, p.Leader == "" || p.Behind > 0 || p.table.Status != catalog.Active
 	})
-	v.retaining = slices.DeleteFunc(slices.Concat(s.Tables, s.DeletedTables), func(t process.TableStatus) bool { return retainedBy(t) == status.Retained{} })
-	slices.SortStableFunc(v.retaining, func(a, b process.TableStatus) int {
+	v.retaining = slices.DeleteFunc(slices.Concat(s.Tables, s.DeletedTables), func(t regionstatus.TableStatus) bool { return retainedBy(t) == status.Retained{} })
+	slices.SortStableFunc(v.retaining, func(a, b regionstatus.TableStatus) int {
 		return cmp.Compare(retainedBy(b).StreamBytes, retainedBy(a).StreamBytes)
 	})
-	v.retaining = pick(v, v.retaining, shownRows, "retention row", func(t process.TableStatus) (string, bool) { return t.Name, false })
-	v.Splits = pick(v, s.Splits, shownRows, "split", func(x process.SplitStatus) (string, bool) { return x.Table, false })
+	v.retaining = pick(v, v.retaining, shownRows, "retention row", func(t regionstatus.TableStatus) (string, bool) { return t.Name, false })
+	v.Splits = pick(v, s.Splits, shownRows, "split", func(x regionstatus.SplitStatus) (string, bool) { return x.Table, false })
 	v.HotKeys = pick(v, s.HotKeys, shownRows, "hot key", func(k status.HotKey) (string, bool) { return k.Table, false })
-	v.PartitionedIndexes = pick(v, s.PartitionedIndexes, shownRows, "partitioned index row", func(x process.IndexStatus) (string, bool) {
+	v.PartitionedIndexes = pick(v, s.PartitionedIndexes, shownRows, "partitioned index row", func(x regionstatus.IndexStatus) (string, bool) {
 		return x.Table, x.Phase != catalog.IndexActive || x.Damage != ""
 	})
-	v.VectorIndexes = pick(v, s.VectorIndexes, shownRows, "vector index row", func(x process.VectorIndexStatus) (string, bool) {
+	v.VectorIndexes = pick(v, s.VectorIndexes, shownRows, "vector index row", func(x regionstatus.VectorIndexStatus) (string, bool) {
 		return x.Table, vectorIndexState(x) != "active"
 	})
-	v.PITR = pick(v, s.PITR, shownRows, "PITR archive", func(t backup.TableStats) (string, bool) { return t.Table, pitrState(t) != "ok" || len(t.Gaps) > 0 })
-	v.Destinations = pick(v, s.Destinations, shownRows, "destination", func(d process.DestinationStatus) (string, bool) { return d.Table, d.Failing || d.Loading })
-	v.Watermarks = pick(v, s.Watermarks, shownRows, "watermark", func(w process.Watermark) (string, bool) { return w.Table, w.State != "CURRENT" || w.Refilling != "" })
+	v.PITR = pick(v, s.PITR, shownRows, "PITR archive", func(t regionstatus.PITRStatus) (string, bool) {
+		return t.Table, pitrState(t) != "ok" || len(t.Gaps) > 0
+	})
+	v.Destinations = pick(v, s.Destinations, shownRows, "destination", func(d regionstatus.Destination) (string, bool) { return d.Table, d.Failing || d.Loading })
+	v.Watermarks = pick(v, s.Watermarks, shownRows, "watermark", func(w regionstatus.Watermark) (string, bool) {
+		return w.Table, w.State != "CURRENT" || w.Refilling != ""
+	})
 	if len(f.tables) > 0 {
-		v.Tables = slices.DeleteFunc(slices.Clone(s.Tables), func(t process.TableStatus) bool { return !f.matches(t.Name) })
+		v.Tables = slices.DeleteFunc(slices.Clone(s.Tables), func(t regionstatus.TableStatus) bool { return !f.matches(t.Name) })
 	}
 	return v
 }

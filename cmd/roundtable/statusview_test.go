@@ -12,19 +12,19 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/status"
-	"github.com/roundtabledb/roundtable/region/pipeline/backup"
+	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
 // largeRegion has the tables t000 to t535. Some of the last need attention.
-func largeRegion() process.Status {
-	s := process.Status{Region: "eu"}
+func largeRegion() regionstatus.Status {
+	s := regionstatus.Status{Region: "eu"}
 	for i := range 536 {
 		name := fmt.Sprintf("t%03d", i)
-		partition := process.PartitionStatus{Leader: "a", Items: 4, Retained: status.Retained{StreamBytes: 1}}
-		s.Tables = append(s.Tables, process.TableStatus{Name: name, Status: catalog.Active, Partitions: []process.PartitionStatus{partition}})
-		s.PITR = append(s.PITR, backup.TableStats{Table: name, Archived: time.Unix(1, 0)})
-		s.Watermarks = append(s.Watermarks, process.Watermark{Table: name, Source: "us", State: "CURRENT"})
+		partition := regionstatus.PartitionStatus{Leader: "a", Items: 4, Retained: status.Retained{StreamBytes: 1}}
+		s.Tables = append(s.Tables, regionstatus.TableStatus{Name: name, Status: catalog.Active, Partitions: []regionstatus.PartitionStatus{partition}})
+		s.PITR = append(s.PITR, regionstatus.PITRStatus{Table: name, Archived: time.Unix(1, 0)})
+		s.Watermarks = append(s.Watermarks, regionstatus.Watermark{Table: name, Source: "us", State: "CURRENT"})
 		if i < 50 {
 			s.Problems = append(s.Problems, process.Problem{Code: "hot_key", Severity: "notice", Message: "hot in table " + name, Tables: []string{name}})
 		}

@@ -6,12 +6,12 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 )
 
 // showReplicaWaits prints why links are down and what replicas are waiting for. Each reason appears
 // once, with its tables.
-func showReplicaWaits(w io.Writer, s process.Status) {
+func showReplicaWaits(w io.Writer, s status.Status) {
 	tables := map[string][]string{}
 	for _, r := range s.Replication {
 		if r.LinkProblem != "" {

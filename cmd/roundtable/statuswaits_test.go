@@ -4,13 +4,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 )
 
 func TestStatusShowsEachWaitOnce(t *testing.T) {
-	s := process.Status{Replication: []process.RemoteStatus{{Region: "ap", LinkProblem: "eu cannot reach ap"}}}
+	s := status.Status{Replication: []status.RemoteStatus{{Region: "ap", LinkProblem: "eu cannot reach ap"}}}
 	for _, name := range []string{"a", "b", "c", "d", "e"} {
-		s.Tables = append(s.Tables, process.TableStatus{Name: name, Waits: map[string][]string{"us": {"us has paused"}, "sa": {"us has paused"}}})
+		s.Tables = append(s.Tables, status.TableStatus{Name: name, Waits: map[string][]string{"us": {"us has paused"}, "sa": {"us has paused"}}})
 	}
 	var out strings.Builder
 	if err := new(statusFilter).show(&out, s); err != nil {

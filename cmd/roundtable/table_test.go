@@ -14,7 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/cluster/status"
-	"github.com/roundtabledb/roundtable/region/process"
+	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/server"
 )
 
@@ -116,11 +116,11 @@ func TestNearlyEmptyPartitionsSplitByHashRange(t *testing.T) {
 }
 
 func TestStatusCountsRecordsOfRetiredPartitions(t *testing.T) {
-	holding := func(records uint64) []process.PartitionStatus {
-		return []process.PartitionStatus{{Retained: status.Retained{StreamRecords: records}}}
+	holding := func(records uint64) []regionstatus.PartitionStatus {
+		return []regionstatus.PartitionStatus{{Retained: status.Retained{StreamRecords: records}}}
 	}
 	var out strings.Builder
-	showRetained(&out, []process.TableStatus{{Name: "orders", Partitions: holding(1), Retired: holding(40)}})
+	showRetained(&out, []regionstatus.TableStatus{{Name: "orders", Partitions: holding(1), Retired: holding(40)}})
 	if !strings.Contains(out.String(), "\t41\t") {
 		t.Errorf("printed %q", out.String())
 	}

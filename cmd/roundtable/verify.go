@@ -19,7 +19,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
-	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/server"
 )
 
@@ -203,7 +203,7 @@ func followVerification(ctx context.Context, endpoint, path string, show func(in
 
 // awaitFindings returns the findings in the status that are new or not repaired. It waits for a
 // node that restarts, and stops at the first new finding or after the given number of answers.
-func awaitFindings(ctx context.Context, endpoint string, before process.Status, attempts int) []checkresult.Finding {
+func awaitFindings(ctx context.Context, endpoint string, before status.Status, attempts int) []checkresult.Finding {
 	ctx, cancel := context.WithTimeout(ctx, verifySilence)
 	defer cancel()
 	known := findingsOf(before)
@@ -221,7 +221,7 @@ func awaitFindings(ctx context.Context, endpoint string, before process.Status, 
 	return slices.DeleteFunc(found, func(f checkresult.Finding) bool { return f.State == checkresult.Repaired && !isNew(f) })
 }
 
-func findingsOf(s process.Status) (all []checkresult.Finding) {
+func findingsOf(s status.Status) (all []checkresult.Finding) {
 	for _, n := range allNodes(s) {
 		all = append(all, n.Integrity.Findings...)
 	}

@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/checkresult"
-	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/integrity"
 	"github.com/roundtabledb/roundtable/cluster/status"
+	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/region/server"
 )
@@ -71,7 +71,7 @@ func TestVerifyReportsEveryOutcome(t *testing.T) {
 			if c.restarts && called.Load() {
 				findings = append(findings, lastCopyBad)
 			}
-			_ = json.NewEncoder(w).Encode(process.Status{Region: "eu", Node: "a", Nodes: []status.Node{{Integrity: status.Integrity{Findings: findings}}}})
+			_ = json.NewEncoder(w).Encode(regionstatus.Status{Region: "eu", Node: "a", Nodes: []status.Node{{Integrity: status.Integrity{Findings: findings}}}})
 		})
 		mux.HandleFunc("POST /verify/orders", func(w http.ResponseWriter, r *http.Request) {
 			if run, ok := strings.CutPrefix(c.flag, "--resume="); ok && r.FormValue("run") != run {
@@ -142,7 +142,7 @@ func TestVerifyFindsDamageOnItsOwnNode(t *testing.T) {
 }
 
 func TestStatusShowsIntegrity(t *testing.T) {
-	s := process.Status{
+	s := regionstatus.Status{
 		Problems: []process.Problem{{
 			Code: "repair_blocked", Severity: "critical", Message: "damaged file 1.sst on node a (blocked)", Detail: "bad checksum", Remedy: "restore a backup.",
 		}},
@@ -150,7 +150,7 @@ func TestStatusShowsIntegrity(t *testing.T) {
 			{ID: "a", Reachable: true, Integrity: status.Integrity{Findings: []checkresult.Finding{oldFinding, lastCopyBad}}},
 			{ID: "b", Reachable: true, Disk: status.Disk{Slow: true, SyncMillis: 1200}},
 		},
-		StrongClusters: []hosted.Status{{Nodes: []status.Node{{ID: "a@eu", Integrity: status.Integrity{
+		StrongClusters: []status.Cluster{{Nodes: []status.Node{{ID: "a@eu", Integrity: status.Integrity{
 			Scrub:      status.Check{IntervalSeconds: 60, Running: true, Done: 1, Total: 4},
 			Comparison: status.Check{IntervalSeconds: 60, Completed: foundAt, Due: time.Unix(1, 0), Incomplete: "g7 has no leader"},
 		}}}}},

@@ -19,6 +19,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/replication"
@@ -96,9 +97,9 @@ func (r *rivals) copyDisk() {
 	must.Succeed(r.t, exec.Command("cp", "-R", r.At("eu").Dir(), r.At("rival").Dir()).Run())
 }
 
-func (r *rivals) remote(host, region string) process.RemoteStatus {
+func (r *rivals) remote(host, region string) status.RemoteStatus {
 	all := r.At(host).Status(r.t.Context()).Replication
-	return all[slices.IndexFunc(all, func(s process.RemoteStatus) bool { return s.Region == region })]
+	return all[slices.IndexFunc(all, func(s status.RemoteStatus) bool { return s.Region == region })]
 }
 
 // awaitRefusal waits until both sides report it.

@@ -23,7 +23,7 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
-	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 )
 
 // certificateFiles gives each node its own copy of the files. A CA is named by its directory.
@@ -291,7 +291,7 @@ func TestGossipKeyIsRotatedUnderLoadAndExpiryIsReported(t *testing.T) {
 		wait(ctx, lasts+time.Second)
 		s, err := n.Status(ctx)
 		must(t, err)
-		expired = slices.ContainsFunc(s.CertificateProblems, func(p process.CertificateProblem) bool { return p.Kind == certs.Expired })
+		expired = slices.ContainsFunc(s.CertificateProblems, func(p status.CertificateProblem) bool { return p.Kind == certs.Expired })
 	}
 	expectReported(ctx, t, n, certs.Expired, "expired at")
 

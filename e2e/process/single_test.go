@@ -19,7 +19,7 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
-	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 )
 
 // dev runs `roundtable dev` and waits until it says that it is ready.
@@ -202,7 +202,7 @@ func TestStatus(t *testing.T) {
 		if err := p.Wait(ctx); err != nil {
 			return false, err
 		}
-		var all []process.Status
+		var all []status.Status
 		if err := json.Unmarshal([]byte(p.Output()), &all); err != nil {
 			return false, err
 		}
@@ -228,7 +228,7 @@ func TestStatus(t *testing.T) {
 }
 
 // settled reports whether a region shows what TestStatus made.
-func settled(s process.Status, region, other string) bool {
+func settled(s status.Status, region, other string) bool {
 	return s.Region == region && len(s.Nodes) == 1 && s.Nodes[0].Reachable &&
 		len(s.Tables) == 1 && s.Tables[0].Name == "seen" && s.Tables[0].Status == "ACTIVE" &&
 		s.Tables[0].Replicas[other] == "ACTIVE" &&

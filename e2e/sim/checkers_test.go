@@ -10,7 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cmd/chaos/check"
-	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 )
 
 // TestWorkloadCheckersNotice gives the checkers of the workloads a good history and bad ones.
@@ -58,8 +58,8 @@ func TestWorkloadCheckersNotice(t *testing.T) {
 	verdicts{
 		"explained Kinesis gap":    {checkKinesisGap("records were dropped", true), ""},
 		"unexplained Kinesis gap":  {checkKinesisGap("records were dropped", false), "no fault explains"},
-		"stored watermark":         {checkStoredAreStale([]process.Watermark{{Stored: true, State: "STALE"}, {State: "CURRENT"}}), ""},
-		"current stored watermark": {checkStoredAreStale([]process.Watermark{{Stored: true, State: "CURRENT"}}), "is CURRENT"},
+		"stored watermark":         {checkStoredAreStale([]status.Watermark{{Stored: true, State: "STALE"}, {State: "CURRENT"}}), ""},
+		"current stored watermark": {checkStoredAreStale([]status.Watermark{{Stored: true, State: "CURRENT"}}), "is CURRENT"},
 		"equal peers":              {checkHashes([]uint64{1, 1, 1}), ""},
 		"different peers":          {checkHashes([]uint64{1, 2, 1}), "peers of a group"},
 		"removed node":             {checkRemoved(placed, "b"), ""},

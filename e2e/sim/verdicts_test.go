@@ -15,6 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/job"
 	"github.com/roundtabledb/roundtable/cmd/chaos/check"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/index"
@@ -189,7 +190,7 @@ func TestBackupVerdicts(t *testing.T) {
 		}).Check()
 	}
 	called := func(began, ended int64) Restore { return Restore{began: second(began), ended: second(ended)} }
-	gap := []backup.Gap{{From: second(1), To: second(2)}}
+	gap := []status.ArchiveGap{{From: second(1), To: second(2)}}
 	gaps := func(plan Plan, region int) error {
 		return (&backupRun{rec: &BackupRecord{plan: plan}}).checkGaps(source{region, Orders}, gap)
 	}
@@ -218,7 +219,7 @@ func TestBackupVerdicts(t *testing.T) {
 
 		"archive has caught up": {checkCaughtUp(backup.Window{Latest: second(5), Gaps: gap}, second(5).Add(maxLag)), ""},
 		"archive trails":        {checkCaughtUp(backup.Window{Latest: second(5)}, second(6).Add(maxLag)), "trails"},
-		"gap stays open":        {checkCaughtUp(backup.Window{Latest: second(5), Gaps: []backup.Gap{{From: second(5)}}}, second(5)), "trails"},
+		"gap stays open":        {checkCaughtUp(backup.Window{Latest: second(5), Gaps: []status.ArchiveGap{{From: second(5)}}}, second(5)), "trails"},
 
 		"jobs have ended": {checkIdle([]*job.Job{{Ended: second(1)}}, tables(nil)), ""},
 		"job goes on":     {checkIdle([]*job.Job{{}}, tables(nil)), "does not end"},

@@ -9,6 +9,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/job"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
 )
 
@@ -79,14 +80,14 @@ func (b *backupRun) checkEnd(ctx context.Context) error {
 }
 
 func checkCaughtUp(window backup.Window, now time.Time) error {
-	open := slices.ContainsFunc(window.Gaps, func(g backup.Gap) bool { return g.To.IsZero() })
+	open := slices.ContainsFunc(window.Gaps, func(g status.ArchiveGap) bool { return g.To.IsZero() })
 	if lag := now.Sub(window.Latest); open || lag > maxLag {
 		return fmt.Errorf("the latest restorable time trails by %v: %+v", lag, window)
 	}
 	return nil
 }
 
-func (b *backupRun) checkGaps(s source, gaps []backup.Gap) error {
+func (b *backupRun) checkGaps(s source, gaps []status.ArchiveGap) error {
 	if len(gaps) > 0 && !b.gapExplained(s.region) {
 		return fmt.Errorf("%v: no fault explains the gaps %+v", s, gaps)
 	}

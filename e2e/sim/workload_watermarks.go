@@ -15,7 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/cmd/chaos/check"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic"
-	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/version"
@@ -300,7 +300,7 @@ func (f *watermarkRun) checkWatermarks(ctx context.Context, n *Node) {
 	}
 }
 
-func checkStoredAreStale(all []process.Watermark) error {
+func checkStoredAreStale(all []status.Watermark) error {
 	for _, w := range all {
 		if w.Stored && w.State != "STALE" {
 			return fmt.Errorf("a stored watermark is %s", w.State)

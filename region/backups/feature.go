@@ -6,6 +6,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/control"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
@@ -24,7 +25,7 @@ func Feature(env *service.Env) (service.Service, error) {
 	return service.Service{
 		Operations: api.Operations(),
 		Run:        backups.Run,
-		Status: service.NewSection("pitr", backups.Stats, func(reports map[cluster.NodeID][]backup.TableStats) []backup.TableStats {
+		Status: service.NewSection("pitr", backups.Stats, func(reports map[cluster.NodeID][]status.PITRStatus) []status.PITRStatus {
 			return pitrStatus(env.Node().Catalog().State(), reports)
 		}),
 		CatchUp:  backups.CatchUp,
@@ -35,7 +36,7 @@ func Feature(env *service.Env) (service.Service, error) {
 
 // HealthFeature adds the verification and cleanup of the archive to the status. It follows Feature.
 func HealthFeature(env *service.Env) (service.Service, error) {
-	merge := func(reports map[cluster.NodeID]*backup.Health) (worst *backup.Health) {
+	merge := func(reports map[cluster.NodeID]*status.ArchiveHealth) (worst *status.ArchiveHealth) {
 		for _, h := range reports { // several only while the catalog's leader changes
 			if worst == nil || h.Degraded() {
 				worst = h
@@ -48,8 +49,8 @@ func HealthFeature(env *service.Env) (service.Service, error) {
 
 // pitrStatus lists every table with PITR, and the deleted ones that are still being archived.
 // Archived is zero for a table that no node reports.
-func pitrStatus(state *catalog.State, reports map[cluster.NodeID][]backup.TableStats) (all []backup.TableStats) {
-	newest := map[string]backup.TableStats{}
+func pitrStatus(state *catalog.State, reports map[cluster.NodeID][]status.PITRStatus) (all []status.PITRStatus) {
+	newest := map[string]status.PITRStatus{}
 	for _, r := range reports {
 		for _, stats := range r {
 			if !stats.Archived.Before(newest[stats.Table].Archived) {

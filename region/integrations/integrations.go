@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/internal/destination"
 	"github.com/roundtabledb/roundtable/region/internal/problem"
@@ -25,7 +26,7 @@ func Driver(c warehouse.Config) destination.Driver {
 	return destination.Driver{
 		Name: "integration", Feature: feature(c), Check: c.Check, Space: "integrations", Detach: warehouse.Detach,
 		Settings: func() map[string][]string { return map[string][]string{"warehouse": c.Names()} },
-		Alert: func(d service.Destination, a *destination.Alert) {
+		Alert: func(d status.Destination, a *destination.Alert) {
 			if a.Subject.Integration = d.Name; d.Loading {
 				a.Behind = problem.IntegrationLoading
 			} else {
@@ -44,11 +45,11 @@ func feature(c warehouse.Config) service.Feature {
 		return service.Service{
 			Routes: Routes(s, env.Region, env.Account),
 			Run:    s.Run,
-			Destinations: func() (all []service.Destination) {
+			Destinations: func() (all []status.Destination) {
 				for _, i := range s.Stats() {
 					lag := time.Duration(i.LagSeconds * float64(time.Second))
 					loading := i.State == warehouse.Loading || i.State == warehouse.Reloading
-					all = append(all, service.Destination{
+					all = append(all, status.Destination{
 						Kind: "integration", Name: i.Name, Table: i.Table, Lag: lag, Failing: i.Failing, Loading: loading,
 						RefreshInterval: i.RefreshInterval(), ExpectedLag: lag - time.Duration(i.OverdueSeconds*float64(time.Second)),
 					})

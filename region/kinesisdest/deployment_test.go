@@ -21,6 +21,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/feed"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/pipeline/kinesis"
 	"github.com/roundtabledb/roundtable/region/pipeline/kinesis/kinesistest"
 	"github.com/roundtabledb/roundtable/region/process"
@@ -526,7 +527,7 @@ func TestStatusShowsAFailingDestination(t *testing.T) {
 			}
 		}
 		r.service.SetFault(kinesistest.Healthy)
-		healthy := []process.DestinationStatus{{Kind: "kinesis", Name: "changes", Table: table}}
+		healthy := []status.Destination{{Kind: "kinesis", Name: "changes", Table: table}}
 		r.d.Await("the recovery", func() bool { return slices.Equal(r.n.Status(r.t.Context()).Destinations, healthy) })
 		r.disable()
 		r.d.Await("the end of the destination", func() bool { return len(r.n.Status(r.t.Context()).Destinations) == 0 })

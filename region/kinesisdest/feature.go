@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/control"
 	"github.com/roundtabledb/roundtable/region/internal/destination"
 	"github.com/roundtabledb/roundtable/region/internal/service"
@@ -19,7 +20,7 @@ func Driver(c kinesis.Config) destination.Driver {
 				"kinesis-endpoint": {fmt.Sprint(c.Endpoint != "")}, "kinesis-unordered": {fmt.Sprint(c.Unordered)}, "kinesis-streams": c.Streams,
 			}
 		},
-		Alert: func(_ service.Destination, a *destination.Alert) { a.MaxLag, a.Remedy = 5*time.Minute, "" },
+		Alert: func(_ status.Destination, a *destination.Alert) { a.MaxLag, a.Remedy = 5*time.Minute, "" },
 	}
 }
 

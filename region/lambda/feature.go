@@ -7,6 +7,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/internal/destination"
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
 	"github.com/roundtabledb/roundtable/region/internal/problem"
@@ -29,7 +30,7 @@ func Driver(c function.Config) destination.Driver {
 		Settings: func() map[string][]string {
 			return map[string][]string{"function": c.Names(), "lambda-endpoint": {fmt.Sprint(c.Endpoint != "")}}
 		},
-		Alert: func(d service.Destination, a *destination.Alert) { a.Subject.Mapping = d.Name },
+		Alert: func(d status.Destination, a *destination.Alert) { a.Subject.Mapping = d.Name },
 	}
 }
 
@@ -48,10 +49,10 @@ func feature(c function.Config) service.Feature {
 			Operations: api.Operations(),
 			Routes:     api.Routes(),
 			Run:        s.Run,
-			Destinations: func() (all []service.Destination) {
+			Destinations: func() (all []status.Destination) {
 				for _, m := range s.Stats() {
 					if m.Enabled {
-						all = append(all, service.Destination{Kind: "trigger", Name: m.UUID, Table: m.Table, Lag: m.Lag, Failing: m.Failing})
+						all = append(all, status.Destination{Kind: "trigger", Name: m.UUID, Table: m.Table, Lag: m.Lag, Failing: m.Failing})
 					}
 				}
 				return all

@@ -2,14 +2,13 @@ package process
 
 import (
 	"github.com/roundtabledb/roundtable/cluster/hosted"
+	"github.com/roundtabledb/roundtable/cluster/status"
+	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/internal/feature/nodemetrics"
 )
 
-// SplitStatus is a split in progress.
-type SplitStatus = nodemetrics.SplitStatus
-
 // addSplits adds the splits, hot keys and oversized partitions of all clusters.
-func (s *Status) addSplits(clusters hosted.List, statuses []hosted.Status) {
+func addSplits(s *regionstatus.Status, clusters hosted.List, statuses []status.Cluster) {
 	for _, n := range clusters.Nodes() {
 		s.Splits = append(s.Splits, nodemetrics.Splits(n.Catalog().State())...)
 	}

@@ -8,11 +8,7 @@ import (
 	"sync"
 
 	"github.com/roundtabledb/roundtable/cluster/certs"
-	"github.com/roundtabledb/roundtable/region/internal/feature/certificates"
 )
-
-// CertificateProblem is something that a node finds wrong with its certificates or with those of others.
-type CertificateProblem = certificates.Problem
 
 // joinAndDiagnose joins the region, and meanwhile reports whether certificates are in the way.
 func (p *Process) joinAndDiagnose(ctx context.Context) error {

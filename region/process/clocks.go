@@ -8,7 +8,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/clock"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/cluster/versionreset"
 )
 
@@ -16,8 +16,8 @@ import (
 const defaultMaxSkew = 500 * time.Millisecond
 
 // clockStatus merges the nodes' reports. Of each other region it keeps the latest reading.
-func clockStatus(reports map[cluster.NodeID]report) node.ClockReport {
-	all := node.ClockReport{Remotes: map[string]clock.Remote{}, TTLSuspended: map[string]string{}, VersionsAhead: map[string]time.Duration{}}
+func clockStatus(reports map[cluster.NodeID]report) status.ClockReport {
+	all := status.ClockReport{Remotes: map[string]clock.Remote{}, TTLSuspended: map[string]string{}, VersionsAhead: map[string]time.Duration{}}
 	for _, r := range reports {
 		for region, remote := range r.Clocks.Remotes {
 			if known, ok := all.Remotes[region]; !ok || remote.Age < known.Age {

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/roundtabledb/roundtable/cluster/job"
-	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 )
 
 // tsc checks the console against the typedefs in status.js. This checks those against the responses,
@@ -19,7 +19,7 @@ func TestTheConsoleReadsFieldsThatExist(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := typedefChecker{t: t, typedefs: parseTypedefs(string(source))}
-	c.check("Status", "Status", reflect.TypeFor[process.Status]())
+	c.check("Status", "Status", reflect.TypeFor[status.Status]())
 	c.check("Job", "Job", reflect.TypeFor[job.Job]())
 	if c.fields < 100 {
 		t.Errorf("only %d fields were checked", c.fields)

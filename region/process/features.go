@@ -2,6 +2,7 @@ package process
 
 import (
 	"github.com/roundtabledb/roundtable/cluster/gsi"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/autoscaling"
 	"github.com/roundtabledb/roundtable/region/backups"
 	"github.com/roundtabledb/roundtable/region/cloudwatch"
@@ -167,6 +168,6 @@ func (p *Process) Triggers() *trigger.Service { return service.Use[*trigger.Serv
 func (p *Process) Kinesis() *kinesis.Service { return service.Use[*kinesis.Service](&p.env) }
 
 // Watermarks returns how complete this node knows the region's replicas to be.
-func (p *Process) Watermarks() []Watermark {
+func (p *Process) Watermarks() []status.Watermark {
 	return service.Use[*failover.Service](&p.env).AllWatermarks()
 }

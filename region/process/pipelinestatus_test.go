@@ -12,6 +12,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 
 	"github.com/roundtabledb/roundtable/e2e/processtest"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/region/process"
 )
@@ -26,7 +27,7 @@ func enablePITR(t *testing.T, p *process.Process, table string) {
 func TestStatusShowsStoreOutageAtEveryNode(t *testing.T) {
 	processtest.Run(t, processtest.Options{Regions: map[string]int{"eu": 3}}, func(t *testing.T, d *processtest.Deployment) {
 		eu := d.At("eu")
-		await := func(what string, ok func(s process.Status, failingNodes int) bool) {
+		await := func(what string, ok func(s status.Status, failingNodes int) bool) {
 			t.Helper()
 			for _, name := range d.NodesOf("eu") {
 				d.Await(what+" at "+name, func() bool {
@@ -40,7 +41,7 @@ func TestStatusShowsStoreOutageAtEveryNode(t *testing.T) {
 				})
 			}
 		}
-		healthy := func(s process.Status, failingNodes int) bool {
+		healthy := func(s status.Status, failingNodes int) bool {
 			pitr := s.PITR[0]
 			return failingNodes == 0 && len(s.Jobs) == 0 && !pitr.Archived.IsZero() && pitr.Error == "" && pitr.Lag < 30*time.Second && len(pitr.Gaps) == 0
 		}
@@ -54,8 +55,8 @@ func TestStatusShowsStoreOutageAtEveryNode(t *testing.T) {
 		if _, err := eu.Backups().Create(t.Context(), "orders", "nightly"); err != nil {
 			t.Fatal(err)
 		}
-		await("the outage", func(s process.Status, failingNodes int) bool {
-			return failingNodes > 0 && s.PITR[0].Lag > 45*time.Second && s.Jobs["backup"] == process.JobCount{Active: 1, Retrying: 1}
+		await("the outage", func(s status.Status, failingNodes int) bool {
+			return failingNodes > 0 && s.PITR[0].Lag > 45*time.Second && s.Jobs["backup"] == status.JobCount{Active: 1, Retrying: 1}
 		})
 
 		d.Store.SetFault(nil)

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/status"
+	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/internal/feature/nodemetrics"
 	"github.com/roundtabledb/roundtable/region/internal/problem"
 	"github.com/roundtabledb/roundtable/region/internal/service"
@@ -22,7 +22,7 @@ type subject = problem.Subject
 // rules decides what is wrong with a region. It reads nothing but a status and the nodes' reports.
 type rules struct {
 	problem.List
-	s       *Status
+	s       *regionstatus.Status
 	reports map[cluster.NodeID]report
 	now     time.Time
 	// silent has the problem that explains why a node did not answer, and lost that of each unreachable region.
@@ -33,13 +33,13 @@ type rules struct {
 }
 
 // findProblems applies the rules to a status, and adds the problems that the nodes have reported themselves.
-func findProblems(s *Status, reports map[cluster.NodeID]report, now time.Time) []Problem {
+func findProblems(s *regionstatus.Status, reports map[cluster.NodeID]report, now time.Time) []Problem {
 	r := rules{s: s, reports: reports, now: now, silent: map[cluster.NodeID]*problem.Entry{}, lost: map[string]*problem.Entry{}, links: map[linkEnds]*problem.Entry{}}
 	var joining *problem.Entry
 	if s.Waiting != "" {
 		joining = r.Add(problem.NodeNotJoined, subject{Node: s.Node}, "node %s has not joined its region", s.Node).Detail(s.Waiting)
 	}
-	clusters := append([]hosted.Status{{Name: s.Region, Nodes: s.Nodes, ClusterVersion: s.ClusterVersion, Redundancy: s.Redundancy}}, s.StrongClusters...)
+	clusters := append([]status.Cluster{{Name: s.Region, Nodes: s.Nodes, ClusterVersion: s.ClusterVersion, Redundancy: s.Redundancy}}, s.StrongClusters...)
 	r.checkRegionLinks(joining)
 	for _, c := range clusters {
 		r.checkNodeLinks(c)
@@ -85,9 +85,9 @@ func (r *rules) checkReports() {
 func (p *Process) scrapeProblems(ctx context.Context) problem.Scrape {
 	surveys := service.Use[*nodemetrics.Surveys](&p.env).Latest(ctx)
 	clusters := p.Clusters()
-	statuses := make([]hosted.Status, len(clusters))
+	statuses := make([]status.Cluster, len(clusters))
 	for i, c := range clusters {
-		statuses[i] = hosted.Status{Name: c.Name(), Regions: c.Regions()}
+		statuses[i] = status.Cluster{Name: c.Name(), Regions: c.Regions()}
 		if s, n := &statuses[i], c.Node(); n != nil {
 			s.Nodes, s.Misplaced, s.ClusterVersion = []status.Node{n.Status()}, n.Misplaced(), n.Level()
 			s.Redundancy = n.Redundancy(s.Nodes)

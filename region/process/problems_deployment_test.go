@@ -10,7 +10,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
-	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 )
 
 var nonzeroProblem = regexp.MustCompile(`(?m)^roundtable_problems\{.*\} [1-9]`)
@@ -54,9 +54,9 @@ func awaitProblems(t *testing.T, d *processtest.Deployment, name, pattern string
 	t.Fatalf("%s lists %q, want %q", name, messages, pattern)
 }
 
-func awaitStatus(t *testing.T, d *processtest.Deployment, name, what string, has func(process.Status) bool) {
+func awaitStatus(t *testing.T, d *processtest.Deployment, name, what string, has func(status.Status) bool) {
 	t.Helper()
-	var s process.Status
+	var s status.Status
 	for range 30 {
 		if s = d.At(name).Status(t.Context()); has(s) {
 			return
@@ -89,7 +89,7 @@ func TestProblemsOfAFailingRegion(t *testing.T) {
 		if got := scrapeProblems(t, d, "a", "b", "c", "x", "y"); got != "" {
 			t.Errorf("a healthy deployment exports:\n%s", got)
 		}
-		awaitStatus(t, d, "a", "an empty list", func(s process.Status) bool { return len(s.Problems) == 0 })
+		awaitStatus(t, d, "a", "an empty list", func(s status.Status) bool { return len(s.Problems) == 0 })
 
 		d.Net.Cut("a", "b")
 		awaitProblems(t, d, "c", "the link between nodes a and b is down")
@@ -101,7 +101,7 @@ func TestProblemsOfAFailingRegion(t *testing.T) {
 		d.Net.Cut("a", "x")
 		awaitProblems(t, d, "b", "the link between node a and region us is down")
 		awaitSeries(t, d, []string{"a"}, `code="link_down",node_id="a",remote_region="us"`)
-		awaitStatus(t, d, "b", "the unlinked node", func(s process.Status) bool { return slices.Equal(s.Replication[1].Unlinked, []cluster.NodeID{"a"}) })
+		awaitStatus(t, d, "b", "the unlinked node", func(s status.Status) bool { return slices.Equal(s.Replication[1].Unlinked, []cluster.NodeID{"a"}) })
 		d.Net.Cut("b", "x")
 		d.Net.Cut("c", "x")
 		awaitProblems(t, d, "b", "region us is unreachable from eu")

@@ -3,10 +3,12 @@ package process
 import (
 	"slices"
 	"time"
+
+	"github.com/roundtabledb/roundtable/region/admin/status"
 )
 
 // ProblemsOfReports applies the rules to a status whose nodes have all sent the same report.
-func ProblemsOfReports(s Status, now time.Time, encoded string) []Problem {
+func ProblemsOfReports(s status.Status, now time.Time, encoded string) []Problem {
 	nodes := slices.Clone(s.Nodes)
 	for i := range nodes {
 		nodes[i].Extra = []byte(encoded)

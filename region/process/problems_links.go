@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/reach"
+	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/region/internal/problem"
 )
 
@@ -64,7 +64,7 @@ func (r *rules) regionLinkProblem(from, to cluster.NodeID) *problem.Entry {
 }
 
 // checkNodeLinks reports the broken links between running nodes. Those between the same two regions are one problem.
-func (r *rules) checkNodeLinks(c hosted.Status) {
+func (r *rules) checkNodeLinks(c status.Cluster) {
 	var groups [][]reach.BrokenLink
 	byRegions := map[[2]string]int{}
 	for _, n := range c.Nodes {
@@ -113,7 +113,7 @@ func (r *rules) addLinks(links []reach.BrokenLink) *problem.Entry {
 }
 
 // checkReachability finds one cause for each node that did not answer.
-func (r *rules) checkReachability(c hosted.Status, joining *problem.Entry) {
+func (r *rules) checkReachability(c status.Cluster, joining *problem.Entry) {
 	for _, n := range c.Nodes {
 		if n.Reachable {
 			continue

@@ -8,7 +8,6 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/checkresult"
-	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/region/internal/problem"
 )
@@ -87,7 +86,7 @@ func (r *rules) checkTLS() {
 	}
 }
 
-func (r *rules) checkVersions(c hosted.Status) {
+func (r *rules) checkVersions(c status.Cluster) {
 	newest := c.ClusterVersion
 	for _, n := range c.Nodes {
 		newest = max(newest, n.MaxClusterVersion)

@@ -11,12 +11,12 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/status"
+	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/internal/problem"
 )
 
-func (r *rules) titleOf(c hosted.Status) string {
+func (r *rules) titleOf(c status.Cluster) string {
 	if len(c.Regions) == 0 {
 		return "region " + r.s.Region
 	}
@@ -25,7 +25,7 @@ func (r *rules) titleOf(c hosted.Status) string {
 
 // checkLeaders reports the groups in which no peer that has answered knows a leader, and those whose
 // nodes are all silent.
-func (r *rules) checkLeaders(c hosted.Status, joining *problem.Entry) {
+func (r *rules) checkLeaders(c status.Cluster, joining *problem.Entry) {
 	led, members := map[cluster.GroupID]bool{}, map[cluster.NodeID]bool{}
 	for _, n := range c.Nodes {
 		members[n.ID] = true
@@ -40,7 +40,7 @@ func (r *rules) checkLeaders(c hosted.Status, joining *problem.Entry) {
 		add().Detail("the catalog is among them, so tables and nodes cannot be changed")
 	}
 	others := c.Redundancy.Leaderless.Count // such as the system table and retired parents
-	check := func(table string, partitions []PartitionStatus, serving bool) {
+	check := func(table string, partitions []regionstatus.PartitionStatus, serving bool) {
 		for _, p := range partitions {
 			if !slices.ContainsFunc(p.Peers, func(id cluster.NodeID) bool { return members[id] }) {
 				continue // group IDs repeat in other clusters
@@ -66,7 +66,7 @@ func (r *rules) checkLeaders(c hosted.Status, joining *problem.Entry) {
 	}
 }
 
-func (r *rules) checkRedundancy(c hosted.Status, joining *problem.Entry) {
+func (r *rules) checkRedundancy(c status.Cluster, joining *problem.Entry) {
 	found, at, title := c.Redundancy, subject{Cluster: c.Name}, r.titleOf(c)
 	anySilent := joining
 	for _, n := range c.Nodes {
@@ -96,7 +96,7 @@ func (r *rules) checkRedundancy(c hosted.Status, joining *problem.Entry) {
 	r.checkCritical(c, "zone", found.CriticalZones)
 }
 
-func (r *rules) checkCritical(c hosted.Status, kind string, all []status.Critical) {
+func (r *rules) checkCritical(c status.Cluster, kind string, all []status.Critical) {
 	var names []string
 	var partitions []status.Partition
 	for _, critical := range all {
@@ -158,7 +158,7 @@ func (r *rules) checkSplits() {
 		}
 	}
 	for _, p := range r.s.Oversized {
-		if !slices.ContainsFunc(r.s.Splits, func(s SplitStatus) bool { return s.Table == p.Table && s.Group == p.Group }) {
+		if !slices.ContainsFunc(r.s.Splits, func(s regionstatus.SplitStatus) bool { return s.Table == p.Table && s.Group == p.Group }) {
 			r.Add(problem.PartitionOversized, subject{}, "oversized partitions are waiting to split").Tables(p.Table).
 				Detail(strings.TrimSuffix(fmt.Sprintf("%s of %s has %s: %s", p.Group, p.Table, humanize.Bytes(uint64(p.Bytes)), p.Waiting), ": "))
 		}

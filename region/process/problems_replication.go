@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/clock"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/internal/feature/failover"
 	"github.com/roundtabledb/roundtable/region/internal/problem"
 )
@@ -40,7 +41,7 @@ func (r *rules) checkReplication() {
 
 func (r *rules) checkWatermarks() {
 	// A problem keeps its first detail, which must hold for all its tables.
-	oldestFirst := func(a, b Watermark) int { return a.CompleteThrough.Compare(b.CompleteThrough) }
+	oldestFirst := func(a, b status.Watermark) int { return a.CompleteThrough.Compare(b.CompleteThrough) }
 	for _, w := range slices.SortedStableFunc(slices.Values(r.s.Watermarks), oldestFirst) {
 		if w.Refilling != "" {
 			r.Add(problem.ReplicaBackfilling, subject{}, "replicas in %s may lack items, and are being backfilled again", w.Refilling).Tables(w.Table)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/status"
+	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -26,7 +27,7 @@ func problemsAfter(t *testing.T, change string) []process.Problem {
 	const healthy = `"region": "eu", "node": "a", "redundancy": {"partitions": 1}, "replication": [{"region": "us", "linked": 2}],
 		"nodes": [{"id": "a", "reachable": true}, {"id": "b", "reachable": true}],
 		"strongClusters": [{"name": "s", "regions": ["ap", "eu", "us"], "redundancy": {"partitions": 1}}]`
-	var s process.Status
+	var s regionstatus.Status
 	for _, fields := range []string{healthy, strings.NewReplacer("~", "2025-03-01T", "e9", "000000000").Replace(change)} {
 		if err := json.Unmarshal([]byte("{"+fields+"}"), &s); err != nil {
 			t.Fatalf("%s: %v", change, err)
@@ -133,7 +134,7 @@ func TestBrokenLinksHaveTwoEnds(t *testing.T) {
 }
 
 func TestListIsNotEmptyIfReportsAreLacking(t *testing.T) {
-	s := process.Status{Node: "a", Nodes: []status.Node{{ID: "a", Reachable: true}}, Redundancy: status.Redundancy{Partitions: 1}}
+	s := regionstatus.Status{Node: "a", Nodes: []status.Node{{ID: "a", Reachable: true}}, Redundancy: status.Redundancy{Partitions: 1}}
 	for report, want := range map[string]string{
 		`{"problems": []}`:                     "",
 		`{"problems": [], "incomplete": true}`: "status_incomplete",

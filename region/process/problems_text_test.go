@@ -10,9 +10,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/clock"
-	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/status"
-	"github.com/roundtabledb/roundtable/region/pipeline/backup"
+	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -53,7 +52,7 @@ func TestProblemsThatDegradeARegion(t *testing.T) {
 		`{"destinations": [{"kind": "trigger", "name": "mail", "failing": true}]}`:                   "trigger mail is failing",
 		`{"jobs": {"export": {"retrying": 2}}}`:                                                      "retrying 2 export jobs",
 	} {
-		s := process.Status{Nodes: []status.Node{{ID: "a", Reachable: true}}, Redundancy: status.Redundancy{Partitions: 1}}
+		s := regionstatus.Status{Nodes: []status.Node{{ID: "a", Reachable: true}}, Redundancy: status.Redundancy{Partitions: 1}}
 		if err := json.Unmarshal([]byte(change), &s); err != nil {
 			t.Fatal(err)
 		}
@@ -66,7 +65,7 @@ func TestProblemsThatDegradeARegion(t *testing.T) {
 }
 
 func TestProblemsExplainTheirCauses(t *testing.T) {
-	of := func(s process.Status) []process.Problem {
+	of := func(s regionstatus.Status) []process.Problem {
 		return process.ProblemsOfReports(s, time.Time{}, `{"problems": []}`)
 	}
 	for name, tc := range map[string]struct {
@@ -74,7 +73,7 @@ func TestProblemsExplainTheirCauses(t *testing.T) {
 		mentions map[string]bool
 	}{
 		"clocks": {
-			of(process.Status{Clocks: node.ClockReport{
+			of(regionstatus.Status{Clocks: status.ClockReport{
 				Remotes:       map[string]clock.Remote{"ap": {Ahead: time.Second}, "us": {Ahead: -time.Hour}},
 				TTLSuspended:  map[string]string{"a": "the reason"},
 				VersionsAhead: map[string]time.Duration{"b": time.Hour},
@@ -82,7 +81,7 @@ func TestProblemsExplainTheirCauses(t *testing.T) {
 			map[string]bool{"of ap": false, "us is 1h0m0s behind": true, "suspended [a]: the reason": true, "[b]: 1h0m0s ahead": true, "reset-versions": true},
 		},
 		"archives": {
-			of(process.Status{Archive: &backup.Health{Archives: 2, Age: 200 * time.Hour, Errors: []string{"clean up: denied"}, Findings: []backup.Finding{
+			of(regionstatus.Status{Archive: &regionstatus.ArchiveHealth{Archives: 2, Age: 200 * time.Hour, Errors: []string{"clean up: denied"}, Findings: []regionstatus.ArchiveFinding{
 				{Table: "a", Backup: "1", Unusable: true, Damage: "x"}, {Table: "b", Damage: "y", Error: "z"},
 			}}}),
 			map[string]bool{
@@ -91,14 +90,14 @@ func TestProblemsExplainTheirCauses(t *testing.T) {
 			},
 		},
 		"splits": {
-			of(process.Status{Splits: []process.SplitStatus{{Table: "t", Group: 2}}, Oversized: []status.Oversized{
+			of(regionstatus.Status{Splits: []regionstatus.SplitStatus{{Table: "t", Group: 2}}, Oversized: []status.Oversized{
 				{Table: "t", Group: 2, Bytes: 11e9, Waiting: "the split is in progress"},
 				{Table: "t", Group: 3, Bytes: 12e9, Waiting: "node c is unreachable"},
 			}}),
 			map[string]bool{"waiting to split [t]: g3 of t has 12 GB: node c is unreachable": true, "g2 of t has": false},
 		},
 		"integrity": {
-			of(process.Status{Nodes: []status.Node{{ID: "a", Reachable: true, Integrity: status.Integrity{Findings: []checkresult.Finding{
+			of(regionstatus.Status{Nodes: []status.Node{{ID: "a", Reachable: true, Integrity: status.Integrity{Findings: []checkresult.Finding{
 				{Kind: checkresult.DamagedFile, State: checkresult.Blocked, File: "1.sst", Detail: "bad checksum", Remedy: "restore a backup"},
 			}}}}}),
 			map[string]bool{"damaged file 1.sst on node a (blocked) []: bad checksum. restore a backup": true},
@@ -108,11 +107,11 @@ func TestProblemsExplainTheirCauses(t *testing.T) {
 			map[string]bool{"comparison of node b is overdue []: g7 has no leader": true},
 		},
 		"slow disk": {
-			of(process.Status{Nodes: []status.Node{{ID: "b", Reachable: true, Disk: status.Disk{Slow: true, SyncMillis: 1200}}}}),
+			of(regionstatus.Status{Nodes: []status.Node{{ID: "b", Reachable: true, Disk: status.Disk{Slow: true, SyncMillis: 1200}}}}),
 			map[string]bool{"node b has a slow disk []: its latest fsync took 1200 ms": true},
 		},
 		"moves": {
-			of(process.Status{Nodes: []status.Node{
+			of(regionstatus.Status{Nodes: []status.Node{
 				{ID: "a", Reachable: true, MoveWaits: []status.MoveWait{{Node: "b", Groups: 2, Reason: "no space"}, {Groups: 1, Reason: "no node"}}},
 			}}),
 			map[string]bool{"move 2 partitions off node b []: no space": true, "copies or zones of 1 partition []: no node": true},

@@ -17,7 +17,7 @@ import (
 	streamtypes "github.com/aws/aws-sdk-go-v2/service/dynamodbstreams/types"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 )
 
 // streamedOrders enables the stream of table "orders", writes 40 items and returns the stream's ARN.
@@ -95,7 +95,7 @@ func TestPurgeSeparatesDeletedFromExistingTables(t *testing.T) {
 	newTrimmed := openReader(t, r, streamedOrders(t, r))
 
 	shows(t, r, `roundtable_stream_retained_records{table="orders"} 80`)
-	var status process.Status
+	var status status.Status
 	if err := json.Unmarshal([]byte(get(t, r.url+"/status")), &status); err != nil ||
 		len(status.DeletedTables) != 1 || status.DeletedTables[0].Partitions[0].Retained.StreamBytes == 0 {
 		t.Errorf("deleted tables: %+v, %v", status.DeletedTables, err)

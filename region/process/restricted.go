@@ -7,46 +7,44 @@ import (
 	"strings"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/hosted"
-	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/status"
+	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/internal/problem"
-	"github.com/roundtabledb/roundtable/region/pipeline/backup"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 )
 
 const withheld = "the details are shown only to operators"
 
 func (p *Process) restrictedStatus(ctx context.Context, mayDescribe func(table string) bool) any {
-	return p.Status(ctx).restrict(mayDescribe)
+	return restrict(p.Status(ctx), mayDescribe)
 }
 
 // restrict returns the status for a caller who is not an operator. It copies what may be shown, so a
 // new field stays hidden until it is added here. Free text may quote anything, so it is shown only if it belongs to
 // tables that the caller may describe. Every problem remains, so a degraded region never looks healthy.
-func (s Status) restrict(mayDescribe func(table string) bool) Status {
+func restrict(s regionstatus.Status, mayDescribe func(table string) bool) regionstatus.Status {
 	v := view{}
 	for _, t := range s.Tables {
 		v[t.Name] = mayDescribe(t.Name)
 	}
-	out := Status{
+	out := regionstatus.Status{
 		Restricted: true, Region: s.Region, Cluster: s.Cluster, ClusterVersion: s.ClusterVersion, VersionHeld: s.VersionHeld, Node: s.Node,
 		Plain: s.Plain, Waiting: withhold(s.Waiting), Exhausted: s.Exhausted, System: s.System, Jobs: s.Jobs,
 		Problems: v.problems(s.Problems), Nodes: v.nodes(s.Nodes), Redundancy: v.redundancy(s.Redundancy), Replication: v.remotes(s.Replication),
-		Clocks: node.ClockReport{Remotes: s.Clocks.Remotes, TTLSuspended: visibleKeys(v, s.Clocks.TTLSuspended), VersionsAhead: visibleKeys(v, s.Clocks.VersionsAhead)},
+		Clocks: status.ClockReport{Remotes: s.Clocks.Remotes, TTLSuspended: visibleKeys(v, s.Clocks.TTLSuspended), VersionsAhead: visibleKeys(v, s.Clocks.VersionsAhead)},
 
-		Tables:             visible(v, s.Tables, func(t TableStatus) string { return t.Name }),
-		PartitionedIndexes: visible(v, s.PartitionedIndexes, func(x IndexStatus) string { return x.Table }),
+		Tables:             visible(v, s.Tables, func(t regionstatus.TableStatus) string { return t.Name }),
+		PartitionedIndexes: visible(v, s.PartitionedIndexes, func(x regionstatus.IndexStatus) string { return x.Table }),
 		FanOutTables:       v.names(s.FanOutTables),
 		BlockedIndexTables: v.names(s.BlockedIndexTables),
-		Splits:             visible(v, s.Splits, func(x SplitStatus) string { return x.Table }),
+		Splits:             visible(v, s.Splits, func(x regionstatus.SplitStatus) string { return x.Table }),
 		HotKeys:            visible(v, s.HotKeys, func(k status.HotKey) string { return k.Table }),
 		Oversized:          visible(v, s.Oversized, func(o status.Oversized) string { return o.Table }),
-		PITR:               visible(v, s.PITR, func(t backup.TableStats) string { return t.Table }),
-		Destinations:       visible(v, s.Destinations, func(d DestinationStatus) string { return d.Table }),
-		Watermarks:         visible(v, s.Watermarks, func(w Watermark) string { return w.Table }),
-		VectorIndexes:      visible(v, s.VectorIndexes, func(x VectorIndexStatus) string { return x.Table }),
-		Evacuations:        slices.DeleteFunc(slices.Clone(s.Evacuations), func(e Evacuation) bool { return v.hides(e.Table) }),
+		PITR:               visible(v, s.PITR, func(t regionstatus.PITRStatus) string { return t.Table }),
+		Destinations:       visible(v, s.Destinations, func(d regionstatus.Destination) string { return d.Table }),
+		Watermarks:         visible(v, s.Watermarks, func(w regionstatus.Watermark) string { return w.Table }),
+		VectorIndexes:      visible(v, s.VectorIndexes, func(x regionstatus.VectorIndexStatus) string { return x.Table }),
+		Evacuations:        slices.DeleteFunc(slices.Clone(s.Evacuations), func(e regionstatus.Evacuation) bool { return v.hides(e.Table) }),
 
 		NotReady: map[cluster.NodeID]string{}, ObjectStore: map[cluster.NodeID]objstore.Health{},
 	}
@@ -61,7 +59,7 @@ func (s Status) restrict(mayDescribe func(table string) bool) Status {
 		out.ObjectStore[id] = objstore.Health{State: h.State, Since: h.Since}
 	}
 	for _, c := range s.StrongClusters {
-		out.StrongClusters = append(out.StrongClusters, hosted.Status{
+		out.StrongClusters = append(out.StrongClusters, status.Cluster{
 			Name: c.Name, Regions: c.Regions, ClusterVersion: c.ClusterVersion, NotReady: withhold(c.NotReady), Misplaced: c.Misplaced,
 			Redundancy: v.redundancy(c.Redundancy), Nodes: v.nodes(c.Nodes),
 		})
@@ -166,10 +164,10 @@ func (v view) redundancy(r status.Redundancy) status.Redundancy {
 	return r
 }
 
-func (v view) remotes(all []RemoteStatus) []RemoteStatus {
-	shown := make([]RemoteStatus, len(all))
+func (v view) remotes(all []regionstatus.RemoteStatus) []regionstatus.RemoteStatus {
+	shown := make([]regionstatus.RemoteStatus, len(all))
 	for i, r := range all {
-		shown[i] = RemoteStatus{
+		shown[i] = regionstatus.RemoteStatus{
 			Region: r.Region, Linked: r.Linked, Unlinked: r.Unlinked, LinkProblem: withhold(r.LinkProblem), Pending: r.Pending, Lag: r.Lag,
 			FoundedAnew: r.FoundedAnew, Filling: r.Filling, Bandwidth: r.Bandwidth, Repaired: r.Repaired,
 			Uncounted: v.names(r.Uncounted), Copied: visibleKeys(v, r.Copied), Paused: v.names(r.Paused),

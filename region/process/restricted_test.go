@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/e2e/must"
+	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
 )
 
 // fillWith gives every list and map in v one element, and sets every string to text.
@@ -73,7 +73,7 @@ var neverTables = regexp.MustCompile(`(\.(` + strings.Join(strings.Fields(`
 
 func TestRestrictedStatusHasNoFieldThatNamesAHiddenTable(t *testing.T) {
 	const table = "layoffs"
-	var s Status
+	var s regionstatus.Status
 	fillWith(reflect.ValueOf(&s).Elem(), table, 12)
 	s.Problems[0].Subject.Cluster = ""
 	for p := s.Problems; len(p) > 0; p = p[0].Effects {
@@ -82,7 +82,7 @@ func TestRestrictedStatusHasNoFieldThatNamesAHiddenTable(t *testing.T) {
 	before := string(must.Get(json.Marshal(s)))
 	paths := func(allowed bool) []string {
 		var shown any
-		must.Succeed(t, json.Unmarshal(must.Get(json.Marshal(s.restrict(func(string) bool { return allowed }))), &shown))
+		must.Succeed(t, json.Unmarshal(must.Get(json.Marshal(restrict(s, func(string) bool { return allowed }))), &shown))
 		return pathsWith(shown, table, "")
 	}
 	if leaks := slices.DeleteFunc(paths(false), neverTables.MatchString); len(leaks) > 0 {
@@ -103,7 +103,7 @@ func TestRestrictedStatusHasNoFieldThatNamesAHiddenTable(t *testing.T) {
 }
 
 func TestRestrictedStatusKeepsEveryProblem(t *testing.T) {
-	s := Status{Tables: []TableStatus{{Name: "orders"}, {Name: "layoffs"}}, Problems: []Problem{
+	s := regionstatus.Status{Tables: []regionstatus.TableStatus{{Name: "orders"}, {Name: "layoffs"}}, Problems: []Problem{
 		{Severity: "critical", Message: "table layoffs has diverged", Tables: []string{"layoffs"}},
 		{Severity: "warning", Message: "replication is paused", Detail: "since noon", Tables: []string{"layoffs", "orders"}},
 		{Severity: "warning", Message: "no room for layoffs."},
@@ -112,7 +112,7 @@ func TestRestrictedStatusKeepsEveryProblem(t *testing.T) {
 		{Severity: "warning", Message: "table orders has diverged", Tables: []string{"orders"}},
 		{Severity: "warning", Message: "the partition of deleted has diverged", Tables: []string{""}},
 	}}
-	got := s.restrict(func(table string) bool { return table != "layoffs" }).Problems
+	got := restrict(s, func(table string) bool { return table != "layoffs" }).Problems
 	text := string(must.Get(json.Marshal(got)))
 	if len(got) != len(s.Problems) || got[0].Severity != "critical" || strings.Contains(text, "layoffs") || strings.Contains(text, "deleted") ||
 		got[4].Message != "node unreachable (a)" || got[4].Remedy == "" || !reflect.DeepEqual(got[5], s.Problems[5]) {
@@ -122,14 +122,14 @@ func TestRestrictedStatusKeepsEveryProblem(t *testing.T) {
 
 func TestRestrictedStatusHidesTablesThatTheRegionLacks(t *testing.T) {
 	leaderless := status.Partitions{Count: 1, First: []status.Partition{{Group: 2, Table: "witnessed"}}}
-	s := Status{
-		Tables:         []TableStatus{{Name: "orders"}},
-		StrongClusters: []hosted.Status{{Redundancy: status.Redundancy{Leaderless: leaderless}}},
+	s := regionstatus.Status{
+		Tables:         []regionstatus.TableStatus{{Name: "orders"}},
+		StrongClusters: []status.Cluster{{Redundancy: status.Redundancy{Leaderless: leaderless}}},
 		Nodes:          []status.Node{{ID: "a", Reachable: true, PeerLimitWait: "the new replica of table layoffs waits: no room"}},
 	}
 	s.Nodes[0].PeerLimit.Reached = true
 	s.Problems = append(findProblems(&s, nil, time.Time{}), Problem{Message: "no leader", Subject: subject{Cluster: "strong"}, Detail: partitionNames(leaderless), Tables: []string{"orders"}})
-	all, shown := string(must.Get(json.Marshal(s.Problems))), string(must.Get(json.Marshal(s.restrict(func(string) bool { return true }))))
+	all, shown := string(must.Get(json.Marshal(s.Problems))), string(must.Get(json.Marshal(restrict(s, func(string) bool { return true }))))
 	for text, want := range map[string]bool{"layoffs": false, "witnessed": false, "orders": true, "partition_limit": true} {
 		if !strings.Contains(all, text) || strings.Contains(shown, text) != want {
 			t.Errorf("%q should be shown: %v\nall: %s\nshown: %s", text, want, all, shown)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 )
 
 // TestWitnessHandsOver: leaders are born spread over all nodes of a union, and those at a witness
@@ -39,7 +39,7 @@ func TestWitnessHandsOver(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
 	for {
-		var s process.Status
+		var s status.Status
 		if err := json.Unmarshal([]byte(get(t, ap.url+"/status")), &s); err != nil {
 			t.Fatal(err)
 		}

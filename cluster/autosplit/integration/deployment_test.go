@@ -20,6 +20,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
+	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/storage/item"
 )
@@ -44,7 +45,7 @@ func expectReason(t *testing.T, table *catalog.Table, want catalog.SplitReason) 
 }
 
 // spread reports whether each of six nodes has about a sixth of the peers and leaders of 16 partitions.
-func spread(s process.Status) bool {
+func spread(s regionstatus.Status) bool {
 	peers, leaders := map[cluster.NodeID]int{}, map[cluster.NodeID]int{}
 	for _, p := range s.Tables[0].Partitions {
 		leaders[p.Leader]++

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cmd/local"
-	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 )
 
 // The credentials that every Region accepts, and no others.
@@ -176,8 +176,8 @@ func (r *Region) Processes() []int {
 func (n *Node) Process() *Process { return n.process }
 
 // Status is what the node says of its region.
-func (n *Node) Status(ctx context.Context) (process.Status, error) {
-	var s process.Status
+func (n *Node) Status(ctx context.Context) (status.Status, error) {
+	var s status.Status
 	body, err := n.Get(ctx, "/status", routeTimeout)
 	if err == nil {
 		err = json.Unmarshal(body, &s)

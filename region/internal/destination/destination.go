@@ -16,6 +16,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/feed"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/storage"
 )
@@ -47,7 +48,7 @@ type Kind struct {
 	// Waiver tells callers how to give up a destination's backlog.
 	Waiver func(t *catalog.Table, id string) string
 	// Describe completes a destination's row of the status, and reports whether it is shown.
-	Describe func(Status, *service.Destination) bool
+	Describe func(Status, *status.Destination) bool
 	// NewSink completes the sink of one partition.
 	NewSink func(*Sink) feed.Sink
 	// BatchBytes bounds a batch of journal records, and MemoryBytes all batches of a node.

@@ -8,6 +8,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/systable"
 	"github.com/roundtabledb/roundtable/region/access"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/internal/problem"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 )
@@ -24,7 +25,7 @@ type Driver struct {
 	// exclude addresses, since each node may reach a destination at an address of its own.
 	Settings func() map[string][]string
 	// Alert adapts the DefaultAlert of a row of the status, which may come from another node.
-	Alert func(service.Destination, *Alert)
+	Alert func(status.Destination, *Alert)
 
 	// Space and Detach are for a kind whose records are in that space of the system table. Detach
 	// disables the destinations in a copy of a region, and describes them. No service may be running.
@@ -43,7 +44,7 @@ type Alert struct {
 }
 
 // DefaultAlert returns the Alert that a Driver starts from.
-func DefaultAlert(d service.Destination) Alert {
+func DefaultAlert(d status.Destination) Alert {
 	return Alert{
 		Subject: problem.Subject{Kind: d.Kind}, Behind: problem.DestinationBehind, MaxLag: 15 * time.Minute,
 		Remedy: fmt.Sprintf("Run roundtable %s describe %s for the cause.", d.Kind, d.Name),

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/region/internal/service"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 )
 
 // Status is a live destination, with this node's share of its progress.
@@ -26,9 +26,9 @@ func (m *Manager) Statuses() (all []Status) {
 }
 
 // Deliveries returns this node's rows of the region's status.
-func (m *Manager) Deliveries() (all []service.Destination) {
+func (m *Manager) Deliveries() (all []status.Destination) {
 	for _, s := range m.Statuses() {
-		row := service.Destination{Kind: m.kind.Consumer, Table: s.Table.Name, Lag: s.Lag, Failing: s.Err != nil}
+		row := status.Destination{Kind: m.kind.Consumer, Table: s.Table.Name, Lag: s.Lag, Failing: s.Err != nil}
 		if m.kind.Describe(s, &row) {
 			all = append(all, row)
 		}

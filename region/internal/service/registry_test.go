@@ -18,6 +18,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/region/access"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
 	"github.com/roundtabledb/roundtable/replication/union"
@@ -131,8 +132,8 @@ func TestLocalSectionIsNotReported(t *testing.T) {
 }
 
 func TestStatusMergesTheReportsOfTwoReleases(t *testing.T) {
-	r := open(t, fixed(Service{Status: counting(7), Destinations: func() []Destination {
-		return []Destination{{Kind: "trigger", Name: "x", Table: "a", Lag: 9}, {Kind: "kinesis", Name: "s", Table: "b"}, {Kind: "kinesis", Name: "s", Table: "a"}}
+	r := open(t, fixed(Service{Status: counting(7), Destinations: func() []status.Destination {
+		return []status.Destination{{Kind: "trigger", Name: "x", Table: "a", Lag: 9}, {Kind: "kinesis", Name: "s", Table: "b"}, {Kind: "kinesis", Name: "s", Table: "a"}}
 	}}))
 	if clash, err := r.Report(map[string]int{"count": 1}); err == nil || string(clash["count"]) != "1" || clash["destinations"] == nil {
 		t.Errorf("with a reserved key: %s, %v", clash, err)
@@ -146,7 +147,7 @@ func TestStatusMergesTheReportsOfTwoReleases(t *testing.T) {
 	}
 	want := map[string]any{
 		"count": map[cluster.NodeID]int{"new": 7},
-		"destinations": []Destination{
+		"destinations": []status.Destination{
 			{Kind: "kinesis", Name: "s", Table: "a"}, {Kind: "kinesis", Name: "s", Table: "b"}, {Kind: "trigger", Name: "x", Table: "a", Lag: 9, Failing: true},
 		},
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/region/access"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
 	"github.com/roundtabledb/roundtable/region/internal/problem"
 	"github.com/roundtabledb/roundtable/region/opsguard"
@@ -46,7 +47,7 @@ type Service struct {
 	// every report and scrape, so it must read only memory.
 	Problems func(*problem.List)
 	// Destinations returns this node's share of the deliveries to external systems.
-	Destinations func() []Destination
+	Destinations func() []status.Destination
 	Metrics      *metrics.Set
 
 	// CatchUp and HandOver are those of union.Archiver, for consumers of the change journal. An

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/internal/problem"
 )
 
@@ -94,26 +94,7 @@ func (r *Registry) Problems() []problem.Problem {
 	return l.Problems()
 }
 
-// Destination is the progress of a delivery to an external system. It has no error text, because
-// the status is public and an error may quote an item.
-type Destination struct {
-	// Kind is "integration", "kafka", "kinesis" or "trigger".
-	Kind    string        `json:"kind"`
-	Name    string        `json:"name"`
-	Table   string        `json:"table"`
-	Lag     time.Duration `json:"lag"`
-	Failing bool          `json:"failing,omitempty"`
-	// Loading is set while an integration or a Kafka destination copies its whole table.
-	Loading bool `json:"loading,omitempty"`
-	// Progress is the share of the table that a loading Kafka destination has sent, from 0 to 1.
-	Progress float64 `json:"progress,omitempty"`
-	// RefreshInterval is that of an integration, and ExpectedLag the part of Lag that is due to it and
-	// to the archive's upload interval.
-	RefreshInterval time.Duration `json:"refreshInterval,omitempty"`
-	ExpectedLag     time.Duration `json:"expectedLag,omitempty"`
-}
-
-func (r *Registry) destinations() (all []Destination) {
+func (r *Registry) destinations() (all []status.Destination) {
 	for _, s := range r.services {
 		if s.Destinations != nil {
 			all = append(all, s.Destinations()...)
@@ -122,8 +103,8 @@ func (r *Registry) destinations() (all []Destination) {
 	return all
 }
 
-func worstDestinations(reports map[cluster.NodeID][]Destination) []Destination {
-	worst := map[[3]string]Destination{}
+func worstDestinations(reports map[cluster.NodeID][]status.Destination) []status.Destination {
+	worst := map[[3]string]status.Destination{}
 	for _, share := range reports {
 		for _, d := range share {
 			key := [3]string{d.Kind, d.Name, d.Table}
@@ -132,7 +113,7 @@ func worstDestinations(reports map[cluster.NodeID][]Destination) []Destination {
 			worst[key] = d
 		}
 	}
-	return slices.SortedFunc(maps.Values(worst), func(a, b Destination) int {
+	return slices.SortedFunc(maps.Values(worst), func(a, b status.Destination) int {
 		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Table, b.Table), cmp.Compare(a.Name, b.Name))
 	})
 }

@@ -11,53 +11,17 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/work/leader"
+
+	"github.com/roundtabledb/roundtable/region/admin/status"
 )
 
 const (
-	// maxFindings bounds the lists of a Health.
+	// maxFindings bounds the lists of a status.ArchiveHealth.
 	maxFindings = 100
-	// maxUnverified is the age at which verification is overdue.
-	maxUnverified = 7 * 24 * time.Hour
 )
 
-// Health is the state of the verification and cleanup of a region's backups and PITR archives.
-type Health struct {
-	// Archives counts them. Unverified ones await their first complete pass, nothing can be restored
-	// from Unusable ones, and the verification of Failing ones is blocked.
-	Archives   int `json:"archives"`
-	Unverified int `json:"unverified"`
-	Unusable   int `json:"unusable"`
-	Failing    int `json:"failing"`
-	// Age is the longest time for which one has not been verified.
-	Age time.Duration `json:"ageNanos"`
-	// Findings has up to 100 archives with damage or errors.
-	Findings []Finding `json:"findings,omitempty"`
-	// Errors names up to 100 background tasks, such as deletions, whose last attempt failed.
-	Errors []string `json:"errors,omitempty"`
-	// Unconfirmed repeats one of them, with its remedy, while the region waits for an operator to confirm a move.
-	Unconfirmed string `json:"unconfirmed,omitempty"`
-}
-
-// Finding is a backup or PITR archive that has lost an object or cannot be verified.
-type Finding struct {
-	Table string `json:"table"`
-	// Backup is the last part of the backup's ARN, or empty for a PITR archive.
-	Backup   string `json:"backup,omitempty"`
-	Unusable bool   `json:"unusable,omitempty"`
-	Damage   string `json:"damage,omitempty"`
-	Error    string `json:"error,omitempty"`
-}
-
-// Overdue reports whether an archive has not been verified for a week.
-func (h *Health) Overdue() bool { return h.Age > maxUnverified }
-
-// Degraded reports whether an operator has to act. It is false for nil.
-func (h *Health) Degraded() bool {
-	return h != nil && (h.Unusable > 0 || h.Failing > 0 || len(h.Errors) > 0 || h.Overdue())
-}
-
-func (t *target) finding() Finding {
-	f := Finding{Table: t.table, Backup: t.backupID, Unusable: t.Unusable != "", Damage: t.Unusable, Error: cmp.Or(t.Error, t.Skipped)}
+func (t *target) finding() status.ArchiveFinding {
+	f := status.ArchiveFinding{Table: t.table, Backup: t.backupID, Unusable: t.Unusable != "", Damage: t.Unusable, Error: cmp.Or(t.Error, t.Skipped)}
 	if n := len(t.Damage); n > 0 && !f.Unusable {
 		f.Damage = t.Damage[n-1].Describe(t.dir)
 	}
@@ -65,7 +29,7 @@ func (t *target) finding() Finding {
 }
 
 // Health returns nil unless this node leads the catalog, and verifies the archive or has an error.
-func (s *Service) Health() *Health { return s.health.report() }
+func (s *Service) Health() *status.ArchiveHealth { return s.health.report() }
 
 // healthTracker collects what the archivers, the verifier and the other background tasks report.
 // It is safe for concurrent use.
@@ -74,23 +38,23 @@ type healthTracker struct {
 	logger *slog.Logger
 
 	mu       sync.Mutex
-	stats    map[string]TableStats // by archive name
-	targets  map[string]*target    // likewise; nil unless this node verifies
-	failures map[string]string     // by background task
+	stats    map[string]status.PITRStatus // by archive name
+	targets  map[string]*target           // likewise; nil unless this node verifies
+	failures map[string]string            // by background task
 }
 
 func newHealthTracker(local localRegion, logger *slog.Logger) *healthTracker {
-	return &healthTracker{localRegion: local, logger: logger, stats: map[string]TableStats{}, failures: map[string]string{}}
+	return &healthTracker{localRegion: local, logger: logger, stats: map[string]status.PITRStatus{}, failures: map[string]string{}}
 }
 
-func (ht *healthTracker) report() *Health {
+func (ht *healthTracker) report() *status.ArchiveHealth {
 	now, leads := ht.now(), ht.leadsCatalog()
 	ht.mu.Lock()
 	defer ht.mu.Unlock()
 	if !leads || ht.targets == nil && len(ht.failures) == 0 {
 		return nil
 	}
-	h := &Health{Archives: len(ht.targets), Errors: slices.Sorted(maps.Values(ht.failures))}
+	h := &status.ArchiveHealth{Archives: len(ht.targets), Errors: slices.Sorted(maps.Values(ht.failures))}
 	if i := slices.IndexFunc(h.Errors, func(e string) bool { return strings.Contains(e, confirmRemedy) }); i >= 0 {
 		h.Unconfirmed = h.Errors[i]
 	}
@@ -168,19 +132,19 @@ func (ht *healthTracker) checkOf(name string) check {
 	return check{}
 }
 
-func (ht *healthTracker) tableStats() []TableStats {
+func (ht *healthTracker) tableStats() []status.PITRStatus {
 	ht.mu.Lock()
 	all := slices.Collect(maps.Values(ht.stats))
 	ht.mu.Unlock()
 	for i := range all {
 		all[i].Lag = max(0, ht.now().Sub(all[i].Archived))
 	}
-	slices.SortFunc(all, func(a, b TableStats) int { return cmp.Compare(a.Table, b.Table) })
+	slices.SortFunc(all, func(a, b status.PITRStatus) int { return cmp.Compare(a.Table, b.Table) })
 	return all
 }
 
 // updateStats replaces an archive's statistics with the result of change, which runs under the lock.
-func (ht *healthTracker) updateStats(name string, change func(stats TableStats, known bool) TableStats) {
+func (ht *healthTracker) updateStats(name string, change func(stats status.PITRStatus, known bool) status.PITRStatus) {
 	ht.mu.Lock()
 	defer ht.mu.Unlock()
 	stats, known := ht.stats[name]

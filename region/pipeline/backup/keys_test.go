@@ -9,6 +9,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
@@ -35,12 +36,12 @@ func TestLostKeyHidesWhatItEncryptsUntilItIsBack(t *testing.T) {
 		if reason := r.window().Gaps[0].Reason; !strings.Contains(reason, "keys/eu/") {
 			r.Errorf("the gap does not name the key: %s", reason)
 		}
-		r.awaitHealth("the loss of the backup", func(h *backup.Health) bool { return h.Unusable == 1 })
+		r.awaitHealth("the loss of the backup", func(h *status.ArchiveHealth) bool { return h.Unusable == 1 })
 		r.check(r.mark())
 
 		putBack()
 		r.awaitWindow("the gap to close", func(w backup.Window) bool { return !hasGap(w) })
-		r.awaitHealth("the repair", func(h *backup.Health) bool { return !h.Degraded() })
+		r.awaitHealth("the repair", func(h *status.ArchiveHealth) bool { return !h.Degraded() })
 		r.check(old)
 		r.expect("the backup", r.readBackup(b), old.want)
 	})
@@ -82,9 +83,9 @@ func TestEachLossOfAKeyPromptsVerification(t *testing.T) {
 			time.Sleep(30 * time.Second) // until no pass is due
 			putBack := r.lose("/keys/eu/" + keys[1].ID())
 			r.must(r.service().Suspect(r.ctx, reported))
-			r.awaitHealth(loss+" of both backups", func(h *backup.Health) bool { return h.Unusable == 2 })
+			r.awaitHealth(loss+" of both backups", func(h *status.ArchiveHealth) bool { return h.Unusable == 2 })
 			putBack()
-			r.awaitHealth("the repair of "+loss, func(h *backup.Health) bool { return !h.Degraded() })
+			r.awaitHealth("the repair of "+loss, func(h *status.ArchiveHealth) bool { return !h.Degraded() })
 		}
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
@@ -88,7 +89,7 @@ func (m *mover) confirm(discards int) {
 		m.Fatalf("got %+v, %v", c, err)
 	}
 	m.d.Await("the branches to go", func() bool { return len(m.objects("/branches/")) == 0 })
-	m.awaitHealth("no errors", func(h *backup.Health) bool { return !h.Degraded() })
+	m.awaitHealth("no errors", func(h *status.ArchiveHealth) bool { return !h.Degraded() })
 	if c := must.Get(m.service().ConfirmMove(m.ctx, false)); c.Confirmed || c.Needed() {
 		m.Errorf("a second confirmation got %+v", c)
 	}

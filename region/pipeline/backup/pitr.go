@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/storage"
 )
@@ -211,7 +212,7 @@ func (sum *summary) window(p *catalog.PITR, now time.Time, latest archive.Time) 
 func newWindow(days int, first, last archive.Time, gaps []archive.Gap) Window {
 	w := Window{Days: days}
 	for _, g := range gaps {
-		gap := Gap{From: time.UnixMilli(g.From), Reason: g.Reason}
+		gap := status.ArchiveGap{From: time.UnixMilli(g.From), Reason: g.Reason}
 		switch {
 		case g.To == 0:
 			last = min(last, g.From)
@@ -236,7 +237,7 @@ func newWindow(days int, first, last archive.Time, gaps []archive.Gap) Window {
 // check returns a *TimeError unless the state at from and all changes up to to are in the window.
 func (w Window) check(from, to time.Time) error {
 	if w.Unusable != "" {
-		return &TimeError{Time: to, Earliest: w.Earliest, Latest: w.Latest, Gap: &Gap{From: w.Earliest, Reason: w.Unusable}}
+		return &TimeError{Time: to, Earliest: w.Earliest, Latest: w.Latest, Gap: &status.ArchiveGap{From: w.Earliest, Reason: w.Unusable}}
 	}
 	for _, at := range []time.Time{from, to} {
 		if at.Before(w.Earliest) || at.After(w.Latest) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 )
@@ -25,13 +26,13 @@ func (r *rig) deleteBackup(b *backup.Backup) {
 // awaitError waits for a text in the error of a background task.
 func (r *rig) awaitError(text string) {
 	r.Helper()
-	r.awaitHealth(text, func(h *backup.Health) bool { return strings.Contains(strings.Join(h.Errors, "\n"), text) })
+	r.awaitHealth(text, func(h *status.ArchiveHealth) bool { return strings.Contains(strings.Join(h.Errors, "\n"), text) })
 }
 
 // awaitUnconfirmed waits until the status asks for a confirmation, and returns the object that gives it.
 func (r *rig) awaitUnconfirmed(cause string) (override string) {
 	r.Helper()
-	r.awaitHealth(cause, func(h *backup.Health) bool {
+	r.awaitHealth(cause, func(h *status.ArchiveHealth) bool {
 		return h.Degraded() && strings.Contains(h.Unconfirmed, cause) && strings.Contains(h.Unconfirmed, "backup confirm-move")
 	})
 	return r.service().Override(r.ctx)
@@ -40,7 +41,7 @@ func (r *rig) awaitUnconfirmed(cause string) (override string) {
 func (r *rig) awaitRemoved(b *backup.Backup) {
 	r.Helper()
 	r.d.Await("the backup's objects to go", func() bool { return len(r.objects(b.ID)) == 0 })
-	r.awaitHealth("no errors", func(h *backup.Health) bool { return len(h.Errors) == 0 })
+	r.awaitHealth("no errors", func(h *status.ArchiveHealth) bool { return len(h.Errors) == 0 })
 }
 
 func TestCopyDeletesNoOnDemandBackup(t *testing.T) {

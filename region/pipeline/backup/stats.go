@@ -10,43 +10,26 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
 )
 
-// TableStats is the health of one table's PITR archive.
-type TableStats struct {
-	// Table ends in $DeletedTableBackup once a deleted table has given up its name.
-	Table string `json:"table"`
-	Days  int    `json:"days"`
-	// Archived is the time up to which the store holds the table, and Lag how long ago that is.
-	// Until that is known, it is when PITR was enabled.
-	Archived time.Time     `json:"archived"`
-	Lag      time.Duration `json:"lagNanos"`
-	// Interval is the period of uploads. A healthy archive trails by less than three.
-	Interval time.Duration `json:"intervalNanos,omitempty"`
-	// Snapshotting says that a snapshot is in progress.
-	Snapshotting bool  `json:"snapshotting,omitempty"`
-	Gaps         []Gap `json:"gaps,omitempty"`
-	// Error is why the archive is not advancing.
-	Error string `json:"error,omitempty"`
-}
-
 // Stats describes the tables with PITR in order of name. Only the catalog leader has any.
-func (s *Service) Stats() []TableStats { return s.health.tableStats() }
+func (s *Service) Stats() []status.PITRStatus { return s.health.tableStats() }
 
 // report records the outcome of a round.
 func (a *archiver) report(t *catalog.Table, err error) {
 	now := a.now()
-	a.health.updateStats(a.dir.Name, func(stats TableStats, known bool) TableStats {
+	a.health.updateStats(a.dir.Name, func(stats status.PITRStatus, known bool) status.PITRStatus {
 		if !known {
-			stats = TableStats{Table: t.Name, Archived: time.UnixMilli(t.PITR.SinceMillis)}
+			stats = status.PITRStatus{Table: t.Name, Archived: time.UnixMilli(t.PITR.SinceMillis)}
 		}
 		return a.statsAfterRound(stats, t, now, err)
 	})
 }
 
 // statsAfterRound adds a round's outcome to stats, and logs the first error of a series.
-func (a *archiver) statsAfterRound(stats TableStats, t *catalog.Table, now time.Time, err error) TableStats {
+func (a *archiver) statsAfterRound(stats status.PITRStatus, t *catalog.Table, now time.Time, err error) status.PITRStatus {
 	if a.written == nil && a.resolved != 0 {
 		stats.Archived = time.UnixMilli(a.resolved) // from the summary, while the store cannot be read
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
@@ -28,7 +29,7 @@ var (
 type TimeError struct {
 	Time, Earliest, Latest time.Time
 	// Gap is set if the time is between Earliest and Latest, but changes are missing.
-	Gap *Gap
+	Gap *status.ArchiveGap
 }
 
 func (e *TimeError) Error() string {
@@ -98,20 +99,12 @@ type Filter struct {
 // Window is the times to which a table can be restored.
 type Window struct {
 	// Days is the recovery period, or 0 if PITR is disabled.
-	Days     int       `json:"days"`
-	Earliest time.Time `json:"earliest"`
-	Latest   time.Time `json:"latest"`
-	Gaps     []Gap     `json:"gaps,omitempty"`
+	Days     int                 `json:"days"`
+	Earliest time.Time           `json:"earliest"`
+	Latest   time.Time           `json:"latest"`
+	Gaps     []status.ArchiveGap `json:"gaps,omitempty"`
 	// Unusable says why no time at all can be restored.
 	Unusable string `json:"unusable,omitempty"`
-}
-
-// Gap is a period whose changes are missing from the archive. Its bounds can be restored.
-type Gap struct {
-	From time.Time `json:"from"`
-	// To is zero until a new snapshot has begun.
-	To     time.Time `json:"to,omitzero"`
-	Reason string    `json:"reason"`
 }
 
 // Point identifies data to read: a backup, or a table at a time. Jobs store it as JSON.

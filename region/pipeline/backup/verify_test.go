@@ -15,6 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/e2e/processtest"
+	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
@@ -38,7 +39,7 @@ func (r *rig) lose(text string) (putBack func()) {
 	}
 }
 
-func (r *rig) awaitHealth(what string, ok func(*backup.Health) bool) {
+func (r *rig) awaitHealth(what string, ok func(*regionstatus.ArchiveHealth) bool) {
 	r.Helper()
 	r.d.Await(what, func() bool {
 		time.Sleep(time.Second)
@@ -142,7 +143,7 @@ func TestDeletionWaitsForTheRepair(t *testing.T) {
 		r.healStore()
 		r.expect("the system backup", r.readBackup(r.systemBackup()), want)
 		r.lose("/snapshots/")
-		r.awaitHealth("its loss", func(h *backup.Health) bool { return h.Unusable == 1 })
+		r.awaitHealth("its loss", func(h *regionstatus.ArchiveHealth) bool { return h.Unusable == 1 })
 	})
 }
 
@@ -155,7 +156,7 @@ func TestDamagedBackupIsReportedAndDeletable(t *testing.T) {
 		r.finished(b)
 		for _, area := range []string{"/manifests/", "/snapshots/"} {
 			putBack := r.lose(area)
-			r.awaitHealth("the loss", func(h *backup.Health) bool { return h.Unusable == 1 && h.Findings[0].Backup == b.ID })
+			r.awaitHealth("the loss", func(h *regionstatus.ArchiveHealth) bool { return h.Unusable == 1 && h.Findings[0].Backup == b.ID })
 			out, err := r.node.Client.ListBackups(r.ctx, &dynamodb.ListBackupsInput{})
 			r.must(err)
 			_, err = r.service().ResolveBackup(r.ctx, r.ref(b))
@@ -163,11 +164,11 @@ func TestDamagedBackupIsReportedAndDeletable(t *testing.T) {
 				r.Errorf("without %s the backup is %s: %v", area, status, err)
 			}
 			putBack()
-			r.awaitHealth("the repair", func(h *backup.Health) bool { return !h.Degraded() })
+			r.awaitHealth("the repair", func(h *regionstatus.ArchiveHealth) bool { return !h.Degraded() })
 			r.expect("the backup", r.readBackup(b), r.scan(orders))
 		}
 		r.lose(".parts")
-		r.awaitHealth("the loss", (*backup.Health).Degraded)
+		r.awaitHealth("the loss", (*regionstatus.ArchiveHealth).Degraded)
 
 		// A write-once store refuses the deletion, which must be neither hidden nor forgotten.
 		r.d.Store.SetFault(func(_ context.Context, op objstore.Op, _ string) error {
@@ -178,11 +179,11 @@ func TestDamagedBackupIsReportedAndDeletable(t *testing.T) {
 		})
 		_, err := r.service().Delete(r.ctx, r.ref(b))
 		r.must(err)
-		r.awaitHealth("the refusal", func(h *backup.Health) bool { return h.Unusable == 0 && len(h.Errors) == 1 })
+		r.awaitHealth("the refusal", func(h *regionstatus.ArchiveHealth) bool { return h.Unusable == 0 && len(h.Errors) == 1 })
 		r.healStore()
 		r.deleteTable()
 		r.awaitClean()
-		r.awaitHealth("the recovery", func(h *backup.Health) bool { return !h.Degraded() })
+		r.awaitHealth("the recovery", func(h *regionstatus.ArchiveHealth) bool { return !h.Degraded() })
 	})
 }
 
@@ -199,7 +200,7 @@ func TestOutageOfAnIdleArchive(t *testing.T) {
 		r.d.Stop("eu")
 		r.d.Start("eu")
 		r = r.at("eu")
-		r.awaitHealth("the error", func(h *backup.Health) bool {
+		r.awaitHealth("the error", func(h *regionstatus.ArchiveHealth) bool {
 			return h.Failing == 1 && h.Findings[0].Damage == "" && len(r.service().Stats()) > 0
 		})
 		if w := r.window(); w.Latest.After(failed) || failed.Sub(w.Latest) >= 30*time.Second || hasGap(w) || w.Unusable != "" {
@@ -209,7 +210,7 @@ func TestOutageOfAnIdleArchive(t *testing.T) {
 			r.Errorf("the restart reset the lag: %+v", s)
 		}
 		r.healStore()
-		r.awaitHealth("the recovery", func(h *backup.Health) bool { return h.Failing == 0 })
+		r.awaitHealth("the recovery", func(h *regionstatus.ArchiveHealth) bool { return h.Failing == 0 })
 		r.check(before)
 		r.checkNoGaps()
 	})
@@ -241,7 +242,7 @@ func TestPassKeepsItsRateAndSurvivesItsLeader(t *testing.T) {
 		time.Sleep(time.Second)
 		leader, other := r.catalogLeader(r.d.NodesOf("eu")...)
 		r.d.Stop(leader.node.Name)
-		other.awaitHealth("the pass", func(h *backup.Health) bool { return h.Archives == 1 && h.Unverified == 0 })
+		other.awaitHealth("the pass", func(h *regionstatus.ArchiveHealth) bool { return h.Archives == 1 && h.Unverified == 0 })
 		mu.Lock()
 		defer mu.Unlock()
 		// Each step makes five requests.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/feed"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/internal/destination"
-	"github.com/roundtabledb/roundtable/region/internal/service"
 )
 
 // noPermission is how DynamoDB describes a stream that is missing or forbidden.
@@ -30,7 +30,7 @@ func (s *Service) kind() destination.Kind {
 		Consumer: consumerKind, Title: "Kinesis", List: listLive, Put: putLast, Target: arn, GivesUp: true,
 		NewSink:    func(shared *destination.Sink) feed.Sink { return &sink{Sink: shared, service: s} },
 		BatchBytes: batchBytes, MemoryBytes: memoryBytes,
-		Describe: func(d destination.Status, row *service.Destination) bool {
+		Describe: func(d destination.Status, row *status.Destination) bool {
 			row.Name = streamName(arn(d.Table, d.ID))
 			return d.Status != catalog.KinesisEnabling
 		},

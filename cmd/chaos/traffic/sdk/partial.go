@@ -11,7 +11,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cmd/chaos/partial"
 	"github.com/roundtabledb/roundtable/cmd/local"
-	"github.com/roundtabledb/roundtable/region/process"
+	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
 )
 
 // NewPartialTest creates a global and a strong table in three regions, and returns a test of partial network
@@ -46,7 +46,7 @@ func NewPartialTest(ctx context.Context, regions []*local.Region, prefix string,
 		t.Tables = append(t.Tables, partial.Table{Name: name, Key: PK, Partitions: count, Regions: names, Strong: name == strong})
 	}
 	t.Leaders = func(ctx context.Context, observers []*partial.Node) map[string]partial.Leader {
-		return leadersOf(t.Tables, duty.Map(observers, func(n *partial.Node) process.Status {
+		return leadersOf(t.Tables, duty.Map(observers, func(n *partial.Node) regionstatus.Status {
 			status, _ := nodes[n].Status(ctx) // the test fails if a leader stays unknown
 			return status
 		}))
@@ -69,14 +69,14 @@ func partialNode(ctx context.Context, n *local.Node) (*partial.Node, error) {
 	}, err
 }
 
-func partitionsOf(s process.Status, table string) []process.PartitionStatus {
-	if i := slices.IndexFunc(s.Tables, func(t process.TableStatus) bool { return t.Name == table }); i >= 0 {
+func partitionsOf(s regionstatus.Status, table string) []regionstatus.PartitionStatus {
+	if i := slices.IndexFunc(s.Tables, func(t regionstatus.TableStatus) bool { return t.Name == table }); i >= 0 {
 		return s.Tables[i].Partitions
 	}
 	return nil
 }
 
-func leadersOf(tables []partial.Table, statuses []process.Status) map[string]partial.Leader {
+func leadersOf(tables []partial.Table, statuses []regionstatus.Status) map[string]partial.Leader {
 	leaders := map[string]partial.Leader{}
 	for _, s := range statuses {
 		for _, table := range tables {

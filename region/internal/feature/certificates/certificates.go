@@ -4,7 +4,6 @@ package certificates
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -13,22 +12,10 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/certs"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 )
-
-// Problem is a problem that a node reports.
-type Problem struct {
-	Node cluster.NodeID `json:"node"`
-	certs.Problem
-}
-
-func (p Problem) String() string { return fmt.Sprintf("node %s: %s", p.Node, p.Message) }
-
-// PreventsRestart reports whether a node that stops now might be unable to rejoin.
-func (p Problem) PreventsRestart(of cluster.NodeID) bool {
-	return !p.SafeToRestart && (p.BlocksConnections || p.Kind == certs.NotLoaded && p.Node == of)
-}
 
 // Feature takes the certificates for other nodes and for clients, of which either may be nil.
 func Feature(peers *certs.Peers, api *certs.Keeper, targets func() []certs.Target, dial certs.Dialer) service.Feature {
@@ -47,10 +34,10 @@ func Feature(peers *certs.Peers, api *certs.Keeper, targets func() []certs.Targe
 	}
 }
 
-func merge(reports map[cluster.NodeID][]certs.Problem) (all []Problem) {
+func merge(reports map[cluster.NodeID][]certs.Problem) (all []status.CertificateProblem) {
 	for _, id := range slices.Sorted(maps.Keys(reports)) {
 		for _, p := range reports[id] {
-			all = append(all, Problem{id, p})
+			all = append(all, status.CertificateProblem{id, p})
 		}
 	}
 	return all

@@ -13,14 +13,9 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/storage"
 )
-
-// Evacuation says since when the region refuses writes to a table or, if Table is empty, to all.
-type Evacuation struct {
-	Table string    `json:"table,omitempty"`
-	Since time.Time `json:"since"`
-}
 
 // EvacuatedTable is the verified result of an evacuation for one table.
 type EvacuatedTable struct {
@@ -48,15 +43,15 @@ type evacuated struct {
 // resumed is the response to a resume.
 type resumed struct {
 	// Evacuations are those that remain. Unchanged says that there was none to end.
-	Evacuations []Evacuation `json:"evacuations"`
-	Unchanged   bool         `json:"unchanged,omitempty"`
+	Evacuations []status.Evacuation `json:"evacuations"`
+	Unchanged   bool                `json:"unchanged,omitempty"`
 }
 
 // Evacuations returns those in effect, in order of table.
-func (s *Service) Evacuations() []Evacuation {
-	all, state := []Evacuation{}, s.state()
+func (s *Service) Evacuations() []status.Evacuation {
+	all, state := []status.Evacuation{}, s.state()
 	for _, e := range state.Evacuations {
-		shown := Evacuation{Since: time.UnixMilli(e.SinceMillis).UTC()}
+		shown := status.Evacuation{Since: time.UnixMilli(e.SinceMillis).UTC()}
 		if t, ok := state.TableByID(e.TableID); ok {
 			shown.Table = t.Name
 		} else if e.TableID != "" {
@@ -64,7 +59,7 @@ func (s *Service) Evacuations() []Evacuation {
 		}
 		all = append(all, shown)
 	}
-	slices.SortFunc(all, func(a, b Evacuation) int { return cmp.Compare(a.Table, b.Table) })
+	slices.SortFunc(all, func(a, b status.Evacuation) int { return cmp.Compare(a.Table, b.Table) })
 	return all
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/storage"
@@ -57,8 +58,8 @@ func Feature(interval time.Duration) service.Feature {
 
 // Status is the feature's section of /status.
 type Status struct {
-	Watermarks  []Watermark  `json:"Watermarks"`
-	Evacuations []Evacuation `json:"Evacuations"`
+	Watermarks  []status.Watermark  `json:"Watermarks"`
+	Evacuations []status.Evacuation `json:"Evacuations"`
 }
 
 func (s *Service) status() Status {
@@ -118,6 +119,6 @@ func (s *Service) metrics() *metrics.Set {
 	})
 }
 
-func labels(w Watermark) metric.MeasurementOption {
+func labels(w status.Watermark) metric.MeasurementOption {
 	return metric.WithAttributes(attribute.String("remote_region", w.Source), attribute.String("table", w.Table))
 }

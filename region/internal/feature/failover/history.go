@@ -11,6 +11,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/systable"
 	"github.com/roundtabledb/roundtable/cluster/work/leader"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 )
 
 const (
@@ -21,19 +22,11 @@ const (
 	maxOutages   = 16
 )
 
-// Outage is a period whose writes arrived late. To is zero while it lasts.
-type Outage struct {
-	From time.Time `json:"from"`
-	To   time.Time `json:"to,omitzero"`
-}
-
-func (o Outage) open() bool { return !o.From.IsZero() && o.To.IsZero() }
-
 // record is the stored form of a source. Through holds only for the memberships in Joined.
 type record struct {
-	Joined  string    `json:"joined"`
-	Through time.Time `json:"through,omitzero"`
-	Outages []Outage  `json:"outages,omitempty"`
+	Joined  string          `json:"joined"`
+	Through time.Time       `json:"through,omitzero"`
+	Outages []status.Outage `json:"outages,omitempty"`
 }
 
 func (id sourceID) key() string         { return id.tableID + "/" + id.region }
@@ -41,20 +34,20 @@ func (id sourceID) memberships() string { return id.joined.String() + " " + id.s
 
 // update adds what a node knows.
 func (r *record) update(id sourceID, src *source) {
-	if src.through.IsZero() || !src.loaded.IsZero() && !src.outage.open() {
+	if src.through.IsZero() || !src.loaded.IsZero() && !src.outage.Open() {
 		return
 	}
 	r.Joined, r.Through = id.memberships(), src.through
-	last, seen := &Outage{}, src.outage
+	last, seen := &status.Outage{}, src.outage
 	if n := len(r.Outages); n > 0 {
 		last = &r.Outages[n-1]
 	}
-	switch newer := seen.open() || seen.To.After(last.From); {
-	case newer && !last.open() && seen.From.After(last.To):
+	switch newer := seen.Open() || seen.To.After(last.From); {
+	case newer && !last.Open() && seen.From.After(last.To):
 		r.Outages = append(r.Outages[max(0, len(r.Outages)+1-maxOutages):], seen)
-	case newer && (last.open() || seen.open() || seen.To.After(last.To)):
+	case newer && (last.Open() || seen.Open() || seen.To.After(last.To)):
 		last.To = seen.To
-	case last.open() && src.through.After(last.From): // it ended before this node started
+	case last.Open() && src.through.After(last.From): // it ended before this node started
 		last.To = src.through
 	}
 }
@@ -76,7 +69,7 @@ func (s *Service) records(ctx context.Context, prefix string) (map[string]record
 }
 
 // Watermarks returns a table's watermarks with their outages, in order of source.
-func (s *Service) Watermarks(ctx context.Context, table string) ([]Watermark, error) {
+func (s *Service) Watermarks(ctx context.Context, table string) ([]status.Watermark, error) {
 	t, err := s.table(ctx, table)
 	if err != nil {
 		return nil, err
@@ -85,7 +78,7 @@ func (s *Service) Watermarks(ctx context.Context, table string) ([]Watermark, er
 	if err != nil {
 		return nil, err
 	}
-	all := []Watermark{}
+	all := []status.Watermark{}
 	for _, region := range s.remotes(t) {
 		id := s.sourceID(t, region)
 		w := s.watermark(id, t)
@@ -153,7 +146,7 @@ func (s *Service) load(ctx context.Context) error {
 		}
 		// A node that has just started leads the catalog only if the region was without a leader.
 		if leads && now.Sub(r.Through) > outageIntervals*s.interval {
-			src.outage = Outage{From: r.Through}
+			src.outage = status.Outage{From: r.Through}
 		}
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/replication"
 	"github.com/roundtabledb/roundtable/replication/globaltable"
 	"github.com/roundtabledb/roundtable/replication/link"
@@ -26,28 +27,6 @@ const (
 	Unknown     = "UNKNOWN"
 	Backfilling = "BACKFILLING"
 )
-
-// Watermark says how complete this region's replica of a table is with respect to one other region.
-type Watermark struct {
-	Table  string `json:"table"`
-	Source string `json:"source"`
-	State  string `json:"state"`
-	// The replica has every write that Source acknowledged before CompleteThrough, by this region's
-	// clock. Staleness is the age of that time.
-	CompleteThrough time.Time     `json:"completeThrough,omitzero"`
-	Staleness       time.Duration `json:"staleness,omitempty"`
-	// Stored says that CompleteThrough was read from disk, and that Source has not reported since. The
-	// clocks may have been set back meanwhile, so Staleness is only a lower bound.
-	Stored bool `json:"stored,omitempty"`
-	// Refilling names the replica, this region's or else Source's, that is being sent all items again.
-	Refilling string `json:"refilling,omitempty"`
-	// UnknownFor is how long this node has been in the state Unknown.
-	UnknownFor time.Duration `json:"unknownFor,omitempty"`
-	// Reason is what holds the watermark back, if that is known.
-	Reason string `json:"reason,omitempty"`
-	// Outages is the latest ones, oldest first. The region's status omits them.
-	Outages []Outage `json:"outages,omitempty"`
-}
 
 // sourceID names the writes of one region to one table. A region that rejoins starts anew.
 type sourceID struct {
@@ -72,7 +51,7 @@ type source struct {
 	// rescanning says that the source was last known to be sending a full scan.
 	rescanning bool
 	// outage is the last that this node has seen.
-	outage Outage
+	outage status.Outage
 }
 
 // completeThrough returns the watermark. It moves back with the region time, if that is corrected.
@@ -97,10 +76,10 @@ func (src *source) advance(to, now time.Time) {
 // noteOutage begins or ends an outage, and reports whether it did.
 func (src *source) noteOutage(threshold time.Duration) bool {
 	switch age := time.Since(src.monotonic); {
-	case src.outage.open() && age <= threshold/2:
+	case src.outage.Open() && age <= threshold/2:
 		src.outage.To = src.through
-	case !src.outage.open() && !src.through.IsZero() && min(age, time.Since(src.loaded)) > threshold:
-		src.outage = Outage{From: src.through}
+	case !src.outage.Open() && !src.through.IsZero() && min(age, time.Since(src.loaded)) > threshold:
+		src.outage = status.Outage{From: src.through}
 	default:
 		return false
 	}
@@ -232,21 +211,21 @@ func (s *Service) backfilling(t *catalog.Table, region string) bool {
 }
 
 // AllWatermarks returns what this node knows, in order of table and source.
-func (s *Service) AllWatermarks() (all []Watermark) {
+func (s *Service) AllWatermarks() (all []status.Watermark) {
 	for id, t := range s.sourceIDs() {
 		all = append(all, s.watermark(id, t))
 	}
-	slices.SortFunc(all, func(a, b Watermark) int {
+	slices.SortFunc(all, func(a, b status.Watermark) int {
 		return cmp.Or(cmp.Compare(a.Table, b.Table), cmp.Compare(a.Source, b.Source))
 	})
 	return all
 }
 
-func (s *Service) watermark(id sourceID, t *catalog.Table) Watermark {
+func (s *Service) watermark(id sourceID, t *catalog.Table) status.Watermark {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	src := s.sourceLocked(id)
-	w := Watermark{Table: t.Name, Source: id.region, State: Current, Reason: src.reason}
+	w := status.Watermark{Table: t.Name, Source: id.region, State: Current, Reason: src.reason}
 	if src.rescanning || globaltable.Refilling(t.Global, s.env.Region) {
 		w.Refilling = s.env.Region
 	} else if globaltable.Refilling(t.Global, id.region) {

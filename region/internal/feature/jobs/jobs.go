@@ -12,6 +12,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/job"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
 	"github.com/roundtabledb/roundtable/region/internal/problem"
 	"github.com/roundtabledb/roundtable/region/internal/service"
@@ -28,25 +29,18 @@ func Feature(concurrency int, requests func() uint64) service.Feature {
 		env.MemoryBudget = max(env.NodeMemory/2/int64(env.Jobs.Concurrency()), minTaskMemory)
 		return service.Service{
 			Run:      env.Jobs.Run,
-			Status:   service.NewSection("jobs", func() map[string]Count { return countJobs(env.Jobs.Stats()) }, activeJobs),
+			Status:   service.NewSection("jobs", func() map[string]status.JobCount { return countJobs(env.Jobs.Stats()) }, activeJobs),
 			Problems: func(l *problem.List) { addFailures(l, env.Jobs.Stats()) },
 			Metrics:  observeJobs(env.Meters, env.Jobs.Stats),
 		}, nil
 	}
 }
 
-// Count counts the unfinished jobs of one kind.
-type Count struct {
-	Active int64 `json:"active"`
-	// Retrying is how many of them are retrying an error.
-	Retrying int64 `json:"retrying,omitempty"`
-}
-
-func countJobs(stats job.Stats) map[string]Count {
-	counts := map[string]Count{}
+func countJobs(stats job.Stats) map[string]status.JobCount {
+	counts := map[string]status.JobCount{}
 	for kind, s := range stats.Kinds {
 		if s.Active > 0 {
-			counts[kind] = Count{s.Active, s.Retrying}
+			counts[kind] = status.JobCount{s.Active, s.Retrying}
 		}
 	}
 	return counts
@@ -62,11 +56,11 @@ func addFailures(l *problem.List, stats job.Stats) {
 }
 
 // activeJobs takes the maximum, because a deposed coordinator may report the same jobs.
-func activeJobs(reports map[cluster.NodeID]map[string]Count) map[string]Count {
-	all := map[string]Count{}
+func activeJobs(reports map[cluster.NodeID]map[string]status.JobCount) map[string]status.JobCount {
+	all := map[string]status.JobCount{}
 	for _, r := range reports {
 		for kind, count := range r {
-			all[kind] = Count{max(all[kind].Active, count.Active), max(all[kind].Retrying, count.Retrying)}
+			all[kind] = status.JobCount{max(all[kind].Active, count.Active), max(all[kind].Retrying, count.Retrying)}
 		}
 	}
 	return all

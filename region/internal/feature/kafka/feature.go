@@ -10,6 +10,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/internal/destination"
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
@@ -31,7 +32,7 @@ func Driver(c Config) destination.Driver {
 	return destination.Driver{
 		Name: consumerKind, Feature: feature(c), Check: c.Check,
 		Settings: func() map[string][]string { return map[string][]string{"kafka-cluster": c.Names()} },
-		Alert: func(d service.Destination, a *destination.Alert) {
+		Alert: func(d status.Destination, a *destination.Alert) {
 			a.Subject.Resource, a.MaxLag, a.Remedy = d.Name, 5*time.Minute, ""
 		},
 	}
@@ -109,7 +110,7 @@ func boolParameter(r *http.Request, name string) (bool, error) {
 	return value == "true", nil
 }
 
-func (s *Service) describeRow(status destination.Status, row *service.Destination) bool {
+func (s *Service) describeRow(status destination.Status, row *status.Destination) bool {
 	d := byID(status.Table, status.ID)
 	if row.Name, row.Loading = d.Name, d.Loading; d.Loading {
 		row.Progress = (*s.progress.Load())[d.ID]

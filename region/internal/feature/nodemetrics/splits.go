@@ -12,6 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/splitter"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 )
@@ -62,27 +63,18 @@ func observeAutoSplit(m *metrics.Set, env *service.Env) {
 	})
 }
 
-// SplitStatus is a split in progress.
-type SplitStatus struct {
-	Table    string              `json:"table"`
-	Group    cluster.GroupID     `json:"group"`
-	Children [2]cluster.GroupID  `json:"children"`
-	Reason   catalog.SplitReason `json:"reason"`
-	Began    time.Time           `json:"began"`
-}
-
 // Splits lists a cluster's splits in progress, in order of group.
-func Splits(s *catalog.State) (splits []SplitStatus) {
+func Splits(s *catalog.State) (splits []status.SplitStatus) {
 	for _, child := range s.Pending {
 		p := s.Groups[child.Parent]
 		table, ok := s.TableByID(p.TableID)
 		if ok && child.Group == p.Split.Left {
-			splits = append(splits, SplitStatus{
+			splits = append(splits, status.SplitStatus{
 				Table: table.Name, Group: p.Group, Children: [2]cluster.GroupID{p.Split.Left, p.Split.Right},
 				Reason: p.Split.Reason, Began: time.UnixMilli(p.Split.BeganMillis).UTC(),
 			})
 		}
 	}
-	slices.SortFunc(splits, func(a, b SplitStatus) int { return cmp.Compare(a.Group, b.Group) })
+	slices.SortFunc(splits, func(a, b status.SplitStatus) int { return cmp.Compare(a.Group, b.Group) })
 	return splits
 }

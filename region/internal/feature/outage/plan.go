@@ -11,6 +11,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/internal/feature/failover"
 	"github.com/roundtabledb/roundtable/storage"
 )
@@ -121,7 +122,7 @@ func (s *reporter) periods(ctx context.Context, t *catalog.Table, asked period) 
 
 // latestOutages returns the outage that ended last, and each other source's latest one if they
 // overlap, as they do when this region was the one cut off.
-func latestOutages(marks []failover.Watermark, asked period, now time.Time) (periods []period) {
+func latestOutages(marks []status.Watermark, asked period, now time.Time) (periods []period) {
 	for _, w := range marks {
 		if len(w.Outages) > 0 && (asked.Source == "" || asked.Source == w.Source) {
 			last := w.Outages[len(w.Outages)-1]
@@ -143,7 +144,7 @@ func latestOutages(marks []failover.Watermark, asked period, now time.Time) (per
 func (s *reporter) awaitArrival(ctx context.Context, t *catalog.Table, p period, deadline time.Time) error {
 	for {
 		marks := s.failover.AllWatermarks()
-		i := slices.IndexFunc(marks, func(w failover.Watermark) bool { return w.Table == t.Name && w.Source == p.Source })
+		i := slices.IndexFunc(marks, func(w status.Watermark) bool { return w.Table == t.Name && w.Source == p.Source })
 		if i < 0 {
 			return fmt.Errorf("%s no longer has a replica, so its last writes may never have arrived", p.Source)
 		}

@@ -6,50 +6,24 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"time"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 )
 
-// Status is one vector index. Each node indexes its own peers, so a sum over nodes counts every copy.
-type Status struct {
-	Table string `json:"table"`
-	Index string `json:"index"`
-	// Backfilling says that the index cannot be searched yet.
-	Backfilling bool `json:"backfilling,omitempty"`
-	// Peers counts the peers of the table, and Rebuilding those that are being backfilled or compared
-	// with the index.
-	Peers      int `json:"peers"`
-	Rebuilding int `json:"rebuilding"`
-	// Entries counts the vectors, and StoredBytes what they take on disk.
-	Entries     int64 `json:"entries"`
-	StoredBytes int64 `json:"storedBytes"`
-	// Queued counts the changed items that are waiting to be indexed.
-	Queued int `json:"queued"`
-	// Lag is the age of the oldest change that a search may miss.
-	Lag time.Duration `json:"lagNanos"`
-	// Upgrading says that some entries slow down range filters until they have been rewritten.
-	Upgrading bool `json:"upgrading,omitempty"`
-	// Undercached says that searches on some node read much of the index from its store.
-	Undercached bool `json:"undercached,omitempty"`
-}
-
-// Stale reports whether the lag is a problem.
-func (s Status) Stale() bool { return s.Lag > 10*time.Second }
-
 // Feature adds the status section and the metrics.
 func Feature(env *service.Env) (service.Service, error) {
-	indexes := func() []Status { all, _, _ := read(env); return all }
+	indexes := func() []status.VectorIndexStatus { all, _, _ := read(env); return all }
 	return service.Service{Status: service.NewSection("vectorIndexes", indexes, merge), Metrics: observe(env)}, nil
 }
 
 // read returns this process's share of each index, and the size and limit of its caches.
-func read(env *service.Env) (all []Status, cached, limit int64) {
+func read(env *service.Env) (all []status.VectorIndexStatus, cached, limit int64) {
 	for _, n := range env.Clusters().Nodes() {
 		stats := n.VectorStats()
 		cached, limit = cached+stats.CacheBytes, limit+stats.CacheLimit
@@ -58,19 +32,19 @@ func read(env *service.Env) (all []Status, cached, limit int64) {
 			if !ok || t.VectorIndex(x.Index) == nil {
 				continue // it is being deleted
 			}
-			all = append(all, Status{
+			all = append(all, status.VectorIndexStatus{
 				Table: t.Name, Index: x.Index, Backfilling: t.VectorIndex(x.Index).Building, Peers: x.Partitions, Rebuilding: x.Rebuilding,
 				Entries: x.Entries, StoredBytes: x.StoredBytes, Queued: x.Queued, Lag: x.Lag, Upgrading: x.Upgrading, Undercached: x.Undercached,
 			})
 		}
 	}
 	// A table that is moving is in two clusters.
-	return merge(map[cluster.NodeID][]Status{"": all}), cached, limit
+	return merge(map[cluster.NodeID][]status.VectorIndexStatus{"": all}), cached, limit
 }
 
 // merge adds up the shares of each index, and keeps the greatest lag.
-func merge(reports map[cluster.NodeID][]Status) []Status {
-	sums := map[[2]string]Status{}
+func merge(reports map[cluster.NodeID][]status.VectorIndexStatus) []status.VectorIndexStatus {
+	sums := map[[2]string]status.VectorIndexStatus{}
 	for _, shares := range reports {
 		for _, s := range shares {
 			key := [2]string{s.Table, s.Index}
@@ -82,7 +56,7 @@ func merge(reports map[cluster.NodeID][]Status) []Status {
 			sums[key] = s
 		}
 	}
-	return slices.SortedFunc(maps.Values(sums), func(a, b Status) int {
+	return slices.SortedFunc(maps.Values(sums), func(a, b status.VectorIndexStatus) int {
 		return cmp.Or(cmp.Compare(a.Table, b.Table), cmp.Compare(a.Index, b.Index))
 	})
 }
@@ -116,6 +90,6 @@ func observe(env *service.Env) *metrics.Set {
 	})
 }
 
-func labels(s Status) metric.MeasurementOption {
+func labels(s status.VectorIndexStatus) metric.MeasurementOption {
 	return metric.WithAttributes(attribute.String("table", s.Table), attribute.String("index", s.Index))
 }

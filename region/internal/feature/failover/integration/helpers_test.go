@@ -15,7 +15,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
-	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/admin/status"
 )
 
 // call checks the status of a request to the operations port, and returns the body.
@@ -77,9 +77,9 @@ func cut(d *processtest.Deployment, a, b string) {
 }
 
 // watermark returns that of orders from eu.
-func watermark(t *testing.T, d *processtest.Deployment, at string) process.Watermark {
+func watermark(t *testing.T, d *processtest.Deployment, at string) status.Watermark {
 	t.Helper()
-	var all []process.Watermark
+	var all []status.Watermark
 	must.Succeed(t, json.Unmarshal([]byte(call(t, d, at, "GET /watermarks?table=orders", 200)), &all))
-	return all[slices.IndexFunc(all, func(w process.Watermark) bool { return w.Source == "eu" })]
+	return all[slices.IndexFunc(all, func(w status.Watermark) bool { return w.Source == "eu" })]
 }
