@@ -56,14 +56,14 @@ type Outage struct {
 	To   time.Time `json:"to,omitzero"`
 }
 
+// Open reports whether the outage still lasts.
+func (o Outage) Open() bool { return !o.From.IsZero() && o.To.IsZero() }
+
 // Evacuation says since when the region refuses writes to a table or, if Table is empty, to all.
 type Evacuation struct {
 	Table string    `json:"table,omitempty"`
 	Since time.Time `json:"since"`
 }
-
-// Open reports whether the outage still lasts.
-func (o Outage) Open() bool { return !o.From.IsZero() && o.To.IsZero() }
 
 // JobCount counts the unfinished jobs of one kind.
 type JobCount struct {

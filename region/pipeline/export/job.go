@@ -8,6 +8,7 @@ import (
 	"github.com/aws/smithy-go"
 
 	"github.com/roundtabledb/roundtable/cluster/job"
+	"github.com/roundtabledb/roundtable/region/internal/ingest"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
 	"github.com/roundtabledb/roundtable/region/pipeline/format"
@@ -23,7 +24,7 @@ const (
 	maxTaskFiles = 2048
 )
 
-// The values of Outcome.FailureCode. Others come from objstore.BucketError.
+// The values of Outcome.FailureCode. Others come from ingest.BucketError.
 const (
 	codeNoKey    = "KmsNotFoundException"
 	codeArchive  = "ArchiveUnreadable"
@@ -56,7 +57,7 @@ func bucketError(err error) error {
 	if api, ok := errors.AsType[smithy.APIError](err); ok && api.ErrorCode() == "KMS.NotFoundException" {
 		return job.Fail(codeNoKey, err)
 	}
-	return objstore.BucketError(err)
+	return ingest.BucketError(err)
 }
 
 func archiveError(err error) error {

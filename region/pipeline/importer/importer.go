@@ -161,7 +161,7 @@ func (s *Service) bucket(source Source) (objstore.Store, error) {
 
 func (s *Service) loader() load.Loader { return load.New(s.env.Node()).PacedBy(s.env.TableDebt) }
 
-// The values of Import.FailureCode. Others come from package ingest and objstore.BucketError.
+// The values of Import.FailureCode. Others come from package ingest.
 const (
 	CodeTableExists = "TableAlreadyExists"
 	CodeInternal    = "InternalServerError"
@@ -172,7 +172,7 @@ func classify(err error) error {
 	if load.Permanent(err) {
 		return job.Permanent(err)
 	}
-	return objstore.BucketError(err)
+	return ingest.BucketError(err)
 }
 
 func failureCode(j *job.Job) string { return cmp.Or(j.Code, CodeInternal) }

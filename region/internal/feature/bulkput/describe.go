@@ -15,7 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/internal/ingest"
 )
 
-// The values of FailureCode. Others come from package ingest and objstore.BucketError.
+// The values of FailureCode. Others come from package ingest.
 const (
 	codeTableGone  = "ResourceNotFoundException"
 	codeTableInUse = "ResourceInUseException"

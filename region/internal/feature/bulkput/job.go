@@ -38,7 +38,7 @@ func (o *operations) plan(ctx context.Context, j *job.Job) ([]job.Task, error) {
 		return nil, err
 	}
 	tasks, err := o.divide(ctx, sp)
-	return tasks, objstore.BucketError(err)
+	return tasks, ingest.BucketError(err)
 }
 
 func (o *operations) divide(ctx context.Context, sp *spec) ([]job.Task, error) {
@@ -98,7 +98,7 @@ func (o *operations) finish(ctx context.Context, j *job.Job, tasks []job.Task) e
 		return err
 	}
 	if err := o.writeManifest(ctx, sp, ingest.ID(j), all.Objects); err != nil {
-		return objstore.BucketError(err)
+		return ingest.BucketError(err)
 	}
 	if j.Tasks == 0 {
 		o.env.Logger.Warn("bulk put found no objects", "job", j.ID, "table", sp.Table)

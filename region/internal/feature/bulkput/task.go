@@ -53,11 +53,11 @@ func (o *operations) step(ctx context.Context, j *job.Job, stored *job.Task) (do
 	t, running := stored.Local.(*task)
 	if !running {
 		if t, err = o.newTask(ctx, j, stored); err != nil {
-			return false, objstore.BucketError(err)
+			return false, ingest.BucketError(err)
 		}
 		stored.Local = t
 		if err := t.reader.Replay(ctx); err != nil {
-			return false, objstore.BucketError(err)
+			return false, ingest.BucketError(err)
 		}
 	}
 	if t.failure != nil {
@@ -65,7 +65,7 @@ func (o *operations) step(ctx context.Context, j *job.Job, stored *job.Task) (do
 	}
 	before := t.revision
 	done, err = t.run(ctx)
-	if t.failure = objstore.BucketError(err); t.failure != nil && t.revision == before {
+	if t.failure = ingest.BucketError(err); t.failure != nil && t.revision == before {
 		return false, t.failure
 	}
 	// The job ignores the counts of a step that fails, so an error after some progress waits for the next.
