@@ -24,7 +24,7 @@ func (r *rig) stored() *catalog.Table { return r.node.Catalog().State().Tables[r
 func (r *rig) split(key int) *catalog.Partition {
 	r.Helper()
 	at := putIn(r.table, 0, key, "").Key
-	parent, err := r.node.Split(r.ctx, r.stored().Find(at).Group, at, catalog.SplitManual)
+	parent, err := r.node.Splitter.Split(r.ctx, r.stored().Find(at).Group, at, catalog.SplitManual)
 	r.must(err)
 	return parent
 }

@@ -230,7 +230,7 @@ func (m *migration) revert(ctx context.Context, x partitionedIndex) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout/2)
 	defer cancel()
 	// Otherwise a partition could pass the probe, and then receive the settings that remove its entries.
-	if err := m.node.ApplySettings(ctx, x.base); err != nil {
+	if err := m.node.Maintenance.ApplySettings(ctx, x.base); err != nil {
 		return err
 	}
 	err := eachPartition(ctx, x.base, func(ctx context.Context, _ int, p *catalog.Partition) error {

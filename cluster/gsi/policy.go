@@ -107,7 +107,7 @@ func fitCheck(n *node.Node, state *catalog.State) func(*catalog.Table) bool {
 	return func(t *catalog.Table) bool {
 		count := indexPartitions(t)
 		if _, known := fits[count]; !known {
-			fits[count] = n.CheckPeerLimits(state, count) == nil
+			fits[count] = n.Topology.CheckPeerLimits(state, count) == nil
 		}
 		return fits[count]
 	}

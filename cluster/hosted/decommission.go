@@ -17,11 +17,13 @@ import (
 // Depart starts to move a node's peers in all clusters to other nodes. See node.Depart. Groups
 // that span regions keep their peer in this region even if fewer is set.
 func (l List) Depart(ctx context.Context, id cluster.NodeID, why catalog.Leaving, fewer bool) error {
-	return l.home().Depart(ctx, id, why, fewer)
+	return l.home().Rebalancer.Decommission(ctx, id, why, fewer)
 }
 
 // Keep cancels Depart.
-func (l List) Keep(ctx context.Context, id cluster.NodeID) error { return l.home().Keep(ctx, id) }
+func (l List) Keep(ctx context.Context, id cluster.NodeID) error {
+	return l.home().Rebalancer.Recommission(ctx, id)
+}
 
 // Needs reports whether a node may still be a member of another cluster, and so must not leave the
 // region yet.

@@ -14,7 +14,7 @@ func (d *deployment) twoHosts() hosted.List {
 	d.Start("a", "b", "a@ap", "a@eu", "a@us")
 	d.Start("b@eu")
 	for _, host := range []cluster.NodeID{"a", "b"} {
-		d.Nodes[host].DelayRemoval(d.clusters(host).Needs)
+		d.Nodes[host].Rebalancer.DelayRemoval(d.clusters(host).Needs)
 	}
 	return d.clusters("b")
 }
@@ -75,12 +75,12 @@ func TestReturningPeerAcceptsALeaderWithANewDisk(t *testing.T) {
 		us := d.Nodes["a@us"]
 		d.must(d.Nodes["a@eu"].Catalog().Refresh(ctx))
 		d.stop("a@eu")
-		d.await("a leader", func() bool { return us.Depart(ctx, "a@ap", catalog.Removed, true) == nil })
+		d.await("a leader", func() bool { return us.Rebalancer.Decommission(ctx, "a@ap", catalog.Removed, true) == nil })
 		d.await("the removal", func() bool { return us.Catalog().State().Nodes["a@ap"] == nil })
 		d.stop("a@ap")
 		d.Wipe("a@ap")
 		d.Start("a@ap")
-		d.must(us.Depart(ctx, "b@ap", catalog.Drained, true))
+		d.must(us.Rebalancer.Decommission(ctx, "b@ap", catalog.Drained, true))
 		d.awaitMembers("a@ap a@eu a@us")
 		d.await("the new disk to lead", func() bool {
 			leader, ok := d.Nodes["a@ap"].Host().Group(cluster.CatalogGroup) // a snapshot replaces it
@@ -103,7 +103,9 @@ func TestPeerReturnsAfterBothOtherVotersMoved(t *testing.T) {
 		d.Start("b@ap", "b@us")
 		d.stop("a@eu")
 		for _, id := range []cluster.NodeID{"a@ap", "a@us"} {
-			d.await("a leader", func() bool { return d.Nodes["b@us"].Depart(d.t.Context(), id, catalog.Drained, true) == nil })
+			d.await("a leader", func() bool {
+				return d.Nodes["b@us"].Rebalancer.Decommission(d.t.Context(), id, catalog.Drained, true) == nil
+			})
 		}
 		d.awaitMembers("a@eu b@ap b@us")
 		d.await("the old peers to be deleted", func() bool {

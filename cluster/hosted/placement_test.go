@@ -26,10 +26,10 @@ func TestAnOutageLeavesOneVoterPerRegion(t *testing.T) {
 			}
 		}
 		// The unavailable region does not block a drain elsewhere.
-		d.must(n.Depart(d.t.Context(), "a@eu", catalog.Drained, true))
+		d.must(n.Rebalancer.Decommission(d.t.Context(), "a@eu", catalog.Drained, true))
 		d.awaitMembers("a@ap a@us b@eu")
 		// A region's last voter stays.
-		d.must(n.Depart(d.t.Context(), "b@eu", catalog.Drained, true))
+		d.must(n.Rebalancer.Decommission(d.t.Context(), "b@eu", catalog.Drained, true))
 		time.Sleep(10 * time.Second)
 		d.awaitMembers("a@ap a@us b@eu")
 	})
@@ -45,12 +45,12 @@ func TestMisplacedVotersAreReportedAndRepaired(t *testing.T) {
 		d.stop("a@eu", "a@us", "b@eu")
 		d.faults.IgnoreRegions = false
 		d.Start("a@eu", "a@us", "b@eu")
-		if got := d.Nodes["a@us"].Misplaced(); len(got) != 1 {
+		if got := d.Nodes["a@us"].StatusCollector.Misplaced(); len(got) != 1 {
 			d.t.Errorf("misplaced groups: %v", got)
 		}
 		d.Start("a@ap")
 		d.await("the repair", func() bool { return d.members() == "a@ap a@eu a@us" || d.members() == "a@ap a@us b@eu" })
-		d.await("the alert to end", func() bool { return len(d.Nodes["a@us"].Misplaced()) == 0 })
+		d.await("the alert to end", func() bool { return len(d.Nodes["a@us"].StatusCollector.Misplaced()) == 0 })
 	})
 }
 
@@ -62,7 +62,7 @@ func TestAMoveSurvivesTheLossOfItsTarget(t *testing.T) {
 				d.Start("b@eu")
 				time.Sleep(5 * time.Second)
 				d.stop("b@eu") // gossip still reports it alive
-				d.must(d.Nodes["a@us"].Depart(d.t.Context(), "a@eu", catalog.Drained, false))
+				d.must(d.Nodes["a@us"].Rebalancer.Decommission(d.t.Context(), "a@eu", catalog.Drained, false))
 				// The move as it is planned if b@eu fails just after it has answered the balancer.
 				d.must(d.Nodes["a@us"].Catalog().Update(d.t.Context(), func(t *catalog.Txn) error {
 					p, _ := t.Partition(cluster.CatalogGroup)
@@ -95,7 +95,7 @@ func TestAVoterIsLostWhileAnotherMoves(t *testing.T) {
 		d.stop("a@eu")
 		d.await("both moves", func() bool {
 			for id, n := range d.Nodes {
-				if len(n.Misplaced()) > 0 {
+				if len(n.StatusCollector.Misplaced()) > 0 {
 					d.t.Fatalf("node %s sees a quorum in one region; members: %s", id, d.members())
 				}
 			}
@@ -116,7 +116,7 @@ func TestLeadershipFollowsAMovedHome(t *testing.T) {
 		d.await("the leader to be at home", func() bool { return leads(home) })
 		next := "b" + home[1:]
 		d.Start(next)
-		d.must(d.Nodes["a@us"].Depart(d.t.Context(), home, catalog.Drained, false))
+		d.must(d.Nodes["a@us"].Rebalancer.Decommission(d.t.Context(), home, catalog.Drained, false))
 		d.await("the move", func() bool { return !strings.Contains(d.members(), string(home)) && d.members() != "" })
 		time.Sleep(3 * time.Second)
 		if !leads(next) {

@@ -29,7 +29,7 @@ func (l List) Purge(ctx context.Context, name string, deleted bool, req command.
 		return 0, false, err
 	}
 	for _, at := range tables {
-		n, more, err := at.Node.Purge(ctx, at.Table, req, deadline)
+		n, more, err := at.Node.Maintenance.Purge(ctx, at.Table, req, deadline)
 		if purged += n; err != nil || more {
 			return purged, more, err
 		}

@@ -30,11 +30,11 @@ func statusOf(ctx context.Context, c Cluster) status.Cluster {
 		s.NotReady = err.Error()
 	}
 	if n := c.Node(); n != nil {
-		s.Nodes, s.Misplaced = n.RegionStatus(ctx), n.Misplaced()
-		s.Redundancy = n.Redundancy(s.Nodes)
+		s.Nodes, s.Misplaced = n.StatusCollector.RegionWithUsage(ctx), n.StatusCollector.Misplaced()
+		s.Redundancy = n.StatusCollector.Redundancy(s.Nodes)
 		// A node that waits to be rebuilt has no catalog, and only it knows why.
 		if !slices.ContainsFunc(s.Nodes, func(m status.Node) bool { return m.ID == n.ID() }) {
-			if own := n.Status(); len(own.Integrity.Findings) > 0 {
+			if own := n.StatusCollector.Local(); len(own.Integrity.Findings) > 0 {
 				s.Nodes = append(s.Nodes, own)
 			}
 		}

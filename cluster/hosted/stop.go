@@ -76,7 +76,7 @@ func checkStop(ctx context.Context, c Cluster, host cluster.NodeID) status.StopC
 	refresh, cancel := context.WithTimeout(ctx, refreshTimeout)
 	defer cancel()
 	err := n.Catalog().Refresh(refresh)
-	check := n.CheckStop(ctx, c.MemberID(host))
+	check := n.StatusCollector.CheckStop(ctx, c.MemberID(host))
 	if err != nil {
 		check.Unchecked = "the catalog may be out of date: " + err.Error()
 	}

@@ -42,7 +42,7 @@ func (l List) Upgrade(ctx context.Context) (Upgrade, error) {
 	}
 	s := home.Catalog().State()
 	u := Upgrade{Region: home.Region(), ClusterVersion: s.Region.Level, Held: s.VersionHeld}
-	for _, n := range home.RegionStatus(ctx) {
+	for _, n := range home.StatusCollector.RegionWithUsage(ctx) {
 		u.Nodes = append(u.Nodes, NodeRelease{n.ID, n.Version, n.MaxClusterVersion, n.Reachable})
 	}
 	for _, c := range l[1:] {

@@ -148,7 +148,7 @@ func TestTasksLeaveADecommissionedNode(t *testing.T) {
 		f.await("j", "runs on all nodes", func(j *job.Job) bool { return len(j.Nodes) == 3 })
 		f.Start("d")
 		leaving := f.SystemLeader()
-		if err := f.Nodes["d"].Depart(t.Context(), leaving, catalog.Drained, false); err != nil {
+		if err := f.Nodes["d"].Rebalancer.Decommission(t.Context(), leaving, catalog.Drained, false); err != nil {
 			t.Fatal(err)
 		}
 		deadline := time.Now().Add(10 * time.Second)

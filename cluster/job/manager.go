@@ -56,7 +56,7 @@ func New(o Options) *Manager {
 	m.budget.node, m.budget.requests, m.budget.sampled = o.Node.BackgroundBudget(), o.Requests, time.Now()
 	m.worker.m, m.worker.attempts = m, map[assignment]*attempt{}
 	method.Handle(o.Node.Transport(), m.serve)
-	o.Node.PaceBackups(m.budget.start)
+	o.Node.Checker.PaceBackups(m.budget.start)
 	return m
 }
 

@@ -17,7 +17,7 @@ func TestCoordinatorFollowsASplitOfTheSystemTable(t *testing.T) {
 		f.await("j", "runs on all nodes", func(j *job.Job) bool { return len(j.Nodes) == 3 })
 		former := f.SystemLeader()
 		n := f.Nodes[former]
-		parent, err := n.Split(t.Context(), n.Catalog().State().System.Partitions[0].Group, nil, catalog.SplitManual)
+		parent, err := n.Splitter.Split(t.Context(), n.Catalog().State().System.Partitions[0].Group, nil, catalog.SplitManual)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -93,7 +93,7 @@ func TestCountDoesNotPauseOnANearlyFullDisk(t *testing.T) {
 				}
 				free.Store(left)
 				time.Sleep(time.Minute)
-				r.nodes["a"].PaceBackups(func(context.Context) func() error {
+				r.nodes["a"].Checker.PaceBackups(func(context.Context) func() error {
 					return func() error { pauses.Add(1); return nil }
 				})
 				_, err := r.nodes["a"].Router().Page(t.Context(), r.orders("a"), machine.PageRequest{Verified: true}, true)

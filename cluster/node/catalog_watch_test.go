@@ -28,7 +28,7 @@ func TestCatalogWatchLeavesAStalePeer(t *testing.T) {
 
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		if err := r.nodes[peers[1]].Depart(ctx, "d", catalog.Drained, false); err != nil {
+		if err := r.nodes[peers[1]].Rebalancer.Decommission(ctx, "d", catalog.Drained, false); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := r.nodes["d"].Catalog().Await(ctx, func(s *catalog.State) bool { return s.Leaving("d") != nil }); err != nil {

@@ -40,6 +40,3 @@ func (n *Node) Now() time.Time {
 	}
 	return now
 }
-
-// Clock describes this node's clock.
-func (n *Node) Clock() clock.Status { return n.clock.Status() }

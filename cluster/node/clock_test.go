@@ -41,7 +41,7 @@ func TestWrongWallClocks(t *testing.T) {
 					time.Sleep(5 * time.Second)
 				}
 				for id, n := range r.nodes {
-					s := n.Status().Clock
+					s := n.StatusCollector.Local().Clock
 					if want := map[bool]time.Duration{true: off}[id == "c"]; (s.Off - want).Abs() > 100*time.Millisecond {
 						t.Errorf("node %s reports %+v", id, s)
 					}

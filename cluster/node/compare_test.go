@@ -84,7 +84,7 @@ func (r *splitRig) repaired(partitions int) {
 	r.t.Helper()
 	for id, n := range r.nodes {
 		r.await(fmt.Sprintf("the findings of node %s to be repaired", id), func() bool {
-			return !slices.ContainsFunc(n.Integrity().Findings, func(f checkresult.Finding) bool { return f.State != checkresult.Repaired })
+			return !slices.ContainsFunc(n.Checker.Status().Findings, func(f checkresult.Finding) bool { return f.State != checkresult.Repaired })
 		})
 		r.intact(id, partitions, "old")
 		r.readsAll(id, false)
@@ -170,7 +170,7 @@ func TestOutvotedPeerIsRebuilt(t *testing.T) {
 			r.readsAll(victim, true)
 			stop()
 			r.repaired(1)
-			if f := r.nodes[victim].Integrity().Findings; len(f) == 0 || f[len(f)-1].TableID != r.orders("a").ID {
+			if f := r.nodes[victim].Checker.Status().Findings; len(f) == 0 || f[len(f)-1].TableID != r.orders("a").ID {
 				r.t.Errorf("the findings of the outvoted %s: %+v", role, f)
 			}
 		}
@@ -270,7 +270,7 @@ func TestAbsentNodesAreUnchecked(t *testing.T) {
 				slices.ContainsFunc(v.Unchecked, func(s string) bool { return !strings.Contains(s, "node c") || !strings.Contains(s, reason) }) {
 				r.t.Errorf("verification: %+v; want all about node c to say %q", v, reason)
 			}
-			if s := r.nodes["a"].Integrity().Comparison; !s.Completed.IsZero() {
+			if s := r.nodes["a"].Checker.Status().Comparison; !s.Completed.IsZero() {
 				r.t.Errorf("the comparison counts as complete: %+v", s)
 			}
 		}
@@ -315,7 +315,7 @@ func TestDifferenceFollowsASplit(t *testing.T) {
 		verified := make(chan integrity.Verification)
 		go func() { verified <- r.verify(leader) }()
 		r.await("the hashes", func() bool { return replies.Load() > 1 })
-		if _, err := r.nodes[leader].Split(r.t.Context(), r.parent, nil, catalog.SplitManual); err != nil {
+		if _, err := r.nodes[leader].Splitter.Split(r.t.Context(), r.parent, nil, catalog.SplitManual); err != nil {
 			r.t.Fatal(err)
 		}
 		split.Store(true)
@@ -423,9 +423,9 @@ func TestNodeWithoutPeersIsNeverOverdue(t *testing.T) {
 		r.configure = func(c *node.Config) { c.Integrity.ComparePeersEvery = time.Minute }
 		r.start(3, abc...)
 		r.start(0, "d")
-		clustertest.Must(t, r.nodes["a"].Depart(t.Context(), "d", catalog.Drained, false))
+		clustertest.Must(t, r.nodes["a"].Rebalancer.Decommission(t.Context(), "d", catalog.Drained, false))
 		time.Sleep(2 * time.Minute)
-		if check := r.nodes["d"].Integrity().Comparison; !check.Due.After(time.Now()) || check.Completed.IsZero() {
+		if check := r.nodes["d"].Checker.Status().Comparison; !check.Due.After(time.Now()) || check.Completed.IsZero() {
 			t.Errorf("got %+v", check)
 		}
 	})
@@ -447,7 +447,7 @@ func TestScheduledChecks(t *testing.T) {
 		}
 		restart()
 		began := time.Now()
-		if s := r.nodes["a"].Integrity(); !s.Scrub.Completed.IsZero() || !s.Comparison.Completed.IsZero() || !s.Comparison.Due.After(began) {
+		if s := r.nodes["a"].Checker.Status(); !s.Scrub.Completed.IsZero() || !s.Comparison.Completed.IsZero() || !s.Comparison.Due.After(began) {
 			r.t.Errorf("at the start: %+v", s)
 		}
 		leader, others := r.roles(r.parent)
@@ -456,7 +456,7 @@ func TestScheduledChecks(t *testing.T) {
 		last, wakeups := g.LastIndex(), r.nodes[leader].Host().Hibernation().Wakeups
 		for id, n := range r.nodes {
 			r.await(fmt.Sprintf("the checks of node %s", id), func() bool {
-				s := n.Integrity()
+				s := n.Checker.Status()
 				return s.Scrub.Completed.After(began) && s.Comparison.Completed.After(began)
 			})
 		}
@@ -465,11 +465,11 @@ func TestScheduledChecks(t *testing.T) {
 		}
 
 		r.lose(others[0], "3")
-		r.await("a finding", func() bool { return len(r.nodes[others[0]].Integrity().Findings) > 0 })
+		r.await("a finding", func() bool { return len(r.nodes[others[0]].Checker.Status().Findings) > 0 })
 		r.repaired(1)
-		before := r.nodes[others[0]].Integrity()
+		before := r.nodes[others[0]].Checker.Status()
 		restart()
-		after := r.nodes[others[0]].Integrity()
+		after := r.nodes[others[0]].Checker.Status()
 		if !after.Scrub.Completed.Equal(before.Scrub.Completed) || !after.Comparison.Completed.Equal(before.Comparison.Completed) || len(after.Findings) != 1 {
 			r.t.Errorf("before a restart: %+v\nafter: %+v", before, after)
 		}
@@ -516,7 +516,7 @@ func TestChecksOutliveAWrongClock(t *testing.T) {
 			r.start(1, "a")
 			began := r.wall("a")
 			r.await("both checks", func() bool {
-				s := r.nodes["a"].Integrity()
+				s := r.nodes["a"].Checker.Status()
 				recent := func(c status.Check) bool { return c.Completed.After(began) && !c.Completed.After(r.wall("a")) }
 				return recent(s.Scrub) && recent(s.Comparison)
 			})

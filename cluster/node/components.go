@@ -5,6 +5,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/autosplit"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/diskusage"
+	"github.com/roundtabledb/roundtable/cluster/dispatch"
 	"github.com/roundtabledb/roundtable/cluster/integrity"
 	"github.com/roundtabledb/roundtable/cluster/internal/bootstrap"
 	"github.com/roundtabledb/roundtable/cluster/internal/catalogrpc"
@@ -17,6 +18,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/internal/vectors"
 	"github.com/roundtabledb/roundtable/cluster/internal/version"
 	"github.com/roundtabledb/roundtable/cluster/load"
+	"github.com/roundtabledb/roundtable/cluster/maintenance"
 	"github.com/roundtabledb/roundtable/cluster/reach"
 	"github.com/roundtabledb/roundtable/cluster/readiness"
 	"github.com/roundtabledb/roundtable/cluster/rebalance"
@@ -28,36 +30,52 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/work/leader"
 )
 
-// components holds the parts of a node that live in cluster/internal.
-type components struct {
+// Components are the parts of a node. New sets them, and callers only use the exported ones.
+type Components struct {
+	// Dispatcher sends commands and reads to the leaders of groups.
+	Dispatcher *dispatch.Dispatcher
+	// Tables creates and changes tables.
+	Tables *tables.Manager
+	// Topology places new partitions within the nodes' peer limits.
+	Topology *topology.Planner
+	// Rebalancer moves peers, and decommissions nodes.
+	Rebalancer *rebalance.Rebalancer
+	// Splitter splits partitions.
+	Splitter *splitter.Splitter
+	// AutoSplit decides which partitions split, while this node leads the catalog.
+	AutoSplit *autosplit.Controller
+	// LoadReporter measures the load that decides splits and moves.
+	LoadReporter *load.Reporter
+	// Maintenance applies settings, expires items and trims streams.
+	Maintenance *maintenance.Scheduler
+	// Checker scrubs files and compares peers.
+	Checker *integrity.Checker
+	// StatusCollector describes this node and the others.
+	StatusCollector *status.Collector
+	// DiskMeter measures disk use. It is nil, which is valid, for an in-memory or embedded node.
+	DiskMeter *diskusage.Meter
+	// Reach knows which nodes and regions this node reaches.
+	Reach *reach.Monitor
+	// LeaderProbe finds the groups whose leaders this node does not reach.
+	LeaderProbe *readiness.Leaders
+
 	copyGuard      handshake.CopyGuard
 	discovery      *discovery.Directory
 	versions       *version.Manager
 	detector       *rollback.Detector
 	replacer       *handshake.DiskReplacer
 	gate           *handshake.Gate
-	topology       *topology.Planner
-	status         *status.Collector
 	limitWait      topology.LimitWait
-	diskMeter      *diskusage.Meter
 	sizes          *status.Sizes
 	catalogClient  *catalogrpc.Client
 	catalogServer  *catalogrpc.Server
 	joiner         *bootstrap.Joiner
 	repairer       *rollback.Repairer
 	reconciler     *reconcile.Reconciler
-	reach          *reach.Monitor
 	readiness      *readiness.Monitor
-	leaderProbe    *readiness.Leaders
-	tables         *tables.Manager
-	rebalancer     *rebalance.Rebalancer
 	leaderBalancer *rebalance.LeaderBalancer
-	loadReporter   *load.Reporter
 	loadTracker    *load.Tracker
-	autoSplit      *autosplit.Controller
 	jobs           *leader.Runner
-	splitter       *splitter.Splitter
-	checker        *integrity.Checker
 	scrubber       *diskrepair.Scrubber
 	peerRepairs    *peerrepair.Repairer
 	vectors        *vectors.Service
@@ -159,14 +177,14 @@ func (n *Node) gossipPool() discovery.Gossip {
 }
 
 func (n *Node) wireStatus() {
-	n.topology = topology.New(topology.Options{
+	n.Topology = topology.New(topology.Options{
 		MultiRegion:   n.config.Lent,
 		IgnoreRegions: n.config.Faults.IgnoreRegions,
 		Partitions:    n.config.Partitions,
 		Discovery:     n.discovery,
 	})
 	n.startDiskMeter()
-	n.status = status.New(status.Options{
+	n.StatusCollector = status.New(status.Options{
 		ID:            n.config.ID,
 		Region:        n.config.Region,
 		Zone:          n.config.Zone,
@@ -179,23 +197,23 @@ func (n *Node) wireStatus() {
 		Host:          n.host,
 		Transport:     n.transport,
 		Clock:         n.clock,
-		Maintenance:   n.maintenance,
-		Topology:      n.topology,
+		Maintenance:   n.Maintenance,
+		Topology:      n.Topology,
 		Requests:      n.requests,
-		AutoSplit:     n.AutoSplitStatus,
+		AutoSplit:     func() status.AutoSplit { return n.AutoSplit.Status() },
 		MoveWaits:     n.moveWaits,
 		Usable:        func() (uint64, bool) { return n.engine.Usable() },
-		Integrity:     n.Integrity,
-		BrokenLinks:   n.BrokenLinks,
+		Integrity:     func() status.Integrity { return n.Checker.Status() },
+		BrokenLinks:   func() []reach.BrokenLink { return n.Reach.View().BrokenLinks() },
 		LimitWait:     &n.limitWait,
-		DiskMeter:     n.diskMeter,
+		DiskMeter:     n.DiskMeter,
 		Go:            n.task,
 		Logger:        n.logger,
 	})
-	n.leaderProbe = &readiness.Leaders{Catalog: n.catalog, Host: n.host, Transport: n.transport}
+	n.LeaderProbe = &readiness.Leaders{Catalog: n.catalog, Host: n.host, Transport: n.transport}
 	n.sizes = status.NewSizes(status.SizesOptions{
 		Host:   n.host,
-		Status: n.status,
+		Status: n.StatusCollector,
 	})
 }
 
@@ -205,7 +223,7 @@ func (n *Node) wireCatalog() {
 		Recovering: n.config.survive != nil,
 		Host:       n.host,
 		Transport:  n.transport,
-		Dispatcher: n.dispatcher,
+		Dispatcher: n.Dispatcher,
 		Discovery:  n.discovery,
 		State:      n.catalog.State,
 	})
@@ -261,7 +279,7 @@ func (n *Node) wireMembership() {
 	n.repairer = rollback.NewRepairer(rollback.RepairerOptions{
 		Catalog:       n.catalog,
 		Host:          n.host,
-		Dispatcher:    n.dispatcher,
+		Dispatcher:    n.Dispatcher,
 		Detector:      n.detector,
 		Joiner:        n.joiner,
 		CatalogClient: n.catalogClient,
@@ -275,12 +293,12 @@ func (n *Node) wireMembership() {
 		Catalog:   n.catalog,
 		Host:      n.host,
 		Discovery: n.discovery,
-		Topology:  n.topology,
+		Topology:  n.Topology,
 		Leaders:   n.leaderBalancer,
 		Versions:  n.versions,
 		Repairer:  n.repairer,
 		Gate:      n.gate,
-		Status:    n.status,
+		Status:    n.StatusCollector,
 		Events:    n.emit,
 		Logger:    n.logger,
 
@@ -293,7 +311,7 @@ func (n *Node) wireMembership() {
 		Host:     n.host,
 		Repairer: n.repairer,
 		Gate:     n.gate,
-		Status:   n.status,
+		Status:   n.StatusCollector,
 	})
 }
 
@@ -301,18 +319,18 @@ func (n *Node) wireLeaderBalancer() {
 	n.leaderBalancer = rebalance.NewLeaderBalancer(rebalance.LeaderBalancerOptions{
 		ID:         n.config.ID,
 		Region:     n.config.Region,
-		Links:      n.reach.View,
+		Links:      n.Reach.View,
 		Leaders:    n.config.Leaders,
 		Catalog:    n.catalog,
 		Host:       n.host,
-		Dispatcher: n.dispatcher,
+		Dispatcher: n.Dispatcher,
 		Discovery:  n.discovery,
 		Logger:     n.logger,
 	})
 }
 
 func (n *Node) wireJobs() {
-	n.tables = tables.New(tables.Options{
+	n.Tables = tables.New(tables.Options{
 		HashSeed:    n.config.HashSeed,
 		MaxDeleted:  n.config.MaxDeletedTables,
 		Region:      n.config.Region,
@@ -321,23 +339,23 @@ func (n *Node) wireJobs() {
 		Hold:        n.config.HoldTable,
 		Identity:    n.identity,
 		Catalog:     n.catalog,
-		Dispatcher:  n.dispatcher,
+		Dispatcher:  n.Dispatcher,
 		Router:      n.router,
 		Vectors:     &vectors.Activation{Client: n.vectorClient},
 		Clock:       n.clock,
-		Topology:    n.topology,
+		Topology:    n.Topology,
 		Logger:      n.logger,
 	})
 	n.wireAutoSplit()
-	n.rebalancer = rebalance.New(rebalance.Options{
+	n.Rebalancer = rebalance.New(rebalance.Options{
 		Region:       n.config.Region,
 		MultiRegion:  n.config.Lent,
 		ReplaceAfter: n.config.ReplaceAfter,
 		Catalog:      n.catalog,
 		Host:         n.host,
 		Discovery:    n.discovery,
-		Topology:     n.topology,
-		Status:       n.status,
+		Topology:     n.Topology,
+		Status:       n.StatusCollector,
 		Load:         n.loadTracker,
 		Logger:       n.logger,
 	})
@@ -345,8 +363,8 @@ func (n *Node) wireJobs() {
 		Catalog:    n.catalog,
 		Leads:      n.LeadsCatalog,
 		Versions:   n.versions,
-		Rebalancer: n.rebalancer,
-		Tables:     n.tables,
+		Rebalancer: n.Rebalancer,
+		Tables:     n.Tables,
 		Logger:     n.logger,
 	})
 }

@@ -135,11 +135,11 @@ func TestANodeIsDrainedAndRemoved(t *testing.T) {
 		r.start(3, "a", "b", "c")
 		r.table("a", "orders")
 		r.put("a", "orders", "k", "v")
-		if err := r.nodes["b"].Depart(ctx, "a", catalog.Drained, false); err == nil || !strings.Contains(err.Error(), "start another node first, or pass --fewer-peers") {
+		if err := r.nodes["b"].Rebalancer.Decommission(ctx, "a", catalog.Drained, false); err == nil || !strings.Contains(err.Error(), "start another node first, or pass --fewer-peers") {
 			t.Errorf("to drain one of three: %v", err)
 		}
 		r.start(0, "d")
-		if err := r.nodes["b"].Depart(ctx, "a", catalog.Drained, false); err != nil {
+		if err := r.nodes["b"].Rebalancer.Decommission(ctx, "a", catalog.Drained, false); err != nil {
 			t.Fatal(err)
 		}
 		for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
@@ -151,12 +151,12 @@ func TestANodeIsDrainedAndRemoved(t *testing.T) {
 		if got := r.get("a", "orders", "k"); got != "v" {
 			t.Errorf("the drained node reads %q", got)
 		}
-		if err := r.nodes["b"].Keep(ctx, "a"); err != nil {
+		if err := r.nodes["b"].Rebalancer.Recommission(ctx, "a"); err != nil {
 			t.Fatal(err)
 		}
 		r.settles("a is kept", 5*time.Minute, func(peers map[cluster.NodeID]int) bool { return peers["a"] > 0 && even(peers) })
 
-		if err := r.nodes["b"].Depart(ctx, "a", catalog.Removed, false); err != nil {
+		if err := r.nodes["b"].Rebalancer.Decommission(ctx, "a", catalog.Removed, false); err != nil {
 			t.Fatal(err)
 		}
 		select {

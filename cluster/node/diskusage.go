@@ -6,13 +6,10 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/diskusage"
 )
 
-// DiskUsage returns a recent measurement. It is nil if there is none, and for an in-memory or embedded node.
-func (n *Node) DiskUsage(ctx context.Context) *diskusage.Usage { return n.diskMeter.Usage(ctx) }
-
 func (n *Node) startDiskMeter() {
 	if !n.config.InMemory && !n.config.Lent {
-		n.diskMeter = diskusage.NewMeter()
-		n.task(func(ctx context.Context) { n.diskMeter.Run(ctx, n.measureDisk) })
+		n.DiskMeter = diskusage.NewMeter()
+		n.task(func(ctx context.Context) { n.DiskMeter.Run(ctx, n.measureDisk) })
 	}
 }
 

@@ -18,7 +18,7 @@ func TestAPeerThatMissedAMoveVotesForTheNewPeer(t *testing.T) {
 		r.start(3, "d")
 		time.Sleep(5 * time.Second)
 		r.stop("b")
-		if err := r.nodes["a"].Depart(t.Context(), "c", catalog.Drained, false); err != nil {
+		if err := r.nodes["a"].Rebalancer.Decommission(t.Context(), "c", catalog.Drained, false); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(30 * time.Second)
@@ -29,7 +29,7 @@ func TestAPeerThatMissedAMoveVotesForTheNewPeer(t *testing.T) {
 		r.seed = gossipOn("d")
 		r.start(3, "b")
 		time.Sleep(10 * time.Second)
-		if err := r.nodes["b"].Keep(t.Context(), "c"); err != nil {
+		if err := r.nodes["b"].Rebalancer.Recommission(t.Context(), "c"); err != nil {
 			t.Fatalf("the catalog takes no write: %v", err)
 		}
 	})

@@ -102,7 +102,7 @@ func TestEncryptARegion(t *testing.T) {
 			r.start(3, id)
 			time.Sleep(2 * time.Minute)
 			r.isReady(abc...)
-			if got := r.nodes[id].Status().Disk.Key; got != first.ID() {
+			if got := r.nodes[id].StatusCollector.Local().Disk.Key; got != first.ID() {
 				t.Errorf("the status of node %s says that it is encrypted with %q", id, got)
 			}
 		}

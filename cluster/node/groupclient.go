@@ -37,7 +37,7 @@ func (c GroupClient) Execute(ctx context.Context, cmd *command.Command) (command
 	if err != nil {
 		return command.Result{}, err
 	}
-	return c.node.dispatcher.Execute(ctx, t, cmd)
+	return c.node.Dispatcher.Execute(ctx, t, cmd)
 }
 
 // Export reads the next batch of a copy.
@@ -46,7 +46,7 @@ func (c GroupClient) Export(ctx context.Context, req machine.ExportRequest) (mac
 	if err != nil {
 		return machine.Export{}, err
 	}
-	return c.node.dispatcher.Export(ctx, t, req)
+	return c.node.Dispatcher.Export(ctx, t, req)
 }
 
 // ScanTxns calls visit with each page of a scan of the group's transaction records.
@@ -57,7 +57,7 @@ func (c GroupClient) ScanTxns(ctx context.Context, req machine.TxnScan, visit fu
 			return err
 		}
 		reading, cancel := context.WithTimeout(ctx, txnPageTimeout)
-		page, err := c.node.dispatcher.ScanTxns(reading, t, req)
+		page, err := c.node.Dispatcher.ScanTxns(reading, t, req)
 		if cancel(); err != nil {
 			return err
 		}
@@ -76,7 +76,7 @@ func (c GroupClient) Journal(ctx context.Context) (*journal.State, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.node.dispatcher.Journal(ctx, t)
+	return c.node.Dispatcher.Journal(ctx, t)
 }
 
 // isSystemGroup reports whether a group is a partition of the system table.

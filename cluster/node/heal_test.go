@@ -43,7 +43,7 @@ func TestCatalogTrafficDelaysNeitherDrainNorRepair(t *testing.T) {
 		r.table("a", "orders")
 		defer r.rewriteTable("a", "orders")()
 		before := r.nodes["a"].Catalog().State().Revision
-		if err := r.nodes["a"].Depart(t.Context(), "e", catalog.Drained, false); err != nil {
+		if err := r.nodes["a"].Rebalancer.Decommission(t.Context(), "e", catalog.Drained, false); err != nil {
 			t.Fatal(err)
 		}
 		r.settles("the drain", 30*time.Second, func(peers map[cluster.NodeID]int) bool { return peers["e"] == 0 })
@@ -104,16 +104,16 @@ func TestDrainWaitsForSpaceAndSaysSo(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.nodes["d"] = d
-		free.Store(free.Load() - *d.Status().Disk.UsableBytes + 1<<20)
+		free.Store(free.Load() - *d.StatusCollector.Local().Disk.UsableBytes + 1<<20)
 		if err := d.Start(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if err := r.nodes["a"].Depart(t.Context(), "c", catalog.Drained, false); err != nil {
+		if err := r.nodes["a"].Rebalancer.Decommission(t.Context(), "c", catalog.Drained, false); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(20 * time.Second)
 		var waits []status.MoveWait
-		for _, n := range d.RegionStatus(t.Context()) {
+		for _, n := range d.StatusCollector.RegionWithUsage(t.Context()) {
 			if waits = append(waits, n.MoveWaits...); n.ID == "c" && n.Assigned != 1 {
 				t.Errorf("node c has %d peers left, want 1", n.Assigned)
 			}

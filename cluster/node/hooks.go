@@ -37,9 +37,6 @@ func (n *Node) StorageStats() engine.Stats {
 // StorageDebt is the larger of engine.Engine.Debt and host.Host.WALDebt.
 func (n *Node) StorageDebt() float64 { return max(n.engine.Debt(), n.host.WALDebt()) }
 
-// OverloadRefusals is dispatch.Dispatcher.OverloadRefusals.
-func (n *Node) OverloadRefusals() int64 { return n.dispatcher.OverloadRefusals() }
-
 // Events returns the function that adds events to those of the node.
 func (n *Node) Events() cluster.EventFunc { return n.emit }
 

@@ -13,7 +13,7 @@ func (c GroupClient) IndexState(ctx context.Context) (*command.IndexState, error
 	if err != nil {
 		return nil, err
 	}
-	return c.node.dispatcher.IndexState(ctx, t)
+	return c.node.Dispatcher.IndexState(ctx, t)
 }
 
 // ProbeIndex returns nil if the group has built its co-located entries of an index.
@@ -22,6 +22,6 @@ func (c GroupClient) ProbeIndex(ctx context.Context, id uint16) error {
 	if err != nil {
 		return err
 	}
-	_, err = c.node.dispatcher.Page(ctx, t, machine.PageRequest{Index: id, Limit: 1, CountOnly: true}, true)
+	_, err = c.node.Dispatcher.Page(ctx, t, machine.PageRequest{Index: id, Limit: 1, CountOnly: true}, true)
 	return err
 }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/integrity"
 	"github.com/roundtabledb/roundtable/cluster/internal/diskrepair"
-	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
@@ -34,23 +33,14 @@ func (n *Node) Verify(ctx context.Context, tableIDs []string, o integrity.Verify
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(n.ctx, func() { cancel(storage.Errorf(storage.Unavailable, "node %s is stopping", n.config.ID)) })()
-	return n.checker.Verify(ctx, tableIDs, o, progress)
+	return n.Checker.Verify(ctx, tableIDs, o, progress)
 }
 
 // AdmitBackfill returns nil if a local peer's items match their counts, so that a backfill may read
 // them. It does not wait for a large peer to be counted: the error then matches errcode.CountPending.
 func (n *Node) AdmitBackfill(m *machine.Partition) error {
-	return n.checker.AdmitCopy(m, 10*time.Millisecond)
+	return n.Checker.AdmitCopy(m, 10*time.Millisecond)
 }
-
-// PaceBackups sets the pace at which peers count their items before a backup or backfill. Each count calls
-// start once, and then pause between short pieces of work. The default charges the budget of jobs.
-func (n *Node) PaceBackups(start func(context.Context) (pause func() error)) {
-	n.checker.PaceBackups(start)
-}
-
-// Integrity returns what this node's checks have found.
-func (n *Node) Integrity() status.Integrity { return n.checker.Status() }
 
 func (n *Node) wireIntegrity() {
 	dir := n.config.Dir
@@ -59,7 +49,7 @@ func (n *Node) wireIntegrity() {
 	}
 	n.scrubber = &diskrepair.Scrubber{Disk: n.disk, Engine: n.engine, Sealer: n.sealer, Fatal: n.config.Fatal, Events: n.emit}
 	n.scrubber.Log = diskrepair.NewLogRepair(n.disk, n.host.DiscardLost, n.config.Fatal, n.emit)
-	n.checker = integrity.New(integrity.Options{
+	n.Checker = integrity.New(integrity.Options{
 		ID:           n.config.ID,
 		Dir:          dir,
 		Events:       n.emit,
@@ -77,6 +67,6 @@ func (n *Node) wireIntegrity() {
 		Go:           n.task,
 		Logger:       n.logger,
 	})
-	n.dispatcher.GuardBackups(func(m *machine.Partition) error { return n.checker.AdmitCopy(m, time.Second) })
-	integrity.Method.Handle(n.transport, n.checker.Serve)
+	n.Dispatcher.GuardBackups(func(m *machine.Partition) error { return n.Checker.AdmitCopy(m, time.Second) })
+	integrity.Method.Handle(n.transport, n.Checker.Serve)
 }

@@ -25,14 +25,14 @@ func TestPurgeEmptiesTheStream(t *testing.T) {
 		if err != nil || len(table.Partitions) != 3 {
 			t.Fatalf("%+v, %v", table, err)
 		}
-		if err := n.ApplySettings(t.Context(), table); err != nil {
+		if err := n.Maintenance.ApplySettings(t.Context(), table); err != nil {
 			t.Fatal(err)
 		}
 		for i := range 20 {
 			r.put("b", "orders", fmt.Sprint(i), "value")
 		}
 		req, deadline := command.TrimRequest{Target: command.PurgeStream}, time.Now().Add(time.Hour)
-		if purged, more, err := n.Purge(t.Context(), table, req, deadline); err != nil || more || purged != 20 {
+		if purged, more, err := n.Maintenance.Purge(t.Context(), table, req, deadline); err != nil || more || purged != 20 {
 			t.Errorf("purged %d of 20 records: more %v, %v", purged, more, err)
 		}
 	})

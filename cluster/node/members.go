@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
@@ -31,7 +30,7 @@ func (n *Node) FinalizeVersion(ctx context.Context) error {
 		return err
 	}
 	running := map[cluster.NodeID]command.Level{}
-	for _, s := range n.RegionStatus(ctx) {
+	for _, s := range n.StatusCollector.RegionWithUsage(ctx) {
 		if s.Reachable {
 			running[s.ID] = s.MaxClusterVersion
 		}
@@ -42,21 +41,4 @@ func (n *Node) FinalizeVersion(ctx context.Context) error {
 // LiveNodes lists the nodes that gossip considers alive, including this one, in order of id.
 func (n *Node) LiveNodes() []cluster.NodeID {
 	return slices.Sorted(maps.Keys(n.discovery.Up()))
-}
-
-// Depart decommissions a node: why is catalog.Drained or catalog.Removed. fewer allows dropping
-// peers that no other node can take. It returns once that is recorded; the peers move in the
-// background.
-func (n *Node) Depart(ctx context.Context, id cluster.NodeID, why catalog.Leaving, fewer bool) error {
-	return n.rebalancer.Decommission(ctx, id, why, fewer)
-}
-
-// Keep cancels a drain or removal.
-func (n *Node) Keep(ctx context.Context, id cluster.NodeID) error {
-	return n.rebalancer.Recommission(ctx, id)
-}
-
-// DelayRemoval keeps a node that is being removed in the region while needed reports true for it.
-func (n *Node) DelayRemoval(needed func(cluster.NodeID) bool) {
-	n.rebalancer.DelayRemoval(needed)
 }

@@ -16,5 +16,5 @@ func (n *Node) moveWaits() []status.MoveWait {
 	if !n.LeadsCatalog() {
 		return nil
 	}
-	return n.rebalancer.Waits()
+	return n.Rebalancer.Waits()
 }

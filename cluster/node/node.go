@@ -29,7 +29,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/internal/diskrepair"
 	"github.com/roundtabledb/roundtable/cluster/internal/rollback"
 	"github.com/roundtabledb/roundtable/cluster/internal/version"
-	"github.com/roundtabledb/roundtable/cluster/maintenance"
 	"github.com/roundtabledb/roundtable/cluster/member"
 	"github.com/roundtabledb/roundtable/cluster/raftlog"
 	"github.com/roundtabledb/roundtable/cluster/raftlog/memfs"
@@ -50,19 +49,17 @@ type Node struct {
 	location datadir.Location
 	sealer   *seal.Sealer // nil if the disk is not encrypted
 
-	engine     *engine.Engine
-	log        *raftlog.Log
-	clock      *clock.Clock
-	time       *timekeeper
-	transport  *transport.Transport
-	host       *host.Host
-	dispatcher *dispatch.Dispatcher
-	catalog    *catalog.Catalog
-	router     *router.Router
+	engine    *engine.Engine
+	log       *raftlog.Log
+	clock     *clock.Clock
+	time      *timekeeper
+	transport *transport.Transport
+	host      *host.Host
+	catalog   *catalog.Catalog
+	router    *router.Router
 
-	maintenance *maintenance.Scheduler
-	source      lateSource
-	components
+	source lateSource
+	Components
 
 	// sharing is the nodes that share a memory budget with this one.
 	sharing atomic.Pointer[sharing]
@@ -263,7 +260,7 @@ func (n *Node) openGroups() error {
 		Doubtful:        n.detector.Suspected,
 		IsSystem:        func(id cluster.GroupID) bool { return n.catalog.State().IsSystemGroup(id) },
 		IsRetired:       n.isRetired,
-		CutOff:          n.reach.CutOff,
+		CutOff:          n.Reach.CutOff,
 		Suspect:         n.peerRepairs.Suspect,
 		Replaced:        n.replaced,
 		OnStart:         n.vectors.PeerStarted,
@@ -311,23 +308,23 @@ func (n *Node) openGroups() error {
 // openServices creates everything that needs the groups.
 func (n *Node) openServices() error {
 	var err error
-	if n.dispatcher, err = dispatch.New(n.config.ID, n.host, n.transport); err != nil {
+	if n.Dispatcher, err = dispatch.New(n.config.ID, n.host, n.transport); err != nil {
 		return err
 	}
-	n.dispatcher.UseMemory(n.config.ServingMemory)
-	n.dispatcher.Trace(n.config.Tracer)
-	n.dispatcher.NameTables(n.tableName)
-	n.router = router.New(n.catalog, n.dispatcher, n.clock.Now, router.Faults{ReadOnce: n.config.Faults.ReadOnce})
+	n.Dispatcher.UseMemory(n.config.ServingMemory)
+	n.Dispatcher.Trace(n.config.Tracer)
+	n.Dispatcher.NameTables(n.tableName)
+	n.router = router.New(n.catalog, n.Dispatcher, n.clock.Now, router.Faults{ReadOnce: n.config.Faults.ReadOnce})
 	if n.config.Lent {
-		n.dispatcher.Prefer(func(id cluster.NodeID) bool { return n.neighbour(id) && n.Reaches(id) })
+		n.Dispatcher.Prefer(func(id cluster.NodeID) bool { return n.neighbour(id) && n.Reach.View().Reaches(id) })
 		n.router.SpanRegions()
 	}
 	n.wireCatalog()
-	n.dispatcher.UsePeers(n.Peer)
-	n.dispatcher.ExemptSystemTable(n.isSystemGroup)
+	n.Dispatcher.UsePeers(n.Peer)
+	n.Dispatcher.ExemptSystemTable(n.isSystemGroup)
 	n.catalog.Follow()
-	n.task(func(ctx context.Context) { n.dispatcher.Prune(ctx, n.router) })
-	n.maintenance = n.newMaintenance()
+	n.task(func(ctx context.Context) { n.Dispatcher.Prune(ctx, n.router) })
+	n.Maintenance = n.newMaintenance()
 	n.wireVectors()
 	n.wireStatus()
 	n.wireMembership()
@@ -336,7 +333,7 @@ func (n *Node) openServices() error {
 	n.wireIntegrity()
 	n.wireBackground()
 	catalogrpc.Method.Handle(n.transport, n.catalogServer.Serve)
-	n.transport.Handle(transport.LedGroups, n.leaderProbe.Serve)
+	n.transport.Handle(transport.LedGroups, n.LeaderProbe.Serve)
 	status.Method.Handle(n.transport, n.serveStatus)
 	bootstrap.Method.Handle(n.transport, n.joiner.Serve)
 	n.server = transport.NewServer(n.config.Peers, n.config.ServerOptions...)
@@ -385,7 +382,7 @@ func (n *Node) start(ctx context.Context) error {
 	n.task(n.detector.Run)
 	// Join may depend on these two, because both get a node past its own outdated catalog.
 	n.task(n.reconciler.PruneCatalogPeer)
-	n.task(func(ctx context.Context) { n.replacer.Run(ctx, n.status, n.catalogClient) })
+	n.task(func(ctx context.Context) { n.replacer.Run(ctx, n.StatusCollector, n.catalogClient) })
 	if n.disk.StandIn() {
 		return n.disk.AwaitReplacement(ctx, n.joiner.Join, n.refusals)
 	}
@@ -413,15 +410,15 @@ func (n *Node) start(ctx context.Context) error {
 	n.task(n.reconciler.Run)
 	n.task(n.joiner.MaintainRecords)
 	n.task(n.jobs.Run)
-	n.task(n.autoSplit.Run)
+	n.task(n.AutoSplit.Run)
 	n.task(n.watchClients)
-	n.task(n.maintenance.Run)
-	n.task(n.splitter.Run)
+	n.task(n.Maintenance.Run)
+	n.task(n.Splitter.Run)
 	n.task(n.readiness.Run)
-	n.task(n.checker.Run)
-	rebuild := diskrepair.Rebuild{Disk: n.disk, Catalog: n.catalog, Host: n.host, Status: n.status, Ready: n.readiness.Ready, Events: n.emit}
+	n.task(n.Checker.Run)
+	rebuild := diskrepair.Rebuild{Disk: n.disk, Catalog: n.catalog, Host: n.host, Status: n.StatusCollector, Ready: n.readiness.Ready, Events: n.emit}
 	n.task(rebuild.Run)
-	n.task(func(context.Context) { n.reach.Run(n.moves) })
+	n.task(func(context.Context) { n.Reach.Run(n.moves) })
 	n.moving.Add(1)
 	n.task(func(context.Context) {
 		defer n.moving.Done()
@@ -562,8 +559,8 @@ func (n *Node) closeParts() error {
 	if n.router != nil {
 		n.router.Close()
 	}
-	if n.dispatcher != nil {
-		n.dispatcher.Close()
+	if n.Dispatcher != nil {
+		n.Dispatcher.Close()
 	}
 	if n.vectors != nil {
 		n.vectors.Close()

@@ -63,7 +63,7 @@ func TestWritesToASlowPartition(t *testing.T) {
 			slowCommits.Store(true)
 			counted := func() (n int) {
 				for _, id := range abc {
-					n += int(r.nodes[id].OverloadRefusals())
+					n += int(r.nodes[id].Dispatcher.OverloadRefusals())
 				}
 				return n
 			}

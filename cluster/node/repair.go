@@ -54,10 +54,10 @@ func (n *Node) openDir() (err error) {
 // replacement of its disk waits for all reachable nodes to have the latest catalog.
 func (n *Node) serveStatus(from cluster.NodeID, id cluster.GroupID, body []byte, reply rpc.Reply[status.Node]) {
 	if !n.disk.StandIn() {
-		n.status.Serve(from, id, body, reply)
+		n.StatusCollector.Serve(from, id, body, reply)
 		return
 	}
-	s := n.Status()
+	s := n.StatusCollector.Local()
 	s.Reachable = false
 	reply(s, nil)
 }

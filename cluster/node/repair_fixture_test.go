@@ -80,7 +80,7 @@ func (r *region) admitted(id cluster.NodeID, ended <-chan error, within time.Dur
 }
 
 func (r *region) finding(id cluster.NodeID) (last checkresult.Finding) {
-	for _, f := range r.nodes[id].Status().Integrity.Findings {
+	for _, f := range r.nodes[id].StatusCollector.Local().Integrity.Findings {
 		if f.Kind == checkresult.DamagedFile {
 			last = f
 		}

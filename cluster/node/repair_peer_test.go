@@ -133,7 +133,7 @@ func TestSingleNodeServesItsOtherTables(t *testing.T) {
 		clustertest.Must(r.t, r.nodes["a"].Ready())
 		r.put("a", "users", "k", "v")
 		r.failsAsDamaged("k", false)
-		if all := r.nodes["a"].Integrity().Findings; len(all) != 1 || all[0].State != checkresult.Blocked {
+		if all := r.nodes["a"].Checker.Status().Findings; len(all) != 1 || all[0].State != checkresult.Blocked {
 			r.t.Errorf("after a restart, the findings are %+v", all)
 		}
 		if v, err := r.nodes["a"].Verify(r.t.Context(), nil, integrity.VerifyOptions{}, nil); err != nil || len(v.Findings) != 1 || v.GroupsCompared != v.Groups-1 {

@@ -25,6 +25,6 @@ func (n *Node) SetStrayTTLEntry(p *machine.Partition, present bool) error {
 // RewriteIntegrityRequests passes each request through rewrite.
 func (n *Node) RewriteIntegrityRequests(rewrite func(id cluster.GroupID, body []byte) []byte) {
 	n.transport.Handle(transport.Integrity, func(from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
-		integrity.Method.Bind(n.checker.Serve)(from, id, rewrite(id, bytes.Clone(body)), reply)
+		integrity.Method.Bind(n.Checker.Serve)(from, id, rewrite(id, bytes.Clone(body)), reply)
 	})
 }

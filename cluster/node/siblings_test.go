@@ -14,7 +14,7 @@ import (
 
 func TestComparisonOfSiblings(t *testing.T) {
 	withSplitRig(t, func(r *splitRig) {
-		parent, err := r.nodes["a"].Split(r.t.Context(), r.parent, nil, catalog.SplitManual)
+		parent, err := r.nodes["a"].Splitter.Split(r.t.Context(), r.parent, nil, catalog.SplitManual)
 		if err != nil {
 			r.t.Fatal(err)
 		}
@@ -68,7 +68,7 @@ func TestSplitWaitsForASlowCheckpoint(t *testing.T) {
 			r.nodes[others[0]].Transport().Handle(transport.SplitReady, func(_ cluster.NodeID, _ cluster.GroupID, _ []byte, reply transport.Reply) {
 				time.AfterFunc(delay, func() { reply(nil, nil) })
 			})
-			if _, err := r.nodes["a"].Split(r.t.Context(), r.parent, nil, catalog.SplitManual); (err == nil) != (delay < time.Minute) {
+			if _, err := r.nodes["a"].Splitter.Split(r.t.Context(), r.parent, nil, catalog.SplitManual); (err == nil) != (delay < time.Minute) {
 				r.t.Errorf("with a checkpoint of %v: %v", delay, err)
 			}
 		}

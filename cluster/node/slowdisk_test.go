@@ -120,7 +120,7 @@ func TestLeadersLeaveASlowDisk(t *testing.T) {
 				defer r.write(c.clients, 900*time.Millisecond)()
 				r.delay(c.sync, r.target)
 				time.Sleep(25 * time.Second)
-				if disk := r.nodes[r.target].Status().Disk; !disk.Slow || disk.SyncMillis != c.sync.Milliseconds() {
+				if disk := r.nodes[r.target].StatusCollector.Local().Disk; !disk.Slow || disk.SyncMillis != c.sync.Milliseconds() {
 					r.t.Errorf("the status is %+v", disk)
 				}
 				if n := r.leads(r.target); n > 0 {
@@ -131,7 +131,7 @@ func TestLeadersLeaveASlowDisk(t *testing.T) {
 				r.delay(0, r.target)
 				r.stable("just after the disk has recovered", func() { time.Sleep(45 * time.Second) })
 				time.Sleep(45 * time.Second)
-				if r.leads(r.target) < 2 || r.nodes[r.target].Status().Disk.Slow {
+				if r.leads(r.target) < 2 || r.nodes[r.target].StatusCollector.Local().Disk.Slow {
 					r.t.Errorf("the recovered node leads %d groups", r.leads(r.target))
 				}
 			})
@@ -169,7 +169,7 @@ func TestLeadersStayIfMovingCannotHelp(t *testing.T) {
 			r.delay(0, r.target)
 			time.Sleep(15 * time.Second)
 		})
-		if r.nodes[r.target].Status().Disk.Slow {
+		if r.nodes[r.target].StatusCollector.Local().Disk.Slow {
 			r.t.Error("one sync makes the disk slow")
 		}
 		r.stable("with all disks slow", func() {

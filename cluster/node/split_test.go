@@ -88,7 +88,7 @@ func (r *splitRig) roles(id cluster.GroupID) (leader cluster.NodeID, others []cl
 
 func (r *splitRig) begin(at cluster.NodeID) *catalog.Partition {
 	r.t.Helper()
-	p, err := r.nodes[at].BeginSplit(r.t.Context(), r.parent, nil, catalog.SplitManual)
+	p, err := r.nodes[at].Splitter.Begin(r.t.Context(), r.parent, nil, catalog.SplitManual)
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -98,7 +98,7 @@ func (r *splitRig) begin(at cluster.NodeID) *catalog.Partition {
 func (r *splitRig) outcome(at cluster.NodeID, p *catalog.Partition) error {
 	ctx, cancel := context.WithTimeout(r.t.Context(), 5*time.Minute)
 	defer cancel()
-	return r.nodes[at].AwaitSplit(ctx, p)
+	return r.nodes[at].Splitter.Await(ctx, p)
 }
 
 func (r *splitRig) update(at cluster.NodeID, change func(*catalog.Table)) {
@@ -115,7 +115,7 @@ func (r *splitRig) update(at cluster.NodeID, change func(*catalog.Table)) {
 func (r *splitRig) splitAll(at cluster.NodeID) {
 	r.t.Helper()
 	for _, p := range r.orders(at).Partitions {
-		if _, err := r.nodes[at].Split(r.t.Context(), p.Group, nil, catalog.SplitManual); err != nil {
+		if _, err := r.nodes[at].Splitter.Split(r.t.Context(), p.Group, nil, catalog.SplitManual); err != nil {
 			r.t.Fatal(err)
 		}
 	}
@@ -256,7 +256,7 @@ func TestSplitUnderWrites(t *testing.T) {
 		}
 		var published uint64
 		for id, n := range r.nodes {
-			stats := n.SplitStats()
+			stats := n.Splitter.Stats()
 			published += stats.Outcomes[splitter.Outcome{Reason: catalog.SplitManual, Outcome: "published"}]
 			if stats.PauseMax > time.Second { // of virtual time
 				r.t.Errorf("a split at node %s waited %v for an election timeout", id, stats.PauseMax)
@@ -314,7 +314,7 @@ func TestDeleteTableDuringSplit(t *testing.T) {
 		r.parent = r.orders("a").Partitions[1].Group
 		at := stallUnpublished(r)
 		r.update(at, func(t *catalog.Table) { t.Status = catalog.Deleting })
-		if _, err := r.nodes[at].BeginSplit(r.t.Context(), r.orders(at).Partitions[0].Group, nil, catalog.SplitManual); storage.KindOf(err) != storage.ResourceInUse {
+		if _, err := r.nodes[at].Splitter.Begin(r.t.Context(), r.orders(at).Partitions[0].Group, nil, catalog.SplitManual); storage.KindOf(err) != storage.ResourceInUse {
 			r.t.Errorf("a split of a table that is being deleted: %v", err)
 		}
 		r.dropNothing()
@@ -328,7 +328,7 @@ func TestDrainCancelsSplit(t *testing.T) {
 	withSplitRig(t, func(r *splitRig) {
 		at := stallPrepared(r)
 		parent := r.orders(at).Partitions[0]
-		if err := r.nodes[at].Depart(r.t.Context(), "c", catalog.Drained, true); err != nil {
+		if err := r.nodes[at].Rebalancer.Decommission(r.t.Context(), "c", catalog.Drained, true); err != nil {
 			r.t.Fatal(err)
 		}
 		if err := r.outcome(at, parent); storage.KindOf(err) != storage.Unavailable || !strings.Contains(err.Error(), "node c is being drained") {
@@ -354,11 +354,11 @@ func TestMaintenanceFollowsSplit(t *testing.T) {
 		stale := r.orders(n.ID())
 		ctx, cancel := context.WithTimeout(r.t.Context(), 3*time.Second)
 		defer cancel()
-		if err := n.ApplySettings(ctx, stale); err == nil || r.orders(n.ID()).Status == catalog.Active {
+		if err := n.Maintenance.ApplySettings(ctx, stale); err == nil || r.orders(n.ID()).Status == catalog.Active {
 			r.t.Errorf("the settings count as applied before the children have them: %v", err)
 		}
 		r.dropNothing()
-		if err := n.ApplySettings(r.t.Context(), stale); err != nil {
+		if err := n.Maintenance.ApplySettings(r.t.Context(), stale); err != nil {
 			r.t.Fatal(err)
 		}
 		r.intact("a", 2, "parent")
@@ -371,7 +371,7 @@ func TestMaintenanceFollowsSplit(t *testing.T) {
 			deleted = n.Catalog().State().Past[stale.ID]
 			return deleted != nil && !slices.ContainsFunc(n.Host().Groups()[1:], func(g *group.Group) bool { return g.Machine().Meta().Items > 0 })
 		})
-		purged, more, err := n.Purge(r.t.Context(), deleted, command.TrimRequest{Target: command.PurgeStream}, time.Now().Add(time.Minute))
+		purged, more, err := n.Maintenance.Purge(r.t.Context(), deleted, command.TrimRequest{Target: command.PurgeStream}, time.Now().Add(time.Minute))
 		if purged != 2*splitItems || more || err != nil {
 			r.t.Errorf("purged %d records of parent and children, want %d (more: %t, error: %v)", purged, 2*splitItems, more, err)
 		}

@@ -81,7 +81,7 @@ func TestCatalogPeerIsRemovedBeforeItsFirstCheckpoint(t *testing.T) {
 	withoutCheckpoints(t, func(r *region) {
 		r.start(0, "d")
 		r.isReady("b")
-		clustertest.Must(r.t, r.nodes["b"].Depart(r.t.Context(), "a", catalog.Drained, false))
+		clustertest.Must(r.t, r.nodes["b"].Rebalancer.Decommission(r.t.Context(), "a", catalog.Drained, false))
 		r.crash("a")
 		r.settles("a is drained", 5*time.Minute, func(peers map[cluster.NodeID]int) bool { return peers["d"] == 1 })
 

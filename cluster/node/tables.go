@@ -12,13 +12,7 @@ import (
 // nil for a table of one region. A missing id, creation time or hash seed is
 // made up.
 func (n *Node) CreateTable(ctx context.Context, table schema.Table, global *catalog.Global) (*catalog.Table, error) {
-	return n.EnterTable(ctx, &catalog.Table{Table: table, Global: global})
-}
-
-// EnterTable is CreateTable of a table with more than a schema. One whose items are in a
-// union gets no partitions.
-func (n *Node) EnterTable(ctx context.Context, record *catalog.Table) (*catalog.Table, error) {
-	return n.tables.Create(ctx, record)
+	return n.Tables.Create(ctx, &catalog.Table{Table: table, Global: global})
 }
 
 // maxInitialPartitions is how many partitions fit into the catalog transaction that creates a table.
@@ -33,35 +27,30 @@ func (n *Node) PartitionsFor(bytes int64) int {
 // CreateReplica is CreateTable for a copy of a table that has the given partitions and bytes elsewhere.
 func (n *Node) CreateReplica(ctx context.Context, table schema.Table, global *catalog.Global, partitions int, bytes int64) (*catalog.Table, error) {
 	partitions = max(min(partitions, maxInitialPartitions), n.PartitionsFor(bytes))
-	t, err := n.tables.CreateAtLeast(ctx, &catalog.Table{Table: table, Global: global, Partial: true}, partitions)
+	t, err := n.Tables.CreateAtLeast(ctx, &catalog.Table{Table: table, Global: global, Partial: true}, partitions)
 	n.limitWait.Note("the new replica of table "+table.Name, err)
 	return t, err
 }
 
 // UpdateTable changes a table's record and returns it as changed.
 func (n *Node) UpdateTable(ctx context.Context, name string, change func(*catalog.Table) error) (*catalog.Table, error) {
-	return n.tables.Update(ctx, name, change)
+	return n.Tables.Update(ctx, name, change)
 }
 
 // AddPartitions lays a new table out over the region's nodes. It ignores their peer limits.
 func (n *Node) AddPartitions(t *catalog.Txn, tableID string) {
-	_ = n.topology.AddAtLeast(t, tableID, 1)
+	_ = n.Topology.AddAtLeast(t, tableID, 1)
 }
 
 // AddPartitionsLike gives a table empty partitions with the key ranges and stream shards of
 // partitions in another cluster. It ignores peer limits: see CheckPeerLimits.
 func (n *Node) AddPartitionsLike(t *catalog.Txn, tableID string, like []*catalog.Partition) {
-	_ = n.topology.AddPartitionsLike(t, tableID, like)
-}
-
-// CheckPeerLimits returns a LimitExceeded error if that many new partitions would exceed a node's peer limit.
-func (n *Node) CheckPeerLimits(s *catalog.State, partitions int) error {
-	return n.topology.CheckPeerLimits(s, partitions)
+	_ = n.Topology.AddPartitionsLike(t, tableID, like)
 }
 
 // RequirePeerCapacity is CheckPeerLimits for work that is retried. The status reports it as waiting.
 func (n *Node) RequirePeerCapacity(work string, partitions int) error {
-	err := n.CheckPeerLimits(n.catalog.State(), partitions)
+	err := n.Topology.CheckPeerLimits(n.catalog.State(), partitions)
 	n.limitWait.Note(work, err)
 	return err
 }

@@ -112,7 +112,7 @@ func TestProgressOfNewSettings(t *testing.T) {
 			r.put("a", "sessions", fmt.Sprint(i), "here")
 		}
 		behind := func() (sum int64) {
-			for _, p := range r.nodes["a"].Status().Peers {
+			for _, p := range r.nodes["a"].StatusCollector.Local().Peers {
 				sum += p.Behind
 			}
 			return sum

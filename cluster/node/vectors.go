@@ -38,7 +38,7 @@ func (n *Node) wireVectors() {
 		n.vectorClient.Near = n.neighbour
 	}
 	n.router.UseVectors(n.vectorClient)
-	n.vectors.UseResponder(n.dispatcher.Responder())
+	n.vectors.UseResponder(n.Dispatcher.Responder())
 	n.transport.HandleContext(transport.VectorSearch, n.vectors.ServeSearch)
 	vectors.StatusMethod.Handle(n.transport, n.vectors.ServeStatus)
 }

@@ -243,7 +243,7 @@ func TestLoadedTableIsSearchableOnceActive(t *testing.T) {
 		table := schema.Table{Name: "orders", Partition: r.orders("a").Partition, Attributes: r.orders("a").Attributes}
 		table.AddVectorIndex(nearest).Building = false
 		r.region.drop("a", "orders")
-		if _, err := r.nodes["a"].EnterTable(t.Context(), &catalog.Table{Table: table, Loading: &catalog.Loading{Job: "restore"}}); err != nil {
+		if _, err := r.nodes["a"].Tables.Create(t.Context(), &catalog.Table{Table: table, Loading: &catalog.Loading{Job: "restore"}}); err != nil {
 			t.Fatal(err)
 		}
 		r.write(command.Put, 0, 900)
@@ -388,7 +388,7 @@ func TestVectorSearchFollowsMovedPeers(t *testing.T) {
 		r.settles("a fourth node", 10*time.Minute, func(peers map[cluster.NodeID]int) bool { return peers["d"] > 1 && even(peers) })
 		r.write(command.Put, 250, 350)
 		r.indexed()
-		if err := r.nodes["a"].Depart(t.Context(), "b", catalog.Drained, false); err != nil {
+		if err := r.nodes["a"].Rebalancer.Decommission(t.Context(), "b", catalog.Drained, false); err != nil {
 			t.Fatal(err)
 		}
 		r.settles("a drained node", 10*time.Minute, func(peers map[cluster.NodeID]int) bool { return peers["b"] == 0 })

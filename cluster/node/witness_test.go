@@ -56,9 +56,9 @@ func TestLeaderThatLacksItemsDoesNotFillANewDisk(t *testing.T) {
 		leader, others := r.roles(r.parent)
 		r.lose(leader, "3")
 		r.replaceDisk(others[0])
-		r.await("the finding", func() bool { return len(r.nodes[leader].Integrity().Findings) > 0 })
+		r.await("the finding", func() bool { return len(r.nodes[leader].Checker.Status().Findings) > 0 })
 		r.repaired(1)
-		if f := r.nodes[others[0]].Integrity().Findings; len(f) > 0 {
+		if f := r.nodes[others[0]].Checker.Status().Findings; len(f) > 0 {
 			r.t.Errorf("the new disk has received the loss: %+v", f)
 		}
 	})
@@ -69,10 +69,10 @@ func TestLeaderThatLacksItemsDoesNotSplit(t *testing.T) {
 		leader, _ := r.roles(r.parent)
 		r.lose(leader, "3")
 		partitions := 1
-		if _, err := r.nodes[leader].Split(r.t.Context(), r.parent, nil, catalog.SplitManual); err == nil {
+		if _, err := r.nodes[leader].Splitter.Split(r.t.Context(), r.parent, nil, catalog.SplitManual); err == nil {
 			partitions = 2 // the next leader has done it
 		}
-		r.await("the finding", func() bool { return len(r.nodes[leader].Integrity().Findings) > 0 })
+		r.await("the finding", func() bool { return len(r.nodes[leader].Checker.Status().Findings) > 0 })
 		r.repaired(partitions)
 	})
 }
@@ -85,7 +85,7 @@ func TestCopyIsNoSecondWitness(t *testing.T) {
 		r.intact(others[0], 1, "old")
 		r.finds("a", checkresult.Finding{Kind: checkresult.NoMajority, Group: r.parent})
 
-		_, err := r.nodes[leader].Split(r.t.Context(), r.parent, nil, catalog.SplitManual)
+		_, err := r.nodes[leader].Splitter.Split(r.t.Context(), r.parent, nil, catalog.SplitManual)
 		clustertest.Must(r.t, err)
 		r.stopAll()
 		r.start(3, abc...)
@@ -185,7 +185,7 @@ func TestAcceptedLossCanBeCopiedAndSplit(t *testing.T) {
 		r.stopAll()
 		r.start(3, abc...)
 		r.isReady(abc...)
-		_, err := r.nodes["a"].Split(r.t.Context(), r.parent, nil, catalog.SplitManual)
+		_, err := r.nodes["a"].Splitter.Split(r.t.Context(), r.parent, nil, catalog.SplitManual)
 		clustertest.Must(r.t, err)
 		r.repaired(2)
 	})
@@ -222,7 +222,7 @@ func TestCountForBackupIgnoresIndexes(t *testing.T) {
 		m := r.peer(leader, r.parent).Machine()
 		m.SetCountMismatch(&layout.CountMismatch{IndexOnly: true})
 		paced := false
-		r.nodes[leader].PaceBackups(func(ctx context.Context) func() error { paced = true; return ctx.Err })
+		r.nodes[leader].Checker.PaceBackups(func(ctx context.Context) func() error { paced = true; return ctx.Err })
 		_, err := r.nodes[leader].Router().Page(r.t.Context(), r.orders(leader), machine.PageRequest{Verified: true}, true)
 		if err != nil || !paced || m.CountMismatch() == nil {
 			r.t.Errorf("the page: %v; paced: %v; the result about the index: %v", err, paced, m.CountMismatch())

@@ -46,7 +46,18 @@ func (s *Splitter) Begin(ctx context.Context, id cluster.GroupID, key []byte, re
 	return parent, nil
 }
 
-// Await waits for the outcome of a split that Begin returned.
+// Split is Begin followed by Await.
+func (s *Splitter) Split(ctx context.Context, id cluster.GroupID, key []byte, reason catalog.SplitReason) (*catalog.Partition, error) {
+	parent, err := s.Begin(ctx, id, key, reason)
+	if err != nil {
+		return nil, err
+	}
+	return parent, s.Await(ctx, parent)
+}
+
+// Await returns nil once this node's catalog has the children of a split that Begin returned.
+// The error is storage.Unavailable if the split was canceled, and storage.ResourceNotFound if the table
+// was deleted. The split continues if ctx ends.
 func (s *Splitter) Await(ctx context.Context, parent *catalog.Partition) error {
 	same := func(p *catalog.Partition) bool { return p.Split != nil && p.Split.Left == parent.Split.Left }
 	if p := s.opts.Catalog.State().Groups[parent.Group]; p == nil || !same(p) {

@@ -182,7 +182,7 @@ func TestTableMovesOffDrainedNodes(t *testing.T) {
 	inRegion(t, threeNodes, func(t *testing.T, r *simregion.Region, table *systable.Table) {
 		put(t, table, "before")
 		r.Start("d")
-		if err := r.Nodes["b"].Depart(t.Context(), "a", catalog.Drained, false); err != nil {
+		if err := r.Nodes["b"].Rebalancer.Decommission(t.Context(), "a", catalog.Drained, false); err != nil {
 			t.Fatal(err)
 		}
 		r.Await("node a has no peers", func() bool { return len(r.Nodes["a"].Host().Groups()) == 0 })

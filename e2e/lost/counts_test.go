@@ -120,7 +120,7 @@ func (s *singles) loseItems(region string, n int) {
 }
 
 func blocked(n *node.Node) bool {
-	return slices.ContainsFunc(n.Integrity().Findings, func(f checkresult.Finding) bool { return f.State == checkresult.Blocked })
+	return slices.ContainsFunc(n.Checker.Status().Findings, func(f checkresult.Finding) bool { return f.State == checkresult.Blocked })
 }
 
 func (s *singles) awaitBlocked() {

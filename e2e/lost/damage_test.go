@@ -235,7 +235,7 @@ func TestDamagedDevelopmentNode(t *testing.T) {
 func (w *world) repaired(what string, n func() *node.Node) {
 	w.t.Helper()
 	w.await("the repair of "+what, func() bool {
-		return n() != nil && slices.ContainsFunc(n().Integrity().Findings, func(f checkresult.Finding) bool { return f.State == checkresult.Repaired })
+		return n() != nil && slices.ContainsFunc(n().Checker.Status().Findings, func(f checkresult.Finding) bool { return f.State == checkresult.Repaired })
 	})
 }
 

@@ -88,7 +88,7 @@ func TestStrongRecoveryFromOneDiskWithoutCatalog(t *testing.T) {
 	inWorld(t, abc, func(w *world) {
 		w.deploy(false)
 		host, items := w.withoutCatalog(), 0
-		for _, p := range w.embedded(host).Status().Peers {
+		for _, p := range w.embedded(host).StatusCollector.Local().Peers {
 			items += int(p.Items)
 		}
 		w.lose("eu", "ap")

@@ -43,7 +43,7 @@ func (n *Node) split(at hosted.Located, p *catalog.Partition, key []byte) {
 	n.d.t.Helper()
 	var err error
 	for range splitAttempts {
-		_, err = at.Node.Split(n.d.t.Context(), p.Group, key, catalog.SplitManual)
+		_, err = at.Node.Splitter.Split(n.d.t.Context(), p.Group, key, catalog.SplitManual)
 		if storage.KindOf(err) != storage.Unavailable {
 			break
 		}

@@ -141,7 +141,7 @@ func (w *World) repairDamage(ctx context.Context, rec *Record) error {
 			}
 		}
 		for _, p := range r.processes() {
-			findings := p.Node.Integrity().Findings
+			findings := p.Node.Checker.Status().Findings
 			rec.DamageFound += len(findings)
 			if err := onlyDamagedFiles(findings); err != nil {
 				return err
@@ -170,7 +170,7 @@ func (r *Region) awaitRepair(ctx context.Context) error {
 				trouble = err
 				continue
 			}
-			for _, f := range n.process().Node.Integrity().Findings {
+			for _, f := range n.process().Node.Checker.Status().Findings {
 				if f.State != checkresult.Repaired {
 					trouble = fmt.Errorf("%s: %+v", n.host, f)
 				}

@@ -76,7 +76,7 @@ func (r *Region) splitTable(ctx context.Context, e Event, p *Process, at *node.N
 		ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 		defer cancel()
 		defer context.AfterFunc(p.ctx, cancel)()
-		_, err := at.Split(ctx, id, nil, catalog.SplitManual)
+		_, err := at.Splitter.Split(ctx, id, nil, catalog.SplitManual)
 		if err == nil {
 			w.splits.Add(1)
 			if table.Name != Ledger {

@@ -76,7 +76,7 @@ func (s *StreamRestore) split(ctx context.Context) error {
 	if t == nil {
 		return errors.New("no catalog leader knows the orders")
 	}
-	_, err := p.Node.Split(ctx, t.Partitions[0].Group, nil, catalog.SplitManual)
+	_, err := p.Node.Splitter.Split(ctx, t.Partitions[0].Group, nil, catalog.SplitManual)
 	return errors.Join(err, s.world.pause(ctx, 3*time.Second))
 }
 

@@ -62,7 +62,7 @@ func (o operator) surveyLinks(ctx context.Context) (linkSurvey, error) {
 		return linkSurvey{}, storage.Errorf(storage.Unavailable, "this node has not joined its region yet")
 	}
 	_ = o.process.node.Catalog().Refresh(refreshing)
-	return linkSurvey{o.process.node.Catalog().State(), reportsOf[report](o.process.node.RegionStatus(ctx))}, nil
+	return linkSurvey{o.process.node.Catalog().State(), reportsOf[report](o.process.node.StatusCollector.RegionWithUsage(ctx))}, nil
 }
 
 // ListLinks implements server.Links.

@@ -25,7 +25,7 @@ func (o operator) ListPartitions(ctx context.Context, table string) (server.Part
 	if err != nil {
 		return server.PartitionList{}, err
 	}
-	nodes := at.Node.RegionStatus(ctx)
+	nodes := at.Node.StatusCollector.RegionWithUsage(ctx)
 	return server.PartitionList{Partitions: describePartitions(at.Table.Partitions, nodes), Retired: describePartitions(at.Table.Retired, nodes)}, nil
 }
 
@@ -72,7 +72,7 @@ func (o operator) SplitPartition(ctx context.Context, table string, group, left 
 	}
 	waiting, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	if err = at.Node.AwaitSplit(waiting, parent); err != nil && waiting.Err() == nil {
+	if err = at.Node.Splitter.Await(waiting, parent); err != nil && waiting.Err() == nil {
 		return server.SplitProgress{}, err
 	}
 	progress.Done = err == nil
@@ -99,5 +99,5 @@ func findOrBeginSplit(ctx context.Context, at hosted.Located, table string, grou
 	case p.Split != nil:
 		return p, nil
 	}
-	return at.Node.BeginSplit(ctx, group, nil, catalog.SplitManual)
+	return at.Node.Splitter.Begin(ctx, group, nil, catalog.SplitManual)
 }

@@ -89,8 +89,8 @@ func (p *Process) scrapeProblems(ctx context.Context) problem.Scrape {
 	for i, c := range clusters {
 		statuses[i] = status.Cluster{Name: c.Name(), Regions: c.Regions()}
 		if s, n := &statuses[i], c.Node(); n != nil {
-			s.Nodes, s.Misplaced, s.ClusterVersion = []status.Node{n.Status()}, n.Misplaced(), n.Level()
-			s.Redundancy = n.Redundancy(s.Nodes)
+			s.Nodes, s.Misplaced, s.ClusterVersion = []status.Node{n.StatusCollector.Local()}, n.StatusCollector.Misplaced(), n.Level()
+			s.Redundancy = n.StatusCollector.Redundancy(s.Nodes)
 		}
 	}
 	statuses[0].Nodes[0].PeerLimit.Reached = p.node.BlockedByPeerLimit() // a node's own report lacks its limit

@@ -181,7 +181,7 @@ func (p *Process) open() error {
 	p.regional.Serve(p.replicator)
 	p.replicator.Register(p.node.Server())
 	p.unions.Register(p.node.Server())
-	p.node.Describe(p.report)
+	p.node.StatusCollector.Describe(p.report)
 	p.env = p.newEnv()
 	return p.openFeatures()
 }
@@ -224,7 +224,7 @@ func (p *Process) newEnv() service.Env {
 	p.control = control.New(control.Options{
 		Region: p.node.Region(), Account: c.Account, AccountAliases: c.AccountAliases, Home: p.home(), Principals: &p.principals,
 		Tables: tables{p.node, p.unions}, Replicas: p.replicator.Tables(), Unions: p.unions,
-		TableSize: p.store.TableSize, IndexSize: p.store.IndexSize, VectorIndexSizes: p.store.VectorIndexSizes, ApplySettings: p.node.ApplySettings,
+		TableSize: p.store.TableSize, IndexSize: p.store.IndexSize, VectorIndexSizes: p.store.VectorIndexSizes, ApplySettings: p.node.Maintenance.ApplySettings,
 		Changed: p.node.Catalog().Changed, Refresh: p.node.Catalog().Refresh, AwaitTTL: p.awaitTTL, RequireUpgrade: p.requireUpgrade,
 		Prompt: c.Prompt, IndexDelay: p.indexDelay, Encrypted: p.node.Encryption() != "", PretendKeys: c.PretendKeys, Logger: c.Logger, Now: p.now,
 	})
@@ -303,7 +303,7 @@ func (p *Process) awaitTTL(ctx context.Context, t *catalog.Table) error {
 	if !t.Local() && t.Strong.ExtensionsUsed && t.Strong.Serves(p.node.Region()) {
 		return p.unions.ApplySettings(ctx, t)
 	}
-	if err := p.node.ApplySettings(ctx, t); err != nil {
+	if err := p.node.Maintenance.ApplySettings(ctx, t); err != nil {
 		return err
 	}
 	return p.replicator.Tables().AwaitTTL(ctx, t)

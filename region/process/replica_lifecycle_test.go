@@ -140,7 +140,7 @@ func TestReplicaIsPresplitAndSplitsDuringBackfill(t *testing.T) {
 			t.Fatalf("the replica begins with %d partitions, want 2", got)
 		}
 		for _, p := range eu.Record("orders").Partitions {
-			if _, err := eu.Node().Split(t.Context(), p.Group, nil, catalog.SplitManual); err != nil {
+			if _, err := eu.Node().Splitter.Split(t.Context(), p.Group, nil, catalog.SplitManual); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -64,7 +64,7 @@ func New(n *node.Node) *Node {
 // Serve makes the node tell the others how far a replicator is, and which regions it reaches.
 func (r *Node) Serve(replicator *replication.Replicator) {
 	r.replicator.Store(replicator)
-	r.node.WatchRegions(func(suspects []string) map[string]bool {
+	r.node.Reach.WatchRegions(func(suspects []string) map[string]bool {
 		regions := map[string]bool{}
 		for name, l := range replicator.Links() {
 			if regions[name] = l.Responsive(); slices.Contains(suspects, name) {
@@ -76,7 +76,7 @@ func (r *Node) Serve(replicator *replication.Replicator) {
 }
 
 // Isolated reports whether the node reaches no majority of its region.
-func (r *Node) Isolated() bool { return r.node.Isolated() }
+func (r *Node) Isolated() bool { return r.node.Reach.View().Isolated() }
 
 // ExecuteAll carries out commands on the region's tables.
 func (r *Node) ExecuteAll(ctx context.Context, cmds []router.TableCommand) []router.Outcome {

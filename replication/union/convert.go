@@ -251,7 +251,7 @@ func (c *converter) create(ctx context.Context, t *catalog.Table, l *embedded.No
 		there.Partitions = like
 		c.replicas.shareRetention(t, there) // or the copies would expire after a day
 	}
-	_, err := l.EnterTable(ctx, there)
+	_, err := l.Tables.Create(ctx, there)
 	if storage.KindOf(err) == storage.LimitExceeded {
 		return abortError{err}
 	}

@@ -50,5 +50,5 @@ func (u *Unions) ApplySettings(ctx context.Context, t *catalog.Table) error {
 	if err != nil || there == nil {
 		return err
 	}
-	return l.ApplySettings(ctx, there)
+	return l.Maintenance.ApplySettings(ctx, there)
 }

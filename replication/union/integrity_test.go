@@ -35,7 +35,7 @@ func TestDivergentPeerOfAStrongTableIsRebuilt(t *testing.T) {
 		if v := verify(); len(v.Findings) != 1 || v.Findings[0].Kind != checkresult.DivergentPeer || v.Findings[0].Node != id {
 			t.Fatalf("verification with a divergent peer on %s: %+v", id, v)
 		}
-		f.await("the repair", func() bool { return c.nodes.All()[0].Integrity().Findings[0].State == checkresult.Repaired })
+		f.await("the repair", func() bool { return c.nodes.All()[0].Checker.Status().Findings[0].State == checkresult.Repaired })
 		if v := verify(); len(v.Findings)+len(v.Unchecked) > 0 {
 			t.Errorf("verification after the repair: %+v", v)
 		}

@@ -313,7 +313,7 @@ func (mv *mover) copyHome(ctx context.Context, t, there *catalog.Table, l *embed
 	}
 	configuring, cancel := context.WithTimeout(ctx, jobTimeout)
 	defer cancel()
-	if err := errors.Join(l.ApplySettings(configuring, there), mv.home.ApplySettings(configuring, t)); err != nil {
+	if err := errors.Join(l.Maintenance.ApplySettings(configuring, there), mv.home.Maintenance.ApplySettings(configuring, t)); err != nil {
 		return err
 	}
 	from, to := hosted.Located{Table: there, Node: l.Node}, hosted.Located{Table: t, Node: mv.home}

@@ -113,7 +113,7 @@ func (in *inspector) localInventory(ctx context.Context, req inventoryRequest) (
 	}
 	disk, err := in.nodes.Inventory(ctx, union, pause, func(l *embedded.Node) {
 		inv.Serving, inv.Fenced = l.Joined(), hasRecoveryFence(l)
-		for _, p := range l.Status().Peers {
+		for _, p := range l.StatusCollector.Local().Peers {
 			inv.Serving = inv.Serving && p.Leader != ""
 			// The link may work in one direction only, or --remotes may be incomplete.
 			if at, err := tunnel.ParseAddress(string(p.Leader)); err == nil && at.Region != in.region && !generation.Recovered(union) {

@@ -205,7 +205,7 @@ func (r *replicas) adoptTable(ctx context.Context, there *catalog.Table, l *embe
 	}
 	applyCapacity(replica, r.region)
 	showExtensions(replica)
-	_, err := r.home.EnterTable(ctx, replica)
+	_, err := r.home.Tables.Create(ctx, replica)
 	return err
 }
 
@@ -232,16 +232,16 @@ func (r *replicas) replicasReady(there *catalog.Table) error {
 func (r *replicas) nodesJoined(ctx context.Context, l *embedded.Node) error {
 	// The revision is fixed while nodes catch up. In a busy catalog they never have the latest one.
 	revision := r.state().Revision
-	nodes := r.home.RegionStatus(ctx)
+	nodes := r.home.StatusCollector.RegionWithUsage(ctx)
 	outdated := func(n status.Node) bool { return n.Reachable && n.Catalog < revision }
 	pause := duty.Backoff{Min: 50 * time.Millisecond, Max: time.Second}
 	for try := 0; try < 5 && slices.ContainsFunc(nodes, outdated); try++ {
 		if !pause.Sleep(ctx) {
 			return context.Cause(ctx)
 		}
-		nodes = r.home.RegionStatus(ctx)
+		nodes = r.home.StatusCollector.RegionWithUsage(ctx)
 	}
-	joined := l.RegionStatus(ctx)
+	joined := l.StatusCollector.RegionWithUsage(ctx)
 	for _, n := range nodes {
 		address := tunnel.Address{Node: n.ID, Region: r.region}.String()
 		switch {

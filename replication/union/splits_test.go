@@ -59,9 +59,9 @@ func (h *fleetHost) storing(table string) (*node.Node, *catalog.Table) {
 func (h *fleetHost) beginSplit(table string, at byte) (await func()) {
 	h.f.t.Helper()
 	n, t := h.storing(table)
-	parent, err := n.BeginSplit(h.f.t.Context(), t.Find([]byte{at}).Group, []byte{at}, catalog.SplitManual)
+	parent, err := n.Splitter.Begin(h.f.t.Context(), t.Find([]byte{at}).Group, []byte{at}, catalog.SplitManual)
 	h.f.must(err)
-	return func() { h.f.must(n.AwaitSplit(h.f.t.Context(), parent)) }
+	return func() { h.f.must(n.Splitter.Await(h.f.t.Context(), parent)) }
 }
 
 func TestStrongTableSplitsAndMoves(t *testing.T) {
@@ -127,7 +127,7 @@ func TestRecoveryOfASplitTable(t *testing.T) {
 				a.fill("orders")
 				a.beginSplit("orders", 0x80)()
 				n, there := a.storing("orders")
-				parent, err := n.BeginSplit(t.Context(), there.Partitions[0].Group, []byte{0x40}, catalog.SplitManual)
+				parent, err := n.Splitter.Begin(t.Context(), there.Partitions[0].Group, []byte{0x40}, catalog.SplitManual)
 				f.must(err)
 				f.await(step, func() bool { return reached(n, parent) })
 				f.stop(b, c)
@@ -149,14 +149,14 @@ func TestRecoveryFromARegionBehindASplit(t *testing.T) {
 		f.serve("orders", 0, a, b, c)
 		a.fill("orders")
 		n, there := b.storing("orders")
-		parent, err := n.BeginSplit(t.Context(), there.Partitions[0].Group, []byte{0x40}, catalog.SplitManual)
+		parent, err := n.Splitter.Begin(t.Context(), there.Partitions[0].Group, []byte{0x40}, catalog.SplitManual)
 		f.must(err)
 		f.await("the commit", func() bool {
 			_, ok := n.Host().Group(parent.Split.Left)
 			return ok
 		})
 		f.stop(a)
-		f.must(n.AwaitSplit(t.Context(), parent))
+		f.must(n.Splitter.Await(t.Context(), parent))
 		f.stop(b, c)
 		f.boot(a)
 		time.Sleep(10 * time.Second)

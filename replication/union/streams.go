@@ -34,7 +34,7 @@ func (c *converter) copyStreams(ctx context.Context, from, to hosted.Located) er
 	if !sameRanges(from.Table, to.Table) {
 		return abortError{errors.New("a partition has split before its stream was copied")}
 	}
-	if err := errors.Join(from.Node.ApplySettings(ctx, from.Table), to.Node.ApplySettings(ctx, to.Table)); err != nil {
+	if err := errors.Join(from.Node.Maintenance.ApplySettings(ctx, from.Table), to.Node.Maintenance.ApplySettings(ctx, to.Table)); err != nil {
 		return err
 	}
 	pairs := make([]relocate.Pair, len(to.Table.Partitions))

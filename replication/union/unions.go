@@ -143,7 +143,7 @@ func Start(o Options) *Unions {
 		recovery:  &recovery{at, o.Like.InMemory, txns, &inspector{site: at, remotes: remotes, nodes: nodes, ctx: active}},
 	}
 	inventoryMethod.Handle(o.Home.Transport(), u.recovery.inspector.serveInventory)
-	o.Home.DelayRemoval(func(id cluster.NodeID) bool { return u.Clusters().Needs(id) })
+	o.Home.Rebalancer.DelayRemoval(func(id cluster.NodeID) bool { return u.Clusters().Needs(id) })
 	u.tasks.Go(func() { syncDepartures(ctx, u.Clusters, o.Coordinator, o.Logger) })
 	u.tasks.Go(func() { scheduler.run(ctx, changed) })
 	u.tasks.Go(func() { u.mover.runMoves(ctx, o.Coordinator) })

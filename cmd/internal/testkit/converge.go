@@ -153,7 +153,7 @@ func (r *Regions) replica(region, table string, key uint64) *catalog.Table {
 // configured reports whether the partitions of a region's table have its settings.
 func (r *Regions) configured(ctx context.Context, region string, t *catalog.Table) bool {
 	p := r.Process(region)
-	return p != nil && p.Node().ApplySettings(ctx, t) == nil
+	return p != nil && p.Node().Maintenance.ApplySettings(ctx, t) == nil
 }
 
 // hasSettings reports whether a replica has the settings of another. They travel apart from the
@@ -230,7 +230,7 @@ func (r *Regions) expire(ctx context.Context, at time.Time) error {
 	return await(ctx, "expiry, after the time was advanced", func() (pending []string) {
 		for region, p := range r.Processes() {
 			for _, n := range p.Clusters().Nodes() {
-				for _, table := range n.ExpireNow(ctx, at) {
+				for _, table := range n.Maintenance.ExpireNow(ctx, at) {
 					pending = append(pending, fmt.Sprintf("table %s in %s", table, region))
 				}
 			}

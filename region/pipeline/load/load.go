@@ -66,7 +66,7 @@ func (l Loader) Create(ctx context.Context, table schema.Table, state catalog.Lo
 	state.MinPartitions = l.node.PartitionsFor(bytes)
 	table.CreatedMillis = 0
 	// NewWriter's ApplySettings takes epoch 0 as already applied.
-	return l.node.EnterTable(ctx, &catalog.Table{Table: table, Epoch: 1, Loading: &state, PendingPITRDays: l.pitrDays})
+	return l.node.Tables.Create(ctx, &catalog.Table{Table: table, Epoch: 1, Loading: &state, PendingPITRDays: l.pitrDays})
 }
 
 // table returns a table that is loading or has finished loading.

@@ -50,7 +50,7 @@ func (l Loader) NewWriter(ctx context.Context, tableID string) (*Writer, error) 
 		return nil, ErrEnded
 	}
 	// Items that arrive before the index definitions would need a backfill.
-	if err := l.node.ApplySettings(ctx, t); err != nil {
+	if err := l.node.Maintenance.ApplySettings(ctx, t); err != nil {
 		return nil, l.explain(err, t)
 	}
 	return &Writer{loader: l, table: t}, nil

@@ -113,7 +113,7 @@ func (s *Service) addCursors(ctx context.Context, r *record) error {
 			return nil
 		}
 		// A worker takes a cursor whose stream the partition does not know for a finished one.
-		if err := at.Node.ApplySettings(ctx, at.Table); err != nil {
+		if err := at.Node.Maintenance.ApplySettings(ctx, at.Table); err != nil {
 			return err
 		}
 		if err := eachPartition(ctx, pending, func(ctx context.Context, p *catalog.Partition) error { return addCursor(ctx, at.Node, p, req) }); err != nil {

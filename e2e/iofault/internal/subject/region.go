@@ -208,7 +208,7 @@ func (r *region) verify() {
 // checkFindings keeps a repair from hiding a loss. Only EIO itself may pass for damage.
 func (r *region) checkFindings() error {
 	for _, n := range r.nodes {
-		for _, f := range n.Integrity().Findings {
+		for _, f := range n.Checker.Status().Findings {
 			requested := strings.Contains(f.Detail, "outvoted before the node restarted") // by snapshot
 			if !requested && !strings.Contains(f.Detail, "input/output error") {
 				fail("the fault has caused a finding: %+v", f)

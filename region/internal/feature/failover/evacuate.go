@@ -216,7 +216,7 @@ func (s *Service) checkLeaders(ctx context.Context, tables []*catalog.Table) (pe
 // ledElsewhere reports which groups of a multi-region cluster have their newest leader in another region.
 func (s *Service) ledElsewhere(ctx context.Context, n *node.Node) map[cluster.GroupID]bool {
 	away, terms := map[cluster.GroupID]bool{}, map[cluster.GroupID]uint64{}
-	for _, member := range n.RegionStatus(ctx) {
+	for _, member := range n.StatusCollector.RegionWithUsage(ctx) {
 		for _, peer := range member.Peers {
 			if peer.Leads && peer.Term >= terms[peer.Group] {
 				away[peer.Group], terms[peer.Group] = member.Zone != s.env.Region, peer.Term

@@ -19,7 +19,7 @@ func observeCapacity(m *metrics.Set, env *service.Env) {
 	blocked := m.IntGauge("roundtable.node.peers.blocked", "", "1 if the node is at its limit of peers, or a new replica, a partitioned index or a table's move waits for room under a node's limit.")
 	m.OnScrape(func(ctx context.Context, o metric.Observer) {
 		n := env.Node()
-		if usage := n.DiskUsage(ctx); usage != nil {
+		if usage := n.DiskMeter.Usage(ctx); usage != nil {
 			for kind, bytes := range usage.Kinds {
 				o.ObserveInt64(used, bytes, metric.WithAttributes(attribute.String("kind", kind)))
 			}

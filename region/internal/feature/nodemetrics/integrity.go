@@ -22,7 +22,7 @@ type integrityFacts struct {
 }
 
 func (f *integrityFacts) add(n *node.Node) {
-	status, latency := n.Integrity(), n.Host().DiskLatency()
+	status, latency := n.Checker.Status(), n.Host().DiskLatency()
 	f.scrubs, f.comparisons = append(f.scrubs, status.Scrub), append(f.comparisons, status.Comparison)
 	f.findings = append(f.findings, status.Findings...)
 	f.slowDisk, f.lastSync = f.slowDisk || latency.Slow, max(f.lastSync, latency.Last)

@@ -83,7 +83,7 @@ const usualPeers = 3
 // factsOf sums up the members of a process.
 func factsOf(clusters hosted.List) nodeFacts {
 	n := clusters[0].Node()
-	f := nodeFacts{ready: clusters.Ready() == nil, clock: n.Clock(), clusterVersion: n.Level(), tables: map[string]tableSize{}}
+	f := nodeFacts{ready: clusters.Ready() == nil, clock: n.RegionClock().Status(), clusterVersion: n.Level(), tables: map[string]tableSize{}}
 	f.indexBytes, f.now = map[[2]string]int64{}, n.Now()
 	space, _ := n.Host().Space()
 	f.freeBytes, f.totalBytes = space.Free, space.Total
@@ -103,7 +103,7 @@ func factsOf(clusters hosted.List) nodeFacts {
 
 func (f *nodeFacts) addGroups(n *node.Node) {
 	state := n.Catalog().State()
-	f.misplaced += int64(len(n.Misplaced()))
+	f.misplaced += int64(len(n.StatusCollector.Misplaced()))
 	hibernation := n.Host().Hibernation()
 	f.hibernating += int64(hibernation.Groups)
 	f.wakeups += int64(hibernation.Wakeups)
@@ -145,7 +145,7 @@ func (f *nodeFacts) addPartition(name string, at hosted.Located, p *catalog.Part
 	if counts {
 		size := f.tables[name]
 		if s := meta.Settings; s != nil && slices.ContainsFunc(s.Indexes, func(d index.Definition) bool { return d.Building }) {
-			size.behind += at.Node.Behind(g)
+			size.behind += at.Node.StatusCollector.BackfillRemaining(g)
 		}
 		f.tables[name] = tableSize{size.items + meta.Items, size.bytes + meta.Bytes, size.behind}
 		f.addIndexes(name, at.Table, meta.Counts)

@@ -26,7 +26,7 @@ func observeSplits(m *metrics.Set, env *service.Env) {
 		counts := map[splitter.Outcome]uint64{}
 		var total, most time.Duration
 		for _, n := range env.Clusters().Nodes() {
-			stats := n.SplitStats()
+			stats := n.Splitter.Stats()
 			for outcome, count := range stats.Outcomes {
 				counts[outcome] += count
 			}
@@ -50,7 +50,7 @@ func observeAutoSplit(m *metrics.Set, env *service.Env) {
 		var oversizedCount, hotCount, splitCount int
 		var age time.Duration
 		for _, n := range env.Clusters().Nodes() {
-			found := n.AutoSplitStatus()
+			found := n.AutoSplit.Status()
 			oversizedCount, hotCount = oversizedCount+found.OversizedCount, hotCount+found.HotKeyCount
 			for _, split := range Splits(n.Catalog().State()) {
 				splitCount, age = splitCount+1, max(age, env.Node().Now().Sub(split.Began))

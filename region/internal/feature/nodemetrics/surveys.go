@@ -95,8 +95,8 @@ func (s *Surveys) refresh() (newest, previous map[string]*surveyRun) {
 			newest[name], previous[name] = run, last
 			s.running.Go(func() {
 				defer close(run.done)
-				nodes := n.RegionStatus(s.ctx) // it has its own timeout
-				run.result = Survey{nodes, n.Redundancy(nodes)}
+				nodes := n.StatusCollector.RegionWithUsage(s.ctx) // it has its own timeout
+				run.result = Survey{nodes, n.StatusCollector.Redundancy(nodes)}
 			})
 		}
 	}

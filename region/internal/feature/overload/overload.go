@@ -79,7 +79,7 @@ const (
 func partitionShortage(env *service.Env) Shortage {
 	return func() (waiting bool, refused int64) {
 		for _, member := range env.Clusters().Nodes() {
-			refused += member.OverloadRefusals()
+			refused += member.Dispatcher.OverloadRefusals()
 		}
 		return false, refused
 	}

@@ -34,7 +34,7 @@ func (s storedPartitions) Stored(t *catalog.Table) *catalog.Table {
 
 func (s storedPartitions) Rejected(r throttle.Rejection) {
 	if at, err := s.clusters().Locate(r.Table); err == nil {
-		at.Node.Throttled(load.Bucket{Group: r.Group, Range: r.Range, Write: r.Write}, r.Key)
+		at.Node.LoadReporter.Throttled(load.Bucket{Group: r.Group, Range: r.Range, Write: r.Write}, r.Key)
 	}
 }
 

@@ -205,13 +205,13 @@ func (m *Monitor) round() error {
 }
 
 func (m *Monitor) observe(s *catalog.State) observation {
-	reach := m.node.ProbeLeaders()
+	reach := m.node.LeaderProbe.Probe()
 	o := observation{
 		self: m.node.ID(), uptime: time.Since(m.started), notReady: m.node.Ready(), broken: cmp.Or(m.node.Damage(), m.node.CheckSplitBrain()),
 		catalogLost: reach.CatalogLost, lost: counts{Regional: reach.Lost}, unconfirmed: counts{Regional: reach.Unconfirmed},
 		storeUnread: m.credentials.CheckStored() != nil,
 	}
-	for _, l := range m.node.BrokenLinks() {
+	for _, l := range m.node.Reach.View().BrokenLinks() {
 		if l.To != "" && l.Partial {
 			o.brokenLink = fmt.Errorf("the node cannot reach node %s, which is running", l.To)
 		}
@@ -222,7 +222,7 @@ func (m *Monitor) observe(s *catalog.State) observation {
 		}
 		var strong readiness.LeaderReach
 		if n := c.Node(); n != nil {
-			strong = n.ProbeLeaders()
+			strong = n.LeaderProbe.Probe()
 		}
 		o.lost.Strong += weigh(strong.Lost, strong.Groups)
 		o.unconfirmed.Strong += weigh(strong.Unconfirmed, strong.Groups)

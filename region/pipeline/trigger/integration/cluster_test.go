@@ -202,7 +202,7 @@ func TestRecordsOutliveTheRetention(t *testing.T) {
 			ResourceArn: &table, Tags: []types.Tag{{Key: new(schema.StreamRetentionTag), Value: new("7d")}},
 		})
 		r.must(err)
-		r.must(r.node.Node().ApplySettings(r.Context(), r.node.Record("Large")))
+		r.must(r.node.Node().Maintenance.ApplySettings(r.Context(), r.node.Record("Large")))
 		// A second service on this node finds the disk low. Only its disk guard has work.
 		ctx, cancel := context.WithCancel(r.Context())
 		var running sync.WaitGroup

@@ -163,7 +163,7 @@ func (r *rig) setStream(table string, enabled bool) {
 	r.node.AwaitActive(table)
 	at, err := r.node.Clusters().LocateByName(r.Context(), table)
 	r.must(err)
-	r.must(at.Node.ApplySettings(r.Context(), at.Table))
+	r.must(at.Node.Maintenance.ApplySettings(r.Context(), at.Table))
 }
 
 func (r *rig) streamARN(table string) string {
