@@ -14,7 +14,7 @@ import (
 // The region's catalog alone records which nodes are drained or removed. The other clusters follow
 // it, so a decommission is one atomic decision that survives any crash.
 
-// Depart starts to move a node's peers in all clusters to other nodes. See node.Depart. Groups
+// Depart starts to move a node's peers in all clusters to other nodes. See rebalance.Rebalancer.Decommission. Groups
 // that span regions keep their peer in this region even if fewer is set.
 func (l List) Depart(ctx context.Context, id cluster.NodeID, why catalog.Leaving, fewer bool) error {
 	return l.home().Rebalancer.Decommission(ctx, id, why, fewer)

@@ -21,7 +21,7 @@ func (l List) Deleted() (all []Located) {
 	return all
 }
 
-// Purge is node.Purge for the table of a name or, if deleted is set, for all deleted tables of
+// Purge is maintenance.Scheduler.Purge for the table of a name or, if deleted is set, for all deleted tables of
 // that name. A strong table has one stream, so its records are purged for all of its regions.
 func (l List) Purge(ctx context.Context, name string, deleted bool, req command.TrimRequest, deadline time.Time) (purged uint64, more bool, err error) {
 	tables, err := l.locate(ctx, name, deleted)

@@ -88,7 +88,7 @@ type lateSource struct{ catalog.Source }
 
 // wireTransport creates the transport and what its callbacks need. It precedes the groups, which
 // send messages as soon as they open.
-func (n *Node) wireTransport() {
+func (n wiring) wireTransport() {
 	n.transport = transport.New(transport.Options{
 		Self:   n.config.ID,
 		Dial:   n.config.Dial,
@@ -114,7 +114,7 @@ func (n *Node) wireTransport() {
 	n.wireReach()
 }
 
-func (n *Node) wireHandshake() {
+func (n wiring) wireHandshake() {
 	n.discovery = discovery.New(discovery.Options{
 		ID:        n.config.ID,
 		Address:   n.config.Address,
@@ -169,14 +169,14 @@ func (n *Node) wireHandshake() {
 	})
 }
 
-func (n *Node) gossipPool() discovery.Gossip {
+func (n wiring) gossipPool() discovery.Gossip {
 	if members := n.members.Load(); members != nil {
 		return members
 	}
 	return nil
 }
 
-func (n *Node) wireStatus() {
+func (n wiring) wireStatus() {
 	n.Topology = topology.New(topology.Options{
 		MultiRegion:   n.config.Lent,
 		IgnoreRegions: n.config.Faults.IgnoreRegions,
@@ -217,7 +217,7 @@ func (n *Node) wireStatus() {
 	})
 }
 
-func (n *Node) wireCatalog() {
+func (n wiring) wireCatalog() {
 	n.catalogClient = catalogrpc.NewClient(catalogrpc.ClientOptions{
 		ID:         n.config.ID,
 		Recovering: n.config.survive != nil,
@@ -236,7 +236,7 @@ func (n *Node) wireCatalog() {
 	n.source.Source = n.catalogClient
 }
 
-func (n *Node) wireMembership() {
+func (n wiring) wireMembership() {
 	var home bootstrap.Catalog
 	if n.config.Home != nil {
 		home = n.config.Home
@@ -315,7 +315,7 @@ func (n *Node) wireMembership() {
 	})
 }
 
-func (n *Node) wireLeaderBalancer() {
+func (n wiring) wireLeaderBalancer() {
 	n.leaderBalancer = rebalance.NewLeaderBalancer(rebalance.LeaderBalancerOptions{
 		ID:         n.config.ID,
 		Region:     n.config.Region,
@@ -329,7 +329,7 @@ func (n *Node) wireLeaderBalancer() {
 	})
 }
 
-func (n *Node) wireJobs() {
+func (n wiring) wireJobs() {
 	n.Tables = tables.New(tables.Options{
 		HashSeed:    n.config.HashSeed,
 		MaxDeleted:  n.config.MaxDeletedTables,

@@ -6,14 +6,14 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/diskusage"
 )
 
-func (n *Node) startDiskMeter() {
+func (n wiring) startDiskMeter() {
 	if !n.config.InMemory && !n.config.Lent {
 		n.DiskMeter = diskusage.NewMeter()
 		n.task(func(ctx context.Context) { n.DiskMeter.Run(ctx, n.measureDisk) })
 	}
 }
 
-func (n *Node) measureDisk(ctx context.Context) *diskusage.Usage {
+func (n wiring) measureDisk(ctx context.Context) *diskusage.Usage {
 	stores := map[string]diskusage.Store{}
 	for _, m := range n.processNodes() {
 		stores[m.config.Dir] = m.describeStore()

@@ -42,9 +42,9 @@ func (n *Node) processNodes() []*Node {
 }
 
 // otherPeers counts the peers that are assigned to the other nodes of this node's process.
-func (n *Node) otherPeers() (count int) {
+func (n wiring) otherPeers() (count int) {
 	for _, m := range n.processNodes() {
-		if m != n {
+		if m != n.Node {
 			count += topology.AssignedPeers(m.catalog.State(), m.ID())
 		}
 	}

@@ -78,15 +78,3 @@ func (c GroupClient) Journal(ctx context.Context) (*journal.State, error) {
 	}
 	return c.node.Dispatcher.Journal(ctx, t)
 }
-
-// isSystemGroup reports whether a group is a partition of the system table.
-func (n *Node) isSystemGroup(id cluster.GroupID) bool {
-	if system := n.catalog.State().System; system != nil {
-		for _, p := range system.Partitions {
-			if p.Group == id {
-				return true
-			}
-		}
-	}
-	return false
-}

@@ -72,13 +72,13 @@ func (n *Node) emit(e cluster.Event) {
 	n.config.Hooks.Events(e)
 }
 
-func (n *Node) committed(took time.Duration) {
+func (n wiring) committed(took time.Duration) {
 	if f := n.config.Hooks.Committed; f != nil {
 		f(took, n.config.Group.CrossRegion)
 	}
 }
 
-func (n *Node) elected(id cluster.GroupID, won group.Election) {
+func (n wiring) elected(id cluster.GroupID, won group.Election) {
 	if f := n.config.Hooks.Elected; f != nil {
 		f(won.Cause)
 	}

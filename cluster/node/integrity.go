@@ -42,7 +42,7 @@ func (n *Node) AdmitBackfill(m *machine.Partition) error {
 	return n.Checker.AdmitCopy(m, 10*time.Millisecond)
 }
 
-func (n *Node) wireIntegrity() {
+func (n wiring) wireIntegrity() {
 	dir := n.config.Dir
 	if n.config.InMemory {
 		dir = ""

@@ -8,7 +8,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/maintenance"
 )
 
-func (n *Node) newMaintenance() *maintenance.Scheduler {
+func (n wiring) newMaintenance() *maintenance.Scheduler {
 	s := maintenance.New(maintenance.Options{
 		Catalog:       n.catalog,
 		Group:         func(id cluster.GroupID) (maintenance.Group, bool) { return n.Peer(id) },
@@ -32,14 +32,14 @@ func (n *Node) newMaintenance() *maintenance.Scheduler {
 }
 
 // expiryTime is the time up to which a table's items may expire now.
-func (n *Node) expiryTime(t *catalog.Table) (_ time.Time, whyNot string) {
+func (n wiring) expiryTime(t *catalog.Table) (_ time.Time, whyNot string) {
 	if n.config.HoldExpiry != nil && n.config.HoldExpiry(t) {
 		return time.Time{}, "the replica may be outdated"
 	}
 	return n.time.passed(t)
 }
 
-func (n *Node) expiryLag(table string) time.Duration {
+func (n wiring) expiryLag(table string) time.Duration {
 	if n.config.ExpiryLag == nil || n.config.Lent {
 		return 0
 	}

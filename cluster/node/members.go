@@ -42,3 +42,12 @@ func (n *Node) FinalizeVersion(ctx context.Context) error {
 func (n *Node) LiveNodes() []cluster.NodeID {
 	return slices.Sorted(maps.Keys(n.discovery.Up()))
 }
+
+// MovedFrom returns the node's previous address for as long as it finds others only through its seeds, or "".
+func (n *Node) MovedFrom() string { return n.discovery.MovedFrom() }
+
+// BootstrapHindrance says why a node with Gossip.ListenFirst does not bootstrap a region, or returns "".
+func (n *Node) BootstrapHindrance() string { return n.joiner.Hindrance() }
+
+// CheckSplitBrain returns an error if the node's region was bootstrapped more than once.
+func (n *Node) CheckSplitBrain() error { return n.gate.CheckSplitBrain(n.catalog.State()) }

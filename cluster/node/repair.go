@@ -32,7 +32,7 @@ func VerifyDir(ctx context.Context, c Config, progress func(bytes int64)) ([]che
 func (n *Node) Damage() error { return n.disk.Damage() }
 
 // openDir locks the data directory and loads the identity, which may be that of a stand-in.
-func (n *Node) openDir() (err error) {
+func (n wiring) openDir() (err error) {
 	c := &n.config
 	if !c.InMemory && n.lock == nil {
 		if err := datadir.MakePrivate(c.Dir, n.logger); err != nil {
@@ -52,7 +52,7 @@ func (n *Node) openDir() (err error) {
 // serveStatus answers another node's status request. A node that has just started may have connected
 // to a stand-in before it read its catalog. The stand-in then reports itself as unreachable, because the
 // replacement of its disk waits for all reachable nodes to have the latest catalog.
-func (n *Node) serveStatus(from cluster.NodeID, id cluster.GroupID, body []byte, reply rpc.Reply[status.Node]) {
+func (n wiring) serveStatus(from cluster.NodeID, id cluster.GroupID, body []byte, reply rpc.Reply[status.Node]) {
 	if !n.disk.StandIn() {
 		n.StatusCollector.Serve(from, id, body, reply)
 		return
@@ -63,7 +63,7 @@ func (n *Node) serveStatus(from cluster.NodeID, id cluster.GroupID, body []byte,
 }
 
 // openPeerRepairs returns engine.Options.Damaged. All damage is fatal to a recovery, which repairs nothing.
-func (n *Node) openPeerRepairs() (damaged func()) {
+func (n wiring) openPeerRepairs() (damaged func()) {
 	n.peerRepairs = peerrepair.New(n.config.dirOptions())
 	if n.config.survive != nil {
 		return nil
@@ -78,6 +78,6 @@ func (n *Node) repairPeers(ctx context.Context) {
 	})
 }
 
-func (n *Node) damagedFiles() []checkresult.Finding {
+func (n wiring) damagedFiles() []checkresult.Finding {
 	return slices.Concat(n.disk.Findings(), n.peerRepairs.Findings())
 }

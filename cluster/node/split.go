@@ -5,7 +5,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/splitter"
 )
 
-func (n *Node) wireSplitter() {
+func (n wiring) wireSplitter() {
 	n.Splitter = splitter.New(splitter.Options{
 		Catalog:   n.catalog,
 		Host:      n.host,
@@ -28,9 +28,4 @@ func (n *Node) wireSplitter() {
 			n.Splitter.Wake()
 		}
 	})
-}
-
-func (n *Node) isRetired(id cluster.GroupID) bool {
-	p := n.catalog.State().Groups[id]
-	return p != nil && p.Retired()
 }

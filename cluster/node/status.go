@@ -1,7 +1,6 @@
 package node
 
 import (
-	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 )
 
@@ -9,12 +8,6 @@ import (
 // have caught up.
 func (n *Node) Ready() error {
 	return n.readiness.Ready()
-}
-
-// requests counts the writes and consistent reads of a group since this node began to lead it.
-func (n *Node) requests(id cluster.GroupID) uint64 {
-	requests, _ := n.leaderBalancer.Demand(id)
-	return requests
 }
 
 // TableSize is how many items a table has and how many bytes: as this node's

@@ -43,7 +43,7 @@ func (n *Node) AddPartitions(t *catalog.Txn, tableID string) {
 }
 
 // AddPartitionsLike gives a table empty partitions with the key ranges and stream shards of
-// partitions in another cluster. It ignores peer limits: see CheckPeerLimits.
+// partitions in another cluster. It ignores peer limits: see Topology.CheckPeerLimits.
 func (n *Node) AddPartitionsLike(t *catalog.Txn, tableID string, like []*catalog.Partition) {
 	_ = n.Topology.AddPartitionsLike(t, tableID, like)
 }

@@ -16,7 +16,7 @@ import (
 const vectorEighths = 3
 
 // openVectors precedes the groups, so that it sees every entry that they apply.
-func (n *Node) openVectors() (err error) {
+func (n wiring) openVectors() (err error) {
 	needs := n.engine.Needs()
 	n.vectors, err = vectors.Open(vectors.Options{
 		Region:      n.config.Region,
@@ -32,7 +32,7 @@ func (n *Node) openVectors() (err error) {
 	return err
 }
 
-func (n *Node) wireVectors() {
+func (n wiring) wireVectors() {
 	n.vectorClient = &vectors.Client{Self: n.config.ID, Local: n.vectors, Transport: n.transport, Up: n.discovery.Up}
 	if n.config.Lent {
 		n.vectorClient.Near = n.neighbour
