@@ -57,9 +57,9 @@ INTEGRATION := $(addprefix e2e/,sim released process terraform clients testkit c
 # A test binary that links gRPC takes seconds to build, so `make test` has only those that CORE_NAMED lists.
 CORE          = $(CORE_NAMED) $(filter-out $(CORE_NAMED) $(SLOW) $(INTEGRATION) $(call tested,google.golang.org/grpc/status),$(call tested,))
 FEATURES      = $(SLOW) $(filter-out $(SLOW) $(CORE) $(INTEGRATION),$(call tested,))
-CORE_NAMED   := e2e/conformance region/api
-SLOW         := cluster/node region/process cmd/roundtable region/pipeline/backup storage/engine replication replication/union \
-  storage/machine cluster/host cluster/raftlog region/pipeline/format region/pipeline/archive e2e/tidy/formats
+CORE_NAMED   := e2e/conformance region/dynamodb/items
+SLOW         := cluster/node region/process cmd/roundtable region/backup/archiver storage/engine replication replication/strong \
+  storage/machine cluster/raft/host cluster/raft/wal region/transfer/format region/backup/archive e2e/tidy/formats
 # tested lists the packages that have tests. With an argument, their tests must depend on it.
 tested = $(or $(shell $(GO) list -test -f '{{.ImportPath}} {{if eq .Name "main"}}{{.Deps}}{{end}}' ./... | \
   sed -n 's|^[^ ]*db/roundtable/\([^ ]*\)\.test .*$(1).*|\1|p'),$(error go list found no packages))
@@ -93,7 +93,7 @@ test-integration: ## long simulations, real processes, SDKs, a browser and conta
 
 # With one thread the detector still sees unsynchronized accesses, but cannot crash: see CONTRIBUTING.md.
 # The skipped tests repeat crash recovery, which takes minutes under the detector. `make soak` runs them.
-RACE      := cluster/host cluster/internal/vectors storage/engine cluster/raftlog cluster/transport cluster/group cluster/dispatch replication/link region/httpserve
+RACE      := cluster/raft/host cluster/vector storage/engine cluster/raft/wal cluster/transport cluster/raft/group cluster/raft/dispatch replication/link region/protocol/httpserve
 RACE_SKIP := ^Test(PowerLossAtAnyWrite|FlippedBits.*|HoleBetweenMemtables|DamageTo.*Store)$$
 test-race: ## the most concurrent packages under the race detector
 	CGO_ENABLED=1 GOMAXPROCS=1 $(TEST) -race -short -skip '$(RACE_SKIP)' -p $(TESTP) -timeout 20m $(addprefix ./,$(RACE))
@@ -221,7 +221,7 @@ fuzz: ## fuzz every target for a while: make fuzz TIME=5m
 # Counted, not timed: a slow machine fuzzes longer instead of failing. It is about
 # two seconds a target.
 fuzz-short: ## briefly fuzz the parsers of untrusted input: HTTP, JSON, expressions, signatures, numbers, import files
-	@$(MAKE) --no-print-directory fuzz TIME=25000x FUZZED='./region/httpserve ./region/awsjson ./region/auth ./region/cloudwatch/internal/metricmath ./region/pipeline/archive ./region/pipeline/format ./storage/expr ./storage/item'
+	@$(MAKE) --no-print-directory fuzz TIME=25000x FUZZED='./region/protocol/httpserve ./region/protocol/awsjson ./region/auth ./region/monitoring/cloudwatch/internal/metricmath ./region/backup/archive ./region/transfer/format ./storage/expr ./storage/item'
 
 demo: ## three regions in one process and a tour of them: make demo [ONCE=1]
 	@echo "== 1/2 download and compile: the first time, about 1,000 packages take a few minutes"

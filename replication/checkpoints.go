@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/replication/internal/checkpoint"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 // This file takes checkpoints of this region's replicas for the senders of other regions.
@@ -28,10 +28,10 @@ const (
 
 // MarkQuery selects the senders of a global table toward a region, for one membership of either side.
 type MarkQuery struct {
-	Table        string          `json:"Table"`
-	Remote       string          `json:"Remote"`
-	SelfJoined   version.Version `json:"SelfJoined"`
-	RemoteJoined version.Version `json:"RemoteJoined"`
+	Table        string      `json:"Table"`
+	Remote       string      `json:"Remote"`
+	SelfJoined   hlc.Version `json:"SelfJoined"`
+	RemoteJoined hlc.Version `json:"RemoteJoined"`
 }
 
 // markRound collects the marks of all partitions. Once done is closed, replica is nil if any is missing.
@@ -87,7 +87,7 @@ func (r *Replicator) runMarkRounds(q MarkQuery) {
 		var partitions int
 		round.replica, partitions = r.collectMarks(q)
 		close(round.done)
-		duty.Sleep(r.ctx, min(time.Duration(partitions)*roundPausePerPartition, maxRoundPause))
+		loop.Sleep(r.ctx, min(time.Duration(partitions)*roundPausePerPartition, maxRoundPause))
 	}
 }
 
@@ -131,7 +131,7 @@ func (r *Replicator) ServeMarks(q MarkQuery, reply func([]checkpoint.Partition, 
 			senders = append(senders, s)
 		}
 	}
-	r.tasks.Go(func() { reply(slices.Concat(duty.Map(senders, r.mark)...), nil) })
+	r.tasks.Go(func() { reply(slices.Concat(loop.Map(senders, r.mark)...), nil) })
 }
 
 // mark returns the report of a sender's partition, or nothing if it cannot be known to be current.

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/clock"
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cluster/membership/clock"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -67,7 +67,7 @@ func (r *Replicator) compareClocks(ctx context.Context, c *clock.Clock) {
 		} else if len(c.Remotes()) < links {
 			wait = min(wait, retryTime)
 		}
-		if !duty.Sleep(ctx, wait) {
+		if !loop.Sleep(ctx, wait) {
 			return
 		}
 	}

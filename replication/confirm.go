@@ -11,9 +11,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/replication/antientropy"
 	"github.com/roundtabledb/roundtable/replication/link"
-	"github.com/roundtabledb/roundtable/replication/repair"
 )
 
 const (
@@ -36,7 +36,7 @@ func (r *Replicator) Refusal(ctx context.Context, t *catalog.Table, remote strin
 	// The region admits this request by the same rules as a batch.
 	empty := link.Shipment{Table: t.Global.ID, SourceJoined: t.Global.Members[r.config.Self.Region].Version, TargetJoined: t.Global.Members[remote].Version}
 	_, err := l.Lack(ctx, &empty)
-	if err != nil && duty.Sleep(ctx, confirmPause) { // the remote node may not have applied a resume yet
+	if err != nil && loop.Sleep(ctx, confirmPause) { // the remote node may not have applied a resume yet
 		_, err = l.Lack(ctx, &empty)
 	}
 	var response interface{ GRPCStatus() *status.Status }
@@ -46,9 +46,9 @@ func (r *Replicator) Refusal(ctx context.Context, t *catalog.Table, remote strin
 	return "", err
 }
 
-// Verify is repair.Repairer.Verify with a check of the replication between the other regions. The
+// Verify is antientropy.Repairer.Verify with a check of the replication between the other regions. The
 // comparison with one region skips the writes of the rest, so it cannot tell that those are missing.
-func (r *Replicator) Verify(ctx context.Context, table, run string) (repair.Verified, error) {
+func (r *Replicator) Verify(ctx context.Context, table, run string) (antientropy.Verified, error) {
 	v, err := r.repairer.Verify(ctx, table, run)
 	t := r.config.Cluster.State().Tables[table]
 	if err != nil || !v.Done || t == nil {
@@ -56,10 +56,10 @@ func (r *Replicator) Verify(ctx context.Context, table, run string) (repair.Veri
 	}
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
-	v.Results = duty.Map(v.Results, func(result repair.Result) repair.Result {
+	v.Results = loop.Map(v.Results, func(result antientropy.Result) antientropy.Result {
 		if result.Trouble == "" {
 			sources := slices.DeleteFunc(t.Global.Others(r.config.Self.Region), func(region string) bool { return region == result.Region })
-			result.Trouble = cmp.Or(duty.Map(sources, func(source string) string { return r.undelivered(ctx, t, source, result.Region) })...)
+			result.Trouble = cmp.Or(loop.Map(sources, func(source string) string { return r.undelivered(ctx, t, source, result.Region) })...)
 		}
 		return result
 	})
@@ -77,7 +77,7 @@ func (r *Replicator) undelivered(ctx context.Context, t *catalog.Table, source, 
 		if reason = cmp.Or(w.Reason, reason); err != nil && ctx.Err() == nil {
 			reason = err.Error()
 		}
-		if !duty.Sleep(ctx, confirmPause) {
+		if !loop.Sleep(ctx, confirmPause) {
 			return fmt.Sprintf("region %s may lack writes of %s: %s", target, source, reason)
 		}
 	}

@@ -6,13 +6,13 @@ import (
 	"slices"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/clock"
+	"github.com/roundtabledb/roundtable/cluster/membership/clock"
 	"github.com/roundtabledb/roundtable/replication/globaltable"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/layout"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // History answers a rolled-back region that looks for the deletions it has missed: see missed_deletions.go.
@@ -50,7 +50,7 @@ func (h handler) Recall(ctx context.Context, from string, samples *link.Shipment
 // completeThrough returns, for each key, a time through which this replica has received all writes that a region may
 // hold, and after which it has missed no tombstone. Only the key's own partition can tell, because a forced recovery
 // empties some partitions and keeps the others.
-func (r *Replicator) completeThrough(ctx context.Context, t *catalog.Table, region string, keys *link.Shipment) (all []version.Timestamp, _ error) {
+func (r *Replicator) completeThrough(ctx context.Context, t *catalog.Table, region string, keys *link.Shipment) (all []hlc.Timestamp, _ error) {
 	collected, err := r.collectedByGroup(ctx, t, region)
 	if err != nil {
 		return nil, err
@@ -60,9 +60,9 @@ func (r *Replicator) completeThrough(ctx context.Context, t *catalog.Table, regi
 		return nil, err
 	}
 	// A backfill lacks the tombstones that were collected before it.
-	var backfilled version.Timestamp
+	var backfilled hlc.Timestamp
 	if self := r.config.Self.Region; globaltable.BackfillCovers(t.Global, self, region) {
-		backfilled = r.unlessFuture(version.FromMillis(max(t.Global.Members[self].Version.Time.Millis()-clock.Tolerance.Milliseconds(), 0)))
+		backfilled = r.unlessFuture(hlc.FromMillis(max(t.Global.Members[self].Version.Time.Millis()-clock.Tolerance.Milliseconds(), 0)))
 	}
 	for _, state := range states {
 		key, err := t.EncodeKeyOf(state.Item)
@@ -76,12 +76,12 @@ func (r *Replicator) completeThrough(ctx context.Context, t *catalog.Table, regi
 
 // collectedByGroup returns the collectedThrough of a table's partitions. GC rounds have delivered all writes
 // up to that time. It comes from the partitions, so that it is rolled back with their items.
-func (r *Replicator) collectedByGroup(ctx context.Context, t *catalog.Table, region string) (map[uint64]version.Timestamp, error) {
+func (r *Replicator) collectedByGroup(ctx context.Context, t *catalog.Table, region string) (map[uint64]hlc.Timestamp, error) {
 	progress, err := r.config.Cluster.Progress(ctx, t.Global.ID, region)
 	if err != nil {
 		return nil, err
 	}
-	collected := map[uint64]version.Timestamp{}
+	collected := map[uint64]hlc.Timestamp{}
 	for _, p := range progress {
 		collected[p.Group] = max(collected[p.Group], r.unlessFuture(p.Collected))
 	}
@@ -93,7 +93,7 @@ func (r *Replicator) collectedByGroup(ctx context.Context, t *catalog.Table, reg
 }
 
 // unlessFuture returns 0 for a time from a wrong clock, which proves nothing.
-func (r *Replicator) unlessFuture(t version.Timestamp) version.Timestamp {
+func (r *Replicator) unlessFuture(t hlc.Timestamp) hlc.Timestamp {
 	if t.Millis() > r.config.Now().UnixMilli() {
 		return 0
 	}
@@ -102,6 +102,6 @@ func (r *Replicator) unlessFuture(t version.Timestamp) version.Timestamp {
 
 // collectedThrough returns the time through which a partition may have collected tombstones. A change of the
 // replica set resets the threshold, but not the floor.
-func collectedThrough(m *layout.Meta) version.Timestamp {
-	return max(m.GCFloor, version.FromMillis(m.Turns.Forget))
+func collectedThrough(m *layout.Meta) hlc.Timestamp {
+	return max(m.GCFloor, hlc.FromMillis(m.Turns.Forget))
 }

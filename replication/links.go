@@ -12,12 +12,12 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/replication/antientropy"
 	"github.com/roundtabledb/roundtable/replication/globaltable"
 	"github.com/roundtabledb/roundtable/replication/internal/bandwidth"
 	"github.com/roundtabledb/roundtable/replication/internal/flow"
 	"github.com/roundtabledb/roundtable/replication/link"
-	"github.com/roundtabledb/roundtable/replication/repair"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
@@ -62,7 +62,7 @@ func (s *linkSet) open(c *Config, server *link.Server, pacer *flow.Pacer) error 
 
 // follow applies changes of the catalog until ctx ends.
 func (s *linkSet) follow(ctx context.Context) {
-	for range duty.Changes(ctx, s.config.Cluster.Changed) {
+	for range loop.Changes(ctx, s.config.Cluster.Changed) {
 		s.snapshot()
 	}
 }
@@ -257,7 +257,7 @@ func errUnknownRegion(region string) error {
 // remoteCalls is what the manager of global tables and repair need of a link.
 type remoteCalls interface {
 	globaltable.Link
-	repair.Link
+	antientropy.Link
 }
 
 func (r *Replicator) linkOrNone(region string) remoteCalls {

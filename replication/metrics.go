@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/roundtabledb/roundtable/replication/antientropy"
 	"github.com/roundtabledb/roundtable/replication/receiver"
-	"github.com/roundtabledb/roundtable/replication/repair"
 	"github.com/roundtabledb/roundtable/replication/sender"
 )
 
@@ -85,8 +85,8 @@ func (r *Replicator) Metrics() Metrics {
 		out.Table, out.GlobalID, out.Region = name, source.TableID, source.Region
 		m.Outgoing = append(m.Outgoing, out)
 		m.Incoming = append(m.Incoming, Incoming{
-			Table: name, GlobalID: source.TableID, Region: source.Region, Counters: incoming[source], Compared: compared[repair.Pair(source)],
-			Comparing: comparing[repair.Pair(source)],
+			Table: name, GlobalID: source.TableID, Region: source.Region, Counters: incoming[source], Compared: compared[antientropy.Pair(source)],
+			Comparing: comparing[antientropy.Pair(source)],
 		})
 	}
 	slices.SortFunc(m.Outgoing, func(a, b Outgoing) int {

@@ -13,17 +13,17 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/catalog/leader"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cluster/router"
-	"github.com/roundtabledb/roundtable/cluster/work/leader"
 	"github.com/roundtabledb/roundtable/replication/globaltable"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/machine"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // A rolled-back replica may hold items whose tombstones the others have collected. If those had received a write,
@@ -56,7 +56,7 @@ func (r *Replicator) searchMissedDeletions(ctx context.Context) {
 		}
 		return keys
 	}
-	leader.Supervise(ctx, c.Coordinator, duty.Wakeups(ctx, reconcileEvery, c.Changed), due, r.searchTable)
+	leader.Supervise(ctx, c.Coordinator, loop.Wakeups(ctx, reconcileEvery, c.Changed), due, r.searchTable)
 }
 
 // deletionsApplied implements globaltable.Options.DeletionsApplied.
@@ -99,7 +99,7 @@ func (r *Replicator) searchTable(ctx context.Context, key searchKey) {
 
 // searchRange retries each step until ctx ends.
 func (s *deletionSearch) searchRange(ctx context.Context, table string, from, to []byte) error {
-	pause, backoff, warned := duty.Pace(ctx, s.config.PaceRepair), duty.Backoff{Min: 100 * time.Millisecond, Max: 5 * time.Second}, time.Now()
+	pause, backoff, warned := loop.Pace(ctx, s.config.PaceRepair), loop.Backoff{Min: 100 * time.Millisecond, Max: 5 * time.Second}, time.Now()
 	for ctx.Err() == nil {
 		next, err := s.step(ctx, from, to)
 		if err != nil {
@@ -107,7 +107,7 @@ func (s *deletionSearch) searchRange(ctx context.Context, table string, from, to
 				warned = time.Now()
 				s.config.Logger.Warn("replication: failed to look for missed deletions, will retry; the replica stays CREATING", "table", table, "error", err)
 			}
-			duty.Sleep(ctx, backoff.Next())
+			loop.Sleep(ctx, backoff.Next())
 			continue
 		}
 		if from = next; len(from) == 0 || len(to) > 0 && bytes.Compare(from, to) >= 0 {
@@ -158,11 +158,11 @@ func (s *deletionSearch) step(ctx context.Context, from, to []byte) (next []byte
 
 // deletedThrough returns, for each key, the time through which its writes are known to be deleted: one
 // complete replica has received them, and none has a trace of them.
-func (s *deletionSearch) deletedThrough(ctx context.Context, t *catalog.Table, states []layout.Record) ([]version.Timestamp, error) {
+func (s *deletionSearch) deletedThrough(ctx context.Context, t *catalog.Table, states []layout.Record) ([]hlc.Timestamp, error) {
 	sources := slices.DeleteFunc(t.Global.Others(s.config.Self.Region), func(region string) bool {
 		return t.Global.Members[region].Status != catalog.ReplicaActive
 	})
-	through := make([]version.Timestamp, len(states))
+	through := make([]hlc.Timestamp, len(states))
 	if len(sources) > 0 {
 		return through, s.ask(ctx, t, sources, states, through)
 	}
@@ -178,7 +178,7 @@ func (s *deletionSearch) deletedThrough(ctx context.Context, t *catalog.Table, s
 }
 
 // ask raises the times in through to those on which some regions agree.
-func (s *deletionSearch) ask(ctx context.Context, t *catalog.Table, regions []string, states []layout.Record, through []version.Timestamp) error {
+func (s *deletionSearch) ask(ctx context.Context, t *catalog.Table, regions []string, states []layout.Record, through []hlc.Timestamp) error {
 	keys := link.Shipment{Table: t.Global.ID, SourceJoined: t.Global.Members[s.config.Self.Region].Version}
 	for _, state := range states {
 		attributes, err := t.DecodeKey(state.Key)
@@ -187,7 +187,7 @@ func (s *deletionSearch) ask(ctx context.Context, t *catalog.Table, regions []st
 		}
 		keys.Add(link.State{Version: state.Version, Tombstone: true, Item: item.Encode(attributes)})
 	}
-	traceless, complete := slices.Repeat([]version.Timestamp{math.MaxInt64}, len(states)), make([]version.Timestamp, len(states))
+	traceless, complete := slices.Repeat([]hlc.Timestamp{math.MaxInt64}, len(states)), make([]hlc.Timestamp, len(states))
 	for _, region := range regions {
 		l := s.Link(region)
 		if l == nil {
@@ -219,7 +219,7 @@ func (s *deletionSearch) ask(ctx context.Context, t *catalog.Table, regions []st
 
 // remove merges a tombstone into each state that has a write from before its time. The partition spares the writes
 // that it has taken since the restore.
-func (s *deletionSearch) remove(ctx context.Context, t *catalog.Table, states []layout.Record, through []version.Timestamp) error {
+func (s *deletionSearch) remove(ctx context.Context, t *catalog.Table, states []layout.Record, through []hlc.Timestamp) error {
 	var merges []router.TableCommand
 	self := s.config.Self.Region
 	accepted := globaltable.Accepted(t.Global, self)
@@ -234,7 +234,7 @@ func (s *deletionSearch) remove(ctx context.Context, t *catalog.Table, states []
 				return err
 			}
 		}
-		if accepted && slices.ContainsFunc(slices.Collect(machine.Writes(&state)), func(v version.Version) bool { return v.Region == self }) {
+		if accepted && slices.ContainsFunc(slices.Collect(machine.Writes(&state)), func(v hlc.Version) bool { return v.Region == self }) {
 			continue // the others may never have had it
 		}
 		oldest, _, err := machine.OldestWrite(&state)
@@ -242,7 +242,7 @@ func (s *deletionSearch) remove(ctx context.Context, t *catalog.Table, states []
 			return err
 		}
 		if oldest != 0 && oldest < through[i] {
-			v := version.Version{Time: min(through[i], state.Version.Time.Next()), Region: deletedOrigin}
+			v := hlc.Version{Time: min(through[i], state.Version.Time.Next()), Region: deletedOrigin}
 			merge := &command.Command{Kind: command.Merge, Key: key, Version: v, Saw: []byte{}}
 			if s.config.Cluster.State().Region.Level >= command.LevelUnconfirmedWrites {
 				merge.Turn = machine.InferredDeletion

@@ -10,8 +10,8 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // copyAndDelete has each region write three items, copies birch, and deletes two of each three for good.
@@ -231,8 +231,8 @@ func TestSampleOfACollectedItemIsNotMissing(t *testing.T) {
 		w.stored()
 		w.await("the deletion is forgotten", w.allCollected)
 		table, _ := w.regions["birch"].table()
-		recent := version.Version{Time: version.FromMillis(time.Now().UnixMilli()), Region: "birch"}
-		for v, want := range map[version.Version]int{deleted: 0, recent: 1} {
+		recent := hlc.Version{Time: hlc.FromMillis(time.Now().UnixMilli()), Region: "birch"}
+		for v, want := range map[hlc.Version]int{deleted: 0, recent: 1} {
 			samples := link.Shipment{Table: table.Global.ID, SourceJoined: table.Global.Members["birch"].Version, TargetJoined: table.Global.Members["amber"].Version}
 			samples.Add(link.State{Version: v, Tombstone: true, Item: item.Encode(key("deleted", 0))})
 			if got, err := w.regions["birch"].coordinator().Link("amber").Recall(t.Context(), &samples); got != want || err != nil {

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/roundtabledb/roundtable/replication/antientropy"
 	"github.com/roundtabledb/roundtable/replication/link"
-	"github.com/roundtabledb/roundtable/replication/repair"
 	"github.com/roundtabledb/roundtable/storage/machine"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
@@ -37,7 +37,7 @@ func (n *node) SavePass(ctx context.Context, key string, record []byte, _ time.D
 
 // observedLink counts the traffic of comparisons, and calls before ahead of each request.
 type observedLink struct {
-	repair.Link
+	antientropy.Link
 	before         func(*link.Comparison) error
 	sumBytes, keys atomic.Int64
 }
@@ -95,12 +95,12 @@ func inPassRig(t *testing.T, test func(t *testing.T, r *passRig), modes ...strin
 
 func unpaced(ctx context.Context) func() error { return ctx.Err }
 
-func (r *passRig) start(every time.Duration) *repair.Repairer {
+func (r *passRig) start(every time.Duration) *antientropy.Repairer {
 	n := r.amber.nodes[0]
 	if !n.Coordinator() {
 		n = r.amber.nodes[1]
 	}
-	return repair.Start(repair.Options{Self: "amber", Tables: n, Links: map[string]repair.Link{"birch": r.link}, Every: every, Pace: unpaced})
+	return antientropy.Start(antientropy.Options{Self: "amber", Tables: n, Links: map[string]antientropy.Link{"birch": r.link}, Every: every, Pace: unpaced})
 }
 
 // lose removes 10 items from each region.
@@ -111,13 +111,13 @@ func (r *passRig) lose() {
 	}
 }
 
-func (r *passRig) verify() repair.Result { return r.verifyUntil("", 101).Results[0] }
+func (r *passRig) verify() antientropy.Result { return r.verifyUntil("", 101).Results[0] }
 
 // verifyUntil stops the node's repairer when a run ends or reaches a percentage.
-func (r *passRig) verifyUntil(run string, percent int64) repair.Verified {
+func (r *passRig) verifyUntil(run string, percent int64) antientropy.Verified {
 	repairer := r.start(-1)
 	defer repairer.Close()
-	v := repair.Verified{Run: run}
+	v := antientropy.Verified{Run: run}
 	for !v.Done && v.Percent < percent {
 		var err error
 		v, err = repairer.Verify(r.t.Context(), tableName, v.Run)
@@ -163,7 +163,7 @@ func TestComparisonResumes(t *testing.T) {
 		r.amber.passes.Clear() // the verification's position stays until it expires
 		r.lose()
 		table, _ := r.amber.table()
-		pair := repair.Pair{Region: "birch", TableID: table.Global.ID}
+		pair := antientropy.Pair{Region: "birch", TableID: table.Global.ID}
 		stops := []float64{0.1, 0.35, 0.6, 0.8}
 		for _, progress := range stops {
 			repairer := r.start(time.Minute)
@@ -193,12 +193,12 @@ func TestVerificationResumesOnlyByName(t *testing.T) {
 		all := r.reads.Load()
 		finish := func(run string) int64 {
 			r.reads.Store(0)
-			if got, want := r.verifyUntil(run, 101).Results[0], (repair.Result{Region: "birch", Items: passItems}); got != want {
+			if got, want := r.verifyUntil(run, 101).Results[0], (antientropy.Result{Region: "birch", Items: passItems}); got != want {
 				t.Errorf("run %q: got %+v, want %+v", run, got, want)
 			}
 			return r.reads.Load()
 		}
-		resume := repair.ResumePrefix + r.verifyUntil("", 40).Run
+		resume := antientropy.ResumePrefix + r.verifyUntil("", 40).Run
 		if reads := finish(resume); reads > all*3/4 {
 			t.Errorf("a resumed run took %d of %d reads", reads, all)
 		}
@@ -215,7 +215,7 @@ func TestVerificationResumesOnlyByName(t *testing.T) {
 }
 
 func resumeRunOfAge(age time.Duration) string {
-	return repair.ResumePrefix + strconv.FormatInt(time.Now().Add(-age).UnixNano(), 36)
+	return antientropy.ResumePrefix + strconv.FormatInt(time.Now().Add(-age).UnixNano(), 36)
 }
 
 func TestResumeDoesNotJoinAnotherVerification(t *testing.T) {
@@ -224,7 +224,7 @@ func TestResumeDoesNotJoinAnotherVerification(t *testing.T) {
 		defer repairer.Close()
 		active, err := repairer.Verify(t.Context(), tableName, "")
 		r.amber.must(err)
-		for run, joins := range map[string]bool{"": true, repair.ResumePrefix + active.Run: true, resumeRunOfAge(time.Hour): false} {
+		for run, joins := range map[string]bool{"": true, antientropy.ResumePrefix + active.Run: true, resumeRunOfAge(time.Hour): false} {
 			if v, err := repairer.Verify(t.Context(), tableName, run); (err == nil) != joins || joins && v.Run != active.Run {
 				t.Errorf("run %q beside %q: %+v, %v", run, active.Run, v, err)
 			}
@@ -237,7 +237,7 @@ func TestOnlyRecentVerificationsResume(t *testing.T) {
 		repairer := r.start(-1)
 		defer repairer.Close()
 		const week = 7 * 24 * time.Hour
-		for _, run := range []string{repair.ResumePrefix + "bogus", repair.ResumePrefix + "a b", repair.ResumePrefix, resumeRunOfAge(week + 1), resumeRunOfAge(-week - 1)} {
+		for _, run := range []string{antientropy.ResumePrefix + "bogus", antientropy.ResumePrefix + "a b", antientropy.ResumePrefix, resumeRunOfAge(week + 1), resumeRunOfAge(-week - 1)} {
 			if v, err := repairer.Verify(t.Context(), tableName, run); err == nil {
 				t.Errorf("run %q was accepted: %+v", run, v)
 			}
@@ -307,7 +307,7 @@ func TestComparisonRestoresMostOfAReplica(t *testing.T) {
 		for i := 20; i < passItems; i++ {
 			r.amber.damage(key(fmt.Sprint(i), 0), nil)
 		}
-		if got, want := r.verify(), (repair.Result{Region: "birch", Items: 20, Here: passItems - 20}); got != want {
+		if got, want := r.verify(), (antientropy.Result{Region: "birch", Items: 20, Here: passItems - 20}); got != want {
 			t.Errorf("got %+v, want %+v", got, want)
 		}
 	}, "ranges")
@@ -329,8 +329,8 @@ func TestLargeTableDoesNotDelayOtherComparisons(t *testing.T) {
 		passes := map[time.Time]bool{}
 		r.await("the large table", func() bool {
 			compared := repairer.Compared()
-			passes[compared[repair.Pair{Region: "birch", TableID: small.Global.ID}]] = true
-			return !compared[repair.Pair{Region: "birch", TableID: large.Global.ID}].IsZero()
+			passes[compared[antientropy.Pair{Region: "birch", TableID: small.Global.ID}]] = true
+			return !compared[antientropy.Pair{Region: "birch", TableID: large.Global.ID}].IsZero()
 		})
 		if len(passes) < 5 {
 			t.Errorf("the small table was compared %d times meanwhile", len(passes)-1)

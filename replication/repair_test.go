@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/replication/repair"
+	"github.com/roundtabledb/roundtable/replication/antientropy"
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/machine"
@@ -73,7 +73,7 @@ func (r *region) lastCompared(other string) (last time.Time) {
 	}
 	for _, n := range r.nodes {
 		if replicator := n.replicator.Load(); replicator != nil {
-			if at := replicator.Repairer().Compared()[repair.Pair{Region: other, TableID: t.Global.ID}]; at.After(last) {
+			if at := replicator.Repairer().Compared()[antientropy.Pair{Region: other, TableID: t.Global.ID}]; at.After(last) {
 				last = at
 			}
 		}
@@ -258,7 +258,7 @@ func TestVerifyReplication(t *testing.T) {
 		w.pass(time.Minute)
 		w.regions["birch"].damage(key("0", 0), nil) // of amber
 		w.regions["cedar"].damage(key("1", 0), nil) // of birch
-		verify := func(name string) (v repair.Verified) {
+		verify := func(name string) (v antientropy.Verified) {
 			r := w.regions[name].nodes[0].replicator.Load().Repairer()
 			for !v.Done {
 				var err error
@@ -269,7 +269,7 @@ func TestVerifyReplication(t *testing.T) {
 			return v
 		}
 		v := verify("birch")
-		want := []repair.Result{{Region: "amber", Items: 29, Here: 1}, {Region: "cedar", Items: 30, There: 1}}
+		want := []antientropy.Result{{Region: "amber", Items: 29, Here: 1}, {Region: "cedar", Items: 30, There: 1}}
 		if !slices.Equal(v.Results, want) {
 			t.Errorf("%+v, want %+v", v.Results, want)
 		}

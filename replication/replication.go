@@ -30,17 +30,17 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/certs"
-	"github.com/roundtabledb/roundtable/cluster/clock"
-	"github.com/roundtabledb/roundtable/cluster/quota"
+	"github.com/roundtabledb/roundtable/cluster/limits/quota"
+	"github.com/roundtabledb/roundtable/cluster/membership/clock"
 	"github.com/roundtabledb/roundtable/cluster/router"
-	"github.com/roundtabledb/roundtable/cluster/trace"
+	"github.com/roundtabledb/roundtable/cluster/transport/certs"
+	"github.com/roundtabledb/roundtable/cluster/transport/trace"
+	"github.com/roundtabledb/roundtable/replication/antientropy"
 	"github.com/roundtabledb/roundtable/replication/globaltable"
 	"github.com/roundtabledb/roundtable/replication/internal/checkpoint"
 	"github.com/roundtabledb/roundtable/replication/internal/flow"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/replication/receiver"
-	"github.com/roundtabledb/roundtable/replication/repair"
 	"github.com/roundtabledb/roundtable/replication/sender"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
@@ -50,7 +50,7 @@ type Cluster interface {
 	receiver.Applier
 	globaltable.Tables
 	globaltable.Catalog
-	repair.Tables
+	antientropy.Tables
 
 	// Lead returns a partition if this node leads its group now, with the term
 	// in which it does.
@@ -164,7 +164,7 @@ type Replicator struct {
 	server   *link.Server
 	receiver *receiver.Receiver
 	tables   *globaltable.Manager
-	repairer *repair.Repairer
+	repairer *antientropy.Repairer
 	pacer    *flow.Pacer
 
 	ctx    context.Context
@@ -225,9 +225,9 @@ func Start(c Config) (*Replicator, error) {
 		LinkedRegions:    r.LinkedRegions,
 		DeletionsApplied: r.deletionsApplied,
 	})
-	r.repairer = repair.Start(repair.Options{
+	r.repairer = antientropy.Start(antientropy.Options{
 		Self: c.Self.Region, Tables: c.Cluster, Every: c.CompareEvery, Pace: c.PaceRepair, Now: c.Now, Logger: c.Logger,
-		LinkedRegions: r.LinkedRegions, Link: func(region string) repair.Link { return r.linkOrNone(region) },
+		LinkedRegions: r.LinkedRegions, Link: func(region string) antientropy.Link { return r.linkOrNone(region) },
 	})
 	ctx, cancel := context.WithCancel(context.Background())
 	r.ctx, r.cancel = ctx, cancel
@@ -313,7 +313,7 @@ func (r *Replicator) Member() link.Member {
 func (r *Replicator) Tables() *globaltable.Manager { return r.tables }
 
 // Repairer compares global tables with other regions.
-func (r *Replicator) Repairer() *repair.Repairer { return r.repairer }
+func (r *Replicator) Repairer() *antientropy.Repairer { return r.repairer }
 
 // handler is what the server does with requests of other regions.
 type handler struct{ r *Replicator }

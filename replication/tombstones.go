@@ -12,7 +12,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/replication/sender"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/layout"
@@ -31,7 +31,7 @@ const (
 func (r *Replicator) collect(ctx context.Context) {
 	every := min(collectEvery, r.config.TurnEvery)
 	schedule := gcSchedule{every: every, at: map[uint64]gcScan{}}
-	for duty.Sleep(ctx, every) {
+	for loop.Sleep(ctx, every) {
 		groups := r.config.Cluster.State().Groups
 		maps.DeleteFunc(schedule.at, func(id uint64, _ gcScan) bool { return groups[cluster.GroupID(id)] == nil })
 		for p := range r.led() {
@@ -98,7 +98,7 @@ func isLastReplica(t *catalog.Table, self string) bool {
 
 // collectPartition removes the tombstones of one partition.
 func (r *Replicator) collectPartition(ctx context.Context, t *catalog.Table, group cluster.GroupID) error {
-	pause := duty.Pace(ctx, r.config.PaceTombstoneGC)
+	pause := loop.Pace(ctx, r.config.PaceTombstoneGC)
 	for at := (machine.PageRequest{Limit: collectItems, WithTombstones: true}); ; _ = pause() {
 		partition, _, leads := r.lead(group)
 		if !leads || ctx.Err() != nil {

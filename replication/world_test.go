@@ -16,10 +16,10 @@ import (
 	"github.com/roundtabledb/roundtable/replication/sender"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/machine"
 	"github.com/roundtabledb/roundtable/storage/schema"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 const tableName = "orders"
@@ -39,7 +39,7 @@ type world struct {
 
 // state is an item in a region, or in the oracle.
 type state struct {
-	version   version.Version
+	version   hlc.Version
 	tombstone bool
 	item      string
 }

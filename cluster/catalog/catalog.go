@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/item"
@@ -96,7 +96,7 @@ func (c *Catalog) Changed() <-chan struct{} {
 
 // Await waits until State satisfies a condition, and returns that state.
 func (c *Catalog) Await(ctx context.Context, ok func(*State) bool) (*State, error) {
-	for range duty.Changes(ctx, c.Changed) {
+	for range loop.Changes(ctx, c.Changed) {
 		if s := c.State(); ok(s) {
 			return s, nil
 		}
@@ -116,13 +116,13 @@ func (c *Catalog) follow(ctx context.Context) {
 		}
 		if err != nil && ctx.Err() == nil {
 			c.logger.Debug("failed to refresh the catalog, will retry", "error", err)
-			duty.Wait(ctx, retryEvery, c.born)
+			loop.Wait(ctx, retryEvery, c.born)
 		}
 	}
 }
 
 // Born says that the source has a local peer now, so that it is not found only later.
-func (c *Catalog) Born() { duty.Signal(c.born) }
+func (c *Catalog) Born() { loop.Signal(c.born) }
 
 // followLocal waits for one change of the local peer and takes it over.
 func (c *Catalog) followLocal(ctx context.Context, local *machine.Partition) error {
@@ -146,7 +146,7 @@ func (c *Catalog) followLocal(ctx context.Context, local *machine.Partition) err
 	}
 	// The peer may be replaced by a snapshot that it receives, so look again
 	// now and then even when this one says nothing.
-	duty.Wait(ctx, time.Second, changed)
+	loop.Wait(ctx, time.Second, changed)
 	return nil
 }
 

@@ -1,13 +1,13 @@
 package catalog
 
-import "github.com/roundtabledb/roundtable/storage/version"
+import "github.com/roundtabledb/roundtable/storage/hlc"
 
 // Drain is the deletion of a replica that first hands its writes over to another one. The
 // replica stays a present, ACTIVE member meanwhile, so that regions of every version accept what
 // it sends. Within one version of the member, each field only grows.
 type Drain struct {
 	// Request is when and in which region the deletion was requested.
-	Request version.Version `json:"request"`
+	Request hlc.Version `json:"request"`
 	// Started says that the replica's own region has accepted the request.
 	Started bool `json:"started,omitempty"`
 	// Successors is the regions that have promised to outlast the replica.

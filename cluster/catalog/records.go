@@ -19,8 +19,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/schema"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // Status is DynamoDB's TableStatus.
@@ -328,7 +328,7 @@ type Global struct {
 
 // Setting is what was last decided of one setting of a global table.
 type Setting struct {
-	Version version.Version `json:"version"`
+	Version hlc.Version `json:"version"`
 	// Value is nil where the setting was taken away, which has to be remembered: a region
 	// that has not heard of it still tells of the one before.
 	Value json.RawMessage `json:"value,omitempty"`
@@ -336,10 +336,10 @@ type Setting struct {
 
 // Settings is how a global table is billed, in all of its regions.
 type Settings struct {
-	Version     version.Version `json:"version"`
-	BillingMode string          `json:"billingMode"`
-	ReadUnits   int64           `json:"readUnits,omitempty"`
-	WriteUnits  int64           `json:"writeUnits,omitempty"`
+	Version     hlc.Version `json:"version"`
+	BillingMode string      `json:"billingMode"`
+	ReadUnits   int64       `json:"readUnits,omitempty"`
+	WriteUnits  int64       `json:"writeUnits,omitempty"`
 	// Billing is what the API shows of earlier changes. Regions of earlier
 	// versions do not send it.
 	Billing schema.BillingHistory `json:"billing,omitzero"`
@@ -347,7 +347,7 @@ type Settings struct {
 
 // Member is one region of a replica set.
 type Member struct {
-	Version version.Version `json:"version"`
+	Version hlc.Version `json:"version"`
 	// Present is false once the region has been removed.
 	Present bool `json:"present"`
 	// Status is DynamoDB's ReplicaStatus.
@@ -379,16 +379,16 @@ func (g *Global) Clone() *Global {
 
 // Next is a version for the next decision about a replica set, made in a region at a
 // time: greater than every one before.
-func (g *Global) Next(region string, nowMillis int64) version.Version {
-	t := version.FromMillis(nowMillis)
+func (g *Global) Next(region string, nowMillis int64) hlc.Version {
+	t := hlc.FromMillis(nowMillis)
 	for _, m := range g.Members {
-		t = max(t, m.Version.Time.Next(), version.Timestamp(m.Turn.Began).Next())
+		t = max(t, m.Version.Time.Next(), hlc.Timestamp(m.Turn.Began).Next())
 	}
 	for _, s := range g.Each {
 		t = max(t, s.Version.Time.Next())
 	}
 	t = max(t, g.Settings.Version.Time.Next())
-	return version.Version{Time: t, Region: region}
+	return hlc.Version{Time: t, Region: region}
 }
 
 // Invite makes a region a new member of a replica set, which is CREATING until all others

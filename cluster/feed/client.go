@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/hosted"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/node/hosted"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/journal"
@@ -125,7 +125,7 @@ func (c *Client) Consumers(ctx context.Context, t *catalog.Table) (names []strin
 // Register adds a consumer to the partitions that lack it, and returns a Barrier. Every change
 // after that time is delivered. A partition that has too many consumers refuses with storage.Full.
 func (c *Client) Register(ctx context.Context, t *catalog.Table, r Registration) (millis int64, err error) {
-	defer duty.Signal(c.registered)
+	defer loop.Signal(c.registered)
 	return c.barrier(ctx, t, command.JournalRequest{
 		Op: command.JournalRegister, Name: r.Name, OldImages: r.OldImages, State: r.State, Millis: r.AfterMillis + 1,
 		MaxBacklog: uint64(cmp.Or(r.MaxBacklogBytes, DefaultMaxBacklogBytes)),
@@ -345,6 +345,6 @@ func execute(ctx context.Context, g node.GroupClient, req command.JournalRequest
 	return res.JournalReply(), nil
 }
 
-func pollBackoff() duty.Backoff {
-	return duty.Backoff{Min: 5 * time.Millisecond, Max: 250 * time.Millisecond}
+func pollBackoff() loop.Backoff {
+	return loop.Backoff{Min: 5 * time.Millisecond, Max: 250 * time.Millisecond}
 }

@@ -12,7 +12,7 @@ package feed
 import (
 	"context"
 
-	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/cluster/raft/group"
 	"github.com/roundtabledb/roundtable/storage/change"
 )
 

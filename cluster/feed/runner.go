@@ -13,10 +13,10 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/group"
-	"github.com/roundtabledb/roundtable/cluster/hosted"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/node/hosted"
+	"github.com/roundtabledb/roundtable/cluster/raft/group"
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/journal"
 	"github.com/roundtabledb/roundtable/storage/limits"
@@ -166,7 +166,7 @@ func affectedPeers(seen, states map[*node.Node]*catalog.State) (peers map[*node.
 func (r *Runner) every(ctx context.Context, interval time.Duration, f func(context.Context, []registration)) {
 	for ctx.Err() == nil {
 		f(ctx, r.registrations())
-		duty.Sleep(ctx, interval)
+		loop.Sleep(ctx, interval)
 	}
 }
 

@@ -5,9 +5,9 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/hosted"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/node/hosted"
 )
 
 // Worker delivers one partition to one reader. If it returns while it is still assigned, the next
@@ -16,7 +16,7 @@ type Worker interface{ Run(context.Context) }
 
 // Scheduler keeps a worker running for each delivery that this process is responsible for. Two workers
 // with the same key never overlap. The zero value is ready.
-type Scheduler[K comparable, W Worker] struct{ workers duty.Workers[K, W] }
+type Scheduler[K comparable, W Worker] struct{ workers loop.Workers[K, W] }
 
 // Pass is one round of scheduling. The workers that it neither assigns nor keeps are stopped.
 type Pass[K comparable, W Worker] struct {

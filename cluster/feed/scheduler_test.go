@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/feed"
-	"github.com/roundtabledb/roundtable/cluster/hosted"
+	"github.com/roundtabledb/roundtable/cluster/node/hosted"
 )
 
 type workerFunc func(context.Context)

@@ -9,8 +9,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/hosted"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cluster/node/hosted"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/journal"
@@ -87,7 +87,7 @@ func (c *Client) RemoveDrained(ctx context.Context, t *catalog.Table, name strin
 // awaitParent waits until the consumer has had every record of the partition's ancestors. It is
 // enough to ask the parent, which has waited for its own parent in the same way.
 func (w *worker) awaitParent(ctx context.Context) error {
-	for pause := (duty.Backoff{Min: 5 * time.Millisecond, Max: maxParentPoll}); ; {
+	for pause := (loop.Backoff{Min: 5 * time.Millisecond, Max: maxParentPoll}); ; {
 		s, c, err := w.current()
 		if err != nil || !c.Inherited {
 			return err
@@ -111,7 +111,7 @@ func (w *worker) awaitParent(ctx context.Context) error {
 		if w.hasDrained(latest) {
 			return nil
 		}
-		if !duty.Wait(ctx, pause.Next(), changed) {
+		if !loop.Wait(ctx, pause.Next(), changed) {
 			return context.Cause(ctx)
 		}
 	}

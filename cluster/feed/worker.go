@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
@@ -55,7 +55,7 @@ func (w *worker) Run(ctx context.Context) {
 			_ = closer.Close() // whatever it has not committed is delivered again
 		}
 	}()
-	for retry := (duty.Backoff{Min: firstRetry, Max: maxRetry}); ; {
+	for retry := (loop.Backoff{Min: firstRetry, Max: maxRetry}); ; {
 		err := w.step(ctx)
 		switch {
 		case ctx.Err() != nil, errors.Is(err, errFinished):
@@ -117,7 +117,7 @@ func (w *worker) step(ctx context.Context) error {
 // untilPhase returns the time until a partition's next turn, which is at most interval. Each partition has its
 // own phase, because uploads that began together would otherwise stay together, and delay clients.
 func untilPhase(group uint64, now time.Time, interval time.Duration) time.Duration {
-	wait := interval - (time.Duration(uint64(now.UnixNano())%uint64(interval))+interval-duty.Phase(group, interval))%interval
+	wait := interval - (time.Duration(uint64(now.UnixNano())%uint64(interval))+interval-loop.Phase(group, interval))%interval
 	if wait < interval/32 { // this delivery is that turn's, and only a little early
 		return interval
 	}
@@ -165,7 +165,7 @@ func (w *worker) awaitBatch(ctx context.Context) error {
 			}
 			continue
 		}
-		if !duty.Wait(ctx, time.Until(w.due), changed) {
+		if !loop.Wait(ctx, time.Until(w.due), changed) {
 			return context.Cause(ctx)
 		}
 	}
@@ -271,7 +271,7 @@ func (w *worker) moveCursor(ctx context.Context, req command.JournalRequest) (ap
 func (w *worker) awaitLocal(ctx context.Context, applied func(*journal.State, *journal.Consumer) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	for range duty.Changes(ctx, func() <-chan struct{} { return w.peer.Machine().Changed() }) {
+	for range loop.Changes(ctx, func() <-chan struct{} { return w.peer.Machine().Changed() }) {
 		if s, c, err := w.current(); err != nil || applied(s, c) {
 			return err
 		}

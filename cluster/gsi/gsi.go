@@ -17,10 +17,10 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/feed"
-	"github.com/roundtabledb/roundtable/cluster/hosted"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/node/hosted"
 )
 
 const (
@@ -81,10 +81,10 @@ func New(o Options) *Service {
 
 // Run starts and drives migrations whenever this node leads the catalog, until ctx ends.
 func (s *Service) Run(ctx context.Context) {
-	var migrations duty.Workers[string, struct{}]
+	var migrations loop.Workers[string, struct{}]
 	defer migrations.Wait()
 	var planned *catalog.State
-	for range duty.Wakeups(ctx, pollInterval, s.node.Catalog().Changed) {
+	for range loop.Wakeups(ctx, pollInterval, s.node.Catalog().Changed) {
 		state := s.state()
 		s.lags.expire()
 		s.report(ctx, "failed to record this node's default for partitioned indexes; will retry", s.announce(ctx, state))

@@ -7,10 +7,10 @@ import (
 	"maps"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/background"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/feed"
+	"github.com/roundtabledb/roundtable/cluster/limits/background"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
@@ -76,7 +76,7 @@ func (m *migration) run(ctx context.Context) {
 			m.opts.Logger.Info("partitioned index is waiting; will retry", "table", x.hidden.Name, "state", x.Phase, "error", err)
 		}
 		if failing = err != nil; failing || x.Phase != catalog.IndexVerifying || x.base.Strong != nil || x.base.Status == catalog.Deleting {
-			duty.Wait(ctx, pollInterval, changed)
+			loop.Wait(ctx, pollInterval, changed)
 		}
 	}
 }

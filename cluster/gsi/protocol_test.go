@@ -15,6 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/feed"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/index"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/journal"
@@ -22,7 +23,6 @@ import (
 	"github.com/roundtabledb/roundtable/storage/machine"
 	"github.com/roundtabledb/roundtable/storage/machine/machinetest"
 	"github.com/roundtabledb/roundtable/storage/schema"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 var (
@@ -70,7 +70,7 @@ func (w *world) reset(p *catalog.Partition) {
 
 func (w *world) apply(id cluster.GroupID, c command.Command) command.Result {
 	w.millis++
-	res, err := machinetest.Apply(w.partitions[id], command.Batch{Level: command.NewestLevel, Time: version.FromMillis(w.millis), WallMillis: w.millis}, &c)
+	res, err := machinetest.Apply(w.partitions[id], command.Batch{Level: command.NewestLevel, Time: hlc.FromMillis(w.millis), WallMillis: w.millis}, &c)
 	w.must(err)
 	return res
 }

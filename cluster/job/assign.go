@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 )
 
 // A step that neither returns nor calls Pace is interrupted after maxSilence, or after minSilence
@@ -87,7 +87,7 @@ func (d *driver) runTask(term, work context.Context, j *jobRecord, index int) er
 		if err != nil && work.Err() == nil {
 			avoid = node
 			d.noteRetry(index, &tries, fmt.Errorf("task %d on node %s: %w", index, node, err))
-			duty.Sleep(work, tries.backoff())
+			loop.Sleep(work, tries.backoff())
 		}
 	}
 	return work.Err()
@@ -140,7 +140,7 @@ func (d *driver) stop(ctx context.Context, node cluster.NodeID, task assignment)
 		if resp, err := d.call(ctx, node, request{Task: task, Stop: true}); err == nil && resp.Ended {
 			return
 		}
-		if !duty.Sleep(ctx, probeInterval) {
+		if !loop.Sleep(ctx, probeInterval) {
 			return
 		}
 	}

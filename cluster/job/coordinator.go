@@ -8,7 +8,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cluster/systable"
 )
 
@@ -33,7 +33,7 @@ func (m *Manager) followLeadership(ctx context.Context) {
 	moved := m.opts.Node.Catalog().Changed()
 	p := m.partition()
 	if p == nil {
-		duty.Wait(ctx, scanInterval, moved)
+		loop.Wait(ctx, scanInterval, moved)
 		return
 	}
 	g, ok := m.opts.Node.Host().Group(p.Group)
@@ -42,7 +42,7 @@ func (m *Manager) followLeadership(ctx context.Context) {
 		if _, expected := p.PeerOn(m.opts.Node.ID()); expected {
 			wait = peerWait
 		}
-		duty.Wait(ctx, wait, moved)
+		loop.Wait(ctx, wait, moved)
 		return
 	}
 	var wg sync.WaitGroup
@@ -61,7 +61,7 @@ func (m *Manager) followLeadership(ctx context.Context) {
 		case <-changed:
 			return
 		case <-g.Done():
-			duty.Sleep(ctx, peerWait)
+			loop.Sleep(ctx, peerWait)
 			return
 		case <-ctx.Done():
 			return
@@ -78,8 +78,8 @@ type coordinator struct {
 	rescan    chan struct{}
 	elected   time.Time
 	busyUntil atomic.Int64 // as a duration since elected
-	drivers   duty.Workers[string, *driver]
-	probes    duty.Workers[cluster.NodeID, struct{}]
+	drivers   loop.Workers[string, *driver]
+	probes    loop.Workers[cluster.NodeID, struct{}]
 	// mu keeps a scan from relying on a probe that has decided to end.
 	mu sync.Mutex
 }
@@ -102,7 +102,7 @@ func (c *coordinator) run(ctx context.Context) {
 			c.opts.Logger.Debug("failed to list active jobs, will retry", "error", err)
 			wait = probeInterval
 		}
-		if !duty.Wait(ctx, wait, c.rescan) {
+		if !loop.Wait(ctx, wait, c.rescan) {
 			return
 		}
 	}
@@ -110,9 +110,9 @@ func (c *coordinator) run(ctx context.Context) {
 
 func (c *coordinator) changed(id string) {
 	if d, ok := c.drivers.Get(id); ok {
-		duty.Signal(d.wake)
+		loop.Signal(d.wake)
 	} else {
-		duty.Signal(c.rescan)
+		loop.Signal(c.rescan)
 	}
 }
 
@@ -145,7 +145,7 @@ func (c *coordinator) probe(ctx context.Context, id cluster.NodeID) {
 			resp.Slots = 0
 		}
 		c.slots.resize(id, resp.Slots)
-		if !duty.Sleep(ctx, probeInterval) {
+		if !loop.Sleep(ctx, probeInterval) {
 			return
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cluster/systable"
 )
 
@@ -56,7 +56,7 @@ func (d *driver) drive(ctx context.Context) {
 			continue
 		}
 		d.noteRetry(wholeJob, &tries, err)
-		duty.Wait(ctx, tries.backoff(), d.wake)
+		loop.Wait(ctx, tries.backoff(), d.wake)
 	}
 }
 
@@ -117,7 +117,7 @@ func (d *driver) advance(ctx context.Context, j *jobRecord) error {
 
 // publish stores the job's progress until the job leaves a state, as it does when canceled.
 func (d *driver) publish(ctx context.Context, state State) {
-	for duty.Wait(ctx, publishInterval, d.wake) {
+	for loop.Wait(ctx, publishInterval, d.wake) {
 		if j, err := d.store.updateJob(ctx, d.id, d.fill); err == nil && j.State != state {
 			return
 		}
@@ -208,7 +208,7 @@ func (d *driver) awaitOldLeases(ctx context.Context, j *jobRecord) error {
 	if j.Plan == d.ownPlan || j.Tasks == 0 || j.State == Succeeded {
 		return nil
 	}
-	duty.Sleep(ctx, lease+pollInterval-time.Since(d.elected))
+	loop.Sleep(ctx, lease+pollInterval-time.Since(d.elected))
 	return context.Cause(ctx)
 }
 

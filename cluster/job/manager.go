@@ -12,7 +12,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/systable"
 	"github.com/roundtabledb/roundtable/storage"
@@ -50,7 +50,7 @@ type Manager struct {
 
 // New returns a Manager. It is idle until the system table exists.
 func New(o Options) *Manager {
-	o.Concurrency = cmp.Or(o.Concurrency, min(max(duty.CPUs()/2, 2), 4))
+	o.Concurrency = cmp.Or(o.Concurrency, min(max(loop.CPUs()/2, 2), 4))
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	m := &Manager{opts: o, store: store{o.Table}, kinds: map[string]*Kind{}, submitting: make(chan struct{}, 1)}
 	m.budget.node, m.budget.requests, m.budget.sampled = o.Node.BackgroundBudget(), o.Requests, time.Now()
@@ -163,7 +163,7 @@ func (m *Manager) Wait(ctx context.Context, id string) (*Job, error) {
 		if errors.Is(err, ErrNotFound) || IsPermanent(err) || err == nil && !j.Active() {
 			return j, err
 		}
-		if !duty.Sleep(ctx, min(5*time.Millisecond+time.Since(start)/8, time.Second)) {
+		if !loop.Sleep(ctx, min(5*time.Millisecond+time.Since(start)/8, time.Second)) {
 			return nil, context.Cause(ctx)
 		}
 	}

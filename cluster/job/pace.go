@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/background"
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/trace"
+	"github.com/roundtabledb/roundtable/cluster/limits/background"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cluster/transport/trace"
 )
 
 // busyFor is how long one report of a busy node throttles jobs.
@@ -70,7 +70,7 @@ func (p *pacer) untilSilent(ctx context.Context, limit time.Duration) (_ context
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watcher sync.WaitGroup
 	watcher.Go(func() {
-		for duty.Sleep(ctx, limit-p.silence()) {
+		for loop.Sleep(ctx, limit-p.silence()) {
 			if p.silence() >= limit {
 				cancel(fmt.Errorf("no progress for %v: %w", limit, context.DeadlineExceeded))
 				return
@@ -100,7 +100,7 @@ func Pace(ctx context.Context) error {
 	}
 	p.budget.throttled.Add(int64(pause))
 	timer := trace.Begin(ctx, trace.Pace)
-	duty.Sleep(ctx, pause)
+	loop.Sleep(ctx, pause)
 	timer.End(nil)
 	return context.Cause(ctx)
 }

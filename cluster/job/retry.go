@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 )
 
 const (
@@ -18,7 +18,7 @@ const (
 type retries struct{ failures, waits int }
 
 func (r retries) backoff() time.Duration {
-	return duty.Backoff{Min: minBackoff, Max: maxBackoff}.Delay(r.failures + r.waits)
+	return loop.Backoff{Min: minBackoff, Max: maxBackoff}.Delay(r.failures + r.waits)
 }
 
 // truncate bounds a text that is stored with a job.

@@ -10,7 +10,7 @@ import (
 
 	"go.opentelemetry.io/otel/attribute"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 )
 
 var errFenced = errors.New("the task was reassigned or its job has stopped")
@@ -84,7 +84,7 @@ func (w *worker) poll(req request, respond func(response)) {
 	a.yield = req.Yield
 	ctx := w.ctx
 	w.wg.Go(func() {
-		duty.Wait(ctx, pollInterval, a.ended) // respond in any case
+		loop.Wait(ctx, pollInterval, a.ended) // respond in any case
 		w.mu.Lock()
 		status := a.status
 		w.mu.Unlock()

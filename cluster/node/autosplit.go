@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/autosplit"
+	"github.com/roundtabledb/roundtable/cluster/balance/load"
+	"github.com/roundtabledb/roundtable/cluster/balance/split"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/load"
 )
 
 // wireAutoSplit needs the leader balancer, and precedes the rebalancer.
@@ -19,7 +19,7 @@ func (n wiring) wireAutoSplit() {
 		Dispatcher: n.Dispatcher,
 	})
 	n.loadTracker = load.NewTracker(n.config.ID, n.LoadReporter, n.transport)
-	n.AutoSplit = autosplit.New(autosplit.Options{
+	n.AutoSplit = split.NewController(split.ControllerOptions{
 		Config:  n.config.AutoSplit,
 		Catalog: n.catalog,
 		Tracker: n.loadTracker,
@@ -37,5 +37,5 @@ func (n *Node) PartitionBytes() int64 {
 	if size := n.config.AutoSplit.PartitionBytes; size > 0 {
 		return size
 	}
-	return autosplit.DefaultPartitionBytes
+	return split.DefaultPartitionBytes
 }

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/background"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/limits/background"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 )
 

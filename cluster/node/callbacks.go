@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/status"
+	"github.com/roundtabledb/roundtable/cluster/membership/status"
 )
 
 // replaced reloads the catalog after its local peer has discarded a diverged history.

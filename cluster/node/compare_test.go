@@ -15,12 +15,12 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/checkresult"
-	"github.com/roundtabledb/roundtable/cluster/group"
-	"github.com/roundtabledb/roundtable/cluster/integrity"
-	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
+	"github.com/roundtabledb/roundtable/cluster/membership/clustertest"
+	"github.com/roundtabledb/roundtable/cluster/membership/finding"
+	"github.com/roundtabledb/roundtable/cluster/membership/status"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/cluster/status"
+	"github.com/roundtabledb/roundtable/cluster/raft/group"
+	"github.com/roundtabledb/roundtable/cluster/repair/integrity"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
@@ -43,7 +43,7 @@ func (r *splitRig) verifyClean(at cluster.NodeID) {
 }
 
 // finds verifies, and returns the one finding that it expects.
-func (r *splitRig) finds(at cluster.NodeID, want checkresult.Finding) checkresult.Finding {
+func (r *splitRig) finds(at cluster.NodeID, want finding.Finding) finding.Finding {
 	r.t.Helper()
 	v := r.verify(at)
 	if len(v.Findings) != 1 || v.Findings[0].Kind != want.Kind || v.Findings[0].Node != want.Node || v.Findings[0].Group != want.Group {
@@ -84,7 +84,7 @@ func (r *splitRig) repaired(partitions int) {
 	r.t.Helper()
 	for id, n := range r.nodes {
 		r.await(fmt.Sprintf("the findings of node %s to be repaired", id), func() bool {
-			return !slices.ContainsFunc(n.Checker.Status().Findings, func(f checkresult.Finding) bool { return f.State != checkresult.Repaired })
+			return !slices.ContainsFunc(n.Checker.Status().Findings, func(f finding.Finding) bool { return f.State != finding.Repaired })
 		})
 		r.intact(id, partitions, "old")
 		r.readsAll(id, false)
@@ -166,7 +166,7 @@ func TestOutvotedPeerIsRebuilt(t *testing.T) {
 			}
 			r.lose(victim, "3")
 			stop := r.keepWriting("a")
-			r.finds("b", checkresult.Finding{Kind: checkresult.DivergentPeer, Node: victim, Group: r.parent})
+			r.finds("b", finding.Finding{Kind: finding.DivergentPeer, Node: victim, Group: r.parent})
 			r.readsAll(victim, true)
 			stop()
 			r.repaired(1)
@@ -186,7 +186,7 @@ func TestOutvotedPeerStaysOutOfServiceAfterRestart(t *testing.T) {
 			return r.peer(victim, r.parent).Holds(r.peer(leader, r.parent).LastIndex())
 		})
 		r.stallRebuild(victim, r.parent)
-		if f := r.finds(leader, checkresult.Finding{Kind: checkresult.DivergentPeer, Node: victim, Group: r.parent}); f.State != checkresult.Repairing {
+		if f := r.finds(leader, finding.Finding{Kind: finding.DivergentPeer, Node: victim, Group: r.parent}); f.State != finding.Repairing {
 			r.t.Errorf("finding: %+v", f)
 		}
 		r.readsAll(victim, false)
@@ -200,7 +200,7 @@ func TestOutvotedPeerStaysOutOfServiceAfterRestart(t *testing.T) {
 			r.t.Error("the outvoted peer can be scanned after a restart")
 		}
 		r.readsAll(victim, false)
-		r.finds(leader, checkresult.Finding{Kind: checkresult.DivergentPeer, Node: victim, Group: r.parent})
+		r.finds(leader, finding.Finding{Kind: finding.DivergentPeer, Node: victim, Group: r.parent})
 
 		// The group now needs the outvoted peer's vote, and then its acknowledgements.
 		r.stop(leader)
@@ -232,7 +232,7 @@ func TestOutvotedCatalogPeerIsRebuilt(t *testing.T) {
 		}
 		_, others := r.roles(cluster.CatalogGroup)
 		r.finds(slices.DeleteFunc(others, func(id cluster.NodeID) bool { return id == victim })[0],
-			checkresult.Finding{Kind: checkresult.DivergentPeer, Node: victim, Group: cluster.CatalogGroup})
+			finding.Finding{Kind: finding.DivergentPeer, Node: victim, Group: cluster.CatalogGroup})
 		r.repaired(1)
 	})
 }
@@ -243,13 +243,13 @@ func TestNothingIsRebuiltWithoutMajority(t *testing.T) {
 		r.alter(others[0], "3")
 		r.alter(others[1], "4")
 		r.stop(others[1])
-		want := checkresult.Finding{Kind: checkresult.NoMajority, Group: r.parent}
-		if f := r.finds(leader, want); f.State != checkresult.Blocked || !strings.Contains(f.Remedy, "available") {
+		want := finding.Finding{Kind: finding.NoMajority, Group: r.parent}
+		if f := r.finds(leader, want); f.State != finding.Blocked || !strings.Contains(f.Remedy, "available") {
 			r.t.Errorf("with an absent peer: %+v", f)
 		}
 		r.start(3, others[1])
 		r.isReady(abc...)
-		if f := r.finds(leader, want); f.State != checkresult.Blocked || !strings.Contains(f.Remedy, "backup") {
+		if f := r.finds(leader, want); f.State != finding.Blocked || !strings.Contains(f.Remedy, "backup") {
 			r.t.Errorf("with three different peers: %+v", f)
 		}
 		if !r.independent(others[0], r.parent) || !r.independent(others[1], r.parent) {
@@ -283,14 +283,14 @@ func TestPeerIsNotRebuiltForEver(t *testing.T) {
 	withSplitRig(t, func(r *splitRig) {
 		_, others := r.roles(r.parent)
 		victim := others[0]
-		var f checkresult.Finding
+		var f finding.Finding
 		for range 4 {
 			r.repaired(1)
 			r.lose(victim, "3")
-			f = r.finds("a", checkresult.Finding{Kind: checkresult.DivergentPeer, Node: victim, Group: r.parent})
+			f = r.finds("a", finding.Finding{Kind: finding.DivergentPeer, Node: victim, Group: r.parent})
 		}
 		time.Sleep(20 * time.Second)
-		if f.State != checkresult.Blocked || f.Remedy == "" || !r.peer(victim, r.parent).Withheld() {
+		if f.State != finding.Blocked || f.Remedy == "" || !r.peer(victim, r.parent).Withheld() {
 			r.t.Fatalf("after the fourth difference: %+v", f)
 		}
 		r.fill(victim, "old")
@@ -320,7 +320,7 @@ func TestDifferenceFollowsASplit(t *testing.T) {
 		}
 		split.Store(true)
 		v := <-verified
-		if v.Groups != 4 || !slices.ContainsFunc(v.Findings, func(f checkresult.Finding) bool { return f.Node == victim && f.Group > r.parent }) {
+		if v.Groups != 4 || !slices.ContainsFunc(v.Findings, func(f finding.Finding) bool { return f.Node == victim && f.Group > r.parent }) {
 			r.t.Errorf("no child was outvoted: %+v", v)
 		}
 		r.repaired(2)

@@ -2,32 +2,30 @@ package node
 
 import (
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/autosplit"
+	"github.com/roundtabledb/roundtable/cluster/balance/load"
+	"github.com/roundtabledb/roundtable/cluster/balance/rebalance"
+	"github.com/roundtabledb/roundtable/cluster/balance/reconcile"
+	"github.com/roundtabledb/roundtable/cluster/balance/split"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/diskusage"
-	"github.com/roundtabledb/roundtable/cluster/dispatch"
-	"github.com/roundtabledb/roundtable/cluster/integrity"
-	"github.com/roundtabledb/roundtable/cluster/internal/bootstrap"
-	"github.com/roundtabledb/roundtable/cluster/internal/catalogrpc"
-	"github.com/roundtabledb/roundtable/cluster/internal/discovery"
-	"github.com/roundtabledb/roundtable/cluster/internal/diskrepair"
-	"github.com/roundtabledb/roundtable/cluster/internal/handshake"
-	"github.com/roundtabledb/roundtable/cluster/internal/peerrepair"
-	"github.com/roundtabledb/roundtable/cluster/internal/reconcile"
-	"github.com/roundtabledb/roundtable/cluster/internal/rollback"
-	"github.com/roundtabledb/roundtable/cluster/internal/vectors"
-	"github.com/roundtabledb/roundtable/cluster/internal/version"
-	"github.com/roundtabledb/roundtable/cluster/load"
-	"github.com/roundtabledb/roundtable/cluster/maintenance"
-	"github.com/roundtabledb/roundtable/cluster/reach"
-	"github.com/roundtabledb/roundtable/cluster/readiness"
-	"github.com/roundtabledb/roundtable/cluster/rebalance"
-	"github.com/roundtabledb/roundtable/cluster/splitter"
-	"github.com/roundtabledb/roundtable/cluster/status"
-	"github.com/roundtabledb/roundtable/cluster/tables"
-	"github.com/roundtabledb/roundtable/cluster/topology"
+	"github.com/roundtabledb/roundtable/cluster/catalog/catalogrpc"
+	"github.com/roundtabledb/roundtable/cluster/catalog/leader"
+	"github.com/roundtabledb/roundtable/cluster/catalog/placement"
+	"github.com/roundtabledb/roundtable/cluster/membership/bootstrap"
+	"github.com/roundtabledb/roundtable/cluster/membership/datadir"
+	"github.com/roundtabledb/roundtable/cluster/membership/handshake"
+	"github.com/roundtabledb/roundtable/cluster/membership/rollback"
+	"github.com/roundtabledb/roundtable/cluster/membership/status"
+	"github.com/roundtabledb/roundtable/cluster/membership/version"
+	"github.com/roundtabledb/roundtable/cluster/node/readiness"
+	"github.com/roundtabledb/roundtable/cluster/raft/dispatch"
+	"github.com/roundtabledb/roundtable/cluster/repair/diskrepair"
+	"github.com/roundtabledb/roundtable/cluster/repair/integrity"
+	"github.com/roundtabledb/roundtable/cluster/repair/peerrepair"
+	"github.com/roundtabledb/roundtable/cluster/table/lifecycle"
+	"github.com/roundtabledb/roundtable/cluster/table/maintenance"
 	"github.com/roundtabledb/roundtable/cluster/transport"
-	"github.com/roundtabledb/roundtable/cluster/work/leader"
+	"github.com/roundtabledb/roundtable/cluster/transport/reach"
+	"github.com/roundtabledb/roundtable/cluster/vector"
 )
 
 // Components are the parts of a node. New sets them, and callers only use the exported ones.
@@ -35,15 +33,15 @@ type Components struct {
 	// Dispatcher sends commands and reads to the leaders of groups.
 	Dispatcher *dispatch.Dispatcher
 	// Tables creates and changes tables.
-	Tables *tables.Manager
+	Tables *lifecycle.Manager
 	// Topology places new partitions within the nodes' peer limits.
-	Topology *topology.Planner
+	Topology *placement.Planner
 	// Rebalancer moves peers, and decommissions nodes.
 	Rebalancer *rebalance.Rebalancer
 	// Splitter splits partitions.
-	Splitter *splitter.Splitter
+	Splitter *split.Splitter
 	// AutoSplit decides which partitions split, while this node leads the catalog.
-	AutoSplit *autosplit.Controller
+	AutoSplit *split.Controller
 	// LoadReporter measures the load that decides splits and moves.
 	LoadReporter *load.Reporter
 	// Maintenance applies settings, expires items and trims streams.
@@ -53,19 +51,19 @@ type Components struct {
 	// StatusCollector describes this node and the others.
 	StatusCollector *status.Collector
 	// DiskMeter measures disk use. It is nil, which is valid, for an in-memory or embedded node.
-	DiskMeter *diskusage.Meter
+	DiskMeter *datadir.UsageMeter
 	// Reach knows which nodes and regions this node reaches.
 	Reach *reach.Monitor
 	// LeaderProbe finds the groups whose leaders this node does not reach.
 	LeaderProbe *readiness.Leaders
 
 	copyGuard      handshake.CopyGuard
-	discovery      *discovery.Directory
+	discovery      *bootstrap.Directory
 	versions       *version.Manager
 	detector       *rollback.Detector
 	replacer       *handshake.DiskReplacer
 	gate           *handshake.Gate
-	limitWait      topology.LimitWait
+	limitWait      placement.LimitWait
 	sizes          *status.Sizes
 	catalogClient  *catalogrpc.Client
 	catalogServer  *catalogrpc.Server
@@ -78,8 +76,8 @@ type Components struct {
 	jobs           *leader.Runner
 	scrubber       *diskrepair.Scrubber
 	peerRepairs    *peerrepair.Repairer
-	vectors        *vectors.Service
-	vectorClient   *vectors.Client
+	vectors        *vector.Service
+	vectorClient   *vector.Client
 }
 
 // lateSource breaks a cycle: the catalog must exist before the groups open, and its source needs
@@ -115,7 +113,7 @@ func (n wiring) wireTransport() {
 }
 
 func (n wiring) wireHandshake() {
-	n.discovery = discovery.New(discovery.Options{
+	n.discovery = bootstrap.NewDirectory(bootstrap.DirectoryOptions{
 		ID:        n.config.ID,
 		Address:   n.config.Address,
 		Identity:  n.identity,
@@ -169,7 +167,7 @@ func (n wiring) wireHandshake() {
 	})
 }
 
-func (n wiring) gossipPool() discovery.Gossip {
+func (n wiring) gossipPool() bootstrap.Gossip {
 	if members := n.members.Load(); members != nil {
 		return members
 	}
@@ -177,7 +175,7 @@ func (n wiring) gossipPool() discovery.Gossip {
 }
 
 func (n wiring) wireStatus() {
-	n.Topology = topology.New(topology.Options{
+	n.Topology = placement.NewPlanner(placement.PlannerOptions{
 		MultiRegion:   n.config.Lent,
 		IgnoreRegions: n.config.Faults.IgnoreRegions,
 		Partitions:    n.config.Partitions,
@@ -330,7 +328,7 @@ func (n wiring) wireLeaderBalancer() {
 }
 
 func (n wiring) wireJobs() {
-	n.Tables = tables.New(tables.Options{
+	n.Tables = lifecycle.New(lifecycle.Options{
 		HashSeed:    n.config.HashSeed,
 		MaxDeleted:  n.config.MaxDeletedTables,
 		Region:      n.config.Region,
@@ -341,7 +339,7 @@ func (n wiring) wireJobs() {
 		Catalog:     n.catalog,
 		Dispatcher:  n.Dispatcher,
 		Router:      n.router,
-		Vectors:     &vectors.Activation{Client: n.vectorClient},
+		Vectors:     &vector.Activation{Client: n.vectorClient},
 		Clock:       n.clock,
 		Topology:    n.Topology,
 		Logger:      n.logger,

@@ -19,23 +19,23 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/autosplit"
-	"github.com/roundtabledb/roundtable/cluster/background"
-	"github.com/roundtabledb/roundtable/cluster/budget"
+	"github.com/roundtabledb/roundtable/cluster/balance/split"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/certs"
-	"github.com/roundtabledb/roundtable/cluster/clock"
-	"github.com/roundtabledb/roundtable/cluster/group"
-	"github.com/roundtabledb/roundtable/cluster/host"
-	"github.com/roundtabledb/roundtable/cluster/member"
-	"github.com/roundtabledb/roundtable/cluster/placement"
-	"github.com/roundtabledb/roundtable/cluster/raftlog"
-	"github.com/roundtabledb/roundtable/cluster/trace"
+	"github.com/roundtabledb/roundtable/cluster/catalog/placement"
+	"github.com/roundtabledb/roundtable/cluster/limits/background"
+	"github.com/roundtabledb/roundtable/cluster/limits/budget"
+	"github.com/roundtabledb/roundtable/cluster/membership/clock"
+	"github.com/roundtabledb/roundtable/cluster/membership/gossip"
+	"github.com/roundtabledb/roundtable/cluster/raft/group"
+	"github.com/roundtabledb/roundtable/cluster/raft/host"
+	"github.com/roundtabledb/roundtable/cluster/raft/wal"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/cluster/transport/certs"
+	"github.com/roundtabledb/roundtable/cluster/transport/trace"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/seal"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // defaultReplaceAfter outlasts a reboot, because rebuilding peers loads the other nodes.
@@ -113,7 +113,7 @@ type Config struct {
 	// placement.Partitions says.
 	Partitions int
 	// AutoSplit says when partitions split. That of the catalog's leader applies.
-	AutoSplit autosplit.Config
+	AutoSplit split.Config
 	// CPU returns the fraction of the node's CPU that is in use, or 0 if that is unknown. Without it,
 	// partitions do not split by load.
 	CPU func() float64
@@ -136,7 +136,7 @@ type Config struct {
 	// HoldExpiry, if set, keeps TTL from deleting a table's items while it returns true.
 	HoldExpiry func(*catalog.Table) bool
 	// UnconfirmedSince, if set, returns command.Batch.UnconfirmedSince and Start for a group's batch with a time. It must not block.
-	UnconfirmedSince func(cluster.GroupID, version.Timestamp) (version.Timestamp, uint64)
+	UnconfirmedSince func(cluster.GroupID, hlc.Timestamp) (hlc.Timestamp, uint64)
 	// ExpiryLag, if set, returns how long a table keeps items after their TTL has passed. It is for tests of
 	// applications, and embedded nodes ignore it.
 	ExpiryLag func(table string) time.Duration
@@ -181,7 +181,7 @@ type Config struct {
 	Clock clock.Tuning
 	// LogFS is a file system for the log alone; without one it is below Dir. The
 	// simulator gives one that can lose power.
-	LogFS raftlog.FS
+	LogFS wal.FS
 	// FreeSpace measures the data disk. The default asks the file system; tests make it full.
 	FreeSpace func(dir string) (engine.Space, error)
 	// LogSegmentBytes is the size of the log's files; 0 means the default.
@@ -234,7 +234,7 @@ type Gossip struct {
 	// AcceptPlaintext also accepts gossip without a key, while the region gets its first one.
 	AcceptPlaintext bool
 	// Transport replaces the sockets in tests.
-	Transport member.Transport
+	Transport gossip.Transport
 	// Via is where the sockets send what is for an address. The default is there.
 	Via func(address string) string
 }

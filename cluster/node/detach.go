@@ -9,9 +9,9 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/roundtabledb/roundtable/cluster/datadir"
-	"github.com/roundtabledb/roundtable/cluster/host"
-	"github.com/roundtabledb/roundtable/cluster/recovery"
+	"github.com/roundtabledb/roundtable/cluster/membership/datadir"
+	"github.com/roundtabledb/roundtable/cluster/raft/host"
+	"github.com/roundtabledb/roundtable/cluster/repair/recovery"
 	"github.com/roundtabledb/roundtable/storage"
 )
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"syscall"
 
-	"github.com/roundtabledb/roundtable/cluster/raftlog"
+	"github.com/roundtabledb/roundtable/cluster/raft/wal"
 	"github.com/roundtabledb/roundtable/storage/engine"
 )
 
@@ -17,7 +17,7 @@ func IsDiskFull(err error) bool {
 
 // checkLogSpace fails if the Raft log has no next segment, because the node would stop again as soon
 // as it needs one.
-func checkLogSpace(store *engine.Engine, log *raftlog.Log) error {
+func checkLogSpace(store *engine.Engine, log *wal.Log) error {
 	if _, room, err := store.Space(); err != nil || room < engine.Tight {
 		return err
 	}
@@ -28,7 +28,7 @@ func checkLogSpace(store *engine.Engine, log *raftlog.Log) error {
 }
 
 // freeSpareSegments deletes the log's unused files after the node has failed to open.
-func freeSpareSegments(log *raftlog.Log) {
+func freeSpareSegments(log *wal.Log) {
 	if log != nil {
 		_ = log.AwaitSegment() // the next segment may be one of them
 		log.Economize(true)

@@ -3,37 +3,37 @@ package node
 import (
 	"context"
 
-	"github.com/roundtabledb/roundtable/cluster/diskusage"
+	"github.com/roundtabledb/roundtable/cluster/membership/datadir"
 )
 
 func (n wiring) startDiskMeter() {
 	if !n.config.InMemory && !n.config.Lent {
-		n.DiskMeter = diskusage.NewMeter()
+		n.DiskMeter = datadir.NewUsageMeter()
 		n.task(func(ctx context.Context) { n.DiskMeter.Run(ctx, n.measureDisk) })
 	}
 }
 
-func (n wiring) measureDisk(ctx context.Context) *diskusage.Usage {
-	stores := map[string]diskusage.Store{}
+func (n wiring) measureDisk(ctx context.Context) *datadir.Usage {
+	stores := map[string]datadir.StoreUsage{}
 	for _, m := range n.processNodes() {
 		stores[m.config.Dir] = m.describeStore()
 	}
-	usage, err := diskusage.Measure(ctx, n.config.Dir, stores)
+	usage, err := datadir.MeasureUsage(ctx, n.config.Dir, stores)
 	if err != nil && ctx.Err() == nil {
 		n.logger.Warn("failed to measure disk use", "error", err)
 	}
 	return usage
 }
 
-func (n *Node) describeStore() diskusage.Store {
+func (n *Node) describeStore() datadir.StoreUsage {
 	groups := n.host.Groups()
-	s := diskusage.Store{
-		Peers: make([]diskusage.Peer, len(groups)), SSTables: n.engine.SampleSSTables(),
+	s := datadir.StoreUsage{
+		Peers: make([]datadir.PeerUsage, len(groups)), SSTables: n.engine.SampleSSTables(),
 		SnapshotBytes: n.host.IncomingSnapshotBytes(), GarbageBytes: n.engine.Stats().GarbageBytes,
 	}
 	for i, g := range groups {
 		p := g.Machine()
-		s.Peers[i] = diskusage.Peer{Keyspace: p.Keyspace(), Meta: p.Meta(), Journal: p.Journal()}
+		s.Peers[i] = datadir.PeerUsage{Keyspace: p.Keyspace(), Meta: p.Meta(), Journal: p.Journal()}
 	}
 	for _, x := range n.vectors.Stats() {
 		s.VectorBytes += x.StoredBytes

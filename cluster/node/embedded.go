@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/roundtabledb/roundtable/cluster/topology"
+	"github.com/roundtabledb/roundtable/cluster/catalog/placement"
 )
 
 // minCacheFraction is how far caches and write buffers may shrink.
@@ -45,7 +45,7 @@ func (n *Node) processNodes() []*Node {
 func (n wiring) otherPeers() (count int) {
 	for _, m := range n.processNodes() {
 		if m != n.Node {
-			count += topology.AssignedPeers(m.catalog.State(), m.ID())
+			count += placement.AssignedPeers(m.catalog.State(), m.ID())
 		}
 	}
 	return count

@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/internal/handshake"
-	"github.com/roundtabledb/roundtable/cluster/internal/version"
-	"github.com/roundtabledb/roundtable/cluster/recovery"
+	"github.com/roundtabledb/roundtable/cluster/membership/handshake"
+	"github.com/roundtabledb/roundtable/cluster/membership/version"
+	"github.com/roundtabledb/roundtable/cluster/repair/recovery"
 )
 
 func TestShareReportsWhatDoesNotFit(t *testing.T) {

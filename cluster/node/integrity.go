@@ -5,8 +5,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/integrity"
-	"github.com/roundtabledb/roundtable/cluster/internal/diskrepair"
+	"github.com/roundtabledb/roundtable/cluster/repair/diskrepair"
+	"github.com/roundtabledb/roundtable/cluster/repair/integrity"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"net"
 
-	"github.com/roundtabledb/roundtable/cluster/errcode"
-	"github.com/roundtabledb/roundtable/cluster/internal/diskrepair"
-	"github.com/roundtabledb/roundtable/cluster/member"
+	"github.com/roundtabledb/roundtable/cluster/membership/gossip"
+	"github.com/roundtabledb/roundtable/cluster/repair/diskrepair"
+	"github.com/roundtabledb/roundtable/cluster/transport/errcode"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -37,7 +37,7 @@ func (n *Node) start(ctx context.Context) error {
 	})
 	n.task(n.callOwnAddress)
 	if n.config.Gossip != nil {
-		members, err := member.Start(n.gossip())
+		members, err := gossip.Start(n.gossip())
 		if err != nil {
 			return fmt.Errorf("gossip: %w", err)
 		}
@@ -98,13 +98,13 @@ func (n *Node) start(ctx context.Context) error {
 	return nil
 }
 
-func (n *Node) gossip() member.Options {
+func (n *Node) gossip() gossip.Options {
 	facts := n.identity.Read()
 	if n.disk.StandIn() {
 		facts.Catalog = nil // others admit a disk that announces the catalog, as one that has joined
 	}
-	return member.Options{
-		Self: member.Meta{
+	return gossip.Options{
+		Self: gossip.Meta{
 			NodeID:   n.config.ID,
 			Cluster:  n.config.Cluster,
 			RegionID: facts.RegionID,

@@ -2,8 +2,8 @@ package node
 
 import (
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/group"
-	"github.com/roundtabledb/roundtable/cluster/internal/rollback"
+	"github.com/roundtabledb/roundtable/cluster/membership/rollback"
+	"github.com/roundtabledb/roundtable/cluster/raft/group"
 )
 
 // Peer returns this node's peer of a partition in the catalog. Unlike Host().Group, it hides the child

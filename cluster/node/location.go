@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/datadir"
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/internal/handshake"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cluster/membership/datadir"
+	"github.com/roundtabledb/roundtable/cluster/membership/handshake"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 )
 
@@ -54,7 +54,7 @@ func (n *Node) callOwnAddress(ctx context.Context) {
 	if !own.Addr().IsLoopback() && len(n.identity.Read().Addresses) > 1 {
 		return
 	}
-	for retry := (duty.Backoff{Min: 50 * time.Millisecond, Max: 5 * time.Second}); n.CheckAddress() != nil; {
+	for retry := (loop.Backoff{Min: 50 * time.Millisecond, Max: 5 * time.Second}); n.CheckAddress() != nil; {
 		if n.transport.CallSelf(ctx, n.config.Address); !retry.Sleep(ctx) {
 			return
 		}

@@ -5,7 +5,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/maintenance"
+	"github.com/roundtabledb/roundtable/cluster/table/maintenance"
 )
 
 func (n wiring) newMaintenance() *maintenance.Scheduler {

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/datadir"
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cluster/membership/datadir"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -58,7 +58,7 @@ func (n wiring) outdatedPeers(f datadir.Record) []string {
 		},
 	})
 	defer t.Close()
-	found := duty.Map(slices.Sorted(maps.Keys(f.Addresses)), func(id cluster.NodeID) string {
+	found := loop.Map(slices.Sorted(maps.Keys(f.Addresses)), func(id cluster.NodeID) string {
 		if id == f.Node {
 			return ""
 		}

@@ -13,15 +13,15 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/clock"
-	"github.com/roundtabledb/roundtable/cluster/datadir"
-	"github.com/roundtabledb/roundtable/cluster/host"
-	"github.com/roundtabledb/roundtable/cluster/internal/diskrepair"
-	"github.com/roundtabledb/roundtable/cluster/member"
-	"github.com/roundtabledb/roundtable/cluster/raftlog"
+	"github.com/roundtabledb/roundtable/cluster/membership/clock"
+	"github.com/roundtabledb/roundtable/cluster/membership/datadir"
+	"github.com/roundtabledb/roundtable/cluster/membership/gossip"
+	"github.com/roundtabledb/roundtable/cluster/raft/host"
+	"github.com/roundtabledb/roundtable/cluster/raft/wal"
+	"github.com/roundtabledb/roundtable/cluster/repair/diskrepair"
 	"github.com/roundtabledb/roundtable/cluster/router"
-	"github.com/roundtabledb/roundtable/cluster/trace"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/cluster/transport/trace"
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/seal"
 )
@@ -35,7 +35,7 @@ type Node struct {
 	sealer   *seal.Sealer // nil if the disk is not encrypted
 
 	engine    *engine.Engine
-	log       *raftlog.Log
+	log       *wal.Log
 	clock     *clock.Clock
 	time      *timekeeper
 	transport *transport.Transport
@@ -53,7 +53,7 @@ type Node struct {
 	lock        io.Closer // of the data directory; nil without one
 	fatalCalled atomic.Bool
 
-	members atomic.Pointer[member.Members] // nil without gossip, and before Start
+	members atomic.Pointer[gossip.Members] // nil without gossip, and before Start
 	server  *transport.Server
 
 	// ctx ends when the node closes; tasks is what runs until then.

@@ -9,19 +9,19 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/datadir"
-	"github.com/roundtabledb/roundtable/cluster/dispatch"
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/group"
-	"github.com/roundtabledb/roundtable/cluster/host"
-	"github.com/roundtabledb/roundtable/cluster/internal/bootstrap"
-	"github.com/roundtabledb/roundtable/cluster/internal/catalogrpc"
-	"github.com/roundtabledb/roundtable/cluster/internal/rollback"
-	"github.com/roundtabledb/roundtable/cluster/internal/version"
-	"github.com/roundtabledb/roundtable/cluster/raftlog"
-	"github.com/roundtabledb/roundtable/cluster/raftlog/memfs"
+	"github.com/roundtabledb/roundtable/cluster/catalog/catalogrpc"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cluster/membership/bootstrap"
+	"github.com/roundtabledb/roundtable/cluster/membership/datadir"
+	"github.com/roundtabledb/roundtable/cluster/membership/rollback"
+	"github.com/roundtabledb/roundtable/cluster/membership/status"
+	"github.com/roundtabledb/roundtable/cluster/membership/version"
+	"github.com/roundtabledb/roundtable/cluster/raft/dispatch"
+	"github.com/roundtabledb/roundtable/cluster/raft/group"
+	"github.com/roundtabledb/roundtable/cluster/raft/host"
+	"github.com/roundtabledb/roundtable/cluster/raft/wal"
+	"github.com/roundtabledb/roundtable/cluster/raft/wal/memfs"
 	"github.com/roundtabledb/roundtable/cluster/router"
-	"github.com/roundtabledb/roundtable/cluster/status"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/engine"
@@ -76,7 +76,7 @@ func (n wiring) open() error {
 		Stalled:      n.config.Hooks.Stalled,
 		Damaged:      n.openPeerRepairs(),
 		IgnoreDamage: n.config.Faults.IgnoreDamage,
-		Pause:        duty.New(n.ctx.Done()).Pause,
+		Pause:        loop.New(n.ctx.Done()).Pause,
 		Throttle:     func() func(float64) { return n.BackgroundBudget().StartCompaction(n.ctx) },
 		Stopping:     n.ctx.Done(),
 	})
@@ -107,7 +107,7 @@ func (n wiring) openLog() error {
 		n.config.LogFS = memfs.New()
 	}
 	logFS, logDir := n.config.dirOptions().Log()
-	n.log, err = raftlog.Open(raftlog.Options{
+	n.log, err = wal.Open(wal.Options{
 		FS:           logFS,
 		Dir:          logDir,
 		SegmentBytes: segment,

@@ -12,10 +12,10 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/cluster/recovery"
+	"github.com/roundtabledb/roundtable/cluster/repair/recovery"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/schema"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // disk is that of a node which can reach the others.
@@ -162,7 +162,7 @@ func TestRecoverAPart(t *testing.T) {
 		for i := range 100 {
 			r.put("b", "orders", fmt.Sprint(i), "kept")
 		}
-		member := catalog.Member{Version: version.Version{Time: version.FromMillis(time.Now().UnixMilli()), Region: "us"}, Present: true, Status: catalog.ReplicaActive}
+		member := catalog.Member{Version: hlc.Version{Time: hlc.FromMillis(time.Now().UnixMilli()), Region: "us"}, Present: true, Status: catalog.ReplicaActive}
 		shared := &catalog.Global{ID: "shared", Members: map[string]catalog.Member{"eu": member, "us": member}}
 		if _, err := r.nodes["a"].CreateTable(t.Context(), schema.Table{
 			Name: "shared", Partition: schema.KeyAttribute{Name: "id", Kind: item.S},

@@ -11,7 +11,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/cluster/recovery"
+	"github.com/roundtabledb/roundtable/cluster/repair/recovery"
 )
 
 func TestPlanRecovery(t *testing.T) {

@@ -3,7 +3,7 @@ package node
 import (
 	"errors"
 
-	"github.com/roundtabledb/roundtable/cluster/errcode"
+	"github.com/roundtabledb/roundtable/cluster/transport/errcode"
 )
 
 // ErrRemoved matches, with errors.Is, an error from Start or Config.Fatal if the cluster has

@@ -5,11 +5,11 @@ import (
 	"slices"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/checkresult"
-	"github.com/roundtabledb/roundtable/cluster/datadir"
-	"github.com/roundtabledb/roundtable/cluster/internal/diskrepair"
-	"github.com/roundtabledb/roundtable/cluster/internal/peerrepair"
-	"github.com/roundtabledb/roundtable/cluster/status"
+	"github.com/roundtabledb/roundtable/cluster/membership/datadir"
+	"github.com/roundtabledb/roundtable/cluster/membership/finding"
+	"github.com/roundtabledb/roundtable/cluster/membership/status"
+	"github.com/roundtabledb/roundtable/cluster/repair/diskrepair"
+	"github.com/roundtabledb/roundtable/cluster/repair/peerrepair"
 	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 )
 
@@ -23,7 +23,7 @@ var ErrLocked = datadir.ErrLocked
 // VerifyDir checks the files of a stopped node and of its embedded nodes, and changes nothing. It
 // needs c.Dir and c.Keys. progress is told how many more bytes were read. The findings include those
 // of an unfinished repair.
-func VerifyDir(ctx context.Context, c Config, progress func(bytes int64)) ([]checkresult.Finding, error) {
+func VerifyDir(ctx context.Context, c Config, progress func(bytes int64)) ([]finding.Finding, error) {
 	return diskrepair.VerifyDir(ctx, c.dirOptions(), progress)
 }
 
@@ -78,6 +78,6 @@ func (n *Node) repairPeers(ctx context.Context) {
 	})
 }
 
-func (n wiring) damagedFiles() []checkresult.Finding {
+func (n wiring) damagedFiles() []finding.Finding {
 	return slices.Concat(n.disk.Findings(), n.peerRepairs.Findings())
 }

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/checkresult"
-	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
+	"github.com/roundtabledb/roundtable/cluster/membership/clustertest"
+	"github.com/roundtabledb/roundtable/cluster/membership/finding"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/storage/seal"
 )
@@ -79,16 +79,16 @@ func (r *region) admitted(id cluster.NodeID, ended <-chan error, within time.Dur
 	r.stop(id)
 }
 
-func (r *region) finding(id cluster.NodeID) (last checkresult.Finding) {
+func (r *region) finding(id cluster.NodeID) (last finding.Finding) {
 	for _, f := range r.nodes[id].StatusCollector.Local().Integrity.Findings {
-		if f.Kind == checkresult.DamagedFile {
+		if f.Kind == finding.DamagedFile {
 			last = f
 		}
 	}
 	return last
 }
 
-func (r *region) awaitFinding(id cluster.NodeID, state checkresult.RepairState) checkresult.Finding {
+func (r *region) awaitFinding(id cluster.NodeID, state finding.RepairState) finding.Finding {
 	r.t.Helper()
 	for end := time.Now().Add(3 * time.Minute); r.finding(id).State != state; time.Sleep(250 * time.Millisecond) {
 		if time.Now().After(end) {
@@ -115,11 +115,11 @@ func statError(path string) error {
 }
 
 // repair takes a stopped, damaged node through its repair, and returns the finding.
-func (r *region) repair(id cluster.NodeID) checkresult.Finding {
+func (r *region) repair(id cluster.NodeID) finding.Finding {
 	r.t.Helper()
 	r.admitted(id, r.standIn(id, 3), 30*time.Second)
 	r.start(3, id)
-	f := r.awaitFinding(id, checkresult.Repaired)
+	f := r.awaitFinding(id, finding.Repaired)
 	if left := r.setAside(id); len(left) > 0 {
 		r.t.Errorf("%d old files are left after the repair", len(left))
 	}

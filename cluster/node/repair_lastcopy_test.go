@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/checkresult"
-	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
+	"github.com/roundtabledb/roundtable/cluster/membership/clustertest"
+	"github.com/roundtabledb/roundtable/cluster/membership/finding"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/cluster/recovery"
+	"github.com/roundtabledb/roundtable/cluster/repair/recovery"
 )
 
 func TestTheOnlyCopyStaysInPlace(t *testing.T) {
@@ -22,7 +22,7 @@ func TestTheOnlyCopyStaysInPlace(t *testing.T) {
 			ended := r.standIn("a", 1)
 			time.Sleep(3 * time.Minute)
 			f := r.finding("a")
-			if len(ended) > 0 || f.State != checkresult.Blocked || f.File != path || !strings.Contains(f.Remedy, "backup restore") {
+			if len(ended) > 0 || f.State != finding.Blocked || f.File != path || !strings.Contains(f.Remedy, "backup restore") {
 				r.t.Errorf("the finding is %+v", f)
 			}
 			clustertest.WantError(r.t, r.nodes["a"].Damage(), path+" is damaged, and cannot be repaired")
@@ -45,7 +45,7 @@ func TestTheOnlyCopyStaysInPlace(t *testing.T) {
 		}
 		r.flipBit("a", "damage.json")
 		r.start(1, "a")
-		r.awaitFinding("a", checkresult.Repaired)
+		r.awaitFinding("a", finding.Repaired)
 		if got := r.get("a", "orders", "k"); got != "v" {
 			r.t.Errorf("with the restored file, the item is %q", got)
 		}
@@ -68,7 +68,7 @@ func TestSalvageOfTheOnlyCopy(t *testing.T) {
 		if got := r.get("a", "orders", "k"); got != "v" {
 			r.t.Errorf("the undamaged item is %q", got)
 		}
-		if f := r.awaitFinding("a", checkresult.Repaired); !strings.Contains(f.Detail, "items may be missing") {
+		if f := r.awaitFinding("a", finding.Repaired); !strings.Contains(f.Detail, "items may be missing") {
 			r.t.Errorf("the finding is %+v", f)
 		}
 	})
@@ -85,7 +85,7 @@ func TestDamagedNodesWaitForAQuorum(t *testing.T) {
 			ended[id] = r.standIn(id, 3)
 		}
 		for _, id := range abc {
-			if f := r.awaitFinding(id, checkresult.Blocked); !strings.Contains(f.Remedy, "roundtable recover") || len(r.setAside(id)) > 0 {
+			if f := r.awaitFinding(id, finding.Blocked); !strings.Contains(f.Remedy, "roundtable recover") || len(r.setAside(id)) > 0 {
 				r.t.Errorf("the finding of node %s is %+v", id, f)
 			}
 		}
@@ -97,7 +97,7 @@ func TestDamagedNodesWaitForAQuorum(t *testing.T) {
 		r.admitted("c", ended["c"], 2*time.Minute)
 		r.start(3, "c")
 		for _, id := range abc {
-			r.awaitFinding(id, checkresult.Repaired)
+			r.awaitFinding(id, finding.Repaired)
 			r.intact(id, 1, "old")
 		}
 	})

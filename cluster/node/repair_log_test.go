@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/checkresult"
-	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
+	"github.com/roundtabledb/roundtable/cluster/membership/clustertest"
+	"github.com/roundtabledb/roundtable/cluster/membership/finding"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/storage/seal"
 )
@@ -63,7 +63,7 @@ func TestDamageToACoveredEntryOfASingleNode(t *testing.T) {
 					r.start(1, "a")
 				}
 				r.await("the repair", func() bool { return r.finding("a").File == path })
-				if r.finding("a").State != checkresult.Repaired || r.get("a", "orders", "large") != largeEntry {
+				if r.finding("a").State != finding.Repaired || r.get("a", "orders", "large") != largeEntry {
 					r.t.Errorf("the item is lost, or the finding is wrong: %+v", r.finding("a"))
 				}
 			}
@@ -88,7 +88,7 @@ func TestDamageToAnEntryBeyondTheCheckpoint(t *testing.T) {
 		path := r.damageLargeEntry("a")
 		ended := r.standIn("a", 1)
 		time.Sleep(time.Minute)
-		if f := r.finding("a"); len(ended) > 0 || f.File != path || f.State != checkresult.Blocked || statError(path) != nil {
+		if f := r.finding("a"); len(ended) > 0 || f.File != path || f.State != finding.Blocked || statError(path) != nil {
 			r.t.Errorf("the finding is %+v, restarts: %d", f, len(ended))
 		}
 	})
@@ -112,7 +112,7 @@ func TestAFollowerNeedsADamagedEntry(t *testing.T) {
 			r.damageLargeEntry("b")
 			r.start(3, "c")
 			r.await("the leader's repair", func() bool {
-				return r.finding("a").State == checkresult.Repaired || r.finding("b").State == checkresult.Repaired
+				return r.finding("a").State == finding.Repaired || r.finding("b").State == finding.Repaired
 			})
 			r.stop("a")
 			time.Sleep(5 * time.Second)

@@ -11,12 +11,12 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/checkresult"
-	"github.com/roundtabledb/roundtable/cluster/host"
-	"github.com/roundtabledb/roundtable/cluster/integrity"
-	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
+	"github.com/roundtabledb/roundtable/cluster/membership/clustertest"
+	"github.com/roundtabledb/roundtable/cluster/membership/finding"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/cluster/recovery"
+	"github.com/roundtabledb/roundtable/cluster/raft/host"
+	"github.com/roundtabledb/roundtable/cluster/repair/integrity"
+	"github.com/roundtabledb/roundtable/cluster/repair/recovery"
 )
 
 // largeValue is stored in the value log, where damage affects exactly one item.
@@ -58,7 +58,7 @@ func TestDamageOnTwoNodesRebuildsOnePeerEach(t *testing.T) {
 			_, _, _ = r.nodes[id].ScrubFiles(r.t.Context()) // in case another peer has answered
 		}
 		for id, table := range tables {
-			if f := r.awaitFinding(id, checkresult.Repaired); f.File != paths[id] || !strings.Contains(f.Detail, "copies of "+table+";") {
+			if f := r.awaitFinding(id, finding.Repaired); f.File != paths[id] || !strings.Contains(f.Detail, "copies of "+table+";") {
 				r.t.Errorf("the finding is %+v", f)
 			}
 			if rebuilt := slices.DeleteFunc(r.keyspaces(id), func(p string) bool { return slices.Contains(before[id], p) }); len(rebuilt) != 1 {
@@ -84,7 +84,7 @@ func TestRepairOfRegistryAndCatalog(t *testing.T) {
 		r.start(3, "a")
 		r.flipBit("a", "state/*.sst")
 		_, _, _ = r.nodes["a"].ScrubFiles(r.t.Context())
-		if f := r.awaitFinding("a", checkresult.Repaired); !strings.Contains(f.Detail, "the catalog") {
+		if f := r.awaitFinding("a", finding.Repaired); !strings.Contains(f.Detail, "the catalog") {
 			r.t.Errorf("the finding is %+v", f)
 		}
 		r.table("a", "users")
@@ -104,7 +104,7 @@ func (r *region) damageLastCopy() {
 	r.start(1, "a")
 	r.isReady("a")
 	r.failsAsDamaged("large", true)
-	if f := r.awaitFinding("a", checkresult.Blocked); f.File != path || !strings.Contains(f.Detail, "copies of orders;") {
+	if f := r.awaitFinding("a", finding.Blocked); f.File != path || !strings.Contains(f.Detail, "copies of orders;") {
 		r.t.Errorf("the finding is %+v", f)
 	}
 }
@@ -133,7 +133,7 @@ func TestSingleNodeServesItsOtherTables(t *testing.T) {
 		clustertest.Must(r.t, r.nodes["a"].Ready())
 		r.put("a", "users", "k", "v")
 		r.failsAsDamaged("k", false)
-		if all := r.nodes["a"].Checker.Status().Findings; len(all) != 1 || all[0].State != checkresult.Blocked {
+		if all := r.nodes["a"].Checker.Status().Findings; len(all) != 1 || all[0].State != finding.Blocked {
 			r.t.Errorf("after a restart, the findings are %+v", all)
 		}
 		if v, err := r.nodes["a"].Verify(r.t.Context(), nil, integrity.VerifyOptions{}, nil); err != nil || len(v.Findings) != 1 || v.GroupsCompared != v.Groups-1 {
@@ -141,7 +141,7 @@ func TestSingleNodeServesItsOtherTables(t *testing.T) {
 		}
 		began := time.Now()
 		(&splitRig{region: r}).update("a", func(t *catalog.Table) { t.Status = catalog.Deleting })
-		if r.awaitFinding("a", checkresult.Repaired); time.Since(began) > 10*time.Second {
+		if r.awaitFinding("a", finding.Repaired); time.Since(began) > 10*time.Second {
 			r.t.Errorf("the deletion took %v", time.Since(began))
 		}
 		r.table("a", "orders")
@@ -164,7 +164,7 @@ func TestDamageToTheOnlyCatalogStopsTheNode(t *testing.T) {
 		}
 		r.stop("a")
 		r.standIn("a", 1)
-		if f := r.awaitFinding("a", checkresult.Blocked); f.File != path {
+		if f := r.awaitFinding("a", finding.Blocked); f.File != path {
 			r.t.Errorf("the finding is %+v", f)
 		}
 	})
@@ -190,7 +190,7 @@ func TestDamagedParentDuringASplit(t *testing.T) {
 				r.flipText(id, "*.values", "ordersvvv")
 				_, _, _ = r.nodes[id].ScrubFiles(r.t.Context())
 				r.dropNothing()
-				r.awaitFinding(id, checkresult.Repaired)
+				r.awaitFinding(id, finding.Repaired)
 				r.await("the end of the split", func() bool { return !r.orders(id).Splitting() })
 				r.verifiesClean()
 			})

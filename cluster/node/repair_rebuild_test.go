@@ -13,11 +13,11 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/checkresult"
-	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
+	"github.com/roundtabledb/roundtable/cluster/membership/clustertest"
+	"github.com/roundtabledb/roundtable/cluster/membership/finding"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/cluster/raftlog/memfs"
-	"github.com/roundtabledb/roundtable/cluster/recovery"
+	"github.com/roundtabledb/roundtable/cluster/raft/wal/memfs"
+	"github.com/roundtabledb/roundtable/cluster/repair/recovery"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/engine"
@@ -93,7 +93,7 @@ func TestRepairOfALogOnItsOwnFileSystem(t *testing.T) {
 		if names, _ := disk.List("log/damaged"); len(names) == 0 {
 			r.t.Error("the old log was not set aside")
 		}
-		if f := r.awaitFinding("c", checkresult.Repaired); f.File != logIdentity || !strings.Contains(f.Detail, "copies of orders") {
+		if f := r.awaitFinding("c", finding.Repaired); f.File != logIdentity || !strings.Contains(f.Detail, "copies of orders") {
 			r.t.Errorf("the finding is %+v", f)
 		}
 		if names, _ := disk.List("log/damaged"); len(names) > 0 {
@@ -115,7 +115,7 @@ func TestRepairDuringASplit(t *testing.T) {
 				r.dropNothing()
 				r.admitted(id, ended, 3*time.Minute)
 				r.start(3, id)
-				r.awaitFinding(id, checkresult.Repaired)
+				r.awaitFinding(id, finding.Repaired)
 				r.intact(id, len(r.orders(id).Partitions), "old") // a prepared split may be canceled
 			})
 		})
@@ -138,7 +138,7 @@ func TestOldFilesOutlastAnIncompleteRebuild(t *testing.T) {
 	withSplitRig(t, func(r *splitRig) {
 		r.stallRepair()
 		old := r.setAside("c")
-		if len(old) == 0 || r.finding("c").State != checkresult.Repairing {
+		if len(old) == 0 || r.finding("c").State != finding.Repairing {
 			r.t.Fatalf("%d files are set aside, and the finding is %+v", len(old), r.finding("c"))
 		}
 		if g, ok := r.nodes["c"].Host().Group(r.parent); !ok || g.Machine().Meta().Items > 0 {
@@ -159,7 +159,7 @@ func TestOldFilesOutlastAnIncompleteRebuild(t *testing.T) {
 
 		r.stop("a")
 		r.stop("b")
-		if f := r.awaitFinding("c", checkresult.Blocked); !strings.Contains(f.Remedy, "start them") || !maps.Equal(old, r.setAside("c")) {
+		if f := r.awaitFinding("c", finding.Blocked); !strings.Contains(f.Remedy, "start them") || !maps.Equal(old, r.setAside("c")) {
 			r.t.Errorf("without the others, the finding is %+v", f)
 		}
 		_, k := key(r.t, r.orders("c"), "0")
@@ -168,7 +168,7 @@ func TestOldFilesOutlastAnIncompleteRebuild(t *testing.T) {
 		}
 		r.dropNothing()
 		r.start(3, "a", "b")
-		r.awaitFinding("c", checkresult.Repaired)
+		r.awaitFinding("c", finding.Repaired)
 		r.intact("c", 1, "old")
 	})
 }
@@ -208,7 +208,7 @@ func TestRebuildsEndOnAFailingDevice(t *testing.T) {
 		r.stop("c")
 		r.flipBit("c", firstSegment)
 		r.standIn("c", 3)
-		if f := r.awaitFinding("c", checkresult.Blocked); !strings.Contains(f.Remedy, "Replace the storage device") {
+		if f := r.awaitFinding("c", finding.Blocked); !strings.Contains(f.Remedy, "Replace the storage device") {
 			r.t.Errorf("the finding is %+v", f)
 		}
 		r.stop("c")

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/checkresult"
+	"github.com/roundtabledb/roundtable/cluster/membership/finding"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/cluster/raftlog/memfs"
+	"github.com/roundtabledb/roundtable/cluster/raft/wal/memfs"
 )
 
 // withLogDisks runs a test on a region that has an item, and its logs in memory.
@@ -56,7 +56,7 @@ func TestReadErrorsAtTheStart(t *testing.T) {
 				r.admitted("a", r.standIn("a", 1), time.Minute)
 			}
 			r.start(1, "a")
-			r.awaitFinding("a", checkresult.Repaired)
+			r.awaitFinding("a", finding.Repaired)
 		}
 		if got := r.get("a", "orders", "k"); got != "v" {
 			r.t.Errorf("the item is %q", got)
@@ -73,7 +73,7 @@ func TestTwoStandInsReturnToTheirFiles(t *testing.T) {
 			failReads(disks[id], 1<<30, syscall.EIO)
 			ended[id] = r.standIn(id, 3)
 		}
-		r.awaitFinding("c", checkresult.Blocked)
+		r.awaitFinding("c", finding.Blocked)
 		disks["b"].Intercept(nil)
 		disks["c"].Intercept(nil)
 		for _, id := range abc[1:] {
@@ -84,7 +84,7 @@ func TestTwoStandInsReturnToTheirFiles(t *testing.T) {
 			if len(r.setAside(id)) > 0 {
 				r.t.Errorf("node %s is being rebuilt", id)
 			}
-			r.awaitFinding(id, checkresult.Repaired)
+			r.awaitFinding(id, finding.Repaired)
 			if got := r.get(id, "orders", "k"); got != "v" {
 				r.t.Errorf("the item is %q", got)
 			}

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/checkresult"
-	"github.com/roundtabledb/roundtable/cluster/datadir"
-	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
+	"github.com/roundtabledb/roundtable/cluster/membership/clustertest"
+	"github.com/roundtabledb/roundtable/cluster/membership/datadir"
+	"github.com/roundtabledb/roundtable/cluster/membership/finding"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/storage/seal"
 )
@@ -86,7 +86,7 @@ func TestScrubRewritesSmallFiles(t *testing.T) {
 		for _, name := range []string{"node.json", "encryption.json", "damage.json"} {
 			path := r.flipBit("a", name)
 			_, _, err := r.nodes["a"].ScrubFiles(r.t.Context())
-			if f := r.finding("a"); err != nil || f.File != path || f.State != checkresult.Repaired {
+			if f := r.finding("a"); err != nil || f.File != path || f.State != finding.Repaired {
 				r.t.Errorf("after damage to %s, the finding is %+v: %v", name, f, err)
 			}
 		}
@@ -115,7 +115,7 @@ func TestRepeatedCrashesCauseVerification(t *testing.T) {
 		began := time.Now()
 		r.start(1, "a")
 		r.isReady("a")
-		if f := r.awaitFinding("a", checkresult.Blocked); !strings.HasSuffix(f.File, ".values") || !f.Confined || time.Since(began) > time.Minute {
+		if f := r.awaitFinding("a", finding.Blocked); !strings.HasSuffix(f.File, ".values") || !f.Confined || time.Since(began) > time.Minute {
 			r.t.Errorf("the finding is %+v", f)
 		}
 	})

@@ -9,7 +9,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/cluster/recovery"
+	"github.com/roundtabledb/roundtable/cluster/repair/recovery"
 )
 
 func TestDiskFromBeforeTheRegionGrewIsFenced(t *testing.T) {

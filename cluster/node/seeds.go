@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/datadir"
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cluster/membership/datadir"
 )
 
 // maxStoredSeeds bounds the gossip addresses in the identity file.
@@ -26,7 +26,7 @@ func (n *Node) useStoredSeeds(ctx context.Context) {
 	f := n.identity.Read()
 	stored := f.Seeds.For(f.RegionID, datadir.Fingerprints(os.DirFS("/"), n.config.Dir))
 	var reported []string
-	for retry := (duty.Backoff{Min: 250 * time.Millisecond, Max: 5 * time.Second}); len(stored) > 0 && n.MovedFrom() != ""; {
+	for retry := (loop.Backoff{Min: 250 * time.Millisecond, Max: 5 * time.Second}); len(stored) > 0 && n.MovedFrom() != ""; {
 		silent := n.silentAddresses(ctx, f.Seeds.Peers)
 		if len(silent) == 0 {
 			n.logger.Info("the node is on the same machine as before, so it uses the last known gossip addresses as its seeds", "seeds", stored)
@@ -53,7 +53,7 @@ func (n *Node) silentAddresses(ctx context.Context, addresses []string) []string
 			return new(net.Dialer).DialContext(ctx, "tcp", address)
 		}
 	}
-	return slices.DeleteFunc(duty.Map(addresses, func(address string) string {
+	return slices.DeleteFunc(loop.Map(addresses, func(address string) string {
 		conn, err := dial(ctx, address)
 		if err != nil {
 			return address
@@ -75,7 +75,7 @@ func (n *Node) acceptDirectory() error {
 // storeSeeds keeps the addresses of nodes that have stopped, because they may be the first to return.
 func (n *Node) storeSeeds(ctx context.Context) {
 	fingerprints := datadir.Fingerprints(os.DirFS("/"), n.config.Dir)
-	for pause := time.Duration(0); duty.Sleep(ctx, pause); {
+	for pause := time.Duration(0); loop.Sleep(ctx, pause); {
 		pause = time.Second
 		f, addresses := n.identity.Read(), n.members.Load().Addresses()
 		var peers []string

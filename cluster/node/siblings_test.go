@@ -8,7 +8,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/checkresult"
+	"github.com/roundtabledb/roundtable/cluster/membership/finding"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 )
 
@@ -54,7 +54,7 @@ func TestComparisonOfSiblings(t *testing.T) {
 		verifyClean("with an outdated checksum", true)
 
 		setStray(true)
-		r.finds("a", checkresult.Finding{Kind: checkresult.DivergentPeer, Node: others[0], Group: child})
+		r.finds("a", finding.Finding{Kind: finding.DivergentPeer, Node: others[0], Group: child})
 		r.repaired(2)
 		fullHashes.Store(0)
 		verifyClean("with a peer in its own keyspace", false)

@@ -11,7 +11,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/raftlog"
+	"github.com/roundtabledb/roundtable/cluster/raft/wal"
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -46,7 +46,7 @@ func idsInFirstPartition(t *testing.T, table *catalog.Table, n int) (ids []strin
 // appendEntry adds an entry to the log of a stopped node.
 func (r *region) appendEntry(id cluster.NodeID, group cluster.GroupID, data []byte) {
 	r.t.Helper()
-	log, err := raftlog.Open(raftlog.Options{Dir: filepath.Join(r.dirs[id], "log"), Sync: true, Fatal: func(err error) { r.t.Error(err) }})
+	log, err := wal.Open(wal.Options{Dir: filepath.Join(r.dirs[id], "log"), Sync: true, Fatal: func(err error) { r.t.Error(err) }})
 	if err != nil {
 		r.t.Fatal(err)
 	}

@@ -2,11 +2,11 @@ package node
 
 import (
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/splitter"
+	"github.com/roundtabledb/roundtable/cluster/balance/split"
 )
 
 func (n wiring) wireSplitter() {
-	n.Splitter = splitter.New(splitter.Options{
+	n.Splitter = split.New(split.Options{
 		Catalog:   n.catalog,
 		Host:      n.host,
 		Transport: n.transport,
@@ -20,8 +20,8 @@ func (n wiring) wireSplitter() {
 		Events: n.emit,
 		Logger: n.logger,
 	})
-	splitter.KeyMethod.Handle(n.transport, n.Splitter.ServeKey)
-	splitter.ReadyMethod.Handle(n.transport, n.Splitter.ServeReady)
+	split.KeyMethod.Handle(n.transport, n.Splitter.ServeKey)
+	split.ReadyMethod.Handle(n.transport, n.Splitter.ServeReady)
 	n.host.OnLeader(func(id cluster.GroupID, leads bool, _ uint64) {
 		// The splitter checks all groups, so it is woken only for those with a split on record.
 		if p := n.catalog.State().Groups[id]; leads && p != nil && p.Split != nil {

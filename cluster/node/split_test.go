@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/balance/split"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/cluster/splitter"
+	"github.com/roundtabledb/roundtable/cluster/raft/group"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -257,7 +257,7 @@ func TestSplitUnderWrites(t *testing.T) {
 		var published uint64
 		for id, n := range r.nodes {
 			stats := n.Splitter.Stats()
-			published += stats.Outcomes[splitter.Outcome{Reason: catalog.SplitManual, Outcome: "published"}]
+			published += stats.Outcomes[split.Outcome{Reason: catalog.SplitManual, Outcome: "published"}]
 			if stats.PauseMax > time.Second { // of virtual time
 				r.t.Errorf("a split at node %s waited %v for an election timeout", id, stats.PauseMax)
 			}

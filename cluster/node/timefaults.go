@@ -5,8 +5,8 @@ import (
 	"maps"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/status"
-	"github.com/roundtabledb/roundtable/cluster/versionreset"
+	"github.com/roundtabledb/roundtable/cluster/membership/status"
+	"github.com/roundtabledb/roundtable/cluster/repair/versionreset"
 )
 
 // ClockReport describes the node as it is now. TTLSuspended includes the tables of its embedded nodes.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/internal/vectors"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/cluster/vector"
 )
 
 // vectorEighths is how many eighths of the engine's budget vector indexes may take. The engine's
@@ -18,7 +18,7 @@ const vectorEighths = 3
 // openVectors precedes the groups, so that it sees every entry that they apply.
 func (n wiring) openVectors() (err error) {
 	needs := n.engine.Needs()
-	n.vectors, err = vectors.Open(vectors.Options{
+	n.vectors, err = vector.Open(vector.Options{
 		Region:      n.config.Region,
 		Engine:      n.engine,
 		MemoryBytes: (needs.Fixed + needs.Elastic) / 8 * vectorEighths,
@@ -33,20 +33,20 @@ func (n wiring) openVectors() (err error) {
 }
 
 func (n wiring) wireVectors() {
-	n.vectorClient = &vectors.Client{Self: n.config.ID, Local: n.vectors, Transport: n.transport, Up: n.discovery.Up}
+	n.vectorClient = &vector.Client{Self: n.config.ID, Local: n.vectors, Transport: n.transport, Up: n.discovery.Up}
 	if n.config.Lent {
 		n.vectorClient.Near = n.neighbour
 	}
 	n.router.UseVectors(n.vectorClient)
 	n.vectors.UseResponder(n.Dispatcher.Responder())
 	n.transport.HandleContext(transport.VectorSearch, n.vectors.ServeSearch)
-	vectors.StatusMethod.Handle(n.transport, n.vectors.ServeStatus)
+	vector.StatusMethod.Handle(n.transport, n.vectors.ServeStatus)
 }
 
 // VectorsBuilt returns a check that searches find all items that a table had when it was first checked. The
 // check must be used from one goroutine.
 func (n *Node) VectorsBuilt() func(context.Context, *catalog.Table) bool {
-	return (&vectors.Activation{Client: n.vectorClient}).Ready
+	return (&vector.Activation{Client: n.vectorClient}).Ready
 }
 
 // VectorStats describes the vector indexes that a node keeps of its own peers.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
-	"github.com/roundtabledb/roundtable/cluster/raftlog"
+	"github.com/roundtabledb/roundtable/cluster/raft/wal"
 	"github.com/roundtabledb/roundtable/storage/engine"
 )
 
@@ -12,7 +12,7 @@ import (
 const embeddedWALShare = 4
 
 // walSize returns the budget of the WAL and the size of its segments.
-func (c *Config) walSize(existing raftlog.Bounds) (budget, segment int64, err error) {
+func (c *Config) walSize(existing wal.Bounds) (budget, segment int64, err error) {
 	var disk engine.Space
 	if c.LogBudgetBytes == 0 && !c.InMemory {
 		measure := c.FreeSpace
@@ -23,9 +23,9 @@ func (c *Config) walSize(existing raftlog.Bounds) (budget, segment int64, err er
 			return 0, 0, fmt.Errorf("measure the disk: %w", err)
 		}
 	}
-	budget = cmp.Or(c.LogBudgetBytes, raftlog.DefaultBudget(disk.Total))
+	budget = cmp.Or(c.LogBudgetBytes, wal.DefaultBudget(disk.Total))
 	if c.Lent {
 		budget /= embeddedWALShare
 	}
-	return budget, cmp.Or(c.LogSegmentBytes, raftlog.SegmentBytesFor(budget, existing)), nil
+	return budget, cmp.Or(c.LogSegmentBytes, wal.SegmentBytesFor(budget, existing)), nil
 }

@@ -11,11 +11,11 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/checkresult"
-	"github.com/roundtabledb/roundtable/cluster/errcode"
-	"github.com/roundtabledb/roundtable/cluster/integrity"
-	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
+	"github.com/roundtabledb/roundtable/cluster/membership/clustertest"
+	"github.com/roundtabledb/roundtable/cluster/membership/finding"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/repair/integrity"
+	"github.com/roundtabledb/roundtable/cluster/transport/errcode"
 	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
@@ -44,7 +44,7 @@ func TestOneCompletePeerRebuildsTwo(t *testing.T) {
 		stop := r.keepWriting("a")
 		v := r.verify("a")
 		stop()
-		if len(v.Findings) != 2 || slices.ContainsFunc(v.Findings, func(f checkresult.Finding) bool { return f.Node == others[1] }) {
+		if len(v.Findings) != 2 || slices.ContainsFunc(v.Findings, func(f finding.Finding) bool { return f.Node == others[1] }) {
 			r.t.Errorf("verification: %+v", v)
 		}
 		r.repaired(1)
@@ -83,7 +83,7 @@ func TestCopyIsNoSecondWitness(t *testing.T) {
 		r.alter(leader, "3")
 		r.replaceDisk(others[0])
 		r.intact(others[0], 1, "old")
-		r.finds("a", checkresult.Finding{Kind: checkresult.NoMajority, Group: r.parent})
+		r.finds("a", finding.Finding{Kind: finding.NoMajority, Group: r.parent})
 
 		_, err := r.nodes[leader].Splitter.Split(r.t.Context(), r.parent, nil, catalog.SplitManual)
 		clustertest.Must(r.t, err)
@@ -113,8 +113,8 @@ func TestPeersKeepServingIfNoneIsComplete(t *testing.T) {
 		r.lose("b", "3")
 		r.lose("c", "4")
 		v := r.verify("a")
-		if len(v.Findings) != 3 || slices.ContainsFunc(v.Findings, func(f checkresult.Finding) bool {
-			return f.Kind != checkresult.CountMismatch || f.State != checkresult.Blocked || !strings.Contains(f.Remedy, "--keep")
+		if len(v.Findings) != 3 || slices.ContainsFunc(v.Findings, func(f finding.Finding) bool {
+			return f.Kind != finding.CountMismatch || f.State != finding.Blocked || !strings.Contains(f.Remedy, "--keep")
 		}) {
 			r.t.Errorf("verification: %+v", v)
 		}

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/roundtabledb/roundtable/cluster/budget"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/dispatch"
+	"github.com/roundtabledb/roundtable/cluster/limits/budget"
+	"github.com/roundtabledb/roundtable/cluster/raft/dispatch"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/index"
 	"github.com/roundtabledb/roundtable/storage/layout"

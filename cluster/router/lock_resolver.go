@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/trace"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cluster/transport/trace"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/layout"
@@ -58,8 +58,8 @@ func (p *conflictBackoff) retry(ctx context.Context) bool {
 	p.total += p.next
 	p.retries++
 	defer trace.Begin(ctx, trace.LockWait).End(nil)
-	// Jitter keeps two conflicting requests from colliding again. That of duty.Backoff is narrower.
-	return duty.Sleep(ctx, p.next/2+rand.N(p.next))
+	// Jitter keeps two conflicting requests from colliding again. That of loop.Backoff is narrower.
+	return loop.Sleep(ctx, p.next/2+rand.N(p.next))
 }
 
 // awaitLocks precedes another attempt at commands that have met locks. It returns false if the caller should give up.

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/trace"
+	"github.com/roundtabledb/roundtable/cluster/transport/trace"
 )
 
 // itemQueues admits one of this node's requests at a time to compete for an item's lock. Queues only save work, and

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/trace"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cluster/transport/trace"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/layout"
@@ -134,7 +134,7 @@ func (r *Router) holdForReaders(ctx context.Context, checks []TableCommand, lock
 		defer queues.leave(ticket)
 		lock.readers.Wait()
 		x.abort(ctx, r)
-		duty.Sleep(ctx, min(readPause*(x.stepTime+time.Since(locked)), r.queueTimeout()/2))
+		loop.Sleep(ctx, min(readPause*(x.stepTime+time.Since(locked)), r.queueTimeout()/2))
 	})
 	return x
 }

@@ -14,8 +14,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/dispatch"
-	"github.com/roundtabledb/roundtable/cluster/internal/vectors"
+	"github.com/roundtabledb/roundtable/cluster/raft/dispatch"
+	"github.com/roundtabledb/roundtable/cluster/vector"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/item"
@@ -39,7 +39,7 @@ type Router struct {
 	splits     splits
 	queues     itemQueues
 	readLocks  readLocks
-	vectors    *vectors.Client
+	vectors    *vector.Client
 	pace       func(context.Context) (pause func() error)
 	// crossRegion is set by SpanRegions.
 	crossRegion bool

@@ -9,8 +9,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/dispatch"
-	"github.com/roundtabledb/roundtable/cluster/trace"
+	"github.com/roundtabledb/roundtable/cluster/raft/dispatch"
+	"github.com/roundtabledb/roundtable/cluster/transport/trace"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 )

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/trace"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cluster/transport/trace"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/machine"
@@ -115,10 +115,10 @@ const releaseDelay = time.Second
 func (x *transaction) cleanUp(ctx context.Context, r *Router, finished bool) {
 	ctx, cancel := context.WithTimeout(ctx, finishTimeout)
 	defer cancel()
-	if !finished && (!r.crossRegion && !duty.Sleep(ctx, finishDelay) || x.finish(ctx, r) != nil) {
+	if !finished && (!r.crossRegion && !loop.Sleep(ctx, finishDelay) || x.finish(ctx, r) != nil) {
 		return
 	}
-	if duty.Sleep(ctx, releaseDelay) {
+	if loop.Sleep(ctx, releaseDelay) {
 		_ = r.executeSteps(ctx, []TableCommand{releaseStep(x.places[x.primary], x.id)})
 	}
 }

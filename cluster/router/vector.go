@@ -7,8 +7,8 @@ import (
 	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/internal/vectors"
-	"github.com/roundtabledb/roundtable/cluster/trace"
+	"github.com/roundtabledb/roundtable/cluster/transport/trace"
+	"github.com/roundtabledb/roundtable/cluster/vector"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/expr"
 	"github.com/roundtabledb/roundtable/storage/item"
@@ -48,7 +48,7 @@ type VectorMatch struct {
 type VectorIndexSize struct{ Items, Bytes int64 }
 
 // UseVectors sets how the router reaches vector indexes. It must be called before the node serves.
-func (r *Router) UseVectors(c *vectors.Client) { r.vectors = c }
+func (r *Router) UseVectors(c *vector.Client) { r.vectors = c }
 
 var errNoVectorSearch = storage.Errorf(storage.Unavailable, "this node does not search vector indexes")
 
@@ -70,7 +70,7 @@ func (r *Router) SearchVectors(ctx context.Context, t *catalog.Table, q VectorQu
 	if timer.HasSpan() {
 		timer.SetAttributes(trace.Table(t.Name), semconv.AWSDynamoDBIndexName(x.Name))
 	}
-	found, err := r.vectors.Search(ctx, &vectors.Query{
+	found, err := r.vectors.Search(ctx, &vector.Query{
 		Table: t.ID, Index: t.VectorDefinition(x), Vector: q.Vector, TopK: q.TopK,
 		Equal: item.Encode(item.NewItem(slices.Clone(q.Equal)...)), Condition: q.Condition, Attributes: q.Attributes, Omit: q.Omit,
 	}, searchedTable{r, t, x})
@@ -103,7 +103,7 @@ func (q VectorQuery) withHash(x *schema.VectorIndex) (VectorQuery, error) {
 	return q, nil
 }
 
-// searchedTable implements vectors.Partitions.
+// searchedTable implements vector.Partitions.
 type searchedTable struct {
 	router *Router
 	table  *catalog.Table

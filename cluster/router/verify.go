@@ -9,8 +9,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/dispatch"
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cluster/raft/dispatch"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/codec"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -56,7 +56,7 @@ func (r *Router) VerifyIndexes(ctx context.Context, table string, from []byte) (
 	}
 	todo, err := r.parseVerifyCursor(ctx, t, from)
 	sum := Verified{}
-	pause := duty.Pace(ctx, r.pace)
+	pause := loop.Pace(ctx, r.pace)
 	for end := time.Now().Add(verifyDuration); err == nil; _ = pause() {
 		if todo, err = r.verifyNext(ctx, t, todo, &sum); err != nil {
 			break

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/dispatch"
+	"github.com/roundtabledb/roundtable/cluster/raft/dispatch"
 )
 
 // Versions is dispatch.Dispatcher.Versions for the partition that holds from. The following page

@@ -10,8 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/errcode"
-	"github.com/roundtabledb/roundtable/cluster/liveness"
+	"github.com/roundtabledb/roundtable/cluster/transport/errcode"
 	"github.com/roundtabledb/roundtable/proto/peer"
 	"github.com/roundtabledb/roundtable/storage"
 )
@@ -106,7 +105,7 @@ func (t *Transport) greet(ctx context.Context, conn *grpc.ClientConn, to cluster
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	hello := t.hello(to)
-	hello.Padding = liveness.Padding()
+	hello.Padding = Padding()
 	h, err := peer.NewPeerClient(conn).Greet(ctx, hello)
 	switch status.Code(err) {
 	case codes.OK:

@@ -10,8 +10,6 @@ import (
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
-
-	"github.com/roundtabledb/roundtable/cluster/liveness"
 )
 
 const (
@@ -34,10 +32,10 @@ var noReplay = grpc.MaxRetryRPCBufferSize(0)
 // dial makes a connection for one stream. It connects when the stream is
 // opened; what happens after it breaks is decided by link, not by gRPC.
 func (t *Transport) dial(addr string) (*grpc.ClientConn, error) {
-	return t.dialMetered(addr, new(liveness.Meter))
+	return t.dialMetered(addr, new(Meter))
 }
 
-func (t *Transport) dialMetered(addr string, meter *liveness.Meter) (*grpc.ClientConn, error) {
+func (t *Transport) dialMetered(addr string, meter *Meter) (*grpc.ClientConn, error) {
 	return grpc.NewClient("passthrough:///"+addr,
 		grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
 			conn, err := t.connect(ctx, addr)

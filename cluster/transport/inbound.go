@@ -12,9 +12,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/errcode"
-	"github.com/roundtabledb/roundtable/cluster/trace"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cluster/transport/errcode"
+	"github.com/roundtabledb/roundtable/cluster/transport/trace"
 	"github.com/roundtabledb/roundtable/cluster/transport/wire"
 	"github.com/roundtabledb/roundtable/proto/peer"
 	"github.com/roundtabledb/roundtable/storage"
@@ -281,7 +281,7 @@ func finish(answers []answer) {
 }
 
 // signal wakes the writer.
-func (in *inbound) signal() { duty.Signal(in.wake) }
+func (in *inbound) signal() { loop.Signal(in.wake) }
 
 // write sends answers until the stream breaks, the reader has ended or the
 // transport is closed.
@@ -353,7 +353,7 @@ func (in *inbound) take(batch []answer) []answer {
 		in.mu.waiting = false
 		in.mu.company.Stop()
 	}
-	duty.Signal(in.room)
+	loop.Signal(in.room)
 	return taken
 }
 

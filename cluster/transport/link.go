@@ -11,8 +11,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/liveness"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cluster/transport/wire"
 	"github.com/roundtabledb/roundtable/proto/peer"
 	"github.com/roundtabledb/roundtable/storage"
@@ -137,7 +136,7 @@ func (l *link) lost(worked bool, err error) {
 		return
 	}
 	l.t.away.Failed(string(l.to), err)
-	l.retryAt = time.Now().Add(duty.Backoff{Min: firstBackoff, Max: lastBackoff}.Delay(l.retries))
+	l.retryAt = time.Now().Add(loop.Backoff{Min: firstBackoff, Max: lastBackoff}.Delay(l.retries))
 	l.retries++
 	l.fail(true, err)
 	if l.presence.isAwaited() {
@@ -152,7 +151,7 @@ func (l *link) serve() (worked bool, err error) {
 	if !ok {
 		return false, errors.New("the node's address is not known")
 	}
-	meter := new(liveness.Meter)
+	meter := new(Meter)
 	conn, err := l.t.dialMetered(addr, meter)
 	if err != nil {
 		return false, fmt.Errorf("connect to %s: %w", addr, err)

@@ -44,7 +44,7 @@ func DataLane(g cluster.GroupID) Lane {
 // different versions: numbers are never reused.
 type Method uint8
 
-// The methods. 1 to 15 belong to this package and to cluster/host, 16 to 31 to
+// The methods. 1 to 15 belong to this package and to cluster/raft/host, 16 to 31 to
 // cluster/catalog and cluster/router, 32 to 63 to the rest of cluster, 64 to
 // 127 to the layers above, 128 to 239 are free, 240 to 255 are for tests.
 const (

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/trace"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cluster/transport/trace"
 	"github.com/roundtabledb/roundtable/cluster/transport/wire"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/limits"
@@ -193,7 +193,7 @@ func (o *outbox) leaveNow() {
 }
 
 // signal wakes the sender to look at the queue.
-func (o *outbox) signal() { duty.Signal(o.wake) }
+func (o *outbox) signal() { loop.Signal(o.wake) }
 
 // take moves queued calls, a frame's worth at most, to batch, and marks them as
 // sent. Those that have finished meanwhile are left out.

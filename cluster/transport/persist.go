@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cluster/transport/wire"
 	"github.com/roundtabledb/roundtable/storage"
 )
@@ -104,7 +104,7 @@ func (d *duties) begin(term uint64, to cluster.PeerID) (over <-chan struct{}, le
 // persist retries a request that has failed with err, until it gets a response or over is closed. It returns the
 // last result.
 func (g *GroupTransport) persist(peer cluster.PeerID, lane Lane, err error, over <-chan struct{}, attempt func() error) error {
-	pause := duty.Backoff{Min: firstPause, Max: lastPause}
+	pause := loop.Backoff{Min: firstPause, Max: lastPause}
 	begun := time.Now()
 	for mayPass(err) && g.await(peer, lane, err, begun.Add(pause.Next()), over) {
 		begun = time.Now()
@@ -202,7 +202,7 @@ func (g *GroupTransport) persistSnapshot(peer cluster.PeerID, term uint64, attem
 
 	err := attempt(ctx)
 	deadline := time.Now().Add(snapshotPatience)
-	for pause := (duty.Backoff{Min: firstPause, Max: lastPause}); mayPass(err); {
+	for pause := (loop.Backoff{Min: firstPause, Max: lastPause}); mayPass(err); {
 		if errors.Is(err, ErrSnapshotInterrupted) {
 			deadline = time.Now().Add(resumePatience)
 		}

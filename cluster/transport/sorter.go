@@ -8,8 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/certs"
-	"github.com/roundtabledb/roundtable/cluster/liveness"
+	"github.com/roundtabledb/roundtable/cluster/transport/certs"
 )
 
 // sorter accepts connections and routes each to one of three listeners, by the flow control window that the client
@@ -111,7 +110,7 @@ func discard(conn net.Conn, met *certs.Met) {
 // meet authenticates a connection and reads the window that its client announces.
 func (s *sorter) meet(conn net.Conn) (met *certs.Met, window uint32, err error) {
 	met = new(certs.Met)
-	if met.Conn, met.Who, err = s.peers.Accept(new(liveness.Meter).Wrap(conn)); err == nil {
+	if met.Conn, met.Who, err = s.peers.Accept(new(Meter).Wrap(conn)); err == nil {
 		window, met.First, err = readWindow(met.Conn)
 	}
 	return met, window, err

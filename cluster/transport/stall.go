@@ -6,8 +6,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/liveness"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 )
 
 const (
@@ -21,7 +20,7 @@ var errStalled = errors.New("the connection has stalled: the node is frozen, or 
 
 // watch returns errStalled once any lane to the node has stalled, and nil when ctx ends. If only the lane
 // with large packets were closed, heartbeats would go on, and keep a leader that cannot commit.
-func (l *link) watch(ctx context.Context, meter *liveness.Meter) error {
+func (l *link) watch(ctx context.Context, meter *Meter) error {
 	progress, stalls, misses := meter.Progress(), l.stalled, 0
 	select {
 	case <-stalls: // that was about an earlier connection
@@ -62,7 +61,7 @@ func (o *outbox) hasCalls() bool {
 func (t *Transport) closeLanes(to cluster.NodeID) {
 	for lane := range lanes {
 		if o := (*t.outboxes.Load())[linkKey{to, lane}]; o != nil {
-			duty.Signal(o.stalled)
+			loop.Signal(o.stalled)
 		}
 	}
 }

@@ -14,9 +14,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/absence"
-	"github.com/roundtabledb/roundtable/cluster/certs"
-	"github.com/roundtabledb/roundtable/cluster/trace"
+	"github.com/roundtabledb/roundtable/cluster/transport/certs"
+	"github.com/roundtabledb/roundtable/cluster/transport/trace"
 	"github.com/roundtabledb/roundtable/proto/peer"
 	"github.com/roundtabledb/roundtable/storage"
 )
@@ -132,7 +131,7 @@ type Transport struct {
 	// snapshots is nil until HandleSnapshot.
 	snapshots SnapshotHandler
 	stats     counters
-	away      *absence.Log // of other nodes
+	away      *OutageLog // of other nodes
 
 	// ctx ends when Close begins, and with it every stream.
 	ctx    context.Context
@@ -178,7 +177,7 @@ func New(o Options) *Transport {
 		t.options.Recall = t.Met
 	}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
-	t.away = absence.New(o.Logger, "node")
+	t.away = NewOutageLog(o.Logger, "node")
 	t.outboxes.Store(&map[linkKey]*outbox{})
 	t.mu.gates = make(map[linkKey]*gate)
 	t.mu.heard = make(map[cluster.NodeID]Greeting)

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"github.com/roundtabledb/roundtable/region/printable"
+	"github.com/roundtabledb/roundtable/region/protocol/printable"
 )
 
 // Table aligns columns that end in tabs, and prints them on Flush. Write headings and the text between

@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 )
 
 // Choose returns the first of a region's endpoints whose node gets traffic, or else the first that
@@ -27,7 +27,7 @@ func Choose(ctx context.Context, endpoints []string, fallbackPath string) (chose
 }
 
 func firstToAnswer(ctx context.Context, endpoints []string, path string) int {
-	return slices.Index(duty.Map(endpoints, func(endpoint string) error { return try(ctx, endpoint, path) }), nil)
+	return slices.Index(loop.Map(endpoints, func(endpoint string) error { return try(ctx, endpoint, path) }), nil)
 }
 
 func try(ctx context.Context, endpoint, path string) error {

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/roundtabledb/roundtable/region/opsguard"
+	"github.com/roundtabledb/roundtable/region/auth/opsguard"
 )
 
 // Preference says what a command does when both dev and serve run.

@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/roundtabledb/roundtable/region/insights"
+	"github.com/roundtabledb/roundtable/region/dynamodb/insights"
 )
 
 // HotKeys returns a table's most accessed and most throttled keys. If anything is sampled, the call

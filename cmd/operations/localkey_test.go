@@ -13,7 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials"
 
 	"github.com/roundtabledb/roundtable/e2e/must"
-	"github.com/roundtabledb/roundtable/region/opsguard"
+	"github.com/roundtabledb/roundtable/region/auth/opsguard"
 )
 
 func TestLocalKey(t *testing.T) {

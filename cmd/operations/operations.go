@@ -13,8 +13,8 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/roundtabledb/roundtable/cluster/errcode"
-	"github.com/roundtabledb/roundtable/region/admin/status"
+	"github.com/roundtabledb/roundtable/cluster/transport/errcode"
+	"github.com/roundtabledb/roundtable/region/service/status"
 )
 
 // Refusal is an error response of the operations port.

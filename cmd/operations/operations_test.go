@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/certs"
+	"github.com/roundtabledb/roundtable/cluster/transport/certs"
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/auth"
-	"github.com/roundtabledb/roundtable/region/opsguard"
+	"github.com/roundtabledb/roundtable/region/auth/opsguard"
 )
 
 var announce = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Header().Set(opsguard.RegionHeader, "eu") })

@@ -10,8 +10,8 @@ import (
 	"os"
 	"strings"
 
-	"github.com/roundtabledb/roundtable/cluster/certs"
-	"github.com/roundtabledb/roundtable/region/opsguard"
+	"github.com/roundtabledb/roundtable/cluster/transport/certs"
+	"github.com/roundtabledb/roundtable/region/auth/opsguard"
 )
 
 // Trust says how a node's certificate is verified.

@@ -4,7 +4,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/region/policy"
+	"github.com/roundtabledb/roundtable/region/protocol/policy"
 )
 
 // accountSettings are text, because an account ID may have leading zeros.

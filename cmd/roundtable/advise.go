@@ -16,11 +16,11 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/internal/days"
 	"github.com/roundtabledb/roundtable/cmd/internal/migrate"
 	"github.com/roundtabledb/roundtable/cmd/operations"
-	"github.com/roundtabledb/roundtable/region/advise"
-	"github.com/roundtabledb/roundtable/region/advise/gather"
-	"github.com/roundtabledb/roundtable/region/advise/pricing"
-	"github.com/roundtabledb/roundtable/region/history"
-	"github.com/roundtabledb/roundtable/region/insights"
+	"github.com/roundtabledb/roundtable/region/admin/advise"
+	"github.com/roundtabledb/roundtable/region/admin/advise/gather"
+	"github.com/roundtabledb/roundtable/region/admin/advise/pricing"
+	"github.com/roundtabledb/roundtable/region/dynamodb/insights"
+	"github.com/roundtabledb/roundtable/region/monitoring/history"
 )
 
 type adviseSettings struct {

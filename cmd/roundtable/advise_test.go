@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/region/advise/gather"
+	"github.com/roundtabledb/roundtable/region/admin/advise/gather"
 )
 
 func runAdvise(t *testing.T, args ...string) (string, error) {

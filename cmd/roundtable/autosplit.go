@@ -13,8 +13,8 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/pflag"
 
-	"github.com/roundtabledb/roundtable/cluster/autosplit"
-	"github.com/roundtabledb/roundtable/region/admin/status"
+	"github.com/roundtabledb/roundtable/cluster/balance/split"
+	"github.com/roundtabledb/roundtable/region/service/status"
 )
 
 // minPartitionBytes holds two items of the maximum size.
@@ -32,13 +32,13 @@ type splitSettings struct {
 }
 
 func (s *splitSettings) flags(f *pflag.FlagSet) {
-	s.partitionBytes = autosplit.DefaultPartitionBytes
+	s.partitionBytes = split.DefaultPartitionBytes
 	f.Var(&s.partitionBytes, "partition-bytes", "size above which a partition splits, such as 500MB or 20GiB; 0 disables it")
 	f.BoolVar(&s.byLoad, "load-splits", true, "split partitions under sustained load or throttling")
 }
 
-func (s *splitSettings) config() autosplit.Config {
-	return autosplit.Config{PartitionBytes: cmp.Or(int64(s.partitionBytes), -1), NoLoadSplits: !s.byLoad}
+func (s *splitSettings) config() split.Config {
+	return split.Config{PartitionBytes: cmp.Or(int64(s.partitionBytes), -1), NoLoadSplits: !s.byLoad}
 }
 
 // partitionBytes is the value of --partition-bytes.

@@ -12,10 +12,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/autosplit"
+	"github.com/roundtabledb/roundtable/cluster/balance/split"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/status"
-	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
+	"github.com/roundtabledb/roundtable/cluster/membership/status"
+	regionstatus "github.com/roundtabledb/roundtable/region/service/status"
 )
 
 func TestPartitionBytesFlag(t *testing.T) {
@@ -30,7 +30,7 @@ func TestPartitionBytesFlag(t *testing.T) {
 		s.flags(flags)
 		err := flags.Set("partition-bytes", value)
 		switch got := s.config().PartitionBytes; {
-		case want == refused && (err == nil || got != autosplit.DefaultPartitionBytes):
+		case want == refused && (err == nil || got != split.DefaultPartitionBytes):
 			t.Errorf("%q was accepted as %d", value, got)
 		case want != refused && (err != nil || got != want):
 			t.Errorf("%q = %d, %v; want %d", value, got, err, want)

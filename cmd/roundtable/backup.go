@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/roundtabledb/roundtable/region/pipeline/archive"
-	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
+	"github.com/roundtabledb/roundtable/region/backup/archive"
+	"github.com/roundtabledb/roundtable/region/service/objstore"
 )
 
 func backupCommand() *cobra.Command {

@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"github.com/roundtabledb/roundtable/region/pipeline/archive"
+	"github.com/roundtabledb/roundtable/region/backup/archive"
 )
 
 func TestBackupListShowsDamage(t *testing.T) {

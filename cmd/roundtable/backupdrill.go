@@ -11,7 +11,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/internal/drill"
-	"github.com/roundtabledb/roundtable/region/printable"
+	"github.com/roundtabledb/roundtable/region/protocol/printable"
 )
 
 func backupDrillCommand() *cobra.Command {

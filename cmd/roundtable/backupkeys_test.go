@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
-	"github.com/roundtabledb/roundtable/region/pipeline/objstore/objstoretest"
+	"github.com/roundtabledb/roundtable/region/service/objstore"
+	"github.com/roundtabledb/roundtable/region/service/objstore/objstoretest"
 )
 
 func TestRetirementChecksAllVersions(t *testing.T) {

@@ -15,9 +15,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cmd/cli"
-	"github.com/roundtabledb/roundtable/region/pipeline/archive"
-	"github.com/roundtabledb/roundtable/region/pipeline/regionrestore"
-	"github.com/roundtabledb/roundtable/region/printable"
+	"github.com/roundtabledb/roundtable/region/backup/archive"
+	"github.com/roundtabledb/roundtable/region/backup/regionrestore"
+	"github.com/roundtabledb/roundtable/region/protocol/printable"
 )
 
 // archiveRow describes a backup or a PITR archive.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
-	"github.com/roundtabledb/roundtable/region/pipeline/backup"
+	"github.com/roundtabledb/roundtable/region/backup/archiver"
 )
 
 func confirmMoveCommand() *cobra.Command {
@@ -26,7 +26,7 @@ has found, and asks for the region's name. It refuses while other disks are stil
 	}
 	cmd.Flags().BoolVar(&yes, "yes", false, "skip the confirmation prompt")
 	return operatorCommand(cmd, func(endpoint string, _ []string) error {
-		c, err := operations.Get[backup.Confirmation]("/backups/move").WithoutEndpoint().Do(cmd.Context(), endpoint)
+		c, err := operations.Get[archiver.Confirmation]("/backups/move").WithoutEndpoint().Do(cmd.Context(), endpoint)
 		if err != nil {
 			return err
 		}
@@ -35,7 +35,7 @@ has found, and asks for the region's name. It refuses while other disks are stil
 			if err := confirmRegion(c.Region, yes, cmd.InOrStdin(), cmd.ErrOrStderr()); err != nil {
 				return err
 			}
-			if c, err = operations.Post[backup.Confirmation]("/backups/move/confirm").WithoutEndpoint().Do(cmd.Context(), endpoint); err != nil {
+			if c, err = operations.Post[archiver.Confirmation]("/backups/move/confirm").WithoutEndpoint().Do(cmd.Context(), endpoint); err != nil {
 				return fmt.Errorf("the confirmation may be incomplete, so run the command again: %w", err)
 			}
 		}
@@ -46,7 +46,7 @@ has found, and asks for the region's name. It refuses while other disks are stil
 	})
 }
 
-func showMove(out io.Writer, c backup.Confirmation) {
+func showMove(out io.Writer, c archiver.Confirmation) {
 	if c.Moved {
 		fmt.Fprintf(out, "Region %s is at an unconfirmed location. Its PITR history will replace what other disks have archived since it moved.\n", c.Region)
 	}

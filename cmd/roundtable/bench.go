@@ -12,9 +12,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/roundtabledb/roundtable/cmd/bench"
-	"github.com/roundtabledb/roundtable/cmd/bench/workload"
 	"github.com/roundtabledb/roundtable/cmd/cli"
+	"github.com/roundtabledb/roundtable/cmd/tools/bench"
+	"github.com/roundtabledb/roundtable/cmd/tools/bench/workload"
 )
 
 // benchSettings is what `roundtable bench` can be told.

@@ -25,8 +25,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 	"github.com/spf13/pflag"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	deployment "github.com/roundtabledb/roundtable/cmd/local"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	deployment "github.com/roundtabledb/roundtable/cmd/tools/local"
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/process"
 )
@@ -64,7 +64,7 @@ func startWithSecrets(t *testing.T, dir string) *deployment.Node {
 	}))
 	item := map[string]types.AttributeValue{"pk": &types.AttributeValueMemberS{Value: "planted-key"}, "planted": &types.AttributeValueMemberS{Value: "planted"}}
 	start := time.Now()
-	must.Succeed(t, duty.Poll(t.Context(), 100*time.Millisecond, func() (bool, error) {
+	must.Succeed(t, loop.Poll(t.Context(), 100*time.Millisecond, func() (bool, error) {
 		_, err := client.PutItem(t.Context(), &dynamodb.PutItemInput{TableName: table, Item: item})
 		if time.Since(start) > time.Minute {
 			return false, fmt.Errorf("the put returns %v, or the log lacks the collector's answer:\n%s", err, n.Process().Tail(20))

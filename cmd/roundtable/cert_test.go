@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/roundtabledb/roundtable/cluster/certs"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/transport/certs"
 )
 
 func TestCertCreatesACAOnlyOpenly(t *testing.T) {

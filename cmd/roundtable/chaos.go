@@ -16,9 +16,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/roundtabledb/roundtable/cmd/chaos"
-	"github.com/roundtabledb/roundtable/cmd/chaos/fault"
 	"github.com/roundtabledb/roundtable/cmd/cli"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/fault"
 )
 
 // chaosSettings holds the flags of `roundtable chaos`.

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/roundtabledb/roundtable/region/constraint"
+	"github.com/roundtabledb/roundtable/region/protocol/validate"
 )
 
 // serviceLink matches the variables that Kubernetes sets for a Service named roundtable.
@@ -59,7 +59,7 @@ func refuseMisspeltVariables(flags *pflag.FlagSet) error {
 // likelySetting returns the flag that a variable was probably meant to set, or "".
 func likelySetting(flags *pflag.FlagSet, name string) (setting string) {
 	const maxTypos = 2
-	if constraint.EditDistance(name[:min(len(name), len(variable("")))], variable("")) > maxTypos {
+	if validate.EditDistance(name[:min(len(name), len(variable("")))], variable("")) > maxTypos {
 		return ""
 	}
 	fewest := maxTypos + 1
@@ -68,7 +68,7 @@ func likelySetting(flags *pflag.FlagSet, name string) (setting string) {
 		if len(f.Name) < 10 { // short names are close to unrelated words
 			allowed = 1
 		}
-		if d := constraint.EditDistance(name, variable(f.Name)); d <= allowed && d < fewest && f.Name != "help" {
+		if d := validate.EditDistance(name, variable(f.Name)); d <= allowed && d < fewest && f.Name != "help" {
 			setting, fewest = f.Name, d
 		}
 	})

@@ -13,11 +13,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
-	"github.com/roundtabledb/roundtable/region/printable"
-	"github.com/roundtabledb/roundtable/region/server"
+	"github.com/roundtabledb/roundtable/region/admin"
+	"github.com/roundtabledb/roundtable/region/protocol/printable"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
@@ -49,7 +49,7 @@ Run it with sudo on any node's machine, or with authorized AWS credentials.`,
 				if err != nil || !follow {
 					return cmp.Or(err, context.Cause(cmd.Context()))
 				}
-				if !duty.Sleep(cmd.Context(), followEvery) {
+				if !loop.Sleep(cmd.Context(), followEvery) {
 					return nil
 				}
 			}
@@ -73,12 +73,12 @@ type listing struct {
 	asJSON        bool
 	out, warnings io.Writer
 	// skip, if set, says which conflicts to leave out.
-	skip func(server.Conflict) bool
+	skip func(admin.Conflict) bool
 
 	journals map[source]*journal
 	// seen holds the losses found so far, and rows the conflicts that have not been printed yet.
 	seen      map[loss]bool
-	rows      []server.Conflict
+	rows      []admin.Conflict
 	hasHeader bool
 	// notices is what each region last said about dropped records, and shownNotices what was printed of that.
 	notices, shownNotices map[string]string
@@ -96,7 +96,7 @@ type loss struct {
 
 // remember reports whether a record tells of a new loss. Several regions may record the same one,
 // and one write may lose different attributes to different regions.
-func (l *listing) remember(c server.Conflict) (isNew bool) {
+func (l *listing) remember(c admin.Conflict) (isNew bool) {
 	write := fmt.Sprint(string(c.Key), c.Lost.Region, c.Lost.Version)
 	whole := loss{write: write, whole: true}
 	if l.seen[whole] {
@@ -158,13 +158,13 @@ func (l *listing) collect(ctx context.Context) error {
 }
 
 // read reads the conflicts of a source to their end, and returns the last answer.
-func (l *listing) read(ctx context.Context, s source) (server.Conflicts, error) {
+func (l *listing) read(ctx context.Context, s source) (admin.Conflicts, error) {
 	if l.journals[s] == nil {
 		l.journals[s] = new(journal)
 	}
 	for j := l.journals[s]; ; {
 		query := url.Values{"region": {s.region}, "from": {j.from}}
-		found, err := operations.Get[server.Conflicts]("/conflicts/%s", l.table).WithQuery(query).WithoutEndpoint().Do(ctx, s.endpoint)
+		found, err := operations.Get[admin.Conflicts]("/conflicts/%s", l.table).WithQuery(query).WithoutEndpoint().Do(ctx, s.endpoint)
 		if err != nil {
 			return found, err
 		}
@@ -182,7 +182,7 @@ func (l *listing) read(ctx context.Context, s source) (server.Conflicts, error) 
 }
 
 // droppedNotice says which records a region's log lacks. It is empty if there are none.
-func droppedNotice(region string, d *server.DroppedConflicts) string {
+func droppedNotice(region string, d *admin.DroppedConflicts) string {
 	switch {
 	case d == nil:
 		return fmt.Sprintf("%s cannot tell whether it has dropped conflict records: releases before cluster version 9 do not count them", region)
@@ -213,7 +213,7 @@ func (l *listing) show() error {
 func (l *listing) showRows() error {
 	rows := l.rows
 	l.rows = nil
-	slices.SortStableFunc(rows, func(a, b server.Conflict) int { return a.Lost.At.Compare(b.Lost.At) })
+	slices.SortStableFunc(rows, func(a, b admin.Conflict) int { return a.Lost.At.Compare(b.Lost.At) })
 	if l.asJSON {
 		return cli.PrintJSONLines(l.out, "", rows...)
 	}

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/roundtabledb/roundtable/region/console"
+	"github.com/roundtabledb/roundtable/region/admin/console"
 )
 
 // consoleURLs reads region=URL settings into origins by region. A variable cannot be repeated, so

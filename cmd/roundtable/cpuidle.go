@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 )
 
 // clockTicks is the unit of /proc/stat, per second. Linux fixes it at 100 on all supported platforms.
@@ -26,7 +26,7 @@ type idleMeter struct {
 
 // newIdleMeter counts only as many CPUs as the GOMAXPROCS variable allows.
 func newIdleMeter() *idleMeter {
-	return &idleMeter{files: newCPUMeter(), cpus: min(runtime.NumCPU(), duty.CPUs())}
+	return &idleMeter{files: newCPUMeter(), cpus: min(runtime.NumCPU(), loop.CPUs())}
 }
 
 // Idle returns how many CPUs were idle since the last call, and how many the process may use. It takes

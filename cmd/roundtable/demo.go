@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/roundtabledb/roundtable/cmd/tour"
-	"github.com/roundtabledb/roundtable/region/console"
+	"github.com/roundtabledb/roundtable/cmd/tools/tour"
+	"github.com/roundtabledb/roundtable/region/admin/console"
 )
 
 // demoRegions are the regions of the demo, in the order of their ports.

@@ -10,13 +10,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/certs"
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cluster/transport/certs"
 	"github.com/roundtabledb/roundtable/cmd/tools/inprocess"
-	"github.com/roundtabledb/roundtable/cmd/tour"
-	"github.com/roundtabledb/roundtable/cmd/wan"
-	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
+	"github.com/roundtabledb/roundtable/cmd/tools/tour"
+	"github.com/roundtabledb/roundtable/cmd/tools/wan"
 	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/service/objstore"
 )
 
 // demo is three regions in one process.
@@ -88,7 +88,7 @@ func (d *demo) start(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	return errors.Join(duty.Map(places, func(at place) error { return d.startNode(ctx, at) })...)
+	return errors.Join(loop.Map(places, func(at place) error { return d.startNode(ctx, at) })...)
 }
 
 // secure makes what nodes know each other by, as `roundtable cert` does. Clients need none of it.

@@ -19,9 +19,9 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cmd/internal/testkit"
-	"github.com/roundtabledb/roundtable/region/console"
-	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
+	"github.com/roundtabledb/roundtable/region/admin/console"
 	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/service/objstore"
 )
 
 // devDrain is how long a node alone may take to finish what is under way.

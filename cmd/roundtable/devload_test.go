@@ -18,8 +18,8 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/dynamo"
 	"github.com/roundtabledb/roundtable/cmd/internal/migrate"
 	"github.com/roundtabledb/roundtable/e2e/must"
-	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 )
 
 // loadedDev is a process of dev that has reported ready.

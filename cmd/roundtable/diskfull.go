@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/storage/engine"
@@ -99,7 +99,7 @@ func (w *spaceWait) wait(ctx context.Context) bool {
 			w.logger.Error(w.reason(), "cause", w.cause)
 			logged = time.Now()
 		}
-		if !duty.Sleep(ctx, spacePollInterval) {
+		if !loop.Sleep(ctx, spacePollInterval) {
 			return false
 		}
 	}

@@ -12,9 +12,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cmd/operations"
-	"github.com/roundtabledb/roundtable/region/opsguard"
+	"github.com/roundtabledb/roundtable/region/auth/opsguard"
 )
 
 // chooseSchemes changes the endpoints that were given as HOST:PORT from http to https where that is
@@ -78,7 +78,7 @@ func warnOfPlaintext(w io.Writer, variable, address string) {
 func detectTLS(ctx context.Context, address string, deadline time.Time) (bool, error) {
 	for {
 		secure, err := operations.DetectTLS(ctx, address)
-		if err == nil || time.Now().After(deadline) || !duty.Sleep(ctx, 200*time.Millisecond) {
+		if err == nil || time.Now().After(deadline) || !loop.Sleep(ctx, 200*time.Millisecond) {
 			return secure, err
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	deployment "github.com/roundtabledb/roundtable/cmd/local"
+	deployment "github.com/roundtabledb/roundtable/cmd/tools/local"
 )
 
 // startTestRegion runs a region whose nodes are processes of the test binary.

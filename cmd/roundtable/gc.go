@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 )
 
 // A garbage collection delays requests for tens of milliseconds. By default Go starts one whenever the
@@ -58,7 +58,7 @@ func tuneGC() (stop func()) {
 		defer debug.SetGCPercent(debug.SetGCPercent(defaultGCPercent))
 		t := gcTuner{limit: float64(debug.SetMemoryLimit(-1))}
 		before, _ := readHeap()
-		for current := defaultGCPercent; duty.Sleep(ctx, tuneGCEvery); {
+		for current := defaultGCPercent; loop.Sleep(ctx, tuneGCEvery); {
 			allocated, live := readHeap()
 			if percent := t.percent(allocated-before, live); percent != current {
 				debug.SetGCPercent(percent)

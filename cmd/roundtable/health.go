@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 )
@@ -64,7 +64,7 @@ func health(ctx context.Context, endpoint, strong string, wait time.Duration) er
 	giveUp := time.Now().Add(wait)
 	for {
 		err := ready(ctx, endpoint, strong)
-		if err == nil || time.Now().After(giveUp) || !duty.Sleep(ctx, 200*time.Millisecond) {
+		if err == nil || time.Now().After(giveUp) || !loop.Sleep(ctx, 200*time.Millisecond) {
 			return err
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	deployment "github.com/roundtabledb/roundtable/cmd/local"
+	deployment "github.com/roundtabledb/roundtable/cmd/tools/local"
 	"github.com/roundtabledb/roundtable/e2e/must"
 )
 

@@ -14,10 +14,10 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
-	"github.com/roundtabledb/roundtable/region/pipeline/warehouse"
+	"github.com/roundtabledb/roundtable/region/destination/zeroetl"
 )
 
-func warehouseFlags(f *pflag.FlagSet, c *warehouse.Config) {
+func warehouseFlags(f *pflag.FlagSet, c *zeroetl.Config) {
 	f.StringArrayVar(&c.URLs, "warehouse", nil, "database that integrations may write to: NAME=postgres://USER@HOST/DATABASE or NAME=redshift://...; repeat it for several")
 	f.StringArrayVar(&c.PasswordFiles, "warehouse-password-file", nil, "NAME=PATH of a file with a warehouse's password (default: PGPASSWORD or ~/.pgpass)")
 }
@@ -36,13 +36,13 @@ or at a refresh interval. The table needs point-in-time recovery, and the nodes 
 	return cmd
 }
 
-var integrations = destinationKind[warehouse.Description]{
+var integrations = destinationKind[zeroetl.Description]{
 	collection: "/integrations", reserved: ".", invalidName: "%q is not the name of an integration", omitEndpoint: true,
 	showList: showIntegrations, show: showIntegration,
 }
 
 func createIntegrationCommand() *cobra.Command {
-	var r warehouse.Request
+	var r zeroetl.Request
 	var interval time.Duration
 	cmd := &cobra.Command{
 		Use:   "create NAME",
@@ -57,11 +57,11 @@ that a deleted integration has left.`,
 	f.StringVar(&r.Table, "table", "", "source table")
 	// Not --warehouse, which would take the nodes' URLs from ROUNDTABLE_WAREHOUSE.
 	f.StringVar(&r.Warehouse, "to", "", "name of a warehouse that is configured on the nodes")
-	f.StringVar(&r.TargetSchema, "target-schema", warehouse.DefaultSchema, "existing schema of the target table")
+	f.StringVar(&r.TargetSchema, "target-schema", zeroetl.DefaultSchema, "existing schema of the target table")
 	f.StringVar(&r.TargetTable, "target-table", "", "name of the target table (default: the source's, in lower case)")
 	f.BoolVar(&r.ReuseTarget, "reuse-target", false, "replace the rows of a target table that a deleted integration has left, keeping its views and grants")
 	f.DurationVar(&interval, "refresh-interval", 0, refreshIntervalHelp+" (default: 15m for Redshift, 0 for PostgreSQL)")
-	return integrations.change(cmd, destinationChange[warehouse.Description]{
+	return integrations.change(cmd, destinationChange[zeroetl.Description]{
 		action: "create",
 		request: func() (url.Values, any, error) {
 			// A URL may have a password, which must not reach the audit log.
@@ -77,7 +77,7 @@ that a deleted integration has left.`,
 			}
 			return query, nil, nil
 		},
-		outcome: func(d *warehouse.Description) (string, error) {
+		outcome: func(d *zeroetl.Description) (string, error) {
 			if interval != 0 && d.RefreshInterval() != interval {
 				return "", fmt.Errorf("integration %s was created, but the node is too old for a refresh interval: upgrade, and run roundtable integration update", d.Name)
 			}
@@ -99,7 +99,7 @@ only if the table has changed. Changes that are waiting are applied when the int
 		Example: `  roundtable integration update orders --refresh-interval 1h`,
 	}
 	cmd.Flags().DurationVar(&interval, "refresh-interval", 0, refreshIntervalHelp)
-	return integrations.change(cmd, destinationChange[warehouse.Description]{
+	return integrations.change(cmd, destinationChange[zeroetl.Description]{
 		action: "update",
 		request: func() (url.Values, any, error) {
 			if !cmd.Flags().Changed("refresh-interval") {
@@ -107,7 +107,7 @@ only if the table has changed. Changes that are waiting are applied when the int
 			}
 			return url.Values{"refresh-interval": {interval.String()}}, nil, nil
 		},
-		outcome: func(d *warehouse.Description) (string, error) {
+		outcome: func(d *zeroetl.Description) (string, error) {
 			return fmt.Sprintf("Updated integration %s. Changes are applied %s.", d.Name, refreshSchedule(d.RefreshInterval())), nil
 		},
 	})
@@ -120,9 +120,9 @@ func enableIntegrationCommand() *cobra.Command {
 		Long: `Takes over the target table of the lost region's integration and reloads it. Readers see the old
 rows until the load is complete. Do not use it while the original region still writes that table.`,
 		Example: `  roundtable integration enable orders`,
-	}, destinationChange[warehouse.Description]{
+	}, destinationChange[zeroetl.Description]{
 		action: "enable",
-		outcome: func(d *warehouse.Description) (string, error) {
+		outcome: func(d *zeroetl.Description) (string, error) {
 			return fmt.Sprintf("Enabled integration %s. Loading table %s into %s of warehouse %s.", d.Name, d.Table, d.Target, d.Warehouse), nil
 		},
 	})
@@ -154,7 +154,7 @@ func describeIntegrationCommand() *cobra.Command {
 }
 
 func deleteIntegrationCommand() *cobra.Command {
-	var o warehouse.DeleteOptions
+	var o zeroetl.DeleteOptions
 	cmd := &cobra.Command{
 		Use:   "delete NAME",
 		Short: "Stop an integration, and keep or drop its target table",
@@ -180,7 +180,7 @@ func deleteIntegrationCommand() *cobra.Command {
 	})
 }
 
-func integrationState(d warehouse.Description) string {
+func integrationState(d zeroetl.Description) string {
 	state := string(d.State)
 	if d.Job != "" {
 		state += fmt.Sprintf(" %d%%", int(100*d.Progress))
@@ -191,12 +191,12 @@ func integrationState(d warehouse.Description) string {
 	return state
 }
 
-func integrationLag(d warehouse.Description) time.Duration {
+func integrationLag(d zeroetl.Description) time.Duration {
 	return time.Duration(d.LagSeconds) * time.Second
 }
 
-func showIntegrations(out io.Writer, all []warehouse.Description) error {
-	return cli.PrintList(out, all, "No integrations.", "NAME\tTABLE\tWAREHOUSE\tTARGET\tSTATE\tLAG\tERROR", func(d warehouse.Description) []any {
+func showIntegrations(out io.Writer, all []zeroetl.Description) error {
+	return cli.PrintList(out, all, "No integrations.", "NAME\tTABLE\tWAREHOUSE\tTARGET\tSTATE\tLAG\tERROR", func(d zeroetl.Description) []any {
 		problem := "-"
 		if d.Failing {
 			problem = oneLine(d.LastError)
@@ -205,7 +205,7 @@ func showIntegrations(out io.Writer, all []warehouse.Description) error {
 	})
 }
 
-func showIntegration(out io.Writer, d warehouse.Description) error {
+func showIntegration(out io.Writer, d zeroetl.Description) error {
 	var keys []string
 	for _, c := range d.Target.Keys {
 		keys = append(keys, fmt.Sprintf("%s (%s, from %q)", c.Name, c.Kind, c.Attribute))
@@ -218,7 +218,7 @@ func showIntegration(out io.Writer, d warehouse.Description) error {
 		lastError = d.LastErrorTime.Format(time.RFC3339) + " " + oneLine(d.LastError)
 	}
 	refresh := refreshSchedule(d.RefreshInterval())
-	if d.RefreshSeconds > 0 && d.State == warehouse.Active && !d.NextRefresh.IsZero() {
+	if d.RefreshSeconds > 0 && d.State == zeroetl.Active && !d.NextRefresh.IsZero() {
 		refresh += ", next due at " + d.NextRefresh.Format(time.RFC3339)
 	}
 	return cli.PrintFields(out, [][2]string{

@@ -3,7 +3,7 @@ package main
 import (
 	"github.com/spf13/pflag"
 
-	"github.com/roundtabledb/roundtable/region/pipeline/kinesis"
+	"github.com/roundtabledb/roundtable/region/destination/kinesis"
 )
 
 func kinesisFlags(f *pflag.FlagSet, c *kinesis.Config) {

@@ -15,9 +15,9 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/roundtabledb/roundtable/cluster/status"
-	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
-	"github.com/roundtabledb/roundtable/region/opsguard"
+	"github.com/roundtabledb/roundtable/cluster/membership/status"
+	"github.com/roundtabledb/roundtable/region/auth/opsguard"
+	regionstatus "github.com/roundtabledb/roundtable/region/service/status"
 )
 
 func writeFilesIn(t *testing.T, dir string, files map[string]string) {

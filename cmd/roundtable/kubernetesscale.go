@@ -17,12 +17,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/status"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cluster/membership/status"
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
-	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/auth"
+	regionstatus "github.com/roundtabledb/roundtable/region/service/status"
 )
 
 // scaleDown is a StatefulSet that is about to shrink to a number of replicas.
@@ -123,7 +123,7 @@ func awaitRegionStatus(ctx context.Context, endpoint, keyFile string, wait time.
 		if err == nil && (s.Waiting != "" || len(s.Nodes) == 0) {
 			err = fmt.Errorf("node %s has not joined the region: %s", s.Node, s.Waiting)
 		}
-		if err == nil || time.Now().After(giveUp) || !duty.Sleep(ctx, time.Second) {
+		if err == nil || time.Now().After(giveUp) || !loop.Sleep(ctx, time.Second) {
 			return s, err
 		}
 	}

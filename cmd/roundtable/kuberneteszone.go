@@ -17,7 +17,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 )
 
 const (
@@ -64,7 +64,7 @@ func findZone(ctx context.Context, zoneOf func(context.Context, string) (string,
 	zone, err := zoneOf(ctx, node)
 	for giveUp := time.Now().Add(zoneLookupTimeout); err != nil && !sameNode && time.Now().Before(giveUp); {
 		logger.Warn("failed to read the zone of the Kubernetes Node; will retry", "kubernetesNode", node, "error", err)
-		if !duty.Sleep(ctx, 2*time.Second) {
+		if !loop.Sleep(ctx, 2*time.Second) {
 			return "", context.Cause(ctx)
 		}
 		zone, err = zoneOf(ctx, node)

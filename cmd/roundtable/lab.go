@@ -15,7 +15,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/dynamo"
-	"github.com/roundtabledb/roundtable/cmd/lab"
+	"github.com/roundtabledb/roundtable/cmd/tools/lab"
 )
 
 // labSettings holds the flags of `roundtable lab`.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/roundtabledb/roundtable/cmd/lab"
+	"github.com/roundtabledb/roundtable/cmd/tools/lab"
 )
 
 // replay replays a scenario as the program does, and returns what it says.

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/status"
-	"github.com/roundtabledb/roundtable/cmd/lab"
-	processes "github.com/roundtabledb/roundtable/cmd/local"
+	"github.com/roundtabledb/roundtable/cluster/membership/status"
 	"github.com/roundtabledb/roundtable/cmd/operations"
+	"github.com/roundtabledb/roundtable/cmd/tools/lab"
+	processes "github.com/roundtabledb/roundtable/cmd/tools/local"
 )
 
 // labPauses isolates existing regions by pausing the replication of a scenario's tables. Other tables are

@@ -12,12 +12,12 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
-	"github.com/roundtabledb/roundtable/cluster/clock"
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cluster/membership/clock"
 	"github.com/roundtabledb/roundtable/cmd/dynamo"
 	"github.com/roundtabledb/roundtable/cmd/internal/faults"
 	"github.com/roundtabledb/roundtable/cmd/internal/testkit"
-	"github.com/roundtabledb/roundtable/cmd/lab"
+	"github.com/roundtabledb/roundtable/cmd/tools/lab"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/layout"
@@ -99,7 +99,7 @@ func (l *labRegions) SetClock(ctx context.Context, region string, ahead time.Dur
 	r := l.regions[region]
 	r.ahead.Store(int64(ahead))
 	for p := l.Process(region); p != nil && p.Node().Now().Sub(r.now()).Abs() > labClock.Every; {
-		if !duty.Sleep(ctx, labClock.Every) {
+		if !loop.Sleep(ctx, labClock.Every) {
 			return context.Cause(ctx)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/roundtabledb/roundtable/cluster/certs"
+	"github.com/roundtabledb/roundtable/cluster/transport/certs"
 )
 
 // loadTarget is what bench and chaos need to reach a secure region, from their flags or a client profile.

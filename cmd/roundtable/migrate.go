@@ -12,7 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/internal/migrate"
 	"github.com/roundtabledb/roundtable/cmd/internal/project"
-	"github.com/roundtabledb/roundtable/region/pipeline/format"
+	"github.com/roundtabledb/roundtable/region/transfer/format"
 )
 
 // consoleFlags adds --json to a command of package migrate, whose text is all on standard error. The

@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/status"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cluster/membership/status"
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 )
@@ -128,7 +128,7 @@ func awaitNode(ctx context.Context, out io.Writer, endpoint string, id cluster.N
 			fmt.Fprint(out, progress)
 			told = progress
 		}
-		if !duty.Sleep(ctx, time.Second) {
+		if !loop.Sleep(ctx, time.Second) {
 			return errors.New("stopped waiting; the operation continues, run roundtable status to follow it")
 		}
 	}

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/status"
-	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
+	"github.com/roundtabledb/roundtable/cluster/membership/status"
+	regionstatus "github.com/roundtabledb/roundtable/region/service/status"
 )
 
 // The quorum is lost between two polls, while the count stays the same and the asked node is ready.

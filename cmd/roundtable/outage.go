@@ -17,7 +17,7 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/internal/days"
 	"github.com/roundtabledb/roundtable/cmd/operations"
-	"github.com/roundtabledb/roundtable/region/server"
+	"github.com/roundtabledb/roundtable/region/admin"
 )
 
 const outageCaveat = "Not listed: a region's earlier writes of the same item, TTL deletions of older items, " +
@@ -76,15 +76,15 @@ type outagePeriod struct {
 }
 
 // covers reports whether the source took part in a conflict of which either write falls within the period.
-func (p outagePeriod) covers(c server.Conflict) bool {
-	within := func(w server.Write) bool { return !w.At.Before(p.Since) && !w.At.After(p.Until) }
+func (p outagePeriod) covers(c admin.Conflict) bool {
+	within := func(w admin.Write) bool { return !w.At.Before(p.Since) && !w.At.After(p.Until) }
 	return (c.Lost.Region == p.Source || c.Won.Region == p.Source) && (within(c.Lost) || within(c.Won))
 }
 
 type lateWrite struct {
 	Key           json.RawMessage `json:"key"`
-	Written       server.Write    `json:"written"`
-	OverwrittenBy *server.Write   `json:"overwrittenBy,omitempty"`
+	Written       admin.Write     `json:"written"`
+	OverwrittenBy *admin.Write    `json:"overwrittenBy,omitempty"`
 	Merged        []string        `json:"merged,omitempty"`
 	Current       json.RawMessage `json:"current"`
 }
@@ -178,7 +178,7 @@ func (r *outageReport) listLost(ctx context.Context) error {
 	var unreachable strings.Builder
 	l := newListing()
 	l.endpoints, l.table, l.out, l.warnings = []string{r.endpoint}, r.table, r.out, &unreachable
-	l.skip = func(c server.Conflict) bool {
+	l.skip = func(c admin.Conflict) bool {
 		return !slices.ContainsFunc(r.summary.Periods, func(p outagePeriod) bool { return p.covers(c) })
 	}
 	err := l.collect(ctx)

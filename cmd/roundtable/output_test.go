@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cmd/dynamo"
-	deployment "github.com/roundtabledb/roundtable/cmd/local"
+	deployment "github.com/roundtabledb/roundtable/cmd/tools/local"
 	"github.com/roundtabledb/roundtable/storage/seal"
 )
 
@@ -143,7 +143,7 @@ func TestJSONOfRealNodes(t *testing.T) {
 
 	expectJSON(t, "region link "+other.Region+" --bandwidth 10MB", 0, `"linked":"`+other.Region+`"`, ":10000000")
 	call("UpdateTable", `{"TableName":"orders","ReplicaUpdates":[{"Create":{"RegionName":"`+other.Region+`"}}]}`)
-	if err := duty.Poll(ctx, 50*time.Millisecond, func() (bool, error) {
+	if err := loop.Poll(ctx, 50*time.Millisecond, func() (bool, error) {
 		table := call("DescribeTable", `{"TableName":"orders"}`)
 		return !strings.Contains(table, `"CREATING"`) && !strings.Contains(table, `"UPDATING"`), nil
 	}); err != nil {

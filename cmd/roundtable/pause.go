@@ -9,7 +9,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
-	"github.com/roundtabledb/roundtable/region/server"
+	"github.com/roundtabledb/roundtable/region/admin"
 )
 
 // setPause pauses or resumes replication, and prints what that did. A pause in the other region is
@@ -23,7 +23,7 @@ func setPause(cmd *cobra.Command, endpoint, table, region, verb string) error {
 		Action string `json:"action"`
 		Region string `json:"region"`
 		Table  string `json:"table"`
-		server.PauseOutcome
+		admin.PauseOutcome
 	}{Action: verb, Region: region, Table: table}
 	if len(body) > 0 {
 		if err := json.Unmarshal(body, &result.PauseOutcome); err != nil {
@@ -35,10 +35,10 @@ func setPause(cmd *cobra.Command, endpoint, table, region, verb string) error {
 	return cli.PrintOutcome(cmd, result, "%s", describePause(result.PauseOutcome, table, region, verb))
 }
 
-func describePause(o server.PauseOutcome, table, region, verb string) string {
+func describePause(o admin.PauseOutcome, table, region, verb string) string {
 	text := fmt.Sprintf("replication of %s with %s ", table, region)
 	switch {
-	case o == server.PauseOutcome{}:
+	case o == admin.PauseOutcome{}:
 		return text + "is " + verb + "d"
 	case verb == "pause":
 		return text + "is paused already; nothing changed"

@@ -12,11 +12,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/roundtabledb/roundtable/cluster/status"
+	"github.com/roundtabledb/roundtable/cluster/membership/status"
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
-	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
-	"github.com/roundtabledb/roundtable/region/server"
+	"github.com/roundtabledb/roundtable/region/admin"
+	regionstatus "github.com/roundtabledb/roundtable/region/service/status"
 )
 
 type purgeOptions struct {
@@ -124,7 +124,7 @@ func (o *purgeOptions) run(ctx context.Context, table string, out, progress io.W
 	for _, kind := range kinds {
 		var total uint64
 		for {
-			part, err := operations.Post[server.Purged]("/purge/%s/%s", table, kind).WithQuery(query).Do(ctx, o.endpoint)
+			part, err := operations.Post[admin.Purged]("/purge/%s/%s", table, kind).WithQuery(query).Do(ctx, o.endpoint)
 			if err != nil {
 				return nil, err
 			}

@@ -3,13 +3,13 @@ package main
 import (
 	"fmt"
 
-	"github.com/roundtabledb/roundtable/cluster/host"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/cluster/raftlog"
+	"github.com/roundtabledb/roundtable/cluster/raft/host"
+	"github.com/roundtabledb/roundtable/cluster/raft/wal"
 )
 
 const (
-	minWALMB = raftlog.MinBudgetBytes >> 20
+	minWALMB = wal.MinBudgetBytes >> 20
 	maxWALMB = 1 << 20
 )
 

@@ -12,13 +12,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/cluster/recovery"
+	"github.com/roundtabledb/roundtable/cluster/repair/recovery"
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
-	"github.com/roundtabledb/roundtable/region/printable"
-	"github.com/roundtabledb/roundtable/replication/union"
+	"github.com/roundtabledb/roundtable/region/protocol/printable"
+	"github.com/roundtabledb/roundtable/replication/strong"
 )
 
 // strongRecovery is "recover --lost-regions".
@@ -38,8 +38,8 @@ These tables will become regional tables of %s. This cannot be undone.
   - If they come back, their copies are refused and their replicas are deleted.
 `
 
-func (o *strongRecovery) call(ctx context.Context, what string) (*union.RecoveryReport, error) {
-	report, err := operations.Post[union.RecoveryReport]("/recover/%s/%s", strings.Join(o.lost, ","), what).Do(ctx, o.endpoint)
+func (o *strongRecovery) call(ctx context.Context, what string) (*strong.RecoveryReport, error) {
+	report, err := operations.Post[strong.RecoveryReport]("/recover/%s/%s", strings.Join(o.lost, ","), what).Do(ctx, o.endpoint)
 	return &report, err
 }
 
@@ -59,7 +59,7 @@ func (o *strongRecovery) run(ctx context.Context, yes bool, in io.Reader, out io
 			shown = report.Waiting
 			fmt.Fprintln(out, "Waiting:", shown)
 		}
-		duty.Sleep(ctx, 200*time.Millisecond)
+		loop.Sleep(ctx, 200*time.Millisecond)
 		if report, err = o.call(ctx, "report"); err != nil {
 			return nil, fmt.Errorf("the recovery continues; run the command again to follow it: %w", err)
 		}
@@ -72,7 +72,7 @@ func (o *strongRecovery) run(ctx context.Context, yes bool, in io.Reader, out io
 }
 
 // showTransactions lists the transactions that the recovery has kept only in part.
-func showTransactions(out io.Writer, found *union.TransactionFindings) error {
+func showTransactions(out io.Writer, found *strong.TransactionFindings) error {
 	if found == nil {
 		return nil
 	}
@@ -103,7 +103,7 @@ func showTransactions(out io.Writer, found *union.TransactionFindings) error {
 }
 
 // start shows the report, and starts the recovery if the operator agrees.
-func (o *strongRecovery) start(ctx context.Context, r *union.RecoveryReport, yes bool, in io.Reader, out io.Writer) (*union.RecoveryReport, error) {
+func (o *strongRecovery) start(ctx context.Context, r *strong.RecoveryReport, yes bool, in io.Reader, out io.Writer) (*strong.RecoveryReport, error) {
 	for _, region := range slices.Sorted(maps.Keys(r.Lost)) {
 		fmt.Fprintf(out, "Region %s %s\n", region, r.Lost[region])
 	}
@@ -115,7 +115,7 @@ func (o *strongRecovery) start(ctx context.Context, r *union.RecoveryReport, yes
 	what := "confirm"
 	if r.Incomplete() {
 		if what = "accept-missing"; !o.acceptMissing {
-			return nil, union.ErrIncomplete
+			return nil, strong.ErrIncomplete
 		}
 	}
 	if err := confirmRegion(r.Region, yes, in, out); err != nil {
@@ -124,7 +124,7 @@ func (o *strongRecovery) start(ctx context.Context, r *union.RecoveryReport, yes
 	return o.call(ctx, what)
 }
 
-func showCopies(out io.Writer, r *union.RecoveryReport) error {
+func showCopies(out io.Writer, r *strong.RecoveryReport) error {
 	w := cli.NewTable(out)
 	fmt.Fprintln(w, "TABLE\tGROUP\tNODE\tITEMS\tLAST ENTRY\tNEWEST WRITE\tNOTE")
 	for _, t := range r.Tables {
@@ -167,7 +167,7 @@ directories of other nodes, start the nodes, and then run:
 
 // showStrong is the part of a regional recovery's report that covers the multi-region clusters.
 func showStrong(out io.Writer, c node.Config, r *recovery.Remains, renamed bool) error {
-	clusters, err := union.Inspect(c, r.Catalog)
+	clusters, err := strong.Inspect(c, r.Catalog)
 	for _, s := range clusters {
 		others := cmp.Or(strings.Join(s.Others, ","), "REGION,REGION")
 		fmt.Fprintf(out, "\nStrong tables of multi-region cluster %s:\n\n", s.Cluster)

@@ -14,10 +14,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
-	"github.com/roundtabledb/roundtable/region/server"
+	"github.com/roundtabledb/roundtable/region/admin"
 	"github.com/roundtabledb/roundtable/replication/link"
 )
 
@@ -133,7 +133,7 @@ func regionListCommand() *cobra.Command {
 Every node is asked whether it is connected, and why not.`,
 		Example: "  roundtable region list\n  roundtable region list --json",
 		Args:    cobra.NoArgs,
-	}, showLinks, func([]string) operations.Request[[]server.LinkStatus] { return getLinks })
+	}, showLinks, func([]string) operations.Request[[]admin.LinkStatus] { return getLinks })
 }
 
 func changeLink(ctx context.Context, endpoint, region, verb string, query url.Values) error {
@@ -143,23 +143,23 @@ func changeLink(ctx context.Context, endpoint, region, verb string, query url.Va
 	return operations.Change(ctx, endpoint, operations.Path("/regions/%s/%s?", region, verb)+query.Encode())
 }
 
-var getLinks = operations.Get[[]server.LinkStatus]("/regions")
+var getLinks = operations.Get[[]admin.LinkStatus]("/regions")
 
 // awaitLink lists one link, once it is up or has had time to connect.
-func awaitLink(ctx context.Context, endpoint, region string) ([]server.LinkStatus, error) {
+func awaitLink(ctx context.Context, endpoint, region string) ([]admin.LinkStatus, error) {
 	for deadline := time.Now().Add(connectWait); ; {
-		if !duty.Sleep(ctx, connectPoll) {
+		if !loop.Sleep(ctx, connectPoll) {
 			return nil, context.Cause(ctx)
 		}
 		links, err := getLinks.WithoutEndpoint().Do(ctx, endpoint)
-		links = slices.DeleteFunc(links, func(l server.LinkStatus) bool { return l.Region != region })
-		if len(links) == 0 || links[0].State == server.LinkUp || time.Now().After(deadline) {
+		links = slices.DeleteFunc(links, func(l admin.LinkStatus) bool { return l.Region != region })
+		if len(links) == 0 || links[0].State == admin.LinkUp || time.Now().After(deadline) {
 			return links, err
 		}
 	}
 }
 
-func showLinks(out io.Writer, links []server.LinkStatus) error {
+func showLinks(out io.Writer, links []admin.LinkStatus) error {
 	if len(links) == 0 {
 		_, err := fmt.Fprintln(out, "No regions are linked.")
 		return err
@@ -184,7 +184,7 @@ func showLinks(out io.Writer, links []server.LinkStatus) error {
 		for _, c := range l.Claimants {
 			notes = append(notes, describeClaimant(l.Region, c))
 		}
-		if l.Source == server.SourceCatalog && l.InRemotes {
+		if l.Source == admin.SourceCatalog && l.InRemotes {
 			source += " (overrides --remotes)"
 		}
 		if len(l.Nodes) > 0 {

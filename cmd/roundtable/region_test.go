@@ -9,15 +9,15 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/roundtabledb/roundtable/region/server"
+	"github.com/roundtabledb/roundtable/region/admin"
 )
 
-var listedLinks = []server.LinkStatus{
-	{Region: "ap", Source: server.SourceCatalog, InRemotes: true, State: server.LinkUnlinked},
-	{Region: "sa", Source: server.SourceRemotes, Addresses: []string{"s:1"}, InRemotes: true, State: server.LinkPartial,
-		Nodes: []server.NodeLink{{Node: "a", Reason: "refused"}, {Node: "b", Connected: true}, {Node: "c", Reason: "refused"}}},
-	{Region: "us", Source: server.SourceCatalog, Addresses: []string{"u:1", "v:1"}, Bandwidth: 12_500_000, State: server.LinkUp,
-		Nodes: []server.NodeLink{{Node: "a", Connected: true}}},
+var listedLinks = []admin.LinkStatus{
+	{Region: "ap", Source: admin.SourceCatalog, InRemotes: true, State: admin.LinkUnlinked},
+	{Region: "sa", Source: admin.SourceRemotes, Addresses: []string{"s:1"}, InRemotes: true, State: admin.LinkPartial,
+		Nodes: []admin.NodeLink{{Node: "a", Reason: "refused"}, {Node: "b", Connected: true}, {Node: "c", Reason: "refused"}}},
+	{Region: "us", Source: admin.SourceCatalog, Addresses: []string{"u:1", "v:1"}, Bandwidth: 12_500_000, State: admin.LinkUp,
+		Nodes: []admin.NodeLink{{Node: "a", Connected: true}}},
 }
 
 // runRegion returns the command's output, and the change that it requested.
@@ -67,7 +67,7 @@ sa, from a, c: refused
 	if out, _, err := runRegion(t, "list"); err != nil || out != want {
 		t.Errorf("got %v:\n%s", err, out)
 	}
-	var links []server.LinkStatus
+	var links []admin.LinkStatus
 	if out, _, err := runRegion(t, "list --json"); err != nil || json.Unmarshal([]byte(out), &links) != nil || !reflect.DeepEqual(links, listedLinks) {
 		t.Errorf("--json: %v:\n%s", err, out)
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	deployment "github.com/roundtabledb/roundtable/cmd/local"
+	deployment "github.com/roundtabledb/roundtable/cmd/tools/local"
 )
 
 // TestReleasedRoutes asks a running node for each route in testdata/released/routes.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
-	"github.com/roundtabledb/roundtable/replication/repair"
+	"github.com/roundtabledb/roundtable/replication/antientropy"
 )
 
 func replicationCommand() *cobra.Command {
@@ -94,14 +94,14 @@ func verifyReplicas(ctx context.Context, endpoint, table, resume string, out, pr
 	if err := announceResume(resume, progress); err != nil {
 		return nil, err
 	}
-	var v repair.Verified
+	var v antientropy.Verified
 	if resume != "" {
-		v.Run = repair.ResumePrefix + resume
+		v.Run = antientropy.ResumePrefix + resume
 	}
 	hint := resumeHint(progress)
 	for told := v; !v.Done; {
 		var err error
-		if v, err = operations.Post[repair.Verified]("/replication/%s/verify", table).WithQuery(url.Values{"run": {v.Run}}).Do(ctx, endpoint); err != nil {
+		if v, err = operations.Post[antientropy.Verified]("/replication/%s/verify", table).WithQuery(url.Values{"run": {v.Run}}).Do(ctx, endpoint); err != nil {
 			return nil, err
 		}
 		hint(v.Run)
@@ -126,7 +126,7 @@ func verifyReplicas(ctx context.Context, endpoint, table, resume string, out, pr
 }
 
 // outcome formats the result of a comparison with a region.
-func outcome(r repair.Result) string {
+func outcome(r antientropy.Result) string {
 	mended := fmt.Sprintf("%d repaired in this region and %d in the other", r.Here, r.There)
 	switch {
 	case r.Trouble != "" && r.Here+r.There > 0:

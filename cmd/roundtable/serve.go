@@ -21,14 +21,14 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/raft/group"
 	"github.com/roundtabledb/roundtable/cmd/internal/logkeys"
-	"github.com/roundtabledb/roundtable/cmd/trial"
-	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
-	"github.com/roundtabledb/roundtable/region/printable"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
+	"github.com/roundtabledb/roundtable/region/monitoring/telemetry"
 	"github.com/roundtabledb/roundtable/region/process"
-	"github.com/roundtabledb/roundtable/region/telemetry"
+	"github.com/roundtabledb/roundtable/region/protocol/printable"
+	"github.com/roundtabledb/roundtable/region/service/objstore"
 )
 
 const metricHistoryUsage = "keep 14 days of table metrics for the CloudWatch API, auto scaling and roundtable advise"
@@ -382,7 +382,7 @@ func (s *serveSettings) try(ctx context.Context, c *process.Config) error {
 	if s.trial == "" {
 		return nil
 	}
-	t, err := trial.Follow(ctx, s.trial)
+	t, err := local.Follow(ctx, s.trial)
 	if err != nil {
 		return err
 	}

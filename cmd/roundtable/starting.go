@@ -12,8 +12,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/region/opsguard"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/region/auth/opsguard"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -61,7 +61,7 @@ func answerWhileOpening(c process.Config, delay time.Duration) (handOver func())
 	server.SetKeepAlivesEnabled(false)
 	opening, opened := context.WithCancel(context.Background())
 	running.Go(func() {
-		if !duty.Sleep(opening, delay) {
+		if !loop.Sleep(opening, delay) {
 			return
 		}
 		c.Logger.Info("still opening the data directory; the operations port answers only /healthz")

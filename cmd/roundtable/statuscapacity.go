@@ -9,8 +9,8 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/roundtabledb/roundtable/cluster/diskusage"
-	"github.com/roundtabledb/roundtable/cluster/status"
+	"github.com/roundtabledb/roundtable/cluster/membership/datadir"
+	"github.com/roundtabledb/roundtable/cluster/membership/status"
 )
 
 // showDiskUsage prints the disk use of the nodes that report it.
@@ -19,7 +19,7 @@ func showDiskUsage(w io.Writer, nodes []status.Node) {
 		return
 	}
 	fmt.Fprint(w, "\nDISK USE\tTOTAL")
-	for kind := range new(diskusage.Usage).Kinds {
+	for kind := range new(datadir.Usage).Kinds {
 		fmt.Fprint(w, "\t", strings.ToUpper(kind))
 	}
 	for _, n := range nodes {

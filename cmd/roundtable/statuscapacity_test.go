@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/roundtabledb/roundtable/region/admin/status"
+	"github.com/roundtabledb/roundtable/region/service/status"
 )
 
 func TestStatusShowsDiskUsage(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"io"
 	"strings"
 
-	"github.com/roundtabledb/roundtable/region/admin/status"
 	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/service/status"
 )
 
 var errDegraded = errors.New("degraded")

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/roundtabledb/roundtable/region/admin/status"
+	"github.com/roundtabledb/roundtable/region/service/status"
 )
 
 func TestStatusCheck(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/roundtabledb/roundtable/region/admin/status"
+	"github.com/roundtabledb/roundtable/region/service/status"
 )
 
 func showEvacuations(w io.Writer, all []status.Evacuation) {

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/checkresult"
-	"github.com/roundtabledb/roundtable/cluster/status"
-	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
+	"github.com/roundtabledb/roundtable/cluster/membership/finding"
+	"github.com/roundtabledb/roundtable/cluster/membership/status"
+	regionstatus "github.com/roundtabledb/roundtable/region/service/status"
 )
 
 // allNodes lists the nodes of a region, followed by those of its strong tables' clusters.
@@ -33,9 +33,9 @@ func showIntegrity(w io.Writer, s regionstatus.Status, now time.Time) {
 		}
 	}
 	for _, n := range allNodes(s) {
-		var repaired checkresult.Finding
+		var repaired finding.Finding
 		for _, f := range n.Integrity.Findings {
-			if f.State == checkresult.Repaired {
+			if f.State == finding.Repaired {
 				repaired = f
 			}
 		}
@@ -68,13 +68,13 @@ func checkState(c status.Check, now time.Time) string {
 	return state
 }
 
-func countFindings(findings []checkresult.Finding) string {
+func countFindings(findings []finding.Finding) string {
 	counts := map[string]int{}
 	for _, f := range findings {
 		counts[string(f.State)]++
 	}
 	var parts []string
-	for _, state := range []string{string(checkresult.Blocked), string(checkresult.Repairing), string(checkresult.Repaired)} {
+	for _, state := range []string{string(finding.Blocked), string(finding.Repairing), string(finding.Repaired)} {
 		if counts[state] > 0 {
 			parts = append(parts, fmt.Sprintf("%d %s", counts[state], state))
 		}
@@ -83,16 +83,16 @@ func countFindings(findings []checkresult.Finding) string {
 }
 
 // describeFinding says what was found, where, and what becomes of it.
-func describeFinding(f checkresult.Finding) string {
+func describeFinding(f finding.Finding) string {
 	var text string
 	switch f.Kind {
-	case checkresult.DamagedFile:
+	case finding.DamagedFile:
 		text = "damaged file " + f.File
-	case checkresult.DivergentPeer:
+	case finding.DivergentPeer:
 		text = fmt.Sprintf("divergent peer of partition %s", f.Group)
-	case checkresult.CountMismatch:
+	case finding.CountMismatch:
 		text = fmt.Sprintf("count mismatch in partition %s", f.Group)
-	case checkresult.NoMajority:
+	case finding.NoMajority:
 		text = fmt.Sprintf("no majority among the peers of partition %s", f.Group)
 	default:
 		text = string(f.Kind)

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/roundtabledb/roundtable/cluster/status"
-	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
+	"github.com/roundtabledb/roundtable/cluster/membership/status"
+	regionstatus "github.com/roundtabledb/roundtable/region/service/status"
 )
 
 func TestStatusShowsWhyADrainWaits(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/roundtabledb/roundtable/region/admin/status"
-	"github.com/roundtabledb/roundtable/region/printable"
+	"github.com/roundtabledb/roundtable/region/protocol/printable"
+	"github.com/roundtabledb/roundtable/region/service/status"
 )
 
 // showPITR prints the archive of each table with point-in-time recovery, and its gaps.

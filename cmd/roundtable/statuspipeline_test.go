@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/status"
-	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
-	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
+	"github.com/roundtabledb/roundtable/cluster/membership/status"
+	"github.com/roundtabledb/roundtable/region/service/objstore"
+	regionstatus "github.com/roundtabledb/roundtable/region/service/status"
 )
 
 func TestStatusShowsBackups(t *testing.T) {

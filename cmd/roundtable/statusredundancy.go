@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/roundtabledb/roundtable/cluster/status"
-	"github.com/roundtabledb/roundtable/region/printable"
+	"github.com/roundtabledb/roundtable/cluster/membership/status"
+	"github.com/roundtabledb/roundtable/region/protocol/printable"
 )
 
 // showRedundancy prints what is wrong with a cluster's replication, and which failures it would not

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/roundtabledb/roundtable/region/admin/status"
+	"github.com/roundtabledb/roundtable/region/service/status"
 )
 
 // showReplicaWaits prints why links are down and what replicas are waiting for. Each reason appears

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/roundtabledb/roundtable/region/admin/status"
+	"github.com/roundtabledb/roundtable/region/service/status"
 )
 
 func TestStatusShowsEachWaitOnce(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
-	"github.com/roundtabledb/roundtable/region/server"
+	"github.com/roundtabledb/roundtable/region/admin"
 )
 
 func tableCommand() *cobra.Command {
@@ -31,17 +31,17 @@ stream and conflict records.`,
 		Example: `  roundtable table partitions orders
   roundtable table partitions orders --json`,
 		Args: cobra.ExactArgs(1),
-	}, showPartitionList, func(args []string) operations.Request[server.PartitionList] { return getPartitions(args[0]) })
+	}, showPartitionList, func(args []string) operations.Request[admin.PartitionList] { return getPartitions(args[0]) })
 }
 
-func getPartitions(table string) operations.Request[server.PartitionList] {
-	return operations.Get[server.PartitionList]("/partitions/%s", table)
+func getPartitions(table string) operations.Request[admin.PartitionList] {
+	return operations.Get[admin.PartitionList]("/partitions/%s", table)
 }
 
-func showPartitionList(out io.Writer, list server.PartitionList) error {
+func showPartitionList(out io.Writer, list admin.PartitionList) error {
 	w := cli.NewTable(out)
 	fmt.Fprintln(w, "GROUP\tSTATE\tHASHES\tITEMS\tBYTES\tLEADER\tNODES")
-	row := func(p server.Partition, state string) {
+	row := func(p admin.Partition, state string) {
 		nodes := make([]string, len(p.Nodes))
 		for i, id := range p.Nodes {
 			nodes[i] = string(id)

@@ -12,16 +12,16 @@ import (
 	"testing"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/errcode"
-	"github.com/roundtabledb/roundtable/cluster/status"
-	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
-	"github.com/roundtabledb/roundtable/region/server"
+	"github.com/roundtabledb/roundtable/cluster/membership/status"
+	"github.com/roundtabledb/roundtable/cluster/transport/errcode"
+	"github.com/roundtabledb/roundtable/region/admin"
+	regionstatus "github.com/roundtabledb/roundtable/region/service/status"
 )
 
 // splittingNode is an operations port with one table, whose splits need a second request.
 type splittingNode struct {
 	sync.Mutex
-	partitions []server.Partition
+	partitions []admin.Partition
 	// refuses is a group that cannot be split.
 	refuses cluster.GroupID
 	// moves is how many splits are canceled because their partition is being moved.
@@ -32,12 +32,12 @@ func (n *splittingNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	n.Lock()
 	defer n.Unlock()
 	if r.Method == http.MethodGet {
-		_ = json.NewEncoder(w).Encode(server.PartitionList{Partitions: n.partitions})
+		_ = json.NewEncoder(w).Encode(admin.PartitionList{Partitions: n.partitions})
 		return
 	}
 	var group cluster.GroupID
 	_, _ = fmt.Sscanf(r.URL.Path, "/partitions/orders/%d/split", (*uint64)(&group))
-	i := slices.IndexFunc(n.partitions, func(p server.Partition) bool { return p.Group == group })
+	i := slices.IndexFunc(n.partitions, func(p admin.Partition) bool { return p.Group == group })
 	if i < 0 || group == n.refuses {
 		http.Error(w, "cannot split", http.StatusConflict)
 		return
@@ -48,10 +48,10 @@ func (n *splittingNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "any wording", http.StatusServiceUnavailable)
 		return
 	}
-	progress := server.SplitProgress{Left: group * 10, Right: group*10 + 1}
+	progress := admin.SplitProgress{Left: group * 10, Right: group*10 + 1}
 	if progress.Done = r.URL.RawQuery == fmt.Sprintf("left=%d", uint64(progress.Left)); progress.Done {
 		half := n.partitions[i].Bytes / 2
-		n.partitions = slices.Replace(n.partitions, i, i+1, server.Partition{Group: progress.Left, Bytes: half}, server.Partition{Group: progress.Right, Bytes: half})
+		n.partitions = slices.Replace(n.partitions, i, i+1, admin.Partition{Group: progress.Left, Bytes: half}, admin.Partition{Group: progress.Right, Bytes: half})
 	}
 	_ = json.NewEncoder(w).Encode(progress)
 }
@@ -75,7 +75,7 @@ func TestTableCommands(t *testing.T) {
 		{args: "split --partitions 0", output: "between 1 and", sizes: "[800 100]"},
 		{args: "split --partitions 4 --group 3", output: "none of the others", sizes: "[800 100]"},
 	} {
-		node := &splittingNode{refuses: c.refuses, moves: c.moves, partitions: []server.Partition{
+		node := &splittingNode{refuses: c.refuses, moves: c.moves, partitions: []admin.Partition{
 			{Group: 2, Bytes: 800},
 			{Group: 3, Bytes: 100, FirstHash: "8", LastHash: "f", Leader: "b", Nodes: []cluster.NodeID{"a", "b"}, Splitting: c.splitting == 3},
 		}}
@@ -98,7 +98,7 @@ func TestTableCommands(t *testing.T) {
 }
 
 func TestEmptyPartitionsSplitByHashRange(t *testing.T) {
-	partitions := []server.Partition{
+	partitions := []admin.Partition{
 		{Group: 2, FirstHash: "00", LastHash: "1f"}, {Group: 3, FirstHash: "20", LastHash: "7f"}, {Group: 4, FirstHash: "80", LastHash: "ff"},
 	}
 	if got := nextSplits(partitions, 3); !slices.Equal(got, []cluster.GroupID{4, 3}) {
@@ -107,7 +107,7 @@ func TestEmptyPartitionsSplitByHashRange(t *testing.T) {
 }
 
 func TestNearlyEmptyPartitionsSplitByHashRange(t *testing.T) {
-	partitions := []server.Partition{
+	partitions := []admin.Partition{
 		{Group: 2, FirstHash: "00", LastHash: "1f", Items: 1, Bytes: 50}, {Group: 3, FirstHash: "20", LastHash: "ff"},
 	}
 	if got := nextSplits(partitions, 2); !slices.Equal(got, []cluster.GroupID{3}) {

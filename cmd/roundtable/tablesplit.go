@@ -16,11 +16,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/errcode"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cluster/transport/errcode"
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
-	"github.com/roundtabledb/roundtable/region/server"
+	"github.com/roundtabledb/roundtable/region/admin"
 )
 
 const (
@@ -110,7 +110,7 @@ func (s *tableSplit) splitLargest(ctx context.Context) error {
 			return nil
 		}
 		groups := nextSplits(list.Partitions, s.partitions-count)
-		if err := errors.Join(duty.Map(groups, func(group cluster.GroupID) error { return s.split(ctx, group) })...); err != nil {
+		if err := errors.Join(loop.Map(groups, func(group cluster.GroupID) error { return s.split(ctx, group) })...); err != nil {
 			return err
 		}
 	}
@@ -118,7 +118,7 @@ func (s *tableSplit) splitLargest(ctx context.Context) error {
 
 // nextSplits chooses the groups of one round, at most missing. Splits in progress count as well, so
 // they are awaited first.
-func nextSplits(partitions []server.Partition, missing int) (groups []cluster.GroupID) {
+func nextSplits(partitions []admin.Partition, missing int) (groups []cluster.GroupID) {
 	for _, p := range partitions {
 		if p.Splitting && len(groups) < splitsAtOnce {
 			groups = append(groups, p.Group)
@@ -133,7 +133,7 @@ func nextSplits(partitions []server.Partition, missing int) (groups []cluster.Gr
 			partitions[i].Bytes = 0
 		}
 	}
-	slices.SortStableFunc(partitions, func(a, b server.Partition) int {
+	slices.SortStableFunc(partitions, func(a, b admin.Partition) int {
 		return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(hashWidth(b), hashWidth(a)))
 	})
 	// A partition must wait if a child of the largest one would come before it.
@@ -148,7 +148,7 @@ func nextSplits(partitions []server.Partition, missing int) (groups []cluster.Gr
 }
 
 // hashWidth is the size of a partition's hash range, which orders partitions without data.
-func hashWidth(p server.Partition) uint64 {
+func hashWidth(p admin.Partition) uint64 {
 	first, _ := strconv.ParseUint(p.FirstHash, 16, 64)
 	last, _ := strconv.ParseUint(p.LastHash, 16, 64)
 	return last - first
@@ -172,7 +172,7 @@ func (s *tableSplit) splitOnce(ctx context.Context, group cluster.GroupID) error
 	path := operations.Path("/partitions/%s/%s/split", s.table, strconv.FormatUint(uint64(group), 10))
 	start, query := time.Now(), ""
 	for {
-		var p server.SplitProgress
+		var p admin.SplitProgress
 		request, cancel := context.WithTimeout(ctx, time.Minute)
 		err := operations.Read(request, http.MethodPost, s.endpoint, path+query, &p)
 		cancel()

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cmd/cli"
-	"github.com/roundtabledb/roundtable/cmd/tour"
+	"github.com/roundtabledb/roundtable/cmd/tools/tour"
 )
 
 func tourCommand() *cobra.Command {

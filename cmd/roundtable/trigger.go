@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/roundtabledb/roundtable/region/lambda"
+	"github.com/roundtabledb/roundtable/region/destination/trigger"
 )
 
 func triggerCommand() *cobra.Command {
@@ -24,20 +24,20 @@ event source mappings of the Lambda API. Nodes find functions with --function or
 	return cmd
 }
 
-var triggers = destinationKind[lambda.Description]{
+var triggers = destinationKind[trigger.Description]{
 	collection: "/triggers", reserved: "./", invalidName: `invalid trigger ID %q: "roundtable trigger list" shows the IDs`,
 	showList: showTriggers, show: showTrigger,
 }
 
-func triggerOutcome(verb string) func(*lambda.Description) (string, error) {
-	return func(d *lambda.Description) (string, error) {
-		d.Configuration = cmp.Or(d.Configuration, new(lambda.Configuration)) // the response may have none of its fields
+func triggerOutcome(verb string) func(*trigger.Description) (string, error) {
+	return func(d *trigger.Description) (string, error) {
+		d.Configuration = cmp.Or(d.Configuration, new(trigger.Configuration)) // the response may have none of its fields
 		return fmt.Sprintf("%s trigger %s from table %s to function %s.", verb, d.UUID, d.Table, functionName(*d)), nil
 	}
 }
 
 func createTriggerCommand() *cobra.Command {
-	var request lambda.OperatorCreate
+	var request trigger.OperatorCreate
 	cmd := &cobra.Command{
 		Use:   "create --table TABLE --function FUNCTION",
 		Short: "Create a trigger",
@@ -49,7 +49,7 @@ must have a stream. By default, a failed batch is retried until it succeeds.`,
 	settings := triggerFlags(cmd, true)
 	cmd.Flags().StringVar(&request.Table, "table", "", "table whose stream the trigger reads")
 	cmd.Flags().StringVar(&request.StartingPosition, "starting-position", "LATEST", "LATEST for new changes only, or TRIM_HORIZON for all that the stream holds")
-	return triggers.change(cmd, destinationChange[lambda.Description]{
+	return triggers.change(cmd, destinationChange[trigger.Description]{
 		request: func() (url.Values, any, error) {
 			var err error
 			if request.Parameters, err = settings(); err != nil {
@@ -74,7 +74,7 @@ func listTriggersCommand() *cobra.Command {
 		Example: `  roundtable trigger list --table orders`,
 	}
 	cmd.Flags().StringVar(&table, "table", "", "only the triggers of this table")
-	return triggers.list(cmd, func(d lambda.Description) bool { return table != "" && d.Table != table })
+	return triggers.list(cmd, func(d trigger.Description) bool { return table != "" && d.Table != table })
 }
 
 func describeTriggerCommand() *cobra.Command {
@@ -96,7 +96,7 @@ func updateTriggerCommand() *cobra.Command {
   roundtable trigger update ID --max-retries 5 --bisect-on-error --on-failure failed-batches`,
 	}
 	settings := triggerFlags(cmd, false)
-	return triggers.change(cmd, destinationChange[lambda.Description]{
+	return triggers.change(cmd, destinationChange[trigger.Description]{
 		action: "update",
 		request: func() (url.Values, any, error) {
 			s, err := settings()
@@ -115,5 +115,5 @@ func deleteTriggerCommand() *cobra.Command {
 		Short:   "Delete a trigger",
 		Long:    `Deletes a trigger. Its backlog is not delivered, and records older than 24 hours that only it retained are deleted.`,
 		Example: `  roundtable trigger delete ID`,
-	}, destinationChange[lambda.Description]{action: "delete", outcome: triggerOutcome("Deleted")})
+	}, destinationChange[trigger.Description]{action: "delete", outcome: triggerOutcome("Deleted")})
 }

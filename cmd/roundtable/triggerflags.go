@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/roundtabledb/roundtable/region/lambda"
-	"github.com/roundtabledb/roundtable/region/pipeline/function"
+	"github.com/roundtabledb/roundtable/region/destination/trigger"
+	"github.com/roundtabledb/roundtable/region/destination/trigger/function"
 )
 
 // functionFlags adds the flags that say where a node invokes functions.
@@ -24,7 +24,7 @@ func functionFlags(f *pflag.FlagSet, c *function.Config) {
 
 // triggerFlags adds the flags that create and update share. The returned function reads those that
 // were set, so that an update changes nothing else.
-func triggerFlags(cmd *cobra.Command, withDefaults bool) func() (lambda.Parameters, error) {
+func triggerFlags(cmd *cobra.Command, withDefaults bool) func() (trigger.Parameters, error) {
 	f := cmd.Flags()
 	number := func(name string, value int32, usage string) *int32 {
 		if !withDefaults {
@@ -47,10 +47,10 @@ func triggerFlags(cmd *cobra.Command, withDefaults bool) func() (lambda.Paramete
 		failures = f.String("on-failure", "", "where to write discarded batches, as bucket or bucket/prefix; an empty value removes it")
 	)
 	ignoreVariable(cmd, "function")
-	return func() (lambda.Parameters, error) {
+	return func() (trigger.Parameters, error) {
 		window, windowErr := window()
 		age, ageErr := age()
-		s := lambda.Parameters{
+		s := trigger.Parameters{
 			FunctionName: ifSet(f, "function", name), Enabled: ifSet(f, "enabled", enabled), BatchSize: ifSet(f, "batch-size", size),
 			MaximumBatchingWindowInSeconds: window,
 			ParallelizationFactor:          ifSet(f, "parallelization-factor", parallel),
@@ -62,7 +62,7 @@ func triggerFlags(cmd *cobra.Command, withDefaults bool) func() (lambda.Paramete
 			DestinationConfig:              ifSet(f, "on-failure", failureDestination(*failures)),
 		}
 		if *partial {
-			s.FunctionResponseTypes = []string{lambda.ReportBatchItemFailures}
+			s.FunctionResponseTypes = []string{trigger.ReportBatchItemFailures}
 		} else if f.Changed("report-batch-item-failures") {
 			s.FunctionResponseTypes = []string{}
 		}
@@ -94,19 +94,19 @@ func ifSet[T any](f *pflag.FlagSet, name string, value *T) *T {
 	return nil
 }
 
-func filterCriteria(patterns []string) *lambda.FilterCriteria {
-	criteria := new(lambda.FilterCriteria)
+func filterCriteria(patterns []string) *trigger.FilterCriteria {
+	criteria := new(trigger.FilterCriteria)
 	for _, pattern := range patterns {
 		if pattern != "" {
-			criteria.Filters = append(criteria.Filters, lambda.Filter{Pattern: pattern})
+			criteria.Filters = append(criteria.Filters, trigger.Filter{Pattern: pattern})
 		}
 	}
 	return criteria
 }
 
-func failureDestination(bucket string) *lambda.DestinationConfig {
+func failureDestination(bucket string) *trigger.DestinationConfig {
 	if bucket != "" && !strings.HasPrefix(bucket, "arn:") {
 		bucket = "arn:aws:s3:::" + strings.TrimPrefix(bucket, "s3://")
 	}
-	return &lambda.DestinationConfig{OnFailure: &lambda.Destination{Destination: bucket}}
+	return &trigger.DestinationConfig{OnFailure: &trigger.Destination{Destination: bucket}}
 }

@@ -10,10 +10,10 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/roundtabledb/roundtable/cmd/cli"
-	"github.com/roundtabledb/roundtable/region/lambda"
+	"github.com/roundtabledb/roundtable/region/destination/trigger"
 )
 
-func functionName(d lambda.Description) string {
+func functionName(d trigger.Description) string {
 	_, name, _ := strings.Cut(d.FunctionArn, ":function:")
 	return name
 }
@@ -26,13 +26,13 @@ func escapeControls(text string) string {
 	return orDash(text)
 }
 
-func showTriggers(out io.Writer, list []lambda.Description) error {
-	return cli.PrintList(out, list, "No triggers.", "ID\tTABLE\tFUNCTION\tSTATE\tLAST RESULT", func(d lambda.Description) []any {
+func showTriggers(out io.Writer, list []trigger.Description) error {
+	return cli.PrintList(out, list, "No triggers.", "ID\tTABLE\tFUNCTION\tSTATE\tLAST RESULT", func(d trigger.Description) []any {
 		return []any{d.UUID, d.Table, functionName(d), d.State, escapeControls(d.LastProcessingResult)}
 	})
 }
 
-func showTrigger(out io.Writer, d lambda.Description) error {
+func showTrigger(out io.Writer, d trigger.Description) error {
 	w := cli.NewTable(out)
 	limit := func(n *int32, unit string) string {
 		if *n < 0 {

@@ -13,14 +13,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/roundtabledb/roundtable/cluster/checkresult"
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/integrity"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cluster/membership/finding"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/repair/integrity"
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
-	"github.com/roundtabledb/roundtable/region/admin/status"
-	"github.com/roundtabledb/roundtable/region/server"
+	"github.com/roundtabledb/roundtable/region/admin"
+	"github.com/roundtabledb/roundtable/region/service/status"
 )
 
 const (
@@ -120,7 +120,7 @@ func verifyDir(ctx context.Context, dir string, encryption *encryptionSettings, 
 		show(v)
 	})
 	for i, f := range v.Findings {
-		if f.State == checkresult.Repairing {
+		if f.State == finding.Repairing {
 			v.Findings[i].State = "" // nothing is repaired while the node is stopped
 		}
 	}
@@ -179,7 +179,7 @@ func verifyRegion(ctx context.Context, endpoint, keep, run string, table []strin
 }
 
 // followVerification returns the last report that the node has sent.
-func followVerification(ctx context.Context, endpoint, path string, show func(integrity.Verification)) (last server.VerifyProgress, _ error) {
+func followVerification(ctx context.Context, endpoint, path string, show func(integrity.Verification)) (last admin.VerifyProgress, _ error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	silence := time.AfterFunc(verifySilence, func() { cancel(fmt.Errorf("no progress report for %v", verifySilence)) })
@@ -190,7 +190,7 @@ func followVerification(ctx context.Context, endpoint, path string, show func(in
 	}
 	defer body.Close()
 	for lines := json.NewDecoder(body); !last.Done; silence.Reset(verifySilence) {
-		var next server.VerifyProgress
+		var next admin.VerifyProgress
 		if err := lines.Decode(&next); err != nil {
 			return last, cmp.Or(context.Cause(ctx), err)
 		}
@@ -203,11 +203,11 @@ func followVerification(ctx context.Context, endpoint, path string, show func(in
 
 // awaitFindings returns the findings in the status that are new or not repaired. It waits for a
 // node that restarts, and stops at the first new finding or after the given number of answers.
-func awaitFindings(ctx context.Context, endpoint string, before status.Status, attempts int) []checkresult.Finding {
+func awaitFindings(ctx context.Context, endpoint string, before status.Status, attempts int) []finding.Finding {
 	ctx, cancel := context.WithTimeout(ctx, verifySilence)
 	defer cancel()
 	known := findingsOf(before)
-	isNew := func(f checkresult.Finding) bool { return !containsFinding(known, f) }
+	isNew := func(f finding.Finding) bool { return !containsFinding(known, f) }
 	found := slices.Clone(known)
 	for ctx.Err() == nil {
 		if s, err := ask(ctx, endpoint); err == nil {
@@ -216,12 +216,12 @@ func awaitFindings(ctx context.Context, endpoint string, before status.Status, a
 				break
 			}
 		}
-		duty.Sleep(ctx, time.Second)
+		loop.Sleep(ctx, time.Second)
 	}
-	return slices.DeleteFunc(found, func(f checkresult.Finding) bool { return f.State == checkresult.Repaired && !isNew(f) })
+	return slices.DeleteFunc(found, func(f finding.Finding) bool { return f.State == finding.Repaired && !isNew(f) })
 }
 
-func findingsOf(s status.Status) (all []checkresult.Finding) {
+func findingsOf(s status.Status) (all []finding.Finding) {
 	for _, n := range allNodes(s) {
 		all = append(all, n.Integrity.Findings...)
 	}
@@ -229,8 +229,8 @@ func findingsOf(s status.Status) (all []checkresult.Finding) {
 }
 
 // containsFinding ignores what changes during a repair.
-func containsFinding(list []checkresult.Finding, f checkresult.Finding) bool {
-	return slices.ContainsFunc(list, func(o checkresult.Finding) bool {
+func containsFinding(list []finding.Finding, f finding.Finding) bool {
+	return slices.ContainsFunc(list, func(o finding.Finding) bool {
 		return o.Time.Equal(f.Time) && o.Kind == f.Kind && o.Node == f.Node && o.File == f.File && o.Group == f.Group
 	})
 }

@@ -15,18 +15,18 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/checkresult"
-	"github.com/roundtabledb/roundtable/cluster/integrity"
-	"github.com/roundtabledb/roundtable/cluster/status"
-	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
+	"github.com/roundtabledb/roundtable/cluster/membership/finding"
+	"github.com/roundtabledb/roundtable/cluster/membership/status"
+	"github.com/roundtabledb/roundtable/cluster/repair/integrity"
+	"github.com/roundtabledb/roundtable/region/admin"
 	"github.com/roundtabledb/roundtable/region/process"
-	"github.com/roundtabledb/roundtable/region/server"
+	regionstatus "github.com/roundtabledb/roundtable/region/service/status"
 )
 
 var (
 	foundAt     = time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC)
-	oldFinding  = checkresult.Finding{Time: foundAt, Kind: checkresult.DivergentPeer, State: checkresult.Repaired, Node: "b", Group: 7, Detail: "outvoted"}
-	lastCopyBad = checkresult.Finding{Time: foundAt, Kind: checkresult.DamagedFile, State: checkresult.Blocked, Node: "a", File: "1.sst", Detail: "bad checksum", Remedy: "restore a backup"}
+	oldFinding  = finding.Finding{Time: foundAt, Kind: finding.DivergentPeer, State: finding.Repaired, Node: "b", Group: 7, Detail: "outvoted"}
+	lastCopyBad = finding.Finding{Time: foundAt, Kind: finding.DamagedFile, State: finding.Blocked, Node: "a", File: "1.sst", Detail: "bad checksum", Remedy: "restore a backup"}
 )
 
 func runVerify(t *testing.T, args ...string) (string, error) {
@@ -45,7 +45,7 @@ func TestVerifyReportsEveryOutcome(t *testing.T) {
 	const counts = "scrubbed 3 of 3 nodes (0.0 MiB), compared 4 of 4 partitions"
 	const damage = "\nFinding: damaged file 1.sst on node a (blocked): bad checksum\n  restore a backup\n"
 	for name, c := range map[string]struct {
-		edit        func(*server.VerifyProgress)
+		edit        func(*admin.VerifyProgress)
 		refusal     int
 		restarts    bool
 		flag        string
@@ -53,9 +53,9 @@ func TestVerifyReportsEveryOutcome(t *testing.T) {
 	}{
 		"intact":    {output: counts + ": no findings\n"},
 		"json":      {flag: "--json", output: "{\n  \"ok\": true,\n  \"complete\": true,\n  \"nodes\": 3,"},
-		"finding":   {edit: func(p *server.VerifyProgress) { p.Findings = []checkresult.Finding{lastCopyBad} }, output: counts + damage, err: "found damage"},
-		"unchecked": {edit: func(p *server.VerifyProgress) { p.Unchecked = []string{"node c"} }, output: counts + "\nNot checked: node c\n", err: "could not check"},
-		"short":     {edit: func(p *server.VerifyProgress) { p.GroupsCompared-- }, flag: "--json", output: "{\n  \"ok\": false,\n  \"complete\": false", err: "could not check"},
+		"finding":   {edit: func(p *admin.VerifyProgress) { p.Findings = []finding.Finding{lastCopyBad} }, output: counts + damage, err: "found damage"},
+		"unchecked": {edit: func(p *admin.VerifyProgress) { p.Unchecked = []string{"node c"} }, output: counts + "\nNot checked: node c\n", err: "could not check"},
+		"short":     {edit: func(p *admin.VerifyProgress) { p.GroupsCompared-- }, flag: "--json", output: "{\n  \"ok\": false,\n  \"complete\": false", err: "could not check"},
 		"restart":   {restarts: true, output: counts + damage + "Not checked: the rest: lost the connection to node a", err: "found damage"},
 		"waiting":   {restarts: true, refusal: http.StatusServiceUnavailable, output: "scrubbed 0 of 0 nodes (0.0 MiB)" + damage + "Not checked: everything: no", err: "found damage"},
 		"refused":   {refusal: http.StatusBadRequest, err: "no"},
@@ -67,7 +67,7 @@ func TestVerifyReportsEveryOutcome(t *testing.T) {
 		var called atomic.Bool
 		mux := http.NewServeMux()
 		mux.HandleFunc("GET /status", func(w http.ResponseWriter, _ *http.Request) {
-			findings := []checkresult.Finding{oldFinding}
+			findings := []finding.Finding{oldFinding}
 			if c.restarts && called.Load() {
 				findings = append(findings, lastCopyBad)
 			}
@@ -81,7 +81,7 @@ func TestVerifyReportsEveryOutcome(t *testing.T) {
 				http.Error(w, "no", c.refusal)
 				return
 			}
-			p := server.VerifyProgress{Verification: integrity.Verification{Nodes: 3, NodesScrubbed: 3, Groups: 4, GroupsCompared: 4}, Done: !c.restarts}
+			p := admin.VerifyProgress{Verification: integrity.Verification{Nodes: 3, NodesScrubbed: 3, Groups: 4, GroupsCompared: 4}, Done: !c.restarts}
 			if c.edit != nil {
 				c.edit(&p)
 			}
@@ -147,7 +147,7 @@ func TestStatusShowsIntegrity(t *testing.T) {
 			Code: "repair_blocked", Severity: "critical", Message: "damaged file 1.sst on node a (blocked)", Detail: "bad checksum", Remedy: "restore a backup.",
 		}},
 		Nodes: []status.Node{
-			{ID: "a", Reachable: true, Integrity: status.Integrity{Findings: []checkresult.Finding{oldFinding, lastCopyBad}}},
+			{ID: "a", Reachable: true, Integrity: status.Integrity{Findings: []finding.Finding{oldFinding, lastCopyBad}}},
 			{ID: "b", Reachable: true, Disk: status.Disk{Slow: true, SyncMillis: 1200}},
 		},
 		StrongClusters: []status.Cluster{{Nodes: []status.Node{{ID: "a@eu", Integrity: status.Integrity{

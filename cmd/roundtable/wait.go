@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 )
@@ -128,7 +128,7 @@ func (w *waiter) wait(cmd *cobra.Command, result any, next func(query url.Values
 			return fmt.Errorf("%w: %w", errOutcomeUnknown, operations.Explain(err))
 		}
 		causes := "\n  " + strings.ReplaceAll(operations.Explain(err).Error(), "\n", "\n  ")
-		if !time.Now().Before(deadline) || !duty.Sleep(ctx, connectPoll) {
+		if !time.Now().Before(deadline) || !loop.Sleep(ctx, connectPoll) {
 			return fmt.Errorf("%w for:%s", errStillWaiting, causes)
 		}
 		if causes != told {

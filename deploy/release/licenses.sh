@@ -18,7 +18,7 @@ done
 
 # The caller may be compiling for another platform.
 notices=$(GOOS=$(go env GOHOSTOS) GOARCH=$(go env GOHOSTARCH) \
-  go -C "$root" run -buildvcs=false -trimpath ./deploy/release/pack notices region/console/static/vendor "${binaries[@]}")
+  go -C "$root" run -buildvcs=false -trimpath ./deploy/release/pack notices region/admin/console/static/vendor "${binaries[@]}")
 mkdir -p "$folder"
 printf '%s\n' "$notices" >"$folder/THIRD_PARTY_NOTICES"
 install -m 644 "$root/LICENSE" "$folder"

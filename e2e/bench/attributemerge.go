@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/bench"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cmd/tools/bench"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 	"github.com/roundtabledb/roundtable/e2e/bench/peer"
@@ -180,9 +180,9 @@ func (w *world) sampleUpdates(ctx context.Context, workload mergeWorkload, d tim
 func (w *world) awaitReplicated(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, drainPatience)
 	defer cancel()
-	duty.Sleep(ctx, 250*time.Millisecond)
+	loop.Sleep(ctx, 250*time.Millisecond)
 	for _, r := range w.regions {
-		err := duty.Poll(ctx, 250*time.Millisecond, func() (bool, error) {
+		err := loop.Poll(ctx, 250*time.Millisecond, func() (bool, error) {
 			s, err := r.Nodes[0].Status(ctx)
 			var pending uint64
 			for _, link := range s.Replication {

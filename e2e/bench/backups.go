@@ -12,7 +12,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 )
 
@@ -126,7 +126,7 @@ func (l *lab) runBulk(ctx context.Context, count int, results bulkResults) error
 }
 
 func (r *bulkRun) measure(ctx context.Context, name string, run func(context.Context) error, results bulkResults) error {
-	duty.Sleep(ctx, jobPause)
+	loop.Sleep(ctx, jobPause)
 	watch, begin := watchMemory(ctx, r.processes), time.Now()
 	err := run(ctx)
 	took, peak := time.Since(begin), watch()

@@ -15,7 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 	"github.com/roundtabledb/roundtable/e2e/bench/peer"
@@ -135,9 +135,9 @@ func (t *loadedRegion) freezeAtHalfLoad(ctx context.Context, capacity float64, d
 	var fault sync.WaitGroup
 	var faultErr error
 	fault.Go(func() {
-		duty.Sleep(ctx, d/3)
+		loop.Sleep(ctx, d/3)
 		faultErr = frozen.Pause()
-		duty.Sleep(ctx, d/3)
+		loop.Sleep(ctx, d/3)
 		faultErr = errors.Join(faultErr, frozen.Resume())
 	})
 	err := t.lab.offerPatiently(ctx, "failover", capacity/2, d, t.nodes.Nodes[:last], t.clients)

@@ -17,8 +17,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/bench/wire"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cmd/tools/bench/wire"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/peer"
 )
@@ -130,7 +130,7 @@ func (r *diskRun) measureBusy(ctx context.Context) error {
 	r.startClients(all, func(n int, c *wire.Client) (err error) {
 		// The clients write at the same moments, because batches need less CPU time.
 		for due := begin; err == nil && time.Since(begin) < d; due = due.Add(interval) {
-			duty.Sleep(ctx, time.Until(due))
+			loop.Sleep(ctx, time.Until(due))
 			row := rand.IntN(len(r.sizes) / diskClients)
 			size := []int{diskLargeValue, diskSmallValue, diskSmallValue}[(row+n)%3]
 			if rand.Float64() >= overwriteShare {
@@ -200,7 +200,7 @@ func (r *diskRun) write(ctx context.Context, c *wire.Client, key, valueBytes int
 
 // watch takes a sample every second for d, and at least three.
 func (r *diskRun) watch(ctx context.Context, phase string, d time.Duration) (samples []diskSample, err error) {
-	for end := time.Now().Add(d); (len(samples) < 3 || time.Now().Before(end)) && duty.Sleep(ctx, time.Second); {
+	for end := time.Now().Add(d); (len(samples) < 3 || time.Now().Before(end)) && loop.Sleep(ctx, time.Second); {
 		var fullest diskSample
 		var nodes []string
 		for _, n := range r.nodes.Nodes {

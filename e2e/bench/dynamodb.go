@@ -15,9 +15,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/bench"
-	"github.com/roundtabledb/roundtable/cmd/bench/workload"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cmd/tools/bench"
+	"github.com/roundtabledb/roundtable/cmd/tools/bench/workload"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 	"github.com/roundtabledb/roundtable/e2e/bench/peer"
 	"github.com/roundtabledb/roundtable/e2e/bench/server"
@@ -86,7 +86,7 @@ func (e *endpoints) awaitTable(ctx context.Context, name string) error {
 			if err == nil && out.Table.TableStatus == types.TableStatusActive {
 				break
 			}
-			if !duty.Sleep(ctx, 20*time.Millisecond) {
+			if !loop.Sleep(ctx, 20*time.Millisecond) {
 				return errors.Join(fmt.Errorf("%s: table %s does not become active", e.name, name), err)
 			}
 		}

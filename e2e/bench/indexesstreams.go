@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cmd/bench"
-	"github.com/roundtabledb/roundtable/cmd/bench/workload"
+	"github.com/roundtabledb/roundtable/cmd/tools/bench"
+	"github.com/roundtabledb/roundtable/cmd/tools/bench/workload"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 )

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 )
@@ -50,7 +50,7 @@ func (l *lab) indexLag(ctx context.Context, e endpoints) error {
 		seen := make([][]float64, indexProbers)
 		for i := range seen {
 			tasks.Go(func() (err error) {
-				duty.Sleep(ctx, l.warmUp)
+				loop.Sleep(ctx, l.warmUp)
 				seen[i], err = probeIndex(ctx, e, i, time.Now().Add(l.duration))
 				return err
 			})
@@ -104,7 +104,7 @@ func probeIndex(ctx context.Context, e endpoints, n int, end time.Time) (lags []
 		written := time.Now()
 		query := fmt.Appendf(nil, `{"TableName":%q,"IndexName":"GSI","KeyConditionExpression":"g = :k","ExpressionAttributeValues":{":k":{"S":%q}}}`, table, key)
 		for found := false; !found; {
-			if !duty.Sleep(ctx, 2*time.Millisecond) || time.Since(written) > time.Minute {
+			if !loop.Sleep(ctx, 2*time.Millisecond) || time.Since(written) > time.Minute {
 				return nil, fmt.Errorf("%s has not reached the index", key)
 			}
 			answer, err := client.Call(ctx, "Query", query)

@@ -13,7 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 	"github.com/roundtabledb/roundtable/e2e/bench/server"
@@ -146,7 +146,7 @@ func (r *backgroundRun) measure(ctx context.Context, name string) error {
 
 // await polls rarely, so that it adds little to the load.
 func (r *backgroundRun) await(ctx context.Context, what string, done func() (bool, error)) error {
-	err := duty.Poll(ctx, time.Second, func() (bool, error) {
+	err := loop.Poll(ctx, time.Second, func() (bool, error) {
 		r.lab.progress.tick("wait for %s", what)
 		return done()
 	})
@@ -248,7 +248,7 @@ func (w *world) awaitSameCount(ctx context.Context) error {
 		if items[0] == items[1] {
 			return nil
 		}
-		if time.Since(begin) > time.Minute || !duty.Sleep(ctx, 250*time.Millisecond) {
+		if time.Since(begin) > time.Minute || !loop.Sleep(ctx, 250*time.Millisecond) {
 			return fmt.Errorf("the regions hold %d and %d items", items[0], items[1])
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 	"github.com/roundtabledb/roundtable/e2e/bench/server"
@@ -209,7 +209,7 @@ func (l *lab) compareWithPITR(ctx context.Context) error {
 	with.name, without.name = "with PITR", "without PITR"
 	name := fmt.Sprintf("YCSB A at %d op/s with PITR", pitrRate)
 	taken, err := l.alternate(ctx, name, []system{with, without}, func(s system) (load.Sample, error) {
-		defer duty.Sleep(ctx, lastUploads)
+		defer loop.Sleep(ctx, lastUploads)
 		return l.scheduled(ctx, s, pitrRate, d)
 	})
 	if err != nil {

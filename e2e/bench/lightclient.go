@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 	"github.com/roundtabledb/roundtable/e2e/bench/peer"
 )
@@ -122,9 +122,9 @@ func runLightClient(ctx context.Context) error {
 			rate = healthCheckRate
 		}
 		operations.Go(func() {
-			duty.Sleep(ctx, time.Duration(i)*time.Second/lightTableRate/2) // reads and writes alternate
+			loop.Sleep(ctx, time.Duration(i)*time.Second/lightTableRate/2) // reads and writes alternate
 			stop := steadily(ctx, rate, 8*len(o.API), open)
-			duty.Sleep(ctx, o.Duration)
+			loop.Sleep(ctx, o.Duration)
 			s := stop()
 			results[i] = lightResult{s.P50, s.P99, s.Errors, fmt.Sprint(s.First)}
 		})

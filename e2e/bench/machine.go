@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/e2e/bench/server"
 )
 
@@ -99,7 +99,7 @@ func watchMemoryEvery(ctx context.Context, processes []int, interval time.Durati
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for running := true; running; {
-			running = duty.Sleep(ctx, interval) // the last sample is taken at the end
+			running = loop.Sleep(ctx, interval) // the last sample is taken at the end
 			m, err := mostMemory(processes)
 			if err != nil {
 				return // a process that has ended is missed elsewhere

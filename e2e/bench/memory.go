@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/server"
 )
@@ -59,7 +59,7 @@ func (l *lab) devMemory(ctx context.Context) error {
 		if err := dev.createTable(ctx, table); err != nil {
 			return err
 		}
-		duty.Sleep(ctx, idleTime)
+		loop.Sleep(ctx, idleTime)
 		m, err := server.MemoryOf(p.ID())
 		if err != nil {
 			return err
@@ -94,7 +94,7 @@ func (l *lab) idleMemory(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		duty.Sleep(ctx, idleTime)
+		loop.Sleep(ctx, idleTime)
 		worst, err := mostMemory(e.processes)
 		if err != nil {
 			return err

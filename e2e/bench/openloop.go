@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/roundtabledb/roundtable/cmd/bench/wire"
+	"github.com/roundtabledb/roundtable/cmd/tools/bench/wire"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cmd/bench/wire"
+	"github.com/roundtabledb/roundtable/cmd/tools/bench/wire"
 )
 
 type senderFunc func(context.Context) error

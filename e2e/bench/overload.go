@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/bench"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cmd/tools/bench"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 	"github.com/roundtabledb/roundtable/e2e/bench/server"
@@ -160,13 +160,13 @@ func (t *loadedRegion) overload(ctx context.Context, name string, o *offeredLoad
 	var printer sync.WaitGroup
 	printer.Go(func() {
 		const seconds = 5
-		for last := int64(0); duty.Sleep(running, seconds*time.Second); last = o.succeeded.Load() {
+		for last := int64(0); loop.Sleep(running, seconds*time.Second); last = o.succeeded.Load() {
 			l.progress.say("%d op/s succeed; so far %v", (o.succeeded.Load()-last)/seconds, o)
 		}
 	})
 	var first int64
 	printer.Go(func() {
-		duty.Sleep(running, d/2)
+		loop.Sleep(running, d/2)
 		first = o.succeeded.Load()
 	})
 	client, servers := bench.CPU(os.Getpid()), bench.CPU(t.processes...)
@@ -231,7 +231,7 @@ func (t *loadedRegion) measureOverload(ctx context.Context, c overloadCase, befo
 	defer l.profile(ctx, t.nodes, name, d)()
 	recovered := time.Now().Add(d + recoveryTime)
 	halves := t.overload(ctx, name, o, d)
-	duty.Sleep(ctx, time.Until(recovered))
+	loop.Sleep(ctx, time.Until(recovered))
 	l.reportLatency(name+": 5 s after the load", normal(), "before it", usual, normalLatency)
 	failures, all, err := t.elections(ctx)
 	if err != nil {

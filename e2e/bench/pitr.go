@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 )
@@ -105,7 +105,7 @@ func (l *lab) putWindows(ctx context.Context, e endpoints, rate float64, task fu
 	var background errgroup.Group
 	background.Go(func() error {
 		defer complete()
-		duty.Sleep(ctx, l.warmUp)
+		loop.Sleep(ctx, l.warmUp)
 		return task()
 	})
 	for err == nil && (running.Err() == nil || len(windows) == 0) {

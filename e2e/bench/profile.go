@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/e2e/bench/server"
 )
 
@@ -19,7 +19,7 @@ func (l *lab) profile(ctx context.Context, r *server.Region, name string, d time
 	var downloads sync.WaitGroup
 	save := func(kind, route string, after time.Duration) {
 		file := filepath.Join(l.settings.profiles, fmt.Sprintf("%s-%s.%s.pb.gz", l.benchmark, name, kind))
-		if duty.Sleep(ctx, after) {
+		if loop.Sleep(ctx, after) {
 			if err := download(ctx, r.Nodes[0], "/debug/pprof/"+route, file); err != nil {
 				l.progress.print("%s was not written: %v", file, err)
 			}

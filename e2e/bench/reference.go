@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/server"
 )
@@ -121,7 +121,7 @@ func (r *reference) awaitCaughtUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, copyTimeout)
 	defer cancel()
 	var unsafe error
-	err := duty.Poll(ctx, time.Second, func() (bool, error) {
+	err := loop.Poll(ctx, time.Second, func() (bool, error) {
 		r.lab.progress.tick("%s: wait until all nodes have caught up", r.name)
 		unsafe = r.deployment.Command(ctx, "node", "safe-to-stop", server.NodeID(0))
 		return unsafe == nil, r.nodes.Ended()

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cmd/bench/chart"
+	"github.com/roundtabledb/roundtable/cmd/tools/bench/chart"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 )

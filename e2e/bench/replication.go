@@ -10,7 +10,7 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 )
@@ -138,7 +138,7 @@ func (w *world) probe(ctx context.Context) func() (*hdrhistogram.Histogram, erro
 				}
 				mu.Unlock()
 				if err != nil {
-					duty.Sleep(ctx, 100*time.Millisecond)
+					loop.Sleep(ctx, 100*time.Millisecond)
 				}
 			}
 		})
@@ -155,7 +155,7 @@ func follow(ctx context.Context, from, at *items, key string) (time.Duration, er
 		return 0, err
 	}
 	begin := time.Now()
-	duty.Sleep(ctx, wanDelay*3/4) // it cannot be there yet
+	loop.Sleep(ctx, wanDelay*3/4) // it cannot be there yet
 	for {
 		value, err := at.get(ctx, key)
 		if err == nil && value != "" {
@@ -164,7 +164,7 @@ func follow(ctx context.Context, from, at *items, key string) (time.Duration, er
 		if time.Since(begin) > time.Minute {
 			return 0, errors.Join(fmt.Errorf("%s is not there after a minute", key), err)
 		}
-		if !duty.Sleep(ctx, time.Millisecond) {
+		if !loop.Sleep(ctx, time.Millisecond) {
 			return 0, ctx.Err()
 		}
 	}
@@ -209,7 +209,7 @@ func (w *world) awaitPending(ctx context.Context, l *lab, region string) error {
 			}
 		}
 		l.progress.tick("wait until %s has %d changes more", region, n)
-		if !duty.Sleep(ctx, 100*time.Millisecond) {
+		if !loop.Sleep(ctx, 100*time.Millisecond) {
 			return errors.Join(fmt.Errorf("%s does not catch up: %d changes are pending", region, n), err)
 		}
 	}

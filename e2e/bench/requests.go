@@ -14,8 +14,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/bench/wire"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cmd/tools/bench/wire"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 	"github.com/roundtabledb/roundtable/e2e/bench/peer"
 )
@@ -187,7 +187,7 @@ func writeBatch(ctx context.Context, c *wire.Client, table string, from, to int,
 			}
 			err = errors.New("some items were not written")
 		}
-		if !duty.Sleep(ctx, 20*time.Millisecond<<attempt) {
+		if !loop.Sleep(ctx, 20*time.Millisecond<<attempt) {
 			return ctx.Err()
 		}
 	}

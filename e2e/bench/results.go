@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/roundtabledb/roundtable/cmd/bench/chart"
+	"github.com/roundtabledb/roundtable/cmd/tools/bench/chart"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 )

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/roundtabledb/roundtable/cmd/bench"
+	"github.com/roundtabledb/roundtable/cmd/tools/bench"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 )

@@ -10,8 +10,8 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/bench"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cmd/tools/bench"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 )
@@ -75,7 +75,7 @@ const scheduledClients = 256
 
 // atRate measures requests on a fixed schedule. The sample has the rate that was achieved.
 func atRate(ctx context.Context, rate float64, d time.Duration, servers []int, open func(int) (load.Client, error)) load.Sample {
-	return atRateDuring(ctx, rate, servers, open, func() { duty.Sleep(ctx, d) })
+	return atRateDuring(ctx, rate, servers, open, func() { loop.Sleep(ctx, d) })
 }
 
 // atRateDuring is atRate until work returns.
@@ -106,7 +106,7 @@ func steadily(ctx context.Context, rate float64, concurrency int, open func(int)
 			for running.Err() == nil {
 				due := begin.Add(time.Duration(float64(scheduled.Add(1)) / rate * float64(time.Second)))
 				if early := time.Until(due); early > 0 {
-					if !duty.Sleep(running, early) {
+					if !loop.Sleep(running, early) {
 						return
 					}
 					due = time.Now() // a late timer is not the server's latency
@@ -135,7 +135,7 @@ func openLoop(ctx context.Context, rate int, duration time.Duration, request fun
 	begin := time.Now()
 	for i := range latencies {
 		due := begin.Add(time.Duration(i) * interval)
-		duty.Sleep(ctx, time.Until(due))
+		loop.Sleep(ctx, time.Until(due))
 		requests.Go(func() {
 			errs[i] = request(strconv.Itoa(i % failoverKeys))
 			latencies[i] = time.Since(due).Seconds() * 1e3

@@ -15,7 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 )
 
@@ -186,7 +186,7 @@ func (w *strongWorld) failovers(ctx context.Context, l *lab, lost role) error {
 
 // failover loses a region, measures how long the others cannot write, and brings the region back.
 func (w *strongWorld) failover(ctx context.Context, r role, kill bool) (time.Duration, error) {
-	duty.Sleep(ctx, rejoinTime)
+	loop.Sleep(ctx, rejoinTime)
 	lost, err := w.find(ctx, r)
 	if err != nil {
 		return 0, err

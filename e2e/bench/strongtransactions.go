@@ -19,7 +19,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 )
 
@@ -147,7 +147,7 @@ func (w *transactionWorld) whileLeading(ctx context.Context, f func() error) err
 	var before map[cluster.GroupID]uint64
 	err := retry(ctx, func() error {
 		_, err := openLoop(ctx, attractRate, attractTime, func(key string) error {
-			return cmp.Or(duty.Map(itemPair("attract-"+key, strongTables), func(i tableItem) error { return i.put(ctx, w.coordinator) })...)
+			return cmp.Or(loop.Map(itemPair("attract-"+key, strongTables), func(i tableItem) error { return i.put(ctx, w.coordinator) })...)
 		})
 		if err == nil {
 			before, err = w.terms(ctx)
@@ -240,7 +240,7 @@ func (w *transactionWorld) killCoordinator(ctx context.Context) (items []tableIt
 				}
 			})
 			// Staggered clients are in different phases of their commits.
-			duty.Sleep(ctx, lockingTime/lockingClients)
+			loop.Sleep(ctx, lockingTime/lockingClients)
 		}
 		return nil
 	})
@@ -255,7 +255,7 @@ func (w *transactionWorld) killCoordinator(ctx context.Context) (items []tableIt
 // lock, which only the lost region can have left.
 func (w *transactionWorld) overwrite(ctx context.Context, items []tableItem) (int64, error) {
 	var locked atomic.Int64
-	errs := duty.Map(items, func(i tableItem) error {
+	errs := loop.Map(items, func(i tableItem) error {
 		count := sync.OnceFunc(func() { locked.Add(1) })
 		return retry(ctx, func() error {
 			err := i.put(ctx, w.survivor)

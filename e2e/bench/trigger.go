@@ -16,11 +16,11 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
-	"github.com/roundtabledb/roundtable/region/lambda"
+	"github.com/roundtabledb/roundtable/region/destination/trigger"
 )
 
 // trigger-latency: at half load, a trigger with the default settings invokes its function within 50 ms of a
@@ -69,7 +69,7 @@ func measureTriggerLatency(ctx context.Context, l *lab) error {
 		var acknowledged map[string]time.Time
 		var probe errgroup.Group
 		probe.Go(func() (err error) {
-			duty.Sleep(ctx, l.warmUp)
+			loop.Sleep(ctx, l.warmUp)
 			acknowledged, err = writeProbes(ctx, e, round, time.Now().Add(l.duration))
 			return err
 		})
@@ -95,9 +95,9 @@ func createTrigger(ctx context.Context, e endpoints) error {
 	if err := errors.Join(err, e.awaitTable(ctx, table)); err != nil {
 		return err
 	}
-	in := lambda.OperatorCreate{Table: table, StartingPosition: "LATEST", Parameters: lambda.Parameters{FunctionName: aws.String("probed")}}
+	in := trigger.OperatorCreate{Table: table, StartingPosition: "LATEST", Parameters: trigger.Parameters{FunctionName: aws.String("probed")}}
 	return retry(ctx, func() error {
-		return operations.Send(ctx, http.MethodPost, e.nodes.Nodes[0].Operations, "/triggers", in, &lambda.Description{})
+		return operations.Send(ctx, http.MethodPost, e.nodes.Nodes[0].Operations, "/triggers", in, &trigger.Description{})
 	})
 }
 
@@ -115,7 +115,7 @@ func writeProbes(ctx context.Context, e endpoints, round int, end time.Time) (ma
 			return nil, err
 		}
 		acknowledged[key] = time.Now()
-		duty.Sleep(ctx, triggerProbeInterval)
+		loop.Sleep(ctx, triggerProbeInterval)
 	}
 	return acknowledged, nil
 }

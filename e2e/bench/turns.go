@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 )
 
@@ -114,7 +114,7 @@ func (l *lab) scheduledDuring(ctx context.Context, s system, rate float64, work 
 func (l *lab) scheduled(ctx context.Context, s system, rate float64, d time.Duration) (load.Sample, error) {
 	before := s.sstables()
 	defer s.profile(ctx, l, "latency", d)()
-	sample, err := l.scheduledDuring(ctx, s, rate, func() error { duty.Sleep(ctx, d); return nil })
+	sample, err := l.scheduledDuring(ctx, s, rate, func() error { loop.Sleep(ctx, d); return nil })
 	if after := s.sstables(); len(before) > 0 {
 		replaced := slices.DeleteFunc(before, func(file string) bool { return slices.Contains(after, file) })
 		l.progress.print("%s: compactions replaced %d SSTables", s.name, len(replaced))

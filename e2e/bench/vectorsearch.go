@@ -16,9 +16,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/bench"
-	"github.com/roundtabledb/roundtable/cmd/bench/wire"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cmd/tools/bench"
+	"github.com/roundtabledb/roundtable/cmd/tools/bench/wire"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 	"github.com/roundtabledb/roundtable/e2e/bench/server"
@@ -210,7 +210,7 @@ func (r *vectorRun) addIndex(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return duty.Poll(ctx, 250*time.Millisecond, func() (bool, error) {
+	return loop.Poll(ctx, 250*time.Millisecond, func() (bool, error) {
 		out, err := c.DescribeTable(ctx, &dynamodb.DescribeTableInput{TableName: aws.String(table)})
 		return err == nil && len(out.Table.VectorIndexes) == 1 && out.Table.VectorIndexes[0].IndexStatus == types.IndexStatusActive, err
 	})
@@ -220,7 +220,7 @@ func (r *vectorRun) addIndex(ctx context.Context) error {
 func (r *vectorRun) awaitIdle(ctx context.Context) error {
 	err := poll(ctx, func() (bool, error) {
 		before := bench.CPU(r.processes...)
-		duty.Sleep(ctx, time.Second)
+		loop.Sleep(ctx, time.Second)
 		return bench.CPU(r.processes...)-before < time.Second/10, nil
 	})
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/bench"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cmd/tools/bench"
 	"github.com/roundtabledb/roundtable/e2e/bench/server"
 )
 
@@ -20,13 +20,13 @@ func poll(ctx context.Context, done func() (bool, error)) error {
 	}
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	return duty.Poll(ctx, 25*time.Millisecond, done)
+	return loop.Poll(ctx, 25*time.Millisecond, done)
 }
 
 // retry calls f until it succeeds, for a minute at most.
 func retry(ctx context.Context, f func() error) error {
 	for begin := time.Now(); ; {
-		if err := f(); err == nil || time.Since(begin) > time.Minute || !duty.Sleep(ctx, 50*time.Millisecond) {
+		if err := f(); err == nil || time.Since(begin) > time.Minute || !loop.Sleep(ctx, 50*time.Millisecond) {
 			return err
 		}
 	}
@@ -38,7 +38,7 @@ func (e *endpoints) awaitIdle(ctx context.Context, l *lab) {
 	const idleShare = 0.3
 	for range 120 {
 		before := bench.CPU(e.processes...)
-		if !duty.Sleep(ctx, time.Second) || (bench.CPU(e.processes...)-before).Seconds() < idleShare {
+		if !loop.Sleep(ctx, time.Second) || (bench.CPU(e.processes...)-before).Seconds() < idleShare {
 			return
 		}
 		l.progress.tick("%s: wait for compactions", e.name)
@@ -71,7 +71,7 @@ func awaitLeaders(ctx context.Context, r *server.Region, groups int) error {
 		if err == nil && led >= groups {
 			return nil
 		}
-		if !duty.Sleep(ctx, time.Second) {
+		if !loop.Sleep(ctx, time.Second) {
 			return errors.Join(fmt.Errorf("%d of %d groups have a leader: %w", led, groups, ctx.Err()), err)
 		}
 	}

@@ -15,13 +15,13 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 	"github.com/roundtabledb/roundtable/e2e/bench/peer"
 	"github.com/roundtabledb/roundtable/e2e/destinations/servers"
-	"github.com/roundtabledb/roundtable/region/pipeline/warehouse"
+	"github.com/roundtabledb/roundtable/region/destination/zeroetl"
 )
 
 // warehouse-lag: at half load, PostgreSQL trails the table by less than 60 s.
@@ -79,7 +79,7 @@ func (l *lab) startWarehouseRun(ctx context.Context) (*warehouseRun, error) {
 
 // integrate creates an integration, and waits for its initial load.
 func (r *warehouseRun) integrate(ctx context.Context) error {
-	var d warehouse.Description
+	var d zeroetl.Description
 	node, path := r.nodes.Nodes[0].Operations, "/integrations/"+table
 	err := retry(ctx, func() error {
 		return operations.Read(ctx, http.MethodPost, node, path+"/create?warehouse=reports&source="+table, &d)
@@ -88,9 +88,9 @@ func (r *warehouseRun) integrate(ctx context.Context) error {
 		return err
 	}
 	err = poll(ctx, func() (bool, error) {
-		duty.Sleep(ctx, clockInterval)
+		loop.Sleep(ctx, clockInterval)
 		err := operations.Read(ctx, http.MethodGet, node, path, &d)
-		return d.State == warehouse.Active, err
+		return d.State == zeroetl.Active, err
 	})
 	if err != nil {
 		return fmt.Errorf("initial load: %w; the integration's last error: %q", err, d.LastError)
@@ -150,7 +150,7 @@ func measureWarehouseLag(ctx context.Context, l *lab) error {
 }
 
 // scheduledPuts writes random keys at a total rate, and catches up after a stall. The workloads of
-// cmd/bench would first write every key at full speed.
+// cmd/tools/bench would first write every key at full speed.
 func (r *warehouseRun) scheduledPuts(rate float64) func(int) (load.Client, error) {
 	open := r.callers(func(c *caller) (string, func([]byte) error) {
 		c.put(table, peer.Key(c.random.Uint64N(warehouseKeys)))
@@ -170,7 +170,7 @@ type scheduledClient struct {
 }
 
 func (c *scheduledClient) Do(ctx context.Context) error {
-	if !duty.Sleep(ctx, time.Until(c.next)) {
+	if !loop.Sleep(ctx, time.Until(c.next)) {
 		return ctx.Err()
 	}
 	c.next = c.next.Add(c.interval)
@@ -183,7 +183,7 @@ func (r *warehouseRun) probeLag(ctx, probing context.Context) (lags []float64, _
 	client := r.items(0)
 	// Until the item arrives, the lag is the age of its first write.
 	query := fmt.Sprintf(`SELECT coalesce(max(value->'v'->>'S'), '%d') FROM %s WHERE pk = 'clock'`, time.Now().UnixMilli(), table)
-	for ok := true; ok; ok = duty.Sleep(probing, clockInterval) {
+	for ok := true; ok; ok = loop.Sleep(probing, clockInterval) {
 		if err := client.put(ctx, "clock", fmt.Sprint(time.Now().UnixMilli())); err != nil {
 			return nil, err
 		}

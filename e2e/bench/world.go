@@ -10,7 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/e2e/bench/server"
 )
 
@@ -113,7 +113,7 @@ func (e *endpoints) awaitReplicas(ctx context.Context, table string, replicas in
 		if err == nil && out.Table.TableStatus == types.TableStatusActive && activeReplicas(out.Table) >= replicas {
 			return nil
 		}
-		if !duty.Sleep(ctx, 50*time.Millisecond) {
+		if !loop.Sleep(ctx, 50*time.Millisecond) {
 			return errors.Join(fmt.Errorf("%s: the replicas do not become active", e.name), err)
 		}
 	}

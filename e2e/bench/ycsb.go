@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 
-	"github.com/roundtabledb/roundtable/cmd/bench/workload"
+	"github.com/roundtabledb/roundtable/cmd/tools/bench/workload"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 	"github.com/roundtabledb/roundtable/e2e/bench/peer"
 )

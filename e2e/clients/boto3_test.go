@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cmd/local"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
 )
 
 // boto3 runs testdata/boto3_visit.py, which works on a table as Python programs

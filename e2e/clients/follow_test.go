@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/local"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
@@ -50,7 +50,7 @@ func (m migration) startWriters(table string) *writers {
 		{"DeleteItem", `{"TableName":%[1]q,"Key":{%[2]s}}`},
 	} {
 		wg.Go(func() {
-			for r := rand.New(rand.NewPCG(1, uint64(write[0][0]))); duty.Sleep(ctx, 20*time.Millisecond); {
+			for r := rand.New(rand.NewPCG(1, uint64(write[0][0]))); loop.Sleep(ctx, 20*time.Millisecond); {
 				key := fmt.Sprintf(`"id":{"S":"k%d"},"n":{"N":"1"}`, r.IntN(1+r.IntN(200)))
 				if status, body := m.call(write[0], fmt.Sprintf(write[1], table, key, w.count.Add(1))); status == http.StatusBadRequest {
 					m.Errorf("%s: %s", write[0], body)

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/roundtabledb/roundtable/region/awsjson"
-	"github.com/roundtabledb/roundtable/region/pipeline/format"
+	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
+	"github.com/roundtabledb/roundtable/region/transfer/format"
 	stored "github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/item/itemtest"
 )

@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cmd/local"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
 
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )

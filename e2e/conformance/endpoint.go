@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cmd/dynamo"
 )
 
@@ -105,7 +105,7 @@ func (e *Endpoint) await(ctx context.Context, t Table, want string) error {
 		if d.Table.TableStatus == want && (want != "" || status != http.StatusOK) {
 			return nil
 		}
-		if !duty.Sleep(ctx, 50*time.Millisecond) {
+		if !loop.Sleep(ctx, 50*time.Millisecond) {
 			return fmt.Errorf("table %s is %q: %w", t.Name, d.Table.TableStatus, ctx.Err())
 		}
 	}

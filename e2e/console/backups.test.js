@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { readdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { inputValue, parseInput } from "../../region/console/static/pages/backups/times.js";
+import { inputValue, parseInput } from "../../region/admin/console/static/pages/backups/times.js";
 import { clickUnanswered } from "./harness/lost-response.js";
 import { eventually, openPage, screenshots, startDev } from "./harness.js";
 

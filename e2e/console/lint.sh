@@ -9,7 +9,7 @@ if [ "${1:-}" = --write ]; then
   flags+=(--write)
   shift
 fi
-[ $# != 0 ] || set -- region/console/static e2e/console deploy/npm e2e/testkit/javascript
+[ $# != 0 ] || set -- region/admin/console/static e2e/console deploy/npm e2e/testkit/javascript
 
 status=0
 node_modules/.bin/biome check "${flags[@]}" "${@/#/$root/}" || status=1
@@ -19,7 +19,7 @@ vendor=$(mktemp -d)
 trap 'rm -rf "$vendor"' EXIT
 "$root/region/console/vendor.sh" "$vendor"
 if ! diff -rq "$vendor" "$root/region/console/static/vendor"; then
-  echo "the vendored libraries differ from the pinned packages: run region/console/vendor.sh"
+  echo "the vendored libraries differ from the pinned packages: run region/admin/console/vendor.sh"
   status=1
 fi
 exit $status

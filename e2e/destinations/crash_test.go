@@ -23,13 +23,13 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
-	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/cmd/operations"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
 	"github.com/roundtabledb/roundtable/e2e/destinations/servers"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/must"
-	"github.com/roundtabledb/roundtable/region/pipeline/warehouse"
+	"github.com/roundtabledb/roundtable/region/destination/zeroetl"
 )
 
 const (
@@ -128,7 +128,7 @@ func integrationRunner(t *testing.T, r *local.Region) *local.Node {
 	t.Helper()
 	i := -1
 	await(t, "a node to run the integration", func(ctx context.Context) (bool, error) {
-		var d warehouse.Description
+		var d zeroetl.Description
 		err := operations.Read(ctx, http.MethodGet, r.Nodes[0].Operations, "/integrations/"+ledgerTable, &d)
 		i = slices.IndexFunc(r.Nodes, func(n *local.Node) bool { return string(n.ID) == string(d.Node) })
 		return i >= 0, err

@@ -13,13 +13,13 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
-	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/cmd/operations"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
 	"github.com/roundtabledb/roundtable/e2e/destinations/servers"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/must"
-	"github.com/roundtabledb/roundtable/region/lambda"
+	"github.com/roundtabledb/roundtable/region/destination/trigger"
 )
 
 // The emulator answers a failed invocation with status 200, which must not count as a success.
@@ -42,7 +42,7 @@ func TestTriggerWithEmulator(t *testing.T) {
 		}})
 		must.Succeed(t, err)
 	}
-	trigger := func(args ...string) (d lambda.Description) {
+	run := func(args ...string) (d trigger.Description) {
 		out, err := roundtable(t, slices.Concat([]string{"trigger"}, args, []string{"--json", "--endpoint", region.Nodes[0].Operations})...)
 		if err != nil || json.Unmarshal([]byte(out), &d) != nil {
 			t.Fatalf("%v: %v\n%s", args, err, out)
@@ -51,12 +51,12 @@ func TestTriggerWithEmulator(t *testing.T) {
 	}
 
 	put("early", "")
-	id := trigger("create", "--table", "orders", "--function", servers.FunctionName, "--report-batch-item-failures").UUID
+	id := run("create", "--table", "orders", "--function", servers.FunctionName, "--report-batch-item-failures").UUID
 	// Each failure leaves the marked record and the one after it in the backlog.
 	awaitFailure := func(handled string, lastError string) {
 		t.Helper()
 		await(t, "the function has handled "+handled, func(ctx context.Context) (bool, error) {
-			var d lambda.Description
+			var d trigger.Description
 			if err := operations.Read(ctx, http.MethodGet, region.Nodes[0].Operations, "/triggers/"+id, &d); err != nil {
 				return false, err
 			}
@@ -85,12 +85,12 @@ func TestTriggerWithEmulator(t *testing.T) {
 	// The filter drops the broken record. The function then handles a part of the next batch.
 	put("rejected", servers.FailItem)
 	put("d", "")
-	trigger("update", id, "--filter", `{"dynamodb":{"Keys":{"pk":{"S":[{"anything-but":"broken"}]}}}}`)
+	run("update", id, "--filter", `{"dynamodb":{"Keys":{"pk":{"S":[{"anything-but":"broken"}]}}}}`)
 	awaitFailure("a b c", "batch item failures")
 
-	trigger("update", id, "--filter", `{"dynamodb":{"NewImage":{"fail":{"S":[""]}}}}`)
+	run("update", id, "--filter", `{"dynamodb":{"NewImage":{"fail":{"S":[""]}}}}`)
 	awaitKeys("a b c d")
-	if d := trigger("delete", id); d.State != "Deleting" {
+	if d := run("delete", id); d.State != "Deleting" {
 		t.Errorf("state after delete: %s", d.State)
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/roundtabledb/roundtable/e2e/must"
-	"github.com/roundtabledb/roundtable/region/awsjson"
-	"github.com/roundtabledb/roundtable/region/pipeline/warehouse/sqldb"
+	"github.com/roundtabledb/roundtable/region/destination/zeroetl/sqldb"
+	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )

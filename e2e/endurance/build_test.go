@@ -24,11 +24,11 @@ const (
 // shorter than a day, and all peers must agree on it, so both releases are compiled with these changes.
 var shortened = map[string][]string{
 	"storage/schema/retention.go": {"StreamRetention = 24 * 60 * 60 * 1000", fmt.Sprint("StreamRetention = ", retention.Milliseconds())},
-	"region/pipeline/backup/service.go": {
+	"region/backup/archiver/service.go": {
 		"day = 24 * time.Hour", fmt.Sprintf("day = time.Duration(%d)", retention),
 		"collectInterval = time.Minute, time.Hour", "collectInterval = time.Minute, time.Minute",
 	},
-	"region/pipeline/backup/verify.go": {"verifyInterval = 10 * time.Minute, 24 * time.Hour", "verifyInterval = time.Minute, 10 * time.Minute"},
+	"region/backup/archiver/verify.go": {"verifyInterval = 10 * time.Minute, 24 * time.Hour", "verifyInterval = time.Minute, 10 * time.Minute"},
 	// The store of a strong table would need most of the run to reach the garbage at which its value log is collected.
 	"storage/engine/options.go": {"= maxCached+1, 64<<20, 128<<20", "= maxCached+1, 16<<20, 32<<20"},
 	// A tombstone lives for four rounds.

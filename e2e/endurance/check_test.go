@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/chaos/check"
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
-	"github.com/roundtabledb/roundtable/cmd/local"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
 )
 
 // checkFullRun checks that the run has had its intended size, and that nothing has kept growing after the warm-up.
@@ -49,10 +49,10 @@ func (r *run) checkData() {
 	})
 	r.attempt("check the merged counters", r.load.merge.Check)
 	r.attempt("verify the files and peers", func(ctx context.Context) error {
-		return errors.Join(duty.Map(r.Regions, func(region *local.Region) error { return execute(ctx, region.Nodes[0], "verify") })...)
+		return errors.Join(loop.Map(r.Regions, func(region *local.Region) error { return execute(ctx, region.Nodes[0], "verify") })...)
 	})
 	r.attempt("compare the replicas, indexes, deliveries and restores", func(ctx context.Context) error {
-		return errors.Join(duty.Map(r.tables, func(t *table) error {
+		return errors.Join(loop.Map(r.tables, func(t *table) error {
 			if err := r.checkTable(ctx, t); err != nil {
 				return fmt.Errorf("table %s: %w", t.name, err)
 			}
@@ -60,7 +60,7 @@ func (r *run) checkData() {
 		})...)
 	})
 	r.attempt("check the metrics and the status", func(ctx context.Context) error {
-		errs := duty.Map(r.Regions, func(region *local.Region) error { return command(region.Nodes[0], "status", "--check")(ctx) })
+		errs := loop.Map(r.Regions, func(region *local.Region) error { return command(region.Nodes[0], "status", "--check")(ctx) })
 		return errors.Join(append(errs, r.sample(ctx))...)
 	})
 }

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
-	"github.com/roundtabledb/roundtable/cmd/local"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
 	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
@@ -106,7 +106,7 @@ func command(n *local.Node, args ...string) func(context.Context) error {
 // eventually repeats do until it succeeds. If ctx ends first, it returns the error of the last complete attempt.
 func eventually(ctx context.Context, do func() error) error {
 	err := do()
-	for err != nil && duty.Sleep(ctx, time.Second) {
+	for err != nil && loop.Sleep(ctx, time.Second) {
 		if next := do(); next == nil || ctx.Err() == nil {
 			err = next
 		}

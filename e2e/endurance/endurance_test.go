@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/chaos/fault"
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/fault"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
@@ -141,7 +141,7 @@ func (r *run) round(f timedFault) {
 	r.step(fmt.Sprintf("%s for %v", f.Name, f.lasts), func(ctx context.Context) error {
 		crowd := sdk.StartCrowd(ctx, r.Regions, crowdTable, fmt.Sprint("round-", r.rounds))
 		err := f.During(ctx, func() error {
-			duty.Sleep(ctx, f.lasts)
+			loop.Sleep(ctx, f.lasts)
 			return nil
 		})
 		if err == nil {
@@ -195,7 +195,7 @@ func (r *run) forceSnapshot() {
 		r.rounds++
 		r.step(fmt.Sprintf("kill %s for %v", n.Name(), outage), func(ctx context.Context) error {
 			err := fault.Kill(n).During(ctx, func() error {
-				duty.Sleep(ctx, outage)
+				loop.Sleep(ctx, outage)
 				return nil
 			})
 			return errors.Join(err, r.load.progress(ctx))

@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cmd/chaos/fault"
-	"github.com/roundtabledb/roundtable/cmd/chaos/partial"
-	"github.com/roundtabledb/roundtable/cmd/local"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/fault"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/partial"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
 )
 
 // Each pass through the faults has this many I/O errors and partial network failures.

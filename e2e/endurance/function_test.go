@@ -10,7 +10,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/roundtabledb/roundtable/cmd/chaos/check"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
 )
 
 // function is the destination of a trigger. It records the first delivery of each change.

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/bench/wire"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cmd/tools/bench/wire"
 )
 
 // storeClient is the only writer of its model's keys.
@@ -31,7 +31,7 @@ func (c *storeClient) call(ctx context.Context, operation, members string, into 
 			return json.Unmarshal(response, into)
 		}
 		c.run.noteRefusal(operation, err)
-		if time.Since(began) > stallTimeout || !duty.Sleep(ctx, 200*time.Millisecond) {
+		if time.Since(began) > stallTimeout || !loop.Sleep(ctx, 200*time.Millisecond) {
 			return fmt.Errorf("%s: %w", operation, err)
 		}
 	}
@@ -53,7 +53,7 @@ func (c *storeClient) grow(ctx context.Context, size int64) error {
 		} else {
 			c.run.unacknowledged.Add(1)
 			c.run.noteRefusal("BatchWriteItem", err)
-			if time.Since(acknowledged) > stallTimeout || !duty.Sleep(ctx, 200*time.Millisecond) {
+			if time.Since(acknowledged) > stallTimeout || !loop.Sleep(ctx, 200*time.Millisecond) {
 				return fmt.Errorf("no batch was acknowledged for %v: %w", time.Since(acknowledged), err)
 			}
 			// A crash is most likely to lose the last acknowledged writes.

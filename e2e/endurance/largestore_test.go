@@ -20,8 +20,8 @@ import (
 	"github.com/dgraph-io/badger/v4"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/bench/wire"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cmd/tools/bench/wire"
 	"github.com/roundtabledb/roundtable/e2e/bench/server"
 	"github.com/roundtabledb/roundtable/e2e/must"
 )
@@ -146,7 +146,7 @@ func (r *largeStore) supervise(ctx context.Context, phase string, fault, work fu
 		return work(working)
 	})
 	var err error
-	for logged := time.Now(); err == nil && duty.Sleep(working, 50*time.Millisecond); {
+	for logged := time.Now(); err == nil && loop.Sleep(working, 50*time.Millisecond); {
 		if m, err := server.MemoryOf(r.node.Processes()[0]); err == nil {
 			r.peakMemory = max(r.peakMemory, m.Anonymous)
 		}
@@ -196,7 +196,7 @@ func (r *largeStore) crash(ctx context.Context) error {
 		if err := r.node.Launch(); err != nil {
 			return err
 		}
-		duty.Sleep(ctx, time.Duration(r.random.IntN(2000))*time.Millisecond)
+		loop.Sleep(ctx, time.Duration(r.random.IntN(2000))*time.Millisecond)
 		if err := r.kill(); err != nil {
 			return err
 		}

@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic"
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
-	"github.com/roundtabledb/roundtable/cmd/local"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
 	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
@@ -93,7 +93,7 @@ func (l *load) stop() {
 
 // progress waits until every table has taken writes in every region, and the strong table transactions.
 func (l *load) progress(ctx context.Context) error {
-	errs := duty.Map(l.writers, func(w *writer) error {
+	errs := loop.Map(l.writers, func(w *writer) error {
 		before := w.batches.Load()
 		return local.Until(ctx, fmt.Sprintf("a write to %s in %s", w.table.name, local.Regions[w.region]), func(context.Context) (bool, error) {
 			return w.batches.Load() > before, nil

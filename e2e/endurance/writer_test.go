@@ -12,11 +12,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/chaos/check"
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic"
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
-	"github.com/roundtabledb/roundtable/cmd/local"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
 )
 
 const (
@@ -85,9 +85,9 @@ func (w *writer) fill(ctx context.Context) error {
 }
 
 func (w *writer) run(ctx context.Context) {
-	duty.Sleep(ctx, time.Duration(w.random.Int64N(int64(batchInterval))))
+	loop.Sleep(ctx, time.Duration(w.random.Int64N(int64(batchInterval))))
 	attempts := 0
-	for range duty.Ticks(ctx, batchInterval) {
+	for range loop.Ticks(ctx, batchInterval) {
 		var keys []string
 		if attempts%largeEvery == 0 {
 			keys = append(keys, w.key("large", w.random.IntN(largeItems)))

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/certs"
+	"github.com/roundtabledb/roundtable/cluster/transport/certs"
 )
 
 // Certificate is the certificate of a region's nodes. It is also valid for clients that connect over loopback.

@@ -1,4 +1,4 @@
-// Package harness ties what package cmd/local starts to a test: it is gone when the test
+// Package harness ties what package cmd/tools/local starts to a test: it is gone when the test
 // ends, and a process that ends without having been told to, or that panics, fails its
 // test and shows what it logged.
 //

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cmd/local"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
 )
 
 // New prepares a deployment that belongs to a test, and in which nothing runs yet.

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/roundtabledb/roundtable/cmd/local"
-	"github.com/roundtabledb/roundtable/region/server"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
+	"github.com/roundtabledb/roundtable/region/admin"
 )
 
 // TableCommand runs `roundtable table` of the binary under test against a node, and returns its output.
@@ -24,7 +24,7 @@ func TableCommand(ctx context.Context, n *local.Node, args ...string) ([]byte, e
 }
 
 // Partitions returns what `roundtable table partitions` lists.
-func Partitions(ctx context.Context, n *local.Node, table string) (list server.PartitionList, _ error) {
+func Partitions(ctx context.Context, n *local.Node, table string) (list admin.PartitionList, _ error) {
 	out, err := TableCommand(ctx, n, "partitions", table, "--json")
 	if err != nil {
 		return list, err

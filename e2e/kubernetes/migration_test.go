@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic/sdk"
 )
 
 // A region without mTLS and without a gossip key gets both while clients use it.

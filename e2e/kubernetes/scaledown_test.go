@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/roundtabledb/roundtable/cmd/local"
-	"github.com/roundtabledb/roundtable/region/opsguard"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
+	"github.com/roundtabledb/roundtable/region/auth/opsguard"
 )
 
 // The hook depends on what lookup finds, which helm template cannot be given.

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cmd/local"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
 )
 
 func TestRefusedSettings(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
-	"github.com/roundtabledb/roundtable/cmd/local"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
 )
 
 func TestClusterWideObjects(t *testing.T) {

@@ -15,13 +15,13 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/checkresult"
+	"github.com/roundtabledb/roundtable/cluster/membership/finding"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/cluster/recovery"
+	"github.com/roundtabledb/roundtable/cluster/repair/recovery"
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/process"
-	"github.com/roundtabledb/roundtable/replication/repair"
+	"github.com/roundtabledb/roundtable/replication/antientropy"
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/layout"
 )
@@ -120,7 +120,7 @@ func (s *singles) loseItems(region string, n int) {
 }
 
 func blocked(n *node.Node) bool {
-	return slices.ContainsFunc(n.Checker.Status().Findings, func(f checkresult.Finding) bool { return f.State == checkresult.Blocked })
+	return slices.ContainsFunc(n.Checker.Status().Findings, func(f finding.Finding) bool { return f.State == finding.Blocked })
 }
 
 func (s *singles) awaitBlocked() {
@@ -182,7 +182,7 @@ func TestAntiEntropyDoesNotCopyFromAnIncompletePeer(t *testing.T) {
 		s.loseItem()
 		s.loseItems("us", 2)
 		compare := func() string {
-			var v repair.Verified
+			var v antientropy.Verified
 			for err := error(nil); !v.Done; must.Succeed(s.t, err) {
 				v, err = s.eu.Replicator().Repairer().Verify(s.t.Context(), table, v.Run)
 			}

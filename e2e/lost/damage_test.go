@@ -15,12 +15,12 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
-	"github.com/roundtabledb/roundtable/cluster/checkresult"
-	"github.com/roundtabledb/roundtable/cluster/integrity"
+	"github.com/roundtabledb/roundtable/cluster/membership/finding"
+	"github.com/roundtabledb/roundtable/cluster/membership/status"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/cluster/status"
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
-	"github.com/roundtabledb/roundtable/cmd/local"
+	"github.com/roundtabledb/roundtable/cluster/repair/integrity"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/must"
 )
@@ -60,12 +60,12 @@ func (p *place) notReady(n *local.Node, reason string) {
 }
 
 // finding waits for a node's own finding about a file.
-func (p *place) finding(n *local.Node, file string, ok func(checkresult.Finding) bool) {
+func (p *place) finding(n *local.Node, file string, ok func(finding.Finding) bool) {
 	p.t.Helper()
 	must.Succeed(p.t, local.Until(p.ctx, n.Name()+" to report "+file, func(ctx context.Context) (bool, error) {
 		s, err := n.Status(ctx)
 		return slices.ContainsFunc(s.Nodes, func(s status.Node) bool {
-			return slices.ContainsFunc(s.Integrity.Findings, func(f checkresult.Finding) bool { return f.File == file && ok(f) })
+			return slices.ContainsFunc(s.Integrity.Findings, func(f finding.Finding) bool { return f.File == file && ok(f) })
 		}), err
 	}))
 }
@@ -87,7 +87,7 @@ func oneNodeDamaged(t *testing.T, p *place) {
 		t.Errorf("verify finds nothing:\n%s", said)
 	}
 	p.put(0, "second", 10)
-	p.finding(nodes[2], file, func(f checkresult.Finding) bool { return f.State == checkresult.Repaired }) // in the same process
+	p.finding(nodes[2], file, func(f finding.Finding) bool { return f.State == finding.Repaired }) // in the same process
 	must.Succeed(t, nodes[1].Process().Kill())
 	p.holds(20, nodes[0], nodes[2])
 }
@@ -123,12 +123,12 @@ func lastCopyDamaged(t *testing.T, p *place) {
 		_, err := client.Scan(ctx, &dynamodb.ScanInput{TableName: name})
 		return err != nil && strings.Contains(err.Error(), "the table's data is damaged"), err
 	}))
-	p.finding(n, file, func(f checkresult.Finding) bool {
-		return f.State == checkresult.Blocked && strings.Contains(f.Detail, table)
+	p.finding(n, file, func(f finding.Finding) bool {
+		return f.State == finding.Blocked && strings.Contains(f.Detail, table)
 	})
 	_, err = client.DeleteTable(p.ctx, &dynamodb.DeleteTableInput{TableName: name})
 	must.Succeed(t, err)
-	p.finding(n, file, func(f checkresult.Finding) bool { return f.State == checkresult.Repaired })
+	p.finding(n, file, func(f finding.Finding) bool { return f.State == finding.Repaired })
 	_, err = client.RestoreTableFromBackup(p.ctx, &dynamodb.RestoreTableFromBackupInput{TargetTableName: name, BackupArn: backup})
 	must.Succeed(t, err)
 	must.Succeed(t, local.Until(p.ctx, "the restore", func(ctx context.Context) (bool, error) {
@@ -146,8 +146,8 @@ func onlyNodeDamaged(t *testing.T, p *place) {
 	verify := harness.Run(t, "verify", "verify", "--endpoint", "http://"+n.Operations)
 	p.notReady(n, file+" is damaged, and cannot be repaired")
 	_ = verify.Kill() // it retries for a while, and may have ended
-	p.finding(n, file, func(f checkresult.Finding) bool {
-		return f.State == checkresult.Blocked && strings.Contains(f.Detail, table) && strings.Contains(f.Remedy, "roundtable backup restore")
+	p.finding(n, file, func(f finding.Finding) bool {
+		return f.State == finding.Blocked && strings.Contains(f.Detail, table) && strings.Contains(f.Remedy, "roundtable backup restore")
 	})
 	for _, path := range []string{"/healthz", "/metrics"} {
 		_, err := n.Ask(p.ctx, path)
@@ -235,7 +235,7 @@ func TestDamagedDevelopmentNode(t *testing.T) {
 func (w *world) repaired(what string, n func() *node.Node) {
 	w.t.Helper()
 	w.await("the repair of "+what, func() bool {
-		return n() != nil && slices.ContainsFunc(n().Checker.Status().Findings, func(f checkresult.Finding) bool { return f.State == checkresult.Repaired })
+		return n() != nil && slices.ContainsFunc(n().Checker.Status().Findings, func(f finding.Finding) bool { return f.State == finding.Repaired })
 	})
 }
 

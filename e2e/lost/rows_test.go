@@ -13,11 +13,11 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
-	"github.com/roundtabledb/roundtable/cmd/local"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/must"
-	"github.com/roundtabledb/roundtable/region/server"
+	"github.com/roundtabledb/roundtable/region/admin"
 )
 
 func nodeStops(_ *testing.T, p *place) {
@@ -81,7 +81,7 @@ func firstDiskBack(t *testing.T, p *place) {
 	p.start(nodes[1:]...)
 	must.Succeed(t, local.Until(p.ctx, "the region to have three copies", func(ctx context.Context) (bool, error) {
 		list, err := harness.Partitions(ctx, first, table)
-		if err != nil || slices.ContainsFunc(list.Partitions, func(p server.Partition) bool { return len(p.Nodes) < len(nodes) }) {
+		if err != nil || slices.ContainsFunc(list.Partitions, func(p admin.Partition) bool { return len(p.Nodes) < len(nodes) }) {
 			return false, err
 		}
 		out, healthy := p.run("status", "--endpoint", first.Operations, "--check")

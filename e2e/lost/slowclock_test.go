@@ -11,11 +11,11 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
-	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/service/objstore"
 	"github.com/roundtabledb/roundtable/replication"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
@@ -103,7 +103,7 @@ func (s *slowRegion) correctClock() { s.behind.Store(0); time.Sleep(6 * time.Min
 type slowSearch struct{ replication.Cluster }
 
 func (c slowSearch) Digest(ctx context.Context, p *catalog.Partition, q machine.DigestRequest) (machine.Digest, error) {
-	duty.Sleep(ctx, 20*time.Second)
+	loop.Sleep(ctx, 20*time.Second)
 	return c.Cluster.Digest(ctx, p, q)
 }
 

@@ -19,15 +19,15 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/datadir"
+	"github.com/roundtabledb/roundtable/cluster/membership/datadir"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/cluster/recovery"
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cluster/repair/recovery"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
-	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/region/process"
-	"github.com/roundtabledb/roundtable/replication/union"
+	"github.com/roundtabledb/roundtable/region/service/objstore"
+	"github.com/roundtabledb/roundtable/replication/strong"
 )
 
 // world is three regions on virtual time. Hosts eu and ap are regions of one node, and the hosts
@@ -129,7 +129,7 @@ func (w *world) becomesRegional(host string, items int) {
 }
 
 // recoverStrong calls the route behind "recover --lost-regions eu,ap".
-func (w *world) recoverStrong(host, what string) (*union.RecoveryReport, error) {
+func (w *world) recoverStrong(host, what string) (*strong.RecoveryReport, error) {
 	req, err := http.NewRequest(http.MethodPost, w.At(host).OperationsURL+"/recover/eu,ap/"+what, nil)
 	must.Succeed(w.t, err)
 	req.Host = "localhost" // an operator on the node's machine
@@ -140,11 +140,11 @@ func (w *world) recoverStrong(host, what string) (*union.RecoveryReport, error) 
 	if must.Succeed(w.t, err); reply.StatusCode != http.StatusOK {
 		return nil, errors.New(string(body))
 	}
-	report := new(union.RecoveryReport)
+	report := new(strong.RecoveryReport)
 	return report, json.Unmarshal(body, report)
 }
 
-func (w *world) recovers(host, what string) *union.RecoveryReport {
+func (w *world) recovers(host, what string) *strong.RecoveryReport {
 	w.t.Helper()
 	report, err := w.recoverStrong(host, what)
 	must.Succeed(w.t, err)
@@ -165,7 +165,7 @@ func (w *world) recoverRegion(host string) (lost []string) {
 	w.Stop(host)
 	c := node.Config{Dir: w.At(host).Dir(), Region: "us", Dial: w.Net.Dialer(host), MemoryBudget: 32 << 20}
 	_, err := node.Recover(w.t.Context(), c, func(r *recovery.Remains) error {
-		stored, err := union.Inspect(c, r.Catalog)
+		stored, err := strong.Inspect(c, r.Catalog)
 		if len(stored) != 1 || stored[0].Err != nil || stored[0].Misplaced || len(stored[0].Tables) != 1 || stored[0].Tables[0].Name != table {
 			w.t.Errorf("the disk's strong tables are reported as %+v", stored)
 		}

@@ -9,8 +9,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
-	"github.com/roundtabledb/roundtable/cmd/local"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
 )
 
 // checkDemoRouting checks that a table change sent to the demo's routing endpoint changes

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cmd/local"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
 )
 
 // desk is a new user's environment: an empty home directory and a working directory.

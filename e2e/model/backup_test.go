@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cmd/local"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
 )
 
 // restoredCopy is the model of a restore of the table as it is now: regional, and without TTL.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/roundtabledb/roundtable/cmd/local"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
 )
 
 // checkItem compares one item with the model.

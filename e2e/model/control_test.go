@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cmd/local"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
 )
 
 // using makes t the table of all requests while do runs.

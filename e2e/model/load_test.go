@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cmd/local"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
 )
 
 // A three-region deployment takes every hazard under client load, keeps serving and

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cmd/local"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
 )
 
 // withFault runs do, which injects a fault and removes it. Server errors are retried

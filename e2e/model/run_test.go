@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cmd/local"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
 )
 
 // run is one deployment, its model, and the steps taken so far. It belongs to the

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/roundtabledb/roundtable/cmd/local"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
 )
 
 // DynamoDB's limits. They are repeated here so that a wrong one in the server shows.

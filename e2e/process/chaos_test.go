@@ -17,9 +17,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cmd/chaos"
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
-	"github.com/roundtabledb/roundtable/cmd/local"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 

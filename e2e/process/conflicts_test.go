@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
-	"github.com/roundtabledb/roundtable/cmd/local"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
-	"github.com/roundtabledb/roundtable/region/server"
+	"github.com/roundtabledb/roundtable/region/admin"
 )
 
 // One node reports the conflicts of all regions, including those that its own region never saw.
@@ -38,7 +38,7 @@ func TestConflictsOfAllRegions(t *testing.T) {
 	must(t, put(ctx, sdk.Client(eu), "orders", "k", 2))
 	d.WAN.Heal(eu.Name)
 
-	var c server.Conflict
+	var c admin.Conflict
 	must(t, local.Until(ctx, "the conflict to be followed", func(context.Context) (bool, error) {
 		err := json.Unmarshal([]byte(regexp.MustCompile(`(?m)^\{.*`).FindString(following.Output())), &c)
 		return err == nil, err

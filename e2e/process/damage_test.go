@@ -11,10 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cmd/chaos"
-	"github.com/roundtabledb/roundtable/cmd/chaos/fault"
-	"github.com/roundtabledb/roundtable/cmd/local"
-	"github.com/roundtabledb/roundtable/cmd/trial"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/fault"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
@@ -60,11 +59,11 @@ func TestDamageStaysSmall(t *testing.T) {
 	}
 }
 
-func damageRegion(t *testing.T, encrypted bool, conditions *trial.Conditions) *local.Region {
+func damageRegion(t *testing.T, encrypted bool, conditions *local.Conditions) *local.Region {
 	return harness.Start(t, local.Options{Args: damageArgs(t, encrypted, conditions)}).Regions[0]
 }
 
-func damageArgs(t *testing.T, encrypted bool, conditions *trial.Conditions) []string {
+func damageArgs(t *testing.T, encrypted bool, conditions *local.Conditions) []string {
 	dir := harness.Dir(t)
 	// With short logs, a new peer needs a snapshot.
 	args := []string{"--checkpoint-every", "1s", "--trailing-logs", "64", "--snapshot-threshold", "64", "--snapshot-interval", "1s"}
@@ -117,7 +116,7 @@ func TestChaosNoticesDamage(t *testing.T) {
 
 // chaosWithoutChecksums flips bits on a node that ignores damage, and returns the violations that chaos reports.
 func chaosWithoutChecksums(t *testing.T, seed uint64) string {
-	r := damageRegion(t, false, &trial.Conditions{IgnoreDamage: true})
+	r := damageRegion(t, false, &local.Conditions{IgnoreDamage: true})
 	d := fault.Damage{Seed: seed, File: "SSTable data", Kind: "bit flip", State: "running", Extra: 30}
 	result, err := chaos.Run(within(t, 3*time.Minute), chaos.Options{
 		Duration: time.Second, Regions: []*local.Region{r}, Table: "chaos", Tell: func(line string) { t.Log(line) },

@@ -11,9 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cmd/chaos/fault"
-	"github.com/roundtabledb/roundtable/cmd/local"
-	"github.com/roundtabledb/roundtable/cmd/trial"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/fault"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
@@ -70,10 +69,10 @@ func damagedItem(seed uint64, table int) fault.Damage {
 func (s series) encrypted(seed uint64) bool { return seed%2 == 1 && !s.plain }
 
 func (s series) start(t *testing.T, seed uint64) *local.Region {
-	var conditions *trial.Conditions
+	var conditions *local.Conditions
 	if seed%8 >= 2 {
 		// These nodes start much faster, have several WAL segments, and reuse old ones.
-		conditions = &trial.Conditions{SegmentBytes: 512 << 10}
+		conditions = &local.Conditions{SegmentBytes: 512 << 10}
 	}
 	args := damageArgs(t, s.encrypted(seed), conditions)
 	if s.plain {

@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cmd/chaos/partial"
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
-	"github.com/roundtabledb/roundtable/cmd/local"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/partial"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 

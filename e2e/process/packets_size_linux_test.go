@@ -16,8 +16,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic/sdk"
 )
 
 // TestDroppedPacketsAtSize runs the scenarios of TestDroppedPackets one after another on tables of 32 partitions.
@@ -74,7 +74,7 @@ func (d bridged) fill(t *testing.T, table string, items int) {
 	const batch, clients = 25, 48
 	ctx, c, began := within(t, time.Hour), sdk.Client(d.Regions[0]), time.Now()
 	var next atomic.Int64
-	must(t, errors.Join(duty.Map(make([]struct{}, clients), func(struct{}) error {
+	must(t, errors.Join(loop.Map(make([]struct{}, clients), func(struct{}) error {
 		for {
 			first := int(next.Add(batch) - batch)
 			if first >= items {
@@ -82,7 +82,7 @@ func (d bridged) fill(t *testing.T, table string, items int) {
 			}
 			write := func() error { return writeItems(ctx, c, table, first, min(first+batch, items)) }
 			for err := write(); err != nil; err = write() {
-				if !duty.Sleep(ctx, time.Second) {
+				if !loop.Sleep(ctx, time.Second) {
 					return err
 				}
 			}
@@ -109,7 +109,7 @@ func (d bridged) overwrite(ctx context.Context, sizes map[string]int) (stop func
 		c := sdk.NodeClient(n, sdk.Once)
 		for table, size := range sizes {
 			running.Go(func() {
-				for range duty.Ticks(ctx, 50*time.Millisecond) {
+				for range loop.Ticks(ctx, 50*time.Millisecond) {
 					if i := mathrand.IntN(size); writeItems(ctx, c, table, i, i+1) == nil {
 						written.Add(1)
 					}

@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"net/url"
 
-	"github.com/roundtabledb/roundtable/region/awsjson"
-	"github.com/roundtabledb/roundtable/region/opsguard"
+	"github.com/roundtabledb/roundtable/region/auth/opsguard"
+	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 )
 
 // operatorTransport gives requests the rights of the account that runs the nodes.

@@ -11,7 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/e2e/must"
 )
 

@@ -16,11 +16,11 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
-	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/cmd/operations"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
 	"github.com/roundtabledb/roundtable/e2e/must"
-	"github.com/roundtabledb/roundtable/region/server"
+	"github.com/roundtabledb/roundtable/region/admin"
 )
 
 // backfilledItems take several batches, and expire in an hour.
@@ -121,7 +121,7 @@ func listsConflict(ctx context.Context, binary string, n *local.Node, table stri
 	cmd := exec.CommandContext(ctx, binary, "conflicts", table, "--json", "--endpoint", "http://"+n.Operations)
 	cmd.Stderr = &warnings
 	out, err := cmd.Output()
-	var c server.Conflict
+	var c admin.Conflict
 	err = errors.Join(err, json.Unmarshal(out, &c))
 	if err != nil || !bytes.Contains(c.Key, []byte("contested")) || c.Won.Region == c.Lost.Region || strings.Contains(warnings.String(), "are missing") {
 		return fmt.Errorf("%v: %s%s", err, out, &warnings)

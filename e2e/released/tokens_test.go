@@ -10,9 +10,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
-	"github.com/roundtabledb/roundtable/cmd/local"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
 	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
@@ -74,7 +74,7 @@ func (p *payments) step() {
 	}
 	// Simultaneous attempts may all fail, but at most one may commit.
 	id := p.begin()
-	duty.Map(clients, func(c *dynamodb.Client) error {
+	loop.Map(clients, func(c *dynamodb.Client) error {
 		_, err := c.TransactWriteItems(p.ctx, p.payment(id, 1))
 		return err
 	})

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/roundtabledb/roundtable/cmd/local"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
 )
 
 // awaitVectors waits until searches of a table's index "similar" agree with brute force.

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
@@ -21,7 +21,7 @@ func poll(ctx context.Context, limit time.Duration, check func() error) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	err := check()
-	for err != nil && duty.Sleep(ctx, 2*time.Second) {
+	for err != nil && loop.Sleep(ctx, 2*time.Second) {
 		if next := check(); next == nil || ctx.Err() == nil {
 			err = next
 		}

@@ -8,9 +8,9 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/router"
-	"github.com/roundtabledb/roundtable/cmd/chaos/check"
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic"
-	"github.com/roundtabledb/roundtable/replication/union"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic"
+	"github.com/roundtabledb/roundtable/replication/strong"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/expr"
@@ -20,7 +20,7 @@ import (
 // Each region has registers that are overwritten and deleted, and bank accounts.
 const registersPerRegion, accountsPerRegion = 4, 8
 
-func (p *Process) items() *union.Store { return p.server.Unions().Store() }
+func (p *Process) items() *strong.Store { return p.server.Unions().Store() }
 
 // lookup finds a table for a client. Like the API, it refuses a replica of a conversion that is not
 // committed: the store would accept writes that the origin's backups miss, and that a rollback discards.

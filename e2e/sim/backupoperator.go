@@ -13,8 +13,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/job"
-	"github.com/roundtabledb/roundtable/region/pipeline/backup"
-	"github.com/roundtabledb/roundtable/region/pipeline/restore"
+	"github.com/roundtabledb/roundtable/region/backup/archiver"
+	"github.com/roundtabledb/roundtable/region/backup/restore"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
@@ -108,9 +108,9 @@ func (o *backupOperator) restoreToTime(ctx context.Context, r *Restore) error {
 	r.Time = o.chooseTime()
 	r.name = "to " + stamp(r.Time)
 	for _, s := range o.from {
-		resolve := func(ctx context.Context, p *Process) (backup.Point, error) {
+		resolve := func(ctx context.Context, p *Process) (archiver.Point, error) {
 			point, err := p.server.Backups().ResolveTime(ctx, regionNames[s.region], s.table, r.Time)
-			if refusal, ok := errors.AsType[*backup.TimeError](err); ok && !r.Time.After(refusal.Latest) {
+			if refusal, ok := errors.AsType[*archiver.TimeError](err); ok && !r.Time.After(refusal.Latest) {
 				return point, fmt.Errorf("%w: %w", errGap, err)
 			}
 			return point, err
@@ -130,7 +130,7 @@ func (b *backupRun) restoreLatest(ctx context.Context) error {
 		if s.region != 0 {
 			continue
 		}
-		if err := o.restore(ctx, r, s.table, func(ctx context.Context, p *Process) (backup.Point, error) {
+		if err := o.restore(ctx, r, s.table, func(ctx context.Context, p *Process) (archiver.Point, error) {
 			return p.server.Backups().ResolveTime(ctx, regionNames[0], s.table, time.Time{})
 		}); err != nil {
 			return err
@@ -152,7 +152,7 @@ func (b *backupRun) checkComposites(ctx context.Context, s source, copied map[st
 
 func (o *backupOperator) backUpAndRestore(ctx context.Context, r *Restore) error {
 	s := o.from[0]
-	var b *backup.Backup
+	var b *archiver.Backup
 	if err := o.at(ctx, s.region, func(ctx context.Context, p *Process) (err error) {
 		r.began = time.Now()
 		b, err = p.server.Backups().Create(ctx, s.table, fmt.Sprint("backup-", o.id))
@@ -162,26 +162,26 @@ func (o *backupOperator) backUpAndRestore(ctx context.Context, r *Restore) error
 		return fmt.Errorf("create a backup: %w", err)
 	}
 	r.name = fmt.Sprintf("from backup %s of %s, requested from %s to %s", b.ID, stamp(b.Created), stamp(r.began), stamp(r.ended))
-	ref := backup.Ref{Region: regionNames[s.region], Table: s.table, ID: b.ID}
+	ref := archiver.Ref{Region: regionNames[s.region], Table: s.table, ID: b.ID}
 	if err := o.at(ctx, s.region, func(ctx context.Context, p *Process) (err error) {
-		if b, err = p.server.Backups().Describe(ctx, ref); err == nil && b.Status == backup.Creating {
-			return backup.ErrCreating
+		if b, err = p.server.Backups().Describe(ctx, ref); err == nil && b.Status == archiver.Creating {
+			return archiver.ErrCreating
 		}
 		return err
 	}); err != nil {
 		return fmt.Errorf("wait for the backup: %w", err)
 	}
-	if b.Status != backup.Available {
+	if b.Status != archiver.Available {
 		return fmt.Errorf("%w: the backup is %s", errGap, b.Status)
 	}
-	return o.restore(ctx, r, s.table, func(ctx context.Context, p *Process) (backup.Point, error) {
+	return o.restore(ctx, r, s.table, func(ctx context.Context, p *Process) (archiver.Point, error) {
 		return p.server.Backups().ResolveBackup(ctx, ref)
 	})
 }
 
 // restore restores one table and reads it. A request that fails may have started a job, so each
 // attempt uses a new name.
-func (o *backupOperator) restore(ctx context.Context, r *Restore, table string, resolve func(context.Context, *Process) (backup.Point, error)) error {
+func (o *backupOperator) restore(ctx context.Context, r *Restore, table string, resolve func(context.Context, *Process) (archiver.Point, error)) error {
 	var target *catalog.Table
 	var refused error
 	attempts := 0

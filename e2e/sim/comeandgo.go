@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic"
 )
 
 // use reports whether the region's clients may use a table now. If so, they must call done afterwards.

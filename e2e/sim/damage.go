@@ -10,10 +10,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/checkresult"
-	"github.com/roundtabledb/roundtable/cluster/integrity"
-	"github.com/roundtabledb/roundtable/cmd/chaos/check"
-	"github.com/roundtabledb/roundtable/cmd/chaos/fault"
+	"github.com/roundtabledb/roundtable/cluster/membership/finding"
+	"github.com/roundtabledb/roundtable/cluster/repair/integrity"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/fault"
 )
 
 // DamageFile applies Event.Damage to a node's directory. A plan may have one for each region, so that
@@ -153,9 +153,9 @@ func (w *World) repairDamage(ctx context.Context, rec *Record) error {
 
 // onlyDamagedFiles refuses a difference between peers: the comparison would repair it, and so hide
 // that a node has applied commands to a wrong state.
-func onlyDamagedFiles(findings []checkresult.Finding) error {
+func onlyDamagedFiles(findings []finding.Finding) error {
 	for _, f := range findings {
-		if f.Kind != checkresult.DamagedFile {
+		if f.Kind != finding.DamagedFile {
 			return &check.Violation{Promise: "peers of a group hold the same", Detail: fmt.Sprintf("%+v", f)}
 		}
 	}
@@ -171,7 +171,7 @@ func (r *Region) awaitRepair(ctx context.Context) error {
 				continue
 			}
 			for _, f := range n.process().Node.Checker.Status().Findings {
-				if f.State != checkresult.Repaired {
+				if f.State != finding.Repaired {
 					trouble = fmt.Errorf("%s: %+v", n.host, f)
 				}
 			}

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/roundtabledb/roundtable/cmd/chaos/check"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
 )
 
 // What the checkers of deliveries and capacity can find.

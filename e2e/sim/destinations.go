@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/roundtabledb/roundtable/region/pipeline/kinesis/kinesistest"
+	"github.com/roundtabledb/roundtable/region/destination/kinesis/kinesistest"
 )
 
 // The faults of all destinations. They last for Event.Amount.

@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/raftlog/memfs"
+	"github.com/roundtabledb/roundtable/cluster/raft/wal/memfs"
 )
 
 // disk is what a machine keeps when its process ends: the log in a simulated

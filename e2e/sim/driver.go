@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
@@ -283,7 +283,7 @@ func (s *simulation) holders() []*Region {
 
 // sample sets peak to the highest count that a running process has shown, until ctx ends.
 func (s *simulation) sample(ctx context.Context, peak *int, count func(*Process) int) {
-	for range duty.Ticks(ctx, glance) {
+	for range loop.Ticks(ctx, glance) {
 		for _, r := range s.Regions {
 			for _, p := range r.processes() {
 				*peak = max(*peak, count(p))

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/roundtabledb/roundtable/cluster/raftlog"
-	"github.com/roundtabledb/roundtable/cmd/chaos/check"
+	"github.com/roundtabledb/roundtable/cluster/raft/wal"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
 )
 
 // The guarantees of a strong table, as violations name them.
@@ -70,7 +70,7 @@ func (d *durability) result() (int, error) {
 
 // observedFile is a log file that reports the tags it has synced.
 type observedFile struct {
-	raftlog.File
+	wal.File
 	process *Process
 
 	mu       sync.Mutex

@@ -9,13 +9,13 @@ import (
 	"path/filepath"
 
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/cluster/raftlog"
-	"github.com/roundtabledb/roundtable/replication/union"
+	"github.com/roundtabledb/roundtable/cluster/raft/wal"
+	"github.com/roundtabledb/roundtable/replication/strong"
 )
 
 // tuneUnions puts the logs of embedded nodes on the process's simulated disk. Their state is below
 // its directory, so every disk fault reaches both.
-func (p *Process) tuneUnions(o *union.Options) {
+func (p *Process) tuneUnions(o *strong.Options) {
 	o.Logger = o.Logger.With("embedded", true)
 	o.Configure = func(c *node.Config) {
 		root, err := logRoot(c.Dir)
@@ -43,7 +43,7 @@ func logRoot(dir string) (string, error) {
 
 // embeddedFS is a directory of a simulated disk, whose files report what they sync.
 type embeddedFS struct {
-	disk    raftlog.FS
+	disk    wal.FS
 	root    string
 	process *Process
 }
@@ -57,15 +57,15 @@ func (f embeddedFS) Rename(from, to string) error        { return f.disk.Rename(
 func (f embeddedFS) List(dir string) ([]string, error)   { return f.disk.List(f.path(dir)) }
 func (f embeddedFS) Lock(name string) (io.Closer, error) { return f.disk.Lock(f.path(name)) }
 
-func (f embeddedFS) Create(name string) (raftlog.File, error) {
+func (f embeddedFS) Create(name string) (wal.File, error) {
 	return f.observe(f.disk.Create(f.path(name)))
 }
 
-func (f embeddedFS) Open(name string) (raftlog.File, error) {
+func (f embeddedFS) Open(name string) (wal.File, error) {
 	return f.observe(f.disk.Open(f.path(name)))
 }
 
-func (f embeddedFS) observe(file raftlog.File, err error) (raftlog.File, error) {
+func (f embeddedFS) observe(file wal.File, err error) (wal.File, error) {
 	if err != nil {
 		return nil, err
 	}

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cluster/router"
-	"github.com/roundtabledb/roundtable/cmd/chaos/check"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/sim"
 	"github.com/roundtabledb/roundtable/replication"
@@ -29,7 +29,7 @@ func TestFailoverCheckersNotice(t *testing.T) {
 	var twist sim.Twist
 	twist.Replicate = func(c *replication.Config) {
 		c.Cluster = emptyBarriers{negligent{unguarded(c), func(ctx context.Context, _ router.TableCommand) bool {
-			duty.Sleep(ctx, 500*time.Millisecond)
+			loop.Sleep(ctx, 500*time.Millisecond)
 			return false
 		}}}
 	}

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/chaos/check"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
 )
 
 // The guarantees that mergeRaces checks.
@@ -29,7 +29,7 @@ func (m *mergeRaces) run(ctx context.Context) {
 	random := randomFor(m.plan.Seed, "merge races")
 	var clients sync.WaitGroup
 	defer clients.Wait()
-	for n := 0; duty.Sleep(ctx, upTo(random, time.Second)); n++ {
+	for n := 0; loop.Sleep(ctx, upTo(random, time.Second)); n++ {
 		name, home := fmt.Sprint("race ", n), m.Regions[random.IntN(len(m.Regions))]
 		put := fmt.Sprintf(`{"TableName": %q, "Item": {%s, "home": {"S": %q}}}`, Orders, m.key(name), home.Name)
 		if outcome, _ := home.attempt(ctx, "PutItem", put, nil); outcome != check.Done {
@@ -41,7 +41,7 @@ func (m *mergeRaces) run(ctx context.Context) {
 			clients.Go(func() {
 				const update = `, "UpdateExpression": %q, "ExpressionAttributeValues": {":n": {"N": "%d"}}`
 				switch {
-				case !duty.Sleep(ctx, delay):
+				case !loop.Sleep(ctx, delay):
 				case r != home:
 					m.write(ctx, r, "UpdateItem", name, fmt.Sprintf(update, "SET n = if_not_exists(n, :n)", 0))
 				case n%2 == 0:

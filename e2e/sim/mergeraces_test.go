@@ -3,7 +3,7 @@ package sim
 import (
 	"testing"
 
-	"github.com/roundtabledb/roundtable/cmd/chaos/check"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
 )
 
 func TestMergeRaceCheckerNotices(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/chaos/check"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
 )
 
 // The guarantees that the workload "mistake" checks, besides those of its clients.
@@ -90,7 +90,7 @@ func (m *mistakeRun) watchRealRegions(ctx context.Context) {
 	for _, r := range m.Regions {
 		for _, table := range m.tables() {
 			m.background(func() {
-				for duty.Sleep(ctx, time.Second) {
+				for loop.Sleep(ctx, time.Second) {
 					_ = m.checkCanaries(ctx, r, table) // checkEnd needs a successful read
 				}
 			})
@@ -98,7 +98,7 @@ func (m *mistakeRun) watchRealRegions(ctx context.Context) {
 		before := r.Nodes[0].process().Node.Catalog().State()
 		m.background(func() {
 			checked := before.Revision
-			for range duty.Ticks(ctx, glance) {
+			for range loop.Ticks(ctx, glance) {
 				for _, p := range r.processes() {
 					if now := p.Node.Catalog().State(); now.Revision > checked {
 						checked = now.Revision

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/member/memnet"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cluster/membership/gossip/memnet"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -110,7 +110,7 @@ func (m *mistakeRun) impersonate(ctx context.Context) error {
 	}
 	for _, requests := range m.tableDamage() {
 		clients.Go(func() {
-			for i := 0; duty.Sleep(working, glance); i++ {
+			for i := 0; loop.Sleep(working, glance); i++ {
 				m.send(working, target, requests[i%len(requests)])
 			}
 		})
@@ -151,7 +151,7 @@ func (m *mistakeRun) send(ctx context.Context, r *Region, req apiRequest) {
 // damageItems puts, updates and deletes the canaries.
 func (m *mistakeRun) damageItems(ctx context.Context, r *Region, table string) {
 	random := rand.New(rand.NewPCG(m.plan.Seed, 0xbad))
-	for duty.Sleep(ctx, upTo(random, 300*time.Millisecond)) {
+	for loop.Sleep(ctx, upTo(random, 300*time.Millisecond)) {
 		key := m.keyIn(table, canaryName(random.IntN(canaries)))
 		m.send(ctx, r, []apiRequest{
 			{"PutItem", fmt.Sprintf(`{"TableName": %q, "Item": {%s, %q: {"S": "impostor"}}}`, table, key, attributeValue)},

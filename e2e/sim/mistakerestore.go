@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/chaos/check"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
 )
 
 const (
@@ -174,7 +174,7 @@ func (l *counterLog) since(region int, t time.Time) []counterIncrement {
 func (m *mistakeRun) incrementCounters(ctx context.Context, r *Region) {
 	random := rand.New(rand.NewPCG(m.plan.Seed, uint64(0xc0+r.index)))
 	var generations [liveCounters]int
-	for duty.Sleep(ctx, upTo(random, 600*time.Millisecond)) {
+	for loop.Sleep(ctx, upTo(random, 600*time.Millisecond)) {
 		if len(r.processes()) == 0 {
 			continue
 		}

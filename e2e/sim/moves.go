@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/cluster/raft/group"
 )
 
 // moveSampleInterval is the resolution of Record.FourVoters.

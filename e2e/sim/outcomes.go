@@ -4,7 +4,7 @@ import (
 	"maps"
 	"sync"
 
-	"github.com/roundtabledb/roundtable/cmd/chaos/check"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
 )
 
 // outcomeLog has what clients were told about their writes, by item. It is safe for concurrent use.

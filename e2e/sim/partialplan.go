@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cmd/chaos/partial"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/partial"
 )
 
 // partialHold outlasts the minute after which a leader returns to its preferred node.

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/raft/group"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
@@ -63,10 +63,10 @@ func (r *phaseRun) awaitPhase(ctx context.Context) (phaseSite, error) {
 	defer cancel()
 	sent := make(chan struct{}, 1)
 	r.loss.intercept(func(transport.Message) bool {
-		duty.Signal(sent)
+		loop.Signal(sent)
 		return false
 	})
-	for duty.Wait(ctx, glance, sent) {
+	for loop.Wait(ctx, glance, sent) {
 		for _, n := range r.nodes() {
 			if site, ok := r.findSite(n); ok {
 				return site, nil
@@ -120,7 +120,7 @@ func (r *phaseRun) shutDown(ctx context.Context, at phaseSite) error {
 	if backlog := applyBacklog(at.peer); backlog > applyBatch {
 		r.awaitTrigger(ctx, "the slow read", attemptTimeout, at.disk.slow.holdRead(applyBatch+r.choices.Int64N(backlog)))
 	}
-	closed := errors.Join(duty.Map(at.member.Host().Groups(), (*group.Group).Close)...)
+	closed := errors.Join(loop.Map(at.member.Host().Groups(), (*group.Group).Close)...)
 	if err := errors.Join(closed, at.Stop(false)); err != nil {
 		return err
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/cluster/raft/group"
 	"github.com/roundtabledb/roundtable/storage/layout"
 )
 

@@ -6,7 +6,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
+	"github.com/roundtabledb/roundtable/region/service/objstore"
 	"github.com/roundtabledb/roundtable/storage/engine"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/clock"
+	"github.com/roundtabledb/roundtable/cluster/membership/clock"
 )
 
 // ReplicaPlan is the part of a Plan that only runs with replica changes have.

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/cmd/chaos/check"
-	"github.com/roundtabledb/roundtable/cmd/chaos/partial"
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/partial"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic"
 	"github.com/roundtabledb/roundtable/replication"
 )
 

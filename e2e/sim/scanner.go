@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cmd/chaos/check"
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 

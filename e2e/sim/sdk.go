@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/chaos/check"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
 )
 
 const (
@@ -104,7 +104,7 @@ func (c *sdkClient) attempt(ctx context.Context, operation, body string, out any
 // retry repeats an attempt while it is throttled or its outcome is unknown. Half the retries skip the backoff.
 func (c *sdkClient) retry(ctx context.Context, attempt func() (check.Outcome, error)) {
 	for n := range maxAttempts {
-		if n > 0 && c.random.IntN(2) == 0 && !duty.Sleep(ctx, upTo(c.random, firstBackoff<<(n-1))) {
+		if n > 0 && c.random.IntN(2) == 0 && !loop.Sleep(ctx, upTo(c.random, firstBackoff<<(n-1))) {
 			return
 		}
 		if outcome, err := attempt(); ctx.Err() != nil || outcome != check.Unknown && !isException(err, "ThrottlingException") {

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic"
 )
 
 // SnapshotRestore is a story in which a region is restored from disk snapshots, and a client writes there at once.

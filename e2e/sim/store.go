@@ -7,8 +7,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/router"
-	"github.com/roundtabledb/roundtable/cmd/chaos/check"
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/expr"

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/chaos/check"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
 )
 
 // ExtensionsSurvive is a guarantee that runs with attribute-level merge check.
@@ -50,7 +50,7 @@ func (x *ttlExtensions) run(ctx context.Context) {
 	random := randomFor(x.plan.Seed, "TTL extensions")
 	var clients sync.WaitGroup
 	defer clients.Wait()
-	for duty.Sleep(ctx, upTo(random, 500*time.Millisecond)) {
+	for loop.Sleep(ctx, upTo(random, 500*time.Millisecond)) {
 		life, home := upTo(random, shortLife), x.Regions[random.IntN(len(x.Regions))]
 		session := &expiringSession{fmt.Sprint(sessionPrefix, len(x.sessions)), x.drawUpdates(random, life)}
 		x.sessions = append(x.sessions, session)
@@ -92,7 +92,7 @@ func (x *ttlExtensions) drawUpdates(random *rand.Rand, life time.Duration) []ses
 }
 
 func (x *ttlExtensions) update(ctx context.Context, r *Region, name string, u *sessionUpdate) {
-	if !duty.Sleep(ctx, u.delay) {
+	if !loop.Sleep(ctx, u.delay) {
 		return
 	}
 	outcome, _ := r.attempt(ctx, "UpdateItem", fmt.Sprintf(`{"TableName": %q, "Key": {%s}, "UpdateExpression": "SET %s = :n%s",

@@ -11,17 +11,17 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/job"
-	"github.com/roundtabledb/roundtable/cmd/chaos/check"
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic"
-	"github.com/roundtabledb/roundtable/region/admin/status"
-	"github.com/roundtabledb/roundtable/region/pipeline/backup"
+	"github.com/roundtabledb/roundtable/cluster/membership/finding"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic"
+	"github.com/roundtabledb/roundtable/region/backup/archiver"
+	"github.com/roundtabledb/roundtable/region/service/status"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/index"
 	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/schema"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // verdicts has what checkers have returned, by case, and a part of the expected message, or "" for no error.
@@ -57,7 +57,7 @@ func newMistakeRun(s *simulation) *mistakeRun {
 
 func TestReplicationVerdicts(t *testing.T) {
 	type members = map[string]catalog.Member
-	first, second := version.Version{Time: 1}, version.Version{Time: 2}
+	first, second := hlc.Version{Time: 1}, hlc.Version{Time: 2}
 	rejoined := func(now catalog.Member, events ...Event) error {
 		return checkMemberships(events, members{"birch": {Version: first}}, members{"birch": now})
 	}
@@ -172,8 +172,8 @@ func TestPartitionVerdicts(t *testing.T) {
 		"rebuild after crashes":              {rebuilt(Event{Kind: KillAll, Region: 1}, Event{Kind: LoseDisk, Region: 1}), NoRebuild},
 		"rebuild after a rollback elsewhere": {rebuilt(Event{Kind: PutBack}), NoRebuild},
 
-		"damaged file":   {onlyDamagedFiles([]checkresult.Finding{{Kind: checkresult.DamagedFile}}), ""},
-		"divergent peer": {onlyDamagedFiles([]checkresult.Finding{{Kind: checkresult.DivergentPeer}}), "peers of a group"},
+		"damaged file":   {onlyDamagedFiles([]finding.Finding{{Kind: finding.DamagedFile}}), ""},
+		"divergent peer": {onlyDamagedFiles([]finding.Finding{{Kind: finding.DivergentPeer}}), "peers of a group"},
 	}.expect(t)
 }
 
@@ -217,9 +217,9 @@ func TestBackupVerdicts(t *testing.T) {
 		"gap in another region": {gaps(flooded, 1), "no fault explains"},
 		"refusal after a crash": {refused(crashed), errGap.Error()},
 
-		"archive has caught up": {checkCaughtUp(backup.Window{Latest: second(5), Gaps: gap}, second(5).Add(maxLag)), ""},
-		"archive trails":        {checkCaughtUp(backup.Window{Latest: second(5)}, second(6).Add(maxLag)), "trails"},
-		"gap stays open":        {checkCaughtUp(backup.Window{Latest: second(5), Gaps: []status.ArchiveGap{{From: second(5)}}}, second(5)), "trails"},
+		"archive has caught up": {checkCaughtUp(archiver.Window{Latest: second(5), Gaps: gap}, second(5).Add(maxLag)), ""},
+		"archive trails":        {checkCaughtUp(archiver.Window{Latest: second(5)}, second(6).Add(maxLag)), "trails"},
+		"gap stays open":        {checkCaughtUp(archiver.Window{Latest: second(5), Gaps: []status.ArchiveGap{{From: second(5)}}}, second(5)), "trails"},
 
 		"jobs have ended": {checkIdle([]*job.Job{{Ended: second(1)}}, tables(nil)), ""},
 		"job goes on":     {checkIdle([]*job.Job{{}}, tables(nil)), "does not end"},

@@ -9,8 +9,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/job"
-	"github.com/roundtabledb/roundtable/region/admin/status"
-	"github.com/roundtabledb/roundtable/region/pipeline/backup"
+	"github.com/roundtabledb/roundtable/region/backup/archiver"
+	"github.com/roundtabledb/roundtable/region/service/status"
 )
 
 // maxLag is the promise for the latest restorable time.
@@ -54,7 +54,7 @@ func (b *backupRun) enablePITR(ctx context.Context) error {
 // checkEnd checks that the archives have caught up, and that no job or loading table is left.
 func (b *backupRun) checkEnd(ctx context.Context) error {
 	for _, s := range b.rec.plan.sources() {
-		var window backup.Window
+		var window archiver.Window
 		if err := b.at(ctx, s.region, func(ctx context.Context, p *Process) (err error) {
 			if window, err = p.server.Backups().Window(ctx, s.table); err != nil {
 				return err
@@ -79,7 +79,7 @@ func (b *backupRun) checkEnd(ctx context.Context) error {
 	return nil
 }
 
-func checkCaughtUp(window backup.Window, now time.Time) error {
+func checkCaughtUp(window archiver.Window, now time.Time) error {
 	open := slices.ContainsFunc(window.Gaps, func(g status.ArchiveGap) bool { return g.To.IsZero() })
 	if lag := now.Sub(window.Latest); open || lag > maxLag {
 		return fmt.Errorf("the latest restorable time trails by %v: %+v", lag, window)

@@ -7,10 +7,10 @@ import (
 	"io"
 	"strings"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/chaos/check"
-	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
 	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/service/objstore"
 )
 
 // BulkPutExact is the guarantee that the bulk put workload checks.
@@ -38,7 +38,7 @@ var bulkPut = &workloadKind{
 			define: b.start,
 			run: func(ctx context.Context) {
 				for _, released := range b.released {
-					duty.Sleep(ctx, s.plan.Storm/(bulkObjects+1))
+					loop.Sleep(ctx, s.plan.Storm/(bulkObjects+1))
 					close(released)
 				}
 			},

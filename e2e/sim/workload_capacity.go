@@ -10,10 +10,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/chaos/check"
-	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
 	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 )
 
 // The metered table gets one write of itemUnits a second in the first region. Its policy aims at 50%.
@@ -122,7 +122,7 @@ func (m *meter) observeCapacity(ctx context.Context, regions []*Region) (units i
 // steady traffic. It returns half a storm before the policy is due to scale out.
 func (m *meter) startMetered(ctx context.Context) error {
 	if m.plan.long {
-		duty.Sleep(ctx, 15*time.Minute)
+		loop.Sleep(ctx, 15*time.Minute)
 	}
 	if err := poll(ctx, 4*time.Minute, func() error {
 		units, err := m.observeCapacity(ctx, m.meteredRegions())
@@ -144,12 +144,12 @@ func (m *meter) startMetered(ctx context.Context) error {
 	var clients sync.WaitGroup
 	m.stop = func() { cancel(); clients.Wait() }
 	clients.Go(func() {
-		for n := 0; duty.Sleep(steady, time.Second); n++ {
+		for n := 0; loop.Sleep(steady, time.Second); n++ {
 			clients.Go(func() { m.writeMetered(m.life, fmt.Sprint("steady ", n)) })
 		}
 	})
 	clients.Go(func() {
-		for duty.Sleep(steady, 5*time.Second) {
+		for loop.Sleep(steady, 5*time.Second) {
 			_, _ = m.observeCapacity(steady, m.Regions[:1]) // fails only at the end
 		}
 	})

@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/chaos/check"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
@@ -93,7 +93,7 @@ func (c *collectionRun) run(ctx context.Context) {
 	for i, r := range regions {
 		client := collectionClient{c, r.newSDKClient(fmt.Sprint("collections ", i)), i}
 		clients.Go(func() {
-			for duty.Sleep(ctx, upTo(client.sdk.random, 2*c.plan.Pause)) {
+			for loop.Sleep(ctx, upTo(client.sdk.random, 2*c.plan.Pause)) {
 				client.step(ctx)
 			}
 		})

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"maps"
 
-	"github.com/roundtabledb/roundtable/cmd/chaos/check"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
 )
 
 // convergence waits until the regions have exchanged all changes, and checks that their replicas are

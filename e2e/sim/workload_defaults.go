@@ -3,9 +3,9 @@ package sim
 import (
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/clock"
-	"github.com/roundtabledb/roundtable/cluster/group"
-	"github.com/roundtabledb/roundtable/cluster/placement"
+	"github.com/roundtabledb/roundtable/cluster/catalog/placement"
+	"github.com/roundtabledb/roundtable/cluster/membership/clock"
+	"github.com/roundtabledb/roundtable/cluster/raft/group"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"strconv"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/chaos/check"
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/schema"
@@ -118,7 +118,7 @@ func (e *evacuationRun) counterKey() string {
 
 func (e *evacuationRun) increment(ctx context.Context, region int) (int, check.Outcome) {
 	if e.plan.combined {
-		duty.Sleep(ctx, e.plan.Pause) // saves CPU time
+		loop.Sleep(ctx, e.plan.Pause) // saves CPU time
 	}
 	if e.plan.tableKind() == globalTable {
 		return e.incrementInRouter(ctx, region)

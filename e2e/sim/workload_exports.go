@@ -16,9 +16,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/region/pipeline/backup"
-	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/region/backup/archiver"
+	"github.com/roundtabledb/roundtable/region/service/objstore"
 )
 
 const exportBucket = "exports"
@@ -52,7 +52,7 @@ func (x *exportRun) run(context.Context) {
 		at := time.Now().Add(upTo(random, wait)).Truncate(time.Second / 8) // exact as a float
 		o := &backupOperator{backupRun: x.backupRun, id: id, from: []source{s}, into: s.region}
 		operators.Go(func() {
-			if duty.Sleep(ctx, wait) {
+			if loop.Sleep(ctx, wait) {
 				o.run(ctx, func(ctx context.Context, r *Restore) error { return x.exportAt(ctx, s, id, at, r) })
 			}
 		})
@@ -67,7 +67,7 @@ func (x *exportRun) exportAt(ctx context.Context, s source, id int, at time.Time
 	// Once the archive has passed the time, only a gap is a reason to refuse it.
 	if err := x.at(ctx, s.region, func(ctx context.Context, p *Process) error {
 		_, err := p.server.Backups().ResolveTime(ctx, regionNames[s.region], s.table, at)
-		if refusal, ok := errors.AsType[*backup.TimeError](err); ok && !at.After(refusal.Latest) {
+		if refusal, ok := errors.AsType[*archiver.TimeError](err); ok && !at.After(refusal.Latest) {
 			return nil
 		}
 		return err

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic"
 )
 
 const (
@@ -81,7 +81,7 @@ func (b *backupRun) runClients(ctx context.Context) {
 	defer stop()
 	b.log.Notef("%+v, %+v", *b.plan.Backups, b.plan.Strong)
 	clients := b.startClients(ctx, "storm")
-	if at := b.plan.Backups.Flood; at > 0 && duty.Sleep(ctx, at) {
+	if at := b.plan.Backups.Flood; at > 0 && loop.Sleep(ctx, at) {
 		(&backupClient{rec: b.rec, region: b.Regions[0]}).flood(ctx)
 	}
 	clients.Wait()

@@ -13,8 +13,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/chaos/check"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
 )
 
 // keyFate is what the clients were told about a stored access key.
@@ -72,8 +72,8 @@ func (p *Process) accepts(ctx context.Context, key aws.Credentials) (bool, error
 }
 
 func (c *keyClients) run(ctx context.Context) {
-	duty.Map(c.Regions, func(r *Region) error {
-		for n := 0; duty.Sleep(ctx, time.Second); n++ {
+	loop.Map(c.Regions, func(r *Region) error {
+		for n := 0; loop.Sleep(ctx, time.Second); n++ {
 			_ = r.call(ctx, func(ctx context.Context, p *Process) error { // the outcomes are recorded
 				if n%3 == 2 {
 					c.revoke(ctx, p, []string{"DeleteAccessKey", "UpdateAccessKey&Status=Inactive"}[n%2])

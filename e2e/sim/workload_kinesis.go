@@ -8,7 +8,7 @@ import (
 
 	sdk "github.com/aws/aws-sdk-go-v2/service/kinesis"
 
-	"github.com/roundtabledb/roundtable/region/pipeline/kinesis/kinesistest"
+	"github.com/roundtabledb/roundtable/region/destination/kinesis/kinesistest"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 )
 
 const (
@@ -32,7 +32,7 @@ var overload = &workloadKind{
 		var rejected int
 		return workload{
 			run: func(ctx context.Context) {
-				if duty.Sleep(ctx, upTo(randomFor(s.plan.Seed, "burst"), s.plan.Storm*2/3)) {
+				if loop.Sleep(ctx, upTo(randomFor(s.plan.Seed, "burst"), s.plan.Storm*2/3)) {
 					rejected = s.sendBurst(ctx, &writes)
 				}
 			},
@@ -71,7 +71,7 @@ func (s *simulation) sendBurst(ctx context.Context, writes *outcomeLog) int {
 	var clients sync.WaitGroup
 	var rejected atomic.Int64
 	padding := strings.Repeat(" ", burstPadding)
-	for i := 0; i < burstOpening || i < burstWrites && duty.Sleep(ctx, burstPause); i++ {
+	for i := 0; i < burstOpening || i < burstWrites && loop.Sleep(ctx, burstPause); i++ {
 		clients.Go(func() {
 			name, timeout := fmt.Sprint("burst ", i), burstTimeout
 			if i%4 != 0 {

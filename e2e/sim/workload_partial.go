@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/group"
-	"github.com/roundtabledb/roundtable/cmd/chaos/partial"
+	"github.com/roundtabledb/roundtable/cluster/raft/group"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/partial"
 	"github.com/roundtabledb/roundtable/e2e/sim/simnet"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )

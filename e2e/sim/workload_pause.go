@@ -3,7 +3,7 @@ package sim
 import (
 	"context"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -17,7 +17,7 @@ var pausedReplication = &workloadKind{
 		return workload{
 			configure: func(_ *Process, c *process.Config) { c.OperationsOnAPI = true },
 			run: func(ctx context.Context) {
-				duty.Sleep(ctx, upTo(random, s.plan.Storm/2))
+				loop.Sleep(ctx, upTo(random, s.plan.Storm/2))
 				paused, cancel := context.WithTimeout(ctx, s.plan.Storm/3)
 				defer cancel()
 				if s.request(paused, 0, route+"/pause", "", nil) == nil {

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/roundtabledb/roundtable/cmd/chaos/check"
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic"
 )
 
 // registers runs the clients of Traffic until the storm ends, and checks linearizability, versions and durability.

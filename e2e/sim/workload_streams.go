@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 )
 
 const streamsAPI = "DynamoDBStreams_20120810."
@@ -26,7 +26,7 @@ var streamReader = &workloadKind{
 				return err
 			},
 			run: func(ctx context.Context) {
-				for duty.Sleep(ctx, 2*s.plan.Pause) {
+				for loop.Sleep(ctx, 2*s.plan.Pause) {
 					_ = r.read(ctx) // faults cause errors
 				}
 			},

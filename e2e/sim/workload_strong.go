@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cmd/chaos/check"
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic"
 )
 
 // Accounts is the strong table.

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/roundtabledb/roundtable/cmd/chaos/check"
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic"
 )
 
 // strongTransactions runs traffic.Transfers on the strong table. It also checks the accounts in the regions that

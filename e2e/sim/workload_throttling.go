@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 )
 
 const (
@@ -37,7 +37,7 @@ var throttling = &workloadKind{
 				return s.request(ctx, 0, dynamoDB+"PutItem", fmt.Sprintf(ballast, s.key("ballast")), nil)
 			},
 			run: func(ctx context.Context) {
-				for n := 0; duty.Sleep(ctx, 2*time.Second); n++ {
+				for n := 0; loop.Sleep(ctx, 2*time.Second); n++ {
 					throttled.Add(int64(s.exceedLimit(ctx, n, &writes)))
 				}
 			},

@@ -10,9 +10,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/chaos/check"
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
@@ -53,7 +53,7 @@ type bank struct {
 func (b *bank) runTeller(ctx context.Context, r *Region) {
 	random := randomFor(b.plan.Seed, "teller in "+r.Name)
 	client := r.newSDKClient("SDK of the teller")
-	for n := 0; duty.Sleep(ctx, upTo(random, 4*b.plan.Pause)); n++ {
+	for n := 0; loop.Sleep(ctx, upTo(random, 4*b.plan.Pause)); n++ {
 		// A replica that is deleted and added again forgets its tokens.
 		if !r.use(traffic.Key{Table: Orders}) {
 			continue
@@ -117,7 +117,7 @@ func (b *bank) readMeanwhile(ctx context.Context, r *Region, keys ...string) (wa
 	var readers sync.WaitGroup
 	for _, key := range slices.Repeat(keys, 2) {
 		readers.Go(func() {
-			if duty.Sleep(ctx, time.Duration(b.random.below(int64(2*b.commitTime())+1))) {
+			if loop.Sleep(ctx, time.Duration(b.random.below(int64(2*b.commitTime())+1))) {
 				_, _ = r.attempt(ctx, "GetItem", fmt.Sprintf(`{"TableName": %q, "Key": {%s}, "ConsistentRead": true}`, Orders, key), nil)
 			}
 		})

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/chaos/check"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
 )
 
 const (
@@ -82,7 +82,7 @@ func (s *simulation) writeExpiring(ctx context.Context, r *Region, expiring, las
 	random := randomFor(s.plan.Seed, "TTL in "+r.Name)
 	var renewals sync.WaitGroup
 	defer renewals.Wait()
-	for n := 0; duty.Sleep(ctx, upTo(random, 4*s.plan.Pause)); n++ {
+	for n := 0; loop.Sleep(ctx, upTo(random, 4*s.plan.Pause)); n++ {
 		name, life, log := fmt.Sprint(expiringPrefix, r.Name, " ", n), upTo(random, shortLife), expiring
 		if random.IntN(4) == 0 {
 			life, log = longLife, lasting
@@ -94,7 +94,7 @@ func (s *simulation) writeExpiring(ctx context.Context, r *Region, expiring, las
 			continue
 		}
 		renewals.Go(func() {
-			if !duty.Sleep(ctx, life) {
+			if !loop.Sleep(ctx, life) {
 				return
 			}
 			outcome, _ := r.attempt(ctx, "UpdateItem", fmt.Sprintf(`{"TableName": %q, "Key": {%s}, "UpdateExpression": "SET %s = :end",

@@ -12,8 +12,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/chaos/check"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
 )
 
 // The guarantees that the vector workload checks.
@@ -48,7 +48,7 @@ var vectors = &workloadKind{
 		w.run = func(ctx context.Context) {
 			var operator sync.WaitGroup
 			operator.Go(func() {
-				duty.Sleep(ctx, upTo(random, s.plan.Storm/2))
+				loop.Sleep(ctx, upTo(random, s.plan.Storm/2))
 				created <- v.createIndex(ctx)
 			})
 			runClients(ctx)
@@ -114,7 +114,7 @@ func indexedAttributes(random *rand.Rand) string {
 // runClient changes vectors and filter attributes separately too, so that a merge can combine them.
 func (v *vectorRun) runClient(ctx context.Context, r *Region) {
 	random, table := randomFor(v.plan.Seed, "vectors in "+r.Name), v.plan.sharedTable()
-	for duty.Sleep(ctx, upTo(random, 2*v.plan.Pause)) {
+	for loop.Sleep(ctx, upTo(random, 2*v.plan.Pause)) {
 		key := v.key(fmt.Sprint("vector ", random.IntN(vectorItems)))
 		update := func(name, value string) string {
 			return fmt.Sprintf(`"Key": {%s}, "UpdateExpression": "SET %s = :x", "ExpressionAttributeValues": {":x": %s}`, key, name, value)

@@ -11,14 +11,14 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cluster/router"
-	"github.com/roundtabledb/roundtable/cmd/chaos/check"
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic"
-	"github.com/roundtabledb/roundtable/region/admin/status"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic"
+	"github.com/roundtabledb/roundtable/region/service/status"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/layout"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // The guarantees that the watermark workload checks.
@@ -86,7 +86,7 @@ func (f *watermarkRun) runIn(ctx context.Context, r *Region) {
 type ack struct {
 	at      time.Time
 	op      traffic.Operation
-	version version.Version
+	version hlc.Version
 	// undone is set if a restore has removed the write from its own region.
 	undone bool
 }
@@ -102,7 +102,7 @@ type ackLog struct {
 	all []ack
 }
 
-func (l *ackLog) add(op traffic.Operation, v version.Version) {
+func (l *ackLog) add(op traffic.Operation, v hlc.Version) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.all = append(l.all, ack{at: time.Now(), op: op, version: v})
@@ -122,7 +122,7 @@ func (f *watermarkRun) write(ctx context.Context, r *Region) {
 		return traffic.Operation{Key: traffic.Key{Table: Orders, Name: "watermark " + fmt.Sprint(name...)}, Kind: check.Write}
 	}
 	var deletable []traffic.Key
-	for n := 0; duty.Sleep(ctx, upTo(random, 4*f.plan.Pause)); n++ {
+	for n := 0; loop.Sleep(ctx, upTo(random, 4*f.plan.Pause)); n++ {
 		shared := put("shared-", random.IntN(3))
 		ops := []traffic.Operation{shared, put(r.Name, "-a", n), put(r.Name, "-b", n)}
 		// Without its tombstone, a deletion cannot be told from a missing put.
@@ -145,7 +145,7 @@ func (f *watermarkRun) write(ctx context.Context, r *Region) {
 			if len(ops) == 1 {
 				f.acks[r.index].add(op, res.Version)
 			} else {
-				f.acks[r.index].add(op, version.Version{})
+				f.acks[r.index].add(op, hlc.Version{})
 			}
 			if op.Kind == check.Write && op.Key != shared.Key {
 				deletable = append(deletable, op.Key)
@@ -162,7 +162,7 @@ func (f *watermarkRun) write(ctx context.Context, r *Region) {
 func (f *watermarkRun) strand(ctx context.Context, n *Node) {
 	f.log.Notef("%s is cut off after acknowledging a transaction", n.host)
 	f.applyToNetwork(Event{Kind: Blink, Region: n.region.index}, n)
-	duty.Sleep(ctx, 4*time.Second)
+	loop.Sleep(ctx, 4*time.Second)
 	f.between(n.region, n.region, f.net.Heal)
 }
 
@@ -286,7 +286,7 @@ func (f *watermarkRun) checkWatermarks(ctx context.Context, n *Node) {
 	if f.plan.combined {
 		every *= 4
 	}
-	for range duty.Ticks(ctx, every) {
+	for range loop.Ticks(ctx, every) {
 		if p, ok := n.Up(); ok {
 			if err := checkStoredAreStale(p.server.Watermarks()); err != nil {
 				f.violated(WatermarksHold, "%s: %v", n.host, err)
@@ -325,7 +325,7 @@ func watermarksPassed(regions []*Region, t time.Time) error {
 func (f *watermarkRun) checkWaits(ctx context.Context, r *Region) {
 	random := rand.New(rand.NewPCG(f.plan.Seed, uint64(0x3a17+r.index)))
 	verified := map[cursor]int{}
-	for duty.Sleep(ctx, upTo(random, time.Second)) {
+	for loop.Sleep(ctx, upTo(random, time.Second)) {
 		path, sources := "/replication/"+Orders+"/wait?timeout=2s", random.Perm(len(f.Regions))
 		if random.IntN(2) == 0 {
 			path, sources = path+"&from="+regionNames[sources[0]]+"&to="+regionNames[sources[1]], sources[:1]

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/chaos/check"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
 )
 
 // writeRegions makes the first region the only one that accepts writes, for a part of the storm. A node
@@ -21,12 +21,12 @@ var writeRegions = &workloadKind{
 		random := randomFor(s.plan.Seed, "write regions")
 		return workload{
 			run: func(ctx context.Context) {
-				duty.Sleep(ctx, upTo(random, s.plan.Storm/2))
+				loop.Sleep(ctx, upTo(random, s.plan.Storm/2))
 				restricted, cancel := context.WithTimeout(ctx, s.plan.Storm/3)
 				defer cancel()
 				// The tag needs all regions, so the faults may keep it from being set.
 				_ = s.alter(restricted, source{0, Orders}, "TagResource", fmt.Sprintf(`"ResourceArn": $ARN, "Tags": [{"Key": %q, "Value": %q}]`, catalog.WriteRegionsTag, regionNames[0]))
-				for n := 0; duty.Sleep(restricted, s.plan.Pause); n++ {
+				for n := 0; loop.Sleep(restricted, s.plan.Pause); n++ {
 					s.writeToReadOnlyReplica(restricted, fmt.Sprint("read-only ", n), &writes)
 				}
 				_ = s.allowAllWriters(ctx) // drain repeats it

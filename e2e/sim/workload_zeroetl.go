@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/region/pipeline/warehouse"
-	"github.com/roundtabledb/roundtable/region/pipeline/warehouse/sqldb"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/region/destination/zeroetl"
+	"github.com/roundtabledb/roundtable/region/destination/zeroetl/sqldb"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -23,9 +23,9 @@ var zeroETL = &workloadKind{
 		sinks := s.destinations()
 		return workload{
 			configure: func(p *Process, c *process.Config) {
-				c.Destinations.Warehouses.Custom = map[string]warehouse.Warehouse{}
+				c.Destinations.Warehouses.Custom = map[string]zeroetl.Warehouse{}
 				for _, to := range sinks {
-					c.Destinations.Warehouses.Custom[to.name] = func(context.Context, sqldb.Table) (warehouse.Target, error) {
+					c.Destinations.Warehouses.Custom[to.name] = func(context.Context, sqldb.Table) (zeroetl.Target, error) {
 						return warehouseConn{sinkClient{s, p}, to.name}, nil
 					}
 				}
@@ -45,11 +45,11 @@ func (s *simulation) createIntegrations() {
 	defer operators.Wait()
 	for i, to := range s.sinks {
 		operators.Go(func() {
-			duty.Sleep(ctx, time.Duration((int(s.plan.Seed)+i)%4)*s.plan.Storm/15)
+			loop.Sleep(ctx, time.Duration((int(s.plan.Seed)+i)%4)*s.plan.Storm/15)
 			if err := s.at(ctx, to.region, func(ctx context.Context, p *Process) error {
 				_, err := p.server.Warehouses().Describe(ctx, to.name) // an earlier attempt may have succeeded
 				if err != nil {
-					_, err = p.server.Warehouses().Create(ctx, warehouse.Request{Name: to.name, Table: to.table, Warehouse: to.name}, func(*catalog.Table) error { return nil })
+					_, err = p.server.Warehouses().Create(ctx, zeroetl.Request{Name: to.name, Table: to.table, Warehouse: to.name}, func(*catalog.Table) error { return nil })
 				}
 				return err
 			}); err != nil && s.life.Err() == nil {
@@ -107,7 +107,7 @@ func (w *fakeWarehouse) commit(c commit, changes []sqldb.Change) error {
 	return nil
 }
 
-// warehouseConn implements warehouse.Target.
+// warehouseConn implements zeroetl.Target.
 type warehouseConn struct {
 	sinkClient
 	name string

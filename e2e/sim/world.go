@@ -29,15 +29,15 @@ import (
 
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
-	"github.com/roundtabledb/roundtable/cluster/clock"
-	"github.com/roundtabledb/roundtable/cluster/group"
-	"github.com/roundtabledb/roundtable/cluster/member"
-	"github.com/roundtabledb/roundtable/cluster/member/memnet"
+	"github.com/roundtabledb/roundtable/cluster/catalog/placement"
+	"github.com/roundtabledb/roundtable/cluster/membership/clock"
+	"github.com/roundtabledb/roundtable/cluster/membership/gossip"
+	"github.com/roundtabledb/roundtable/cluster/membership/gossip/memnet"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/cluster/placement"
+	"github.com/roundtabledb/roundtable/cluster/raft/group"
 	"github.com/roundtabledb/roundtable/e2e/sim/simnet"
-	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/service/objstore"
 	"github.com/roundtabledb/roundtable/replication"
 )
 
@@ -271,7 +271,7 @@ func (w *World) Close() error {
 	}
 	w.tasks.Wait()
 	// Probes of memberlist end by their own timeout.
-	time.Sleep(member.Linger)
+	time.Sleep(gossip.Linger)
 	return errors.Join(failed...)
 }
 

@@ -20,7 +20,7 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/process"
-	"github.com/roundtabledb/roundtable/replication/union"
+	"github.com/roundtabledb/roundtable/replication/strong"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/item"
 )
@@ -49,7 +49,7 @@ func inWorld(t *testing.T, o processtest.Options, test func(*world)) {
 			off, _ := w.ahead.LoadOrStore(region, time.Duration(0))
 			return time.Now().Add(off.(time.Duration))
 		}
-		c.Tuning.Unions = func(o *union.Options) { o.Configure = func(c *node.Config) { c.Tap = w.tap } }
+		c.Tuning.Unions = func(o *strong.Options) { o.Configure = func(c *node.Config) { c.Tap = w.tap } }
 		if configure != nil {
 			configure(c)
 		}

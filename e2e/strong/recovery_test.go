@@ -9,21 +9,21 @@ import (
 
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
-	"github.com/roundtabledb/roundtable/replication/union"
+	"github.com/roundtabledb/roundtable/replication/strong"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
 // recoverAP gives up the other regions, and returns the final report.
-func (w *world) recoverAP() (report *union.RecoveryReport) {
+func (w *world) recoverAP() (report *strong.RecoveryReport) {
 	w.t.Helper()
 	w.Await("the recovery", func() bool {
-		report = must.Get(w.At("ap").Unions().Recover(w.t.Context(), union.RecoverRequest{Lost: []string{"eu", "us"}, Confirm: true}))
+		report = must.Get(w.At("ap").Unions().Recover(w.t.Context(), strong.RecoverRequest{Lost: []string{"eu", "us"}, Confirm: true}))
 		return report.Waiting == ""
 	})
 	return report
 }
 
-func namesOf(items []union.TransactionItem) (names []string) {
+func namesOf(items []strong.TransactionItem) (names []string) {
 	for _, it := range items {
 		names = append(names, it.Key["pk"]["S"])
 	}

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/roundtabledb/roundtable/e2e/harness"
-	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }

@@ -21,7 +21,7 @@ func thirdParty(t *testing.T) []string {
 	t.Helper()
 	info, err := buildinfo.ReadFile(binary())
 	must.Succeed(t, err)
-	all := append(strings.Fields(read(t, root, "region/console/static/vendor/VERSIONS")), "std@"+info.GoVersion)
+	all := append(strings.Fields(read(t, root, "region/admin/console/static/vendor/VERSIONS")), "std@"+info.GoVersion)
 	for _, module := range info.Deps {
 		if module.Replace != nil {
 			module = module.Replace

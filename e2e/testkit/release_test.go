@@ -25,7 +25,7 @@ func TestReproducible(t *testing.T) {
 	harness.SoakOnly(t)
 	t.Parallel()
 	checkout, out := filepath.Join(t.TempDir(), "another checkout"), filepath.Join(t.TempDir(), "release")
-	const vendor = "region/console/static/vendor"
+	const vendor = "region/admin/console/static/vendor"
 	run(t, root, nil, "sh", "-ec", `umask 077; mkdir -p "$1/$2"; cp -R *.md LICENSE go.mod go.sum deploy docs "$1"; cp -R "$2/." "$1/$2"
 		[ "$(id -u)" != 0 ] || chown -R 12345:12345 "$1"`, "sh", checkout, vendor)
 	second := packaging(t.Context(), checkout, "077", out)

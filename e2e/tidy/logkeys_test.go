@@ -19,7 +19,7 @@ var loggerKeys = []struct {
 }{
 	{"cluster", "cluster/node", []string{"region", "node"}},
 	{"storage", "cluster/node", []string{"region", "node"}},
-	{"cluster/group", "cluster/group", []string{"group", "peer"}},
+	{"cluster/raft/group", "cluster/raft/group", []string{"group", "peer"}},
 	{"replication/sender", "replication/sender", []string{"table", "group"}},
 }
 
@@ -51,8 +51,8 @@ func TestRepeatedLogKeysAreDetected(t *testing.T) {
 		{"region", `l.Log(ctx, level, "m", slog.Int("time", 1), "a", 1, "a", 2)`, "time a"},
 		{"cluster/node", `l.With("node", n)`, ""},
 		{"cluster/node", `l.Warn("m", "node", n, "peer", p)`, "node"},
-		{"cluster/group", `l.With("region", r, "peer", p)`, "region"},
-		{"cluster/group", `l.WarnContext(ctx, "m", "peer", p)`, "peer"},
+		{"cluster/raft/group", `l.With("region", r, "peer", p)`, "region"},
+		{"cluster/raft/group", `l.WarnContext(ctx, "m", "peer", p)`, "peer"},
 		{"cluster", `err.Error()`, ""},
 	} {
 		call, err := parser.ParseExpr(c.call)

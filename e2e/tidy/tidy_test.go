@@ -26,9 +26,9 @@ var layers = []string{"storage", "cluster", "replication", "region", "cmd"}
 // only lists packages that one folder alone may import, and why.
 var only = map[string]struct{ folder, reason string }{
 	"github.com/dgraph-io/badger/v4":  {"storage/engine", "one package knows Badger's traps and converts its errors"},
-	"github.com/hashicorp/memberlist": {"cluster/member", "gossip is a hint that one package turns into an address book"},
+	"github.com/hashicorp/memberlist": {"cluster/membership/gossip", "gossip is a hint that one package turns into an address book"},
 	"github.com/aws/aws-sdk-go-v2":    {"region", "the layers below speak of items and commands, never of AWS; the tour in cmd and the tests are clients"},
-	"github.com/jackc/pgx/v5":         {"region/pipeline/warehouse/sqldb", "one package writes SQL"},
+	"github.com/jackc/pgx/v5":         {"region/destination/zeroetl/sqldb", "one package writes SQL"},
 	"net/http":                        {"region", "the layers below know nothing of HTTP; cmd and the tests are clients"},
 	"github.com/klauspost/compress":   {"replication", "only the links between regions compress; the HTTP rim may"},
 	"google.golang.org/protobuf":      {"proto", "protobuf stays at the rim: messages are converted where bytes meet the wire"},
@@ -41,7 +41,7 @@ var exempt = map[string][]string{
 	"github.com/aws/aws-sdk-go-v2":  {"cmd"},
 	"net/http":                      {"cmd", "deploy/go"},
 	"google.golang.org/grpc":        {"replication", "region", "proto", "cmd"},
-	"google.golang.org/protobuf":    {"cluster/transport", "cluster/member", "replication", "storage/engine/internal/lsm"},
+	"google.golang.org/protobuf":    {"cluster/transport", "cluster/membership/gossip", "replication", "storage/engine/internal/lsm"},
 	"github.com/klauspost/compress": {"region"},
 }
 

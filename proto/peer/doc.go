@@ -1,4 +1,4 @@
 // Package peer holds the messages and the service between the nodes of one
 // region, generated from the .proto files beside it. Only cluster/transport
-// and cluster/member import it.
+// and cluster/membership/gossip import it.
 package peer

@@ -26,7 +26,7 @@ const (
 type IAMMessage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Hello *Hello                 `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
-	// JSON, which region/internal/feature/identities defines. It may contain secrets.
+	// JSON, which region/iam defines. It may contain secrets.
 	Body          []byte `protobuf:"bytes,2,opt,name=body,proto3" json:"body,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -9,7 +9,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/auth"
-	"github.com/roundtabledb/roundtable/region/policy"
+	"github.com/roundtabledb/roundtable/region/protocol/policy"
 )
 
 const denyFromAWS = `{"Statement": [{"Effect": "Allow", "Action": "*", "Resource": "*"},

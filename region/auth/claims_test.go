@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/region/policy"
+	"github.com/roundtabledb/roundtable/region/protocol/policy"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 

@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 )
 
 // After a suspend the wall clock has advanced, but the region time follows only minutes later. A

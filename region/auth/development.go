@@ -6,9 +6,9 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/roundtabledb/roundtable/region/awsjson"
-	"github.com/roundtabledb/roundtable/region/internal/arn"
-	"github.com/roundtabledb/roundtable/region/policy"
+	"github.com/roundtabledb/roundtable/region/protocol/arn"
+	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
+	"github.com/roundtabledb/roundtable/region/protocol/policy"
 )
 
 // This file is about a Verifier with Options.AcceptAny. It issues keys and sessions too, and tells them from made-up ones.

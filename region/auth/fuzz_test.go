@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 )
 
 // FuzzAuthorization: whatever a request says of its signature is read or refused

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/roundtabledb/roundtable/region/internal/arn"
-	"github.com/roundtabledb/roundtable/region/internal/identity"
-	"github.com/roundtabledb/roundtable/region/policy"
+	"github.com/roundtabledb/roundtable/region/auth/identity"
+	"github.com/roundtabledb/roundtable/region/protocol/arn"
+	"github.com/roundtabledb/roundtable/region/protocol/policy"
 )
 
 // Key is a credential that may sign requests.

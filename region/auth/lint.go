@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/roundtabledb/roundtable/region/policy"
+	"github.com/roundtabledb/roundtable/region/protocol/policy"
 )
 
 // finding is a statement in the credentials file that can never match.

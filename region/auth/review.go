@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/roundtabledb/roundtable/region/internal/identity"
+	"github.com/roundtabledb/roundtable/region/auth/identity"
 )
 
 // Review describes the weaknesses of the credentials in use. It contains no secret.

@@ -13,10 +13,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/roundtabledb/roundtable/region/awsjson"
-	"github.com/roundtabledb/roundtable/region/internal/arn"
-	"github.com/roundtabledb/roundtable/region/internal/identity"
-	"github.com/roundtabledb/roundtable/region/policy"
+	"github.com/roundtabledb/roundtable/region/auth/identity"
+	"github.com/roundtabledb/roundtable/region/protocol/arn"
+	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
+	"github.com/roundtabledb/roundtable/region/protocol/policy"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 

@@ -15,8 +15,8 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 	"github.com/go-json-experiment/json/jsontext"
 
-	"github.com/roundtabledb/roundtable/region/awsjson"
-	"github.com/roundtabledb/roundtable/region/internal/arn"
+	"github.com/roundtabledb/roundtable/region/protocol/arn"
+	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 )
 
 // provider is an OpenID Connect provider. It authenticates callers other than users by signing identity tokens, as

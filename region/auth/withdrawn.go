@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strconv"
 
-	"github.com/roundtabledb/roundtable/region/internal/identity"
+	"github.com/roundtabledb/roundtable/region/auth/identity"
 )
 
 // These name the entries of a credentials file that give access. A key's entry is its policy.Principal.Origin.

@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/roundtabledb/roundtable/region/audit"
+	"github.com/roundtabledb/roundtable/region/auth/audit"
 )
 
 // openAuditLog leaves the default log to be created by its first event. By then the node has accepted and locked

@@ -1,10 +1,10 @@
 package process
 
 import (
-	"github.com/roundtabledb/roundtable/cluster/hosted"
-	"github.com/roundtabledb/roundtable/cluster/status"
-	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
-	"github.com/roundtabledb/roundtable/region/internal/feature/nodemetrics"
+	"github.com/roundtabledb/roundtable/cluster/membership/status"
+	"github.com/roundtabledb/roundtable/cluster/node/hosted"
+	"github.com/roundtabledb/roundtable/region/monitoring/nodemetrics"
+	regionstatus "github.com/roundtabledb/roundtable/region/service/status"
 )
 
 // addSplits adds the splits, hot keys and oversized partitions of all clusters.

@@ -4,9 +4,9 @@ import (
 	"context"
 	"log/slog"
 
-	"github.com/roundtabledb/roundtable/region/internal/feature/bugreport"
-	"github.com/roundtabledb/roundtable/region/internal/feature/nodestats"
-	"github.com/roundtabledb/roundtable/region/internal/service"
+	"github.com/roundtabledb/roundtable/region/admin/bugreport"
+	"github.com/roundtabledb/roundtable/region/monitoring/nodestats"
+	"github.com/roundtabledb/roundtable/region/service"
 )
 
 // BugReportManifest is the file manifest.json of a bug report.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/roundtabledb/roundtable/cluster/certs"
+	"github.com/roundtabledb/roundtable/cluster/transport/certs"
 )
 
 // joinAndDiagnose joins the region, and meanwhile reports whether certificates are in the way.

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/clock"
-	"github.com/roundtabledb/roundtable/cluster/status"
-	"github.com/roundtabledb/roundtable/cluster/versionreset"
+	"github.com/roundtabledb/roundtable/cluster/membership/clock"
+	"github.com/roundtabledb/roundtable/cluster/membership/status"
+	"github.com/roundtabledb/roundtable/cluster/repair/versionreset"
 )
 
 // defaultMaxSkew is what replication uses if Config.MaxSkew is 0.

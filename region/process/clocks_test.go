@@ -15,7 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/versionreset"
+	"github.com/roundtabledb/roundtable/cluster/repair/versionreset"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 

@@ -6,10 +6,10 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/hosted"
-	"github.com/roundtabledb/roundtable/cluster/integrity"
+	"github.com/roundtabledb/roundtable/cluster/node/hosted"
+	"github.com/roundtabledb/roundtable/cluster/repair/integrity"
 	"github.com/roundtabledb/roundtable/cluster/router"
-	"github.com/roundtabledb/roundtable/region/server"
+	"github.com/roundtabledb/roundtable/region/admin"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
@@ -63,13 +63,13 @@ func (o operator) Verify(ctx context.Context, table string, progress func(integr
 	return o.process.Clusters().Verify(ctx, table, integrity.VerifyOptions{}, progress)
 }
 
-func (o operator) VerifyResuming(run uint64) server.VerifyFunc {
+func (o operator) VerifyResuming(run uint64) admin.VerifyFunc {
 	return func(ctx context.Context, table string, progress func(integrity.Verification)) (integrity.Verification, error) {
 		return o.process.Clusters().Verify(ctx, table, integrity.VerifyOptions{Run: run}, progress)
 	}
 }
 
-func (o operator) VerifyKeeping(keep string) server.VerifyFunc {
+func (o operator) VerifyKeeping(keep string) admin.VerifyFunc {
 	return func(ctx context.Context, table string, progress func(integrity.Verification)) (integrity.Verification, error) {
 		return o.process.Clusters().Verify(ctx, table, integrity.VerifyOptions{Keep: cluster.NodeID(keep)}, progress)
 	}

@@ -10,15 +10,15 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/roundtabledb/roundtable/cluster/certs"
-	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/gsi"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/region/api"
-	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
-	"github.com/roundtabledb/roundtable/region/policy"
+	"github.com/roundtabledb/roundtable/cluster/transport/certs"
+	"github.com/roundtabledb/roundtable/region/dynamodb/items"
+	"github.com/roundtabledb/roundtable/region/protocol/policy"
+	"github.com/roundtabledb/roundtable/region/service/objstore"
 	"github.com/roundtabledb/roundtable/replication"
-	"github.com/roundtabledb/roundtable/replication/union"
+	"github.com/roundtabledb/roundtable/replication/strong"
 )
 
 // Config says what a process runs.
@@ -124,7 +124,7 @@ type Config struct {
 	IndexDelay time.Duration
 	// Interceptor, if set, wraps the operations on items, and WrapAPI the handler of the API port. They let a
 	// development server inject faults, and no setting of a production server reaches them.
-	Interceptor api.Interceptor
+	Interceptor items.Interceptor
 	WrapAPI     func(http.Handler) http.Handler
 	// PretendKeys takes tables that are to be encrypted with a key of the key
 	// management service, as many templates ask for, and shows the key. Nothing is
@@ -154,7 +154,7 @@ func (c *Config) account() policy.Account {
 type Tuning struct {
 	// Replication and Unions, if set, may change the options of those components.
 	Replication func(*replication.Config)
-	Unions      func(*union.Options)
+	Unions      func(*strong.Options)
 	Indexes     gsi.Tuning
 	// JobConcurrency replaces the default, which depends on the number of CPUs.
 	JobConcurrency int
@@ -172,7 +172,7 @@ type Tuning struct {
 	Tracers trace.TracerProvider
 }
 
-func (t *Tuning) cpus() int { return cmp.Or(t.CPUs, duty.CPUs()) }
+func (t *Tuning) cpus() int { return cmp.Or(t.CPUs, loop.CPUs()) }
 
 func tuned[T any](tune func(*T), options T) T {
 	if tune != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
-	"github.com/roundtabledb/roundtable/region/server"
+	"github.com/roundtabledb/roundtable/region/admin"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
@@ -25,10 +25,10 @@ func (r *region) limitConflicts(t *testing.T, limit string) error {
 }
 
 // conflictLog reads a region's whole log through r.
-func (r *region) conflictLog(t *testing.T, of string) (all []server.Conflict, dropped *server.DroppedConflicts) {
+func (r *region) conflictLog(t *testing.T, of string) (all []admin.Conflict, dropped *admin.DroppedConflicts) {
 	t.Helper()
 	for from := ""; ; {
-		var page server.Conflicts
+		var page admin.Conflicts
 		if err := json.Unmarshal([]byte(get(t, r.url+"/conflicts/orders?region="+of+"&from="+url.QueryEscape(from))), &page); err != nil {
 			t.Fatal(err)
 		}
@@ -63,7 +63,7 @@ func TestConflictLimitAndDroppedRecords(t *testing.T) {
 	shows(t, eu, `roundtable_conflict_dropped_records{table="orders"} 120`)
 	for _, via := range regions {
 		all, dropped := via.conflictLog(t, "eu")
-		if len(all) != 200 || !all[0].Equal || dropped == nil || *dropped != (server.DroppedConflicts{Count: 120, Exact: true}) {
+		if len(all) != 200 || !all[0].Equal || dropped == nil || *dropped != (admin.DroppedConflicts{Count: 120, Exact: true}) {
 			t.Errorf("through %s: %d conflicts and %+v dropped; want 200 with equal results, and exactly 120", via.name, len(all), dropped)
 		}
 	}

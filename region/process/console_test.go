@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/roundtabledb/roundtable/cluster/job"
-	"github.com/roundtabledb/roundtable/region/admin/status"
+	"github.com/roundtabledb/roundtable/region/service/status"
 )
 
 // tsc checks the console against the typedefs in status.js. This checks those against the responses,

@@ -10,17 +10,17 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/region/pipeline/function"
-	"github.com/roundtabledb/roundtable/region/pipeline/trigger"
-	"github.com/roundtabledb/roundtable/region/pipeline/warehouse"
-	"github.com/roundtabledb/roundtable/region/pipeline/warehouse/sqldb"
+	"github.com/roundtabledb/roundtable/region/destination/trigger"
+	"github.com/roundtabledb/roundtable/region/destination/trigger/function"
+	"github.com/roundtabledb/roundtable/region/destination/zeroetl"
+	"github.com/roundtabledb/roundtable/region/destination/zeroetl/sqldb"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
 var errDestinationDown = errors.New("the destination is down")
 
 // downDestination is a function, and a warehouse that fails once an integration has been created.
-type downDestination struct{ warehouse.Target }
+type downDestination struct{ zeroetl.Target }
 
 func (downDestination) Claim(context.Context) error { return nil }
 func (downDestination) Close()                      {}
@@ -34,9 +34,9 @@ func (downDestination) RoundTrip(*http.Request) (*http.Response, error) {
 }
 
 func downDestinations() process.Destinations {
-	connect := func(context.Context, sqldb.Table) (warehouse.Target, error) { return downDestination{}, nil }
+	connect := func(context.Context, sqldb.Table) (zeroetl.Target, error) { return downDestination{}, nil }
 	return process.Destinations{
-		Warehouses: warehouse.Config{Custom: map[string]warehouse.Warehouse{"reports": connect}},
+		Warehouses: zeroetl.Config{Custom: map[string]zeroetl.Warehouse{"reports": connect}},
 		Functions:  function.Config{URLs: []string{"notify=http://127.0.0.1/"}, Transport: downDestination{}},
 	}
 }
@@ -44,7 +44,7 @@ func downDestinations() process.Destinations {
 // useDestinations creates an integration of a table with PITR, and a trigger of one with a stream.
 func useDestinations(t *testing.T, r *region, withPITR, withStream string) {
 	t.Helper()
-	request := warehouse.Request{Name: "copy", Table: withPITR, Warehouse: "reports"}
+	request := zeroetl.Request{Name: "copy", Table: withPITR, Warehouse: "reports"}
 	if _, err := r.process.Warehouses().Create(t.Context(), request, func(*catalog.Table) error { return nil }); err != nil {
 		t.Fatal(err)
 	}

@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"github.com/roundtabledb/roundtable/e2e/processtest"
-	"github.com/roundtabledb/roundtable/region/internal/service"
-	"github.com/roundtabledb/roundtable/region/pipeline/regionrestore"
+	"github.com/roundtabledb/roundtable/region/backup/regionrestore"
 	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/service"
 )
 
 func TestEveryKindOfDestinationIsCompleteAndBackedUp(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/roundtabledb/roundtable/region/opsguard"
+	"github.com/roundtabledb/roundtable/region/auth/opsguard"
 )
 
 // ExtensionTargets returns the X-Amz-Target of every operation that an extension adds.

@@ -16,10 +16,10 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/dynamo"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
-	"github.com/roundtabledb/roundtable/region/audit"
-	"github.com/roundtabledb/roundtable/region/awsjson"
-	"github.com/roundtabledb/roundtable/region/policy"
+	"github.com/roundtabledb/roundtable/region/auth/audit"
 	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
+	"github.com/roundtabledb/roundtable/region/protocol/policy"
 )
 
 const (
@@ -179,7 +179,7 @@ func TestPolicyLinterKnowsTheRoutesOfFeatures(t *testing.T) {
 			doc, err := policy.Parse(fmt.Appendf(nil, `{"Version": "2012-10-17", "Statement": {"Effect": "Allow", "Action": "roundtable:%s", "Resource": %q}}`,
 				route.Action, route.Resource(r)))
 			if err != nil || len(doc.Lint(policy.Scope{Account: "000000000000"})) > 0 {
-				t.Errorf("add %s to actionGroups in region/policy (error: %v)", route.Action, err)
+				t.Errorf("add %s to actionGroups in region/protocol/policy (error: %v)", route.Action, err)
 			}
 		}
 	})

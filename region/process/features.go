@@ -2,61 +2,46 @@ package process
 
 import (
 	"github.com/roundtabledb/roundtable/cluster/gsi"
-	"github.com/roundtabledb/roundtable/region/admin/status"
-	"github.com/roundtabledb/roundtable/region/autoscaling"
-	"github.com/roundtabledb/roundtable/region/backups"
-	"github.com/roundtabledb/roundtable/region/cloudwatch"
-	"github.com/roundtabledb/roundtable/region/control"
-	"github.com/roundtabledb/roundtable/region/exports"
-	"github.com/roundtabledb/roundtable/region/history"
-	"github.com/roundtabledb/roundtable/region/imports"
-	"github.com/roundtabledb/roundtable/region/insights"
-	"github.com/roundtabledb/roundtable/region/integrations"
-	"github.com/roundtabledb/roundtable/region/internal/destination"
-	"github.com/roundtabledb/roundtable/region/internal/feature/accountid"
-	"github.com/roundtabledb/roundtable/region/internal/feature/attributes"
-	"github.com/roundtabledb/roundtable/region/internal/feature/background"
-	"github.com/roundtabledb/roundtable/region/internal/feature/bulkput"
-	"github.com/roundtabledb/roundtable/region/internal/feature/certificates"
-	"github.com/roundtabledb/roundtable/region/internal/feature/consumers"
-	"github.com/roundtabledb/roundtable/region/internal/feature/drill"
-	"github.com/roundtabledb/roundtable/region/internal/feature/failover"
-	"github.com/roundtabledb/roundtable/region/internal/feature/indexes"
-	"github.com/roundtabledb/roundtable/region/internal/feature/inheritedtags"
-	"github.com/roundtabledb/roundtable/region/internal/feature/jobs"
-	"github.com/roundtabledb/roundtable/region/internal/feature/kafka"
-	"github.com/roundtabledb/roundtable/region/internal/feature/nodemetrics"
-	"github.com/roundtabledb/roundtable/region/internal/feature/objectstore"
-	"github.com/roundtabledb/roundtable/region/internal/feature/outage"
-	"github.com/roundtabledb/roundtable/region/internal/feature/overload"
-	"github.com/roundtabledb/roundtable/region/internal/feature/production"
-	"github.com/roundtabledb/roundtable/region/internal/feature/recovery"
-	"github.com/roundtabledb/roundtable/region/internal/feature/replicationmetrics"
-	"github.com/roundtabledb/roundtable/region/internal/feature/slowrequests"
-	"github.com/roundtabledb/roundtable/region/internal/feature/tablemetrics"
-	"github.com/roundtabledb/roundtable/region/internal/feature/tagcheck"
-	"github.com/roundtabledb/roundtable/region/internal/feature/throttling"
-	"github.com/roundtabledb/roundtable/region/internal/feature/traffic"
-	"github.com/roundtabledb/roundtable/region/internal/feature/upgrade"
-	"github.com/roundtabledb/roundtable/region/internal/feature/vectors"
-	"github.com/roundtabledb/roundtable/region/internal/service"
-	"github.com/roundtabledb/roundtable/region/kinesisdest"
-	"github.com/roundtabledb/roundtable/region/kms"
-	"github.com/roundtabledb/roundtable/region/lambda"
-	"github.com/roundtabledb/roundtable/region/pipeline/backup"
-	"github.com/roundtabledb/roundtable/region/pipeline/function"
-	"github.com/roundtabledb/roundtable/region/pipeline/kinesis"
-	"github.com/roundtabledb/roundtable/region/pipeline/regionrestore"
-	"github.com/roundtabledb/roundtable/region/pipeline/restore"
-	"github.com/roundtabledb/roundtable/region/pipeline/trigger"
-	"github.com/roundtabledb/roundtable/region/pipeline/warehouse"
-	"github.com/roundtabledb/roundtable/region/replicascaling"
+	"github.com/roundtabledb/roundtable/region/admin"
+	"github.com/roundtabledb/roundtable/region/admin/certificates"
+	"github.com/roundtabledb/roundtable/region/admin/checklist"
+	"github.com/roundtabledb/roundtable/region/admin/recovery"
+	"github.com/roundtabledb/roundtable/region/admin/traffic"
+	"github.com/roundtabledb/roundtable/region/backup"
+	"github.com/roundtabledb/roundtable/region/backup/archiver"
+	"github.com/roundtabledb/roundtable/region/backup/regionrestore"
+	"github.com/roundtabledb/roundtable/region/backup/restore"
+	"github.com/roundtabledb/roundtable/region/destination"
+	"github.com/roundtabledb/roundtable/region/destination/kafka"
+	"github.com/roundtabledb/roundtable/region/destination/kinesis"
+	"github.com/roundtabledb/roundtable/region/destination/trigger"
+	"github.com/roundtabledb/roundtable/region/destination/trigger/function"
+	"github.com/roundtabledb/roundtable/region/destination/zeroetl"
+	"github.com/roundtabledb/roundtable/region/dynamodb/admission"
+	"github.com/roundtabledb/roundtable/region/dynamodb/autoscaling"
+	"github.com/roundtabledb/roundtable/region/dynamodb/indexes"
+	"github.com/roundtabledb/roundtable/region/dynamodb/insights"
+	"github.com/roundtabledb/roundtable/region/dynamodb/tables"
+	"github.com/roundtabledb/roundtable/region/dynamodb/throttle"
+	"github.com/roundtabledb/roundtable/region/iam/principals"
+	"github.com/roundtabledb/roundtable/region/monitoring/cloudwatch"
+	"github.com/roundtabledb/roundtable/region/monitoring/history"
+	"github.com/roundtabledb/roundtable/region/monitoring/nodemetrics"
+	"github.com/roundtabledb/roundtable/region/monitoring/telemetry"
+	"github.com/roundtabledb/roundtable/region/multiregion"
+	"github.com/roundtabledb/roundtable/region/multiregion/failover"
+	"github.com/roundtabledb/roundtable/region/service"
+	"github.com/roundtabledb/roundtable/region/service/jobs"
+	"github.com/roundtabledb/roundtable/region/service/status"
+	"github.com/roundtabledb/roundtable/region/transfer/bulkput"
+	"github.com/roundtabledb/roundtable/region/transfer/exports"
+	"github.com/roundtabledb/roundtable/region/transfer/imports"
 )
 
 // Destinations are the external systems that may receive the changes of tables. API callers select
 // them by name, and never supply an address.
 type Destinations struct {
-	Warehouses warehouse.Config
+	Warehouses zeroetl.Config
 	Functions  function.Config
 	Kinesis    kinesis.Config
 	Kafka      KafkaConfig
@@ -65,10 +50,10 @@ type Destinations struct {
 // Drivers lists the kinds of destination. Their order is that of the resources in a region's backup.
 func (d Destinations) Drivers() []destination.Driver {
 	return []destination.Driver{
-		lambda.Driver(d.Functions),
-		kinesisdest.Driver(d.Kinesis),
+		trigger.Driver(d.Functions),
+		kinesis.Driver(d.Kinesis),
 		kafka.Driver(d.Kafka),
-		integrations.Driver(d.Warehouses),
+		zeroetl.Driver(d.Warehouses),
 	}
 }
 
@@ -80,41 +65,41 @@ func (p *Process) features() []service.Feature {
 		certificates.Feature(c.Node.Peers, c.Certificate, p.certificateTargets, p.dialTarget),
 		p.stats.Feature,
 		p.events.Feature,
-		slowrequests.Feature,
+		telemetry.SlowRequestsFeature,
 		p.limitsFeature,
-		replicationmetrics.Feature,
+		multiregion.MetricsFeature,
 		p.startCheck.Feature,
 		failover.Feature(c.Tuning.WatermarkInterval),
 		traffic.Feature(p.verifier, c.Credentials),
-		outage.Feature,
-		attributes.Feature,
-		inheritedtags.Feature,
-		upgrade.Feature,
-		background.Feature,
-		production.Feature(p.productionSettings()),
+		failover.OutageFeature,
+		multiregion.AttributesFeature,
+		multiregion.InheritedTagsFeature,
+		admin.UpgradeFeature,
+		admin.BackgroundFeature,
+		checklist.Feature(p.productionSettings()),
 		p.nextStartFeature,
-		accountid.Feature(p.verifier),
+		principals.AccountFeature(p.verifier),
 		p.store.feature,
 
 		jobs.Feature(c.Tuning.JobConcurrency, p.store.requests.Load),
-		consumers.Feature,
-		objectstore.Feature(c.ObjectStore),
-		indexes.Feature(c.PartitionedIndexes, c.Tuning.Indexes),
-		vectors.Feature,
+		jobs.ConsumersFeature,
+		backup.ObjectStoreFeature(c.ObjectStore),
+		indexes.PartitionedFeature(c.PartitionedIndexes, c.Tuning.Indexes),
+		indexes.VectorFeature,
 
-		overload.Feature(c.AdmissionControl, overload.Machine{
+		admission.Feature(c.AdmissionControl, admission.Machine{
 			CPUs: c.Tuning.cpus(), Busy: c.Tuning.CPUBusy, Debt: c.Tuning.StorageDebt, MaxWait: c.Tuning.AdmissionWait,
 		}, p.memoryShortage, p.connectionShortage),
-		throttling.Feature(p.buckets),
-		tablemetrics.Feature(p.collector, c.MetricHistory),
+		throttle.Feature(p.buckets),
+		telemetry.TableMetricsFeature(p.collector, c.MetricHistory),
 		cloudwatch.Feature,
 		autoscaling.Feature,
-		replicascaling.Feature(c.MetricHistory),
+		autoscaling.ReplicaFeature(c.MetricHistory),
 		insights.Feature,
 		kmsFeature,
 
-		backups.Feature,
-		backups.HealthFeature,
+		backup.Feature,
+		backup.HealthFeature,
 		exports.Feature,
 		imports.Feature,
 		bulkput.Feature(jobStore{p.store}, p.buckets, &p.services.Observers),
@@ -123,18 +108,18 @@ func (p *Process) features() []service.Feature {
 		all = append(all, d.Feature)
 	}
 	return append(all,
-		tagcheck.Feature,
+		checklist.TagFeature,
 		recovery.Feature,
 		p.identitiesFeature,
 		p.principals.Feature,
-		drill.Feature,
+		backup.DrillFeature,
 		p.bugReportFeature,
 	)
 }
 
 // kmsFeature cannot be in package kms, which service imports through control.
 func kmsFeature(env *service.Env) (service.Service, error) {
-	return service.Service{Operations: kms.New(service.Use[*control.Control](env).Keys()).Operations()}, nil
+	return service.Service{Operations: tables.NewKMS(service.Use[*tables.Control](env).Keys()).Operations()}, nil
 }
 
 // Env returns what the process gives to its features.
@@ -148,7 +133,7 @@ func (p *Process) Indexes() *gsi.Service { return service.Use[*gsi.Service](&p.e
 func (p *Process) History() history.Reader { return service.Use[*history.Recorder](&p.env) }
 
 // Backups returns the backup service.
-func (p *Process) Backups() *backup.Service { return service.Use[*backup.Service](&p.env) }
+func (p *Process) Backups() *archiver.Service { return service.Use[*archiver.Service](&p.env) }
 
 // Restores returns the restore service.
 func (p *Process) Restores() *restore.Service { return service.Use[*restore.Service](&p.env) }
@@ -159,7 +144,7 @@ func (p *Process) RegionRestore() *regionrestore.Service {
 }
 
 // Warehouses returns the service of zero-ETL integrations.
-func (p *Process) Warehouses() *warehouse.Service { return service.Use[*warehouse.Service](&p.env) }
+func (p *Process) Warehouses() *zeroetl.Service { return service.Use[*zeroetl.Service](&p.env) }
 
 // Triggers returns the service of event source mappings.
 func (p *Process) Triggers() *trigger.Service { return service.Use[*trigger.Service](&p.env) }

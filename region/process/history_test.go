@@ -15,7 +15,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/systable"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
-	"github.com/roundtabledb/roundtable/region/history"
+	"github.com/roundtabledb/roundtable/region/monitoring/history"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/storage/engine"
 )

@@ -4,12 +4,12 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/roundtabledb/roundtable/region/internal/feature/identities"
-	"github.com/roundtabledb/roundtable/region/internal/service"
+	"github.com/roundtabledb/roundtable/region/iam"
+	"github.com/roundtabledb/roundtable/region/service"
 )
 
 func (p *Process) identitiesFeature(env *service.Env) (service.Service, error) {
-	return identities.Feature(identities.Options{StoreName: p.config.IdentityStore, Verifier: p.verifier, FilesAgree: p.credentialsAgree})(env)
+	return iam.Feature(iam.Options{StoreName: p.config.IdentityStore, Verifier: p.verifier, FilesAgree: p.credentialsAgree})(env)
 }
 
 // IdentityDigest returns a hash of the node's copy of the identity store. It is 0 for an empty one.

@@ -5,9 +5,9 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/gsi"
-	"github.com/roundtabledb/roundtable/cluster/status"
-	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
-	"github.com/roundtabledb/roundtable/region/internal/feature/indexes"
+	"github.com/roundtabledb/roundtable/cluster/membership/status"
+	"github.com/roundtabledb/roundtable/region/dynamodb/indexes"
+	regionstatus "github.com/roundtabledb/roundtable/region/service/status"
 )
 
 // indexStatus lists the partitioned indexes, and the tables that would gain from them.

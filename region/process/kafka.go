@@ -1,6 +1,6 @@
 package process
 
-import "github.com/roundtabledb/roundtable/region/internal/feature/kafka"
+import "github.com/roundtabledb/roundtable/region/destination/kafka"
 
 // KafkaConfig lists the Kafka clusters that destinations may use.
 type KafkaConfig = kafka.Config

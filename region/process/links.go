@@ -8,7 +8,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/region/server"
+	"github.com/roundtabledb/roundtable/region/admin"
 	"github.com/roundtabledb/roundtable/replication"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage"
@@ -65,25 +65,25 @@ func (o operator) surveyLinks(ctx context.Context) (linkSurvey, error) {
 	return linkSurvey{o.process.node.Catalog().State(), reportsOf[report](o.process.node.StatusCollector.RegionWithUsage(ctx))}, nil
 }
 
-// ListLinks implements server.Links.
-func (o operator) ListLinks(ctx context.Context) ([]server.LinkStatus, error) {
+// ListLinks implements admin.Links.
+func (o operator) ListLinks(ctx context.Context) ([]admin.LinkStatus, error) {
 	survey, err := o.surveyLinks(ctx)
 	if err != nil {
 		return nil, err
 	}
-	list := []server.LinkStatus{}
+	list := []admin.LinkStatus{}
 	for _, region := range survey.regions() {
 		list = append(list, survey.status(region))
 	}
 	return list, nil
 }
 
-// LinkRegion implements server.Links.
+// LinkRegion implements admin.Links.
 func (o operator) LinkRegion(ctx context.Context, region string, change replication.LinkChange) error {
 	return o.process.replicator.LinkRegion(ctx, region, change)
 }
 
-// UnlinkRegion implements server.Links. A node that does not answer may have the region in --remotes.
+// UnlinkRegion implements admin.Links. A node that does not answer may have the region in --remotes.
 func (o operator) UnlinkRegion(ctx context.Context, region string, force bool) error {
 	survey, err := o.surveyLinks(ctx)
 	if err != nil {
@@ -107,8 +107,8 @@ func (s linkSurvey) regions() []string {
 	return slices.Compact(regions)
 }
 
-func (s linkSurvey) status(region string) server.LinkStatus {
-	status := server.LinkStatus{Region: region, Source: server.SourceRemotes, Addresses: []string{}, Nodes: []server.NodeLink{}}
+func (s linkSurvey) status(region string) admin.LinkStatus {
+	status := admin.LinkStatus{Region: region, Source: admin.SourceRemotes, Addresses: []string{}, Nodes: []admin.NodeLink{}}
 	for _, r := range s.reports {
 		status.Addresses = append(status.Addresses, r.LinkDetails.Remotes[region]...)
 	}
@@ -117,29 +117,29 @@ func (s linkSurvey) status(region string) server.LinkStatus {
 	if stored := s.state.Links[region]; stored != nil {
 		status.Bandwidth = stored.Bandwidth
 		if stored.Unlinked {
-			status.Source, status.Addresses, status.State = server.SourceCatalog, []string{}, server.LinkUnlinked
+			status.Source, status.Addresses, status.State = admin.SourceCatalog, []string{}, admin.LinkUnlinked
 			return status
 		}
 		if len(stored.Addresses) > 0 {
-			status.Source, status.Addresses = server.SourceCatalog, stored.Addresses
+			status.Source, status.Addresses = admin.SourceCatalog, stored.Addresses
 		}
 	}
 	status.Claimants = claimantsOf(region, s.reports)
 	connected := 0
 	for _, id := range s.state.NodeIDs() {
 		reason := s.whyDown(id, region, status.Source)
-		status.Nodes = append(status.Nodes, server.NodeLink{Node: id, Connected: reason == "", Reason: reason})
+		status.Nodes = append(status.Nodes, admin.NodeLink{Node: id, Connected: reason == "", Reason: reason})
 		if reason == "" {
 			connected++
 		}
 	}
 	switch connected {
 	case 0:
-		status.State = server.LinkDown
+		status.State = admin.LinkDown
 	case len(status.Nodes):
-		status.State = server.LinkUp
+		status.State = admin.LinkUp
 	default:
-		status.State = server.LinkPartial
+		status.State = admin.LinkPartial
 	}
 	return status
 }
@@ -152,7 +152,7 @@ func (s linkSurvey) whyDown(id cluster.NodeID, region, source string) string {
 		return ""
 	case !answered:
 		return "the node does not answer"
-	case !linked && source == server.SourceRemotes && r.LinkDetails.Remotes[region] == nil:
+	case !linked && source == admin.SourceRemotes && r.LinkDetails.Remotes[region] == nil:
 		return "the region is not in the node's --remotes"
 	case !linked:
 		return "the node has not received the link from the catalog yet"

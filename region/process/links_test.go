@@ -19,8 +19,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/e2e/processtest"
+	"github.com/roundtabledb/roundtable/region/admin"
 	"github.com/roundtabledb/roundtable/region/process"
-	"github.com/roundtabledb/roundtable/region/server"
 )
 
 // linkOperator calls the operations ports as a local operator.
@@ -63,19 +63,19 @@ func (o linkOperator) refused(node, path, want string) {
 }
 
 // link returns the listed link to a region, or the zero value.
-func (o linkOperator) link(node, region string) (link server.LinkStatus) {
+func (o linkOperator) link(node, region string) (link admin.LinkStatus) {
 	o.t.Helper()
-	var list []server.LinkStatus
+	var list []admin.LinkStatus
 	if _, body := o.call(http.MethodGet, node, "/regions"); json.Unmarshal([]byte(body), &list) != nil {
 		o.t.Fatalf("list at %s: %s", node, body)
 	}
-	if i := slices.IndexFunc(list, func(l server.LinkStatus) bool { return l.Region == region }); i >= 0 {
+	if i := slices.IndexFunc(list, func(l admin.LinkStatus) bool { return l.Region == region }); i >= 0 {
 		link = list[i]
 	}
 	return link
 }
 
-func (o linkOperator) awaitState(node, region, state string) server.LinkStatus {
+func (o linkOperator) awaitState(node, region, state string) admin.LinkStatus {
 	o.t.Helper()
 	o.Await(fmt.Sprintf("the link from %s to %s to be %q", node, region, state), func() bool { return o.link(node, region).State == state })
 	return o.link(node, region)
@@ -116,12 +116,12 @@ func TestLinkRegionsWithoutRemotes(t *testing.T) {
 		d.At("us").CreateTable("local")
 		o.change("eu-1", "us/link?addresses=us-1:1")
 		time.Sleep(time.Second)
-		if l := o.link("eu-2", "us"); l.State != server.LinkDown || l.Source != server.SourceCatalog || len(l.Nodes) != 3 || !strings.Contains(l.Nodes[2].Reason, "eu") {
+		if l := o.link("eu-2", "us"); l.State != admin.LinkDown || l.Source != admin.SourceCatalog || len(l.Nodes) != 3 || !strings.Contains(l.Nodes[2].Reason, "eu") {
 			t.Errorf("a link on one side only: %+v", l)
 		}
 		o.change("us", "eu/link?addresses=eu-1:1,eu-2:1,eu-3:1")
-		o.awaitState("eu-3", "us", server.LinkUp)
-		o.awaitState("us", "eu", server.LinkUp)
+		o.awaitState("eu-3", "us", admin.LinkUp)
+		o.awaitState("us", "eu", admin.LinkUp)
 
 		d.At("eu").CreateTable("orders")
 		d.At("eu").AddReplicas("orders", "us")
@@ -142,7 +142,7 @@ func TestLinkRegionsWithoutRemotes(t *testing.T) {
 
 		// Senders and the metadata exchange must move to a replaced link.
 		o.change("eu-2", "us/link?addresses=nowhere:1")
-		o.awaitState("eu-1", "us", server.LinkDown)
+		o.awaitState("eu-1", "us", admin.LinkDown)
 		o.change("eu-2", "us/link?addresses=us-1:1")
 		o.replicates("orders", "eu", "us")
 		d.At("eu").CreateTable("users")
@@ -151,7 +151,7 @@ func TestLinkRegionsWithoutRemotes(t *testing.T) {
 		o.refused("eu-1", "us/unlink", "region us still has replicas of orders, users")
 		o.change("eu-1", "us/unlink?force")
 		o.awaitState("eu-3", "us", "")
-		o.awaitState("us", "eu", server.LinkDown)
+		o.awaitState("us", "eu", admin.LinkDown)
 		if tables := o.listTables("eu-2", "us"); slices.Contains(tables, "local") {
 			t.Error("a request was forwarded to an unlinked region")
 		}
@@ -161,7 +161,7 @@ func TestLinkRegionsWithoutRemotes(t *testing.T) {
 		o.replicates("orders", "us", "eu")
 
 		d.Stop("eu-3")
-		if l := o.awaitState("eu-1", "us", server.LinkPartial); l.Nodes[2].Reason != "the node does not answer" {
+		if l := o.awaitState("eu-1", "us", admin.LinkPartial); l.Nodes[2].Reason != "the node does not answer" {
 			t.Errorf("with a node down: %+v", l)
 		}
 	})
@@ -186,24 +186,24 @@ func TestCatalogOverridesRemotes(t *testing.T) {
 			}
 		}
 		restart := func() { d.Stop("eu"); d.Start("eu") }
-		check(server.LinkUp, "remotes [us-1:1] 0 true")
+		check(admin.LinkUp, "remotes [us-1:1] 0 true")
 		o.change("eu", "us/link?bandwidth=50000")
 		o.change("eu", "us/link?addresses=nowhere:1")
 		restart()
-		check(server.LinkDown, "catalog [nowhere:1] 50000 true")
+		check(admin.LinkDown, "catalog [nowhere:1] 50000 true")
 		o.change("eu", "us/link?use-remotes")
-		check(server.LinkUp, "remotes [us-1:1] 50000 true")
+		check(admin.LinkUp, "remotes [us-1:1] 50000 true")
 
 		o.change("eu", "us/unlink")
 		restart()
-		check(server.LinkUnlinked, "catalog [] 0 true")
+		check(admin.LinkUnlinked, "catalog [] 0 true")
 		time.Sleep(10 * time.Second)
-		if l := o.link("us", "eu"); l.State != server.LinkDown {
+		if l := o.link("us", "eu"); l.State != admin.LinkDown {
 			t.Errorf("an unlinked region is connected: %+v", l)
 		}
 		o.change("eu", "us/link")
-		check(server.LinkUp, "remotes [us-1:1] 0 true")
-		o.awaitState("us", "eu", server.LinkUp)
+		check(admin.LinkUp, "remotes [us-1:1] 0 true")
+		o.awaitState("us", "eu", admin.LinkUp)
 
 		// The override can be removed once no node has the region in its configuration.
 		o.change("eu", "us/unlink")
@@ -268,8 +268,8 @@ func TestStrongTableOverCatalogLinks(t *testing.T) {
 				}
 			}
 		}
-		o.awaitState("eu", "ap", server.LinkUp)
-		o.awaitState("eu", "us", server.LinkUp)
+		o.awaitState("eu", "ap", admin.LinkUp)
+		o.awaitState("eu", "us", admin.LinkUp)
 		d.At("eu").CreateTable("accounts")
 		update := func(in *dynamodb.UpdateTableInput) {
 			in.TableName = aws.String("accounts")

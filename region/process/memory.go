@@ -6,15 +6,15 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
-	"github.com/roundtabledb/roundtable/region/fair"
-	"github.com/roundtabledb/roundtable/region/internal/metrics"
-	"github.com/roundtabledb/roundtable/region/internal/service"
+	"github.com/roundtabledb/roundtable/region/protocol/fairshare"
+	"github.com/roundtabledb/roundtable/region/service"
+	"github.com/roundtabledb/roundtable/region/service/metrics"
 )
 
 // limitRequestMemory creates the memory pools of requests. Embedded nodes share them.
 func (p *Process) limitRequestMemory() {
 	if p.config.RequestMemory > 0 {
-		p.shares = fair.New(p.config.RequestMemory, p.config.Tuning.cpus())
+		p.shares = fairshare.New(p.config.RequestMemory, p.config.Tuning.cpus())
 		p.config.Node.ServingMemory = p.shares.Serving()
 	}
 }

@@ -4,7 +4,7 @@ import (
 	"log/slog"
 	"sync"
 
-	"github.com/roundtabledb/roundtable/region/opsguard"
+	"github.com/roundtabledb/roundtable/region/auth/opsguard"
 )
 
 // operatorAccess holds the secrets of the operations port that are not access keys.

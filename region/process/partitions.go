@@ -11,30 +11,30 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/balance/split"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/errcode"
-	"github.com/roundtabledb/roundtable/cluster/hosted"
-	"github.com/roundtabledb/roundtable/cluster/splitter"
-	"github.com/roundtabledb/roundtable/cluster/status"
-	"github.com/roundtabledb/roundtable/region/server"
+	"github.com/roundtabledb/roundtable/cluster/membership/status"
+	"github.com/roundtabledb/roundtable/cluster/node/hosted"
+	"github.com/roundtabledb/roundtable/cluster/transport/errcode"
+	"github.com/roundtabledb/roundtable/region/admin"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
-func (o operator) ListPartitions(ctx context.Context, table string) (server.PartitionList, error) {
+func (o operator) ListPartitions(ctx context.Context, table string) (admin.PartitionList, error) {
 	at, err := o.process.Clusters().LocateByName(ctx, table)
 	if err != nil {
-		return server.PartitionList{}, err
+		return admin.PartitionList{}, err
 	}
 	nodes := at.Node.StatusCollector.RegionWithUsage(ctx)
-	return server.PartitionList{Partitions: describePartitions(at.Table.Partitions, nodes), Retired: describePartitions(at.Table.Retired, nodes)}, nil
+	return admin.PartitionList{Partitions: describePartitions(at.Table.Partitions, nodes), Retired: describePartitions(at.Table.Retired, nodes)}, nil
 }
 
-func describePartitions(partitions []*catalog.Partition, nodes []status.Node) []server.Partition {
-	described := make([]server.Partition, len(partitions))
+func describePartitions(partitions []*catalog.Partition, nodes []status.Node) []admin.Partition {
+	described := make([]admin.Partition, len(partitions))
 	for i, p := range partitions {
 		status := partitionStatus(p, nodes)
 		first, last := hashRange(p)
-		described[i] = server.Partition{
+		described[i] = admin.Partition{
 			Group: p.Group, Parent: p.Parent, FirstHash: fmt.Sprintf("%016x", first), LastHash: fmt.Sprintf("%016x", last), Splitting: p.Splitting(),
 			Items: status.Items, Bytes: status.Bytes, Leader: status.Leader, Nodes: status.Peers, Requests: status.Requests, Term: status.Term,
 		}
@@ -57,23 +57,23 @@ func hashRange(p *catalog.Partition) (first, last uint64) {
 	return first, last
 }
 
-func (o operator) SplitPartition(ctx context.Context, table string, group, left cluster.GroupID, wait time.Duration) (server.SplitProgress, error) {
+func (o operator) SplitPartition(ctx context.Context, table string, group, left cluster.GroupID, wait time.Duration) (admin.SplitProgress, error) {
 	at, err := o.process.Clusters().LocateByName(ctx, table)
 	if err != nil {
-		return server.SplitProgress{}, err
+		return admin.SplitProgress{}, err
 	}
 	parent, err := findOrBeginSplit(ctx, at, table, group, left)
 	if err != nil {
-		return server.SplitProgress{}, err
+		return admin.SplitProgress{}, err
 	}
-	progress := server.SplitProgress{Left: parent.Split.Left, Right: parent.Split.Right, Done: parent.Retired()}
+	progress := admin.SplitProgress{Left: parent.Split.Left, Right: parent.Split.Right, Done: parent.Retired()}
 	if progress.Done {
 		return progress, nil
 	}
 	waiting, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	if err = at.Node.Splitter.Await(waiting, parent); err != nil && waiting.Err() == nil {
-		return server.SplitProgress{}, err
+		return admin.SplitProgress{}, err
 	}
 	progress.Done = err == nil
 	return progress, nil
@@ -90,7 +90,7 @@ func findOrBeginSplit(ctx context.Context, at hosted.Located, table string, grou
 	switch p := all[i]; {
 	case left != 0 && (p.Split == nil || p.Split.Left != left):
 		err := storage.Errorf(storage.Unavailable, "the split of partition %v was canceled: %s", group, cmp.Or(p.SplitFailure, "see the log of its leader"))
-		if strings.Contains(p.SplitFailure, splitter.PeersMoving) { // the catalog stores only the text
+		if strings.Contains(p.SplitFailure, split.PeersMoving) { // the catalog stores only the text
 			return nil, errcode.SplitPeersMoving.Wrap(err)
 		}
 		return nil, err

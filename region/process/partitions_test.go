@@ -21,7 +21,7 @@ import (
 	streamtypes "github.com/aws/aws-sdk-go-v2/service/dynamodbstreams/types"
 
 	"github.com/roundtabledb/roundtable/e2e/processtest"
-	"github.com/roundtabledb/roundtable/region/server"
+	"github.com/roundtabledb/roundtable/region/admin"
 )
 
 // splitTable is the table "orders" as an operator and its clients see it at one node.
@@ -54,7 +54,7 @@ func (s splitTable) operate(method, path string) (int, []byte) {
 	return resp.StatusCode, body
 }
 
-func (s splitTable) list() (list server.PartitionList) {
+func (s splitTable) list() (list admin.PartitionList) {
 	s.Helper()
 	if status, body := s.operate(http.MethodGet, splitTableName); json.Unmarshal(body, &list) != nil {
 		s.Fatalf("list: %d %s", status, body)
@@ -66,7 +66,7 @@ func (s splitTable) list() (list server.PartitionList) {
 func (s splitTable) splitAll() {
 	s.Helper()
 	for _, p := range s.list().Partitions {
-		var progress server.SplitProgress
+		var progress admin.SplitProgress
 		for query := ""; !progress.Done; query = fmt.Sprintf("?left=%d", uint64(progress.Left)) {
 			status, body := s.operate(http.MethodPost, fmt.Sprintf("%s/%d/split%s", splitTableName, uint64(p.Group), query))
 			if json.Unmarshal(body, &progress) != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 )
 
-// RemovePolicy is a server.RemovePolicyFunc. The region's own catalog has the policies of all
+// RemovePolicy is a admin.RemovePolicyFunc. The region's own catalog has the policies of all
 // kinds of table, so it needs no other region.
 func (o operator) RemovePolicy(ctx context.Context, table, stream string) error {
 	return o.process.node.Catalog().Update(ctx, func(t *catalog.Txn) error {

@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/status"
-	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
-	"github.com/roundtabledb/roundtable/region/internal/feature/nodemetrics"
-	"github.com/roundtabledb/roundtable/region/internal/problem"
-	"github.com/roundtabledb/roundtable/region/internal/service"
+	"github.com/roundtabledb/roundtable/cluster/membership/status"
+	"github.com/roundtabledb/roundtable/region/monitoring/nodemetrics"
+	"github.com/roundtabledb/roundtable/region/service"
+	"github.com/roundtabledb/roundtable/region/service/problem"
+	regionstatus "github.com/roundtabledb/roundtable/region/service/status"
 )
 
 // Problem is an entry in a region's list of problems. See docs/reference/problems.md.

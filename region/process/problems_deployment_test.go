@@ -10,7 +10,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
-	"github.com/roundtabledb/roundtable/region/admin/status"
+	"github.com/roundtabledb/roundtable/region/service/status"
 )
 
 var nonzeroProblem = regexp.MustCompile(`(?m)^roundtable_problems\{.*\} [1-9]`)

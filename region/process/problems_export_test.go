@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/roundtabledb/roundtable/region/admin/status"
+	"github.com/roundtabledb/roundtable/region/service/status"
 )
 
 // ProblemsOfReports applies the rules to a status whose nodes have all sent the same report.

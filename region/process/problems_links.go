@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/reach"
-	"github.com/roundtabledb/roundtable/cluster/status"
-	"github.com/roundtabledb/roundtable/region/internal/problem"
+	"github.com/roundtabledb/roundtable/cluster/membership/status"
+	"github.com/roundtabledb/roundtable/cluster/transport/reach"
+	"github.com/roundtabledb/roundtable/region/service/problem"
 )
 
 // regionOf returns the region of a node, or of a member of a multi-region cluster.

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/checkresult"
-	"github.com/roundtabledb/roundtable/cluster/status"
-	"github.com/roundtabledb/roundtable/region/internal/problem"
+	"github.com/roundtabledb/roundtable/cluster/membership/finding"
+	"github.com/roundtabledb/roundtable/cluster/membership/status"
+	"github.com/roundtabledb/roundtable/region/service/problem"
 )
 
 // hostOf names this region's member of a multi-region cluster by its process, with which it shares
@@ -63,9 +63,9 @@ func (r *rules) checkIntegrity(n status.Node) {
 		at := subject{Node: cmp.Or(f.Node, n.ID)}
 		what := strings.ReplaceAll(string(f.Kind), "-", " ") + " " + cmp.Or(f.File, "in partition "+f.Group.String())
 		switch {
-		case f.State == checkresult.Blocked: // each has its own remedy
+		case f.State == finding.Blocked: // each has its own remedy
 			r.Add(problem.RepairBlocked, at, "%s on node %s (blocked)", what, at.Node).Detail(f.Detail).Remedy(f.Remedy)
-		case f.State != checkresult.Repaired:
+		case f.State != finding.Repaired:
 			r.Add(problem.DataDamaged, at, "damage on node %s is being repaired", at.Node).Detail(what + ": " + f.Detail).Remedy(f.Remedy)
 		case r.now.Sub(f.Time) < 24*time.Hour:
 			r.Add(problem.DataRepaired, at, "damage on node %s has been repaired", at.Node).Detail(what + ": " + f.Detail)

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/roundtabledb/roundtable/region/internal/destination"
-	"github.com/roundtabledb/roundtable/region/internal/problem"
-	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
+	"github.com/roundtabledb/roundtable/region/destination"
+	"github.com/roundtabledb/roundtable/region/service/objstore"
+	"github.com/roundtabledb/roundtable/region/service/problem"
 )
 
 func (r *rules) checkBackups() {

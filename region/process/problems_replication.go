@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/clock"
-	"github.com/roundtabledb/roundtable/region/admin/status"
-	"github.com/roundtabledb/roundtable/region/internal/feature/failover"
-	"github.com/roundtabledb/roundtable/region/internal/problem"
+	"github.com/roundtabledb/roundtable/cluster/membership/clock"
+	"github.com/roundtabledb/roundtable/region/multiregion/failover"
+	"github.com/roundtabledb/roundtable/region/service/problem"
+	"github.com/roundtabledb/roundtable/region/service/status"
 )
 
 const maxReplicationLag = time.Minute

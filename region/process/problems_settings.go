@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/region/internal/problem"
+	"github.com/roundtabledb/roundtable/region/service/problem"
 )
 
 // sharedSettings is what must agree between the nodes of a region. Only nodes see it: the status says no

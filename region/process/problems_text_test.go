@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/checkresult"
-	"github.com/roundtabledb/roundtable/cluster/clock"
-	"github.com/roundtabledb/roundtable/cluster/status"
-	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
+	"github.com/roundtabledb/roundtable/cluster/membership/clock"
+	"github.com/roundtabledb/roundtable/cluster/membership/finding"
+	"github.com/roundtabledb/roundtable/cluster/membership/status"
 	"github.com/roundtabledb/roundtable/region/process"
+	regionstatus "github.com/roundtabledb/roundtable/region/service/status"
 )
 
 func textOf(problems []process.Problem) (text string) {
@@ -97,8 +97,8 @@ func TestProblemsExplainTheirCauses(t *testing.T) {
 			map[string]bool{"waiting to split [t]: g3 of t has 12 GB: node c is unreachable": true, "g2 of t has": false},
 		},
 		"integrity": {
-			of(regionstatus.Status{Nodes: []status.Node{{ID: "a", Reachable: true, Integrity: status.Integrity{Findings: []checkresult.Finding{
-				{Kind: checkresult.DamagedFile, State: checkresult.Blocked, File: "1.sst", Detail: "bad checksum", Remedy: "restore a backup"},
+			of(regionstatus.Status{Nodes: []status.Node{{ID: "a", Reachable: true, Integrity: status.Integrity{Findings: []finding.Finding{
+				{Kind: finding.DamagedFile, State: finding.Blocked, File: "1.sst", Detail: "bad checksum", Remedy: "restore a backup"},
 			}}}}}),
 			map[string]bool{"damaged file 1.sst on node a (blocked) []: bad checksum. restore a backup": true},
 		},

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/region/internal/problem"
+	"github.com/roundtabledb/roundtable/region/service/problem"
 )
 
 // copies is the number of a partition's voters, which are placed in different zones.

@@ -22,32 +22,30 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/limits/quota"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/cluster/quota"
 	"github.com/roundtabledb/roundtable/cluster/systable"
-	"github.com/roundtabledb/roundtable/cluster/trace"
-	"github.com/roundtabledb/roundtable/region/audit"
+	"github.com/roundtabledb/roundtable/cluster/transport/trace"
 	"github.com/roundtabledb/roundtable/region/auth"
-	"github.com/roundtabledb/roundtable/region/constraint"
-	"github.com/roundtabledb/roundtable/region/control"
-	"github.com/roundtabledb/roundtable/region/fair"
-	"github.com/roundtabledb/roundtable/region/history"
-	"github.com/roundtabledb/roundtable/region/httpserve"
-	"github.com/roundtabledb/roundtable/region/internal/admission"
-	"github.com/roundtabledb/roundtable/region/internal/feature/accountid"
-	"github.com/roundtabledb/roundtable/region/internal/feature/events"
-	"github.com/roundtabledb/roundtable/region/internal/feature/nodestats"
-	"github.com/roundtabledb/roundtable/region/internal/feature/principals"
-	"github.com/roundtabledb/roundtable/region/internal/feature/startcheck"
-	"github.com/roundtabledb/roundtable/region/internal/indexdelay"
-	"github.com/roundtabledb/roundtable/region/internal/metrics"
-	"github.com/roundtabledb/roundtable/region/internal/problem"
-	"github.com/roundtabledb/roundtable/region/internal/service"
-	"github.com/roundtabledb/roundtable/region/telemetry"
+	"github.com/roundtabledb/roundtable/region/auth/audit"
+	"github.com/roundtabledb/roundtable/region/dynamodb/admission"
+	"github.com/roundtabledb/roundtable/region/dynamodb/tables"
+	"github.com/roundtabledb/roundtable/region/iam/principals"
+	"github.com/roundtabledb/roundtable/region/monitoring/events"
+	"github.com/roundtabledb/roundtable/region/monitoring/history"
+	"github.com/roundtabledb/roundtable/region/monitoring/nodestats"
+	"github.com/roundtabledb/roundtable/region/monitoring/telemetry"
+	"github.com/roundtabledb/roundtable/region/multiregion/startcheck"
+	"github.com/roundtabledb/roundtable/region/protocol/fairshare"
+	"github.com/roundtabledb/roundtable/region/protocol/httpserve"
+	"github.com/roundtabledb/roundtable/region/protocol/validate"
+	"github.com/roundtabledb/roundtable/region/service"
+	"github.com/roundtabledb/roundtable/region/service/metrics"
+	"github.com/roundtabledb/roundtable/region/service/problem"
 	"github.com/roundtabledb/roundtable/replication"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/replication/regional"
-	"github.com/roundtabledb/roundtable/replication/union"
+	"github.com/roundtabledb/roundtable/replication/strong"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
@@ -57,13 +55,13 @@ type Process struct {
 	node       *node.Node
 	replicator *replication.Replicator
 	regional   *regional.Node
-	unions     *union.Unions
+	unions     *strong.Unions
 	store      *meteredStore
 	verifier   *auth.Verifier
 	operators  operatorAccess
 	audit      *audit.Log // nil for none
 	telemetry  *telemetry.Telemetry
-	control    *control.Control
+	control    *tables.Control
 	server     *Server
 	collector  *history.Collector
 	stats      nodestats.Recorder
@@ -74,12 +72,12 @@ type Process struct {
 	services   service.Registry
 	problems   *metrics.Set // the gauge, which reads all services
 	buckets    *quota.Limiter
-	indexDelay *indexdelay.Tracker // nil for none
+	indexDelay *tables.IndexDelay // nil for none
 	// missing is what the node waits for while it joins its region, nil at other times.
 	missing atomic.Pointer[string]
 
 	admission   *admission.Controller // nil if it is turned off
-	shares      *fair.Shares          // nil without limits
+	shares      *fairshare.Shares     // nil without limits
 	connections httpserve.Monitor
 }
 
@@ -98,7 +96,7 @@ func New(c Config) (*Process, error) {
 	c.Node.ServerOptions = link.GRPCServerOptions()
 	p := &Process{config: c, startCheck: startcheck.New()}
 	if c.IndexDelay > 0 {
-		p.indexDelay = indexdelay.New(c.IndexDelay)
+		p.indexDelay = tables.NewIndexDelay(c.IndexDelay)
 		p.config.Node.HoldTable = p.indexDelay.Holds
 	}
 	err := c.account().Validate()
@@ -160,7 +158,7 @@ func (p *Process) open() error {
 	if err != nil {
 		return err
 	}
-	p.unions = union.Start(tuned(p.config.Tuning.Unions, union.Options{
+	p.unions = strong.Start(tuned(p.config.Tuning.Unions, strong.Options{
 		Region:      p.node.Region(),
 		Cluster:     p.config.Cluster,
 		Home:        p.node,
@@ -205,7 +203,7 @@ func (p *Process) openCredentials() (err error) {
 // regionalNodeConfig adds what embedded nodes do not inherit. The links between their regions compare the account.
 func (p *Process) regionalNodeConfig() node.Config {
 	c := p.config.Node
-	c.Account, c.CheckBootstrap = p.config.Account, func() error { return accountid.CheckNewRegion(p.verifier, p.config.Credentials) }
+	c.Account, c.CheckBootstrap = p.config.Account, func() error { return principals.CheckNewRegion(p.verifier, p.config.Credentials) }
 	c.HoldExpiry, c.UnconfirmedSince = p.startCheck.HoldsExpiry, p.startCheck.UnconfirmedSince
 	return c
 }
@@ -221,9 +219,9 @@ func (p *Process) openFeatures() error {
 
 func (p *Process) newEnv() service.Env {
 	c := &p.config
-	p.control = control.New(control.Options{
+	p.control = tables.New(tables.Options{
 		Region: p.node.Region(), Account: c.Account, AccountAliases: c.AccountAliases, Home: p.home(), Principals: &p.principals,
-		Tables: tables{p.node, p.unions}, Replicas: p.replicator.Tables(), Unions: p.unions,
+		Tables: allTables{p.node, p.unions}, Replicas: p.replicator.Tables(), Unions: p.unions,
 		TableSize: p.store.TableSize, IndexSize: p.store.IndexSize, VectorIndexSizes: p.store.VectorIndexSizes, ApplySettings: p.node.Maintenance.ApplySettings,
 		Changed: p.node.Catalog().Changed, Refresh: p.node.Catalog().Refresh, AwaitTTL: p.awaitTTL, RequireUpgrade: p.requireUpgrade,
 		Prompt: c.Prompt, IndexDelay: p.indexDelay, Encrypted: p.node.Encryption() != "", PretendKeys: c.PretendKeys, Logger: c.Logger, Now: p.now,
@@ -242,11 +240,11 @@ func (p *Process) newEnv() service.Env {
 }
 
 // home is the region and account that ARNs must name.
-func (p *Process) home() constraint.Home {
+func (p *Process) home() validate.Home {
 	if p.anybody() {
-		return constraint.Home{}
+		return validate.Home{}
 	}
-	return constraint.Home{Region: p.node.Region(), Account: p.config.Account, Aliases: strings.Join(p.config.AccountAliases, " ")}
+	return validate.Home{Region: p.node.Region(), Account: p.config.Account, Aliases: strings.Join(p.config.AccountAliases, " ")}
 }
 
 func (p *Process) openTelemetry() (err error) {
@@ -309,13 +307,13 @@ func (p *Process) awaitTTL(ctx context.Context, t *catalog.Table) error {
 	return p.replicator.Tables().AwaitTTL(ctx, t)
 }
 
-// tables are the region's. What clients change of them, other regions hear of.
-type tables struct {
+// allTables are the region's. What clients change of them, other regions hear of.
+type allTables struct {
 	*node.Node
-	unions *union.Unions
+	unions *strong.Unions
 }
 
-func (t tables) UpdateTable(ctx context.Context, name string, change func(*catalog.Table) error) (*catalog.Table, error) {
+func (t allTables) UpdateTable(ctx context.Context, name string, change func(*catalog.Table) error) (*catalog.Table, error) {
 	return t.unions.UpdateTable(ctx, name, change)
 }
 
@@ -339,7 +337,7 @@ func (p *Process) Node() *node.Node { return p.node }
 func (p *Process) Replicator() *replication.Replicator { return p.replicator }
 
 // Unions is the node's part in strong tables.
-func (p *Process) Unions() *union.Unions { return p.unions }
+func (p *Process) Unions() *strong.Unions { return p.unions }
 
 // Reload reads the credentials file and the metrics token again.
 func (p *Process) Reload() error { return errors.Join(p.verifier.Reload(), p.operators.token.Reload()) }

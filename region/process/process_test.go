@@ -22,11 +22,11 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodbstreams"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/certs"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/transport/certs"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/process"
-	"github.com/roundtabledb/roundtable/replication/repair"
+	"github.com/roundtabledb/roundtable/replication/antientropy"
 )
 
 // region is a region of one node in memory.
@@ -239,7 +239,7 @@ func TestReplicationMetrics(t *testing.T) {
 		`roundtable_replication_received_total{outcome="failed",remote_region="eu",table="orders"} 0`,
 		`roundtable_replication_repairs_total{remote_region="eu",table="orders"} 0`,
 	)
-	var verified repair.Verified
+	var verified antientropy.Verified
 	for !verified.Done {
 		r, err := http.Post(us.url+"/replication/orders/verify?run="+verified.Run, "", nil)
 		if err != nil {

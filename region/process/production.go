@@ -1,22 +1,22 @@
 package process
 
-import "github.com/roundtabledb/roundtable/region/internal/feature/production"
+import "github.com/roundtabledb/roundtable/region/admin/checklist"
 
 // ProductionReport is the response of GET /production.
-type ProductionReport = production.Report
+type ProductionReport = checklist.Report
 
 // ProductionFinding is an item of the production checklist that is not met.
-type ProductionFinding = production.Finding
+type ProductionFinding = checklist.Finding
 
 // CheckSecretFiles fails if every user of the machine can read or change one of the files, which are paths by the name of their setting.
-func CheckSecretFiles(files map[string]string) error { return production.CheckSecretFiles(files) }
+func CheckSecretFiles(files map[string]string) error { return checklist.CheckSecretFiles(files) }
 
 // IsExampleSecret reports whether the manual of any release publishes a secret.
-func IsExampleSecret(secret string) bool { return production.IsPublished(secret) }
+func IsExampleSecret(secret string) bool { return checklist.IsPublished(secret) }
 
-func (p *Process) productionSettings() production.Settings {
+func (p *Process) productionSettings() checklist.Settings {
 	c := &p.config
-	s := production.Settings{
+	s := checklist.Settings{
 		Credentials: p.verifier, IsRefused: c.IsExampleSecret, SecretFiles: c.SecretFiles, CAFile: c.CAFile, Warnings: c.Warnings,
 		PeerTLS: c.Node.Peers != nil, PeerTLSOnly: c.Node.Peers.Secure(),
 		APITLS: c.Certificate != nil, PlainOperations: c.Operations != nil && !c.OperationsTLS,

@@ -17,7 +17,7 @@ import (
 	streamtypes "github.com/aws/aws-sdk-go-v2/service/dynamodbstreams/types"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/region/admin/status"
+	"github.com/roundtabledb/roundtable/region/service/status"
 )
 
 // streamedOrders enables the stream of table "orders", writes 40 items and returns the stream's ARN.

@@ -5,13 +5,13 @@ import (
 	"slices"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/hosted"
-	"github.com/roundtabledb/roundtable/cluster/status"
+	"github.com/roundtabledb/roundtable/cluster/membership/status"
+	"github.com/roundtabledb/roundtable/cluster/node/hosted"
+	"github.com/roundtabledb/roundtable/region/admin"
 	"github.com/roundtabledb/roundtable/region/auth"
-	"github.com/roundtabledb/roundtable/region/internal/feature/nextstart"
-	"github.com/roundtabledb/roundtable/region/internal/service"
-	"github.com/roundtabledb/roundtable/region/opsguard"
-	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
+	"github.com/roundtabledb/roundtable/region/auth/opsguard"
+	"github.com/roundtabledb/roundtable/region/service"
+	"github.com/roundtabledb/roundtable/region/service/objstore"
 )
 
 // Check returns the error with which a process would refuse these settings or the files that they name. It does
@@ -53,7 +53,7 @@ func (p *Process) nextStartFeature(env *service.Env) (service.Service, error) {
 	if c := p.config.CheckNextStart; c != nil {
 		check = func() error { return c(p.node.Encryption()) }
 	}
-	return nextstart.Feature(check)(env)
+	return admin.NextStartFeature(check)(env)
 }
 
 // checkRestart makes a report unsafe if its node could not start again, or could not rejoin.
@@ -67,7 +67,7 @@ func (p *Process) checkRestart(ctx context.Context, report *hosted.StopReport) {
 	if !slices.ContainsFunc(s.Nodes, func(n status.Node) bool { return n.ID == report.Node && n.Reachable }) {
 		return
 	}
-	switch fails, err := service.Use[*nextstart.Checker](&p.env).Fails(ctx, report.Node); {
+	switch fails, err := service.Use[*admin.NextStartChecker](&p.env).Fails(ctx, report.Node); {
 	case fails:
 		report.Verdict, report.NextStart = hosted.Unsafe, "it would refuse its settings or one of their files; its log has the error"
 	case err != nil:

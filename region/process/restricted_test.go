@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/status"
+	"github.com/roundtabledb/roundtable/cluster/membership/status"
 	"github.com/roundtabledb/roundtable/e2e/must"
-	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
+	regionstatus "github.com/roundtabledb/roundtable/region/service/status"
 )
 
 // fillWith gives every list and map in v one element, and sets every string to text.

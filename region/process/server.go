@@ -16,33 +16,33 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/region/access"
-	"github.com/roundtabledb/roundtable/region/api"
-	"github.com/roundtabledb/roundtable/region/awsjson"
-	"github.com/roundtabledb/roundtable/region/constraint"
-	"github.com/roundtabledb/roundtable/region/control"
-	"github.com/roundtabledb/roundtable/region/fair"
-	"github.com/roundtabledb/roundtable/region/httpserve"
-	"github.com/roundtabledb/roundtable/region/internal/admission"
-	"github.com/roundtabledb/roundtable/region/internal/arn"
-	"github.com/roundtabledb/roundtable/region/internal/iam"
-	"github.com/roundtabledb/roundtable/region/policy"
-	"github.com/roundtabledb/roundtable/region/routing"
-	"github.com/roundtabledb/roundtable/region/server"
-	"github.com/roundtabledb/roundtable/region/streams"
-	"github.com/roundtabledb/roundtable/region/telemetry"
-	"github.com/roundtabledb/roundtable/region/throttle"
-	"github.com/roundtabledb/roundtable/region/usage"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/region/admin"
+	"github.com/roundtabledb/roundtable/region/auth/access"
+	"github.com/roundtabledb/roundtable/region/dynamodb/admission"
+	"github.com/roundtabledb/roundtable/region/dynamodb/items"
+	"github.com/roundtabledb/roundtable/region/dynamodb/streams"
+	"github.com/roundtabledb/roundtable/region/dynamodb/tables"
+	"github.com/roundtabledb/roundtable/region/dynamodb/throttle"
+	"github.com/roundtabledb/roundtable/region/iam"
+	"github.com/roundtabledb/roundtable/region/monitoring/telemetry"
+	"github.com/roundtabledb/roundtable/region/multiregion/routing"
+	"github.com/roundtabledb/roundtable/region/protocol/arn"
+	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
+	"github.com/roundtabledb/roundtable/region/protocol/fairshare"
+	"github.com/roundtabledb/roundtable/region/protocol/httpserve"
+	"github.com/roundtabledb/roundtable/region/protocol/policy"
+	"github.com/roundtabledb/roundtable/region/protocol/validate"
+	"github.com/roundtabledb/roundtable/region/service/usage"
 )
 
 // ServerOptions say what a Server serves, and where.
 type ServerOptions struct {
 	// Options are those of the operator routes. The API shares the identity, the tables and the logs.
 	// Prepare sets Options.Store and InProcess.
-	server.Options
+	admin.Options
 	// Home is the region and account that ARNs must name. The zero value takes any for this region's.
-	Home constraint.Home
+	Home validate.Home
 
 	// API accepts the clients' connections. The Server closes it. nil serves none: see Handler.
 	API net.Listener
@@ -72,15 +72,15 @@ type ServerOptions struct {
 
 	// Store holds the items, and what happened to them.
 	Store interface {
-		api.Store
+		items.Store
 		streams.Store
 	}
 	// Interceptor, if set, wraps the operations on items, and WrapAPI the handler of the API port.
-	Interceptor api.Interceptor
+	Interceptor items.Interceptor
 	WrapAPI     func(http.Handler) http.Handler
 	// Observers are told what item operations consume.
 	Observers usage.Observers
-	// CachedTable is that of api.API.
+	// CachedTable is that of items.API.
 	CachedTable func(name string) *catalog.Table
 	// Throttle limits item operations. nil limits nothing.
 	Throttle *throttle.Limiter
@@ -89,7 +89,7 @@ type ServerOptions struct {
 	// StreamReads, if set, is told about each successful GetRecords.
 	StreamReads func(usage.StreamRead)
 	// Control carries out the operations on tables.
-	Control *control.Control
+	Control *tables.Control
 	// Features are further control-plane operations, of any awsjson.Service.
 	Features access.Operations
 	// RefreshPartitions is streams.Options.Refresh.
@@ -104,7 +104,7 @@ type ServerOptions struct {
 	// lets everybody send large ones.
 	Plausible func(r *http.Request) error
 	// Shares is what requests may take of the node. nil is without limits.
-	Shares *fair.Shares
+	Shares *fairshare.Shares
 	// MaxConns bounds the clients' connections. 0 is no bound.
 	MaxConns int
 	// Connections, if set, counts them.
@@ -126,7 +126,7 @@ type Server struct {
 	// handler is that of the API port.
 	handler http.Handler
 	// admin answers operators and health checks.
-	admin   *server.Server
+	admin   *admin.Server
 	serving sync.WaitGroup
 	log     *slog.Logger
 }
@@ -149,7 +149,7 @@ func Prepare(o ServerOptions) (*Server, error) {
 	}
 	o.Options.Store, o.InProcess = o.Store, inProcess
 	s := &Server{log: o.Logger}
-	if s.admin, err = server.New(o.Options); err != nil {
+	if s.admin, err = admin.New(o.Options); err != nil {
 		return nil, err
 	}
 	handler = dated(o.afterAccess(handler), o.Now, o.Sessions)
@@ -211,7 +211,7 @@ func newClientServer(o ServerOptions, h http.Handler, maxConns int) *httpserve.S
 // clientListener adds TLS and, with admission control, the pacing of new connections.
 func (o *ServerOptions) clientListener(s *httpserve.Server, l net.Listener) net.Listener {
 	if o.Admission != nil {
-		l = s.Pace(l, duty.CPUs(), o.Admission.Contended)
+		l = s.Pace(l, loop.CPUs(), o.Admission.Contended)
 	}
 	return secured(o.Proxies.Listener(l), o.TLS)
 }
@@ -235,7 +235,7 @@ func (s *Server) Open() {
 // newHandlers makes the handlers of the API: for clients, and for operator routes.
 func newHandlers(o ServerOptions) (public, inProcess http.Handler, err error) {
 	account := cmp.Or(o.Account, cluster.DefaultAccount)
-	items := api.New(o.Store, o.Home)
+	items := items.New(o.Store, o.Home)
 	items.Region = o.Region
 	items.TableSize = o.TableSize
 	items.Admission = o.Admission
@@ -278,7 +278,7 @@ func newHandlers(o ServerOptions) (public, inProcess http.Handler, err error) {
 		wire.Observe = o.Telemetry.ExplainRequests(requests.Observe, guard.TableNames)
 		wire.RecordStages = o.Telemetry.LogsSlowRequests()
 	}
-	return withSessions(awsjson.NewHandler(wire), o, guard), server.NewInProcessHandler(wire), nil
+	return withSessions(awsjson.NewHandler(wire), o, guard), admin.NewInProcessHandler(wire), nil
 }
 
 // Times that a client may take. Requests are small, and the handler gives large ones
@@ -295,7 +295,7 @@ func newHTTPServer(h http.Handler, log *slog.Logger) *http.Server {
 		Handler:           h,
 		ReadHeaderTimeout: headerTimeout,
 		ReadTimeout:       bodyTimeout,
-		WriteTimeout:      server.AnswerTimeout,
+		WriteTimeout:      admin.AnswerTimeout,
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    maxHeader,
 		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),

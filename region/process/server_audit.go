@@ -3,9 +3,9 @@ package process
 import (
 	"cmp"
 
-	"github.com/roundtabledb/roundtable/region/access"
-	"github.com/roundtabledb/roundtable/region/audit"
-	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/auth/access"
+	"github.com/roundtabledb/roundtable/region/auth/audit"
+	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 )
 
 // refusals holds the exceptions for failed authentication or authorization.

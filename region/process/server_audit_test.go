@@ -12,10 +12,10 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
-	"github.com/roundtabledb/roundtable/region/api/apitest"
-	"github.com/roundtabledb/roundtable/region/audit"
+	"github.com/roundtabledb/roundtable/region/admin"
+	"github.com/roundtabledb/roundtable/region/auth/audit"
+	"github.com/roundtabledb/roundtable/region/dynamodb/items/apitest"
 	"github.com/roundtabledb/roundtable/region/process"
-	"github.com/roundtabledb/roundtable/region/server"
 )
 
 // TestAudit checks that table changes and denials are logged for every caller, and that item operations are not.
@@ -91,7 +91,7 @@ func TestAuditOfOperators(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = log.Close() })
 	store := apitest.New(t)
-	here, _ := operated(t, process.ServerOptions{Options: server.Options{Tables: store, Nodes: new(departures), Audit: log}, Store: store})
+	here, _ := operated(t, process.ServerOptions{Options: admin.Options{Tables: store, Nodes: new(departures), Audit: log}, Store: store})
 	for _, path := range []string{"/nodes/a/drain", "/nodes/c/keep"} {
 		answer, err := http.Post(here+path, "", nil)
 		if err != nil {

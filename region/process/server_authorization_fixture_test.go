@@ -12,11 +12,11 @@ import (
 	"testing"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/region/api/apitest"
-	"github.com/roundtabledb/roundtable/region/awsjson"
-	"github.com/roundtabledb/roundtable/region/policy"
+	"github.com/roundtabledb/roundtable/region/admin"
+	"github.com/roundtabledb/roundtable/region/dynamodb/items/apitest"
 	"github.com/roundtabledb/roundtable/region/process"
-	"github.com/roundtabledb/roundtable/region/server"
+	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
+	"github.com/roundtabledb/roundtable/region/protocol/policy"
 )
 
 const (
@@ -45,7 +45,7 @@ func newIAMFixture(t *testing.T) *iamFixture {
 	}
 	f := &iamFixture{t: t, url: "http://" + listener.Addr().String(), store: apitest.New(t)}
 	s := startServer(t, process.ServerOptions{
-		Options: server.Options{Region: apitest.Region, Tables: f.store},
+		Options: admin.Options{Region: apitest.Region, Tables: f.store},
 		API:     listener, Store: f.store,
 		Authenticate: func(*http.Request, []byte) (*policy.Principal, error) { return f.caller.Load(), nil },
 	})

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/region/api/apitest"
+	"github.com/roundtabledb/roundtable/region/dynamodb/items/apitest"
 )
 
 func gamesIn(region string) string { return strings.Replace(gamesARN, apitest.Region, region, 1) }

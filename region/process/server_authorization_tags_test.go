@@ -16,11 +16,11 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/region/access"
-	"github.com/roundtabledb/roundtable/region/api/apitest"
-	"github.com/roundtabledb/roundtable/region/awsjson"
-	"github.com/roundtabledb/roundtable/region/control"
-	"github.com/roundtabledb/roundtable/region/policy"
+	"github.com/roundtabledb/roundtable/region/auth/access"
+	"github.com/roundtabledb/roundtable/region/dynamodb/items/apitest"
+	"github.com/roundtabledb/roundtable/region/dynamodb/tables"
+	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
+	"github.com/roundtabledb/roundtable/region/protocol/policy"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
@@ -206,7 +206,7 @@ func (s lateTags) UpdateTable(ctx context.Context, name string, change func(*cat
 
 func TestTagChangeIsAuthorizedAgainstTheEditedRecord(t *testing.T) {
 	f := newIAMFixture(t)
-	operations := control.New(control.Options{Region: apitest.Region, Tables: lateTags{f.store}}).Operations()
+	operations := tables.New(tables.Options{Region: apitest.Region, Tables: lateTags{f.store}}).Operations()
 	guard := &access.Guard{Region: apitest.Region, Account: "000000000000", Needs: operations.Needs(), Tables: f.store}
 	targets, err := guard.Operations(operations.Targets())
 	if err != nil {

@@ -10,10 +10,10 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 
-	"github.com/roundtabledb/roundtable/region/api"
-	"github.com/roundtabledb/roundtable/region/constraint"
-	"github.com/roundtabledb/roundtable/region/control"
-	"github.com/roundtabledb/roundtable/region/streams"
+	"github.com/roundtabledb/roundtable/region/dynamodb/items"
+	"github.com/roundtabledb/roundtable/region/dynamodb/streams"
+	"github.com/roundtabledb/roundtable/region/dynamodb/tables"
+	"github.com/roundtabledb/roundtable/region/protocol/validate"
 )
 
 // operationCase describes how an operation is authorized.
@@ -57,7 +57,7 @@ var operationCases = map[string]operationCase{
 	"BatchGetItem": {body: `{"RequestItems": {"games": {"Keys": [$key], "ProjectionExpression": "lives"}}}`, revealing: []string{
 		`{"RequestItems": {"games": {"Keys": [$key]}}}`, `{"RequestItems": {"games": {"Keys": [$key], "ProjectionExpression": "secret"}}}`,
 	}, malformed: []string{`{"RequestItems": {"games": {"Keys": [$key], "AttributesToGet": []}}}`}},
-	// The fixture has no vector index. region/api/integration authorizes searches that succeed.
+	// The fixture has no vector index. region/dynamodb/integration authorizes searches that succeed.
 	"SearchVectors": {body: `{$table, "IndexName": "near", "SearchVector": [{"N": "1"}], "TopK": 1, "ProjectionExpression": "lives"}`,
 		resource: "$arn/index/near", exception: "ValidationException", allItems: true},
 	"BatchWriteItem": {body: `{"RequestItems": {"games": [{"DeleteRequest": {"Key": $key}}]}}`},
@@ -129,8 +129,8 @@ const (
 )
 
 func TestEveryOperationIsAuthorized(t *testing.T) {
-	targets := api.New(nil, constraint.Home{}).Operations().Targets()
-	maps.Copy(targets, control.New(control.Options{}).Operations().Targets())
+	targets := items.New(nil, validate.Home{}).Operations().Targets()
+	maps.Copy(targets, tables.New(tables.Options{}).Operations().Targets())
 	maps.Copy(targets, streams.New(streams.Options{}).Operations().Targets())
 	if len(targets) != len(operationCases) {
 		t.Errorf("%d operations are registered, and operationCases has %d", len(targets), len(operationCases))
@@ -227,7 +227,7 @@ func TestResourcePolicyLockout(t *testing.T) {
 // Parsing takes many times the size of a statement, so limits must be checked first.
 func TestOversizedStatementsAreNotParsed(t *testing.T) {
 	const size = 15 << 20
-	needs := api.New(nil, constraint.Home{}).Operations().Needs()
+	needs := items.New(nil, validate.Home{}).Operations().Needs()
 	statements := func(n int) string {
 		one := `{"Statement": "SELECT * FROM games WHERE a IN [` + strings.Repeat("1,", size/n/2) + `1]"}`
 		return strings.Repeat(one+",", n-1) + one

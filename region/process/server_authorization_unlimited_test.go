@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/roundtabledb/roundtable/region/awsjson"
-	"github.com/roundtabledb/roundtable/region/policy"
+	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
+	"github.com/roundtabledb/roundtable/region/protocol/policy"
 )
 
 func TestKeyOfAnINIFileObeysResourcePolicies(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 
-	"github.com/roundtabledb/roundtable/region/audit"
+	"github.com/roundtabledb/roundtable/region/auth/audit"
 )
 
 const tenantRoles = `"Roles": {

@@ -3,8 +3,8 @@ package process
 import (
 	"net/http"
 
-	"github.com/roundtabledb/roundtable/region/awsjson"
-	"github.com/roundtabledb/roundtable/region/routing"
+	"github.com/roundtabledb/roundtable/region/multiregion/routing"
+	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 )
 
 // afterAccess makes the requests of the API wait for o.AwaitAccess. A node that accepts any credentials authorizes nothing.

@@ -9,14 +9,14 @@ import (
 	"testing"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/region/api/apitest"
+	"github.com/roundtabledb/roundtable/region/admin"
+	"github.com/roundtabledb/roundtable/region/dynamodb/items/apitest"
 	"github.com/roundtabledb/roundtable/region/process"
-	"github.com/roundtabledb/roundtable/region/server"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/schema"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // TestConflictsAreShown checks that a caller on the node's own machine can read conflicts, including the losing
@@ -30,7 +30,7 @@ func TestConflictsAreShown(t *testing.T) {
 		t.Fatal(err)
 	}
 	it := item.NewItem(item.Attribute{Name: "id", Value: item.String("k")})
-	c := link.Conflict{Key: item.Encode(it), MetMillis: 1500, Lost: version.Version{Time: version.FromMillis(1000), Region: "eu"}, Won: version.Version{Time: version.FromMillis(1001), Region: "us"}}
+	c := link.Conflict{Key: item.Encode(it), MetMillis: 1500, Lost: hlc.Version{Time: hlc.FromMillis(1000), Region: "eu"}, Won: hlc.Version{Time: hlc.FromMillis(1001), Region: "us"}}
 	conflicts := func(_ context.Context, table *catalog.Table, _, from string) (link.Journal, error) {
 		if table.Name != "orders" || from != "1.2" {
 			return link.Journal{}, storage.Validationf("%q is not where an earlier answer ended", from)
@@ -39,7 +39,7 @@ func TestConflictsAreShown(t *testing.T) {
 		whole.Item = item.Encode(it.With("v", item.Num(item.NumberFromInt(7))))
 		return link.Journal{Conflicts: []link.Conflict{whole, c}, Next: "1.4", More: true}, nil
 	}
-	here, far := operated(t, process.ServerOptions{Options: server.Options{Tables: store, Conflicts: conflicts}, Store: store})
+	here, far := operated(t, process.ServerOptions{Options: admin.Options{Tables: store, Conflicts: conflicts}, Store: store})
 	const write = `{"region":"eu","at":"1970-01-01T00:00:01Z","version":"1000.0"}`
 	one := `{"table":"orders","key":{"id":{"S":"k"}},"met":"1970-01-01T00:00:01.5Z","won":{"region":"us","at":"1970-01-01T00:00:01.001Z","version":"1001.0"},"lost":` + write + `,"item":`
 	for _, tt := range []struct {

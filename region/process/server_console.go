@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/region/console"
+	"github.com/roundtabledb/roundtable/region/admin/console"
 )
 
 // Console configures the web console, which is served wherever the operator routes are.

@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"github.com/roundtabledb/roundtable/e2e/processtest"
-	"github.com/roundtabledb/roundtable/region/api/apitest"
+	"github.com/roundtabledb/roundtable/region/admin"
+	"github.com/roundtabledb/roundtable/region/dynamodb/items/apitest"
 	"github.com/roundtabledb/roundtable/region/process"
-	"github.com/roundtabledb/roundtable/region/server"
 )
 
 func TestHealthChecksOnTheAPIPort(t *testing.T) {
@@ -49,7 +49,7 @@ func TestReadinessModesForStrongTables(t *testing.T) {
 	var up atomic.Bool
 	store, front := apitest.New(t), newPipes()
 	s, err := processtest.PrepareServer(process.ServerOptions{
-		Options: server.Options{
+		Options: admin.Options{
 			Region: apitest.Region, Tables: store,
 			RegionReady: func() error { return nil },
 			Ready:       func() error { return map[bool]error{false: errors.New("no leader")}[up.Load()] },

@@ -14,11 +14,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/integrity"
-	"github.com/roundtabledb/roundtable/region/api/apitest"
-	"github.com/roundtabledb/roundtable/region/audit"
+	"github.com/roundtabledb/roundtable/cluster/repair/integrity"
+	"github.com/roundtabledb/roundtable/region/admin"
+	"github.com/roundtabledb/roundtable/region/auth/audit"
+	"github.com/roundtabledb/roundtable/region/dynamodb/items/apitest"
 	"github.com/roundtabledb/roundtable/region/process"
-	"github.com/roundtabledb/roundtable/region/server"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -35,7 +35,7 @@ type loopbackConn struct{ net.Conn }
 func (loopbackConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1} }
 
 // slowVerify takes ten minutes, which is beyond all of the server's timeouts.
-func slowVerify(running *atomic.Bool) server.VerifyFunc {
+func slowVerify(running *atomic.Bool) admin.VerifyFunc {
 	return func(ctx context.Context, table string, progress func(integrity.Verification)) (v integrity.Verification, _ error) {
 		if table == "absent" {
 			return v, storage.Errorf(storage.ResourceNotFound, "table absent not found")
@@ -62,7 +62,7 @@ func TestVerifyRoute(t *testing.T) {
 		var running atomic.Bool
 		port := newPipes()
 		s := startServer(t, process.ServerOptions{
-			Options: server.Options{Region: apitest.Region, Tables: store, Audit: log, Verify: slowVerify(&running)},
+			Options: admin.Options{Region: apitest.Region, Tables: store, Audit: log, Verify: slowVerify(&running)},
 			API:     newPipes(), Operations: loopbackPipes{port}, Store: store,
 		})
 		defer s.Close(context.Background())
@@ -75,7 +75,7 @@ func TestVerifyRoute(t *testing.T) {
 			}
 			return resp.Body
 		}
-		result := func(body io.ReadCloser) (last server.VerifyProgress) {
+		result := func(body io.ReadCloser) (last admin.VerifyProgress) {
 			defer body.Close()
 			for lines := json.NewDecoder(body); lines.Decode(&last) == nil; {
 			}

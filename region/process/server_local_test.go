@@ -5,15 +5,15 @@ import (
 	"testing"
 
 	"github.com/roundtabledb/roundtable/e2e/processtest"
-	"github.com/roundtabledb/roundtable/region/api/apitest"
+	"github.com/roundtabledb/roundtable/region/admin"
+	"github.com/roundtabledb/roundtable/region/dynamodb/items/apitest"
 	"github.com/roundtabledb/roundtable/region/process"
-	"github.com/roundtabledb/roundtable/region/server"
 )
 
 func TestRootAnswersLikeDynamoDBLocal(t *testing.T) {
 	store, front := apitest.New(t), newPipes()
 	s, err := processtest.PrepareServer(process.ServerOptions{
-		Options: server.Options{Region: apitest.Region, Tables: store},
+		Options: admin.Options{Region: apitest.Region, Tables: store},
 		API:     front, Store: store, OperationsOnAPI: true, InPlaceOfLocal: true,
 	})
 	if err != nil {

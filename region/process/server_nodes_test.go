@@ -14,9 +14,9 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/region/api/apitest"
+	"github.com/roundtabledb/roundtable/region/admin"
+	"github.com/roundtabledb/roundtable/region/dynamodb/items/apitest"
 	"github.com/roundtabledb/roundtable/region/process"
-	"github.com/roundtabledb/roundtable/region/server"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/schema"
@@ -58,7 +58,7 @@ func TestChangesComeFromHere(t *testing.T) {
 	if _, err := store.CreateTable(t.Context(), schema.Table{Name: "orders", Partition: schema.KeyAttribute{Name: "id", Kind: item.S}}, global); err != nil {
 		t.Fatal(err)
 	}
-	here, far := operated(t, process.ServerOptions{Options: server.Options{Tables: store, Nodes: asked}, Store: store})
+	here, far := operated(t, process.ServerOptions{Options: admin.Options{Tables: store, Nodes: asked}, Store: store})
 	for _, tt := range []struct {
 		client       *http.Client
 		path, origin string

@@ -16,10 +16,10 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
-	"github.com/roundtabledb/roundtable/region/api/apitest"
+	"github.com/roundtabledb/roundtable/region/admin"
+	"github.com/roundtabledb/roundtable/region/dynamodb/items/apitest"
+	"github.com/roundtabledb/roundtable/region/monitoring/telemetry"
 	"github.com/roundtabledb/roundtable/region/process"
-	"github.com/roundtabledb/roundtable/region/server"
-	"github.com/roundtabledb/roundtable/region/telemetry"
 )
 
 // pipes is a network of one address, without sockets.
@@ -124,7 +124,7 @@ func TestOperators(t *testing.T) {
 	front, back := newPipes(), newPipes()
 	var notReady atomic.Pointer[error]
 	s := startServer(t, process.ServerOptions{
-		Options: server.Options{
+		Options: admin.Options{
 			Region: apitest.Region, Node: "n1", Tables: store, Telemetry: measured,
 			Ready: func() error {
 				if err := notReady.Load(); err != nil {
@@ -190,7 +190,7 @@ func TestOperators(t *testing.T) {
 // any path.
 func TestOneDoor(t *testing.T) {
 	store, front := apitest.New(t), newPipes()
-	s := startServer(t, process.ServerOptions{Options: server.Options{Region: apitest.Region, Tables: store}, API: front, OperationsOnAPI: true, Store: store})
+	s := startServer(t, process.ServerOptions{Options: admin.Options{Region: apitest.Region, Tables: store}, API: front, OperationsOnAPI: true, Store: store})
 	client := front.client(t)
 	for path, want := range map[string]int{"": 200, "/": 200, "//": 200, "/./db//": 200, "/healthz": 200} {
 		if status, body, err := postTo(t, client, path, "ListTables", "{}"); err != nil || status != want {
@@ -219,7 +219,7 @@ func TestCloseWaitsForRequests(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				store := apitest.New(t)
 				front := newPipes()
-				s := startServer(t, process.ServerOptions{Options: server.Options{Region: apitest.Region, Tables: store}, API: front, Store: store})
+				s := startServer(t, process.ServerOptions{Options: admin.Options{Region: apitest.Region, Tables: store}, API: front, Store: store})
 				api := front.client(t)
 				if status, body, err := post(t, api, "CreateTable", tab); status != 200 {
 					t.Fatalf("%d %s %v", status, body, err)
@@ -266,7 +266,7 @@ func TestCloseWaitsForOperators(t *testing.T) {
 		store, front, back := apitest.New(t), newPipes(), newPipes()
 		var ended atomic.Bool
 		s := startServer(t, process.ServerOptions{
-			Options: server.Options{
+			Options: admin.Options{
 				Region: apitest.Region, Tables: store,
 				Status: func(ctx context.Context) any {
 					<-ctx.Done()
@@ -305,7 +305,7 @@ func TestPanic(t *testing.T) {
 	var log bytes.Buffer
 	front := newPipes()
 	s := startServer(t, process.ServerOptions{
-		Options: server.Options{
+		Options: admin.Options{
 			Region: apitest.Region, Tables: store,
 			Logger: slog.New(slog.NewTextHandler(&log, nil)),
 		},

@@ -4,10 +4,10 @@ import (
 	"context"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/region/insights"
-	"github.com/roundtabledb/roundtable/region/internal/service"
-	"github.com/roundtabledb/roundtable/region/server"
-	"github.com/roundtabledb/roundtable/region/throttle"
+	"github.com/roundtabledb/roundtable/region/admin"
+	"github.com/roundtabledb/roundtable/region/dynamodb/insights"
+	"github.com/roundtabledb/roundtable/region/dynamodb/throttle"
+	"github.com/roundtabledb/roundtable/region/service"
 )
 
 func (p *Process) serverOptions() ServerOptions {
@@ -56,8 +56,8 @@ func (p *Process) console() *Console {
 }
 
 // adminOptions connects the operator routes to the components.
-func (p *Process) adminOptions() server.Options {
-	return server.Options{
+func (p *Process) adminOptions() admin.Options {
+	return admin.Options{
 		Region:           p.node.Region(),
 		Account:          p.config.Account,
 		AccountAliases:   p.config.AccountAliases,
@@ -65,7 +65,7 @@ func (p *Process) adminOptions() server.Options {
 		RemoteOperators:  p.config.RemoteOperators,
 		LocalKey:         p.operators.key,
 		MetricsToken:     p.operators.token,
-		Tables:           tables{p.node, p.unions},
+		Tables:           allTables{p.node, p.unions},
 		PastTables:       p.store.Past,
 		AwaitAccess:      p.startCheck.AwaitAccess,
 		Sessions:         p.verifier,

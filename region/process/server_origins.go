@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/roundtabledb/roundtable/region/awsjson"
-	"github.com/roundtabledb/roundtable/region/routing"
+	"github.com/roundtabledb/roundtable/region/multiregion/routing"
+	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 )
 
 // Origins lists the web pages that may call the API. An entry is an origin such as https://app.example:8443, a

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/roundtabledb/roundtable/region/api/apitest"
+	"github.com/roundtabledb/roundtable/region/admin"
+	"github.com/roundtabledb/roundtable/region/dynamodb/items/apitest"
 	"github.com/roundtabledb/roundtable/region/process"
-	"github.com/roundtabledb/roundtable/region/server"
 )
 
 func TestOrigins(t *testing.T) {
@@ -26,7 +26,7 @@ func TestOrigins(t *testing.T) {
 		{"app.example other.example:443", "http://app.example:81 https://app.example https://other.example", "https://a.app.example http://other.example"},
 	} {
 		store := apitest.New(t)
-		s := startServer(t, process.ServerOptions{Options: server.Options{Region: apitest.Region, Tables: store}, Store: store, Origins: strings.Fields(c.list)})
+		s := startServer(t, process.ServerOptions{Options: admin.Options{Region: apitest.Region, Tables: store}, Store: store, Origins: strings.Fields(c.list)})
 		for origins, status := range map[string]int{c.allowed: http.StatusOK, c.refused: http.StatusForbidden} {
 			for origin := range strings.FieldsSeq(origins) {
 				for _, method := range []string{http.MethodOptions, http.MethodPost} {

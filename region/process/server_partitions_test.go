@@ -10,25 +10,25 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/region/api/apitest"
-	"github.com/roundtabledb/roundtable/region/audit"
+	"github.com/roundtabledb/roundtable/region/admin"
+	"github.com/roundtabledb/roundtable/region/auth/audit"
+	"github.com/roundtabledb/roundtable/region/dynamodb/items/apitest"
 	"github.com/roundtabledb/roundtable/region/process"
-	"github.com/roundtabledb/roundtable/region/server"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
 // onePartition is the table "orders", whose group 7 splits into 8 and 9.
 type onePartition struct {
-	server.Partitions
+	admin.Partitions
 	splits atomic.Int32
 }
 
-func (o *onePartition) SplitPartition(_ context.Context, table string, group, left cluster.GroupID, _ time.Duration) (server.SplitProgress, error) {
+func (o *onePartition) SplitPartition(_ context.Context, table string, group, left cluster.GroupID, _ time.Duration) (admin.SplitProgress, error) {
 	if table != "orders" || group != 7 || left != 8 {
-		return server.SplitProgress{}, storage.Errorf(storage.ResourceInUse, "another split")
+		return admin.SplitProgress{}, storage.Errorf(storage.ResourceInUse, "another split")
 	}
 	o.splits.Add(1)
-	return server.SplitProgress{Left: 8, Right: 9, Done: true}, nil
+	return admin.SplitProgress{Left: 8, Right: 9, Done: true}, nil
 }
 
 func TestSplitIsGuardedAndAudited(t *testing.T) {
@@ -39,7 +39,7 @@ func TestSplitIsGuardedAndAudited(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = log.Close() })
 	store, table := apitest.New(t), new(onePartition)
-	local, far := operated(t, process.ServerOptions{Options: server.Options{Tables: store, Audit: log, Partitions: table}, Store: store})
+	local, far := operated(t, process.ServerOptions{Options: admin.Options{Tables: store, Audit: log, Partitions: table}, Store: store})
 	for i, tt := range []struct {
 		client       *http.Client
 		path, origin string

@@ -12,10 +12,10 @@ import (
 	"github.com/pires/go-proxyproto"
 
 	"github.com/roundtabledb/roundtable/e2e/must"
-	"github.com/roundtabledb/roundtable/region/api/apitest"
-	"github.com/roundtabledb/roundtable/region/policy"
+	"github.com/roundtabledb/roundtable/region/admin"
+	"github.com/roundtabledb/roundtable/region/dynamodb/items/apitest"
 	"github.com/roundtabledb/roundtable/region/process"
-	"github.com/roundtabledb/roundtable/region/server"
+	"github.com/roundtabledb/roundtable/region/protocol/policy"
 )
 
 func TestProxyProtocolGivesPoliciesTheClientsAddress(t *testing.T) {
@@ -38,7 +38,7 @@ func TestProxyProtocolGivesPoliciesTheClientsAddress(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			store, l := apitest.New(t), must.Get(net.Listen("tcp", "127.0.0.1:0"))
 			s := startServer(t, process.ServerOptions{
-				Options: server.Options{Region: apitest.Region, Tables: store},
+				Options: admin.Options{Region: apitest.Region, Tables: store},
 				API:     l, Store: store, Proxies: strings.Fields(c.proxies),
 				Authenticate: func(*http.Request, []byte) (*policy.Principal, error) { return caller, nil },
 			})

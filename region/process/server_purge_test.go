@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/region/api/apitest"
-	"github.com/roundtabledb/roundtable/region/audit"
+	"github.com/roundtabledb/roundtable/region/admin"
+	"github.com/roundtabledb/roundtable/region/auth/audit"
+	"github.com/roundtabledb/roundtable/region/dynamodb/items/apitest"
 	"github.com/roundtabledb/roundtable/region/process"
-	"github.com/roundtabledb/roundtable/region/server"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
@@ -31,7 +31,7 @@ func TestPurgeIsGuardedAndAudited(t *testing.T) {
 		return 0, false, nil
 	}
 	store := apitest.New(t)
-	local, far := operated(t, process.ServerOptions{Options: server.Options{Tables: store, Audit: log, Purge: purge}, Store: store})
+	local, far := operated(t, process.ServerOptions{Options: admin.Options{Tables: store, Audit: log, Purge: purge}, Store: store})
 	for i, tt := range []struct {
 		client       *http.Client
 		path, origin string

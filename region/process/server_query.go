@@ -7,7 +7,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/roundtabledb/roundtable/region/fair"
+	"github.com/roundtabledb/roundtable/region/protocol/fairshare"
 )
 
 // cloudWatchVersion identifies CloudWatch in the Query protocol.
@@ -24,7 +24,7 @@ func isQueryFor(r *http.Request, signingName, version string) bool {
 		return strings.Contains(signature, "/"+signingName+"/aws4_request")
 	}
 	// Whoever reads the rest of the body gets any error again.
-	start, _ := io.ReadAll(io.LimitReader(r.Body, fair.SmallBody))
+	start, _ := io.ReadAll(io.LimitReader(r.Body, fairshare.SmallBody))
 	r.Body = struct {
 		io.Reader
 		io.Closer

@@ -19,9 +19,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
-	"github.com/roundtabledb/roundtable/region/api/apitest"
+	"github.com/roundtabledb/roundtable/region/admin"
+	"github.com/roundtabledb/roundtable/region/dynamodb/items/apitest"
 	"github.com/roundtabledb/roundtable/region/process"
-	"github.com/roundtabledb/roundtable/region/server"
 )
 
 // newClient starts a front door over a store in memory and returns a client of
@@ -33,7 +33,7 @@ func newClient(t *testing.T) (*dynamodb.Client, *apitest.Store, string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := startServer(t, process.ServerOptions{Options: server.Options{Region: apitest.Region, Tables: store}, API: listener, Store: store})
+	s := startServer(t, process.ServerOptions{Options: admin.Options{Region: apitest.Region, Tables: store}, API: listener, Store: store})
 	t.Cleanup(func() {
 		if err := s.Close(context.Background()); err != nil {
 			t.Error(err)

@@ -19,13 +19,13 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
-	"github.com/roundtabledb/roundtable/region/access"
-	"github.com/roundtabledb/roundtable/region/api/apitest"
-	"github.com/roundtabledb/roundtable/region/audit"
+	"github.com/roundtabledb/roundtable/region/admin"
 	"github.com/roundtabledb/roundtable/region/auth"
-	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/auth/access"
+	"github.com/roundtabledb/roundtable/region/auth/audit"
+	"github.com/roundtabledb/roundtable/region/dynamodb/items/apitest"
 	"github.com/roundtabledb/roundtable/region/process"
-	"github.com/roundtabledb/roundtable/region/server"
+	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 )
 
 var probes = []string{awsjson.TargetPrefix + "Probe", awsjson.AutoScalingPrefix + "Probe", awsjson.CloudWatchPrefix + "Probe"}
@@ -65,7 +65,7 @@ func probeServer(t *testing.T) (url, auditFile string) {
 	}
 	store := apitest.New(t)
 	s := startServer(t, process.ServerOptions{
-		Options: server.Options{Region: apitest.Region, Tables: store, Audit: log, Logger: logger},
+		Options: admin.Options{Region: apitest.Region, Tables: store, Audit: log, Logger: logger},
 		API:     listener, Store: store,
 		Authenticate: verifier.Verify, Plausible: verifier.Plausible,
 		Features: probeOperations(),

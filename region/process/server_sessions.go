@@ -4,11 +4,11 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/roundtabledb/roundtable/region/access"
 	"github.com/roundtabledb/roundtable/region/auth"
-	"github.com/roundtabledb/roundtable/region/awsjson"
-	"github.com/roundtabledb/roundtable/region/internal/iam"
-	"github.com/roundtabledb/roundtable/region/sts"
+	"github.com/roundtabledb/roundtable/region/auth/access"
+	"github.com/roundtabledb/roundtable/region/auth/sts"
+	"github.com/roundtabledb/roundtable/region/iam"
+	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 )
 
 // withSessions serves STS and IAM requests on the DynamoDB endpoint, so that clients need no second address.

@@ -19,8 +19,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 	"github.com/aws/smithy-go"
 
-	"github.com/roundtabledb/roundtable/region/api/apitest"
-	"github.com/roundtabledb/roundtable/region/audit"
+	"github.com/roundtabledb/roundtable/region/auth/audit"
+	"github.com/roundtabledb/roundtable/region/dynamodb/items/apitest"
 )
 
 // staff holds users, some of whom may assume roles.

@@ -17,11 +17,11 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
-	"github.com/roundtabledb/roundtable/region/api/apitest"
-	"github.com/roundtabledb/roundtable/region/audit"
+	"github.com/roundtabledb/roundtable/region/admin"
 	"github.com/roundtabledb/roundtable/region/auth"
+	"github.com/roundtabledb/roundtable/region/auth/audit"
+	"github.com/roundtabledb/roundtable/region/dynamodb/items/apitest"
 	"github.com/roundtabledb/roundtable/region/process"
-	"github.com/roundtabledb/roundtable/region/server"
 )
 
 var (
@@ -60,7 +60,7 @@ func auditedDoor(t *testing.T, keys string, log *audit.Log) (url string) {
 		t.Fatal(err)
 	}
 	store := apitest.New(t)
-	s := startServer(t, process.ServerOptions{Options: server.Options{Region: apitest.Region, Tables: store, Sessions: verifier, Audit: log}, API: listener, Store: store, Authenticate: verifier.Verify, Plausible: verifier.Plausible})
+	s := startServer(t, process.ServerOptions{Options: admin.Options{Region: apitest.Region, Tables: store, Sessions: verifier, Audit: log}, API: listener, Store: store, Authenticate: verifier.Verify, Plausible: verifier.Plausible})
 	t.Cleanup(func() {
 		if err := s.Close(context.Background()); err != nil {
 			t.Error(err)

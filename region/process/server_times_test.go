@@ -11,9 +11,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/roundtabledb/roundtable/region/api/apitest"
+	"github.com/roundtabledb/roundtable/region/admin"
+	"github.com/roundtabledb/roundtable/region/dynamodb/items/apitest"
 	"github.com/roundtabledb/roundtable/region/process"
-	"github.com/roundtabledb/roundtable/region/server"
 )
 
 // slowClient is a client of a server that keeps idle connections for ten minutes.
@@ -94,7 +94,7 @@ func TestSlowClients(t *testing.T) {
 			t.Run(name+" in "+protocol, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					store, front := apitest.New(t), newPipes()
-					s := startServer(t, process.ServerOptions{Options: server.Options{Region: apitest.Region, Tables: store}, API: front, Store: store, IdleTimeout: 10 * time.Minute})
+					s := startServer(t, process.ServerOptions{Options: admin.Options{Region: apitest.Region, Tables: store}, API: front, Store: store, IdleTimeout: 10 * time.Minute})
 					conn, err := front.dial(t.Context(), "", "")
 					if err != nil {
 						t.Fatal(err)

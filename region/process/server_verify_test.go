@@ -13,9 +13,9 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
-	"github.com/roundtabledb/roundtable/region/api/apitest"
+	"github.com/roundtabledb/roundtable/region/admin"
+	"github.com/roundtabledb/roundtable/region/dynamodb/items/apitest"
 	"github.com/roundtabledb/roundtable/region/process"
-	"github.com/roundtabledb/roundtable/region/server"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -25,7 +25,7 @@ func TestVerifyIndexes(t *testing.T) {
 	store := apitest.New(t)
 	front, back := newPipes(), newPipes()
 	s, err := processtest.PrepareServer(process.ServerOptions{
-		Options: server.Options{
+		Options: admin.Options{
 			Region: apitest.Region, Tables: store,
 			VerifyIndexes: func(_ context.Context, table string, from []byte) (router.Verified, error) {
 				switch {

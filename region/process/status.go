@@ -13,12 +13,12 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/gsi"
-	"github.com/roundtabledb/roundtable/cluster/hosted"
+	"github.com/roundtabledb/roundtable/cluster/membership/status"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/cluster/status"
-	regionstatus "github.com/roundtabledb/roundtable/region/admin/status"
-	"github.com/roundtabledb/roundtable/region/internal/feature/failover"
-	"github.com/roundtabledb/roundtable/region/internal/service"
+	"github.com/roundtabledb/roundtable/cluster/node/hosted"
+	"github.com/roundtabledb/roundtable/region/multiregion/failover"
+	"github.com/roundtabledb/roundtable/region/service"
+	regionstatus "github.com/roundtabledb/roundtable/region/service/status"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 

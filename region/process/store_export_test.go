@@ -1,6 +1,6 @@
 package process
 
-import "github.com/roundtabledb/roundtable/replication/union"
+import "github.com/roundtabledb/roundtable/replication/strong"
 
 // RoutingStore lets tests send requests with outdated table records.
-func (p *Process) RoutingStore() *union.Store { return p.store.Store }
+func (p *Process) RoutingStore() *strong.Store { return p.store.Store }

@@ -1,8 +1,8 @@
 package process
 
 import (
-	"github.com/roundtabledb/roundtable/region/internal/feature/traffic"
-	"github.com/roundtabledb/roundtable/region/internal/service"
+	"github.com/roundtabledb/roundtable/region/admin/traffic"
+	"github.com/roundtabledb/roundtable/region/service"
 )
 
 // Serving returns why a load balancer should send this node no requests, or nil. With strong, it

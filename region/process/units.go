@@ -13,10 +13,10 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/router"
-	"github.com/roundtabledb/roundtable/region/internal/metrics"
-	"github.com/roundtabledb/roundtable/region/internal/service"
+	"github.com/roundtabledb/roundtable/region/service"
+	"github.com/roundtabledb/roundtable/region/service/metrics"
 	"github.com/roundtabledb/roundtable/replication/globaltable"
-	"github.com/roundtabledb/roundtable/replication/union"
+	"github.com/roundtabledb/roundtable/replication/strong"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/item"
@@ -27,7 +27,7 @@ import (
 // meteredStore counts the write capacity that a node's clients consume of each table, without
 // that of its indexes. It refuses the writes that a feature does not admit.
 type meteredStore struct {
-	*union.Store
+	*strong.Store
 	region string
 	state  func() *catalog.State
 	units  sync.Map // the id of a table: *atomic.Uint64
@@ -108,7 +108,7 @@ func (s *meteredStore) ExecuteAll(ctx context.Context, cmds []router.TableComman
 // requests of clients, to which they yield.
 type jobStore struct{ *meteredStore }
 
-// ExecuteAll implements api.Store.
+// ExecuteAll implements items.Store.
 func (s jobStore) ExecuteAll(ctx context.Context, cmds []router.TableCommand) []router.Outcome {
 	return s.executeAll(ctx, cmds, s.countUnits)
 }

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/hosted"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cluster/node/hosted"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 )
 
@@ -25,7 +25,7 @@ const (
 // ends.
 func (p *Process) sayWaiting(ctx context.Context) {
 	defer p.missing.Store(nil)
-	for next := sayAfter; duty.Sleep(ctx, next); next = sayEvery {
+	for next := sayAfter; loop.Sleep(ctx, next); next = sayEvery {
 		missing := p.lookForOthers(ctx)
 		if ctx.Err() != nil {
 			return

@@ -5,7 +5,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/storage/command"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 // This file has the exported methods of Manager that forward to one of its parts.
@@ -52,7 +52,7 @@ func (m *Manager) AcceptIncomplete(ctx context.Context, table, region string) er
 // had. Until it is complete it serves nobody, as an update of an item that it does
 // not know any more would replace that everywhere. A backfill in progress starts
 // over, because the sources that have finished no longer count.
-func (m *Manager) Refill(ctx context.Context, globalID, region string, joined version.Version) error {
+func (m *Manager) Refill(ctx context.Context, globalID, region string, joined hlc.Version) error {
 	return m.backfills.refill(ctx, globalID, region, joined)
 }
 

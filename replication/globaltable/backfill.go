@@ -8,7 +8,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/storage"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 // This file decides when a backfill is complete, and ends those that are not. An incomplete table
@@ -231,7 +231,7 @@ func (b *backfiller) vouch(ctx context.Context, t *catalog.Table, region string)
 }
 
 // refill implements Manager.Refill.
-func (b *backfiller) refill(ctx context.Context, globalID, region string, joined version.Version) error {
+func (b *backfiller) refill(ctx context.Context, globalID, region string, joined hlc.Version) error {
 	t, ok := b.local.table(globalID)
 	if !ok {
 		return nil

@@ -11,11 +11,11 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/catalog/catalogtest"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/limits"
 	"github.com/roundtabledb/roundtable/storage/machine/machinetest"
 	"github.com/roundtabledb/roundtable/storage/schema"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 const worstMillis, worstUnits = 4_000_000_000_000, math.MaxInt64
@@ -117,7 +117,7 @@ func TestWorstTableFitsEveryLayer(t *testing.T) {
 			}
 			settings, _ := table.Settings()
 			p := machinetest.New(t, layout.Meta{Group: 2}, "eu")
-			result, err := machinetest.Apply(p, command.Batch{Level: command.LevelSizeBudget, Time: version.FromMillis(1)}, &command.Command{Kind: command.Configure, Settings: settings})
+			result, err := machinetest.Apply(p, command.Batch{Level: command.LevelSizeBudget, Time: hlc.FromMillis(1)}, &command.Command{Kind: command.Configure, Settings: settings})
 			if err != nil || result.Err != nil || len(p.Meta().Settings.Indexes) != len(table.Indexes) {
 				t.Errorf("Configure: %v, %v", err, result.Err)
 			}

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/schema"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // Write capacity is the same in all replicas, but each region's auto scaling sees only its own
@@ -101,7 +101,7 @@ func (m *Manager) Override(t *catalog.Table, region string, o schema.Overrides) 
 }
 
 // endScaledCapacity ends the write requests and read overrides that a client's change replaces.
-func endScaledCapacity(before, t *catalog.Table, region string, v version.Version) {
+func endScaledCapacity(before, t *catalog.Table, region string, v hlc.Version) {
 	switched, scaling := before.BillingMode != t.BillingMode, usesScaling(t.Global)
 	for _, d := range t.CapacityDimensions() {
 		old, existed := before.ProvisionedUnits(d)

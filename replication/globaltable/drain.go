@@ -10,7 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 // A replica is drained before it is deleted:
@@ -223,7 +223,7 @@ func (d *drainer) reinstated(t *catalog.Table) catalog.Member {
 
 // drainAsNewMember starts the drain of a replica that is no ACTIVE member. An incomplete table stays
 // CREATING, so that it serves no clients.
-func (d *drainer) drainAsNewMember(t *catalog.Table, request version.Version) catalog.Member {
+func (d *drainer) drainAsNewMember(t *catalog.Table, request hlc.Version) catalog.Member {
 	self := d.reinstated(t)
 	// Only the backlog is to be sent. A sweep would bring back what others have deleted since.
 	self.Status, self.Again, self.Drain = catalog.ReplicaActive, false, catalog.Drain{Request: request, Started: true}

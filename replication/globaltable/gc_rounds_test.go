@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 // In any order of metadata exchanges, no region begins a GC round before all have completed
@@ -20,7 +20,7 @@ func TestGCRoundsStayInStep(t *testing.T) {
 		for _, name := range names {
 			g := &catalog.Global{ID: "g", Members: map[string]catalog.Member{}}
 			for i, member := range names {
-				v := version.Version{Time: version.Timestamp(i + 1), Region: "amber"}
+				v := hlc.Version{Time: hlc.Timestamp(i + 1), Region: "amber"}
 				g.Members[member] = catalog.Member{Version: v, Present: true, Status: catalog.ReplicaActive}
 			}
 			views[name] = g
@@ -94,8 +94,8 @@ func TestCountersNeedGCRounds(t *testing.T) {
 func TestReturn(t *testing.T) {
 	m := newManager(Options{Self: "amber"})
 	g := &catalog.Global{ID: "g", Members: map[string]catalog.Member{
-		"amber": {Version: version.Version{Time: 1, Region: "amber"}, Present: true, Status: catalog.ReplicaActive, Turn: catalog.Turn{Set: "s", Base: 5, Began: 7, Done: 6}},
-		"birch": {Version: version.Version{Time: 2, Region: "amber"}, Present: true, Status: catalog.ReplicaActive},
+		"amber": {Version: hlc.Version{Time: 1, Region: "amber"}, Present: true, Status: catalog.ReplicaActive, Turn: catalog.Turn{Set: "s", Base: 5, Began: 7, Done: 6}},
+		"birch": {Version: hlc.Version{Time: 2, Region: "amber"}, Present: true, Status: catalog.ReplicaActive},
 	}}
 	theirs := g.Clone()
 	self := theirs.Members["amber"]

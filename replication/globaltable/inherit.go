@@ -2,7 +2,7 @@ package globaltable
 
 import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 // inheritSetting, followed by a region, names a setting with the inheritance of that region's new replica.
@@ -27,7 +27,7 @@ func inheritanceOf(t *catalog.Table) inheritance {
 
 // offerTags records the inheritance of a region that is about to be invited. An empty one is needed only
 // to take precedence over a third region's, or over that of a canceled invitation.
-func offerTags(t *catalog.Table, region string, v version.Version) {
+func offerTags(t *catalog.Table, region string, v hlc.Version) {
 	name, tags := inheritSetting+region, inheritanceOf(t)
 	if len(tags.Table)+len(tags.Stream) > 0 || t.Global.Several() || t.Global.Each[name].Value != nil {
 		putSetting(t.Global, name, encode(tags), v)

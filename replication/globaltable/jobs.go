@@ -7,9 +7,9 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/work/leader"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/cluster/catalog/leader"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 const (
@@ -26,7 +26,7 @@ const (
 // work does the jobs of the region's global tables while this node is the
 // coordinator.
 func (m *Manager) work(ctx context.Context) {
-	leader.Loop{Leads: m.options.Coordinator, Schedule: duty.Wakeups(ctx, jobEvery, m.options.Catalog.Changed), Timeout: jobTimeout}.Run(ctx, m.round)
+	leader.Loop{Leads: m.options.Coordinator, Schedule: loop.Wakeups(ctx, jobEvery, m.options.Catalog.Changed), Timeout: jobTimeout}.Run(ctx, m.round)
 }
 
 // round carries every global table one step on.
@@ -194,7 +194,7 @@ func (m *Manager) heard(region string, v view) {
 	}
 }
 
-func (m *Manager) knows(globalID string, v version.Version) bool {
+func (m *Manager) knows(globalID string, v hlc.Version) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	heard, ok := m.mu.heard[globalID]

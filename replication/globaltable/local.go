@@ -8,7 +8,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/storage/command"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 // localRegion is this node's read-only view of its region. It is safe for concurrent use.
@@ -72,6 +72,6 @@ func (l *localRegion) regionID(region string) string {
 	return ""
 }
 
-func (l *localRegion) nextVersion(t *catalog.Table) version.Version {
+func (l *localRegion) nextVersion(t *catalog.Table) hlc.Version {
 	return t.Global.Next(l.self, l.now().UnixMilli())
 }

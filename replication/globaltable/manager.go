@@ -27,8 +27,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/replication/link"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/schema"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // Catalog is this region's catalog, as this node follows it.
@@ -132,7 +132,7 @@ type Manager struct {
 		sync.Mutex
 		// heard is, by global table, the version of this region's own
 		// membership that some other present member is known to know.
-		heard map[string]version.Version
+		heard map[string]hlc.Version
 	}
 }
 
@@ -160,7 +160,7 @@ func newManager(o Options) *Manager {
 	}
 	o.Remotes = slices.Sorted(slices.Values(o.Remotes))
 	m := &Manager{options: o}
-	m.mu.heard = map[string]version.Version{}
+	m.mu.heard = map[string]hlc.Version{}
 
 	m.local = &localRegion{self: o.Self, catalog: o.Catalog, now: o.Now}
 	m.peers = newPeers(m.local, o.Remotes, o.LinkedRegions, o.Link, &m.mu.Mutex)

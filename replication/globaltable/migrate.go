@@ -9,7 +9,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/storage/command"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 // This file completes what releases before 1.0.0 have stored or begun. Their records also still arrive through
@@ -86,7 +86,7 @@ func restoreWarm(t *catalog.Table, changed map[string]json.RawMessage, index str
 
 // dropStaleWarm unsets the warm throughput that a release before 1.0.0 has left behind when it deleted an index
 // of the same name as a new one.
-func dropStaleWarm(g *catalog.Global, changed map[string]json.RawMessage, index string, v version.Version) {
+func dropStaleWarm(g *catalog.Global, changed map[string]json.RawMessage, index string, v hlc.Version) {
 	if _, given := changed[warmSetting+index]; !given && g.Each[warmSetting+index].Value != nil {
 		putSetting(g, warmSetting+index, nil, v)
 	}

@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/schema"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // This file implements per-replica overrides. Each is stored as a setting of the replica
@@ -107,7 +107,7 @@ func isReadUnits(name string) bool {
 
 // supersedeOverrides ends each override that the region's table no longer matches. A client changed
 // that setting for all regions, even if only to the value that the others already have.
-func supersedeOverrides(t *catalog.Table, region string, v version.Version) {
+func supersedeOverrides(t *catalog.Table, region string, v hlc.Version) {
 	for name, at := range overridableFields(&t.Table) {
 		if value, ok := overrideOf(t.Global, region, name); ok && !bytes.Equal(value, encode(at)) {
 			putSetting(t.Global, name, t.Global.Each[name].Value, v)
@@ -152,11 +152,11 @@ func (m *Manager) UpdateReplicas(ctx context.Context, table string, overrides ma
 }
 
 // override records a region's overrides. A value equal to the shared one clears the override.
-func override(t *catalog.Table, region string, o schema.Overrides, v version.Version) {
+func override(t *catalog.Table, region string, o schema.Overrides, v hlc.Version) {
 	set := func(name string, value any) {
 		if _, ok := t.Global.Each[sharedName(name)]; !ok {
 			// Record that the shared setting is unset, so the region can revert to that later.
-			putSetting(t.Global, sharedName(name), nil, version.Version{Time: 1, Region: v.Region})
+			putSetting(t.Global, sharedName(name), nil, hlc.Version{Time: 1, Region: v.Region})
 		}
 		encoded, all := encode(value), sharedValue(t.Global, name)
 		if bytes.Equal(encoded, all) || all == nil && reflect.ValueOf(value).IsZero() {
@@ -199,7 +199,7 @@ func sharedName(name string) string {
 }
 
 // clearOverrides removes all overrides of a region. Its read targets are not overrides.
-func clearOverrides(g *catalog.Global, region string, v version.Version) {
+func clearOverrides(g *catalog.Global, region string, v hlc.Version) {
 	for name, s := range g.Each {
 		if s.Value != nil && strings.HasPrefix(name, overridePrefix+region+"/") && !isTargetSetting(name) {
 			putSetting(g, name, nil, v)

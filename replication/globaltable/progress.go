@@ -5,7 +5,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/replication/sender"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 // Progress is the replication progress of one partition toward one region.
@@ -16,7 +16,7 @@ type Progress struct {
 	// Epoch is a settings epoch that the partition had applied before Status was taken.
 	Epoch uint64 `json:"Epoch"`
 	// Collected is the time through which the partition may have collected tombstones. 1.0.0 omits it.
-	Collected version.Timestamp `json:"Collected,omitempty"`
+	Collected hlc.Timestamp `json:"Collected,omitempty"`
 	// Fenced says that clients can no longer change the partition. Unsent estimates how many
 	// changes from before the fence the region lacks. It is 0 only if there are none.
 	Fenced bool   `json:"Fenced"`

@@ -8,8 +8,8 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/replication/internal/protection"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/limits"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // This file keeps the settings of package protection in the replica set. Only their own region acts on them.
@@ -60,7 +60,7 @@ func (l *localRegion) publishProtection(t *catalog.Table) {
 	for name, value := range changed {
 		v := next
 		if _, recorded := t.Global.Each[name]; !recorded {
-			v = version.Version{Time: 1, Region: l.self} // the region may have been rolled back to before its upgrade
+			v = hlc.Version{Time: 1, Region: l.self} // the region may have been rolled back to before its upgrade
 		}
 		putSetting(t.Global, name, value, v)
 	}
@@ -100,7 +100,7 @@ func restoreOwn(t *catalog.Table, self, name string) bool {
 
 // clearProtection lets a replica that is added again start afresh. The inviting region calls it, and so does
 // the invited one, because 1.0.0 does not.
-func clearProtection(g *catalog.Global, region string, v version.Version) {
+func clearProtection(g *catalog.Global, region string, v hlc.Version) {
 	for _, name := range protection.Names(region) {
 		if g.Each[name].Value != nil {
 			putSetting(g, name, nil, v)

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/schema"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 func TestRefilledReplicaThatWasGivenUpIsKept(t *testing.T) {
@@ -78,7 +78,7 @@ func TestRefillDoesNotAwaitALaterReplica(t *testing.T) {
 func TestBackfillWithoutARolledBackSourceProvesNoDeletion(t *testing.T) {
 	for _, again := range []bool{false, true} {
 		g := &catalog.Global{Members: map[string]catalog.Member{
-			"amber": {Version: version.Version{Time: 1, Region: "amber"}, Present: true, Status: catalog.ReplicaActive, Again: again, Sources: []string{"birch"}},
+			"amber": {Version: hlc.Version{Time: 1, Region: "amber"}, Present: true, Status: catalog.ReplicaActive, Again: again, Sources: []string{"birch"}},
 			"birch": {Present: true, Status: catalog.ReplicaCreating, Again: true},
 			"cedar": {Present: true, Status: catalog.ReplicaCreating, Again: true},
 		}}

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/work/leader"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/cluster/catalog/leader"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 // Each region reports what blocks a table's replication with each other region, in the setting
@@ -50,7 +50,7 @@ type reporter struct {
 
 // publishReports keeps this region's reports current while this node is the coordinator.
 func (r *reporter) publishReports(ctx context.Context) {
-	leader.Loop{Leads: r.coordinator, Schedule: duty.Sleeps(ctx, pollEvery), Timeout: jobTimeout, Reset: r.reset}.Run(ctx, r.round)
+	leader.Loop{Leads: r.coordinator, Schedule: loop.Sleeps(ctx, pollEvery), Timeout: jobTimeout, Reset: r.reset}.Run(ctx, r.round)
 }
 
 // reset forgets the earlier polls, which are out of date once another node has been the coordinator.
@@ -136,7 +136,7 @@ func (r *reporter) storeReport(ctx context.Context, t *catalog.Table, reasons ma
 		if len(reasons) > 0 {
 			value = encode(reasons)
 		}
-		putSetting(t.Global, name, value, version.Version{Time: last.Next(), Region: r.local.self})
+		putSetting(t.Global, name, value, hlc.Version{Time: last.Next(), Region: r.local.self})
 		return nil
 	})
 }

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/schema"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // This file implements the auto scaling settings of a replica set:
@@ -103,7 +103,7 @@ func applyTargets(t *catalog.Table, region string) {
 }
 
 // recordTargets records how a region's targets changed.
-func recordTargets(g *catalog.Global, region string, before, after []catalog.ScalingTarget, v version.Version) {
+func recordTargets(g *catalog.Global, region string, before, after []catalog.ScalingTarget, v hlc.Version) {
 	changed := map[catalog.ScalingDimension]json.RawMessage{}
 	for _, s := range before {
 		if !slices.Contains(after, s) {

@@ -8,12 +8,12 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/schema"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
-func at(ms int64, region string) version.Version {
-	return version.Version{Time: version.FromMillis(ms), Region: region}
+func at(ms int64, region string) hlc.Version {
+	return hlc.Version{Time: hlc.FromMillis(ms), Region: region}
 }
 
 // drawGlobal makes a view of one replica set. As in truth, a version says

@@ -14,9 +14,9 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/replication/internal/protection"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/schema"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // This file implements the settings shared by all replicas. Billing is a single setting
@@ -352,12 +352,12 @@ func settingsMatch(t *catalog.Table, region string) bool {
 func seedSettings(t *catalog.Table, region string) {
 	for name, value := range changedSettings(t, region) {
 		if _, ok := t.Global.Each[name]; !ok {
-			putSetting(t.Global, name, value, version.Version{Time: 1, Region: region})
+			putSetting(t.Global, name, value, hlc.Version{Time: 1, Region: region})
 		}
 	}
 }
 
-func putSetting(g *catalog.Global, name string, value json.RawMessage, v version.Version) {
+func putSetting(g *catalog.Global, name string, value json.RawMessage, v hlc.Version) {
 	if g.Each == nil {
 		g.Each = map[string]catalog.Setting{}
 	}

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/replication/link"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/limits"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // This file is the calling side of the metadata exchange. See view for the protocol.
@@ -29,9 +29,9 @@ const (
 
 // exchangeWithAll runs one metadata exchange for each linked region, until ctx ends.
 func (m *Manager) exchangeWithAll(ctx context.Context) {
-	var exchanges duty.Workers[string, struct{}]
+	var exchanges loop.Workers[string, struct{}]
 	defer exchanges.Wait()
-	for range duty.Changes(ctx, m.options.Catalog.Changed) {
+	for range loop.Changes(ctx, m.options.Catalog.Changed) {
 		exchanges.Sync(ctx, slices.Values(m.peers.remotes()), m.tell)
 	}
 }
@@ -98,7 +98,7 @@ func (m *Manager) pruneCaches() {
 	s := m.options.Catalog.State()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	maps.DeleteFunc(m.mu.heard, func(id string, _ version.Version) bool { _, ok := m.Table(id); return !ok })
+	maps.DeleteFunc(m.mu.heard, func(id string, _ hlc.Version) bool { _, ok := m.Table(id); return !ok })
 	m.gc.pruneLocked(s)
 }
 

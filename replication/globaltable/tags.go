@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 // tagSetting, followed by one of catalog.SharedTags, names a setting whose value is a string. As with
@@ -53,7 +53,7 @@ func (ts *tagSync) syncTags(t *catalog.Table) {
 	if ts.tagsSynced(t) {
 		return
 	}
-	seed := version.Version{Time: 1, Region: ts.local.self} // see seedSettings
+	seed := hlc.Version{Time: 1, Region: ts.local.self} // see seedSettings
 	for _, key := range ts.tagsToRecord(t) {
 		putTag(t, key, seed)
 	}
@@ -72,7 +72,7 @@ func (ts *tagSync) tagsSynced(t *catalog.Table) bool {
 }
 
 // putTag records the value of a shared tag, or its absence, in the table's replica set.
-func putTag(t *catalog.Table, key string, v version.Version) {
+func putTag(t *catalog.Table, key string, v hlc.Version) {
 	var encoded []byte
 	if value, ok := t.Tags[key]; ok {
 		encoded = encode(value)

@@ -8,7 +8,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/replication/sender"
 	"github.com/roundtabledb/roundtable/storage"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 // Every replica expires items and replicates the deletions. So a TTL change is in effect only when
@@ -22,7 +22,7 @@ const (
 
 // ttlBarrier tracks the delivery of the changes that a region made before a TTL change.
 type ttlBarrier struct {
-	setting version.Version
+	setting hlc.Version
 	// heads is a position in each partition's change log, taken after it applied the setting.
 	heads map[uint64]uint64
 }

@@ -11,9 +11,9 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/limits"
 	"github.com/roundtabledb/roundtable/storage/schema"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // vectorSetting, followed by a name, is a schema.VectorIndex without its region-local fields. As with
@@ -106,7 +106,7 @@ func (vs *vectorSync) syncVectorIndexes(t *catalog.Table) {
 	}
 	for _, x := range t.VectorIndexes {
 		if _, ok := t.Global.Each[vectorSetting+x.Name]; !ok {
-			putSetting(t.Global, vectorSetting+x.Name, encodeVectorIndex(x), version.Version{Time: 1, Region: vs.local.self}) // see seedSettings
+			putSetting(t.Global, vectorSetting+x.Name, encodeVectorIndex(x), hlc.Version{Time: 1, Region: vs.local.self}) // see seedSettings
 		}
 	}
 	agreed, _ := agreedVectorIndexes(t)

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/absence"
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -182,7 +182,7 @@ func (l *Link) awaitCheckLocked(ctx context.Context, c claim) ruling {
 	}
 	done := k.done
 	l.claims.Unlock()
-	duty.Wait(ctx, claimWait, done)
+	loop.Wait(ctx, claimWait, done)
 	l.claims.Lock()
 	return k.last
 }
@@ -196,7 +196,7 @@ func (l *Link) checkClaim(c claim) ruling {
 	for a := range l.lookup(l.ctx, c.node) {
 		switch id := a.from.RegionID; {
 		case a.err != nil:
-			failure = cmp.Or(failure, absence.Reason(a.err))
+			failure = cmp.Or(failure, transport.OutageReason(a.err))
 		case id != c.regionID && id != "" && c.regionID != "":
 			denied, incumbent = true, incumbent || newcomer && id == known
 		case a.process != nil:

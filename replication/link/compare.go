@@ -8,8 +8,8 @@ import (
 
 	pb "github.com/roundtabledb/roundtable/proto/replication"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/machine"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // Comparison requests one page of an anti-entropy comparison.
@@ -17,9 +17,9 @@ type Comparison struct {
 	// Table is the global table ID. CallerJoined and CalleeJoined are the membership versions
 	// of the two regions, as known to the caller.
 	Table                      string
-	CallerJoined, CalleeJoined version.Version
+	CallerJoined, CalleeJoined hlc.Version
 	// Until excludes item versions newer than this time.
-	Until version.Timestamp
+	Until hlc.Timestamp
 	// From is the Next of the previous page, or nil to start.
 	From []byte
 	// Wanted lists the buckets that differ. The callee sends the states in them that the
@@ -79,11 +79,11 @@ func (v service) Compare(ctx context.Context, m *pb.CompareRequest) (*pb.Compare
 	if err != nil {
 		return nil, err
 	}
-	c := Comparison{Table: m.GetTable(), Until: version.Timestamp(m.GetUntil()), From: m.GetFrom(), Wanted: m.GetWanted()}
-	if c.CallerJoined, _, err = version.Decode(m.GetCallerJoined()); err != nil {
+	c := Comparison{Table: m.GetTable(), Until: hlc.Timestamp(m.GetUntil()), From: m.GetFrom(), Wanted: m.GetWanted()}
+	if c.CallerJoined, _, err = hlc.Decode(m.GetCallerJoined()); err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}
-	if c.CalleeJoined, _, err = version.Decode(m.GetCalleeJoined()); err != nil {
+	if c.CalleeJoined, _, err = hlc.Decode(m.GetCalleeJoined()); err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}
 	if m.GetRange() != nil {

@@ -6,11 +6,11 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"github.com/roundtabledb/roundtable/cluster/trace"
+	"github.com/roundtabledb/roundtable/cluster/transport/trace"
 	pb "github.com/roundtabledb/roundtable/proto/replication"
 	"github.com/roundtabledb/roundtable/replication/internal/flow"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/limits"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 const (
@@ -86,10 +86,10 @@ func (c *compressor) unpack(m *pb.Shipment) (Shipment, error) {
 		return Shipment{}, fmt.Errorf("replication batch of %d bytes exceeds the limit of %d", m.GetRawSize(), maxBody)
 	}
 	var err error
-	if s.SourceJoined, _, err = version.Decode(m.GetSourceJoined()); err != nil {
+	if s.SourceJoined, _, err = hlc.Decode(m.GetSourceJoined()); err != nil {
 		return Shipment{}, fmt.Errorf("replication batch: source: %w", err)
 	}
-	if s.TargetJoined, _, err = version.Decode(m.GetTargetJoined()); err != nil {
+	if s.TargetJoined, _, err = hlc.Decode(m.GetTargetJoined()); err != nil {
 		return Shipment{}, fmt.Errorf("replication batch: target: %w", err)
 	}
 	switch m.GetCompression() {

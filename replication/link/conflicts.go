@@ -6,9 +6,9 @@ import (
 
 	pb "github.com/roundtabledb/roundtable/proto/replication"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/journal"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // Conflict is a write that lost to a concurrent write.
@@ -16,7 +16,7 @@ type Conflict struct {
 	// Key holds the key attributes, because encoded keys differ between regions. Item is the
 	// losing item, nil for a delete.
 	Key, Item item.Encoded
-	Lost, Won version.Version
+	Lost, Won hlc.Version
 	// MetMillis is when the reporting region detected the conflict.
 	MetMillis int64
 	// Equal says that the winning write left the same item.
@@ -65,8 +65,8 @@ func parseConflict(m *pb.Conflict) (Conflict, error) {
 		c.Attributes = append(c.Attributes, string(name))
 	}
 	var errs [4]error
-	c.Lost, _, errs[0] = version.Decode(m.GetLost())
-	c.Won, _, errs[1] = version.Decode(m.GetWon())
+	c.Lost, _, errs[0] = hlc.Decode(m.GetLost())
+	c.Won, _, errs[1] = hlc.Decode(m.GetWon())
 	_, errs[2] = c.Key.Decode()
 	if len(m.GetItem()) > 0 {
 		c.Item = m.GetItem()

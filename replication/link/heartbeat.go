@@ -10,8 +10,8 @@ import (
 
 	grpcpeer "google.golang.org/grpc/peer"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/liveness"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cluster/transport"
 )
 
 // gRPC's keepalive takes 13 s to notice a silent node, and cannot be made faster, so the sender pings.
@@ -70,7 +70,7 @@ func (s *session) expectHeartbeat() error {
 	maps.DeleteFunc(s.refused, func(_ uint64, at time.Time) bool { return time.Since(at) > avoidFor })
 	if s.watched && len(s.flights) == 0 {
 		s.watched = false
-		duty.Signal(s.wake)
+		loop.Signal(s.wake)
 	}
 	if s.quiet++; s.quiet == 1 || !s.pinging {
 		return nil
@@ -88,9 +88,9 @@ func (s *session) expectHeartbeat() error {
 
 // arriving returns a function that reports whether a stream's sender is due a heartbeat.
 func arriving(ctx context.Context) func() bool {
-	var meter *liveness.Meter
+	var meter *transport.Meter
 	if p, ok := grpcpeer.FromContext(ctx); ok {
-		meter = liveness.MeterOf(p.LocalAddr)
+		meter = transport.MeterOf(p.LocalAddr)
 	}
 	return meter.Progress()
 }

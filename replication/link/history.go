@@ -6,7 +6,7 @@ import (
 
 	pb "github.com/roundtabledb/roundtable/proto/replication"
 	"github.com/roundtabledb/roundtable/storage"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 // ErrOlder means that the remote region is below command.LevelMissedDeletions.
@@ -15,9 +15,9 @@ var ErrOlder = errors.New("the region's cluster version is too low to tell the h
 // History is what a replica knows of the past of some keys.
 type History struct {
 	// Complete has, for each key, a time through which the replica has received the writes of all regions, or 0.
-	Complete []version.Timestamp
+	Complete []hlc.Timestamp
 	// Oldest has, for each key, the time of the oldest write that the replica may still reflect, or 0 if it has nothing.
-	Oldest []version.Timestamp
+	Oldest []hlc.Timestamp
 }
 
 // History asks about the keys of some states, which must be at least one. It returns ErrOlder if the region cannot tell.
@@ -40,7 +40,7 @@ func (l *Link) History(ctx context.Context, keys *Shipment) (History, error) {
 	}
 	var h History
 	for i, t := range reply.GetOldest() {
-		h.Oldest, h.Complete = append(h.Oldest, version.Timestamp(t)), append(h.Complete, version.Timestamp(reply.GetComplete()[i]))
+		h.Oldest, h.Complete = append(h.Oldest, hlc.Timestamp(t)), append(h.Complete, hlc.Timestamp(reply.GetComplete()[i]))
 	}
 	return h, nil
 }

@@ -16,8 +16,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/absence"
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/limits"
 )
@@ -60,7 +60,7 @@ func (ln *lane) run(ctx context.Context) {
 	if _, err := ln.link.options.Registry.ID(ctx); err != nil {
 		return // the link is closed
 	}
-	backoff := duty.Backoff{Min: firstBackoff, Max: maxBackoff}
+	backoff := loop.Backoff{Min: firstBackoff, Max: maxBackoff}
 	for try := 0; ; try++ {
 		resumed, _ := ln.link.gates()
 		select {
@@ -82,7 +82,7 @@ func (ln *lane) run(ctx context.Context) {
 			backoff.Reset()
 			try--
 		}
-		if !duty.Wait(ctx, backoff.Next(), met) {
+		if !loop.Wait(ctx, backoff.Next(), met) {
 			return
 		}
 	}
@@ -137,7 +137,7 @@ func (l *Link) connectFailed(address string, err error) {
 	l.mu.foreign[address] = isRefusal(err) || storage.KindOf(err) == storage.Validation
 	if !up && !l.mu.lost {
 		l.mu.lost = true
-		l.options.Events.Emit(cluster.Event{Kind: cluster.LinkEvent}, "Region %s cannot be reached: %s.", l.options.Remote, absence.Reason(err))
+		l.options.Events.Emit(cluster.Event{Kind: cluster.LinkEvent}, "Region %s cannot be reached: %s.", l.options.Remote, transport.OutageReason(err))
 	}
 	l.mu.Unlock()
 	if up {

@@ -26,7 +26,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/absence"
+	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/replication/internal/flow"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -169,9 +169,9 @@ func (o *Options) Validate() error {
 type Link struct {
 	options Options
 	codec   *compressor
-	away    *absence.Log // of the other region
+	away    *transport.OutageLog // of the other region
 	// unreachable logs single addresses, while others answer.
-	unreachable *absence.Log
+	unreachable *transport.OutageLog
 	// live admits live changes, and background everything else.
 	live, background *flow.Window
 	// forwarding has the connections for client requests.
@@ -224,8 +224,8 @@ func Open(o Options) (*Link, error) {
 	if err != nil {
 		return nil, fmt.Errorf("link: %w", err)
 	}
-	l := &Link{options: o, codec: codec, away: absence.New(o.Logger, "region")}
-	l.unreachable = absence.New(o.Logger.With("remote_region", o.Remote), "peer")
+	l := &Link{options: o, codec: codec, away: transport.NewOutageLog(o.Logger, "region")}
+	l.unreachable = transport.NewOutageLog(o.Logger.With("remote_region", o.Remote), "peer")
 	l.live, l.background = flow.NewPathWindow(liveBounds, nil), flow.NewPathWindow(backgroundBounds, o.Pacer)
 	l.mu.space, l.mu.foreign, l.mu.nodes = make(chan struct{}), map[string]bool{}, map[string]string{}
 	l.mu.resumed, l.mu.paused = make(chan struct{}), make(chan struct{})
@@ -306,7 +306,7 @@ func (l *Link) errDownLocked() error {
 	if l.mu.failure == nil {
 		return storage.Errorf(storage.Unavailable, "region %s cannot be reached", l.options.Remote)
 	}
-	return storage.Errorf(storage.Unavailable, "region %s cannot be reached: %w", l.options.Remote, errors.New(absence.Reason(l.mu.failure)))
+	return storage.Errorf(storage.Unavailable, "region %s cannot be reached: %w", l.options.Remote, errors.New(transport.OutageReason(l.mu.failure)))
 }
 
 // patience is how long a question waits for a connection. Somebody asks it by hand,

@@ -17,9 +17,9 @@ import (
 	pb "github.com/roundtabledb/roundtable/proto/replication"
 	"github.com/roundtabledb/roundtable/replication/internal/checkpoint"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/machine"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 type message = pb.Shipment
@@ -273,7 +273,7 @@ func TestCompare(t *testing.T) {
 	linked(t, Options{}, func(t *testing.T, l *Link, _ *far) {
 		ctx := context.Background()
 		up(l)
-		v := version.Version{Time: 7, Region: "amber"}
+		v := hlc.Version{Time: 7, Region: "amber"}
 		c := Comparison{Table: "g", CallerJoined: v, CalleeJoined: v, Until: 5, From: []byte("k")}
 		c.Wanted.Add(3)
 		got, err := l.Compare(ctx, c)

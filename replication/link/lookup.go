@@ -11,8 +11,8 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/roundtabledb/roundtable/cluster/absence"
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cluster/transport"
 	pb "github.com/roundtabledb/roundtable/proto/replication"
 	"github.com/roundtabledb/roundtable/storage"
 )
@@ -62,7 +62,7 @@ func (l *Link) survey(ctx context.Context, ask func(context.Context, *grpc.Clien
 		first, answers, all := rand.IntN(len(addresses)), make(chan addressReply, len(addresses)), make(chan struct{})
 		for i, address := range addresses {
 			asking.Go(func() {
-				if i != first && !duty.Wait(ctx, hedgeAfter, all) {
+				if i != first && !loop.Wait(ctx, hedgeAfter, all) {
 					answers <- addressReply{err: ctx.Err()}
 					return
 				}
@@ -113,7 +113,7 @@ func (l *Link) Clusters(ctx context.Context) (map[string]Identity, error) {
 		}
 	}
 	if len(found) == 0 {
-		return nil, storage.Errorf(storage.Unavailable, "region %s cannot be reached: %s", l.options.Remote, absence.Reason(failure))
+		return nil, storage.Errorf(storage.Unavailable, "region %s cannot be reached: %s", l.options.Remote, transport.OutageReason(failure))
 	}
 	return found, nil
 }

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/liveness"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cluster/transport"
 	pb "github.com/roundtabledb/roundtable/proto/replication"
 )
 
@@ -21,7 +21,7 @@ type livenessService struct {
 func (v livenessService) Ping(_ context.Context, req *pb.PingRequest) (*pb.PingReply, error) {
 	reply := &pb.PingReply{Isolated: v.isolated != nil && v.isolated()}
 	if len(req.GetPadding()) > 0 {
-		reply.Padding = liveness.Padding()
+		reply.Padding = transport.Padding()
 	}
 	return reply, nil
 }
@@ -31,7 +31,7 @@ func (v livenessService) Ping(_ context.Context, req *pb.PingRequest) (*pb.PingR
 func (s *session) ping(ctx context.Context, large bool) error {
 	req := new(pb.PingRequest)
 	if large {
-		req.Padding = liveness.Padding()
+		req.Padding = transport.Padding()
 	}
 	reply, err := pb.NewLivenessClient(s.conn).Ping(ctx, req)
 	if err != nil {
@@ -42,7 +42,7 @@ func (s *session) ping(ctx context.Context, large bool) error {
 	defer l.mu.Unlock()
 	s.hearLocked()
 	if s.pinging, s.suspect = false, s.suspect && !large; s.suspect {
-		duty.Signal(s.suspected)
+		loop.Signal(s.suspected)
 	}
 	l.mu.nodes[s.address] = s.peer.Node
 	if reply.GetIsolated() && slices.ContainsFunc(l.mu.sessions, func(other *session) bool { return other != s && !other.leaving }) {
@@ -62,9 +62,9 @@ func (l *Link) Suspect() {
 // suspectLocked leaves out the connections whose batches are large enough for a test.
 func (l *Link) suspectLocked(except *session) {
 	for _, s := range l.mu.sessions {
-		if s != except && s.bytes < len(liveness.Padding()) {
+		if s != except && s.bytes < len(transport.Padding()) {
 			s.suspect = true
-			duty.Signal(s.suspected)
+			loop.Signal(s.suspected)
 		}
 	}
 }

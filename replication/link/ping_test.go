@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/test/bufconn"
 
-	"github.com/roundtabledb/roundtable/cluster/liveness"
+	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/replication/internal/flow"
 )
 
@@ -25,7 +25,7 @@ type meteredNode struct {
 
 func (n *meteredNode) Accept() (net.Conn, error) {
 	conn, err := n.Listener.Accept()
-	return new(liveness.Meter).Wrap(conn), err
+	return new(transport.Meter).Wrap(conn), err
 }
 
 // faultyPath is the sender's end of a connection.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	pb "github.com/roundtabledb/roundtable/proto/replication"
 )
 
@@ -14,7 +14,7 @@ const probeTimeout = 30 * time.Second
 // Up cannot tell, because a dead connection takes seconds to time out. If necessary, AliveSince probes
 // all connections and waits until ctx ends. A later response serves the next call.
 func (l *Link) AliveSince(ctx context.Context, since time.Time) bool {
-	for retry := (duty.Backoff{Min: time.Millisecond, Max: 20 * time.Millisecond}); l.Up(); {
+	for retry := (loop.Backoff{Min: time.Millisecond, Max: 20 * time.Millisecond}); l.Up(); {
 		if l.aliveOrProbe(since) {
 			return true
 		}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	pb "github.com/roundtabledb/roundtable/proto/replication"
 	"github.com/roundtabledb/roundtable/replication/internal/flow"
 	"github.com/roundtabledb/roundtable/storage"
@@ -61,7 +61,7 @@ func (l *Link) Ship(s *Shipment, done func(Verdict, error)) {
 	to.cost += costOf(m)
 	to.queues[priorityOf(m)].push(m)
 	to.watched = true
-	duty.Signal(to.wake)
+	loop.Signal(to.wake)
 }
 
 // avoidFor is how long a partition prefers other nodes to one that has refused its batch.
@@ -213,7 +213,7 @@ func (s *session) land(reply *pb.ShipReply) (flight, bool) {
 	defer l.mu.Unlock()
 	s.hearLocked()
 	if s.written >= s.credit {
-		duty.Signal(s.wake)
+		loop.Signal(s.wake)
 	}
 	if credit := creditOf(reply.GetCredit()); credit > 0 && credit != s.credit {
 		s.credit = credit

@@ -4,16 +4,16 @@ import (
 	"cmp"
 	"fmt"
 
-	"github.com/roundtabledb/roundtable/cluster/trace"
+	"github.com/roundtabledb/roundtable/cluster/transport/trace"
 	"github.com/roundtabledb/roundtable/replication/internal/flow"
 	"github.com/roundtabledb/roundtable/storage/codec"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // State is one state of one item, as it travels.
 type State struct {
-	Version version.Version
+	Version hlc.Version
 	// Tombstone says that the item is deleted in this state. Item then has its
 	// key attributes and nothing else.
 	Tombstone bool
@@ -45,7 +45,7 @@ type Shipment struct {
 	// SourceJoined and TargetJoined are the versions with which the two regions
 	// are members of the table, as the sender knows it. A region that left and
 	// came back is another member.
-	SourceJoined, TargetJoined version.Version
+	SourceJoined, TargetJoined hlc.Version
 	// Turn is the last turn that the partition had begun when the states were read; 0 if
 	// the region knows no turns.
 	Turn uint64
@@ -96,7 +96,7 @@ func (s *Shipment) States() ([]State, error) {
 		if flags&^(flagTombstone|flagMetadata) != 0 {
 			body.Fail("unknown flags")
 		}
-		st := State{Version: version.Read(&body), Tombstone: flags&flagTombstone != 0, Item: body.Bytes()}
+		st := State{Version: hlc.Read(&body), Tombstone: flags&flagTombstone != 0, Item: body.Bytes()}
 		if flags&flagMetadata != 0 {
 			st.Metadata = body.Bytes()
 		}

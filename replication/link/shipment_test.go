@@ -11,8 +11,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 var update = flag.Bool("update", false, "write the golden files")
@@ -20,15 +20,15 @@ var update = flag.Bool("update", false, "write the golden files")
 func sample() Shipment {
 	s := Shipment{
 		Table: "table", Source: 7,
-		SourceJoined: version.Version{Time: 1 << 20, Region: "amber"},
-		TargetJoined: version.Version{Time: 1<<20 + 1, Region: "amber"},
+		SourceJoined: hlc.Version{Time: 1 << 20, Region: "amber"},
+		TargetJoined: hlc.Version{Time: 1<<20 + 1, Region: "amber"},
 	}
 	s.Add(State{
-		Version: version.Version{Time: version.FromMillis(1_700_000_000_000) + 3, Region: "amber"},
+		Version: hlc.Version{Time: hlc.FromMillis(1_700_000_000_000) + 3, Region: "amber"},
 		Item:    item.Encoded("an item's bytes"),
 	})
 	s.Add(State{
-		Version:   version.Version{Time: version.FromMillis(1_700_000_000_001), Region: "birch"},
+		Version:   hlc.Version{Time: hlc.FromMillis(1_700_000_000_001), Region: "birch"},
 		Tombstone: true,
 		Item:      item.Encoded("a key's bytes"),
 	})
@@ -56,8 +56,8 @@ func TestBodyGolden(t *testing.T) {
 func drawStates(t *rapid.T) []State {
 	return rapid.SliceOfN(rapid.Custom(func(t *rapid.T) State {
 		return State{
-			Version: version.Version{
-				Time:   version.Timestamp(rapid.Uint64().Draw(t, "time")),
+			Version: hlc.Version{
+				Time:   hlc.Timestamp(rapid.Uint64().Draw(t, "time")),
 				Region: rapid.StringN(0, 20, -1).Draw(t, "region"),
 			},
 			Tombstone: rapid.Bool().Draw(t, "tombstone"),
@@ -109,7 +109,7 @@ func TestDamageIsNoticed(t *testing.T) {
 	defer c.close()
 	s := sample()
 	for range 100 {
-		s.Add(State{Version: version.Version{Time: 9, Region: "amber"}, Item: item.Encoded(strings.Repeat("x", 100))})
+		s.Add(State{Version: hlc.Version{Time: 9, Region: "amber"}, Item: item.Encoded(strings.Repeat("x", 100))})
 	}
 	for _, damage := range []struct {
 		name string
@@ -168,7 +168,7 @@ func TestMergeMetadataTravels(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.close()
-	v := version.Version{Time: 1, Region: "eu"}
+	v := hlc.Version{Time: 1, Region: "eu"}
 	want := []State{
 		{Version: v, Item: item.Encoded("i"), Metadata: []byte("m"), Saw: []byte("s")},
 		{Version: v, Item: item.Encoded("i")},

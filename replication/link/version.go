@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
@@ -109,7 +109,7 @@ func (l *Link) currentElsewhere(ctx context.Context) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
-	return slices.Contains(duty.Map(l.options.Members.Nodes(), func(node string) bool {
+	return slices.Contains(loop.Map(l.options.Members.Nodes(), func(node string) bool {
 		m, err := l.options.Members.Member(ctx, node)
 		heard := err == nil && slices.Contains(m.Current, l.options.Remote)
 		if heard {

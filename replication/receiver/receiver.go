@@ -24,9 +24,9 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/machine"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // Applier is the tables of this region.
@@ -121,7 +121,7 @@ type Receiver struct {
 type parking struct {
 	source Source
 	group  uint64
-	first  version.Version
+	first  hlc.Version
 }
 
 // parked is how many wait there, and until when they are expected to come again.
@@ -222,7 +222,7 @@ func (r *Receiver) admit(t *catalog.Table, from string, s *link.Shipment) error 
 	}
 	for _, m := range []struct {
 		region string
-		joined version.Version
+		joined hlc.Version
 	}{{from, s.SourceJoined}, {r.options.Region, s.TargetJoined}} {
 		member, ok := t.Global.Members[m.region]
 		if !ok || !member.Present || member.Version != m.joined {
@@ -234,7 +234,7 @@ func (r *Receiver) admit(t *catalog.Table, from string, s *link.Shipment) error 
 
 // Recall counts the writes after a time that this region has neither merged nor replaced. Their
 // items do not matter, only their keys.
-func (r *Receiver) Recall(ctx context.Context, from string, s *link.Shipment, after version.Timestamp) (missing int, err error) {
+func (r *Receiver) Recall(ctx context.Context, from string, s *link.Shipment, after hlc.Timestamp) (missing int, err error) {
 	lost, err := r.find(ctx, from, s, func(_ *catalog.Table, st, here *layout.Record) (bool, error) {
 		return st.Version.Time > after && !machine.Includes(here, st.Version), nil
 	})
@@ -256,7 +256,7 @@ func (r *Receiver) Lack(ctx context.Context, from string, s *link.Shipment) ([]i
 }
 
 // OldestWrites returns link.History.Oldest for the keys of some states.
-func (r *Receiver) OldestWrites(ctx context.Context, from string, s *link.Shipment) (all []version.Timestamp, err error) {
+func (r *Receiver) OldestWrites(ctx context.Context, from string, s *link.Shipment) (all []hlc.Timestamp, err error) {
 	_, err = r.find(ctx, from, s, func(_ *catalog.Table, _, here *layout.Record) (bool, error) {
 		oldest, replaces, err := machine.OldestWrite(here)
 		if replaces {
@@ -311,7 +311,7 @@ type merges struct {
 	commands []router.TableCommand
 	// parked is how many states wait, and first the version of the first of them.
 	parked int
-	first  version.Version
+	first  hlc.Version
 	ahead  time.Duration
 }
 

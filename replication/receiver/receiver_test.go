@@ -16,18 +16,18 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/machine"
 	"github.com/roundtabledb/roundtable/storage/machine/machinetest"
 	"github.com/roundtabledb/roundtable/storage/schema"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 var noon = time.UnixMilli(1_800_000_000_000)
 
-func at(ms int64, region string) version.Version {
-	return version.Version{Time: version.FromMillis(ms), Region: region}
+func at(ms int64, region string) hlc.Version {
+	return hlc.Version{Time: hlc.FromMillis(ms), Region: region}
 }
 
 // applier is a real state machine that commits at once, or fails.
@@ -111,11 +111,11 @@ func shipment(states ...link.State) *link.Shipment {
 	return s
 }
 
-func live(id int, v version.Version) link.State {
+func live(id int, v hlc.Version) link.State {
 	return link.State{Version: v, Item: item.Encode(key(id).With("v", item.String(v.String())))}
 }
 
-func dead(id int, v version.Version) link.State {
+func dead(id int, v hlc.Version) link.State {
 	return link.State{Version: v, Tombstone: true, Item: item.Encode(key(id))}
 }
 

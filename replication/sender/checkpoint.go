@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/replication/internal/checkpoint"
 	"github.com/roundtabledb/roundtable/storage/command"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 // The stored cursor passes a change only together with a later checkpoint of the remote replica. So
@@ -30,7 +30,7 @@ const (
 type guard struct {
 	checkpoint checkpoint.Checkpoint
 	// selfJoined is this region's membership. The remote replica deletes its marks when that ends.
-	selfJoined version.Version
+	selfJoined hlc.Version
 	// echoUntil is the last change that is sent even if the remote region made it.
 	echoUntil uint64
 }
@@ -44,7 +44,7 @@ type checkpointer struct {
 	// dueAt is when to ask even if the cursor has not moved. After a failure, nothing is asked earlier.
 	dueAt   time.Time
 	failure string
-	backoff duty.Backoff
+	backoff loop.Backoff
 	// oversized says that a checkpoint above maxCheckpointBytes has been logged.
 	oversized bool
 }
@@ -123,7 +123,7 @@ func (s *Sender) requestCheckpoint(ctx context.Context, now time.Time) {
 		defer cancel()
 		r.next, r.result, r.err = l.Checkpoint(ctx, s.emptyShipment(), previous)
 		close(r.done)
-		duty.Signal(s.wake)
+		loop.Signal(s.wake)
 	}()
 }
 
@@ -190,7 +190,7 @@ func (s *Sender) applyCheckpoint(ctx context.Context, r *checkpointRequest) erro
 
 // echoes reports whether a write of the remote region is sent back to it, by a cursor at p. A version
 // from the far future is not, because that region may have reset it and would defer it for good.
-func (s *Sender) echoes(v version.Version, p position) bool {
+func (s *Sender) echoes(v hlc.Version, p position) bool {
 	return s.guard.echoUntil > 0 && p.phase == Feed && p.seq <= s.guard.echoUntil &&
 		v.Time.Millis() <= s.options.Now().UnixMilli()+command.FutureMillis
 }

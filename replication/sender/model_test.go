@@ -15,7 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/replication/internal/flow"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage/command"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 const modelWindow = 64 << 10
@@ -31,10 +31,10 @@ type model struct {
 	changed  map[string]uint64
 
 	mu     sync.Mutex
-	remote map[string]version.Version // by encoded key
+	remote map[string]hlc.Version // by encoded key
 }
 
-func (m *model) store(key []byte, v version.Version) {
+func (m *model) store(key []byte, v hlc.Version) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if v.Newer(m.remote[string(key)]) {
@@ -42,7 +42,7 @@ func (m *model) store(key []byte, v version.Version) {
 	}
 }
 
-func (m *model) lacks(key []byte, v version.Version) bool {
+func (m *model) lacks(key []byte, v hlc.Version) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return v.Newer(m.remote[string(key)])
@@ -196,7 +196,7 @@ func TestCursorPassesOnlyDeliveredChanges(t *testing.T) {
 				m := &model{
 					windowedPipe: windowedPipe{f.link, flow.NewWindow(modelWindow, nil), flow.NewWindow(modelWindow, nil)},
 					f:            f, random: rand.New(rand.NewPCG(seed, 1)), items: items,
-					changed: map[string]uint64{}, remote: map[string]version.Version{},
+					changed: map[string]uint64{}, remote: map[string]hlc.Version{},
 				}
 				m.restart(true)
 				m.setDown(false)

@@ -4,16 +4,16 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/clock"
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cluster/membership/clock"
 	"github.com/roundtabledb/roundtable/replication/internal/flow"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage/change"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/limits"
 	"github.com/roundtabledb/roundtable/storage/machine"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 const (
@@ -30,7 +30,7 @@ const (
 
 // sentState is a state that was read when the change log ended at head, and so includes all changes up to it.
 type sentState struct {
-	version version.Version
+	version hlc.Version
 	head    uint64
 }
 
@@ -114,7 +114,7 @@ func (s *Sender) reserve(c *cursor) bool {
 			c.size = w.BatchSize()
 			reserved = c.size
 		}
-		c.ticket = w.Request(flow.Class{Table: s.options.Global.ID, Priority: c.priority}, reserved, func() { duty.Signal(s.wake) })
+		c.ticket = w.Request(flow.Class{Table: s.options.Global.ID, Priority: c.priority}, reserved, func() { loop.Signal(s.wake) })
 	}
 	return c.ticket.Granted()
 }
@@ -280,7 +280,7 @@ func (s *Sender) sends(stored *layout.Record, p position) bool {
 
 // mayReplaceUnsent reports whether a scan must send a third region's state, for the reason given at
 // sends. What that region wrote before the remote one joined is part of its own backfill.
-func mayReplaceUnsent(v version.Version, p position) bool {
+func mayReplaceUnsent(v hlc.Version, p position) bool {
 	return p.phase == Scan && v.Time.Millis() >= p.joined.Time.Millis()-clock.Tolerance.Milliseconds()
 }
 

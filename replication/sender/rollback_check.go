@@ -6,13 +6,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/machine"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // A rolled-back region has lost states that it acknowledged, and the cursor is already past
@@ -45,14 +45,14 @@ func (s *Sender) mustHold(h sampledState, stored *layout.Record, turns layout.GC
 	}
 	// No tombstone is collected that is newer than the start of the current GC round. Rounds
 	// from before either region joined may be unknown to this partition.
-	return h.version.Time >= max(version.FromMillis(turns.Began[0]), joined, s.membership.joined(s.options.Remote).Time)
+	return h.version.Time >= max(hlc.FromMillis(turns.Began[0]), joined, s.membership.joined(s.options.Remote).Time)
 }
 
 // scheduleRollbackCheck schedules a check on the current connection.
 func (s *Sender) scheduleRollbackCheck(now time.Time) {
-	s.reached, s.checkAt, s.checkBackoff = s.options.Link.Reached(), now, duty.Backoff{Min: minCheckBackoff, Max: maxCheckBackoff}
+	s.reached, s.checkAt, s.checkBackoff = s.options.Link.Reached(), now, loop.Backoff{Min: minCheckBackoff, Max: maxCheckBackoff}
 	c := &s.checkpoints
-	c.unconfirmed, c.dueAt, c.backoff = true, now, duty.Backoff{Min: minCheckpointBackoff, Max: maxCheckpointBackoff}
+	c.unconfirmed, c.dueAt, c.backoff = true, now, loop.Backoff{Min: minCheckpointBackoff, Max: maxCheckpointBackoff}
 }
 
 // samplesPending reports whether the samples are still to be checked on the current connection.

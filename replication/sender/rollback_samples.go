@@ -5,9 +5,9 @@ import (
 	"strings"
 
 	"github.com/roundtabledb/roundtable/storage/codec"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/machine"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 const (
@@ -16,12 +16,12 @@ const (
 	maxSamples   = 4
 	maxSampleKey = 1 << 10
 	// liveBit stores held.live in the time of the version, which never uses this bit.
-	liveBit = version.Timestamp(1) << 63
+	liveBit = hlc.Timestamp(1) << 63
 )
 
 // sampledState is a state that the remote region has acknowledged or written itself.
 type sampledState struct {
-	version version.Version
+	version hlc.Version
 	key     string
 	// live says that the state is an item, and that the cursor has passed no deletion of it.
 	// Tombstone GC waits for the cursor, so the region must still have something under the key.
@@ -54,7 +54,7 @@ func (s *Sender) mergesAttributes() bool {
 
 // sampledVersion returns the write to sample when a state is sent for a change of origin. The remote
 // region may have had the newest write of a merged state long before it got origin's.
-func sampledVersion(stored *layout.Record, origin string) version.Version {
+func sampledVersion(stored *layout.Record, origin string) hlc.Version {
 	for v := range machine.Writes(stored) {
 		if v.Region == origin {
 			return v
@@ -64,7 +64,7 @@ func sampledVersion(stored *layout.Record, origin string) version.Version {
 }
 
 // noteDeletion records that a key was deleted at a version, by whichever region.
-func noteDeletion(states, key string, v version.Version) string {
+func noteDeletion(states, key string, v hlc.Version) string {
 	if !strings.Contains(states, key) {
 		return states
 	}
@@ -75,7 +75,7 @@ func noteDeletion(states, key string, v version.Version) string {
 	return encodeSamples(all)
 }
 
-func (h *sampledState) noteDeletion(key string, v version.Version) {
+func (h *sampledState) noteDeletion(key string, v hlc.Version) {
 	if h.key == key && !h.version.Newer(v) {
 		h.live = false
 	}
@@ -134,7 +134,7 @@ func encodeSamples(all []sampledState) string {
 func decodeSamples(states string) []sampledState {
 	var all []sampledState
 	for r := (codec.Reader{Rest: []byte(states)}); len(r.Rest) > 0; {
-		if h := (sampledState{version: version.Read(&r), key: string(r.Bytes())}); !r.Failed() {
+		if h := (sampledState{version: hlc.Read(&r), key: string(r.Bytes())}); !r.Failed() {
 			h.live = h.version.Time&liveBit != 0
 			h.version.Time &^= liveBit
 			all = append(all, h)

@@ -24,7 +24,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/replication/internal/checkpoint"
 	"github.com/roundtabledb/roundtable/replication/internal/flow"
 	"github.com/roundtabledb/roundtable/replication/link"
@@ -168,7 +168,7 @@ type Sender struct {
 	// to wait after the next time that it does not answer.
 	reached      <-chan struct{}
 	checkAt      time.Time
-	checkBackoff duty.Backoff
+	checkBackoff loop.Backoff
 	// goal is the change that must be acknowledged for the sender to be caught
 	// up: the newest when it began to follow changes.
 	goal      uint64
@@ -263,7 +263,7 @@ func (s *Sender) run(ctx context.Context) {
 			return
 		}
 		s.options.Logger.Warn("sender: replication interrupted, will retry", "error", err)
-		if !duty.Sleep(ctx, retryEvery) {
+		if !loop.Sleep(ctx, retryEvery) {
 			break
 		}
 	}

@@ -15,12 +15,12 @@ import (
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/machine"
 	"github.com/roundtabledb/roundtable/storage/machine/machinetest"
 	"github.com/roundtabledb/roundtable/storage/schema"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // led is a real state machine whose log commits at once.
@@ -56,7 +56,7 @@ func (p *led) Propose(_ context.Context, cmd *command.Command) (command.Result, 
 	if cmd.Consumer.Op == command.Advance {
 		p.advances++
 	}
-	return machinetest.Apply(p.Partition, command.Batch{Time: version.FromMillis(time.Now().UnixMilli())}, cmd)
+	return machinetest.Apply(p.Partition, command.Batch{Time: hlc.FromMillis(time.Now().UnixMilli())}, cmd)
 }
 
 // pipe is a link whose other end is the test.
@@ -214,7 +214,7 @@ func (f *fixture) put(id, value string) {
 	f.do(&command.Command{Kind: command.Put, Key: encoded, Item: item.Encode(attributes.With("v", item.String(value)))})
 }
 
-func (f *fixture) merge(id string, v version.Version) {
+func (f *fixture) merge(id string, v hlc.Version) {
 	encoded, attributes := f.key(id)
 	f.do(&command.Command{Kind: command.Merge, Key: encoded, Item: item.Encode(attributes), Version: v})
 }

@@ -6,9 +6,9 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/storage/codec"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/machine"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // Phase is what a sender is doing.
@@ -59,10 +59,10 @@ type position struct {
 	seq uint64
 	// joined is the version with which the remote region is a member. What was
 	// shipped to an earlier member of its name counts for nothing.
-	joined version.Version
+	joined hlc.Version
 	// covered is the newest departure of a region whose states have been swept;
 	// covering is what it will be at the end of this Scan or Sweep.
-	covered, covering version.Version
+	covered, covering hlc.Version
 	// after is the last key that a Scan or Sweep has done; nil at its start.
 	after string
 	// held is the last states that the remote region must hold, as remember writes
@@ -89,7 +89,7 @@ func decodePosition(seq uint64, b []byte) (position, error) {
 	if r.Byte() != positionFormat {
 		return position{}, fmt.Errorf("sender: position of an unknown format")
 	}
-	p := position{seq: seq, phase: Phase(r.Byte()), joined: version.Read(&r), covered: version.Read(&r), covering: version.Read(&r)}
+	p := position{seq: seq, phase: Phase(r.Byte()), joined: hlc.Read(&r), covered: hlc.Read(&r), covering: hlc.Read(&r)}
 	if err := r.Err("sender: position"); err != nil {
 		return position{}, err
 	}
@@ -106,10 +106,10 @@ func decodePosition(seq uint64, b []byte) (position, error) {
 
 // Joined is the version with which the region was a member that a stored
 // consumer was last used for; zero when that cannot be read.
-func Joined(c machine.ConsumerState) version.Version {
+func Joined(c machine.ConsumerState) hlc.Version {
 	r, err := decodeRecord(c.Seq, c.State)
 	if err != nil {
-		return version.Version{}
+		return hlc.Version{}
 	}
 	return r.position.joined
 }
@@ -129,13 +129,13 @@ type membership struct {
 }
 
 // joined is the version with which a region is a member.
-func (m membership) joined(region string) version.Version { return m.members[region].Version }
+func (m membership) joined(region string) hlc.Version { return m.members[region].Version }
 
 // departure is the newest version with which a region has left, or this one has come back.
 // Departures can be learned out of order, and each needs a sweep. So every older one adds a
 // suffix to the region's name, which makes the result newer without passing any real version.
-func (m membership) departure() version.Version {
-	var latest version.Version
+func (m membership) departure() hlc.Version {
+	var latest hlc.Version
 	count := 0
 	for region, member := range m.members {
 		if member.Present && (region != m.self || !member.Again) {
@@ -202,7 +202,7 @@ func (m membership) resume(p position) (_ position, known bool) {
 
 // finish is where a sender goes on after it has scanned everything.
 func (m membership) finish(p position) position {
-	p.phase, p.covered, p.covering, p.after = Feed, p.covering, version.Version{}, ""
+	p.phase, p.covered, p.covering, p.after = Feed, p.covering, hlc.Version{}, ""
 	p, _ = m.resume(p)
 	return p
 }

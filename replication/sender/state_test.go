@@ -10,15 +10,15 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/machine"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 var update = flag.Bool("update", false, "write the golden files")
 
-func at(ms int64, region string) version.Version {
-	return version.Version{Time: version.FromMillis(ms), Region: region}
+func at(ms int64, region string) hlc.Version {
+	return hlc.Version{Time: hlc.FromMillis(ms), Region: region}
 }
 
 func TestPositionGolden(t *testing.T) {

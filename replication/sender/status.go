@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/replication/link"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 // Status is how a sender is doing.
@@ -15,7 +15,7 @@ type Status struct {
 	Group   uint64
 	TableID string
 	Remote  string
-	Joined  version.Version
+	Joined  hlc.Version
 	// Registered says that changes are kept for the region, and tombstones.
 	Registered bool
 	Phase      Phase

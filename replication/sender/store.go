@@ -11,7 +11,7 @@ import (
 	"github.com/roundtabledb/roundtable/replication/internal/checkpoint"
 	"github.com/roundtabledb/roundtable/storage/codec"
 	"github.com/roundtabledb/roundtable/storage/command"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 // record is the state of a sender's consumer. Without a history and a guard, it is stored as just
@@ -59,7 +59,7 @@ func decodeRecord(seq uint64, b []byte) (r record, err error) {
 	if len(b) > 0 && b[0] == recordFormat {
 		in := codec.Reader{Rest: b[1:]}
 		r.history = checkpoint.ReadHistory(&in)
-		r.guard = guard{checkpoint: checkpoint.Checkpoint(in.Bytes()), selfJoined: version.Read(&in), echoUntil: in.Uvarint()}
+		r.guard = guard{checkpoint: checkpoint.Checkpoint(in.Bytes()), selfJoined: hlc.Read(&in), echoUntil: in.Uvarint()}
 		r.ahead, _ = decodePosition(in.Uvarint(), in.Bytes()) // zero if there is none
 		if err := in.Err("sender: cursor"); err != nil {
 			return record{}, err

@@ -9,7 +9,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/replication/internal/checkpoint"
 	"github.com/roundtabledb/roundtable/storage/command"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 func TestRecordFormat(t *testing.T) {
@@ -17,7 +17,7 @@ func TestRecordFormat(t *testing.T) {
 	if !bytes.Equal(r.encode(), r.position.encode()) {
 		t.Error("earlier releases cannot read a record without checkpoints")
 	}
-	r.history, r.guard = r.history.Add(7, 9), guard{"c", version.Version{Time: 1, Region: "b"}, 4}
+	r.history, r.guard = r.history.Add(7, 9), guard{"c", hlc.Version{Time: 1, Region: "b"}, 4}
 	r.ahead = position{phase: Feed, seq: 6}
 	ahead := "06" + "1d" + hex.EncodeToString(r.ahead.encode())
 	want := "02" + "0900010000000701" + "0163" + "00000000000000010162" + "04" + ahead + hex.EncodeToString(r.position.encode())

@@ -3,7 +3,7 @@ package sender
 import (
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/replication/internal/flow"
 	"github.com/roundtabledb/roundtable/replication/link"
 )
@@ -161,7 +161,7 @@ func (s *Sender) deliver(v verdict) {
 	s.mu.Lock()
 	s.mu.verdicts = append(s.mu.verdicts, v)
 	s.mu.Unlock()
-	duty.Signal(s.wake)
+	loop.Signal(s.wake)
 }
 
 // takeVerdicts draws the conclusions from the verdicts that have come.

@@ -20,7 +20,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/codec"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 const (
@@ -40,7 +40,7 @@ type Change struct {
 	Key []byte
 	// Version is the state that the change made. Its Region says where the
 	// change was made first.
-	Version version.Version
+	Version hlc.Version
 	// Tombstone says that the change deleted the item.
 	Tombstone bool
 	// Same says that the item was the same before, or was absent before a Tombstone:
@@ -70,7 +70,7 @@ func Decode(seq uint64, b []byte) (Change, error) {
 	r := codec.Reader{Rest: b}
 	known, flags := r.Byte() == format, r.Byte()
 	c := Change{
-		Seq: seq, TimeMillis: int64(r.Uvarint()), Version: version.Read(&r), Key: r.Bytes(),
+		Seq: seq, TimeMillis: int64(r.Uvarint()), Version: hlc.Read(&r), Key: r.Bytes(),
 		Tombstone: flags&flagTombstone != 0, Same: flags&flagSame != 0,
 	}
 	if r.Failed() || len(r.Rest) > 0 || !known || flags&^byte(flagsKnown) != 0 {

@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/roundtabledb/roundtable/storage"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 func TestRoundTrip(t *testing.T) {
@@ -20,8 +20,8 @@ func TestRoundTrip(t *testing.T) {
 			Tombstone:  rapid.Bool().Draw(t, "tombstone"),
 			Same:       rapid.Bool().Draw(t, "same"),
 			TimeMillis: rapid.Int64Min(0).Draw(t, "time"),
-			Version: version.Version{
-				Time: version.Timestamp(rapid.Uint64().Draw(t, "version")), Region: rapid.String().Draw(t, "region"),
+			Version: hlc.Version{
+				Time: hlc.Timestamp(rapid.Uint64().Draw(t, "version")), Region: rapid.String().Draw(t, "region"),
 			},
 		}
 		b := want.Append(nil)
@@ -47,7 +47,7 @@ func TestRoundTrip(t *testing.T) {
 func TestGolden(t *testing.T) {
 	c := Change{
 		Seq: 5, Key: []byte("key"), Tombstone: true, TimeMillis: 1_700_000_000_000,
-		Version: version.Version{Time: version.FromMillis(1_700_000_000_000).Next(), Region: "eu"},
+		Version: hlc.Version{Time: hlc.FromMillis(1_700_000_000_000).Next(), Region: "eu"},
 	}
 	const want = "010180d095ffbc31018bcfe568000001026575036b6579"
 	if got := hex.EncodeToString(c.Append(nil)); got != want {

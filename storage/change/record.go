@@ -5,7 +5,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/codec"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 // A packed record holds several consecutive changes of one log entry:
@@ -108,7 +108,7 @@ func AppendChanges(dst []Change, first uint64, record []byte) ([]Change, error) 
 		flags := r.Byte()
 		c := Change{
 			Seq: seq, TimeMillis: millis, Tombstone: flags&flagTombstone != 0, Same: flags&flagSame != 0,
-			Version: version.Version{Time: version.Timestamp(r.Uint64()), Region: home},
+			Version: hlc.Version{Time: hlc.Timestamp(r.Uint64()), Region: home},
 		}
 		if flags&flagRegion != 0 {
 			c.Version.Region = string(r.Bytes())

@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/roundtabledb/roundtable/storage"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 func genChanges(t *rapid.T) []Change {
@@ -20,8 +20,8 @@ func genChanges(t *rapid.T) []Change {
 			Seq: first + uint64(i), TimeMillis: millis,
 			Key:       rapid.SliceOf(rapid.Byte()).Draw(t, "key"),
 			Tombstone: rapid.Bool().Draw(t, "tombstone"), Same: rapid.Bool().Draw(t, "same"),
-			Version: version.Version{
-				Time:   version.Timestamp(rapid.Uint64().Draw(t, "version")),
+			Version: hlc.Version{
+				Time:   hlc.Timestamp(rapid.Uint64().Draw(t, "version")),
 				Region: rapid.SampledFrom([]string{"", "eu", "us"}).Draw(t, "region"),
 			},
 		}
@@ -68,10 +68,10 @@ func TestPackedRoundTrip(t *testing.T) {
 
 // This encoding is a released format.
 func TestGoldenPacked(t *testing.T) {
-	at := version.FromMillis(1_700_000_000_000)
+	at := hlc.FromMillis(1_700_000_000_000)
 	b := pack(new(Packer), []Change{
-		{Seq: 5, Key: []byte("key"), Tombstone: true, TimeMillis: 1_700_000_000_000, Version: version.Version{Time: at, Region: "eu"}},
-		{Seq: 6, Key: []byte("k"), Same: true, TimeMillis: 1_700_000_000_000, Version: version.Version{Time: at.Next(), Region: "us"}},
+		{Seq: 5, Key: []byte("key"), Tombstone: true, TimeMillis: 1_700_000_000_000, Version: hlc.Version{Time: at, Region: "eu"}},
+		{Seq: 6, Key: []byte("k"), Same: true, TimeMillis: 1_700_000_000_000, Version: hlc.Version{Time: at.Next(), Region: "us"}},
 	})
 	const want = "020280d095ffbc3102657501018bcfe568000000036b657906018bcfe568000001027573016b"
 	if got := hex.EncodeToString(b); got != want {

@@ -5,7 +5,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/codec"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 // The codec versions of a batch and of the commands in it. One stands for the
@@ -48,7 +48,7 @@ type Batch struct {
 	Level Level
 	// Time is the hybrid time that the leader proposes for the versions that the
 	// batch makes.
-	Time version.Timestamp
+	Time hlc.Timestamp
 	// WallMillis is the leader's wall time, in milliseconds since the Unix epoch.
 	// Batches of FirstLevel have none.
 	WallMillis int64
@@ -57,7 +57,7 @@ type Batch struct {
 	Writer uint64
 	// UnconfirmedSince is when the leader's node started, as long as the other regions have not confirmed that the
 	// table has lost no writes. It is 0 otherwise, and below LevelVectorGaps.
-	UnconfirmedSince version.Timestamp
+	UnconfirmedSince hlc.Timestamp
 	// Start identifies the last time that all nodes of the region started. It accompanies UnconfirmedSince, and is 0
 	// until the leader's node knows it.
 	Start uint64
@@ -140,7 +140,7 @@ func DecodeBatch(b []byte) (Batch, error) {
 		return Batch{}, storage.Errorf(storage.Internal,
 			"an entry uses codec version %d, which is newer than this binary supports: run the same version as the region's other nodes", b[0])
 	}
-	batch.Time = version.Timestamp(r.Uint64())
+	batch.Time = hlc.Timestamp(r.Uint64())
 	if batch.Level >= SecondLevel {
 		batch.WallMillis = int64(r.Uint64())
 	}
@@ -148,7 +148,7 @@ func DecodeBatch(b []byte) (Batch, error) {
 		batch.Writer = r.Uint64()
 	}
 	if flags&batchUnconfirmed != 0 {
-		if batch.UnconfirmedSince = version.Timestamp(r.Uint64()); batch.UnconfirmedSince == 0 {
+		if batch.UnconfirmedSince = hlc.Timestamp(r.Uint64()); batch.UnconfirmedSince == 0 {
 			r.Fail("no time of the leader's start")
 		}
 		batch.Start = r.Uint64()

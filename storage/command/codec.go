@@ -7,7 +7,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/codec"
 	"github.com/roundtabledb/roundtable/storage/expr"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 // A command is
@@ -313,11 +313,11 @@ func readCommand(r *codec.Reader, c *Command, nested, shared bool) {
 func readArgument(r *codec.Reader, c *Command, encoded Kind, shared bool) {
 	switch encoded {
 	case Merge, Forget:
-		c.Version = version.Read(r)
+		c.Version = hlc.Read(r)
 	case turnedMerge:
-		c.Version, c.Turn, c.Saw = version.Read(r), r.Uvarint(), r.Optional()
+		c.Version, c.Turn, c.Saw = hlc.Read(r), r.Uvarint(), r.Optional()
 	case attributeMerge:
-		c.Version, c.Turn, c.Saw = version.Read(r), r.Uvarint(), r.Optional()
+		c.Version, c.Turn, c.Saw = hlc.Read(r), r.Uvarint(), r.Optional()
 		if c.Metadata = r.BytesOrNil(); c.Metadata == nil {
 			r.Fail("no merge metadata")
 		}
@@ -503,7 +503,7 @@ func readResult(r *codec.Reader, res *Result, nested bool) {
 		res.OldSize, res.NewSize = int(r.Uvarint()), int(r.Uvarint())
 	}
 	if flags&resultVersion != 0 {
-		res.Version = version.Read(r)
+		res.Version = hlc.Read(r)
 	}
 	if flags&resultSeq != 0 {
 		res.Seq = r.Uvarint()

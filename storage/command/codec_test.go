@@ -15,11 +15,11 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/expr"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/index"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/item/itemtest"
 	"github.com/roundtabledb/roundtable/storage/schema"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 var rewrite = flag.Bool("rewrite", false, "rewrite the golden files")
@@ -67,7 +67,7 @@ func examples(t testing.TB) map[string]*Command {
 		item.Attribute{Name: "n", Value: item.Num(item.NumberFromInt(7))}))
 	key := item.Encode(item.NewItem(item.Attribute{Name: "pk", Value: item.String("p")}))
 	id := RequestID{Session: 9, Seq: 300, Low: 299}
-	v := version.Version{Time: version.FromMillis(1_700_000_000_000), Region: "eu"}
+	v := hlc.Version{Time: hlc.FromMillis(1_700_000_000_000), Region: "eu"}
 	put := Command{Kind: Put, Key: []byte("k1"), Item: full, Condition: condition(t, "attribute_not_exists(pk)"),
 		Return: ReturnAllOld, ReturnOnFailure: true}
 	upd := Command{Kind: Update, Key: []byte("k2"), Item: key, Update: update(t, "SET n = n + :v REMOVE m"),
@@ -142,7 +142,7 @@ func TestGoldenCommands(t *testing.T) {
 }
 
 func TestGoldenBatches(t *testing.T) {
-	b := Batch{Time: version.FromMillis(1_700_000_000_000), Commands: [][]byte{{1, 2, 3}, {4}}}
+	b := Batch{Time: hlc.FromMillis(1_700_000_000_000), Commands: [][]byte{{1, 2, 3}, {4}}}
 	golden(t, "batch", b.Append(nil))
 	b.Priors = Priors{Base: 300, Of: [][]byte{{5, 6}, nil}}
 	golden(t, "batch-priors", b.Append(nil))
@@ -181,7 +181,7 @@ func TestWrites(t *testing.T) {
 func TestGoldenResults(t *testing.T) {
 	for name, r := range map[string]Result{
 		"put": {Existed: true, OldSize: 10, NewSize: 300, Applied: true,
-			Version: version.Version{Time: 1 << 20, Region: "eu"}, Item: item.Encode(item.Item{})},
+			Version: hlc.Version{Time: 1 << 20, Region: "eu"}, Item: item.Encode(item.Item{})},
 		"timed":    {Seq: uint64(Committed), Millis: 1000},
 		"failed":   {Err: &storage.Error{Kind: storage.ConditionalCheckFailed, Message: "no", Item: []byte{1, 2}}},
 		"transact": {Results: []Result{{Existed: true}, {Err: storage.Validationf("bad")}}},
@@ -236,7 +236,7 @@ func genResult(depth int) *rapid.Generator[Result] {
 			r.Item = item.Encode(itemtest.Item().Draw(t, "item"))
 		}
 		if rapid.Bool().Draw(t, "versioned") {
-			r.Version = version.Version{Time: version.Timestamp(rapid.Uint64().Draw(t, "time")), Region: rapid.String().Draw(t, "region")}
+			r.Version = hlc.Version{Time: hlc.Timestamp(rapid.Uint64().Draw(t, "time")), Region: rapid.String().Draw(t, "region")}
 		}
 		if depth > 0 {
 			r.Results = rapid.SliceOfN(genResult(depth-1), 0, 4).Draw(t, "results")
@@ -304,7 +304,7 @@ func TestDecodeRefuses(t *testing.T) {
 func TestBatch(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		want := Batch{
-			Time:     version.Timestamp(rapid.Uint64().Draw(t, "time")),
+			Time:     hlc.Timestamp(rapid.Uint64().Draw(t, "time")),
 			Commands: rapid.SliceOf(itemtest.Bytes()).Draw(t, "commands"),
 			Level:    Level(rapid.IntRange(int(FirstLevel), int(NewestLevel)).Draw(t, "level")),
 		}
@@ -315,7 +315,7 @@ func TestBatch(t *testing.T) {
 			want.Writer = rapid.Uint64().Draw(t, "writer")
 		}
 		if want.Level >= LevelVectorGaps && rapid.Bool().Draw(t, "unconfirmed") {
-			want.UnconfirmedSince = version.Timestamp(rapid.Uint64Min(1).Draw(t, "since"))
+			want.UnconfirmedSince = hlc.Timestamp(rapid.Uint64Min(1).Draw(t, "since"))
 			want.Start = rapid.Uint64().Draw(t, "start")
 		}
 		if rapid.Bool().Draw(t, "priors") {

@@ -11,9 +11,9 @@ package command
 import (
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/expr"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/limits"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // Limits that hold for every command, whoever sends it.
@@ -225,7 +225,7 @@ type Command struct {
 	// ReturnOnFailure asks for the item that a condition failed on.
 	ReturnOnFailure bool
 	// Version is the state's, for Merge, and the tombstone's, for Forget.
-	Version version.Version
+	Version hlc.Version
 	// ExpireUntil keeps a Tend from deleting an item that expires after this time, in Unix
 	// milliseconds. 0 is no bound.
 	ExpireUntil int64
@@ -270,7 +270,7 @@ type Result struct {
 	WriteSize int
 	// Version is the item's after the command. It is the old one when the
 	// command was not Applied.
-	Version version.Version
+	Version hlc.Version
 	// Applied says that a Consumer command changed something, that a Transact with a
 	// token was carried out now and not before, or that any other command gave the item a
 	// new version.

@@ -2,7 +2,7 @@ package command
 
 import (
 	"github.com/roundtabledb/roundtable/storage/codec"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 // JournalOp is what a Journal command does. Values are stored in logs.
@@ -98,7 +98,7 @@ func readJournal(r *codec.Reader) *JournalRequest {
 
 func readMillis(r *codec.Reader) int64 {
 	millis := r.Uvarint()
-	if millis >= 1<<(64-version.LogicalBits) {
+	if millis >= 1<<(64-hlc.LogicalBits) {
 		r.Fail("time out of range")
 	}
 	return int64(millis)

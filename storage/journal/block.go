@@ -7,8 +7,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage/codec"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // Record is one change of one item in the change journal.
@@ -16,7 +16,7 @@ type Record struct {
 	// Seq numbers the records of a partition from 1.
 	Seq     uint64
 	Key     []byte
-	Version version.Version
+	Version hlc.Version
 	// Millis is the commit time. It never decreases for a key; Seq breaks ties.
 	Millis int64
 	// New is the item after the change, or nil if it was deleted. If HasOld is set, Old is the item
@@ -114,7 +114,7 @@ func (p *Page) addBlock(block []byte) (resolved int64, err error) {
 		flags := r.Byte()
 		p.End.Seq++
 		record := Record{
-			Seq: p.End.Seq, Millis: resolved + int64(r.Uvarint()), Version: version.Read(&r),
+			Seq: p.End.Seq, Millis: resolved + int64(r.Uvarint()), Version: hlc.Read(&r),
 			Key: r.Bytes(), New: r.BytesOrNil(), Old: r.BytesOrNil(),
 			HasOld: flags&flagHasOld != 0, Existed: flags&flagExisted != 0, Expired: flags&flagExpired != 0,
 		}

@@ -7,10 +7,10 @@ import (
 	"github.com/roundtabledb/roundtable/storage/codec"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/schema"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // Conflict records a write that lost to a concurrent write in another region.
@@ -20,7 +20,7 @@ type Conflict struct {
 	Millis int64
 	Key    []byte
 	// Lost and Won are the versions of the two writes.
-	Lost, Won version.Version
+	Lost, Won hlc.Version
 	// Item is the losing item, or nil for a deletion.
 	Item item.Encoded
 	// Equal says that the winning write left the same item, as two equal increments do.
@@ -49,7 +49,7 @@ const (
 func decodeConflict(number uint64, b []byte) (Conflict, error) {
 	r := codec.Reader{Rest: b}
 	format, kind := r.Byte(), r.Byte()
-	c := Conflict{Seq: number, Millis: int64(r.Uvarint()), Lost: version.Read(&r), Won: version.Read(&r), Key: r.BytesOrNil()}
+	c := Conflict{Seq: number, Millis: int64(r.Uvarint()), Lost: hlc.Read(&r), Won: hlc.Read(&r), Key: r.BytesOrNil()}
 	if format == attributeConflictFormat {
 		for n := r.Uvarint(); n > 0 && !r.Failed(); n-- {
 			c.Attributes = append(c.Attributes, string(r.Bytes()))

@@ -8,9 +8,9 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/schema"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 func memory(t *testing.T) *engine.Engine {
@@ -112,7 +112,7 @@ func TestConflictsAreCappedAndPaged(t *testing.T) {
 	w, b, m := newWriter(t)
 	c := Conflict{
 		Millis: 1, Key: []byte("k"), Item: []byte("lost"),
-		Lost: version.Version{Time: 1, Region: "eu"}, Won: version.Version{Time: 2, Region: "us"},
+		Lost: hlc.Version{Time: 1, Region: "eu"}, Won: hlc.Version{Time: 2, Region: "us"},
 	}
 	for range schema.DefaultConflictLimit + 2 {
 		w.AppendConflict(b, m, &c)

@@ -9,8 +9,8 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/limits"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // These are rules of apply.
@@ -56,7 +56,7 @@ func (j *Journal) OpenRecorder(view *engine.View) (Recorder, error) {
 }
 
 // Begin starts an entry with a Raft term, a timestamp and a partition clock.
-func (w *Recorder) Begin(term uint64, at version.Timestamp, wallMillis int64) {
+func (w *Recorder) Begin(term uint64, at hlc.Timestamp, wallMillis int64) {
 	w.epoch, w.wall, w.trimLimit = Epoch{ID: uint64(at), Term: term}, wallMillis, trimBlocks
 	if w.Retired() {
 		w.wall = 0 // the clock stopped at the split

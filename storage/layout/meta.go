@@ -8,8 +8,8 @@ import (
 	"github.com/roundtabledb/roundtable/storage/codec"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/index"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // Meta is a partition's metadata. It is identical on all peers that have applied the same entries.
@@ -38,9 +38,9 @@ type Meta struct {
 
 	// MaxTime is the greatest time in any version seen here, and from
 	// command.LevelWallTime on in any entry. A leader's clock starts after it.
-	MaxTime version.Timestamp
+	MaxTime hlc.Timestamp
 	// GCFloor is at or after the version of every deletion that has no tombstone.
-	GCFloor version.Timestamp
+	GCFloor hlc.Timestamp
 
 	// FirstSeq is the oldest change kept and NextSeq the number of the next
 	// one; equal when the log is empty.
@@ -106,7 +106,7 @@ type Unconfirmed struct {
 	// Start is the command.Batch.Start of those writes.
 	Start uint64
 	// After is later than all versions from before the start, and earlier than those of the clients' writes since.
-	After version.Timestamp
+	After hlc.Timestamp
 }
 
 // Stream is the range of a partition's stream records from when the table's stream was enabled
@@ -305,7 +305,7 @@ func DecodeMeta(b []byte) (Meta, error) {
 	}
 	m.AppliedIndex, m.AppliedTerm, m.ConfigIndex = r.Uvarint(), r.Uvarint(), r.Uvarint()
 	m.Config = r.BytesOrNil()
-	m.MaxTime, m.GCFloor = version.Timestamp(r.Uvarint()), version.Timestamp(r.Uvarint())
+	m.MaxTime, m.GCFloor = hlc.Timestamp(r.Uvarint()), hlc.Timestamp(r.Uvarint())
 	m.FirstSeq, m.NextSeq, m.NextSession = r.Uvarint(), r.Uvarint(), r.Uvarint()
 	m.Items, m.Bytes, m.Tombstones = int64(r.Uvarint()), int64(r.Uvarint()), int64(r.Uvarint())
 	if format >= metaSecond {
@@ -352,7 +352,7 @@ func DecodeMeta(b []byte) (Meta, error) {
 	}
 	if m.Emptied = format == metaEighth; format >= metaNinth {
 		m.Emptied, m.SequenceLead = r.Byte() != 0, int64(r.Uvarint())
-		m.Unconfirmed = Unconfirmed{Start: r.Uvarint(), After: version.Timestamp(r.Uvarint())}
+		m.Unconfirmed = Unconfirmed{Start: r.Uvarint(), After: hlc.Timestamp(r.Uvarint())}
 	}
 	if err := r.End("meta"); err != nil {
 		return Meta{}, err

@@ -9,7 +9,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 func TestMetaRoundTrip(t *testing.T) {
@@ -19,7 +19,7 @@ func TestMetaRoundTrip(t *testing.T) {
 		want := Meta{
 			Group: n("group"), Table: rapid.String().Draw(t, "table"), Lo: some("lo"), Hi: some("hi"),
 			AppliedIndex: n("index"), AppliedTerm: n("term"), ConfigIndex: n("config index"), Config: some("config"),
-			MaxTime: version.Timestamp(n("max")), GCFloor: version.Timestamp(n("floor")),
+			MaxTime: hlc.Timestamp(n("max")), GCFloor: hlc.Timestamp(n("floor")),
 			FirstSeq: n("first"), NextSeq: n("next"), NextSession: n("session"),
 			Items: int64(n("items") >> 1), Bytes: int64(n("bytes") >> 1), Tombstones: int64(n("tombstones") >> 1),
 			Level: command.Level(rapid.IntRange(int(command.FirstLevel), int(command.NewestLevel)).Draw(t, "level")),

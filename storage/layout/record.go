@@ -7,8 +7,8 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/codec"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // Record is the state of one key: an item, a tombstone or neither.
@@ -23,7 +23,7 @@ type Record struct {
 	// Size is the item's size by DynamoDB's rules.
 	Size int
 	// Version is zero when there is neither item nor tombstone.
-	Version version.Version
+	Version hlc.Version
 	// MadeMillis is the partition clock when a tombstone was created or received. It is 0 before
 	// command.LevelWallTime.
 	MadeMillis int64
@@ -144,7 +144,7 @@ func DecodeRecord(b []byte, home string) (Record, error) {
 		return Record{}, storage.Errorf(storage.Corrupt, "item record: unknown format")
 	}
 	s := Record{OversizedKey: flags&recordOversized != 0}
-	s.Version.Time = version.Timestamp(r.Uint64())
+	s.Version.Time = hlc.Timestamp(r.Uint64())
 	if region := r.Bytes(); string(region) == home {
 		s.Version.Region = home
 	} else {

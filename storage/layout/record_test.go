@@ -4,11 +4,11 @@ import (
 	"testing"
 
 	"github.com/roundtabledb/roundtable/storage"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 func TestItemRecordRefuses(t *testing.T) {
-	v := version.Version{Time: version.FromMillis(5), Region: "us"}
+	v := hlc.Version{Time: hlc.FromMillis(5), Region: "us"}
 	tombstone := AppendRecord(nil, &Record{Tombstone: true, Version: v})
 	made := AppendRecord(nil, &Record{Tombstone: true, Version: v, MadeMillis: 300})
 	for b, want := range map[string]int64{string(tombstone): 0, string(made): 300} {

@@ -9,9 +9,9 @@ import (
 	"github.com/roundtabledb/roundtable/storage/change"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/journal"
 	"github.com/roundtabledb/roundtable/storage/layout"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // commitBytes is when Apply commits before it goes on with the next entry. It
@@ -106,7 +106,7 @@ type applier struct {
 	// batch had before it.
 	index  uint64
 	level  command.Level
-	time   version.Timestamp
+	time   hlc.Timestamp
 	millis int64
 	logged int
 	start  int
@@ -115,7 +115,7 @@ type applier struct {
 	// writer is the entry's command.Batch.Writer.
 	writer uint64
 	// unconfirmedSince is the entry's command.Batch.UnconfirmedSince.
-	unconfirmedSince version.Timestamp
+	unconfirmedSince hlc.Timestamp
 	// regionStart is the entry's command.Batch.Start.
 	regionStart uint64
 	// spent is what the commands of the entry at hand have used of its budget.
@@ -297,7 +297,7 @@ func (a *applier) setTime(b *command.Batch) {
 	if a.inFuture(a.time.Millis()) {
 		a.time = 0 // the leader's hybrid clock remembers a time that was wrong, and may have been reset
 	}
-	a.time = max(a.time, version.FromMillis(a.millis))
+	a.time = max(a.time, hlc.FromMillis(a.millis))
 	a.meta.MaxTime = max(a.meta.MaxTime, a.time)
 }
 
@@ -529,7 +529,7 @@ func (a *applier) itemKey(key []byte) []byte {
 }
 
 // write puts a state into the batch and the change into the log.
-func (a *applier) write(key []byte, old *layout.Record, v version.Version, e effect) {
+func (a *applier) write(key []byte, old *layout.Record, v hlc.Version, e effect) {
 	next := layout.Record{Version: v, Tombstone: e.item == nil, Size: e.size, Expires: a.expiry(e.item), Saw: e.saw, Metadata: e.metadata, OversizedKey: e.oversizedKey}
 	if e.action != adopt {
 		next.Saw = a.writeVector(old, v)
@@ -553,7 +553,7 @@ func (a *applier) write(key []byte, old *layout.Record, v version.Version, e eff
 
 // remove takes a key that was deleted at v out of the partition, without a trace
 // but GCFloor.
-func (a *applier) remove(key []byte, old *layout.Record, v version.Version) {
+func (a *applier) remove(key []byte, old *layout.Record, v hlc.Version) {
 	a.moveTTLEntry(key, old.Expires, 0)
 	if old.Exists || old.Tombstone {
 		a.scratch = layout.AppendRecord(a.scratch[:0], old)

@@ -9,12 +9,12 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/expr"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/internal/crdt"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/journal"
 	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/limits"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // The table's settings decide only what a local write records. How two states are merged depends on
@@ -32,13 +32,13 @@ func stateOf(s *layout.Record) *crdt.State {
 
 // Writes yields the newest write of each region that may have contributed to a state. Without merge
 // metadata, that is only its version.
-func Writes(s *layout.Record) iter.Seq[version.Version] { return stateOf(s).Writes() }
+func Writes(s *layout.Record) iter.Seq[hlc.Version] { return stateOf(s).Writes() }
 
 // Includes reports whether a state has merged a write, or has replaced the item since.
-func Includes(s *layout.Record, v version.Version) bool { return stateOf(s).Includes(v) }
+func Includes(s *layout.Record, v hlc.Version) bool { return stateOf(s).Includes(v) }
 
 // OldestWrite returns the time of the oldest write in a state, or 0 for none, and whether merging it replaces all older ones.
-func OldestWrite(s *layout.Record) (oldest version.Timestamp, replaces bool, err error) {
+func OldestWrite(s *layout.Record) (oldest hlc.Timestamp, replaces bool, err error) {
 	return stateOf(s).OldestWrite()
 }
 
@@ -129,7 +129,7 @@ func (a *applier) describeUpdate(c *command.Command, before, after item.Item) []
 }
 
 // writeMetadata returns the merge metadata of a local write with the version v.
-func (a *applier) writeMetadata(old *layout.Record, v version.Version, e *effect) ([]byte, error) {
+func (a *applier) writeMetadata(old *layout.Record, v hlc.Version, e *effect) ([]byte, error) {
 	merges := a.mergesAttributes()
 	if !merges && (e.action != expire || old.Metadata == nil || a.regions == 0) {
 		return nil, nil
@@ -198,7 +198,7 @@ func (a *applier) overrule(ours, theirs *crdt.State) (crdt.State, []crdt.Loss) {
 	if theirs.Version.Newer(ours.Version) {
 		winner, loser = theirs, ours
 	}
-	v := version.Version{Time: winner.Version.Time.Next(), Region: a.p.region}
+	v := hlc.Version{Time: winner.Version.Time.Next(), Region: a.p.region}
 	lost := loser.Item
 	if a.level >= command.LevelRevisedMerge {
 		lost = loser.Content()
@@ -225,6 +225,6 @@ func (a *applier) evaluateForget(c *command.Command, old *layout.Record, res *co
 	case a.regions == 0 || !stateOf(old).Hidden():
 		return effect{action: forget}
 	}
-	res.Version = version.Version{Time: old.Version.Time.Next(), Region: a.p.region}
+	res.Version = hlc.Version{Time: old.Version.Time.Next(), Region: a.p.region}
 	return effect{action: adopt, saw: a.versionVector(old), same: true}
 }

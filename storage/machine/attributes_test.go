@@ -13,12 +13,12 @@ import (
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/expr"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/index"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/journal"
 	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/schema"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // merging is a table with attribute-level merge, the counter n and the TTL attribute "ends", in three regions.
@@ -32,7 +32,7 @@ var mergingRegions = []string{"ap", "eu", "us"}
 
 func newMerging(t tester, e *engine.Engine, ks layout.Keyspace) *merging {
 	m := &merging{threeRegions: newThreeRegions(t, e, ks)}
-	m.clock = version.FromMillis(present)
+	m.clock = hlc.FromMillis(present)
 	for _, name := range mergingRegions {
 		m.regions[name].level = command.LevelAttributeMerge
 		m.configure(name, true)
@@ -43,7 +43,7 @@ func newMerging(t tester, e *engine.Engine, ks layout.Keyspace) *merging {
 // in returns a region's partition, a second after the last call.
 func (m *merging) in(region string) *rig {
 	r := m.regions[region]
-	m.clock += version.FromMillis(1000)
+	m.clock += hlc.FromMillis(1000)
 	r.now, r.wall = m.clock, m.clock.Millis()
 	return r
 }
@@ -261,7 +261,7 @@ func TestResetKeepsIncrements(t *testing.T) {
 	m := newMerging(t, memory(t), 1)
 	m.in("us").must(update("k", "ADD n :one"))
 	eu := m.in("eu")
-	eu.wall, eu.now = future, version.FromMillis(future)
+	eu.wall, eu.now = future, hlc.FromMillis(future)
 	eu.must(update("k", "SET x = :a ADD n :one"))
 	if res := m.in("eu").must(resetKey("k")); res.Seq&command.ResetRenewed == 0 {
 		t.Fatalf("%+v", res)

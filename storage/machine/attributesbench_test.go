@@ -6,7 +6,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 // BenchmarkAttributeMerge applies updates in three regions in turn, and merges each in the other two.
@@ -30,7 +30,7 @@ func benchmarkGlobalUpdates(b *testing.B, merges bool, expression func(region st
 	}
 	b.Cleanup(func() { _ = e.Close() })
 	m := &merging{threeRegions: newThreeRegions(b, e, 1)}
-	m.clock = version.FromMillis(present)
+	m.clock = hlc.FromMillis(present)
 	for _, name := range mergingRegions {
 		m.regions[name].level = command.LevelAttributeMerge
 		m.in(name).must(command.Command{Kind: command.Configure, Settings: command.Settings{Epoch: 1, MergeAttributes: merges, Counters: []string{"n"}}})

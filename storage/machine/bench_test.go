@@ -7,8 +7,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/layout"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 func benchRig(b *testing.B) *rig {
@@ -39,7 +39,7 @@ func BenchmarkApply64(b *testing.B) {
 	b.ReportAllocs()
 	b.SetBytes(size * 1000)
 	for n := 0; b.Loop(); n++ {
-		batch := command.Batch{Level: command.NewestLevel, Time: version.Timestamp(n), Commands: encoded[n%variants]}
+		batch := command.Batch{Level: command.NewestLevel, Time: hlc.Timestamp(n), Commands: encoded[n%variants]}
 		e := Entry{Index: uint64(n + 1), Term: 1, Data: batch.Append(make([]byte, 0, size*1100))}
 		if _, err := r.p.Apply([]Entry{e}); err != nil {
 			b.Fatal(err)

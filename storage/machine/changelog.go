@@ -9,8 +9,8 @@ import (
 	"github.com/roundtabledb/roundtable/storage/change"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/layout"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 const (
@@ -30,7 +30,7 @@ type changeRecord struct {
 }
 
 // log appends a change to the change log if a consumer is registered.
-func (a *applier) log(key []byte, v version.Version, tombstone, same bool) {
+func (a *applier) log(key []byte, v hlc.Version, tombstone, same bool) {
 	a.meta.MaxTime = max(a.meta.MaxTime, v.Time)
 	if len(a.consumers) == 0 {
 		return

@@ -4,7 +4,7 @@ import (
 	"bytes"
 
 	"github.com/roundtabledb/roundtable/storage/command"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 // Two requests with one token may have no partition in common, so each first claims the token at a third. A claim
@@ -22,7 +22,7 @@ const (
 // claimToken executes ClaimToken.
 func (a *applier) claimToken(c *command.Command, res *command.Result) error {
 	if a.millis-a.entryMillis > maxClaimClockLead {
-		a.resetClock(version.FromMillis(a.entryMillis))
+		a.resetClock(hlc.FromMillis(a.entryMillis))
 	}
 	key := a.p.tokens.keyedToken(tokenOfClaim, [16]byte{}, c.Key)
 	stored, renewed, err := a.findClaim(key)

@@ -2,15 +2,15 @@ package machine
 
 import (
 	"github.com/roundtabledb/roundtable/storage/codec"
+	"github.com/roundtabledb/roundtable/storage/keyspace"
 	"github.com/roundtabledb/roundtable/storage/layout"
-	"github.com/roundtabledb/roundtable/storage/registry"
 )
 
 // HashAndCheck returns a hash of a snapshot that is equal on all healthy peers at its index, even
 // if they have applied entries with different releases. Nodes exchange it, so it must not change.
 // It does Snapshot.CheckCounts in the same pass. pause is called every millisecond or so, and ends
 // the hash with its error.
-func HashAndCheck(s *registry.Snapshot, pause func() error) (uint64, *layout.CountMismatch, error) {
+func HashAndCheck(s *keyspace.Snapshot, pause func() error) (uint64, *layout.CountMismatch, error) {
 	var tally layout.Tally
 	sum, err := s.Hash(func(key, value []byte, add func(key, value []byte)) {
 		tally.Add(key, value)
@@ -23,7 +23,7 @@ func HashAndCheck(s *registry.Snapshot, pause func() error) (uint64, *layout.Cou
 }
 
 // HashUnordered is HashAndCheck with Snapshot.HashUnordered. Nodes exchange this hash too.
-func HashUnordered(s *registry.Snapshot, pause func() error) (uint64, *layout.CountMismatch, error) {
+func HashUnordered(s *keyspace.Snapshot, pause func() error) (uint64, *layout.CountMismatch, error) {
 	return s.HashUnordered(withoutResults, pause)
 }
 

@@ -2,10 +2,10 @@ package machine
 
 import (
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/internal/crdt"
 	"github.com/roundtabledb/roundtable/storage/journal"
 	"github.com/roundtabledb/roundtable/storage/layout"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // When two regions write an item concurrently, the last writer wins and reads never show the other
@@ -32,7 +32,7 @@ func (a *applier) versionVector(old *layout.Record) []byte {
 }
 
 // writeVector is versionVector with gaps, for the write v.
-func (a *applier) writeVector(old *layout.Record, v version.Version) []byte {
+func (a *applier) writeVector(old *layout.Record, v hlc.Version) []byte {
 	if a.level < command.LevelVectorGaps || a.regions == 0 {
 		return a.versionVector(old)
 	}
@@ -43,7 +43,7 @@ func (a *applier) writeVector(old *layout.Record, v version.Version) []byte {
 }
 
 // missed reports whether the newer of two writes, with the vector saw, was made without knowledge of the older one.
-func (a *applier) missed(saw []byte, newer, older version.Version) (bool, error) {
+func (a *applier) missed(saw []byte, newer, older hlc.Version) (bool, error) {
 	if a.level >= command.LevelVectorGaps && crdt.InGap(saw, older) {
 		return true, nil
 	}

@@ -11,11 +11,11 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/internal/crdt"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/schema"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // threeRegions is one partition per region, with the causal history of each write to their one
@@ -23,14 +23,14 @@ import (
 type threeRegions struct {
 	tester
 	regions map[string]*rig
-	past    map[version.Version]map[version.Version]bool
-	values  map[version.Version]string
-	clock   version.Timestamp
+	past    map[hlc.Version]map[hlc.Version]bool
+	values  map[hlc.Version]string
+	clock   hlc.Timestamp
 	steps   []string
 }
 
 func newThreeRegions(under tester, e *engine.Engine, ks layout.Keyspace) *threeRegions {
-	m := &threeRegions{tester: under, regions: map[string]*rig{}, past: map[version.Version]map[version.Version]bool{}, values: map[version.Version]string{}}
+	m := &threeRegions{tester: under, regions: map[string]*rig{}, past: map[hlc.Version]map[hlc.Version]bool{}, values: map[hlc.Version]string{}}
 	for i, name := range []string{"ap", "eu", "us"} {
 		p, err := Create(e, ks+layout.Keyspace(i), layout.Meta{Group: 7, Table: "t"}, name)
 		if err != nil {
@@ -50,7 +50,7 @@ func newThreeRegions(under tester, e *engine.Engine, ks layout.Keyspace) *threeR
 // write puts the item in a region, or deletes it.
 func (m *threeRegions) write(region string, deletes, priors bool) {
 	r := m.regions[region]
-	m.clock += version.FromMillis(1)
+	m.clock += hlc.FromMillis(1)
 	r.now, r.priors = m.clock, priors
 	before := r.get("k")
 	c, value := put("k", "v", fmt.Sprint(m.clock)), fmt.Sprint(m.clock)
@@ -60,7 +60,7 @@ func (m *threeRegions) write(region string, deletes, priors bool) {
 	res := r.must(c)
 	past := maps.Clone(m.past[before.Version])
 	if past == nil {
-		past = map[version.Version]bool{}
+		past = map[hlc.Version]bool{}
 	}
 	past[before.Version] = true
 	m.past[res.Version], m.values[res.Version] = past, value
@@ -105,7 +105,7 @@ func TestConflictDetection(t *testing.T) {
 				}
 			}
 		}
-		lost := map[version.Version]bool{}
+		lost := map[hlc.Version]bool{}
 		for name, r := range m.regions {
 			r.reopen()
 			clashes, _, err := r.p.Clashes(0, 1000, 1<<20)
@@ -161,7 +161,7 @@ func TestConflictRetention(t *testing.T) {
 		}
 		r.do(cmds...)
 	}
-	r.now, r.wall = version.FromMillis(1_000_000), 1_000_000
+	r.now, r.wall = hlc.FromMillis(1_000_000), 1_000_000
 	clash(3)
 	checkMeta(t, r.p)
 	if got := count(); got != 3 {

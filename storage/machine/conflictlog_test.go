@@ -5,9 +5,9 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/journal"
 	"github.com/roundtabledb/roundtable/storage/schema"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 func TestConflictsWithEqualResults(t *testing.T) {
@@ -36,7 +36,7 @@ func TestConflictsWithEqualResults(t *testing.T) {
 			m.ship("ap", "us", priors)
 			for i, region := range []string{"eu", "us"} {
 				r := m.regions[region]
-				r.wall, r.now = 3_000_000, version.FromMillis(3_000_000+int64(i))
+				r.wall, r.now = 3_000_000, hlc.FromMillis(3_000_000+int64(i))
 				if !r.must(tc.write).Applied {
 					t.Fatalf("%s: the write in %s had no effect", name, region)
 				}

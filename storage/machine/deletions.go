@@ -5,7 +5,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 // maxRecentDeletions bounds recentDeletions, to about 70 KB.
@@ -21,12 +21,12 @@ const maxRecentDeletions = 2048
 type recentDeletions struct {
 	mu sync.Mutex
 	// byHash holds GCFloor as it was after a key's deletion. floor covers all other keys.
-	byHash map[uint64]version.Timestamp
-	floor  version.Timestamp
+	byHash map[uint64]hlc.Timestamp
+	floor  hlc.Timestamp
 }
 
 // record notes a deletion before it is committed. gcFloor includes it.
-func (d *recentDeletions) record(key []byte, gcFloor version.Timestamp) {
+func (d *recentDeletions) record(key []byte, gcFloor hlc.Timestamp) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if len(d.byHash) >= maxRecentDeletions {
@@ -34,14 +34,14 @@ func (d *recentDeletions) record(key []byte, gcFloor version.Timestamp) {
 		d.floor = gcFloor
 	}
 	if d.byHash == nil {
-		d.byHash = map[uint64]version.Timestamp{}
+		d.byHash = map[uint64]hlc.Timestamp{}
 	}
 	d.byHash[xxhash.Sum64(key)] = gcFloor
 }
 
 // versionOf returns the version of a key that is absent in a view with the given GCFloor.
 // It never exceeds that floor, so every write after the view has a greater version.
-func (d *recentDeletions) versionOf(key []byte, gcFloor version.Timestamp) version.Timestamp {
+func (d *recentDeletions) versionOf(key []byte, gcFloor hlc.Timestamp) hlc.Timestamp {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return min(max(d.floor, d.byHash[xxhash.Sum64(key)]), gcFloor)

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 func TestVersionOfAnAbsentKey(t *testing.T) {
@@ -16,7 +16,7 @@ func TestVersionOfAnAbsentKey(t *testing.T) {
 		r.must(command.Command{Kind: command.Put, Key: []byte(key), Item: item.Encode(item.Item{}.With("pk", item.String(key)))})
 		r.must(command.Command{Kind: command.Delete, Key: []byte(key)})
 	}
-	read := func() version.Timestamp {
+	read := func() hlc.Timestamp {
 		all, err := r.p.GetAll([][]byte{[]byte("absent")})
 		if err != nil {
 			t.Fatal(err)

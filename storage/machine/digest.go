@@ -6,9 +6,9 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/schema"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // Anti-entropy compares a table across regions without transferring items. An item's bucket depends
@@ -48,7 +48,7 @@ type DigestRequest struct {
 	From  []byte
 	Limit int
 	// Until excludes versions with a later time.
-	Until version.Timestamp
+	Until hlc.Timestamp
 	// Wanted requests the records in these buckets instead of sums.
 	Wanted Buckets
 	// To, if set, is the key before which to stop. A peer of an earlier release ignores it.

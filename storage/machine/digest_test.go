@@ -5,11 +5,11 @@ import (
 	"maps"
 	"testing"
 
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 // digestAll adds up a whole partition, a few keys at a time.
-func digestAll(t *testing.T, p *Partition, until version.Timestamp, wanted Buckets) Digest {
+func digestAll(t *testing.T, p *Partition, until hlc.Timestamp, wanted Buckets) Digest {
 	t.Helper()
 	all := Digest{Sums: map[uint32]uint64{}}
 	for {
@@ -31,7 +31,7 @@ func digestAll(t *testing.T, p *Partition, until version.Timestamp, wanted Bucke
 // Digests ignore key order and collected tombstones, but detect a newer version.
 func TestDigestsAreComparable(t *testing.T) {
 	const items = 50
-	made := func(n int) version.Version { return at(int64(1000+n), "eu") }
+	made := func(n int) hlc.Version { return at(int64(1000+n), "eu") }
 	key := func(region, n int) string { return fmt.Sprintf("%08d item %d", (1-2*region)*(n-items), n) }
 	var rigs [2]*rig
 	for region := range rigs {
@@ -44,7 +44,7 @@ func TestDigestsAreComparable(t *testing.T) {
 			r.must(mergeDelete(key(region, items), made(items)))
 		}
 	}
-	const late = version.Timestamp(1 << 62)
+	const late = hlc.Timestamp(1 << 62)
 	a, b := digestAll(t, rigs[0].p, late, nil), digestAll(t, rigs[1].p, late, nil)
 	if a.Items != items || !maps.Equal(a.Sums, b.Sums) {
 		t.Fatalf("%d and %d items, in %d and %d buckets, differ", a.Items, b.Items, len(a.Sums), len(b.Sums))

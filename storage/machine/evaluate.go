@@ -7,10 +7,10 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/internal/crdt"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/layout"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // DynamoDB's texts.
@@ -31,7 +31,7 @@ func CheckTransactSize(size int) error {
 
 // maxTime bounds times from elsewhere, so that adding to one never overflows. It
 // is in the year 6429.
-const maxTime = version.Timestamp(1) << 63
+const maxTime = hlc.Timestamp(1) << 63
 
 // effect is what a command will do to its key.
 type effect struct {
@@ -55,7 +55,7 @@ type effect struct {
 	// The rest is for a merge of attributes. logged replaces the version in the change log, and
 	// unchanged says that both item and version stay the same.
 	losses    []crdt.Loss
-	logged    []version.Version
+	logged    []hlc.Version
 	unchanged bool
 }
 
@@ -297,12 +297,12 @@ func (a *applier) performEffect(key []byte, old *layout.Record, e effect, res *c
 		a.remove(key, old, old.Version)
 		return nil
 	case expire:
-		res.Version = version.Version{Time: old.Version.Time.Next(), Region: a.p.region}
+		res.Version = hlc.Version{Time: old.Version.Time.Next(), Region: a.p.region}
 	case write, remove:
 		res.Version = a.stamp(old)
 	}
 	if a.faults.StampByTime && e.action != adopt {
-		res.Version = version.Version{Time: a.time, Region: a.p.region}
+		res.Version = hlc.Version{Time: a.time, Region: a.p.region}
 	}
 	res.Applied = !e.unchanged
 	res.NewSize = e.size
@@ -338,13 +338,13 @@ func (a *applier) performEffect(key []byte, old *layout.Record, e effect, res *c
 }
 
 // stamp is the version of the next state of an item.
-func (a *applier) stamp(old *layout.Record) version.Version {
+func (a *applier) stamp(old *layout.Record) hlc.Version {
 	next := old.Version.Time.Next()
 	if a.level >= command.ThirdLevel {
 		next = next.Next() // Tend may have taken the first in another region
 	}
 	t := max(a.time, next, a.meta.GCFloor.Next(), a.meta.Unconfirmed.After.Next())
-	return version.Version{Time: t, Region: a.p.region}
+	return hlc.Version{Time: t, Region: a.p.region}
 }
 
 // transact does all of c's operations or none. They are on distinct keys, so

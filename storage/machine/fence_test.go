@@ -5,11 +5,11 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/machine"
 	"github.com/roundtabledb/roundtable/storage/machine/machinetest"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 func TestFence(t *testing.T) {
@@ -50,7 +50,7 @@ func TestFence(t *testing.T) {
 	if got, meta := p.Consumers()[name], p.Meta(); string(got.State) != "seal" || got.Seq != meta.NextSeq-1 || meta.Items != 1 {
 		t.Errorf("after the transaction the fence is %+v, in %+v", got, meta)
 	}
-	expect(ok, command.Command{Kind: command.Merge, Key: put.Key, Item: value, Version: version.Version{Time: 1, Region: "birch"}})
+	expect(ok, command.Command{Kind: command.Merge, Key: put.Key, Item: value, Version: hlc.Version{Time: 1, Region: "birch"}})
 	if meta := p.Meta(); meta.FirstSeq != meta.NextSeq {
 		t.Error("the fence holds back the change log")
 	}

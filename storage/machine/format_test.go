@@ -10,9 +10,9 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/layout"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // TestGoldenKeyspace compares every byte of a small partition and of a registry
@@ -42,7 +42,7 @@ func goldenKeyspace(t *testing.T, name string, level command.Level) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &rig{tester: t, p: p, index: 10, now: version.FromMillis(1_700_000_000_000), level: level}
+	r := &rig{tester: t, p: p, index: 10, now: hlc.FromMillis(1_700_000_000_000), level: level}
 	if level > command.FirstLevel {
 		r.wall = 1_700_000_000_000
 	}

@@ -9,9 +9,9 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/layout"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // FuzzApply applies arbitrary logs. Apply must not fail or allocate without bound, the indexes
@@ -63,7 +63,7 @@ func runFuzzLog(t *testing.T, data []byte, newest command.Level, imports bool) *
 		if step := choose[int64](in, 0, 1, 1, 1, 1, 1, 6000, 25*3600_000, -3600_000); step > 0 || replica == nil {
 			in.millis += step
 		}
-		r.wall, r.now = in.millis, version.FromMillis(in.millis)
+		r.wall, r.now = in.millis, hlc.FromMillis(in.millis)
 		r.level = choose(in, newest, newest, command.SixthLevel, command.Level(1+in.below(int(newest))))
 		r.priors = in.chance(2)
 		if s := r.p.Meta().Settings; s != nil {

@@ -7,12 +7,12 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/expr"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/index"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/journal"
 	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/schema"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // fuzzInput turns bytes into commands. Each byte is one choice, so a short input reaches
@@ -305,7 +305,7 @@ func (in *fuzzInput) command() command.Command {
 		}
 	case command.Merge, command.Forget:
 		c.Key, c.Version = in.key(), at(in.millis+choose[int64](in, 1, -1, 0, 1<<47), in.label("us", "ap"))
-		c.Saw = choose(in, nil, []byte{}, []byte{}, version.Version{Time: 1, Region: in.label(home)}.Append(nil))
+		c.Saw = choose(in, nil, []byte{}, []byte{}, hlc.Version{Time: 1, Region: in.label(home)}.Append(nil))
 		if !in.chance(4) {
 			c.Item = in.item()
 		}

@@ -17,9 +17,9 @@ import (
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/expr"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/layout"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 var rewrite = flag.Bool("rewrite", false, "rewrite the golden files")
@@ -84,14 +84,14 @@ type rig struct {
 	p     *Partition
 	index uint64
 	// now is the time proposed with the next entry.
-	now version.Timestamp
+	now hlc.Timestamp
 	// level and wall are the rules and the wall time that entries are written by.
 	level command.Level
 	wall  int64
 	// writer is the entries' command.Batch.Writer.
 	writer uint64
 	// unconfirmedSince is their command.Batch.UnconfirmedSince.
-	unconfirmedSince version.Timestamp
+	unconfirmedSince hlc.Timestamp
 	// start is their command.Batch.Start.
 	start uint64
 	// priors has entries come with them, as from a leader.
@@ -111,7 +111,7 @@ func createRigAt(t tester, e *engine.Engine, ks layout.Keyspace, m layout.Meta) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &rig{tester: t, p: slow(p), now: version.FromMillis(1000)}
+	return &rig{tester: t, p: slow(p), now: hlc.FromMillis(1000)}
 }
 
 // entry is an entry of commands at the next index.
@@ -211,13 +211,13 @@ func put(key string, pairs ...any) command.Command {
 
 func del(key string) command.Command { return command.Command{Kind: command.Delete, Key: []byte(key)} }
 
-func merge(key string, v version.Version, pairs ...any) command.Command {
+func merge(key string, v hlc.Version, pairs ...any) command.Command {
 	c := put(key, pairs...)
 	c.Kind, c.Version = command.Merge, v
 	return c
 }
 
-func mergeDelete(key string, v version.Version) command.Command {
+func mergeDelete(key string, v hlc.Version) command.Command {
 	return command.Command{Kind: command.Merge, Key: []byte(key), Version: v}
 }
 
@@ -270,8 +270,8 @@ func consumer(op command.ConsumerOp, name string, seq uint64, state string) comm
 		Consumer: command.ConsumerChange{Op: op, Name: name, Seq: seq, State: []byte(state)}}
 }
 
-func at(ms int64, region string) version.Version {
-	return version.Version{Time: version.FromMillis(ms), Region: region}
+func at(ms int64, region string) hlc.Version {
+	return hlc.Version{Time: hlc.FromMillis(ms), Region: region}
 }
 
 // dump is every byte of a keyspace, without its number: peers in any keyspace

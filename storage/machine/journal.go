@@ -5,16 +5,16 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/journal"
 	"github.com/roundtabledb/roundtable/storage/layout"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // JournalSignalBytes is how much the journal grows between two signals of JournalChanged.
 const JournalSignalBytes = 256 << 10
 
 // journalChange records a change of an item. A new version of the same content is not a change.
-func (a *applier) journalChange(key []byte, old *layout.Record, v version.Version, e *effect) {
+func (a *applier) journalChange(key []byte, old *layout.Record, v hlc.Version, e *effect) {
 	if !a.recorder.Active() || old.Holds(e.item) {
 		return
 	}

@@ -10,11 +10,11 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/journal"
 	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/limits"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 func journaling(req command.JournalRequest) command.Command {
@@ -240,7 +240,7 @@ func TestJournalDetectsForks(t *testing.T) {
 	history := func(forkMillis int64) *rig {
 		r := rigAtLevel(t, command.LevelJournal)
 		r.do(follow("c", false), put("a"))
-		r.now = version.FromMillis(forkMillis)
+		r.now = hlc.FromMillis(forkMillis)
 		e := r.entry(put("b"))
 		e.Term = 2
 		if _, err := r.p.Apply([]Entry{e}); err != nil {

@@ -6,8 +6,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/layout"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // TestTimeNeverGoesBack changes to a leader whose clock is behind, after entries
@@ -16,15 +16,15 @@ func TestTimeNeverGoesBack(t *testing.T) {
 	r := newRig(t)
 	r.level = command.LevelWallTime
 	r.must(consumer(command.Register, "index", 0, ""))
-	r.now, r.wall = version.FromMillis(6000), 6000
+	r.now, r.wall = hlc.FromMillis(6000), 6000
 	r.must(del("nothing"))
-	r.now, r.wall = version.FromMillis(1000), 1000
-	if res := r.must(put("a")); res.Version.Time < version.FromMillis(6000) {
+	r.now, r.wall = hlc.FromMillis(1000), 1000
+	if res := r.must(put("a")); res.Version.Time < hlc.FromMillis(6000) {
 		t.Errorf("the next leader's put has version %v", res.Version)
 	}
 	r.reopen()
 	m := r.p.Meta()
-	if m.WallMillis != 6000 || m.MaxTime < version.FromMillis(6000) {
+	if m.WallMillis != 6000 || m.MaxTime < hlc.FromMillis(6000) {
 		t.Errorf("the partition's time is %d, MaxTime %v", m.WallMillis, m.MaxTime)
 	}
 	changes, err := r.p.Changes(0, 10)
@@ -32,8 +32,8 @@ func TestTimeNeverGoesBack(t *testing.T) {
 		t.Errorf("the change log has %+v, %v", changes, err)
 	}
 	// A hybrid time behind the wall time comes from a clock other than the leader's.
-	r.now, r.wall = version.FromMillis(10), 7000
-	if res := r.must(put("a", "n", 1)); res.Version.Time != version.FromMillis(7000) {
+	r.now, r.wall = hlc.FromMillis(10), 7000
+	if res := r.must(put("a", "n", 1)); res.Version.Time != hlc.FromMillis(7000) {
 		t.Errorf("at 7000 ms the version is %v", res.Version)
 	}
 	r.wall = 1 << 62
@@ -56,8 +56,8 @@ func TestFormatsFollowTheLevel(t *testing.T) {
 		t.Errorf("meta has format %d after the level was raised", meta[0])
 	}
 	// An entry of the first level has no wall time, and gets none.
-	r.level, r.now = command.FirstLevel, version.FromMillis(2000)
-	if res := r.must(put("b")); res.Version.Time != version.FromMillis(2000) {
+	r.level, r.now = command.FirstLevel, hlc.FromMillis(2000)
+	if res := r.must(put("b")); res.Version.Time != hlc.FromMillis(2000) {
 		t.Errorf("version is %v", res.Version)
 	}
 	if m := r.p.Meta(); m.Level != command.SecondLevel || m.WallMillis != 9000 {
@@ -168,7 +168,7 @@ func TestWithoutReplicasNothingIsRestated(t *testing.T) {
 	}
 }
 
-func forgetting(key string, v version.Version) command.Command {
+func forgetting(key string, v hlc.Version) command.Command {
 	return command.Command{Kind: command.Forget, Key: []byte(key), Version: v}
 }
 

@@ -13,12 +13,12 @@ import (
 	"github.com/roundtabledb/roundtable/storage/change"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/index"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/journal"
 	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/schema"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // model is the machine as one would write it with maps and no disk. It knows
@@ -31,8 +31,8 @@ type model struct {
 	consumers map[string]ConsumerState
 	log       []change.Change // all ever, by Seq
 	sessions  map[uint64]*modelSession
-	gcFloor   version.Timestamp
-	maxTime   version.Timestamp
+	gcFloor   hlc.Timestamp
+	maxTime   hlc.Timestamp
 	wall      int64
 	settings  *command.Settings
 	// entries are the keys of index entries, by item and index.
@@ -50,12 +50,12 @@ type model struct {
 	merged bool
 	// of the entry at hand
 	level           command.Level
-	now             version.Timestamp
+	now             hlc.Timestamp
 	made, entryWall int64
 }
 
 // begin begins an entry.
-func (m *model) begin(level command.Level, now version.Timestamp, wall int64) {
+func (m *model) begin(level command.Level, now hlc.Timestamp, wall int64) {
 	m.level, m.now, m.made = level, now, now.Millis()
 	if level == command.FirstLevel {
 		return
@@ -63,7 +63,7 @@ func (m *model) begin(level command.Level, now version.Timestamp, wall int64) {
 	m.wall, m.entryWall = max(m.wall, wall), wall
 	m.locks.timed = m.locks.timed || level >= command.EighthLevel
 	m.made = m.wall
-	m.now = max(now, version.FromMillis(m.wall))
+	m.now = max(now, hlc.FromMillis(m.wall))
 	m.maxTime = max(m.maxTime, m.now)
 }
 
@@ -71,7 +71,7 @@ type modelState struct {
 	exists, tombstone bool
 	v                 string // "" is absent
 	n                 int    // 0 is absent
-	version           version.Version
+	version           hlc.Version
 	made              int64 // of a tombstone
 	expires           int64 // as it was noted
 }
@@ -351,11 +351,11 @@ func (m *model) set(o op, next modelState, r *command.Result) {
 	case !next.exists && o.kind == command.Update:
 		return // it would have made nothing
 	default:
-		step := version.Timestamp(1)
+		step := hlc.Timestamp(1)
 		if m.level >= command.ThirdLevel {
 			step = 2
 		}
-		next.version = version.Version{Region: home, Time: max(m.now, old.version.Time+step, m.gcFloor+1)}
+		next.version = hlc.Version{Region: home, Time: max(m.now, old.version.Time+step, m.gcFloor+1)}
 	}
 	m.tell(o, old, next)
 	m.put(o.key, next, same, o.kind == command.Merge, r)
@@ -435,7 +435,7 @@ func (m *model) consume(c command.ConsumerChange) command.Result {
 }
 
 // compareResults ignores texts and the difference between no bytes and none. Index writes are
-// compared with the API's own arithmetic in region/api.
+// compared with the API's own arithmetic in region/dynamodb/items.
 var compareResults = cmp.Options{
 	cmpopts.IgnoreFields(command.Result{}, "Indexes"),
 	cmpopts.EquateEmpty(),
@@ -461,7 +461,7 @@ func TestModel(t *testing.T) {
 		m := newModel()
 		for _, ops := range history(t) {
 			r.level = genLevel.Draw(t, "level")
-			r.now, r.wall = version.FromMillis(rapid.Int64Range(1, 60).Draw(t, "now")), rapid.SampledFrom([]int64{1, 20, 60, 1000, 2500, TokenWindow, TokenWindow + 30, 2*TokenWindow + 20, 2600 + schema.StreamRetention}).Draw(t, "wall")
+			r.now, r.wall = hlc.FromMillis(rapid.Int64Range(1, 60).Draw(t, "now")), rapid.SampledFrom([]int64{1, 20, 60, 1000, 2500, TokenWindow, TokenWindow + 30, 2*TokenWindow + 20, 2600 + schema.StreamRetention}).Draw(t, "wall")
 			r.priors = rapid.Bool().Draw(t, "priors")
 			m.begin(r.level, r.now, r.wall)
 			if r.level >= command.ThirdLevel && m.settings != nil && rapid.Bool().Draw(t, "tend") {

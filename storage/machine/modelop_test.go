@@ -7,8 +7,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/schema"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // op is a command as the model understands it.
@@ -20,7 +20,7 @@ type op struct {
 	update           string
 	ret              command.Return
 	returnOnFailure  bool
-	version          version.Version
+	version          hlc.Version
 	ops              []op
 	token, digest    string
 	txn              command.Txn // of several partitions, if it has an ID
@@ -117,7 +117,7 @@ func genOp(t *rapid.T, nested bool) op {
 	}
 	if o.kind == command.Merge {
 		o.state.exists = rapid.Bool().Draw(t, "exists")
-		o.version = version.Version{Time: version.FromMillis(rapid.Int64Range(1, 60).Draw(t, "ms")),
+		o.version = hlc.Version{Time: hlc.FromMillis(rapid.Int64Range(1, 60).Draw(t, "ms")),
 			Region: rapid.SampledFrom([]string{"ap", home, "us"}).Draw(t, "region")}
 		return o
 	}

@@ -12,8 +12,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/layout"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 func (m *model) owns(key string) bool { return m.lo <= key && key < m.hi }
@@ -83,7 +83,7 @@ func (g *modelGroup) apply(e Entry) []command.Result {
 
 // run applies one entry. If split is not nil, it goes between the two lists of operations.
 func (tb *modelTable) run(g *modelGroup, before []op, split *command.SplitRequest, after []op) {
-	g.now, g.wall = version.FromMillis(rapid.Int64Range(1, 60).Draw(tb.t, "now")), tb.wall
+	g.now, g.wall = hlc.FromMillis(rapid.Int64Range(1, 60).Draw(tb.t, "now")), tb.wall
 	g.model.begin(g.level, g.now, g.wall)
 	var cmds []command.Command
 	for _, o := range slices.Concat(before, after) {

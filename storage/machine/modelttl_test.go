@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/roundtabledb/roundtable/storage/command"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 // expiry returns an item's TTL. The attribute "n" can hold one; "v" has the wrong type.
@@ -38,7 +38,7 @@ func (m *model) expire(o op) command.Result {
 			return r
 		}
 		m.tell(o, old, modelState{})
-		m.put(o.key, modelState{version: version.Version{Time: old.version.Time + 1, Region: home}}, false, false, &r)
+		m.put(o.key, modelState{version: hlc.Version{Time: old.version.Time + 1, Region: home}}, false, false, &r)
 	} else if old.exists {
 		old.expires = t
 		m.index(o.key, old)

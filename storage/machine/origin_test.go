@@ -5,8 +5,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/journal"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 func TestOriginOfStreamRecords(t *testing.T) {
@@ -16,7 +16,7 @@ func TestOriginOfStreamRecords(t *testing.T) {
 	settings.Settings.Expiry = "ends"
 	r.must(settings)
 	r.must(consumer(command.Register, RegionPrefix+"us", 0, ""))
-	expect := func(what string, c command.Command, want journal.Origin) version.Version {
+	expect := func(what string, c command.Command, want journal.Origin) hlc.Version {
 		t.Helper()
 		next := r.p.Meta().NextEvent
 		v := r.must(c).Version
@@ -28,19 +28,19 @@ func TestOriginOfStreamRecords(t *testing.T) {
 	}
 	expect("a write at version 8", put("old"), journal.UnknownOrigin)
 	r.level = command.LevelStreamOrigins
-	write := func(key string) version.Timestamp {
+	write := func(key string) hlc.Timestamp {
 		return expect("a write", put(key, "ends", now-1), journal.LocalWrite).Time
 	}
-	replicate := func(key, region string) version.Timestamp {
+	replicate := func(key, region string) hlc.Timestamp {
 		return expect("a merge", merge(key, at(5, region), "ends", now-1), journal.RemoteOrigin).Time
 	}
 	write("a")
 	expect("our item expires here", expireKey("a"), journal.LocalExpiry)
-	expect("our item expires there", mergeDelete("b", version.Version{Time: write("b") + 1, Region: "us"}), journal.LocalExpiry)
-	expect("our item is deleted there", mergeDelete("c", version.Version{Time: write("c") + 2, Region: "us"}), journal.RemoteOrigin)
+	expect("our item expires there", mergeDelete("b", hlc.Version{Time: write("b") + 1, Region: "us"}), journal.LocalExpiry)
+	expect("our item is deleted there", mergeDelete("c", hlc.Version{Time: write("c") + 2, Region: "us"}), journal.RemoteOrigin)
 	replicate("d", "us")
 	expect("their item expires here", expireKey("d"), journal.RemoteOrigin)
-	expect("their item expires there", mergeDelete("e", version.Version{Time: replicate("e", "us") + 1, Region: "us"}), journal.RemoteOrigin)
+	expect("their item expires there", mergeDelete("e", hlc.Version{Time: replicate("e", "us") + 1, Region: "us"}), journal.RemoteOrigin)
 	replicate("f", "gone")
 	expect("a former replica's item expires", expireKey("f"), journal.LocalExpiry)
 	replicate("repaired", home)

@@ -10,8 +10,8 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/journal"
+	"github.com/roundtabledb/roundtable/storage/keyspace"
 	"github.com/roundtabledb/roundtable/storage/layout"
-	"github.com/roundtabledb/roundtable/storage/registry"
 )
 
 // Partition is an open partition. Apply has one caller at a time; everything
@@ -22,7 +22,7 @@ type Partition struct {
 	group  uint64
 	region string
 	// registry is nil if the partition was opened without one.
-	registry *registry.Registry
+	registry *keyspace.Registry
 	// observer may be nil.
 	observer Observer
 

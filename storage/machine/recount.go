@@ -5,8 +5,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/keyspace"
 	"github.com/roundtabledb/roundtable/storage/layout"
-	"github.com/roundtabledb/roundtable/storage/registry"
 )
 
 // Correction is what a partition's records exceed its counts by. Writes change both alike, so equal
@@ -18,7 +18,7 @@ type Correction struct {
 }
 
 // Recount derives a Correction from a snapshot's items. See HashAndCheck for pause.
-func (p *Partition) Recount(s *registry.Snapshot, pause func() error) (*Correction, error) {
+func (p *Partition) Recount(s *keyspace.Snapshot, pause func() error) (*Correction, error) {
 	m := s.Meta()
 	found, counts := m.ZeroTotals(), m.Totals()
 	if m.Counting() {

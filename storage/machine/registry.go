@@ -3,20 +3,20 @@ package machine
 import (
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/journal"
+	"github.com/roundtabledb/roundtable/storage/keyspace"
 	"github.com/roundtabledb/roundtable/storage/layout"
-	"github.com/roundtabledb/roundtable/storage/registry"
 )
 
-// Registry is a node's registry.Registry, extended to open the partitions that it lists.
+// Registry is a node's keyspace.Registry, extended to open the partitions that it lists.
 type Registry struct {
-	*registry.Registry
+	*keyspace.Registry
 	engine *engine.Engine
 	region string
 }
 
 // OpenRegistry loads the registry of a node in a region.
 func OpenRegistry(e *engine.Engine, region string) (*Registry, error) {
-	r, err := registry.Open(e)
+	r, err := keyspace.Open(e)
 	if err != nil {
 		return nil, err
 	}
@@ -51,7 +51,7 @@ func (r *Registry) Closed(ks layout.Keyspace, m layout.Meta) *Partition {
 
 // Snapshot takes a snapshot of the last commit. The engine retains overwritten values while it is
 // open, so close it promptly.
-func (p *Partition) Snapshot() (*registry.Snapshot, error) {
+func (p *Partition) Snapshot() (*keyspace.Snapshot, error) {
 	if err := p.usable(); err != nil {
 		return nil, err
 	}
@@ -75,7 +75,7 @@ func (p *Partition) Hash() (index, sum uint64, err error) {
 	if err := p.usable(); err != nil {
 		return 0, 0, err
 	}
-	if index, sum, err = registry.Hash(p.engine, p.ks, p.group); err != nil {
+	if index, sum, err = keyspace.Hash(p.engine, p.ks, p.group); err != nil {
 		return 0, 0, p.readError(err)
 	}
 	return index, sum, p.usable()

@@ -16,8 +16,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/layout"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // entries turns drawn operations into a log. Indexes have gaps, as they do when
@@ -41,7 +41,7 @@ func entries(t *rapid.T, drawn [][]op, priors func(last uint64, commands int) co
 		}
 		b := command.Batch{
 			Level: level, Commands: encoded,
-			Time:       version.FromMillis(rapid.Int64Range(1, 60).Draw(t, "now")),
+			Time:       hlc.FromMillis(rapid.Int64Range(1, 60).Draw(t, "now")),
 			WallMillis: rapid.Int64Range(1, 60).Draw(t, "wall") + TokenWindow*rapid.Int64Range(0, 4).Draw(t, "period"),
 		}
 		if priors != nil && len(log) > 0 {
@@ -60,7 +60,7 @@ func lies(t *rapid.T) func(uint64, int) command.Priors {
 		}
 		p := command.Priors{Base: last - min(last, rapid.Uint64Range(0, 2).Draw(t, "behind")), Of: make([][]byte, commands)}
 		for i := range p.Of {
-			s := layout.Record{Exists: true, Size: 7, Version: version.Version{Time: version.FromMillis(30), Region: "us"}}
+			s := layout.Record{Exists: true, Size: 7, Version: hlc.Version{Time: hlc.FromMillis(30), Region: "us"}}
 			switch rapid.IntRange(0, 3).Draw(t, "prior") {
 			case 0:
 				continue

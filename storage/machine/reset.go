@@ -3,8 +3,8 @@ package machine
 import (
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/layout"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // A region whose time was far ahead leaves that time in its partition clocks and item versions.
@@ -12,7 +12,7 @@ import (
 // explains why that is safe.
 
 // yieldedTime is the time of a version that loses against every write.
-const yieldedTime version.Timestamp = 1
+const yieldedTime hlc.Timestamp = 1
 
 // inFuture reports whether a time is far ahead of the entry's own wall time.
 func (a *applier) inFuture(millis int64) bool {
@@ -25,7 +25,7 @@ func (a *applier) applyReset(c *command.Command, res *command.Result) error {
 	if res.Err = a.checkKey(c.Key); res.Err != nil {
 		return nil
 	}
-	lead := version.FromMillis(a.entryMillis + c.Reset.LeadMillis)
+	lead := hlc.FromMillis(a.entryMillis + c.Reset.LeadMillis)
 	if a.resetClock(lead) {
 		res.Seq = command.ResetClock
 	}
@@ -44,12 +44,12 @@ func (a *applier) applyReset(c *command.Command, res *command.Result) error {
 	}
 	e := effect{action: adopt, item: old.Item, size: old.Size, oversizedKey: old.OversizedKey, same: true}
 	if old.Version.Region == a.p.region || c.Reset.TakeOver {
-		var seen version.Timestamp
+		var seen hlc.Timestamp
 		e.saw, seen = a.resetVector(a.versionVector(&old))
-		res.Version = version.Version{Time: max(lead, a.time, seen.Next().Next(), a.meta.GCFloor.Next()), Region: a.p.region}
+		res.Version = hlc.Version{Time: max(lead, a.time, seen.Next().Next(), a.meta.GCFloor.Next()), Region: a.p.region}
 		res.Seq |= command.ResetRenewed
 		if old.Metadata != nil {
-			if e.metadata, err = stateOf(&old).Renew(res.Version, version.FromMillis(a.entryMillis+command.FutureMillis+1)-1); err != nil {
+			if e.metadata, err = stateOf(&old).Renew(res.Version, hlc.FromMillis(a.entryMillis+command.FutureMillis+1)-1); err != nil {
 				return err
 			}
 		}
@@ -67,14 +67,14 @@ func (a *applier) applyReset(c *command.Command, res *command.Result) error {
 
 // resetClock sets the partition's times back to that of the entry, and its version floors to lead.
 // It reports whether any was far in the future.
-func (a *applier) resetClock(lead version.Timestamp) bool {
+func (a *applier) resetClock(lead hlc.Timestamp) bool {
 	m := &a.meta
 	if !a.inFuture(max(m.WallMillis, m.MaxTime.Millis(), m.GCFloor.Millis())) {
 		return false
 	}
 	if a.inFuture(m.WallMillis) {
 		now, sequenceMillis := a.entryMillis, m.WallMillis+m.SequenceLead
-		m.WallMillis, a.millis, a.time = now, now, version.FromMillis(now)
+		m.WallMillis, a.millis, a.time = now, now, hlc.FromMillis(now)
 		a.keepSequenceAfter(sequenceMillis)
 		m.UnkeyedTokensUntil = min(m.UnkeyedTokensUntil, now+TokenWindow)
 		// A GC threshold in the future would cover tombstones that are yet to be written.
@@ -102,18 +102,18 @@ func (a *applier) resetClock(lead version.Timestamp) bool {
 
 // resetVector returns a version vector without future times, which would hide later conflicts, and
 // its newest time.
-func (a *applier) resetVector(saw []byte) (reset []byte, newest version.Timestamp) {
+func (a *applier) resetVector(saw []byte) (reset []byte, newest hlc.Timestamp) {
 	if saw == nil {
 		return nil, 0
 	}
 	reset = make([]byte, 0, len(saw))
 	for len(saw) > 0 {
-		v, rest, err := version.Decode(saw)
+		v, rest, err := hlc.Decode(saw)
 		if err != nil {
 			break // crdt.VectorCovers reports malformed vectors
 		}
 		if a.inFuture(v.Time.Millis()) {
-			v.Time = version.FromMillis(a.millis)
+			v.Time = hlc.FromMillis(a.millis)
 		}
 		reset, newest, saw = v.Append(reset), max(newest, v.Time), rest
 	}

@@ -6,8 +6,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/internal/crdt"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 const (
@@ -24,7 +24,7 @@ func resetKey(key string) command.Command {
 // leaves the leader's hybrid clock ahead.
 func aheadRig(t *testing.T, global bool) *rig {
 	r := newRig(t)
-	r.level, r.wall, r.now = command.LevelVersionReset, future, version.FromMillis(future)
+	r.level, r.wall, r.now = command.LevelVersionReset, future, hlc.FromMillis(future)
 	if global {
 		r.must(consumer(command.Register, "region:us", 0, ""))
 	}
@@ -52,7 +52,7 @@ func TestResetRenewsVersionsAndNothingElse(t *testing.T) {
 	if !it.Holds(put("item", "v", 1).Item) || !gone.Tombstone || gone.MadeMillis != present {
 		t.Errorf("item %+v, tombstone %+v", it, gone)
 	}
-	for v, want := range map[version.Version]bool{at(present-1, "ap"): true, at(present+1, "ap"): false} {
+	for v, want := range map[hlc.Version]bool{at(present-1, "ap"): true, at(present+1, "ap"): false} {
 		if seen, err := crdt.VectorCovers(it.Saw, v); seen != want || err != nil {
 			t.Errorf("the vector covers %v: %v, %v", v, seen, err)
 		}

@@ -9,10 +9,10 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/journal"
 	"github.com/roundtabledb/roundtable/storage/layout"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 func (m *threeRegions) setLevel(level command.Level) {
@@ -43,7 +43,7 @@ func (m *threeRegions) restore(region string, ks layout.Keyspace, s layout.Recor
 }
 
 func (m *threeRegions) restart(region string) {
-	m.clock += version.FromMillis(1)
+	m.clock += hlc.FromMillis(1)
 	m.regions[region].unconfirmedSince = m.clock
 }
 
@@ -153,7 +153,7 @@ func TestRestoredRegionLogsWhatItsPutReplacesInAMergingTable(t *testing.T) {
 	} {
 		for _, restored := range []bool{false, true} {
 			m := &merging{threeRegions: newThreeRegions(t, memory(t), 1)}
-			m.clock = version.FromMillis(present)
+			m.clock = hlc.FromMillis(present)
 			m.setLevel(command.LevelVectorGaps)
 			configure := func(region string) {
 				m.in(region).must(command.Command{Kind: command.Configure, Settings: command.Settings{Epoch: 1, MergeAttributes: true, RevisedMerge: true}})

@@ -12,9 +12,9 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/change"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/layout"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 func TestPutGetDelete(t *testing.T) {
@@ -23,7 +23,7 @@ func TestPutGetDelete(t *testing.T) {
 		t.Fatalf("before anything: %+v", s)
 	}
 	res := r.must(put("a", "v", "1"))
-	want := command.Result{Applied: true, NewSize: 5, Version: version.Version{Time: r.now, Region: home}}
+	want := command.Result{Applied: true, NewSize: 5, Version: hlc.Version{Time: r.now, Region: home}}
 	if diff := cmp.Diff(want, res); diff != "" {
 		t.Errorf("first put (-want +got):\n%s", diff)
 	}
@@ -34,7 +34,7 @@ func TestPutGetDelete(t *testing.T) {
 	r.now = r.now.Next()
 	res = r.must(returning(put("a", "v", "22"), command.ReturnAllOld))
 	want = command.Result{Applied: true, Existed: true, OldSize: 5, NewSize: 6, Item: doc("pk", "a", "v", "1"),
-		Version: version.Version{Time: r.now, Region: home}}
+		Version: hlc.Version{Time: r.now, Region: home}}
 	if diff := cmp.Diff(want, res); diff != "" {
 		t.Errorf("second put (-want +got):\n%s", diff)
 	}
@@ -158,17 +158,17 @@ func TestNoOpKeepsTheVersion(t *testing.T) {
 
 func TestVersionsOnlyGrow(t *testing.T) {
 	r := newRig(t)
-	r.now = version.FromMillis(5000)
+	r.now = hlc.FromMillis(5000)
 	r.must(put("a", "n", 1))
-	r.now = version.FromMillis(10) // the new leader's clock is behind
+	r.now = hlc.FromMillis(10) // the new leader's clock is behind
 	res := r.must(put("a", "n", 2))
-	if res.Version.Time != version.FromMillis(5000).Next() {
+	if res.Version.Time != hlc.FromMillis(5000).Next() {
 		t.Errorf("version is %v", res.Version)
 	}
 	// Commands of one entry share a time and still differ.
 	results := r.do(put("b", "n", 1), put("b", "n", 2), put("b", "n", 3))
 	for i := range results {
-		if want := version.FromMillis(10) + version.Timestamp(i); results[i].Version.Time != want {
+		if want := hlc.FromMillis(10) + hlc.Timestamp(i); results[i].Version.Time != want {
 			t.Errorf("write %d has version %v, want %v", i, results[i].Version, want)
 		}
 	}
@@ -187,10 +187,10 @@ func TestVersionsOnlyGrow(t *testing.T) {
 	}
 	// A state from another region is surpassed, whatever the local clock says.
 	r.must(merge("b", at(9000, "us"), "n", 7))
-	if res := r.must(put("b", "n", 8)); res.Version.Time != version.FromMillis(9000).Next() || res.Version.Region != home {
+	if res := r.must(put("b", "n", 8)); res.Version.Time != hlc.FromMillis(9000).Next() || res.Version.Region != home {
 		t.Errorf("after a merge: %v", res.Version)
 	}
-	if m := r.p.Meta(); m.MaxTime != version.FromMillis(9000).Next() {
+	if m := r.p.Meta(); m.MaxTime != hlc.FromMillis(9000).Next() {
 		t.Errorf("MaxTime is %v", m.MaxTime)
 	}
 }
@@ -198,8 +198,8 @@ func TestVersionsOnlyGrow(t *testing.T) {
 // A clock gone mad cannot make versions overflow.
 func TestTimeIsBounded(t *testing.T) {
 	r := newRig(t)
-	r.now = ^version.Timestamp(0)
-	for i := range version.Timestamp(3) {
+	r.now = ^hlc.Timestamp(0)
+	for i := range hlc.Timestamp(3) {
 		if res := r.must(put("a", "n", int(i))); res.Version.Time != maxTime+i {
 			t.Errorf("write %d has version %v", i, res.Version)
 		}
@@ -288,7 +288,7 @@ func TestMerge(t *testing.T) {
 	if got := describe(t, r.get("b")); got != "deleted 50.0@us" {
 		t.Errorf("got %q", got)
 	}
-	for name, v := range map[string]version.Version{
+	for name, v := range map[string]hlc.Version{
 		"no region": {Time: 5}, "no time": {Region: "us"}, "beyond all time": {Time: maxTime, Region: "us"},
 	} {
 		t.Run(name, func(t *testing.T) { r.fails(merge("c", v), storage.Validation, "") })
@@ -409,9 +409,9 @@ func TestConsumers(t *testing.T) {
 	}
 	r.must(del("k1"))
 	want := []change.Change{
-		{Seq: 1, Key: []byte("k1"), Version: version.Version{Time: r.now, Region: home}, TimeMillis: 1000},
-		{Seq: 2, Key: []byte("k2"), Version: version.Version{Time: r.now, Region: home}, TimeMillis: 1000},
-		{Seq: 3, Key: []byte("k1"), Version: version.Version{Time: r.now + 1, Region: home}, TimeMillis: 1000, Tombstone: true},
+		{Seq: 1, Key: []byte("k1"), Version: hlc.Version{Time: r.now, Region: home}, TimeMillis: 1000},
+		{Seq: 2, Key: []byte("k2"), Version: hlc.Version{Time: r.now, Region: home}, TimeMillis: 1000},
+		{Seq: 3, Key: []byte("k1"), Version: hlc.Version{Time: r.now + 1, Region: home}, TimeMillis: 1000, Tombstone: true},
 	}
 	got, err := r.p.Changes(0, 10)
 	if err != nil {

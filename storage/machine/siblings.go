@@ -2,19 +2,19 @@ package machine
 
 import (
 	"github.com/roundtabledb/roundtable/storage/index"
+	"github.com/roundtabledb/roundtable/storage/keyspace"
 	"github.com/roundtabledb/roundtable/storage/layout"
-	"github.com/roundtabledb/roundtable/storage/registry"
 )
 
 // newSnapshot lets the children of a split share their scans of index and TTL entries.
-func (p *Partition) newSnapshot() (*registry.Snapshot, error) {
+func (p *Partition) newSnapshot() (*keyspace.Snapshot, error) {
 	if p.registry == nil || p.meta.Load().Parent == 0 {
-		return registry.NewSnapshot(p.engine, p.ks, p.group)
+		return keyspace.NewSnapshot(p.engine, p.ks, p.group)
 	}
 	return p.registry.SiblingSnapshot(p.ks, p.group, p.entriesOf)
 }
 
-// entriesOf is a registry.EntriesFunc. It skips what it cannot decode, since the caller verifies the result.
+// entriesOf is a keyspace.EntriesFunc. It skips what it cannot decode, since the caller verifies the result.
 func (p *Partition) entriesOf(m *layout.Meta, key, record []byte, yield func(entry []byte)) {
 	s, err := layout.DecodeRecord(record, p.region)
 	if err != nil || !s.Exists {

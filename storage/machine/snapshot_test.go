@@ -12,8 +12,8 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/keyspace"
 	"github.com/roundtabledb/roundtable/storage/layout"
-	"github.com/roundtabledb/roundtable/storage/registry"
 )
 
 func openRegistry(t tester, e *engine.Engine) *Registry {
@@ -316,7 +316,7 @@ func TestRegistry(t *testing.T) {
 		t.Fatalf("%+v, %v", other, err)
 	}
 	reg = openRegistry(t, e)
-	if diff := cmp.Diff([]registry.Peer{other, peer}, reg.Peers()); diff != "" {
+	if diff := cmp.Diff([]keyspace.Peer{other, peer}, reg.Peers()); diff != "" {
 		t.Errorf("after a restart (-want +got):\n%s", diff)
 	}
 }

@@ -11,9 +11,9 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/schema"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // openRig opens a registered group at the newest cluster version.
@@ -24,7 +24,7 @@ func openRig(t tester, reg *Registry, group uint64) *rig {
 		t.Fatal(err)
 	}
 	m := p.Meta()
-	return &rig{tester: t, p: slow(p), index: m.AppliedIndex, now: version.FromMillis(1000), level: command.NewestLevel, wall: max(m.WallMillis, 1000)}
+	return &rig{tester: t, p: slow(p), index: m.AppliedIndex, now: hlc.FromMillis(1000), level: command.NewestLevel, wall: max(m.WallMillis, 1000)}
 }
 
 // newParent creates group 7 in a new registry.

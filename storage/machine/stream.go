@@ -4,14 +4,14 @@ import (
 	"bytes"
 
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/internal/crdt"
 	"github.com/roundtabledb/roundtable/storage/journal"
 	"github.com/roundtabledb/roundtable/storage/layout"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // recordEvent appends a stream record if a stream is enabled and the item has changed.
-func (a *applier) recordEvent(key []byte, old *layout.Record, v version.Version, e *effect) {
+func (a *applier) recordEvent(key []byte, old *layout.Record, v hlc.Version, e *effect) {
 	before, after := old.Item, e.item
 	if !a.meta.StreamEnabled() || a.importing || bytes.Equal(before, after) {
 		return
@@ -53,7 +53,7 @@ func (a *applier) keepSequenceAfter(sequenceMillis int64) {
 // originOf assigns a change to one replica of a global table. Several replicas may expire an item, so
 // that deletion belongs to the region that wrote the item last. If that region is no longer a replica,
 // it belongs to each region that performs it.
-func (a *applier) originOf(old *layout.Record, v version.Version, e *effect) journal.Origin {
+func (a *applier) originOf(old *layout.Record, v hlc.Version, e *effect) journal.Origin {
 	switch writer := old.Version.Region; {
 	case a.level < command.LevelStreamOrigins:
 		return journal.UnknownOrigin

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/roundtabledb/roundtable/storage/command"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 // BenchmarkStream is the cost of a replica's stream for each put of 1 KiB. A put changes one small
@@ -48,7 +48,7 @@ func benchmarkStream(b *testing.B, level command.Level, stream uint64, wholeItem
 	n := 0
 	apply := func() {
 		n++
-		entry := command.Batch{Level: level, Time: version.FromMillis(int64(n)), WallMillis: int64(n), Commands: commands[n*batch%len(commands):][:batch]}
+		entry := command.Batch{Level: level, Time: hlc.FromMillis(int64(n)), WallMillis: int64(n), Commands: commands[n*batch%len(commands):][:batch]}
 		if _, err := r.p.Apply([]Entry{{Index: r.index + uint64(n), Term: 1, Data: entry.Append(make([]byte, 0, batch*1100))}}); err != nil {
 			b.Fatal(err)
 		}

@@ -3,8 +3,8 @@ package machine
 import (
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/layout"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // Tombstone GC rounds (command.Turn) tell a partition which deletions have reached all regions.
@@ -51,5 +51,5 @@ func (a *applier) refuseStale(c *command.Command) *storage.Error {
 // newer version.
 func (a *applier) collectible(s *layout.Record) bool {
 	forget := a.meta.Turns.Forget
-	return a.level >= command.LevelTombstoneGC && s.MadeMillis < forget && s.Version.Time < version.FromMillis(forget)
+	return a.level >= command.LevelTombstoneGC && s.MadeMillis < forget && s.Version.Time < hlc.FromMillis(forget)
 }

@@ -5,14 +5,14 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 func beginning(turn uint64) command.Command { return command.Command{Kind: command.Turn, Turn: turn} }
 
 // pass lets a second pass.
 func (r *rig) pass() {
-	r.now += version.FromMillis(1000)
+	r.now += hlc.FromMillis(1000)
 	r.wall = r.now.Millis()
 }
 
@@ -75,7 +75,7 @@ func TestStaleMerges(t *testing.T) {
 		if res := r.must(forgetting("gone", gone)); !res.Applied {
 			t.Fatal("nothing is forgotten")
 		}
-		old := version.Version{Time: before.Time, Region: "us"}
+		old := hlc.Version{Time: before.Time, Region: "us"}
 		for name, c := range map[string]command.Command{
 			"an item":     merge("gone", old, "n", 1),
 			"a deletion":  {Kind: command.Merge, Key: []byte("gone"), Version: gone},
@@ -89,7 +89,7 @@ func TestStaleMerges(t *testing.T) {
 				t.Errorf("%s of an old turn has made %+v of %+v", name, after, before)
 			}
 		}
-		if res := r.must(readIn(11, merge("there", version.Version{Time: 1, Region: "us"}, "n", 1))); res.Applied {
+		if res := r.must(readIn(11, merge("there", hlc.Version{Time: 1, Region: "us"}, "n", 1))); res.Applied {
 			t.Error("an older state has won")
 		}
 		if res := r.must(put("gone")); !res.Version.Newer(gone) {

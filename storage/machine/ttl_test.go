@@ -6,9 +6,9 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/layout"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 const now = 1_800_000_000 // seconds
@@ -16,7 +16,7 @@ const now = 1_800_000_000 // seconds
 // expiring returns a partition with the TTL attribute "ends", at a wall time.
 func expiring(t *testing.T) *rig {
 	r := newRig(t)
-	r.level, r.wall, r.now = command.LevelTableSettings, now*1000, version.FromMillis(now*1000)
+	r.level, r.wall, r.now = command.LevelTableSettings, now*1000, hlc.FromMillis(now*1000)
 	r.must(command.Command{Kind: command.Configure, Settings: command.Settings{Epoch: 1, Expiry: "ends"}})
 	return r
 }

@@ -5,7 +5,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 // inferred is the deletion that a search for missed deletions proposes.
@@ -18,11 +18,11 @@ func inferred(key string) command.Command {
 // restoredRig has the item "old" from its disks and "new" from after start 2, written with a clock an hour behind.
 func restoredRig(t *testing.T, level command.Level) *rig {
 	r := newRig(t)
-	r.level, r.wall, r.now = level, 5_000_000, version.FromMillis(5_000_000)+7
+	r.level, r.wall, r.now = level, 5_000_000, hlc.FromMillis(5_000_000)+7
 	r.must(consumer(command.Register, "region:us", 0, ""))
 	r.unconfirmedSince, r.start = r.now, 1
 	r.must(put("old"))
-	r.wall, r.now = 1_400_000, version.FromMillis(1_400_000)
+	r.wall, r.now = 1_400_000, hlc.FromMillis(1_400_000)
 	r.unconfirmedSince, r.start = r.now, 2
 	r.must(put("new"))
 	return r

@@ -11,10 +11,10 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/machine"
 	"github.com/roundtabledb/roundtable/storage/machine/machinetest"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // Open returns an empty catalog and a function that closes it. Each of changes wraps the catalog's source, for
@@ -52,5 +52,5 @@ func (s *alone) Execute(_ context.Context, cmd *command.Command) (command.Result
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	index := s.partition.Meta().AppliedIndex + 1
-	return machinetest.Apply(s.partition, command.Batch{Time: version.FromMillis(int64(index))}, cmd)
+	return machinetest.Apply(s.partition, command.Batch{Time: hlc.FromMillis(int64(index))}, cmd)
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 )
 
@@ -71,7 +71,7 @@ func (m Method[Request, Response]) Call(ctx context.Context, t Caller, to cluste
 
 // Gather calls the nodes concurrently, and returns their results in the same order.
 func (m Method[Request, Response]) Gather(ctx context.Context, t Caller, nodes []cluster.NodeID, req Request) []Result[Response] {
-	return duty.Map(nodes, func(id cluster.NodeID) Result[Response] {
+	return loop.Map(nodes, func(id cluster.NodeID) Result[Response] {
 		resp, err := m.Call(ctx, t, id, req)
 		return Result[Response]{id, resp, err}
 	})

@@ -16,13 +16,13 @@ import (
 	"syscall"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/datadir"
+	"github.com/roundtabledb/roundtable/cluster/membership/datadir"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/cluster/recovery"
+	"github.com/roundtabledb/roundtable/cluster/repair/recovery"
 	"github.com/roundtabledb/roundtable/cluster/systable"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/replication/globaltable"
-	"github.com/roundtabledb/roundtable/replication/union"
+	"github.com/roundtabledb/roundtable/replication/strong"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
@@ -110,7 +110,7 @@ func rewrite(ctx context.Context, c node.Config, n *node.Node, report *Report) e
 			return fmt.Errorf("detach table %s: %w", t.Name, err)
 		}
 	}
-	if err := union.Detach(ctx, c, n); err != nil {
+	if err := strong.Detach(ctx, c, n); err != nil {
 		return err
 	}
 	if err := disableIdentities(ctx, n.Catalog()); err != nil {

@@ -19,18 +19,18 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/datadir"
+	"github.com/roundtabledb/roundtable/cluster/membership/datadir"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/cluster/recovery"
+	"github.com/roundtabledb/roundtable/cluster/repair/recovery"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
-	"github.com/roundtabledb/roundtable/region/pipeline/backup"
-	"github.com/roundtabledb/roundtable/region/pipeline/function"
-	"github.com/roundtabledb/roundtable/region/pipeline/kinesis/kinesistest"
-	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
-	"github.com/roundtabledb/roundtable/region/pipeline/trigger"
-	"github.com/roundtabledb/roundtable/region/pipeline/warehouse"
-	"github.com/roundtabledb/roundtable/region/pipeline/warehouse/sqldb"
+	"github.com/roundtabledb/roundtable/region/backup/archiver"
+	"github.com/roundtabledb/roundtable/region/destination/kinesis/kinesistest"
+	"github.com/roundtabledb/roundtable/region/destination/trigger"
+	"github.com/roundtabledb/roundtable/region/destination/trigger/function"
+	"github.com/roundtabledb/roundtable/region/destination/zeroetl"
+	"github.com/roundtabledb/roundtable/region/destination/zeroetl/sqldb"
 	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/service/objstore"
 	"github.com/roundtabledb/roundtable/storage/seal"
 )
 
@@ -50,7 +50,7 @@ type world struct {
 
 // downDestination is a function and a warehouse. It counts calls and fails them, which builds a backlog.
 type downDestination struct {
-	warehouse.Target
+	zeroetl.Target
 	calls atomic.Int64
 }
 
@@ -66,10 +66,10 @@ func (d *downDestination) RoundTrip(*http.Request) (*http.Response, error) { ret
 
 func inWorld(t *testing.T, regions map[string]int, test func(*testing.T, *world)) {
 	w := new(world)
-	connect := func(context.Context, sqldb.Table) (warehouse.Target, error) { return &w.down, nil }
+	connect := func(context.Context, sqldb.Table) (zeroetl.Target, error) { return &w.down, nil }
 	configure := func(c *process.Config) {
 		c.Node.Keys, c.Destinations.Kinesis.Client = keys, &w.kinesis
-		c.Destinations.Warehouses.Custom = map[string]warehouse.Warehouse{"reports": connect}
+		c.Destinations.Warehouses.Custom = map[string]zeroetl.Warehouse{"reports": connect}
 		c.Destinations.Functions = function.Config{URLs: []string{"notify=http://127.0.0.1/"}, Transport: &w.down}
 		c.IdentityStore = "production"
 		if string(c.Node.ID) == w.renamed {
@@ -244,7 +244,7 @@ func TestArchiveAndDestinations(t *testing.T) {
 			t.Kafka = []catalog.KafkaDestination{{Name: "events", Delivery: catalog.Delivery{ID: "1", Status: catalog.KinesisEnabling}}}
 			return nil
 		}))
-		before, err := eu.Warehouses().Create(ctx, warehouse.Request{Name: "sales", Table: *table, Warehouse: "reports"}, func(*catalog.Table) error { return nil })
+		before, err := eu.Warehouses().Create(ctx, zeroetl.Request{Name: "sales", Table: *table, Warehouse: "reports"}, func(*catalog.Table) error { return nil })
 		w.must(nil, err)
 		time.Sleep(25 * time.Second)
 
@@ -285,13 +285,13 @@ func TestArchiveAndDestinations(t *testing.T) {
 		if all := eu.Record(*table).Kafka; len(all) != 1 || all[0].Status != catalog.KinesisDisabled {
 			t.Errorf("the copy's Kafka destinations: %+v", all)
 		}
-		if all, _, err := eu.Backups().List(ctx, backup.Filter{Limit: 10}); err != nil || len(all) != 1 || all[0].Status != backup.Available {
+		if all, _, err := eu.Backups().List(ctx, archiver.Filter{Limit: 10}); err != nil || len(all) != 1 || all[0].Status != archiver.Available {
 			t.Errorf("the copy's backups: %+v, %v", all, err)
 		}
 		if store := eu.Node().Catalog().State().IdentityStore; !store.Disabled || store.Name == "production" {
 			t.Errorf("the copy has the identity store %+v", store)
 		}
-		if after, err := eu.Warehouses().Describe(ctx, "sales"); err != nil || after.State != warehouse.Disabled || after.Target.Owner == before.Target.Owner {
+		if after, err := eu.Warehouses().Describe(ctx, "sales"); err != nil || after.State != zeroetl.Disabled || after.Target.Owner == before.Target.Owner {
 			t.Errorf("the copy's integration: %+v, %v", after, err)
 		}
 	})

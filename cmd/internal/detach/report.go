@@ -9,10 +9,10 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/datadir"
+	"github.com/roundtabledb/roundtable/cluster/membership/datadir"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/cluster/recovery"
-	"github.com/roundtabledb/roundtable/replication/union"
+	"github.com/roundtabledb/roundtable/cluster/repair/recovery"
+	"github.com/roundtabledb/roundtable/replication/strong"
 )
 
 // Report describes a copy, and what detaching changes.
@@ -120,7 +120,7 @@ func (r *Report) count(table string, partitions []recovery.PartitionRemains) (it
 
 func (r *Report) addStrong(c node.Config, s *catalog.State) error {
 	c.Region = r.Region
-	clusters, err := union.Inspect(c, s)
+	clusters, err := strong.Inspect(c, s)
 	if err != nil {
 		return err
 	}
@@ -142,7 +142,7 @@ func (r *Report) addStrong(c node.Config, s *catalog.State) error {
 	return nil
 }
 
-func (r *Report) addStrongTable(t union.RecoveryTable) {
+func (r *Report) addStrongTable(t strong.RecoveryTable) {
 	name := cmp.Or(t.Name, "id "+t.ID)
 	var partitions []recovery.PartitionRemains
 	for _, c := range t.Copies {

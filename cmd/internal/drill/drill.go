@@ -16,10 +16,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cmd/internal/compare"
-	"github.com/roundtabledb/roundtable/region/awsjson"
-	"github.com/roundtabledb/roundtable/region/pipeline/restore"
+	"github.com/roundtabledb/roundtable/region/backup/restore"
+	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/schema"
@@ -143,7 +143,7 @@ func (d Drill) step(ctx context.Context, step restore.DrillStep, title string, v
 	fmt.Fprintln(d.Progress, title)
 	var cursor restore.DrillCursor
 	var status string
-	pause, shown, answered := duty.Backoff{Min: 20 * time.Millisecond, Max: 500 * time.Millisecond}, time.Now(), time.Now()
+	pause, shown, answered := loop.Backoff{Min: 20 * time.Millisecond, Max: 500 * time.Millisecond}, time.Now(), time.Now()
 	for ctx.Err() == nil {
 		reply, err := d.post(ctx, step, cursor)
 		switch {

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 )
 
 func TestMixtureSparesRetries(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/auth"
-	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 )
 
 // maxAnnounced bounds Injector.announced. Beyond it, tables are announced again.
@@ -41,7 +41,7 @@ func callOf(ctx context.Context) *call {
 	return c
 }
 
-// Operation implements api.Interceptor.
+// Operation implements items.Interceptor.
 func (in *Injector) Operation(name string, next awsjson.Operation) awsjson.Operation {
 	if kindsOf[name] == nil {
 		return next

@@ -16,7 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/roundtabledb/roundtable/region/api"
+	"github.com/roundtabledb/roundtable/region/dynamodb/items"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -53,7 +53,7 @@ type Injector struct {
 	announced map[string]bool
 }
 
-var _ api.Interceptor = (*Injector)(nil)
+var _ items.Interceptor = (*Injector)(nil)
 
 // pending is a Rule whose Count is what is left.
 type pending struct {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/roundtabledb/roundtable/region/constraint"
+	"github.com/roundtabledb/roundtable/region/protocol/validate"
 )
 
 // Kind names a fault, in rules and in the log.
@@ -83,7 +83,7 @@ func (r *Rule) Check() error {
 	}
 	possible, known := kindsOf[r.Operation]
 	switch {
-	case r.Table != "" && (!constraint.IsName(r.Table) || len(r.Table) < constraint.MinName || len(r.Table) > constraint.MaxName):
+	case r.Table != "" && (!validate.IsName(r.Table) || len(r.Table) < validate.MinName || len(r.Table) > validate.MaxName):
 		return fmt.Errorf("%.80q is not the name of a table", r.Table)
 	case r.Kind == LateExpiry && (r.Operation != "" || r.Count != 0):
 		return errors.New("late-expiry takes no operation and no count: it lasts until the faults are cleared")

@@ -6,13 +6,13 @@ import (
 	"strings"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cluster/router"
-	"github.com/roundtabledb/roundtable/region/api"
-	"github.com/roundtabledb/roundtable/region/awsjson"
-	"github.com/roundtabledb/roundtable/region/query"
-	"github.com/roundtabledb/roundtable/region/throttle"
-	"github.com/roundtabledb/roundtable/region/usage"
+	"github.com/roundtabledb/roundtable/region/dynamodb/items"
+	"github.com/roundtabledb/roundtable/region/dynamodb/items/query"
+	"github.com/roundtabledb/roundtable/region/dynamodb/throttle"
+	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
+	"github.com/roundtabledb/roundtable/region/service/usage"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/item"
@@ -32,12 +32,14 @@ var (
 
 // store injects faults into the reads and writes of one region.
 type store struct {
-	api.Store
+	items.Store
 	arnPrefix string
 }
 
-// Store implements api.Interceptor.
-func (in *Injector) Store(next api.Store, arnPrefix string) api.Store { return &store{next, arnPrefix} }
+// Store implements items.Interceptor.
+func (in *Injector) Store(next items.Store, arnPrefix string) items.Store {
+	return &store{next, arnPrefix}
+}
 
 // before chooses among the faults that precede any access, and those that are possible for this one. It carries
 // out a delay, and returns the error of throttling. write is nil for a read.
@@ -61,13 +63,13 @@ func (s *store) throttled(access throttle.Access) error {
 
 func (c *call) chooseAndDelay(ctx context.Context, tables []*catalog.Table, possible ...Kind) (pending, error) {
 	fault, isNew := c.choose(tables, append(possible, Throttle, Delay)...)
-	if isNew && fault.Kind == Delay && !duty.Sleep(ctx, fault.Delay) {
+	if isNew && fault.Kind == Delay && !loop.Sleep(ctx, fault.Delay) {
 		return fault, storage.Errorf(storage.Unavailable, "the request ended during an injected delay: %w", context.Cause(ctx))
 	}
 	return fault, nil
 }
 
-// BatchGet implements api.Interceptor. The reads then find the fault that it has chosen.
+// BatchGet implements items.Interceptor. The reads then find the fault that it has chosen.
 func (in *Injector) BatchGet(ctx context.Context, keys []router.TableKey) {
 	c := callOf(ctx)
 	if c == nil {
@@ -98,7 +100,7 @@ func leftOut(r *Rule, tables []*catalog.Table) (parts []int) {
 	return parts
 }
 
-// Get implements api.Store.
+// Get implements items.Store.
 func (s *store) Get(ctx context.Context, t *catalog.Table, key []byte, consistent bool) (item.Encoded, error) {
 	c := callOf(ctx)
 	if c == nil {
@@ -120,7 +122,7 @@ func (s *store) Get(ctx context.Context, t *catalog.Table, key []byte, consisten
 	return found, err
 }
 
-// Page implements api.Store.
+// Page implements items.Store.
 func (s *store) Page(ctx context.Context, t *catalog.Table, req machine.PageRequest, consistent bool) (machine.Page, error) {
 	c := callOf(ctx)
 	if c == nil {
@@ -145,7 +147,7 @@ func (s *store) Page(ctx context.Context, t *catalog.Table, req machine.PageRequ
 	return s.Store.Page(ctx, t, req, consistent)
 }
 
-// GetAll implements api.Store.
+// GetAll implements items.Store.
 func (s *store) GetAll(ctx context.Context, keys []router.TableKey) ([]layout.Record, error) {
 	if c := callOf(ctx); c != nil {
 		tables := tablesOfKeys(keys)
@@ -160,7 +162,7 @@ func (s *store) GetAll(ctx context.Context, keys []router.TableKey) ([]layout.Re
 	return s.Store.GetAll(ctx, keys)
 }
 
-// Execute implements api.Store.
+// Execute implements items.Store.
 func (s *store) Execute(ctx context.Context, t *catalog.Table, cmd *command.Command) (command.Result, error) {
 	c := callOf(ctx)
 	if c == nil {
@@ -182,7 +184,7 @@ func (s *store) Execute(ctx context.Context, t *catalog.Table, cmd *command.Comm
 	return res, err
 }
 
-// ExecuteAll implements api.Store.
+// ExecuteAll implements items.Store.
 func (s *store) ExecuteAll(ctx context.Context, cmds []router.TableCommand) []router.Outcome {
 	c := callOf(ctx)
 	if c == nil {
@@ -211,7 +213,7 @@ func (s *store) ExecuteAll(ctx context.Context, cmds []router.TableCommand) []ro
 	return outcomes
 }
 
-// Transact implements api.Store.
+// Transact implements items.Store.
 func (s *store) Transact(ctx context.Context, cmds []router.TableCommand, token *command.Txn) (command.Result, error) {
 	c := callOf(ctx)
 	if c == nil {

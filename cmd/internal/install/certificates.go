@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/certs"
+	"github.com/roundtabledb/roundtable/cluster/transport/certs"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/roundtabledb/roundtable/e2e/must"
-	"github.com/roundtabledb/roundtable/region/opsguard"
+	"github.com/roundtabledb/roundtable/region/auth/opsguard"
 )
 
 func TestMetricsToken(t *testing.T) {

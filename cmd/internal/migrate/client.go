@@ -15,10 +15,10 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cmd/dynamo"
 	"github.com/roundtabledb/roundtable/cmd/internal/pace"
-	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 )
 
 // Client calls one endpoint. It bypasses the SDK's attribute values, which would cost more CPU
@@ -112,16 +112,16 @@ func (c *Client) retryTimeout(operation string, err error) time.Duration {
 	return 0
 }
 
-// backoff is a duty.Backoff with a time limit.
+// backoff is a loop.Backoff with a time limit.
 type backoff struct {
-	delay duty.Backoff
+	delay loop.Backoff
 	since time.Time
 }
 
 // wait reports false if ctx has ended, or if timeout has passed since the first call.
 func (b *backoff) wait(ctx context.Context, timeout time.Duration) bool {
 	if b.since.IsZero() {
-		b.since, b.delay = time.Now(), duty.Backoff{Min: 50 * time.Millisecond, Max: 10 * time.Second}
+		b.since, b.delay = time.Now(), loop.Backoff{Min: 50 * time.Millisecond, Max: 10 * time.Second}
 	}
 	return time.Since(b.since) < timeout && b.delay.Sleep(ctx)
 }

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/roundtabledb/roundtable/cmd/internal/project"
-	"github.com/roundtabledb/roundtable/region/control"
+	"github.com/roundtabledb/roundtable/region/dynamodb/tables"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
@@ -415,7 +415,7 @@ func (c Copy) dropInvalidSettingTags(definition *dynamodb.CreateTableInput) {
 		}
 	}
 	definition.Tags = slices.DeleteFunc(definition.Tags, func(tag types.Tag) bool {
-		err := control.CheckSettingTag(&keys, aws.ToString(tag.Key), aws.ToString(tag.Value))
+		err := tables.CheckSettingTag(&keys, aws.ToString(tag.Key), aws.ToString(tag.Value))
 		if err != nil {
 			c.Console.printf("warning: the tag %s was not copied: %v", aws.ToString(tag.Key), err)
 		}

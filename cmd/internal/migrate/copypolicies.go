@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/roundtabledb/roundtable/cmd/internal/project"
-	"github.com/roundtabledb/roundtable/region/policy"
+	"github.com/roundtabledb/roundtable/region/protocol/policy"
 )
 
 // sourcePolicies returns the policies that the target must have before it gets items.

@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 )
 
 const (
@@ -142,7 +142,7 @@ func (c Cutover) AwaitReady(ctx context.Context) error {
 		c.Console.printf("%v; waiting up to %v for it to start", c.notRunning(state), min(processTimeout, cmp.Or(c.Timeout, processTimeout)))
 	}
 	began, started, reported := time.Now(), false, time.Now()
-	return duty.Poll(ctx, 4*requestInterval, func() (bool, error) {
+	return loop.Poll(ctx, 4*requestInterval, func() (bool, error) {
 		state, running, err := c.inspect()
 		var reason error
 		switch started = started || running; {
@@ -290,7 +290,7 @@ func (f *follower) awaitCutover(ctx context.Context) error {
 	var request cutoverRequest
 	var since time.Time
 	defer f.setUrgent(false)
-	for duty.Sleep(ctx, requestInterval) {
+	for loop.Sleep(ctx, requestInterval) {
 		pending, err := f.pendingRequest()
 		if err != nil {
 			return err
@@ -317,7 +317,7 @@ func (f *follower) awaitCutover(ctx context.Context) error {
 			return err
 		} else if err != nil {
 			f.locked(func() { f.state.Obstacle = err.Error() })
-			duty.Sleep(ctx, saveInterval)
+			loop.Sleep(ctx, saveInterval)
 			continue
 		}
 		f.locked(func() {
@@ -328,7 +328,7 @@ func (f *follower) awaitCutover(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		duty.Sleep(ctx, describeInterval)
+		loop.Sleep(ctx, describeInterval)
 	}
 	return context.Cause(ctx)
 }
@@ -422,7 +422,7 @@ func (f *follower) whilePaused(ctx context.Context, request cutoverRequest, last
 	ctx, cancel := context.WithCancelCause(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		for duty.Sleep(ctx, requestInterval) {
+		for loop.Sleep(ctx, requestInterval) {
 			f.locked(func() {
 				if pending, err := f.pendingRequestLocked(); err != nil || pending != request {
 					cancel(err)

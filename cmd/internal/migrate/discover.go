@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 )
 
 const (
@@ -153,7 +153,7 @@ func (f *follower) watchShards(ctx context.Context) error {
 				return err
 			}
 		}
-		if !duty.Sleep(ctx, relistInterval) {
+		if !loop.Sleep(ctx, relistInterval) {
 			return context.Cause(ctx)
 		}
 	}
@@ -182,7 +182,7 @@ func (f *follower) relist(ctx context.Context, holeSince *time.Time) (err error)
 
 // watchChildren looks up the children of the shards that end, which spares a listing of all shards.
 func (f *follower) watchChildren(ctx context.Context) {
-	for duty.Sleep(ctx, discoveryTick) {
+	for loop.Sleep(ctx, discoveryTick) {
 		var parent string
 		f.locked(func() {
 			if f.shards.listed.IsZero() || len(f.shards.ended) == 0 {

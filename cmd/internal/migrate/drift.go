@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 )
 
 // settingsInterval is how often a follower compares the settings, which the stream does not carry.
@@ -86,7 +86,7 @@ func (f *follower) watchSettings(ctx context.Context) error {
 		if _, _, _, err := f.checkSettings(ctx); err != nil {
 			return err
 		}
-		if !duty.Sleep(ctx, settingsInterval) {
+		if !loop.Sleep(ctx, settingsInterval) {
 			return context.Cause(ctx)
 		}
 	}

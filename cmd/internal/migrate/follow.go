@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
@@ -65,7 +65,7 @@ func (c Copy) follow(ctx context.Context, state *checkpoint, source *table, scan
 	f.group.Go(func() error { f.watchLag(ctx); return nil })
 	f.group.Go(func() error { return f.watchSettings(ctx) })
 	f.group.Go(func() (err error) {
-		for err == nil && duty.Sleep(ctx, saveInterval) {
+		for err == nil && loop.Sleep(ctx, saveInterval) {
 			f.locked(func() { state.Discovering = f.shards.isBusy(); err = state.save() })
 		}
 		return err

@@ -7,7 +7,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials"
 
 	"github.com/roundtabledb/roundtable/cmd/dynamo"
-	"github.com/roundtabledb/roundtable/region/throttle"
+	"github.com/roundtabledb/roundtable/region/dynamodb/throttle"
 )
 
 // InProcess returns a client of a node in this process that accepts any credentials. It needs no port, so it

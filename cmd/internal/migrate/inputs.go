@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/roundtabledb/roundtable/cmd/internal/project"
-	"github.com/roundtabledb/roundtable/region/pipeline/format"
+	"github.com/roundtabledb/roundtable/region/transfer/format"
 )
 
 // input is a file to import, with its manifest entry if it belongs to an export.

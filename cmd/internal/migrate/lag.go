@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 )
 
 const (
@@ -31,7 +31,7 @@ func (f *follower) watchLag(ctx context.Context) {
 	var last time.Duration
 	var wasScanned bool
 	var lastAt, lastThrough, warned time.Time
-	for duty.Sleep(ctx, lagInterval) {
+	for loop.Sleep(ctx, lagInterval) {
 		var lag time.Duration
 		var scanned bool
 		var through time.Time

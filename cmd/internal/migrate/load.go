@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"github.com/roundtabledb/roundtable/cmd/internal/project"
-	"github.com/roundtabledb/roundtable/region/awsjson"
-	"github.com/roundtabledb/roundtable/region/pipeline/format"
+	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
+	"github.com/roundtabledb/roundtable/region/transfer/format"
 	"github.com/roundtabledb/roundtable/storage/item"
 )
 

@@ -13,9 +13,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cmd/internal/project"
-	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 )
 
 const (
@@ -160,7 +160,7 @@ func (c *Client) putPolicies(ctx context.Context, p project.Policies, t *table) 
 			return fmt.Errorf("cannot attach the resource policy to %s: %w", *in.ResourceArn, err)
 		}
 	}
-	if c.isAWS() && !duty.Sleep(ctx, awsPolicyDelay) {
+	if c.isAWS() && !loop.Sleep(ctx, awsPolicyDelay) {
 		return context.Cause(ctx)
 	}
 	return nil

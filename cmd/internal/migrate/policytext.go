@@ -12,7 +12,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws/arn"
 
-	"github.com/roundtabledb/roundtable/region/policy"
+	"github.com/roundtabledb/roundtable/region/protocol/policy"
 )
 
 // resourceName is the parts of the ARN of a table or stream. label is empty for a table.

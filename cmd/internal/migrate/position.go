@@ -8,7 +8,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodbstreams/types"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 )
 
 const (
@@ -257,7 +257,7 @@ func (c *Client) rewind(ctx context.Context, p *position, shard, first string) (
 		case err != nil && !isException(err, trimmedData):
 			return "", err
 		case len(oldest) == 0:
-			duty.Sleep(ctx, awsPollInterval)
+			loop.Sleep(ctx, awsPollInterval)
 		case oldest[0].created.Before(before):
 			return iterator, nil
 		default:

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/roundtabledb/roundtable/region/printable"
+	"github.com/roundtabledb/roundtable/region/protocol/printable"
 )
 
 const clearLine = "\r\x1b[K"

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/roundtabledb/roundtable/region/printable"
+	"github.com/roundtabledb/roundtable/region/protocol/printable"
 )
 
 func TestConsoleEscapesTextButNotItsOwnSequences(t *testing.T) {

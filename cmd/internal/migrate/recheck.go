@@ -18,9 +18,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cmd/internal/compare"
-	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 	"github.com/roundtabledb/roundtable/storage/item"
 )
 
@@ -118,7 +118,7 @@ func (c *comparer) recheck(ctx context.Context, suspects *suspectFile) error {
 			return err
 		}
 		// The pause varies, or an item that alternates at the same period would seem unchanged.
-		if suspects.count > 0 && !duty.Sleep(ctx, rand.N(1+2*c.Recheck/readsPerPeriod)) {
+		if suspects.count > 0 && !loop.Sleep(ctx, rand.N(1+2*c.Recheck/readsPerPeriod)) {
 			return context.Cause(ctx)
 		}
 	}
@@ -136,7 +136,7 @@ func (c *comparer) batchSize() int {
 
 func (c *comparer) recheckBatch(ctx context.Context, batch []suspect, began time.Time, again *suspectFile) (err error) {
 	for c.caughtUp != nil && !c.caughtUp() {
-		if !duty.Sleep(ctx, describeInterval) {
+		if !loop.Sleep(ctx, describeInterval) {
 			return context.Cause(ctx)
 		}
 	}

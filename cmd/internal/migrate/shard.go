@@ -10,7 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodbstreams/types"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/storage/item"
 )
 
@@ -54,7 +54,7 @@ func (f *follower) readShard(ctx context.Context, id string, s *shardPosition) e
 		} else if records > 0 {
 			interval = busyPollInterval
 		}
-		if !duty.Sleep(ctx, interval-time.Since(began)) {
+		if !loop.Sleep(ctx, interval-time.Since(began)) {
 			return context.Cause(ctx)
 		}
 	}
@@ -163,7 +163,7 @@ func (f *follower) apply(parent context.Context, records []record, rewound bool)
 	}
 	ctx, cancel := context.WithCancel(context.WithValue(context.WithoutCancel(parent), admissionKey{}, parent))
 	defer cancel()
-	defer context.AfterFunc(parent, func() { duty.Sleep(ctx, stopGrace); cancel() })()
+	defer context.AfterFunc(parent, func() { loop.Sleep(ctx, stopGrace); cancel() })()
 	var group errgroup.Group
 	for batch := range slices.Chunk(latest, batchItems) {
 		if err := f.writes.Acquire(parent, 1); err != nil {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/internal/compare"
 	"github.com/roundtabledb/roundtable/cmd/internal/project"
-	"github.com/roundtabledb/roundtable/region/pipeline/format"
+	"github.com/roundtabledb/roundtable/region/transfer/format"
 	"github.com/roundtabledb/roundtable/storage/item"
 )
 

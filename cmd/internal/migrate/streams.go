@@ -12,8 +12,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/dynamodbstreams/types"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 )
 
 const (
@@ -72,7 +72,7 @@ func (c *Client) listShards(ctx context.Context, arn, parent string) (shards []l
 				LastEvaluatedShardID string
 			}
 		}
-		if !duty.Sleep(ctx, c.describeDelay()) {
+		if !loop.Sleep(ctx, c.describeDelay()) {
 			return nil, 0, context.Cause(ctx)
 		}
 		if err := c.callJSON(ctx, "DescribeStream", in, &out); err != nil {

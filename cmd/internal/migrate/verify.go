@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cmd/internal/compare"
 	"github.com/roundtabledb/roundtable/storage/item"
 )
@@ -134,7 +134,7 @@ func (f *follower) comparisonLocked() *comparison {
 func (f *follower) compareOnRequest(ctx context.Context) {
 	request := f.state.path + compareSuffix
 	defer os.Remove(request)
-	for first := f.CompareEarly; duty.Sleep(ctx, describeInterval); {
+	for first := f.CompareEarly; loop.Sleep(ctx, describeInterval); {
 		var caughtUp, satisfied bool
 		f.locked(func() {
 			caughtUp, satisfied = f.state.Stream.lag() <= readyLag, f.comparisonLocked().satisfiesReady()

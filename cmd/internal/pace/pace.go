@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 )
 
 const (
@@ -109,7 +109,7 @@ func (p *Pacer) change(do func()) {
 	p.lock()
 	defer p.mu.Unlock()
 	do()
-	duty.Signal(p.changed)
+	loop.Signal(p.changed)
 }
 
 // each visits the buckets with their current rates.
@@ -241,7 +241,7 @@ func (p *Pacer) Reserve(ctx context.Context, units float64) (*Reservation, error
 			return r, nil
 		}
 		// The rate changes during a recovery.
-		if !duty.Wait(ctx, min(wait, time.Second), p.changed) {
+		if !loop.Wait(ctx, min(wait, time.Second), p.changed) {
 			return nil, context.Cause(ctx)
 		}
 	}

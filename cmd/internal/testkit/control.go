@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 )
 
 const (
@@ -46,9 +46,9 @@ func (k *Kit) selected(accessKey string) []*deployment {
 
 // each runs an operation on the running regions of the selected deployments.
 func (k *Kit) each(ctx context.Context, accessKey string, f func(context.Context, *Regions) error) error {
-	return errors.Join(duty.Map(k.selected(accessKey), func(d *deployment) error {
+	return errors.Join(loop.Map(k.selected(accessKey), func(d *deployment) error {
 		_, err := d.tryUse(ctx, func(ctx context.Context, d *deployment) error {
-			return errors.Join(duty.Map(d.running(), func(r *Regions) error { return f(ctx, r) })...)
+			return errors.Join(loop.Map(d.running(), func(r *Regions) error { return f(ctx, r) })...)
 		})
 		return err
 	})...)
@@ -136,7 +136,7 @@ func (k *Kit) AdvanceTime(ctx context.Context, accessKey string, by time.Duratio
 		if offset > maxOffset {
 			return badRequest("the time would be %v ahead, and the limit is %v (4 years): reset first", offset, maxOffset)
 		}
-		return errors.Join(duty.Map(d.running(), func(r *Regions) error { return r.expire(ctx, d.now()) })...)
+		return errors.Join(loop.Map(d.running(), func(r *Regions) error { return r.expire(ctx, d.now()) })...)
 	})
 }
 
@@ -147,7 +147,7 @@ func (k *Kit) Reset(ctx context.Context, accessKey string) error {
 	if err != nil {
 		return err
 	}
-	err = errors.Join(duty.Map(ids, func(id string) error {
+	err = errors.Join(loop.Map(ids, func(id string) error {
 		d, err := k.deployment(id, false)
 		if err != nil {
 			return err

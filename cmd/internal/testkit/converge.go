@@ -14,7 +14,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/replication"
 	"github.com/roundtabledb/roundtable/replication/link"
@@ -28,7 +28,7 @@ const maxListed = 10
 // await repeats check until nothing is pending. At the deadline of ctx, its error lists what is.
 func await(ctx context.Context, what string, check func() (pending []string)) error {
 	var causes []string
-	for retry := (duty.Backoff{Min: 2 * time.Millisecond, Max: 100 * time.Millisecond}); ; {
+	for retry := (loop.Backoff{Min: 2 * time.Millisecond, Max: 100 * time.Millisecond}); ; {
 		pending := check()
 		if len(pending) == 0 {
 			return nil

@@ -16,11 +16,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/clock"
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cluster/membership/clock"
 	"github.com/roundtabledb/roundtable/cmd/internal/faults"
-	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/service/objstore"
 )
 
 // isolatedDir is the folder of Options.Dir that holds one folder for each deployment.
@@ -221,7 +221,7 @@ func (d *deployment) stop(wipe bool) error {
 		d.cancel(errReset)
 		d.users.Lock()
 		defer d.users.Unlock()
-		d.stopErr = errors.Join(duty.Map(d.running(), func(r *Regions) error {
+		d.stopErr = errors.Join(loop.Map(d.running(), func(r *Regions) error {
 			return errors.Join(r.Close(), d.kit.reserve(-len(r.names)))
 		})...)
 		if dir := d.dir(""); wipe && dir != "" {

@@ -20,16 +20,16 @@ import (
 	"sync"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cmd/internal/faults"
+	"github.com/roundtabledb/roundtable/region/admin/console"
 	"github.com/roundtabledb/roundtable/region/auth"
-	"github.com/roundtabledb/roundtable/region/awsjson"
-	"github.com/roundtabledb/roundtable/region/console"
-	"github.com/roundtabledb/roundtable/region/httpserve"
-	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
+	"github.com/roundtabledb/roundtable/region/auth/sts"
+	"github.com/roundtabledb/roundtable/region/multiregion/routing"
 	"github.com/roundtabledb/roundtable/region/process"
-	"github.com/roundtabledb/roundtable/region/routing"
-	"github.com/roundtabledb/roundtable/region/sts"
+	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
+	"github.com/roundtabledb/roundtable/region/protocol/httpserve"
+	"github.com/roundtabledb/roundtable/region/service/objstore"
 )
 
 const (
@@ -255,7 +255,7 @@ func (k *Kit) stopDeployments() error {
 	k.closed = true
 	all := slices.Collect(maps.Values(k.deployments))
 	k.mu.Unlock()
-	return errors.Join(duty.Map(all, func(d *deployment) error { return d.stop(false) })...)
+	return errors.Join(loop.Map(all, func(d *deployment) error { return d.stop(false) })...)
 }
 
 // Close ends the requests in progress, stops all nodes and waits for their goroutines.

@@ -8,12 +8,12 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cluster/raft/group"
 	"github.com/roundtabledb/roundtable/cmd/tools/inprocess"
-	"github.com/roundtabledb/roundtable/cmd/wan"
+	"github.com/roundtabledb/roundtable/cmd/tools/wan"
 	"github.com/roundtabledb/roundtable/region/process"
-	"github.com/roundtabledb/roundtable/replication/union"
+	"github.com/roundtabledb/roundtable/replication/strong"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
@@ -39,7 +39,7 @@ func ConfigureNode(c *process.Config, dir string) {
 	n.MemoryBudget, n.LogSegmentBytes, n.LogCacheBytes, n.MaxDeletedTables = 48<<20, logBytes, logBytes, maxDeletedTables
 	// The only peer of a group has nobody to wait for. The groups of strong tables do, across regions.
 	n.Group = group.Tuning{HeartbeatTimeout: 40 * time.Millisecond}
-	c.Tuning.Unions = func(o *union.Options) { o.Like.Group = group.Tuning{} }
+	c.Tuning.Unions = func(o *strong.Options) { o.Like.Group = group.Tuning{} }
 }
 
 // Regions are linked regions of one node each, which has the name of its region. They are safe for concurrent use.
@@ -69,7 +69,7 @@ func StartRegions(ctx context.Context, names []string, dir string, configure fun
 	}
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	if err = errors.Join(duty.Map(names, func(name string) error { return r.Start(ctx, name) })...); err == nil {
+	if err = errors.Join(loop.Map(names, func(name string) error { return r.Start(ctx, name) })...); err == nil {
 		err = await(ctx, "the regions to start", r.notReady)
 	}
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/internal/days"
 	"github.com/roundtabledb/roundtable/cmd/internal/faults"
-	"github.com/roundtabledb/roundtable/region/opsguard"
+	"github.com/roundtabledb/roundtable/region/auth/opsguard"
 )
 
 const (

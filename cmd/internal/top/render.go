@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/roundtabledb/roundtable/region/insights"
-	"github.com/roundtabledb/roundtable/region/printable"
+	"github.com/roundtabledb/roundtable/region/dynamodb/insights"
+	"github.com/roundtabledb/roundtable/region/protocol/printable"
 )
 
 type list struct {

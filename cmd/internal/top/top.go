@@ -12,10 +12,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cmd/operations"
-	"github.com/roundtabledb/roundtable/region/insights"
-	"github.com/roundtabledb/roundtable/region/printable"
+	"github.com/roundtabledb/roundtable/region/dynamodb/insights"
+	"github.com/roundtabledb/roundtable/region/protocol/printable"
 )
 
 // ANSI escape sequences.
@@ -54,7 +54,7 @@ func (v *View) Run(ctx context.Context) error {
 			return err
 		default:
 			fmt.Fprintln(v.Warnings, "retrying:", printable.Line(err.Error()))
-			duty.Sleep(ctx, v.Interval)
+			loop.Sleep(ctx, v.Interval)
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cmd/operations"
-	"github.com/roundtabledb/roundtable/region/insights"
+	"github.com/roundtabledb/roundtable/region/dynamodb/insights"
 )
 
 func reportOf(keys ...insights.Key) *insights.Report {

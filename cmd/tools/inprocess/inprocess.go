@@ -15,9 +15,9 @@ import (
 	"sync"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/cmd/wan"
+	"github.com/roundtabledb/roundtable/cmd/tools/wan"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -173,7 +173,7 @@ func (d *Deployment) Stop(name string) error {
 
 // Close stops all nodes concurrently, and releases the ports of those that have never started.
 func (d *Deployment) Close() error {
-	errs := duty.Map(slices.Collect(maps.Keys(d.Processes())), d.Stop)
+	errs := loop.Map(slices.Collect(maps.Keys(d.Processes())), d.Stop)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, l := range d.reserved {

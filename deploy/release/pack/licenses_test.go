@@ -94,7 +94,7 @@ func TestNotices(t *testing.T) {
 
 // A new library of the console must come with its license. e2e/testkit checks the binary's modules.
 func TestConsoleLibraries(t *testing.T) {
-	all, err := libraries(os.DirFS("../../../region/console/static/vendor"))
+	all, err := libraries(os.DirFS("../../../region/admin/console/static/vendor"))
 	if err != nil {
 		t.Fatal(err)
 	}

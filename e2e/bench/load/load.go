@@ -1,5 +1,5 @@
 // Package load drives anything with clients that each have one operation under
-// way, and measures it the way cmd/bench measures a DynamoDB endpoint: so that
+// way, and measures it the way cmd/tools/bench measures a DynamoDB endpoint: so that
 // peers that speak other protocols can stand beside it.
 package load
 
@@ -12,7 +12,7 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 )
 
 // Sample is what was measured once.
@@ -93,11 +93,11 @@ func Run(ctx context.Context, o Options, open func(n int) (Client, error)) (Samp
 			m.loop(running, c)
 		})
 	}
-	duty.Sleep(running, o.WarmUp)
+	loop.Sleep(running, o.WarmUp)
 	cpu := o.cpu()
 	begin := time.Now()
 	m.measuring.Store(true)
-	duty.Sleep(running, o.Duration)
+	loop.Sleep(running, o.Duration)
 	m.measuring.Store(false)
 	elapsed, cpu := time.Since(begin), o.cpu()-cpu
 	stop()
@@ -127,7 +127,7 @@ func (m *meter) loop(ctx context.Context, c Client) {
 		case err != nil:
 			if ctx.Err() == nil {
 				m.fail(err, counts)
-				duty.Sleep(ctx, 10*time.Millisecond)
+				loop.Sleep(ctx, 10*time.Millisecond)
 			}
 		case counts && m.measuring.Load():
 			m.done.Add(1)

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 )
 
 // In a bubble an operation takes exactly as long as it says.
@@ -48,7 +48,7 @@ type slow struct {
 	closed *atomic.Int64
 }
 
-func (s *slow) Do(ctx context.Context) error { duty.Sleep(ctx, s.takes); return ctx.Err() }
+func (s *slow) Do(ctx context.Context) error { loop.Sleep(ctx, s.takes); return ctx.Err() }
 func (s *slow) Close()                       { s.closed.Add(1) }
 
 func TestErrors(t *testing.T) {
@@ -58,7 +58,7 @@ func TestErrors(t *testing.T) {
 		var n atomic.Int64
 		s, err := Run(t.Context(), o, func(int) (Client, error) {
 			return Func(func(ctx context.Context) error {
-				duty.Sleep(ctx, time.Millisecond)
+				loop.Sleep(ctx, time.Millisecond)
 				if n.Add(1)%10 == 0 {
 					return broken
 				}

@@ -13,8 +13,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/roundtabledb/roundtable/cmd/bench"
-	"github.com/roundtabledb/roundtable/cmd/bench/workload"
+	"github.com/roundtabledb/roundtable/cmd/tools/bench"
+	"github.com/roundtabledb/roundtable/cmd/tools/bench/workload"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 )
 

@@ -12,8 +12,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/raftlog"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cluster/raft/wal"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 )
 
@@ -59,7 +59,7 @@ func (r *Raft) start(ctx context.Context, dir string) error {
 }
 
 func (r *Raft) startPeer(i int, t raft.Transport, dir string, members raft.Configuration) error {
-	log, err := raftlog.Open(raftlog.Options{Dir: dir, Sync: true, Fatal: func(err error) { panic(err) }})
+	log, err := wal.Open(wal.Options{Dir: dir, Sync: true, Fatal: func(err error) { panic(err) }})
 	if err != nil {
 		return err
 	}
@@ -97,7 +97,7 @@ func (r *Raft) awaitLeader(ctx context.Context) error {
 				return nil
 			}
 		}
-		if !duty.Sleep(ctx, 20*time.Millisecond) {
+		if !loop.Sleep(ctx, 20*time.Millisecond) {
 			return errors.New("nobody leads")
 		}
 	}

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/bench"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cmd/tools/bench"
 )
 
 // limitPeriod is short, so that a throttled node resembles a slow one rather than one that stalls.
@@ -100,7 +100,7 @@ func (p *Process) limitBySignals(cores float64) (lift func() error) {
 		var err error
 		// paid is when the CPU time used so far will have been earned.
 		paid, used := time.Now(), bench.CPU(p.ID())
-		for err == nil && duty.Sleep(ctx, limitPeriod/2) {
+		for err == nil && loop.Sleep(ctx, limitPeriod/2) {
 			total := bench.CPU(p.ID())
 			// An idle process saves up only a little, enough to cover the kernel's coarse accounting.
 			if earliest := time.Now().Add(-10 * limitPeriod); paid.Before(earliest) {
@@ -109,7 +109,7 @@ func (p *Process) limitBySignals(cores float64) (lift func() error) {
 			paid, used = paid.Add(time.Duration(float64(total-used)/cores)), total
 			if debt := time.Until(paid); debt > 0 {
 				err = p.Pause()
-				duty.Sleep(ctx, debt)
+				loop.Sleep(ctx, debt)
 				err = errors.Join(err, p.Resume())
 			}
 		}

@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/local"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
 )
 
 // Process is a process that was started.
@@ -54,7 +54,7 @@ func (p *Process) Await(ctx context.Context, ready func(context.Context) error) 
 		if err := p.Ended(); err != nil {
 			return err
 		}
-		if !duty.Sleep(ctx, awaitEvery) {
+		if !loop.Sleep(ctx, awaitEvery) {
 			return fmt.Errorf("%s does not become ready: %w\n%s", p.Name(), err, p.Tail(shownLines))
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cmd/bench"
+	"github.com/roundtabledb/roundtable/cmd/tools/bench"
 )
 
 func TestLastWords(t *testing.T) {

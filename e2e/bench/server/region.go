@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cmd/local"
-	"github.com/roundtabledb/roundtable/region/admin/status"
+	"github.com/roundtabledb/roundtable/cmd/tools/local"
+	"github.com/roundtabledb/roundtable/region/service/status"
 )
 
 // The credentials that every Region accepts, and no others.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cmd/wan"
+	"github.com/roundtabledb/roundtable/cmd/tools/wan"
 )
 
 // WAN is the network between regions.

@@ -121,7 +121,7 @@ async function serveSource(context, nodeURL) {
   );
   /** @param {URL} url */
   const file = (url) =>
-    join(repository, "region/console/static", url.pathname.slice("/console/".length) || "index.html");
+    join(repository, "region/admin/console/static", url.pathname.slice("/console/".length) || "index.html");
   await context.route(
     (url) => url.pathname.startsWith("/console/") && existsSync(file(url)),
     (route) => route.fulfill({ headers, path: file(new URL(route.request().url())) }),

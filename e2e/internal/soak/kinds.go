@@ -44,7 +44,7 @@ func allKinds(ctx context.Context) ([]*kind, error) {
 			return step{command: "make test-integration FULL=1 PACKAGES=" + strings.TrimPrefix(pick(t.integration, seed), "./")}
 		}},
 		{name: "placement", step: func(seed uint64) step {
-			return step{env: fmt.Sprintf("PLACEMENT_FROM=%d PLACEMENT_SEEDS=50", seed*50), tests: "^TestRegionHeals$", pkg: "./cluster/placement"}
+			return step{env: fmt.Sprintf("PLACEMENT_FROM=%d PLACEMENT_SEEDS=50", seed*50), tests: "^TestRegionHeals$", pkg: "./cluster/catalog/placement"}
 		}},
 		{name: "property", full: len(t.property), step: func(seed uint64) step {
 			return step{env: fmt.Sprintf("RAPID_SEED=%d RAPID_CHECKS=500", seed*1e6), pkg: pick(t.property, seed)}

@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/member"
-	"github.com/roundtabledb/roundtable/cluster/member/memnet"
+	"github.com/roundtabledb/roundtable/cluster/membership/gossip"
+	"github.com/roundtabledb/roundtable/cluster/membership/gossip/memnet"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/cluster/recovery"
+	"github.com/roundtabledb/roundtable/cluster/repair/recovery"
 	"github.com/roundtabledb/roundtable/e2e/sim/simnet"
 	"github.com/roundtabledb/roundtable/storage/engine"
 )
@@ -161,7 +161,7 @@ func (r *Region) StopAll() {
 	for _, id := range r.IDs() {
 		r.Stop(id)
 	}
-	time.Sleep(member.Linger) // probes of memberlist end by their own timeout
+	time.Sleep(gossip.Linger) // probes of memberlist end by their own timeout
 }
 
 // IDs lists the running nodes in order.

@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/quota"
+	"github.com/roundtabledb/roundtable/cluster/limits/quota"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 )
 
 // retryInterval is the mean wait after the bucket was found empty. The bucket holds a second of
@@ -59,7 +59,7 @@ func (t *Throttle) Wait(ctx context.Context, bytes int) error {
 		t.mu.Lock()
 		t.limited, t.waited = t.limited+wait, time.Now()
 		t.mu.Unlock()
-		if !duty.Sleep(ctx, wait) {
+		if !loop.Sleep(ctx, wait) {
 			return context.Cause(ctx)
 		}
 	}

@@ -7,9 +7,9 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/codec"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/limits"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // Metadata is encoded as:
@@ -173,7 +173,7 @@ func (e *encoder) leaders(list []leader) {
 	}
 }
 
-func (e *encoder) version(v version.Version) {
+func (e *encoder) version(v hlc.Version) {
 	e.buf = binary.BigEndian.AppendUint64(e.buf, uint64(v.Time))
 	if i := slices.Index(e.regions, v.Region); i >= 0 {
 		e.buf = binary.AppendUvarint(e.buf, uint64(i))
@@ -186,14 +186,14 @@ func (e *encoder) version(v version.Version) {
 type decoder struct {
 	codec.Reader
 	regions []string
-	newest  version.Version
+	newest  hlc.Version
 	memory  *arena
 	// revised and expiredValues are the flags of the metadata that permit others.
 	revised, expiredValues bool
 }
 
 // decodeMetadata decodes the metadata of a state with the version newest. The result shares memory with b.
-func decodeMetadata(b []byte, newest version.Version, memory *arena) (metadata, error) {
+func decodeMetadata(b []byte, newest hlc.Version, memory *arena) (metadata, error) {
 	var regions [8]string
 	d := decoder{Reader: codec.Reader{Rest: b}, regions: regions[:0], newest: newest, memory: memory}
 	d.revised = len(b) > 0 && b[0]&flagRevised != 0
@@ -201,7 +201,7 @@ func decodeMetadata(b []byte, newest version.Version, memory *arena) (metadata, 
 	m := metadata{newest: newest, created: newest, base: d.version(), since: d.version(), emptyBase: flags&flagEmptyBase != 0}
 	m.compacted, d.expiredValues = flags&flagCompacted != 0, flags&flagExpiredValues != 0
 	if flags&flagDeleted != 0 {
-		m.created = version.Version{}
+		m.created = hlc.Version{}
 	} else if d.revised {
 		m.created = d.version()
 	}
@@ -257,13 +257,13 @@ func (d *decoder) attribute() attribute {
 	count := d.Uvarint()
 	for a.sums = d.memory.makeSums(int(min(count, 8))); count > 0 && !d.Failed(); count-- {
 		flags := d.flags(sumFlags, flagWriter|flagRound)
-		s := sum{last: d.version(), first: version.Timestamp(d.Uint64())}
+		s := sum{last: d.version(), first: hlc.Timestamp(d.Uint64())}
 		_, s.total = d.number()
 		if flags&flagInitial != 0 {
 			_, s.initial = d.number()
 		}
 		if flags&flagReset != 0 {
-			s.resetAt = version.Timestamp(d.Uint64())
+			s.resetAt = hlc.Timestamp(d.Uint64())
 			_, s.resetTotal = d.number()
 		}
 		if flags&flagRound != 0 {
@@ -307,14 +307,14 @@ func (d *decoder) number() (item.Raw, item.Number) {
 	return nil, item.Number{}
 }
 
-func (d *decoder) version() version.Version {
-	v, i := version.Version{Time: version.Timestamp(d.Uint64())}, d.Uvarint()
+func (d *decoder) version() hlc.Version {
+	v, i := hlc.Version{Time: hlc.Timestamp(d.Uint64())}, d.Uvarint()
 	if i == uint64(len(d.regions)) && i < maxRegions {
 		d.regions = append(d.regions, d.memory.region(d.Bytes()))
 	}
 	if i >= uint64(len(d.regions)) {
 		d.Fail("unknown region")
-		return version.Version{}
+		return hlc.Version{}
 	}
 	if v.Region = d.regions[i]; v.Newer(d.newest) {
 		d.Fail("a version is newer than its state")

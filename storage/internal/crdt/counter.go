@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // sum is an unbroken run of one writer's increments of a counter. Only that writer extends it, and
@@ -19,16 +19,16 @@ type sum struct {
 	// round is the Rules.Round of the first increment.
 	round uint64
 	// first is the time of the first increment, and last the version of the latest.
-	first version.Timestamp
-	last  version.Version
+	first hlc.Timestamp
+	last  hlc.Version
 	total item.Number
 	// initial is the value that the first increment assumed for a missing counter.
 	initial item.Number
 	// resetTotal is the part of total that a new base value has replaced. It was the total at resetAt.
-	resetAt    version.Timestamp
+	resetAt    hlc.Timestamp
 	resetTotal item.Number
 	// basis is the newest base value on which a folded sum counts. A later one may include a part of it.
-	basis version.Version
+	basis hlc.Version
 	// parts is the checksum of a folded sum.
 	parts uint64
 }
@@ -45,7 +45,7 @@ func (id sumID) compare(other sumID) int {
 	return cmp.Or(strings.Compare(id.region, other.region), cmp.Compare(id.writer, other.writer))
 }
 
-func (s *sum) began() version.Version { return version.Version{Time: s.first, Region: s.last.Region} }
+func (s *sum) began() hlc.Version { return hlc.Version{Time: s.first, Region: s.last.Region} }
 
 // compare orders two sums of one writer. The totals decide only after a disk rollback.
 func (s *sum) compare(t *sum) int {
@@ -58,7 +58,7 @@ func searchSum(sums []sum, id sumID) (int, bool) {
 }
 
 // joinSums keeps the latest sum of each writer that began after since, and has not been folded.
-func joinSums(a, b []sum, since version.Version, memory *arena) []sum {
+func joinSums(a, b []sum, since hlc.Version, memory *arena) []sum {
 	if len(a)+len(b) == 0 {
 		return nil
 	}
@@ -188,7 +188,7 @@ func addRounded(terms []item.Number) item.Number {
 
 // increment adds c.Delta to the sum of a writer in v's region. It reports false if the sums cannot
 // express the step from before to after, because a number would have too many digits.
-func (a *attribute) increment(v version.Version, r Rules, c *Change, before, after item.Value) bool {
+func (a *attribute) increment(v hlc.Version, r Rules, c *Change, before, after item.Value) bool {
 	if !a.summed {
 		if a.value = nil; before.Kind() == item.N {
 			a.value = item.AppendValue(nil, before)
@@ -217,7 +217,7 @@ func (a *attribute) increment(v version.Version, r Rules, c *Change, before, aft
 }
 
 // assign gives the register a new base value, which replaces the increments that it has seen.
-func (a *attribute) assign(v version.Version) {
+func (a *attribute) assign(v hlc.Version) {
 	*a = attribute{name: a.name, version: v, sums: a.sums}
 	for i := range a.sums {
 		if s := &a.sums[i]; !s.folded() {

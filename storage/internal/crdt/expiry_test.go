@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/roundtabledb/roundtable/e2e/must"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 func TestExpiryOfACounter(t *testing.T) {
@@ -61,7 +61,7 @@ func TestWriteThatRestoresTheExpiredValueIsVisible(t *testing.T) {
 // expired values, it is enough that the loss is logged.
 func raceWithExpiry(random *rand.Rand, rules Rules, lossRules LossRules) error {
 	ops := []op{addA, addA, addA, setB, expire, expire, setA, removeA, put}
-	start := apply(State{}, write{op: put, value: 1, rules: rules, version: version.Version{Time: 10, Region: "ap"}})
+	start := apply(State{}, write{op: put, value: 1, rules: rules, version: hlc.Version{Time: 10, Region: "ap"}})
 	current, states, explained := [...]State{start, start, start}, []State{start}, map[int64]bool{}
 	var history []write
 	for step := range 24 {
@@ -72,7 +72,7 @@ func raceWithExpiry(random *rand.Rand, rules Rules, lossRules LossRules) error {
 				explained[ttl] = true
 			}
 			rules.Writer += random.Uint64N(2)
-			w := write{op: o, value: 2 << step, rules: rules, version: stamp(*s, o, regions[region], version.Timestamp(4*step+random.IntN(40)))}
+			w := write{op: o, value: 2 << step, rules: rules, version: stamp(*s, o, regions[region], hlc.Timestamp(4*step+random.IntN(40)))}
 			*s, history = apply(*s, w), append(history, w)
 		} else {
 			joined, losses, err := Join(s, &states[random.IntN(len(states))], lossRules)

@@ -7,9 +7,9 @@ import (
 	"math"
 	"slices"
 
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/limits"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // Each leader of a partition adds a sum to the counters that it increments. To bound their number, a
@@ -28,7 +28,7 @@ const (
 	// keptSums is how many sums of a region are never folded.
 	keptSums = 4
 	// foldAfter is how long ago a sum's successor must have begun: a week.
-	foldAfter version.Timestamp = 7 * 24 * 60 * 60 * 1000 << version.LogicalBits
+	foldAfter hlc.Timestamp = 7 * 24 * 60 * 60 * 1000 << hlc.LogicalBits
 	// foldEarlyBytes is the length of metadata beyond which foldAfter does not apply.
 	foldEarlyBytes = limits.MaxWrittenMetadataBytes / 4
 	// MaxRegionSums is how many sums a region may have in one item.
@@ -38,7 +38,7 @@ const (
 func (s *sum) folded() bool { return s.writer == foldedWriter }
 
 // origin orders sums by their first increments.
-func (s *sum) origin() version.Version {
+func (s *sum) origin() hlc.Version {
 	if s.folded() {
 		return s.basis
 	}
@@ -59,7 +59,7 @@ func holder(sums []sum, s *sum) *sum {
 
 // dropFolded removes the sums that a folded sum covers.
 func dropFolded(sums []sum) []sum {
-	var through version.Version
+	var through hlc.Version
 	kept := len(sums)
 	for _, s := range slices.Backward(sums) {
 		if s.folded() {
@@ -88,7 +88,7 @@ func (s *sum) checksum() uint64 {
 
 // missingIn returns the newest counted increment of a that a folded sum covers, unless that was made
 // of exactly the sums that a has. An outdated copy of these cannot be told from another history's.
-func (a *attribute) missingIn(folded *sum) (newest version.Version) {
+func (a *attribute) missingIn(folded *sum) (newest hlc.Version) {
 	var parts uint64
 	var replaced []*sum
 	for i := range a.sums {
@@ -108,11 +108,11 @@ func (a *attribute) missingIn(folded *sum) (newest version.Version) {
 		}
 		parts -= replaced[0].checksum()
 	}
-	return version.Version{}
+	return hlc.Version{}
 }
 
 // countSums returns how many sums v's region has, and whether one of them begins at v.
-func (m *metadata) countSums(v version.Version) (n int, begins bool) {
+func (m *metadata) countSums(v hlc.Version) (n int, begins bool) {
 	for i := range m.attributes {
 		for j := range m.attributes[i].sums {
 			if s := &m.attributes[i].sums[j]; s.last.Region == v.Region {
@@ -125,7 +125,7 @@ func (m *metadata) countSums(v version.Version) (n int, begins bool) {
 
 // foldable returns the sums that v's region may fold at v, oldest first, including its folded one.
 // stable is Rules.Stable, and size the length of the item's metadata.
-func (a *attribute) foldable(v version.Version, stable uint64, size int) []sum {
+func (a *attribute) foldable(v hlc.Version, stable uint64, size int) []sum {
 	lo, _ := searchSum(a.sums, sumID{region: v.Region})
 	hi, found := searchSum(a.sums, sumID{v.Region, foldedWriter})
 	if hi-lo <= keptSums {
@@ -156,7 +156,7 @@ func (s *sum) succeeds(t *sum) bool {
 }
 
 // fold combines the old sums of v's region, unless that would round them or change the counter's value.
-func (a *attribute) fold(v version.Version, stable uint64, size int) {
+func (a *attribute) fold(v hlc.Version, stable uint64, size int) {
 	old := a.foldable(v, stable, size)
 	if len(old) == 0 {
 		return
@@ -178,7 +178,7 @@ func (a *attribute) fold(v version.Version, stable uint64, size int) {
 		return
 	}
 	next := *a
-	next.sums = joinSums(a.sums, []sum{folded}, version.Version{}, nil)
+	next.sums = joinSums(a.sums, []sum{folded}, hlc.Version{}, nil)
 	before, wasSummed := a.total()
 	if after, summed := next.total(); summed == wasSummed && after == before {
 		a.sums = next.sums

@@ -8,13 +8,13 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/roundtabledb/roundtable/e2e/must"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/limits"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // terms adds 1 in each of n terms of eu, which are the given time apart. Their writers count up from first.
-func terms(s State, first uint64, n int, apart version.Timestamp) State {
+func terms(s State, first uint64, n int, apart hlc.Timestamp) State {
 	for i := range uint64(n) {
 		s = apply(s, write{op: addN, value: 1, rules: Rules{Revised: true, Writer: first + i}, version: stamp(s, addN, "eu", s.Version.Time+apart)})
 	}
@@ -36,7 +36,7 @@ func leaderBytes(s State) int {
 func TestRestoredRegionErasesNoIncrements(t *testing.T) {
 	for name, c := range map[string]struct {
 		lost, restored           int
-		lostApart, restoredApart version.Timestamp
+		lostApart, restoredApart hlc.Timestamp
 	}{
 		"one term":                      {1, 1, 10, 100},
 		"equal versions":                {3, 3, 10, 10},
@@ -89,7 +89,7 @@ func TestFoldingAnOutdatedTotalIsLogged(t *testing.T) {
 }
 
 func TestRetiredWritersAreFolded(t *testing.T) {
-	for apart, limit := range map[version.Timestamp]int{foldAfter: 300, 10: foldEarlyBytes + 100} {
+	for apart, limit := range map[hlc.Timestamp]int{foldAfter: 300, 10: foldEarlyBytes + 100} {
 		s := terms(State{}, 1, 1, apart)
 		concurrent := replay(t, s, "us", 0, 1000, addN)
 		for writer := range uint64(400) {
@@ -128,7 +128,7 @@ func TestFoldedSumsMerge(t *testing.T) {
 				receive(s, current[1-r])
 			}
 			rules := Rules{Revised: true, Writer: uint64(i + 1), Round: uint64(i + 1), Stable: uint64(i - i%7)}
-			w := write{o, stamp(s.State, o, regions[r], version.Timestamp(i+1)*foldAfter), 1 << i, s.saw, rules, s.Item == nil, clearingTime(s.State)}
+			w := write{o, stamp(s.State, o, regions[r], hlc.Timestamp(i+1)*foldAfter), 1 << i, s.saw, rules, s.Item == nil, clearingTime(s.State)}
 			*s, history = sample{apply(s.State, w), s.saw | w.value}, append(history, w)
 			samples = append(samples, *s)
 		}
@@ -175,7 +175,7 @@ func withSums(count int, regions ...string) State {
 	n.sums = nil
 	for _, region := range regions {
 		for i := range count {
-			v := version.Version{Time: version.Timestamp(i + 1), Region: region}
+			v := hlc.Version{Time: hlc.Timestamp(i + 1), Region: region}
 			n.sums = append(n.sums, sum{writer: uint64(i + 1), round: 1, first: v.Time, last: v, total: item.NumberFromInt(1)})
 		}
 	}

@@ -4,7 +4,7 @@ import (
 	"iter"
 
 	"github.com/roundtabledb/roundtable/storage/codec"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 // A version vector claims all earlier writes of a region, so that of a restored region also claims the writes
@@ -19,17 +19,17 @@ import (
 const maxGaps = 4
 
 // gap is the time between two writes of a region, exclusive.
-type gap struct{ after, before version.Version }
+type gap struct{ after, before hlc.Version }
 
-func (g gap) contains(v version.Version) bool {
+func (g gap) contains(v hlc.Version) bool {
 	return v.Region == g.after.Region && g.after.Time < v.Time && v.Time < g.before.Time
 }
 
 // entries yields the well-formed entries of a vector.
-func entries(saw []byte) iter.Seq[version.Version] {
-	return func(yield func(version.Version) bool) {
+func entries(saw []byte) iter.Seq[hlc.Version] {
+	return func(yield func(hlc.Version) bool) {
 		for r := (codec.Reader{Rest: saw}); len(r.Rest) > 0; {
-			if v := version.Read(&r); r.Failed() || !yield(v) {
+			if v := hlc.Read(&r); r.Failed() || !yield(v) {
 				return
 			}
 		}
@@ -38,15 +38,15 @@ func entries(saw []byte) iter.Seq[version.Version] {
 
 // gapsOf returns a region's gaps in a vector, newest first. It allocates only if there are any.
 func gapsOf(saw []byte, region string) (gaps []gap) {
-	var previous version.Timestamp
+	var previous hlc.Timestamp
 	adjacent := false
 	for r := (codec.Reader{Rest: saw}); len(r.Rest) > 0; {
-		time, matches := version.Timestamp(r.Uint64()), string(r.Bytes()) == region
+		time, matches := hlc.Timestamp(r.Uint64()), string(r.Bytes()) == region
 		if r.Failed() {
 			break // VectorCovers reports malformed vectors
 		}
 		if matches && adjacent && previous < time {
-			gaps = append(gaps, gap{version.Version{Time: previous, Region: region}, version.Version{Time: time, Region: region}})
+			gaps = append(gaps, gap{hlc.Version{Time: previous, Region: region}, hlc.Version{Time: time, Region: region}})
 		}
 		previous, adjacent = time, matches
 	}
@@ -54,7 +54,7 @@ func gapsOf(saw []byte, region string) (gaps []gap) {
 }
 
 // InGap reports whether a write with vector saw is known not to follow version v, although saw may cover it.
-func InGap(saw []byte, v version.Version) bool {
+func InGap(saw []byte, v hlc.Version) bool {
 	for _, g := range gapsOf(saw, v.Region) {
 		if g.contains(v) {
 			return true
@@ -66,19 +66,19 @@ func InGap(saw []byte, v version.Version) bool {
 // Restart describes a region that may have lost writes. The zero value is none.
 type Restart struct {
 	// Since is a time after those writes.
-	Since version.Timestamp
+	Since hlc.Timestamp
 	// Floor is a time before them, up to which the region may have collected its tombstones.
-	Floor version.Timestamp
+	Floor hlc.Timestamp
 }
 
 // NextVectorWithGaps is NextVector for the write v, and keeps the gaps of its region. It adds one if v is the region's first
 // write to the item since a restart.
-func (s *State) NextVectorWithGaps(buf []byte, v version.Version, r Restart) []byte {
+func (s *State) NextVectorWithGaps(buf []byte, v hlc.Version, r Restart) []byte {
 	saw := s.NextVector(buf, v.Region)
 	var gaps []gap
 	if r.Since != 0 {
 		if last := s.lastWriteOf(v.Region); last < r.Since && max(last, r.Floor) < v.Time {
-			gaps = []gap{{version.Version{Time: max(last, r.Floor), Region: v.Region}, v}}
+			gaps = []gap{{hlc.Version{Time: max(last, r.Floor), Region: v.Region}, v}}
 		}
 	}
 	if gaps == nil && s.Version.Region == v.Region {
@@ -100,7 +100,7 @@ func (s *State) NextVectorWithGaps(buf []byte, v version.Version, r Restart) []b
 }
 
 // lastWriteOf returns the time up to which the state's vector covers a region's writes.
-func (s *State) lastWriteOf(region string) (last version.Timestamp) {
+func (s *State) lastWriteOf(region string) (last hlc.Timestamp) {
 	for v := range s.vector {
 		if v.Region == region || v.Region == "" {
 			last = max(last, v.Time)

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/roundtabledb/roundtable/e2e/must"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 var regions = [...]string{"ap", "eu", "us"}
@@ -39,7 +39,7 @@ func (o op) String() string {
 // shows which increments it includes.
 type write struct {
 	op      op
-	version version.Version
+	version hlc.Version
 	value   int64
 	// saw is the sum of the values of the writes that its region had received.
 	saw   int64
@@ -47,11 +47,11 @@ type write struct {
 	// creates says that its region had no item.
 	creates bool
 	// clears is the time at which it deletes the attributes that its region's tombstone held, or 0.
-	clears version.Timestamp
+	clears hlc.Timestamp
 }
 
 // clearingTime returns write.clears for a write to s.
-func clearingTime(s State) version.Timestamp {
+func clearingTime(s State) hlc.Timestamp {
 	if !s.Hidden() {
 		return 0
 	}
@@ -127,11 +127,11 @@ func apply(s State, w write) State {
 }
 
 // stamp returns the version of an op, in a region whose clock shows now.
-func stamp(s State, o op, region string, now version.Timestamp) version.Version {
+func stamp(s State, o op, region string, now hlc.Timestamp) hlc.Version {
 	if o == expire {
-		return version.Version{Time: s.Version.Time + 1, Region: region}
+		return hlc.Version{Time: s.Version.Time + 1, Region: region}
 	}
-	return version.Version{Time: max(now, s.Version.Time+2), Region: region}
+	return hlc.Version{Time: max(now, s.Version.Time+2), Region: region}
 }
 
 func join(a, b State) State {
@@ -146,7 +146,7 @@ func judge(history []write, got State) error {
 	history = slices.Clone(history)
 	for _, w := range history {
 		if w.clears != 0 {
-			history = append(history, write{op: del, version: version.Version{Time: w.clears, Region: w.version.Region}, saw: w.saw, rules: w.rules})
+			history = append(history, write{op: del, version: hlc.Version{Time: w.clears, Region: w.version.Region}, saw: w.saw, rules: w.rules})
 		}
 	}
 	slices.SortFunc(history, func(a, b write) int { return a.version.Compare(b.version) })
@@ -171,9 +171,9 @@ func judge(history []write, got State) error {
 		if want.Len() > 0 || w.op != removeA {
 			s := State{}
 			if want.Len() > 0 {
-				s = State{Version: version.Version{Time: 1, Region: "first"}, Item: item.Encode(want)}
+				s = State{Version: hlc.Version{Time: 1, Region: "first"}, Item: item.Encode(want)}
 			}
-			want = visible(apply(s, write{op: w.op, value: w.value, version: version.Version{Time: 3, Region: "first"}}))
+			want = visible(apply(s, write{op: w.op, value: w.value, version: hlc.Version{Time: 3, Region: "first"}}))
 		}
 	}
 	if deleted {
@@ -189,12 +189,12 @@ func judge(history []write, got State) error {
 }
 
 // replay builds a state from ops that follow each other in one region, from the given time on.
-func replay(t *testing.T, s State, region string, now version.Timestamp, value int64, ops ...op) State {
+func replay(t *testing.T, s State, region string, now hlc.Timestamp, value int64, ops ...op) State {
 	t.Helper()
 	return replayBy(t, Rules{}, s, region, now, value, ops...)
 }
 
-func replayBy(t *testing.T, r Rules, s State, region string, now version.Timestamp, value int64, ops ...op) State {
+func replayBy(t *testing.T, r Rules, s State, region string, now hlc.Timestamp, value int64, ops ...op) State {
 	t.Helper()
 	for _, o := range ops {
 		if !o.possible(s) {

@@ -3,8 +3,8 @@ package crdt
 import (
 	"slices"
 
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // Summary returns what Lacks needs of the state's metadata and item.
@@ -33,7 +33,7 @@ func (s *State) Lacks(other *State, counts func(region string) bool) (bool, erro
 	if err != nil {
 		return false, err
 	}
-	missing := func(v, have version.Version) bool { return v.Newer(have) && counts(v.Region) }
+	missing := func(v, have hlc.Version) bool { return v.Newer(have) && counts(v.Region) }
 	if missing(other.Version, s.Version) || missing(theirs.created, ours.created) && !ours.base.Newer(theirs.created) {
 		return true, nil
 	}
@@ -68,14 +68,14 @@ func (s *State) Lacks(other *State, counts func(region string) bool) (bool, erro
 
 // writtenBefore reports whether any register or sum has a write that is older than v. That includes
 // the expiry of a counter without a base value, which any base value undoes.
-func (m *metadata) writtenBefore(v version.Version) bool {
-	older := func(w version.Version) bool { return !w.IsZero() && v.Newer(w) }
+func (m *metadata) writtenBefore(v hlc.Version) bool {
+	older := func(w hlc.Version) bool { return !w.IsZero() && v.Newer(w) }
 	return older(m.base) || older(m.created) || m.summedBefore(v) ||
 		slices.ContainsFunc(m.attributes, func(a attribute) bool { return older(a.version) || a.version.IsZero() && !a.expiry.IsZero() })
 }
 
 // summedBefore reports whether any sum began before v.
-func (m *metadata) summedBefore(v version.Version) bool {
+func (m *metadata) summedBefore(v hlc.Version) bool {
 	return slices.ContainsFunc(m.attributes, func(a attribute) bool {
 		return slices.ContainsFunc(a.sums, func(s sum) bool { return v.Newer(s.began()) })
 	})
@@ -85,7 +85,7 @@ func (m *metadata) summedBefore(v version.Version) bool {
 type Source struct {
 	Name string
 	// Version is the write that set or removed the attribute. It is zero for a counter that only has increments.
-	Version version.Version
+	Version hlc.Version
 	// Removed says that the item lacks the attribute.
 	Removed bool
 	// Increments are added to Base. There are none unless the attribute is a counter.
@@ -96,7 +96,7 @@ type Source struct {
 // Increments is what one region has added to a counter's base value.
 type Increments struct {
 	// Last is the region's latest increment.
-	Last version.Version
+	Last hlc.Version
 	Sum  item.Number
 }
 

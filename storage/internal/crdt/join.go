@@ -5,9 +5,9 @@ import (
 	"cmp"
 	"errors"
 
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/limits"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // ErrTooLarge means that the joined item or its metadata would exceed a limit.
@@ -24,7 +24,7 @@ type side struct {
 	revised bool
 	// outliving is a write that applies on top of the other side's put or deletion, although it was
 	// made to an earlier item. It is zero if there is none.
-	outliving version.Version
+	outliving hlc.Version
 	// missed are writes of the other side that this one has not seen, whatever its vector says.
 	missed []span
 	// whole says that the state's put or deletion has lost, and nameBytes is the length of loss.Attributes.
@@ -196,7 +196,7 @@ func (s *side) take(name []byte) attribute {
 
 // joinAttribute keeps the newer register. Equal versions can have different values after two regions
 // have compacted their metadata, so the value breaks the tie.
-func joinAttribute(a, b *attribute, since version.Version, memory *arena) attribute {
+func joinAttribute(a, b *attribute, since hlc.Version, memory *arena) attribute {
 	joined := *a
 	if cmp.Or(b.version.Compare(a.version), bytes.Compare(b.value, a.value), b.compareExpiry(a)) > 0 {
 		joined = *b

@@ -10,9 +10,9 @@ import (
 
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/storage/codec"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/limits"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 func TestConcurrentWrites(t *testing.T) {
@@ -59,7 +59,7 @@ func TestConcurrentWrites(t *testing.T) {
 }
 
 // update sets an attribute, or increments it if delta is given.
-func update(s State, region string, now version.Timestamp, c Change, value item.Value) State {
+func update(s State, region string, now hlc.Timestamp, c Change, value item.Value) State {
 	v := stamp(s, setA, region, now)
 	next := State{Version: v, Saw: append([]byte{}, s.NextVector(nil, region)...)}
 	it := visible(s).With("k", num(0)).Without(c.Name)
@@ -73,7 +73,7 @@ func update(s State, region string, now version.Timestamp, c Change, value item.
 
 func number(text string) item.Number { return must.Get(item.ParseNumber(text)) }
 
-func increment(s State, region string, now version.Timestamp, initial, delta string) State {
+func increment(s State, region string, now hlc.Timestamp, initial, delta string) State {
 	c := Change{Name: "n", Kind: Increment, Initial: number(initial), Delta: number(delta)}
 	n := c.Initial
 	if v := visible(s).Get("n"); !v.IsZero() {
@@ -148,7 +148,7 @@ func TestRenewKeepsIncrements(t *testing.T) {
 	const future = 1000
 	start := increment(State{}, "eu", 10, "0", "1")
 	ahead := replay(t, replay(t, start, "eu", future+1, 2, addN, setA), "eu", 0, 4, addN)
-	renewed := State{Version: version.Version{Time: 100, Region: "eu"}, Saw: []byte{}, Item: ahead.Item}
+	renewed := State{Version: hlc.Version{Time: 100, Region: "eu"}, Saw: []byte{}, Item: ahead.Item}
 	renewed.Metadata = must.Get(ahead.Renew(renewed.Version, future))
 	if got := show(join(renewed, replay(t, start, "us", 20, 8, addN, setB))); got != "{ a=2 b=8 k=0 n=15 }" {
 		t.Errorf("got %s", got)

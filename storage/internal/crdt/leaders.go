@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 // A version vector assumes that each write of a region follows all its earlier ones. A region that is
@@ -23,7 +23,7 @@ const (
 // leader is a Rules.Writer that has written the item.
 type leader struct {
 	id   uint64
-	last version.Version
+	last hlc.Version
 }
 
 // compare orders leaders by region, and then from the oldest write to the newest.
@@ -42,7 +42,7 @@ func leadersOf(all []leader, region string) []leader {
 }
 
 // lastWrite returns the time of a leader's last write in a list of its region, or 0.
-func lastWrite(list []leader, id uint64) (last version.Timestamp) {
+func lastWrite(list []leader, id uint64) (last hlc.Timestamp) {
 	for _, l := range list {
 		if l.id == id {
 			last = max(last, l.last.Time)
@@ -52,7 +52,7 @@ func lastWrite(list []leader, id uint64) (last version.Timestamp) {
 }
 
 // joinLeaders returns the newest leaders of each region, as far as they have written after since.
-func joinLeaders(a, b []leader, since version.Version, memory *arena) []leader {
+func joinLeaders(a, b []leader, since hlc.Version, memory *arena) []leader {
 	all := append(append(memory.makeLeaders(len(a)+len(b)), a...), b...)
 	slices.SortFunc(all, func(l, m leader) int { return m.compare(l) })
 	joined, from := all[:0], 0
@@ -75,23 +75,23 @@ func coversLeaders(a, b []leader) bool {
 
 // span is the writes of a region after one time, up to a version.
 type span struct {
-	after version.Timestamp
-	last  version.Version
+	after hlc.Timestamp
+	last  hlc.Version
 }
 
-func (s span) contains(v version.Version) bool {
+func (s span) contains(v hlc.Version) bool {
 	return v.Region == s.last.Region && s.after < v.Time && v.Time <= s.last.Time
 }
 
 // missingSpans returns the writes of one list of a region's leaders that another lacks. since is the
 // other's. If that list may have dropped even the newest of these leaders, their writes count as missing.
-func missingSpans(own, other []leader, since version.Version) (missing []span) {
+func missingSpans(own, other []leader, since hlc.Version) (missing []span) {
 	if len(own) == 0 {
 		return nil
 	}
 	newest := own[len(own)-1]
 	dropsOld := len(other) == maxLeaders && lastWrite(other, newest.id) >= newest.last.Time
-	var previous version.Timestamp
+	var previous hlc.Timestamp
 	for _, l := range own {
 		seen := lastWrite(other, l.id)
 		if seen < l.last.Time && l.last.Newer(since) && !(dropsOld && l.compare(other[0]) < 0) {
@@ -135,6 +135,6 @@ func (m *metadata) baseIsPut() bool {
 }
 
 // sawWrite is State.sawWrite for a write of the other side, and is also right after a disk rollback.
-func (s *side) sawWrite(v version.Version) bool {
+func (s *side) sawWrite(v hlc.Version) bool {
 	return s.State.sawWrite(v) && !slices.ContainsFunc(s.missed, func(m span) bool { return m.contains(v) })
 }

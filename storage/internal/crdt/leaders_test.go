@@ -7,7 +7,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/roundtabledb/roundtable/e2e/must"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 // b is computed from its previous value, as by ADD on a number that is not a counter.
@@ -18,7 +18,7 @@ func TestUpdateOfARestoredRegionLogsWhatItReplaces(t *testing.T) {
 		lostWriter uint64
 		lostOp     op
 		leaders    uint64
-		now        version.Timestamp
+		now        hlc.Timestamp
 	}{
 		"the same term":         {1, setB, 1, 900},
 		"a later term":          {2, setB, 1, 900},

@@ -4,15 +4,15 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/limits"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // Loss is the part of one state that has lost against concurrent writes of the other.
 type Loss struct {
 	// Lost is the newest of the losing writes, and Won the one that replaced it.
-	Lost, Won version.Version
+	Lost, Won hlc.Version
 	// Attributes lists what was lost. It is nil if the whole item was.
 	Attributes []string
 	// Item is the losing state's item.
@@ -33,7 +33,7 @@ const (
 )
 
 // unseenBy returns the newest write of s that the other side had not seen, or zero.
-func (s *side) unseenBy(other *side) (newest version.Version) {
+func (s *side) unseenBy(other *side) (newest hlc.Version) {
 	for v := range s.Writes() {
 		if !other.sawWrite(v) {
 			newest = newer(newest, v)
@@ -47,21 +47,21 @@ func (s *side) unseenBy(other *side) (newest version.Version) {
 
 // outlives returns the value of s.outliving. Mere removals and expiries need nothing of the earlier
 // item, and do not write the key.
-func (s *side) outlives(other *side) version.Version {
+func (s *side) outlives(other *side) hlc.Version {
 	if !s.revised || !other.base.Newer(s.base) || s.created.IsZero() {
-		return version.Version{}
+		return hlc.Version{}
 	}
 	updated := slices.ContainsFunc(s.attributes, func(a attribute) bool { return a.key && a.version.Newer(other.base) })
 	if v := s.unseenBy(other); updated && v.Newer(other.base) {
 		return v
 	}
-	return version.Version{}
+	return hlc.Version{}
 }
 
 // noteLoss records the writes in one of s's registers that the joined one lacks, unless the other
 // side had seen them.
 func (s *side) noteLoss(own, theirs, joined *attribute, other *side) {
-	lost, equal := version.Version{}, bytes.Equal(own.value, joined.value)
+	lost, equal := hlc.Version{}, bytes.Equal(own.value, joined.value)
 	if own.version != joined.version && !own.key && !joined.key && !other.sawWrite(own.version) {
 		switch fromBase := own.version == s.base; {
 		case fromBase && joined.version == other.base && (own.value != nil || s.Item == nil && s.hidden == nil && joined.value != nil):
@@ -119,8 +119,8 @@ func (s *side) losesToCompaction(own, joined *attribute, other *side) bool {
 }
 
 // lostIncrement returns the newest write of s's counter that the joined one may lack, or zero.
-func (s *side) lostIncrement(own, theirs, joined *attribute, other *side) (lost version.Version) {
-	var newest version.Version
+func (s *side) lostIncrement(own, theirs, joined *attribute, other *side) (lost hlc.Version) {
+	var newest hlc.Version
 	for i := range own.sums {
 		if sum := &own.sums[i]; own.counts(sum) {
 			if newest = newer(newest, sum.last); joined.loses(sum, theirs, other) {
@@ -143,13 +143,13 @@ func (s *side) lostIncrement(own, theirs, joined *attribute, other *side) (lost 
 }
 
 // lostDefault returns the write whose default for a missing counter has yielded to an earlier, different one.
-func (a *attribute) lostDefault(joined *attribute, other *side) version.Version {
+func (a *attribute) lostDefault(joined *attribute, other *side) hlc.Version {
 	if a.value != nil || joined.value != nil {
-		return version.Version{}
+		return hlc.Version{}
 	}
 	own, kept := a.earliest(), joined.earliest()
 	if own == nil || kept == nil || own.initial.IsZero() || own.initial == kept.initial || other.sawWrite(own.began()) {
-		return version.Version{}
+		return hlc.Version{}
 	}
 	return own.last
 }

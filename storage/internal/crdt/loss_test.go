@@ -10,8 +10,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/roundtabledb/roundtable/e2e/must"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // lostValues returns the values of an attribute that the join of a and b logs.
@@ -42,7 +42,7 @@ func TestRestoresLoseNoIncrementSilently(t *testing.T) {
 		var us sample
 		var samples []sample
 		var logged int64
-		disks, now := []disk{eu}, version.Timestamp(0)
+		disks, now := []disk{eu}, hlc.Timestamp(0)
 		ship := func() {
 			joined, losses, err := Join(&us.State, &eu.State, Losses12)
 			for _, l := range losses {
@@ -144,7 +144,7 @@ func TestCompactionLosesNothingSilently(t *testing.T) {
 		}
 		return s
 	}
-	set := func(s State, region string, now version.Timestamp, name string, value item.Value) State {
+	set := func(s State, region string, now hlc.Timestamp, name string, value item.Value) State {
 		return update(s, region, now, Change{Name: name}, value)
 	}
 	start := set(set(State{}, "ap", 1, "a", num(9)), "ap", 3, "b", num(9))

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 // The model explores every interleaving of a few writes to one key in three regions with their
@@ -94,9 +94,9 @@ func (w *world) markUnsent(from int) {
 	}
 }
 
-func (x *explorer) write(w world, r int, o op, now version.Timestamp) world {
+func (x *explorer) write(w world, r int, o op, now hlc.Timestamp) world {
 	s, history := x.states[w.state[r]], x.histories[w.history]
-	next := write{o, stamp(s, o, regions[r], max(now, version.Timestamp(w.floor[r])+1)), 1 << len(history), int64(w.saw[r]),
+	next := write{o, stamp(s, o, regions[r], max(now, hlc.Timestamp(w.floor[r])+1)), 1 << len(history), int64(w.saw[r]),
 		Rules{Revised: r < x.revised, ExpiredValues: x.expiredValues, Writer: uint64(1 + len(history)/2)}, s.Item == nil, clearingTime(s)}
 	id, ok := x.longer[extension{w.history, next}]
 	if !ok {
@@ -142,7 +142,7 @@ func (x *explorer) beginRound(w world) (world, bool) {
 func (x *explorer) collect(w world, r int) world {
 	s := x.states[w.state[r]]
 	if w.age[r] = 0; s.Hidden() && !x.collectsExpired {
-		w.state[r] = x.intern(State{Version: version.Version{Time: s.Version.Time + 1, Region: regions[r]}, Saw: s.NextVector(nil, regions[r])})
+		w.state[r] = x.intern(State{Version: hlc.Version{Time: s.Version.Time + 1, Region: regions[r]}, Saw: s.NextVector(nil, regions[r])})
 		w.all = x.join(w.all, w.state[r])
 		w.markUnsent(r)
 		return w
@@ -172,7 +172,7 @@ func (x *explorer) successors(w world, visit func(world)) {
 	for r := range w.members() {
 		for _, o := range x.ops {
 			if written < len(x.first)+x.steps && o.possible(x.states[w.state[r]]) {
-				visit(x.write(w, r, o, version.Timestamp(10*(written+1))))
+				visit(x.write(w, r, o, hlc.Timestamp(10*(written+1))))
 				if x.slowClocks {
 					visit(x.write(w, r, o, 0))
 				}
@@ -216,7 +216,7 @@ func explore(s scenario) (worlds int, err error) {
 	x.intern(State{})
 	var start world
 	for i, o := range s.first {
-		start = x.deliver(x.deliver(x.write(start, 0, o, version.Timestamp(10*(i+1))), 0, 1), 0, 2)
+		start = x.deliver(x.deliver(x.write(start, 0, o, hlc.Timestamp(10*(i+1))), 0, 1), 0, 2)
 	}
 	seen := map[world]struct{}{start: {}}
 	for queue := []world{start}; len(queue) > 0; queue = queue[1:] {

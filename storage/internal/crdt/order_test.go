@@ -11,8 +11,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/storage/expr"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // These tests run real expressions, and search all orders of the accepted requests for one that gives
@@ -40,7 +40,7 @@ type request struct {
 	keeps string
 	// follows has a bit for each request that its region had received.
 	follows uint
-	version version.Version
+	version hlc.Version
 }
 
 var keyOnly = item.Item{}.With("k", num(0))
@@ -94,7 +94,7 @@ type trial struct {
 	accepted []request
 	losses   []Loss
 	// created and deleted are the newest requests that made an item, or deleted one.
-	created, deleted version.Version
+	created, deleted hlc.Version
 	steps            []string
 	// off says that the next request finds merging turned off, and compacts that its metadata is too long.
 	off, compacts bool
@@ -102,7 +102,7 @@ type trial struct {
 	replaced bool
 }
 
-func (x *trial) request(region int, text string, now version.Timestamp) {
+func (x *trial) request(region int, text string, now hlc.Timestamp) {
 	s, before := x.states[region], visible(x.states[region])
 	r := parseRequest(text, 1<<len(x.accepted), before)
 	after, accepted := r.run(before)
@@ -263,7 +263,7 @@ func runTrial(revised bool, mode trialMode, draw func(n int) int) *trial {
 		x.rules.Writer += uint64(draw(2))
 		x.off, x.compacts = mode == sometimesOff && draw(3) == 0, mode == sometimesCompacts && draw(2) == 0
 		x.replaced = x.replaced || x.off || x.compacts
-		x.request(draw(3), requests[draw(len(requests))], version.Timestamp(20+10*i+draw(25)))
+		x.request(draw(3), requests[draw(len(requests))], hlc.Timestamp(20+10*i+draw(25)))
 		if draw(3) == 2 {
 			x.deliver(draw(3), draw(3))
 		}

@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/roundtabledb/roundtable/e2e/must"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 // sample is a state that some region has held, with the values of the writes in it.
@@ -31,7 +31,7 @@ func randomRun(t *rapid.T, ops []op, compacts, mixed bool) (samples []sample, hi
 			other := samples[len(samples)-1-rapid.IntRange(0, len(samples)-1).Draw(t, "age")]
 			*s = sample{join(s.State, other.State), s.saw | other.saw}
 		} else if o := rapid.SampledFrom(ops).Draw(t, "op"); o.possible(s.State) {
-			now := version.Timestamp(4*len(samples) + rapid.IntRange(0, 30).Draw(t, "skew"))
+			now := hlc.Timestamp(4*len(samples) + rapid.IntRange(0, 30).Draw(t, "skew"))
 			rules.Writer += rapid.Uint64Range(0, 1).Draw(t, "elections")
 			if mixed {
 				rules.Revised = rapid.IntRange(0, 3).Draw(t, "rules") < 3
@@ -147,7 +147,7 @@ func FuzzJoin(f *testing.F) {
 		f.Add([]byte(s.Item), s.Metadata)
 	}
 	f.Fuzz(func(t *testing.T, it, metadata []byte) {
-		other := State{Version: version.Version{Time: 100, Region: "us"}, Saw: []byte{}}
+		other := State{Version: hlc.Version{Time: 100, Region: "us"}, Saw: []byte{}}
 		if len(it) > 0 {
 			other.Item = it
 		}

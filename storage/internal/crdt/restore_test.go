@@ -7,7 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 // backUp copies ap's disk. The result restores it, once eu has received ap's writes.
@@ -21,7 +21,7 @@ func (x *trial) backUp() (restore func()) {
 }
 
 func TestRestoredRegionGivesSomeOrderOrTheLossIsLogged(t *testing.T) {
-	timeOf := func(step int) version.Timestamp { return version.Timestamp(20 + 20*step) }
+	timeOf := func(step int) hlc.Timestamp { return hlc.Timestamp(20 + 20*step) }
 	rapid.Check(t, func(t *rapid.T) {
 		random := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), rapid.Uint64().Draw(t, "stream")))
 		for range 20 {

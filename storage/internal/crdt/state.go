@@ -9,14 +9,14 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // State is what a region stores under a key. The zero State has never been written.
 type State struct {
 	// Version is the newest write that the state includes. Saw has the newest of each other region.
-	Version version.Version
+	Version hlc.Version
 	Saw     []byte
 	// Item is nil if the item is deleted or has expired.
 	Item item.Encoded
@@ -27,18 +27,18 @@ type State struct {
 // metadata is the decoded form of State.Metadata.
 type metadata struct {
 	// newest is the state's version. It is not encoded.
-	newest version.Version
+	newest hlc.Version
 	// created is the newest write that has made a whole item: a put, or an update of a missing item.
 	// It is zero if a deletion is newer. Without Rules.Revised, every write with metadata counts as one.
-	created version.Version
+	created hlc.Version
 	// base is the version of every attribute that is not listed, present or not.
-	base version.Version
+	base hlc.Version
 	// compacted says that base is not a put or deletion, but stands for older writes of any region.
 	// It is recorded only with Rules.Revised.
 	compacted bool
 	// since is the newest write that replaced the item without recording the sums that it saw. A sum
 	// that began earlier may be part of that write's item already, so it is void.
-	since      version.Version
+	since      hlc.Version
 	attributes []attribute // in order of name
 	// leaders have written the item after since, in the order of leader.compare. They require Rules.Revised.
 	leaders []leader
@@ -52,7 +52,7 @@ type metadata struct {
 // attribute is the register of one top-level attribute.
 type attribute struct {
 	name    []byte
-	version version.Version
+	version hlc.Version
 	// value is nil for an absent attribute. It is stored only if summed is set; otherwise the item has it.
 	value item.Raw
 	// summed says that the item shows value plus the sums.
@@ -62,7 +62,7 @@ type attribute struct {
 	// modified says that the value was computed from the attribute's previous one.
 	modified bool
 	// expiry is the TTL deletion that this value has caused, or zero.
-	expiry version.Version
+	expiry hlc.Version
 	// expiredValue is the number that the item showed at that deletion. It is 0 without Rules.ExpiredValues.
 	expiredValue item.Number
 	sums         []sum // in order of region and writer
@@ -97,9 +97,9 @@ func (s *State) Content() item.Encoded {
 
 // OldestWrite returns the time of the oldest write that the state consists of, or 0 if it has none. replaces says
 // that a join with the state keeps nothing older, as after a put or deletion.
-func (s *State) OldestWrite() (oldest version.Timestamp, replaces bool, err error) {
+func (s *State) OldestWrite() (oldest hlc.Timestamp, replaces bool, err error) {
 	m, err := s.decode(nil)
-	note := func(t version.Timestamp) {
+	note := func(t hlc.Timestamp) {
 		if t != 0 && (oldest == 0 || t < oldest) {
 			oldest = t
 		}

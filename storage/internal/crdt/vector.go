@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/roundtabledb/roundtable/storage/codec"
-	"github.com/roundtabledb/roundtable/storage/version"
+	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 // A version vector is a sequence of encoded versions: the newest preceding write of each region but
@@ -14,10 +14,10 @@ import (
 // early release has no vector, and counts as having seen every earlier write.
 
 // VectorCovers reports whether a write with vector saw followed version v or a successor of v.
-func VectorCovers(saw []byte, v version.Version) (seen bool, err error) {
+func VectorCovers(saw []byte, v hlc.Version) (seen bool, err error) {
 	r := codec.Reader{Rest: saw}
 	for len(r.Rest) > 0 {
-		time, region := version.Timestamp(r.Uint64()), r.Bytes()
+		time, region := hlc.Timestamp(r.Uint64()), r.Bytes()
 		seen = seen || v.Time <= time && (v.Region == string(region) || len(region) == 0)
 	}
 	return seen, r.Err("version vector")
@@ -29,13 +29,13 @@ func (s *State) NextVector(buf []byte, region string) []byte {
 	case s.Version.IsZero():
 		return []byte{}
 	case s.Saw == nil:
-		return version.Version{Time: s.Version.Time}.Append(buf)
+		return hlc.Version{Time: s.Version.Time}.Append(buf)
 	case s.Version.Region == region:
 		return s.Saw
 	}
 	buf = s.Version.Append(buf)
 	for rest := s.Saw; len(rest) > 0; {
-		v, next, err := version.Decode(rest)
+		v, next, err := hlc.Decode(rest)
 		if err != nil {
 			break // VectorCovers reports malformed vectors
 		}
@@ -48,23 +48,23 @@ func (s *State) NextVector(buf []byte, region string) []byte {
 }
 
 // vector yields the state's version and the entries of its vector.
-func (s *State) vector(yield func(version.Version) bool) {
+func (s *State) vector(yield func(hlc.Version) bool) {
 	if s.Version.IsZero() || !yield(s.Version) {
 		return
 	}
 	if s.Saw == nil {
-		yield(version.Version{Time: s.Version.Time})
+		yield(hlc.Version{Time: s.Version.Time})
 	}
 	for r := (codec.Reader{Rest: s.Saw}); len(r.Rest) > 0; {
-		if v := version.Read(&r); r.Failed() || !yield(v) {
+		if v := hlc.Read(&r); r.Failed() || !yield(v) {
 			return
 		}
 	}
 }
 
 // Writes yields the newest write of each region that may have contributed to the state.
-func (s *State) Writes() iter.Seq[version.Version] {
-	return func(yield func(version.Version) bool) {
+func (s *State) Writes() iter.Seq[hlc.Version] {
+	return func(yield func(hlc.Version) bool) {
 		for v := range s.vector {
 			if v.Region != "" && !yield(v) || s.Metadata == nil {
 				return
@@ -74,7 +74,7 @@ func (s *State) Writes() iter.Seq[version.Version] {
 }
 
 // WritesMissingIn returns those of Writes that another state does not include.
-func (s *State) WritesMissingIn(other *State) (missing []version.Version) {
+func (s *State) WritesMissingIn(other *State) (missing []hlc.Version) {
 	for v := range s.Writes() {
 		if !other.Includes(v) {
 			missing = append(missing, v)
@@ -84,7 +84,7 @@ func (s *State) WritesMissingIn(other *State) (missing []version.Version) {
 }
 
 // sawWrite reports whether the state has met a write, or a later one of the same region.
-func (s *State) sawWrite(v version.Version) bool {
+func (s *State) sawWrite(v hlc.Version) bool {
 	switch {
 	case v.IsZero():
 		return true
@@ -96,7 +96,7 @@ func (s *State) sawWrite(v version.Version) bool {
 }
 
 // Includes reports whether the state has merged a write, or has replaced everything since.
-func (s *State) Includes(v version.Version) bool {
+func (s *State) Includes(v hlc.Version) bool {
 	if s.Metadata == nil {
 		return !v.Newer(s.Version)
 	}
@@ -110,13 +110,13 @@ func (s *State) Includes(v version.Version) bool {
 
 // joinVectors returns the vector of the joined state, whose version is of the given region.
 func joinVectors(a, b *State, region string) []byte {
-	all := make([]version.Version, 0, 8)
+	all := make([]hlc.Version, 0, 8)
 	for _, s := range [...]*State{a, b} {
 		for v := range s.vector {
 			all = append(all, v)
 		}
 	}
-	slices.SortFunc(all, func(v, w version.Version) int {
+	slices.SortFunc(all, func(v, w hlc.Version) int {
 		if v.Region == w.Region {
 			return w.Compare(v)
 		}

@@ -3,9 +3,9 @@ package crdt
 import (
 	"slices"
 
+	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/limits"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // The functions of this file return the metadata of a local write with the version v. That must be
@@ -42,7 +42,7 @@ func (r Rules) writerOf(c *Change) uint64 {
 }
 
 // advance returns the metadata of s as the start of a write, which may create the item.
-func (s *State) advance(v version.Version, r Rules, creates bool, memory *arena) (metadata, error) {
+func (s *State) advance(v hlc.Version, r Rules, creates bool, memory *arena) (metadata, error) {
 	m, err := s.decode(memory)
 	if m.newest = v; creates || !r.Revised {
 		m.created = v
@@ -54,7 +54,7 @@ func (s *State) advance(v version.Version, r Rules, creates bool, memory *arena)
 }
 
 // Update returns the metadata after an update that has turned the old item into next.
-func (s *State) Update(v version.Version, r Rules, changes []Change, next item.Encoded) ([]byte, error) {
+func (s *State) Update(v hlc.Version, r Rules, changes []Change, next item.Encoded) ([]byte, error) {
 	memory := newArena()
 	defer memory.release()
 	m, err := s.advance(v, r, s.Item == nil, memory)
@@ -62,7 +62,7 @@ func (s *State) Update(v version.Version, r Rules, changes []Change, next item.E
 		return nil, err
 	}
 	if m.hidden != nil {
-		m.replace(version.Version{Time: s.Version.Time.Next(), Region: v.Region})
+		m.replace(hlc.Version{Time: s.Version.Time.Next(), Region: v.Region})
 	}
 	for i := range changes {
 		c := &changes[i]
@@ -90,7 +90,7 @@ func (s *State) Update(v version.Version, r Rules, changes []Change, next item.E
 
 // Admits reports whether an update leaves room for the sums, which it could otherwise only drop.
 // Update does not insist on that, because a prepared transaction must commit.
-func (s *State) Admits(v version.Version, r Rules, changes []Change, next item.Encoded) (bool, error) {
+func (s *State) Admits(v hlc.Version, r Rules, changes []Change, next item.Encoded) (bool, error) {
 	b, err := s.Update(v, r, changes, next)
 	if b == nil {
 		return false, err
@@ -118,8 +118,8 @@ func valueOf(it item.Encoded, name string) (v item.Value) {
 
 // compact raises the base over the older half of the listed attributes, except counters and those
 // written at v. A concurrent write from before the new base then loses. It reports false if there are none.
-func (m *metadata) compact(v version.Version, r Rules) bool {
-	var versions []version.Version
+func (m *metadata) compact(v hlc.Version, r Rules) bool {
+	var versions []hlc.Version
 	for _, a := range m.attributes {
 		if len(a.sums) == 0 && a.version != v {
 			versions = append(versions, a.version)
@@ -128,7 +128,7 @@ func (m *metadata) compact(v version.Version, r Rules) bool {
 	if len(versions) == 0 {
 		return false
 	}
-	slices.SortFunc(versions, version.Version.Compare)
+	slices.SortFunc(versions, hlc.Version.Compare)
 	m.base = newer(m.base, versions[len(versions)/2])
 	m.created, m.compacted = newer(m.created, m.base), m.compacted || r.Revised
 	m.attributes = slices.DeleteFunc(m.attributes, func(a attribute) bool { return len(a.sums) == 0 && !a.version.Newer(m.base) })
@@ -137,7 +137,7 @@ func (m *metadata) compact(v version.Version, r Rules) bool {
 
 // Replace returns the metadata after a put of next, or a deletion if that is nil, with which later
 // increments of other regions still count. It is nil if that would be too long.
-func (s *State) Replace(v version.Version, r Rules, next item.Encoded) ([]byte, error) {
+func (s *State) Replace(v hlc.Version, r Rules, next item.Encoded) ([]byte, error) {
 	m, err := s.advance(v, r, next != nil, nil)
 	if err != nil {
 		return nil, err
@@ -146,7 +146,7 @@ func (s *State) Replace(v version.Version, r Rules, next item.Encoded) ([]byte, 
 	return m.encodeWritten(r, next), nil
 }
 
-func (m *metadata) replace(v version.Version) {
+func (m *metadata) replace(v hlc.Version) {
 	m.base, m.compacted, m.hidden = v, false, nil
 	m.forgetDeletedCreation()
 	m.attributes = slices.DeleteFunc(m.attributes, func(a attribute) bool { return len(a.sums) == 0 })
@@ -158,12 +158,12 @@ func (m *metadata) replace(v version.Version) {
 // forgetDeletedCreation clears created if the base is newer, which is then a deletion.
 func (m *metadata) forgetDeletedCreation() {
 	if m.base.Newer(m.created) {
-		m.created = version.Version{}
+		m.created = hlc.Version{}
 	}
 }
 
 // Expire returns the metadata after TTL has deleted the item because of the named attribute.
-func (s *State) Expire(v version.Version, r Rules, name string) ([]byte, error) {
+func (s *State) Expire(v hlc.Version, r Rules, name string) ([]byte, error) {
 	m, err := s.advance(v, r, false, nil)
 	if err != nil {
 		return nil, err
@@ -181,13 +181,13 @@ func (s *State) Expire(v version.Version, r Rules, name string) ([]byte, error) 
 
 // Renew returns the metadata once the writes of v's region after a time have been moved back to v.
 // It is nil if the state has such a write of another region, whose order against these is then lost.
-func (s *State) Renew(v version.Version, after version.Timestamp) ([]byte, error) {
+func (s *State) Renew(v hlc.Version, after hlc.Timestamp) ([]byte, error) {
 	m, err := s.decode(nil)
 	if err != nil || m.since.Time > after {
 		return nil, err
 	}
 	foreign := false
-	move := func(w *version.Version, to version.Timestamp) {
+	move := func(w *hlc.Version, to hlc.Timestamp) {
 		if w.Time > after {
 			w.Time, foreign = to, foreign || w.Region != v.Region
 		}
@@ -227,7 +227,7 @@ func (s *State) Renew(v version.Version, after version.Timestamp) ([]byte, error
 	return b, nil
 }
 
-func newer(v, w version.Version) version.Version {
+func newer(v, w hlc.Version) hlc.Version {
 	if w.Newer(v) {
 		return w
 	}

@@ -3,8 +3,8 @@ package main
 import (
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/raft/group"
 	"github.com/roundtabledb/roundtable/e2e/iofault/internal/plan"
 )
 

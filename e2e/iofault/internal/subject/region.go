@@ -14,11 +14,11 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/checkresult"
-	"github.com/roundtabledb/roundtable/cluster/group"
-	"github.com/roundtabledb/roundtable/cluster/integrity"
-	"github.com/roundtabledb/roundtable/cluster/member/memnet"
+	"github.com/roundtabledb/roundtable/cluster/membership/finding"
+	"github.com/roundtabledb/roundtable/cluster/membership/gossip/memnet"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/raft/group"
+	"github.com/roundtabledb/roundtable/cluster/repair/integrity"
 	"github.com/roundtabledb/roundtable/e2e/iofault/internal/plan"
 	"github.com/roundtabledb/roundtable/e2e/sim/simnet"
 	"github.com/roundtabledb/roundtable/storage/seal"
@@ -213,7 +213,7 @@ func (r *region) checkFindings() error {
 			if !requested && !strings.Contains(f.Detail, "input/output error") {
 				fail("the fault has caused a finding: %+v", f)
 			}
-			if f.State != checkresult.Repaired {
+			if f.State != finding.Repaired {
 				return fmt.Errorf("a finding is open: %+v", f)
 			}
 		}

@@ -1,0 +1,103 @@
+package rebalance
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/membership/clustertest"
+	"github.com/roundtabledb/roundtable/cluster/membership/status"
+)
+
+const gibibyte = 1 << 30
+
+// drainInProgress drains node a of groups 1 and 10, which have 1 GiB each. Node d has room for one of
+// them. It returns the peers before the drain, with group 1 on its way to d.
+func drainInProgress(t *testing.T, c *catalog.Catalog) (*fakeCluster, []cluster.PeerID) {
+	peers := c.State().Groups[cluster.CatalogGroup].Peers
+	clustertest.Update(t, c, func(x *catalog.Txn) {
+		x.PutNode(&catalog.Node{ID: "d", Zone: "a", Store: "disk-d"})
+		x.PutPartition(&catalog.Partition{Group: 10, Peers: peers, NextReplica: 4})
+		x.PutDeparture(&catalog.Departure{Node: "a", Store: "disk-a", Why: catalog.Drained})
+	})
+	f := &fakeCluster{survey: status.Survey{
+		Settled: map[cluster.GroupID]bool{1: true, 10: true},
+		Holders: map[cluster.GroupID][]cluster.NodeID{1: {"a", "b"}, 10: {"a", "b"}},
+		Bytes:   map[cluster.GroupID]int64{1: gibibyte, 10: gibibyte},
+		Disks:   map[cluster.NodeID]status.Disk{"d": diskWith(3*gibibyte, "roomy")},
+	}}
+	clustertest.Must(t, newRebalancer(c, f).Rebalance(t.Context(), c.State()))
+	moving := c.State().Groups[1].Peers[0]
+	if moving.Node != "d" {
+		t.Fatalf("the drain has not begun: %v", c.State().Groups[1].Peers)
+	}
+	delete(f.survey.Settled, 1)
+	f.survey.Changing = map[cluster.GroupID]bool{1: true}
+	f.survey.Members = map[cluster.GroupID][]cluster.PeerID{1: append(slices.Clone(peers), moving)}
+	return f, peers
+}
+
+func diskWith(usable uint64, room string) status.Disk {
+	return status.Disk{FreeBytes: usable + 10*gibibyte, UsableBytes: &usable, TotalBytes: 100 * gibibyte, Room: room}
+}
+
+func TestNewLeaderReservesSpaceForMovesInProgress(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
+		f, peers := drainInProgress(t, c)
+		rb := newRebalancer(c, f)
+		clustertest.Must(t, rb.Rebalance(t.Context(), c.State()))
+		if got := c.State().Groups[10].Peers; !slices.Equal(got, peers) {
+			t.Errorf("the second group is on %v, want %v", got, peers)
+		}
+		if w := rb.Waits(); len(w) != 1 || w[0].Node != "a" || w[0].Group != 10 || !strings.Contains(w[0].Reason, "2049 MiB") {
+			t.Errorf("waits = %+v", w)
+		}
+	})
+}
+
+func TestMoveToADiskWithoutRoomIsUndone(t *testing.T) {
+	for name, test := range map[string]struct {
+		disk  status.Disk
+		after time.Duration
+	}{
+		"nearly full":           {diskWith(0, "tight"), 0},
+		"smaller than the peer": {diskWith(gibibyte/2, "low"), stallTimeout},
+	} {
+		t.Run(name, func(t *testing.T) {
+			clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
+				f, peers := drainInProgress(t, c)
+				f.survey.Disks["d"] = test.disk
+				rb, start := newRebalancer(c, f), time.Now()
+				for ; time.Since(start) <= stallTimeout; time.Sleep(time.Minute) {
+					clustertest.Must(t, rb.Rebalance(t.Context(), c.State()))
+					if slices.Equal(c.State().Groups[1].Peers, peers) {
+						break
+					}
+				}
+				if got := time.Since(start); got != test.after {
+					t.Errorf("peers = %v after %v, want %v after %v", c.State().Groups[1].Peers, got, peers, test.after)
+				}
+			})
+		})
+	}
+}
+
+func TestSlowMoveIsReported(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
+		f, _ := drainInProgress(t, c)
+		rb := newRebalancer(c, f)
+		for _, want := range []bool{false, false, true} {
+			clustertest.Must(t, rb.Rebalance(t.Context(), c.State()))
+			got := slices.ContainsFunc(rb.Waits(), func(w status.MoveWait) bool {
+				return w.Node == "a" && w.Group == 1 && strings.Contains(w.Reason, "node d has not caught up")
+			})
+			if got != want {
+				t.Errorf("waits = %+v, want the slow move: %v", rb.Waits(), want)
+			}
+			time.Sleep(slowMoveAfter / 2)
+		}
+	})
+}

@@ -1,0 +1,2 @@
+// Package split divides a partition into two while it serves requests. See docs/design/splits.md.
+package split

@@ -1,0 +1,117 @@
+package host
+
+import (
+	"sync"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/keyspace"
+)
+
+const (
+	// smallSnapshot is the size up to which a snapshot may use a nearly full disk. The catalog must
+	// keep working there.
+	smallSnapshot = 16 << 20
+	// noSpacePause is how long a group's snapshots are refused after one ran out of space midway.
+	// Its size was underestimated, so the next one would fill the disk again.
+	noSpacePause = time.Minute
+	// partialLifetime is how long an interrupted snapshot is kept. Its sender gives up sooner.
+	partialLifetime = 10 * time.Minute
+)
+
+// checkSpace returns an error if the rest of a snapshot would leave the disk nearly full.
+func (r *snapshotReceiver) checkSpace(o offer, installer *keyspace.Installer) error {
+	size := max(o.size(installer.Meta()), installer.Received())
+	rest, limit := size-installer.Received(), engine.Tight
+	if size <= smallSnapshot {
+		rest, limit = 0, engine.Full
+	}
+	space, room, err := r.engine.SpaceAfter(rest)
+	if err == nil && room >= limit {
+		err = storage.Errorf(storage.Unavailable,
+			"not enough disk space: %d MiB are free, and about %d MiB more would leave the disk nearly full", space.Free>>20, rest>>20)
+	}
+	return err
+}
+
+// partials discards interrupted snapshots that are not resumed in time, or whose space is needed.
+// It is idle while there are none.
+type partials struct {
+	host       *Host
+	woken      chan struct{}
+	stop, done chan struct{}
+
+	mu sync.Mutex
+	// attempted is when each group's sender was last seen.
+	attempted map[uint64]time.Time
+}
+
+func newPartials(h *Host) *partials {
+	p := &partials{
+		host: h, attempted: make(map[uint64]time.Time),
+		woken: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{}),
+	}
+	for _, group := range h.registry.Suspended() {
+		p.attempted[group] = time.Now()
+	}
+	go p.run()
+	return p
+}
+
+func (p *partials) close() {
+	close(p.stop)
+	<-p.done
+}
+
+// suspend keeps what has arrived for the sender's next attempt, if the installer is resumable.
+func (p *partials) suspend(group cluster.GroupID, installer *keyspace.Installer) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	installer.Suspend()
+	p.attempted[uint64(group)] = time.Now()
+	loop.Signal(p.woken)
+}
+
+func (p *partials) run() {
+	defer close(p.done)
+	for {
+		var again <-chan time.Time
+		if p.expire() {
+			again = time.After(diskCheckInterval)
+		}
+		select {
+		case <-p.woken:
+		case <-again:
+		case <-p.stop:
+			return
+		}
+	}
+}
+
+// expire discards what is due, and reports whether anything is left to watch.
+func (p *partials) expire() bool {
+	h := p.host
+	_, room := h.Space()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for group, at := range p.attempted {
+		reason := "its sender has not resumed it"
+		if room >= engine.Tight {
+			reason = "the disk is nearly full"
+		} else if time.Since(at) < partialLifetime {
+			continue
+		}
+		delete(p.attempted, group)
+		if h.registry.Discard(group) {
+			h.opts.Logger.Warn("discarded an incomplete snapshot", "group", group, "reason", reason)
+			h.sweeps.wake()
+		}
+	}
+	return len(p.attempted) > 0
+}
+
+// IncomingSnapshotBytes returns how much the unfinished snapshots have stored on this node.
+func (h *Host) IncomingSnapshotBytes() int64 { return h.registry.IncomingBytes() }

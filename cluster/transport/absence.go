@@ -1,0 +1,92 @@
+// Package transport logs unreachable peers: once when a peer becomes unreachable, periodically while it stays so, and
+// once when it is reachable again. Connections are retried many times a second, several at once, so logging each
+// attempt would only repeat the same error.
+package transport
+
+import (
+	"log/slog"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+)
+
+// sayAgain is the interval between warnings about a peer that stays unreachable.
+const sayAgain = time.Minute
+
+// OutageLog tracks the reachability of one kind of peer. It is safe for concurrent use.
+type OutageLog struct {
+	logger *slog.Logger
+	kind   string // "node", "region"
+	key    string // log key for the name; "node" and "region" identify the local node
+
+	mu   sync.Mutex
+	away map[string]*absence
+}
+
+// absence is the state of one unreachable peer.
+type absence struct {
+	since, said time.Time
+	attempts    int
+}
+
+// NewOutageLog returns a Log for one kind of peer, such as "node".
+func NewOutageLog(logger *slog.Logger, kind string) *OutageLog {
+	key := "remote_" + kind
+	if kind == "node" {
+		key = "peer_node"
+	}
+	return &OutageLog{logger: logger, kind: kind, key: key, away: map[string]*absence{}}
+}
+
+// Failed records a failed attempt to reach a peer.
+func (l *OutageLog) Failed(name string, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now := time.Now()
+	a := l.away[name]
+	if a == nil {
+		l.away[name] = &absence{since: now, said: now, attempts: 1}
+		l.logger.Warn("cannot reach a "+l.kind, l.key, name, "error", OutageReason(err))
+		return
+	}
+	a.attempts++
+	if now.Sub(a.said) >= sayAgain {
+		a.said = now
+		l.logger.Warn("still cannot reach a "+l.kind, l.key, name, "for", now.Sub(a.since).Round(time.Second), "attempts", a.attempts, "error", OutageReason(err))
+	}
+}
+
+// Reached records that a peer is reachable.
+func (l *OutageLog) Reached(name string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if a := l.away[name]; a != nil {
+		delete(l.away, name)
+		l.logger.Info("reached a "+l.kind+" again", l.key, name, "after", time.Since(a.since).Round(time.Millisecond), "attempts", a.attempts)
+	}
+}
+
+// Away reports whether the last attempt to reach a peer failed.
+func (l *OutageLog) Away(name string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.away[name] != nil
+}
+
+// OutageReason returns the underlying message of an error, for display. gRPC wraps and quotes the network's error
+// message, once or twice.
+func OutageReason(err error) string {
+	text := err.Error()
+	for {
+		_, inner, ok := strings.Cut(text, "desc = ")
+		if !ok {
+			break
+		}
+		if quoted, err := strconv.QuotedPrefix(inner); err == nil {
+			inner, _ = strconv.Unquote(quoted)
+		}
+		text = inner
+	}
+	return strings.TrimPrefix(text, "transport: Error while dialing: ")
+}

@@ -1,0 +1,104 @@
+// Package local injects faults into a node: clock skew, a slow disk, and routes to other nodes through proxies that
+// a test can cut.
+//
+// The test writes the conditions to a file, which the node polls while it runs. Without that file, no fault
+// injection is active.
+package local
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net"
+	"os"
+	"sync/atomic"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cluster/raft/wal"
+)
+
+// Conditions describes the faults to inject into a node.
+type Conditions struct {
+	// Ways maps the addresses of other nodes to those that connections and packets use instead.
+	Ways map[string]string
+	// Ahead is by how much the machine's clock is ahead.
+	Ahead time.Duration
+	// Sync is the latency added to each sync of the log's disk.
+	Sync time.Duration
+	// IgnoreDamage switches off the detection of damaged SSTables, to test checkers. A node reads it
+	// only when it starts.
+	IgnoreDamage bool `json:",omitempty"`
+	// SegmentBytes is the size of WAL segments, or 0 for the default. A node reads it only when it starts.
+	SegmentBytes int64 `json:",omitempty"`
+}
+
+// Write writes the conditions to a file. A node that polls the file applies them shortly afterwards.
+func (c Conditions) Write(file string) error {
+	text, err := json.Marshal(c)
+	if err != nil {
+		return err
+	}
+	if err := os.WriteFile(file+".new", text, 0o600); err != nil {
+		return err
+	}
+	return os.Rename(file+".new", file)
+}
+
+func read(file string) (*Conditions, error) {
+	c := new(Conditions)
+	text, err := os.ReadFile(file)
+	if err == nil {
+		err = json.Unmarshal(text, c)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("fault injection file: %w", err)
+	}
+	return c, nil
+}
+
+// Trial holds a node's current conditions.
+type Trial struct{ now atomic.Pointer[Conditions] }
+
+// Every is the interval at which a node reads its conditions.
+const Every = 50 * time.Millisecond
+
+// Follow polls a file for conditions until ctx ends.
+func Follow(ctx context.Context, file string) (*Trial, error) {
+	c, err := read(file)
+	if err != nil {
+		return nil, err
+	}
+	t := new(Trial)
+	t.now.Store(c)
+	go func() {
+		for range loop.Ticks(ctx, Every) {
+			if c, err := read(file); err == nil { // on an error, keep the previous conditions
+				t.now.Store(c)
+			}
+		}
+	}()
+	return t, nil
+}
+
+// Now returns the time of the skewed clock.
+func (t *Trial) Now() time.Time { return time.Now().Add(t.now.Load().Ahead) }
+
+// IgnoreDamage returns Conditions.IgnoreDamage.
+func (t *Trial) IgnoreDamage() bool { return t.now.Load().IgnoreDamage }
+
+// SegmentBytes returns Conditions.SegmentBytes.
+func (t *Trial) SegmentBytes() int64 { return t.now.Load().SegmentBytes }
+
+// Way returns the address to use in place of another node's.
+func (t *Trial) Way(address string) string { return cmp.Or(t.now.Load().Ways[address], address) }
+
+// Dial connects to another node, through its replacement address if it has one.
+func (t *Trial) Dial(ctx context.Context, address string) (net.Conn, error) {
+	var d net.Dialer
+	return d.DialContext(ctx, "tcp", t.Way(address))
+}
+
+// Disk returns the file system for the log of a node with the given data directory.
+func (t *Trial) Disk(dir string) wal.FS { return disk{FS: wal.OS(), dir: dir, trial: t} }

@@ -1,0 +1,102 @@
+// Package admin is the feature that asks a node whether it could start again with the settings and
+// files that it has now.
+package admin
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
+	"github.com/roundtabledb/roundtable/region/service"
+)
+
+const (
+	// maxRunning bounds the checks that wait for a slow file system, and timeout the wait for an answer.
+	maxRunning = 4
+	timeout    = 5 * time.Second
+)
+
+// response is a wire format. It lacks the error, which may quote a secret.
+type response struct {
+	Fails bool `json:"fails,omitempty"`
+}
+
+var method = rpc.Method[rpc.None, response]{Number: transport.NextStart, Lane: transport.Client}
+
+// NextStartChecker asks the nodes of a region, and answers them.
+type NextStartChecker struct {
+	env   *service.Env
+	check func() error
+
+	// Each check has a goroutine, because Service.Run does not start until the node has joined its region.
+	mu      sync.Mutex
+	running errgroup.Group
+	closed  bool
+}
+
+// NextStartFeature exports a *Checker. check returns the error with which this node would fail to start. It may be nil.
+func NextStartFeature(check func() error) service.Feature {
+	return func(env *service.Env) (service.Service, error) {
+		c := &NextStartChecker{env: env, check: check}
+		c.running.SetLimit(maxRunning)
+		method.Handle(env.Node().Transport(), func(_ cluster.NodeID, _ cluster.GroupID, _ rpc.None, reply rpc.Reply[response]) {
+			c.answer(reply)
+		})
+		return service.Service{Close: c.close, Exports: []any{c}}, nil
+	}
+}
+
+// answer does not block.
+func (c *NextStartChecker) answer(reply rpc.Reply[response]) {
+	c.mu.Lock()
+	started := !c.closed && c.running.TryGo(func() error {
+		reply(response{Fails: c.fails()}, nil)
+		return nil
+	})
+	c.mu.Unlock()
+	if !started {
+		reply(response{}, errors.New("the node is stopping, or still busy with earlier checks"))
+	}
+}
+
+func (c *NextStartChecker) fails() bool {
+	if c.check == nil {
+		return false
+	}
+	err := c.check()
+	if err != nil {
+		c.env.Logger.Error("the node could not start again with its current settings and files", "error", err)
+	}
+	return err != nil
+}
+
+func (c *NextStartChecker) close() error {
+	c.mu.Lock()
+	c.closed = true
+	c.mu.Unlock()
+	return c.running.Wait()
+}
+
+// Fails reports whether a running node would fail to start again.
+func (c *NextStartChecker) Fails(ctx context.Context, id cluster.NodeID) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if n := c.env.Node(); id != n.ID() {
+		r, err := method.Call(ctx, n.Transport(), id, rpc.None{})
+		return r.Fails, err
+	}
+	done := make(chan rpc.Result[response], 1)
+	c.answer(func(r response, err error) { done <- rpc.Result[response]{Value: r, Err: err} })
+	select {
+	case r := <-done:
+		return r.Value.Fails, r.Err
+	case <-ctx.Done():
+		return false, ctx.Err()
+	}
+}

@@ -1,0 +1,35 @@
+package access
+
+import (
+	"github.com/roundtabledb/roundtable/region/protocol/arn"
+	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
+	"github.com/roundtabledb/roundtable/region/protocol/policy"
+)
+
+// Operate authorizes an action of the operations port. Only identity-based policies count, so a
+// table's resource policy can neither appoint an operator nor lock one out.
+func (g *Guard) Operate(r *awsjson.Request, action, resource string) error {
+	if r.Caller.Unlimited {
+		return nil
+	}
+	var tagged Need
+	if table, ok := arn.Parse(resource); ok && table.Service == awsjson.DynamoDB.Name {
+		tagged = Need{Resource: table.Resource, Region: table.Region}
+	}
+	e := g.evaluate(r, &Need{}, action, resource)
+	e.tagged = &tagged
+	return e.permits((*evaluation).operate)
+}
+
+func (e *evaluation) operate() error {
+	r, request := e.call.request, &e.Request
+	switch decision, err := policy.Decide(r.Caller.Policies, request); {
+	case err != nil:
+		return err
+	case decision == policy.Allowed:
+		return nil
+	case decision == policy.Denied:
+		return refuse(r, request, policy.ExplainDenial(request)+e.tagHint())
+	}
+	return refuse(r, request, " because no identity-based policy allows the "+request.Action+" action"+e.tagHint())
+}

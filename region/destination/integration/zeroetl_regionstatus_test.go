@@ -1,0 +1,24 @@
+package integration
+
+import (
+	"testing"
+
+	"github.com/roundtabledb/roundtable/e2e/processtest"
+)
+
+func TestRegionStatusShowsIntegrations(t *testing.T) {
+	zeroetlRun(t, processtest.Options{}, func(r *zeroetlRig) {
+		shows := func(failing bool) func() bool {
+			return func() bool {
+				all := r.node.Status(r.Context()).Destinations
+				return len(all) == 1 && all[0].Kind == "integration" && all[0].Name == "copy" && all[0].Table == zeroetlOrders && all[0].Failing == failing
+			}
+		}
+		r.enablePITR()
+		r.must(r.create("copy"))
+		r.sync()
+		r.d.Await("the integration in the status", shows(false))
+		r.must(r.node.Backups().DisablePITR(r.Context(), zeroetlOrders))
+		r.d.Await("its failure in the status", shows(true))
+	})
+}

@@ -1,0 +1,37 @@
+package kinesis
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/roundtabledb/roundtable/region/destination"
+	"github.com/roundtabledb/roundtable/region/dynamodb/tables"
+	"github.com/roundtabledb/roundtable/region/service"
+	"github.com/roundtabledb/roundtable/region/service/status"
+)
+
+// Driver is Kinesis streaming destinations. Its feature exports the *Service.
+func Driver(c Config) destination.Driver {
+	return destination.Driver{
+		Name: "kinesis", Feature: feature(c), Check: c.Check,
+		Settings: func() map[string][]string {
+			return map[string][]string{
+				"kinesis-endpoint": {fmt.Sprint(c.Endpoint != "")}, "kinesis-unordered": {fmt.Sprint(c.Unordered)}, "kinesis-streams": c.Streams,
+			}
+		},
+		Alert: func(_ status.Destination, a *destination.Alert) { a.MaxLag, a.Remedy = 5*time.Minute, "" },
+	}
+}
+
+func feature(c Config) service.Feature {
+	return func(env *service.Env) (service.Service, error) {
+		s, err := New(*env, c)
+		if err != nil {
+			return service.Service{}, err
+		}
+		hooks := s.Hooks()
+		hooks.Operations, hooks.Metrics, hooks.Close = NewAPI(s, service.Use[*tables.Control](env)).Operations(), s.Observe(), s.Close
+		hooks.Exports = []any{s, restoreKind(env)}
+		return hooks, nil
+	}
+}

@@ -1,0 +1,120 @@
+// Package zeroetl serves the operations port's routes for zero-ETL integrations.
+package zeroetl
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/region/auth/opsguard"
+	"github.com/roundtabledb/roundtable/region/backup/archiver"
+	"github.com/roundtabledb/roundtable/region/destination"
+	"github.com/roundtabledb/roundtable/region/protocol/arn"
+	"github.com/roundtabledb/roundtable/region/service"
+	"github.com/roundtabledb/roundtable/region/service/problem"
+	"github.com/roundtabledb/roundtable/region/service/status"
+	"github.com/roundtabledb/roundtable/storage"
+)
+
+// Driver is zero-ETL integrations. Its feature exports the *Service.
+func Driver(c Config) destination.Driver {
+	return destination.Driver{
+		Name: "integration", Feature: feature(c), Check: c.Check, Space: "integrations", Detach: Detach,
+		Settings: func() map[string][]string { return map[string][]string{"warehouse": c.Names()} },
+		Alert: func(d status.Destination, a *destination.Alert) {
+			if a.Subject.Integration = d.Name; d.Loading {
+				a.Behind = problem.IntegrationLoading
+			} else {
+				a.MaxLag = d.ExpectedLag + 2*time.Minute
+			}
+		},
+	}
+}
+
+func feature(c Config) service.Feature {
+	return func(env *service.Env) (service.Service, error) {
+		s, err := New(*env, service.Use[*archiver.Service](env), c)
+		if err != nil {
+			return service.Service{}, err
+		}
+		return service.Service{
+			Routes: Routes(s, env.Region, env.Account),
+			Run:    s.Run,
+			Destinations: func() (all []status.Destination) {
+				for _, i := range s.Stats() {
+					lag := time.Duration(i.LagSeconds * float64(time.Second))
+					loading := i.State == Loading || i.State == Reloading
+					all = append(all, status.Destination{
+						Kind: "integration", Name: i.Name, Table: i.Table, Lag: lag, Failing: i.Failing, Loading: loading,
+						RefreshInterval: i.RefreshInterval(), ExpectedLag: lag - time.Duration(i.OverdueSeconds*float64(time.Second)),
+					})
+				}
+				return all
+			},
+			Exports: []any{s, restoreKind(s)},
+		}, nil
+	}
+}
+
+// Routes returns the routes of a region's integrations. Their arguments are query parameters, which
+// the audit log records.
+func Routes(s *Service, region, account string) []opsguard.Route {
+	prefix := arn.Format(opsguard.Service, region, account, "")
+	all := func(*http.Request) string { return prefix + "cluster" }
+	one := func(r *http.Request) string { return prefix + "integration/" + r.PathValue("name") }
+	declare := func(pattern, action string, resource func(*http.Request) string, serve opsguard.Func) opsguard.Route {
+		return opsguard.Route{Pattern: pattern, Class: opsguard.Operator, Action: action, Resource: resource, Handler: opsguard.JSON(0, http.StatusBadRequest, serve)}
+	}
+	return []opsguard.Route{
+		declare("GET /integrations", "ListIntegrations", all, func(ctx context.Context, r *http.Request) (any, error) {
+			return s.List(ctx)
+		}),
+		declare("GET /integrations/{name}", "DescribeIntegration", one, func(ctx context.Context, r *http.Request) (any, error) {
+			return s.Describe(ctx, r.PathValue("name"))
+		}),
+		declare("POST /integrations/{name}/create", "CreateIntegration", one, func(ctx context.Context, r *http.Request) (any, error) {
+			q := r.URL.Query()
+			interval, err := refreshInterval(q)
+			if err != nil {
+				return nil, err
+			}
+			return s.Create(ctx, Request{
+				Name: r.PathValue("name"), Table: q.Get("source"), Warehouse: q.Get("warehouse"), RefreshInterval: interval,
+				TargetSchema: q.Get("target-schema"), TargetTable: q.Get("target-table"), ReuseTarget: q.Get("reuse-target") == "true",
+			}, func(t *catalog.Table) error { return destination.AuthorizeRead(ctx, t, readHint) })
+		}),
+		declare("POST /integrations/{name}/update", "UpdateIntegration", one, func(ctx context.Context, r *http.Request) (any, error) {
+			interval, err := refreshInterval(r.URL.Query())
+			if interval == nil {
+				return nil, cmp.Or(err, error(storage.Validationf("refresh-interval is required")))
+			}
+			return s.SetRefreshInterval(ctx, r.PathValue("name"), *interval)
+		}),
+		declare("POST /integrations/{name}/enable", "CreateIntegration", one, func(ctx context.Context, r *http.Request) (any, error) {
+			return s.Enable(ctx, r.PathValue("name"), func(t *catalog.Table) error { return destination.AuthorizeRead(ctx, t, readHint) })
+		}),
+		declare("POST /integrations/{name}/delete", "DeleteIntegration", one, func(ctx context.Context, r *http.Request) (any, error) {
+			q := r.URL.Query()
+			o := DeleteOptions{DropTable: q.Get("drop-table") == "true", Force: q.Get("force") == "true"}
+			return struct{}{}, s.Delete(ctx, r.PathValue("name"), o)
+		}),
+	}
+}
+
+// refreshInterval returns nil if the query has none.
+func refreshInterval(q url.Values) (*time.Duration, error) {
+	if !q.Has("refresh-interval") {
+		return nil, nil
+	}
+	d, err := time.ParseDuration(q.Get("refresh-interval"))
+	if err != nil {
+		return nil, storage.Validationf("refresh-interval must be a duration, such as 15m")
+	}
+	return &d, nil
+}
+
+// readHint explains why an integration needs the right to read its whole table.
+const readHint = " (an integration copies all items of the table)"

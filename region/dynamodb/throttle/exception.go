@@ -1,0 +1,78 @@
+package throttle
+
+import (
+	"net/http"
+
+	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
+	"github.com/roundtabledb/roundtable/region/service/usage"
+)
+
+// DynamoDB's texts.
+const (
+	textProvisioned = "The level of configured provisioned throughput for the table was exceeded. " +
+		"Consider increasing your provisioning level with the UpdateTable API."
+	textProvisionedIndex = "The level of configured provisioned throughput for one or more global secondary indexes of the table was exceeded. " +
+		"Consider increasing your provisioning level for the under-provisioned global secondary indexes with the UpdateTable API"
+	textMaxOnDemand = "Throughput exceeds the maximum OnDemandThroughput configured on table or index"
+	textHotKey      = "Throughput exceeds the current capacity of your table or index. DynamoDB is automatically scaling your table or index " +
+		"so please try again shortly. If exceptions persist, check if you have a hot key: " +
+		"https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/bp-partition-key-design.html"
+	textHotIndexKey = "Throughput exceeds the current capacity for one or more global secondary indexes. " +
+		"DynamoDB is automatically scaling your index so please try again shortly."
+)
+
+var limitNames = [...]string{
+	usage.Provisioned: "ProvisionedThroughputExceeded",
+	usage.MaxOnDemand: "MaxOnDemandThroughputExceeded",
+	usage.KeyRange:    "KeyRangeThroughputExceeded",
+}
+
+// Exception is the error of an access that was rejected. arnPrefix and a table's name make its ARN.
+func (a *Access) Exception(arnPrefix string) *awsjson.Exception {
+	x := &awsjson.Exception{Status: http.StatusBadRequest, Name: "ProvisionedThroughputExceededException", Message: a.message()}
+	if onDemand(a.Table) {
+		x.Name = "ThrottlingException"
+	}
+	operation := "Read"
+	if a.Command != nil {
+		operation = "Write"
+	}
+	for _, v := range a.Violations {
+		kind, resource := "Table", arnPrefix+a.Table.Name
+		if v.Index != nil {
+			kind, resource = "Index", resource+"/index/"+v.Index.Name
+		}
+		x.Throttling = append(x.Throttling, awsjson.ThrottlingReason{Reason: kind + operation + limitNames[v.Limit], Resource: resource})
+	}
+	return x
+}
+
+// CancellationReason is what a transaction that was not admitted says of one of its accesses.
+func (a *Access) CancellationReason() awsjson.Reason {
+	switch {
+	case !a.Rejected:
+		return awsjson.Reason{Code: "None"}
+	case onDemand(a.Table):
+		return awsjson.Reason{Code: "ThrottlingError", Message: a.message()}
+	default:
+		return awsjson.Reason{Code: "ProvisionedThroughputExceeded", Message: a.message()}
+	}
+}
+
+// message describes the first violation. Only writes name indexes, as on DynamoDB.
+func (a *Access) message() string {
+	v := a.Violations[0]
+	indexWrite := v.Index != nil && a.Command != nil
+	switch {
+	case v.Limit == usage.MaxOnDemand:
+		return textMaxOnDemand
+	case onDemand(a.Table) && indexWrite:
+		return textHotIndexKey
+	case onDemand(a.Table):
+		return textHotKey
+	case indexWrite:
+		return textProvisionedIndex
+	default:
+		return textProvisioned
+	}
+}

@@ -1,0 +1,124 @@
+// Package failover is the feature that tells how complete this region's replicas are, and lets
+// clients leave the region without losing writes. See docs/design/watermarks.md.
+package failover
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/metric"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/region/service"
+	"github.com/roundtabledb/roundtable/region/service/metrics"
+	"github.com/roundtabledb/roundtable/region/service/status"
+	"github.com/roundtabledb/roundtable/storage"
+)
+
+// stepTimeout bounds one request of the background work.
+const stepTimeout = 5 * time.Second
+
+// Service is one node's part of the feature.
+type Service struct {
+	env  *service.Env
+	node *node.Node
+	// interval is how often the node asks each region for its watermarks.
+	interval time.Duration
+	relays   relays
+
+	mu      sync.Mutex
+	sources map[sourceID]*source
+	// unsaved says that a watermark has become known, or that an outage has begun or ended.
+	unsaved atomic.Bool
+}
+
+// Feature returns the feature. An interval of 0 is the default.
+func Feature(interval time.Duration) service.Feature {
+	return func(env *service.Env) (service.Service, error) {
+		s := &Service{env: env, node: env.Clusters()[0].Node(), interval: cmp.Or(interval, time.Second), sources: map[sourceID]*source{}}
+		s.relays.slots, s.relays.all = make(chan struct{}, maxRelays), map[relayID]*relay{}
+		return service.Service{
+			Routes:       s.routes(),
+			AdmitWrite:   s.AdmitWrite,
+			TrafficReady: s.TrafficReady,
+			Run:          s.run,
+			Status:       service.NewLocalSection("failover", s.status),
+			Metrics:      s.metrics(),
+			Flush:        s.flush,
+			Exports:      []any{s},
+		}, nil
+	}
+}
+
+// Status is the feature's section of /status.
+type Status struct {
+	Watermarks  []status.Watermark  `json:"Watermarks"`
+	Evacuations []status.Evacuation `json:"Evacuations"`
+}
+
+func (s *Service) status() Status {
+	return Status{Watermarks: s.AllWatermarks(), Evacuations: s.Evacuations()}
+}
+
+func (s *Service) run(ctx context.Context) {
+	var tasks sync.WaitGroup
+	tasks.Go(func() { s.track(ctx) })
+	tasks.Go(func() { s.persist(ctx) })
+	tasks.Go(func() { s.reconcile(ctx, "update the write fences", s.updateFences) })
+	tasks.Go(func() { s.reconcile(ctx, "update the evacuation records", s.updateRecords) })
+	tasks.Go(func() { s.reconcile(ctx, "prune the relays", s.pruneRelays) })
+	tasks.Wait()
+	s.relays.close()
+}
+
+func (s *Service) state() *catalog.State { return s.node.Catalog().State() }
+
+// table returns the newest record of a table.
+func (s *Service) table(ctx context.Context, name string) (*catalog.Table, error) {
+	if err := s.node.Catalog().Refresh(ctx); err != nil {
+		return nil, err
+	}
+	t := s.state().Tables[name]
+	if t == nil || t.Status == catalog.Deleting {
+		return nil, storage.Errorf(storage.ResourceNotFound, "region %s has no table %q", s.env.Region, name)
+	}
+	return t, nil
+}
+
+// remotes returns the other regions with which a table is replicated asynchronously.
+func (s *Service) remotes(t *catalog.Table) []string {
+	if t.Global == nil || t.Status == catalog.Deleting || !t.Global.Members[s.env.Region].Present {
+		return nil
+	}
+	return t.Global.Others(s.env.Region)
+}
+
+func (s *Service) metrics() *metrics.Set {
+	m := metrics.NewSet(s.env.Meters, "replication")
+	through := m.FloatGauge("roundtable.replication.watermark.timestamp", "s", "Unix time through which this region has all of the remote region's writes to the table. Absent if it is unknown.")
+	staleness := m.FloatGauge("roundtable.replication.staleness", "s", "Age of the watermark, or +Inf if that is unknown. Absent during a backfill.")
+	evacuated := m.IntGauge("roundtable.region.evacuated", "", "1 while the whole region is evacuated, otherwise 0.")
+	return m.OnScrape(func(_ context.Context, o metric.Observer) {
+		o.ObserveInt64(evacuated, metrics.Bool(s.state().Evacuation(s.env.Region, "") != nil))
+		for _, w := range s.AllWatermarks() {
+			if !w.CompleteThrough.IsZero() && !w.Stored {
+				o.ObserveFloat64(through, float64(w.CompleteThrough.UnixMilli())/1000, labels(w))
+			}
+			if w.State == Unknown || w.Stored {
+				o.ObserveFloat64(staleness, math.Inf(1), labels(w))
+			} else if !w.CompleteThrough.IsZero() {
+				o.ObserveFloat64(staleness, w.Staleness.Seconds(), labels(w))
+			}
+		}
+	})
+}
+
+func labels(w status.Watermark) metric.MeasurementOption {
+	return metric.WithAttributes(attribute.String("remote_region", w.Source), attribute.String("table", w.Table))
+}

@@ -1,0 +1,61 @@
+package imports
+
+import (
+	"cmp"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
+
+	"github.com/roundtabledb/roundtable/region/dynamodb/tables"
+	"github.com/roundtabledb/roundtable/region/protocol/arn"
+	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
+)
+
+// output is the response of ImportTable and DescribeImport.
+type output struct{ ImportTableDescription description }
+
+// description is the SDK's, with counts that are sent even if they are zero.
+type description struct {
+	types.ImportTableDescription
+	ProcessedItemCount, ImportedItemCount, ErrorCount *int64
+}
+
+func (a *API) summarize(m *Import) types.ImportSummary {
+	table := a.tables.TableARN(m.Table.Name)
+	parsed, _ := arn.Parse(table)
+	s := types.ImportSummary{
+		ImportArn:    aws.String(table + "/import/" + m.ID),
+		ImportStatus: types.ImportStatus(m.Status),
+		InputFormat:  types.InputFormat(m.Format),
+		StartTime:    &m.Started,
+		TableArn:     &table,
+		S3BucketSource: &types.S3BucketSource{
+			S3Bucket:      &m.Source.Bucket,
+			S3BucketOwner: aws.String(cmp.Or(m.Source.Owner, parsed.Account)),
+			S3KeyPrefix:   tables.Optional(m.Source.Prefix),
+		},
+	}
+	if !m.Ended.IsZero() {
+		s.EndTime = &m.Ended
+	}
+	return s
+}
+
+func (a *API) describe(m *Import) (*output, error) {
+	s := a.summarize(m)
+	d := types.ImportTableDescription{
+		ImportArn: s.ImportArn, ImportStatus: s.ImportStatus, StartTime: s.StartTime, EndTime: s.EndTime,
+		TableArn: s.TableArn, TableId: &m.Table.ID, ClientToken: tables.Optional(m.ClientToken),
+		S3BucketSource: s.S3BucketSource, InputFormat: s.InputFormat, InputCompressionType: types.InputCompressionType(m.Compression),
+		ProcessedSizeBytes: &m.Bytes, FailureCode: tables.Optional(m.FailureCode), FailureMessage: tables.Optional(m.FailureMessage),
+
+		TableCreationParameters: new(types.TableCreationParameters),
+	}
+	if m.Delimiter != "" || m.Header != nil {
+		d.InputFormatOptions = &types.InputFormatOptions{Csv: &types.CsvOptions{Delimiter: tables.Optional(m.Delimiter), HeaderList: m.Header}}
+	}
+	out := &output{description{
+		ImportTableDescription: d, ProcessedItemCount: aws.Int64(m.Imported + m.Errors), ImportedItemCount: &m.Imported, ErrorCount: &m.Errors,
+	}}
+	return out, awsjson.Unmarshal(m.Parameters, d.TableCreationParameters)
+}
