@@ -21,7 +21,7 @@ const minTriggerMemory = 16 << 20
 // Driver is triggers. Its feature exports the *Service.
 func Driver(c function.Config) destination.Driver {
 	return destination.Driver{
-		Name: "trigger", Feature: feature(c), Space: "triggers", Detach: Detach,
+		Name: "trigger", Feature: feature(c), Space: space, Detach: Detach,
 		Check: func() error {
 			_, err := function.NewClient(c)
 			return err

@@ -22,7 +22,7 @@ import (
 // Driver is zero-ETL integrations. Its feature exports the *Service.
 func Driver(c Config) destination.Driver {
 	return destination.Driver{
-		Name: "integration", Feature: feature(c), Check: c.Check, Space: "integrations", Detach: Detach,
+		Name: "integration", Feature: feature(c), Check: c.Check, Space: space, Detach: Detach,
 		Settings: func() map[string][]string { return map[string][]string{"warehouse": c.Names()} },
 		Alert: func(d status.Destination, a *destination.Alert) {
 			if a.Subject.Integration = d.Name; d.Loading {
