@@ -13,9 +13,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cmd/cli"
+	"github.com/roundtabledb/roundtable/cmd/cli/operations"
 	"github.com/roundtabledb/roundtable/cmd/internal/days"
 	"github.com/roundtabledb/roundtable/cmd/internal/migrate"
-	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/region/admin/advise"
 	"github.com/roundtabledb/roundtable/region/admin/advise/gather"
 	"github.com/roundtabledb/roundtable/region/admin/advise/pricing"

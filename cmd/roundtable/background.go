@@ -10,7 +10,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/cmd/operations"
+	"github.com/roundtabledb/roundtable/cmd/cli/operations"
 )
 
 func backgroundCommand() *cobra.Command {

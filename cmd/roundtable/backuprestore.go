@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cmd/cli"
-	"github.com/roundtabledb/roundtable/cmd/operations"
+	"github.com/roundtabledb/roundtable/cmd/cli/operations"
 	"github.com/roundtabledb/roundtable/region/backup/archive"
 	"github.com/roundtabledb/roundtable/region/backup/regionrestore"
 	"github.com/roundtabledb/roundtable/storage"

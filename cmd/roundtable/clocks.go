@@ -13,7 +13,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/repair/versionreset"
 	"github.com/roundtabledb/roundtable/cmd/cli"
-	"github.com/roundtabledb/roundtable/cmd/operations"
+	"github.com/roundtabledb/roundtable/cmd/cli/operations"
 )
 
 // maxResetPasses is when a reset gives up. The second pass normally finds nothing.

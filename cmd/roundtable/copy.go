@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/roundtabledb/roundtable/cmd/cli/operations"
 	"github.com/roundtabledb/roundtable/cmd/internal/migrate"
-	"github.com/roundtabledb/roundtable/cmd/operations"
 )
 
 // endpointPair is the two sides of copy and compare.

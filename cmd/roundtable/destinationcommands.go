@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cmd/cli"
-	"github.com/roundtabledb/roundtable/cmd/operations"
+	"github.com/roundtabledb/roundtable/cmd/cli/operations"
 )
 
 // destinationKind builds the commands for one kind of destination, which nodes describe with a T. Its

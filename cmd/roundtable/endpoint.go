@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/roundtabledb/roundtable/cmd/cli/operations"
 	"github.com/roundtabledb/roundtable/cmd/internal/migrate"
-	"github.com/roundtabledb/roundtable/cmd/operations"
 )
 
 var defaultPorts = operations.Local{Serve: "127.0.0.1:8080", Dev: "127.0.0.1:8000"}

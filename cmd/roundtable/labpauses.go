@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/membership/status"
-	"github.com/roundtabledb/roundtable/cmd/operations"
+	"github.com/roundtabledb/roundtable/cmd/cli/operations"
 	"github.com/roundtabledb/roundtable/cmd/tools/lab"
 	processes "github.com/roundtabledb/roundtable/cmd/tools/local"
 )

@@ -14,7 +14,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cluster/membership/clock"
-	"github.com/roundtabledb/roundtable/cmd/dynamo"
+	"github.com/roundtabledb/roundtable/cmd/cli/dynamo"
 	"github.com/roundtabledb/roundtable/cmd/internal/faults"
 	"github.com/roundtabledb/roundtable/cmd/internal/testkit"
 	"github.com/roundtabledb/roundtable/cmd/tools/lab"

@@ -17,7 +17,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cluster/membership/status"
 	"github.com/roundtabledb/roundtable/cmd/cli"
-	"github.com/roundtabledb/roundtable/cmd/operations"
+	"github.com/roundtabledb/roundtable/cmd/cli/operations"
 )
 
 func nodeCommand() *cobra.Command {

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/loop"
-	"github.com/roundtabledb/roundtable/cmd/dynamo"
+	"github.com/roundtabledb/roundtable/cmd/cli/dynamo"
 	deployment "github.com/roundtabledb/roundtable/cmd/tools/local"
 	"github.com/roundtabledb/roundtable/storage/seal"
 )

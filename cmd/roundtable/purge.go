@@ -14,7 +14,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/membership/status"
 	"github.com/roundtabledb/roundtable/cmd/cli"
-	"github.com/roundtabledb/roundtable/cmd/operations"
+	"github.com/roundtabledb/roundtable/cmd/cli/operations"
 	"github.com/roundtabledb/roundtable/region/admin"
 	regionstatus "github.com/roundtabledb/roundtable/region/service/status"
 )

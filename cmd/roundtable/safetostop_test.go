@@ -13,7 +13,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/membership/status"
 	"github.com/roundtabledb/roundtable/cluster/node/hosted"
-	"github.com/roundtabledb/roundtable/cmd/operations"
+	"github.com/roundtabledb/roundtable/cmd/cli/operations"
 )
 
 func TestSafeToStop(t *testing.T) {

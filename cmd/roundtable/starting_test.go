@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/transport/certs"
-	"github.com/roundtabledb/roundtable/cmd/operations"
+	"github.com/roundtabledb/roundtable/cmd/cli/operations"
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/process"
 )

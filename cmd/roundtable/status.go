@@ -16,7 +16,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/membership/clock"
 	"github.com/roundtabledb/roundtable/cluster/membership/status"
 	"github.com/roundtabledb/roundtable/cmd/cli"
-	"github.com/roundtabledb/roundtable/cmd/operations"
+	"github.com/roundtabledb/roundtable/cmd/cli/operations"
 	"github.com/roundtabledb/roundtable/region/protocol/printable"
 	regionstatus "github.com/roundtabledb/roundtable/region/service/status"
 	"github.com/roundtabledb/roundtable/storage/command"

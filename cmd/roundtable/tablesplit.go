@@ -19,7 +19,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cluster/transport/errcode"
 	"github.com/roundtabledb/roundtable/cmd/cli"
-	"github.com/roundtabledb/roundtable/cmd/operations"
+	"github.com/roundtabledb/roundtable/cmd/cli/operations"
 	"github.com/roundtabledb/roundtable/region/admin"
 )
 

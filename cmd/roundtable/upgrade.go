@@ -10,7 +10,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/node/hosted"
 	"github.com/roundtabledb/roundtable/cmd/cli"
-	"github.com/roundtabledb/roundtable/cmd/operations"
+	"github.com/roundtabledb/roundtable/cmd/cli/operations"
 )
 
 func upgradeCommand() *cobra.Command {

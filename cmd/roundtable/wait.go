@@ -14,7 +14,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cmd/cli"
-	"github.com/roundtabledb/roundtable/cmd/operations"
+	"github.com/roundtabledb/roundtable/cmd/cli/operations"
 )
 
 // The requests of a waiter double from waitStep to maxWaitStep. The first causes show soon, and an

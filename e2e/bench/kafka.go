@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/roundtabledb/roundtable/cmd/operations"
+	"github.com/roundtabledb/roundtable/cmd/cli/operations"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/server"
 	"github.com/roundtabledb/roundtable/region/process"

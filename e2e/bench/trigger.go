@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/roundtabledb/roundtable/cluster/loop"
-	"github.com/roundtabledb/roundtable/cmd/operations"
+	"github.com/roundtabledb/roundtable/cmd/cli/operations"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 	"github.com/roundtabledb/roundtable/region/destination/trigger"

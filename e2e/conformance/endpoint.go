@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/loop"
-	"github.com/roundtabledb/roundtable/cmd/dynamo"
+	"github.com/roundtabledb/roundtable/cmd/cli/dynamo"
 )
 
 // Endpoint is where requests go. It is safe for concurrent use.

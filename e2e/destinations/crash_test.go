@@ -23,7 +23,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/roundtabledb/roundtable/cmd/operations"
+	"github.com/roundtabledb/roundtable/cmd/cli/operations"
 	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/cmd/tools/local"
 	"github.com/roundtabledb/roundtable/e2e/destinations/servers"

@@ -13,7 +13,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
-	"github.com/roundtabledb/roundtable/cmd/dynamo"
+	"github.com/roundtabledb/roundtable/cmd/cli/dynamo"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/e2e/sim/simnet"
 	"github.com/roundtabledb/roundtable/region/process"

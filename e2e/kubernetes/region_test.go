@@ -18,7 +18,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/membership/status"
-	"github.com/roundtabledb/roundtable/cmd/operations"
+	"github.com/roundtabledb/roundtable/cmd/cli/operations"
 	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/cmd/tools/local"
 )

@@ -8,7 +8,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
-	"github.com/roundtabledb/roundtable/storage/internal/crdt"
+	"github.com/roundtabledb/roundtable/storage/crdt"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/journal"
 	"github.com/roundtabledb/roundtable/storage/layout"

@@ -10,9 +10,9 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/crdt"
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/hlc"
-	"github.com/roundtabledb/roundtable/storage/internal/crdt"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/schema"

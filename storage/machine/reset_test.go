@@ -6,8 +6,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/crdt"
 	"github.com/roundtabledb/roundtable/storage/hlc"
-	"github.com/roundtabledb/roundtable/storage/internal/crdt"
 )
 
 const (

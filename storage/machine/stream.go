@@ -4,8 +4,8 @@ import (
 	"bytes"
 
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/crdt"
 	"github.com/roundtabledb/roundtable/storage/hlc"
-	"github.com/roundtabledb/roundtable/storage/internal/crdt"
 	"github.com/roundtabledb/roundtable/storage/journal"
 	"github.com/roundtabledb/roundtable/storage/layout"
 )

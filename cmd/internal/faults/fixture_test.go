@@ -17,7 +17,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
-	"github.com/roundtabledb/roundtable/cmd/dynamo"
+	"github.com/roundtabledb/roundtable/cmd/cli/dynamo"
 	"github.com/roundtabledb/roundtable/cmd/internal/faults"
 	"github.com/roundtabledb/roundtable/cmd/internal/testkit"
 	"github.com/roundtabledb/roundtable/e2e/must"

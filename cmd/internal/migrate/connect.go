@@ -21,7 +21,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodbstreams"
 
 	"github.com/roundtabledb/roundtable/cluster/transport/certs"
-	"github.com/roundtabledb/roundtable/cmd/dynamo"
+	"github.com/roundtabledb/roundtable/cmd/cli/dynamo"
 	"github.com/roundtabledb/roundtable/cmd/internal/pace"
 	"github.com/roundtabledb/roundtable/region/service/objstore"
 )

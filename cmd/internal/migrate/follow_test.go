@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cmd/dynamo"
+	"github.com/roundtabledb/roundtable/cmd/cli/dynamo"
 )
 
 // live is a migration between two fakes, on virtual time.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/credentials"
 
-	"github.com/roundtabledb/roundtable/cmd/dynamo"
+	"github.com/roundtabledb/roundtable/cmd/cli/dynamo"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 )
 

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/loop"
-	"github.com/roundtabledb/roundtable/cmd/operations"
+	"github.com/roundtabledb/roundtable/cmd/cli/operations"
 	"github.com/roundtabledb/roundtable/region/dynamodb/insights"
 	"github.com/roundtabledb/roundtable/region/protocol/printable"
 )

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cmd/operations"
+	"github.com/roundtabledb/roundtable/cmd/cli/operations"
 )
 
 func (o *Options) validateProfiles() error {

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/loop"
-	"github.com/roundtabledb/roundtable/cmd/dynamo"
+	"github.com/roundtabledb/roundtable/cmd/cli/dynamo"
 	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
 )

@@ -12,7 +12,7 @@ import (
 
 	"github.com/aws/smithy-go"
 
-	"github.com/roundtabledb/roundtable/cmd/operations"
+	"github.com/roundtabledb/roundtable/cmd/cli/operations"
 )
 
 // increments is how often the counter is incremented in each region.

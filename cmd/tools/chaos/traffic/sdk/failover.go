@@ -9,7 +9,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
-	"github.com/roundtabledb/roundtable/cmd/operations"
+	"github.com/roundtabledb/roundtable/cmd/cli/operations"
 	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
 	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic"
 	"github.com/roundtabledb/roundtable/cmd/tools/local"
