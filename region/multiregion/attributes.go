@@ -15,6 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 	"github.com/roundtabledb/roundtable/region/service"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/crdt"
 	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
@@ -120,7 +121,7 @@ func readKey(t *catalog.Table, body io.Reader) ([]byte, error) {
 	return nil, storage.Validationf(`the body must be {"key": KEY}, with the key in DynamoDB JSON`)
 }
 
-func attributeOf(s machine.AttributeSource) attributeReport {
+func attributeOf(s crdt.Source) attributeReport {
 	a := attributeReport{Name: s.Name, Removed: s.Removed}
 	if !s.Version.IsZero() {
 		a.Written = new(writeOf(s.Version))

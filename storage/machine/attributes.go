@@ -20,12 +20,6 @@ import (
 // The table's settings decide only what a local write records. How two states are merged depends on
 // those states alone, so regions converge even while their settings differ.
 
-// Types of package crdt that appear in this package's API.
-type (
-	AttributeSource = crdt.Source
-	Increments      = crdt.Increments
-)
-
 func stateOf(s *layout.Record) *crdt.State {
 	return &crdt.State{Version: s.Version, Saw: s.Saw, Item: s.Item, Metadata: s.Metadata}
 }
@@ -52,7 +46,7 @@ func Lacks(here, other *layout.Record, counts func(region string) bool) (bool, e
 }
 
 // AttributeSources says which writes the attributes of a stored item come from.
-func AttributeSources(s *layout.Record) ([]AttributeSource, error) { return stateOf(s).Sources() }
+func AttributeSources(s *layout.Record) ([]crdt.Source, error) { return stateOf(s).Sources() }
 
 // MetadataLevel returns the cluster version that is needed to merge a state with the given metadata, or 0 for none.
 func MetadataLevel(metadata []byte) command.Level {

@@ -14,6 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/codec"
+	"github.com/roundtabledb/roundtable/storage/crdt"
 	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/layout"
@@ -126,7 +127,7 @@ func attributesOf(v hlc.Version, state *layout.Record, key item.Item) (names []s
 	}
 	sources, err := machine.AttributeSources(state)
 	for _, s := range sources {
-		counted := slices.ContainsFunc(s.Increments, func(added machine.Increments) bool { return added.Last == v })
+		counted := slices.ContainsFunc(s.Increments, func(added crdt.Increments) bool { return added.Last == v })
 		if (s.Version == v || counted) && key.Get(s.Name).IsZero() {
 			names = append(names, s.Name)
 		}
