@@ -21,7 +21,7 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/cli/operations"
 	"github.com/roundtabledb/roundtable/cmd/internal/migrate"
-	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/admin/bugreport"
 )
 
 const (
@@ -32,7 +32,7 @@ const (
 
 type bugReport struct {
 	File string `json:"file"`
-	process.BugReportManifest
+	bugreport.Manifest
 }
 
 func bugReportCommand() *cobra.Command {
@@ -103,7 +103,7 @@ func (r *bugReport) download(ctx context.Context, endpoint string, profile time.
 		return fmt.Errorf("the response is not a bug report: %w", err)
 	}
 	defer manifest.Close()
-	return json.NewDecoder(manifest).Decode(&r.BugReportManifest)
+	return json.NewDecoder(manifest).Decode(&r.Manifest)
 }
 
 func showBugReport(out io.Writer, r bugReport) error {

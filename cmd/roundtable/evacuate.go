@@ -16,7 +16,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/cli/operations"
-	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/multiregion/failover"
 	"github.com/roundtabledb/roundtable/region/protocol/printable"
 	"github.com/roundtabledb/roundtable/region/service/status"
 )
@@ -40,7 +40,7 @@ nodes restart. Run the command again to go on waiting.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var report struct {
-				Tables []process.EvacuatedTable `json:"tables"`
+				Tables []failover.EvacuatedTable `json:"tables"`
 			}
 			path := operations.Path("/regions/%s", args[0])
 			err := w.wait(cmd, &report, func(query url.Values, first bool) (string, string) {
@@ -82,7 +82,7 @@ nodes restart. Run the command again to go on waiting.`,
 }
 
 // unwritable names the replicated tables that none of the regions which have their writes can take over.
-func unwritable(tables []process.EvacuatedTable) (names []string) {
+func unwritable(tables []failover.EvacuatedTable) (names []string) {
 	for _, t := range tables {
 		if t.ReadOnly || t.Evacuated {
 			names = append(names, t.Name)
@@ -91,10 +91,10 @@ func unwritable(tables []process.EvacuatedTable) (names []string) {
 	return names
 }
 
-func showEvacuated(out io.Writer, region string, tables []process.EvacuatedTable) error {
+func showEvacuated(out io.Writer, region string, tables []failover.EvacuatedTable) error {
 	w, local := cli.NewTable(out), 0
 	heading, verdict := "ALL WRITES ARE IN", "no write was lost"
-	if slices.ContainsFunc(tables, func(t process.EvacuatedTable) bool { return len(t.Relayed)+len(t.Unchecked) > 0 }) {
+	if slices.ContainsFunc(tables, func(t failover.EvacuatedTable) bool { return len(t.Relayed)+len(t.Unchecked) > 0 }) {
 		heading, verdict = "ITS WRITES ARE IN", "the regions above have all the writes that it has"
 	}
 	fmt.Fprintf(w, "TABLE\t%s\tNOTES\n", heading)

@@ -12,10 +12,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/roundtabledb/roundtable/cmd/cli"
-	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/destination/kafka"
 )
 
-func kafkaFlags(f *pflag.FlagSet, c *process.KafkaConfig) {
+func kafkaFlags(f *pflag.FlagSet, c *kafka.Config) {
 	f.StringArrayVar(&c.URLs, "kafka-cluster", nil, "Kafka cluster that destinations may send to: NAME=kafka://HOST:PORT or NAME=kafka+tls://[USER@]HOST:PORT, with the parameters broker, sasl, ca, cert and key; repeat it for several")
 	f.StringArrayVar(&c.PasswordFiles, "kafka-password-file", nil, "NAME=PATH of a file with the SASL password for a Kafka cluster")
 }
@@ -33,7 +33,7 @@ each item. The nodes need --kafka-cluster.`,
 	return cmd
 }
 
-var kafkaDestinations = destinationKind[process.KafkaDestination]{
+var kafkaDestinations = destinationKind[kafka.Description]{
 	collection: "/kafka", reserved: ".", invalidName: "%q is not the name of a Kafka destination", omitEndpoint: true,
 	showList: showKafkaDestinations, show: showKafkaDestination,
 }
@@ -55,7 +55,7 @@ Every change after the command has returned is sent.`,
 	f.StringVar(&cluster, "to", "", "name of a Kafka cluster that is configured on the nodes")
 	f.StringVar(&topic, "topic", "", "existing topic that receives the records")
 	f.BoolVar(&existing, "existing-items", false, "also send the items that the table already has")
-	return kafkaDestinations.change(cmd, destinationChange[process.KafkaDestination]{
+	return kafkaDestinations.change(cmd, destinationChange[kafka.Description]{
 		action: "create",
 		request: func() (url.Values, any, error) {
 			// A URL may have a password, which must not reach the audit log.
@@ -64,7 +64,7 @@ Every change after the command has returned is sent.`,
 			}
 			return url.Values{"source": {table}, "to": {cluster}, "topic": {topic}, "existing-items": {strconv.FormatBool(existing)}}, nil, nil
 		},
-		outcome: func(d *process.KafkaDestination) (string, error) {
+		outcome: func(d *kafka.Description) (string, error) {
 			what := "changes"
 			if existing {
 				what = "items and changes"
@@ -106,7 +106,7 @@ To lose nothing, raise the topic's max.message.bytes instead.`,
 	}
 	cmd.Flags().StringVar(&record, "record", "", "ID of the record, from roundtable status")
 	cmd.Flags().BoolVar(&all, "all", false, "leave out every oversized record that has been written so far")
-	return kafkaDestinations.change(cmd, destinationChange[process.KafkaDestination]{
+	return kafkaDestinations.change(cmd, destinationChange[kafka.Description]{
 		action: "skip",
 		request: func() (url.Values, any, error) {
 			if all == (record != "") {
@@ -114,7 +114,7 @@ To lose nothing, raise the topic's max.message.bytes instead.`,
 			}
 			return url.Values{"record": {record}, "all": {strconv.FormatBool(all)}}, nil, nil
 		},
-		outcome: func(d *process.KafkaDestination) (string, error) {
+		outcome: func(d *kafka.Description) (string, error) {
 			what := "record " + record + " if it is too large"
 			if all {
 				what = "the oversized records that have been written so far"
@@ -135,12 +135,12 @@ If that takes over 50 seconds, the command fails and the destination keeps sendi
   roundtable kafka delete orders --discard-backlog`,
 	}
 	cmd.Flags().BoolVar(&discard, "discard-backlog", false, "delete it at once, and give up the changes that it has not sent")
-	return kafkaDestinations.change(cmd, destinationChange[process.KafkaDestination]{
+	return kafkaDestinations.change(cmd, destinationChange[kafka.Description]{
 		action: "delete",
 		request: func() (url.Values, any, error) {
 			return url.Values{"discard-backlog": {strconv.FormatBool(discard)}}, nil, nil
 		},
-		outcome: func(d *process.KafkaDestination) (string, error) {
+		outcome: func(d *kafka.Description) (string, error) {
 			line := "Deleted Kafka destination " + d.Name + "."
 			if d.Backlog != nil && d.Backlog.Bytes > 0 {
 				line += fmt.Sprintf(" Discarded a backlog of %d bytes.", d.Backlog.Bytes)
@@ -156,7 +156,7 @@ If that takes over 50 seconds, the command fails and the destination keeps sendi
 	})
 }
 
-func kafkaState(d process.KafkaDestination) string {
+func kafkaState(d kafka.Description) string {
 	switch {
 	case d.Failure != "":
 		return d.State + ": " + d.Failure
@@ -168,13 +168,13 @@ func kafkaState(d process.KafkaDestination) string {
 	return d.State
 }
 
-func showKafkaDestinations(out io.Writer, all []process.KafkaDestination) error {
-	return cli.PrintList(out, all, "No Kafka destinations.", "NAME\tTABLE\tCLUSTER\tTOPIC\tSTATE", func(d process.KafkaDestination) []any {
+func showKafkaDestinations(out io.Writer, all []kafka.Description) error {
+	return cli.PrintList(out, all, "No Kafka destinations.", "NAME\tTABLE\tCLUSTER\tTOPIC\tSTATE", func(d kafka.Description) []any {
 		return []any{d.Name, d.Table, d.Cluster, d.Topic, kafkaState(d)}
 	})
 }
 
-func showKafkaDestination(out io.Writer, d process.KafkaDestination) error {
+func showKafkaDestination(out io.Writer, d kafka.Description) error {
 	var backlog string
 	if d.Backlog != nil {
 		backlog = fmt.Sprintf("%d bytes", d.Backlog.Bytes)

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"gopkg.in/yaml.v3"
 
+	"github.com/roundtabledb/roundtable/region/admin/checklist"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -25,16 +26,16 @@ func (s *serveSettings) refuseExposedSecrets(c *process.Config) error {
 		return nil
 	}
 	if !s.insecureFiles {
-		if err := process.CheckSecretFiles(s.secrets); err != nil {
+		if err := checklist.CheckSecretFiles(s.secrets); err != nil {
 			return fmt.Errorf("%w (if the mode cannot be set, as in some container mounts, set --%s or %s=true)", err, insecureFilesFlag, variable(insecureFilesFlag))
 		}
 	}
 	if s.insecureExamples {
 		return nil
 	}
-	c.IsExampleSecret = process.IsExampleSecret
+	c.IsExampleSecret = checklist.IsPublished
 	for flag, key := range map[string][]byte{"gossip-key": c.Node.Gossip.Key, secondaryGossipKeyFlag: c.Node.Gossip.SecondaryKey} {
-		if process.IsExampleSecret(string(key)) {
+		if checklist.IsPublished(string(key)) {
 			return fmt.Errorf("--%s is a published example: give all nodes of the region one key from openssl rand -hex 16. "+
 				"While a running region changes its key as docs/operate/encryption.md shows, set --%s or %s=true", flag, insecureExamplesFlag, variable(insecureExamplesFlag))
 		}

@@ -6,7 +6,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/service/problem"
 	"github.com/roundtabledb/roundtable/region/service/status"
 )
 
@@ -28,7 +28,7 @@ func checkRegions(all []status.Status) error {
 	return fmt.Errorf("%w:%s", errDegraded, text.String())
 }
 
-func showProblems(w io.Writer, problems []process.Problem) {
+func showProblems(w io.Writer, problems []problem.Problem) {
 	if len(problems) == 0 {
 		fmt.Fprintln(w, "No problems found.")
 	}
@@ -41,7 +41,7 @@ func showProblems(w io.Writer, problems []process.Problem) {
 	}
 }
 
-func describeProblem(p process.Problem) string {
+func describeProblem(p problem.Problem) string {
 	text := p.Message
 	if len(p.Tables) > 1 {
 		text += " (tables " + firstNames(p.Tables, 10) + ")"
@@ -54,7 +54,7 @@ func describeProblem(p process.Problem) string {
 	return oneLine(text + " [" + p.Code + "]")
 }
 
-func describeRemedy(p process.Problem) string {
+func describeRemedy(p problem.Problem) string {
 	return oneLine(strings.TrimSuffix(p.Remedy, ".") + ". See docs/" + p.Manual)
 }
 

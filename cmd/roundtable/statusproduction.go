@@ -15,7 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/cli/operations"
-	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/admin/checklist"
 	"github.com/roundtabledb/roundtable/region/protocol/printable"
 	"github.com/roundtabledb/roundtable/region/service/status"
 )
@@ -27,12 +27,12 @@ var (
 
 // productionResult is the result of status --production for one region.
 type productionResult struct {
-	Region   string                      `json:"region"`
-	Passed   bool                        `json:"passed"`
-	Checked  []cluster.NodeID            `json:"checkedNodes"`
-	Findings []process.ProductionFinding `json:"findings"`
+	Region   string              `json:"region"`
+	Passed   bool                `json:"passed"`
+	Checked  []cluster.NodeID    `json:"checkedNodes"`
+	Findings []checklist.Finding `json:"findings"`
 	// Unchecked is what should have been checked, but could not be.
-	Unchecked []process.ProductionFinding `json:"unchecked"`
+	Unchecked []checklist.Finding `json:"unchecked"`
 }
 
 // checkProduction prints the results for the regions, whose statuses came from the endpoints.
@@ -52,15 +52,15 @@ func checkProduction(cmd *cobra.Command, endpoints []string, statuses []status.S
 }
 
 func productionResultOf(ctx context.Context, endpoint string, s status.Status) productionResult {
-	r := productionResult{Region: s.Region, Checked: []cluster.NodeID{}, Findings: []process.ProductionFinding{}, Unchecked: []process.ProductionFinding{}}
+	r := productionResult{Region: s.Region, Checked: []cluster.NodeID{}, Findings: []checklist.Finding{}, Unchecked: []checklist.Finding{}}
 	for _, p := range s.Problems {
 		if p.Degrades() {
-			r.Findings = append(r.Findings, process.ProductionFinding{Check: "health", Problem: describeProblem(p), Remedy: describeRemedy(p)})
+			r.Findings = append(r.Findings, checklist.Finding{Check: "health", Problem: describeProblem(p), Remedy: describeRemedy(p)})
 		}
 	}
 	for _, c := range s.CertificateProblems {
 		if c.Warning { // the others degrade the region
-			r.Findings = append(r.Findings, process.ProductionFinding{
+			r.Findings = append(r.Findings, checklist.Finding{
 				Check: "certificate", Nodes: []cluster.NodeID{c.Node}, Problem: oneLine(c.Message),
 				Remedy: "renew the certificate with roundtable cert --renew; see docs/operate/encryption.md",
 			})
@@ -72,7 +72,7 @@ func productionResultOf(ctx context.Context, endpoint string, s status.Status) p
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	var report process.ProductionReport
+	var report checklist.Report
 	err := operations.Read(ctx, http.MethodGet, endpoint, "/production", &report)
 	const skipped = "the settings and the tables were not checked"
 	switch refusal, refused := errors.AsType[*operations.Refusal](err); {
@@ -91,7 +91,7 @@ func productionResultOf(ctx context.Context, endpoint string, s status.Status) p
 }
 
 func (r *productionResult) skip(nodes []cluster.NodeID, problem, remedy string) {
-	r.Unchecked = append(r.Unchecked, process.ProductionFinding{Check: "incomplete", Nodes: nodes, Problem: problem, Remedy: remedy})
+	r.Unchecked = append(r.Unchecked, checklist.Finding{Check: "incomplete", Nodes: nodes, Problem: problem, Remedy: remedy})
 }
 
 func showProduction(out io.Writer, results []productionResult) error {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/membership/status"
-	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/service/problem"
 	regionstatus "github.com/roundtabledb/roundtable/region/service/status"
 )
 
@@ -113,7 +113,7 @@ func (f statusFilter) view(s regionstatus.Status) *statusView {
 }
 
 // pickProblems keeps some problems of every code, even if they are about other tables than the filter's.
-func (v *statusView) pickProblems(all []process.Problem, omitted *int) (shown []process.Problem) {
+func (v *statusView) pickProblems(all []problem.Problem, omitted *int) (shown []problem.Problem) {
 	byCode := map[string]int{}
 	for _, p := range all {
 		for _, table := range p.Tables {

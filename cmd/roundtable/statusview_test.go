@@ -12,7 +12,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/membership/status"
-	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/service/problem"
 	regionstatus "github.com/roundtabledb/roundtable/region/service/status"
 )
 
@@ -26,10 +26,10 @@ func largeRegion() regionstatus.Status {
 		s.PITR = append(s.PITR, regionstatus.PITRStatus{Table: name, Archived: time.Unix(1, 0)})
 		s.Watermarks = append(s.Watermarks, regionstatus.Watermark{Table: name, Source: "us", State: "CURRENT"})
 		if i < 50 {
-			s.Problems = append(s.Problems, process.Problem{Code: "hot_key", Severity: "notice", Message: "hot in table " + name, Tables: []string{name}})
+			s.Problems = append(s.Problems, problem.Problem{Code: "hot_key", Severity: "notice", Message: "hot in table " + name, Tables: []string{name}})
 		}
 	}
-	s.Problems = append(s.Problems, process.Problem{Code: "table_diverged", Severity: "critical", Message: "diverged", Tables: []string{"t500"}})
+	s.Problems = append(s.Problems, problem.Problem{Code: "table_diverged", Severity: "critical", Message: "diverged", Tables: []string{"t500"}})
 	s.Tables[530].Partitions[0].Leader = ""
 	s.Tables[531].Partitions[0].Behind = 3
 	s.Tables[532].Partitions[0].Retained.StreamBytes = 99

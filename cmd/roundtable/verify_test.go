@@ -19,7 +19,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/membership/status"
 	"github.com/roundtabledb/roundtable/cluster/repair/integrity"
 	"github.com/roundtabledb/roundtable/region/admin"
-	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/service/problem"
 	regionstatus "github.com/roundtabledb/roundtable/region/service/status"
 )
 
@@ -143,7 +143,7 @@ func TestVerifyFindsDamageOnItsOwnNode(t *testing.T) {
 
 func TestStatusShowsIntegrity(t *testing.T) {
 	s := regionstatus.Status{
-		Problems: []process.Problem{{
+		Problems: []problem.Problem{{
 			Code: "repair_blocked", Severity: "critical", Message: "damaged file 1.sst on node a (blocked)", Detail: "bad checksum", Remedy: "restore a backup.",
 		}},
 		Nodes: []status.Node{

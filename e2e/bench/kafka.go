@@ -14,7 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/cli/operations"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/server"
-	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/destination/kafka"
 )
 
 // kafka: delivery to a Kafka broker that is 50 ms away keeps up with half of the maximum put rate.
@@ -115,7 +115,7 @@ func measureKafka(ctx context.Context, l *lab) error {
 	if err != nil {
 		return err
 	}
-	var d process.KafkaDestination
+	var d kafka.Description
 	if err := operations.Read(ctx, http.MethodPost, node, path+"/create?to=distant&source="+table+"&topic="+table, &d); err != nil {
 		return err
 	}
@@ -131,7 +131,7 @@ func measureKafka(ctx context.Context, l *lab) error {
 		ended := time.Now()
 		perSecond := float64(broker.recordsSince(ended.Add(-l.kafkaRound()))) / l.kafkaRound().Seconds()
 		err = poll(ctx, func() (bool, error) {
-			d = process.KafkaDestination{}
+			d = kafka.Description{}
 			err := operations.Read(ctx, http.MethodGet, node, path, &d)
 			return d.Backlog != nil && d.Backlog.Bytes == 0, err
 		})

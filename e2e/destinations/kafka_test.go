@@ -26,7 +26,7 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/destinations/topic"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/must"
-	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/destination/kafka"
 )
 
 const (
@@ -58,7 +58,7 @@ func TestKafkaSurvivesCrashes(t *testing.T) {
 	stop := k.startWriters(seed)
 	defer stop()
 
-	var d process.KafkaDestination
+	var d kafka.Description
 	await(t, "some of the existing items", func(context.Context) (bool, error) {
 		d = k.command("describe", "events")
 		return d.Backlog != nil && d.Backlog.Progress > 0, nil
@@ -143,7 +143,7 @@ func (k *kafkaRun) item(key, padding int) map[string]types.AttributeValue {
 }
 
 // command runs roundtable kafka until it succeeds.
-func (k *kafkaRun) command(args ...string) (d process.KafkaDestination) {
+func (k *kafkaRun) command(args ...string) (d kafka.Description) {
 	k.t.Helper()
 	await(k.t, "roundtable kafka "+args[0], func(context.Context) (bool, error) {
 		out, err := roundtable(k.t, slices.Concat([]string{"kafka"}, args, []string{"--json", "--endpoint", k.region.Nodes[0].Operations})...)
@@ -152,7 +152,7 @@ func (k *kafkaRun) command(args ...string) (d process.KafkaDestination) {
 	return d
 }
 
-func (k *kafkaRun) awaitBacklog(atMost int64) (d process.KafkaDestination) {
+func (k *kafkaRun) awaitBacklog(atMost int64) (d kafka.Description) {
 	k.t.Helper()
 	await(k.t, "the backlog to be sent", func(ctx context.Context) (bool, error) {
 		sleep(ctx, pollInterval)

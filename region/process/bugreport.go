@@ -9,9 +9,6 @@ import (
 	"github.com/roundtabledb/roundtable/region/service"
 )
 
-// BugReportManifest is the file manifest.json of a bug report.
-type BugReportManifest = bugreport.Manifest
-
 // RecordLog returns a logger for Config.Logger. Bug reports then also have the lines that the
 // caller writes to it, and not only those of the process.
 func RecordLog(logger *slog.Logger) *slog.Logger {

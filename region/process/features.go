@@ -44,7 +44,7 @@ type Destinations struct {
 	Warehouses zeroetl.Config
 	Functions  function.Config
 	Kinesis    kinesis.Config
-	Kafka      KafkaConfig
+	Kafka      kafka.Config
 }
 
 // Drivers lists the kinds of destination. Their order is that of the resources in a region's backup.

@@ -14,9 +14,6 @@ import (
 	regionstatus "github.com/roundtabledb/roundtable/region/service/status"
 )
 
-// Problem is an entry in a region's list of problems. See docs/reference/problems.md.
-type Problem = problem.Problem
-
 type subject = problem.Subject
 
 // rules decides what is wrong with a region. It reads nothing but a status and the nodes' reports.
@@ -33,7 +30,7 @@ type rules struct {
 }
 
 // findProblems applies the rules to a status, and adds the problems that the nodes have reported themselves.
-func findProblems(s *regionstatus.Status, reports map[cluster.NodeID]report, now time.Time) []Problem {
+func findProblems(s *regionstatus.Status, reports map[cluster.NodeID]report, now time.Time) []problem.Problem {
 	r := rules{s: s, reports: reports, now: now, silent: map[cluster.NodeID]*problem.Entry{}, lost: map[string]*problem.Entry{}, links: map[linkEnds]*problem.Entry{}}
 	var joining *problem.Entry
 	if s.Waiting != "" {

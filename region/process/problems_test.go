@@ -9,11 +9,12 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/membership/status"
 	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/service/problem"
 	regionstatus "github.com/roundtabledb/roundtable/region/service/status"
 )
 
 // codesOf formats problems as "cause(effect effect) other".
-func codesOf(problems []process.Problem) string {
+func codesOf(problems []problem.Problem) string {
 	var all []string
 	for _, p := range problems {
 		all = append(all, strings.TrimSuffix(p.Code+"("+codesOf(p.Effects)+")", "()"))
@@ -22,7 +23,7 @@ func codesOf(problems []process.Problem) string {
 }
 
 // problemsAfter applies the rules at noon to a healthy region with some fields changed.
-func problemsAfter(t *testing.T, change string) []process.Problem {
+func problemsAfter(t *testing.T, change string) []problem.Problem {
 	t.Helper()
 	const healthy = `"region": "eu", "node": "a", "redundancy": {"partitions": 1}, "replication": [{"region": "us", "linked": 2}],
 		"nodes": [{"id": "a", "reachable": true}, {"id": "b", "reachable": true}],

@@ -12,10 +12,11 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/membership/finding"
 	"github.com/roundtabledb/roundtable/cluster/membership/status"
 	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/service/problem"
 	regionstatus "github.com/roundtabledb/roundtable/region/service/status"
 )
 
-func textOf(problems []process.Problem) (text string) {
+func textOf(problems []problem.Problem) (text string) {
 	for _, p := range problems {
 		text += fmt.Sprintf("%s %v: %s. %s\n", p.Message, p.Tables, p.Detail, p.Remedy) + textOf(p.Effects)
 	}
@@ -57,7 +58,7 @@ func TestProblemsThatDegradeARegion(t *testing.T) {
 			t.Fatal(err)
 		}
 		all := process.ProblemsOfReports(s, time.Now(), `{"problems": []}`)
-		got := textOf(slices.DeleteFunc(all, func(p process.Problem) bool { return !p.Degrades() }))
+		got := textOf(slices.DeleteFunc(all, func(p problem.Problem) bool { return !p.Degrades() }))
 		if (got == "") != (want == "") || !strings.Contains(got, want) {
 			t.Errorf("%s: got %q, want %q", change, got, want)
 		}
@@ -65,11 +66,11 @@ func TestProblemsThatDegradeARegion(t *testing.T) {
 }
 
 func TestProblemsExplainTheirCauses(t *testing.T) {
-	of := func(s regionstatus.Status) []process.Problem {
+	of := func(s regionstatus.Status) []problem.Problem {
 		return process.ProblemsOfReports(s, time.Time{}, `{"problems": []}`)
 	}
 	for name, tc := range map[string]struct {
-		problems []process.Problem
+		problems []problem.Problem
 		mentions map[string]bool
 	}{
 		"clocks": {

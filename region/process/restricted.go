@@ -95,10 +95,10 @@ func withhold(text string) string {
 	return withheld
 }
 
-func (v view) problems(all []Problem) []Problem {
+func (v view) problems(all []problem.Problem) []problem.Problem {
 	shown := slices.Clone(all)
 	for i, p := range all {
-		out := Problem{Code: p.Code, Severity: p.Severity, Manual: p.Manual, Tables: v.names(p.Tables), Effects: v.problems(p.Effects)}
+		out := problem.Problem{Code: p.Code, Severity: p.Severity, Manual: p.Manual, Tables: v.names(p.Tables), Effects: v.problems(p.Effects)}
 		// The problem of a cluster may also be about other tables than it lists.
 		if len(p.Tables) > 0 && p.Subject.Cluster == "" && !slices.ContainsFunc(p.Tables, func(t string) bool { return !v[t] }) {
 			out.Subject, out.Message, out.Detail, out.Remedy = p.Subject, p.Message, p.Detail, p.Remedy

@@ -11,6 +11,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/membership/status"
 	"github.com/roundtabledb/roundtable/e2e/must"
+	"github.com/roundtabledb/roundtable/region/service/problem"
 	regionstatus "github.com/roundtabledb/roundtable/region/service/status"
 )
 
@@ -103,7 +104,7 @@ func TestRestrictedStatusHasNoFieldThatNamesAHiddenTable(t *testing.T) {
 }
 
 func TestRestrictedStatusKeepsEveryProblem(t *testing.T) {
-	s := regionstatus.Status{Tables: []regionstatus.TableStatus{{Name: "orders"}, {Name: "layoffs"}}, Problems: []Problem{
+	s := regionstatus.Status{Tables: []regionstatus.TableStatus{{Name: "orders"}, {Name: "layoffs"}}, Problems: []problem.Problem{
 		{Severity: "critical", Message: "table layoffs has diverged", Tables: []string{"layoffs"}},
 		{Severity: "warning", Message: "replication is paused", Detail: "since noon", Tables: []string{"layoffs", "orders"}},
 		{Severity: "warning", Message: "no room for layoffs."},
@@ -128,7 +129,7 @@ func TestRestrictedStatusHidesTablesThatTheRegionLacks(t *testing.T) {
 		Nodes:          []status.Node{{ID: "a", Reachable: true, PeerLimitWait: "the new replica of table layoffs waits: no room"}},
 	}
 	s.Nodes[0].PeerLimit.Reached = true
-	s.Problems = append(findProblems(&s, nil, time.Time{}), Problem{Message: "no leader", Subject: subject{Cluster: "strong"}, Detail: partitionNames(leaderless), Tables: []string{"orders"}})
+	s.Problems = append(findProblems(&s, nil, time.Time{}), problem.Problem{Message: "no leader", Subject: subject{Cluster: "strong"}, Detail: partitionNames(leaderless), Tables: []string{"orders"}})
 	all, shown := string(must.Get(json.Marshal(s.Problems))), string(must.Get(json.Marshal(restrict(s, func(string) bool { return true }))))
 	for text, want := range map[string]bool{"layoffs": false, "witnessed": false, "orders": true, "partition_limit": true} {
 		if !strings.Contains(all, text) || strings.Contains(shown, text) != want {

@@ -18,12 +18,10 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/node/hosted"
 	"github.com/roundtabledb/roundtable/region/multiregion/failover"
 	"github.com/roundtabledb/roundtable/region/service"
+	"github.com/roundtabledb/roundtable/region/service/problem"
 	regionstatus "github.com/roundtabledb/roundtable/region/service/status"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
-
-// EvacuatedTable is the result of an evacuation for one table.
-type EvacuatedTable = failover.EvacuatedTable
 
 // report is what each node tells the others of itself and its part in replication.
 type report struct {
@@ -40,8 +38,8 @@ type report struct {
 	Settings sharedSettings `json:"settings,omitzero"`
 
 	// Problems is those of the features. Incomplete says that a section could not be encoded.
-	Problems   []Problem `json:"problems"`
-	Incomplete bool      `json:"incomplete,omitempty"`
+	Problems   []problem.Problem `json:"problems"`
+	Incomplete bool              `json:"incomplete,omitempty"`
 }
 
 type outgoing struct {

@@ -13,8 +13,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
+	"github.com/roundtabledb/roundtable/region/auth/awsconfig"
 	"github.com/roundtabledb/roundtable/region/auth/opsguard"
-	"github.com/roundtabledb/roundtable/region/service/objstore"
 )
 
 // sign adds all that can show who calls: the node's own key if this account can read it, and a signature for
@@ -70,7 +70,7 @@ func credentialsFor(ctx context.Context) (aws.Credentials, error) {
 		return p.Retrieve(ctx)
 	}
 	// Credentials that AWS issues mean nothing to a node.
-	c, err := objstore.LoadAWSConfig(ctx, objstore.AWSOptions{Sources: objstore.AWSStaticKeys, IgnoreAliases: true})
+	c, err := awsconfig.Load(ctx, awsconfig.Options{Sources: awsconfig.StaticKeys, IgnoreAliases: true})
 	if err != nil {
 		return aws.Credentials{}, err
 	}

@@ -23,7 +23,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/transport/certs"
 	"github.com/roundtabledb/roundtable/cmd/cli/dynamo"
 	"github.com/roundtabledb/roundtable/cmd/internal/pace"
-	"github.com/roundtabledb/roundtable/region/service/objstore"
+	"github.com/roundtabledb/roundtable/region/auth/awsconfig"
 )
 
 // AWS is the Endpoint.URL of Amazon's DynamoDB.
@@ -106,9 +106,9 @@ func awsStreamsURL(ctx context.Context, e dynamo.Endpoint) (string, error) {
 
 func (e Endpoint) config(ctx context.Context) (aws.Config, error) {
 	if e.URL == AWS || e.Profile != "" {
-		return objstore.LoadAWSConfig(ctx, objstore.AWSOptions{Sources: objstore.AWSAllSources, Profile: e.Profile, Region: e.Region, UseDefaultsMode: true})
+		return awsconfig.Load(ctx, awsconfig.Options{Sources: awsconfig.All, Profile: e.Profile, Region: e.Region, UseDefaultsMode: true})
 	}
-	c, err := objstore.LoadAWSConfig(ctx, objstore.AWSOptions{Sources: objstore.AWSStaticKeys, Region: e.Region, RequireProfile: true})
+	c, err := awsconfig.Load(ctx, awsconfig.Options{Sources: awsconfig.StaticKeys, Region: e.Region, RequireProfile: true})
 	if err != nil {
 		return c, err
 	}

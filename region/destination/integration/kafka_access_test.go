@@ -20,6 +20,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
+	"github.com/roundtabledb/roundtable/region/destination/kafka"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -99,7 +100,7 @@ func TestTLSAndSASL(t *testing.T) {
 
 func TestConfig(t *testing.T) {
 	password := []string{"a=" + writeFile(t, "password", "hunter2")}
-	for want, c := range map[string]process.KafkaConfig{
+	for want, c := range map[string]kafka.Config{
 		"expected NAME=URL":  {URLs: []string{"kafka://u:hunter2@h:1"}},
 		"given twice":        {URLs: []string{"a=kafka://h:1,a=kafka://h:2"}},
 		"must have the form": {URLs: []string{"a=http://h:1"}},
@@ -126,12 +127,12 @@ func TestLoginNeedsTLS(t *testing.T) {
 		"kafka://u@h:1?sasl=plain": true, "kafka://u@h:1?sasl=scram-sha-512": true, "kafka://u@localhost:1?sasl=plain&broker=h:1": true,
 		"kafka://u@localhost:1?sasl=plain": false, "kafka+tls://u@h:1?sasl=plain": false, "kafka+plaintext://u@h:1?sasl=plain": false,
 	} {
-		err := process.KafkaConfig{URLs: []string{"a=" + url}, PasswordFiles: password}.Check()
+		err := kafka.Config{URLs: []string{"a=" + url}, PasswordFiles: password}.Check()
 		if (err != nil) != refused || refused && !strings.Contains(err.Error(), "kafka+plaintext://") {
 			t.Errorf("%s: %v", url, err)
 		}
 	}
-	must.Succeed(t, process.KafkaConfig{URLs: []string{"a=kafka://h:1"}}.Check())
+	must.Succeed(t, kafka.Config{URLs: []string{"a=kafka://h:1"}}.Check())
 }
 
 func TestLoginIsNotSentToAnAdvertisedRemoteBroker(t *testing.T) {

@@ -26,6 +26,7 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/destinations/topic"
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
+	"github.com/roundtabledb/roundtable/region/destination/kafka"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -148,7 +149,7 @@ func run(t *testing.T, o processtest.Options, test func(*rig), brokerOptions ...
 	credentials := writeFile(t, "credentials", "[default]\naws_access_key_id = key\naws_secret_access_key = secret\n")
 	o.Configure = func(c *process.Config) {
 		c.Credentials = credentials
-		if c.Destinations.Kafka = (process.KafkaConfig{URLs: []string{"main=kafka://" + address}, Dial: way.dial}); configure != nil {
+		if c.Destinations.Kafka = (kafka.Config{URLs: []string{"main=kafka://" + address}, Dial: way.dial}); configure != nil {
 			configure(c)
 		}
 	}
@@ -175,7 +176,7 @@ func (r *rig) requestAs(user, method, path string) (int, string) {
 	return resp.StatusCode, string(must.Get(io.ReadAll(resp.Body)))
 }
 
-func (r *rig) request(method, path string) (d process.KafkaDestination) {
+func (r *rig) request(method, path string) (d kafka.Description) {
 	r.t.Helper()
 	status, body := r.requestAs("key", method, path)
 	if status != http.StatusOK {
@@ -200,7 +201,7 @@ func (r *rig) create(parameters string) {
 	r.request(http.MethodPost, createPath+parameters)
 }
 
-func (r *rig) describe() process.KafkaDestination { return r.request(http.MethodGet, "/kafka/events") }
+func (r *rig) describe() kafka.Description { return r.request(http.MethodGet, "/kafka/events") }
 
 func (r *rig) item(key string, padding int) processtest.Item {
 	r.count++

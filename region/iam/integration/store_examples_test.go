@@ -10,6 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"github.com/roundtabledb/roundtable/e2e/processtest"
+	"github.com/roundtabledb/roundtable/region/admin/checklist"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -28,7 +29,7 @@ func TestImportedExampleSecretIsRefusedAndReported(t *testing.T) {
 		w.want(w.works("eu", example)+" "+reported(), "ok true false")
 
 		w.Stop("eu-1")
-		isExample = process.IsExampleSecret
+		isExample = checklist.IsPublished
 		w.Start("eu-1")
 		time.Sleep(5 * time.Second)
 		w.want(w.works("eu", example)+" "+reported(), unknown+" true true")
