@@ -66,21 +66,21 @@ func (w *world) expectWaiting(name, detail string) {
 	}
 }
 
-func (w *world) setLevel(name string, level command.Level) {
+func (w *world) setClusterVersion(name string, clusterVersion command.ClusterVersion) {
 	w.must(w.regions[name].catalog.Update(w.t.Context(), func(txn *catalog.Txn) error {
-		txn.PutRegion(&catalog.Region{ID: name, Level: level})
+		txn.PutRegion(&catalog.Region{ID: name, Level: clusterVersion})
 		return nil
 	}))
 }
 
 func TestDeletedReplicaDrains(t *testing.T) {
-	for _, level := range []command.Level{command.NewestLevel, command.MinLevel} {
+	for _, clusterVersion := range []command.ClusterVersion{command.NewestVersion, command.MinVersion} {
 		for _, tt := range []struct{ by, leaves, stays string }{
 			{"amber", "birch", "amber"}, {"birch", "amber", "birch"}, {"birch", "birch", "amber"},
 		} {
-			t.Run(fmt.Sprintf("%s deletes %s beside version %d", tt.by, tt.leaves, level), func(t *testing.T) {
+			t.Run(fmt.Sprintf("%s deletes %s beside version %d", tt.by, tt.leaves, clusterVersion), func(t *testing.T) {
 				inWorld(t, three[:2], func(t *testing.T, w *world) {
-					w.setLevel(tt.stays, level)
+					w.setClusterVersion(tt.stays, clusterVersion)
 					w.found("amber", "birch")
 					w.regions[tt.stays].setRefuse(true)
 					w.fill(tt.leaves, 20)

@@ -173,7 +173,7 @@ func (s *linkSet) dial(region string, addresses []string) (*link.Link, error) {
 		Registry:  registryOf(c),
 		Members:   c.Cluster.Members(),
 		Inbound:   slices.Contains(c.InboundRemotes, region),
-		Level:     func() command.Level { return c.Cluster.State().Region.Level },
+		Level:     func() command.ClusterVersion { return c.Cluster.State().Region.Level },
 		Dial:      func(ctx context.Context, address string) (net.Conn, error) { return s.connect(ctx, region, address) },
 		Throttle:  s.throttle(region),
 		Lanes:     c.Lanes,

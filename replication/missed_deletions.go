@@ -198,7 +198,7 @@ func (s *deletionSearch) ask(ctx context.Context, t *catalog.Table, regions []st
 		if errors.Is(err, link.ErrOlder) {
 			if !s.warnedOlder.Swap(true) {
 				s.config.Logger.Warn("replication: deleted items may return, because another region has not been upgraded",
-					"table", t.Name, "remote_region", region, "needed_cluster_version", int(command.LevelMissedDeletions))
+					"table", t.Name, "remote_region", region, "needed_cluster_version", int(command.VersionMissedDeletions))
 			}
 			return nil
 		} else if err != nil {
@@ -244,7 +244,7 @@ func (s *deletionSearch) remove(ctx context.Context, t *catalog.Table, states []
 		if oldest != 0 && oldest < through[i] {
 			v := hlc.Version{Time: min(through[i], state.Version.Time.Next()), Region: deletedOrigin}
 			merge := &command.Command{Kind: command.Merge, Key: key, Version: v, Saw: []byte{}}
-			if s.config.Cluster.State().Region.Level >= command.LevelUnconfirmedWrites {
+			if s.config.Cluster.State().Region.Level >= command.VersionUnconfirmedWrites {
 				merge.Turn = machine.InferredDeletion
 			}
 			merges = append(merges, router.TableCommand{Table: t, Command: merge})

@@ -26,7 +26,7 @@ func (w *world) rebootstrap(name string) {
 	r.hold(cluster.CatalogGroup, "", nil, nil)
 	r.follow()
 	if err := r.catalog.Update(w.t.Context(), func(t *catalog.Txn) error {
-		t.PutRegion(&catalog.Region{ID: "anew", Level: command.NewestLevel, FoundedMillis: r.clock().UnixMilli()})
+		t.PutRegion(&catalog.Region{ID: "anew", Level: command.NewestVersion, FoundedMillis: r.clock().UnixMilli()})
 		return nil
 	}); err != nil {
 		w.t.Fatal(err)

@@ -56,7 +56,7 @@ func (p *partition) execute(cmd *command.Command) (command.Result, error) {
 	p.index++
 	wall := p.now().UnixMilli()
 	batch := command.Batch{
-		Level: command.NewestLevel, Time: p.clock.Now(wall), WallMillis: wall, Writer: p.writer + 1, Commands: [][]byte{cmd.Append(nil)},
+		Level: command.NewestVersion, Time: p.clock.Now(wall), WallMillis: wall, Writer: p.writer + 1, Commands: [][]byte{cmd.Append(nil)},
 	}
 	entry := machine.Entry{Index: p.index, Term: 1, Data: batch.Append(nil)}
 	results, err := p.machine.Apply([]machine.Entry{entry})
@@ -149,7 +149,7 @@ func (r *region) follow() {
 	ctx, cancel := context.WithCancel(context.Background())
 	r.cancel = cancel
 	r.jobs.Go(func() { r.runJobs(ctx) })
-	level := &catalog.Region{ID: r.name, Level: command.NewestLevel}
+	level := &catalog.Region{ID: r.name, Level: command.NewestVersion}
 	if err := r.catalog.Update(ctx, func(txn *catalog.Txn) error { txn.PutRegion(level); return nil }); err != nil {
 		r.t.Error(err)
 	}

@@ -201,7 +201,7 @@ func Start(c Config) (*Replicator, error) {
 		Region:  c.Self.Region,
 		Table:   func(globalID string) (*catalog.Table, bool) { return r.tables.Table(globalID) },
 		Applier: c.Cluster,
-		Level:   func() command.Level { return c.Cluster.State().Region.Level },
+		Level:   func() command.ClusterVersion { return c.Cluster.State().Region.Level },
 		MaxSkew: c.MaxSkew,
 		Now:     c.Now,
 		Events:  c.Events,

@@ -23,7 +23,7 @@ func (n outdatedNode) State() *catalog.State {
 		return n.node.State()
 	}
 	s := *n.node.State()
-	s.Region.Level = command.MinLevel - 1
+	s.Region.Level = command.MinVersion - 1
 	return &s
 }
 
@@ -80,7 +80,7 @@ func TestReplicationPausesWithAnOutdatedRegion(t *testing.T) {
 
 func TestOldestAndNewestVersionsReplicate(t *testing.T) {
 	inWorld(t, three[:2], func(t *testing.T, w *world) {
-		w.setLevel("birch", command.MinLevel)
+		w.setClusterVersion("birch", command.MinVersion)
 		w.wan.reset("amber", "birch")
 		w.pass(10 * time.Second)
 		w.found("amber", "birch")

@@ -125,7 +125,7 @@ func (b *builder) set(key string, rec *record) {
 	case headKey:
 		b.head = *cmp.Or(decode[head](b, key, rec), &head{NextGroup: cluster.CatalogGroup + 1})
 	case regionKey:
-		b.Region = cmp.Or(decode[Region](b, key, rec), &Region{Level: command.MinLevel}).migrated()
+		b.Region = cmp.Or(decode[Region](b, key, rec), &Region{Level: command.MinVersion}).migrated()
 	case holdKey:
 		b.VersionHeld = rec != nil
 	case backgroundKey:

@@ -52,7 +52,7 @@ func newReplicas(t *testing.T) *replicas {
 	check(t, err)
 	logger := slog.New(slog.DiscardHandler)
 	r := &replicas{peer: p, server: New(nil, logger), poller: New(nil, logger)}
-	r.commit(t, emptyState(), func(x *Txn) { x.PutRegion(&Region{ID: "r", Level: command.NewestLevel}) })
+	r.commit(t, emptyState(), func(x *Txn) { x.PutRegion(&Region{ID: "r", Level: command.NewestVersion}) })
 	r.follow(t)
 	return r
 }
@@ -62,7 +62,7 @@ func (r *replicas) commit(t fataler, s *State, change func(*Txn)) {
 	change(x)
 	cmd, err := x.command()
 	check(t, err)
-	result, err := machinetest.Apply(r.peer, command.Batch{Level: command.NewestLevel, Time: 1}, cmd)
+	result, err := machinetest.Apply(r.peer, command.Batch{Level: command.NewestVersion, Time: 1}, cmd)
 	check(t, err)
 	if result.Err != nil {
 		t.Fatal(result.Err)

@@ -24,7 +24,7 @@ func TestReadNextEqualsAScan(t *testing.T) {
 		change(txn)
 		cmd, err := txn.command()
 		must(err)
-		_, err = machinetest.Apply(p, command.Batch{Level: command.NewestLevel, Time: 1}, cmd)
+		_, err = machinetest.Apply(p, command.Batch{Level: command.NewestVersion, Time: 1}, cmd)
 		must(err)
 		state, err = Read(p)
 		must(err)
@@ -35,7 +35,7 @@ func TestReadNextEqualsAScan(t *testing.T) {
 	put := func(size int) func(*Txn) {
 		return func(txn *Txn) { txn.PutNode(&Node{ID: "a", Zone: strings.Repeat("z", size)}) }
 	}
-	commit(func(txn *Txn) { txn.PutRegion(&Region{ID: "r", Level: command.NewestLevel}) })
+	commit(func(txn *Txn) { txn.PutRegion(&Region{ID: "r", Level: command.NewestVersion}) })
 
 	// The record grows to several chunks, shrinks, and is deleted.
 	for i, change := range []func(*Txn){put(1), put(900_000), put(1), put(500_000), func(txn *Txn) { txn.DeleteNode("a") }} {

@@ -30,7 +30,7 @@ type KafkaDestination struct {
 	ExistingItems bool `json:"existingItems,omitempty"`
 	Loading       bool `json:"loading,omitempty"`
 	// A record that is too large for the topic is left out if SkipEvents has its event ID, or if it was
-	// committed by SkipUntilMillis. Both require command.LevelKafkaSkips.
+	// committed by SkipUntilMillis. Both require command.VersionKafkaSkips.
 	SkipEvents      []string `json:"skipEvents,omitempty"`
 	SkipUntilMillis int64    `json:"skipUntilMillis,omitempty"`
 }

@@ -2,11 +2,11 @@ package catalog
 
 import "github.com/roundtabledb/roundtable/storage/command"
 
-// unrecordedLevel is what a node supports whose record has no level.
-const unrecordedLevel = command.FirstLevel
+// unrecordedVersion is what a node supports whose record has no level.
+const unrecordedVersion = command.V1
 
 // migrated returns a stored record with a level that this release can write.
 func (r Region) migrated() Region {
-	r.Migrating, r.Level = r.Level < command.MinLevel, max(r.Level, command.MinLevel)
+	r.Migrating, r.Level = r.Level < command.MinVersion, max(r.Level, command.MinVersion)
 	return r
 }

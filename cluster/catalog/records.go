@@ -47,8 +47,8 @@ type Region struct {
 	Former     []string `json:"former,omitempty"`
 	LeftStores []string `json:"leftStores,omitempty"`
 	// Level is the rules that the region's leaders write entries by. It never falls.
-	Level command.Level `json:"level"`
-	// Migrating says that the stored level is below command.MinLevel, until the record is written again.
+	Level command.ClusterVersion `json:"level"`
+	// Migrating says that the stored level is below command.MinVersion, until the record is written again.
 	Migrating bool `json:"-"`
 	// Retired is set in an empty multi-region cluster that accepts no more tables.
 	Retired bool `json:"retired,omitempty"`
@@ -85,10 +85,10 @@ type Node struct {
 	// Address is where the node's peer service listens.
 	Address string `json:"address"`
 	// Level is the highest that the node reads, 0 for one that does not say: that is version 1.
-	Level command.Level `json:"level,omitempty"`
+	Level command.ClusterVersion `json:"level,omitempty"`
 	// Withheld is the highest version that the node's binary supports, while a hold keeps Level
 	// below that. It is 0 otherwise. See Node.LimitedTo.
-	Withheld command.Level `json:"withheld,omitempty"`
+	Withheld command.ClusterVersion `json:"withheld,omitempty"`
 	// MaxPeers is how many peers the memory of the node's process allows, or 0 for no limit. Older
 	// releases omit it. OtherPeers is about how many of them the process has in other clusters.
 	MaxPeers   int `json:"maxPeers,omitempty"`
@@ -234,7 +234,7 @@ type Table struct {
 	PendingPITRDays int `json:"pendingPitrDays,omitempty"`
 	// Protection is the published policies, tags, deletion protection and PITR of a strong table's replica or, in
 	// a multi-region cluster, of all replicas. It is replaced, never changed in place, and requires
-	// command.LevelReplicaProtection.
+	// command.VersionReplicaProtection.
 	Protection map[string]Setting `json:"protection,omitempty"`
 	// Throttling is the mode that the table was created with; see ThrottlingMode. Scaling and
 	// Insights are replaced, never changed in place.

@@ -76,7 +76,7 @@ type State struct {
 	// known yet.
 	Revision uint64
 	// Region is the region's own record, without an id until it has one. Its level
-	// is command.MinLevel at the least.
+	// is command.MinVersion at the least.
 	Region Region
 	// VersionHeld says that the cluster version does not rise until an operator finalizes the upgrade.
 	VersionHeld bool
@@ -152,7 +152,7 @@ func (s *State) NodeIDs() []cluster.NodeID {
 // emptyState is the catalog before the first record.
 func emptyState() *State {
 	return &State{
-		Region:      Region{Level: command.MinLevel},
+		Region:      Region{Level: command.MinVersion},
 		Nodes:       map[cluster.NodeID]*Node{},
 		Remotes:     map[string]*Remote{},
 		Links:       map[string]*Link{},

@@ -70,7 +70,7 @@ func (w *world) reset(p *catalog.Partition) {
 
 func (w *world) apply(id cluster.GroupID, c command.Command) command.Result {
 	w.millis++
-	res, err := machinetest.Apply(w.partitions[id], command.Batch{Level: command.NewestLevel, Time: hlc.FromMillis(w.millis), WallMillis: w.millis}, &c)
+	res, err := machinetest.Apply(w.partitions[id], command.Batch{Level: command.NewestVersion, Time: hlc.FromMillis(w.millis), WallMillis: w.millis}, &c)
 	w.must(err)
 	return res
 }

@@ -149,8 +149,8 @@ type Config struct {
 	ReplaceAfter time.Duration
 
 	// Level is the highest level of entries that the node reads. The default is
-	// command.NewestLevel; tests make older nodes with it.
-	Level command.Level
+	// command.NewestVersion; tests make older nodes with it.
+	Level command.ClusterVersion
 	// HoldVersion makes a node whose binary supports a higher cluster version than its region's
 	// hold that version when it joins, as Node.HoldVersion does.
 	HoldVersion bool
@@ -355,7 +355,7 @@ func (c *Config) complete() error {
 		c.ReplaceAfter = defaultReplaceAfter
 	}
 	if c.Level == 0 {
-		c.Level = command.NewestLevel
+		c.Level = command.NewestVersion
 	}
 	if c.Now == nil {
 		c.Now = time.Now

@@ -37,7 +37,7 @@ func TestDecisionsOutliveTheirTable(t *testing.T) {
 		r := newRegion(t)
 		defer r.stopAll()
 		r.start(3, "a", "b", "c")
-		r.awaitLevel("a", command.NewestLevel)
+		r.awaitClusterVersion("a", command.NewestVersion)
 		id := command.NewTxnID(time.Now().UnixMilli(), [8]byte{1})
 		n := r.nodes["a"].Router()
 		var places []command.Place

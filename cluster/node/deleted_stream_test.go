@@ -22,7 +22,7 @@ func TestStreamsOutliveTheirTable(t *testing.T) {
 		defer r.stopAll()
 		r.start(3, "a", "b", "c")
 		r.table("a", "orders")
-		r.awaitLevel("a", command.NewestLevel)
+		r.awaitClusterVersion("a", command.NewestVersion)
 		n := r.nodes["a"]
 		_, err := n.UpdateTable(t.Context(), "orders", func(t *catalog.Table) error {
 			t.StartStream("KEYS_ONLY", time.Now().UnixMilli())

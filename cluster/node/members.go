@@ -10,7 +10,7 @@ import (
 )
 
 // Level is the cluster version that this node writes entries with.
-func (n *Node) Level() command.Level {
+func (n *Node) Level() command.ClusterVersion {
 	return n.versions.Current()
 }
 
@@ -29,7 +29,7 @@ func (n *Node) FinalizeVersion(ctx context.Context) error {
 	if err := n.catalog.Refresh(ctx); err != nil {
 		return err
 	}
-	running := map[cluster.NodeID]command.Level{}
+	running := map[cluster.NodeID]command.ClusterVersion{}
 	for _, s := range n.StatusCollector.RegionWithUsage(ctx) {
 		if s.Reachable {
 			running[s.ID] = s.MaxClusterVersion

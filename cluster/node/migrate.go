@@ -15,7 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
-// A node reads every cluster version, but writes none below command.MinLevel. So its first start on an older
+// A node reads every cluster version, but writes none below command.MinVersion. So its first start on an older
 // directory cannot be undone, and it cannot work beside older releases. See docs/design/formats.md.
 
 // migratesAtStart reports whether opening the directory migrates it. An embedded node waits for its cluster
@@ -34,7 +34,7 @@ func (n wiring) checkMigration() error {
 	}
 	refuse := func(reason, remedy string) error {
 		return storage.Validationf("%s is at cluster version %d, and this release would migrate it to %d for good, but %s. The directory is unchanged. "+
-			"Either %s, or upgrade the region to 1.0.0 and finalize that first", c.Dir, max(f.Level, command.FirstLevel), command.MinLevel, reason, remedy)
+			"Either %s, or upgrade the region to 1.0.0 and finalize that first", c.Dir, max(f.ClusterVersion, command.V1), command.MinVersion, reason, remedy)
 	}
 	if c.HoldVersion {
 		return refuse("hold-version is set", "remove that setting")
@@ -45,7 +45,7 @@ func (n wiring) checkMigration() error {
 	return nil
 }
 
-// outdatedPeers lists the nodes that answer at their stored addresses with a binary below command.MinLevel.
+// outdatedPeers lists the nodes that answer at their stored addresses with a binary below command.MinVersion.
 // The handshake refuses any that this misses.
 func (n wiring) outdatedPeers(f datadir.Record) []string {
 	t := transport.New(transport.Options{
@@ -53,7 +53,7 @@ func (n wiring) outdatedPeers(f datadir.Record) []string {
 		Greeting: func() transport.Greeting {
 			return transport.Greeting{
 				Cluster: n.config.Cluster, Account: f.Account, Region: f.Region, RegionID: f.RegionID,
-				Store: f.Store, Boot: f.Boot, Level: uint8(n.config.Level),
+				Store: f.Store, Boot: f.Boot, ClusterVersion: uint8(n.config.Level),
 			}
 		},
 	})
@@ -62,7 +62,7 @@ func (n wiring) outdatedPeers(f datadir.Record) []string {
 		if id == f.Node {
 			return ""
 		}
-		if level, err := t.SupportedLevel(context.Background(), id, f.Addresses[id]); err != nil || level >= command.MinLevel {
+		if clusterVersion, err := t.SupportedVersion(context.Background(), id, f.Addresses[id]); err != nil || clusterVersion >= command.MinVersion {
 			return ""
 		}
 		return fmt.Sprintf("%s at %s", id, f.Addresses[id])
@@ -77,10 +77,10 @@ func (n wiring) migrate() error {
 	if !n.config.migratesAtStart() || !f.Migrating() {
 		return nil
 	}
-	if err := n.identity.Update(func(f *datadir.Record) { f.Level = command.MinLevel }); err != nil {
+	if err := n.identity.Update(func(f *datadir.Record) { f.ClusterVersion = command.MinVersion }); err != nil {
 		return err
 	}
 	n.logger.Info("migrated the data directory; releases before 1.0.0 can no longer open it",
-		"previous_cluster_version", max(f.Level, command.FirstLevel), "cluster_version", command.MinLevel)
+		"previous_cluster_version", max(f.ClusterVersion, command.V1), "cluster_version", command.MinVersion)
 	return nil
 }

@@ -22,27 +22,27 @@ import (
 // e2e/released opens the directories that such releases really wrote.
 func outdatedRegion(t *testing.T) *region {
 	r := newRegion(t)
-	r.levels = map[cluster.NodeID]command.Level{"a": command.MinLevel, "b": command.MinLevel, "c": command.MinLevel}
+	r.levels = map[cluster.NodeID]command.ClusterVersion{"a": command.MinVersion, "b": command.MinVersion, "c": command.MinVersion}
 	r.start(3, "a", "b", "c")
-	r.awaitLevel("a", command.MinLevel)
+	r.awaitClusterVersion("a", command.MinVersion)
 	clustertest.Update(t, r.nodes["a"].Catalog(), func(x *catalog.Txn) {
 		record := x.State().Region
-		record.Level = command.MinLevel - 1
+		record.Level = command.MinVersion - 1
 		x.PutRegion(&record)
 	})
-	r.awaitLevel("a", command.MinLevel)
+	r.awaitClusterVersion("a", command.MinVersion)
 	r.stopAll()
 	for id, dir := range r.dirs {
 		identity := must.Get(datadir.LoadIdentity(&datadir.Options{ID: id, Region: "eu", Dir: dir, Recovering: true}))
-		must.Succeed(t, identity.Update(func(f *datadir.Record) { f.Level = command.MinLevel - 1 }))
+		must.Succeed(t, identity.Update(func(f *datadir.Record) { f.ClusterVersion = command.MinVersion - 1 }))
 	}
 	r.levels = nil
 	return r
 }
 
 // answerAs answers handshakes at a node's address, as a binary that supports a version.
-func (r *region) answerAs(id cluster.NodeID, level command.Level) (stop func()) {
-	peer := transport.New(transport.Options{Self: id, Greeting: func() transport.Greeting { return transport.Greeting{Level: uint8(level)} }})
+func (r *region) answerAs(id cluster.NodeID, clusterVersion command.ClusterVersion) (stop func()) {
+	peer := transport.New(transport.Options{Self: id, Greeting: func() transport.Greeting { return transport.Greeting{ClusterVersion: uint8(clusterVersion)} }})
 	server, listener := transport.NewServer(nil), must.Get(r.net.Listen(string(id)+":7000"))
 	peer.Register(server)
 	go server.Serve(listener)
@@ -69,7 +69,7 @@ func TestRefusedMigrationChangesNothing(t *testing.T) {
 		r := outdatedRegion(t)
 		before := filesOf(t, r.dirs["a"])
 
-		stop := r.answerAs("c", command.MinLevel-1)
+		stop := r.answerAs("c", command.MinVersion-1)
 		_, err := r.open("a", 3)
 		stop()
 		clustertest.WantError(t, err, "still run a release before 1.0.0: c at c:7000")
@@ -89,23 +89,23 @@ func TestMigrationWaitsForNoAbsentNode(t *testing.T) {
 		r := outdatedRegion(t)
 		defer r.stopAll()
 
-		stop := r.answerAs("c", command.MinLevel)
+		stop := r.answerAs("c", command.MinVersion)
 		var gossip *node.Gossip
 		r.configure = func(c *node.Config) { gossip = c.Gossip }
 		n, err := r.open("a", 3)
 		stop()
 		must.Succeed(t, err)
 		must.Succeed(t, errors.Join(n.Close(), gossip.Transport.Shutdown()))
-		if f := must.Get(datadir.ReadRecord(r.dirs["a"])); f.Level != command.MinLevel {
-			t.Errorf("before it meets another node, the directory is at version %d", f.Level)
+		if f := must.Get(datadir.ReadRecord(r.dirs["a"])); f.ClusterVersion != command.MinVersion {
+			t.Errorf("before it meets another node, the directory is at version %d", f.ClusterVersion)
 		}
 
 		r.start(3, "a", "b")
-		r.awaitLevel("a", command.MinLevel)
+		r.awaitClusterVersion("a", command.MinVersion)
 		if r.nodes["a"].Catalog().State().Region.Migrating {
 			t.Error("the catalog has not stored the version")
 		}
 		r.start(3, "c")
-		r.awaitLevel("a", command.NewestLevel)
+		r.awaitClusterVersion("a", command.NewestVersion)
 	})
 }

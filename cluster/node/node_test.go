@@ -44,7 +44,7 @@ type region struct {
 	// clusters are the names of the deployment that nodes are started with, if not the
 	// default.
 	clusters map[cluster.NodeID]string
-	levels   map[cluster.NodeID]command.Level
+	levels   map[cluster.NodeID]command.ClusterVersion
 	// keys encrypt the disks of nodes.
 	keys map[cluster.NodeID][]seal.Key
 	// places are hosts that nodes run on. The default of node a is host a, where it
@@ -532,7 +532,7 @@ func TestTableSizeCountsPartitionsElsewhere(t *testing.T) {
 		for i := range 40 {
 			r.put("a", "orders", fmt.Sprint(i), "value")
 		}
-		r.awaitLevel("a", command.NewestLevel)
+		r.awaitClusterVersion("a", command.NewestVersion)
 		_, err := r.nodes["a"].UpdateTable(context.Background(), "orders", func(t *catalog.Table) error {
 			t.AddIndex(schema.Index{Name: "ids", Partition: []schema.KeyAttribute{t.Partition}, Projection: "KEYS_ONLY"})
 			t.AddIndex(schema.Index{Name: "none", Partition: []schema.KeyAttribute{{Name: "none", Kind: item.S}}, Projection: schema.ProjectAll})

@@ -76,7 +76,7 @@ func TestOversizedEntryIsReplicatedAfterAnUpgrade(t *testing.T) {
 
 		it, k := key(t, table, ids[1])
 		put := command.Command{Kind: command.Put, Key: k, Item: item.Encode(it.With("v", item.String("oversized"))), Condition: repeatedValue(t, 45)}
-		entry := command.Batch{Level: command.SixthLevel, Commands: [][]byte{put.Append(nil)}}
+		entry := command.Batch{Level: command.V6, Commands: [][]byte{put.Append(nil)}}
 		r.appendEntry("a", table.Partitions[0].Group, entry.Append(nil))
 
 		r.start(3, "a", "b") // only a can be elected

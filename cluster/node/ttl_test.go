@@ -58,7 +58,7 @@ func TestItemsExpire(t *testing.T) {
 		defer r.stopAll()
 		r.start(3, "a", "b", "c")
 		r.table("a", "sessions")
-		r.awaitLevel("a", command.NewestLevel)
+		r.awaitClusterVersion("a", command.NewestVersion)
 		start := time.Now()
 		at := func(d time.Duration) { time.Sleep(time.Until(start.Add(d))) }
 		for i := range 50 {

@@ -63,7 +63,7 @@ func withVectorRig(t *testing.T, ids []cluster.NodeID, test func(*testing.T, *ve
 		}
 		defer r.stopAll()
 		r.start(len(ids), ids...)
-		r.awaitLevel("a", command.NewestLevel)
+		r.awaitClusterVersion("a", command.NewestVersion)
 		r.table("a", "orders")
 		test(t, r)
 	})

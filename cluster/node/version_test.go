@@ -13,9 +13,9 @@ import (
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
-// awaitLevel waits until the region's catalog names a level, and for as long as other
+// awaitClusterVersion waits until the region's catalog names a level, and for as long as other
 // jobs may take to raise it further.
-func (r *region) awaitLevel(at cluster.NodeID, want command.Level) {
+func (r *region) awaitClusterVersion(at cluster.NodeID, want command.ClusterVersion) {
 	r.t.Helper()
 	ctx, cancel := context.WithTimeout(r.t.Context(), time.Minute)
 	defer cancel()
@@ -29,22 +29,22 @@ func (r *region) awaitLevel(at cluster.NodeID, want command.Level) {
 	}
 }
 
-// TestLevelWaitsForEveryNode checks that entries of a new kind are written only once all nodes can read them. A
+// TestClusterVersionWaitsForEveryNode checks that entries of a new kind are written only once all nodes can read them. A
 // node that cannot is refused afterwards.
-func TestLevelWaitsForEveryNode(t *testing.T) {
+func TestClusterVersionWaitsForEveryNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRegion(t)
 		defer r.stopAll()
-		const old, next = command.MinLevel, command.MinLevel + 1
-		r.levels = map[cluster.NodeID]command.Level{"a": next, "b": next, "c": old}
+		const old, next = command.MinVersion, command.MinVersion + 1
+		r.levels = map[cluster.NodeID]command.ClusterVersion{"a": next, "b": next, "c": old}
 		r.start(3, "a", "b", "c")
-		r.awaitLevel("a", old)
+		r.awaitClusterVersion("a", old)
 		// It is down, not gone.
 		r.stop("c")
-		r.awaitLevel("a", old)
+		r.awaitClusterVersion("a", old)
 		r.levels["c"] = next
 		r.start(3, "c")
-		r.awaitLevel("c", next)
+		r.awaitClusterVersion("c", next)
 
 		for id, n := range r.nodes {
 			if got := n.Level(); got != next {
@@ -74,7 +74,7 @@ func TestRegionBootstrapsAtTheNewestVersion(t *testing.T) {
 		r.configure = func(c *node.Config) { c.HoldVersion = true }
 		r.start(3, "a", "b", "c")
 		for id, n := range r.nodes {
-			if s := n.Catalog().State(); n.Level() != command.NewestLevel || s.VersionHeld {
+			if s := n.Catalog().State(); n.Level() != command.NewestVersion || s.VersionHeld {
 				t.Errorf("node %s starts at version %d; held: %t", id, n.Level(), s.VersionHeld)
 			}
 		}

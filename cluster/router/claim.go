@@ -46,7 +46,7 @@ type claim struct {
 }
 
 func (r *Router) newClaim(claims *Claims, cmds []TableCommand, token *command.Txn) *claim {
-	if claims == nil || token == nil || min(r.catalog.State().Region.Level, claims.Home.catalog.State().Region.Level) < command.LevelTokenClaims {
+	if claims == nil || token == nil || min(r.catalog.State().Region.Level, claims.Home.catalog.State().Region.Level) < command.VersionTokenClaims {
 		return nil
 	}
 	primary := cmds[Primary(cmds)]

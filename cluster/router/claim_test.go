@@ -21,8 +21,8 @@ import (
 const systemGroup = 5
 
 // inBankWithClaims is inBank with a system table.
-func inBankWithClaims(t *testing.T, level command.Level, test func(t *testing.T, b *bank, r *Router)) {
-	inBank(t, level, func(t *testing.T, b *bank, r *Router) {
+func inBankWithClaims(t *testing.T, clusterVersion command.ClusterVersion, test func(t *testing.T, b *bank, r *Router)) {
+	inBank(t, clusterVersion, func(t *testing.T, b *bank, r *Router) {
 		b.hold(systemGroup, "", "")
 		b.update(func(x *catalog.Txn) {
 			x.PutSystem(&catalog.Table{Table: schema.Table{ID: "system", Name: catalog.SystemTableName}, Status: catalog.Active})
@@ -52,7 +52,7 @@ func forEachPair(t *testing.T, test func(t *testing.T, b *bank, r *Router, first
 	for _, first := range []transfer{{0, 1, 1}, {0, 4, 1}} {
 		for _, second := range []transfer{{2, 3, 2}, {2, 5, 2}} {
 			t.Run(fmt.Sprint(first, second), func(t *testing.T) {
-				inBankWithClaims(t, command.NewestLevel, func(t *testing.T, b *bank, r *Router) { test(t, b, r, first, second) })
+				inBankWithClaims(t, command.NewestVersion, func(t *testing.T, b *bank, r *Router) { test(t, b, r, first, second) })
 			})
 		}
 	}
@@ -125,7 +125,7 @@ func TestStalledRequestLosesItsToken(t *testing.T) {
 }
 
 func TestTokenOfADeletedTable(t *testing.T) {
-	inBankWithClaims(t, command.NewestLevel, func(t *testing.T, b *bank, r *Router) {
+	inBankWithClaims(t, command.NewestVersion, func(t *testing.T, b *bank, r *Router) {
 		gone := &catalog.Table{Table: schema.Table{ID: "gone"}}
 		b.must(r.newClaim(claimsOf(r, ""), []TableCommand{{Table: gone, Command: &command.Command{Key: []byte("a")}}}, testToken()).acquire(t.Context()))
 		b.wantKind("other items", b.send(r, transfer{0, 1, 1}), storage.IdempotentParameterMismatch)
@@ -170,7 +170,7 @@ func (withoutLookups) TokenUsed(context.Context, dispatch.Target, []byte, *comma
 // A retry finds the claim of a canceled request. Before it can revoke that, its twin commits at the same partition.
 func TestRetryIsNotRefusedForItsOwnCommit(t *testing.T) {
 	for _, lookups := range []bool{true, false} {
-		inBankWithClaims(t, command.NewestLevel, func(t *testing.T, b *bank, r *Router) {
+		inBankWithClaims(t, command.NewestVersion, func(t *testing.T, b *bank, r *Router) {
 			b.wantKind("an overdraft", b.send(r, transfer{0, 1, amount + 1}), storage.TransactionCanceled)
 			x, retry := transfer{0, 1, 1}, b.router(nil)
 			defer retry.Close()
@@ -194,10 +194,10 @@ func TestRetryIsNotRefusedForItsOwnCommit(t *testing.T) {
 }
 
 func TestNoClaimsAtOlderClusterVersions(t *testing.T) {
-	inBankWithClaims(t, command.LevelTokenClaims-1, func(t *testing.T, b *bank, r *Router) {
+	inBankWithClaims(t, command.VersionTokenClaims-1, func(t *testing.T, b *bank, r *Router) {
 		r.dispatcher = intercepted{b.region, func(c *command.Command) {
-			if level := command.LevelOf(c.Append(nil)); level >= command.LevelTokenClaims {
-				t.Errorf("a command of kind %d needs cluster version %d", c.Kind, level)
+			if clusterVersion := command.RequiredVersion(c.Append(nil)); clusterVersion >= command.VersionTokenClaims {
+				t.Errorf("a command of kind %d needs cluster version %d", c.Kind, clusterVersion)
 			}
 		}}
 		b.must(b.sendAs(r, "", "one", transfer{0, 1, 1}))
@@ -206,7 +206,7 @@ func TestNoClaimsAtOlderClusterVersions(t *testing.T) {
 }
 
 func TestClaimSharesTheRoundTripOfTheLocks(t *testing.T) {
-	inBankWithClaims(t, command.NewestLevel, func(t *testing.T, b *bank, r *Router) {
+	inBankWithClaims(t, command.NewestVersion, func(t *testing.T, b *bank, r *Router) {
 		r.dispatcher = distant{region: b.region}
 		for _, x := range []transfer{{0, 1, 1}, {0, 4, 1}} {
 			began := time.Now()
@@ -220,7 +220,7 @@ func TestClaimSharesTheRoundTripOfTheLocks(t *testing.T) {
 // Five nodes send requests with one token at once, some of them equal. Commands are delayed, and in
 // every other round some are lost.
 func TestConcurrentRequestsWithOneToken(t *testing.T) {
-	inBankWithClaims(t, command.NewestLevel, func(t *testing.T, b *bank, r *Router) {
+	inBankWithClaims(t, command.NewestVersion, func(t *testing.T, b *bank, r *Router) {
 		var revocations atomic.Int64
 		for seed := range uint64(200) {
 			before, err := b.balances(r)

@@ -121,7 +121,7 @@ func TestSnapshotsSucceedBesideAWriter(t *testing.T) {
 }
 
 func TestRoundTripsWithoutContention(t *testing.T) {
-	inBank(t, command.NewestLevel, func(t *testing.T, b *bank, r *Router) {
+	inBank(t, command.NewestVersion, func(t *testing.T, b *bank, r *Router) {
 		r.dispatcher, r.crossRegion = distant{region: b.region}, true
 		for i, c := range []struct{ to, amount, trips int }{{1, 1, 1}, {1, 99, 1}, {4, 1, 2}, {4, 99, 2}} {
 			began := time.Now()
@@ -142,7 +142,7 @@ func TestRoundTripsWithoutContention(t *testing.T) {
 }
 
 func TestWaitingTransactionDoesNotBlockItsOtherItems(t *testing.T) {
-	inBank(t, command.NewestLevel, func(t *testing.T, b *bank, r *Router) {
+	inBank(t, command.NewestVersion, func(t *testing.T, b *bank, r *Router) {
 		b.lockItems(r, b.move(4, 5, 1))
 		var waiting sync.WaitGroup
 		defer waiting.Wait()
@@ -155,7 +155,7 @@ func TestWaitingTransactionDoesNotBlockItsOtherItems(t *testing.T) {
 }
 
 func TestOrderedLockingReportsEveryFailedCondition(t *testing.T) {
-	inBank(t, command.NewestLevel, func(t *testing.T, b *bank, r *Router) {
+	inBank(t, command.NewestVersion, func(t *testing.T, b *bank, r *Router) {
 		cmds := []TableCommand{b.move(4, 0, 99)[0], b.move(0, 4, 99)[0]}
 		x, err := r.begin(cmds, nil)
 		b.must(err)
@@ -170,7 +170,7 @@ func TestOrderedLockingReportsEveryFailedCondition(t *testing.T) {
 }
 
 func TestReadNoticesThatItHasLostALock(t *testing.T) {
-	inBank(t, command.NewestLevel, func(t *testing.T, b *bank, r *Router) {
+	inBank(t, command.NewestVersion, func(t *testing.T, b *bank, r *Router) {
 		slow := b.router(nil)
 		defer slow.Close()
 		slow.dispatcher = intercepted{b.region, func(c *command.Command) {
@@ -189,7 +189,7 @@ func TestReadNoticesThatItHasLostALock(t *testing.T) {
 }
 
 func TestQueuesDelayOnlyCompetingTransactions(t *testing.T) {
-	inBank(t, command.NewestLevel, func(t *testing.T, b *bank, r *Router) {
+	inBank(t, command.NewestVersion, func(t *testing.T, b *bank, r *Router) {
 		r.dispatcher, r.crossRegion = distant{region: b.region}, true
 		var clients sync.WaitGroup
 		start := func(n int, cmds []TableCommand, want storage.Kind) {
@@ -215,7 +215,7 @@ func TestQueuesDelayOnlyCompetingTransactions(t *testing.T) {
 }
 
 func TestSnapshotOfOneChangingPartitionTakesNoLocks(t *testing.T) {
-	inBank(t, command.NewestLevel, func(t *testing.T, b *bank, r *Router) {
+	inBank(t, command.NewestVersion, func(t *testing.T, b *bank, r *Router) {
 		reader := b.router(nil)
 		defer reader.Close()
 		reader.dispatcher = distant{region: b.region}
@@ -234,7 +234,7 @@ func TestSnapshotOfOneChangingPartitionTakesNoLocks(t *testing.T) {
 }
 
 func TestLockingReadsLeaveMostOfTheTimeToWriters(t *testing.T) {
-	inBank(t, command.NewestLevel, func(t *testing.T, b *bank, r *Router) {
+	inBank(t, command.NewestVersion, func(t *testing.T, b *bank, r *Router) {
 		r.dispatcher, r.crossRegion = distant{region: b.region}, true
 		var readers sync.WaitGroup
 		end := time.Now().Add(10 * time.Second)
@@ -264,7 +264,7 @@ func allHot(keys ...TableKey) *snapshotRead {
 }
 
 func TestLockingReadValidatesItsUnlockedItems(t *testing.T) {
-	inBank(t, command.NewestLevel, func(t *testing.T, b *bank, r *Router) {
+	inBank(t, command.NewestVersion, func(t *testing.T, b *bank, r *Router) {
 		read := &snapshotRead{keys: b.keys, hot: []bool{0: true, 1: true, accounts - 1: false}}
 		last, _, err := r.getAll(t.Context(), b.keys)
 		b.must(err)

@@ -26,7 +26,7 @@ func TestPageOmitsItemsThatTransactionsHaveDeleted(t *testing.T) {
 		limit, itemBytes int
 	}{{false, 1, 1}, {true, 1, 1}, {false, 2, 1}, {false, 0, 390_000}, {true, 1, 390_000}} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
-			inBank(t, command.NewestLevel, func(t *testing.T, b *bank, r *Router) {
+			inBank(t, command.NewestVersion, func(t *testing.T, b *bank, r *Router) {
 				const items, survivor = 17, 8
 				for i := range items {
 					key := []byte{'x', byte(i)}
@@ -72,7 +72,7 @@ func (c *unrefreshed) Refresh(context.Context) error {
 }
 
 func TestReadResolvesALockWhosePrimaryIsInANewTable(t *testing.T) {
-	inBank(t, command.NewestLevel, func(t *testing.T, b *bank, r *Router) {
+	inBank(t, command.NewestVersion, func(t *testing.T, b *bank, r *Router) {
 		behind, added := b.router(nil), &catalog.Table{Status: catalog.Active}
 		behind.catalog = &unrefreshed{b.catalog, b.catalog.State()}
 		added.ID, added.Name = "new", "new"
@@ -97,7 +97,7 @@ func TestPageResolvesLocksAtTheGarbageLimit(t *testing.T) {
 	const keys = "SSSSSDdDDSddSdsDDDdSsdddDSDdSSSSS"
 	for _, req := range []machine.PageRequest{{}, {Reverse: true}, {Limit: 1}, {Limit: 1, Reverse: true}} {
 		for req.MaxGarbage = 1; req.MaxGarbage < 6; req.MaxGarbage++ {
-			inBank(t, command.NewestLevel, func(t *testing.T, b *bank, r *Router) {
+			inBank(t, command.NewestVersion, func(t *testing.T, b *bank, r *Router) {
 				var got, want []item.Encoded
 				for i, state := range keys {
 					key, it := []byte{'x', byte(i)}, item.Encode(item.Item{}.With("v", item.String(fmt.Sprint(i))))

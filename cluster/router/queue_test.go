@@ -14,7 +14,7 @@ import (
 
 // Some clients need one busy item, and others several.
 func TestQueuesExcludeWithoutStarving(t *testing.T) {
-	inBank(t, command.NewestLevel, func(t *testing.T, b *bank, _ *Router) {
+	inBank(t, command.NewestVersion, func(t *testing.T, b *bank, _ *Router) {
 		var q itemQueues
 		var users [accounts]atomic.Int32
 		var clients sync.WaitGroup
@@ -45,7 +45,7 @@ func TestQueuesExcludeWithoutStarving(t *testing.T) {
 }
 
 func TestFailedConditionReleasesOnlyEqualConditions(t *testing.T) {
-	inBank(t, command.NewestLevel, func(t *testing.T, b *bank, _ *Router) {
+	inBank(t, command.NewestVersion, func(t *testing.T, b *bank, _ *Router) {
 		var q itemQueues
 		first, _ := q.enter(t.Context(), b.move(0, 4, 99), time.Second)
 		var running atomic.Int32
@@ -65,7 +65,7 @@ func TestFailedConditionReleasesOnlyEqualConditions(t *testing.T) {
 }
 
 func TestRequestKeepsNoItemBehindOthers(t *testing.T) {
-	inBank(t, command.NewestLevel, func(t *testing.T, b *bank, _ *Router) {
+	inBank(t, command.NewestVersion, func(t *testing.T, b *bank, _ *Router) {
 		var q itemQueues
 		first, _ := q.enter(t.Context(), b.move(0, 1, 1), time.Second)
 		for _, from := range []int{2, 3, 0} {
@@ -81,7 +81,7 @@ func TestRequestKeepsNoItemBehindOthers(t *testing.T) {
 }
 
 func TestExpiredRequestCostsNoOtherItsTurn(t *testing.T) {
-	inBank(t, command.NewestLevel, func(t *testing.T, b *bank, _ *Router) {
+	inBank(t, command.NewestVersion, func(t *testing.T, b *bank, _ *Router) {
 		var q itemQueues
 		first, _ := q.enter(t.Context(), b.move(0, 1, 1), 0)
 		q.enter(t.Context(), b.move(2, 4, 1), 0)

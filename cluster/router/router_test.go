@@ -66,7 +66,7 @@ func (r *region) part(id cluster.GroupID) *machine.Partition {
 func (r *region) apply(id cluster.GroupID, cmd *command.Command) (command.Result, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return machinetest.Apply(r.parts[id], command.Batch{Level: command.NewestLevel, Time: 1, WallMillis: time.Now().UnixMilli()}, cmd)
+	return machinetest.Apply(r.parts[id], command.Batch{Level: command.NewestVersion, Time: 1, WallMillis: time.Now().UnixMilli()}, cmd)
 }
 
 // record enters partitions of the table into the catalog.

@@ -18,13 +18,13 @@ import (
 )
 
 // inBank runs a test on virtual time, with a node that has no faults.
-func inBank(t *testing.T, level command.Level, test func(t *testing.T, b *bank, r *Router)) {
+func inBank(t *testing.T, clusterVersion command.ClusterVersion, test func(t *testing.T, b *bank, r *Router)) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBank(t)
 		defer b.close()
 		b.update(func(x *catalog.Txn) {
 			region := b.catalog.State().Region
-			region.Level = level
+			region.Level = clusterVersion
 			x.PutRegion(&region)
 		})
 		r := b.router(nil)
@@ -94,9 +94,9 @@ func TestRetryMeetsItsOwnLock(t *testing.T) {
 		"secondary": func(c *command.Command) bool { return string(c.Key) == "a" },
 		"both":      func(c *command.Command) bool { return c.Kind == command.Commit },
 	} {
-		for _, level := range []command.Level{command.MinLevel, command.NewestLevel} {
-			t.Run(fmt.Sprint(name, level), func(t *testing.T) {
-				inBank(t, level, func(t *testing.T, b *bank, r *Router) {
+		for _, clusterVersion := range []command.ClusterVersion{command.MinVersion, command.NewestVersion} {
+			t.Run(fmt.Sprint(name, clusterVersion), func(t *testing.T) {
+				inBank(t, clusterVersion, func(t *testing.T, b *bank, r *Router) {
 					resume := b.stall(b.move(0, 4, 3), 0, held)
 					b.wantKind("the retry", failure(r.Transact(t.Context(), b.move(0, 4, 3), testToken())), storage.TransactionInProgress)
 					if name != "secondary" {
@@ -145,7 +145,7 @@ func TestCancellationStopsEarlierRequests(t *testing.T) {
 			timeout, skew time.Duration
 		}{{1, time.Millisecond, 0}, {4, time.Millisecond, 0}, {4, 2 * replySlack, 10 * time.Second}} {
 			t.Run(fmt.Sprint(name, c), func(t *testing.T) {
-				inBank(t, command.NewestLevel, func(t *testing.T, b *bank, r *Router) {
+				inBank(t, command.NewestVersion, func(t *testing.T, b *bank, r *Router) {
 					resume := b.stall(b.move(0, c.to, 3), c.skew, func(*command.Command) bool { return true })
 					queued := WithArrival(t.Context(), time.Now())
 					time.Sleep(c.timeout)
@@ -164,7 +164,7 @@ func TestCancellationStopsEarlierRequests(t *testing.T) {
 }
 
 func TestCanceledTokenRunsAgainOverASlowLink(t *testing.T) {
-	inBank(t, command.NewestLevel, func(t *testing.T, b *bank, r *Router) {
+	inBank(t, command.NewestVersion, func(t *testing.T, b *bank, r *Router) {
 		r.dispatcher = distant{b.region, 200 * time.Millisecond}
 		r.now = func() (time.Time, error) { return time.Now().Add(-time.Second), nil }
 		for _, to := range []int{1, 1, 4, 4} {
@@ -174,7 +174,7 @@ func TestCanceledTokenRunsAgainOverASlowLink(t *testing.T) {
 }
 
 func TestCancellationIsNotReportedUnlessRecorded(t *testing.T) {
-	inBank(t, command.NewestLevel, func(t *testing.T, b *bank, _ *Router) {
+	inBank(t, command.NewestVersion, func(t *testing.T, b *bank, _ *Router) {
 		var sent atomic.Int64
 		r := b.router(func() (before, after bool) { return sent.Add(1) > 2, false })
 		b.wantKind("an overdraft", failure(r.Transact(t.Context(), b.move(0, 4, amount+1), testToken())), storage.Ambiguous)
@@ -189,7 +189,7 @@ func (fullDisks) ExecuteAll(_ context.Context, writes []dispatch.Write) []dispat
 }
 
 func TestRetryOnFullDisks(t *testing.T) {
-	inBank(t, command.NewestLevel, func(t *testing.T, b *bank, r *Router) {
+	inBank(t, command.NewestVersion, func(t *testing.T, b *bank, r *Router) {
 		r.dispatcher = fullDisks{b.region}
 		send := func() error { return failure(r.Transact(t.Context(), b.move(0, 4, 3), testToken())) }
 		b.wantKind("an unused token", send(), storage.Full)

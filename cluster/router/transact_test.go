@@ -285,7 +285,7 @@ func TestRetryMeetsALockedPrimary(t *testing.T) {
 			defer b.close()
 			b.update(func(x *catalog.Txn) {
 				region := b.catalog.State().Region
-				region.Level = command.MinLevel
+				region.Level = command.MinVersion
 				x.PutRegion(&region)
 			})
 			r, token := b.router(nil), &command.Txn{Token: []byte("token"), Digest: []byte("digest")}

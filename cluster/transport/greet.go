@@ -27,8 +27,8 @@ type Greeting struct {
 	// Store identifies the node's disk, and Boot counts the starts from that disk.
 	Store string
 	Boot  uint64
-	// Level is the highest cluster version whose log entries the node can read.
-	Level uint8
+	// ClusterVersion is the highest cluster version whose log entries the node can read.
+	ClusterVersion uint8
 	// Address is where the node accepts connections from peers.
 	Address string
 	// Instance is a random ID of the process, and Position is the position of the log on its disk. Recalled is the
@@ -84,7 +84,7 @@ func (t *Transport) hello(to cluster.NodeID) *peer.Hello {
 	return &peer.Hello{
 		From: string(t.options.Self), To: string(to), Instance: t.instance,
 		Cluster: g.Cluster, Region: g.Region, RegionId: g.RegionID, Account: g.Account,
-		Store: g.Store, Boot: g.Boot, Level: uint32(g.Level), Address: g.Address,
+		Store: g.Store, Boot: g.Boot, Level: uint32(g.ClusterVersion), Address: g.Address,
 		Position: t.options.Position(), Recalled: t.options.Recall(to).message(),
 	}
 }
@@ -93,7 +93,7 @@ func greetingOf(h *peer.Hello) Greeting {
 	return Greeting{
 		Node: cluster.NodeID(h.From), Instance: h.Instance,
 		Cluster: h.Cluster, Region: h.Region, RegionID: h.RegionId, Account: h.Account,
-		Store: h.Store, Boot: h.Boot, Level: uint8(min(h.Level, 0xff)), Address: h.Address,
+		Store: h.Store, Boot: h.Boot, ClusterVersion: uint8(min(h.Level, 0xff)), Address: h.Address,
 		Position: h.Position, Recalled: lifeOf(h.Recalled),
 	}
 }

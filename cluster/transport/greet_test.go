@@ -22,7 +22,7 @@ import (
 func of(region string) func(*transport.Options) {
 	return func(o *transport.Options) {
 		o.Greeting = func() transport.Greeting {
-			return transport.Greeting{RegionID: region, Level: 1, Address: string(o.Self) + ":7000"}
+			return transport.Greeting{RegionID: region, ClusterVersion: 1, Address: string(o.Self) + ":7000"}
 		}
 		o.Admit = func(g transport.Greeting) error {
 			if g.RegionID != region {

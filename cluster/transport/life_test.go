@@ -36,7 +36,7 @@ func TestNodesAreReminded(t *testing.T) {
 		reminded := make(chan transport.Life, 100)
 		start := func() {
 			c.options = func(o *transport.Options) {
-				o.Greeting = func() transport.Greeting { return transport.Greeting{Level: 1, Store: "disk", Boot: 5} }
+				o.Greeting = func() transport.Greeting { return transport.Greeting{ClusterVersion: 1, Store: "disk", Boot: 5} }
 				o.Position = position.Load
 				o.Instance = 55
 				o.Reminded = func(by cluster.NodeID, l transport.Life) { reminded <- l }
@@ -85,7 +85,7 @@ func TestWhoGreetsIsReminded(t *testing.T) {
 			live := func(l transport.Life) (reminded *atomic.Bool) {
 				reminded = new(atomic.Bool)
 				c.options = func(o *transport.Options) {
-					o.Greeting = func() transport.Greeting { return transport.Greeting{Level: 1, Store: "disk", Boot: l.Boot} }
+					o.Greeting = func() transport.Greeting { return transport.Greeting{ClusterVersion: 1, Store: "disk", Boot: l.Boot} }
 					o.Position, o.Instance = func() uint64 { return l.Position }, l.Process
 					o.Reminded = func(_ cluster.NodeID, of transport.Life) { reminded.CompareAndSwap(false, of == forgotten) }
 				}

@@ -11,9 +11,9 @@ import (
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
-// SupportedLevel asks a node of any release for the highest cluster version that its binary supports.
+// SupportedVersion asks a node of any release for the highest cluster version that its binary supports.
 // It fails if another node answers at addr, or if the node refuses this one.
-func (t *Transport) SupportedLevel(ctx context.Context, id cluster.NodeID, addr string) (command.Level, error) {
+func (t *Transport) SupportedVersion(ctx context.Context, id cluster.NodeID, addr string) (command.ClusterVersion, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	conn, err := t.dial(addr)
@@ -23,9 +23,9 @@ func (t *Transport) SupportedLevel(ctx context.Context, id cluster.NodeID, addr 
 	defer conn.Close()
 	h, err := peer.NewPeerClient(conn).Greet(ctx, t.hello(id))
 	if status.Code(err) == codes.Unimplemented {
-		return command.FirstLevel, nil // the first release has no handshake
+		return command.V1, nil // the first release has no handshake
 	} else if err != nil {
 		return 0, err
 	}
-	return command.Level(greetingOf(h).Level), nil
+	return command.ClusterVersion(greetingOf(h).ClusterVersion), nil
 }

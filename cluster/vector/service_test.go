@@ -108,7 +108,7 @@ func (r *rig) configure(group, epoch uint64, defs ...index.Vector) {
 
 func (r *rig) apply(group uint64, cmds ...command.Command) {
 	r.Helper()
-	b := command.Batch{Level: command.NewestLevel, WallMillis: time.Now().UnixMilli()}
+	b := command.Batch{Level: command.NewestVersion, WallMillis: time.Now().UnixMilli()}
 	for _, c := range cmds {
 		b.Commands = append(b.Commands, c.Append(nil))
 	}

@@ -228,7 +228,7 @@ func showStrongCluster(w io.Writer, c status.Cluster) {
 }
 
 // showClusterVersion prints the cluster version, and what keeps it from rising.
-func showClusterVersion(w io.Writer, version command.Level, held bool, nodes []status.Node) {
+func showClusterVersion(w io.Writer, version command.ClusterVersion, held bool, nodes []status.Node) {
 	if version == 0 { // the node has not joined
 		return
 	}

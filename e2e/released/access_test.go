@@ -64,7 +64,7 @@ func TestAccessSurvivesUpgradeAndRollback(t *testing.T) {
 	step(current) // beside a region that still runs the release
 	step(current, eu.Nodes...)
 	d.command(eu.Nodes[0], "upgrade", "finalize")
-	if status := d.command(first, "status"); !strings.Contains(string(status), fmt.Sprintf("Cluster version %d\n", command.NewestLevel)) {
+	if status := d.command(first, "status"); !strings.Contains(string(status), fmt.Sprintf("Cluster version %d\n", command.NewestVersion)) {
 		t.Fatalf("after the upgrade: %s", status)
 	}
 

@@ -23,7 +23,7 @@ func TestSingleNodeRollsBackAfterCompactions(t *testing.T) {
 	t.Parallel()
 	u := startPrevious(t, local.Options{Nodes: 1})
 	n, client := u.Nodes()[0], sdk.Client(u.Regions[0])
-	u.expectUpgrade(u.Regions[0], "hold", previous.level, true)
+	u.expectUpgrade(u.Regions[0], "hold", previous.clusterVersion, true)
 	documents := u.createDocuments(client)
 	documents.add(client, 4)
 	u.replace(u.current, n)

@@ -113,11 +113,11 @@ func TestKilledRegionsOpen(t *testing.T) {
 			if archive.held {
 				k.awaitItems()
 				for _, r := range k.Regions {
-					k.expectUpgrade(r, "status", command.MinLevel, true) // the hold moves with the migration
-					k.expectUpgrade(r, "finalize", command.NewestLevel, false)
+					k.expectUpgrade(r, "status", command.MinVersion, true) // the hold moves with the migration
+					k.expectUpgrade(r, "finalize", command.NewestVersion, false)
 				}
 			}
-			k.awaitVersion(command.NewestLevel)
+			k.awaitVersion(command.NewestVersion)
 			k.awaitStrongVersion()
 			k.repeatTransfers()
 			k.awaitAnswers()

@@ -59,7 +59,7 @@ func TestKillAfterEachStepOfMigration(t *testing.T) {
 	killAfter(func() { write("stock") }, 0, slices.Concat(us.Nodes, ap.Nodes)...)
 
 	killAfter(func() {
-		k.awaitVersion(command.NewestLevel)
+		k.awaitVersion(command.NewestVersion)
 		k.awaitStrongVersion()
 		k.awaitItems()
 		k.awaitEvents(us, "orders")
@@ -98,14 +98,14 @@ func TestDeclinedRecoveryMigratesNothing(t *testing.T) {
 			if err := p.Wait(k.ctx); err == nil || !strings.Contains(p.Output(), "nothing was changed") {
 				t.Fatalf("got %v, want it declined:\n%s", err, p.Output())
 			}
-			k.refusesMigration(n, fmt.Sprint("is at cluster version ", outdated.level), holdFlag)
+			k.refusesMigration(n, fmt.Sprint("is at cluster version ", outdated.clusterVersion), holdFlag)
 		})
 	}
 }
 
 // awaitsUpgradeOf is the status line of a migrated region in which some nodes have not run this build yet.
 func awaitsUpgradeOf(nodes string) string {
-	return fmt.Sprintf("Cluster version %d; to reach version %d, upgrade these nodes: %s\n", command.MinLevel, command.NewestLevel, nodes)
+	return fmt.Sprintf("Cluster version %d; to reach version %d, upgrade these nodes: %s\n", command.MinVersion, command.NewestVersion, nodes)
 }
 
 // awaitLog waits until the current process of each node has logged a text.

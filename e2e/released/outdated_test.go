@@ -28,7 +28,7 @@ func startOutdated(t *testing.T, o local.Options) *upgrade {
 	o.Args = append(o.Args, "--shutdown-delay=0s")
 	u := newUpgrade(t, harness.New(t, o))
 	must.Succeed(t, local.Restart(u.ctx, withBinary(binary, u.Nodes()...)...))
-	u.awaitVersion(outdated.level)
+	u.awaitVersion(outdated.clusterVersion)
 	return u
 }
 
@@ -103,7 +103,7 @@ func TestOutdatedNodes(t *testing.T) {
 	must.Succeed(t, withBinary(u.current, a)[0].Start())
 	u.awaitLog("msg=starting", a)
 	must.Succeed(t, local.Kill(a))
-	u.expectExit(old, a, fmt.Sprint("cluster version ", command.MinLevel))
+	u.expectExit(old, a, fmt.Sprint("cluster version ", command.MinVersion))
 	must.Succeed(t, a.Start())
 	u.awaitLog("msg=starting", a)
 	must.Succeed(t, errors.Join(b.Start(), c.Start()))
@@ -123,7 +123,7 @@ func TestOutdatedNodes(t *testing.T) {
 	must.Succeed(t, sdk.CreateTable(u.ctx, client, "load"))
 	w := sdk.StartCounters(u.ctx, client, "load", "load", 1)
 	must.Succeed(t, w.Progress(u.ctx, 10))
-	u.expectExit(old, c, fmt.Sprintf("is at cluster version %d, but the binary of node c supports up to version %d", command.MinLevel, outdated.level))
+	u.expectExit(old, c, fmt.Sprintf("is at cluster version %d, but the binary of node c supports up to version %d", command.MinVersion, outdated.clusterVersion))
 	must.Succeed(t, w.Progress(u.ctx, 10))
 	if w.Stop(); w.Failed() > 0 {
 		t.Errorf("while the old node ran: %v", w)
@@ -133,7 +133,7 @@ func TestOutdatedNodes(t *testing.T) {
 	}
 
 	must.Succeed(t, local.Restart(u.ctx, withBinary(u.current, c)...))
-	u.awaitVersion(command.NewestLevel)
+	u.awaitVersion(command.NewestVersion)
 	items.await(r)
 	u.awaitWrites(w)
 	peersAgree(u.ctx, t, r)
@@ -150,12 +150,12 @@ func TestOutdatedHoldMoves(t *testing.T) {
 	r, items := u.Regions[0], u.keysOf("items")
 	must.Succeed(t, sdk.CreateTable(u.ctx, sdk.Client(r), items.table))
 	u.eachStep = func() { items.put(sdk.Client(r), fmt.Sprint(len(items.keys))) }
-	u.expectUpgrade(r, "hold", outdated.level, true)
+	u.expectUpgrade(r, "hold", outdated.clusterVersion, true)
 	u.replace(previous.binary(t), r.Nodes...)
-	u.expectUpgrade(r, "status", outdated.level, true)
+	u.expectUpgrade(r, "status", outdated.clusterVersion, true)
 	for _, binary := range []string{u.current, previous.binary(t)} {
 		u.replace(binary, r.Nodes...)
-		u.expectUpgrade(r, "status", previous.level, true)
+		u.expectUpgrade(r, "status", previous.clusterVersion, true)
 		items.await(r)
 	}
 }
@@ -203,7 +203,7 @@ func TestOutdatedRegions(t *testing.T) {
 				l.writeStrong(stage, serving)
 				l.expectPause(stage, runs['n'], runs['o'], len(runs['p']) > 0)
 			}
-			u.awaitVersion(command.NewestLevel)
+			u.awaitVersion(command.NewestVersion)
 			u.awaitStrongVersion()
 			l.shared.await(u.Regions...)
 			for _, r := range u.Regions {
@@ -275,7 +275,7 @@ func (l linkedRegions) expectPause(stage string, upgraded, old []*local.Region, 
 	for _, r := range upgraded {
 		for _, o := range old {
 			l.awaitStatus(r.Nodes[0], fmt.Sprintf("region %s is unreachable from %s", o.Name, r.Name))
-			l.awaitStatus(r.Nodes[0], fmt.Sprintf("its cluster version is below %d, so replication is paused", command.MinLevel))
+			l.awaitStatus(r.Nodes[0], fmt.Sprintf("its cluster version is below %d, so replication is paused", command.MinVersion))
 			for from, to := range map[*local.Region]*local.Region{r: o, o: r} {
 				got, err := sdk.Scan(l.ctx, sdk.Client(to), l.shared.table)
 				must.Succeed(l.t, err)

@@ -68,8 +68,8 @@ func (r *rollout) upgradeFirstNode() {
 	t, ctx, upgraded, old := r.t, r.ctx, r.region.Nodes[0], r.region.Nodes[2]
 	r.underLoad(func() {
 		r.replace(r.current, upgraded)
-		r.awaitStatus(upgraded, fmt.Sprintf("Cluster version %d; to reach version %d, upgrade these nodes: b, c\n", previous.level, command.NewestLevel))
-		r.expectUpgrade(r.region, "hold", previous.level, true)
+		r.awaitStatus(upgraded, fmt.Sprintf("Cluster version %d; to reach version %d, upgrade these nodes: b, c\n", previous.clusterVersion, command.NewestVersion))
+		r.expectUpgrade(r.region, "hold", previous.clusterVersion, true)
 		if out, err := r.upgradeCommand(r.region, "finalize"); err == nil || !strings.Contains(string(out), "upgrade these nodes: b, c") {
 			t.Errorf("finalize in a mixed region: %v: %s", err, out)
 		}
@@ -86,14 +86,14 @@ func (r *rollout) upgradeFirstNode() {
 func (r *rollout) upgradeUnderHold() {
 	r.underLoad(func() {
 		r.replace(r.current, r.Nodes()[1:]...)
-		r.awaitStatus(r.region.Nodes[2], fmt.Sprintf("Cluster version %d, held; to reach version %d, run roundtable upgrade finalize\n", previous.level, command.NewestLevel))
+		r.awaitStatus(r.region.Nodes[2], fmt.Sprintf("Cluster version %d, held; to reach version %d, run roundtable upgrade finalize\n", previous.clusterVersion, command.NewestVersion))
 		split(r.ctx, r.t, r.region, "strong")
 	})
 	r.markers.write(r.ctx, r.t)
 	r.backup = r.backUp(r.client, "ledger")
 	r.documents.revise(r.client) // TestSingleNodeRollsBackAfterCompactions covers compactions
 	for _, region := range r.Regions {
-		r.expectUpgrade(region, "status", previous.level, true)
+		r.expectUpgrade(region, "status", previous.clusterVersion, true)
 	}
 }
 
@@ -105,7 +105,7 @@ func (r *rollout) rollBack() {
 	r.replaceFirstDisk() // this build sends snapshots to the release
 	r.underLoad(func() { r.replace(r.previous, r.Nodes()[1:]...) })
 	for _, region := range r.Regions {
-		r.awaitStatus(region.Nodes[0], fmt.Sprintf("Cluster version %d, held\n", previous.level))
+		r.awaitStatus(region.Nodes[0], fmt.Sprintf("Cluster version %d, held\n", previous.clusterVersion))
 	}
 	r.markers.write(r.ctx, r.t)
 	r.markers.expectInStream(r.ctx, r.t)
@@ -119,8 +119,8 @@ func (r *rollout) rollBack() {
 func (r *rollout) finalizeFirstRegion() {
 	r.underLoad(func() {
 		r.replace(r.current, r.region.Nodes...)
-		r.expectUpgrade(r.region, "status", previous.level, true) // the hold has outlasted the rollback
-		r.expectUpgrade(r.region, "finalize", command.NewestLevel, false)
+		r.expectUpgrade(r.region, "status", previous.clusterVersion, true) // the hold has outlasted the rollback
+		r.expectUpgrade(r.region, "finalize", command.NewestVersion, false)
 		r.pay()
 		r.refusesDowngrade(r.region.Nodes[2])
 	})
@@ -132,14 +132,14 @@ func (r *rollout) finalizeOtherRegions() {
 	held, released := r.Regions[1], r.Regions[2]
 	r.underLoad(func() {
 		r.replace(r.current, held.Nodes...)
-		r.expectUpgrade(held, "status", previous.level, true)
-		r.expectUpgrade(held, "finalize", command.NewestLevel, false)
+		r.expectUpgrade(held, "status", previous.clusterVersion, true)
+		r.expectUpgrade(held, "finalize", command.NewestVersion, false)
 
 		// Before an upgrade, finalize only ends the hold. The version then rises by itself.
-		r.expectUpgrade(released, "finalize", previous.level, false)
+		r.expectUpgrade(released, "finalize", previous.clusterVersion, false)
 		r.heldByFlag = nil
 		r.replace(r.current, released.Nodes...)
-		r.awaitVersion(command.NewestLevel)
+		r.awaitVersion(command.NewestVersion)
 		r.awaitStrongVersion()
 		r.pay()
 	})
@@ -151,9 +151,9 @@ func (r *rollout) finalizeOtherRegions() {
 
 // refusesDowngrade checks that the release exits on the data of a finalized node, and that the node then starts again.
 func (u *upgrade) refusesDowngrade(n *local.Node) {
-	u.awaitStatus(n, fmt.Sprintf("Cluster version %d\n", command.NewestLevel))
+	u.awaitStatus(n, fmt.Sprintf("Cluster version %d\n", command.NewestVersion))
 	must.Succeed(u.t, n.Process().Terminate(u.ctx))
-	u.expectExit(u.previous, n, fmt.Sprint("cluster version ", command.NewestLevel))
+	u.expectExit(u.previous, n, fmt.Sprint("cluster version ", command.NewestVersion))
 	must.Succeed(u.t, n.Restart(u.ctx))
 }
 

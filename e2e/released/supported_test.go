@@ -16,35 +16,35 @@ import (
 
 // release is an earlier release and the highest cluster version that it supports.
 type release struct {
-	commit string
-	level  command.Level
+	commit         string
+	clusterVersion command.ClusterVersion
 	// number is empty before 1.0.0.
 	number string
 }
 
 // These are the releases whose binaries the tests run.
 var (
-	previous = release{"33768b70", command.TwelfthLevel, "1.0.0"}
+	previous = release{"33768b70", command.V12, "1.0.0"}
 	// outdated is the newest release that cannot work beside this build.
-	outdated = release{commit: "bcb3fea6", level: command.EleventhLevel}
+	outdated = release{commit: "bcb3fea6", clusterVersion: command.V11}
 )
 
 // releases lists all earlier releases, newest first.
 var releases = []release{
 	previous,
 	outdated,
-	{commit: "68a1ba69", level: command.TenthLevel},
-	{commit: "0d9142b9", level: command.NinthLevel},
-	{commit: "a7c88cf7", level: command.EighthLevel},
-	{commit: "78477bb", level: command.SixthLevel},
-	{commit: "07ee965", level: command.FirstLevel},
+	{commit: "68a1ba69", clusterVersion: command.V10},
+	{commit: "0d9142b9", clusterVersion: command.V9},
+	{commit: "a7c88cf7", clusterVersion: command.V8},
+	{commit: "78477bb", clusterVersion: command.V6},
+	{commit: "07ee965", clusterVersion: command.V1},
 }
 
 // The manual promises a rolling upgrade and a rollback only for the previous release. Each release in the changelog
 // has a row there, and data in testdata.
 func TestManualListsTestedUpgrades(t *testing.T) {
 	next := strings.TrimSpace(string(must.Get(os.ReadFile("../../cmd/roundtable/VERSION"))))
-	rows, headings := []string{}, []string{fmt.Sprintf("## %s: cluster version %d", next, command.NewestLevel)}
+	rows, headings := []string{}, []string{fmt.Sprintf("## %s: cluster version %d", next, command.NewestVersion)}
 	for _, r := range releases {
 		if len(must.Get(filepath.Glob(filepath.Join("testdata", r.commit+"*.tar.gz")))) == 0 {
 			t.Errorf("testdata has no data of %s", r.commit)
@@ -53,8 +53,8 @@ func TestManualListsTestedUpgrades(t *testing.T) {
 		if r == previous {
 			rolls = "yes"
 		}
-		rows = append(rows, fmt.Sprintf("| %s | %d | %s | yes | %[3]s |", name, r.level, rolls))
-		headings = append(headings, fmt.Sprintf("## %s: cluster version %d", name, r.level))
+		rows = append(rows, fmt.Sprintf("| %s | %d | %s | yes | %[3]s |", name, r.clusterVersion, rolls))
+		headings = append(headings, fmt.Sprintf("## %s: cluster version %d", name, r.clusterVersion))
 	}
 	expectLines(t, "../../docs/operate/upgrades.md", "(?m)^\\| (`[^`]+`|[\\d.]+) \\| \\d+ \\|.*", rows)
 	expectLines(t, "../../CHANGELOG.md", "(?m)^## .*", headings)

@@ -41,7 +41,7 @@ func TestUnfinishedOperationsComplete(t *testing.T) {
 			if took := time.Since(began); rolledBack != test.rollsBack && (test.rollsBack || took < 45*time.Second) {
 				t.Fatalf("after %v, the conversion was rolled back: %t", took, rolledBack)
 			}
-			k.awaitVersion(command.NewestLevel)
+			k.awaitVersion(command.NewestVersion)
 			if rolledBack {
 				k.awaitAbsence("converted", k.Regions[1:]...)
 				eventually(k.ctx, t, "another conversion", func() error { return sdk.AddStrongReplicas(k.ctx, k.Regions, "converted") })

@@ -65,7 +65,7 @@ func startPrevious(t *testing.T, o local.Options) *upgrade {
 		n.Binary = binary
 	}
 	must.Succeed(t, local.Restart(u.ctx, u.Nodes()...))
-	u.awaitVersion(previous.level)
+	u.awaitVersion(previous.clusterVersion)
 	return u
 }
 
@@ -128,16 +128,16 @@ func (u *upgrade) awaitWrites(w *sdk.Counters) {
 }
 
 // awaitVersion waits until all regions have a cluster version, and no node supports a higher one.
-func (u *upgrade) awaitVersion(level command.Level) {
+func (u *upgrade) awaitVersion(clusterVersion command.ClusterVersion) {
 	for _, r := range u.Regions {
-		u.awaitStatus(r.Nodes[0], fmt.Sprintf("Cluster version %d\n", level))
+		u.awaitStatus(r.Nodes[0], fmt.Sprintf("Cluster version %d\n", clusterVersion))
 	}
 }
 
 // awaitStrongVersion waits until the one multi-region cluster has the newest cluster version.
 func (u *upgrade) awaitStrongVersion() {
 	eventually(u.ctx, u.t, "the version of the strong tables", func() error {
-		if s := u.expectUpgrade(u.Regions[0], "status", command.NewestLevel, false).StrongClusters; len(s) != 1 || s[0].ClusterVersion != command.NewestLevel {
+		if s := u.expectUpgrade(u.Regions[0], "status", command.NewestVersion, false).StrongClusters; len(s) != 1 || s[0].ClusterVersion != command.NewestVersion {
 			return fmt.Errorf("%+v", s)
 		}
 		return nil
@@ -159,7 +159,7 @@ func (u *upgrade) upgradeCommand(r *local.Region, verb string) ([]byte, error) {
 	return exec.CommandContext(u.ctx, u.current, "upgrade", verb, "--json", "--endpoint", "http://"+r.Nodes[0].Operations).CombinedOutput()
 }
 
-func (u *upgrade) expectUpgrade(r *local.Region, verb string, version command.Level, held bool) (got hosted.Upgrade) {
+func (u *upgrade) expectUpgrade(r *local.Region, verb string, version command.ClusterVersion, held bool) (got hosted.Upgrade) {
 	u.t.Helper()
 	eventually(u.ctx, u.t, "upgrade "+verb+" in "+r.Name, func() error {
 		out, err := u.upgradeCommand(r, verb)

@@ -97,7 +97,7 @@ func (b *bank) transfer(ctx context.Context, client *sdkClient, receipt string, 
 func (r *Region) claimsTokens() bool {
 	up := r.processes()
 	return len(up) == len(r.Nodes) && !slices.ContainsFunc(up, func(p *Process) bool {
-		return p.Node.Catalog().State().Region.Level < command.LevelTokenClaims
+		return p.Node.Catalog().State().Region.Level < command.VersionTokenClaims
 	})
 }
 

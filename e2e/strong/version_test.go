@@ -15,7 +15,7 @@ import (
 func TestStreamNeedsAnUpgradedWitness(t *testing.T) {
 	old := func(c *process.Config) {
 		if c.Node.Region == "us" {
-			c.Node.Level = command.LevelSequenceTimes - 1
+			c.Node.Level = command.VersionSequenceTimes - 1
 		}
 	}
 	inWorld(t, processtest.Options{Configure: old}, func(w *world) {

@@ -3,12 +3,13 @@ package tidy
 import (
 	"go/ast"
 	"go/parser"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 )
 
-// ordinalsFile declares the ordinal cluster versions, such as NinthLevel, and featuresFile what each has introduced.
+// ordinalsFile declares the ordinal cluster versions, such as V9, and featuresFile what each has introduced.
 const (
 	ordinalsFile = "storage/command/level.go"
 	featuresFile = "storage/command/features.go"
@@ -28,7 +29,7 @@ var ordinalUsers = []string{
 // One cluster version introduces many features, so a search for its ordinal cannot find the gates of
 // one of them. Tests may use an ordinal, to stand for the release with that version.
 func TestVersionGatesNameTheirFeature(t *testing.T) {
-	ordinals := ordinalLevels(t)
+	ordinals := ordinalVersions(t)
 	for _, s := range sources(t) {
 		if s.test || slices.Contains(ordinalUsers, s.name) {
 			continue
@@ -40,13 +41,13 @@ func TestVersionGatesNameTheirFeature(t *testing.T) {
 	}
 }
 
-func TestOrdinalLevelsAreDetected(t *testing.T) {
-	ordinals := ordinalLevels(t)
+func TestOrdinalVersionsAreDetected(t *testing.T) {
+	ordinals := ordinalVersions(t)
 	for _, c := range []struct{ expr, want string }{
-		{`level >= command.NinthLevel`, "NinthLevel"},
-		{`max(SecondLevel, renamed.EleventhLevel)`, "SecondLevel EleventhLevel"},
-		{`level >= command.LevelEvacuation`, ""},
-		{`min(max(level, command.FirstLevel), command.NewestLevel)`, ""},
+		{`version >= command.V9`, "V9"},
+		{`max(V2, renamed.V11)`, "V2 V11"},
+		{`version >= command.VersionEvacuation`, ""},
+		{`min(max(version, command.V1), command.NewestVersion)`, ""},
 	} {
 		expr, err := parser.ParseExpr(c.expr)
 		if err != nil {
@@ -62,8 +63,10 @@ func TestOrdinalLevelsAreDetected(t *testing.T) {
 	}
 }
 
-// ordinalLevels returns the constants of ordinalsFile, except for those that are bounds, not gates.
-func ordinalLevels(t *testing.T) (names []string) {
+var ordinalName = regexp.MustCompile(`^V\d+$`)
+
+// ordinalVersions returns the constants of ordinalsFile, except for those that are bounds, not gates.
+func ordinalVersions(t *testing.T) (names []string) {
 	t.Helper()
 	all := sources(t)
 	i := slices.IndexFunc(all, func(s source) bool { return s.name == ordinalsFile })
@@ -75,7 +78,7 @@ func ordinalLevels(t *testing.T) (names []string) {
 		if !ok {
 			continue
 		}
-		if name := spec.Names[0].Name; strings.HasSuffix(name, "Level") && !slices.Contains([]string{"FirstLevel", "MinLevel", "NewestLevel"}, name) {
+		if name := spec.Names[0].Name; ordinalName.MatchString(name) && name != "V1" {
 			names = append(names, name)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 // Nothing is written below the minimum cluster version, so only the code that reads old data has a reason to
 // name such a version. When a release raises the minimum, this lists the gates to delete.
 func TestOnlyReadersAndMigrationsNameOldVersions(t *testing.T) {
-	old := oldLevels(t)
+	old := oldVersions(t)
 	for _, s := range sources(t) {
 		if s.test || within(s.dir, "storage") || path.Base(s.name) == "migrate.go" {
 			continue
@@ -29,19 +29,19 @@ func TestOnlyReadersAndMigrationsNameOldVersions(t *testing.T) {
 
 func TestOldVersionsAreDetected(t *testing.T) {
 	file := must.Get(parser.ParseFile(token.NewFileSet(), "", `package p
-		// It requires command.LevelSplits.
-		var _ = []any{command.FirstLevel, command.LevelKafka, command.MinLevel, command.NewestLevel, command.LevelPositions, slog.LevelInfo}`, parser.ParseComments))
+		// It requires command.VersionSplits.
+		var _ = []any{command.V1, command.VersionKafka, command.MinVersion, command.NewestVersion, command.VersionPositions, slog.LevelInfo}`, parser.ParseComments))
 	var got []string
-	for _, name := range mentions(oldLevels(t), file) {
+	for _, name := range mentions(oldVersions(t), file) {
 		got = append(got, name)
 	}
-	if slices.Sort(got); !slices.Equal(got, []string{"FirstLevel", "LevelKafka", "LevelSplits"}) {
+	if slices.Sort(got); !slices.Equal(got, []string{"V1", "VersionKafka", "VersionSplits"}) {
 		t.Errorf("got %q", got)
 	}
 }
 
-// oldLevels returns the names of the ordinals and features up to MinLevel.
-func oldLevels(t *testing.T) (names []string) {
+// oldVersions returns the names of the ordinals and features up to MinVersion.
+func oldVersions(t *testing.T) (names []string) {
 	definitions := map[string]ast.Expr{}
 	for _, s := range sources(t) {
 		if s.name != ordinalsFile && s.name != featuresFile {
@@ -64,7 +64,7 @@ func oldLevels(t *testing.T) (names []string) {
 		return 0
 	}
 	for name := range definitions {
-		if v := value(name); v > 0 && v <= value("MinLevel") && name != "MinLevel" && name != "NewestLevel" {
+		if v := value(name); v > 0 && v <= value("MinVersion") && name != "MinVersion" && name != "NewestVersion" {
 			names = append(names, name)
 		}
 	}

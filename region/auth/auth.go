@@ -68,7 +68,7 @@ type Options struct {
 	// either clock, because the region follows a change of all its clocks only after a while.
 	Wall func() time.Time
 	// ClusterVersion returns the region's cluster version. The default is the newest.
-	ClusterVersion func() command.Level
+	ClusterVersion func() command.ClusterVersion
 	// Logger hears of what was read. The default discards.
 	Logger *slog.Logger
 }
@@ -109,7 +109,7 @@ func New(o Options) (*Verifier, error) {
 		o.Wall = time.Now
 	}
 	if o.ClusterVersion == nil {
-		o.ClusterVersion = func() command.Level { return command.NewestLevel }
+		o.ClusterVersion = func() command.ClusterVersion { return command.NewestVersion }
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)

@@ -154,7 +154,7 @@ func (v *Verifier) checkSessionPolicy(sessionPolicy string) error {
 }
 
 // RequireVersion returns an exception that names a feature if the region's cluster version is below the required one.
-func (v *Verifier) RequireVersion(required command.Level, feature string) error {
+func (v *Verifier) RequireVersion(required command.ClusterVersion, feature string) error {
 	if v.o.ClusterVersion() < required {
 		return awsjson.NewException("ValidationError", "%s requires cluster version %d. Upgrade all nodes of the region, and run roundtable upgrade finalize if its version is held.", feature, required)
 	}

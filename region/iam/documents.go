@@ -38,7 +38,7 @@ func (c *call) document(parameter string, parse func(string) (*policy.Document, 
 }
 
 // requireVersion refuses a policy that a node of any region that shares the store could not read or enforce.
-func (c *call) requireVersion(version command.Level, feature string) error {
+func (c *call) requireVersion(version command.ClusterVersion, feature string) error {
 	if err := c.Verifier.RequireVersion(version, feature); err != nil {
 		return err
 	}

@@ -41,7 +41,7 @@ const (
 type Store interface {
 	Principals
 	// RequireSharedVersion fails unless all other regions that share the store are known to have a cluster version.
-	RequireSharedVersion(stored *identity.Directory, version command.Level, feature string) error
+	RequireSharedVersion(stored *identity.Directory, version command.ClusterVersion, feature string) error
 	// Enabled reports whether an operator has turned the API on.
 	Enabled(ctx context.Context) bool
 	// Read returns the current directory. The Verifier has seen it by then.

@@ -39,7 +39,7 @@ func (s *memoryStore) BindNew(*identity.Directory, *policy.Document) (policy.Bin
 	return nil, nil
 }
 
-func (s *memoryStore) RequireSharedVersion(*identity.Directory, command.Level, string) error {
+func (s *memoryStore) RequireSharedVersion(*identity.Directory, command.ClusterVersion, string) error {
 	return nil
 }
 

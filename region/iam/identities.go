@@ -89,7 +89,7 @@ func (s *Service) current() (*identity.Directory, bool) {
 
 // revisesMerges reports whether the region may store conflicts, generations and settings.
 func (s *Service) revisesMerges() bool {
-	return s.env.Node().Catalog().State().Region.Level >= command.LevelIdentityMerge
+	return s.env.Node().Catalog().State().Region.Level >= command.VersionIdentityMerge
 }
 
 func (s *Service) storeName() (string, error) {

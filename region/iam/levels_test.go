@@ -21,9 +21,9 @@ func TestWhatVersion12CannotReadIsStoredOnlyFromVersion13(t *testing.T) {
 		attach     = "Action=AttachRolePolicy&RoleName=r&PolicyArn=arn:aws:iam::aws:policy/service-role/"
 	)
 	h, store := newHandler(t)
-	file, version := filepath.Join(t.TempDir(), "credentials"), command.TwelfthLevel
+	file, version := filepath.Join(t.TempDir(), "credentials"), command.V12
 	must.Succeed(t, os.WriteFile(file, []byte("[all]\naws_access_key_id = all\naws_secret_access_key = s\n"), 0o600))
-	h.Verifier = must.Get(auth.New(auth.Options{File: file, ClusterVersion: func() command.Level { return version }}))
+	h.Verifier = must.Get(auth.New(auth.Options{File: file, ClusterVersion: func() command.ClusterVersion { return version }}))
 	for _, body := range []string{
 		request("CreateRole", ""), attach + "AWSLambdaBasicExecutionRole", attach + "AWSLambdaDynamoDBExecutionRole",
 		"Action=CreatePolicy&PolicyName=ignored&PolicyDocument=" + url.QueryEscape(ignored),
@@ -40,11 +40,11 @@ func TestWhatVersion12CannotReadIsStoredOnlyFromVersion13(t *testing.T) {
 		attach + "AWSLambdaVPCAccessExecutionRole",
 	} {
 		before := store.Directory
-		version = command.TwelfthLevel
+		version = command.V12
 		if got := send(t, h, "all", body); got != "ValidationError" || store.Directory != before {
 			t.Errorf("%s at version 12: %q", body, got)
 		}
-		version = command.ThirteenthLevel
+		version = command.V13
 		if got := send(t, h, "all", body); got != "" || store.Directory == before {
 			t.Errorf("%s at version 13: %q", body, got)
 		}

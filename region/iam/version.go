@@ -10,9 +10,9 @@ import (
 
 // RequireSharedVersion fails unless all other regions that share the store are known to have a cluster version. Any
 // such region has version 12, and reports version 13 by its mark in the store.
-func (s *Service) RequireSharedVersion(stored *identity.Directory, version command.Level, feature string) error {
+func (s *Service) RequireSharedVersion(stored *identity.Directory, version command.ClusterVersion, feature string) error {
 	record := s.record()
-	if record == nil || version <= command.MinLevel {
+	if record == nil || version <= command.MinVersion {
 		return nil
 	}
 	for _, region := range s.env.LinkedRegions() {

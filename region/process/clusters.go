@@ -28,7 +28,7 @@ func (p *Process) refreshPartitions(ctx context.Context, tableID string) error {
 }
 
 // requireUpgrade returns an error while a node of this region does not support a cluster version.
-func (p *Process) requireUpgrade(level command.Level, feature string) error {
+func (p *Process) requireUpgrade(level command.ClusterVersion, feature string) error {
 	return p.node.Catalog().State().RequireUpgrade(level, feature)
 }
 

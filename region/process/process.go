@@ -173,7 +173,7 @@ func (p *Process) open() error {
 		Archiver:    &p.services,
 		Logger:      p.config.Logger,
 
-		RequireLevel: p.replicator.Tables().RequireLevel,
+		RequireVersion: p.replicator.Tables().RequireVersion,
 	}))
 	p.store = &meteredStore{Store: p.unions.Store(), region: p.node.Region(), state: p.node.Catalog().State, clients: clients, services: &p.services}
 	p.regional.Serve(p.replicator)
@@ -192,7 +192,7 @@ func (p *Process) openCredentials() (err error) {
 	p.verifier, err = auth.New(auth.Options{
 		File: p.config.Credentials, Region: p.config.Node.Region, AcceptAny: p.anybody(), CheckIssued: p.config.EnforceIAM,
 		Now: p.now, Wall: wall, IsExample: p.config.IsExampleSecret, Logger: p.config.Logger,
-		Account: p.config.Account, AccountAliases: p.config.AccountAliases, ClusterVersion: func() command.Level { return p.node.Level() },
+		Account: p.config.Account, AccountAliases: p.config.AccountAliases, ClusterVersion: func() command.ClusterVersion { return p.node.Level() },
 	})
 	if err != nil {
 		return err

@@ -10,9 +10,9 @@ import (
 
 // This file has the exported methods of Manager that forward to one of its parts.
 
-// RequireLevel refuses a feature unless a linked region has the cluster version that it needs.
-func (m *Manager) RequireLevel(ctx context.Context, region string, level command.Level, feature string) error {
-	return m.peers.requireLevel(ctx, region, level, feature)
+// RequireVersion refuses a feature unless a linked region has the cluster version that it needs.
+func (m *Manager) RequireVersion(ctx context.Context, region string, clusterVersion command.ClusterVersion, feature string) error {
+	return m.peers.requireVersion(ctx, region, clusterVersion, feature)
 }
 
 // LinkProblem says why this node has no connection to a region, or "" if it has one.

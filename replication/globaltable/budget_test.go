@@ -102,7 +102,7 @@ func TestWorstTableFitsEveryLayer(t *testing.T) {
 			c, end := catalogtest.Open(t)
 			defer end()
 			noError(t, c.Update(t.Context(), func(x *catalog.Txn) error {
-				x.PutRegion(&catalog.Region{Level: command.LevelLargeCatalogRecords})
+				x.PutRegion(&catalog.Region{Level: command.VersionLargeCatalogRecords})
 				return nil
 			}))
 			noError(t, c.Update(t.Context(), func(x *catalog.Txn) error { x.PutTable(table); return nil }))
@@ -117,7 +117,7 @@ func TestWorstTableFitsEveryLayer(t *testing.T) {
 			}
 			settings, _ := table.Settings()
 			p := machinetest.New(t, layout.Meta{Group: 2}, "eu")
-			result, err := machinetest.Apply(p, command.Batch{Level: command.LevelSizeBudget, Time: hlc.FromMillis(1)}, &command.Command{Kind: command.Configure, Settings: settings})
+			result, err := machinetest.Apply(p, command.Batch{Level: command.VersionSizeBudget, Time: hlc.FromMillis(1)}, &command.Command{Kind: command.Configure, Settings: settings})
 			if err != nil || result.Err != nil || len(p.Meta().Settings.Indexes) != len(table.Indexes) {
 				t.Errorf("Configure: %v, %v", err, result.Err)
 			}

@@ -80,7 +80,7 @@ func (m *Manager) Exchange(ctx context.Context, from string, tables []byte) ([]b
 	if err != nil {
 		return nil, err
 	}
-	reply := view{Level: m.local.clusterVersion(), Tables: m.replyRecords(from, request, strangers)}
+	reply := view{ClusterVersion: m.local.clusterVersion(), Tables: m.replyRecords(from, request, strangers)}
 	if request.ListAfter != nil {
 		reply.Digests, reply.More = m.listDigests(from, *request.ListAfter)
 	}

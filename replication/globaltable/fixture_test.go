@@ -46,7 +46,7 @@ func newFakeRegions(names ...string) *fakeRegions {
 	ps := &fakeRegions{byName: map[string]*fakeRegion{}, names: names, now: time.UnixMilli(1_800_000_000_000)}
 	for _, name := range names {
 		p := &fakeRegion{name: name, world: ps, state: &catalog.State{
-			Revision: 1, Region: catalog.Region{Level: command.NewestLevel}, Tables: map[string]*catalog.Table{},
+			Revision: 1, Region: catalog.Region{Level: command.NewestVersion}, Tables: map[string]*catalog.Table{},
 		}}
 		p.manager = newManager(Options{
 			Self:    name,

@@ -56,7 +56,7 @@ func (l *localRegion) globalTables() []*catalog.Table {
 	return tables
 }
 
-func (l *localRegion) clusterVersion() command.Level {
+func (l *localRegion) clusterVersion() command.ClusterVersion {
 	return l.catalog.State().Region.Level
 }
 

@@ -107,14 +107,14 @@ func (ts *tagSync) mergeTagObstacle(t *catalog.Table, key string) string {
 	if t.Global.MergeUsed() {
 		return ""
 	}
-	return ts.peers.unconfirmed(command.LevelAttributeMerge, ts.peers.linkedReplicas(t))
+	return ts.peers.unconfirmed(command.VersionAttributeMerge, ts.peers.linkedReplicas(t))
 }
 
 // mergeRevision is a change of the merge metadata. A setting of the replica set turns it on, once all
 // regions have its cluster version.
 type mergeRevision struct {
-	setting string
-	level   command.Level
+	setting        string
+	clusterVersion command.ClusterVersion
 }
 
 // nextMergeRevision returns the first revision that a table needs and lacks, or the zero value.
@@ -122,9 +122,9 @@ func nextMergeRevision(t *catalog.Table) mergeRevision {
 	switch {
 	case !t.Global.MergeUsed():
 	case !t.Global.MergeRevised():
-		return mergeRevision{catalog.MergeRevisedSetting, command.LevelRevisedMerge}
+		return mergeRevision{catalog.MergeRevisedSetting, command.VersionRevisedMerge}
 	case !t.Global.ExpiredValues() && slices.Contains(t.Merge.CounterNames(), t.Expires):
-		return mergeRevision{catalog.ExpiredValuesSetting, command.LevelExpiredValues}
+		return mergeRevision{catalog.ExpiredValuesSetting, command.VersionExpiredValues}
 	}
 	return mergeRevision{}
 }
@@ -137,7 +137,7 @@ func (ts *tagSync) mergeRevisionDue(t *catalog.Table) (due bool, obstacle string
 		return false, ""
 	}
 	others := t.Global.Others(ts.local.self)
-	obstacle = ts.peers.unconfirmed(next.level, others)
+	obstacle = ts.peers.unconfirmed(next.clusterVersion, others)
 	return len(others) > 0 && obstacle == "", obstacle
 }
 
@@ -193,8 +193,8 @@ func (a *mergeTagActivator) activateMergeTags(ctx context.Context, s *catalog.St
 
 // mergeRevisionWait says why an upgraded region keeps a table's earlier merge rules, or "".
 func (m *Manager) mergeRevisionWait(t *catalog.Table) string {
-	level := nextMergeRevision(t).level
-	text := fmt.Sprintf("the merge rules of cluster version %d apply until all replicas are at version %d", level-1, level)
+	clusterVersion := nextMergeRevision(t).clusterVersion
+	text := fmt.Sprintf("the merge rules of cluster version %d apply until all replicas are at version %d", clusterVersion-1, clusterVersion)
 	switch _, obstacle := m.tags.mergeRevisionDue(t); {
 	case obstacle == "":
 		return ""

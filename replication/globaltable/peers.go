@@ -26,8 +26,8 @@ type peers struct {
 
 	mu struct {
 		*sync.Mutex
-		// levels is the cluster version of each region at its last exchange.
-		levels map[string]command.Level
+		// clusterVersions is the cluster version of each region at its last exchange.
+		clusterVersions map[string]command.ClusterVersion
 		// failures has the tables that the last exchange could not merge, by region and name.
 		failures map[string]map[string]tableFailure
 	}
@@ -36,25 +36,25 @@ type peers struct {
 func newPeers(local *localRegion, configured []string, linkedRegions func() []string, link func(string) Link, mu *sync.Mutex) *peers {
 	p := &peers{local: local, configured: configured, linkedRegions: linkedRegions, link: link}
 	p.mu.Mutex = mu
-	p.mu.levels = map[string]command.Level{}
+	p.mu.clusterVersions = map[string]command.ClusterVersion{}
 	p.mu.failures = map[string]map[string]tableFailure{}
 	return p
 }
 
-// recordLevel remembers the cluster version that a region has reported.
-func (p *peers) recordLevel(region string, level command.Level) {
+// recordVersion remembers the cluster version that a region has reported.
+func (p *peers) recordVersion(region string, clusterVersion command.ClusterVersion) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.mu.levels[region] = level
+	p.mu.clusterVersions[region] = clusterVersion
 }
 
 // unconfirmed says which of some regions has not reported a cluster version. It is "" if all have.
-func (p *peers) unconfirmed(level command.Level, regions []string) string {
+func (p *peers) unconfirmed(clusterVersion command.ClusterVersion, regions []string) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, region := range regions {
-		if p.mu.levels[region] < level {
-			return fmt.Sprintf("region %s has not confirmed cluster version %d", region, level)
+		if p.mu.clusterVersions[region] < clusterVersion {
+			return fmt.Sprintf("region %s has not confirmed cluster version %d", region, clusterVersion)
 		}
 	}
 	return ""
@@ -108,7 +108,7 @@ func (p *peers) linkedReplicas(t *catalog.Table) []string {
 func (p *peers) roundTrip(ctx context.Context, l Link, request view, timeout time.Duration) (reply view, err error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	request.Level = p.local.clusterVersion()
+	request.ClusterVersion = p.local.clusterVersion()
 	body, err := l.Exchange(ctx, encode(request))
 	if err != nil {
 		return view{}, errors.Join(err, ctx.Err())
@@ -119,14 +119,14 @@ func (p *peers) roundTrip(ctx context.Context, l Link, request view, timeout tim
 	return reply, nil
 }
 
-// requireLevel implements Manager.RequireLevel.
-func (p *peers) requireLevel(ctx context.Context, region string, level command.Level, feature string) error {
+// requireVersion implements Manager.RequireVersion.
+func (p *peers) requireVersion(ctx context.Context, region string, clusterVersion command.ClusterVersion, feature string) error {
 	reply, err := p.roundTrip(ctx, p.link(region), view{}, exchangeTimeout)
 	if err != nil {
 		return p.explainCall(region, err)
 	}
-	if reply.Level < level {
-		return storage.Validationf("%s requires cluster version %d. Upgrade all nodes of region %s. If its upgrade is held, finalize it.", feature, level, region)
+	if reply.ClusterVersion < clusterVersion {
+		return storage.Validationf("%s requires cluster version %d. Upgrade all nodes of region %s. If its upgrade is held, finalize it.", feature, clusterVersion, region)
 	}
 	return nil
 }

@@ -21,7 +21,7 @@ var errProtectionTooLarge = errors.New("the table's replicated settings have rea
 // if that does not fit, because the catalog would then refuse every change of the table.
 func (l *localRegion) unpublishedProtection(t *catalog.Table) (map[string]json.RawMessage, error) {
 	// Until its backfill is over, a rebuilt replica may not have heard from the region with the latest settings.
-	if t.Partial || l.clusterVersion() < command.LevelReplicaProtection {
+	if t.Partial || l.clusterVersion() < command.VersionReplicaProtection {
 		return nil, nil
 	}
 	changed := protection.Changed(t, l.self, t.Global.Each)
@@ -68,7 +68,7 @@ func (l *localRegion) publishProtection(t *catalog.Table) {
 
 // recordProtection publishes a client's change in the transaction that makes it.
 func (l *localRegion) recordProtection(before, t *catalog.Table) {
-	if l.clusterVersion() < command.LevelReplicaProtection {
+	if l.clusterVersion() < command.VersionReplicaProtection {
 		return
 	}
 	for _, name := range protection.Names(l.self) {

@@ -66,7 +66,7 @@ func (p *fakeRegion) expectNoProtection(t *testing.T) {
 func (p *fakeRegion) loseDisks() {
 	p.world.now = p.world.now.Add(time.Minute)
 	p.rebootstrap(false)
-	p.state.Region.Level = command.NewestLevel
+	p.state.Region.Level = command.NewestVersion
 }
 
 // expectQuiet fails if the regions keep changing their catalogs.
@@ -105,7 +105,7 @@ func TestRebuiltReplicaIsCreatedWithItsOwnProtection(t *testing.T) {
 
 func TestRebuiltReplicaTakesTheLatestProtection(t *testing.T) {
 	// A region that is bootstrapped again may be held at the previous cluster version.
-	for _, level := range []command.Level{command.MinLevel, command.NewestLevel} {
+	for _, clusterVersion := range []command.ClusterVersion{command.MinVersion, command.NewestVersion} {
 		ps := replicated(t, "amber", "birch", "cedar")
 		birch := ps.byName["birch"]
 		birch.protectAll(t, "old")
@@ -113,9 +113,9 @@ func TestRebuiltReplicaTakesTheLatestProtection(t *testing.T) {
 		birch.protectAll(t, "new")
 		noError(t, ps.exchange("birch", "cedar"))
 		birch.loseDisks()
-		birch.state.Region.Level = level
+		birch.state.Region.Level = clusterVersion
 		noError(t, ps.exchange("amber", "birch"))
-		birch.state.Region.Level, ps.now = command.NewestLevel, ps.now.Add(time.Minute)
+		birch.state.Region.Level, ps.now = command.NewestVersion, ps.now.Add(time.Minute)
 		birch.manager.round(t.Context())
 		ps.settle(t)
 		birch.expectProtection(t, "new")
@@ -181,7 +181,7 @@ func TestReplicaThatIsAddedAgainStartsAfresh(t *testing.T) {
 func TestProtectionIsPublishedOnceTheRegionIsUpgraded(t *testing.T) {
 	ps := replicated(t, "amber", "birch")
 	amber, birch := ps.byName["amber"], ps.byName["birch"]
-	amber.state.Region.Level, birch.state.Region.Level = command.TwelfthLevel, command.TwelfthLevel
+	amber.state.Region.Level, birch.state.Region.Level = command.V12, command.V12
 	birch.protectAll(t, "old")
 	ps.expectQuiet(t)
 	for name := range birch.table().Global.Each {
@@ -190,7 +190,7 @@ func TestProtectionIsPublishedOnceTheRegionIsUpgraded(t *testing.T) {
 		}
 	}
 	upgraded := *birch.state
-	upgraded.Region.Level, birch.state = command.LevelReplicaProtection, &upgraded
+	upgraded.Region.Level, birch.state = command.VersionReplicaProtection, &upgraded
 	ps.expectQuiet(t)
 	birch.loseDisks()
 	ps.settle(t)

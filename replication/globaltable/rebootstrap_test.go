@@ -14,7 +14,7 @@ import (
 // rebootstrap wipes a region, as if all its disks were lost. Older releases do not record the
 // bootstrap time.
 func (p *fakeRegion) rebootstrap(older bool) {
-	p.state = &catalog.State{Revision: 1, Region: catalog.Region{Level: command.NewestLevel}, Tables: map[string]*catalog.Table{}}
+	p.state = &catalog.State{Revision: 1, Region: catalog.Region{Level: command.NewestVersion}, Tables: map[string]*catalog.Table{}}
 	if !older {
 		p.state.Region.FoundedMillis = p.world.now.UnixMilli()
 	}

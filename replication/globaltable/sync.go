@@ -147,7 +147,7 @@ func (s *syncer) list(ctx context.Context) (map[string]digest, error) {
 		if err != nil {
 			return nil, err
 		}
-		s.m.peers.recordLevel(s.region, reply.Level)
+		s.m.peers.recordVersion(s.region, reply.ClusterVersion)
 		for _, d := range reply.Digests {
 			digests[d.ID], after = d, d.ID
 		}

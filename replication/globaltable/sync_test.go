@@ -234,12 +234,12 @@ func TestDeletedIndexesArePruned(t *testing.T) {
 	}
 }
 
-func TestRequireLevelAsksTheRegion(t *testing.T) {
+func TestRequireVersionAsksTheRegion(t *testing.T) {
 	ps := newFakeRegions("amber", "birch")
 	require := func() error {
-		return ps.byName["amber"].manager.RequireLevel(t.Context(), "birch", command.NewestLevel, "This")
+		return ps.byName["amber"].manager.RequireVersion(t.Context(), "birch", command.NewestVersion, "This")
 	}
 	noError(t, require())
-	ps.byName["birch"].state.Region.Level = command.MinLevel
+	ps.byName["birch"].state.Region.Level = command.MinVersion
 	wantValidation(t, require(), "Upgrade all nodes of region birch")
 }

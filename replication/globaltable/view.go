@@ -17,8 +17,8 @@ import (
 // records back. Both steps are paged.
 type view struct {
 	Tables []record `json:"tables"`
-	// Level is the sender's cluster version. Package link reads it too.
-	Level command.Level `json:"level,omitempty"`
+	// ClusterVersion is the sender's cluster version. Package link reads it too.
+	ClusterVersion command.ClusterVersion `json:"level,omitempty"`
 
 	// ListAfter asks for the digests of the tables with greater global IDs.
 	ListAfter *string `json:"listAfter,omitempty"`

@@ -9,7 +9,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
-// ErrOlder means that the remote region is below command.LevelMissedDeletions.
+// ErrOlder means that the remote region is below command.VersionMissedDeletions.
 var ErrOlder = errors.New("the region's cluster version is too low to tell the history of keys: upgrade it")
 
 // History is what a replica knows of the past of some keys.

@@ -113,8 +113,8 @@ type Options struct {
 	// Inbound accepts the known cluster's processes unconfirmed while none of the addresses answers.
 	Inbound bool
 	// Level returns this region's cluster version. With it, replication pauses in both directions while the
-	// other region is below command.MinLevel. Default: versions are not checked.
-	Level func() command.Level
+	// other region is below command.MinVersion. Default: versions are not checked.
+	Level func() command.ClusterVersion
 	// Dial opens a connection to an address.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 	// Lanes is how many connections the link keeps. They share the addresses
@@ -206,7 +206,7 @@ type Link struct {
 		slowedAt time.Time
 		// alive is when the newest successful probe was sent.
 		alive time.Time
-		// current says that the other region's last report had command.MinLevel. outdatedAt is when it was last
+		// current says that the other region's last report had command.MinVersion. outdatedAt is when it was last
 		// found to be below that, or zero.
 		current    bool
 		outdatedAt time.Time

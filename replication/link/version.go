@@ -12,14 +12,14 @@ import (
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
-// Replication with a region below command.MinLevel pauses in both directions. No lane to it connects, so to
+// Replication with a region below command.MinVersion pauses in both directions. No lane to it connects, so to
 // this side it is unreachable. The server refuses its batches and calls, but accepts its streams: it needs
 // one for the metadata exchange, which is where it reports its cluster version. Nothing about that version
 // is stored, and every attempt to connect asks again, so replication resumes by itself.
 //
 // Introduce, Lookup and Forward do not depend on the cluster version.
 
-var errOutdated = fmt.Errorf("its cluster version is below %d, so replication is paused. Upgrade all its nodes, and finalize the upgrade if it is held", command.MinLevel)
+var errOutdated = fmt.Errorf("its cluster version is below %d, so replication is paused. Upgrade all its nodes, and finalize the upgrade if it is held", command.MinVersion)
 
 // retryPausedMillis is when a batch that was refused for its region's cluster version should come again.
 const retryPausedMillis = 1000
@@ -27,7 +27,7 @@ const retryPausedMillis = 1000
 // versionReport is the part of a message of the metadata exchange that has its sender's cluster version.
 // On its own, it is a request that changes nothing.
 type versionReport struct {
-	Level command.Level `json:"level"`
+	ClusterVersion command.ClusterVersion `json:"level"`
 }
 
 // checkVersion exchanges cluster versions with the peer, and refuses one that is too low.
@@ -53,14 +53,14 @@ func (l *Link) readVersion(message []byte) error {
 	if err := json.Unmarshal(message, &report); err != nil {
 		return fmt.Errorf("link: read the cluster version of region %s: %w", l.options.Remote, err)
 	}
-	return l.recordVersion(report.Level)
+	return l.recordVersion(report.ClusterVersion)
 }
 
 // recordVersion returns errOutdated if the other region's cluster version is too low. 0 is that of a node too old to report one.
-func (l *Link) recordVersion(level command.Level) error {
+func (l *Link) recordVersion(clusterVersion command.ClusterVersion) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.mu.current = level >= command.MinLevel; !l.mu.current {
+	if l.mu.current = clusterVersion >= command.MinVersion; !l.mu.current {
 		l.mu.outdatedAt = time.Now()
 		return errOutdated
 	}
@@ -77,7 +77,7 @@ func (l *Link) version() (current, outdated bool) {
 	return l.mu.current, l.outdatedLocked()
 }
 
-// requireVersion refuses a batch or a call of a region that is not known to have command.MinLevel.
+// requireVersion refuses a batch or a call of a region that is not known to have command.MinVersion.
 func (s *Server) requireVersion(ctx context.Context, region string) error {
 	l := s.options.Link(region)
 	if l == nil || l.options.Level == nil {
@@ -101,7 +101,7 @@ func (s *Server) errRefusing(region string, cause error) error {
 	return fmt.Errorf("%s refuses %s: %w", s.options.Self.Region, region, cause)
 }
 
-// currentElsewhere reports whether another node has heard that the other region has command.MinLevel. If this
+// currentElsewhere reports whether another node has heard that the other region has command.MinVersion. If this
 // region cannot connect to it, only the node that serves its metadata exchange hears that.
 func (l *Link) currentElsewhere(ctx context.Context) bool {
 	if l.options.Members == nil {
@@ -119,13 +119,13 @@ func (l *Link) currentElsewhere(ctx context.Context) bool {
 	}), true)
 }
 
-// Outdated reports whether the other region has answered a moment ago, and was below command.MinLevel.
+// Outdated reports whether the other region has answered a moment ago, and was below command.MinVersion.
 func (l *Link) Outdated() bool {
 	_, outdated := l.version()
 	return outdated
 }
 
-// Current reports whether the other region had command.MinLevel when it last reported its cluster version.
+// Current reports whether the other region had command.MinVersion when it last reported its cluster version.
 func (l *Link) Current() bool {
 	current, _ := l.version()
 	return current

@@ -20,9 +20,11 @@ import (
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
-func newest() command.Level { return command.NewestLevel }
+func newest() command.ClusterVersion { return command.NewestVersion }
 
-func report(level command.Level) []byte { return fmt.Appendf(nil, `{"tables":[],"level":%d}`, level) }
+func report(clusterVersion command.ClusterVersion) []byte {
+	return fmt.Appendf(nil, `{"tables":[],"level":%d}`, clusterVersion)
+}
 
 func TestLinkIsDownUntilItsRegionIsUpgraded(t *testing.T) {
 	unimplemented := status.Error(codes.Unimplemented, "unknown service")
@@ -31,7 +33,7 @@ func TestLinkIsDownUntilItsRegionIsUpgraded(t *testing.T) {
 		tables []byte
 		err    error
 	}{
-		"held":             {method: pb.Replication_Exchange_FullMethodName, tables: report(command.MinLevel - 1)},
+		"held":             {method: pb.Replication_Exchange_FullMethodName, tables: report(command.MinVersion - 1)},
 		"no version":       {method: pb.Replication_Exchange_FullMethodName, tables: []byte(`{"tables":[]}`)},
 		"too many tables":  {method: pb.Replication_Exchange_FullMethodName, err: status.Error(codes.ResourceExhausted, "too large")},
 		"no pings":         {method: pb.Liveness_Ping_FullMethodName, err: unimplemented},
@@ -45,7 +47,7 @@ func TestLinkIsDownUntilItsRegionIsUpgraded(t *testing.T) {
 					case info.FullMethod == old.method && !upgraded.Load():
 						return &pb.ExchangeReply{Hello: helloMessage(there), Tables: old.tables}, old.err
 					case info.FullMethod == pb.Replication_Exchange_FullMethodName:
-						return &pb.ExchangeReply{Hello: helloMessage(there), Tables: report(command.MinLevel)}, nil
+						return &pb.ExchangeReply{Hello: helloMessage(there), Tables: report(command.MinVersion)}, nil
 					}
 					return next(ctx, r)
 				}))
@@ -99,11 +101,11 @@ func TestServerRefusesARegionUntilItReportsItsVersion(t *testing.T) {
 			}
 		}
 		expect("not known yet")
-		for _, message := range [][]byte{report(command.MinLevel), json.RawMessage(`{"tables":[]}`), report(command.NewestLevel), report(command.MinLevel - 1)} {
+		for _, message := range [][]byte{report(command.MinVersion), json.RawMessage(`{"tables":[]}`), report(command.NewestVersion), report(command.MinVersion - 1)} {
 			var sent versionReport
 			_ = json.Unmarshal(message, &sent)
 			refusal := ""
-			if sent.Level < command.MinLevel {
+			if sent.ClusterVersion < command.MinVersion {
 				refusal = "Upgrade all its nodes"
 			}
 			if _, err := l.Exchange(t.Context(), message); (err == nil) != (refusal == "") || errors.Is(back.Err(), errOutdated) != (refusal != "") {

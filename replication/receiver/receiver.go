@@ -48,7 +48,7 @@ type Options struct {
 	// Applier carries out the merges.
 	Applier Applier
 	// Level is the cluster version of the region. Default: the newest.
-	Level func() command.Level
+	Level func() command.ClusterVersion
 	// MaxSkew is how far a version may be ahead of this node's clock. A state
 	// further ahead is parked: it comes again until its time has come. Taking
 	// it over at once would let a clock that is wrong win against every write
@@ -136,7 +136,7 @@ func New(o Options) *Receiver {
 		o.MaxSkew = 500 * time.Millisecond
 	}
 	if o.Level == nil {
-		o.Level = func() command.Level { return command.NewestLevel }
+		o.Level = func() command.ClusterVersion { return command.NewestVersion }
 	}
 	if o.Now == nil {
 		o.Now = time.Now

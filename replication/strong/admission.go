@@ -23,8 +23,8 @@ type admission struct {
 	fences     fences
 	archives   archives
 	// These ask other regions. See Options.
-	vacant       func(ctx context.Context, table, region string) error
-	requireLevel func(ctx context.Context, region string, level command.Level, feature string) error
+	vacant         func(ctx context.Context, table, region string) error
+	requireVersion func(ctx context.Context, region string, clusterVersion command.ClusterVersion, feature string) error
 }
 
 // Strengthen starts converting an empty table to multi-region strong consistency, with two
@@ -92,10 +92,10 @@ func (a *admission) begin(ctx context.Context, table string, others []string, wi
 // checkVersion refuses a region that is too old for a table. A multi-region cluster's version is the
 // lowest of its regions, including the witness.
 func (a *admission) checkVersion(ctx context.Context, t *catalog.Table, region string) error {
-	if region == a.region || a.requireLevel == nil || !a.hasStreams(t) || !a.hasSequenceTimes() {
+	if region == a.region || a.requireVersion == nil || !a.hasStreams(t) || !a.hasSequenceTimes() {
 		return nil
 	}
-	return a.requireLevel(ctx, region, command.LevelSequenceTimes, streamsFeature)
+	return a.requireVersion(ctx, region, command.VersionSequenceTimes, streamsFeature)
 }
 
 // newStrongID returns the table's ID in the multi-region cluster. It includes the start and the

@@ -238,7 +238,7 @@ func (c *converter) create(ctx context.Context, t *catalog.Table, l *embedded.No
 		return err
 	}
 	streams := c.hasStreams(t)
-	if streams && c.hasSequenceTimes() && l.Catalog().State().Region.Level < command.LevelSequenceTimes {
+	if streams && c.hasSequenceTimes() && l.Catalog().State().Region.Level < command.VersionSequenceTimes {
 		return waitError{errors.New("waiting for cluster version 13 in the multi-region cluster, which the stream's sequence numbers need")}
 	}
 	there := &catalog.Table{Table: sharedFields(&t.Table), Strong: t.Strong.Clone(), Epoch: t.Epoch}

@@ -31,11 +31,11 @@ import (
 
 // fleet is three regions on virtual time. Each has room for two nodes.
 type fleet struct {
-	t       *testing.T
-	regions []string
-	prefix  string // of node ids
-	level   command.Level
-	keys    []seal.Key
+	t              *testing.T
+	regions        []string
+	prefix         string // of node ids
+	clusterVersion command.ClusterVersion
+	keys           []seal.Key
 
 	dir    string
 	net    *simnet.Network
@@ -130,7 +130,7 @@ func (h *fleetHost) assemble() {
 	packets, err := f.gossip.Attach(ip, ip+":2")
 	f.must(err)
 	c := node.Config{
-		ID: cluster.NodeID(fmt.Sprint(f.prefix, "n", h.slot)), Region: f.regions[h.region], Dir: h.dir(), Level: f.level, Keys: f.keys,
+		ID: cluster.NodeID(fmt.Sprint(f.prefix, "n", h.slot)), Region: f.regions[h.region], Dir: h.dir(), Level: f.clusterVersion, Keys: f.keys,
 		MemoryBudget: 96 << 20, LogSegmentBytes: 1 << 20, Partitions: 1,
 		Listener: listener, Dial: f.net.Dialer(ip), ServerOptions: link.GRPCServerOptions(),
 		Gossip: &node.Gossip{Bind: ip + ":2", Transport: packets, Seeds: []string{fleetIP(h.region, 0) + ":2"}}, Expect: 1 + h.slot,

@@ -13,7 +13,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
-// outdated reports whether a region is running below command.MinLevel. It may look unreachable, but still serves its tables.
+// outdated reports whether a region is running below command.MinVersion. It may look unreachable, but still serves its tables.
 func (r remotes) outdated(region string) bool {
 	l := r.link(region)
 	return l != nil && l.Outdated()
@@ -23,7 +23,7 @@ func (r remotes) outdated(region string) bool {
 func (r remotes) requireUpgraded(regions []string) error {
 	if i := slices.IndexFunc(regions, r.outdated); i >= 0 {
 		return storage.Validationf("Multi-region strong consistency requires cluster version %d. Upgrade all nodes of region %s. If its upgrade is held, finalize it.",
-			command.MinLevel, regions[i])
+			command.MinVersion, regions[i])
 	}
 	return nil
 }
@@ -33,7 +33,7 @@ func explainMigration(l *embedded.Node, err error) error {
 	if l == nil || !l.Catalog().State().Region.Migrating {
 		return err
 	}
-	return fmt.Errorf("%w (their cluster is below version %d, so this node serves them only once two of the regions run its release)", err, command.MinLevel)
+	return fmt.Errorf("%w (their cluster is below version %d, so this node serves them only once two of the regions run its release)", err, command.MinVersion)
 }
 
 // A conversion that began below cluster version 7 has no origin in its ID, so other regions cannot abort it. It

@@ -74,7 +74,7 @@ func TestOutdatedRegionsAreNeitherLostNorUsed(t *testing.T) {
 		for _, h := range []*fleetHost{b, c} {
 			l, err := link.Open(link.Options{
 				Self: link.Identity{Region: "ap", Node: "n0", Process: "p"}, Remote: f.regions[h.region], Addresses: []string{fleetIP(h.region, 0) + ":1"},
-				Dial: f.net.Dialer(fleetIP(0, 0)), Members: noMembers{}, Level: func() command.Level { return command.NewestLevel },
+				Dial: f.net.Dialer(fleetIP(0, 0)), Members: noMembers{}, Level: func() command.ClusterVersion { return command.NewestVersion },
 			})
 			f.must(err)
 			defer l.Close()
@@ -99,13 +99,13 @@ func TestOutdatedRegionsAreNeitherLostNorUsed(t *testing.T) {
 }
 
 func TestMigratingClusterExplainsItsWait(t *testing.T) {
-	f := &fleet{level: command.MinLevel}
+	f := &fleet{clusterVersion: command.MinVersion}
 	f.run(t, func(t *testing.T, a, b, c *fleetHost) {
 		a.begin("orders")
 		f.serve("orders", 0, a, b, c)
 		f.must(a.nodes.Running(generation.Series(f.regions)).Catalog().Update(t.Context(), func(txn *catalog.Txn) error {
 			r := txn.State().Region
-			r.Level = command.MinLevel - 1
+			r.Level = command.MinVersion - 1
 			txn.PutRegion(&r)
 			return nil
 		}))

@@ -188,7 +188,7 @@ func (mv *mover) moveStep(ctx context.Context, t *catalog.Table) error {
 		return mv.beginMove(ctx, t, there, l)
 	case there.Splitting():
 		return errSplitting
-	case len(there.Streams) > 0 && l.Level() >= command.LevelSequenceTimes && mv.home.Level() < command.LevelSequenceTimes:
+	case len(there.Streams) > 0 && l.Level() >= command.VersionSequenceTimes && mv.home.Level() < command.VersionSequenceTimes:
 		return errOldNumbers
 	case m.Attempt == 0:
 		// Later attempts replace these partitions, and must not wait: the table may be fenced.

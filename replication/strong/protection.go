@@ -22,7 +22,7 @@ import (
 // syncProtection publishes the protection of this region's replica, and restores what the region has lost.
 // It returns the region's record.
 func (r *replicas) syncProtection(ctx context.Context, t, there *catalog.Table, l *embedded.Node) (*catalog.Table, error) {
-	if min(r.state().Region.Level, l.Catalog().State().Region.Level) < command.LevelReplicaProtection {
+	if min(r.state().Region.Level, l.Catalog().State().Region.Level) < command.VersionReplicaProtection {
 		return t, nil
 	}
 	if changed, _ := reconcileProtection(t.Clone(), there, r.region, time.Now()); changed {

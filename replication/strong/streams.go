@@ -24,7 +24,7 @@ func (s site) hasStreams(t *catalog.Table) bool {
 }
 
 // hasSequenceTimes reports whether the region writes stream records that older clusters cannot store.
-func (s site) hasSequenceTimes() bool { return s.state().Region.Level >= command.LevelSequenceTimes }
+func (s site) hasSequenceTimes() bool { return s.state().Region.Level >= command.VersionSequenceTimes }
 
 // copyStreams fills the partitions that are about to replace the fenced ones of a table.
 func (c *converter) copyStreams(ctx context.Context, from, to hosted.Located) error {

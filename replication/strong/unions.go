@@ -57,8 +57,8 @@ type Options struct {
 	Update func(ctx context.Context, name string, change func(*catalog.Table) error) (*catalog.Table, error)
 	// Vacant returns an error if another region cannot accept a replica of a table.
 	Vacant func(ctx context.Context, table, region string) error
-	// RequireLevel returns an error if another region is below a cluster version. It is optional.
-	RequireLevel func(ctx context.Context, region string, level command.Level, feature string) error
+	// RequireVersion returns an error if another region is below a cluster version. It is optional.
+	RequireVersion func(ctx context.Context, region string, clusterVersion command.ClusterVersion, feature string) error
 	// Archiver, if set, keeps backups complete when a table gets other partitions.
 	Archiver Archiver
 	// Logger. Default: none.
@@ -138,7 +138,7 @@ func Start(o Options) *Unions {
 	u := &Unions{
 		site: at, nodes: nodes, replicas: replicas, ctx: ctx, cancel: cancel, deactivate: deactivate, supervised: make(chan struct{}),
 		service:   service{tunnel.Server{Pool: pool, Endpoint: nodes.Endpoint}, membership},
-		admission: &admission{at, nodes, membership, fences, archives, o.Vacant, o.RequireLevel},
+		admission: &admission{at, nodes, membership, fences, archives, o.Vacant, o.RequireVersion},
 		mover:     &mover{at, nodes, replicas, archives, txns, make(chan struct{}, maxMoves)},
 		recovery:  &recovery{at, o.Like.InMemory, txns, &inspector{site: at, remotes: remotes, nodes: nodes, ctx: active}},
 	}

@@ -18,7 +18,7 @@ func TestBackfillPositionEncoding(t *testing.T) {
 		if err := r.End("settings"); valid != (err == nil) || valid && (got.Backfill != position || got.Expiry != s.Expiry) {
 			t.Errorf("a key of %d bytes: %v", len(position.Next), err)
 		}
-		if earlier := s.At(LevelBackfillPositions - 1); s.Level() != LevelBackfillPositions || earlier.HasBackfillPosition() {
+		if earlier := s.At(VersionBackfillPositions - 1); s.RequiredVersion() != VersionBackfillPositions || earlier.HasBackfillPosition() {
 			t.Error("the position does not depend on its cluster version")
 		}
 	}

@@ -12,25 +12,25 @@ import (
 // rules of evaluation, too: there is a new one, and a new Level, when older peers
 // could not read a batch, or would apply it differently.
 const (
-	plainBatch      = 1  // FirstLevel
-	priorsBatch     = 2  // FirstLevel
-	timedBatch      = 3  // SecondLevel
-	setBatch        = 4  // ThirdLevel
-	countBatch      = 5  // FourthLevel
-	sizeBatch       = 6  // FifthLevel
-	turnBatch       = 7  // SixthLevel
-	limitBatch      = 8  // SeventhLevel
-	loadBatch       = 9  // EighthLevel
-	ninthBatch      = 10 // NinthLevel
-	tenthBatch      = 11 // TenthLevel
-	eleventhBatch   = 12 // EleventhLevel
-	twelfthBatch    = 13 // TwelfthLevel
-	thirteenthBatch = 14 // ThirteenthLevel
+	plainBatch      = 1  // V1
+	priorsBatch     = 2  // V1
+	timedBatch      = 3  // V2
+	setBatch        = 4  // V3
+	countBatch      = 5  // V4
+	sizeBatch       = 6  // V5
+	turnBatch       = 7  // V6
+	limitBatch      = 8  // V7
+	loadBatch       = 9  // V8
+	ninthBatch      = 10 // V9
+	tenthBatch      = 11 // V10
+	eleventhBatch   = 12 // V11
+	twelfthBatch    = 13 // V12
+	thirteenthBatch = 14 // V13
 )
 
 // A Batch is the content of one entry of a group's log:
 //
-//	version  u8      1; 2 with Priors; 3 for SecondLevel, 4 for ThirdLevel and so on
+//	version  u8      1; 2 with Priors; 3 for V2, 4 for V3 and so on
 //	flags    u8      bit 0: with Priors; from version 3 on. Bit 1: with UnconfirmedSince; from version 14 on
 //	time     u64     big-endian, Time
 //	wall     u64     big-endian, WallMillis; from version 3 on
@@ -44,19 +44,19 @@ const (
 // A leader puts commands together as they came.
 type Batch struct {
 	// Level is the rules by which the batch is read and applied. Zero is
-	// FirstLevel.
-	Level Level
+	// V1.
+	Level ClusterVersion
 	// Time is the hybrid time that the leader proposes for the versions that the
 	// batch makes.
 	Time hlc.Timestamp
 	// WallMillis is the leader's wall time, in milliseconds since the Unix epoch.
-	// Batches of FirstLevel have none.
+	// Batches of V1 have none.
 	WallMillis int64
 	// Writer is a random number that the leader has drawn for its term. Unlike terms and times, it
-	// does not repeat after a disk rollback. Batches below EleventhLevel have none.
+	// does not repeat after a disk rollback. Batches below V11 have none.
 	Writer uint64
 	// UnconfirmedSince is when the leader's node started, as long as the other regions have not confirmed that the
-	// table has lost no writes. It is 0 otherwise, and below LevelVectorGaps.
+	// table has lost no writes. It is 0 otherwise, and below VersionVectorGaps.
 	UnconfirmedSince hlc.Timestamp
 	// Start identifies the last time that all nodes of the region started. It accompanies UnconfirmedSince, and is 0
 	// until the leader's node knows it.
@@ -87,9 +87,9 @@ const (
 
 // Append appends the encoding of b.
 func (b *Batch) Append(dst []byte) []byte {
-	priors, unconfirmed := b.Priors.Of != nil, b.UnconfirmedSince != 0 && b.Level >= LevelVectorGaps
+	priors, unconfirmed := b.Priors.Of != nil, b.UnconfirmedSince != 0 && b.Level >= VersionVectorGaps
 	switch {
-	case b.Level >= SecondLevel:
+	case b.Level >= V2:
 		var flags byte
 		if priors {
 			flags = batchPriors
@@ -97,17 +97,17 @@ func (b *Batch) Append(dst []byte) []byte {
 		if unconfirmed {
 			flags |= batchUnconfirmed
 		}
-		dst = append(dst, timedBatch+byte(b.Level-SecondLevel), flags)
+		dst = append(dst, timedBatch+byte(b.Level-V2), flags)
 	case priors:
 		dst = append(dst, priorsBatch)
 	default:
 		dst = append(dst, plainBatch)
 	}
 	dst = binary.BigEndian.AppendUint64(dst, uint64(b.Time))
-	if b.Level >= SecondLevel {
+	if b.Level >= V2 {
 		dst = binary.BigEndian.AppendUint64(dst, uint64(b.WallMillis))
 	}
-	if b.Level >= EleventhLevel {
+	if b.Level >= V11 {
 		dst = binary.BigEndian.AppendUint64(dst, b.Writer)
 	}
 	if unconfirmed {
@@ -136,15 +136,15 @@ func DecodeBatch(b []byte) (Batch, error) {
 	if r.Failed() {
 		return Batch{}, r.End("batch")
 	}
-	if batch.Level > NewestLevel {
+	if batch.Level > NewestVersion {
 		return Batch{}, storage.Errorf(storage.Internal,
 			"an entry uses codec version %d, which is newer than this binary supports: run the same version as the region's other nodes", b[0])
 	}
 	batch.Time = hlc.Timestamp(r.Uint64())
-	if batch.Level >= SecondLevel {
+	if batch.Level >= V2 {
 		batch.WallMillis = int64(r.Uint64())
 	}
-	if batch.Level >= EleventhLevel {
+	if batch.Level >= V11 {
 		batch.Writer = r.Uint64()
 	}
 	if flags&batchUnconfirmed != 0 {
@@ -171,13 +171,13 @@ func readBatchHead(r *codec.Reader) (batch Batch, flags byte) {
 	case 0:
 		r.Fail("no codec version")
 	case plainBatch:
-		return Batch{Level: FirstLevel}, 0
+		return Batch{Level: V1}, 0
 	case priorsBatch:
-		return Batch{Level: FirstLevel}, batchPriors
+		return Batch{Level: V1}, batchPriors
 	case timedBatch, setBatch, countBatch, sizeBatch, turnBatch, limitBatch, loadBatch, ninthBatch, tenthBatch, eleventhBatch, twelfthBatch, thirteenthBatch:
-		batch.Level, flags = SecondLevel+Level(codec-timedBatch), r.Byte()
+		batch.Level, flags = V2+ClusterVersion(codec-timedBatch), r.Byte()
 		known := byte(batchPriors)
-		if batch.Level >= LevelVectorGaps {
+		if batch.Level >= VersionVectorGaps {
 			known |= batchUnconfirmed
 		}
 		if flags&^known != 0 {
@@ -185,5 +185,5 @@ func readBatchHead(r *codec.Reader) (batch Batch, flags byte) {
 		}
 		return batch, flags
 	}
-	return Batch{Level: NewestLevel + 1}, 0
+	return Batch{Level: NewestVersion + 1}, 0
 }

@@ -53,7 +53,7 @@ const (
 	flagReturnOnFailure
 	flagTxn
 	// flagShared says that cond and update have the shared encoding of package expr. A
-	// Transact and its ops agree on it. It needs SeventhLevel.
+	// Transact and its ops agree on it. It needs V7.
 	flagShared
 	// flagMillis reuses that bit in Commit, Resolve and Finish, which have no expressions.
 	flagMillis = flagShared
@@ -236,7 +236,7 @@ func Writes(b []byte) int {
 // Decode reads what Append wrote, all of b. The result shares memory with b.
 func Decode(b []byte) (*Command, error) {
 	c := new(Command)
-	if err := DecodeInto(c, b, NewestLevel); err != nil {
+	if err := DecodeInto(c, b, NewestVersion); err != nil {
 		return nil, err
 	}
 	return c, nil
@@ -245,10 +245,10 @@ func Decode(b []byte) (*Command, error) {
 // DecodeInto is Decode into memory of the caller's, of a command that was written
 // by the rules of a level. What came into the world later is refused, as peers do
 // that know no later one.
-func DecodeInto(c *Command, b []byte, level Level) error {
+func DecodeInto(c *Command, b []byte, level ClusterVersion) error {
 	*c = Command{}
 	r := codec.Reader{Rest: b}
-	if LevelOf(b) > level {
+	if RequiredVersion(b) > level {
 		r.Fail("unknown kind or flags")
 	} else {
 		readCommand(&r, c, false, len(b) > 1 && b[1]&flagShared != 0)

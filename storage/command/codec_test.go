@@ -108,7 +108,7 @@ func examples(t testing.TB) map[string]*Command {
 			Count: SplitCount{PreparedIndex: 300, Totals: Totals{Items: 1, Bytes: 2, Tombstones: 3, Indexes: []IndexTotal{{4, 5}}}}}},
 		"resolve":        {Kind: Resolve, Key: []byte("k1"), Txn: &Txn{ID: TxnID{15: 1}, Force: true}},
 		"forget":         {Kind: Forget, Key: []byte("k5"), Version: v},
-		"configure":      {Kind: Configure, Settings: settings.At(ThirdLevel)},
+		"configure":      {Kind: Configure, Settings: settings.At(V3)},
 		"configure-told": {Kind: Configure, Settings: settings},
 		"configure-kept": {Kind: Configure, Settings: kept},
 		"put-bounded":    {Kind: Put, Key: []byte("k5"), Item: full, Deadline: 1000},
@@ -146,19 +146,19 @@ func TestGoldenBatches(t *testing.T) {
 	golden(t, "batch", b.Append(nil))
 	b.Priors = Priors{Base: 300, Of: [][]byte{{5, 6}, nil}}
 	golden(t, "batch-priors", b.Append(nil))
-	b.Level, b.WallMillis = SecondLevel, 1_700_000_000_001
+	b.Level, b.WallMillis = V2, 1_700_000_000_001
 	golden(t, "batch-timed-priors", b.Append(nil))
 	b.Priors = Priors{}
 	golden(t, "batch-timed", b.Append(nil))
-	b.Level = FourthLevel
+	b.Level = V4
 	golden(t, "batch-fourth", b.Append(nil))
-	b.Level = FifthLevel
+	b.Level = V5
 	golden(t, "batch-fifth", b.Append(nil))
-	b.Level = SixthLevel
+	b.Level = V6
 	golden(t, "batch-turn", b.Append(nil))
-	b.Level = EighthLevel
+	b.Level = V8
 	golden(t, "batch-eighth", b.Append(nil))
-	b.Level = NinthLevel
+	b.Level = V9
 	golden(t, "batch-ninth", b.Append(nil))
 }
 
@@ -306,15 +306,15 @@ func TestBatch(t *testing.T) {
 		want := Batch{
 			Time:     hlc.Timestamp(rapid.Uint64().Draw(t, "time")),
 			Commands: rapid.SliceOf(itemtest.Bytes()).Draw(t, "commands"),
-			Level:    Level(rapid.IntRange(int(FirstLevel), int(NewestLevel)).Draw(t, "level")),
+			Level:    ClusterVersion(rapid.IntRange(int(V1), int(NewestVersion)).Draw(t, "level")),
 		}
-		if want.Level >= SecondLevel {
+		if want.Level >= V2 {
 			want.WallMillis = rapid.Int64Min(0).Draw(t, "wall")
 		}
-		if want.Level >= EleventhLevel {
+		if want.Level >= V11 {
 			want.Writer = rapid.Uint64().Draw(t, "writer")
 		}
-		if want.Level >= LevelVectorGaps && rapid.Bool().Draw(t, "unconfirmed") {
+		if want.Level >= VersionVectorGaps && rapid.Bool().Draw(t, "unconfirmed") {
 			want.UnconfirmedSince = hlc.Timestamp(rapid.Uint64Min(1).Draw(t, "since"))
 			want.Start = rapid.Uint64().Draw(t, "start")
 		}
@@ -365,47 +365,47 @@ func TestUnknownRules(t *testing.T) {
 func TestLevelOf(t *testing.T) {
 	for name, c := range examples(t) {
 		b := c.Append(nil)
-		want := FirstLevel
+		want := V1
 		switch {
 		case c.Kind == ClaimToken, c.Txn.namesClaim():
-			want = LevelTokenClaims
+			want = VersionTokenClaims
 		case c.Kind == CancelToken, c.Kind == ReopenToken, c.Kind == PurgeItems:
-			want = LevelCanceledTokens
+			want = VersionCanceledTokens
 		case c.Position != nil:
-			want = LevelPositions
+			want = VersionPositions
 		case c.Deadline != 0:
-			want = LevelPutDeadlines
+			want = VersionPutDeadlines
 		case c.Kind == ImportTokens:
-			want = LevelStrongExtensions
+			want = VersionStrongExtensions
 		case c.Kind == ResetVersion, c.ExpireUntil != 0:
-			want = NinthLevel
+			want = V9
 		case c.Kind == Journal, c.Kind == Split, c.Kind == Cursor, name == "finish-timed":
-			want = EighthLevel
+			want = V8
 		case c.Kind == Forget:
-			want = SecondLevel
+			want = V2
 		case c.Txn != nil, name == "configure":
-			want = ThirdLevel
+			want = V3
 		case name == "configure-told":
-			want = FourthLevel
+			want = V4
 		case c.Turn != 0, name == "configure-kept":
-			want = SixthLevel
+			want = V6
 		}
-		if got := LevelOf(b); got != want {
+		if got := RequiredVersion(b); got != want {
 			t.Errorf("%s: level %d", name, got)
 		}
 		// Whoever knows the first level only refuses the rest.
-		if err := DecodeInto(new(Command), b, FirstLevel); (err == nil) != (want == FirstLevel) {
+		if err := DecodeInto(new(Command), b, V1); (err == nil) != (want == V1) {
 			t.Errorf("%s, read by the first level: %v", name, err)
 		}
 		b[1] |= 0x80
-		if want = max(want, SeventhLevel); c.Kind.inTxn() {
-			want = max(want, EighthLevel) // there the flag announces a commit time
+		if want = max(want, V7); c.Kind.inTxn() {
+			want = max(want, V8) // there the flag announces a commit time
 		}
-		if got := LevelOf(b); got != want || DecodeInto(new(Command), b, SixthLevel) == nil {
+		if got := RequiredVersion(b); got != want || DecodeInto(new(Command), b, V6) == nil {
 			t.Errorf("%s with the flag of the shared encoding: level %d", name, got)
 		}
 	}
-	if got := LevelOf([]byte{200, 0}); got <= NewestLevel {
+	if got := RequiredVersion([]byte{200, 0}); got <= NewestVersion {
 		t.Errorf("a kind that nobody knows: level %d", got)
 	}
 }
@@ -444,7 +444,7 @@ func BenchmarkDecodePut(b *testing.B) {
 	var c Command
 	b.ReportAllocs()
 	for b.Loop() {
-		if err := DecodeInto(&c, encoded, NewestLevel); err != nil {
+		if err := DecodeInto(&c, encoded, NewestVersion); err != nil {
 			b.Fatal(err)
 		}
 	}

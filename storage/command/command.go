@@ -27,7 +27,7 @@ const (
 	// 1,024 bytes, of an index and of its table together, stay below it however
 	// they are escaped.
 	MaxKeySize = limits.MaxKeyBytes
-	// firstMaxKeySize is what it is by the rules of FirstLevel: there is room for a
+	// firstMaxKeySize is what it is by the rules of V1: there is room for a
 	// table's key alone.
 	firstMaxKeySize = 8 << 10
 	// MaxConsumerState bounds the opaque state of a consumer.
@@ -56,11 +56,11 @@ const (
 	// Consumer registers, advances or removes a follower of the change log.
 	Consumer
 	// Forget removes a tombstone if it is still of the Version given and no other
-	// region is registered, or all have it as Turns have shown. It is of SecondLevel.
+	// region is registered, or all have it as Turns have shown. It is of V2.
 	Forget
 	// Tend deletes an item whose time has come by the partition's Settings and the
 	// entry's wall time. Of any other it notes when that will be, and brings it into the
-	// indexes. It is of ThirdLevel, as are those that follow.
+	// indexes. It is of V3, as are those that follow.
 	Tend
 	// Reindex has an entry of an index, which is its Key, be there if there is the index and
 	// the entry's item has it in there, and else not.
@@ -77,49 +77,49 @@ const (
 	// forget the transaction, as all others have finished.
 	Finish
 	// Turn begins another turn in the partition, numbered by its Turn: some turns after a
-	// deletion, all regions have it, and its tombstone can be forgotten. It is of SixthLevel.
+	// deletion, all regions have it, and its tombstone can be forgotten. It is of V6.
 	Turn
 	// turnedMerge is how a Merge is written that has a Turn or a Saw.
 	turnedMerge
-	// Trim deletes a bounded number of old records, as its TrimRequest says. It is of SeventhLevel.
+	// Trim deletes a bounded number of old records, as its TrimRequest says. It is of V7.
 	Trim
-	// Import writes a batch that another partition exported. It is of SeventhLevel.
+	// Import writes a batch that another partition exported. It is of V7.
 	Import
-	// Load writes items to a partition of a new table, or ends loading. It is of EighthLevel.
+	// Load writes items to a partition of a new table, or ends loading. It is of V8.
 	Load
-	// Journal manages the change journal, as its JournalRequest says. It is of EighthLevel.
+	// Journal manages the change journal, as its JournalRequest says. It is of V8.
 	Journal
-	// UpdateIndex changes entries in a partition of a partitioned index. It is of EighthLevel.
+	// UpdateIndex changes entries in a partition of a partitioned index. It is of V8.
 	UpdateIndex
-	// Split prepares, commits or cancels a split, as its SplitRequest says. It is of EighthLevel.
+	// Split prepares, commits or cancels a split, as its SplitRequest says. It is of V8.
 	Split
-	// Cursor changes a stream cursor, as its CursorRequest says. It is of EighthLevel.
+	// Cursor changes a stream cursor, as its CursorRequest says. It is of V8.
 	Cursor
-	// boundedTend is the encoding of a Tend that has an ExpireUntil. It is of NinthLevel.
+	// boundedTend is the encoding of a Tend that has an ExpireUntil. It is of V9.
 	boundedTend
 	// ResetVersion removes times that are far in the future from the partition's clock and from one
-	// key, as its ResetRequest says. It is of NinthLevel.
+	// key, as its ResetRequest says. It is of V9.
 	ResetVersion
-	// attributeMerge is the encoding of a Merge that has Metadata. It is of TenthLevel.
+	// attributeMerge is the encoding of a Merge that has Metadata. It is of V10.
 	attributeMerge
-	// ImportTokens stores the idempotency tokens of another partition. It needs LevelStrongExtensions.
+	// ImportTokens stores the idempotency tokens of another partition. It needs VersionStrongExtensions.
 	ImportTokens
-	// boundedPut is the encoding of a Put that has a Deadline. It needs LevelPutDeadlines.
+	// boundedPut is the encoding of a Put that has a Deadline. It needs VersionPutDeadlines.
 	boundedPut
 	// CancelToken cancels the transaction with its Txn's Token and Digest, whose primary item is Key. Result.Seq is
 	// Aborted, or Committed if it is too late, or Undecided if an attempt other than Txn.ID has locked the
-	// primary. A Transact that is canceled without any conflict does the same. It needs LevelCanceledTokens.
+	// primary. A Transact that is canceled without any conflict does the same. It needs VersionCanceledTokens.
 	CancelToken
 	// ReopenToken removes that cancellation, if its time is Txn.Millis. Until then the transaction fails with
 	// TransactionInProgress: Result.Millis is that time, and Result.Seq the leader's present time.
 	ReopenToken
 	// PurgeItems gives up all items of a partition that has a read fence. It is not applied if one is locked.
-	// It cannot be undone, and needs LevelPurgeItems.
+	// It cannot be undone, and needs VersionPurgeItems.
 	PurgeItems
 	// ClaimToken stores the Claim of its Txn's ID, Digest and Anchor at Key, if that has none or the one that Txn.Claim
 	// names. Otherwise it renews a claim with the same Digest, and Result.Item is the encoded claim that it found, and
 	// Result.Millis that claim's age. It is Applied if the stored claim has the Digest. With Txn.Force, full disks
-	// accept it. It needs LevelTokenClaims, as do the next three.
+	// accept it. It needs VersionTokenClaims, as do the next three.
 	ClaimToken
 	// RevokeClaim keeps transactions from committing under Txn.Claim at the primary item Key: their Transact or Commit
 	// fails with TransactionInProgress. Result.Seq is Aborted, or Committed if a transaction has used Txn.Token there.
@@ -128,7 +128,7 @@ const (
 	claimedTransact
 	claimedCommit
 	// EndTask replaces what the partition stores for the Job and Task of its Position by the fact that all writes
-	// of that task are decided. It needs LevelPositions, as do the next four.
+	// of that task are decided. It needs VersionPositions, as do the next four.
 	EndTask
 	// EndJob removes the positions of that Job. Its writes are refused from then on.
 	EndJob
@@ -239,7 +239,7 @@ type Command struct {
 	Ops []Command
 	// Txn is the transaction that the command belongs to, nil for none. A Put, Update,
 	// Delete or Check that has one only locks its item, and keeps what is to become of it
-	// for Finish. It is of ThirdLevel.
+	// for Finish. It is of V3.
 	Txn      *Txn
 	Consumer ConsumerChange
 	Settings Settings
@@ -266,7 +266,7 @@ type Result struct {
 	// counts; 0 where there is no item.
 	OldSize, NewSize int
 	// WriteSize replaces the greater of the two in WriteUnits, unless it is 0. It is set from
-	// EleventhLevel on, in tables with vector indexes.
+	// V11 on, in tables with vector indexes.
 	WriteSize int
 	// Version is the item's after the command. It is the old one when the
 	// command was not Applied.
@@ -279,10 +279,10 @@ type Result struct {
 	// Commit and Resolve answer with, and the number of the clash that a Merge was, if it was one.
 	Seq uint64
 	// Millis is the time of a lock, or the commit time that Commit and Resolve answer with. It is 0
-	// below EighthLevel.
+	// below V8.
 	Millis int64
 	// Indexes is what a Put, Update or Delete writes in secondary indexes. It is empty below
-	// EighthLevel.
+	// V8.
 	Indexes []IndexWrite
 	// Vectors is what it writes in vector indexes.
 	Vectors []VectorWrite

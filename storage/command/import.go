@@ -54,7 +54,7 @@ type ImportEvent struct {
 	Millis   int64
 	Key      []byte
 	Old, New item.Encoded
-	// SequenceMillis requires LevelSequenceTimes.
+	// SequenceMillis requires VersionSequenceTimes.
 	SequenceMillis int64
 }
 

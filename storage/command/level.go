@@ -1,73 +1,73 @@
 package command
 
-// Level is a cluster version. It selects the encoding of a batch, the commands that
+// ClusterVersion is a cluster version. It selects the encoding of a batch, the commands that
 // exist, and their effects. A region's catalog raises it once every registered node
 // supports the next one, and never lowers it. Each entry records the level at which
 // it was written, so it has the same effect on any node at any later time.
-type Level uint8
+type ClusterVersion uint8
 
 // The levels. features.go says what each one adds.
 const (
-	// FirstLevel uses codec versions 1 and 2. Every release supports it.
-	FirstLevel Level = 1
-	// SecondLevel uses codec version 3.
-	SecondLevel Level = 2
-	// ThirdLevel uses codec version 4.
-	ThirdLevel Level = 3
-	// FourthLevel uses codec version 5.
-	FourthLevel Level = 4
-	// FifthLevel uses codec version 6.
-	FifthLevel Level = 5
-	// SixthLevel uses codec version 7.
-	SixthLevel Level = 6
-	// SeventhLevel uses codec version 8.
-	SeventhLevel Level = 7
-	// EighthLevel uses codec version 9.
-	EighthLevel Level = 8
-	// NinthLevel uses codec version 10.
-	NinthLevel Level = 9
-	// TenthLevel uses codec version 11.
-	TenthLevel Level = 10
-	// EleventhLevel uses codec version 12.
-	EleventhLevel Level = 11
-	// TwelfthLevel uses codec version 13.
-	TwelfthLevel Level = 12
-	// ThirteenthLevel uses codec version 14.
-	ThirteenthLevel Level = 13
-	// MinLevel is the lowest level that this release writes: that of the previous release. It reads and applies all levels.
-	MinLevel = TwelfthLevel
-	// NewestLevel is the highest level that this release supports.
-	NewestLevel = ThirteenthLevel
+	// V1 uses codec versions 1 and 2. Every release supports it.
+	V1 ClusterVersion = 1
+	// V2 uses codec version 3.
+	V2 ClusterVersion = 2
+	// V3 uses codec version 4.
+	V3 ClusterVersion = 3
+	// V4 uses codec version 5.
+	V4 ClusterVersion = 4
+	// V5 uses codec version 6.
+	V5 ClusterVersion = 5
+	// V6 uses codec version 7.
+	V6 ClusterVersion = 6
+	// V7 uses codec version 8.
+	V7 ClusterVersion = 7
+	// V8 uses codec version 9.
+	V8 ClusterVersion = 8
+	// V9 uses codec version 10.
+	V9 ClusterVersion = 9
+	// V10 uses codec version 11.
+	V10 ClusterVersion = 10
+	// V11 uses codec version 12.
+	V11 ClusterVersion = 11
+	// V12 uses codec version 13.
+	V12 ClusterVersion = 12
+	// V13 uses codec version 14.
+	V13 ClusterVersion = 13
+	// MinVersion is the lowest level that this release writes: that of the previous release. It reads and applies all levels.
+	MinVersion = V12
+	// NewestVersion is the highest level that this release supports.
+	NewestVersion = V13
 )
 
 // MaxKeySize returns the maximum size of an encoded key at the level.
-func (l Level) MaxKeySize() int {
-	if l < LevelLongKeys {
+func (l ClusterVersion) MaxKeySize() int {
+	if l < VersionLongKeys {
 		return firstMaxKeySize
 	}
 	return MaxKeySize
 }
 
-// LevelOf returns the lowest level that supports an encoded command, or NewestLevel+1 if
+// RequiredVersion returns the lowest level that supports an encoded command, or NewestVersion+1 if
 // the command is unknown. Except for Configure, it reads only the kind and the flags: any
 // addition to a command, or to an operation of a transaction, must change one of those.
-func LevelOf(b []byte) Level {
+func RequiredVersion(b []byte) ClusterVersion {
 	if len(b) < 2 {
-		return FirstLevel // invalid, so every release refuses it
+		return V1 // invalid, so every release refuses it
 	}
 	if Kind(b[0]).inTxn() && b[1]&flagMillis != 0 {
-		return max(Kind(b[0]).level(), LevelCommitTimes)
+		return max(Kind(b[0]).requiredVersion(), VersionCommitTimes)
 	}
 	if b[1]&flagShared != 0 {
-		return max(Kind(b[0]).level(), LevelSizeBudget)
+		return max(Kind(b[0]).requiredVersion(), VersionSizeBudget)
 	}
 	if b[1]&flagTxn != 0 {
-		return max(Kind(b[0]).level(), LevelTransactions)
+		return max(Kind(b[0]).requiredVersion(), VersionTransactions)
 	}
 	if Kind(b[0]) == Configure {
-		return settingsLevel(b)
+		return settingsVersion(b)
 	}
-	return Kind(b[0]).level()
+	return Kind(b[0]).requiredVersion()
 }
 
 // KindOf returns the kind of an encoded command, or 0 if b is empty.
@@ -94,32 +94,32 @@ func KindOf(b []byte) Kind {
 // newestKind is the last of the kinds.
 const newestKind = positionedDelete
 
-// level returns the level that introduced the kind.
-func (k Kind) level() Level {
+// requiredVersion returns the level that introduced the kind.
+func (k Kind) requiredVersion() ClusterVersion {
 	switch {
 	case k <= Consumer:
-		return FirstLevel
+		return V1
 	case k <= Forget:
-		return SecondLevel
+		return V2
 	case k <= Finish:
-		return ThirdLevel
+		return V3
 	case k <= turnedMerge:
-		return SixthLevel
+		return V6
 	case k <= Import:
-		return SeventhLevel
+		return V7
 	case k <= Cursor:
-		return EighthLevel
+		return V8
 	case k <= ResetVersion:
-		return NinthLevel
+		return V9
 	case k <= attributeMerge:
-		return TenthLevel
+		return V10
 	case k <= boundedPut:
-		return EleventhLevel
+		return V11
 	case k <= PurgeItems:
-		return TwelfthLevel
+		return V12
 	case k <= newestKind:
-		return ThirteenthLevel
+		return V13
 	default:
-		return NewestLevel + 1
+		return NewestVersion + 1
 	}
 }

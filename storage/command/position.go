@@ -15,7 +15,7 @@ const (
 )
 
 // Position places a Put, Update or Delete in the work of a job. The partition stores it in the same commit as the
-// item, so the write takes effect once, whichever node sends it and however late. It needs LevelPositions.
+// item, so the write takes effect once, whichever node sends it and however late. It needs VersionPositions.
 //
 // A write is decided once its result is Final.
 type Position struct {

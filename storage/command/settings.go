@@ -22,22 +22,22 @@ type Settings struct {
 	Stream StreamSettings
 	// ClashMillis is the retention of conflict records, or 0 for schema.ClashRetention.
 	ClashMillis int64
-	// ConflictLimit is how many conflict records are kept, 0 for schema.DefaultConflictLimit. It is of LevelConflictLimit.
+	// ConflictLimit is how many conflict records are kept, 0 for schema.DefaultConflictLimit. It is of VersionConflictLimit.
 	ConflictLimit uint64
 	// MergeAttributes says that updates record which attributes they write, and Counters names those
-	// whose increments are summed. Both are of LevelAttributeMerge.
+	// whose increments are summed. Both are of VersionAttributeMerge.
 	MergeAttributes bool
 	Counters        []string
-	// RevisedMerge says that all regions of the table can read the merge metadata of LevelRevisedMerge.
+	// RevisedMerge says that all regions of the table can read the merge metadata of VersionRevisedMerge.
 	RevisedMerge bool
-	// ExpiredValues says the same of LevelExpiredValues.
+	// ExpiredValues says the same of VersionExpiredValues.
 	ExpiredValues bool
-	// Vectors are the table's vector indexes. They are of LevelVectorIndexes.
+	// Vectors are the table's vector indexes. They are of VersionVectorIndexes.
 	Vectors []index.Vector
 	// Noted means that the backfill is complete: the partition has recorded the TTL times and index entries of all
 	// its items, including those that predate the settings.
 	Noted bool
-	// Backfill is the position of the backfill until then. It is of LevelBackfillPositions.
+	// Backfill is the position of the backfill until then. It is of VersionBackfillPositions.
 	Backfill BackfillPosition
 }
 
@@ -147,7 +147,7 @@ const settingsExpiredValues = 1 << 2
 // keeps reports whether the settings specify a retention.
 func (s *Settings) keeps() bool { return s.Stream.KeepMillis != 0 || s.ClashMillis != 0 }
 
-// Flags of an index. All but the first are of LevelIndexCounts, and indexPartitioned is of LevelPartitionedIndexes.
+// Flags of an index. All but the first are of VersionIndexCounts, and indexPartitioned is of VersionPartitionedIndexes.
 const (
 	indexBuilding = 1 << iota
 	indexLocal
@@ -167,26 +167,26 @@ func indexFlags(d *index.Definition) (flags byte) {
 }
 
 // At returns s, restricted to what a cluster version supports.
-func (s Settings) At(level Level) Settings {
-	if level < LevelBackfillPositions {
+func (s Settings) At(clusterVersion ClusterVersion) Settings {
+	if clusterVersion < VersionBackfillPositions {
 		s.Backfill = BackfillPosition{}
 	}
-	if level < LevelExpiredValues {
+	if clusterVersion < VersionExpiredValues {
 		s.ExpiredValues = false
 	}
-	if level < LevelRevisedMerge {
+	if clusterVersion < VersionRevisedMerge {
 		s.RevisedMerge = false
 	}
-	if level < max(LevelAttributeMerge, LevelVectorIndexes) {
+	if clusterVersion < max(VersionAttributeMerge, VersionVectorIndexes) {
 		s.MergeAttributes, s.Counters, s.Vectors = false, nil, nil
 	}
-	if level < LevelConflictLimit {
+	if clusterVersion < VersionConflictLimit {
 		s.ConflictLimit = 0
 	}
-	if level < LevelCustomRetention {
+	if clusterVersion < VersionCustomRetention {
 		s.Stream.KeepMillis, s.ClashMillis = 0, 0
 	}
-	if level < LevelIndexCounts {
+	if clusterVersion < VersionIndexCounts {
 		s.Indexes = slices.Clone(s.Indexes)
 		for i := range s.Indexes {
 			s.Indexes[i].Local, s.Indexes[i].Whole, s.Indexes[i].Shown = false, false, nil
@@ -195,36 +195,36 @@ func (s Settings) At(level Level) Settings {
 	return s
 }
 
-// Level returns the lowest cluster version that supports these settings.
-func (s *Settings) Level() Level {
+// RequiredVersion returns the lowest cluster version that supports these settings.
+func (s *Settings) RequiredVersion() ClusterVersion {
 	switch {
 	case s.HasBackfillPosition():
-		return LevelBackfillPositions
+		return VersionBackfillPositions
 	case s.ExpiredValues:
-		return LevelExpiredValues
+		return VersionExpiredValues
 	case s.RevisedMerge:
-		return LevelRevisedMerge
+		return VersionRevisedMerge
 	case s.MergeAttributes || len(s.Vectors) > 0:
-		return max(LevelAttributeMerge, LevelVectorIndexes)
+		return max(VersionAttributeMerge, VersionVectorIndexes)
 	case s.ConflictLimit != 0:
-		return LevelConflictLimit
+		return VersionConflictLimit
 	case slices.ContainsFunc(s.Indexes, func(d index.Definition) bool { return d.Partitioned }):
-		return LevelPartitionedIndexes
+		return VersionPartitionedIndexes
 	case s.keeps():
-		return LevelCustomRetention
+		return VersionCustomRetention
 	case slices.ContainsFunc(s.Indexes, func(d index.Definition) bool { return indexFlags(&d) > indexBuilding }):
-		return LevelIndexCounts
+		return VersionIndexCounts
 	default:
-		return LevelTableSettings
+		return VersionTableSettings
 	}
 }
 
-// settingsLevel returns the cluster version that an encoded Configure requires.
-func settingsLevel(b []byte) Level {
+// settingsVersion returns the cluster version that an encoded Configure requires.
+func settingsVersion(b []byte) ClusterVersion {
 	var c Command
 	r := codec.Reader{Rest: b}
 	readCommand(&r, &c, false, false)
-	return c.Settings.Level()
+	return c.Settings.RequiredVersion()
 }
 
 func appendBool(dst []byte, b bool) []byte {

@@ -10,8 +10,8 @@ import (
 
 // AppendFor appends the encoding of c for a region at a cluster version. From version 7
 // on, its length is proportional to that of the request. Below, check Weight first.
-func (c *Command) AppendFor(dst []byte, level Level) []byte {
-	return c.append(dst, expr.Encoder{Shared: level >= LevelSizeBudget && c.Weight(expr.MaxInlineWeight) > expr.MaxInlineWeight})
+func (c *Command) AppendFor(dst []byte, clusterVersion ClusterVersion) []byte {
+	return c.append(dst, expr.Encoder{Shared: clusterVersion >= VersionSizeBudget && c.Weight(expr.MaxInlineWeight) > expr.MaxInlineWeight})
 }
 
 // Weight is the sum of expr.Trees.Weight over c and its operations.

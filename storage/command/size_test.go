@@ -73,28 +73,28 @@ func TestSharedEncodingFormat(t *testing.T) {
 func TestRepeatsAreEncodedAndDecodedOnce(t *testing.T) {
 	const size = 10_000
 	c := repeating(t, 100, strings.Repeat("n", size), itemtest.Dense(size), item.String(strings.Repeat("w", size)))
-	if n := len(c.AppendFor(nil, LevelSizeBudget)); n > 9*size {
+	if n := len(c.AppendFor(nil, VersionSizeBudget)); n > 9*size {
 		t.Errorf("the command takes %d bytes", n)
 	}
 	if n, err := c.PayloadSize(); err != nil || n != 3*size+len("a") {
 		t.Errorf("payload size %d, %v", n, err)
 	}
-	for _, level := range []Level{LevelSizeBudget - 1, LevelSizeBudget} {
-		b := c.AppendFor(nil, level)
+	for _, clusterVersion := range []ClusterVersion{VersionSizeBudget - 1, VersionSizeBudget} {
+		b := c.AppendFor(nil, clusterVersion)
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		err := DecodeInto(new(Command), b, level)
+		err := DecodeInto(new(Command), b, clusterVersion)
 		runtime.ReadMemStats(&after)
 		// One copy of the list takes 2 MB.
 		if n := after.TotalAlloc - before.TotalAlloc; err != nil || n > 10<<20 {
-			t.Errorf("level %d: decoding allocates %d bytes: %v", level, n, err)
+			t.Errorf("level %d: decoding allocates %d bytes: %v", clusterVersion, n, err)
 		}
 	}
 }
 
 func TestSmallCommandsAreEncodedWithoutAllocating(t *testing.T) {
 	c, dst := repeating(t, 2, "n", item.String("v"), item.Null()), make([]byte, 0, 1024)
-	if n := testing.AllocsPerRun(10, func() { c.AppendFor(dst, NewestLevel) }); n > 0 {
+	if n := testing.AllocsPerRun(10, func() { c.AppendFor(dst, NewestVersion) }); n > 0 {
 		t.Errorf("%v allocations", n)
 	}
 }

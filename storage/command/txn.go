@@ -20,7 +20,7 @@ type Txn struct {
 	Anchor Place
 	// Others lists the secondaries. Commit stores them until all have finished.
 	//
-	// From LevelStrongExtensions on, a lock may have them too, and a secondary's lock then lists the primary. The
+	// From VersionStrongExtensions on, a lock may have them too, and a secondary's lock then lists the primary. The
 	// item remembers them, so that a forced recovery can tell whether it has the whole transaction.
 	// Such a secondary's lock also has Token, but no Digest. A Finish with Token, at a primary without a lock, marks
 	// the token as that of a transaction of which the recovery has lost a part.
@@ -31,9 +31,9 @@ type Txn struct {
 	// secondaries have finished.
 	Force bool
 	// Millis is for Commit the latest time of any lock, and for Finish the commit time. Any value
-	// but 0 needs LevelCommitTimes.
+	// but 0 needs VersionCommitTimes.
 	Millis int64
-	// Claim is the ID of the token's Claim, under which a Transact or a Commit runs. Any value but 0 needs LevelTokenClaims.
+	// Claim is the ID of the token's Claim, under which a Transact or a Commit runs. Any value but 0 needs VersionTokenClaims.
 	Claim TxnID
 }
 

@@ -19,14 +19,14 @@ func TestVectorSettingsNeedVersion10(t *testing.T) {
 	b := (&Command{Kind: Configure, Settings: s}).Append(nil)
 	golden(t, "command-configure-vectors", b)
 	var c Command
-	if err := DecodeInto(&c, b, NinthLevel); err == nil {
+	if err := DecodeInto(&c, b, V9); err == nil {
 		t.Error("version 9 reads vector indexes")
 	}
-	if err := DecodeInto(&c, b, TenthLevel); err != nil || !cmp.Equal(c.Settings, s) {
+	if err := DecodeInto(&c, b, V10); err != nil || !cmp.Equal(c.Settings, s) {
 		t.Errorf("got %+v, %v", c.Settings, err)
 	}
-	if older := s.At(NinthLevel); older.Level() > NinthLevel {
-		t.Errorf("settings for version 9 need version %d", older.Level())
+	if older := s.At(V9); older.RequiredVersion() > V9 {
+		t.Errorf("settings for version 9 need version %d", older.RequiredVersion())
 	}
 }
 

@@ -39,7 +39,7 @@ func TestMixedRecordFormats(t *testing.T) {
 		var want []Event
 		for range 3 {
 			e := Event{Seq: m.NextEvent, Kind: Modified, Key: []byte("k"), Old: image.Draw(rt, "old"), New: image.Draw(rt, "new")}
-			w.AppendEvent(b, m, rapid.SampledFrom([]command.Level{command.LevelCompactStreamRecords - 1, command.LevelCompactStreamRecords}).Draw(rt, "level"), &e)
+			w.AppendEvent(b, m, rapid.SampledFrom([]command.ClusterVersion{command.VersionCompactStreamRecords - 1, command.VersionCompactStreamRecords}).Draw(rt, "level"), &e)
 			want = append(want, e)
 		}
 		commit(t, w, b)
@@ -64,7 +64,7 @@ func TestCompactRecordBytes(t *testing.T) {
 	w, b, m := newWriter(t)
 	e := Event{Kind: Modified, Millis: 5, Key: []byte("k"), Old: []byte("0123456789-a-0123456789"), New: []byte("0123456789-b-0123456789")}
 	for range 2 {
-		w.AppendEvent(b, m, command.LevelCompactStreamRecords, &e)
+		w.AppendEvent(b, m, command.VersionCompactStreamRecords, &e)
 	}
 	commit(t, w, b)
 	values := storedValues(t, w)

@@ -33,7 +33,7 @@ type Conflict struct {
 //
 //	keyspace u64 | 'k' | group u64 | number u64 → format u8, kind u8, Millis uvarint, Lost, Won, key, item
 //
-// From command.LevelAttributeMerge on, attributeConflictFormat has a uvarint count and the names of Attributes before the item.
+// From command.VersionAttributeMerge on, attributeConflictFormat has a uvarint count and the names of Attributes before the item.
 const (
 	conflictFormat          = 1
 	attributeConflictFormat = 2
@@ -43,7 +43,7 @@ const (
 const (
 	lostItem = iota
 	lostDeletion
-	lostEqualItem // from command.LevelEqualConflicts on
+	lostEqualItem // from command.VersionEqualConflicts on
 )
 
 func decodeConflict(number uint64, b []byte) (Conflict, error) {
@@ -99,7 +99,7 @@ func (w *Writer) AppendConflict(b *engine.Batch, m *layout.Meta, c *Conflict) ui
 }
 
 // DeleteConflicts deletes up to limit conflicts that are older than keep milliseconds or in excess
-// of the partition's limit. From command.LevelConflictLimit on, it counts the latter in m.Dropped.
+// of the partition's limit. From command.VersionConflictLimit on, it counts the latter in m.Dropped.
 func (w *Writer) DeleteConflicts(b *engine.Batch, m *layout.Meta, now, keep int64, limit int) (deleted int, err error) {
 	if now-m.Dropped.Millis > keep {
 		m.Dropped = layout.DroppedConflicts{}
@@ -110,7 +110,7 @@ func (w *Writer) DeleteConflicts(b *engine.Batch, m *layout.Meta, now, keep int6
 		if err != nil || !expired && m.NextClash-m.FirstClash <= conflictLimit(m) {
 			return deleted, err
 		}
-		if !expired && m.Level >= command.LevelConflictLimit {
+		if !expired && m.ClusterVersion >= command.VersionConflictLimit {
 			m.Dropped.Count++
 			m.Dropped.Millis = max(m.Dropped.Millis, info.millis)
 		}

@@ -30,7 +30,7 @@ func (d Dropped) Plus(other Dropped) Dropped {
 // DroppedConflicts returns how many records a partition has dropped. The count returns to 0 once the
 // newest of them would have expired.
 func DroppedConflicts(m *layout.Meta) Dropped {
-	if m.Level < command.LevelConflictLimit {
+	if m.ClusterVersion < command.VersionConflictLimit {
 		// Dropped records are older than all others. A log that is not full has lost a record to its
 		// age since it last dropped one, so those have expired too.
 		return Dropped{Exact: m.FirstClash <= 1 || m.NextClash-m.FirstClash < schema.DefaultConflictLimit}
@@ -38,7 +38,7 @@ func DroppedConflicts(m *layout.Meta) Dropped {
 	return Dropped{Count: m.Dropped.Count, Exact: !m.Dropped.Uncounted}
 }
 
-// BeginCountingDropped must be called before m.Level rises to command.LevelConflictLimit.
+// BeginCountingDropped must be called before m.Level rises to command.VersionConflictLimit.
 func BeginCountingDropped(m *layout.Meta) {
 	if !DroppedConflicts(m).Exact {
 		m.Dropped = layout.DroppedConflicts{Millis: m.WallMillis, Uncounted: true}

@@ -47,14 +47,14 @@ func TestEventsRoundTrip(t *testing.T) {
 		{Seq: 2, Kind: Modified, Millis: 2, Key: []byte("k"), Old: []byte("a"), New: []byte("b")},
 		{Seq: 3, Kind: Removed, Millis: 3, Key: []byte("k"), Old: []byte("b"), Expired: true},
 	}
-	for level, size := range map[command.Level]int64{command.LevelStreamSizes - 1: 0, command.LevelStreamSizes: 7, command.LevelCompactStreamRecords: 7} {
+	for clusterVersion, size := range map[command.ClusterVersion]int64{command.VersionStreamSizes - 1: 0, command.VersionStreamSizes: 7, command.VersionCompactStreamRecords: 7} {
 		w, b, m := newWriter(t)
 		for _, e := range events {
-			w.AppendEvent(b, m, level, &e)
+			w.AppendEvent(b, m, clusterVersion, &e)
 		}
 		commit(t, w, b)
 		if m.EventBytes != size {
-			t.Errorf("version %d: %d bytes, want %d", level, m.EventBytes, size)
+			t.Errorf("version %d: %d bytes, want %d", clusterVersion, m.EventBytes, size)
 		}
 		for _, tc := range []struct {
 			from            uint64
@@ -64,7 +64,7 @@ func TestEventsRoundTrip(t *testing.T) {
 			got, err := w.Events(m, tc.from, tc.limit, tc.maxBytes)
 			check(t, err)
 			if diff := cmp.Diff(tc.want, got.Events); diff != "" {
-				t.Errorf("version %d, from %d (-want +got):\n%s", level, tc.from, diff)
+				t.Errorf("version %d, from %d (-want +got):\n%s", clusterVersion, tc.from, diff)
 			}
 		}
 	}
@@ -74,7 +74,7 @@ func TestTrimmingIgnoresCommitBoundaries(t *testing.T) {
 	for commitAfter := range int64(5) {
 		w, b, m := newWriter(t)
 		for millis := int64(1); millis <= 4; millis++ {
-			w.AppendEvent(b, m, command.SeventhLevel, &Event{Kind: Inserted, Millis: millis, Key: []byte("k")})
+			w.AppendEvent(b, m, command.V7, &Event{Kind: Inserted, Millis: millis, Key: []byte("k")})
 			if millis == commitAfter {
 				commit(t, w, b)
 			}

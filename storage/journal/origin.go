@@ -10,7 +10,7 @@ type Origin uint8
 
 // The origins of events.
 const (
-	// UnknownOrigin is that of records from before command.LevelStreamOrigins.
+	// UnknownOrigin is that of records from before command.VersionStreamOrigins.
 	UnknownOrigin Origin = iota
 	// LocalWrite is a request to this region.
 	LocalWrite

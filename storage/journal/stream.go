@@ -36,7 +36,7 @@ type Event struct {
 	// Millis is the partition clock at the change.
 	Millis int64
 	// SequenceMillis is the time in the record's sequence number. Unlike Millis, it never falls within a
-	// shard. It is 0 in records from before command.LevelSequenceTimes.
+	// shard. It is 0 in records from before command.VersionSequenceTimes.
 	SequenceMillis int64
 	Key            []byte
 	// Old and New are the item images that the stream's view type includes.
@@ -48,8 +48,8 @@ type Event struct {
 //	keyspace u64 | 'r' | group u64 | number u64 | part u8
 //
 // Part 0 is format u8, kind u8, Event.Flags u8, Event.AppendTimes and the key. Parts 1 and 2 are the old
-// and the new image. From command.LevelStreamSizes on the format is sizedHeadFormat, which has the
-// record's share of Meta.EventBytes as a uvarint before the key. From command.LevelCompactStreamRecords on, a small
+// and the new image. From command.VersionStreamSizes on the format is sizedHeadFormat, which has the
+// record's share of Meta.EventBytes as a uvarint before the key. From command.VersionCompactStreamRecords on, a small
 // record has only part 0, in compactFormat.
 const (
 	headFormat      = 1
@@ -128,18 +128,18 @@ func streamExpired(m *layout.Meta, s layout.Stream, nowMillis int64) bool {
 
 // AppendEvent stores a stream record under the next sequence number, in the format of a cluster
 // version. It ignores e.Seq.
-func (w *Writer) AppendEvent(b *engine.Batch, m *layout.Meta, level command.Level, e *Event) {
+func (w *Writer) AppendEvent(b *engine.Batch, m *layout.Meta, clusterVersion command.ClusterVersion, e *Event) {
 	key, before, after := e.Key, e.Old, e.New
 	w.buf = append(w.buf[:0], headFormat, byte(e.Kind), e.Flags())
 	info := recordInfo{millis: e.Millis}
 	w.buf = e.AppendTimes(w.buf)
-	if level >= command.LevelStreamSizes {
+	if clusterVersion >= command.VersionStreamSizes {
 		info.size = int64(len(key) + len(before) + len(after))
 		w.buf[0] = sizedHeadFormat
 		w.buf = binary.AppendUvarint(w.buf, uint64(info.size))
 	}
 	ks, group, number := w.ks, w.group, m.NextEvent
-	if level >= command.LevelCompactStreamRecords {
+	if clusterVersion >= command.VersionCompactStreamRecords {
 		w.buf, info.compact = appendCompact(w.buf, e)
 	}
 	if info.compact {

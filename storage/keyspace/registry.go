@@ -22,7 +22,7 @@ import (
 //
 //	0 u64 | 'd' | keyspace u64              → empty: the keyspace is garbage
 //	0 u64 | 'd' | keyspace u64 | group u64  → empty: the group's keys in it are garbage
-//	0 u64 | 'd' | keyspace u64 | group u64 | 'i' → empty: its item data is, from command.LevelPurgeItems on
+//	0 u64 | 'd' | keyspace u64 | group u64 | 'i' → empty: its item data is, from command.VersionPurgeItems on
 //	0 u64 | 'k'                             → u64: the next keyspace
 //	0 u64 | 'p' | group u64                 → format u8 1 | replica u64 | keyspace u64 | flags u8
 //	0 u64 | 't' | group u64 | replica u64   → empty: the peer was destroyed

@@ -8,7 +8,7 @@ type DroppedConflicts struct {
 	Count uint64
 	// Millis is the partition clock at which the newest of them was recorded.
 	Millis int64
-	// Uncounted says that more may have been dropped before command.LevelConflictLimit.
+	// Uncounted says that more may have been dropped before command.VersionConflictLimit.
 	Uncounted bool
 }
 

@@ -9,7 +9,7 @@ import (
 )
 
 // Counts holds the item counts of the secondary indexes. Writes keep them current. Items that
-// predate an index, or command.LevelIndexCounts, are counted by a scan in key order.
+// predate an index, or command.VersionIndexCounts, are counted by a scan in key order.
 type Counts struct {
 	// Next is the first key that the scan has not counted. It is unused once Done is set.
 	Next []byte
@@ -31,7 +31,7 @@ type IndexCount struct {
 // CollectionState says whether a partition knows the sizes of its item collections.
 type CollectionState uint8
 
-// Sizes are tracked from command.LevelCollectionSizes on, and only for tables with an LSI.
+// Sizes are tracked from command.VersionCollectionSizes on, and only for tables with an LSI.
 const (
 	Unmeasured CollectionState = iota
 	Measuring
@@ -43,14 +43,14 @@ func (m *Meta) Counting() bool { return m.Counts != nil && !m.Counts.Done }
 
 // Countable reports whether resending the index projections at a cluster version would start a
 // counting scan.
-func (m *Meta) Countable(level command.Level) bool {
+func (m *Meta) Countable(clusterVersion command.ClusterVersion) bool {
 	switch {
-	case level < command.LevelIndexCounts || !m.HasIndexes() || m.Retired():
+	case clusterVersion < command.VersionIndexCounts || !m.HasIndexes() || m.Retired():
 		return false
 	case m.Counts == nil:
 		return true
 	}
-	return level >= command.LevelCollectionSizes && m.Counts.Collections == Unmeasured && m.HasLocalIndex()
+	return clusterVersion >= command.VersionCollectionSizes && m.Counts.Collections == Unmeasured && m.HasLocalIndex()
 }
 
 // Clone returns a copy whose counts can be changed independently. It returns nil for nil.

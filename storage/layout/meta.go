@@ -28,16 +28,16 @@ type Meta struct {
 	ConfigIndex uint64
 	Config      []byte
 
-	// Level is the highest cluster version of any applied entry. Stored data may use the formats of
+	// ClusterVersion is the highest cluster version of any applied entry. Stored data may use the formats of
 	// that version.
-	Level command.Level
+	ClusterVersion command.ClusterVersion
 	// WallMillis is the partition clock: the highest wall time of any applied entry, in Unix
 	// milliseconds. It never decreases, even across leaders, and no new version is below it. It is 0
-	// until an entry of command.LevelWallTime is applied.
+	// until an entry of command.VersionWallTime is applied.
 	WallMillis int64
 
 	// MaxTime is the greatest time in any version seen here, and from
-	// command.LevelWallTime on in any entry. A leader's clock starts after it.
+	// command.VersionWallTime on in any entry. A leader's clock starts after it.
 	MaxTime hlc.Timestamp
 	// GCFloor is at or after the version of every deletion that has no tombstone.
 	GCFloor hlc.Timestamp
@@ -60,21 +60,21 @@ type Meta struct {
 	Streams               []Stream
 	FirstEvent, NextEvent uint64
 	// SequenceLead is added to WallMillis in the sequence numbers of stream records, so that they keep
-	// rising after the clock was set back. It is 0 below command.LevelSequenceTimes.
+	// rising after the clock was set back. It is 0 below command.VersionSequenceTimes.
 	SequenceLead int64
 	// Counts holds the item counts of the indexes. It is nil until counting starts.
 	Counts *Counts
 	// Turns is the state of tombstone GC. It is zero before the first round.
 	Turns GCRounds
-	// Unconfirmed is zero once the other regions have confirmed the partition's state, and below command.LevelUnconfirmedWrites.
+	// Unconfirmed is zero once the other regions have confirmed the partition's state, and below command.VersionUnconfirmedWrites.
 	Unconfirmed Unconfirmed
 	// FirstClash is the number of the oldest retained conflict and NextClash that of the next. Both
 	// are 0 before the first conflict.
 	FirstClash, NextClash uint64
-	// Dropped counts the conflicts that were deleted before they expired. It is zero below command.LevelConflictLimit.
+	// Dropped counts the conflicts that were deleted before they expired. It is zero below command.VersionConflictLimit.
 	Dropped DroppedConflicts
 	// EventBytes is the size of the keys and images in retained stream records. Records written
-	// before command.LevelStreamSizes are not counted.
+	// before command.VersionStreamSizes are not counted.
 	EventBytes int64
 	// Cursors are the stream readers for which records are kept past their retention. HeldEvents is the
 	// number of such records, from FirstEvent on, and HeldBytes their share of EventBytes.
@@ -93,11 +93,11 @@ type Meta struct {
 	Split *Split
 	// CanceledSplit rules out every split whose left child is this group or a lower one.
 	CanceledSplit uint64
-	// UnkeyedTokensUntil is when the last token from before command.LevelKeyedTokens expires, or 0.
+	// UnkeyedTokensUntil is when the last token from before command.VersionKeyedTokens expires, or 0.
 	UnkeyedTokensUntil int64
 
 	// Emptied says that the partition of a deleted table has given up its items for good. Whatever a peer
-	// still stores of them is garbage. It requires command.LevelPurgeItems.
+	// still stores of them is garbage. It requires command.VersionPurgeItems.
 	Emptied bool
 }
 
@@ -178,7 +178,7 @@ func (m *Meta) optionalParts() (parts byte) {
 // format returns the oldest format that can hold m.
 func (m *Meta) format() byte {
 	format := byte(metaFirst)
-	if m.Level > command.FirstLevel {
+	if m.ClusterVersion > command.V1 {
 		format = metaSecond
 	}
 	if m.Settings != nil {
@@ -244,7 +244,7 @@ func (m *Meta) Append(dst []byte) []byte {
 		dst = binary.AppendUvarint(dst, n)
 	}
 	if format >= metaSecond {
-		dst = binary.AppendUvarint(append(dst, byte(m.Level)), uint64(m.WallMillis))
+		dst = binary.AppendUvarint(append(dst, byte(m.ClusterVersion)), uint64(m.WallMillis))
 	}
 	if format >= metaSixth {
 		dst = append(dst, m.optionalParts())
@@ -299,7 +299,7 @@ func DecodeMeta(b []byte) (Meta, error) {
 	if format < metaFirst || format > metaNinth {
 		return Meta{}, storage.Errorf(storage.Corrupt, "meta: unknown format %d", format)
 	}
-	m := Meta{Level: command.FirstLevel, Group: r.Uvarint(), Table: string(r.Bytes()), Lo: r.BytesOrNil()}
+	m := Meta{ClusterVersion: command.V1, Group: r.Uvarint(), Table: string(r.Bytes()), Lo: r.BytesOrNil()}
 	if r.Byte() != 0 {
 		m.Hi = r.BytesOrNil()
 	}
@@ -309,7 +309,7 @@ func DecodeMeta(b []byte) (Meta, error) {
 	m.FirstSeq, m.NextSeq, m.NextSession = r.Uvarint(), r.Uvarint(), r.Uvarint()
 	m.Items, m.Bytes, m.Tombstones = int64(r.Uvarint()), int64(r.Uvarint()), int64(r.Uvarint())
 	if format >= metaSecond {
-		m.Level, m.WallMillis = command.Level(r.Byte()), int64(r.Uvarint())
+		m.ClusterVersion, m.WallMillis = command.ClusterVersion(r.Byte()), int64(r.Uvarint())
 	}
 	parts := readParts(&r, format)
 	if parts&metaSettings != 0 {
@@ -357,9 +357,9 @@ func DecodeMeta(b []byte) (Meta, error) {
 	if err := r.End("meta"); err != nil {
 		return Meta{}, err
 	}
-	if m.Level > command.NewestLevel {
+	if m.ClusterVersion > command.NewestVersion {
 		return Meta{}, storage.Errorf(storage.Internal,
-			"the partition's cluster version %d is newer than this binary supports; start the release that last ran on this node", m.Level)
+			"the partition's cluster version %d is newer than this binary supports; start the release that last ran on this node", m.ClusterVersion)
 	}
 	return m, nil
 }

@@ -22,9 +22,9 @@ func TestMetaRoundTrip(t *testing.T) {
 			MaxTime: hlc.Timestamp(n("max")), GCFloor: hlc.Timestamp(n("floor")),
 			FirstSeq: n("first"), NextSeq: n("next"), NextSession: n("session"),
 			Items: int64(n("items") >> 1), Bytes: int64(n("bytes") >> 1), Tombstones: int64(n("tombstones") >> 1),
-			Level: command.Level(rapid.IntRange(int(command.FirstLevel), int(command.NewestLevel)).Draw(t, "level")),
+			ClusterVersion: command.ClusterVersion(rapid.IntRange(int(command.V1), int(command.NewestVersion)).Draw(t, "level")),
 		}
-		if want.Level > command.FirstLevel {
+		if want.ClusterVersion > command.V1 {
 			want.WallMillis = int64(n("wall") >> 1)
 		}
 		b := want.Append(nil)
@@ -62,7 +62,7 @@ func TestMetaWithGCRounds(t *testing.T) {
 	rounds := GCRounds{Last: 9, Seq: 8, Began: [3]int64{7, 6, 5}, Forget: 4, Old: 8}
 	settings := &command.Settings{Epoch: 1, Expiry: "ttl"}
 	for _, want := range []Meta{{}, {Settings: settings}, {Settings: settings, Counts: &Counts{Done: true}}} {
-		want.Group, want.Level, want.Turns = 1, command.LevelTombstoneGC, rounds
+		want.Group, want.ClusterVersion, want.Turns = 1, command.VersionTombstoneGC, rounds
 		b := want.Append(nil)
 		got, err := DecodeMeta(b)
 		if err != nil || got.Turns != rounds || (got.Settings == nil) != (want.Settings == nil) || (got.Counts == nil) != (want.Counts == nil) {

@@ -25,7 +25,7 @@ type Record struct {
 	// Version is zero when there is neither item nor tombstone.
 	Version hlc.Version
 	// MadeMillis is the partition clock when a tombstone was created or received. It is 0 before
-	// command.LevelWallTime.
+	// command.VersionWallTime.
 	MadeMillis int64
 	// Expires is the item's time in the TTL queue, in Unix seconds, or 0 if it is not queued.
 	Expires int64
@@ -33,7 +33,7 @@ type Record struct {
 	// nil if unknown.
 	Saw []byte
 	// Metadata has the versions of single attributes and the sums of counters. It is nil unless the
-	// newest write was made with attribute-level merge, which requires command.LevelAttributeMerge.
+	// newest write was made with attribute-level merge, which requires command.VersionAttributeMerge.
 	Metadata []byte
 	// OversizedKey says that the item is left out of every index for which its key is over
 	// DynamoDB's limit. It is local to the partition.
@@ -57,7 +57,7 @@ type Lock struct {
 	Anchor command.Place
 }
 
-// The formats of an item record. The second requires command.SecondLevel, and is used only for
+// The formats of an item record. The second requires command.V2, and is used only for
 // records that the first cannot hold.
 const (
 	recordFirst  = 1

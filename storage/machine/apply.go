@@ -105,7 +105,7 @@ type applier struct {
 	// logged is how many records of changes it made, and start how many writes the
 	// batch had before it.
 	index  uint64
-	level  command.Level
+	level  command.ClusterVersion
 	time   hlc.Timestamp
 	millis int64
 	logged int
@@ -216,14 +216,14 @@ func (a *applier) entry(e *Entry) ([]command.Result, error) {
 		return nil, err
 	}
 	a.index, a.logged, a.start = e.Index, 0, a.batch.Len()
-	if batch.Level >= command.EighthLevel && !a.keysTokens() {
+	if batch.Level >= command.V8 && !a.keysTokens() {
 		if err := a.noteUnkeyedTokens(); err != nil {
 			return nil, err
 		}
 	}
 	a.setTime(&batch)
 	a.recorder.Begin(e.Term, a.time, a.meta.WallMillis)
-	if a.level >= command.EighthLevel {
+	if a.level >= command.V8 {
 		a.recorder.CheckClock(a.entryMillis)
 	}
 	a.trimming = newTrimBudget(&a.meta)
@@ -238,7 +238,7 @@ func (a *applier) entry(e *Entry) ([]command.Result, error) {
 	a.spent = spending{}
 	written := a.batch.Bytes()
 	for i, encoded := range batch.Commands {
-		if a.spent.written = a.batch.Bytes() - written; a.level >= command.SeventhLevel && a.spent.exhausted() {
+		if a.spent.written = a.batch.Bytes() - written; a.level >= command.V7 && a.spent.exhausted() {
 			results[i].Err = ErrDeferred
 			continue
 		}
@@ -280,11 +280,11 @@ func (a *applier) setTime(b *command.Batch) {
 	a.level, a.time, a.writer = b.Level, min(b.Time, maxTime), b.Writer
 	a.noteStart(b)
 	a.tokens.newPeriod = false
-	if a.meta.Level < command.NinthLevel && b.Level >= command.NinthLevel {
+	if a.meta.ClusterVersion < command.V9 && b.Level >= command.V9 {
 		journal.BeginCountingDropped(&a.meta)
 	}
-	a.meta.Level = max(a.meta.Level, b.Level)
-	if b.Level < command.SecondLevel {
+	a.meta.ClusterVersion = max(a.meta.ClusterVersion, b.Level)
+	if b.Level < command.V2 {
 		a.millis = a.time.Millis()
 		return
 	}
@@ -452,7 +452,7 @@ func (a *applier) change(c *command.Command, prior []byte, res *command.Result) 
 		return a.lock(c, &old, effect, res)
 	case locked && effect.action == expire:
 		// Its time has come, but the transaction was first. A backfill does not come again.
-		if a.level < command.SeventhLevel {
+		if a.level < command.V7 {
 			return nil
 		}
 		effect.action = note
@@ -534,7 +534,7 @@ func (a *applier) write(key []byte, old *layout.Record, v hlc.Version, e effect)
 	if e.action != adopt {
 		next.Saw = a.writeVector(old, v)
 	}
-	if next.Tombstone && a.level >= command.SecondLevel {
+	if next.Tombstone && a.level >= command.V2 {
 		next.MadeMillis = a.millis
 	}
 	a.moveTTLEntry(key, old.Expires, next.Expires)

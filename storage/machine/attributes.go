@@ -48,40 +48,40 @@ func Lacks(here, other *layout.Record, counts func(region string) bool) (bool, e
 // AttributeSources says which writes the attributes of a stored item come from.
 func AttributeSources(s *layout.Record) ([]crdt.Source, error) { return stateOf(s).Sources() }
 
-// MetadataLevel returns the cluster version that is needed to merge a state with the given metadata, or 0 for none.
-func MetadataLevel(metadata []byte) command.Level {
+// MetadataVersion returns the cluster version that is needed to merge a state with the given metadata, or 0 for none.
+func MetadataVersion(metadata []byte) command.ClusterVersion {
 	switch s := (crdt.State{Metadata: metadata}); {
 	case s.HasExpiredValue():
-		return command.LevelExpiredValues
+		return command.VersionExpiredValues
 	case s.Revised():
-		return command.LevelRevisedMerge
+		return command.VersionRevisedMerge
 	case metadata != nil:
-		return command.LevelAttributeMerge
+		return command.VersionAttributeMerge
 	}
 	return 0
 }
 
 // mergesAttributes reports whether local writes record which attributes they change.
 func (a *applier) mergesAttributes() bool {
-	return a.regions > 0 && a.meta.Settings != nil && a.meta.Settings.MergeAttributes && a.level >= command.LevelAttributeMerge
+	return a.regions > 0 && a.meta.Settings != nil && a.meta.Settings.MergeAttributes && a.level >= command.VersionAttributeMerge
 }
 
 // mergeRules returns the rules of a local write. The partition must have settings.
 func (a *applier) mergeRules() crdt.Rules {
 	return crdt.Rules{
-		Revised:       a.meta.Settings.RevisedMerge && a.level >= command.LevelRevisedMerge,
-		ExpiredValues: a.meta.Settings.ExpiredValues && a.level >= command.LevelExpiredValues,
+		Revised:       a.meta.Settings.RevisedMerge && a.level >= command.VersionRevisedMerge,
+		ExpiredValues: a.meta.Settings.ExpiredValues && a.level >= command.VersionExpiredValues,
 		Writer:        a.writer,
 	}
 }
 
 func (a *applier) lossRules() crdt.LossRules {
 	switch {
-	case a.level >= command.LevelVectorGaps:
+	case a.level >= command.VersionVectorGaps:
 		return crdt.Losses13
-	case a.level >= command.LevelExpiredValues:
+	case a.level >= command.VersionExpiredValues:
 		return crdt.Losses12
-	case a.level >= command.LevelRevisedMerge:
+	case a.level >= command.VersionRevisedMerge:
 		return crdt.Losses11
 	}
 	return crdt.Losses10
@@ -154,7 +154,7 @@ func (a *applier) evaluateJoin(c *command.Command, old *layout.Record, res *comm
 		ours = &crdt.State{}
 	}
 	joined, losses, err := crdt.Join(ours, theirs, a.lossRules())
-	if MetadataLevel(c.Metadata) > a.level || err != nil && !errors.Is(err, crdt.ErrTooLarge) && theirs.Check() != nil {
+	if MetadataVersion(c.Metadata) > a.level || err != nil && !errors.Is(err, crdt.ErrTooLarge) && theirs.Check() != nil {
 		res.Err = storage.Validationf("the merge metadata cannot be read")
 		return effect{}
 	}
@@ -194,7 +194,7 @@ func (a *applier) overrule(ours, theirs *crdt.State) (crdt.State, []crdt.Loss) {
 	}
 	v := hlc.Version{Time: winner.Version.Time.Next(), Region: a.p.region}
 	lost := loser.Item
-	if a.level >= command.LevelRevisedMerge {
+	if a.level >= command.VersionRevisedMerge {
 		lost = loser.Content()
 	}
 	return crdt.State{Version: v, Saw: winner.NextVector(nil, v.Region), Item: winner.Item},

@@ -34,7 +34,7 @@ func newMerging(t tester, e *engine.Engine, ks layout.Keyspace) *merging {
 	m := &merging{threeRegions: newThreeRegions(t, e, ks)}
 	m.clock = hlc.FromMillis(present)
 	for _, name := range mergingRegions {
-		m.regions[name].level = command.LevelAttributeMerge
+		m.regions[name].level = command.VersionAttributeMerge
 		m.configure(name, true)
 	}
 	return m
@@ -278,7 +278,7 @@ func TestMalformedMergeMetadataIsRefused(t *testing.T) {
 		c.Metadata = whole[:n]
 		m.regions["us"].fails(c, storage.Validation, "merge metadata")
 	}
-	c.Metadata, m.regions["us"].level = whole, command.LevelAttributeMerge-1
+	c.Metadata, m.regions["us"].level = whole, command.VersionAttributeMerge-1
 	m.regions["us"].fails(c, storage.Internal, "unknown kind")
 }
 

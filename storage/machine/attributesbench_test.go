@@ -32,7 +32,7 @@ func benchmarkGlobalUpdates(b *testing.B, merges bool, expression func(region st
 	m := &merging{threeRegions: newThreeRegions(b, e, 1)}
 	m.clock = hlc.FromMillis(present)
 	for _, name := range mergingRegions {
-		m.regions[name].level = command.LevelAttributeMerge
+		m.regions[name].level = command.VersionAttributeMerge
 		m.in(name).must(command.Command{Kind: command.Configure, Settings: command.Settings{Epoch: 1, MergeAttributes: merges, Counters: []string{"n"}}})
 	}
 	updates, states := make([]command.Command, batch), make([]command.Command, batch)

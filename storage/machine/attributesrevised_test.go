@@ -18,7 +18,7 @@ import (
 func (m *merging) revise() *merging {
 	m.revised = true
 	for _, name := range mergingRegions {
-		m.regions[name].level, m.regions[name].writer = command.LevelRevisedMerge, 1
+		m.regions[name].level, m.regions[name].writer = command.VersionRevisedMerge, 1
 		m.configure(name, true)
 	}
 	return m
@@ -194,7 +194,7 @@ func TestOverruledExpiredItemIsLogged(t *testing.T) {
 	eu.do(written, expireKey("k"))
 	m.in("us").must(put("k"))
 	ours, theirs := eu.get("k"), m.regions["us"].get("k")
-	a := applier{p: eu.p, level: command.LevelRevisedMerge}
+	a := applier{p: eu.p, level: command.VersionRevisedMerge}
 	if _, losses := a.overrule(stateOf(&ours), stateOf(&theirs)); ours.Exists || !losses[0].Item.Equal(written.Item) {
 		t.Errorf("got %+v", losses)
 	}
@@ -204,10 +204,10 @@ func TestOverruledExpiredItemIsLogged(t *testing.T) {
 func TestRevisedMetadataNeedsVersion11(t *testing.T) {
 	e := memory(t)
 	old, revised := newMerging(t, e, 1), newMerging(t, e, 4).revise()
-	for want, m := range map[command.Level]*merging{command.TenthLevel: old, command.EleventhLevel: revised} {
-		m.regions["eu"].level, m.regions["eu"].writer = command.EleventhLevel, 7
+	for want, m := range map[command.ClusterVersion]*merging{command.V10: old, command.V11: revised} {
+		m.regions["eu"].level, m.regions["eu"].writer = command.V11, 7
 		m.in("eu").must(update("k", "ADD n :one"))
-		if got := MetadataLevel(m.state("eu").Metadata); got != want {
+		if got := MetadataVersion(m.state("eu").Metadata); got != want {
 			t.Errorf("the metadata needs version %d, want %d", got, want)
 		}
 	}

@@ -39,7 +39,7 @@ func BenchmarkApply64(b *testing.B) {
 	b.ReportAllocs()
 	b.SetBytes(size * 1000)
 	for n := 0; b.Loop(); n++ {
-		batch := command.Batch{Level: command.NewestLevel, Time: hlc.Timestamp(n), Commands: encoded[n%variants]}
+		batch := command.Batch{Level: command.NewestVersion, Time: hlc.Timestamp(n), Commands: encoded[n%variants]}
 		e := Entry{Index: uint64(n + 1), Term: 1, Data: batch.Append(make([]byte, 0, size*1100))}
 		if _, err := r.p.Apply([]Entry{e}); err != nil {
 			b.Fatal(err)
@@ -53,7 +53,7 @@ func BenchmarkJournal(b *testing.B) {
 	for consumers := range 2 {
 		b.Run(fmt.Sprint("consumers=", consumers), func(b *testing.B) {
 			r := benchRig(b)
-			if r.level = command.NewestLevel; consumers > 0 {
+			if r.level = command.NewestVersion; consumers > 0 {
 				r.must(follow("c", false))
 			}
 			cmds, value := make([]command.Command, 32), text(1000)
@@ -166,7 +166,7 @@ func BenchmarkPage(b *testing.B) {
 func BenchmarkApplyFollowed(b *testing.B) {
 	const size, keys = 64, 20_000
 	text := strings.Repeat("x", 200)
-	for name, level := range map[string]command.Level{"first": command.FirstLevel, "second": command.SecondLevel} {
+	for name, level := range map[string]command.ClusterVersion{"first": command.V1, "second": command.V2} {
 		b.Run(name, func(b *testing.B) {
 			r := benchRig(b)
 			r.level = level

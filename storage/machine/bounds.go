@@ -30,14 +30,14 @@ func (s *spending) exhausted() bool {
 
 // maxItemBytes bounds an encoded item.
 func (a *applier) maxItemBytes() int {
-	if a.level < command.LevelSizeBudget {
+	if a.level < command.VersionSizeBudget {
 		return limits.LegacyItemBytes
 	}
 	return limits.MaxItemBytes
 }
 
 func (a *applier) maxConditionWork() expr.Work {
-	if a.level < command.LevelSizeBudget {
+	if a.level < command.VersionSizeBudget {
 		return expr.Unlimited
 	}
 	return limits.MaxConditionWork
@@ -45,7 +45,7 @@ func (a *applier) maxConditionWork() expr.Work {
 
 // transactSize is what an operation counts towards command.MaxTransactSize.
 func (a *applier) transactSize(e *effect) int {
-	if a.level < command.LevelSizeBudget {
+	if a.level < command.VersionSizeBudget {
 		return max(e.size, len(e.item)/2)
 	}
 	return e.size
@@ -54,7 +54,7 @@ func (a *applier) transactSize(e *effect) int {
 // checkTransactCost refuses a transaction that has used too much since it began.
 func (a *applier) checkTransactCost(began spending) *storage.Error {
 	switch {
-	case a.level < command.LevelSizeBudget:
+	case a.level < command.VersionSizeBudget:
 	case a.spent.read-began.read > limits.MaxTransactReadBytes:
 		return storage.Validationf(textTransact)
 	case a.spent.work-began.work > limits.MaxTransactWork:

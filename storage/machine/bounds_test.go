@@ -54,7 +54,7 @@ func TestWorstInputFitsEveryRecord(t *testing.T) {
 	}
 	defer e.Close()
 	r := createRig(t, e, layout.Meta{Group: 7, Table: "t"})
-	r.level, r.wall = command.NewestLevel, 1000
+	r.level, r.wall = command.NewestVersion, 1000
 	writeWorstRecords(r)
 	checkpoint(t, e)
 
@@ -93,7 +93,7 @@ func TestWorstInputFitsEveryRecord(t *testing.T) {
 }
 
 func TestOversizedFieldsFailAlone(t *testing.T) {
-	r := rigAtLevel(t, command.SixthLevel)
+	r := rigAtVersion(t, command.V6)
 	huge := []byte(text(engine.MaxValueSize))
 	lock := func(txn command.Txn) command.Command {
 		c := put("a")
@@ -115,7 +115,7 @@ func TestOversizedFieldsFailAlone(t *testing.T) {
 }
 
 func TestMalformedItemFailsOnlyItsCommands(t *testing.T) {
-	r := rigAtLevel(t, command.SeventhLevel)
+	r := rigAtVersion(t, command.V7)
 	r.must(indexOn("l", ""))
 	c := putValue("a", item.Bool(true))
 	c.Item[len(c.Item)-1] = 2
@@ -127,7 +127,7 @@ func TestMalformedItemFailsOnlyItsCommands(t *testing.T) {
 
 // What an expression costs does not grow with how often it names a large value.
 func TestRepeatedOperandsAreCheap(t *testing.T) {
-	r := rigAtLevel(t, command.SixthLevel)
+	r := rigAtVersion(t, command.V6)
 	r.must(putValue("list", repeated(item.Null(), 200_000)))
 	r.must(putValue("twins", repeated(repeated(item.Null(), 100_000), 2)))
 	var copies []command.Command
@@ -165,7 +165,7 @@ func searches(t *testing.T, n int) *expr.Condition {
 }
 
 func TestExpensiveConditionsAreBounded(t *testing.T) {
-	r := rigAtLevel(t, command.LevelSizeBudget)
+	r := rigAtVersion(t, command.VersionSizeBudget)
 	var deletes []command.Command
 	for _, key := range []string{"a", "b", "c"} {
 		r.must(putValue(key, item.String(text(300_000))))
@@ -180,12 +180,12 @@ func TestExpensiveConditionsAreBounded(t *testing.T) {
 		t.Error("the leader evaluated the whole condition")
 	}
 	r.fails(deletes[0], storage.Validation, "too expensive")
-	r.level = command.LevelSizeBudget - 1
+	r.level = command.VersionSizeBudget - 1
 	r.must(deletes[0])
 }
 
 func TestTransactionsOfWorstItems(t *testing.T) {
-	r := rigAtLevel(t, command.LevelSizeBudget)
+	r := rigAtVersion(t, command.VersionSizeBudget)
 	worst := putValue("", tinySets(item.MaxSize-10))
 	var puts, deletes []command.Command
 	for i := range 27 {
@@ -206,7 +206,7 @@ func TestTransactionsOfWorstItems(t *testing.T) {
 }
 
 func TestCommandsBeyondTheEntryBudgetAreDeferred(t *testing.T) {
-	r := rigAtLevel(t, command.LevelSizeBudget)
+	r := rigAtVersion(t, command.VersionSizeBudget)
 	r.must(putValue("a", item.String(text(400_000))))
 	var cmds []command.Command
 	for i := range uint64(1024) {
@@ -217,7 +217,7 @@ func TestCommandsBeyondTheEntryBudgetAreDeferred(t *testing.T) {
 	if want := limits.EntryDataBytes/800_000 + 1; done != want {
 		t.Fatalf("%d commands were applied, want %d", done, want)
 	}
-	r.level = command.LevelSizeBudget - 1
+	r.level = command.VersionSizeBudget - 1
 	if slices.ContainsFunc(r.do(cmds[:50]...), deferred) {
 		t.Error("an entry of the sixth level was cut short")
 	}

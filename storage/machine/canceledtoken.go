@@ -27,7 +27,7 @@ func (a *applier) cancellationKey(t *command.Txn, primary []byte) tokenKey {
 
 // canceledAt returns the time of a transaction's cancellation, or 0 if it has none.
 func (a *applier) canceledAt(t *command.Txn, primary []byte) (int64, error) {
-	if a.level < command.LevelCanceledTokens {
+	if a.level < command.VersionCanceledTokens {
 		return 0, nil
 	}
 	value, known, err := findToken(a.cancellationKey(t, primary), a.millis, a.tokenRecord)

@@ -9,7 +9,7 @@ import (
 
 func TestCancellationLastsUntilReopened(t *testing.T) {
 	r := newTokenRig(t)
-	r.level = command.LevelCanceledTokens
+	r.level = command.VersionCanceledTokens
 	write := tokened("t", "d", put("a"))
 	cancel := step(command.CancelToken, "a", *write.Txn)
 	reopen := func(millis int64) {
@@ -34,7 +34,7 @@ func TestCancellationLastsUntilReopened(t *testing.T) {
 
 func TestCancellationIsPerRequestAndExpires(t *testing.T) {
 	r := newTokenRig(t)
-	r.level = command.LevelCanceledTokens
+	r.level = command.VersionCanceledTokens
 	write := tokened("t", "d", put("a"))
 	r.must(step(command.CancelToken, "a", *write.Txn))
 	r.must(tokened("t", "other", del("a")))
@@ -44,12 +44,12 @@ func TestCancellationIsPerRequestAndExpires(t *testing.T) {
 	}
 }
 
-func TestCancellationIsNotRecordedAtOlderLevels(t *testing.T) {
+func TestCancellationIsNotRecordedAtOlderVersions(t *testing.T) {
 	r := newTokenRig(t)
-	r.level = command.EleventhLevel
+	r.level = command.V11
 	invalid := tokened("t", "d", update("a", "SET n = n + :one"))
 	r.fails(invalid, storage.TransactionCanceled, "ValidationError")
-	r.level = command.LevelCanceledTokens
+	r.level = command.VersionCanceledTokens
 	if res := r.do(invalid)[0]; res.Err == nil || res.Err.Kind != storage.TransactionCanceled || decisionIn(res) != command.Aborted {
 		t.Errorf("the first cancellation at the new level: %+v", res)
 	}
@@ -58,7 +58,7 @@ func TestCancellationIsNotRecordedAtOlderLevels(t *testing.T) {
 
 func TestCancellationIsRefusedDuringAHandover(t *testing.T) {
 	r := newTokenRig(t)
-	r.level = command.LevelCanceledTokens
+	r.level = command.VersionCanceledTokens
 	r.must(consumer(command.Register, HandoverFencePrefix+"x", 0, ""))
 	r.fails(step(command.CancelToken, "a", *tokened("t", "d").Txn), storage.Unavailable, "moving")
 }

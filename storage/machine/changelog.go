@@ -37,7 +37,7 @@ func (a *applier) log(key []byte, v hlc.Version, tombstone, same bool) {
 	}
 	c := change.Change{Seq: a.meta.NextSeq, Key: key, Version: v, Tombstone: tombstone, TimeMillis: a.millis}
 	a.meta.NextSeq++
-	if a.level < command.LevelBatchedChanges {
+	if a.level < command.VersionBatchedChanges {
 		a.scratch = c.Append(a.scratch[:0])
 		a.putChanges(changeRecord{first: c.Seq, count: 1}, a.scratch)
 		return
@@ -72,7 +72,7 @@ func (a *applier) trim() error {
 			next = min(next, c.Seq+1)
 		}
 	}
-	if a.meta.Level < command.LevelBatchedChanges { // all records have one change
+	if a.meta.ClusterVersion < command.VersionBatchedChanges { // all records have one change
 		upto := min(next, a.meta.FirstSeq+trimStep+2*uint64(a.logged))
 		for ; a.meta.FirstSeq < upto; a.meta.FirstSeq++ {
 			a.batch.Delete(layout.ChangeKey(a.p.ks, a.p.group, a.meta.FirstSeq))

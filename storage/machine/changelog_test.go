@@ -17,7 +17,7 @@ func TestChangesInRecords(t *testing.T) {
 	r := newRig(t)
 	r.must(consumer(command.Register, "x", 0, ""))
 	r.do(put("old1"), put("old2"))
-	r.level, r.wall = command.LevelBatchedChanges, 2000
+	r.level, r.wall = command.VersionBatchedChanges, 2000
 	const many = 900 // more than a record holds
 	cmds := make([]command.Command, many)
 	for i := range cmds {

@@ -11,7 +11,7 @@ import (
 
 func newClaimRig(t *testing.T) *rig {
 	r := newTokenRig(t)
-	r.level = command.LevelTokenClaims
+	r.level = command.VersionTokenClaims
 	return r
 }
 

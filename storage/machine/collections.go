@@ -29,7 +29,7 @@ func (a *applier) nextCollectionState() layout.CollectionState {
 		return layout.Unmeasured
 	case a.meta.Counts != nil && a.meta.Counts.Collections != layout.Unmeasured:
 		return a.meta.Counts.Collections
-	case a.level < command.LevelCollectionSizes:
+	case a.level < command.VersionCollectionSizes:
 		return layout.Unmeasured
 	case a.meta.Items == 0:
 		return layout.Measured

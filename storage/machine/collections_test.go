@@ -85,7 +85,7 @@ func TestCollectionsAreMeasured(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		ks++
 		r := createRigAt(t, e, ks, layout.Meta{Group: 7, Table: "t"})
-		r.level = command.ThirdLevel
+		r.level = command.V3
 		settings := localSettings()
 		r.must(command.Command{Kind: command.Configure, Settings: settings})
 		for n := range rapid.IntRange(1, 60).Draw(t, "steps") {
@@ -122,7 +122,7 @@ func TestCollectionsAreMeasured(t *testing.T) {
 // A full collection can shrink but not grow.
 func TestCollectionsAreBounded(t *testing.T) {
 	r := newRig(t)
-	r.level = command.LevelCollectionSizes
+	r.level = command.VersionCollectionSizes
 	r.p.applier.maxCollection = 500
 	r.must(command.Command{Kind: command.Configure, Settings: localSettings()})
 	full := 0
@@ -158,10 +158,10 @@ func TestCollectionsAreBounded(t *testing.T) {
 // The encoding of counts and collection sizes is a released format.
 func TestGoldenCounts(t *testing.T) {
 	r := newRig(t)
-	r.level, r.wall = command.FourthLevel, 9000
+	r.level, r.wall = command.V4, 9000
 	r.do(command.Command{Kind: command.Configure, Settings: localSettings()}, post(r, command.Put, "a", 1, "x"), post(r, command.Put, "b", 2, ""), post(r, command.Put, "b", 3, "y"))
 	goldenStore(t, "keyspace-fourth", r.p.engine)
-	r.level = command.FifthLevel
+	r.level = command.V5
 	r.must(command.Command{Kind: command.Configure, Settings: localSettings()})
 	r.must(command.Command{Kind: command.Configure, Settings: localSettings()})
 	goldenStore(t, "keyspace-fifth", r.p.engine)

@@ -22,7 +22,7 @@ import (
 // versionVector returns the vector of a local write that replaces old. It is nil for tables without
 // replicas.
 func (a *applier) versionVector(old *layout.Record) []byte {
-	if a.level < command.LevelConflictRecords || a.regions == 0 {
+	if a.level < command.VersionConflictRecords || a.regions == 0 {
 		return nil
 	}
 	if a.vector == nil {
@@ -33,7 +33,7 @@ func (a *applier) versionVector(old *layout.Record) []byte {
 
 // writeVector is versionVector with gaps, for the write v.
 func (a *applier) writeVector(old *layout.Record, v hlc.Version) []byte {
-	if a.level < command.LevelVectorGaps || a.regions == 0 {
+	if a.level < command.VersionVectorGaps || a.regions == 0 {
 		return a.versionVector(old)
 	}
 	if a.vector == nil {
@@ -44,7 +44,7 @@ func (a *applier) writeVector(old *layout.Record, v hlc.Version) []byte {
 
 // missed reports whether the newer of two writes, with the vector saw, was made without knowledge of the older one.
 func (a *applier) missed(saw []byte, newer, older hlc.Version) (bool, error) {
-	if a.level >= command.LevelVectorGaps && crdt.InGap(saw, older) {
+	if a.level >= command.VersionVectorGaps && crdt.InGap(saw, older) {
 		return true, nil
 	}
 	if saw == nil || newer.Region == older.Region {
@@ -57,7 +57,7 @@ func (a *applier) missed(saw []byte, newer, older hlc.Version) (bool, error) {
 // detectConflict logs a conflict if the merged write and old are concurrent. It returns the
 // conflict's number, or 0 for none. If foreseen is set, old comes from a prior and lacks its item.
 func (a *applier) detectConflict(c *command.Command, old *layout.Record, foreseen bool) (number uint64, err error) {
-	if a.level < command.LevelConflictRecords || old.Version.IsZero() {
+	if a.level < command.VersionConflictRecords || old.Version.IsZero() {
 		return 0, nil
 	}
 	won := c.Version.Newer(old.Version)
@@ -77,7 +77,7 @@ func (a *applier) detectConflict(c *command.Command, old *layout.Record, foresee
 	}
 	// Equal items may hide a lost update, such as one of two increments. Two deletions lose nothing.
 	equal := old.Holds(c.Item)
-	if equal && (c.Item == nil || a.level < command.LevelEqualConflicts) {
+	if equal && (c.Item == nil || a.level < command.VersionEqualConflicts) {
 		return 0, nil
 	}
 	lost := journal.Conflict{Lost: c.Version, Won: old.Version, Item: c.Item}

@@ -36,7 +36,7 @@ func newThreeRegions(under tester, e *engine.Engine, ks layout.Keyspace) *threeR
 		if err != nil {
 			under.Fatal(err)
 		}
-		r := &rig{tester: under, p: p, level: command.LevelConflictRecords}
+		r := &rig{tester: under, p: p, level: command.VersionConflictRecords}
 		for _, other := range []string{"ap", "eu", "us"} {
 			if other != name {
 				r.must(consumer(command.Register, "region:"+other, 0, ""))
@@ -143,7 +143,7 @@ func TestConflictDetection(t *testing.T) {
 // Conflicts are deleted by age and by count.
 func TestConflictRetention(t *testing.T) {
 	r := newRig(t)
-	r.level = command.LevelConflictRecords
+	r.level = command.VersionConflictRecords
 	r.must(consumer(command.Register, "region:us", 0, ""))
 	count := func() int {
 		found, next, err := r.p.Clashes(0, 2*schema.DefaultConflictLimit, 1<<30)
@@ -199,14 +199,14 @@ func TestConflictRetention(t *testing.T) {
 
 func TestVersionVector(t *testing.T) {
 	r := newRig(t)
-	r.level = command.LevelConflictRecords - 1
+	r.level = command.VersionConflictRecords - 1
 	r.must(consumer(command.Register, "region:us", 0, ""))
 	r.must(put("k", "v", "old"))
 	if got := r.get("k"); got.Saw != nil {
 		t.Errorf("by earlier rules it saw %v", got.Saw)
 	}
 	old := r.get("k").Version
-	r.level = command.LevelConflictRecords
+	r.level = command.VersionConflictRecords
 	r.must(put("k", "v", "new"))
 	if seen, err := crdt.VectorCovers(r.get("k").Saw, old); err != nil || !seen {
 		t.Errorf("what was there before is taken for another region's: %v", err)

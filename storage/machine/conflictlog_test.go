@@ -13,22 +13,22 @@ import (
 func TestConflictsWithEqualResults(t *testing.T) {
 	increment, tend := update("k", "ADD n :one"), command.Command{Kind: command.Tend, Key: []byte("k")}
 	for name, tc := range map[string]struct {
-		level command.Level
-		write command.Command
+		clusterVersion command.ClusterVersion
+		write          command.Command
 		// sequential delivers the first region's write before the second region writes.
 		sequential bool
 		want       int
 	}{
-		"two increments":              {level: command.LevelEqualConflicts, write: increment, want: 1},
-		"two increments at version 8": {level: command.EighthLevel, write: increment},
-		"two deletions":               {level: command.LevelEqualConflicts, write: del("k")},
-		"two expiries":                {level: command.LevelEqualConflicts, write: tend},
-		"the same put twice in a row": {level: command.LevelEqualConflicts, write: put("k", "n", 5), sequential: true},
+		"two increments":              {clusterVersion: command.VersionEqualConflicts, write: increment, want: 1},
+		"two increments at version 8": {clusterVersion: command.V8, write: increment},
+		"two deletions":               {clusterVersion: command.VersionEqualConflicts, write: del("k")},
+		"two expiries":                {clusterVersion: command.VersionEqualConflicts, write: tend},
+		"the same put twice in a row": {clusterVersion: command.VersionEqualConflicts, write: put("k", "n", 5), sequential: true},
 	} {
 		for _, priors := range []bool{false, true} {
 			m := newThreeRegions(t, memory(t), 1)
 			for _, r := range m.regions {
-				r.level, r.wall, r.priors = tc.level, 1_000_000, priors
+				r.level, r.wall, r.priors = tc.clusterVersion, 1_000_000, priors
 				r.must(configuring(command.Settings{Epoch: 1, Expiry: "t"}))
 			}
 			m.regions["ap"].must(put("k", "t", 2000))
@@ -101,14 +101,14 @@ func TestDroppedConflictsAreCounted(t *testing.T) {
 }
 
 func TestDroppedConflictsAcrossAnUpgrade(t *testing.T) {
-	r := newTrimRig(t, command.LevelConflictLimit-1)
+	r := newTrimRig(t, command.VersionConflictLimit-1)
 	settings := command.Settings{Epoch: 1, ConflictLimit: schema.DefaultConflictLimit + 1}
 	r.must(configuring(settings.At(r.level)))
 	r.conflictMany(schema.DefaultConflictLimit)
 	r.expectConflicts("at version 8", schema.DefaultConflictLimit, exactly(0))
 	r.conflictMany(5)
 	r.expectConflicts("over the limit at version 8", schema.DefaultConflictLimit, journal.Dropped{})
-	r.level = command.LevelConflictLimit
+	r.level = command.VersionConflictLimit
 	r.must(configuring(settings))
 	r.conflictMany(3)
 	r.reopen()

@@ -40,7 +40,7 @@ func (r *rig) expectHeld(when string, first, horizon uint64) {
 }
 
 func TestCursorsHoldExpiredRecords(t *testing.T) {
-	r := newTrimRig(t, command.LevelTriggers)
+	r := newTrimRig(t, command.VersionTriggers)
 	r.must(enableStream())
 	r.must(cursorCommand(command.AddCursor, "a", 0, 0))
 	r.putMany(100)

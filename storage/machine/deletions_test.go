@@ -11,7 +11,7 @@ import (
 
 func TestVersionOfAnAbsentKey(t *testing.T) {
 	r := newRig(t)
-	r.level = command.NewestLevel
+	r.level = command.NewestVersion
 	putAndDelete := func(key string) {
 		r.must(command.Command{Kind: command.Put, Key: []byte(key), Item: item.Encode(item.Item{}.With("pk", item.String(key)))})
 		r.must(command.Command{Kind: command.Delete, Key: []byte(key)})

@@ -17,11 +17,11 @@ var (
 )
 
 func TestEmptyingIsRefused(t *testing.T) {
-	old := rigAtLevel(t, command.LevelPurgeItems-1)
+	old := rigAtVersion(t, command.VersionPurgeItems-1)
 	if res := old.do(deleteFence, purgeItems)[1]; res.Err == nil || old.p.Meta().Emptied {
 		t.Errorf("an earlier cluster version returned %+v", res)
 	}
-	r := rigAtLevel(t, command.LevelPurgeItems)
+	r := rigAtVersion(t, command.VersionPurgeItems)
 	r.fails(purgeItems, storage.Validation, "read fence")
 	r.must(locking(put("a"), txnAt(r.wall, 1)))
 	r.must(deleteFence)
@@ -96,8 +96,8 @@ func FuzzEmptied(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		data = data[:min(len(data), 512)]
-		r := runFuzzLog(t, data[:len(data)/3], command.NewestLevel, false)
-		r.level = command.NewestLevel
+		r := runFuzzLog(t, data[:len(data)/3], command.NewestVersion, false)
+		r.level = command.NewestVersion
 		if r.apply(deleteFence.Append(nil), purgeItems.Append(nil)); !r.p.Meta().Emptied {
 			return
 		}

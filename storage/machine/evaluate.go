@@ -131,7 +131,7 @@ func (a *applier) evaluate(c *command.Command, old *layout.Record, foreseen bool
 // same, so that it is shipped: another region may hold a state that was made
 // before, and has not come here yet or never will.
 func (a *applier) restates() bool {
-	return a.regions > 0 && a.level >= command.SecondLevel && !a.faults.KeepVersions
+	return a.regions > 0 && a.level >= command.V2 && !a.faults.KeepVersions
 }
 
 func (a *applier) evaluatePut(c *command.Command, old *layout.Record, res *command.Result) effect {
@@ -189,7 +189,7 @@ func (a *applier) evaluateUpdate(c *command.Command, old *layout.Record, res *co
 	size := updated.Size()
 	var encoded item.Encoded
 	// A merge can exceed the limit. Updates may then shrink the item step by step.
-	fits := size <= item.MaxSize || size < old.Size && a.level >= command.TenthLevel
+	fits := size <= item.MaxSize || size < old.Size && a.level >= command.V10
 	if fits {
 		encoded = item.Encode(updated)
 		a.spent.work.AddItem(updated)
@@ -340,7 +340,7 @@ func (a *applier) performEffect(key []byte, old *layout.Record, e effect, res *c
 // stamp is the version of the next state of an item.
 func (a *applier) stamp(old *layout.Record) hlc.Version {
 	next := old.Version.Time.Next()
-	if a.level >= command.ThirdLevel {
+	if a.level >= command.V3 {
 		next = next.Next() // Tend may have taken the first in another region
 	}
 	t := max(a.time, next, a.meta.GCFloor.Next(), a.meta.Unconfirmed.After.Next())
@@ -395,15 +395,15 @@ func (a *applier) transact(c *command.Command, res *command.Result) error {
 			return err
 		}
 	}
-	if a.level >= command.ThirdLevel {
+	if a.level >= command.V3 {
 		boundImages(res.Results, a.level)
 	}
 	return nil
 }
 
 // imageSize is what an image counts towards the limit of a transaction's result.
-func imageSize(it item.Encoded, level command.Level) int {
-	if level >= command.SeventhLevel && it != nil {
+func imageSize(it item.Encoded, level command.ClusterVersion) int {
+	if level >= command.V7 && it != nil {
 		if size, err := it.Size(); err == nil {
 			return size
 		}
@@ -413,7 +413,7 @@ func imageSize(it item.Encoded, level command.Level) int {
 
 // boundImages leaves out the images that would make the answer bigger than a transaction
 // may be: old items may be, as only new ones were counted.
-func boundImages(results []command.Result, level command.Level) {
+func boundImages(results []command.Result, level command.ClusterVersion) {
 	images := 0
 	for i := range results {
 		if images += imageSize(results[i].Item, level); images > command.MaxTransactSize {
@@ -443,9 +443,9 @@ func (a *applier) checkOps(ops []command.Command) *storage.Error {
 // done. The results of the others keep only OldSize and WriteSize, by which they are charged. Of the
 // images, those are left out that would make the answer bigger than a
 // transaction may be.
-func Cancel(results []command.Result) *storage.Error { return cancelAt(results, command.NewestLevel) }
+func Cancel(results []command.Result) *storage.Error { return cancelAt(results, command.NewestVersion) }
 
-func cancelAt(results []command.Result, level command.Level) *storage.Error {
+func cancelAt(results []command.Result, level command.ClusterVersion) *storage.Error {
 	reasons := make([]string, len(results))
 	images := 0
 	for i := range results {
@@ -453,7 +453,7 @@ func cancelAt(results []command.Result, level command.Level) *storage.Error {
 		reasons[i] = CancellationCode(err)
 		if err == nil {
 			results[i] = command.Result{OldSize: results[i].OldSize, WriteSize: results[i].WriteSize}
-			if level < command.EighthLevel {
+			if level < command.V8 {
 				results[i].OldSize = 0
 			}
 			continue

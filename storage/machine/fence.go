@@ -15,7 +15,7 @@ import (
 //
 // A fence is sealed by registering it while no item is locked. Only then does it take the State
 // given, and its Seq is at or after the last change that a client can have made. A fence does
-// not hold back the trimming of the change log. It requires command.LevelFences.
+// not hold back the trimming of the change log. It requires command.VersionFences.
 const FencePrefix = "fence:"
 
 // HandoverFencePrefix begins the name of a fence on a partition that may be destroyed once it is
@@ -32,7 +32,7 @@ func isHandover(name string) bool {
 
 // RecoveryFence preserves what a partition knows of transactions after a forced recovery, until that has
 // been compared with the other partitions. No transaction is aborted and no outcome is deleted meanwhile.
-// It requires command.LevelStrongExtensions.
+// It requires command.VersionStrongExtensions.
 const RecoveryFence = FencePrefix + "recovery"
 
 // Recovering reports whether the partition has the RecoveryFence.
@@ -123,12 +123,12 @@ func (a *applier) refuseWrite() *storage.Error {
 
 // fence registers a fence, and seals it if no item is locked.
 func (a *applier) fence(c *command.ConsumerChange, res *command.Result) ConsumerState {
-	level, readOnly := command.LevelFences, strings.HasPrefix(c.Name, ReadOnlyFencePrefix)
+	clusterVersion, readOnly := command.VersionFences, strings.HasPrefix(c.Name, ReadOnlyFencePrefix)
 	if readOnly {
-		level = command.LevelReadOnlyFences
+		clusterVersion = command.VersionReadOnlyFences
 	}
-	if a.level < level {
-		res.Err = storage.Errorf(storage.Unavailable, "a write fence requires cluster version %d", level)
+	if a.level < clusterVersion {
+		res.Err = storage.Errorf(storage.Unavailable, "a write fence requires cluster version %d", clusterVersion)
 		return ConsumerState{}
 	}
 	fence := ConsumerState{Seq: a.meta.NextSeq - 1}

@@ -14,7 +14,7 @@ import (
 
 func TestFence(t *testing.T) {
 	p := machinetest.New(t, layout.Meta{Group: 7, Table: "t"}, "amber")
-	batch := command.Batch{Level: command.LevelFences - 1, Time: 1, WallMillis: 1000}
+	batch := command.Batch{Level: command.VersionFences - 1, Time: 1, WallMillis: 1000}
 	expect := func(want storage.Kind, cmd command.Command) {
 		t.Helper()
 		res, err := machinetest.Apply(p, batch, &cmd)
@@ -29,7 +29,7 @@ func TestFence(t *testing.T) {
 	fence := command.Command{Kind: command.Consumer, Consumer: command.ConsumerChange{Name: name, Op: command.Register, State: []byte("seal")}}
 
 	expect(storage.Unavailable, fence)
-	batch.Level = command.LevelFences
+	batch.Level = command.VersionFences
 	expect(ok, command.Command{Kind: command.Put, Key: []byte("locked"), Item: value, Txn: txn})
 	expect(ok, fence)
 	if len(p.Consumers()[name].State) != 0 {
@@ -60,8 +60,8 @@ func TestFence(t *testing.T) {
 }
 
 // Earlier releases expire items behind a handover fence, and peers of both kinds apply the same log.
-func TestHandoverFenceStopsExpiryFromItsLevel(t *testing.T) {
-	for level, want := range map[command.Level]int64{command.LevelStrongExtensions - 1: 0, command.LevelStrongExtensions: 1} {
+func TestHandoverFenceStopsExpiryFromItsVersion(t *testing.T) {
+	for clusterVersion, want := range map[command.ClusterVersion]int64{command.VersionStrongExtensions - 1: 0, command.VersionStrongExtensions: 1} {
 		p := machinetest.New(t, layout.Meta{Group: 7, Table: "t"}, "amber")
 		key, value := []byte("a"), item.Encode(item.NewItem(item.Attribute{Name: "ttl", Value: item.Num(item.NumberFromInt(1))}))
 		for _, cmd := range []command.Command{
@@ -70,12 +70,12 @@ func TestHandoverFenceStopsExpiryFromItsLevel(t *testing.T) {
 			{Kind: command.Consumer, Consumer: command.ConsumerChange{Name: machine.HandoverFencePrefix + "1", Op: command.Register}},
 			{Kind: command.Tend, Key: key},
 		} {
-			if res, err := machinetest.Apply(p, command.Batch{Level: level, Time: 1, WallMillis: 5000}, &cmd); err != nil || res.Err != nil {
+			if res, err := machinetest.Apply(p, command.Batch{Level: clusterVersion, Time: 1, WallMillis: 5000}, &cmd); err != nil || res.Err != nil {
 				t.Fatalf("command of kind %d: %v, %v", cmd.Kind, err, res.Err)
 			}
 		}
 		if got := p.Meta().Items; got != want {
-			t.Errorf("%d items are left at cluster version %d, want %d", got, level, want)
+			t.Errorf("%d items are left at cluster version %d, want %d", got, clusterVersion, want)
 		}
 	}
 }

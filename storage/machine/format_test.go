@@ -18,12 +18,12 @@ import (
 // TestGoldenKeyspace compares every byte of a small partition and of a registry
 // with what is in testdata: it is on disks already.
 func TestGoldenKeyspace(t *testing.T) {
-	goldenKeyspace(t, "keyspace", command.FirstLevel)
-	goldenKeyspace(t, "keyspace-second", command.SecondLevel)
-	goldenKeyspace(t, "keyspace-sixth", command.SixthLevel)
+	goldenKeyspace(t, "keyspace", command.V1)
+	goldenKeyspace(t, "keyspace-second", command.V2)
+	goldenKeyspace(t, "keyspace-sixth", command.V6)
 }
 
-func goldenKeyspace(t *testing.T, name string, level command.Level) {
+func goldenKeyspace(t *testing.T, name string, level command.ClusterVersion) {
 	t.Helper()
 	e := memory(t)
 	reg := openRegistry(t, e)
@@ -43,13 +43,13 @@ func goldenKeyspace(t *testing.T, name string, level command.Level) {
 		t.Fatal(err)
 	}
 	r := &rig{tester: t, p: p, index: 10, now: hlc.FromMillis(1_700_000_000_000), level: level}
-	if level > command.FirstLevel {
+	if level > command.V1 {
 		r.wall = 1_700_000_000_000
 	}
 	r.do(consumer(command.Register, "region:us", 0, "state"),
 		request(put("b", "v", "1"), 5, 9, 8), put("c"), del("c"), request(when(del("b"), "v = :a"), 5, 10, 9), put("b", "v", "1"),
 		merge("d", at(1_700_000_000_001, "us"), "n", 3))
-	if level >= command.SixthLevel {
+	if level >= command.V6 {
 		r.do(beginning(300))
 	}
 	goldenStore(t, name, e)

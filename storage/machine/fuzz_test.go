@@ -26,7 +26,7 @@ func FuzzApply(f *testing.F) {
 		f.Add(fuzzSeed(seed)[2:], seed%4 == 0) // with a journal
 	}
 	f.Fuzz(func(t *testing.T, data []byte, imports bool) {
-		run := runFuzzLog(t, data, command.NewestLevel, imports)
+		run := runFuzzLog(t, data, command.NewestVersion, imports)
 		run.verifyIndexes()
 		run.verifyReplay()
 	})
@@ -45,12 +45,12 @@ type fuzzRun struct {
 	results [][]command.Result
 }
 
-func runFuzzLog(t *testing.T, data []byte, newest command.Level, imports bool) *fuzzRun {
+func runFuzzLog(t *testing.T, data []byte, newest command.ClusterVersion, imports bool) *fuzzRun {
 	r := &fuzzRun{rig: newRig(t)}
 	in := &fuzzInput{rest: data[:min(len(data), 512)], millis: 1_800_000_000_000}
 	// The length selects a journal, so that other inputs keep their meaning.
 	var replica *journalReplica
-	if len(data)%3 == 1 && newest >= command.LevelJournal {
+	if len(data)%3 == 1 && newest >= command.VersionJournal {
 		r.level = newest
 		r.apply(new(follow("replica", false)).Append(nil))
 		replica = new(journalReplica)
@@ -64,7 +64,7 @@ func runFuzzLog(t *testing.T, data []byte, newest command.Level, imports bool) *
 			in.millis += step
 		}
 		r.wall, r.now = in.millis, hlc.FromMillis(in.millis)
-		r.level = choose(in, newest, newest, command.SixthLevel, command.Level(1+in.below(int(newest))))
+		r.level = choose(in, newest, newest, command.V6, command.ClusterVersion(1+in.below(int(newest))))
 		r.priors = in.chance(2)
 		if s := r.p.Meta().Settings; s != nil {
 			in.indexes = s.Indexes
@@ -170,7 +170,7 @@ func (r *fuzzRun) backfill() {
 	if r.p.Meta().Settings == nil {
 		return
 	}
-	r.level = max(r.level, command.SixthLevel)
+	r.level = max(r.level, command.V6)
 	apply := func(c command.Command) { r.apply(c.Append(nil)) }
 	page, err := r.p.Scan(PageRequest{WithTombstones: true, MaxBytes: 1 << 30})
 	if err != nil {
@@ -201,7 +201,7 @@ func (r *fuzzRun) verifyIndexes() {
 	}
 	// Below the seventh level a backfill skips an expired item that is locked.
 	if !s.Noted || s.Expiry != "" {
-		r.level = command.NewestLevel
+		r.level = command.NewestVersion
 		r.backfill()
 	}
 	checkMeta(r, r.p)

@@ -337,8 +337,8 @@ func (in *fuzzInput) command() command.Command {
 
 // encode encodes a command, and sometimes damages it. Settings stay intact, because the
 // indexes can only be verified if their IDs and epochs are in order.
-func (in *fuzzInput) encode(c *command.Command, level command.Level) []byte {
-	c.Settings = c.Settings.At(level)
+func (in *fuzzInput) encode(c *command.Command, clusterVersion command.ClusterVersion) []byte {
+	c.Settings = c.Settings.At(clusterVersion)
 	b := c.Append(nil)
 	if c.Kind > command.Turn && c.Kind != command.ResetVersion && c.Import == nil && c.Tokens == nil && c.Load == nil && c.Journal == nil { // Trim and unknown kinds: no flags, and two bytes of arguments
 		b = []byte{byte(c.Kind), 0, byte(in.below(4)), byte(in.below(128))}

@@ -86,7 +86,7 @@ type rig struct {
 	// now is the time proposed with the next entry.
 	now hlc.Timestamp
 	// level and wall are the rules and the wall time that entries are written by.
-	level command.Level
+	level command.ClusterVersion
 	wall  int64
 	// writer is the entries' command.Batch.Writer.
 	writer uint64

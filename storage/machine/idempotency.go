@@ -83,7 +83,7 @@ func (a *applier) transactOnce(c *command.Command, res *command.Result) error {
 	case res.Err == nil:
 		res.Applied = true
 		a.putClientToken(c.Txn, primary)
-	case a.level >= command.LevelCanceledTokens && res.Err.Kind == storage.TransactionCanceled && !slices.ContainsFunc(res.Results, isConflict):
+	case a.level >= command.VersionCanceledTokens && res.Err.Kind == storage.TransactionCanceled && !slices.ContainsFunc(res.Results, isConflict):
 		res.Seq = uint64(a.recordCancellation(c.Txn, primary))
 	}
 	return nil

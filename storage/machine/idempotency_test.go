@@ -18,7 +18,7 @@ func tokened(name, digest string, ops ...command.Command) command.Command {
 
 func newTokenRig(t *testing.T) *rig {
 	r := newRig(t)
-	r.level, r.wall = command.LevelTransactions, 5*TokenWindow+1000
+	r.level, r.wall = command.VersionTransactions, 5*TokenWindow+1000
 	return r
 }
 

@@ -51,7 +51,7 @@ func (a *applier) checkImport(b *command.ImportBatch) *storage.Error {
 	}
 	for _, imported := range b.Events {
 		if e := journal.ImportedEvent(imported); e.Kind < journal.Inserted || e.Kind > journal.Removed || e.Millis < 0 || e.Millis > maxTime.Millis() ||
-			e.Origin != journal.UnknownOrigin && a.level < command.LevelStreamOrigins ||
+			e.Origin != journal.UnknownOrigin && a.level < command.VersionStreamOrigins ||
 			e.SequenceMillis != 0 && (!a.hasSequenceTimes() || e.SequenceMillis < e.Millis) ||
 			!a.validEventKey(e.Key) || max(len(e.Old), len(e.New)) > a.maxItemBytes() {
 			return storage.Validationf("import: invalid stream record")
@@ -71,7 +71,7 @@ func (a *applier) checkImport(b *command.ImportBatch) *storage.Error {
 // closed shard are imported too.
 func (a *applier) validEventKey(key []byte) bool {
 	err := a.checkKey(key)
-	return err == nil || err.Kind == storage.WrongPartition && a.level >= command.LevelSplits
+	return err == nil || err.Kind == storage.WrongPartition && a.level >= command.VersionSplits
 }
 
 func (a *applier) checkImportItems(items []command.ImportItem) *storage.Error {

@@ -10,7 +10,7 @@ import (
 )
 
 // Limits on one step of the counting scan, which delays the entries after it. They are part of the
-// apply rules of command.LevelIndexCounts.
+// apply rules of command.VersionIndexCounts.
 const (
 	countItems = 1000
 	countBytes = 1 << 20
@@ -25,7 +25,7 @@ func (a *applier) resetCounts() {
 	a.unprepareSplit()
 	s := a.meta.Settings
 	lacksProjection := func(d index.Definition) bool { return !d.Whole && d.Shown == nil }
-	if a.level < command.LevelIndexCounts || len(s.Indexes) == 0 || slices.ContainsFunc(s.Indexes, lacksProjection) {
+	if a.level < command.VersionIndexCounts || len(s.Indexes) == 0 || slices.ContainsFunc(s.Indexes, lacksProjection) {
 		a.meta.Counts = nil
 		return
 	}

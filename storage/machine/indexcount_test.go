@@ -17,7 +17,7 @@ import (
 // and for one added later.
 func TestCountsAfterUpgrade(t *testing.T) {
 	r := newRig(t)
-	r.level = command.LevelIndexCounts - 1
+	r.level = command.VersionIndexCounts - 1
 	by := func(id uint16, name string) index.Definition {
 		return index.Definition{ID: id, Partition: []schema.KeyAttribute{{Name: name, Kind: item.S}}, Whole: true}
 	}
@@ -27,7 +27,7 @@ func TestCountsAfterUpgrade(t *testing.T) {
 	for i := range 9 {
 		r.must(put(fmt.Sprint("k", i), "v", "old"))
 	}
-	r.level = command.LevelIndexCounts
+	r.level = command.VersionIndexCounts
 	r.must(put("k9", "v", "old"))
 	if r.p.Meta().Counts != nil {
 		t.Fatal("somebody counts, and does not know what the index shows")

@@ -10,7 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
-// Below command.LevelIndexKeyLimits an index took keys over DynamoDB's limit. Those entries stay
+// Below command.VersionIndexKeyLimits an index took keys over DynamoDB's limit. Those entries stay
 // until their item is written or backfilled again. So the item's record says which rule its
 // entries, and its share of the counts, follow: see layout.Record.OversizedKey.
 
@@ -35,7 +35,7 @@ func (a *applier) narrow(it item.Encoded) item.Encoded {
 }
 
 // oversizedKey decides layout.Record.OversizedKey for an item that is being written or backfilled.
-// Below command.LevelIndexKeyLimits it is set only where earlier releases could not apply the entry.
+// Below command.VersionIndexKeyLimits it is set only where earlier releases could not apply the entry.
 func (a *applier) oversizedKey(key []byte, it item.Encoded, size int) bool {
 	if size <= limits.MaxSortKeySize || !a.meta.HasIndexes() {
 		return false
@@ -46,7 +46,7 @@ func (a *applier) oversizedKey(key []byte, it item.Encoded, size int) bool {
 		if !d.Oversized(it) {
 			continue
 		}
-		if a.level >= command.LevelIndexKeyLimits {
+		if a.level >= command.VersionIndexKeyLimits {
 			return true
 		}
 		if entry, err := entryOf(a.p.ks, d, it, key); err == nil && len(entry) > engine.MaxKeySize {
@@ -59,7 +59,7 @@ func (a *applier) oversizedKey(key []byte, it item.Encoded, size int) bool {
 // checkIndexKeys refuses a client's write that gives an item an oversized index key. It
 // does not apply to what was accepted before: a Merge, or the commit of a locked item.
 func (a *applier) checkIndexKeys(it item.Encoded, size int, before item.Encoded) error {
-	if a.level < command.LevelIndexKeyLimits || size <= limits.MaxSortKeySize || !a.meta.HasIndexes() {
+	if a.level < command.VersionIndexKeyLimits || size <= limits.MaxSortKeySize || !a.meta.HasIndexes() {
 		return nil
 	}
 	it, before = a.narrow(it), a.narrow(before)

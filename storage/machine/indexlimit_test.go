@@ -28,7 +28,7 @@ func nulKeys(key string, partition, sort int) command.Command {
 }
 
 func TestOversizedIndexKeyIsRefused(t *testing.T) {
-	r := rigAtLevel(t, command.LevelIndexKeyLimits)
+	r := rigAtVersion(t, command.VersionIndexKeyLimits)
 	r.must(indexOn("g", "s"))
 	r.must(put("a", "g", text(2048), "s", text(1024), "v", text(2049)))
 	const message = "Size limit exceeded for Index Key g Actual Size: 2049 bytes Max Size: 2048 bytes IndexName: gsi"
@@ -42,12 +42,12 @@ func TestOversizedIndexKeyIsRefused(t *testing.T) {
 }
 
 func TestMultiAttributeKeysCountTogether(t *testing.T) {
-	r := rigAtLevel(t, command.LevelIndexKeyLimits)
+	r := rigAtVersion(t, command.VersionIndexKeyLimits)
 	r.must(indexOn("abcd", "efgh"))
 	r.must(nulKeys(text(2*(2048+1024)+12), 512, 256))
 	r.fails(nulKeys("a", 513, 256), storage.Validation, "Aggregated size of all hash keys")
 	r.fails(nulKeys("a", 512, 257), storage.Validation, "Aggregated size of all range keys")
-	r.level = command.LevelIndexKeyLimits - 1
+	r.level = command.VersionIndexKeyLimits - 1
 	r.must(nulKeys("a", 2048, 1024))
 	wantIndexed(t, r, 1)
 }
@@ -67,9 +67,9 @@ func TestAcceptedItemIsLeftOutOfTheIndex(t *testing.T) {
 			return []command.Command{locking(put("a", "g", g), id), indexOn("g", ""), step(command.Commit, "a", command.Txn{ID: id})}
 		},
 	} {
-		for level, size := range map[command.Level]int{command.LevelIndexKeyLimits - 1: 20_000, command.LevelIndexKeyLimits: 2049} {
-			t.Run(fmt.Sprint(name, " at level ", level), func(t *testing.T) {
-				r := rigAtLevel(t, level)
+		for clusterVersion, size := range map[command.ClusterVersion]int{command.VersionIndexKeyLimits - 1: 20_000, command.VersionIndexKeyLimits: 2049} {
+			t.Run(fmt.Sprint(name, " at level ", clusterVersion), func(t *testing.T) {
+				r := rigAtVersion(t, clusterVersion)
 				for _, c := range cmds(text(size)) {
 					r.must(c)
 				}
@@ -90,14 +90,14 @@ func TestAcceptedItemIsLeftOutOfTheIndex(t *testing.T) {
 	}
 }
 
-func TestOversizedEntryOfAnEarlierLevelIsRemoved(t *testing.T) {
-	r := rigAtLevel(t, command.LevelIndexKeyLimits-1)
+func TestOversizedEntryOfAnEarlierVersionIsRemoved(t *testing.T) {
+	r := rigAtVersion(t, command.VersionIndexKeyLimits-1)
 	r.must(indexOn("g", ""))
 	cmds := []command.Command{del("a"), update("b", "SET n = :one"), put("c"), {Kind: command.Tend, Key: []byte("d")}}
 	for _, c := range cmds {
 		r.must(put(string(c.Key), "g", text(2049)))
 	}
-	r.level = command.LevelIndexKeyLimits
+	r.level = command.VersionIndexKeyLimits
 	for i, c := range cmds {
 		r.must(c)
 		wantIndexed(t, r, len(cmds)-1-i)
@@ -105,11 +105,11 @@ func TestOversizedEntryOfAnEarlierLevelIsRemoved(t *testing.T) {
 }
 
 func TestOversizedEntryLeavesItsCollection(t *testing.T) {
-	r := rigAtLevel(t, command.LevelIndexKeyLimits-1)
+	r := rigAtVersion(t, command.VersionIndexKeyLimits-1)
 	r.must(command.Command{Kind: command.Configure, Settings: localSettings()})
 	for i, kind := range []command.Kind{command.Put, command.Tend, command.Delete} {
 		r.must(post(t, kind, "a", 1, text(1025)))
-		r.level = command.LevelIndexKeyLimits
+		r.level = command.VersionIndexKeyLimits
 		has, _ := collectionsOf(t, r.p)
 		total := int64(0)
 		for _, size := range has {
@@ -122,7 +122,7 @@ func TestOversizedEntryLeavesItsCollection(t *testing.T) {
 }
 
 func TestBackfillIndexesAnExpiredLockedItem(t *testing.T) {
-	r := rigAtLevel(t, command.SeventhLevel)
+	r := rigAtVersion(t, command.V7)
 	r.must(put("a", "g", "g", "t", 1))
 	r.must(locking(update("a", "REMOVE t"), txnAt(1000, 1)))
 	settings := indexOn("g", "")

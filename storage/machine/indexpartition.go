@@ -13,7 +13,7 @@ import (
 
 // A partitioned index stores its entries as the items of a hidden table. This file has the rules
 // for the partitions of that table and for those of the base table. They hold from
-// command.LevelPartitionedIndexes on. See docs/design/partitioned-indexes.md.
+// command.VersionPartitionedIndexes on. See docs/design/partitioned-indexes.md.
 
 // ErrIndexPartitioned refuses a read of the co-located entries of an index that has none. It is
 // not storage.Unavailable, which would be retried at the same partition.
@@ -132,7 +132,7 @@ func (a *applier) throttleForIndex(cmd *command.Command) *storage.Error {
 
 // markReturning marks the indexes that are co-located again as building, until a backfill completes.
 func (a *applier) markReturning(next *command.Settings) {
-	if a.level < command.LevelPartitionedIndexes {
+	if a.level < command.VersionPartitionedIndexes {
 		return
 	}
 	next.Indexes = slices.Clone(next.Indexes)

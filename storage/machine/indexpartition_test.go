@@ -21,7 +21,7 @@ func indexPut(seq uint64, key, value string) command.IndexChange {
 }
 
 func TestIndexPartitionOrdersTheUpdatesOfEachSource(t *testing.T) {
-	r := rigAtLevel(t, command.LevelPartitionedIndexes)
+	r := rigAtVersion(t, command.VersionPartitionedIndexes)
 	parent := func(updates uint64) command.IndexSource { return command.IndexSource{Group: 5, Updates: updates} }
 	has := func(want string) {
 		t.Helper()
@@ -60,7 +60,7 @@ func TestIndexPartitionOrdersTheUpdatesOfEachSource(t *testing.T) {
 }
 
 func TestIndexUpdateStopsBetweenRecordsWhenTheBudgetIsUsed(t *testing.T) {
-	r := rigAtLevel(t, command.LevelPartitionedIndexes)
+	r := rigAtVersion(t, command.VersionPartitionedIndexes)
 	source := command.IndexSource{Group: 5}
 	var deletes []command.IndexChange
 	for i := range 60 {
@@ -81,7 +81,7 @@ func TestIndexUpdateStopsBetweenRecordsWhenTheBudgetIsUsed(t *testing.T) {
 
 // The index returns when only some of its entries have been removed, and after items have changed.
 func TestIndexReturnsFromItsOwnPartitions(t *testing.T) {
-	r := rigAtLevel(t, command.LevelPartitionedIndexes)
+	r := rigAtVersion(t, command.VersionPartitionedIndexes)
 	configure := func(epoch uint64, partitioned, noted bool) {
 		d := index.Definition{ID: 1, Partition: []schema.KeyAttribute{{Name: "g", Kind: item.S}}, Whole: true, Partitioned: partitioned}
 		r.must(command.Command{Kind: command.Configure, Settings: command.Settings{Epoch: epoch, Noted: noted, Indexes: []index.Definition{d}}})
@@ -128,7 +128,7 @@ func TestIndexReturnsFromItsOwnPartitions(t *testing.T) {
 
 func TestIndexBacklogThrottlesWritesBeforeItOverflows(t *testing.T) {
 	for name, throttles := range map[string]bool{"index/x": true, "backup/x": false} {
-		r := rigAtLevel(t, command.LevelPartitionedIndexes)
+		r := rigAtVersion(t, command.VersionPartitionedIndexes)
 		consume := func(op command.JournalOp) {
 			r.must(command.Command{Kind: command.Journal, Journal: &command.JournalRequest{Op: op, Name: name, MaxBacklog: 4000}})
 		}
@@ -161,7 +161,7 @@ func FuzzIndexUpdate(f *testing.F) {
 		f.Add(c.Append(nil)[2:])
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
-		r := &fuzzRun{rig: rigAtLevel(t, command.LevelPartitionedIndexes)}
+		r := &fuzzRun{rig: rigAtVersion(t, command.VersionPartitionedIndexes)}
 		encoded := append([]byte{byte(command.UpdateIndex), 0}, body...)
 		r.apply(encoded, encoded)
 		r.reopen()

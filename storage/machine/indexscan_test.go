@@ -20,7 +20,7 @@ func TestPageWithMergesKeyspaces(t *testing.T) {
 	} {
 		m.Group = uint64(10 + i)
 		r := createRigAt(t, e, layout.Keyspace(1+i), m)
-		r.level = command.EighthLevel
+		r.level = command.V8
 		r.must(indexOn("g", ""))
 		for n := range 5 {
 			r.must(put(fmt.Sprintf("%c%d", 'a'+i, n), "g", fmt.Sprint(n)))

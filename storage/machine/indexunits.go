@@ -17,7 +17,7 @@ func (e *effect) charged() bool {
 
 // chargesIndexes reports whether the result of an effect lists its index writes.
 func (a *applier) chargesIndexes(e *effect) bool {
-	return e.charged() && a.level >= command.LevelIndexUnits && a.meta.HasIndexes()
+	return e.charged() && a.level >= command.VersionIndexUnits && a.meta.HasIndexes()
 }
 
 // indexMeter lists the index writes of one item's change in res.
@@ -30,7 +30,7 @@ type indexMeter struct {
 // newIndexMeter takes whole items, because narrowing may drop their vectors. With a nil res, nothing is charged.
 func (a *applier) newIndexMeter(before, after item.Encoded, res *command.Result) indexMeter {
 	m := indexMeter{res: res}
-	if res != nil && a.level >= command.LevelVectorFilters && a.meta.HasVectors() {
+	if res != nil && a.level >= command.VersionVectorFilters && a.meta.HasVectors() {
 		defs := a.meta.Settings.Vectors
 		a.spent.work += expr.Work(len(defs) * (len(before) + len(after)))
 		m.oldSavings, m.newSavings = index.AppendSavings(nil, defs, before), index.AppendSavings(nil, defs, after)

@@ -45,7 +45,7 @@ func compareAll(t *testing.T, p *Partition, limit int) Compared {
 // Every kind of damage to index entries is detected and repaired.
 func TestIndexRepair(t *testing.T) {
 	r := newRig(t)
-	r.level = command.LevelTableSettings
+	r.level = command.VersionTableSettings
 	r.must(byColour(1, 1, 2))
 	for i := range 20 {
 		r.must(put(fmt.Sprint("item", i), "colour", fmt.Sprint("c", i%3)))
@@ -89,7 +89,7 @@ func TestIndexRepair(t *testing.T) {
 // Reindex uses the current item, which may have changed since verification.
 func TestReindexGoesByTheItem(t *testing.T) {
 	r := newRig(t)
-	r.level = command.LevelTableSettings
+	r.level = command.VersionTableSettings
 	r.must(byColour(1, 1))
 	r.must(put("a", "colour", "red"))
 	red := compareKey(t, r.p)
@@ -121,7 +121,7 @@ func compareKey(t *testing.T, p *Partition) []byte {
 // Entries that are missing during a backfill are not damage.
 func TestCompareWaitsForBackfill(t *testing.T) {
 	r := newRig(t)
-	r.level = command.LevelTableSettings
+	r.level = command.VersionTableSettings
 	r.must(put("a", "colour", "red"))
 	for range 2 {
 		if _, err := r.p.Compare(nil, 10); storage.KindOf(err) != storage.Unavailable {

@@ -33,7 +33,7 @@ func (a *applier) journalChange(key []byte, old *layout.Record, v hlc.Version, e
 
 // txnClock is the commit clock for locks and commit records, or 0 while their formats have no time.
 func (a *applier) txnClock() int64 {
-	if a.meta.Level < command.LevelCommitTimes {
+	if a.meta.ClusterVersion < command.VersionCommitTimes {
 		return 0
 	}
 	return a.recorder.Clock()

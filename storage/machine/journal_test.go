@@ -84,7 +84,7 @@ func (r *rig) journalRecords() []journal.Record {
 
 func TestJournalRecordsEveryChange(t *testing.T) {
 	for _, oldImages := range []bool{false, true} {
-		r := rigAtLevel(t, command.LevelJournal)
+		r := rigAtVersion(t, command.VersionJournal)
 		r.priors, r.wall = true, 10_000
 		r.do(put("before"), del("before"), command.Command{Kind: command.Configure, Settings: command.Settings{Epoch: 1, Expiry: "t"}})
 		if n := r.keysIn(layout.Journal); n != 0 {
@@ -111,7 +111,7 @@ func TestJournalRecordsEveryChange(t *testing.T) {
 }
 
 func TestJournalCommitTime(t *testing.T) {
-	r := rigAtLevel(t, command.LevelJournal)
+	r := rigAtVersion(t, command.VersionJournal)
 	id := txnAt(1000, 1)
 	r.do(follow("c", false), locking(put("b"), id))
 	r.wall = 2000
@@ -144,7 +144,7 @@ func TestJournalCommitTime(t *testing.T) {
 // A region time that was a year ahead is corrected.
 func TestJournalClockIsSetBack(t *testing.T) {
 	const year = 365 * 24 * 3600 * 1000
-	r := rigAtLevel(t, command.LevelJournal)
+	r := rigAtVersion(t, command.VersionJournal)
 	r.wall = year
 	r.do(follow("c", false), put("a"))
 	r.must(catchUp(r.p.Journal(), "c"))
@@ -180,11 +180,11 @@ func TestJournalClockIsSetBack(t *testing.T) {
 }
 
 func TestJournalRefusesRegistrations(t *testing.T) {
-	r := rigAtLevel(t, command.SixthLevel)
+	r := rigAtVersion(t, command.V6)
 	id := txnAt(1000, 1)
 	r.must(locking(put("b"), id))
 	r.fails(follow("c", false), storage.Internal, "unknown kind")
-	r.level = command.LevelJournal
+	r.level = command.VersionJournal
 	r.fails(follow("c", false), storage.Unavailable, "before the upgrade")
 	r.must(step(command.Finish, "b", command.Txn{ID: id, Decision: command.Committed}))
 	r.fails(follow("", false), storage.Validation, "name")
@@ -195,7 +195,7 @@ func TestJournalRefusesRegistrations(t *testing.T) {
 }
 
 func TestJournalOverflowAndCleanup(t *testing.T) {
-	r := rigAtLevel(t, command.LevelJournal)
+	r := rigAtVersion(t, command.VersionJournal)
 	small := follow("small", false)
 	small.Journal.MaxBacklog = 1000
 	r.do(small, follow("large", false), put("first"))
@@ -223,7 +223,7 @@ func TestJournalOverflowAndCleanup(t *testing.T) {
 }
 
 func TestJournalOfLargestTransaction(t *testing.T) {
-	r := rigAtLevel(t, command.LevelJournal)
+	r := rigAtVersion(t, command.VersionJournal)
 	r.must(follow("c", true))
 	var deletes []command.Command
 	for i := range limits.MaxTransactItems {
@@ -238,7 +238,7 @@ func TestJournalOfLargestTransaction(t *testing.T) {
 // Two histories that fork have different positions, even with the same terms and lengths.
 func TestJournalDetectsForks(t *testing.T) {
 	history := func(forkMillis int64) *rig {
-		r := rigAtLevel(t, command.LevelJournal)
+		r := rigAtVersion(t, command.VersionJournal)
 		r.do(follow("c", false), put("a"))
 		r.now = hlc.FromMillis(forkMillis)
 		e := r.entry(put("b"))
@@ -258,7 +258,7 @@ func TestJournalDetectsForks(t *testing.T) {
 }
 
 func TestGoldenJournal(t *testing.T) {
-	r := rigAtLevel(t, command.EighthLevel)
+	r := rigAtVersion(t, command.V8)
 	id := txnAt(1000, 1)
 	r.do(follow("c", true), put("a"))
 	r.do(catchUp(r.p.Journal(), "c"), locking(put("a", "n", 1), id), locking(put("b"), id),

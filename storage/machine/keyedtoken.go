@@ -11,7 +11,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
-// A partition may have too many tokens to copy at a split. From command.LevelKeyedTokens on they are
+// A partition may have too many tokens to copy at a split. From command.VersionKeyedTokens on they are
 // therefore stored under an item's key, and the child with that item inherits them:
 //
 //   - A transaction's outcome is stored under each of its items.
@@ -19,7 +19,7 @@ import (
 //     It is also stored per group, to recognize its reuse for other items.
 
 // keysTokens reports whether the partition writes keyed tokens.
-func (a *applier) keysTokens() bool { return a.meta.Level >= command.LevelKeyedTokens }
+func (a *applier) keysTokens() bool { return a.meta.ClusterVersion >= command.VersionKeyedTokens }
 
 // tokenKey returns the key of a token in a period.
 type tokenKey func(period uint64) []byte
@@ -82,7 +82,7 @@ func (a *applier) importTokens(tokens []command.ImportToken) *storage.Error {
 	return nil
 }
 
-// noteUnkeyedTokens runs before the partition's first entry of command.LevelKeyedTokens. Children could
+// noteUnkeyedTokens runs before the partition's first entry of command.VersionKeyedTokens. Children could
 // not inherit the tokens written until then, so a split waits for them to expire.
 func (a *applier) noteUnkeyedTokens() error {
 	period := tokenPeriod(a.meta.WallMillis)

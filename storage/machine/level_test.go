@@ -14,7 +14,7 @@ import (
 // that made no version.
 func TestTimeNeverGoesBack(t *testing.T) {
 	r := newRig(t)
-	r.level = command.LevelWallTime
+	r.level = command.VersionWallTime
 	r.must(consumer(command.Register, "index", 0, ""))
 	r.now, r.wall = hlc.FromMillis(6000), 6000
 	r.must(del("nothing"))
@@ -42,25 +42,25 @@ func TestTimeNeverGoesBack(t *testing.T) {
 	}
 }
 
-// TestFormatsFollowTheLevel checks that a peer at cluster version 1 can read all stored data until the first entry
+// TestFormatsFollowTheClusterVersion checks that a peer at cluster version 1 can read all stored data until the first entry
 // of the next version, and that version 1 entries keep their meaning afterwards.
-func TestFormatsFollowTheLevel(t *testing.T) {
+func TestFormatsFollowTheClusterVersion(t *testing.T) {
 	r := newRig(t)
 	r.must(put("a"))
 	if meta := r.metaBytes(); meta[0] != 1 {
 		t.Errorf("meta has format %d before the level is raised", meta[0])
 	}
-	r.level, r.wall = command.SecondLevel, 9000
+	r.level, r.wall = command.V2, 9000
 	r.do()
 	if meta := r.metaBytes(); meta[0] != 2 {
 		t.Errorf("meta has format %d after the level was raised", meta[0])
 	}
 	// An entry of the first level has no wall time, and gets none.
-	r.level, r.now = command.FirstLevel, hlc.FromMillis(2000)
+	r.level, r.now = command.V1, hlc.FromMillis(2000)
 	if res := r.must(put("b")); res.Version.Time != hlc.FromMillis(2000) {
 		t.Errorf("version is %v", res.Version)
 	}
-	if m := r.p.Meta(); m.Level != command.SecondLevel || m.WallMillis != 9000 {
+	if m := r.p.Meta(); m.ClusterVersion != command.V2 || m.WallMillis != 9000 {
 		t.Errorf("%+v", m)
 	}
 }
@@ -85,7 +85,7 @@ func TestUnknownRulesStopThePartition(t *testing.T) {
 	if _, err := r.p.Get([]byte("a")); err == nil {
 		t.Error("the partition goes on")
 	}
-	newer := layout.Meta{Group: 7, Level: command.NewestLevel + 1}
+	newer := layout.Meta{Group: 7, ClusterVersion: command.NewestVersion + 1}
 	if _, err := Create(r.p.engine, 2, newer, home); storage.KindOf(err) != storage.Internal || !strings.Contains(err.Error(), "newer than this binary") {
 		t.Errorf("a partition by newer rules: %v", err)
 	}
@@ -118,7 +118,7 @@ func TestWritesThatChangeNothing(t *testing.T) {
 	} {
 		for _, priors := range []bool{false, true} {
 			r := newRig(t)
-			r.level, r.priors = command.SecondLevel, priors
+			r.level, r.priors = command.V2, priors
 			r.must(consumer(command.Register, "region:us", 0, ""))
 			r.do(put("a", "v", "a"), put("gone"), del("gone"))
 			key := tt.c.Key
@@ -150,7 +150,7 @@ func TestWritesThatChangeNothing(t *testing.T) {
 func TestWithoutReplicasNothingIsRestated(t *testing.T) {
 	for name, begin := range map[string]func(r *rig){
 		"an index": func(r *rig) {
-			r.level = command.SecondLevel
+			r.level = command.V2
 			r.must(consumer(command.Register, "index", 0, ""))
 		},
 		"the first level": func(r *rig) { r.must(consumer(command.Register, "region:us", 0, "")) },
@@ -176,7 +176,7 @@ func forgetting(key string, v hlc.Version) command.Command {
 func TestForget(t *testing.T) {
 	for _, priors := range []bool{false, true} {
 		r := newRig(t)
-		r.level, r.priors = command.LevelTombstoneRemoval, priors
+		r.level, r.priors = command.VersionTombstoneRemoval, priors
 		r.must(consumer(command.Register, "region:us", 0, ""))
 		r.do(put("a"), put("gone"), del("gone"))
 		there, gone := r.get("a").Version, r.get("gone").Version
@@ -193,11 +193,11 @@ func TestForget(t *testing.T) {
 				t.Errorf("%s was forgotten", name)
 			}
 		}
-		r.level = command.FirstLevel
+		r.level = command.V1
 		if res := r.do(forgetting("gone", gone))[0]; res.Err == nil {
 			t.Error("an entry of the first level has the command")
 		}
-		r.level = command.LevelTombstoneRemoval
+		r.level = command.VersionTombstoneRemoval
 		head := r.p.Meta().NextSeq
 		if res := r.must(forgetting("gone", gone)); !res.Applied {
 			t.Errorf("got %+v", res)

@@ -18,7 +18,7 @@ func loadItems(value string, keys ...int) command.Command {
 
 // New keys are not looked up, but a key that any command has written, also before a restart, is.
 func TestLoadSkipsLookupsOfNewKeysOnly(t *testing.T) {
-	r := rigAtLevel(t, command.LevelTableLoading)
+	r := rigAtVersion(t, command.VersionTableLoading)
 	r.must(loadItems("a", 1, 2, 2, 3))
 	if lookups := r.p.deep.Load(); lookups != 0 {
 		t.Errorf("loading new keys took %d lookups", lookups)

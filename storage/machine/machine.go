@@ -32,7 +32,7 @@
 //
 // An entry is applied by the rules that it was written by, its command.Level, for
 // ever. What is above holds for all, as far as this says nothing else. From
-// command.SecondLevel on:
+// command.V2 on:
 //
 //   - The partition has a time, Meta.WallMillis: the greatest wall time of its
 //     entries. No version is made below it, and changes carry it.
@@ -45,7 +45,7 @@
 //
 // The changes of an entry are one record, or more if they are many.
 //
-// From command.ThirdLevel on:
+// From command.V3 on:
 //
 //   - Configure gives the partition Settings, unless it has newer ones. Who has none
 //     pays nothing.
@@ -66,29 +66,29 @@
 //   - Tend makes the version that follows the item's, and any other write leaves that
 //     one out: an item that was written again in another region meanwhile stays.
 //
-// From command.FourthLevel on, the partition counts the items of its indexes, once its
+// From command.V4 on, the partition counts the items of its indexes, once its
 // settings say what these show. Each entry with a Configure counts some that are older. From
-// command.FifthLevel on, it keeps the sizes of item collections where there are local
+// command.V5 on, it keeps the sizes of item collections where there are local
 // indexes, and refuses a Put or Update that would make one larger than DynamoDB allows.
 //
-// From command.SixthLevel on, Turn begins a turn. A tombstone that was there three turns
+// From command.V6 on, Turn begins a turn. A tombstone that was there three turns
 // before this one can be forgotten by Forget while regions are registered, too, and a Merge
 // that was read before is refused; see tombstonegc.go. Two writes of which neither region had seen
 // the other are noted as a clash, see conflict.go.
 //
-// From command.SeventhLevel on, an entry trims expired stream and conflict records in proportion
+// From command.V7 on, an entry trims expired stream and conflict records in proportion
 // to those it adds, and Trim deletes old records without any other write; see trim.go.
 //
-// From command.SeventhLevel on, a Put or Update that sets an index key over DynamoDB's limit
+// From command.V7 on, a Put or Update that sets an index key over DynamoDB's limit
 // is refused, and any other item with such a key is left out of that index; see indexlimit.go.
 // A transaction and an entry each have an evaluation budget; see bounds.go.
 //
-// From command.EighthLevel on, Split divides the partition into two children in the same keyspace
+// From command.V8 on, Split divides the partition into two children in the same keyspace
 // and retires it; see split.go. Transaction tokens are stored by item key; see keyedtoken.go.
 //
-// From command.NinthLevel on, ResetVersion lowers times and versions that are far in the future; see reset.go.
+// From command.V9 on, ResetVersion lowers times and versions that are far in the future; see reset.go.
 //
-// From command.TenthLevel on, settings may define vector indexes. A Put or Update that sets an invalid
+// From command.V10 on, settings may define vector indexes. A Put or Update that sets an invalid
 // vector is refused; see vectors.go.
 //
 // Formats of what is stored follow: the first entry of a level is the first to

@@ -49,19 +49,19 @@ type model struct {
 	// request ID. Its Seq is a conflict number, which TestConflictDetection checks.
 	merged bool
 	// of the entry at hand
-	level           command.Level
+	level           command.ClusterVersion
 	now             hlc.Timestamp
 	made, entryWall int64
 }
 
 // begin begins an entry.
-func (m *model) begin(level command.Level, now hlc.Timestamp, wall int64) {
+func (m *model) begin(level command.ClusterVersion, now hlc.Timestamp, wall int64) {
 	m.level, m.now, m.made = level, now, now.Millis()
-	if level == command.FirstLevel {
+	if level == command.V1 {
 		return
 	}
 	m.wall, m.entryWall = max(m.wall, wall), wall
-	m.locks.timed = m.locks.timed || level >= command.EighthLevel
+	m.locks.timed = m.locks.timed || level >= command.V8
 	m.made = m.wall
 	m.now = max(now, hlc.FromMillis(m.wall))
 	m.maxTime = max(m.maxTime, m.now)
@@ -156,7 +156,7 @@ func fail(kind storage.Kind) command.Result { return command.Result{Err: &storag
 // apply is the whole of what a command does.
 func (m *model) apply(o op) command.Result {
 	m.merged = o.kind == command.Merge
-	if (o.kind > command.Forget || o.token != "" || o.txn.ID != command.TxnID{}) && m.level < command.ThirdLevel {
+	if (o.kind > command.Forget || o.token != "" || o.txn.ID != command.TxnID{}) && m.level < command.V3 {
 		return fail(storage.Internal) // it cannot be read
 	}
 	if o.session == 0 {
@@ -251,7 +251,7 @@ func (m *model) once(o op) command.Result {
 		return r
 	}
 	cancellation := [2]string{"canceled " + o.token + " " + o.digest, keyed[1]}
-	cancels := m.level >= command.LevelCanceledTokens
+	cancels := m.level >= command.VersionCanceledTokens
 	if t, ok := m.keyedTokens[cancellation]; ok && cancels && m.made-t.millis < TokenWindow {
 		return command.Result{Err: fail(storage.TransactionInProgress).Err, Millis: t.canceledAt, Seq: uint64(m.entryWall)}
 	}
@@ -286,7 +286,7 @@ func (m *model) transact(ops []op) command.Result {
 		switch {
 		case r.Err == nil:
 			m.set(o, next[i], &r.Results[i])
-		case r.Results[i].Err == nil && m.level >= command.EighthLevel:
+		case r.Results[i].Err == nil && m.level >= command.V8:
 			r.Results[i] = command.Result{OldSize: r.Results[i].OldSize}
 		case r.Results[i].Err == nil:
 			r.Results[i] = command.Result{}
@@ -346,13 +346,13 @@ func (m *model) set(o op, next modelState, r *command.Result) {
 		if !next.version.Newer(old.version) {
 			return
 		}
-	case o.kind == command.Check, same && (m.level == command.FirstLevel || m.regions() == 0):
+	case o.kind == command.Check, same && (m.level == command.V1 || m.regions() == 0):
 		return
 	case !next.exists && o.kind == command.Update:
 		return // it would have made nothing
 	default:
 		step := hlc.Timestamp(1)
-		if m.level >= command.ThirdLevel {
+		if m.level >= command.V3 {
 			step = 2
 		}
 		next.version = hlc.Version{Region: home, Time: max(m.now, old.version.Time+step, m.gcFloor+1)}
@@ -367,13 +367,13 @@ func (m *model) put(key string, next modelState, same, merged bool, r *command.R
 	m.maxTime = max(m.maxTime, next.version.Time)
 	if len(m.consumers) > 0 {
 		m.log = append(m.log, change.Change{Seq: uint64(len(m.log) + 1), Key: []byte(key), Version: next.version,
-			Tombstone: !next.exists, TimeMillis: m.made, Same: same && m.level > command.FirstLevel})
+			Tombstone: !next.exists, TimeMillis: m.made, Same: same && m.level > command.V1})
 	}
 	next.expires = m.expiry(next)
 	m.index(key, next)
 	if next.exists || merged || m.regions() > 0 {
 		next.tombstone, next.made = !next.exists, 0
-		if next.tombstone && m.level > command.FirstLevel {
+		if next.tombstone && m.level > command.V1 {
 			next.made = m.made
 		}
 		m.items[key] = next
@@ -390,7 +390,7 @@ func (m *model) configure(s command.Settings) command.Result {
 	if m.settings == nil || s.Epoch > m.settings.Epoch {
 		s.Noted = !slices.ContainsFunc(slices.Collect(maps.Values(m.items)), func(s modelState) bool { return s.exists })
 	}
-	if now := m.settings; m.level >= command.EighthLevel && now != nil && !now.Noted {
+	if now := m.settings; m.level >= command.V8 && now != nil && !now.Noted {
 		s.Indexes = slices.Clone(s.Indexes)
 		for i, d := range s.Indexes { // an index is building until a backfill completes
 			s.Indexes[i].Building = d.Building || slices.ContainsFunc(now.Indexes, func(old index.Definition) bool { return old.ID == d.ID && old.Building })
@@ -460,11 +460,11 @@ func TestModel(t *testing.T) {
 		r := createRigAt(t, e, ks, bounded())
 		m := newModel()
 		for _, ops := range history(t) {
-			r.level = genLevel.Draw(t, "level")
+			r.level = genClusterVersion.Draw(t, "level")
 			r.now, r.wall = hlc.FromMillis(rapid.Int64Range(1, 60).Draw(t, "now")), rapid.SampledFrom([]int64{1, 20, 60, 1000, 2500, TokenWindow, TokenWindow + 30, 2*TokenWindow + 20, 2600 + schema.StreamRetention}).Draw(t, "wall")
 			r.priors = rapid.Bool().Draw(t, "priors")
 			m.begin(r.level, r.now, r.wall)
-			if r.level >= command.ThirdLevel && m.settings != nil && rapid.Bool().Draw(t, "tend") {
+			if r.level >= command.V3 && m.settings != nil && rapid.Bool().Draw(t, "tend") {
 				ops = append(m.tendAll(), ops...)
 			}
 			cmds := make([]command.Command, len(ops))

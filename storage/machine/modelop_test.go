@@ -135,6 +135,6 @@ func history(t *rapid.T) [][]op {
 	return rapid.SliceOfN(rapid.SliceOfN(rapid.Custom(func(t *rapid.T) op { return genOp(t, false) }), 0, 6), 1, 30).Draw(t, "entries")
 }
 
-// genLevel draws an entry's cluster version. Any order is allowed, because a leader may not yet
+// genClusterVersion draws an entry's cluster version. Any order is allowed, because a leader may not yet
 // know of a higher version.
-var genLevel = rapid.SampledFrom([]command.Level{command.FirstLevel, command.SecondLevel, command.ThirdLevel, command.FourthLevel, command.FifthLevel, command.SixthLevel, command.SeventhLevel})
+var genClusterVersion = rapid.SampledFrom([]command.ClusterVersion{command.V1, command.V2, command.V3, command.V4, command.V5, command.V6, command.V7})

@@ -171,9 +171,9 @@ func (tb *modelTable) split(g *modelGroup) {
 
 // grow runs a random history. It starts at a random cluster version and is upgraded to the newest.
 func (tb *modelTable) grow(root *modelGroup) {
-	root.level = genLevel.Draw(tb.t, "level")
+	root.level = genClusterVersion.Draw(tb.t, "level")
 	tb.run(root, tb.drawOps(20), nil, nil)
-	root.level = command.NewestLevel
+	root.level = command.NewestVersion
 	tb.wall += TokenWindow * rapid.Int64Range(0, 1).Draw(tb.t, "periods since the upgrade")
 	for range rapid.IntRange(5, 25).Draw(tb.t, "steps") {
 		g := tb.groups[len(tb.groups)-1-rapid.IntRange(0, len(tb.groups)-1).Draw(tb.t, "group")]

@@ -32,7 +32,7 @@ func (m *model) tell(o op, old, next modelState) {
 	}
 	m.told++
 	e := journal.Event{Seq: m.told, Kind: journal.Modified, Expired: expired, Millis: m.made, Key: []byte(key)}
-	if m.level >= command.LevelSequenceTimes {
+	if m.level >= command.VersionSequenceTimes {
 		e.SequenceMillis = m.made
 	}
 	if !old.exists {
@@ -47,7 +47,7 @@ func (m *model) tell(o op, old, next modelState) {
 	}
 	_, writerIsReplica := m.consumers[RegionPrefix+old.version.Region]
 	switch merged := o.kind == command.Merge; {
-	case m.level < command.LevelStreamOrigins:
+	case m.level < command.VersionStreamOrigins:
 	case expired && !writerIsReplica, merged && !next.exists && old.version.Region == home && next.version.Time == old.version.Time+1:
 		e.Origin = journal.LocalExpiry
 	case expired, merged:

@@ -33,7 +33,7 @@ func (m *model) expire(o op) command.Result {
 	size := old.size(o.key)
 	r := command.Result{Existed: old.exists, OldSize: size, NewSize: size, Version: old.version}
 	locked := m.locks.items[o.key] != nil
-	if t := m.expiry(old); t > 0 && t*1000 <= m.made && (!locked || m.level < command.SeventhLevel) {
+	if t := m.expiry(old); t > 0 && t*1000 <= m.made && (!locked || m.level < command.V7) {
 		if locked {
 			return r
 		}

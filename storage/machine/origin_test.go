@@ -10,7 +10,7 @@ import (
 )
 
 func TestOriginOfStreamRecords(t *testing.T) {
-	r := newTrimRig(t, command.LevelStreamOrigins-1)
+	r := newTrimRig(t, command.VersionStreamOrigins-1)
 	r.wall = now * 1000
 	settings := enableStream()
 	settings.Settings.Expiry = "ends"
@@ -27,7 +27,7 @@ func TestOriginOfStreamRecords(t *testing.T) {
 		return v
 	}
 	expect("a write at version 8", put("old"), journal.UnknownOrigin)
-	r.level = command.LevelStreamOrigins
+	r.level = command.VersionStreamOrigins
 	write := func(key string) hlc.Timestamp {
 		return expect("a write", put(key, "ends", now-1), journal.LocalWrite).Time
 	}
@@ -47,14 +47,14 @@ func TestOriginOfStreamRecords(t *testing.T) {
 }
 
 func TestImportedOriginNeedsVersion9(t *testing.T) {
-	r := newTrimRig(t, command.EighthLevel)
+	r := newTrimRig(t, command.V8)
 	r.must(enableStream())
 	e := journal.Event{Kind: journal.Removed, Origin: journal.RemoteOrigin, Millis: r.wall, Key: []byte("k")}
 	c := command.Command{Kind: command.Import, Import: &command.ImportBatch{
 		Next: command.ImportCursor{Step: 1, Event: 2}, FirstEvent: 1, Events: []command.ImportEvent{e.Export()},
 	}}
 	r.fails(c, storage.Validation, "import: invalid stream record")
-	r.level = command.NinthLevel
+	r.level = command.V9
 	r.must(c)
 	if found, err := r.p.Events(1, 1, 1); err != nil || found.Events[0].Kind != e.Kind || found.Events[0].Origin != e.Origin {
 		t.Errorf("imported %+v, %v", found.Events, err)

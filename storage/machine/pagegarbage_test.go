@@ -25,7 +25,7 @@ func TestIndexPagesOfSeveralKeyspacesEndAtGarbage(t *testing.T) {
 	var parts []*Partition
 	for i, m := range []layout.Meta{{Group: 10, Table: "t", Hi: []byte("b")}, {Group: 11, Table: "t", Lo: []byte("b")}} {
 		r := createRigAt(t, e, layout.Keyspace(1+i), m)
-		r.level = command.EighthLevel
+		r.level = command.V8
 		r.must(indexOn("g", "s"))
 		if churn(r, "ab"[i:i+1]); i == 0 {
 			r.must(put("a", "g", "open", "s", "30"))
@@ -106,7 +106,7 @@ func TestBackgroundScansResumeAfterGarbage(t *testing.T) {
 
 func TestScanTxnsResumesAfterGarbage(t *testing.T) {
 	const expired, kept = 12, 3
-	r := rigAtLevel(t, command.NewestLevel)
+	r := rigAtVersion(t, command.NewestVersion)
 	for n := range expired + kept {
 		if n == expired {
 			r.wall += 5 * TokenWindow

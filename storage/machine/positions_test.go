@@ -49,9 +49,9 @@ func TestPositionedWritesTakeEffectOnce(t *testing.T) {
 		r.priors = true
 		r.must(put("a", "n", 5))
 		c = ofTask(c, 3, "2", "1")
-		r.level = command.LevelPositions - 1
+		r.level = command.VersionPositions - 1
 		r.fails(c, storage.Internal, "unknown kind")
-		r.level = command.LevelPositions
+		r.level = command.VersionPositions
 		r.fails(transact(c), storage.Internal, "a position in a transaction")
 		r.fails(ofTask(c, 3, "1", "2"), storage.Internal, "invalid position")
 
@@ -185,7 +185,7 @@ func TestPositionsAreBounded(t *testing.T) {
 func TestEveryIncrementOfATaskCountsOnce(t *testing.T) {
 	checkFew(t, 20, func(rt *rapid.T) {
 		r := createRig(rt, memory(t), layout.Meta{Group: 7, Table: "t"})
-		r.level, r.wall = command.NewestLevel, 1000
+		r.level, r.wall = command.NewestVersion, 1000
 		var sent []command.Command
 		counts := map[string]int{}
 		for batch := range 6 {

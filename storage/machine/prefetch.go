@@ -89,7 +89,7 @@ type prefetcher struct {
 func (f *prefetcher) command(encoded []byte) {
 	c := &f.decoded
 	// A load's keys are new, and it skips their lookups.
-	if len(encoded) == 0 || command.KindOf(encoded) == command.Load || command.DecodeInto(c, encoded, command.NewestLevel) != nil {
+	if len(encoded) == 0 || command.KindOf(encoded) == command.Load || command.DecodeInto(c, encoded, command.NewestVersion) != nil {
 		return
 	}
 	switch c.Kind {

@@ -36,7 +36,7 @@ func coldRig(t *testing.T, delay time.Duration) *rig {
 		t.Fatal(err)
 	}
 	r := createRig(t, e, layout.Meta{Group: 7, Table: "t"})
-	r.level = command.NewestLevel
+	r.level = command.NewestVersion
 	r.must(indexOn("g", ""))
 	r.do(eachColdItem(func(key string) command.Command { return put(key, "g", "all") })...)
 	if err := e.Close(); err != nil {
@@ -113,7 +113,7 @@ func TestAppendedEntryIsPrefetchedOnlyWhileReadsAreSlow(t *testing.T) {
 
 func TestPrefetchIgnoresMalformedEntries(t *testing.T) {
 	r := newRig(t)
-	r.level = command.NewestLevel
+	r.level = command.NewestVersion
 	r.must(indexOn("g", ""))
 	data := r.entry(
 		put("a"), transact(put("b"), del("")),

@@ -123,7 +123,7 @@ func (p *Partition) lookUp(meta *layout.Meta, cmd []byte, always bool) {
 	if s.spent.exhausted() || len(cmd) == 0 || !takesPrior(command.KindOf(cmd), command.ReturnNone) {
 		return
 	}
-	if err := command.DecodeInto(c, cmd, command.NewestLevel); err != nil || !takesPrior(c.Kind, c.Return) || !meta.Contains(c.Key) {
+	if err := command.DecodeInto(c, cmd, command.NewestVersion); err != nil || !takesPrior(c.Kind, c.Return) || !meta.Contains(c.Key) {
 		return
 	}
 	s.key = append(layout.AppendSection(s.key[:0], p.ks, layout.Items), c.Key...)

@@ -11,7 +11,7 @@ import (
 
 func TestCorrectionHoldsAfterLaterWrites(t *testing.T) {
 	r := newRig(t)
-	r.level = command.LevelIndexCounts
+	r.level = command.VersionIndexCounts
 	byValue := index.Definition{ID: 1, Partition: []schema.KeyAttribute{{Name: "v", Kind: item.S}}, Whole: true}
 	r.must(command.Command{Kind: command.Configure, Settings: command.Settings{Epoch: 1, Indexes: []index.Definition{byValue}}})
 	r.p.applier.meta.SetTotals(command.Totals{Items: 2, Bytes: 9, Tombstones: 1, Indexes: []command.IndexTotal{{Items: 2, Bytes: 9}}})

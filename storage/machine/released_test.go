@@ -9,9 +9,9 @@ import (
 	"github.com/roundtabledb/roundtable/storage/item"
 )
 
-func rigAtLevel(t testing.TB, level command.Level) *rig {
+func rigAtVersion(t testing.TB, clusterVersion command.ClusterVersion) *rig {
 	r := newRig(t)
-	r.level, r.wall = level, 1000
+	r.level, r.wall = clusterVersion, 1000
 	return r
 }
 
@@ -31,8 +31,8 @@ func indexOn(partition, sort string) command.Command {
 
 // Peers of 78477bb apply entries of the sixth level beside ours. The hash is the one that
 // they reach; it covers the results too, through the session.
-func TestSixthLevelKeepsItsResultsAtTheLimits(t *testing.T) {
-	r := rigAtLevel(t, command.SixthLevel)
+func TestVersion6KeepsItsResultsAtTheLimits(t *testing.T) {
+	r := rigAtVersion(t, command.V6)
 	for i, c := range []command.Command{
 		indexOn("g", ""),
 		put("a", "g", text(2049)), put("b", "g", text(16_360)), put("c", "h", text(3000)),

@@ -32,7 +32,7 @@ func entries(t *rapid.T, drawn [][]op, priors func(last uint64, commands int) co
 			log = append(log, Entry{Index: index, Term: 1, Configuration: true, Data: fmt.Appendf(nil, "config %d", index)})
 			continue
 		}
-		level := genLevel.Draw(t, "level")
+		level := genClusterVersion.Draw(t, "level")
 		encoded := make([][]byte, len(ops))
 		for i, o := range ops {
 			c := o.command()

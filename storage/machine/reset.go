@@ -16,7 +16,7 @@ const yieldedTime hlc.Timestamp = 1
 
 // inFuture reports whether a time is far ahead of the entry's own wall time.
 func (a *applier) inFuture(millis int64) bool {
-	return a.level >= command.LevelVersionReset && a.entryMillis > 0 && millis > a.entryMillis+command.FutureMillis
+	return a.level >= command.VersionVersionReset && a.entryMillis > 0 && millis > a.entryMillis+command.FutureMillis
 }
 
 // applyReset executes a ResetVersion command. The item does not change, so locks and fences do not

@@ -24,7 +24,7 @@ func resetKey(key string) command.Command {
 // leaves the leader's hybrid clock ahead.
 func aheadRig(t *testing.T, global bool) *rig {
 	r := newRig(t)
-	r.level, r.wall, r.now = command.LevelVersionReset, future, hlc.FromMillis(future)
+	r.level, r.wall, r.now = command.VersionVersionReset, future, hlc.FromMillis(future)
 	if global {
 		r.must(consumer(command.Register, "region:us", 0, ""))
 	}

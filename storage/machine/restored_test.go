@@ -15,9 +15,9 @@ import (
 	"github.com/roundtabledb/roundtable/storage/layout"
 )
 
-func (m *threeRegions) setLevel(level command.Level) {
+func (m *threeRegions) setClusterVersion(clusterVersion command.ClusterVersion) {
 	for _, r := range m.regions {
-		r.level = level
+		r.level = clusterVersion
 	}
 }
 
@@ -72,7 +72,7 @@ func TestConflictsOfARestoredRegion(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		ks += 8
 		m := newThreeRegions(rt, e, ks)
-		m.setLevel(command.LevelVectorGaps)
+		m.setClusterVersion(command.VersionVectorGaps)
 		region, copies, restarts := rapid.SampledFrom(names), []layout.Record{{}}, layout.Keyspace(0)
 		for range rapid.IntRange(5, 40).Draw(rt, "steps") {
 			a, b, priors := region.Draw(rt, "from"), region.Draw(rt, "to"), rapid.Bool().Draw(rt, "priors")
@@ -114,15 +114,15 @@ func (m *threeRegions) checkDelivery(from, to string, priors bool) {
 }
 
 func TestRestoredRegionLogsNothingBelowItsClusterVersion(t *testing.T) {
-	for level, want := range map[command.Level]int{command.LevelVectorGaps - 1: 0, command.LevelVectorGaps: 1} {
+	for clusterVersion, want := range map[command.ClusterVersion]int{command.VersionVectorGaps - 1: 0, command.VersionVectorGaps: 1} {
 		m := newThreeRegions(t, memory(t), 1)
-		m.setLevel(level)
+		m.setClusterVersion(clusterVersion)
 		m.write("eu", false, false)
 		m.deliver("eu", "us", false)
 		m.restore("eu", 4, layout.Record{})
 		m.write("eu", false, false)
 		if got := m.deliver("eu", "us", false); len(got) != want {
-			t.Errorf("cluster version %d: %d conflicts, want %d", level, len(got), want)
+			t.Errorf("cluster version %d: %d conflicts, want %d", clusterVersion, len(got), want)
 		}
 	}
 }
@@ -130,7 +130,7 @@ func TestRestoredRegionLogsNothingBelowItsClusterVersion(t *testing.T) {
 // Each restart adds one gap, however often the item is written, and only the newest are kept.
 func TestVectorGapsAreBounded(t *testing.T) {
 	m := newThreeRegions(t, memory(t), 1)
-	m.setLevel(command.LevelVectorGaps)
+	m.setClusterVersion(command.VersionVectorGaps)
 	var sizes []int
 	for range 6 {
 		m.restart("eu")
@@ -154,7 +154,7 @@ func TestRestoredRegionLogsWhatItsPutReplacesInAMergingTable(t *testing.T) {
 		for _, restored := range []bool{false, true} {
 			m := &merging{threeRegions: newThreeRegions(t, memory(t), 1)}
 			m.clock = hlc.FromMillis(present)
-			m.setLevel(command.LevelVectorGaps)
+			m.setClusterVersion(command.VersionVectorGaps)
 			configure := func(region string) {
 				m.in(region).must(command.Command{Kind: command.Configure, Settings: command.Settings{Epoch: 1, MergeAttributes: true, RevisedMerge: true}})
 			}

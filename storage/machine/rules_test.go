@@ -337,12 +337,12 @@ func TestKeyRange(t *testing.T) {
 	r.must(put("b"))
 	r.must(put("c~"))
 	r.fails(put(""), storage.Validation, "")
-	for _, level := range []command.Level{command.FirstLevel, command.SecondLevel} {
+	for _, level := range []command.ClusterVersion{command.V1, command.V2} {
 		r.level = level
 		r.must(put(strings.Repeat("c", level.MaxKeySize())))
 		r.fails(put(strings.Repeat("c", level.MaxKeySize()+1)), storage.Validation, "")
 	}
-	r.level = command.FirstLevel
+	r.level = command.V1
 	// It was not remembered as the outcome: the partition may be the right one
 	// when the command comes again.
 	r.fails(request(put("a"), 5, 1, 1), storage.WrongPartition, "")

@@ -24,10 +24,10 @@ func expectSequenceTimes(t *testing.T, r *rig, want ...int64) {
 
 func TestSequenceTimesSurviveAClockReset(t *testing.T) {
 	r := aheadRig(t, false)
-	r.level = command.LevelSequenceTimes - 1
+	r.level = command.VersionSequenceTimes - 1
 	r.must(enableStream())
 	r.must(put("a"))
-	r.level = command.LevelSequenceTimes
+	r.level = command.VersionSequenceTimes
 	r.must(put("b"))
 	r.wall = present
 	r.must(resetKey("b"))
@@ -45,7 +45,7 @@ func TestSequenceTimesSurviveAClockReset(t *testing.T) {
 }
 
 func TestImportKeepsSequenceTimes(t *testing.T) {
-	r := newTrimRig(t, command.LevelSequenceTimes-1)
+	r := newTrimRig(t, command.VersionSequenceTimes-1)
 	r.wall = present
 	r.must(enableStream())
 	e := journal.Event{Kind: journal.Removed, Millis: present, SequenceMillis: future, Key: []byte("k")}
@@ -53,7 +53,7 @@ func TestImportKeepsSequenceTimes(t *testing.T) {
 		Next: command.ImportCursor{Step: 1, Event: 2, Done: true}, FirstEvent: 1, Events: []command.ImportEvent{e.Export()},
 	}}
 	r.fails(c, storage.Validation, "import: invalid stream record")
-	r.level = command.LevelSequenceTimes
+	r.level = command.VersionSequenceTimes
 	r.must(c)
 	r.wall += 7
 	r.must(put("a"))

@@ -11,12 +11,12 @@ import (
 // configure adopts table settings unless the partition has newer ones.
 func (a *applier) configure(s *command.Settings, res *command.Result) {
 	now := a.meta.Settings
-	if a.level >= command.LevelIndexCounts && now != nil && s.Epoch == now.Epoch && a.meta.Countable(a.level) {
+	if a.level >= command.VersionIndexCounts && now != nil && s.Epoch == now.Epoch && a.meta.Countable(a.level) {
 		a.adoptProjections(s.Indexes)
 		now = a.meta.Settings
 	}
 	if now != nil && s.Epoch == now.Epoch && now.ConflictLimit == 0 && s.ConflictLimit != 0 {
-		// The limit was set below command.LevelConflictLimit, when settings could not carry it.
+		// The limit was set below command.VersionConflictLimit, when settings could not carry it.
 		now = new(*now)
 		now.ConflictLimit = s.ConflictLimit
 		a.meta.Settings = now

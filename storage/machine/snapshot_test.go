@@ -301,7 +301,7 @@ func TestRegistry(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := born
-	want.Level, want.FirstSeq, want.NextSeq, want.NextSession = command.FirstLevel, 1, 1, 1
+	want.ClusterVersion, want.FirstSeq, want.NextSeq, want.NextSession = command.V1, 1, 1, 1
 	if diff := cmp.Diff(want, p.Meta(), cmpopts.EquateEmpty()); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}

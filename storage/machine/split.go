@@ -172,7 +172,7 @@ func (a *applier) childMeta(group uint64, lo, hi []byte) layout.Meta {
 	child := layout.Meta{
 		Group: group, Table: m.Table, Lo: lo, Hi: hi, Parent: m.Group,
 		AppliedIndex: layout.BirthIndex, AppliedTerm: m.AppliedTerm, ConfigIndex: layout.BirthIndex, Config: m.Config,
-		Level: m.Level, WallMillis: m.WallMillis, MaxTime: m.MaxTime, GCFloor: m.GCFloor, Turns: m.Turns, Unconfirmed: m.Unconfirmed,
+		ClusterVersion: m.ClusterVersion, WallMillis: m.WallMillis, MaxTime: m.MaxTime, GCFloor: m.GCFloor, Turns: m.Turns, Unconfirmed: m.Unconfirmed,
 		NextSeq: m.NextSeq, InheritedSeq: m.NextSeq - 1,
 		Settings: m.Settings, Counts: m.Counts, IndexState: m.IndexState,
 		// The numbering continues, so an item's stream records are in order across shards.

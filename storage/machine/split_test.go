@@ -24,7 +24,7 @@ func openRig(t tester, reg *Registry, group uint64) *rig {
 		t.Fatal(err)
 	}
 	m := p.Meta()
-	return &rig{tester: t, p: slow(p), index: m.AppliedIndex, now: hlc.FromMillis(1000), level: command.NewestLevel, wall: max(m.WallMillis, 1000)}
+	return &rig{tester: t, p: slow(p), index: m.AppliedIndex, now: hlc.FromMillis(1000), level: command.NewestVersion, wall: max(m.WallMillis, 1000)}
 }
 
 // newParent creates group 7 in a new registry.
@@ -279,15 +279,15 @@ func TestReadsOfAParentNeverSeeItsChildren(t *testing.T) {
 
 // Data of earlier releases splits after the upgrade, once its transaction tokens have expired.
 func TestSplitOfEarlierClusterVersions(t *testing.T) {
-	for _, level := range []command.Level{command.FirstLevel, command.SixthLevel} {
+	for _, clusterVersion := range []command.ClusterVersion{command.V1, command.V6} {
 		reg, r := newParent(t)
-		r.level = level
-		if level == command.SixthLevel {
+		r.level = clusterVersion
+		if clusterVersion == command.V6 {
 			r.do(indexOn("g", ""), tokened("t", "d", put("b")))
 		}
 		r.do(consumer(command.Register, "region:us", 0, ""), put("a", "g", text(2049)), put("c"), del("c"), put("x", "g", "1"))
-		r.level = command.NewestLevel
-		if level == command.SixthLevel {
+		r.level = command.NewestVersion
+		if clusterVersion == command.V6 {
 			r.wall += TokenWindow - 1
 			r.expectSplit(splitting(attempt("m", 8), command.PrepareSplit), command.SplitOldTokens)
 			if r.must(tokened("t", "d", put("b"))).Applied {
@@ -300,7 +300,7 @@ func TestSplitOfEarlierClusterVersions(t *testing.T) {
 		for _, child := range []*rig{left, right} {
 			checkMeta(t, child.p)
 			if got, err := child.p.Changes(0, 10); err != nil || len(got) < 4 || !cmp.Equal(want, got) {
-				t.Errorf("level %d: the child has changes %+v: %v", level, got, err)
+				t.Errorf("level %d: the child has changes %+v: %v", clusterVersion, got, err)
 			}
 		}
 	}
@@ -509,12 +509,12 @@ func TestSnapshotOfARetiredParentCreatesNoChildren(t *testing.T) {
 
 func TestGoldenSplit(t *testing.T) {
 	reg, r := newParent(t)
-	r.level = command.EighthLevel
+	r.level = command.V8
 	settings := indexOn("g", "").Settings
 	settings.Stream.ID = 1
 	r.do(configuring(settings), consumer(command.Register, "region:us", 0, ""), follow("c", false), tokened("t", "d", put("a", "g", "1"), put("x")))
 	left, _ := r.split(reg, "m")
-	left.level = command.EighthLevel
+	left.level = command.V8
 	left.prepare(attempt("c", 12))
 	left.must(del("a"))
 	goldenStore(t, "keyspace-split", r.p.engine)

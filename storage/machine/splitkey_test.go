@@ -48,7 +48,7 @@ func TestSplitKey(t *testing.T) {
 	} {
 		ks++
 		r := createRigAt(t, e, ks, layout.Meta{Group: 7, Lo: []byte(tt.lo), Hi: []byte(tt.hi)})
-		r.level = command.NewestLevel
+		r.level = command.NewestVersion
 		if tt.local {
 			r.must(configuring(localSettings()))
 		}

@@ -41,7 +41,9 @@ func (a *applier) recordEvent(key []byte, old *layout.Record, v hlc.Version, e *
 }
 
 // hasSequenceTimes goes by the partition's cluster version, which never falls, and not by the entry's.
-func (a *applier) hasSequenceTimes() bool { return a.meta.Level >= command.LevelSequenceTimes }
+func (a *applier) hasSequenceTimes() bool {
+	return a.meta.ClusterVersion >= command.VersionSequenceTimes
+}
 
 // keepSequenceAfter makes the sequence numbers of later stream records follow those with a time.
 func (a *applier) keepSequenceAfter(sequenceMillis int64) {
@@ -55,7 +57,7 @@ func (a *applier) keepSequenceAfter(sequenceMillis int64) {
 // it belongs to each region that performs it.
 func (a *applier) originOf(old *layout.Record, v hlc.Version, e *effect) journal.Origin {
 	switch writer := old.Version.Region; {
-	case a.level < command.LevelStreamOrigins:
+	case a.level < command.VersionStreamOrigins:
 		return journal.UnknownOrigin
 	case e.action == expire:
 		if _, replica := a.consumers[RegionPrefix+writer]; !replica {

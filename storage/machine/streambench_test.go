@@ -15,21 +15,21 @@ import (
 func BenchmarkStream(b *testing.B) {
 	for _, changes := range []string{"attribute", "item"} {
 		for _, stream := range []struct {
-			name  string
-			id    uint64
-			level command.Level
-		}{{"off", 0, command.NinthLevel}, {"version-8", 1, command.EighthLevel}, {"version-9", 1, command.NinthLevel}} {
+			name           string
+			id             uint64
+			clusterVersion command.ClusterVersion
+		}{{"off", 0, command.V9}, {"version-8", 1, command.V8}, {"version-9", 1, command.V9}} {
 			b.Run(fmt.Sprintf("changes=%s/stream=%s", changes, stream.name), func(b *testing.B) {
-				benchmarkStream(b, stream.level, stream.id, changes == "item")
+				benchmarkStream(b, stream.clusterVersion, stream.id, changes == "item")
 			})
 		}
 	}
 }
 
-func benchmarkStream(b *testing.B, level command.Level, stream uint64, wholeItem bool) {
+func benchmarkStream(b *testing.B, clusterVersion command.ClusterVersion, stream uint64, wholeItem bool) {
 	const batch, keys, retainedEntries = 64, 16_384, 1024
 	r := benchRig(b)
-	r.level = level
+	r.level = clusterVersion
 	r.do(consumer(command.Register, "region:us", 1<<62, ""),
 		configuring(command.Settings{Epoch: 1, Stream: command.StreamSettings{ID: stream, View: command.ViewBoth, KeepMillis: retainedEntries}}))
 	random := rand.New(rand.NewPCG(1, 2))
@@ -48,7 +48,7 @@ func benchmarkStream(b *testing.B, level command.Level, stream uint64, wholeItem
 	n := 0
 	apply := func() {
 		n++
-		entry := command.Batch{Level: level, Time: hlc.FromMillis(int64(n)), WallMillis: int64(n), Commands: commands[n*batch%len(commands):][:batch]}
+		entry := command.Batch{Level: clusterVersion, Time: hlc.FromMillis(int64(n)), WallMillis: int64(n), Commands: commands[n*batch%len(commands):][:batch]}
 		if _, err := r.p.Apply([]Entry{{Index: r.index + uint64(n), Term: 1, Data: entry.Append(make([]byte, 0, batch*1100))}}); err != nil {
 			b.Fatal(err)
 		}

@@ -24,7 +24,7 @@ func (a *applier) trimTokens() error {
 	t := &a.tokens
 	n := trimStep + 2*t.added + a.trimming.extra
 	t.added = 0
-	if a.level < command.LevelTransactions || t.newPeriod || a.recovering {
+	if a.level < command.VersionTransactions || t.newPeriod || a.recovering {
 		return nil
 	}
 	if err := a.trimTokenSection(layout.Tokens, &t.byGroup, n); err != nil || !a.keysTokens() {

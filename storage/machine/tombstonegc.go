@@ -51,5 +51,5 @@ func (a *applier) refuseStale(c *command.Command) *storage.Error {
 // newer version.
 func (a *applier) collectible(s *layout.Record) bool {
 	forget := a.meta.Turns.Forget
-	return a.level >= command.LevelTombstoneGC && s.MadeMillis < forget && s.Version.Time < hlc.FromMillis(forget)
+	return a.level >= command.VersionTombstoneGC && s.MadeMillis < forget && s.Version.Time < hlc.FromMillis(forget)
 }

@@ -37,7 +37,7 @@ func TestTombstoneGCRounds(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			r := newRig(t)
-			r.level = command.LevelTombstoneGC
+			r.level = command.VersionTombstoneGC
 			r.must(consumer(command.Register, "region:us", 0, ""))
 			r.do(put("gone"), del("gone"))
 			gone := r.get("gone").Version
@@ -62,7 +62,7 @@ func TestTombstoneGCRounds(t *testing.T) {
 func TestStaleMerges(t *testing.T) {
 	for _, priors := range []bool{false, true} {
 		r := newRig(t)
-		r.level, r.priors = command.LevelTombstoneGC, priors
+		r.level, r.priors = command.VersionTombstoneGC, priors
 		r.must(consumer(command.Register, "region:us", 0, ""))
 		r.do(put("gone"), put("there"))
 		before := r.get("gone").Version

@@ -10,7 +10,7 @@ import (
 )
 
 // Limits on what the Trim commands of one entry delete, however many there are. They are part of
-// the apply rules of command.LevelTrim.
+// the apply rules of command.VersionTrim.
 const (
 	trimBatch = 2048
 	// conflictBatch is smaller because finding a conflict's age reads its whole item.
@@ -33,7 +33,7 @@ func newTrimBudget(m *layout.Meta) trimBudget {
 // trimLimit is how many expired records an entry deletes after adding some. Deleting twice as
 // many as were added makes a backlog shrink at any write rate.
 func (a *applier) trimLimit(added uint64) int {
-	if a.level < command.LevelTrim {
+	if a.level < command.VersionTrim {
 		return trimStep
 	}
 	return trimStep + 2*int(added)
@@ -44,7 +44,7 @@ func (a *applier) applyTrim(req command.TrimRequest, res *command.Result) (err e
 	b := &a.trimming
 	var deleted int
 	now := a.millis
-	if req.MinAgeMillis == 0 && a.level >= command.LevelVersionReset {
+	if req.MinAgeMillis == 0 && a.level >= command.VersionVersionReset {
 		now = maxTime.Millis() // records from before a reset of the partition clock are in the future
 	}
 	switch req.Target {

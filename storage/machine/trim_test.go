@@ -20,9 +20,9 @@ func enableStream() command.Command {
 	return command.Command{Kind: command.Configure, Settings: command.Settings{Epoch: 1, Stream: command.StreamSettings{ID: 1, View: command.ViewBoth}}}
 }
 
-func newTrimRig(t *testing.T, level command.Level) *rig {
+func newTrimRig(t *testing.T, clusterVersion command.ClusterVersion) *rig {
 	r := newRig(t)
-	r.level, r.wall = level, 1_000_000
+	r.level, r.wall = clusterVersion, 1_000_000
 	return r
 }
 
@@ -54,20 +54,20 @@ func (r *rig) keysIn(section byte) int {
 }
 
 func TestTrimIsProportionalFromVersion7(t *testing.T) {
-	for level, want := range map[command.Level]uint64{command.SixthLevel: trimStep, command.SeventhLevel: trimStep + 2*200} {
-		r := newTrimRig(t, level)
+	for clusterVersion, want := range map[command.ClusterVersion]uint64{command.V6: trimStep, command.V7: trimStep + 2*200} {
+		r := newTrimRig(t, clusterVersion)
 		r.must(enableStream())
 		r.putMany(1000)
 		r.wall += schema.StreamRetention + 1
 		r.putMany(200)
 		if got := r.p.Meta().FirstEvent - 1; got != want {
-			t.Errorf("version %d trimmed %d stream records, want %d", level, got, want)
+			t.Errorf("version %d trimmed %d stream records, want %d", clusterVersion, got, want)
 		}
 		r.conflictMany(1000)
 		r.wall += schema.ClashRetention + 1
 		r.conflictMany(200)
 		if got := r.p.Meta().FirstClash - 1; got != want {
-			t.Errorf("version %d trimmed %d conflicts, want %d", level, got, want)
+			t.Errorf("version %d trimmed %d conflicts, want %d", clusterVersion, got, want)
 		}
 	}
 }
@@ -96,7 +96,7 @@ func TestTrimDeletesEverythingThatIsDue(t *testing.T) {
 		}, func(r *rig) { r.must(consumer(command.Remove, "region:us", 0, "")) }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newTrimRig(t, command.LevelTrim)
+			r := newTrimRig(t, command.VersionTrim)
 			tt.fill(r)
 			before := r.keysIn(tt.section)
 			r.must(trimCommand(command.TrimExpired, 0))
@@ -115,7 +115,7 @@ func TestTrimDeletesEverythingThatIsDue(t *testing.T) {
 }
 
 func TestPurgeIsBoundedAndKeepsNewerRecords(t *testing.T) {
-	r := newTrimRig(t, command.LevelTrim)
+	r := newTrimRig(t, command.VersionTrim)
 	r.conflictMany(conflictBatch + 10)
 	r.must(enableStream())
 	r.putMany(trimBatch + 10)
@@ -139,11 +139,11 @@ func TestPurgeIsBoundedAndKeepsNewerRecords(t *testing.T) {
 }
 
 func TestStreamBytesAcrossAnUpgrade(t *testing.T) {
-	r := newTrimRig(t, command.LevelStreamSizes-1)
+	r := newTrimRig(t, command.VersionStreamSizes-1)
 	r.must(enableStream())
 	r.putMany(3)
 	r.fails(trimCommand(command.PurgeStream, 0), storage.Internal, "unknown kind")
-	r.level = command.LevelStreamSizes
+	r.level = command.VersionStreamSizes
 	large := put("k", "v", strings.Repeat("x", 50_000))
 	r.do(large, del("k"))
 	r.reopen()
@@ -157,7 +157,7 @@ func TestStreamBytesAcrossAnUpgrade(t *testing.T) {
 }
 
 func TestReaderSeesAConcurrentPurge(t *testing.T) {
-	r := newTrimRig(t, command.LevelTrim)
+	r := newTrimRig(t, command.VersionTrim)
 	r.must(enableStream())
 	r.putMany(3)
 	r.wall++

@@ -58,7 +58,7 @@ func (a *applier) evaluateTend(c *command.Command, old *layout.Record) effect {
 		return effect{}
 	}
 	switch t := a.expiry(old.Item); {
-	case a.handingOver && a.level >= command.LevelStrongExtensions:
+	case a.handingOver && a.level >= command.VersionStrongExtensions:
 		// The item expires in the partition that takes over, and must not do so twice.
 	case t != 0 && t*1000 <= a.millis && (c.ExpireUntil == 0 || t*1000 <= c.ExpireUntil):
 		return effect{action: expire}

@@ -16,7 +16,7 @@ const now = 1_800_000_000 // seconds
 // expiring returns a partition with the TTL attribute "ends", at a wall time.
 func expiring(t *testing.T) *rig {
 	r := newRig(t)
-	r.level, r.wall, r.now = command.LevelTableSettings, now*1000, hlc.FromMillis(now*1000)
+	r.level, r.wall, r.now = command.VersionTableSettings, now*1000, hlc.FromMillis(now*1000)
 	r.must(command.Command{Kind: command.Configure, Settings: command.Settings{Epoch: 1, Expiry: "ends"}})
 	return r
 }
@@ -68,7 +68,7 @@ func TestARefreshWins(t *testing.T) {
 	old := r.must(put("a", "ends", now-1)).Version
 
 	elsewhere := createRig(t, memory(t), layout.Meta{Group: 7, Table: "t"})
-	elsewhere.level, elsewhere.wall = command.LevelTableSettings, 1 // its clock is behind
+	elsewhere.level, elsewhere.wall = command.VersionTableSettings, 1 // its clock is behind
 	elsewhere.must(merge("a", old, "ends", now-1))
 	refreshed := elsewhere.must(put("a", "ends", now+100)).Version
 

@@ -36,13 +36,13 @@ const (
 const lockFormat = 1
 
 // timedLockFormat has the lock time or commit time as a uvarint before the other fields. It is used
-// from command.LevelCommitTimes on.
+// from command.VersionCommitTimes on.
 const timedLockFormat = 2
 
-// lockChanges is a flag beside a lock's action. It is used from command.LevelAttributeMerge on.
+// lockChanges is a flag beside a lock's action. It is used from command.VersionAttributeMerge on.
 const lockChanges = 1 << 7
 
-// lockOthers is another such flag. It is used from command.LevelStrongExtensions on.
+// lockOthers is another such flag. It is used from command.VersionStrongExtensions on.
 const lockOthers = 1 << 6
 
 func appendLockHeader(dst []byte, millis int64) []byte {
@@ -226,7 +226,7 @@ func (a *applier) lock(c *command.Command, old *layout.Record, e effect, res *co
 		i.changes[n].Name = strings.Clone(i.changes[n].Name)
 	}
 	// A strong table does not merge attributes, and a record has no room for both.
-	if t := c.Txn; len(t.Others) > 0 && i.changes == nil && a.level >= command.LevelStrongExtensions {
+	if t := c.Txn; len(t.Others) > 0 && i.changes == nil && a.level >= command.VersionStrongExtensions {
 		i.others, i.token, i.digest = command.AppendPlaces(nil, t.Others), slices.Clone(t.Token), slices.Clone(t.Digest)
 	}
 	res.Millis = i.millis
@@ -281,7 +281,7 @@ func (a *applier) release(key []byte, d verdict, res *command.Result) error {
 }
 
 // outcomeToken returns the token name that records a transaction's outcome for an item below
-// command.LevelKeyedTokens. The key is hashed to bound its length. A collision only refuses a lock, which is safe.
+// command.VersionKeyedTokens. The key is hashed to bound its length. A collision only refuses a lock, which is safe.
 func outcomeToken(key []byte, id command.TxnID) []byte {
 	return binary.BigEndian.AppendUint64(append([]byte{tokenOfItem}, id[:]...), xxhash.Sum64(key))
 }
@@ -352,7 +352,7 @@ func (a *applier) decide(c *command.Command, res *command.Result) error {
 		}
 		return a.release(c.Key, verdict{c.Txn.Decision, c.Txn.Millis}, res)
 	}
-	if len(c.Txn.Token) > 0 && a.level >= command.LevelStrongExtensions {
+	if len(c.Txn.Token) > 0 && a.level >= command.VersionStrongExtensions {
 		a.putClientToken(&command.Txn{Token: c.Txn.Token, Digest: []byte(partialDigest)}, c.Key)
 	}
 	if id := string(c.Key) + string(c.Txn.ID[:]); c.Txn.Force && a.locks.commitRecords[id].others != nil {

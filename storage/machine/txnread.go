@@ -16,7 +16,7 @@ type Unfinished struct {
 	Key    []byte
 	ID     command.TxnID
 	Others []command.Place
-	// Millis is the commit time, or 0 if the transaction committed below command.LevelCommitTimes.
+	// Millis is the commit time, or 0 if the transaction committed below command.VersionCommitTimes.
 	Millis int64
 }
 

@@ -21,7 +21,7 @@ func scanKey(i int) []byte { return binary.BigEndian.AppendUint64(nil, uint64(i)
 func applyEach(t *testing.T, p *machine.Partition, millis int64, from, to int, build func(key []byte) command.Command) {
 	t.Helper()
 	for from < to {
-		b := command.Batch{Level: command.LevelStrongExtensions, Time: 1, WallMillis: millis}
+		b := command.Batch{Level: command.VersionStrongExtensions, Time: 1, WallMillis: millis}
 		for ; from < to && len(b.Commands) < 32; from++ {
 			cmd := build(scanKey(from))
 			b.Commands = append(b.Commands, cmd.AppendFor(nil, b.Level))

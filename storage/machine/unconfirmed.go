@@ -18,7 +18,7 @@ const InferredDeletion = math.MaxUint64
 func (a *applier) noteStart(b *command.Batch) {
 	m := &a.meta
 	a.unconfirmedSince, a.regionStart = b.UnconfirmedSince, b.Start
-	if b.Level < command.LevelUnconfirmedWrites || a.startUnknown() || b.Start == m.Unconfirmed.Start {
+	if b.Level < command.VersionUnconfirmedWrites || a.startUnknown() || b.Start == m.Unconfirmed.Start {
 		return
 	}
 	// The writes of an earlier start may have been sent, and deleted, after the disks were copied.

@@ -16,9 +16,9 @@ func inferred(key string) command.Command {
 }
 
 // restoredRig has the item "old" from its disks and "new" from after start 2, written with a clock an hour behind.
-func restoredRig(t *testing.T, level command.Level) *rig {
+func restoredRig(t *testing.T, clusterVersion command.ClusterVersion) *rig {
 	r := newRig(t)
-	r.level, r.wall, r.now = level, 5_000_000, hlc.FromMillis(5_000_000)+7
+	r.level, r.wall, r.now = clusterVersion, 5_000_000, hlc.FromMillis(5_000_000)+7
 	r.must(consumer(command.Register, "region:us", 0, ""))
 	r.unconfirmedSince, r.start = r.now, 1
 	r.must(put("old"))
@@ -46,7 +46,7 @@ func TestInferredDeletionSparesOnlyTheWritesOfThisStart(t *testing.T) {
 		}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := restoredRig(t, command.LevelUnconfirmedWrites)
+			r := restoredRig(t, command.VersionUnconfirmedWrites)
 			c.meanwhile(r)
 			r.do(inferred("old"), inferred("new"))
 			if old, fresh := r.get("old").Exists, r.get("new").Exists; old || fresh != c.spared {
@@ -58,15 +58,15 @@ func TestInferredDeletionSparesOnlyTheWritesOfThisStart(t *testing.T) {
 
 // Regions would diverge if one of them ignored a tombstone that the others have.
 func TestReplicatedDeletionSparesNothing(t *testing.T) {
-	r, c := restoredRig(t, command.LevelUnconfirmedWrites), inferred("new")
+	r, c := restoredRig(t, command.VersionUnconfirmedWrites), inferred("new")
 	c.Turn = 0
 	if r.must(c); r.get("new").Exists {
 		t.Error("the item has survived")
 	}
 }
 
-func TestUnconfirmedWritesAreNotRecordedBelowTheirLevel(t *testing.T) {
-	if got := restoredRig(t, command.LevelUnconfirmedWrites-1).p.Meta().Unconfirmed; got.Start != 0 || got.After != 0 {
+func TestUnconfirmedWritesAreNotRecordedBelowTheirVersion(t *testing.T) {
+	if got := restoredRig(t, command.VersionUnconfirmedWrites-1).p.Meta().Unconfirmed; got.Start != 0 || got.After != 0 {
 		t.Errorf("the partition has stored %+v", got)
 	}
 }

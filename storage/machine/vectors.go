@@ -25,9 +25,9 @@ func (a *applier) checkVectors(it, before item.Encoded) error {
 		err := defs[i].Check(it, before)
 		switch {
 		case err != nil:
-		case a.level >= command.LevelNullFilters:
+		case a.level >= command.VersionNullFilters:
 			err = defs[i].CheckNullableFilters(it, before)
-		case a.level >= command.LevelVectorFilters:
+		case a.level >= command.VersionVectorFilters:
 			err = defs[i].CheckFilters(it, before)
 		}
 		if err != nil {
@@ -39,7 +39,7 @@ func (a *applier) checkVectors(it, before item.Encoded) error {
 
 // meterItem raises res.WriteSize to that of an item's old or new state.
 func (a *applier) meterItem(it item.Encoded, size int, res *command.Result) {
-	if a.level >= command.LevelVectorFilters && a.meta.HasVectors() {
+	if a.level >= command.VersionVectorFilters && a.meta.HasVectors() {
 		defs := a.meta.Settings.Vectors
 		a.spent.work += expr.Work(len(defs) * len(it))
 		res.WriteSize = max(res.WriteSize, index.WriteSize(defs, it, size))
@@ -55,7 +55,7 @@ func (a *applier) chargeVectors(old *layout.Record, e *effect, res *command.Resu
 	a.spent.work += expr.Work(len(defs) * (len(old.Item) + len(e.item)))
 	for i := range defs {
 		changes := [][2]item.Encoded{{old.Item, e.item}}
-		if a.level >= command.LevelVectorFilters && defs[i].Moves(old.Item, e.item) {
+		if a.level >= command.VersionVectorFilters && defs[i].Moves(old.Item, e.item) {
 			changes = [][2]item.Encoded{{old.Item, nil}, {nil, e.item}}
 		}
 		for _, change := range changes {

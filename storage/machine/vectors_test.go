@@ -21,7 +21,7 @@ func configureVectors(epoch uint64, defs ...index.Vector) command.Command {
 
 func newVectorRig(t *testing.T) *rig {
 	r := newRig(t)
-	r.level, r.wall, r.priors = command.LevelVectorIndexes, 1_800_000_000_000, true
+	r.level, r.wall, r.priors = command.VersionVectorIndexes, 1_800_000_000_000, true
 	return r
 }
 
@@ -94,7 +94,7 @@ func TestFilterOfAnotherTypeIsRefused(t *testing.T) {
 	filtered.Filters = []schema.KeyAttribute{{Name: "price", Kind: item.N}}
 	r.must(configureVectors(1, filtered))
 	r.must(put("old", "price", "60"))
-	r.level = command.LevelVectorFilters
+	r.level = command.VersionVectorFilters
 	const text = "Type mismatch for Index Key price Expected: N Actual: S IndexName: near"
 	r.fails(put("a", "price", "60"), storage.Validation, text)
 	r.fails(update("a", "SET price = :a"), storage.Validation, text)
@@ -116,10 +116,10 @@ func TestOnlyVersion11RefusesNullFilter(t *testing.T) {
 		return c
 	}
 	writes := []command.Command{putNull("price"), transact(put("b"), putNull("price")), update("a", "SET price = nothing")}
-	for _, r.level = range []command.Level{command.LevelVectorIndexes, command.LevelVectorFilters, command.LevelNullFilters} {
+	for _, r.level = range []command.ClusterVersion{command.VersionVectorIndexes, command.VersionVectorFilters, command.VersionNullFilters} {
 		for i, c := range writes {
 			switch r.must(putNull("nothing")); {
-			case r.level != command.LevelVectorFilters:
+			case r.level != command.VersionVectorFilters:
 				r.must(c)
 			case i == 1:
 				r.fails(c, storage.TransactionCanceled, "[None, ValidationError]")
@@ -142,7 +142,7 @@ func TestVectorCountsFourBytesPerDimension(t *testing.T) {
 	if res := r.must(long(put("a", "h", "x"))); res.WriteSize != 0 {
 		t.Errorf("the previous cluster version charges %d bytes", res.WriteSize)
 	}
-	r.level = command.LevelVectorFilters
+	r.level = command.VersionVectorFilters
 	lock := long(put("b", "h", "x"))
 	lock.Txn = &command.Txn{ID: command.NewTxnID(r.wall, [8]byte{1}), Anchor: command.Place{Table: "t", Key: lock.Key}}
 	for i, step := range []struct {
@@ -220,7 +220,7 @@ func TestSecondaryIndexesChargeVectorsByDimension(t *testing.T) {
 		}
 	}
 	expect(embed("a"), 6, 6, 1)
-	r.level = command.LevelVectorFilters
+	r.level = command.VersionVectorFilters
 	expect(embed("b"), 2, 2, 1)
 	expect(update("b", "SET h = :a"), 2, 2, 2, 2, 1, 1)
 	expect(del("a"), 2, 2, 1)

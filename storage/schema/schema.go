@@ -51,7 +51,7 @@ type Table struct {
 	Disassociable bool              `json:"disassociable,omitempty"`
 	CreatedMillis int64             `json:"createdMillis"`
 	Tags          map[string]string `json:"tags,omitempty"`
-	// StreamTags are the tags of the table's streams in this region. They require command.LevelStreamTags.
+	// StreamTags are the tags of the table's streams in this region. They require command.VersionStreamTags.
 	StreamTags TagSets `json:"streamTags,omitempty"`
 	// InheritedTags are the tags that this replica's source and its streams had when the replica was added.
 	// They are not listed as the replica's, and only restrict access. An older node ignores and may drop them.

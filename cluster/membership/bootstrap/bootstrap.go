@@ -45,7 +45,7 @@ func (j *Joiner) bootstrap(ctx context.Context) error {
 		j.invite(ctx, members)
 		return nil
 	}
-	region, level := uuid.NewString(), command.NewestLevel
+	region, clusterVersion := uuid.NewString(), command.NewestVersion
 	for _, commit := range []bool{false, true} {
 		// Only the first phase proves that the region does not exist yet.
 		if commit && j.opts.Check != nil {
@@ -54,12 +54,12 @@ func (j *Joiner) bootstrap(ctx context.Context) error {
 			}
 		}
 		for _, id := range members {
-			offered, err := j.send(ctx, id, request{InitialMembers: members, RegionID: region, Commit: commit, Level: level})
+			offered, err := j.send(ctx, id, request{InitialMembers: members, RegionID: region, Commit: commit, ClusterVersion: clusterVersion})
 			if err != nil {
 				j.opts.Logger.Info("failed to bootstrap the region; will retry", "peer_node", id, "error", err)
 				return nil
 			}
-			level = min(level, offered)
+			clusterVersion = min(clusterVersion, offered)
 		}
 	}
 	j.opts.Logger.Info("bootstrapped the region", "nodes", members)
@@ -87,8 +87,8 @@ type request struct {
 	InitialMembers []cluster.NodeID `json:"founders"`
 	RegionID       string           `json:"regionId,omitempty"`
 	Commit         bool             `json:"commit"`
-	// Level is, with Commit, the cluster version that all members have offered in response to the proposal.
-	Level command.Level `json:"level,omitempty"`
+	// ClusterVersion is, with Commit, the cluster version that all members have offered in response to the proposal.
+	ClusterVersion command.ClusterVersion `json:"level,omitempty"`
 	// Invite, instead of the other fields, asks the receiver to propose these members.
 	Invite []cluster.NodeID `json:"invite,omitempty"`
 }
@@ -100,20 +100,20 @@ var Method = rpc.Method[request, []byte]{
 }
 
 // send returns the cluster version that the receiver offers.
-func (j *Joiner) send(ctx context.Context, id cluster.NodeID, req request) (command.Level, error) {
+func (j *Joiner) send(ctx context.Context, id cluster.NodeID, req request) (command.ClusterVersion, error) {
 	if id == j.opts.ID {
-		return j.offeredLevel(), j.accept(req)
+		return j.offeredVersion(), j.accept(req)
 	}
 	offer, err := Method.Call(ctx, j.opts.Transport, id, req)
 	if len(offer) == 0 { // 1.0.0 sends none
-		return command.MinLevel, err
+		return command.MinVersion, err
 	}
-	return command.Level(offer[0]), err
+	return command.ClusterVersion(offer[0]), err
 }
 
-// offeredLevel is the highest cluster version with which this node would bootstrap. An embedded node
+// offeredVersion is the highest cluster version with which this node would bootstrap. An embedded node
 // does not get ahead of its region.
-func (j *Joiner) offeredLevel() command.Level {
+func (j *Joiner) offeredVersion() command.ClusterVersion {
 	if j.opts.Home != nil {
 		return min(j.opts.MaxVersion, j.opts.Home.State().Region.Level)
 	}
@@ -128,7 +128,7 @@ func (j *Joiner) Serve(_ cluster.NodeID, _ cluster.GroupID, req request, reply r
 			reply(nil, nil)
 			return
 		}
-		reply([]byte{byte(j.offeredLevel())}, j.accept(req))
+		reply([]byte{byte(j.offeredVersion())}, j.accept(req))
 	})
 }
 
@@ -157,7 +157,7 @@ func (j *Joiner) accept(req request) error {
 	if refusal != nil || !req.Commit {
 		return refusal
 	}
-	j.initialLevel.Store(uint32(req.Level))
+	j.initialVersion.Store(uint32(req.ClusterVersion))
 	return j.createCatalog(req.InitialMembers)
 }
 

@@ -95,7 +95,7 @@ func TestRequestWireFormat(t *testing.T) {
 
 func TestRegisterRefusesWrongDisks(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
-		o := Options{ID: "a", MaxVersion: command.NewestLevel, Identity: clustertest.Identity(t), Catalog: c}
+		o := Options{ID: "a", MaxVersion: command.NewestVersion, Identity: clustertest.Identity(t), Catalog: c}
 		clustertest.WantError(t, New(o).register(t.Context()), "known with another disk")
 		clustertest.Update(t, c, func(x *catalog.Txn) {
 			x.PutDeparture(&catalog.Departure{Store: o.Identity.Read().Store, Why: catalog.Removed, Done: true})

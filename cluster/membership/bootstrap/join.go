@@ -37,7 +37,7 @@ type Options struct {
 	Zone    string
 	Address string
 	// MaxVersion is the highest cluster version that this binary supports.
-	MaxVersion command.Level
+	MaxVersion command.ClusterVersion
 	// HoldVersion makes the node hold the cluster version if its binary supports a higher one.
 	HoldVersion bool
 	// Home is the catalog of an embedded node's region, and nil for other nodes.
@@ -86,8 +86,8 @@ type Joiner struct {
 	began atomic.Pointer[time.Time]
 	// invited is the member set that another node has asked this one to propose.
 	invited atomic.Pointer[[]cluster.NodeID]
-	// initialLevel is the cluster version that all initial members have offered, if this process saw the bootstrap commit.
-	initialLevel atomic.Uint32
+	// initialVersion is the cluster version that all initial members have offered, if this process saw the bootstrap commit.
+	initialVersion atomic.Uint32
 }
 
 // New returns a Joiner.
@@ -220,7 +220,7 @@ func (j *Joiner) register(ctx context.Context) error {
 				}
 				r.FoundedMillis = now.UnixMilli()
 			}
-			r.ID, r.Level = cmp.Or(f.RegionID, uuid.NewString()), max(r.Level, command.Level(j.initialLevel.Load()))
+			r.ID, r.Level = cmp.Or(f.RegionID, uuid.NewString()), max(r.Level, command.ClusterVersion(j.initialVersion.Load()))
 			t.PutRegion(&r)
 		} else if r.Migrating {
 			t.PutRegion(&r) // without waiting for absent nodes, which the handshake refuses until they are upgraded

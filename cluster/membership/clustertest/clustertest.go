@@ -50,7 +50,7 @@ func Run(t *testing.T, test func(*testing.T, *catalog.Catalog)) {
 		Update(t, c, func(x *catalog.Txn) {
 			p := &catalog.Partition{Group: cluster.CatalogGroup, NextReplica: 4}
 			for i, id := range []cluster.NodeID{"a", "b", "c"} {
-				x.PutNode(&catalog.Node{ID: id, Zone: string(id), Store: "disk-" + string(id), Level: command.NewestLevel})
+				x.PutNode(&catalog.Node{ID: id, Zone: string(id), Store: "disk-" + string(id), Level: command.NewestVersion})
 				p.Peers = append(p.Peers, cluster.PeerID{Node: id, Replica: uint64(i + 1)})
 			}
 			p.Birth = p.Peers

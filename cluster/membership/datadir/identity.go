@@ -78,8 +78,8 @@ type Record struct {
 	Store string `json:"store"`
 	// Boot counts the node's starts.
 	Boot uint64 `json:"boot"`
-	// Level is the cluster version. 0 means 1.
-	Level command.Level `json:"level,omitempty"`
+	// ClusterVersion is the cluster version. 0 means 1.
+	ClusterVersion command.ClusterVersion `json:"level,omitempty"`
 	// InitialMembers is the only set of nodes that this node will bootstrap with.
 	InitialMembers []cluster.NodeID `json:"founders,omitempty"`
 	// Proposed is the region id of the last bootstrap proposal that this node accepted.
@@ -108,8 +108,8 @@ type Record struct {
 // HasJoined reports whether the node is a member of a region. The first releases stored no RegionID.
 func (f Record) HasJoined() bool { return f.RegionID != "" || len(f.Catalog) > 0 }
 
-// Migrating reports whether releases that write below command.MinLevel could still open the directory.
-func (f Record) Migrating() bool { return f.HasJoined() && f.Level < command.MinLevel }
+// Migrating reports whether releases that write below command.MinVersion could still open the directory.
+func (f Record) Migrating() bool { return f.HasJoined() && f.ClusterVersion < command.MinVersion }
 
 // AccountID returns an account ID for a message.
 func AccountID(account string) string { return cmp.Or(account, cluster.DefaultAccount) }
@@ -160,7 +160,7 @@ func NewIdentity(c *Options, f Record) (*Identity, error) {
 		f.Store = uuid.NewString()
 	}
 	if !f.HasJoined() {
-		f.Level = max(f.Level, command.MinLevel)
+		f.ClusterVersion = max(f.ClusterVersion, command.MinVersion)
 	}
 	if f.Recovering != "" && !c.Recovering {
 		return nil, fmt.Errorf("the recovery of %s was interrupted: run roundtable recover again", c.Dir)

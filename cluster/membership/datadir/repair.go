@@ -137,7 +137,7 @@ func (r *Repair) Finish() {
 func successor(f Record, store string) Record {
 	return Record{
 		Node: f.Node, Region: f.Region, Cluster: f.Cluster, Account: f.Account, RegionID: f.RegionID, Left: f.Left, Store: store, Boot: f.Boot,
-		Level: f.Level, Catalog: f.Catalog, Addresses: f.Addresses, Encrypted: f.Encrypted,
+		ClusterVersion: f.ClusterVersion, Catalog: f.Catalog, Addresses: f.Addresses, Encrypted: f.Encrypted,
 		History: History{Incarnations: f.Incarnations},
 	}
 }

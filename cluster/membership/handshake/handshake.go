@@ -27,7 +27,7 @@ type GateOptions struct {
 	Cluster string
 	Address string
 	// MaxVersion is the highest cluster version that this binary supports.
-	MaxVersion command.Level
+	MaxVersion command.ClusterVersion
 	// MultiRegion is set for an embedded node.
 	MultiRegion bool
 	// Expect is the number of initial members.
@@ -60,14 +60,14 @@ func NewGate(o GateOptions) *Gate {
 func (gate *Gate) Greeting() transport.Greeting {
 	f := gate.opts.Identity.Read()
 	return transport.Greeting{
-		Cluster:  gate.opts.Cluster,
-		Account:  f.Account,
-		Region:   gate.opts.Region,
-		RegionID: gate.opts.Discovery.RegionID(),
-		Store:    f.Store,
-		Boot:     f.Boot,
-		Level:    uint8(gate.opts.MaxVersion),
-		Address:  gate.opts.Address,
+		Cluster:        gate.opts.Cluster,
+		Account:        f.Account,
+		Region:         gate.opts.Region,
+		RegionID:       gate.opts.Discovery.RegionID(),
+		Store:          f.Store,
+		Boot:           f.Boot,
+		ClusterVersion: uint8(gate.opts.MaxVersion),
+		Address:        gate.opts.Address,
 	}
 }
 
@@ -77,7 +77,7 @@ func (gate *Gate) Admit(g transport.Greeting) error {
 	if g.RegionID != "" && g.Region == gate.opts.Region && g.Cluster == gate.opts.Cluster {
 		gate.caller.Store(new(g.Node))
 	}
-	if command.Level(g.Level) < command.MinLevel {
+	if command.ClusterVersion(g.ClusterVersion) < command.MinVersion {
 		return gate.checkVersion(s, g) // its handshake may lack what the other checks need
 	}
 	if err := cmp.Or(gate.checkFormerMember(g.Node, g.RegionID, g.Store), gate.checkOrigin(g.Node, origin{g.Cluster, g.Region, g.RegionID}), gate.checkAccount(g)); err != nil {

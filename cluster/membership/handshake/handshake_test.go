@@ -31,7 +31,7 @@ func newGate(t *testing.T, c *catalog.Catalog) *Gate {
 func TestAdmit(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
 		clustertest.Update(t, c, func(x *catalog.Txn) {
-			x.PutRegion(&catalog.Region{ID: "one", Former: []string{"zero"}, Level: command.NewestLevel})
+			x.PutRegion(&catalog.Region{ID: "one", Former: []string{"zero"}, Level: command.NewestVersion})
 		})
 		clustertest.Update(t, c, func(x *catalog.Txn) {
 			x.PutDeparture(&catalog.Departure{Store: "gone", Why: catalog.Removed, Done: true})
@@ -42,9 +42,9 @@ func TestAdmit(t *testing.T) {
 			"recovered without": func(g *transport.Greeting) { g.RegionID = "zero" },
 			"the same name":     func(g *transport.Greeting) { g.Cluster = "test" },
 			"was removed":       func(g *transport.Greeting) { g.Store = "gone" },
-			"up to version 12":  func(g *transport.Greeting) { g.Level = 12 },
+			"up to version 12":  func(g *transport.Greeting) { g.ClusterVersion = 12 },
 		} {
-			g := transport.Greeting{Node: "b", Cluster: "prod", Region: "eu", RegionID: "one", Store: "disk-b", Boot: 1, Level: uint8(command.NewestLevel)}
+			g := transport.Greeting{Node: "b", Cluster: "prod", Region: "eu", RegionID: "one", Store: "disk-b", Boot: 1, ClusterVersion: uint8(command.NewestVersion)}
 			change(&g)
 			clustertest.WantError(t, newGate(t, c).Admit(g), want)
 		}
@@ -56,18 +56,18 @@ func TestAdmitComparesAccounts(t *testing.T) {
 		const id = "111122223333"
 		for _, tt := range []struct {
 			here, there, joined string
-			level               uint8
+			clusterVersion      uint8
 			want                string
 		}{
-			{here: id, there: id, joined: "one", level: 12},
-			{joined: "one", level: 11},
-			{here: id, joined: "one", level: 11, want: "node b has 000000000000: restart it"},
-			{there: id, joined: "one", level: 12, want: "restart it with --account-id 000000000000"},
-			{here: id, level: 11, want: "need the same --account-id"},
+			{here: id, there: id, joined: "one", clusterVersion: 12},
+			{joined: "one", clusterVersion: 11},
+			{here: id, joined: "one", clusterVersion: 11, want: "node b has 000000000000: restart it"},
+			{there: id, joined: "one", clusterVersion: 12, want: "restart it with --account-id 000000000000"},
+			{here: id, clusterVersion: 11, want: "need the same --account-id"},
 		} {
 			gate := newGate(t, c)
 			clustertest.Must(t, gate.opts.Identity.Update(func(f *datadir.Record) { f.Account, f.RegionID = tt.here, tt.joined }))
-			err := gate.checkAccount(transport.Greeting{Node: "b", Account: tt.there, Level: tt.level})
+			err := gate.checkAccount(transport.Greeting{Node: "b", Account: tt.there, ClusterVersion: tt.clusterVersion})
 			clustertest.WantError(t, err, tt.want)
 			if final := storage.KindOf(err) == storage.Validation; err != nil && final != (tt.joined != "") {
 				t.Errorf("%+v: only a member of the region may stop another node", tt)
@@ -161,7 +161,7 @@ func TestReplacementInTheLog(t *testing.T) {
 			}
 			_ = gate.AdmitGossip(tt.gossip)
 			t.Log(name)
-			greeting := transport.Greeting{Node: "c", Cluster: "prod", Region: "eu", RegionID: "one", Store: "new-c", Boot: 1, Level: uint8(command.NewestLevel)}
+			greeting := transport.Greeting{Node: "c", Cluster: "prod", Region: "eu", RegionID: "one", Store: "new-c", Boot: 1, ClusterVersion: uint8(command.NewestVersion)}
 			clustertest.WantError(t, gate.Admit(greeting), tt.refusal)
 		}
 	})

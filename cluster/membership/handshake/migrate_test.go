@@ -12,9 +12,9 @@ import (
 )
 
 func TestOutdatedBinariesAreRefused(t *testing.T) {
-	const old, previous, newest = command.MinLevel - 1, command.MinLevel, command.NewestLevel
+	const old, previous, newest = command.MinVersion - 1, command.MinVersion, command.NewestVersion
 	for name, tt := range map[string]struct {
-		stored, binary  command.Level
+		stored, binary  command.ClusterVersion
 		embedded, final bool
 		want            string
 	}{
@@ -32,8 +32,8 @@ func TestOutdatedBinariesAreRefused(t *testing.T) {
 				clustertest.Update(t, c, func(x *catalog.Txn) { x.PutRegion(&catalog.Region{ID: "one", Level: tt.stored}) })
 				gate := newGate(t, c)
 				gate.opts.MultiRegion = tt.embedded
-				clustertest.Must(t, gate.opts.Identity.Update(func(f *datadir.Record) { f.RegionID, f.Level = "one", tt.stored }))
-				err := gate.Admit(transport.Greeting{Node: "b", Cluster: "prod", Region: "eu", RegionID: "one", Store: "disk-b", Level: uint8(tt.binary)})
+				clustertest.Must(t, gate.opts.Identity.Update(func(f *datadir.Record) { f.RegionID, f.ClusterVersion = "one", tt.stored }))
+				err := gate.Admit(transport.Greeting{Node: "b", Cluster: "prod", Region: "eu", RegionID: "one", Store: "disk-b", ClusterVersion: uint8(tt.binary)})
 				clustertest.WantError(t, err, tt.want)
 				if final := err != nil && storage.KindOf(err) == storage.Validation; final != tt.final {
 					t.Errorf("the refusal stops the other node: %t", final)
@@ -45,8 +45,8 @@ func TestOutdatedBinariesAreRefused(t *testing.T) {
 
 func TestOutdatedNodeOfAnotherRegionIsNotStopped(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
-		clustertest.Update(t, c, func(x *catalog.Txn) { x.PutRegion(&catalog.Region{ID: "one", Level: command.MinLevel}) })
-		err := newGate(t, c).Admit(transport.Greeting{Node: "b", Cluster: "prod", Region: "eu", RegionID: "two", Level: uint8(command.MinLevel - 1)})
+		clustertest.Update(t, c, func(x *catalog.Txn) { x.PutRegion(&catalog.Region{ID: "one", Level: command.MinVersion}) })
+		err := newGate(t, c).Admit(transport.Greeting{Node: "b", Cluster: "prod", Region: "eu", RegionID: "two", ClusterVersion: uint8(command.MinVersion - 1)})
 		if err == nil || storage.KindOf(err) == storage.Validation {
 			t.Errorf("got %v, want a refusal that is not final", err)
 		}

@@ -10,9 +10,9 @@ import (
 
 // Cluster is one cluster as this process sees it.
 type Cluster struct {
-	Name           string        `json:"name"`
-	Regions        []string      `json:"regions"`
-	ClusterVersion command.Level `json:"clusterVersion,omitempty"`
+	Name           string                 `json:"name"`
+	Regions        []string               `json:"regions"`
+	ClusterVersion command.ClusterVersion `json:"clusterVersion,omitempty"`
 	// NotReady is why this process's member is not ready.
 	NotReady string `json:"notReady,omitempty"`
 	// Misplaced lists the groups that violate the rule of one voter per region.

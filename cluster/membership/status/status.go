@@ -34,7 +34,7 @@ type Options struct {
 	InMemory      bool
 	BinaryVersion string
 	// MaxVersion is the highest cluster version that this binary supports.
-	MaxVersion command.Level
+	MaxVersion command.ClusterVersion
 	// EncryptionKey is the id of the operator's key, if the disk is encrypted.
 	EncryptionKey string
 	Catalog       Catalog

@@ -20,7 +20,7 @@ type Node struct {
 	// Version names the node's binary. It is empty if the node does not report it.
 	Version string `json:"version,omitempty"`
 	// MaxClusterVersion is the highest cluster version that the binary supports.
-	MaxClusterVersion command.Level `json:"maxClusterVersion,omitempty"`
+	MaxClusterVersion command.ClusterVersion `json:"maxClusterVersion,omitempty"`
 	// Reachable is false for a node that did not answer: then the rest of the
 	// status is what the catalog knows.
 	Reachable bool `json:"reachable"`

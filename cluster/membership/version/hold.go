@@ -23,13 +23,13 @@ func (vm *Manager) Hold(ctx context.Context) error {
 // Finalize ends a hold and raises the cluster version in one step. running has the versions that
 // the nodes that answer support. Their records are not enough: a node that is down may be in the
 // middle of a rollback, and its older binary could never join again.
-func (vm *Manager) Finalize(ctx context.Context, running map[cluster.NodeID]command.Level) error {
+func (vm *Manager) Finalize(ctx context.Context, running map[cluster.NodeID]command.ClusterVersion) error {
 	return vm.opts.Catalog.Update(ctx, func(t *catalog.Txn) error {
 		s := t.State()
 		newest := s.Region.Level
 		for id, node := range s.Nodes {
-			if level, ok := running[id]; ok {
-				newest = max(newest, level)
+			if clusterVersion, ok := running[id]; ok {
+				newest = max(newest, clusterVersion)
 			} else {
 				newest = max(newest, node.Supports())
 			}
@@ -47,12 +47,12 @@ func (vm *Manager) Finalize(ctx context.Context, running map[cluster.NodeID]comm
 }
 
 // checkUpgraded returns an error unless all nodes run and are registered with a binary that supports level.
-func checkUpgraded(s *catalog.State, running map[cluster.NodeID]command.Level, level command.Level) error {
+func checkUpgraded(s *catalog.State, running map[cluster.NodeID]command.ClusterVersion, clusterVersion command.ClusterVersion) error {
 	var down, outdated, problems []string
 	for _, id := range s.NodeIDs() {
 		if supported, ok := running[id]; !ok {
 			down = append(down, string(id))
-		} else if min(supported, s.Nodes[id].Supports()) < level {
+		} else if min(supported, s.Nodes[id].Supports()) < clusterVersion {
 			outdated = append(outdated, string(id))
 		}
 	}
@@ -63,7 +63,7 @@ func checkUpgraded(s *catalog.State, running map[cluster.NodeID]command.Level, l
 		problems = append(problems, "start or remove these nodes, which do not answer: "+strings.Join(down, ", "))
 	}
 	if len(problems) > 0 {
-		return storage.Validationf("cannot raise the cluster version to %d: %s", level, strings.Join(problems, "; "))
+		return storage.Validationf("cannot raise the cluster version to %d: %s", clusterVersion, strings.Join(problems, "; "))
 	}
 	return nil
 }

@@ -39,20 +39,22 @@ func New(o Options) *Manager {
 }
 
 // Stored is the cluster version that a directory's node starts with.
-func Stored(id *datadir.Identity) command.Level { return max(id.Read().Level, command.MinLevel) }
+func Stored(id *datadir.Identity) command.ClusterVersion {
+	return max(id.Read().ClusterVersion, command.MinVersion)
+}
 
 // Current is the version that this node writes entries with.
-func (vm *Manager) Current() command.Level { return command.Level(vm.current.Load()) }
+func (vm *Manager) Current() command.ClusterVersion { return command.ClusterVersion(vm.current.Load()) }
 
 // Adopt takes over the catalog's region id and cluster version. It persists them first, because a
 // restarted node handshakes and leads groups before it has read the catalog.
 func (vm *Manager) Adopt(r catalog.Region) error {
 	f := vm.opts.Identity.Read()
-	level := r.Level
+	clusterVersion := r.Level
 	if r.Migrating {
-		level = f.Level
+		clusterVersion = f.ClusterVersion
 	}
-	if r.ID == "" || f.RegionID == r.ID && level <= f.Level {
+	if r.ID == "" || f.RegionID == r.ID && clusterVersion <= f.ClusterVersion {
 		return nil
 	}
 	err := vm.opts.Identity.CheckRegion(r)
@@ -62,7 +64,7 @@ func (vm *Manager) Adopt(r catalog.Region) error {
 				f.Recovering, f.Left, f.InitialMembers, f.Addresses = "", r.LeftStores, nil, nil
 				f.Damaged = nil
 			}
-			f.RegionID, f.Level = r.ID, max(level, f.Level)
+			f.RegionID, f.ClusterVersion = r.ID, max(clusterVersion, f.ClusterVersion)
 		})
 	}
 	if err != nil {
@@ -93,7 +95,7 @@ func (vm *Manager) Raise(ctx context.Context, s *catalog.State) error {
 }
 
 // Check refuses a node whose binary does not support the cluster version.
-func Check(region string, id cluster.NodeID, current, supported command.Level) error {
+func Check(region string, id cluster.NodeID, current, supported command.ClusterVersion) error {
 	if current <= supported {
 		return nil
 	}
@@ -103,13 +105,13 @@ func Check(region string, id cluster.NodeID, current, supported command.Level) e
 
 // Supported is the highest version that all registered nodes offer. Nodes that are down count,
 // because they must apply what they missed.
-func Supported(s *catalog.State) command.Level {
+func Supported(s *catalog.State) command.ClusterVersion {
 	if len(s.Nodes) == 0 {
-		return command.MinLevel
+		return command.MinVersion
 	}
-	lowest := command.Level(math.MaxUint8)
+	lowest := command.ClusterVersion(math.MaxUint8)
 	for _, node := range s.Nodes {
-		lowest = min(lowest, max(node.Level, command.MinLevel))
+		lowest = min(lowest, max(node.Level, command.MinVersion))
 	}
 	return lowest
 }

@@ -20,16 +20,16 @@ func TestRaiseStopsAtTheOldestNode(t *testing.T) {
 			t.Errorf("version before d registers = %v, want %v", got, before)
 		}
 		clustertest.Update(t, c, func(x *catalog.Txn) {
-			x.PutNode(&catalog.Node{ID: "d", Level: command.MinLevel})
+			x.PutNode(&catalog.Node{ID: "d", Level: command.MinVersion})
 		})
 		clustertest.Must(t, New(o).Raise(t.Context(), c.State()))
-		if got := c.State().Region.Level; got != command.MinLevel {
-			t.Errorf("version = %v, want %v", got, command.MinLevel)
+		if got := c.State().Region.Level; got != command.MinVersion {
+			t.Errorf("version = %v, want %v", got, command.MinVersion)
 		}
-		clustertest.Update(t, c, func(x *catalog.Txn) { x.PutNode(&catalog.Node{ID: "d", Level: command.NewestLevel}) })
+		clustertest.Update(t, c, func(x *catalog.Txn) { x.PutNode(&catalog.Node{ID: "d", Level: command.NewestVersion}) })
 		clustertest.Must(t, New(o).Raise(t.Context(), c.State()))
-		if got := c.State().Region.Level; got != command.NewestLevel {
-			t.Errorf("version after d is upgraded = %v, want %v", got, command.NewestLevel)
+		if got := c.State().Region.Level; got != command.NewestVersion {
+			t.Errorf("version after d is upgraded = %v, want %v", got, command.NewestVersion)
 		}
 	})
 }
@@ -37,10 +37,10 @@ func TestRaiseStopsAtTheOldestNode(t *testing.T) {
 func TestAdoptIsDurableAndMonotonic(t *testing.T) {
 	var fatal error
 	o := Options{Identity: clustertest.Identity(t), Fatal: func(err error) { fatal = err }, Logger: clustertest.Logger}
-	clustertest.Must(t, New(o).Adopt(catalog.Region{ID: "one", Level: command.NewestLevel}))
-	clustertest.Must(t, New(o).Adopt(catalog.Region{ID: "one", Level: command.MinLevel}))
-	if got := New(o).Current(); got != command.NewestLevel {
-		t.Errorf("version after a restart = %v, want %v", got, command.NewestLevel)
+	clustertest.Must(t, New(o).Adopt(catalog.Region{ID: "one", Level: command.NewestVersion}))
+	clustertest.Must(t, New(o).Adopt(catalog.Region{ID: "one", Level: command.MinVersion}))
+	if got := New(o).Current(); got != command.NewestVersion {
+		t.Errorf("version after a restart = %v, want %v", got, command.NewestVersion)
 	}
 	clustertest.WantError(t, New(o).Adopt(catalog.Region{ID: "two"}), "earlier region")
 	clustertest.WantError(t, fatal, "earlier region")
@@ -49,11 +49,11 @@ func TestAdoptIsDurableAndMonotonic(t *testing.T) {
 // An embedded node tells from its directory whether its cluster has migrated.
 func TestAdoptWaitsUntilTheCatalogHasStoredTheMinimum(t *testing.T) {
 	o := Options{Identity: clustertest.Identity(t), Logger: clustertest.Logger}
-	clustertest.Must(t, o.Identity.Update(func(f *datadir.Record) { f.RegionID, f.Level = "one", command.MinLevel-1 }))
+	clustertest.Must(t, o.Identity.Update(func(f *datadir.Record) { f.RegionID, f.ClusterVersion = "one", command.MinVersion-1 }))
 	for _, migrating := range []bool{true, false} {
-		clustertest.Must(t, New(o).Adopt(catalog.Region{ID: "one", Level: command.MinLevel, Migrating: migrating}))
-		if f := o.Identity.Read(); f.Migrating() != migrating || New(o).Current() != command.MinLevel {
-			t.Errorf("the catalog is migrating: %t, and the directory is at version %d", migrating, f.Level)
+		clustertest.Must(t, New(o).Adopt(catalog.Region{ID: "one", Level: command.MinVersion, Migrating: migrating}))
+		if f := o.Identity.Read(); f.Migrating() != migrating || New(o).Current() != command.MinVersion {
+			t.Errorf("the catalog is migrating: %t, and the directory is at version %d", migrating, f.ClusterVersion)
 		}
 	}
 }

@@ -9,8 +9,8 @@ import (
 
 // Upgrade is how far a region's upgrade has come.
 type Upgrade struct {
-	Region         string        `json:"region"`
-	ClusterVersion command.Level `json:"clusterVersion"`
+	Region         string                 `json:"region"`
+	ClusterVersion command.ClusterVersion `json:"clusterVersion"`
 	// Held says that the cluster version does not rise until the upgrade is finalized.
 	Held  bool          `json:"held"`
 	Nodes []NodeRelease `json:"nodes"`
@@ -23,14 +23,14 @@ type NodeRelease struct {
 	ID      cluster.NodeID `json:"id"`
 	Version string         `json:"version,omitempty"`
 	// MaxClusterVersion is the last one recorded if the node is not reachable.
-	MaxClusterVersion command.Level `json:"maxClusterVersion"`
-	Reachable         bool          `json:"reachable"`
+	MaxClusterVersion command.ClusterVersion `json:"maxClusterVersion"`
+	Reachable         bool                   `json:"reachable"`
 }
 
 // ClusterVersion is the version of a multi-region cluster. It is 0 if this node has not joined that.
 type ClusterVersion struct {
-	Regions        []string      `json:"regions"`
-	ClusterVersion command.Level `json:"clusterVersion"`
+	Regions        []string               `json:"regions"`
+	ClusterVersion command.ClusterVersion `json:"clusterVersion"`
 }
 
 // Upgrade asks the region's nodes for their releases. It needs a quorum of the catalog, because an

@@ -42,7 +42,7 @@ func TestEventsAreAwaited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := machinetest.New(t, layout.Meta{Group: 2}, "here")
 		apply := func(cmd command.Command) {
-			result, err := machinetest.Apply(p, command.Batch{Level: command.NewestLevel, Time: 1}, &cmd)
+			result, err := machinetest.Apply(p, command.Batch{Level: command.NewestVersion, Time: 1}, &cmd)
 			if err != nil || result.Err != nil {
 				t.Error(err, result)
 			}
@@ -77,7 +77,7 @@ func TestLockedShardIsNotIdle(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			p, now := machinetest.New(t, layout.Meta{Group: 2}, "here"), time.Now().UnixMilli()
 			apply := func(cmd command.Command) {
-				result, err := machinetest.Apply(p, command.Batch{Level: command.NewestLevel, Time: 1, WallMillis: now}, &cmd)
+				result, err := machinetest.Apply(p, command.Batch{Level: command.NewestVersion, Time: 1, WallMillis: now}, &cmd)
 				if err != nil || result.Err != nil {
 					t.Error(err, result)
 				}

@@ -8,7 +8,7 @@ import (
 
 // encodeCommand encodes a command, and refuses one that does not fit in an entry.
 func encodeCommand(c *command.Command) ([]byte, error) {
-	body := c.AppendFor(nil, command.MinLevel)
+	body := c.AppendFor(nil, command.MinVersion)
 	return body, command.CheckLength(body)
 }
 

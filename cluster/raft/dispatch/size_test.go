@@ -17,7 +17,7 @@ import (
 func TestStreamAndConflictRepliesFit(t *testing.T) {
 	p := machinetest.New(t, layout.Meta{Group: 2}, "home")
 	apply := func(c *command.Command) {
-		if res, err := machinetest.Apply(p, command.Batch{Level: command.NewestLevel, Time: 1, WallMillis: 1}, c); err != nil || res.Err != nil {
+		if res, err := machinetest.Apply(p, command.Batch{Level: command.NewestVersion, Time: 1, WallMillis: 1}, c); err != nil || res.Err != nil {
 			t.Fatal(err, res.Err)
 		}
 	}

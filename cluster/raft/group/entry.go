@@ -19,18 +19,18 @@ const (
 // maxEntryCommands is the number of commands whose length prefixes fit in an entry.
 const maxEntryCommands = (limits.MaxEntryBytes - limits.MaxCommandBytes - entryOverhead) / commandOverhead
 
-// level returns the cluster version at which this peer writes entries as leader. That is the region's version, or a
+// clusterVersion returns the cluster version at which this peer writes entries as leader. That is the region's version, or a
 // higher one that an entry of this group already used: the leader that wrote it knew that every node in the region
 // can read it.
-func (g *Group) level() command.Level {
-	return min(max(g.opts.Level(), g.opts.Machine.Meta().Level), command.NewestLevel)
+func (g *Group) clusterVersion() command.ClusterVersion {
+	return min(max(g.opts.Level(), g.opts.Machine.Meta().ClusterVersion), command.NewestVersion)
 }
 
 // unwritable returns an error for a command that the cluster version does not allow, or that this binary does not
 // know. If it were logged, all peers would reject it permanently. A later leader or a higher cluster version may
 // accept it.
 func (g *Group) unwritable(cmd []byte) error {
-	if needs := command.LevelOf(cmd); needs > command.MinLevel && needs > g.level() {
+	if needs := command.RequiredVersion(cmd); needs > command.MinVersion && needs > g.clusterVersion() {
 		return storage.Errorf(storage.Unavailable, "this request requires a higher cluster version: finish upgrading the region's nodes")
 	}
 	return nil
@@ -60,7 +60,7 @@ func (p *proposer) entry(batch []proposal, now time.Time) []byte {
 		p.cmds = append(p.cmds, batch[i].cmd)
 	}
 	entry := command.Batch{
-		Level:      p.level(),
+		Level:      p.clusterVersion(),
 		Time:       p.timestamp(now.UnixMilli()),
 		WallMillis: now.UnixMilli(),
 		Writer:     p.writer,

@@ -10,32 +10,32 @@ import (
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
-// TestLevelIsRaisedForGood checks that leaders write at the region's cluster version. A leader that has not learned
+// TestClusterVersionIsNeverLowered checks that leaders write at the region's cluster version. A leader that has not learned
 // of it uses that of the preceding entries.
-func TestLevelIsRaisedForGood(t *testing.T) {
+func TestClusterVersionIsNeverLowered(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		var level atomic.Uint32
-		level.Store(uint32(command.MinLevel))
+		var clusterVersion atomic.Uint32
+		clusterVersion.Store(uint32(command.MinVersion))
 		n := newNet(t, 3, func(o *Options) {
-			o.Level = func() command.Level { return command.Level(level.Load()) }
+			o.Level = func() command.ClusterVersion { return command.ClusterVersion(clusterVersion.Load()) }
 		})
 		old := n.leader()
 		old.mustPropose("a", "1")
-		if m := old.partition.Meta(); m.Level != command.MinLevel {
-			t.Errorf("before: level %d", m.Level)
+		if m := old.partition.Meta(); m.ClusterVersion != command.MinVersion {
+			t.Errorf("before: level %d", m.ClusterVersion)
 		}
-		level.Store(uint32(command.NewestLevel))
+		clusterVersion.Store(uint32(command.NewestVersion))
 		time.Sleep(time.Second)
 		old.mustPropose("a", "2")
 		raised := time.Now().UnixMilli()
-		if m := old.partition.Meta(); m.Level != command.NewestLevel || m.WallMillis != raised {
-			t.Errorf("after: level %d, wall time %d, want %d", m.Level, m.WallMillis, raised)
+		if m := old.partition.Meta(); m.ClusterVersion != command.NewestVersion || m.WallMillis != raised {
+			t.Errorf("after: level %d, wall time %d, want %d", m.ClusterVersion, m.WallMillis, raised)
 		}
-		level.Store(uint32(command.MinLevel))
+		clusterVersion.Store(uint32(command.MinVersion))
 		n.cutOff(old)
 		next := n.leader(old)
 		next.mustPropose("a", "3")
-		if got := next.group.level(); got != command.NewestLevel {
+		if got := next.group.clusterVersion(); got != command.NewestVersion {
 			t.Errorf("the next leader went back to level %d", got)
 		}
 	})

@@ -128,8 +128,8 @@ type Options struct {
 	// proposed while it returns an error. The default is time.Now.
 	Now func() (time.Time, error)
 	// Level is the rules that entries are written by. The default is
-	// command.MinLevel.
-	Level func() command.Level
+	// command.MinVersion.
+	Level func() command.ClusterVersion
 	// Rounds is shared by the groups of a node. Cross-region groups do not use it.
 	Rounds *Rounds
 	Tuning Tuning

@@ -65,7 +65,7 @@ func TestLeaderForgetsATimeThatWasReset(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var ahead atomic.Int64
 		leader := newNet(t, 1, func(o *Options) {
-			o.Level = func() command.Level { return command.NewestLevel }
+			o.Level = func() command.ClusterVersion { return command.NewestVersion }
 			o.Now = func() (time.Time, error) { return time.Now().Add(time.Duration(ahead.Load())), nil }
 		}).leader()
 		ahead.Store(int64(90 * time.Second))

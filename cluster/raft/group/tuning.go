@@ -111,7 +111,7 @@ func (o *Options) ensureDefaults() {
 		o.Now = func() (time.Time, error) { return time.Now(), nil }
 	}
 	if o.Level == nil {
-		o.Level = func() command.Level { return command.MinLevel }
+		o.Level = func() command.ClusterVersion { return command.MinVersion }
 	}
 	if o.Rounds == nil || o.Tuning.CrossRegion {
 		o.Rounds = new(Rounds) // a group by itself has no rounds

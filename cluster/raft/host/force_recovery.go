@@ -138,7 +138,7 @@ func appendRecoveryFence(p prepared) error {
 		return err
 	}
 	fence := p.partition.BeginRecovery()
-	batch := command.Batch{Level: m.Level, Time: m.MaxTime, WallMillis: m.WallMillis, Commands: [][]byte{fence.Append(nil)}}
+	batch := command.Batch{Level: m.ClusterVersion, Time: m.MaxTime, WallMillis: m.WallMillis, Commands: [][]byte{fence.Append(nil)}}
 	return p.log.StoreLog(&raft.Log{Index: max(last, m.AppliedIndex) + 1, Term: term, Type: raft.LogCommand, Data: batch.Append(nil)})
 }
 

@@ -35,9 +35,9 @@ func newHibernatingRegion(t *testing.T, nodes, voters int, tuning group.Tuning) 
 			stalled.Store(r.stall.Swap(0))
 			return time.Now(), nil
 		}
-		o.Level = func() command.Level {
+		o.Level = func() command.ClusterVersion {
 			time.Sleep(time.Duration(stalled.Swap(0)))
-			return command.NewestLevel
+			return command.NewestVersion
 		}
 	}
 	r.tap = func(m transport.Message) transport.Verdict {

@@ -71,7 +71,7 @@ type Options struct {
 	// TellTime is what other nodes are told of this one's clock. Without it they
 	// are told nothing.
 	TellTime func() []byte
-	Level    func() command.Level
+	Level    func() command.ClusterVersion
 	// Doubtful says whether other nodes remember more of this node's disk than it holds.
 	// The default is that nobody does. It must not block.
 	Doubtful func() bool

@@ -7,4 +7,4 @@ import (
 
 // predatesFences reports whether a partition's last entry is of a cluster version without fences. A recovery
 // appends its entry by the same rules, and so cannot fence such a partition.
-func predatesFences(m layout.Meta) bool { return m.Level < command.LevelFences }
+func predatesFences(m layout.Meta) bool { return m.ClusterVersion < command.VersionFences }

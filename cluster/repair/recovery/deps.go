@@ -37,7 +37,7 @@ type Clock interface {
 
 // Versions is the part of version.Manager that this package uses.
 type Versions interface {
-	Current() command.Level
+	Current() command.ClusterVersion
 }
 
 // Reconciler is the part of reconcile.Reconciler that this package uses.

@@ -30,7 +30,7 @@ type deletions struct {
 
 func runDeletions(t *testing.T, triggers uint64, test func(d *deletions)) {
 	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
-		clustertest.Update(t, c, func(x *catalog.Txn) { x.PutRegion(&catalog.Region{Level: command.NewestLevel, Triggers: triggers}) })
+		clustertest.Update(t, c, func(x *catalog.Txn) { x.PutRegion(&catalog.Region{Level: command.NewestVersion, Triggers: triggers}) })
 		d := &deletions{t: t, catalog: c, groups: map[string]cluster.GroupID{}, logs: map[cluster.GroupID]journal.Events{}}
 		d.manager = New(Options{Catalog: c, Dispatcher: d, Router: &fakePartitions{}, Clock: wallClock{}, Logger: clustertest.Logger})
 		test(d)

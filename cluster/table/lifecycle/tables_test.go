@@ -40,7 +40,7 @@ func (wallClock) Now() (time.Time, error) { return time.Now(), nil }
 func TestLifecycleWithUnavailablePartitions(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
 		clustertest.Update(t, c, func(x *catalog.Txn) {
-			x.PutRegion(&catalog.Region{Level: command.NewestLevel})
+			x.PutRegion(&catalog.Region{Level: command.NewestVersion})
 		})
 		down := errors.New("no leader")
 		f := &fakePartitions{err: down}
@@ -81,7 +81,7 @@ func TestPeerLimit(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
 		limit := func(peers int) {
 			clustertest.Update(t, c, func(x *catalog.Txn) {
-				x.PutRegion(&catalog.Region{Level: command.NewestLevel})
+				x.PutRegion(&catalog.Region{Level: command.NewestVersion})
 				x.PutNode(&catalog.Node{ID: "c", Zone: "c", MaxPeers: peers, OtherPeers: 2})
 				x.PutNode(&catalog.Node{ID: "d", Zone: "a"}) // must not stand in for zone c
 			})

@@ -18,7 +18,7 @@ import (
 // deleting returns a Manager whose only table is being deleted. Node b is down unless live has it.
 func deleting(t *testing.T, c *catalog.Catalog, partitions Router, live clustertest.Live) *Manager {
 	clustertest.Update(t, c, func(x *catalog.Txn) {
-		x.PutRegion(&catalog.Region{Level: command.NewestLevel})
+		x.PutRegion(&catalog.Region{Level: command.NewestVersion})
 		x.PutNode(&catalog.Node{ID: "b", Store: "disk"})
 		x.PutTable(&catalog.Table{Table: schema.Table{Name: "orders", ID: "1"}, Status: catalog.Deleting})
 	})

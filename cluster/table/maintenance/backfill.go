@@ -115,5 +115,5 @@ func (w *worker) countIndexes(ctx context.Context) (bool, error) {
 
 func (w *worker) uncounted() bool {
 	m := w.group.Machine().Meta()
-	return m.Countable(command.MinLevel) || m.Counts != nil && !m.Counts.Done
+	return m.Countable(command.MinVersion) || m.Counts != nil && !m.Counts.Done
 }

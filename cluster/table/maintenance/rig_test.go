@@ -125,7 +125,7 @@ func (r *rig) execute(_ context.Context, writes []dispatch.Write) []dispatch.Out
 func (r *rig) apply(cmd *command.Command) command.Result {
 	r.applying.Lock()
 	defer r.applying.Unlock()
-	res, err := machinetest.Apply(r.partition, command.Batch{Level: command.NewestLevel, WallMillis: r.now().UnixMilli()}, cmd)
+	res, err := machinetest.Apply(r.partition, command.Batch{Level: command.NewestVersion, WallMillis: r.now().UnixMilli()}, cmd)
 	if err != nil {
 		r.t.Error(err)
 	}

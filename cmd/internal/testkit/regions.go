@@ -96,7 +96,7 @@ func (r *Regions) notReady() (pending []string) {
 		if err := p.Node().Ready(); err != nil {
 			pending = append(pending, fmt.Sprintf("%s: %v", name, err))
 		}
-		if len(r.names) > 1 && p.Node().Catalog().State().Region.Level < command.NewestLevel {
+		if len(r.names) > 1 && p.Node().Catalog().State().Region.Level < command.NewestVersion {
 			pending = append(pending, name+": the cluster version is not the newest yet")
 		}
 		for _, l := range p.Replicator().Links() {

@@ -43,7 +43,7 @@ func TestShareReachesAllNodesAndSurvivesRestarts(t *testing.T) {
 				}
 			}
 		}
-		d.Await("the cluster version", func() bool { return d.At(nodes[0]).Node().Level() == command.NewestLevel })
+		d.Await("the cluster version", func() bool { return d.At(nodes[0]).Node().Level() == command.NewestVersion })
 		expect(defaultShare, false)
 		backgroundCall(t, d, nodes[0], "POST /background/set?min=25%25", http.StatusOK, `{"minPercent":25,"maxPercent":100}`)
 

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	before = command.MinLevel
-	after  = command.NewestLevel
+	before = command.MinVersion
+	after  = command.NewestVersion
 )
 
 // deployment starts every node with the release and the flag that were last set for it.
@@ -76,7 +76,7 @@ func (d *deployment) call(at, request string, status int, want string) []byte {
 	return body
 }
 
-func (d *deployment) expect(at, request string, version command.Level, held bool) (u hosted.Upgrade) {
+func (d *deployment) expect(at, request string, version command.ClusterVersion, held bool) (u hosted.Upgrade) {
 	d.t.Helper()
 	if err := json.Unmarshal(d.call(at, request, http.StatusOK, ""), &u); err != nil || u.ClusterVersion != version || u.Held != held {
 		d.t.Fatalf("%s at %s: got %+v (%v), want version %d, held %v", request, at, u, err, version, held)
@@ -185,7 +185,7 @@ func TestStrongTablesWaitForEveryRegion(t *testing.T) {
 						d.At("eu").MakeStrong("strong", "us", "ap")
 					}
 				}
-				strongAt := func(want command.Level) {
+				strongAt := func(want command.ClusterVersion) {
 					d.t.Helper()
 					if got := d.expect("eu", "GET /upgrade", after, false).StrongClusters; len(got) != 1 || got[0].ClusterVersion != want {
 						d.t.Fatalf("multi-region clusters: %+v, want version %d", got, want)

@@ -6,7 +6,7 @@ import (
 )
 
 // RequiredVersion is the highest policy.Document.RequiredVersion among the entities' own policies.
-func RequiredVersion(entities ...*Entity) (highest command.Level, reason string) {
+func RequiredVersion(entities ...*Entity) (highest command.ClusterVersion, reason string) {
 	note := func(d *policy.Document, err error) {
 		if err != nil {
 			return // no version can read it
@@ -16,8 +16,8 @@ func RequiredVersion(entities ...*Entity) (highest command.Level, reason string)
 		}
 	}
 	for _, e := range entities {
-		if e.BuiltIn() && builtInSince13[e.Get(Path)+e.Get(Name)] != "" && highest < command.LevelServiceConditionKeys {
-			highest, reason = command.LevelServiceConditionKeys, "that AWS manages for Lambda roles"
+		if e.BuiltIn() && builtInSince13[e.Get(Path)+e.Get(Name)] != "" && highest < command.VersionServiceConditionKeys {
+			highest, reason = command.VersionServiceConditionKeys, "that AWS manages for Lambda roles"
 		}
 		for _, text := range e.All(Inline) {
 			note(policy.Parse([]byte(text)))

@@ -38,7 +38,7 @@ type keepAlive struct {
 }
 
 func (k *keepAlive) enabled() bool {
-	return k.interval > objstore.DefaultPITRInterval && k.catalog().State().Region.Level >= command.LevelArchiveKeepAlive
+	return k.interval > objstore.DefaultPITRInterval && k.catalog().State().Region.Level >= command.VersionArchiveKeepAlive
 }
 
 // run also wakes when the timeout ends, so that of two processes that wait, the older goes first.

@@ -297,7 +297,7 @@ func TestInterruptedRestoreGetsItsPITR(t *testing.T) {
 		lost := regionrestore.Request{RegionID: d.Env().RegionID()}
 		d.lose("eu")
 		d.Await("the cluster version", func() bool {
-			return d.Env().Node().Catalog().State().Region.Level >= command.LevelReplicaProtection
+			return d.Env().Node().Catalog().State().Region.Level >= command.VersionReplicaProtection
 		})
 		for _, table := range must.Get(d.service().Plan(t.Context(), lost)).Tables {
 			must.Get(d.service().Start(t.Context(), table.Source))

@@ -38,7 +38,7 @@ type record struct {
 	TableID  string    `json:"tableId,omitempty"`
 	Job      string    `json:"job,omitempty"`
 	// RecoveryDays is the PITR period to set once the table is complete. Only a region below
-	// command.LevelReplicaProtection needs it, because its nodes may drop the table's pending setting.
+	// command.VersionReplicaProtection needs it, because its nodes may drop the table's pending setting.
 	RecoveryDays int   `json:"recoveryDays,omitempty"`
 	Done         bool  `json:"done,omitempty"`
 	Items        int64 `json:"items,omitempty"`
@@ -305,7 +305,7 @@ func (s *Service) create(ctx context.Context, src Source, settings *archive.Mani
 		}
 	}
 	r := &record{Source: src, Started: s.env.Node().Now(), HashSeed: request.Point.Table.HashSeed}
-	if s.env.Node().Catalog().State().Region.Level < command.LevelReplicaProtection {
+	if s.env.Node().Catalog().State().Region.Level < command.VersionReplicaProtection {
 		r.RecoveryDays = request.RecoveryDays
 	}
 	if err := s.save(ctx, name, r); err != nil {

@@ -107,7 +107,7 @@ func TestSkipLeavesOutOnlyWhatItNames(t *testing.T) {
 }
 
 func TestSkipNeedsClusterVersion13(t *testing.T) {
-	run(t, processtest.Options{Partitions: 1, Configure: func(c *process.Config) { c.Node.Level = command.LevelKafkaSkips - 1 }}, func(r *rig) {
+	run(t, processtest.Options{Partitions: 1, Configure: func(c *process.Config) { c.Node.Level = command.VersionKafkaSkips - 1 }}, func(r *rig) {
 		r.create("")
 		r.expectRefusal(skipPath+"all=true", "requires cluster version 13")
 	})

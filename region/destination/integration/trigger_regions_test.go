@@ -74,8 +74,8 @@ func TestLocalWritesOnly(t *testing.T) {
 
 // The node is down for longer than the maximum age, and returns upgraded.
 func TestRedeliveryAfterUpgrade(t *testing.T) {
-	level := command.MinLevel
-	triggerRun(t, processtest.Options{Partitions: 1, Durable: true, Configure: func(c *process.Config) { c.Node.Level = level }}, func(r *triggerRig) {
+	clusterVersion := command.MinVersion
+	triggerRun(t, processtest.Options{Partitions: 1, Durable: true, Configure: func(c *process.Config) { c.Node.Level = clusterVersion }}, func(r *triggerRig) {
 		r.node.CreateTable(orders, withStream)
 		r.handle("a", throwsOn("x1"))
 		id := r.create(orders, "a", trigger.Latest, trigger.Change{BatchSize: new(1), MaximumRecordAgeInSeconds: new(60)})
@@ -86,9 +86,9 @@ func TestRedeliveryAfterUpgrade(t *testing.T) {
 		r.d.Stop("eu")
 		time.Sleep(2 * time.Minute)
 		r.handle("a", nil)
-		level = command.NewestLevel
+		clusterVersion = command.NewestVersion
 		r.d.Start("eu")
-		r.d.Await("the upgrade", func() bool { return r.node.Node().Level() == level })
+		r.d.Await("the upgrade", func() bool { return r.node.Node().Level() == clusterVersion })
 		r.write(orders, "x")
 		r.expectAllInOrder("a")
 		if after := r.eventIDs(arn); !slices.Equal(after[:3], before) || len(after[3]) != 32 {

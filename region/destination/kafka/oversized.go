@@ -59,7 +59,7 @@ func (s *Service) Skip(ctx context.Context, name, eventID string, all bool) (Des
 	if err != nil {
 		return Description{}, err
 	}
-	if err := s.env.Node().Catalog().State().RequireLevel(command.LevelKafkaSkips, "Skipping a Kafka record"); err != nil {
+	if err := s.env.Node().Catalog().State().RequireVersion(command.VersionKafkaSkips, "Skipping a Kafka record"); err != nil {
 		return Description{}, err
 	}
 	var until int64

@@ -98,7 +98,7 @@ func TestBatchGetOfDenseItemsIsCutShort(t *testing.T) {
 func TestLongestTransactionFitsACommand(t *testing.T) {
 	store, h := newRegion(t)
 	store.Fail = func(_ *catalog.Table, c *command.Command) error {
-		return command.CheckLength(c.AppendFor(nil, command.NewestLevel))
+		return command.CheckLength(c.AppendFor(nil, command.NewestVersion))
 	}
 	const sets, size = 10_450, limits.MaxTransactSize / limits.MaxTransactItems
 	put := `{"Put":{"TableName":"hash","Item":{"pk":{"S":"@` + strings.Repeat(`\u0000`, 2046) + `"},"l":` + denseOf(sets) +

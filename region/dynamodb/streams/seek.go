@@ -118,7 +118,7 @@ func (r retained) seek(ctx context.Context, number string, after bool) (next uin
 }
 
 // seekEvent is seek for a sequence number without a time: the bound of a shard, or a record from before
-// command.LevelSequenceTimes.
+// command.VersionSequenceTimes.
 func (r retained) seekEvent(ctx context.Context, event uint64, after bool) (uint64, error) {
 	switch {
 	case event == startOf(r.span):

@@ -117,7 +117,7 @@ type Options struct {
 	// Refresh waits until Tables has every change committed so far. nil means that it always has.
 	Refresh func(ctx context.Context) error
 	// RequireUpgrade returns an error while a node does not support a cluster version. nil means that all do.
-	RequireUpgrade func(level command.Level, feature string) error
+	RequireUpgrade func(level command.ClusterVersion, feature string) error
 	// Principals binds the users and roles in resource policies. nil means that they are matched by their ARNs.
 	Principals Principals
 	// Prompt has operations answer when what they ask for is done: a table that was

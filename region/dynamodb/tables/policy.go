@@ -34,7 +34,7 @@ type policyChecker struct {
 	accountAliases  []string
 	// principals and requireUpgrade may be nil.
 	principals     Principals
-	requireUpgrade func(level command.Level, feature string) error
+	requireUpgrade func(level command.ClusterVersion, feature string) error
 	log            *slog.Logger
 }
 

@@ -55,9 +55,9 @@ func TestPolicyRevisions(t *testing.T) {
 }
 
 func TestDenyByIssueTimeNeedsClusterVersion13(t *testing.T) {
-	const required = command.LevelSessionKeys
+	const required = command.VersionSessionKeys
 	version := required - 1
-	c := tables.New(tables.Options{Region: apitest.Region, Tables: apitest.New(t), RequireUpgrade: func(level command.Level, feature string) error {
+	c := tables.New(tables.Options{Region: apitest.Region, Tables: apitest.New(t), RequireUpgrade: func(level command.ClusterVersion, feature string) error {
 		if level > version {
 			return awsjson.Validationf("%s requires version %d", feature, level)
 		}
@@ -69,7 +69,7 @@ func TestDenyByIssueTimeNeedsClusterVersion13(t *testing.T) {
 	}
 	text := strconv.Quote(`{"Statement": {"Effect": "Deny", "Principal": "*", "Action": "dynamodb:BulkPutItems", "Resource": "*",
 		"Condition": {"Null": {"aws:TokenIssueTime": false}}}}`)
-	for _, version = range []command.Level{required - 1, required} {
+	for _, version = range []command.ClusterVersion{required - 1, required} {
 		for operation, body := range map[string]string{
 			"PutResourcePolicy": `{"ResourceArn":"` + c.TableARN("orders") + `","Policy":` + text + `}`,
 			"CreateTable":       `{"TableName":"invoices","ResourcePolicy":` + text + `,` + rest,

@@ -31,7 +31,7 @@ func TestDenyByIssueTimeEndsOnlyOlderSessions(t *testing.T) {
 func TestImportStoresNoPolicyThatVersion12CannotRead(t *testing.T) {
 	file := `{"Users": {` + adminEntry + `, "app": {"AccessKeys": [{"AccessKeyId": "APP", "SecretAccessKey": "other"}],
 		"Policies": [` + *allow("dynamodb:TransactWriteItems") + `]}}}`
-	for version, want := range map[command.Level]string{command.TwelfthLevel: "cluster version 13", command.ThirteenthLevel: "200 "} {
+	for version, want := range map[command.ClusterVersion]string{command.V12: "cluster version 13", command.V13: "200 "} {
 		run(t, processtest.Options{Configure: func(c *process.Config) { c.Node.Level = version }}, file, func(w *world) {
 			w.Await("the cluster version", func() bool { return w.At("eu").Node().Level() == version })
 			w.wantText(w.operate("eu", http.MethodPost, "/iam/import?keep=admin"), want)
@@ -40,7 +40,7 @@ func TestImportStoresNoPolicyThatVersion12CannotRead(t *testing.T) {
 }
 
 func TestNewerPoliciesWaitForAllRegionsThatShareTheUsers(t *testing.T) {
-	for version, want := range map[command.Level]string{command.TwelfthLevel: "ValidationError", command.ThirteenthLevel: ok} {
+	for version, want := range map[command.ClusterVersion]string{command.V12: "ValidationError", command.V13: ok} {
 		configure := func(c *process.Config) {
 			if c.Node.Region == "us" {
 				c.Node.Level = version

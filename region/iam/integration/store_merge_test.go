@@ -99,7 +99,7 @@ func TestChangeDuringAnExchangeIsChecked(t *testing.T) {
 func TestRegionAtVersion12ConvergesWithANewerOne(t *testing.T) {
 	configure := func(c *process.Config) {
 		if c.Node.Region == "us" {
-			c.Node.Level = command.TwelfthLevel
+			c.Node.Level = command.V12
 		}
 	}
 	run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Configure: configure}, onlyAdmin, func(w *world) {

@@ -254,7 +254,7 @@ type versions map[string]bool
 
 func (v versions) configure(c *process.Config) {
 	if !v[c.Node.Region] {
-		c.Node.Level = command.LevelPrincipalIDs - 1
+		c.Node.Level = command.VersionPrincipalIDs - 1
 	}
 }
 
@@ -262,7 +262,7 @@ func (v versions) upgrade(w *world, region string) {
 	w.Stop(region + "-1")
 	v[region] = true
 	w.Start(region + "-1")
-	w.Await("cluster version 13", func() bool { return w.At(region).Node().Level() >= command.LevelPrincipalIDs })
+	w.Await("cluster version 13", func() bool { return w.At(region).Node().Level() >= command.VersionPrincipalIDs })
 }
 
 func TestUpgradeBindsStoredPolicies(t *testing.T) {

@@ -42,7 +42,7 @@ func (s *Service) run(ctx context.Context) {
 		if in.stored != seen {
 			seen, seenAt = in.stored, time.Now()
 		}
-		if in.stored == nil || in.state.Region.Level < command.LevelPrincipalIDs || !s.env.LeadsCatalog() {
+		if in.stored == nil || in.state.Region.Level < command.VersionPrincipalIDs || !s.env.LeadsCatalog() {
 			continue
 		}
 		// An empty store may be that of a region whose restore has not reached the users yet.

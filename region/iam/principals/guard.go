@@ -16,7 +16,7 @@ func (s *Service) CheckChange(ctx context.Context, stored *identity.Directory, f
 	if s.Verifier.AcceptsAny() || from == to {
 		return nil
 	}
-	if to != "" && s.state().Region.Level < command.LevelPrincipalIDs {
+	if to != "" && s.state().Region.Level < command.VersionPrincipalIDs {
 		ctx, cancel := context.WithTimeout(ctx, readTimeout)
 		defer cancel()
 		if err := s.env.Node().Catalog().Refresh(ctx); err != nil {
@@ -38,10 +38,10 @@ func (s *Service) CheckChange(ctx context.Context, stored *identity.Directory, f
 // know that one's policies, nor its own in backups.
 func (s *Service) checkAllRegionsBind(stored *identity.Directory) error {
 	const feature = "Changing the name or path of a user"
-	if err := s.state().RequireLevel(command.LevelPrincipalIDs, feature); err != nil {
+	if err := s.state().RequireVersion(command.VersionPrincipalIDs, feature); err != nil {
 		return err
 	}
-	return s.RequireSharedVersion(stored, command.LevelPrincipalIDs, feature)
+	return s.RequireSharedVersion(stored, command.VersionPrincipalIDs, feature)
 }
 
 // checkUnbound refuses to move an ARN from or to somebody while a stored policy still matches by that ARN.

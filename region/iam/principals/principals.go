@@ -104,7 +104,7 @@ func (s *Service) BindNew(stored *identity.Directory, d *policy.Document) (polic
 		return nil, nil
 	}
 	bindings, err := identity.NewBinder(stored, s.file()).Bind(s.Verifier.Account().Names(d))
-	if s.state().Region.Level < command.LevelPrincipalIDs {
+	if s.state().Region.Level < command.VersionPrincipalIDs {
 		return nil, err
 	}
 	return bindings, err

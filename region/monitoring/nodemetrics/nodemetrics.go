@@ -48,7 +48,7 @@ type nodeFacts struct {
 	clock clock.Status
 	// version names the binary, and clusterVersion is the feature level in effect.
 	version        string
-	clusterVersion command.Level
+	clusterVersion command.ClusterVersion
 	// freeBytes and totalBytes are of the disk; both are 0 for a node in memory.
 	freeBytes, totalBytes uint64
 	// leaderless is how many partitions the node has a peer of and knows no leader, and
@@ -221,7 +221,7 @@ func observeNode(meters metric.MeterProvider, read func() nodeFacts) *metrics.Se
 		o.ObserveInt64(hibernating, f.hibernating)
 		o.ObserveInt64(plain, f.plain)
 		o.ObserveInt64(version, int64(f.clusterVersion))
-		o.ObserveInt64(supported, int64(command.NewestLevel))
+		o.ObserveInt64(supported, int64(command.NewestVersion))
 		for name, size := range f.tables {
 			whose := metric.WithAttributes(attribute.String("table", name))
 			o.ObserveInt64(items, size.items, whose)

@@ -198,7 +198,7 @@ func TestReplicaOfALostRegionInheritsTags(t *testing.T) {
 		w.Start("eu-1")
 		w.At("eu").AwaitActive("orders")
 		w.expectProtected("eu")
-	}, func(c *process.Config) { c.Node.Level = command.TwelfthLevel })
+	}, func(c *process.Config) { c.Node.Level = command.V12 })
 }
 
 func TestStreamKeepsItsTagsAfterItsTableIsDeleted(t *testing.T) {

@@ -88,7 +88,7 @@ func TestStoredFormOfABoundPolicy(t *testing.T) {
 	if p := must.Get(policy.DecodeBound(stored)); p.Text != text || p.Encode() != stored {
 		t.Errorf("decoded as %+v", p)
 	}
-	if version, _ := must.Get(policy.ParseResource([]byte(stored))).RequiredVersion(); version != command.LevelPrincipalIDs {
+	if version, _ := must.Get(policy.ParseResource([]byte(stored))).RequiredVersion(); version != command.VersionPrincipalIDs {
 		t.Errorf("it needs version %d", version)
 	}
 	if moved := must.Get(policy.Move(stored, policy.Place{Region: "eu"}, policy.Place{Region: "us"})); moved != stored {
@@ -109,7 +109,7 @@ func TestIDOfADeletedUserMeansNobody(t *testing.T) {
 	d := must.Get(policy.ParseResource([]byte(must.Get(policy.Normalize(naming("Allow", id), 1000)))))
 	decision := must.Get(policy.Decide([]*policy.Document{d}, &policy.Request{Caller: storedUser("bob", "bob", id, false)}))
 	version, _ := d.RequiredVersion()
-	if names := (policy.Account{}).Names(d); decision != policy.Unmentioned || version != command.LevelPrincipalIDs || len(names) != 1 || names[0].Name != "" {
+	if names := (policy.Account{}).Names(d); decision != policy.Unmentioned || version != command.VersionPrincipalIDs || len(names) != 1 || names[0].Name != "" {
 		t.Errorf("decision %d, version %d, names %v", decision, version, names)
 	}
 	if policy.Unmarshal([]byte(strings.Replace(naming("Deny", id), `, "Resource": "*"`, "", 1)), new(policy.Trust)) == nil {

@@ -9,7 +9,7 @@ import (
 // VersionToSave is RequiredVersion for a policy that a caller writes now, and expects to take effect. Nodes below cluster
 // version 13 can read the keys of sessions and headers, but take them for absent. A policy that is restored or imported is
 // not held to this: it is no weaker than it was.
-func (d *Document) VersionToSave() (version command.Level, reason string) {
+func (d *Document) VersionToSave() (version command.ClusterVersion, reason string) {
 	if version, reason = d.RequiredVersion(); version > 0 {
 		return version, reason
 	}
@@ -25,7 +25,7 @@ func (d *Document) VersionToSave() (version command.Level, reason string) {
 			if c.key == tokenIssueTime {
 				reason += " unlike a Deny without a condition,"
 			}
-			return command.LevelSessionKeys, reason
+			return command.VersionSessionKeys, reason
 		}
 	}
 	return 0, ""

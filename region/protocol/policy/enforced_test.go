@@ -10,7 +10,7 @@ import (
 func TestWhatVersion12WouldIgnoreIsSavedOnlyFromVersion13(t *testing.T) {
 	for _, tc := range []struct {
 		effect, condition string
-		want              command.Level
+		want              command.ClusterVersion
 	}{
 		{"Deny", `"DateLessThan": {"aws:TokenIssueTime": "2030-01-01T00:00:00Z"}`, 13},
 		{"Deny", `"Bool": {"aws:MultiFactorAuthPresent": false}`, 13},

@@ -34,7 +34,7 @@ func TestKeysOfServicesThatAreServedInPart(t *testing.T) {
 			if applies := got != policy.Unmentioned; applies != want || err != nil {
 				t.Errorf("%s of %s with %s applies: %t, %v", effect, tc.action, tc.condition, applies, err)
 			}
-			if version, _ := d.RequiredVersion(); version != command.LevelServiceConditionKeys {
+			if version, _ := d.RequiredVersion(); version != command.VersionServiceConditionKeys {
 				t.Errorf("%s needs version %d", tc.condition, version)
 			}
 			if findings := d.Lint(policy.Scope{Account: "000000000000"}); effect == "Allow" && len(findings) > 0 {
@@ -75,7 +75,7 @@ func TestOnlyAnAllowMayNameAnActionThatDoesNotExist(t *testing.T) {
 			t.Errorf("%s: %v, %v", action, got, err)
 		}
 	}
-	if version, _ := d.RequiredVersion(); version != command.LevelServiceConditionKeys {
+	if version, _ := d.RequiredVersion(); version != command.VersionServiceConditionKeys {
 		t.Errorf("it needs version %d", version)
 	}
 }

@@ -46,7 +46,7 @@ func TestKeyOfAnotherServiceIsAbsentForServedActions(t *testing.T) {
 		for _, effect := range []string{"Allow", "Deny"} {
 			d := read(t, fmt.Sprintf(`{"Effect": %q, %s, "Condition": {%s}}`, effect, actions, condition))
 			got, err := policy.Decide([]*policy.Document{d}, &policy.Request{Action: "dynamodb:GetItem", Resource: orders, Caller: &policy.Principal{}})
-			if version, _ := d.RequiredVersion(); (got != policy.Unmentioned) != applies || err != nil || version != command.LevelServiceConditionKeys {
+			if version, _ := d.RequiredVersion(); (got != policy.Unmentioned) != applies || err != nil || version != command.VersionServiceConditionKeys {
 				t.Errorf("%s with %s: %v, %v, version %d", effect, condition, got, err, version)
 			}
 		}

@@ -9,7 +9,7 @@ import (
 )
 
 func TestRequiredVersion(t *testing.T) {
-	for elements, want := range map[string]command.Level{
+	for elements, want := range map[string]command.ClusterVersion{
 		`"Action": "dynamodb:*"`: 0,
 		`"Action": "*", "Condition": {"Null": {"aws:TagKeys": true, "aws:SourceVpce": true}}`: 0,
 		`"Action": "*", "Condition": {"Null": {"kms:ViaService": true}}`:                      13,

@@ -19,7 +19,7 @@ type Status struct {
 	Region  string `json:"region"`
 	Cluster string `json:"cluster"`
 	// ClusterVersion is the feature level in effect. It rises once all nodes support a higher one.
-	ClusterVersion command.Level `json:"clusterVersion,omitempty"`
+	ClusterVersion command.ClusterVersion `json:"clusterVersion,omitempty"`
 	// VersionHeld says that it does not rise until the upgrade is finalized.
 	VersionHeld bool `json:"versionHeld,omitempty"`
 	// Node is the node that says so.

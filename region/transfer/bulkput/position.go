@@ -55,7 +55,7 @@ func (o *operations) sendToPartitions(ctx context.Context, tableID string, end c
 		return nil
 	}
 	at, err := o.env.Clusters().Locate(t)
-	if err != nil || at.Node.Catalog().State().Region.Level < command.LevelPositions {
+	if err != nil || at.Node.Catalog().State().Region.Level < command.VersionPositions {
 		return err
 	}
 	var cmds []router.TableCommand

@@ -82,7 +82,7 @@ func (t *task) round(ctx context.Context) (refusal, _ error) {
 			return nil, err
 		}
 	}
-	// Without their report, records stay pending. The written ones must not: below command.LevelPositions,
+	// Without their report, records stay pending. The written ones must not: below command.VersionPositions,
 	// an outage of the store would repeat them at every attempt.
 	reportErr := t.report(ctx)
 	before := len(t.pending)
@@ -188,7 +188,7 @@ func (t *task) send(ctx context.Context, table *catalog.Table, puts []*entry) (u
 	}
 	cmds := make([]router.TableCommand, len(puts))
 	for i, e := range puts {
-		if e.cmd.Deadline, e.cmd.Position = deadline, nil; at.Node.Level() >= command.LevelPositions {
+		if e.cmd.Deadline, e.cmd.Position = deadline, nil; at.Node.Level() >= command.VersionPositions {
 			e.cmd.Position = t.position(e)
 		}
 		cmds[i] = router.TableCommand{Table: table, Command: e.cmd}

@@ -194,7 +194,7 @@ func (s *Store) configure(t *catalog.Table) error {
 	}
 	settings.Noted = true
 	cmds = append(cmds, (&command.Command{Kind: command.Configure, Settings: settings}).Append(nil))
-	b := command.Batch{Level: command.NewestLevel, Time: hlc.FromMillis(time.Now().UnixMilli()), Commands: cmds}
+	b := command.Batch{Level: command.NewestVersion, Time: hlc.FromMillis(time.Now().UnixMilli()), Commands: cmds}
 	_, err = part.Apply([]machine.Entry{{Index: part.Meta().AppliedIndex + 1, Term: 1, Data: b.Append(nil)}})
 	return err
 }
@@ -222,7 +222,7 @@ func (s *Store) Execute(_ context.Context, t *catalog.Table, cmd *command.Comman
 		return command.Result{}, storage.Errorf(storage.ResourceNotFound, "Requested resource not found")
 	}
 	now := time.Now().UnixMilli()
-	return machinetest.Apply(part, command.Batch{Level: command.NewestLevel, Time: hlc.FromMillis(now), WallMillis: now}, cmd)
+	return machinetest.Apply(part, command.Batch{Level: command.NewestVersion, Time: hlc.FromMillis(now), WallMillis: now}, cmd)
 }
 
 // ExecuteAll applies commands one by one.

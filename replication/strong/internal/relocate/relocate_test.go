@@ -36,7 +36,7 @@ func newPartition(t *testing.T, region string) *partition {
 }
 
 func (p *partition) apply(cmd *command.Command) command.Result {
-	res, err := machinetest.Apply(p.m, command.Batch{Level: command.NewestLevel, WallMillis: 1000 + int64(p.m.Meta().AppliedIndex)}, cmd)
+	res, err := machinetest.Apply(p.m, command.Batch{Level: command.NewestVersion, WallMillis: 1000 + int64(p.m.Meta().AppliedIndex)}, cmd)
 	if err != nil {
 		p.t.Error(err)
 	}
