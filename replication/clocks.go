@@ -62,7 +62,7 @@ func (r *Replicator) checkTime(ctx context.Context, region string) error {
 func (r *Replicator) compareClocks(ctx context.Context, c *clock.Clock) {
 	for {
 		wait := c.Tuning().Every
-		if links := r.askTime(ctx, c); !c.Status().Known {
+		if links := r.readRemoteClocks(ctx, c); !c.Status().Known {
 			wait = retryFirstTime
 		} else if len(c.Remotes()) < links {
 			wait = min(wait, retryTime)
@@ -73,21 +73,21 @@ func (r *Replicator) compareClocks(ctx context.Context, c *clock.Clock) {
 	}
 }
 
-// askTime asks all linked regions at once, and returns their number. One that does not answer keeps
+// readRemoteClocks asks all linked regions at once, and returns their number. One that does not answer keeps
 // its last reading.
-func (r *Replicator) askTime(ctx context.Context, c *clock.Clock) int {
+func (r *Replicator) readRemoteClocks(ctx context.Context, c *clock.Clock) int {
 	ctx, cancel := context.WithTimeout(ctx, timeTimeout)
 	defer cancel()
 	links := r.Links()
 	c.Retain(slices.Collect(maps.Keys(links)))
-	var asking sync.WaitGroup
+	var callCtx sync.WaitGroup
 	for region, l := range links {
-		asking.Go(func() {
+		callCtx.Go(func() {
 			if reading, err := l.Time(ctx); err == nil {
 				c.Hear(region, reading)
 			}
 		})
 	}
-	asking.Wait()
+	callCtx.Wait()
 	return len(links)
 }

@@ -57,9 +57,9 @@ func (r *Replicator) Verify(ctx context.Context, table, run string) (antientropy
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
 	v.Results = loop.Map(v.Results, func(result antientropy.Result) antientropy.Result {
-		if result.Trouble == "" {
+		if result.Failure == "" {
 			sources := slices.DeleteFunc(t.Global.Others(r.config.Self.Region), func(region string) bool { return region == result.Region })
-			result.Trouble = cmp.Or(loop.Map(sources, func(source string) string { return r.undelivered(ctx, t, source, result.Region) })...)
+			result.Failure = cmp.Or(loop.Map(sources, func(source string) string { return r.undelivered(ctx, t, source, result.Region) })...)
 		}
 		return result
 	})

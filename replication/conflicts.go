@@ -45,7 +45,7 @@ func (r *Replicator) localConflicts(ctx context.Context, t *catalog.Table, place
 		if err != nil {
 			return link.Journal{}, fmt.Errorf("key of a conflict: %w", err)
 		}
-		j.Conflicts[i] = link.Conflict{Key: item.Encode(key), Item: c.Item, Lost: c.Lost, Won: c.Won, MetMillis: c.Millis, Equal: c.Equal, Attributes: c.Attributes}
+		j.Conflicts[i] = link.Conflict{Key: item.Encode(key), Item: c.Item, Lost: c.Lost, Won: c.Won, DetectedMillis: c.Millis, Equal: c.Equal, Attributes: c.Attributes}
 	}
 	return j, nil
 }

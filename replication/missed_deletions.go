@@ -164,12 +164,12 @@ func (s *deletionSearch) deletedThrough(ctx context.Context, t *catalog.Table, s
 	})
 	through := make([]hlc.Timestamp, len(states))
 	if len(sources) > 0 {
-		return through, s.ask(ctx, t, sources, states, through)
+		return through, s.queryRegions(ctx, t, sources, states, through)
 	}
 	// All replicas are rolled back. Each may hold deleted items, so the word of one is enough.
 	for _, region := range t.Global.Others(s.config.Self.Region) {
 		if globaltable.MayHaveMissedDeletions(t.Global, region) {
-			if err := s.ask(ctx, t, []string{region}, states, through); err != nil {
+			if err := s.queryRegions(ctx, t, []string{region}, states, through); err != nil {
 				return nil, err
 			}
 		}
@@ -177,8 +177,8 @@ func (s *deletionSearch) deletedThrough(ctx context.Context, t *catalog.Table, s
 	return through, nil
 }
 
-// ask raises the times in through to those on which some regions agree.
-func (s *deletionSearch) ask(ctx context.Context, t *catalog.Table, regions []string, states []layout.Record, through []hlc.Timestamp) error {
+// queryRegions raises the times in through to those on which some regions agree.
+func (s *deletionSearch) queryRegions(ctx context.Context, t *catalog.Table, regions []string, states []layout.Record, through []hlc.Timestamp) error {
 	keys := link.Shipment{Table: t.Global.ID, SourceJoined: t.Global.Members[s.config.Self.Region].Version}
 	for _, state := range states {
 		attributes, err := t.DecodeKey(state.Key)

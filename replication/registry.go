@@ -47,8 +47,8 @@ func (r registry) Known(region string) string {
 // belongs to another deployment with the same region names. A region that was bootstrapped
 // again replaces its predecessor, which is refused until an operator accepts it: if the two
 // alternated, each would be backfilled repeatedly.
-func (r registry) Meet(ctx context.Context, there link.Identity) error {
-	if there.RegionID == "" {
+func (r registry) Meet(ctx context.Context, peer link.Identity) error {
+	if peer.RegionID == "" {
 		return nil // the node does not know its region yet
 	}
 	id, err := r.ID(ctx)
@@ -57,25 +57,25 @@ func (r registry) Meet(ctx context.Context, there link.Identity) error {
 	}
 	self := r.catalog.State().Region
 	self.ID = id // the cache may have been discarded since
-	if err := checkDeployment(self, there); err != nil {
+	if err := checkDeployment(self, peer); err != nil {
 		return err
 	}
-	if known := r.catalog.State().Remotes[there.Region]; known != nil && known.ID == there.RegionID && !known.Accepting {
+	if known := r.catalog.State().Remotes[peer.Region]; known != nil && known.ID == peer.RegionID && !known.Accepting {
 		return nil
 	}
 	replaced := false
 	err = r.catalog.Update(ctx, func(t *catalog.Txn) error {
-		next := catalog.Remote{Region: there.Region, ID: there.RegionID}
+		next := catalog.Remote{Region: peer.Region, ID: peer.RegionID}
 		replaced = false
-		if known := t.State().Remotes[there.Region]; known != nil {
+		if known := t.State().Remotes[peer.Region]; known != nil {
 			switch {
 			case known.Accepting:
-				return storage.Validationf(`"roundtable region link %s --accept %s" has not finished in %s: repeat it if it was interrupted`, there.Region, known.ID, r.self)
-			case known.ID == there.RegionID:
+				return storage.Validationf(`"roundtable region link %s --accept %s" has not finished in %s: repeat it if it was interrupted`, peer.Region, known.ID, r.self)
+			case known.ID == peer.RegionID:
 				return nil
-			case slices.Contains(known.Former, there.RegionID):
+			case slices.Contains(known.Former, peer.RegionID):
 				return storage.Validationf(`region %[1]s was bootstrapped again, and this is its former cluster. Stop it, or choose it with "roundtable region link %[1]s --accept %[2]s" in %[3]s`,
-					there.Region, there.RegionID, r.self)
+					peer.Region, peer.RegionID, r.self)
 			}
 			replaced = true
 			next.Former, next.AnewMillis = append(slices.Clone(known.Former), known.ID), r.now().UnixMilli()
@@ -84,15 +84,15 @@ func (r registry) Meet(ctx context.Context, there link.Identity) error {
 		return nil
 	})
 	if err == nil && replaced {
-		r.logger.Warn("replication: a remote region was bootstrapped again under the same name; its replicas of global tables will be backfilled", "remote_region", there.Region, "id", there.RegionID)
+		r.logger.Warn("replication: a remote region was bootstrapped again under the same name; its replicas of global tables will be backfilled", "remote_region", peer.Region, "id", peer.RegionID)
 	}
 	return err
 }
 
-func checkDeployment(self catalog.Region, there link.Identity) error {
-	if there.Knows != "" && there.Knows != self.ID && !slices.Contains(self.Former, there.Knows) {
+func checkDeployment(self catalog.Region, peer link.Identity) error {
+	if peer.Knows != "" && peer.Knows != self.ID && !slices.Contains(self.Former, peer.Knows) {
 		return storage.Validationf("region %s expects region ID %s here, but the ID is %s: it has a wrong address, belongs to another deployment, or has not accepted this cluster",
-			there.Region, there.Knows, self.ID)
+			peer.Region, peer.Knows, self.ID)
 	}
 	return nil
 }

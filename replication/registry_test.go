@@ -32,9 +32,9 @@ func TestRegistry(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		meet := func(what string, there link.Identity, want storage.Kind) {
+		meet := func(what string, peer link.Identity, want storage.Kind) {
 			t.Helper()
-			if err := r.Meet(t.Context(), there); storage.KindOf(err) != want || err == nil != (want == storage.Other) {
+			if err := r.Meet(t.Context(), peer); storage.KindOf(err) != want || err == nil != (want == storage.Other) {
 				t.Errorf("%s: %v", what, err)
 			}
 		}

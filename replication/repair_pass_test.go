@@ -129,7 +129,7 @@ func (r *passRig) verifyUntil(run string, percent int64) antientropy.Verified {
 func (r *passRig) mustRepair() {
 	r.t.Helper()
 	r.lose()
-	if got := r.verify(); got.Here != 10 || got.There != 10 || got.Trouble != "" {
+	if got := r.verify(); got.Local != 10 || got.Remote != 10 || got.Failure != "" {
 		r.t.Errorf("want 10 repairs in each region: %+v", got)
 	}
 }
@@ -175,10 +175,10 @@ func TestComparisonResumes(t *testing.T) {
 		repairer := r.start(time.Minute)
 		r.await("the end", func() bool { return len(repairer.Compared()) > 0 && len(repairer.Comparing()) == 0 })
 		repairer.Close()
-		const readsPerTurn = 6
+		const readsPerSlice = 6
 		repeated := r.reads.Load() - undisturbed
 		t.Logf("%d restarts and %d errors repeated %d of %d reads", len(stops), failures.Load(), repeated, undisturbed)
-		if repeated > failures.Load()+int64(len(stops))*readsPerTurn || r.repairs.n.Load() != 60 {
+		if repeated > failures.Load()+int64(len(stops))*readsPerSlice || r.repairs.n.Load() != 60 {
 			t.Errorf("too many reads, or %d of 60 items repaired", r.repairs.n.Load())
 		}
 		for key := range r.amber.passes.Range {
@@ -307,7 +307,7 @@ func TestComparisonRestoresMostOfAReplica(t *testing.T) {
 		for i := 20; i < passItems; i++ {
 			r.amber.damage(key(fmt.Sprint(i), 0), nil)
 		}
-		if got, want := r.verify(), (antientropy.Result{Region: "birch", Items: 20, Here: passItems - 20}); got != want {
+		if got, want := r.verify(), (antientropy.Result{Region: "birch", Items: 20, Local: passItems - 20}); got != want {
 			t.Errorf("got %+v, want %+v", got, want)
 		}
 	}, "ranges")

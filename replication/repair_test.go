@@ -269,21 +269,21 @@ func TestVerifyReplication(t *testing.T) {
 			return v
 		}
 		v := verify("birch")
-		want := []antientropy.Result{{Region: "amber", Items: 29, Here: 1}, {Region: "cedar", Items: 30, There: 1}}
+		want := []antientropy.Result{{Region: "amber", Items: 29, Local: 1}, {Region: "cedar", Items: 30, Remote: 1}}
 		if !slices.Equal(v.Results, want) {
 			t.Errorf("%+v, want %+v", v.Results, want)
 		}
 		w.converged()
 		for _, name := range three {
 			for _, result := range verify(name).Results {
-				if result.Items != 30 || result.Here+result.There > 0 || result.Trouble != "" {
+				if result.Items != 30 || result.Local+result.Remote > 0 || result.Failure != "" {
 					t.Errorf("%s once more: %+v", name, result)
 				}
 			}
 		}
 		w.wan.cut("birch", "cedar", true)
 		w.pass(time.Minute)
-		if v := verify("birch"); v.Results[0].Trouble != "" || v.Results[1].Trouble == "" {
+		if v := verify("birch"); v.Results[0].Failure != "" || v.Results[1].Failure == "" {
 			t.Errorf("while cedar cannot be reached: %+v", v.Results)
 		}
 		if _, err := w.regions["birch"].nodes[0].replicator.Load().Repairer().Verify(t.Context(), "other", ""); err == nil {

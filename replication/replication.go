@@ -341,7 +341,7 @@ func (h handler) Compare(ctx context.Context, from string, c link.Comparison) (l
 	if err != nil {
 		return link.Compared{}, err
 	}
-	return h.r.repairer.Answer(ctx, t, from, c)
+	return h.r.repairer.ServeComparison(ctx, t, from, c)
 }
 
 func (h handler) Lack(ctx context.Context, from string, states *link.Shipment) ([]int, error) {

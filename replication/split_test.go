@@ -224,7 +224,7 @@ func TestRepairContinuesAcrossSplits(t *testing.T) {
 			run, err = repairer.Verify(t.Context(), tableName, run.Run)
 		}
 		amber.must(err)
-		if got := run.Results[0]; got.Trouble != "" || got.Items != 100 || got.There != 10 || got.Here != 0 {
+		if got := run.Results[0]; got.Failure != "" || got.Items != 100 || got.Remote != 10 || got.Local != 0 {
 			t.Errorf("want 100 items compared and 10 repaired: %+v", got)
 		}
 		if table, _ := amber.table(); len(table.Partitions) != 3 {

@@ -69,8 +69,8 @@ const (
 
 // due reports whether to scan a partition now, and if so records the scan.
 func (l gcSchedule) due(m layout.Meta, alone bool, now time.Time) bool {
-	last, forget := l.at[m.Group], m.Turns.Forget
-	if m.Tombstones == 0 || !alone && forget == last.threshold {
+	last, threshold := l.at[m.Group], m.Turns.Forget
+	if m.Tombstones == 0 || !alone && threshold == last.threshold {
 		return false
 	}
 	periods := m.Items / m.Tombstones / itemsPerTombstone * max(1, m.Bytes/smallPartitionBytes)
@@ -78,7 +78,7 @@ func (l gcSchedule) due(m layout.Meta, alone bool, now time.Time) bool {
 	if !alone && now.Sub(last.at) < wait {
 		return false
 	}
-	l.at[m.Group] = gcScan{now, forget}
+	l.at[m.Group] = gcScan{now, threshold}
 	return true
 }
 
@@ -111,13 +111,13 @@ func (r *Replicator) collectPartition(ctx context.Context, t *catalog.Table, gro
 		if err != nil {
 			return fmt.Errorf("look for tombstones: %w", err)
 		}
-		forget := partition.Meta().Turns.Forget
+		threshold := partition.Meta().Turns.Forget
 		lastReplica := isLastReplica(t, r.config.Self.Region)
 		if now, ok := r.config.Cluster.State().TableByID(t.ID); !lastReplica && (!ok || !now.Global.Settled(r.config.Self.Region)) {
 			return nil // a region that is being backfilled may lack them
 		}
 		gone := slices.DeleteFunc(page.Stored, func(s layout.Record) bool {
-			return !s.Tombstone || !lastReplica && s.MadeMillis >= forget
+			return !s.Tombstone || !lastReplica && s.MadeMillis >= threshold
 		})
 		if len(gone) > 0 {
 			if lastReplica {

@@ -136,20 +136,20 @@ func limitReasons(tables map[uint64]link.Watermark) {
 
 // ServeWatermarks passes the watermarks of the partitions that this node leads to reply. It does not block.
 func (r *Replicator) ServeWatermarks(q link.WatermarkQuery, reply func([]PartitionWatermark)) {
-	asked := time.Now()
+	requestedAt := time.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.ctx.Err() != nil {
 		reply(nil)
 		return
 	}
-	r.tasks.Go(func() { reply(r.partitionWatermarks(q, asked)) })
+	r.tasks.Go(func() { reply(r.partitionWatermarks(q, requestedAt)) })
 }
 
-func (r *Replicator) partitionWatermarks(q link.WatermarkQuery, asked time.Time) (all []PartitionWatermark) {
-	reuse := asked
+func (r *Replicator) partitionWatermarks(q link.WatermarkQuery, requestedAt time.Time) (all []PartitionWatermark) {
+	reuse := requestedAt
 	if q.Table == "" {
-		reuse = asked.Add(-barrierReuse)
+		reuse = requestedAt.Add(-barrierReuse)
 	}
 	senders, barriers := r.senders(), map[route]*barrier{}
 	for at, s := range senders {
@@ -161,13 +161,13 @@ func (r *Replicator) partitionWatermarks(q link.WatermarkQuery, asked time.Time)
 	defer cancel()
 	// This precedes the senders' reports, because a probe may succeed on a connection that is yet to be checked.
 	l := r.Link(q.Target)
-	alive := q.AliveWithin <= 0 || len(barriers) == 0 || l != nil && l.AliveSince(ctx, asked.Add(-q.AliveWithin))
+	alive := q.AliveWithin <= 0 || len(barriers) == 0 || l != nil && l.AliveSince(ctx, requestedAt.Add(-q.AliveWithin))
 	for at, b := range barriers {
 		select {
 		case <-b.done:
 		case <-ctx.Done():
 		}
-		w := senders[at].Watermark(asked)
+		w := senders[at].Watermark(requestedAt)
 		if !alive {
 			w = unconfirmed(w, q.Target)
 		}

@@ -118,14 +118,14 @@ func (s *chaosSettings) run(ctx context.Context, out, progress io.Writer) error 
 	}
 	o := chaos.Options{
 		Duration: s.duration, Seed: s.seed, Table: chaos.TableName(),
-		Tell: func(line string) { fmt.Fprintln(progress, line) },
+		Log: func(line string) { fmt.Fprintln(progress, line) },
 	}
 	own, err := s.check()
 	if err != nil {
 		return err
 	}
 	if len(s.endpoints) == 0 {
-		return s.here(ctx, o, out)
+		return s.runLocal(ctx, o, out)
 	}
 	var endpoints []chaos.Endpoint
 	for _, text := range s.endpoints {
@@ -139,7 +139,7 @@ func (s *chaosSettings) run(ctx context.Context, out, progress io.Writer) error 
 	if o.Regions, err = chaos.Connect(ctx, endpoints, o.Table, s.accessKey, s.secret); err != nil {
 		return err
 	}
-	o.Plan = chaos.Given(own...)
+	o.Plan = chaos.NewPlan(own...)
 	return s.attempt(ctx, o, out, func(*chaos.Result) {})
 }
 
@@ -171,8 +171,8 @@ func (s *chaosSettings) check() ([]fault.Fault, error) {
 	return own, chaos.CheckKinds(s.faults)
 }
 
-// here starts local regions and injects faults into them.
-func (s *chaosSettings) here(ctx context.Context, o chaos.Options, out io.Writer) error {
+// runLocal starts local regions and injects faults into them.
+func (s *chaosSettings) runLocal(ctx context.Context, o chaos.Options, out io.Writer) error {
 	keepPrivate()
 	binary, err := os.Executable()
 	if err != nil {
@@ -182,16 +182,16 @@ func (s *chaosSettings) here(ctx context.Context, o chaos.Options, out io.Writer
 	if len(s.faults) == 0 || slices.Contains(s.faults, "full-disk") {
 		notIsolated = chaos.IsolateMounts(binary)
 	}
-	o.Tell("Starting three regions of three nodes")
+	o.Log("Starting three regions of three nodes")
 	regions, err := chaos.Start(ctx, binary, s.dir, s.faults)
 	if err != nil {
 		return err
 	}
 	if regions.Missing != nil {
-		o.Tell(fmt.Sprintf("Skipping the full-disk fault: %v", regions.Missing))
+		o.Log(fmt.Sprintf("Skipping the full-disk fault: %v", regions.Missing))
 	}
 	if notIsolated != nil && len(regions.Mounted) > 0 {
-		o.Tell(fmt.Sprintf("If this process is killed, unmount the disks below %s: %v", regions.Dir, notIsolated))
+		o.Log(fmt.Sprintf("If this process is killed, unmount the disks below %s: %v", regions.Dir, notIsolated))
 	}
 	o.Regions, o.Plan = regions.Regions, regions.Plan
 	keep := false
@@ -202,7 +202,7 @@ func (s *chaosSettings) here(ctx context.Context, o chaos.Options, out io.Writer
 		}
 	})
 	if failed := regions.Close(keep); failed != nil {
-		o.Tell("Cleanup failed: " + failed.Error())
+		o.Log("Cleanup failed: " + failed.Error())
 	}
 	return err
 }
@@ -210,7 +210,7 @@ func (s *chaosSettings) here(ctx context.Context, o chaos.Options, out io.Writer
 // attempt runs the test and prints the result, which complete can amend first.
 func (s *chaosSettings) attempt(ctx context.Context, o chaos.Options, out io.Writer, complete func(*chaos.Result)) error {
 	defer context.AfterFunc(ctx, func() {
-		o.Tell("Healing and checking; press Ctrl-C again to exit immediately")
+		o.Log("Healing and checking; press Ctrl-C again to exit immediately")
 		signal.Reset(os.Interrupt, syscall.SIGTERM)
 	})()
 	result, err := chaos.Run(ctx, o)

@@ -15,17 +15,17 @@ func TestResetVersionsEndsWithACleanPass(t *testing.T) {
 		if r.URL.Path == "/healthz" {
 			return
 		}
-		answer := `{"scanned":2}`
+		response := `{"scanned":2}`
 		switch {
 		case r.URL.Path == "/replication/endless/reset-versions":
-			answer = `{"partitions":1}`
+			response = `{"partitions":1}`
 		case r.FormValue("from") != "+/8=":
 			passes.Add(1)
-			answer = `{"scanned":3,"next":"+/8="}`
+			response = `{"scanned":3,"next":"+/8="}`
 		case passes.Load() == 1:
-			answer = `{"scanned":2,"renewed":1,"yielded":{"us":1}}`
+			response = `{"scanned":2,"renewed":1,"yielded":{"us":1}}`
 		}
-		_, _ = io.WriteString(w, answer)
+		_, _ = io.WriteString(w, response)
 	}))
 	defer server.Close()
 	var out strings.Builder

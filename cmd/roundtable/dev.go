@@ -248,7 +248,7 @@ func (s *devSettings) run(ctx context.Context) error {
 	load := s.load.hold(&c)
 	p, err := newProcess(c)
 	if err != nil {
-		restartIfAsked(ctx, logger, err)
+		restartIfRequested(ctx, logger, err)
 		return inUse(err, dir, "or choose another --data directory")
 	}
 	if err = p.Start(ctx); err == nil {
@@ -269,7 +269,7 @@ func (s *devSettings) run(ctx context.Context) error {
 // welcome says where the node is, and what to paste into a shell to use it.
 func (s *devSettings) welcome(at *net.TCPAddr, took time.Duration, dir string) {
 	if s.local {
-		s.sayAsLocal(at.Port, dir)
+		s.printLocalBanner(at.Port, dir)
 	}
 	if dir == "" {
 		dir = "memory"

@@ -23,9 +23,9 @@ func TestDevLogsFaultsInEveryMode(t *testing.T) {
 			url := regexp.MustCompile(`http://[0-9.:]+`).FindString(must.Get(bufio.NewReader(stdout).ReadString('\n')))
 			call := func(operation, body string) string {
 				endpoint := labEndpoint("a", url, "key", "secret")
-				_, answer, err := endpoint.Call(t.Context(), "DynamoDB_20120810."+operation, body)
+				_, response, err := endpoint.Call(t.Context(), "DynamoDB_20120810."+operation, body)
 				must.Succeed(t, err)
-				return string(answer)
+				return string(response)
 			}
 			call("CreateTable", `{"TableName":"orders","BillingMode":"PAY_PER_REQUEST",
 				"KeySchema":[{"AttributeName":"id","KeyType":"HASH"}],"AttributeDefinitions":[{"AttributeName":"id","AttributeType":"S"}]}`)
@@ -37,8 +37,8 @@ func TestDevLogsFaultsInEveryMode(t *testing.T) {
 					t.Errorf("from the origin %q: %s", origin, response.Status)
 				}
 			}
-			if answer := call("PutItem", `{"TableName":"orders","Item":{"id":{"S":"1"}}}`); !strings.Contains(answer, "TransactionConflictException") {
-				t.Errorf("PutItem: %s", answer)
+			if response := call("PutItem", `{"TableName":"orders","Item":{"id":{"S":"1"}}}`); !strings.Contains(response, "TransactionConflictException") {
+				t.Errorf("PutItem: %s", response)
 			}
 			for range 10 {
 				call("Scan", `{"TableName":"orders"}`)

@@ -50,7 +50,7 @@ func (s *devSettings) readLoad(ctx context.Context) (err error) {
 	}
 	l.content, err = migrate.ReadLoad(ctx, l.paths, o, migrate.NewConsole(os.Stderr))
 	if err == nil && !s.inMemory && len(s.regions) == 0 {
-		err = s.rehearseLoad(ctx)
+		err = s.dryRunLoad(ctx)
 	}
 	if err != nil {
 		return fmt.Errorf("%w\nnothing was loaded", err)
@@ -58,9 +58,9 @@ func (s *devSettings) readLoad(ctx context.Context) (err error) {
 	return nil
 }
 
-// rehearseLoad creates the tables on a node in memory. Only a node knows all rules for a definition, and
+// dryRunLoad creates the tables on a node in memory. Only a node knows all rules for a definition, and
 // the data directory must not get the first tables of a project if a later one is refused.
-func (s *devSettings) rehearseLoad(ctx context.Context) error {
+func (s *devSettings) dryRunLoad(ctx context.Context) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	regions, err := testkit.StartRegions(ctx, []string{s.region}, "", func(c *process.Config) error {

@@ -24,7 +24,7 @@ func endAtOnce(ctx context.Context, logger *slog.Logger) func(error) {
 	var once sync.Once
 	return func(err error) {
 		once.Do(func() {
-			restartIfAsked(ctx, logger, err)
+			restartIfRequested(ctx, logger, err)
 			if ctx.Err() != nil && errors.Is(err, engine.ErrDiskFull) { // a commit was waiting for space
 				logger.Warn(stoppingOnFullDisk, "error", err)
 				os.Exit(0)
@@ -35,9 +35,9 @@ func endAtOnce(ctx context.Context, logger *slog.Logger) func(error) {
 	}
 }
 
-// restartIfAsked replaces the process with a new one if err asks for that, so that a node repairs itself
+// restartIfRequested replaces the process with a new one if err asks for that, so that a node repairs itself
 // without a service manager. It returns if the process is shutting down or cannot be replaced.
-func restartIfAsked(ctx context.Context, logger *slog.Logger, err error) {
+func restartIfRequested(ctx context.Context, logger *slog.Logger, err error) {
 	if !errors.Is(err, node.ErrRestart) || ctx.Err() != nil {
 		return
 	}
@@ -57,10 +57,10 @@ func execSelf() error {
 
 // endAfter exits the process if it is still running patience after ctx has ended. The shutdown is then blocked, for
 // example by a hung disk.
-func endAfter(ctx context.Context, patience time.Duration, logger *slog.Logger) {
+func endAfter(ctx context.Context, timeout time.Duration, logger *slog.Logger) {
 	context.AfterFunc(ctx, func() {
-		time.Sleep(patience)
-		logger.Error("shutdown timed out, forcing exit; acknowledged writes are safe, and the next start replays more of the Raft log", "after", patience)
+		time.Sleep(timeout)
+		logger.Error("shutdown timed out, forcing exit; acknowledged writes are safe, and the next start replays more of the Raft log", "after", timeout)
 		os.Exit(1)
 	})
 }

@@ -79,7 +79,7 @@ func ready(ctx context.Context, endpoint, strong string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
-	_, err := operations.Ask(ctx, http.MethodGet, endpoint, "/readyz?check=restart&strong="+strong)
+	_, err := operations.Call(ctx, http.MethodGet, endpoint, "/readyz?check=restart&strong="+strong)
 	var refused *operations.Refusal
 	if errors.As(err, &refused) && refused.Code != http.StatusNotFound {
 		return fmt.Errorf("%s is not ready: %s", endpoint, refused.Text)

@@ -56,17 +56,17 @@ func verifyIndexes(ctx context.Context, endpoint, table string, out, progress io
 		sum.LeftOver += part.LeftOver
 		sum.Rebuilding += part.Rebuilding
 		if sum.Next = part.Next; len(sum.Next) == 0 {
-			if _, err = fmt.Fprintln(out, told(table, sum)); err == nil && sum.Rebuilding > 0 {
+			if _, err = fmt.Fprintln(out, formatVerified(table, sum)); err == nil && sum.Rebuilding > 0 {
 				err = errors.New("an index still differs from its table")
 			}
 			return sum, err
 		}
-		fmt.Fprintln(progress, told(table, sum)+", in progress")
+		fmt.Fprintln(progress, formatVerified(table, sum)+", in progress")
 	}
 }
 
-// told formats the result of a verification.
-func told(table string, v router.Verified) string {
+// formatVerified formats the result of a verification.
+func formatVerified(table string, v router.Verified) string {
 	looked := fmt.Sprintf("%s: %d items and %d index entries compared, ", table, v.Items, v.Entries)
 	if v.Missing+v.Stale+v.LeftOver == 0 {
 		return looked + "no differences"

@@ -119,7 +119,7 @@ func drained(n status.Node) bool {
 // awaitRegionStatus retries until a node that has joined the region answers.
 func awaitRegionStatus(ctx context.Context, endpoint, keyFile string, wait time.Duration) (regionstatus.Status, error) {
 	for giveUp := time.Now().Add(wait); ; {
-		s, err := askWithKeyFile(ctx, endpoint, keyFile)
+		s, err := statusWithKeyFile(ctx, endpoint, keyFile)
 		if err == nil && (s.Waiting != "" || len(s.Nodes) == 0) {
 			err = fmt.Errorf("node %s has not joined the region: %s", s.Node, s.Waiting)
 		}
@@ -129,9 +129,9 @@ func awaitRegionStatus(ctx context.Context, endpoint, keyFile string, wait time.
 	}
 }
 
-// askWithKeyFile tries each key of a credentials file, because the nodes may not have loaded the newest
+// statusWithKeyFile tries each key of a credentials file, because the nodes may not have loaded the newest
 // ones. It asks even if the file is unreadable, to tell a region that refuses from one that is not there.
-func askWithKeyFile(ctx context.Context, endpoint, keyFile string) (s regionstatus.Status, err error) {
+func statusWithKeyFile(ctx context.Context, endpoint, keyFile string) (s regionstatus.Status, err error) {
 	var keys auth.Keys
 	text, unreadable := os.ReadFile(keyFile)
 	if unreadable == nil {

@@ -80,10 +80,10 @@ func (s *labSettings) run(ctx context.Context, args []string, out io.Writer) err
 	if len(args) == 0 {
 		return errors.New("specify a scenario; see roundtable lab --list")
 	}
-	text, shipped := lab.ShippedText(args[0])
+	text, builtin := lab.BuiltinText(args[0])
 	if s.show {
-		if !shipped {
-			return fmt.Errorf("unknown scenario %q; built-in scenarios: %s", args[0], strings.Join(lab.Shipped(), ", "))
+		if !builtin {
+			return fmt.Errorf("unknown scenario %q; built-in scenarios: %s", args[0], strings.Join(lab.Builtin(), ", "))
 		}
 		if s.json {
 			return cli.PrintJSON(out, cli.Object{"name": args[0], "text": string(text)})
@@ -92,19 +92,19 @@ func (s *labSettings) run(ctx context.Context, args []string, out io.Writer) err
 		return err
 	}
 	read := func() (*lab.Scenario, error) { return lab.Read(args[0]) }
-	if shipped {
+	if builtin {
 		read = func() (*lab.Scenario, error) { return lab.Parse(text) }
 	}
 	scenario, err := read()
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("no file or scenario named %s; built-in scenarios: %s", args[0], strings.Join(lab.Shipped(), ", "))
+		return fmt.Errorf("no file or scenario named %s; built-in scenarios: %s", args[0], strings.Join(lab.Builtin(), ", "))
 	}
 	if err != nil {
 		return err
 	}
-	o := lab.Options{Tell: lab.Text(out)}
+	o := lab.Options{OnStep: lab.Text(out)}
 	if s.json {
-		o.Tell = lab.Lines(out)
+		o.OnStep = lab.Lines(out)
 	}
 	if len(s.endpoints)+len(s.operations) > 0 {
 		return s.visit(ctx, scenario, o)
@@ -115,8 +115,8 @@ func (s *labSettings) run(ctx context.Context, args []string, out io.Writer) err
 func (s *labSettings) listScenarios(out io.Writer) error {
 	var list []cli.Object
 	var table strings.Builder
-	for _, name := range lab.Shipped() {
-		text, _ := lab.ShippedText(name)
+	for _, name := range lab.Builtin() {
+		text, _ := lab.BuiltinText(name)
 		scenario, err := lab.Parse(text)
 		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)

@@ -34,7 +34,7 @@ func written(t *testing.T, scenario string) string {
 
 // Each built-in scenario meets its expectations, and first shows a write that is lost or counts twice.
 func TestShippedScenarios(t *testing.T) {
-	for _, name := range lab.Shipped() {
+	for _, name := range lab.Builtin() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			said, err := replay(t, &labSettings{}, name)
@@ -266,11 +266,11 @@ steps:
 
 	eu := regions.endpoints()["eu"]
 	call := func(operation, body string) string {
-		_, answer, err := eu.Call(ctx, "DynamoDB_20120810."+operation, body)
+		_, response, err := eu.Call(ctx, "DynamoDB_20120810."+operation, body)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return string(answer)
+		return string(response)
 	}
 	call("CreateTable", `{"TableName":"notes","BillingMode":"PAY_PER_REQUEST","KeySchema":[{"AttributeName":"own","KeyType":"HASH"}],"AttributeDefinitions":[{"AttributeName":"own","AttributeType":"S"}]}`)
 	if said, err := replay(t, &s, written(t, scenario)); err == nil || said != "" || !strings.Contains(err.Error(), "eu has a table notes already") {

@@ -164,8 +164,8 @@ func nextFlag(args []string) int {
 	return len(args)
 }
 
-// sayAsLocal prints DynamoDB Local's startup message, because programs that launch it wait for one of its lines.
-func (s *devSettings) sayAsLocal(port int, dir string) {
+// printLocalBanner prints DynamoDB Local's startup message, because programs that launch it wait for one of its lines.
+func (s *devSettings) printLocalBanner(port int, dir string) {
 	fmt.Printf(`This stands in the place of "Initializing DynamoDB Local with the following configuration:"
 Port:	%d
 InMemory:	%t

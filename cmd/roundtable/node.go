@@ -100,7 +100,7 @@ func awaitNode(ctx context.Context, out io.Writer, endpoint string, id cluster.N
 	if what == "keep" {
 		return nil
 	}
-	for told := ""; ; {
+	for reported := ""; ; {
 		s, err := ask(ctx, endpoint)
 		if err != nil {
 			return fmt.Errorf("%s: %w; the operation continues, run roundtable status against another node to follow it", endpoint, err)
@@ -123,10 +123,10 @@ func awaitNode(ctx context.Context, out io.Writer, endpoint string, id cluster.N
 		if left == 0 && what == "drain" {
 			return nil
 		}
-		obstacles := moveWaits(s.Nodes, id) + strongMoveWaits(s.StrongClusters, s.Region) + strongObstacles(s.StrongClusters)
-		if progress := fmt.Sprintf("node %s has %s left\n%s", id, plural(left, "partition"), obstacles); progress != told {
+		blockers := moveWaits(s.Nodes, id) + strongMoveWaits(s.StrongClusters, s.Region) + strongBlockers(s.StrongClusters)
+		if progress := fmt.Sprintf("node %s has %s left\n%s", id, plural(left, "partition"), blockers); progress != reported {
 			fmt.Fprint(out, progress)
-			told = progress
+			reported = progress
 		}
 		if !loop.Sleep(ctx, time.Second) {
 			return errors.New("stopped waiting; the operation continues, run roundtable status to follow it")
@@ -134,9 +134,9 @@ func awaitNode(ctx context.Context, out io.Writer, endpoint string, id cluster.N
 	}
 }
 
-// strongObstacles has a line for each multi-region cluster that cannot move peers. It does not go
+// strongBlockers has a line for each multi-region cluster that cannot move peers. It does not go
 // by readiness: a node without a peer stays ready when the cluster loses its quorum.
-func strongObstacles(clusters []status.Cluster) string {
+func strongBlockers(clusters []status.Cluster) string {
 	var lines strings.Builder
 	for _, c := range clusters {
 		var down []string

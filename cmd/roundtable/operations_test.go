@@ -85,11 +85,11 @@ func TestIndexVerify(t *testing.T) {
 			http.Error(w, "no such table", http.StatusBadRequest)
 			return
 		}
-		answer := `{"items":2,"entries":3,"missing":1,"next":"//4="}`
+		response := `{"items":2,"entries":3,"missing":1,"next":"//4="}`
 		if r.FormValue("from") == "//4=" {
-			answer = `{"items":5,"entries":7,"stale":2,"leftOver":1}`
+			response = `{"items":5,"entries":7,"stale":2,"leftOver":1}`
 		}
-		_, _ = w.Write([]byte(answer))
+		_, _ = w.Write([]byte(response))
 	}))
 	defer node.Close()
 	var out, progress strings.Builder
@@ -115,11 +115,11 @@ func TestReplicationVerify(t *testing.T) {
 			http.Error(w, "no such table", http.StatusBadRequest)
 			return
 		}
-		answer := `{"run":"x/1","items":5,"percent":35,"results":[]}`
+		response := `{"run":"x/1","items":5,"percent":35,"results":[]}`
 		if r.FormValue("run") == "x/1" {
-			answer = `{"run":"x/1","done":true,"items":14,"results":` + results + `}`
+			response = `{"run":"x/1","done":true,"items":14,"results":` + results + `}`
 		}
-		_, _ = w.Write([]byte(answer))
+		_, _ = w.Write([]byte(response))
 	}))
 	defer node.Close()
 	var out, progress strings.Builder

@@ -31,8 +31,8 @@ func TestOutageReport(t *testing.T) {
 		}
 		maps.Copy(answers, changed)
 		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if answer := answers[r.URL.Path+" "+r.FormValue("from")+r.FormValue("region")]; answer != "" {
-				fmt.Fprintf(w, "{%s}", answer)
+			if response := answers[r.URL.Path+" "+r.FormValue("from")+r.FormValue("region")]; response != "" {
+				fmt.Fprintf(w, "{%s}", response)
 			} else {
 				http.Error(w, "down", http.StatusServiceUnavailable)
 			}

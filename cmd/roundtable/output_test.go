@@ -121,11 +121,11 @@ func TestJSONOfRealNodes(t *testing.T) {
 		t.Helper()
 		api := dynamo.Endpoint{URL: n.Endpoint(), Region: n.Region, Client: http.DefaultClient}
 		api.Credentials.AccessKeyID, api.Credentials.SecretAccessKey = "a", "a"
-		status, answer, err := api.Call(ctx, "DynamoDB_20120810."+operation, body)
+		status, response, err := api.Call(ctx, "DynamoDB_20120810."+operation, body)
 		if err != nil || status != http.StatusOK {
-			t.Fatalf("%s: %v %s", operation, err, answer)
+			t.Fatalf("%s: %v %s", operation, err, response)
 		}
-		return string(answer)
+		return string(response)
 	}
 	expectMigrationJSON(t, n, call)
 

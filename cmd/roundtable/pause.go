@@ -15,7 +15,7 @@ import (
 // setPause pauses or resumes replication, and prints what that did. A pause in the other region is
 // no error, because scripts resume both sides in either order.
 func setPause(cmd *cobra.Command, endpoint, table, region, verb string) error {
-	body, err := operations.Ask(cmd.Context(), http.MethodPost, endpoint, replicationPath(table, region, verb)+"?report=true")
+	body, err := operations.Call(cmd.Context(), http.MethodPost, endpoint, replicationPath(table, region, verb)+"?report=true")
 	if err != nil {
 		return fmt.Errorf("%s: %w", endpoint, operations.Explain(err))
 	}

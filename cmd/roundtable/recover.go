@@ -155,11 +155,11 @@ func confirmRegion(region string, yes bool, in io.Reader, out io.Writer) error {
 		return nil
 	}
 	fmt.Fprintf(out, "\nType the name of the region to confirm: ")
-	answer, err := bufio.NewReader(in).ReadString('\n')
+	response, err := bufio.NewReader(in).ReadString('\n')
 	if err != nil && !errors.Is(err, io.EOF) {
 		return err
 	}
-	if strings.TrimSpace(answer) != region {
+	if strings.TrimSpace(response) != region {
 		return errDeclined
 	}
 	return nil

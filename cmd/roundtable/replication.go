@@ -99,20 +99,20 @@ func verifyReplicas(ctx context.Context, endpoint, table, resume string, out, pr
 		v.Run = antientropy.ResumePrefix + resume
 	}
 	hint := resumeHint(progress)
-	for told := v; !v.Done; {
+	for reported := v; !v.Done; {
 		var err error
 		if v, err = operations.Post[antientropy.Verified]("/replication/%s/verify", table).WithQuery(url.Values{"run": {v.Run}}).Do(ctx, endpoint); err != nil {
 			return nil, err
 		}
 		hint(v.Run)
-		if !v.Done && (v.Items > told.Items || v.Percent > told.Percent) {
-			told = v
+		if !v.Done && (v.Items > reported.Items || v.Percent > reported.Percent) {
+			reported = v
 			fmt.Fprintf(progress, "%s: %d items hashed, in progress (%d%%)\n", table, v.Items, v.Percent)
 		}
 	}
 	incomplete := 0
 	for _, r := range v.Results {
-		if r.Trouble != "" {
+		if r.Failure != "" {
 			incomplete++
 		}
 		if _, err := fmt.Fprintf(out, "%s, %s: %s\n", table, r.Region, outcome(r)); err != nil {
@@ -127,13 +127,13 @@ func verifyReplicas(ctx context.Context, endpoint, table, resume string, out, pr
 
 // outcome formats the result of a comparison with a region.
 func outcome(r antientropy.Result) string {
-	mended := fmt.Sprintf("%d repaired in this region and %d in the other", r.Here, r.There)
+	mended := fmt.Sprintf("%d repaired in this region and %d in the other", r.Local, r.Remote)
 	switch {
-	case r.Trouble != "" && r.Here+r.There > 0:
-		return "comparison incomplete: " + r.Trouble + "; " + mended
-	case r.Trouble != "":
-		return "not compared: " + r.Trouble
-	case r.Here+r.There > 0:
+	case r.Failure != "" && r.Local+r.Remote > 0:
+		return "comparison incomplete: " + r.Failure + "; " + mended
+	case r.Failure != "":
+		return "not compared: " + r.Failure
+	case r.Local+r.Remote > 0:
 		return fmt.Sprintf("%d items compared, %s", r.Items, mended)
 	}
 	return fmt.Sprintf("%d items compared, nothing is missing", r.Items)

@@ -50,7 +50,7 @@ func TestSafeToStop(t *testing.T) {
 	for reporters := 0; reporters != 1; time.Sleep(100 * time.Millisecond) {
 		reporters = 0
 		for _, n := range nodes[:2] {
-			metrics, err := operations.Ask(ctx, http.MethodGet, n.Operations, "/metrics")
+			metrics, err := operations.Call(ctx, http.MethodGet, n.Operations, "/metrics")
 			if err != nil {
 				t.Fatalf("no single node reports the critical nodes: %v", err)
 			}

@@ -293,7 +293,7 @@ func serve(ctx context.Context, s serveSettings, hangups <-chan os.Signal) error
 		return s.restartWhenSpaceIsFree(ctx, config, err)
 	}
 	if err != nil {
-		restartIfAsked(ctx, logger, err)
+		restartIfRequested(ctx, logger, err)
 		return inUse(err, s.dataDir, "or give each node its own --data-dir")
 	}
 
@@ -370,7 +370,7 @@ func (s *serveSettings) detectDefaults(ctx context.Context, logger *slog.Logger)
 
 // endFailedStart handles the error of a node that has opened its files, failed to start and been closed.
 func (s *serveSettings) endFailedStart(ctx context.Context, c process.Config, err error, diskFull bool) error {
-	restartIfAsked(ctx, c.Logger, err)
+	restartIfRequested(ctx, c.Logger, err)
 	if diskFull {
 		return s.restartWhenSpaceIsFree(ctx, c, err)
 	}
@@ -386,7 +386,7 @@ func (s *serveSettings) try(ctx context.Context, c *process.Config) error {
 	if err != nil {
 		return err
 	}
-	c.Node.Now, c.Node.Dial, c.Node.Gossip.Via, c.Node.LogFS = t.Now, t.Dial, t.Way, t.Disk(s.dataDir)
+	c.Node.Now, c.Node.Dial, c.Node.Gossip.Via, c.Node.LogFS = t.Now, t.Dial, t.Route, t.Disk(s.dataDir)
 	c.Node.Faults.IgnoreDamage, c.Node.LogSegmentBytes = t.IgnoreDamage(), t.SegmentBytes()
 	return nil
 }

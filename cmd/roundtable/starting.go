@@ -28,13 +28,13 @@ const (
 // openProcess is newProcess for a supervised node. Opening takes hours if it verifies a large store.
 func openProcess(c process.Config) (*process.Process, error) {
 	defer notifyWhileOpening(c.Logger, slowStart)()
-	defer answerWhileOpening(c, slowStart)()
+	defer serveWhileOpening(c, slowStart)()
 	return newProcess(c)
 }
 
-// answerWhileOpening serves the operations port after a delay, until handOver is called. The socket
+// serveWhileOpening serves the operations port after a delay, until handOver is called. The socket
 // stays open, so no connection is refused and no other program can take the port.
-func answerWhileOpening(c process.Config, delay time.Duration) (handOver func()) {
+func serveWhileOpening(c process.Config, delay time.Duration) (handOver func()) {
 	socket, ok := c.Operations.(*net.TCPListener)
 	if !ok {
 		return func() {}

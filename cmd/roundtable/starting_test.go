@@ -29,11 +29,11 @@ func TestSlowStartAnswersLiveness(t *testing.T) {
 	for _, scheme := range []string{"http://", "https://"} {
 		c, address := openingConfig(t)
 		c.Certificate, c.OperationsTLS = must.Get(certs.Open(certs.Files{Certificate: certificate, Key: key}, c.Logger)), scheme == "https://"
-		handOver := answerWhileOpening(c, time.Millisecond)
+		handOver := serveWhileOpening(c, time.Millisecond)
 		defer must.Get(net.Dial("tcp", address)).Close() // a silent client must not block the start
-		must.Get(operations.Ask(ctx, http.MethodGet, scheme+address, "/healthz"))
+		must.Get(operations.Call(ctx, http.MethodGet, scheme+address, "/healthz"))
 		for _, path := range []string{"/readyz", "/readyz?strong=ignore", "/status"} {
-			if _, err := operations.Ask(ctx, http.MethodGet, scheme+address, path); err == nil || !strings.Contains(err.Error(), "503 Service Unavailable: starting") {
+			if _, err := operations.Call(ctx, http.MethodGet, scheme+address, path); err == nil || !strings.Contains(err.Error(), "503 Service Unavailable: starting") {
 				t.Errorf("%s%s: %v", scheme, path, err)
 			}
 		}
@@ -45,7 +45,7 @@ func TestSlowStartAnswersLiveness(t *testing.T) {
 
 func TestQuickStartLeavesConnectionsToTheNode(t *testing.T) {
 	c, address := openingConfig(t)
-	handOver := answerWhileOpening(c, time.Hour)
+	handOver := serveWhileOpening(c, time.Hour)
 	defer must.Get(net.Dial("tcp", address)).Close()
 	handOver()
 	must.Get(c.Operations.Accept()).Close()
@@ -53,9 +53,9 @@ func TestQuickStartLeavesConnectionsToTheNode(t *testing.T) {
 
 func TestSlowStartThatFails(t *testing.T) {
 	c, address := openingConfig(t)
-	handOver := answerWhileOpening(c, time.Millisecond)
-	must.Get(operations.Ask(t.Context(), http.MethodGet, address, "/healthz"))
+	handOver := serveWhileOpening(c, time.Millisecond)
+	must.Get(operations.Call(t.Context(), http.MethodGet, address, "/healthz"))
 	must.Succeed(t, c.Operations.Close())
 	handOver()
-	answerWhileOpening(process.Config{}, 0)() // no operations port
+	serveWhileOpening(process.Config{}, 0)() // no operations port
 }

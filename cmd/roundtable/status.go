@@ -257,11 +257,11 @@ func showClusterVersion(w io.Writer, version command.ClusterVersion, held bool, 
 // news is what has happened to another region.
 func news(r regionstatus.RemoteStatus) string {
 	var all []string
-	if !r.FoundedAnew.IsZero() {
-		all = append(all, "bootstrapped again, first seen at "+r.FoundedAnew.Format(time.RFC3339))
+	if !r.Rebootstrapped.IsZero() {
+		all = append(all, "bootstrapped again, first seen at "+r.Rebootstrapped.Format(time.RFC3339))
 	}
-	if r.Filling > 0 {
-		all = append(all, "backfilling "+plural(r.Filling, "table"))
+	if r.Backfilling > 0 {
+		all = append(all, "backfilling "+plural(r.Backfilling, "table"))
 		for _, table := range slices.Sorted(maps.Keys(r.Copied)) {
 			all = append(all, fmt.Sprintf("copied %.0f%% of %s", 100*r.Copied[table], table))
 		}

@@ -113,28 +113,28 @@ func (w *waiter) wait(cmd *cobra.Command, result any, next func(query url.Values
 	query, deadline := scopeQuery(cmd), time.Now().Add(w.timeout)
 	ctx, cancel := context.WithDeadline(cmd.Context(), deadline.Add(2*waitStep))
 	defer cancel()
-	for told, step := "", waitStep; ; step = min(2*step, maxWaitStep) {
+	for reported, step := "", waitStep; ; step = min(2*step, maxWaitStep) {
 		query.Set("timeout", max(0, min(step, time.Until(deadline))).String())
-		method, path := next(query, told == "")
+		method, path := next(query, reported == "")
 		err := operations.Read(ctx, method, w.endpoint, path+"?"+query.Encode(), result)
 		refusal, answered := errors.AsType[*operations.Refusal](err)
 		pending := answered && refusal.Code == http.StatusGatewayTimeout
 		switch {
 		case err == nil && cli.WantsJSON(cmd):
 			return cli.PrintJSON(cmd.OutOrStdout(), result)
-		case err == nil, told == "" && errors.Is(err, syscall.ECONNREFUSED), answered && refusal.Code < http.StatusInternalServerError:
+		case err == nil, reported == "" && errors.Is(err, syscall.ECONNREFUSED), answered && refusal.Code < http.StatusInternalServerError:
 			return operations.Explain(err)
-		case told == "" && !pending:
+		case reported == "" && !pending:
 			return fmt.Errorf("%w: %w", errOutcomeUnknown, operations.Explain(err))
 		}
 		causes := "\n  " + strings.ReplaceAll(operations.Explain(err).Error(), "\n", "\n  ")
 		if !time.Now().Before(deadline) || !loop.Sleep(ctx, connectPoll) {
 			return fmt.Errorf("%w for:%s", errStillWaiting, causes)
 		}
-		if causes != told {
+		if causes != reported {
 			fmt.Fprintf(cmd.ErrOrStderr(), "waiting for:%s\n", causes)
 		}
-		told = causes
+		reported = causes
 	}
 }
 

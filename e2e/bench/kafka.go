@@ -76,7 +76,7 @@ func (l *lab) startDistantBroker() (*distantBroker, error) {
 		if err != nil {
 			return nil, err
 		}
-		if b.address, err = wan.Lay("region", "kafka", "127.0.0.1:0", inner.Addr().String()); err != nil {
+		if b.address, err = wan.Proxy("region", "kafka", "127.0.0.1:0", inner.Addr().String()); err != nil {
 			return nil, errors.Join(err, inner.Close())
 		}
 		proxy, err := net.ResolveTCPAddr(network, b.address)

@@ -48,7 +48,7 @@ func TestOptimisticLockingRecipes(t *testing.T) {
 			folder := libraries(t, c.language, c.command)
 			env := []string{"PYTHONPATH=" + folder, "NODE_PATH=" + filepath.Join(folder, "node_modules"), "NODE_NO_WARNINGS=1"}
 			replication := func(action string) {
-				_, err := operations.Ask(ctx, http.MethodPost, us.Operations, "/replication/"+table+"/"+eu.Region+"/"+action)
+				_, err := operations.Call(ctx, http.MethodPost, us.Operations, "/replication/"+table+"/"+eu.Region+"/"+action)
 				must(t, err)
 			}
 			for _, step := range []string{"create", "update", "check"} {

@@ -139,7 +139,7 @@ func (r *run) step(name string, do func(context.Context) error) {
 func (r *run) round(f timedFault) {
 	r.rounds++
 	r.step(fmt.Sprintf("%s for %v", f.Name, f.lasts), func(ctx context.Context) error {
-		crowd := sdk.StartCrowd(ctx, r.Regions, crowdTable, fmt.Sprint("round-", r.rounds))
+		crowd := sdk.StartMixedWorkload(ctx, r.Regions, crowdTable, fmt.Sprint("round-", r.rounds))
 		err := f.During(ctx, func() error {
 			loop.Sleep(ctx, f.lasts)
 			return nil

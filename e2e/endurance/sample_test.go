@@ -116,7 +116,7 @@ func (r *run) sample(ctx context.Context) error {
 
 func (r *run) sampleNode(ctx context.Context, n *local.Node, at time.Duration) (map[string]float64, error) {
 	// The collection before the profile makes the heap's size that of the live objects.
-	profile, err := operations.Ask(ctx, http.MethodGet, n.Operations, "/debug/pprof/heap?gc=1")
+	profile, err := operations.Call(ctx, http.MethodGet, n.Operations, "/debug/pprof/heap?gc=1")
 	if err != nil {
 		return nil, err
 	}
@@ -153,7 +153,7 @@ func (r *run) sampleNode(ctx context.Context, n *local.Node, at time.Duration) (
 
 // readMetrics returns a node's counters and gauges, summed over their labels. NAME/VALUE is the part with one value of a label.
 func readMetrics(ctx context.Context, n *local.Node) (map[string]float64, error) {
-	text, err := operations.Ask(ctx, http.MethodGet, n.Operations, "/metrics")
+	text, err := operations.Call(ctx, http.MethodGet, n.Operations, "/metrics")
 	if err != nil {
 		return nil, err
 	}

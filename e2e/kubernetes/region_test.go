@@ -164,7 +164,7 @@ func twoRegions(t *testing.T, eu, us *local.Region) {
 	if err := sdk.AddReplicas(ctx, regions, "orders"); err != nil {
 		t.Fatal(err)
 	}
-	crowd := sdk.StartCrowd(ctx, regions, "orders", "both")
+	crowd := sdk.StartMixedWorkload(ctx, regions, "orders", "both")
 	if err := crowd.Progress(ctx, 200); err != nil {
 		t.Error(err)
 	}

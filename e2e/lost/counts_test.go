@@ -186,7 +186,7 @@ func TestAntiEntropyDoesNotCopyFromAnIncompletePeer(t *testing.T) {
 			for err := error(nil); !v.Done; must.Succeed(s.t, err) {
 				v, err = s.eu.Replicator().Repairer().Verify(s.t.Context(), table, v.Run)
 			}
-			return v.Results[0].Trouble
+			return v.Results[0].Failure
 		}
 		if trouble := compare(); !strings.Contains(trouble, "cannot be copied") || len(s.At("us").Scan(table)) != 28 {
 			s.t.Fatalf("the comparison ends with %q", trouble)

@@ -144,7 +144,7 @@ func regionLost(t *testing.T, p *place) {
 	p.holds(30, there)
 	status, err := here.Status(p.ctx)
 	must.Succeed(t, err)
-	if len(status.Replication) != 1 || status.Replication[0].FoundedAnew.IsZero() {
+	if len(status.Replication) != 1 || status.Replication[0].Rebootstrapped.IsZero() {
 		t.Errorf("the other region has not noticed: %+v", status.Replication)
 	}
 	p.put(1, "fourth", 10)

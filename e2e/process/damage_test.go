@@ -119,8 +119,8 @@ func chaosWithoutChecksums(t *testing.T, seed uint64) string {
 	r := damageRegion(t, false, &local.Conditions{IgnoreDamage: true})
 	d := fault.Damage{Seed: seed, File: "SSTable data", Kind: "bit flip", State: "running", Extra: 30}
 	result, err := chaos.Run(within(t, 3*time.Minute), chaos.Options{
-		Duration: time.Second, Regions: []*local.Region{r}, Table: "chaos", Tell: func(line string) { t.Log(line) },
-		Plan: chaos.Given(fault.DamagedDisks(r, func(line string) { t.Log(line) })(d, 0)),
+		Duration: time.Second, Regions: []*local.Region{r}, Table: "chaos", Log: func(line string) { t.Log(line) },
+		Plan: chaos.NewPlan(fault.DamagedDisks(r, func(line string) { t.Log(line) })(d, 0)),
 	})
 	must(t, err)
 	r.Nodes[0].Process().ExpectCrash()

@@ -20,7 +20,7 @@ func TestNineNodes(t *testing.T) {
 
 	t.Run("each killed in turn", func(t *testing.T) {
 		ctx := within(t, 4*time.Minute)
-		c := sdk.StartCrowd(ctx, d.Regions, "nine", "turn")
+		c := sdk.StartMixedWorkload(ctx, d.Regions, "nine", "turn")
 		for _, r := range d.Regions {
 			for _, n := range r.Nodes {
 				must(t, fault.Kill(n).During(ctx, func() error { return c.Progress(ctx, 10, r) }))
@@ -31,7 +31,7 @@ func TestNineNodes(t *testing.T) {
 	})
 	t.Run("all killed at once", func(t *testing.T) {
 		ctx := within(t, 2*time.Minute)
-		c := sdk.StartCrowd(ctx, d.Regions, "nine", "all")
+		c := sdk.StartMixedWorkload(ctx, d.Regions, "nine", "all")
 		for range 2 {
 			must(t, c.Progress(ctx, 10))
 			must(t, fault.Kill(d.Nodes()...).During(ctx, func() error { return nil }))
@@ -43,7 +43,7 @@ func TestNineNodes(t *testing.T) {
 		cutFor := cutDuration(t)
 		ctx := within(t, cutFor+2*time.Minute)
 		cut := d.Regions[2]
-		c := sdk.StartCrowd(ctx, d.Regions, "nine", "cut")
+		c := sdk.StartMixedWorkload(ctx, d.Regions, "nine", "cut")
 		must(t, c.Progress(ctx, 3))
 		must(t, fault.Cut(d, cut.Name).During(ctx, func() error {
 			moved := d.WAN.Moved(cut.Name, d.Regions[0].Name)
@@ -64,7 +64,7 @@ func TestNineNodes(t *testing.T) {
 	})
 	t.Run("one way cut off", func(t *testing.T) {
 		ctx := within(t, 2*time.Minute)
-		c := sdk.StartCrowd(ctx, d.Regions, "nine", "way")
+		c := sdk.StartMixedWorkload(ctx, d.Regions, "nine", "way")
 		from, to := d.Regions[0].Name, d.Regions[1].Name
 		must(t, fault.CutWay(d, from, to).During(ctx, func() error { return c.Progress(ctx, 50) }))
 		stop(t, c)
@@ -72,7 +72,7 @@ func TestNineNodes(t *testing.T) {
 }
 
 // stop ends a crowd, and fails a test that has seen a promise broken.
-func stop(t *testing.T, c *sdk.Crowd) {
+func stop(t *testing.T, c *sdk.MixedWorkload) {
 	t.Helper()
 	outcome, err := c.Stop(t.Context())
 	t.Log(outcome)

@@ -138,7 +138,7 @@ func (u *upgrade) cancelsCreation(from, to *local.Region) {
 		return err
 	}
 	operate := func(action string) error {
-		_, err := operations.Ask(ctx, http.MethodPost, from.Nodes[0].Operations, fmt.Sprintf("/replication/%s/%s/%s", table, to.Name, action))
+		_, err := operations.Call(ctx, http.MethodPost, from.Nodes[0].Operations, fmt.Sprintf("/replication/%s/%s/%s", table, to.Name, action))
 		return err
 	}
 	awaitReplica := func(exists bool) {

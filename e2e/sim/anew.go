@@ -2,9 +2,9 @@ package sim
 
 import "context"
 
-// FoundAnew wipes all disks of a region and bootstraps it again. It gets an empty ledger table, which no other
+// Rebootstrap wipes all disks of a region and bootstraps it again. It gets an empty ledger table, which no other
 // region could restore.
-func (r *Region) FoundAnew(ctx context.Context) error {
+func (r *Region) Rebootstrap(ctx context.Context) error {
 	if err := r.Kill(false); err != nil {
 		return err
 	}
@@ -32,8 +32,8 @@ func (r *Region) Copy() error {
 	return nil
 }
 
-// PutBack rolls the region back: it stops all nodes, and starts them from the copies of their disks.
-func (r *Region) PutBack(ctx context.Context) error {
+// RollBack rolls the region back: it stops all nodes, and starts them from the copies of their disks.
+func (r *Region) RollBack(ctx context.Context) error {
 	if err := r.Kill(false); err != nil {
 		return err
 	}

@@ -18,7 +18,7 @@ func TestRegionIsFoundedAnew(t *testing.T) {
 			return err
 		}
 		time.Sleep(time.Minute) // everything is shipped, and cursors are stored
-		if err := w.Regions[1].FoundAnew(ctx); err != nil {
+		if err := w.Regions[1].Rebootstrap(ctx); err != nil {
 			return err
 		}
 		return fill(ctx, w.Regions[2], 2*items, 3*items) // during its backfill
@@ -38,7 +38,7 @@ func TestRegionIsPutBack(t *testing.T) {
 			return err
 		}
 		time.Sleep(time.Minute)
-		if err := w.Regions[1].PutBack(ctx); err != nil {
+		if err := w.Regions[1].RollBack(ctx); err != nil {
 			return err
 		}
 		return fill(ctx, w.Regions[2], 3*items, 4*items)

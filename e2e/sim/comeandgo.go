@@ -27,9 +27,9 @@ func (r *Region) done(key traffic.Key) {
 	}
 }
 
-// ComeAndGo deletes a region's replica of the orders table and adds it again later, whatever faults occur
+// RemoveAndAddReplica deletes a region's replica of the orders table and adds it again later, whatever faults occur
 // meanwhile. It does not wait for replication: the deletion of the replica must drain its writes.
-func (w *World) ComeAndGo(ctx context.Context, r *Region, away time.Duration) error {
+func (w *World) RemoveAndAddReplica(ctx context.Context, r *Region, away time.Duration) error {
 	w.moving.Add(1)
 	defer w.moving.Add(-1)
 	r.member.Store(false)

@@ -97,7 +97,7 @@ func compared(p *machine.Partition) error {
 		if err != nil {
 			return err
 		}
-		if err := check.Mended(c.Missing, c.Stale, c.LeftOver); err != nil {
+		if err := check.NothingRepaired(c.Missing, c.Stale, c.LeftOver); err != nil {
 			return err
 		}
 		if from = c.Next; from == nil {

@@ -13,16 +13,16 @@ import (
 	"github.com/roundtabledb/roundtable/replication/strong"
 )
 
-// tuneUnions puts the logs of embedded nodes on the process's simulated disk. Their state is below
+// tuneStrong puts the logs of embedded nodes on the process's simulated disk. Their state is below
 // its directory, so every disk fault reaches both.
-func (p *Process) tuneUnions(o *strong.Options) {
+func (p *Process) tuneStrong(o *strong.Options) {
 	o.Logger = o.Logger.With("embedded", true)
 	o.Configure = func(c *node.Config) {
 		root, err := logRoot(c.Dir)
 		if err != nil {
 			p.fatal(err)
 		}
-		c.LogFS, c.Tap = embeddedFS{disk: o.Like.LogFS, root: root, process: p}, o.Like.Tap
+		c.LogFS, c.Tap = embeddedFS{disk: o.RegionalConfig.LogFS, root: root, process: p}, o.RegionalConfig.Tap
 	}
 }
 

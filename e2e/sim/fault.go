@@ -97,7 +97,7 @@ func (w *World) apply(ctx context.Context, e Event) error {
 	case JoinEvent:
 		w.beginJoin(ctx, r)
 	case Leave:
-		w.background(func() { w.log.Notef("%s was away: %v", r.Name, w.ComeAndGo(ctx, r, e.Amount)) })
+		w.background(func() { w.log.Notef("%s was away: %v", r.Name, w.RemoveAndAddReplica(ctx, r, e.Amount)) })
 	case Alter:
 		w.background(func() { r.alter(ctx, e.Other) })
 	default:

@@ -27,7 +27,7 @@ import (
 // updates, while others read them.
 type library struct {
 	region *sim.Region
-	book   *check.Book
+	book   *check.TxnHistory
 	last   atomic.Int64
 	// repeated counts transactions that were sent again and had been carried out.
 	repeated atomic.Int64
@@ -43,7 +43,7 @@ type reader struct {
 }
 
 // visit is what a transaction does to a list, as a command of a node.
-func visit(p *sim.Process, v check.Visit) (router.TableCommand, error) {
+func visit(p *sim.Process, v check.ListAccess) (router.TableCommand, error) {
 	var i int
 	if _, err := fmt.Sscanf(v.List, "list %d", &i); err != nil {
 		return router.TableCommand{}, err
@@ -84,10 +84,10 @@ func outcomeOf(ctx context.Context, err error, refused *storage.Error, sent int)
 }
 
 // draw chooses some lists, and what to do with them.
-func (r *reader) draw(most int) []check.Visit {
-	visits := make([]check.Visit, 1+r.random.IntN(most))
+func (r *reader) draw(most int) []check.ListAccess {
+	visits := make([]check.ListAccess, 1+r.random.IntN(most))
 	for i, list := range r.random.Perm(accounts)[:len(visits)] {
-		v := check.Visit{List: fmt.Sprint("list ", list)}
+		v := check.ListAccess{List: fmt.Sprint("list ", list)}
 		if kind := r.random.IntN(4); kind > 0 {
 			v.Append = int(r.last.Add(1))
 			v.Saw = kind == 1
@@ -105,20 +105,20 @@ func (r *reader) draw(most int) []check.Visit {
 // write executes a transaction. While the outcome is unknown, it retries with the same token at any node. It
 // sometimes does so even after a known outcome.
 func (r *reader) write(ctx context.Context, t *check.Transaction) {
-	t.Visits = r.draw(4)
+	t.Accesses = r.draw(4)
 	r.tokens++
 	token := &command.Txn{Token: fmt.Appendf(nil, "%d-%d", r.id, r.tokens), Digest: []byte("the same")}
 	for sent := range 20 {
-		if t.Outcome = r.send(ctx, t.Visits, token, sent); t.Outcome != check.Unknown || ctx.Err() != nil {
+		if t.Outcome = r.send(ctx, t.Accesses, token, sent); t.Outcome != check.Unknown || ctx.Err() != nil {
 			break
 		}
 	}
 	if t.Outcome == check.Done && r.random.IntN(8) == 0 {
-		r.send(ctx, t.Visits, token, 1)
+		r.send(ctx, t.Accesses, token, 1)
 	}
 }
 
-func (r *reader) send(ctx context.Context, visits []check.Visit, token *command.Txn, sent int) check.Outcome {
+func (r *reader) send(ctx context.Context, visits []check.ListAccess, token *command.Txn, sent int) check.Outcome {
 	p := up(ctx, r.region, r.random)
 	if p == nil {
 		return outcomeOf(ctx, ctx.Err(), nil, sent)
@@ -141,13 +141,13 @@ func (r *reader) send(ctx context.Context, visits []check.Visit, token *command.
 
 // add appends to one list, by an update of its own.
 func (r *reader) add(ctx context.Context, t *check.Transaction) {
-	t.Visits = r.draw(1)
+	t.Accesses = r.draw(1)
 	t.Outcome = check.Refused
 	p := up(ctx, r.region, r.random)
-	if p == nil || t.Visits[0].Append == 0 {
+	if p == nil || t.Accesses[0].Append == 0 {
 		return
 	}
-	c, err := visit(p, t.Visits[0])
+	c, err := visit(p, t.Accesses[0])
 	if err != nil {
 		return
 	}
@@ -182,7 +182,7 @@ func (r *reader) read(ctx context.Context, t *check.Transaction, lists []int) {
 	}
 	t.Outcome = check.Done
 	for i, list := range lists {
-		v := check.Visit{List: fmt.Sprint("list ", list), Saw: true, Seen: []int{}}
+		v := check.ListAccess{List: fmt.Sprint("list ", list), Saw: true, Seen: []int{}}
 		if found[i].Exists {
 			numbers, _, err := found[i].Item.Attribute("numbers")
 			if err != nil {
@@ -195,7 +195,7 @@ func (r *reader) read(ctx context.Context, t *check.Transaction, lists []int) {
 		}
 		v.Length = len(v.Seen)
 		r.length[list] = v.Length
-		t.Visits = append(t.Visits, v)
+		t.Accesses = append(t.Accesses, v)
 	}
 }
 
@@ -223,7 +223,7 @@ func listen(t *testing.T, faults node.Faults) (*library, []check.Transaction) {
 	plan.Partitions, plan.Clients, plan.Diarists = 3, 1, 0
 	l := new(library)
 	story := func(ctx context.Context, w *sim.World) error {
-		l.region, l.book = w.Regions[0], check.NewBook()
+		l.region, l.book = w.Regions[0], check.NewTxnHistory()
 		working, stop := context.WithCancel(ctx)
 		defer stop()
 		var clients sync.WaitGroup

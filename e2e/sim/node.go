@@ -187,7 +187,7 @@ func (p *Process) config() process.Config {
 	c := process.Config{
 		Cluster: deploymentName, AdmissionControl: true, Remotes: w.remotes(n.region), CompareEvery: -1, Logger: p.logger(),
 		DialRemote: func(ctx context.Context, _, address string) (net.Conn, error) { return p.dial(ctx, address) },
-		Tuning:     process.Tuning{Replication: o.tuneReplication, Unions: p.tuneUnions, JobConcurrency: 2, WatermarkInterval: watermarkInterval},
+		Tuning:     process.Tuning{Replication: o.tuneReplication, Strong: p.tuneStrong, JobConcurrency: 2, WatermarkInterval: watermarkInterval},
 		Node: node.Config{
 			ID: n.id, Region: n.region.Name, Dir: p.dir, LogFS: n.disk.log, FreeSpace: n.freeSpace,
 			MemoryBudget: 32 << 20, LogSegmentBytes: logSegment,

@@ -53,7 +53,7 @@ func TestReplicaCheckersNotice(t *testing.T) {
 			t.Parallel()
 			plan := small(12*time.Second, tt.events...)
 			plan.Shared, plan.Pause = tt.shared, 500*time.Millisecond
-			plan.Replicas = &sim.ReplicaPlan{Items: 50, ItemBytes: 4000, Changes: tt.changes, WrongClock: -1, Patience: 10 * time.Second}
+			plan.Replicas = &sim.ReplicaPlan{Items: 50, ItemBytes: 4000, Changes: tt.changes, WrongClock: -1, Timeout: 10 * time.Second}
 			rec := run(t, plan, tt.twist)
 			for _, promise := range tt.want {
 				if err := rec.Check(); err == nil || !strings.Contains(err.Error(), promise) {

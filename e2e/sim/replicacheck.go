@@ -132,12 +132,12 @@ func (l *writeLog) check(region string, h Holding, read time.Time, versions bool
 // converge waits until all replicas are equal and hold what they must. It looks only at their items.
 func (r *replicaRun) converge(ctx context.Context, rec *Record) error {
 	var last error
-	for deadline := time.Now().Add(r.plan.Replicas.Patience); ; {
+	for deadline := time.Now().Add(r.plan.Replicas.Timeout); ; {
 		if last = errors.Join(r.agreed(nil), r.splitsEnded(ctx), r.checkReplicas(ctx, rec)); last == nil {
 			return nil
 		}
 		if time.Now().After(deadline) || ctx.Err() != nil {
-			return fmt.Errorf("%v after the last write: %w", r.plan.Replicas.Patience, last)
+			return fmt.Errorf("%v after the last write: %w", r.plan.Replicas.Timeout, last)
 		}
 		time.Sleep(2 * time.Second)
 	}

@@ -22,8 +22,8 @@ type ReplicaPlan struct {
 	WrongClock int
 	// MaxBacklog is that of all nodes, or 0 for the default.
 	MaxBacklog int64
-	// Patience is how long a change, or convergence, may take once the faults have ended.
-	Patience time.Duration
+	// Timeout is how long a change, or convergence, may take once the faults have ended.
+	Timeout time.Duration
 }
 
 // ReplicaChange is a change to the replica in Region, requested in the region By.
@@ -69,7 +69,7 @@ func DrawReplicas(seed uint64, storm time.Duration) Plan {
 		Network: base.Network, Tuning: base.Tuning, Checkpoint: base.Checkpoint, Storm: base.Storm,
 		Pause: 100*time.Millisecond + upTo(r, 200*time.Millisecond),
 		// The largest table crosses the slowest link in a minute.
-		Replicas: &ReplicaPlan{Items: 100 + r.IntN(200), ItemBytes: 1000 + r.IntN(3000), WrongClock: -1, Patience: 4 * time.Minute},
+		Replicas: &ReplicaPlan{Items: 100 + r.IntN(200), ItemBytes: 1000 + r.IntN(3000), WrongClock: -1, Timeout: 4 * time.Minute},
 	}
 	p.Shared = 1 + r.IntN(p.Regions)
 	if r.IntN(3) == 0 {

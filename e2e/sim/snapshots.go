@@ -112,7 +112,7 @@ func (s *SnapshotRestore) restore(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := errors.Join(victim.PutBack(ctx), s.set(ctx, victim, "order", "note"), s.set(ctx, victim, "fresh", "new")); err != nil {
+	if err := errors.Join(victim.RollBack(ctx), s.set(ctx, victim, "order", "note"), s.set(ctx, victim, "fresh", "new")); err != nil {
 		return err
 	}
 	if s.losesPayment() {

@@ -51,7 +51,7 @@ func (s *StreamRestore) Run(ctx context.Context, w *World) error {
 		return err
 	}
 	saved, err := s.readAll(ctx)
-	if err := errors.Join(err, w.pause(ctx, s.Age), s.region.PutBack(ctx), s.write(ctx, "new", s.New)); err != nil {
+	if err := errors.Join(err, w.pause(ctx, s.Age), s.region.RollBack(ctx), s.write(ctx, "new", s.New)); err != nil {
 		return err
 	}
 	return s.check(ctx, saved)

@@ -37,9 +37,9 @@ type Role string
 
 // The roles of a node in the multi-region cluster.
 const (
-	Voter   Role = "voter" // of the strong table's first partition
-	Founder Role = "founder"
-	Copied  Role = "copied node" // the target of an earlier Copy
+	Voter         Role = "voter" // of the strong table's first partition
+	InitialMember Role = "founder"
+	Copied        Role = "copied node" // the target of an earlier Copy
 )
 
 // strongScenarios are taken in turn by successive seeds.
@@ -126,7 +126,7 @@ func (d *drawer) regionOutage() {
 
 func (d *drawer) replaceFounders() {
 	for region := range strongRegions {
-		d.add(Event{At: d.early(), Kind: RemoveNode, Region: region, Role: Founder})
+		d.add(Event{At: d.early(), Kind: RemoveNode, Region: region, Role: InitialMember})
 	}
 }
 
@@ -160,7 +160,7 @@ func (d *drawer) rollBackVoter() {
 }
 
 func (d *drawer) loseVoter() {
-	e := Event{At: d.early(), Kind: LoseDisk, Region: d.region(), Role: []Role{Voter, Founder}[d.IntN(2)]}
+	e := Event{At: d.early(), Kind: LoseDisk, Region: d.region(), Role: []Role{Voter, InitialMember}[d.IntN(2)]}
 	d.add(e, Event{At: e.At + upTo(d.Rand, 5*time.Second), Kind: BootAll, Region: e.Region})
 }
 

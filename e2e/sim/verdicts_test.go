@@ -166,7 +166,7 @@ func TestPartitionVerdicts(t *testing.T) {
 		"hidden table remains":  {migration("off", catalog.IndexActive, nil), "1 indexes are partitioned"},
 		"partition remains":     {migration("off", "", map[cluster.GroupID]*catalog.Partition{7: {TableID: "deleted"}}), "belongs to no table"},
 		"entry without an item": {compareIndex(index.Definition{}, nil, map[string]string{"entry": "item"}), IndexMatches},
-		"verification differs":  {check.Mended(nil, [][]byte{{1}}, nil), "an index equals its table"},
+		"verification differs":  {check.NothingRepaired(nil, [][]byte{{1}}, nil), "an index equals its table"},
 
 		"rebuild after a rollback":           {rebuilt(Event{Kind: PutBack, Region: 1}), ""},
 		"rebuild after crashes":              {rebuilt(Event{Kind: KillAll, Region: 1}, Event{Kind: LoseDisk, Region: 1}), NoRebuild},

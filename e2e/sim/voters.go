@@ -184,7 +184,7 @@ func (n *Node) has(role Role) bool {
 	switch role {
 	case Copied:
 		return n.disk.copied.dir != ""
-	case Founder:
+	case InitialMember:
 		return n.founder
 	case Voter:
 		p := n.region.world.firstPartition()

@@ -90,7 +90,7 @@ func (r *replicaRun) resetVersions(ctx context.Context) error {
 	if r.plan.Replicas.WrongClock < 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.plan.Replicas.Patience)
+	ctx, cancel := context.WithTimeout(ctx, r.plan.Replicas.Timeout)
 	defer cancel()
 	region := r.Regions[r.plan.Replicas.WrongClock]
 	err := r.retry(ctx, func(ctx context.Context) error {
@@ -119,7 +119,7 @@ func (r *replicaRun) changeReplicas(ctx context.Context) error {
 	for _, c := range r.plan.Replicas.Changes {
 		begin := time.Now()
 		r.log.Notef("begin: %v", c)
-		soon, cancel := context.WithTimeout(ctx, max(0, time.Until(r.stormEnd))+r.plan.Replicas.Patience)
+		soon, cancel := context.WithTimeout(ctx, max(0, time.Until(r.stormEnd))+r.plan.Replicas.Timeout)
 		err := r.change(soon, c)
 		cancel()
 		if err != nil {

@@ -49,7 +49,7 @@ func inWorld(t *testing.T, o processtest.Options, test func(*world)) {
 			off, _ := w.ahead.LoadOrStore(region, time.Duration(0))
 			return time.Now().Add(off.(time.Duration))
 		}
-		c.Tuning.Unions = func(o *strong.Options) { o.Configure = func(c *node.Config) { c.Tap = w.tap } }
+		c.Tuning.Strong = func(o *strong.Options) { o.Configure = func(c *node.Config) { c.Tap = w.tap } }
 		if configure != nil {
 			configure(c)
 		}

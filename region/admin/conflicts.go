@@ -42,10 +42,10 @@ type Conflict struct {
 	Table string `json:"table"`
 	// Key is the item's key, in DynamoDB JSON.
 	Key json.RawMessage `json:"key"`
-	// Met is when the reporting region detected the conflict.
-	Met  time.Time `json:"met"`
-	Won  Write     `json:"won"`
-	Lost Write     `json:"lost"`
+	// Detected is when the reporting region detected the conflict.
+	Detected time.Time `json:"met"`
+	Won      Write     `json:"won"`
+	Lost     Write     `json:"lost"`
 	// Item is the losing item, or nil for a deletion.
 	Item json.RawMessage `json:"item"`
 	// Equal says that the winning write left the same item, as two equal increments do.
@@ -71,7 +71,7 @@ func writeOf(v hlc.Version) Write {
 
 func conflictOf(t *catalog.Table, c *link.Conflict) Conflict {
 	shown := Conflict{
-		Table: t.Name, Key: awsjson.AppendItem(nil, c.Key), Met: time.UnixMilli(c.MetMillis).UTC(),
+		Table: t.Name, Key: awsjson.AppendItem(nil, c.Key), Detected: time.UnixMilli(c.DetectedMillis).UTC(),
 		Won: writeOf(c.Won), Lost: writeOf(c.Lost), Item: json.RawMessage("null"), Equal: c.Equal, Attributes: c.Attributes,
 	}
 	if c.Item != nil {

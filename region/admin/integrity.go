@@ -78,7 +78,7 @@ func (s *Server) verifyData(o Options) http.HandlerFunc {
 		response := http.NewResponseController(w)
 		send := func(p VerifyProgress) {
 			w.Header().Set("Content-Type", "application/x-ndjson")
-			_ = response.SetWriteDeadline(time.Now().Add(AnswerTimeout)) // a failure shows in the write
+			_ = response.SetWriteDeadline(time.Now().Add(ResponseTimeout)) // a failure shows in the write
 			if err := errors.Join(json.NewEncoder(w).Encode(p), response.Flush()); err != nil {
 				cancel(err)
 			}

@@ -46,14 +46,14 @@ func NextStartFeature(check func() error) service.Feature {
 		c := &NextStartChecker{env: env, check: check}
 		c.running.SetLimit(maxRunning)
 		method.Handle(env.Node().Transport(), func(_ cluster.NodeID, _ cluster.GroupID, _ rpc.None, reply rpc.Reply[response]) {
-			c.answer(reply)
+			c.serve(reply)
 		})
 		return service.Service{Close: c.close, Exports: []any{c}}, nil
 	}
 }
 
-// answer does not block.
-func (c *NextStartChecker) answer(reply rpc.Reply[response]) {
+// serve does not block.
+func (c *NextStartChecker) serve(reply rpc.Reply[response]) {
 	c.mu.Lock()
 	started := !c.closed && c.running.TryGo(func() error {
 		reply(response{Fails: c.fails()}, nil)
@@ -92,7 +92,7 @@ func (c *NextStartChecker) Fails(ctx context.Context, id cluster.NodeID) (bool, 
 		return r.Fails, err
 	}
 	done := make(chan rpc.Result[response], 1)
-	c.answer(func(r response, err error) { done <- rpc.Result[response]{Value: r, Err: err} })
+	c.serve(func(r response, err error) { done <- rpc.Result[response]{Value: r, Err: err} })
 	select {
 	case r := <-done:
 		return r.Value.Fails, r.Err

@@ -13,8 +13,8 @@ import (
 
 // Nodes decides which nodes of the region hold data.
 type Nodes interface {
-	// Depart decommissions a node: its data moves to other nodes.
-	Depart(ctx context.Context, id cluster.NodeID, why catalog.Leaving, fewer bool) error
+	// Decommission decommissions a node: its data moves to other nodes.
+	Decommission(ctx context.Context, id cluster.NodeID, why catalog.Leaving, fewer bool) error
 	// Keep cancels Depart.
 	Keep(ctx context.Context, id cluster.NodeID) error
 }
@@ -28,9 +28,9 @@ func changeNodes(nodes Nodes, verb string) http.Handler {
 		id, fewer := cluster.NodeID(r.PathValue("id")), r.URL.Query().Has("fewer-peers")
 		switch verb {
 		case "drain":
-			return nodes.Depart(ctx, id, catalog.Drained, fewer)
+			return nodes.Decommission(ctx, id, catalog.Drained, fewer)
 		case "remove":
-			return nodes.Depart(ctx, id, catalog.Removed, fewer)
+			return nodes.Decommission(ctx, id, catalog.Removed, fewer)
 		case "keep":
 			return nodes.Keep(ctx, id)
 		default:

@@ -169,7 +169,7 @@ func TestRemoteVerifyRevealsNoKeys(t *testing.T) {
 			return router.Verified{Next: []byte(key)}, failures[table]
 		},
 		VerifyReplicas: func(_ context.Context, table, _ string) (antientropy.Verified, error) {
-			return antientropy.Verified{Results: []antientropy.Result{{Trouble: key}}}, failures[table]
+			return antientropy.Verified{Results: []antientropy.Result{{Failure: key}}}, failures[table]
 		},
 	}
 	for path, want := range map[string]string{

@@ -24,8 +24,8 @@ import (
 	"github.com/roundtabledb/roundtable/replication/link"
 )
 
-// AnswerTimeout is how long writing a response may take, on any port. A route that streams extends it.
-const AnswerTimeout = 2 * time.Minute
+// ResponseTimeout is how long writing a response may take, on any port. A route that streams extends it.
+const ResponseTimeout = 2 * time.Minute
 
 // Options say what a Server serves.
 type Options struct {

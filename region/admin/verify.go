@@ -45,7 +45,7 @@ func (s *Server) verifyReplicas(o Options) http.HandlerFunc {
 		}
 		verified.Results = slices.Clone(verified.Results) // shared by all callers of the run
 		for i, result := range verified.Results {
-			verified.Results[i].Trouble = s.redact(r, result.Trouble)
+			verified.Results[i].Failure = s.redact(r, result.Failure)
 		}
 		return verified, nil
 	})

@@ -21,14 +21,14 @@ func TestClientsOfANodeThatWaits(t *testing.T) {
 			h.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/", nil))
 			return w
 		}
-		for _, patience := range []time.Duration{startTime, 0} {
+		for _, timeout := range []time.Duration{startTime, 0} {
 			begin := time.Now()
 			w := call()
 			if w.Code != http.StatusServiceUnavailable || !strings.Contains(w.Body.String(), "two nodes are missing") || w.Header().Get("Connection") != "close" {
 				t.Errorf("answered %d %v %s", w.Code, w.Header(), w.Body)
 			}
-			if took := time.Since(begin); took != patience {
-				t.Errorf("answered after %v, not %v", took, patience)
+			if took := time.Since(begin); took != timeout {
+				t.Errorf("answered after %v, not %v", took, timeout)
 			}
 		}
 		s.Open()

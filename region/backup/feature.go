@@ -17,7 +17,7 @@ import (
 // Feature is backups, PITR and restores. It exports the *archiver.Service and the *restore.Service.
 func Feature(env *service.Env) (service.Service, error) {
 	backups := archiver.New(*env, service.Use[*archive.Archive](env))
-	backups.SetInquirer(env.Replicator.Tables().PresenceIn)
+	backups.SetRemoteLookup(env.Replicator.Tables().PresenceIn)
 	restores := restore.New(*env, backups)
 	api := New(Options{
 		Tables: service.Use[*tables.Control](env), Backups: backups, Restores: restores, HasStore: backups.Archive() != nil, ExistsIn: env.Replicator.Tables().ExistsIn,

@@ -104,8 +104,8 @@ func proof(name, from, to, kind string) []byte {
 	return mac.Sum(nil)
 }
 
-// answer serves another region's request.
-func (x exchanger) answer(ctx context.Context, from string, body []byte) ([]byte, error) {
+// serve serves another region's request.
+func (x exchanger) serve(ctx context.Context, from string, body []byte) ([]byte, error) {
 	request, err := decodeMessage(body)
 	if err != nil {
 		return nil, err
@@ -231,8 +231,8 @@ func (x exchanger) fetch(ctx context.Context, to remote, known *identity.Directo
 
 // push sends what the other region lacks of the merged directory.
 func (x exchanger) push(ctx context.Context, to remote, own, theirs *identity.Directory) error {
-	lacking := theirs.Changes(slices.Collect(x.merged(own, theirs).All()))
-	for _, step := range steps(theirs, lacking, math.MaxInt, messageBytes, x.checksMerges()) {
+	missing := theirs.Changes(slices.Collect(x.merged(own, theirs).All()))
+	for _, step := range steps(theirs, missing, math.MaxInt, messageBytes, x.checksMerges()) {
 		for _, entities := range batches(step, math.MaxInt, wholeBytes) {
 			request := message{Entities: entities}
 			if x.checksMerges() {

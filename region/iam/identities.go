@@ -68,7 +68,7 @@ func Feature(o Options) service.Feature {
 		s.exchanger = exchanger{region: env.Region, store: s.store, name: s.storeName, checksMerges: s.revisesMerges}
 		o.Verifier.UseStored(s.current)
 		o.Verifier.WatchStored(s.unread)
-		env.Replicator.RegisterIAM(env.Node().Server(), s.exchanger.answer)
+		env.Replicator.RegisterIAM(env.Node().Server(), s.exchanger.serve)
 		service.Use[*regionrestore.Service](env).HandleIdentities(s.save, s.restore)
 		service.Use[*startcheck.Service](env).UseUsers(s)
 		return service.Service{

@@ -187,7 +187,7 @@ func TestExchangeOfSeveralMessagesMixesNoStates(t *testing.T) {
 				meanwhile()
 			}
 			defer observe()
-			return us.answer(ctx, "eu", body)
+			return us.serve(ctx, "eu", body)
 		}}))
 		if got := descriptions(eu.store.current.Load()) + descriptions(us.store.current.Load()); got != want+want {
 			t.Fatalf("the users are %s", got)

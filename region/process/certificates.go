@@ -39,10 +39,10 @@ func (p *Process) certificateTargets() []certs.Target {
 
 // dialTarget takes the same route as the node's other connections to a target.
 func (p *Process) dialTarget(ctx context.Context, t certs.Target) (net.Conn, error) {
-	switch c, home := &p.config, t.Region == p.node.Region(); {
-	case home && c.Node.Dial != nil:
+	switch c, isRegional := &p.config, t.Region == p.node.Region(); {
+	case isRegional && c.Node.Dial != nil:
 		return c.Node.Dial(ctx, t.Address)
-	case !home && c.DialRemote != nil:
+	case !isRegional && c.DialRemote != nil:
 		return c.DialRemote(ctx, t.Region, t.Address)
 	}
 	return new(net.Dialer).DialContext(ctx, "tcp", t.Address)

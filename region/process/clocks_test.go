@@ -21,14 +21,14 @@ import (
 
 func (r *region) resetVersions(t *testing.T, table string) (result versionreset.Progress, refusal string) {
 	t.Helper()
-	answer, err := http.Post(r.url+"/replication/"+table+"/reset-versions", "", nil)
+	response, err := http.Post(r.url+"/replication/"+table+"/reset-versions", "", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer answer.Body.Close()
-	body, err := io.ReadAll(answer.Body)
-	if err != nil || answer.StatusCode != http.StatusOK || json.Unmarshal(body, &result) != nil {
-		return result, fmt.Sprintf("%d %s", answer.StatusCode, body)
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	if err != nil || response.StatusCode != http.StatusOK || json.Unmarshal(body, &result) != nil {
+		return result, fmt.Sprintf("%d %s", response.StatusCode, body)
 	}
 	return result, ""
 }

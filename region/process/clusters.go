@@ -35,7 +35,7 @@ func (p *Process) requireUpgrade(level command.ClusterVersion, feature string) e
 // operator runs each operator request on the current list of clusters.
 type operator struct{ process *Process }
 
-func (o operator) Depart(ctx context.Context, id cluster.NodeID, why catalog.Leaving, fewer bool) error {
+func (o operator) Decommission(ctx context.Context, id cluster.NodeID, why catalog.Leaving, fewer bool) error {
 	return o.process.Clusters().Depart(ctx, id, why, fewer)
 }
 

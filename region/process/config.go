@@ -154,7 +154,7 @@ func (c *Config) account() policy.Account {
 type Tuning struct {
 	// Replication and Unions, if set, may change the options of those components.
 	Replication func(*replication.Config)
-	Unions      func(*strong.Options)
+	Strong      func(*strong.Options)
 	Indexes     gsi.Tuning
 	// JobConcurrency replaces the default, which depends on the number of CPUs.
 	JobConcurrency int

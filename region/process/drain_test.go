@@ -16,13 +16,13 @@ import (
 // replicationAction posts an operator's action on the table "orders".
 func (r *region) replicationAction(t *testing.T, action string, want int) {
 	t.Helper()
-	answer, err := http.Post(r.url+"/replication/orders/"+action, "", nil)
+	response, err := http.Post(r.url+"/replication/orders/"+action, "", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer answer.Body.Close()
-	if answer.StatusCode != want {
-		t.Fatalf("%s in %s: %s, want %d", action, r.name, answer.Status, want)
+	defer response.Body.Close()
+	if response.StatusCode != want {
+		t.Fatalf("%s in %s: %s, want %d", action, r.name, response.Status, want)
 	}
 }
 

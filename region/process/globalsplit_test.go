@@ -67,10 +67,10 @@ func TestGlobalTableSplitsInBothRegions(t *testing.T) {
 
 		d.Await("a comparison", func() bool {
 			run, err := eu.Replicator().Repairer().Verify(t.Context(), "orders", "")
-			if err != nil || !run.Done || run.Results[0].Trouble != "" {
+			if err != nil || !run.Done || run.Results[0].Failure != "" {
 				return false
 			}
-			if got := run.Results[0]; got.Here+got.There > 0 {
+			if got := run.Results[0]; got.Local+got.Remote > 0 {
 				t.Errorf("replication had left items to repair: %+v", got)
 			}
 			return run.Results[0].Items == len(want)

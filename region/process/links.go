@@ -48,32 +48,32 @@ func claimantsOf(region string, reports map[cluster.NodeID]report) (all []link.C
 	return link.DistinctClaimants(all)
 }
 
-// linkSurvey is what the catalog and the nodes of the region say about links.
-type linkSurvey struct {
+// linkSnapshot is what the catalog and the nodes of the region say about links.
+type linkSnapshot struct {
 	state *catalog.State
 	// reports lacks the nodes that do not answer.
 	reports map[cluster.NodeID]report
 }
 
-func (o operator) surveyLinks(ctx context.Context) (linkSurvey, error) {
+func (o operator) collectLinks(ctx context.Context) (linkSnapshot, error) {
 	refreshing, cancel := context.WithTimeout(ctx, linkRefreshTimeout)
 	defer cancel()
 	if o.process.node.Catalog().State().Revision == 0 {
-		return linkSurvey{}, storage.Errorf(storage.Unavailable, "this node has not joined its region yet")
+		return linkSnapshot{}, storage.Errorf(storage.Unavailable, "this node has not joined its region yet")
 	}
 	_ = o.process.node.Catalog().Refresh(refreshing)
-	return linkSurvey{o.process.node.Catalog().State(), reportsOf[report](o.process.node.StatusCollector.RegionWithUsage(ctx))}, nil
+	return linkSnapshot{o.process.node.Catalog().State(), reportsOf[report](o.process.node.StatusCollector.RegionWithUsage(ctx))}, nil
 }
 
 // ListLinks implements admin.Links.
 func (o operator) ListLinks(ctx context.Context) ([]admin.LinkStatus, error) {
-	survey, err := o.surveyLinks(ctx)
+	snapshot, err := o.collectLinks(ctx)
 	if err != nil {
 		return nil, err
 	}
 	list := []admin.LinkStatus{}
-	for _, region := range survey.regions() {
-		list = append(list, survey.status(region))
+	for _, region := range snapshot.regions() {
+		list = append(list, snapshot.status(region))
 	}
 	return list, nil
 }
@@ -85,19 +85,19 @@ func (o operator) LinkRegion(ctx context.Context, region string, change replicat
 
 // UnlinkRegion implements admin.Links. A node that does not answer may have the region in --remotes.
 func (o operator) UnlinkRegion(ctx context.Context, region string, force bool) error {
-	survey, err := o.surveyLinks(ctx)
+	snapshot, err := o.collectLinks(ctx)
 	if err != nil {
 		return err
 	}
-	if region != o.process.node.Region() && !slices.Contains(survey.regions(), region) {
+	if region != o.process.node.Region() && !slices.Contains(snapshot.regions(), region) {
 		return storage.Validationf("region %.80q is not linked: see roundtable region list", region)
 	}
-	inRemotes := survey.status(region).InRemotes || len(survey.reports) < len(survey.state.Nodes)
+	inRemotes := snapshot.status(region).InRemotes || len(snapshot.reports) < len(snapshot.state.Nodes)
 	return o.process.replicator.UnlinkRegion(ctx, region, replication.UnlinkOptions{Force: force, InRemotes: inRemotes})
 }
 
 // regions returns those that the catalog or any node names, in order.
-func (s linkSurvey) regions() []string {
+func (s linkSnapshot) regions() []string {
 	regions := slices.Collect(maps.Keys(s.state.Links))
 	for _, r := range s.reports {
 		regions = slices.AppendSeq(regions, maps.Keys(r.LinkDetails.Remotes))
@@ -107,7 +107,7 @@ func (s linkSurvey) regions() []string {
 	return slices.Compact(regions)
 }
 
-func (s linkSurvey) status(region string) admin.LinkStatus {
+func (s linkSnapshot) status(region string) admin.LinkStatus {
 	status := admin.LinkStatus{Region: region, Source: admin.SourceRemotes, Addresses: []string{}, Nodes: []admin.NodeLink{}}
 	for _, r := range s.reports {
 		status.Addresses = append(status.Addresses, r.LinkDetails.Remotes[region]...)
@@ -145,7 +145,7 @@ func (s linkSurvey) status(region string) admin.LinkStatus {
 }
 
 // whyDown says why a node is not connected to a region, or returns "".
-func (s linkSurvey) whyDown(id cluster.NodeID, region, source string) string {
+func (s linkSnapshot) whyDown(id cluster.NodeID, region, source string) string {
 	r, answered := s.reports[id]
 	switch up, linked := r.Links[region]; {
 	case up:

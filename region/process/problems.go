@@ -80,7 +80,7 @@ func (r *rules) checkReports() {
 
 // scrapeProblems sends no requests of its own: it shares the surveys of the redundancy metrics.
 func (p *Process) scrapeProblems(ctx context.Context) problem.Scrape {
-	surveys := service.Use[*nodemetrics.Surveys](&p.env).Latest(ctx)
+	snapshots := service.Use[*nodemetrics.Snapshots](&p.env).Latest(ctx)
 	clusters := p.Clusters()
 	statuses := make([]status.Cluster, len(clusters))
 	for i, c := range clusters {
@@ -93,13 +93,13 @@ func (p *Process) scrapeProblems(ctx context.Context) problem.Scrape {
 	statuses[0].Nodes[0].PeerLimit.Reached = p.node.BlockedByPeerLimit() // a node's own report lacks its limit
 	scrape := problem.Scrape{Region: p.node.Region(), Own: p.assembleStatus(clusters, statuses).Problems}
 	for i := range statuses {
-		if survey, ok := surveys[statuses[i].Name]; ok {
-			statuses[i].Nodes, statuses[i].Redundancy = survey.Nodes, survey.Redundancy
+		if snapshot, ok := snapshots[statuses[i].Name]; ok {
+			statuses[i].Nodes, statuses[i].Redundancy = snapshot.Nodes, snapshot.Redundancy
 			scrape.Clusters = append(scrape.Clusters, statuses[i].Name)
 		}
 	}
 	if len(scrape.Clusters) > 0 {
-		scrape.Surveyed = p.assembleStatus(clusters, statuses).Problems
+		scrape.ClusterWide = p.assembleStatus(clusters, statuses).Problems
 	}
 	return scrape
 }

@@ -55,7 +55,7 @@ type Process struct {
 	node       *node.Node
 	replicator *replication.Replicator
 	regional   *regional.Node
-	unions     *strong.Unions
+	unions     *strong.Manager
 	store      *meteredStore
 	verifier   *auth.Verifier
 	operators  operatorAccess
@@ -158,20 +158,20 @@ func (p *Process) open() error {
 	if err != nil {
 		return err
 	}
-	p.unions = strong.Start(tuned(p.config.Tuning.Unions, strong.Options{
-		Region:      p.node.Region(),
-		Cluster:     p.config.Cluster,
-		Home:        p.node,
-		Like:        p.config.Node,
-		Addresses:   p.replicator.Addresses,
-		Link:        p.replicator.Link,
-		Dial:        p.config.DialRemote,
-		Peers:       p.config.Node.Peers,
-		Coordinator: p.regional.Coordinator,
-		Update:      p.replicator.Tables().UpdateTable,
-		Vacant:      p.replicator.Tables().Vacant,
-		Archiver:    &p.services,
-		Logger:      p.config.Logger,
+	p.unions = strong.Start(tuned(p.config.Tuning.Strong, strong.Options{
+		Region:         p.node.Region(),
+		Cluster:        p.config.Cluster,
+		Regional:       p.node,
+		RegionalConfig: p.config.Node,
+		Addresses:      p.replicator.Addresses,
+		Link:           p.replicator.Link,
+		Dial:           p.config.DialRemote,
+		Peers:          p.config.Node.Peers,
+		Coordinator:    p.regional.Coordinator,
+		Update:         p.replicator.Tables().UpdateTable,
+		Vacant:         p.replicator.Tables().Vacant,
+		Archiver:       &p.services,
+		Logger:         p.config.Logger,
 
 		RequireVersion: p.replicator.Tables().RequireVersion,
 	}))
@@ -310,7 +310,7 @@ func (p *Process) awaitTTL(ctx context.Context, t *catalog.Table) error {
 // allTables are the region's. What clients change of them, other regions hear of.
 type allTables struct {
 	*node.Node
-	unions *strong.Unions
+	unions *strong.Manager
 }
 
 func (t allTables) UpdateTable(ctx context.Context, name string, change func(*catalog.Table) error) (*catalog.Table, error) {
@@ -321,7 +321,7 @@ func (t allTables) UpdateTable(ctx context.Context, name string, change func(*ca
 func (p *Process) join(ctx context.Context) error {
 	waiting, joined := context.WithCancel(ctx)
 	var saying sync.WaitGroup
-	saying.Go(func() { p.sayWaiting(waiting) })
+	saying.Go(func() { p.reportWaiting(waiting) })
 	defer saying.Wait()
 	defer joined()
 	return p.node.Start(ctx)
@@ -337,7 +337,7 @@ func (p *Process) Node() *node.Node { return p.node }
 func (p *Process) Replicator() *replication.Replicator { return p.replicator }
 
 // Unions is the node's part in strong tables.
-func (p *Process) Unions() *strong.Unions { return p.unions }
+func (p *Process) Unions() *strong.Manager { return p.unions }
 
 // Reload reads the credentials file and the metrics token again.
 func (p *Process) Reload() error { return errors.Join(p.verifier.Reload(), p.operators.token.Reload()) }

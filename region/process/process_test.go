@@ -251,7 +251,7 @@ func TestReplicationMetrics(t *testing.T) {
 			t.Fatalf("status %d: %v", r.StatusCode, err)
 		}
 	}
-	if len(verified.Results) != 1 || verified.Results[0].Region != "eu" || verified.Results[0].Here+verified.Results[0].There > 0 || verified.Results[0].Trouble != "" {
+	if len(verified.Results) != 1 || verified.Results[0].Region != "eu" || verified.Results[0].Local+verified.Results[0].Remote > 0 || verified.Results[0].Failure != "" {
 		t.Errorf("compared: %+v", verified.Results)
 	}
 	if page := get(t, us.url+"/metrics"); !strings.Contains(page, `roundtable_replication_compared_timestamp_seconds{remote_region="eu",table="orders"} `) {

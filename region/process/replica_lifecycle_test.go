@@ -43,13 +43,13 @@ func operate(t *testing.T, d *processtest.Deployment, n *processtest.Node, actio
 		t.Fatal(err)
 	}
 	r.Host = "localhost" // an operator on the node's machine
-	answer, err := d.HTTP.Do(r)
+	response, err := d.HTTP.Do(r)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer answer.Body.Close()
-	if answer.StatusCode != http.StatusNoContent {
-		t.Fatalf("%s in %s: %s", action, n.Region, answer.Status)
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusNoContent {
+		t.Fatalf("%s in %s: %s", action, n.Region, response.Status)
 	}
 }
 

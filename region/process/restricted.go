@@ -169,7 +169,7 @@ func (v view) remotes(all []regionstatus.RemoteStatus) []regionstatus.RemoteStat
 	for i, r := range all {
 		shown[i] = regionstatus.RemoteStatus{
 			Region: r.Region, Linked: r.Linked, Unlinked: r.Unlinked, LinkProblem: withhold(r.LinkProblem), Pending: r.Pending, Lag: r.Lag,
-			FoundedAnew: r.FoundedAnew, Filling: r.Filling, Bandwidth: r.Bandwidth, Repaired: r.Repaired,
+			Rebootstrapped: r.Rebootstrapped, Backfilling: r.Backfilling, Bandwidth: r.Bandwidth, Repaired: r.Repaired,
 			Uncounted: v.names(r.Uncounted), Copied: visibleKeys(v, r.Copied), Paused: v.names(r.Paused),
 		}
 	}

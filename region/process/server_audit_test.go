@@ -91,18 +91,18 @@ func TestAuditOfOperators(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = log.Close() })
 	store := apitest.New(t)
-	here, _ := operated(t, process.ServerOptions{Options: admin.Options{Tables: store, Nodes: new(departures), Audit: log}, Store: store})
+	here, _ := operated(t, process.ServerOptions{Options: admin.Options{Tables: store, Nodes: new(decommissions), Audit: log}, Store: store})
 	for _, path := range []string{"/nodes/a/drain", "/nodes/c/keep"} {
-		answer, err := http.Post(here+path, "", nil)
+		response, err := http.Post(here+path, "", nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		_ = answer.Body.Close()
+		_ = response.Body.Close()
 	}
-	if answer, err := http.Get(here + "/healthz"); err != nil {
+	if response, err := http.Get(here + "/healthz"); err != nil {
 		t.Fatal(err)
 	} else {
-		_ = answer.Body.Close()
+		_ = response.Body.Close()
 	}
 	want := []audit.Event{
 		{Region: apitest.Region, Source: "127.0.0.1", Operation: "POST /nodes/a/drain", Resource: "arn:aws:roundtable:" + apitest.Region + ":000000000000:node/a", Outcome: "success"},

@@ -15,8 +15,8 @@ func TestAttributeListsWithoutAllKeys(t *testing.T) {
 		{"Scan", `$table, "ProjectionExpression": "score"`, `"ExclusiveStartKey": $key`},
 		{"ExecuteStatement", `"Statement": "SELECT score FROM games"`, `"NextToken": "x"`},
 	} {
-		if exception, _, answer := f.call(c.operation, "{"+c.members+"}", allow); exception != "" {
-			t.Errorf("%s: %s", c.members, answer)
+		if exception, _, response := f.call(c.operation, "{"+c.members+"}", allow); exception != "" {
+			t.Errorf("%s: %s", c.members, response)
 		}
 		f.expect("pagination", c.operation, "{"+c.members+`, "Limit": 1}`, allow)
 		f.expect("pagination", c.operation, "{"+c.members+", "+c.cursor+"}", allow)

@@ -70,8 +70,8 @@ func newIAMFixture(t *testing.T) *iamFixture {
 
 func (f *iamFixture) resetItem() { f.must("PutItem", `{$table, "Item": $item}`) }
 
-func (f *iamFixture) capture(member, answer string) {
-	f.variables = append(f.variables, "$"+member, regexp.MustCompile(`"` + member + `":"([^"]+)"`).FindStringSubmatch(answer)[1])
+func (f *iamFixture) capture(member, response string) {
+	f.variables = append(f.variables, "$"+member, regexp.MustCompile(`"` + member + `":"([^"]+)"`).FindStringSubmatch(response)[1])
 }
 
 func (f *iamFixture) change(edit func(*catalog.Table)) {
@@ -81,7 +81,7 @@ func (f *iamFixture) change(edit func(*catalog.Table)) {
 	}
 }
 
-func (f *iamFixture) call(operation, body string, statements ...string) (exception, text, answer string) {
+func (f *iamFixture) call(operation, body string, statements ...string) (exception, text, response string) {
 	f.t.Helper()
 	expand := strings.NewReplacer(f.variables...).Replace
 	caller := &policy.Principal{ARN: "arn:aws:iam::000000000000:user/tester", User: "tester"}
@@ -101,19 +101,19 @@ func (f *iamFixture) call(operation, body string, statements ...string) (excepti
 
 func (f *iamFixture) must(operation, body string) string {
 	f.t.Helper()
-	exception, _, answer := f.call(operation, body, allowAll)
+	exception, _, response := f.call(operation, body, allowAll)
 	if exception != "" {
-		f.t.Fatalf("%s %s: %s", operation, body, answer)
+		f.t.Fatalf("%s %s: %s", operation, body, response)
 	}
-	return answer
+	return response
 }
 
 // expect checks that a request is denied with a message that contains why, or authorized if why is empty.
 func (f *iamFixture) expect(why, operation, body string, statements ...string) {
 	f.t.Helper()
-	exception, text, answer := f.call(operation, body, statements...)
+	exception, text, response := f.call(operation, body, statements...)
 	if (exception == "AccessDeniedException") != (why != "") || !strings.Contains(text, why) || exception == "SerializationException" {
-		f.t.Errorf("%s %s\nunder %s\ngot %s, want denial %q", operation, body, statements, answer, why)
+		f.t.Errorf("%s %s\nunder %s\ngot %s, want denial %q", operation, body, statements, response, why)
 	}
 }
 

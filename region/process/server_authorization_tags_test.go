@@ -74,8 +74,8 @@ func TestEachTableOfARequestHasItsOwnTags(t *testing.T) {
 	} {
 		f.expect("table/other because", operation, body, own)
 	}
-	if answer := f.must("GetItem", `{$table, "Key": $key}`); !strings.Contains(answer, hiddenValue) {
-		t.Errorf("a refused request deleted the item: %s", answer)
+	if response := f.must("GetItem", `{$table, "Key": $key}`); !strings.Contains(response, hiddenValue) {
+		t.Errorf("a refused request deleted the item: %s", response)
 	}
 	for operation, body := range map[string]string{
 		"Scan": `{"TableName": "$arn", "IndexName": "byScore"}`, "ExecuteStatement": `{"Statement": "SELECT * FROM games.byScore"}`,
@@ -255,9 +255,9 @@ func TestTagExampleOfTheManual(t *testing.T) {
 		{"Scan", `{"TableName": "games"}`, "allows the dynamodb:Scan"},
 		{"TagResource", games + `"Tags": [` + shopTag + `]}`, "allows the dynamodb:TagResource"},
 	} {
-		exception, text, answer := callAs(t, url, "SHOP", awsjson.TargetPrefix+step.operation, step.body)
+		exception, text, response := callAs(t, url, "SHOP", awsjson.TargetPrefix+step.operation, step.body)
 		if (exception == "") != (step.denial == "") || !strings.Contains(text, step.denial) {
-			t.Errorf("%s %s: got %s, want denial %q", step.operation, step.body, answer, step.denial)
+			t.Errorf("%s %s: got %s, want denial %q", step.operation, step.body, response, step.denial)
 		}
 	}
 }

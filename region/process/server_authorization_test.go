@@ -146,8 +146,8 @@ func TestEveryOperationIsAuthorized(t *testing.T) {
 			f.expect("allows the dynamodb:"+action+" action", target, c.body, `{"Effect": "Allow", "NotAction": "dynamodb:`+action+`", "Resource": "*"}`)
 			f.expect("allows the dynamodb:"+action+" action", target, c.body, iamStatement("Allow", action, "$arn-other"))
 			f.expect("explicit deny", target, c.body, allowAll, iamStatement("Deny", action, resource))
-			if exception, _, answer := f.call(target, c.body, iamStatement("Allow", action, resource)); exception != c.exception {
-				t.Errorf("with %s: %s, want exception %q", action, answer, c.exception)
+			if exception, _, response := f.call(target, c.body, iamStatement("Allow", action, resource)); exception != c.exception {
+				t.Errorf("with %s: %s, want exception %q", action, response, c.exception)
 			}
 			c.checkHidden(newIAMFixture(t), target)
 		})
@@ -157,8 +157,8 @@ func TestEveryOperationIsAuthorized(t *testing.T) {
 func (c operationCase) checkHidden(f *iamFixture, target string) {
 	reveals := func(body, statement string) (exception string, revealed bool) {
 		f.resetItem()
-		exception, _, answer := f.call(target, body, statement)
-		return exception, strings.Contains(answer, hiddenValue) || strings.Contains(answer, hiddenKey)
+		exception, _, response := f.call(target, body, statement)
+		return exception, strings.Contains(response, hiddenValue) || strings.Contains(response, hiddenKey)
 	}
 	f.must("DeleteItem", `{$table, "Key": {"pk": {"S": "otto"}, "sk": {"N": "1"}}}`) // so that every page ends at the hidden key
 	for _, body := range c.revealing {

@@ -30,7 +30,7 @@ func TestConflictsAreShown(t *testing.T) {
 		t.Fatal(err)
 	}
 	it := item.NewItem(item.Attribute{Name: "id", Value: item.String("k")})
-	c := link.Conflict{Key: item.Encode(it), MetMillis: 1500, Lost: hlc.Version{Time: hlc.FromMillis(1000), Region: "eu"}, Won: hlc.Version{Time: hlc.FromMillis(1001), Region: "us"}}
+	c := link.Conflict{Key: item.Encode(it), DetectedMillis: 1500, Lost: hlc.Version{Time: hlc.FromMillis(1000), Region: "eu"}, Won: hlc.Version{Time: hlc.FromMillis(1001), Region: "us"}}
 	conflicts := func(_ context.Context, table *catalog.Table, _, from string) (link.Journal, error) {
 		if table.Name != "orders" || from != "1.2" {
 			return link.Journal{}, storage.Validationf("%q is not where an earlier answer ended", from)
@@ -53,14 +53,14 @@ func TestConflictsAreShown(t *testing.T) {
 		{http.DefaultClient, "/conflicts/other", http.StatusBadRequest, "not found"},
 		{far.client(t), "/conflicts/orders?from=1.2", http.StatusForbidden, "the node's own machine"},
 	} {
-		answer, err := tt.client.Get(here + tt.path)
+		response, err := tt.client.Get(here + tt.path)
 		if err != nil {
 			t.Fatal(err)
 		}
-		body, err := io.ReadAll(answer.Body)
-		answer.Body.Close()
-		if err != nil || answer.StatusCode != tt.status || !strings.Contains(string(body), tt.want) {
-			t.Errorf("%s: %d %s %v, want %d %s", tt.path, answer.StatusCode, body, err, tt.status, tt.want)
+		body, err := io.ReadAll(response.Body)
+		response.Body.Close()
+		if err != nil || response.StatusCode != tt.status || !strings.Contains(string(body), tt.want) {
+			t.Errorf("%s: %d %s %v, want %d %s", tt.path, response.StatusCode, body, err, tt.status, tt.want)
 		}
 		if tt.status == http.StatusOK && !json.Valid(body) {
 			t.Errorf("%s is no JSON", body)

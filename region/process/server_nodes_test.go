@@ -22,15 +22,15 @@ import (
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
-// departures is what operators have asked for.
-type departures []string
+// decommissions is what operators have asked for.
+type decommissions []string
 
-func (d *departures) Depart(_ context.Context, id cluster.NodeID, why catalog.Leaving, fewer bool) error {
+func (d *decommissions) Decommission(_ context.Context, id cluster.NodeID, why catalog.Leaving, fewer bool) error {
 	*d = append(*d, fmt.Sprint(id, " ", why, " ", fewer))
 	return nil
 }
 
-func (d *departures) Keep(_ context.Context, id cluster.NodeID) error {
+func (d *decommissions) Keep(_ context.Context, id cluster.NodeID) error {
 	return storage.Validationf("node %s stays anyway", id)
 }
 
@@ -53,7 +53,7 @@ func operated(t *testing.T, o process.ServerOptions) (here string, far *pipes) {
 
 // TestChangesComeFromHere checks that only callers on the node's own machine can make changes.
 func TestChangesComeFromHere(t *testing.T) {
-	store, asked := apitest.New(t), new(departures)
+	store, asked := apitest.New(t), new(decommissions)
 	global := &catalog.Global{ID: "g", Members: map[string]catalog.Member{apitest.Region: {Present: true}, "us": {Present: true}}}
 	if _, err := store.CreateTable(t.Context(), schema.Table{Name: "orders", Partition: schema.KeyAttribute{Name: "id", Kind: item.S}}, global); err != nil {
 		t.Fatal(err)
@@ -84,20 +84,20 @@ func TestChangesComeFromHere(t *testing.T) {
 		if tt.origin != "" {
 			r.Header.Set("Origin", tt.origin)
 		}
-		answer, err := tt.client.Do(r)
+		response, err := tt.client.Do(r)
 		if err != nil {
 			t.Fatal(err)
 		}
-		body, err := io.ReadAll(answer.Body)
-		answer.Body.Close()
-		if err != nil || answer.StatusCode != tt.status || !strings.Contains(string(body), tt.says) {
-			t.Errorf("%s from %q: %d %s %v, want %d %s", tt.path, tt.origin, answer.StatusCode, body, err, tt.status, tt.says)
+		body, err := io.ReadAll(response.Body)
+		response.Body.Close()
+		if err != nil || response.StatusCode != tt.status || !strings.Contains(string(body), tt.says) {
+			t.Errorf("%s from %q: %d %s %v, want %d %s", tt.path, tt.origin, response.StatusCode, body, err, tt.status, tt.says)
 		}
 	}
 	if table, _ := store.Table("orders"); !slices.Equal(table.Paused, []string{"us"}) {
 		t.Errorf("replication is paused with %v", table.Paused)
 	}
-	if diff := cmp.Diff(departures{"a drained false", "b removed true"}, *asked); diff != "" {
+	if diff := cmp.Diff(decommissions{"a drained false", "b removed true"}, *asked); diff != "" {
 		t.Errorf("asked for (-want +got):\n%s", diff)
 	}
 }

@@ -261,11 +261,11 @@ func describeRemote(r *regionstatus.RemoteStatus, s *catalog.State) {
 		r.Bandwidth = l.Bandwidth
 	}
 	if known := s.Remotes[r.Region]; known != nil && known.AnewMillis != 0 {
-		r.FoundedAnew = time.UnixMilli(known.AnewMillis).UTC()
+		r.Rebootstrapped = time.UnixMilli(known.AnewMillis).UTC()
 	}
 	for _, t := range s.Tables {
 		if t.Global != nil && t.Global.Members[r.Region].Status == catalog.ReplicaCreating {
-			r.Filling++
+			r.Backfilling++
 		}
 		if slices.Contains(t.Paused, r.Region) {
 			r.Paused = append(r.Paused, t.Name)

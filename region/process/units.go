@@ -177,13 +177,13 @@ func (s *meteredStore) countUnits(t *catalog.Table, res *command.Result, times u
 	}
 	units, ok := s.units.Load(t.ID)
 	if !ok {
-		s.forgetDeleted()
+		s.pruneDeleted()
 		units, _ = s.units.LoadOrStore(t.ID, new(atomic.Uint64))
 	}
 	units.(*atomic.Uint64).Add(times * res.WriteUnits())
 }
 
-func (s *meteredStore) forgetDeleted() {
+func (s *meteredStore) pruneDeleted() {
 	for id := range s.units.Range {
 		if _, ok := s.state().TableByID(id.(string)); !ok {
 			s.units.Delete(id)

@@ -13,19 +13,19 @@ import (
 )
 
 const (
-	// A node that still waits for its region after sayAfter says so, and again every
-	// sayEvery.
-	sayAfter = 2 * time.Second
-	sayEvery = 5 * time.Second
-	// answerWithin is how long another node may take to show that it is there.
-	answerWithin = time.Second
+	// A node that still waits for its region after reportWaitAfter says so, and again every
+	// reportWaitEvery.
+	reportWaitAfter = 2 * time.Second
+	reportWaitEvery = 5 * time.Second
+	// responseTimeout is how long another node may take to show that it is there.
+	responseTimeout = time.Second
 )
 
-// sayWaiting tells the log, operators and clients what the node waits for, until ctx
+// reportWaiting tells the log, operators and clients what the node waits for, until ctx
 // ends.
-func (p *Process) sayWaiting(ctx context.Context) {
+func (p *Process) reportWaiting(ctx context.Context) {
 	defer p.missing.Store(nil)
-	for next := sayAfter; loop.Sleep(ctx, next); next = sayEvery {
+	for next := reportWaitAfter; loop.Sleep(ctx, next); next = reportWaitEvery {
 		missing := p.lookForOthers(ctx)
 		if ctx.Err() != nil {
 			return
@@ -65,7 +65,7 @@ func (p *Process) lookForOthers(ctx context.Context) string {
 	}
 	var away []string
 	for _, m := range members.Members {
-		if id := m.Peer.Node; id != p.node.ID() && !p.answers(ctx, id) {
+		if id := m.Peer.Node; id != p.node.ID() && !p.responds(ctx, id) {
 			away = append(away, string(id))
 		}
 	}
@@ -76,9 +76,9 @@ func (p *Process) lookForOthers(ctx context.Context) string {
 		region, len(members.Members)/2+1, len(members.Members), strings.Join(away, ", "))
 }
 
-// answers reports whether another node is there.
-func (p *Process) answers(ctx context.Context, id cluster.NodeID) bool {
-	ctx, cancel := context.WithTimeout(ctx, answerWithin)
+// responds reports whether another node is there.
+func (p *Process) responds(ctx context.Context, id cluster.NodeID) bool {
+	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
 	_, err := p.node.Transport().CallWait(ctx, id, transport.Control, transport.NodeStatus, cluster.CatalogGroup, nil)
 	return err == nil

@@ -43,20 +43,20 @@ func TestWitnessHandsOver(t *testing.T) {
 		if err := json.Unmarshal([]byte(get(t, ap.url+"/status")), &s); err != nil {
 			t.Fatal(err)
 		}
-		born, away := false, true
+		bootstrapped, away := false, true
 		for _, table := range s.Tables {
 			for _, p := range table.Partitions {
-				born = born || witness(p.Peers[0])
+				bootstrapped = bootstrapped || witness(p.Peers[0])
 				away = away && p.Leader != "" && !witness(p.Leader)
 			}
 		}
-		if born && away {
+		if bootstrapped && away {
 			return
 		}
 		select {
 		case <-time.After(50 * time.Millisecond):
 		case <-ctx.Done():
-			t.Fatalf("a leader was born at the witness: %t; all are elsewhere: %t: %+v", born, away, s.Tables)
+			t.Fatalf("a leader was born at the witness: %t; all are elsewhere: %t: %+v", bootstrapped, away, s.Tables)
 		}
 	}
 }

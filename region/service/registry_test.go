@@ -135,8 +135,8 @@ func TestStatusMergesTheReportsOfTwoReleases(t *testing.T) {
 	r := open(t, fixed(Service{Status: counting(7), Destinations: func() []status.Destination {
 		return []status.Destination{{Kind: "trigger", Name: "x", Table: "a", Lag: 9}, {Kind: "kinesis", Name: "s", Table: "b"}, {Kind: "kinesis", Name: "s", Table: "a"}}
 	}}))
-	if clash, err := r.Report(map[string]int{"count": 1}); err == nil || string(clash["count"]) != "1" || clash["destinations"] == nil {
-		t.Errorf("with a reserved key: %s, %v", clash, err)
+	if conflict, err := r.Report(map[string]int{"count": 1}); err == nil || string(conflict["count"]) != "1" || conflict["destinations"] == nil {
+		t.Errorf("with a reserved key: %s, %v", conflict, err)
 	}
 	report, reportErr := r.Report(struct{}{})
 	own, err := json.Marshal(report)

@@ -16,18 +16,18 @@ type Result struct {
 	Region string `json:"region"`
 	// Items counts this region's items, excluding those written in the last few seconds.
 	Items int `json:"items"`
-	// Here and There count the item states repaired in the local and the remote region.
-	Here  int `json:"here"`
-	There int `json:"there"`
-	// Trouble is why the comparison did not finish, or empty.
-	Trouble string `json:"trouble,omitempty"`
+	// Local and There count the item states repaired in the local and the remote region.
+	Local  int `json:"here"`
+	Remote int `json:"there"`
+	// Failure is why the comparison did not finish, or empty.
+	Failure string `json:"trouble,omitempty"`
 }
 
 const (
 	// minAge excludes recent versions, which are probably still in flight. Options.Every caps it.
 	minAge = 10 * time.Second
-	// turnDuration is how long one table is compared before the next has its turn.
-	turnDuration = 10 * time.Second
+	// timeSlice is how long one table is compared before the next has its turn.
+	timeSlice = 10 * time.Second
 	// pageTimeout bounds one step.
 	pageTimeout = 2 * time.Minute
 )
@@ -45,7 +45,7 @@ type comparison struct {
 func (r *Repairer) compare(ctx context.Context, t *catalog.Table, p *pass, stepped func()) error {
 	c := comparison{r, p, t, p.Result.Region}
 	err := r.checkCaughtUp(ctx, t, c.remote)
-	for end := time.Now().Add(turnDuration); err == nil && p.Phase != finished && time.Now().Before(end); {
+	for end := time.Now().Add(timeSlice); err == nil && p.Phase != finished && time.Now().Before(end); {
 		began := time.Now()
 		if err = c.step(ctx); err == nil {
 			p.Worked += time.Since(began)
@@ -100,7 +100,7 @@ func (c comparison) request() link.Comparison {
 	return q
 }
 
-func (c comparison) here(ctx context.Context, q link.Comparison) (link.Compared, error) {
+func (c comparison) localSide(ctx context.Context, q link.Comparison) (link.Compared, error) {
 	part, err := c.scanPage(ctx, c.table, c.remote, q)
 	if err != nil {
 		err = fmt.Errorf("scan this region: %w", err)
@@ -108,8 +108,8 @@ func (c comparison) here(ctx context.Context, q link.Comparison) (link.Compared,
 	return part, err
 }
 
-// there checks every reply, because the nodes of a region may run different releases.
-func (c comparison) there(ctx context.Context, q link.Comparison) (link.Compared, error) {
+// remoteSide checks every reply, because the nodes of a region may run different releases.
+func (c comparison) remoteSide(ctx context.Context, q link.Comparison) (link.Compared, error) {
 	part, err := c.options.Link(c.remote).Compare(ctx, q)
 	if err != nil {
 		return part, fmt.Errorf("scan region %s: %w", c.remote, err)
@@ -122,9 +122,9 @@ func (c comparison) there(ctx context.Context, q link.Comparison) (link.Compared
 
 // sumPage adds a page of one region to the checksums of the whole table.
 func (c comparison) sumPage(ctx context.Context) error {
-	read, local := c.there, c.Phase == summingLocal
+	read, local := c.remoteSide, c.Phase == summingLocal
 	if local {
-		read = c.here
+		read = c.localSide
 	}
 	part, err := read(ctx, c.request())
 	if err != nil {
@@ -149,9 +149,9 @@ func (c comparison) sumPage(ctx context.Context) error {
 
 // repairPage makes one region send a page of the states that the other lacks.
 func (c comparison) repairPage(ctx context.Context) error {
-	send, repaired := c.here, &c.Result.There
+	send, repaired := c.localSide, &c.Result.Remote
 	if c.Phase == repairingLocal {
-		send, repaired = c.there, &c.Result.Here
+		send, repaired = c.remoteSide, &c.Result.Local
 	}
 	part, err := send(ctx, c.request())
 	if *repaired += part.Repaired; err != nil {

@@ -35,11 +35,11 @@ func keyOrder(t *catalog.Table) uint64 {
 func (c comparison) negotiate(ctx context.Context) error {
 	q := c.request()
 	q.From = append([]byte{0}, bytes.Repeat([]byte{0xff}, 16)...)
-	_, err := c.there(ctx, q)
+	_, err := c.remoteSide(ctx, q)
 	if err != nil && !errors.Is(err, errNoRanges) {
 		// Release 78477bb refuses a cursor without one of its groups. An empty range at the start costs it a page.
 		q.From, q.Range.To = nil, []byte{0}
-		_, err = c.there(ctx, q)
+		_, err = c.remoteSide(ctx, q)
 	}
 	if err == nil {
 		c.Phase = comparingRange
@@ -56,7 +56,7 @@ func (c comparison) compareRange(ctx context.Context) error {
 		return fmt.Errorf("scan this region: %w", err)
 	}
 	q.Range.To, q.Range.Sums = cursorKey(local.Next), mine.fold(1+local.Items/itemsPerSum)
-	reply, err := c.there(ctx, q)
+	reply, err := c.remoteSide(ctx, q)
 	if err != nil {
 		return err
 	}

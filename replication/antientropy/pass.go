@@ -58,7 +58,7 @@ func newPass(t *catalog.Table, remote string) *pass {
 func replicasOf(t *catalog.Table) string { return t.ID + "/" + t.Global.Set() }
 
 // long reports whether the pass has taken too long to simply repeat it.
-func (p *pass) long() bool { return p.Worked >= turnDuration }
+func (p *pass) long() bool { return p.Worked >= timeSlice }
 
 // compareWhole starts over with the table as a single range.
 func (p *pass) compareWhole(until hlc.Timestamp) {

@@ -152,7 +152,7 @@ func (r *Repairer) relayKeys(ctx context.Context, t *catalog.Table, remote strin
 			return err
 		}
 		for _, st := range states {
-			if batch.Add(st); len(batch.Body) >= batchBytes || batch.Count >= lackBatchSize {
+			if batch.Add(st); len(batch.Body) >= batchBytes || batch.Count >= findMissingBatchSize {
 				if err := flush(); err != nil {
 					return err
 				}

@@ -156,16 +156,16 @@ func (r *Repairer) Close() {
 
 // prune drops the state of deleted tables and replicas.
 func (r *Repairer) prune(s *catalog.State) {
-	there := map[Pair]bool{}
+	current := map[Pair]bool{}
 	for _, t := range s.Tables {
 		for _, region := range t.Global.Others(r.options.Self) {
-			there[Pair{region, t.Global.ID}] = true
+			current[Pair{region, t.Global.ID}] = true
 		}
 	}
-	maps.DeleteFunc(r.schedule, func(p Pair, _ *scheduleEntry) bool { return !there[p] })
+	maps.DeleteFunc(r.schedule, func(p Pair, _ *scheduleEntry) bool { return !current[p] })
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	maps.DeleteFunc(r.mu.compared, func(p Pair, _ time.Time) bool { return !there[p] })
+	maps.DeleteFunc(r.mu.compared, func(p Pair, _ time.Time) bool { return !current[p] })
 }
 
 // reconnected returns the regions that have just recovered from a long outage.

@@ -124,14 +124,14 @@ func (r *Repairer) verifiedState(ctx context.Context, t *catalog.Table, key []by
 
 // send sends a batch and waits for the reply.
 func (r *Repairer) send(ctx context.Context, remote string, s *link.Shipment) (link.Verdict, error) {
-	type answer struct {
+	type reply struct {
 		verdict link.Verdict
 		err     error
 	}
-	answers := make(chan answer, 1)
-	r.options.Link(remote).Ship(s, func(v link.Verdict, err error) { answers <- answer{v, err} })
+	replies := make(chan reply, 1)
+	r.options.Link(remote).Ship(s, func(v link.Verdict, err error) { replies <- reply{v, err} })
 	select {
-	case a := <-answers:
+	case a := <-replies:
 		return a.verdict, a.err
 	case <-ctx.Done():
 		return link.Verdict{}, context.Cause(ctx)

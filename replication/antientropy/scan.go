@@ -21,9 +21,9 @@ const (
 	// pageDuration is the approximate duration of a page, and scanKeys the number of keys per read.
 	pageDuration = 10 * time.Second
 	scanKeys     = 1000
-	// maxCandidates ends a page early. lackBatchSize is the number of states per Lack call.
-	maxCandidates = 1000
-	lackBatchSize = 500
+	// maxCandidates ends a page early. findMissingBatchSize is the number of states per Lack call.
+	maxCandidates        = 1000
+	findMissingBatchSize = 500
 )
 
 // candidate is a local item state that the remote region may lack.
@@ -35,8 +35,8 @@ type candidate struct {
 	head uint64
 }
 
-// Answer serves a remote region's comparison request.
-func (r *Repairer) Answer(ctx context.Context, t *catalog.Table, remote string, c link.Comparison) (link.Compared, error) {
+// ServeComparison serves a remote region's comparison request.
+func (r *Repairer) ServeComparison(ctx context.Context, t *catalog.Table, remote string, c link.Comparison) (link.Compared, error) {
 	r.mu.Lock()
 	if r.ctx.Err() != nil {
 		r.mu.Unlock()
@@ -90,11 +90,11 @@ func (r *Repairer) scan(ctx context.Context, t *catalog.Table, remote string, c 
 		}
 		part.Items += digest.Items
 		all.add(digest.Sums)
-		lacked, err := r.filterMissing(ctx, t, remote, r.candidates(t, remote, &digest))
+		missing, err := r.filterMissing(ctx, t, remote, r.candidates(t, remote, &digest))
 		if err != nil {
 			return part, all, err
 		}
-		candidates = append(candidates, lacked...)
+		candidates = append(candidates, missing...)
 		_ = pause() // if ctx has ended, the next read fails
 		if from = digest.Next; from == nil {
 			from = p.Hi
@@ -149,18 +149,18 @@ func (r *Repairer) candidates(t *catalog.Table, remote string, d *machine.Digest
 func (r *Repairer) filterMissing(ctx context.Context, t *catalog.Table, remote string, candidates []candidate) (all []candidate, err error) {
 	for some := candidates; len(some) > 0; {
 		states := r.newBatch(t, remote)
-		for i := 0; i < min(len(some), lackBatchSize) && len(states.Body) < batchBytes; i++ {
+		for i := 0; i < min(len(some), findMissingBatchSize) && len(states.Body) < batchBytes; i++ {
 			key, err := keyOf(t, some[i].Key)
 			if err != nil {
 				return nil, err
 			}
 			states.Add(link.State{Version: some[i].Version, Tombstone: some[i].Tombstone, Item: key, Metadata: some[i].Metadata})
 		}
-		lacking, err := r.options.Link(remote).Lack(ctx, &states)
+		missingIndexes, err := r.options.Link(remote).Lack(ctx, &states)
 		if err != nil {
 			return nil, err
 		}
-		for _, n := range lacking {
+		for _, n := range missingIndexes {
 			all = append(all, some[n])
 		}
 		some = some[states.Count:]

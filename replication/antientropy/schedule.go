@@ -50,7 +50,7 @@ func (r *Repairer) runDue(now time.Time) (more bool) {
 	r.eachPair(s, func(p Pair, t *catalog.Table) {
 		e := r.schedule[p]
 		if !now.Before(e.at) && r.comparable(t, p.Region) && r.options.Link(p.Region).Up() && r.options.Tables.Coordinator() {
-			more = r.takeTurn(p, t, e) || more
+			more = r.runSlice(p, t, e) || more
 		}
 		if e.pass != nil && len(e.pass.Balance.sums) > coarseBuckets {
 			if exact++; exact > maxExactBalances {
@@ -88,8 +88,8 @@ func (r *Repairer) plan(p Pair, t *catalog.Table, back bool, now time.Time) {
 	}
 }
 
-// takeTurn advances a comparison, schedules its next turn, and reports whether that is due at once.
-func (r *Repairer) takeTurn(p Pair, t *catalog.Table, e *scheduleEntry) (more bool) {
+// runSlice advances a comparison, schedules its next turn, and reports whether that is due at once.
+func (r *Repairer) runSlice(p Pair, t *catalog.Table, e *scheduleEntry) (more bool) {
 	if e.pass == nil {
 		e.pass, e.again = newPass(t, p.Region), false
 	}

@@ -133,7 +133,7 @@ func (r *Repairer) verify(t *catalog.Table, v *verification) {
 			})
 		}
 		if err != nil {
-			p.Result.Trouble = err.Error()
+			p.Result.Failure = err.Error()
 		}
 		v.results = append(v.results, p.Result)
 	}

@@ -89,7 +89,7 @@ func (b *backfiller) hasServed(t *catalog.Table) bool {
 // noteRemoval preserves hasServed when another region's removal replaces this region's membership.
 func (b *backfiller) noteRemoval(t *catalog.Table, merged *catalog.Global) {
 	self := merged.Members[b.local.self]
-	foreign := self.Version.Region != b.local.self || self.Status == catalog.ReplicaDetached // see keepIfGivenUp
+	foreign := self.Version.Region != b.local.self || self.Status == catalog.ReplicaDetached // see keepIfAbandoned
 	if !self.Present && foreign && t.Status == catalog.Creating && b.hasServed(t) {
 		self.Again = true
 		merged.Members[b.local.self] = self
@@ -107,8 +107,8 @@ func pendingSources(g *catalog.Global, region string) []string {
 	})
 }
 
-// missingDeparted lists the former members whose writes have not been sent to a region.
-func missingDeparted(g *catalog.Global, region string) []string {
+// missingFormerMembers lists the former members whose writes have not been sent to a region.
+func missingFormerMembers(g *catalog.Global, region string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(g.Members)), func(name string) bool {
 		return g.Members[name].Present || slices.Contains(g.Members[region].Sources, name)
 	})
@@ -131,7 +131,7 @@ func (b *backfiller) backfilled(t *catalog.Table) bool {
 	if len(b.misdirected(g, b.local.self)) > 0 && len(activeOthers(g, b.local.self)) > 0 {
 		return false
 	}
-	return len(missingDeparted(g, b.local.self)) == 0 || len(activeOthers(g, b.local.self)) == 0
+	return len(missingFormerMembers(g, b.local.self)) == 0 || len(activeOthers(g, b.local.self)) == 0
 }
 
 // sourcesLost reports whether this region's first backfill cannot finish, because no complete replica is left.
@@ -144,7 +144,7 @@ func (b *backfiller) sourcesLost(t *catalog.Table) bool {
 	if len(activeOthers(g, b.local.self))+len(pendingSources(g, b.local.self)) > 0 {
 		return false
 	}
-	return !hasSources(g, b.local.self) || len(missingDeparted(g, b.local.self))+len(b.misdirected(g, b.local.self)) > 0
+	return !hasSources(g, b.local.self) || len(missingFormerMembers(g, b.local.self))+len(b.misdirected(g, b.local.self)) > 0
 }
 
 // acceptIncomplete implements Manager.AcceptIncomplete.
@@ -152,7 +152,7 @@ func (b *backfiller) acceptIncomplete(ctx context.Context, table, region string)
 	if region != b.local.self {
 		return storage.Validationf("only the region of a replica can accept it as incomplete: this is %s, not %q", b.local.self, region)
 	}
-	return b.updater.intervene(ctx, table, region, "accept-incomplete", func(t *catalog.Table, self *catalog.Member) error {
+	return b.updater.applyOperatorAction(ctx, table, region, "accept-incomplete", func(t *catalog.Table, self *catalog.Member) error {
 		if !b.sourcesLost(t) {
 			return storage.Validationf("the replica of table %s in region %s is complete, or another replica can still backfill it", table, region)
 		}
@@ -175,14 +175,14 @@ func (b *backfiller) endBackfill(t *catalog.Table, by string) catalog.Member {
 	return removed(t.Global, b.local.self, now, catalog.ReplicaDeleting)
 }
 
-// arrive makes this region's replica ACTIVE once it has everything, and once
+// activate makes this region's replica ACTIVE once it has everything, and once
 // its own writes and deletes are kept for every other member.
-func (b *backfiller) arrive(ctx context.Context, t *catalog.Table) error {
+func (b *backfiller) activate(ctx context.Context, t *catalog.Table) error {
 	if !b.backfilled(t) {
 		return nil
 	}
 	for _, region := range t.Global.Others(b.local.self) {
-		ready, err := b.progress.shipping(ctx, t, region, begun)
+		ready, err := b.progress.allSending(ctx, t, region, begun)
 		if err != nil || !ready {
 			return err
 		}
@@ -203,18 +203,18 @@ func (b *backfiller) arrive(ctx context.Context, t *catalog.Table) error {
 	})
 }
 
-// vouch says that a new member has everything that this region can give it: its own writes, and
+// confirmBackfill says that a new member has everything that this region can give it: its own writes, and
 // those of the regions that have left.
-func (b *backfiller) vouch(ctx context.Context, t *catalog.Table, region string) error {
+func (b *backfiller) confirmBackfill(ctx context.Context, t *catalog.Table, region string) error {
 	if b.mustRestart(t.Global, region) {
 		return b.reinvite(ctx, t, region)
 	}
-	sent, set := append(missingDeparted(t.Global, region), b.local.self), t.Global.Set()
+	sent, set := append(missingFormerMembers(t.Global, region), b.local.self), t.Global.Set()
 	if len(sent) == 1 && slices.Contains(t.Global.Members[region].Sources, b.local.self) {
 		return nil
 	}
 	sent = b.withTarget(sent, region)
-	ready, err := b.progress.shipping(ctx, t, region, func(p Progress) bool { return p.Set == set && p.CaughtUp })
+	ready, err := b.progress.allSending(ctx, t, region, func(p Progress) bool { return p.Set == set && p.CaughtUp })
 	if err != nil || !ready {
 		return err
 	}

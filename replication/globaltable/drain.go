@@ -167,7 +167,7 @@ func (d *drainer) dependent(t *catalog.Table) string {
 	}
 	for _, region := range t.Global.Others(d.local.self) {
 		member := t.Global.Members[region]
-		if member.Status == catalog.ReplicaCreating && !slices.Contains(member.Sources, d.local.self) && d.obstacle(t, region) == "" {
+		if member.Status == catalog.ReplicaCreating && !slices.Contains(member.Sources, d.local.self) && d.blocker(t, region) == "" {
 			// It would become ACTIVE before a successor has passed our items on.
 			return fmt.Sprintf("waiting for the backfill of %s", region)
 		}
@@ -198,7 +198,7 @@ func (d *drainer) report(ctx context.Context, t *catalog.Table, h handover) erro
 		return nil
 	}
 	next := catalog.DrainReport{Millis: max(now.UnixMilli(), last.Millis+1), Unsent: h.unsent, Total: max(last.Total, h.unsent), Detail: h.detail}
-	d.logger.Info("globaltable: draining replica", "table", t.Name, "unsent", next.Unsent, "percent", next.Percent(), "state", h.detail, "last_error", h.trouble)
+	d.logger.Info("globaltable: draining replica", "table", t.Name, "unsent", next.Unsent, "percent", next.Percent(), "state", h.detail, "last_error", h.lastError)
 	return d.updater.updateMember(ctx, t, d.local.self, func(_ *catalog.Table, self *catalog.Member) error {
 		if self.Drain.Report != last {
 			return errUnchanged
@@ -235,7 +235,7 @@ func (d *drainer) drainAsNewMember(t *catalog.Table, request hlc.Version) catalo
 
 // forceDelete implements Manager.ForceDelete.
 func (d *drainer) forceDelete(ctx context.Context, table, region string) error {
-	return d.updater.intervene(ctx, table, region, "force-delete", func(t *catalog.Table, member *catalog.Member) error {
+	return d.updater.applyOperatorAction(ctx, table, region, "force-delete", func(t *catalog.Table, member *catalog.Member) error {
 		own, backfill := region == d.local.self, member.Present && member.Status == catalog.ReplicaCreating
 		status := catalog.ReplicaDetached
 		switch {
@@ -261,7 +261,7 @@ func (d *drainer) cancelDelete(ctx context.Context, table, region string) error 
 	if region != d.local.self {
 		return storage.Validationf("only the region of a replica can cancel its deletion: this is %s, not %q", d.local.self, region)
 	}
-	return d.updater.intervene(ctx, table, region, "cancel-delete", func(t *catalog.Table, self *catalog.Member) error {
+	return d.updater.applyOperatorAction(ctx, table, region, "cancel-delete", func(t *catalog.Table, self *catalog.Member) error {
 		if !self.Draining() || !self.Drain.Started {
 			return storage.Validationf("table %s has no replica in region %q that is being drained for deletion", table, region)
 		}

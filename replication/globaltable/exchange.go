@@ -145,10 +145,10 @@ func (m *Manager) adopt(ctx context.Context, r record) (stranger *record, err er
 	if !ok {
 		return m.adoptStranger(ctx, r)
 	}
-	if err := m.keepIfGivenUp(ctx, &r); err != nil {
+	if err := m.keepIfAbandoned(ctx, &r); err != nil {
 		return nil, err
 	}
-	m.answerReinvitation(&r)
+	m.ackReinvitation(&r)
 	err = m.mergeInto(ctx, t, r.Global)
 	// Indexes that regions created concurrently may not fit together. That must not hold up
 	// the other settings, and no setting may hold up deletions and membership.
@@ -211,7 +211,7 @@ func (m *Manager) adoptStranger(ctx context.Context, r record) (*record, error) 
 	answer := record{Table: r.Table, Global: r.Global.Clone()}
 	// An invitation by Reinvite may have been answered by the cluster that this one replaces.
 	lost := self.Present && (m.foundedSince(self, r.Replaced) || m.reinvited(r))
-	deleted := slices.Contains(self.Sources, m.answerEntry())
+	deleted := slices.Contains(self.Sources, m.reinvitationEntry())
 	switch {
 	case !ok:
 	case !deleted && (lost || self.Present && self.Status == catalog.ReplicaCreating && !self.CanDrain):

@@ -165,7 +165,7 @@ type directLink struct {
 
 func (c directLink) Leave(ctx context.Context, globalID string, dryRun bool) (link.Consent, error) {
 	if c.to.cut {
-		return link.NoAnswer, storage.Errorf(storage.Unavailable, "region %s cannot be reached", c.to.name)
+		return link.NoResponse, storage.Errorf(storage.Unavailable, "region %s cannot be reached", c.to.name)
 	}
 	return c.to.manager.GiveUp(ctx, c.from, globalID, dryRun)
 }

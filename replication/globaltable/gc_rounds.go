@@ -179,7 +179,7 @@ type senderTotals struct {
 }
 
 // roundDelivered reports whether all changes from before a round have reached all other regions.
-func (gc *gcRounds) roundDelivered(ctx context.Context, t *catalog.Table, turn uint64) (done bool, totals senderTotals, err error) {
+func (gc *gcRounds) roundDelivered(ctx context.Context, t *catalog.Table, round uint64) (done bool, totals senderTotals, err error) {
 	done = len(t.Partitions) > 0
 	set := t.Global.Set()
 	for _, region := range t.Global.Others(gc.local.self) {
@@ -189,7 +189,7 @@ func (gc *gcRounds) roundDelivered(ctx context.Context, t *catalog.Table, turn u
 		}
 		passed := map[uint64]bool{}
 		for _, st := range statuses {
-			passed[st.Group] = passed[st.Group] || st.Set == set && st.Passed >= turn
+			passed[st.Group] = passed[st.Group] || st.Set == set && st.Passed >= round
 			totals.tombstones += st.Tombstones
 			totals.changes += st.Head()
 		}

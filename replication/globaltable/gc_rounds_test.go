@@ -42,9 +42,9 @@ func TestGCRoundsStayInStep(t *testing.T) {
 				}
 				first := max(own("amber").Base, own("birch").Base, own("cedar").Base) + 1
 				for _, other := range names {
-					turn := own(other)
-					if turn.Set != g.Set() || next.Began < first || next.Began > first && turn.Done < next.Began-1 {
-						t.Fatalf("%s begins turn %d, and %s is at %+v", name, next.Began, other, turn)
+					round := own(other)
+					if round.Set != g.Set() || next.Began < first || next.Began > first && round.Done < next.Began-1 {
+						t.Fatalf("%s begins turn %d, and %s is at %+v", name, next.Began, other, round)
 					}
 				}
 				self.Turn = next

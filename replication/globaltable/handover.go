@@ -18,8 +18,8 @@ type handover struct {
 	blocked bool
 	// detail says what remains to be done. It is empty when the handover is complete.
 	detail string
-	// trouble is the last error of a sender.
-	trouble string
+	// lastError is the last error of a sender.
+	lastError string
 }
 
 // bestHandover is the handover that is closest to letting this region leave.
@@ -62,11 +62,11 @@ func (d *drainer) handoverTo(ctx context.Context, t *catalog.Table, region strin
 			byGroup[p.Group] = p
 		}
 	}
-	obstacle := d.obstacle(t, region)
-	h, fenced, verified := handover{blocked: obstacle != ""}, len(t.Partitions) > 0, true
+	blocker := d.blocker(t, region)
+	h, fenced, verified := handover{blocked: blocker != ""}, len(t.Partitions) > 0, true
 	for _, partition := range t.Partitions {
 		p, ok := byGroup[uint64(partition.Group)]
-		h.unsent, h.partial, h.trouble = h.unsent+p.Unsent, h.partial || !ok, cmp.Or(h.trouble, p.Trouble)
+		h.unsent, h.partial, h.lastError = h.unsent+p.Unsent, h.partial || !ok, cmp.Or(h.lastError, p.Trouble)
 		fenced, verified = fenced && p.Fenced, verified && !p.Asking
 	}
 	switch {
@@ -75,8 +75,8 @@ func (d *drainer) handoverTo(ctx context.Context, t *catalog.Table, region strin
 	case !fenced:
 		h.detail = "waiting for all partitions to stop writes and finish their transactions"
 	case h.unsent > 0 && h.blocked:
-		h.detail = obstacle
-	case h.unsent > 0 && h.trouble != "":
+		h.detail = blocker
+	case h.unsent > 0 && h.lastError != "":
 		h.detail = fmt.Sprintf("waiting for %s to accept changes", region)
 	case h.unsent > 0:
 		h.detail = fmt.Sprintf("sending changes to %s", region)
@@ -88,8 +88,8 @@ func (d *drainer) handoverTo(ctx context.Context, t *catalog.Table, region strin
 	return h, nil
 }
 
-// obstacle says why nothing can be sent to a region, or "" if it can.
-func (d *drainer) obstacle(t *catalog.Table, region string) string {
+// blocker says why nothing can be sent to a region, or "" if it can.
+func (d *drainer) blocker(t *catalog.Table, region string) string {
 	switch {
 	case slices.Contains(t.Paused, region):
 		return fmt.Sprintf("replication with %s is paused", region)

@@ -32,7 +32,7 @@ func (m *Manager) work(ctx context.Context) {
 // round carries every global table one step on.
 func (m *Manager) round(ctx context.Context) {
 	s := m.options.Catalog.State()
-	m.bringTogether(ctx, s)
+	m.syncSettings(ctx, s)
 	m.mergeTags.activateMergeTags(ctx, s)
 	for _, name := range s.TableNames() {
 		t := s.Tables[name]
@@ -59,7 +59,7 @@ func (m *Manager) step(ctx context.Context, t *catalog.Table) error {
 		return m.backfills.acceptCancellation(ctx, t)
 	}
 	if self.Status == catalog.ReplicaCreating {
-		return m.backfills.arrive(ctx, t)
+		return m.backfills.activate(ctx, t)
 	}
 	if t.Parting {
 		return m.detach(ctx, t)
@@ -69,7 +69,7 @@ func (m *Manager) step(ctx context.Context, t *catalog.Table) error {
 		switch {
 		case region == m.options.Self:
 		case member.Present && member.Status == catalog.ReplicaCreating:
-			err = m.backfills.vouch(ctx, t, region)
+			err = m.backfills.confirmBackfill(ctx, t, region)
 		case member.Draining():
 			err = m.drains.watchDrain(ctx, t, region)
 		case !member.Present && member.Status == catalog.ReplicaDeleting:
@@ -123,7 +123,7 @@ func (m *Manager) detach(ctx context.Context, t *catalog.Table) error {
 	}
 	set := t.Global.Set()
 	for _, region := range t.Global.Others(m.options.Self) {
-		ready, err := m.progress.shipping(ctx, t, region, func(p Progress) bool { return p.Set == set && done(p) })
+		ready, err := m.progress.allSending(ctx, t, region, func(p Progress) bool { return p.Set == set && done(p) })
 		if err != nil || !ready {
 			return err
 		}

@@ -119,7 +119,7 @@ type Manager struct {
 	mergeTags *mergeTagActivator
 	reports   *reporter
 
-	// looked is when bringTogether last looked, and at what.
+	// looked is when syncSettings last looked, and at what.
 	looked struct {
 		state *catalog.State
 		at    time.Time

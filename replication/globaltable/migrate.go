@@ -15,10 +15,10 @@ import (
 // This file completes what releases before 1.0.0 have stored or begun. Their records also still arrive through
 // a third region that runs 1.0.0.
 
-// bringTogether takes over into the replica sets the settings that only the tables' records have: those
+// syncSettings takes over into the replica sets the settings that only the tables' records have: those
 // that a release before 1.0.0 has stored, and unpublished protection. To look for them costs something, so it
 // is done now and then.
-func (m *Manager) bringTogether(ctx context.Context, s *catalog.State) {
+func (m *Manager) syncSettings(ctx context.Context, s *catalog.State) {
 	now := m.options.Now()
 	if s == m.looked.state || now.Sub(m.looked.at).Abs() < exchangeEvery {
 		return
@@ -95,9 +95,9 @@ func dropStaleWarm(g *catalog.Global, changed map[string]json.RawMessage, index 
 // Releases below cluster version 10 stored the merge tags as ordinary ones: in one region, with any
 // value. Such a tag stays local and without effect until all regions of its table are upgraded.
 
-// mergeTagObstacle says why an unrecorded merge tag cannot be shared. It is "" if nothing prevents
+// mergeTagBlocker says why an unrecorded merge tag cannot be shared. It is "" if nothing prevents
 // that, and for any other tag.
-func (ts *tagSync) mergeTagObstacle(t *catalog.Table, key string) string {
+func (ts *tagSync) mergeTagBlocker(t *catalog.Table, key string) string {
 	if !catalog.IsMergeTag(key) {
 		return ""
 	}
@@ -131,18 +131,18 @@ func nextMergeRevision(t *catalog.Table) mergeRevision {
 
 // mergeRevisionDue reports whether a table can now take up its next revision. If only another region
 // prevents that, obstacle says which.
-func (ts *tagSync) mergeRevisionDue(t *catalog.Table) (due bool, obstacle string) {
+func (ts *tagSync) mergeRevisionDue(t *catalog.Table) (due bool, blocker string) {
 	next := nextMergeRevision(t)
 	if next.setting == "" {
 		return false, ""
 	}
 	others := t.Global.Others(ts.local.self)
-	obstacle = ts.peers.unconfirmed(next.clusterVersion, others)
-	return len(others) > 0 && obstacle == "", obstacle
+	blocker = ts.peers.unconfirmed(next.clusterVersion, others)
+	return len(others) > 0 && blocker == "", blocker
 }
 
 // dormantTag is a merge tag that has no effect, or the setting of a mergeRevision, and why.
-type dormantTag struct{ tableID, key, obstacle string }
+type dormantTag struct{ tableID, key, blocker string }
 
 // mergeTagActivator applies dormant merge tags. It belongs to the goroutine that runs the jobs.
 type mergeTagActivator struct {
@@ -162,11 +162,11 @@ func (a *mergeTagActivator) activateMergeTags(ctx context.Context, s *catalog.St
 		if t.Global == nil || t.Status == catalog.Deleting {
 			continue
 		}
-		due, obstacle := a.tags.mergeRevisionDue(t)
-		if obstacle != "" {
-			rules := dormantTag{t.ID, nextMergeRevision(t).setting, obstacle}
+		due, blocker := a.tags.mergeRevisionDue(t)
+		if blocker != "" {
+			rules := dormantTag{t.ID, nextMergeRevision(t).setting, blocker}
 			if dormant[rules] = true; !a.dormantTags[rules] {
-				a.logger.Info("globaltable: a table keeps the merge rules of an earlier cluster version for now", "table", t.Name, "reason", obstacle)
+				a.logger.Info("globaltable: a table keeps the merge rules of an earlier cluster version for now", "table", t.Name, "reason", blocker)
 			}
 		}
 		due = due || t.Merge != t.TaggedMerge()
@@ -174,11 +174,11 @@ func (a *mergeTagActivator) activateMergeTags(ctx context.Context, s *catalog.St
 			if !unrecorded(t, key) {
 				continue
 			}
-			tag := dormantTag{t.ID, key, a.tags.mergeTagObstacle(t, key)}
-			if tag.obstacle == "" {
+			tag := dormantTag{t.ID, key, a.tags.mergeTagBlocker(t, key)}
+			if tag.blocker == "" {
 				due = true
 			} else if dormant[tag] = true; !a.dormantTags[tag] {
-				a.logger.Warn("globaltable: a tag that an earlier release accepted has no effect", "table", t.Name, "tag", key, "reason", tag.obstacle)
+				a.logger.Warn("globaltable: a tag that an earlier release accepted has no effect", "table", t.Name, "tag", key, "reason", tag.blocker)
 			}
 		}
 		if !due {
@@ -195,11 +195,11 @@ func (a *mergeTagActivator) activateMergeTags(ctx context.Context, s *catalog.St
 func (m *Manager) mergeRevisionWait(t *catalog.Table) string {
 	clusterVersion := nextMergeRevision(t).clusterVersion
 	text := fmt.Sprintf("the merge rules of cluster version %d apply until all replicas are at version %d", clusterVersion-1, clusterVersion)
-	switch _, obstacle := m.tags.mergeRevisionDue(t); {
-	case obstacle == "":
+	switch _, blocker := m.tags.mergeRevisionDue(t); {
+	case blocker == "":
 		return ""
 	case m.options.Coordinator(): // no other node learns the versions of other regions
-		return text + ": " + obstacle
+		return text + ": " + blocker
 	}
 	return text
 }

@@ -118,14 +118,14 @@ func supersedeOverrides(t *catalog.Table, region string, v hlc.Version) {
 // Elsewhere returns the table with the settings that it has in another region.
 func (m *Manager) Elsewhere(t *catalog.Table, region string) *schema.Table {
 	replica := &catalog.Table{Table: *withoutOverrides(t, m.options.Self), Global: t.Global}
-	there := &replica.Table
-	applyOverrides(there, t.Global, region)
+	remote := &replica.Table
+	applyOverrides(remote, t.Global, region)
 	applyWriteRequests(replica, m.options.Self)
-	there.TableClassMillis = 0
+	remote.TableClassMillis = 0
 	for _, name := range []string{"tableClass", overridePrefix + region + "/tableClass"} {
-		there.TableClassMillis = max(there.TableClassMillis, t.Global.Each[name].Version.Time.Millis())
+		remote.TableClassMillis = max(remote.TableClassMillis, t.Global.Each[name].Version.Time.Millis())
 	}
-	return there
+	return remote
 }
 
 // UpdateReplicas sets per-replica overrides. Errors use DynamoDB's texts for the Update

@@ -131,8 +131,8 @@ func (p *peers) requireVersion(ctx context.Context, region string, clusterVersio
 	return nil
 }
 
-// blockedHere says why this node cannot replicate a table with a region, or "".
-func (p *peers) blockedHere(t *catalog.Table, region string) string {
+// localBlocker says why this node cannot replicate a table with a region, or "".
+func (p *peers) localBlocker(t *catalog.Table, region string) string {
 	if slices.Contains(t.Paused, region) {
 		return fmt.Sprintf("%s has paused replication with %s", p.local.self, region)
 	}

@@ -38,9 +38,9 @@ type senderProgress func(ctx context.Context, globalID, remote string) ([]Progre
 func begun(Progress) bool   { return true }
 func done(st Progress) bool { return st.CaughtUp && st.Pending == 0 }
 
-// shipping reports whether every partition of a table has a sender toward a
+// allSending reports whether every partition of a table has a sender toward a
 // region that keeps its changes, and has come far enough.
-func (f senderProgress) shipping(ctx context.Context, t *catalog.Table, region string, enough func(Progress) bool) (bool, error) {
+func (f senderProgress) allSending(ctx context.Context, t *catalog.Table, region string, enough func(Progress) bool) (bool, error) {
 	statuses, err := f(ctx, t.Global.ID, region)
 	if err != nil {
 		return false, err

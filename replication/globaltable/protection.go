@@ -55,7 +55,7 @@ func (l *localRegion) publishProtection(t *catalog.Table) {
 	if name := protection.PITRName(l.self); t.Partial {
 		restoreOwn(t, l.self, name) // a table cannot be created with it
 	}
-	changed, _ := l.unpublishedProtection(t) // bringTogether logs the error
+	changed, _ := l.unpublishedProtection(t) // syncSettings logs the error
 	next := l.nextVersion(t)
 	for name, value := range changed {
 		v := next

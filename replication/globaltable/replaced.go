@@ -28,16 +28,16 @@ func (m *Manager) reinvited(r record) bool {
 	return r.Replaced && self.Present && self.Again && self.Status == catalog.ReplicaCreating
 }
 
-// answerEntry is the entry of Sources, @ID, which says that this cluster had the table when it was invited
+// reinvitationEntry is the entry of Sources, @ID, which says that this cluster had the table when it was invited
 // again. If it lacks the table later, it has deleted it.
-func (m *Manager) answerEntry() string { return "@" + m.local.regionID(m.options.Self) }
+func (m *Manager) reinvitationEntry() string { return "@" + m.local.regionID(m.options.Self) }
 
-// answerReinvitation adds that entry to the received record of a table that this region has.
-func (m *Manager) answerReinvitation(r *record) {
+// ackReinvitation adds that entry to the received record of a table that this region has.
+func (m *Manager) ackReinvitation(r *record) {
 	if m.reinvited(*r) {
 		r.Global = r.Global.Clone()
 		self := r.Global.Members[m.options.Self]
-		self.Sources = union(self.Sources, []string{m.answerEntry()})
+		self.Sources = union(self.Sources, []string{m.reinvitationEntry()})
 		r.Global.Members[m.options.Self] = self
 	}
 }
@@ -58,17 +58,17 @@ func (b *backfiller) mustRestart(g *catalog.Global, region string) bool {
 	return slices.ContainsFunc(b.misdirected(g, region), func(source string) bool { return source == b.local.self || !g.Members[source].Present })
 }
 
-// keepIfGivenUp rewrites a received removal that another cluster, or a lost history, has made in this
+// keepIfAbandoned rewrites a received removal that another cluster, or a lost history, has made in this
 // region's name. This table has not been drained, so it keeps its items as a regional table.
-func (m *Manager) keepIfGivenUp(ctx context.Context, r *record) error {
+func (m *Manager) keepIfAbandoned(ctx context.Context, r *record) error {
 	self := m.options.Self
 	givenUp := func() bool {
 		t, ok := m.Table(r.Global.ID)
 		if !ok {
 			return false
 		}
-		own, told := t.Global.Members[self], r.Global.Members[self]
-		return own.Present && !told.Present && told.Version.Region == self && told.Version.Newer(own.Version)
+		own, received := t.Global.Members[self], r.Global.Members[self]
+		return own.Present && !received.Present && received.Version.Region == self && received.Version.Newer(own.Version)
 	}
 	if !givenUp() {
 		return nil

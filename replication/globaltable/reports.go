@@ -109,9 +109,9 @@ func (r *reporter) reasons(t *catalog.Table) map[string]string {
 	for _, region := range t.Global.Others(self) {
 		at, reason := route{t.Global.ID, region}, ""
 		stalled := r.stalled[at] != "" && r.previous[at] != ""
-		switch obstacle, failure := r.peers.blockedHere(t, region), r.peers.exchangeFailure(region, t.Name); {
-		case obstacle != "" && (stalled || slices.Contains(t.Paused, region) || !t.Global.Settled(self)):
-			reason = obstacle
+		switch blocker, failure := r.peers.localBlocker(t, region), r.peers.exchangeFailure(region, t.Name); {
+		case blocker != "" && (stalled || slices.Contains(t.Paused, region) || !t.Global.Settled(self)):
+			reason = blocker
 		case failure != "":
 			reason = fmt.Sprintf("%s and %s cannot synchronize the table's definition: %s", self, region, failure)
 		case stalled && t.Global.Members[self].Status == catalog.ReplicaActive: // others hold back their writes on purpose

@@ -106,7 +106,7 @@ func (m *Manager) RemoveReplica(ctx context.Context, table, region string) error
 	if err != nil {
 		return err
 	}
-	if consent == link.Given {
+	if consent == link.Granted {
 		err = m.requestDrain(ctx, t, region, decided)
 	} else {
 		err = m.dismiss(ctx, t, region, catalog.ReplicaDeleting)
@@ -220,7 +220,7 @@ func (m *Manager) ask(ctx context.Context, t *catalog.Table, region string, dryR
 	if err != nil {
 		return consent, false, m.peers.explainCall(region, err)
 	}
-	return consent, consent == link.Given && !dryRun, refusal(consent, t.Name, region)
+	return consent, consent == link.Granted && !dryRun, refusal(consent, t.Name, region)
 }
 
 // GiveUp answers another region that wants this one's replica of a global table
@@ -229,7 +229,7 @@ func (m *Manager) GiveUp(ctx context.Context, from, globalID string, dryRun bool
 	t, ok := m.Table(globalID)
 	if !ok {
 		if err := m.options.Catalog.Refresh(ctx); err != nil {
-			return link.NoAnswer, err
+			return link.NoResponse, err
 		}
 		if t, ok = m.Table(globalID); !ok {
 			return link.Gone, nil
@@ -240,17 +240,17 @@ func (m *Manager) GiveUp(ctx context.Context, from, globalID string, dryRun bool
 	// happens to know it: a table's protection holds at once.
 	err := m.updater.update(ctx, t, func(t *catalog.Table) error {
 		asker := t.Global.Members[from]
-		if consent = m.consent(t); consent == link.Given && (!asker.Present || asker.Draining()) {
+		if consent = m.consent(t); consent == link.Granted && (!asker.Present || asker.Draining()) {
 			consent = link.Busy
 		}
-		if dryRun || consent != link.Given {
+		if dryRun || consent != link.Granted {
 			return errUnchanged
 		}
 		m.depart(t, from)
 		return nil
 	})
 	if err != nil && storage.KindOf(err) != storage.ResourceNotFound {
-		return link.NoAnswer, err
+		return link.NoResponse, err
 	}
 	return consent, nil
 }
@@ -265,13 +265,13 @@ func (m *Manager) consent(t *catalog.Table) link.Consent {
 	case t.DeletionProtection:
 		return link.Protected
 	}
-	return link.Given
+	return link.Granted
 }
 
 // refusal is what DynamoDB says where a region does not leave.
 func refusal(c link.Consent, table, region string) error {
 	switch c {
-	case link.Given, link.Gone:
+	case link.Granted, link.Gone:
 		return nil
 	case link.Protected:
 		return storage.Validationf("Cannot delete table %s in region %s because it has deletion protection enabled. Disable deletion protection first.", table, region)
@@ -322,7 +322,7 @@ func (m *Manager) Leave(ctx context.Context, table string) (bool, error) {
 		if t.Global == nil || len(t.Global.Others(m.options.Self)) == 0 {
 			return errUnchanged
 		}
-		if consent := m.consent(t); consent != link.Given {
+		if consent := m.consent(t); consent != link.Granted {
 			return cmp.Or(refusal(consent, t.Name, m.options.Self), inUse())
 		}
 		m.depart(t, m.options.Self)

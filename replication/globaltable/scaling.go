@@ -130,9 +130,9 @@ type scalingSync struct {
 
 // readScaling implements Manager.ReadScaling.
 func (ss *scalingSync) readScaling(t *catalog.Table, region string) []catalog.ScalingTarget {
-	there := catalog.Table{Global: t.Global}
-	applyTargets(&there, region)
-	return readTargets(there.Scaling)
+	remote := catalog.Table{Global: t.Global}
+	applyTargets(&remote, region)
+	return readTargets(remote.Scaling)
 }
 
 // setReadScaling implements Manager.SetReadScaling.

@@ -219,16 +219,16 @@ func formatTargets(targets []catalog.ScalingTarget, write bool) string {
 func (ps *fakeRegions) agreeOnScaling(t fataler) {
 	for _, p := range ps.byName {
 		for _, other := range ps.byName {
-			here, there := p.table(), other.table()
-			believed := catalog.Table{Table: *p.manager.Elsewhere(here, other.name)}
-			if formatTargets(here.Scaling, true) != formatTargets(there.Scaling, true) ||
-				formatTargets(p.manager.ReadScaling(here, other.name), false) != formatTargets(there.Scaling, false) {
-				t.Fatalf("%s and %s disagree on the targets: %v and %v", p.name, other.name, here.Scaling, there.Scaling)
+			here, remote := p.table(), other.table()
+			estimated := catalog.Table{Table: *p.manager.Elsewhere(here, other.name)}
+			if formatTargets(here.Scaling, true) != formatTargets(remote.Scaling, true) ||
+				formatTargets(p.manager.ReadScaling(here, other.name), false) != formatTargets(remote.Scaling, false) {
+				t.Fatalf("%s and %s disagree on the targets: %v and %v", p.name, other.name, here.Scaling, remote.Scaling)
 			}
-			for _, d := range there.CapacityDimensions() {
-				got, _ := believed.ProvisionedUnits(d)
+			for _, d := range remote.CapacityDimensions() {
+				got, _ := estimated.ProvisionedUnits(d)
 				mine, _ := here.ProvisionedUnits(d)
-				want, _ := there.ProvisionedUnits(d)
+				want, _ := remote.ProvisionedUnits(d)
 				if got != want || d.Write && mine != want || (want == 0) != (here.BillingMode == schema.PayPerRequest) {
 					t.Fatalf("%+v: %s (%s) has %d and expects %d in %s, which has %d", d, p.name, here.BillingMode, mine, got, other.name, want)
 				}

@@ -32,13 +32,13 @@ func (m *Manager) exchangeWithAll(ctx context.Context) {
 	var exchanges loop.Workers[string, struct{}]
 	defer exchanges.Wait()
 	for range loop.Changes(ctx, m.options.Catalog.Changed) {
-		exchanges.Sync(ctx, slices.Values(m.peers.remotes()), m.tell)
+		exchanges.Sync(ctx, slices.Values(m.peers.remotes()), m.exchangeLoop)
 	}
 }
 
-// tell exchanges metadata with one region: after every change of the catalog,
+// exchangeLoop exchanges metadata with one region: after every change of the catalog,
 // whenever it is reached again, and every few seconds.
-func (m *Manager) tell(ctx context.Context, region string) {
+func (m *Manager) exchangeLoop(ctx context.Context, region string) {
 	var last struct {
 		revision uint64
 		at       time.Time

@@ -142,7 +142,7 @@ func TestPersistentExchangeFailureIsLogged(t *testing.T) {
 		amber.manager = newManager(options)
 		ctx, cancel := context.WithTimeout(t.Context(), warnAfter+warnEvery*3/2)
 		defer cancel()
-		amber.manager.tell(ctx, "birch")
+		amber.manager.exchangeLoop(ctx, "birch")
 		if got := log.String(); strings.Count(got, "level=WARN") != 2 || !strings.Contains(got, "cannot store table-0000") {
 			t.Errorf("log: %s", got)
 		}

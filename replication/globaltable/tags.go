@@ -45,7 +45,7 @@ func unrecorded(t *catalog.Table, key string) bool {
 
 // tagsToRecord lists the unrecorded tags of t that can be shared now.
 func (ts *tagSync) tagsToRecord(t *catalog.Table) []string {
-	return slices.DeleteFunc(catalog.SharedTags(), func(key string) bool { return !unrecorded(t, key) || ts.mergeTagObstacle(t, key) != "" })
+	return slices.DeleteFunc(catalog.SharedTags(), func(key string) bool { return !unrecorded(t, key) || ts.mergeTagBlocker(t, key) != "" })
 }
 
 // syncTags makes a global table and its replica set agree on the shared tags.

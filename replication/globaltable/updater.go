@@ -103,8 +103,8 @@ func (u *updater) updateMember(ctx context.Context, t *catalog.Table, region str
 	})
 }
 
-// intervene applies an operator's action to a member, and logs it.
-func (u *updater) intervene(ctx context.Context, table, region, action string, change func(*catalog.Table, *catalog.Member) error) error {
+// applyOperatorAction applies an operator's action to a member, and logs it.
+func (u *updater) applyOperatorAction(ctx context.Context, table, region, action string, change func(*catalog.Table, *catalog.Member) error) error {
 	var unsent uint64
 	_, err := u.tables.UpdateTable(ctx, table, func(t *catalog.Table) error {
 		if t.Global == nil {

@@ -63,7 +63,7 @@ func (m *Manager) lifecycleWait(t *catalog.Table, region string) string {
 
 func backfillWait(g *catalog.Global, region string) string {
 	text := fmt.Sprintf("the replica in %s is waiting for", region)
-	sources, departed := pendingSources(g, region), missingDeparted(g, region)
+	sources, former := pendingSources(g, region), missingFormerMembers(g, region)
 	switch {
 	case len(sources) > 0 && g.Members[region].Again:
 		return fmt.Sprintf("%s a new backfill from %s, because it may have lost writes", text, strings.Join(sources, ", "))
@@ -71,8 +71,8 @@ func backfillWait(g *catalog.Global, region string) string {
 		return fmt.Sprintf("%s its backfill from %s", text, strings.Join(sources, ", "))
 	case len(activeOthers(g, region)) == 0:
 		return text + " a complete replica to backfill it"
-	case len(departed) > 0:
-		return fmt.Sprintf("%s the writes of the former replicas in %s", text, strings.Join(departed, ", "))
+	case len(former) > 0:
+		return fmt.Sprintf("%s the writes of the former replicas in %s", text, strings.Join(former, ", "))
 	case MayHaveMissedDeletions(g, region):
 		return fmt.Sprintf("the replica in %s is looking for items that were deleted in the other regions", region)
 	}
@@ -85,7 +85,7 @@ func (m *Manager) replicationWaits(t *catalog.Table, region string) []string {
 	own := reportOf(g, self)[region]
 	theirs := reportOf(g, region)
 	// This node's view is newer than this region's report.
-	reasons := []string{cmp.Or(m.peers.blockedHere(t, region), own), theirs[self]}
+	reasons := []string{cmp.Or(m.peers.localBlocker(t, region), own), theirs[self]}
 	for _, third := range slices.Sorted(maps.Keys(g.Members)) {
 		if third != self && third != region && g.Members[third].Present {
 			reasons = append(reasons, reportOf(g, third)[region], theirs[third])

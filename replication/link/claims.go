@@ -25,8 +25,8 @@ const (
 	passedFor    = 2 * maxBackoff
 	// A claimant is reported once it has been refused for reportAfter, which a node that is starting is
 	// not, and until it has been silent for forgetAfter.
-	reportAfter = 2 * time.Second
-	forgetAfter = 30 * time.Second
+	reportAfter      = 2 * time.Second
+	refusalRetention = 30 * time.Second
 	// maxClaims bounds the checks and the claimants of a link, and maxConfirmed its confirmed nodes.
 	maxClaims    = 64
 	maxConfirmed = 1024
@@ -45,9 +45,9 @@ type claim struct{ regionID, node, process string }
 
 func claimOf(peer Identity) claim { return claim{peer.RegionID, peer.Node, peer.Process} }
 
-// ruling is the outcome of a check. A Validation error means that the claim is false, and any other that
+// claimResult is the outcome of a check. A Validation error means that the claim is false, and any other that
 // it could not be checked.
-type ruling struct {
+type claimResult struct {
 	claim
 	// inbound says that no address has answered, and that the operator allows that.
 	inbound bool
@@ -56,7 +56,7 @@ type ruling struct {
 }
 
 type claimCheck struct {
-	last ruling
+	last claimResult
 	done chan struct{}
 }
 
@@ -71,7 +71,7 @@ func (r refusal) lasting() bool { return r.last.Sub(r.first) >= reportAfter }
 type claims struct {
 	sync.Mutex
 	// accepted is by node. It lets a link outlast an outage of the opposite direction.
-	accepted map[string]ruling
+	accepted map[string]claimResult
 	checks   map[claim]*claimCheck
 	refusals map[claim]refusal
 	// streams counts the open ones from the known cluster.
@@ -80,36 +80,36 @@ type claims struct {
 	copies map[claim]bool
 }
 
-func (c *claims) acceptLocked(r ruling) {
+func (c *claims) acceptLocked(r claimResult) {
 	if len(c.accepted) >= maxConfirmed {
 		clear(c.accepted)
 	}
 	c.accepted[r.node] = r
 }
 
-// isNewcomer reports whether accepting a process would replace the cluster that is known as its region.
-func (l *Link) isNewcomer(c claim) bool {
+// replacesKnownCluster reports whether accepting a process would replace the cluster that is known as its region.
+func (l *Link) replacesKnownCluster(c claim) bool {
 	known := l.options.Registry.Known(l.options.Remote)
 	return known != "" && c.regionID != "" && c.regionID != known
 }
 
-// meetDialed accepts the process that has answered at one of the link's addresses.
-func (l *Link) meetDialed(ctx context.Context, peer Identity) error {
-	if c := claimOf(peer); l.options.Members != nil && l.isNewcomer(c) {
+// acceptDialed accepts the process that has answered at one of the link's addresses.
+func (l *Link) acceptDialed(ctx context.Context, peer Identity) error {
+	if c := claimOf(peer); l.options.Members != nil && l.replacesKnownCluster(c) {
 		if r := l.verify(ctx, c); r.err != nil {
 			return r.err
 		}
 	} else {
 		l.claims.Lock()
-		l.claims.acceptLocked(ruling{claim: c})
+		l.claims.acceptLocked(claimResult{claim: c})
 		l.claims.Unlock()
 	}
 	return l.options.Registry.Meet(ctx, peer)
 }
 
 // verify decides whether a process may speak for the link's region.
-func (l *Link) verify(ctx context.Context, c claim) ruling {
-	newcomer := l.isNewcomer(c)
+func (l *Link) verify(ctx context.Context, c claim) claimResult {
+	newcomer := l.replacesKnownCluster(c)
 	connected := newcomer && l.connectedTo(l.options.Registry.Known(l.options.Remote))
 	reachable := l.options.Inbound && l.Up()
 	l.claims.Lock()
@@ -142,24 +142,24 @@ func (c *claims) addStreams(of claim, n int) {
 }
 
 // awaitCheckLocked releases the lock while it waits.
-func (l *Link) awaitCheckLocked(ctx context.Context, c claim) ruling {
+func (l *Link) awaitCheckLocked(ctx context.Context, c claim) claimResult {
 	checks := l.claims.checks
 	maps.DeleteFunc(checks, func(_ claim, k *claimCheck) bool { return isClosed(k.done) && time.Since(k.last.at) > passedFor })
 	k := checks[c]
 	if k == nil {
-		k = &claimCheck{last: ruling{err: l.errUnconfirmed(c, "they have not answered yet")}}
+		k = &claimCheck{last: claimResult{err: l.errUnconfirmed(c, "they have not answered yet")}}
 		if len(checks) >= maxClaims {
-			return ruling{err: l.errUnconfirmed(c, "too many other nodes are being checked")}
+			return claimResult{err: l.errUnconfirmed(c, "too many other nodes are being checked")}
 		}
 	}
 	if l.ctx.Err() != nil {
-		return ruling{err: l.errUnconfirmed(c, "the link is closed")}
+		return claimResult{err: l.errUnconfirmed(c, "the link is closed")}
 	}
 	if k.done == nil || isClosed(k.done) && k.last.err != nil && time.Since(k.last.at) >= recheckAfter {
 		checks[c], k.done = k, make(chan struct{})
 		l.done.Go(func() {
 			r := l.checkClaim(c)
-			newcomer := l.isNewcomer(c)
+			newcomer := l.replacesKnownCluster(c)
 			if r.err == nil && !r.inbound && !newcomer {
 				l.disconnectPredecessor(c)
 			}
@@ -189,8 +189,8 @@ func (l *Link) awaitCheckLocked(ctx context.Context, c claim) ruling {
 
 // checkClaim asks the link's addresses. For a newcomer it asks all of them, because any may still be the
 // known cluster's.
-func (l *Link) checkClaim(c claim) ruling {
-	known, newcomer := l.options.Registry.Known(l.options.Remote), l.isNewcomer(c)
+func (l *Link) checkClaim(c claim) claimResult {
+	known, newcomer := l.options.Registry.Known(l.options.Remote), l.replacesKnownCluster(c)
 	var confirmed, denied, incumbent bool
 	var failure, unknown string
 	for a := range l.lookup(l.ctx, c.node) {
@@ -210,16 +210,16 @@ func (l *Link) checkClaim(c claim) ruling {
 	}
 	switch {
 	case incumbent && confirmed:
-		return ruling{err: l.errIncumbent(c)}
+		return claimResult{err: l.errIncumbent(c)}
 	case confirmed:
-		return ruling{}
+		return claimResult{}
 	case denied:
-		return ruling{err: storage.Validationf(`another cluster answers at the addresses that %[1]s has for %[2]s. `+
+		return claimResult{err: storage.Validationf(`another cluster answers at the addresses that %[1]s has for %[2]s. `+
 			`Stop this one, or if the region has moved, run "roundtable region link %[2]s HOST:PORT..." in %[1]s`, l.options.Self.Region, l.options.Remote)}
 	case l.options.Inbound && unknown == "" && l.ctx.Err() == nil:
-		return ruling{inbound: true}
+		return claimResult{inbound: true}
 	}
-	return ruling{err: l.errUnconfirmed(c, cmp.Or(unknown, failure))}
+	return claimResult{err: l.errUnconfirmed(c, cmp.Or(unknown, failure))}
 }
 
 func (l *Link) errUnconfirmed(c claim, why string) error {
@@ -239,7 +239,7 @@ func (l *Link) noteClaim(c claim, host string, err error) {
 		delete(l.claims.refusals, c)
 		return
 	}
-	l.forgetClaimantsLocked()
+	l.pruneClaimantsLocked()
 	old, ok := l.claims.refusals[c]
 	if !ok && len(l.claims.refusals) >= maxClaims {
 		return
@@ -251,15 +251,15 @@ func (l *Link) noteClaim(c claim, host string, err error) {
 	}
 }
 
-func (l *Link) forgetClaimantsLocked() {
-	maps.DeleteFunc(l.claims.refusals, func(_ claim, r refusal) bool { return time.Since(r.last) > forgetAfter })
+func (l *Link) pruneClaimantsLocked() {
+	maps.DeleteFunc(l.claims.refusals, func(_ claim, r refusal) bool { return time.Since(r.last) > refusalRetention })
 }
 
 // Claimants lists the processes that keep connecting in the name of the link's region, and are refused.
 func (l *Link) Claimants() (all []Claimant) {
 	l.claims.Lock()
 	defer l.claims.Unlock()
-	l.forgetClaimantsLocked()
+	l.pruneClaimantsLocked()
 	for _, r := range l.claims.refusals {
 		if r.lasting() {
 			all = append(all, r.Claimant)

@@ -77,7 +77,7 @@ func TestClaimantsAreBounded(t *testing.T) {
 			}
 			time.Sleep(reportAfter)
 		}
-		if time.Sleep(forgetAfter); len(l.Claimants()) > 0 {
+		if time.Sleep(refusalRetention); len(l.Claimants()) > 0 {
 			t.Error("silent claimants are kept")
 		}
 	})

@@ -32,14 +32,14 @@ func (l *Link) Time(ctx context.Context) (clock.Reading, error) {
 }
 
 // RegisterClock offers the other end of Link.Time on a gRPC server.
-func (s *Server) RegisterClock(r grpc.ServiceRegistrar, tell func() clock.Reading) {
-	pb.RegisterClockServer(r, clockService{server: s, tell: tell})
+func (s *Server) RegisterClock(r grpc.ServiceRegistrar, read func() clock.Reading) {
+	pb.RegisterClockServer(r, clockService{server: s, read: read})
 }
 
 type clockService struct {
 	pb.UnimplementedClockServer
 	server *Server
-	tell   func() clock.Reading
+	read   func() clock.Reading
 }
 
 func (c clockService) Time(ctx context.Context, req *pb.TimeRequest) (*pb.TimeReply, error) {
@@ -47,7 +47,7 @@ func (c clockService) Time(ctx context.Context, req *pb.TimeRequest) (*pb.TimeRe
 	if err != nil {
 		return nil, err
 	}
-	r := c.tell()
+	r := c.read()
 	reply := &pb.TimeReply{Hello: c.server.hello(ctx, peer.Region), WallMicros: r.Wall.UnixMicro(), Disputed: r.Disputed}
 	if !r.Time.IsZero() {
 		reply.RegionMicros = new(r.Time.UnixMicro())

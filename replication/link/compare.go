@@ -116,14 +116,14 @@ func (l *Link) Lack(ctx context.Context, states *Shipment) ([]int, error) {
 	if _, err := s.check(reply.GetHello()); err != nil {
 		return nil, err
 	}
-	var lacking []int
+	var missing []int
 	for _, n := range reply.GetLacking() {
 		if int(n) >= states.Count {
 			return nil, storage.Errorf(storage.Corrupt, "region %s lacks state %d of %d", l.options.Remote, n, states.Count)
 		}
-		lacking = append(lacking, int(n))
+		missing = append(missing, int(n))
 	}
-	return lacking, nil
+	return missing, nil
 }
 
 // Lack serves Link.Lack and Link.History.
@@ -140,12 +140,12 @@ func (v service) Lack(ctx context.Context, m *pb.LackRequest) (*pb.LackReply, er
 	if m.GetHistory() {
 		return s.history(ctx, peer.Region, &states)
 	}
-	lacking, err := s.options.Handler.Lack(ctx, peer.Region, &states)
+	missing, err := s.options.Handler.Lack(ctx, peer.Region, &states)
 	if err != nil {
 		return nil, unavailable(err)
 	}
 	reply := &pb.LackReply{Hello: s.hello(ctx, peer.Region)}
-	for _, n := range lacking {
+	for _, n := range missing {
 		reply.Lacking = append(reply.Lacking, uint32(n))
 	}
 	return reply, nil

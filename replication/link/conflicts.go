@@ -17,8 +17,8 @@ type Conflict struct {
 	// losing item, nil for a delete.
 	Key, Item item.Encoded
 	Lost, Won hlc.Version
-	// MetMillis is when the reporting region detected the conflict.
-	MetMillis int64
+	// DetectedMillis is when the reporting region detected the conflict.
+	DetectedMillis int64
 	// Equal says that the winning write left the same item.
 	Equal bool
 	// Attributes names the attributes of Item that were lost. It is nil if the whole write was.
@@ -60,7 +60,7 @@ func (l *Link) Conflicts(ctx context.Context, globalID, from string) (Journal, e
 }
 
 func parseConflict(m *pb.Conflict) (Conflict, error) {
-	c := Conflict{Key: m.GetKey(), MetMillis: m.GetMetMs(), Equal: m.GetEqual()}
+	c := Conflict{Key: m.GetKey(), DetectedMillis: m.GetMetMs(), Equal: m.GetEqual()}
 	for _, name := range m.GetAttributes() {
 		c.Attributes = append(c.Attributes, string(name))
 	}
@@ -88,7 +88,7 @@ func (v service) Conflicts(ctx context.Context, m *pb.ConflictsRequest) (*pb.Con
 	}
 	reply := &pb.ConflictsReply{Hello: s.hello(ctx, peer.Region), Next: j.Next, More: j.More, Dropped: j.Dropped.Count, DroppedExact: j.Dropped.Exact}
 	for _, c := range j.Conflicts {
-		m := &pb.Conflict{Key: c.Key, Item: c.Item, Lost: c.Lost.Append(nil), Won: c.Won.Append(nil), MetMs: c.MetMillis, Equal: c.Equal}
+		m := &pb.Conflict{Key: c.Key, Item: c.Item, Lost: c.Lost.Append(nil), Won: c.Won.Append(nil), MetMs: c.DetectedMillis, Equal: c.Equal}
 		for _, name := range c.Attributes {
 			m.Attributes = append(m.Attributes, []byte(name))
 		}

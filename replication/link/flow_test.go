@@ -21,9 +21,9 @@ import (
 func sendBatch(l *Link, table string, source uint64, p flow.Priority, size int) chan answer {
 	s := Shipment{Table: table, Source: source, Priority: p}
 	s.Add(State{Item: make([]byte, size)})
-	answers := make(chan answer, 1)
-	l.Ship(&s, func(v Verdict, err error) { answers <- answer{v, err} })
-	return answers
+	replies := make(chan answer, 1)
+	l.Ship(&s, func(v Verdict, err error) { replies <- answer{v, err} })
+	return replies
 }
 
 // excessCredit grants more than the server has memory for.
@@ -312,11 +312,11 @@ func TestSlowNodeIsNotSilent(t *testing.T) {
 		}
 		s := Shipment{Table: "t", Saw: make([]byte, 2000)} // not compressed
 		s.Add(State{})
-		answers := make(chan answer, 1)
+		replies := make(chan answer, 1)
 		sendBatch(l, "t", s.Source, flow.Live, 10)
 		synctest.Wait()
-		l.Ship(&s, func(v Verdict, err error) { answers <- answer{v, err} })
-		if got := <-answers; !got.verdict.Done {
+		l.Ship(&s, func(v Verdict, err error) { replies <- answer{v, err} })
+		if got := <-replies; !got.verdict.Done {
 			t.Errorf("a slow transfer: %+v", got)
 		}
 	})

@@ -165,7 +165,7 @@ func (c *forwardCall) handshake(ctx context.Context, l *Link, conn *grpc.ClientC
 		return err
 	}
 	c.ready = reply.GetReady()
-	return l.meetDialed(ctx, peer)
+	return l.acceptDialed(ctx, peer)
 }
 
 func (c *forwardCall) roundTrip(r *Request) (*Response, error) {

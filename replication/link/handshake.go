@@ -16,14 +16,14 @@ import (
 
 // This file is the server's half of the handshake, which every call repeats.
 
-// meetTimeout bounds the wait for this side to know its own region, and to record the other.
-const meetTimeout = time.Second
+// acceptTimeout bounds the wait for this side to know its own region, and to record the other.
+const acceptTimeout = time.Second
 
 // identify checks that a handshake comes from a node of a linked region.
 func (s *Server) identify(ctx context.Context, h *pb.Hello) (Identity, error) {
 	peer, err := s.authenticate(ctx, h)
 	if err == nil {
-		err = s.meet(ctx, peer)
+		err = s.acceptPeer(ctx, peer)
 	}
 	return peer, err
 }
@@ -44,7 +44,7 @@ func (s *Server) authenticate(ctx context.Context, h *pb.Hello) (Identity, error
 
 // checkLinked refuses a region that is not linked. That is known only once this node has its catalog.
 func (s *Server) checkLinked(ctx context.Context, peer Identity) error {
-	ctx, cancel := context.WithTimeout(ctx, meetTimeout)
+	ctx, cancel := context.WithTimeout(ctx, acceptTimeout)
 	defer cancel()
 	if _, err := s.options.Registry.ID(ctx); err != nil {
 		return unavailable(err)
@@ -59,8 +59,8 @@ func (s *Server) checkLinked(ctx context.Context, peer Identity) error {
 	return nil
 }
 
-// meet accepts a process as a node of its region.
-func (s *Server) meet(ctx context.Context, peer Identity) (err error) {
+// acceptPeer accepts a process as a node of its region.
+func (s *Server) acceptPeer(ctx context.Context, peer Identity) (err error) {
 	if err := s.checkLinked(ctx, peer); err != nil {
 		return err
 	}
@@ -79,7 +79,7 @@ func (s *Server) meet(ctx context.Context, peer Identity) (err error) {
 }
 
 func (s *Server) register(ctx context.Context, peer Identity) error {
-	ctx, cancel := context.WithTimeout(ctx, meetTimeout)
+	ctx, cancel := context.WithTimeout(ctx, acceptTimeout)
 	defer cancel()
 	return s.options.Registry.Meet(ctx, peer)
 }

@@ -59,7 +59,7 @@ func (s *session) beginPing() (due, large bool) {
 	return due, s.suspect
 }
 
-func (s *session) hearLocked() { s.heard, s.quiet, s.missed = time.Now(), 0, 0 }
+func (s *session) markActiveLocked() { s.heard, s.quiet, s.missed = time.Now(), 0, 0 }
 
 // expectHeartbeat counts an interval. The last connection is kept however silent it is: it may
 // recover sooner than a new one could be made.

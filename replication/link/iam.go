@@ -27,14 +27,14 @@ func (l *Link) ExchangeIAM(ctx context.Context, body []byte) ([]byte, error) {
 }
 
 // RegisterIAM offers the other end of Link.ExchangeIAM on a gRPC server.
-func (s *Server) RegisterIAM(r grpc.ServiceRegistrar, answer func(ctx context.Context, from string, body []byte) ([]byte, error)) {
-	pb.RegisterIAMServer(r, iamService{server: s, answer: answer})
+func (s *Server) RegisterIAM(r grpc.ServiceRegistrar, serve func(ctx context.Context, from string, body []byte) ([]byte, error)) {
+	pb.RegisterIAMServer(r, iamService{server: s, serve: serve})
 }
 
 type iamService struct {
 	pb.UnimplementedIAMServer
 	server *Server
-	answer func(ctx context.Context, from string, body []byte) ([]byte, error)
+	serve  func(ctx context.Context, from string, body []byte) ([]byte, error)
 }
 
 func (s iamService) Exchange(ctx context.Context, m *pb.IAMMessage) (*pb.IAMMessage, error) {
@@ -42,7 +42,7 @@ func (s iamService) Exchange(ctx context.Context, m *pb.IAMMessage) (*pb.IAMMess
 	if err != nil {
 		return nil, err
 	}
-	body, err := s.answer(ctx, peer.Region, m.GetBody())
+	body, err := s.serve(ctx, peer.Region, m.GetBody())
 	if err != nil {
 		return nil, unavailable(err)
 	}

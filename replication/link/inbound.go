@@ -24,7 +24,7 @@ func (l *Link) checkInboundLocked(c claim) error {
 			continue
 		}
 		// The streams of a crashed predecessor time out sooner than this.
-		if r, ok := l.claims.refusals[c]; !ok || time.Since(r.first) < forgetAfter {
+		if r, ok := l.claims.refusals[c]; !ok || time.Since(r.first) < refusalRetention {
 			return l.errUnconfirmed(c, "another process of that node is still connected")
 		}
 		l.claims.markCopyLocked(c)

@@ -21,7 +21,7 @@ func (l *Link) Introduce(ctx context.Context) (failure error) {
 	if l.introduced() {
 		return nil
 	}
-	for a := range l.survey(ctx, func(ctx context.Context, conn *grpc.ClientConn) addressReply {
+	for a := range l.queryAll(ctx, func(ctx context.Context, conn *grpc.ClientConn) addressReply {
 		return addressReply{err: l.introduce(ctx, conn)}
 	}) {
 		if a.err == nil {
@@ -92,7 +92,7 @@ func (v identityService) Introduce(ctx context.Context, req *pb.IntroduceRequest
 	if err != nil {
 		return nil, err
 	}
-	if err := s.meet(ctx, peer); err != nil {
+	if err := s.acceptPeer(ctx, peer); err != nil {
 		return nil, err
 	}
 	return &pb.IntroduceReply{Hello: s.hello(ctx, peer.Region), Confirmed: true}, nil

@@ -74,7 +74,7 @@ func (ln *lane) run(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		ln.link.forgetNode(address, err)
+		ln.link.markNodeDown(address, err)
 		if !worked && !errors.Is(err, errPaused) {
 			ln.link.connectFailed(address, err)
 		}
@@ -121,7 +121,7 @@ func (ln *lane) connect(ctx context.Context, address string) (worked bool, err e
 	ln.link.remove(s, err)
 	cancel(err)
 	tasks.Wait()
-	s.lose(err)
+	s.failFlights(err)
 	return true, err
 }
 

@@ -10,11 +10,11 @@ import (
 // Consent is a region's reply to a request to leave a global table.
 type Consent uint8
 
-// The replies. NoAnswer, the zero value, accompanies an error.
+// The replies. NoResponse, the zero value, accompanies an error.
 const (
-	NoAnswer Consent = Consent(pb.Consent_NO_ANSWER)
-	// Given means that the region is leaving or, in a dry run, would leave.
-	Given Consent = Consent(pb.Consent_GIVEN)
+	NoResponse Consent = Consent(pb.Consent_NO_ANSWER)
+	// Granted means that the region is leaving or, in a dry run, would leave.
+	Granted Consent = Consent(pb.Consent_GIVEN)
 	// Protected means that the replica has deletion protection.
 	Protected Consent = Consent(pb.Consent_PROTECTED)
 	// Busy means that the table is being updated, or does not list the caller as a member.
@@ -27,7 +27,7 @@ const (
 func (l *Link) Leave(ctx context.Context, globalID string, dryRun bool) (Consent, error) {
 	s, err := l.await(ctx)
 	if err != nil {
-		return NoAnswer, err
+		return NoResponse, err
 	}
 	return s.leave(ctx, globalID, dryRun)
 }
@@ -35,10 +35,10 @@ func (l *Link) Leave(ctx context.Context, globalID string, dryRun bool) (Consent
 func (s *session) leave(ctx context.Context, globalID string, dryRun bool) (Consent, error) {
 	reply, err := s.client.Leave(ctx, &pb.LeaveRequest{Hello: s.self, Table: globalID, DryRun: dryRun})
 	if err != nil {
-		return NoAnswer, &storage.Error{Kind: storage.Unavailable, Op: "link.Leave", Err: err}
+		return NoResponse, &storage.Error{Kind: storage.Unavailable, Op: "link.Leave", Err: err}
 	}
 	if _, err := s.check(reply.GetHello()); err != nil {
-		return NoAnswer, err
+		return NoResponse, err
 	}
 	return Consent(reply.GetConsent()), nil
 }

@@ -233,7 +233,7 @@ func Open(o Options) (*Link, error) {
 	close(l.mu.resumed)
 	ctx, cancel := context.WithCancel(context.Background())
 	l.ctx, l.cancel = ctx, cancel
-	l.claims.accepted, l.claims.checks, l.claims.refusals = map[string]ruling{}, map[claim]*claimCheck{}, map[claim]refusal{}
+	l.claims.accepted, l.claims.checks, l.claims.refusals = map[string]claimResult{}, map[claim]*claimCheck{}, map[claim]refusal{}
 	l.claims.streams, l.claims.copies = map[claim]int{}, map[claim]bool{}
 	for i := range o.Lanes {
 		ln := &lane{link: l, index: i}

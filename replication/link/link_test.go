@@ -95,11 +95,11 @@ func (f *far) Checkpoint(context.Context, string, *Shipment, checkpoint.Checkpoi
 func (f *far) Leave(_ context.Context, from, globalID string, dryRun bool) (Consent, error) {
 	switch {
 	case globalID == "":
-		return NoAnswer, errors.New("which table?")
+		return NoResponse, errors.New("which table?")
 	case dryRun:
 		return Protected, nil
 	}
-	return Given, nil
+	return Granted, nil
 }
 
 func newFar(t *testing.T, self Identity, o ...grpc.ServerOption) *far {
@@ -240,7 +240,7 @@ func TestLeave(t *testing.T) {
 		if got, err := l.Leave(ctx, "g", true); err != nil || got != Protected {
 			t.Errorf("whether it would leave: %v, %v", got, err)
 		}
-		if got, err := l.Leave(ctx, "g", false); err != nil || got != Given {
+		if got, err := l.Leave(ctx, "g", false); err != nil || got != Granted {
 			t.Errorf("to leave: %v, %v", got, err)
 		}
 		if _, err := l.Leave(ctx, "", false); storage.KindOf(err) != storage.Unavailable {

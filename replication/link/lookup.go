@@ -22,8 +22,8 @@ import (
 const (
 	// hedgeAfter is how long one address may take before all others are asked too.
 	hedgeAfter = 250 * time.Millisecond
-	// surveyTimeout bounds the wait for the first answer, and stragglerTimeout that for the others.
-	surveyTimeout    = 2 * handshakeTimeout
+	// lookupTimeout bounds the wait for the first answer, and stragglerTimeout that for the others.
+	lookupTimeout    = 2 * handshakeTimeout
 	stragglerTimeout = 2 * time.Second
 	// memberTimeout bounds a question to another node of this region.
 	memberTimeout = time.Second
@@ -51,32 +51,32 @@ type addressReply struct {
 	err     error
 }
 
-// survey calls ask with a new connection to each address, and yields the answers as they arrive.
-func (l *Link) survey(ctx context.Context, ask func(context.Context, *grpc.ClientConn) addressReply) iter.Seq[addressReply] {
+// queryAll calls ask with a new connection to each address, and yields the answers as they arrive.
+func (l *Link) queryAll(ctx context.Context, query func(context.Context, *grpc.ClientConn) addressReply) iter.Seq[addressReply] {
 	return func(yield func(addressReply) bool) {
-		var asking sync.WaitGroup
-		defer asking.Wait()
-		ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
+		var callCtx sync.WaitGroup
+		defer callCtx.Wait()
+		ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 		defer cancel()
 		addresses := l.options.Addresses
-		first, answers, all := rand.IntN(len(addresses)), make(chan addressReply, len(addresses)), make(chan struct{})
+		first, replies, all := rand.IntN(len(addresses)), make(chan addressReply, len(addresses)), make(chan struct{})
 		for i, address := range addresses {
-			asking.Go(func() {
+			callCtx.Go(func() {
 				if i != first && !loop.Wait(ctx, hedgeAfter, all) {
-					answers <- addressReply{err: ctx.Err()}
+					replies <- addressReply{err: ctx.Err()}
 					return
 				}
 				conn, err := grpc.NewClient("passthrough:///"+address, l.dialOptions()...)
 				if err != nil {
-					answers <- addressReply{err: err}
+					replies <- addressReply{err: err}
 					return
 				}
 				defer conn.Close()
-				answers <- ask(ctx, conn)
+				replies <- query(ctx, conn)
 			})
 		}
 		for i := range addresses {
-			a := <-answers
+			a := <-replies
 			if !yield(a) {
 				return
 			}
@@ -92,7 +92,7 @@ func (l *Link) survey(ctx context.Context, ask func(context.Context, *grpc.Clien
 
 // lookup asks the link's addresses which process runs a node.
 func (l *Link) lookup(ctx context.Context, node string) iter.Seq[addressReply] {
-	return l.survey(ctx, func(ctx context.Context, conn *grpc.ClientConn) (a addressReply) {
+	return l.queryAll(ctx, func(ctx context.Context, conn *grpc.ClientConn) (a addressReply) {
 		reply, err := pb.NewIdentityClient(conn).Lookup(ctx, &pb.LookupRequest{Hello: helloMessage(l.options.Self), Node: node})
 		if err != nil {
 			return addressReply{err: err}

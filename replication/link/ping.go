@@ -40,7 +40,7 @@ func (s *session) ping(ctx context.Context, large bool) error {
 	l := s.lane.link
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s.hearLocked()
+	s.markActiveLocked()
 	if s.pinging, s.suspect = false, s.suspect && !large; s.suspect {
 		loop.Signal(s.suspected)
 	}
@@ -90,8 +90,8 @@ func (l *Link) AddressOf(node string) (string, bool) {
 	return "", false
 }
 
-// forgetNode records that a connection to an address has ended or failed.
-func (l *Link) forgetNode(address string, cause error) {
+// markNodeDown records that a connection to an address has ended or failed.
+func (l *Link) markNodeDown(address string, cause error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !errors.Is(cause, errIsolated) {

@@ -89,9 +89,9 @@ var nodeAddresses = []string{"0", "1", "2"}
 func sendIncompressible(l *Link) chan answer {
 	s := Shipment{Table: "t", Saw: make([]byte, 20000)}
 	s.Add(State{})
-	answers := make(chan answer, 1)
-	l.Ship(&s, func(v Verdict, err error) { answers <- answer{v, err} })
-	return answers
+	replies := make(chan answer, 1)
+	l.Ship(&s, func(v Verdict, err error) { replies <- answer{v, err} })
+	return replies
 }
 
 func TestPathThatDropsLargePackets(t *testing.T) {
@@ -125,13 +125,13 @@ func TestSlowPathAndSlowMergeKeepTheConnection(t *testing.T) {
 			n.slow.Store(true)
 			n.receive = func(context.Context, *Shipment) Verdict { time.Sleep(8 * time.Second); return Verdict{Done: true} }
 		}
-		answers := sendIncompressible(l)
-		for len(answers) == 0 {
+		replies := sendIncompressible(l)
+		for len(replies) == 0 {
 			if time.Sleep(700 * time.Millisecond); !l.Responsive() {
 				t.Error("the link counts as unresponsive")
 			}
 		}
-		if got := <-answers; !got.verdict.Done {
+		if got := <-replies; !got.verdict.Done {
 			t.Errorf("got %+v", got)
 		}
 	})

@@ -192,7 +192,7 @@ func (s *session) receive() error {
 		if err != nil {
 			return fmt.Errorf("link: %w", err)
 		}
-		if f, ok := s.land(reply); ok {
+		if f, ok := s.completeFlight(reply); ok {
 			m := reply.GetVerdict()
 			f.done(Verdict{
 				Done:       m.GetDone(),
@@ -206,12 +206,12 @@ func (s *session) receive() error {
 	}
 }
 
-// land takes in a reply, and returns the flight that it answers, if any.
-func (s *session) land(reply *pb.ShipReply) (flight, bool) {
+// completeFlight takes in a reply, and returns the flight that it answers, if any.
+func (s *session) completeFlight(reply *pb.ShipReply) (flight, bool) {
 	l := s.lane.link
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s.hearLocked()
+	s.markActiveLocked()
 	if s.written >= s.credit {
 		loop.Signal(s.wake)
 	}
@@ -240,8 +240,8 @@ func (s *session) land(reply *pb.ShipReply) (flight, bool) {
 	return f, true
 }
 
-// lose reports every flight as lost. The session must have been removed from its link.
-func (s *session) lose(cause error) {
+// failFlights reports every flight as lost. The session must have been removed from its link.
+func (s *session) failFlights(cause error) {
 	err := &storage.Error{Kind: storage.Unavailable, Op: "link.Ship", Message: "connection lost", Err: cause}
 	for _, f := range s.flights {
 		f.done(Verdict{}, err)

@@ -295,7 +295,7 @@ func (v service) Ship(stream grpc.BidiStreamingServer[pb.ShipRequest, pb.ShipRep
 	}
 	if l := s.options.Link(peer.Region); l != nil {
 		// The link may have been replaced before Disconnect could find this stream.
-		if err := s.meet(ctx, peer); err != nil {
+		if err := s.acceptPeer(ctx, peer); err != nil {
 			s.leave(in)
 			return err
 		}

@@ -101,7 +101,7 @@ func openSession(ctx context.Context, ln *lane, conn *grpc.ClientConn) (*session
 	if s.peer, err = s.check(reply.GetHello()); err != nil {
 		return nil, err
 	}
-	if err := ln.link.meetDialed(ctx, s.peer); err != nil {
+	if err := ln.link.acceptDialed(ctx, s.peer); err != nil {
 		return nil, fmt.Errorf("link: %w", err)
 	}
 	s.stream, s.credit = stream, creditOf(reply.GetHello().GetCredit())

@@ -17,9 +17,9 @@ func shipItems(t *testing.T, l *Link, lengths ...int) Verdict {
 		s.Add(State{Version: s.SourceJoined, Item: it})
 	}
 	up(l)
-	answers := make(chan answer, 1)
-	l.Ship(&s, func(v Verdict, err error) { answers <- answer{v, err} })
-	a := <-answers
+	replies := make(chan answer, 1)
+	l.Ship(&s, func(v Verdict, err error) { replies <- answer{v, err} })
+	a := <-replies
 	if a.err != nil {
 		t.Fatal(a.err)
 	}

@@ -69,7 +69,7 @@ func (l *Link) recordVersion(clusterVersion command.ClusterVersion) error {
 }
 
 // outdatedLocked reports whether the other region was outdated a moment ago. One that has been silent since may have been upgraded.
-func (l *Link) outdatedLocked() bool { return time.Since(l.mu.outdatedAt) < forgetAfter }
+func (l *Link) outdatedLocked() bool { return time.Since(l.mu.outdatedAt) < refusalRetention }
 
 func (l *Link) version() (current, outdated bool) {
 	l.mu.Lock()
@@ -111,11 +111,11 @@ func (l *Link) currentElsewhere(ctx context.Context) bool {
 	defer cancel()
 	return slices.Contains(loop.Map(l.options.Members.Nodes(), func(node string) bool {
 		m, err := l.options.Members.Member(ctx, node)
-		heard := err == nil && slices.Contains(m.Current, l.options.Remote)
-		if heard {
+		reported := err == nil && slices.Contains(m.Current, l.options.Remote)
+		if reported {
 			cancel()
 		}
-		return heard
+		return reported
 	}), true)
 }
 

@@ -114,7 +114,7 @@ func TestServerRefusesARegionUntilItReportsItsVersion(t *testing.T) {
 			expect(refusal)
 		}
 		// After the upgrade, the exchange reaches another node.
-		time.Sleep(forgetAfter)
+		time.Sleep(refusalRetention)
 		expect("not known yet")
 		others.Store(&Member{Current: []string{here.Region}})
 		expect("")

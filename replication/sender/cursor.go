@@ -82,7 +82,7 @@ func (s *Sender) splitOffBacklog(now time.Time) {
 	s.changes.release()
 	s.changes.priority, s.changes.end = flow.Backlog, s.options.Partition.Head()
 	s.recent = newChangeCursor(s.changes.end, "")
-	s.land()
+	s.advanceCursors()
 }
 
 // rejoinBacklog makes the recent changes part of the backlog again, because they have to wait too.
@@ -91,8 +91,8 @@ func (s *Sender) rejoinBacklog() {
 	s.recent, s.changes.end = nil, math.MaxUint64
 }
 
-// land moves the cursors past the flights that are done, and drops those that have finished.
-func (s *Sender) land() {
+// advanceCursors moves the cursors past the flights that are done, and drops those that have finished.
+func (s *Sender) advanceCursors() {
 	moved := false
 	for _, c := range s.cursors() {
 		if c == nil {

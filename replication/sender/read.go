@@ -73,7 +73,7 @@ func (s *Sender) fill(now time.Time) (room <-chan struct{}, again bool, err erro
 		}
 		again = again || s.hasWork(c, now)
 	}
-	s.land()
+	s.advanceCursors()
 	return nil, again, nil
 }
 

@@ -31,10 +31,10 @@ const (
 // mustHold reports whether a healthy region still has a state or a newer one, so that its absence
 // proves a rollback. stored is what this region has under the key now. That alone does not tell:
 // the key may have been deleted, collected everywhere, and written here again.
-func (s *Sender) mustHold(h sampledState, stored *layout.Record, turns layout.GCRounds) bool {
+func (s *Sender) mustHold(h sampledState, stored *layout.Record, rounds layout.GCRounds) bool {
 	joined := s.membership.joined(s.options.Self).Time
 	switch {
-	case !stored.Exists && !(stored.Tombstone && turns.Recent(stored)):
+	case !stored.Exists && !(stored.Tombstone && rounds.Recent(stored)):
 		return false
 	case !machine.Includes(stored, h.version), h.version.Time.Millis() > s.options.Now().UnixMilli()+command.FutureMillis:
 		return false // a version from the far future has been reset, or may have been in the other region
@@ -45,7 +45,7 @@ func (s *Sender) mustHold(h sampledState, stored *layout.Record, turns layout.GC
 	}
 	// No tombstone is collected that is newer than the start of the current GC round. Rounds
 	// from before either region joined may be unknown to this partition.
-	return h.version.Time >= max(hlc.FromMillis(turns.Began[0]), joined, s.membership.joined(s.options.Remote).Time)
+	return h.version.Time >= max(hlc.FromMillis(rounds.Began[0]), joined, s.membership.joined(s.options.Remote).Time)
 }
 
 // scheduleRollbackCheck schedules a check on the current connection.
@@ -102,13 +102,13 @@ func (s *Sender) uncoveredSamples() []sampledState {
 
 // checkRollback verifies that the region has the sampled states, and restarts its backfill if not.
 func (s *Sender) checkRollback(ctx context.Context) error {
-	states, turns := s.emptyShipment(), s.options.Partition.Meta().Turns
+	states, rounds := s.emptyShipment(), s.options.Partition.Meta().Turns
 	for _, h := range s.uncoveredSamples() {
 		stored, err := s.options.Partition.Get([]byte(h.key))
 		if err != nil {
 			return fmt.Errorf("sender: read an item for the rollback check: %w", err)
 		}
-		if !s.mustHold(h, &stored, turns) {
+		if !s.mustHold(h, &stored, rounds) {
 			continue
 		}
 		attributes, err := s.options.Table.DecodeKey([]byte(h.key))
@@ -121,9 +121,9 @@ func (s *Sender) checkRollback(ctx context.Context) error {
 		s.checkAt = time.Time{}
 		return nil
 	}
-	asking, cancel := context.WithTimeout(ctx, rollbackCheckTimeout)
+	callCtx, cancel := context.WithTimeout(ctx, rollbackCheckTimeout)
 	defer cancel()
-	missing, err := s.options.Link.Recall(asking, states)
+	missing, err := s.options.Link.Recall(callCtx, states)
 	if err != nil {
 		s.checkAt = time.Now().Add(s.checkBackoff.Next())
 		if s.guarded() { // checkpoints wait for this check, and the stored cursor for them

@@ -191,7 +191,7 @@ func (s *Sender) takeVerdicts() {
 		}
 	}
 	if len(verdicts) > 0 {
-		s.land()
+		s.advanceCursors()
 	}
 }
 

@@ -29,17 +29,17 @@ type admission struct {
 
 // Strengthen starts converting an empty table to multi-region strong consistency, with two
 // other replicas or with one and a witness.
-func (u *Unions) Strengthen(ctx context.Context, table string, others []string, witness string) error {
-	return u.StrengthenWith(ctx, table, others, witness, nil)
+func (m *Manager) Strengthen(ctx context.Context, table string, others []string, witness string) error {
+	return m.StrengthenWith(ctx, table, others, witness, nil)
 }
 
 // StrengthenWith is Strengthen with capacity overrides for the new replicas, by region.
-func (u *Unions) StrengthenWith(ctx context.Context, table string, others []string, witness string, overrides map[string]schema.Overrides) error {
-	return u.admission.begin(ctx, table, others, witness, overrides)
+func (m *Manager) StrengthenWith(ctx context.Context, table string, others []string, witness string, overrides map[string]schema.Overrides) error {
+	return m.admission.begin(ctx, table, others, witness, overrides)
 }
 
 func (a *admission) begin(ctx context.Context, table string, others []string, witness string, overrides map[string]schema.Overrides) error {
-	t, err := a.home.Lookup(table)
+	t, err := a.regional.Lookup(table)
 	if err != nil {
 		return err
 	}
@@ -78,7 +78,7 @@ func (a *admission) begin(ctx context.Context, table string, others []string, wi
 	if err := a.archives.catchUp(ctx, t); err != nil {
 		return storage.Errorf(storage.ResourceInUse, "Table %s cannot be converted until its backups and destinations have caught up: %v", table, err)
 	}
-	_, err = a.home.UpdateTable(ctx, table, func(now *catalog.Table) error {
+	_, err = a.regional.UpdateTable(ctx, table, func(now *catalog.Table) error {
 		if now.ID != t.ID || now.Epoch != t.Epoch || hasExtensionsTag(now) != strong.Extensions ||
 			now.Status != catalog.Active || now.Strong != nil || now.Global != nil && now.Global.Shared(a.region) {
 			return inUseError()
@@ -101,7 +101,7 @@ func (a *admission) checkVersion(ctx context.Context, t *catalog.Table, region s
 // newStrongID returns the table's ID in the multi-region cluster. It includes the start and the
 // origin of the conversion, which originOf reads.
 func (a *admission) newStrongID() string {
-	return fmt.Sprintf("%s.%d.%s", uuid.NewString(), a.home.Now().UnixMilli(), a.region)
+	return fmt.Sprintf("%s.%d.%s", uuid.NewString(), a.regional.Now().UnixMilli(), a.region)
 }
 
 // admitTimeout bounds each wait of a request for the multi-region cluster.

@@ -87,12 +87,12 @@ func (mv *mover) awaitArchives(ctx context.Context, t *catalog.Table) {
 
 func (mv *mover) archivesReady(ctx context.Context, t *catalog.Table) error {
 	now, ok := mv.state().TableByID(t.ID)
-	there := mv.nodes.Stored(t)
-	if !ok || there == nil {
+	shared := mv.nodes.Stored(t)
+	if !ok || shared == nil {
 		return nil // the next step reports it
 	}
 	err := mv.archives.catchUp(ctx, now)
-	if i := slices.IndexFunc(t.Moving().Replicas, there.HeldBy); i >= 0 && !errors.Is(err, ErrBacklog) {
+	if i := slices.IndexFunc(t.Moving().Replicas, shared.HeldBy); i >= 0 && !errors.Is(err, ErrBacklog) {
 		return fmt.Errorf("waiting for region %s to back up its replica, or to send its last changes", t.Moving().Replicas[i])
 	}
 	return err

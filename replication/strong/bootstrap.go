@@ -67,24 +67,24 @@ func (m *membership) validRegions(regions []string) bool {
 func (m *membership) clusterFor(ctx context.Context, regions []string) (string, error) {
 	for number := uint64(0); ; {
 		number = max(number, generation.Current(m.state(), generation.Series(regions)))
-		union, err := m.registerCluster(ctx, &pb.JoinRequest{Regions: regions, Generation: &number})
-		var heard joinReplies
+		multiRegion, err := m.registerCluster(ctx, &pb.JoinRequest{Regions: regions, Generation: &number})
+		var replies joinReplies
 		if err == nil {
-			heard, err = m.syncClusterState(ctx, union)
+			replies, err = m.syncClusterState(ctx, multiRegion)
 		}
 		if errors.Is(err, errRetired) {
-			number = max(number+1, heard.next)
+			number = max(number+1, replies.next)
 			continue
 		}
-		if err == nil && (union.Suspended || !union.Founded) {
-			err = heard.failure
+		if err == nil && (multiRegion.Suspended || !multiRegion.Founded) {
+			err = replies.failure
 		}
 		if err == nil {
-			err = generation.Update(ctx, m.home.Catalog(), union.Name, func(now *catalog.Union) { now.Suspended = false })
+			err = generation.Update(ctx, m.regional.Catalog(), multiRegion.Name, func(now *catalog.Union) { now.Suspended = false })
 		}
 		switch {
 		case err == nil:
-			return union.Name, nil
+			return multiRegion.Name, nil
 		case storage.KindOf(err) == storage.Validation:
 			return "", err
 		}
@@ -95,51 +95,51 @@ func (m *membership) clusterFor(ctx context.Context, regions []string) (string, 
 // registerCluster merges what is known of a cluster into the region's record, which it creates if necessary.
 func (m *membership) registerCluster(ctx context.Context, r *pb.JoinRequest) (*catalog.Union, error) {
 	name, self := generation.Name(r.Regions, r.GetGeneration()), m.region
-	var union *catalog.Union
-	err := m.home.Catalog().Update(ctx, func(t *catalog.Txn) error {
+	var multiRegion *catalog.Union
+	err := m.regional.Catalog().Update(ctx, func(t *catalog.Txn) error {
 		s := t.State()
 		known := generation.Record(s, name)
 		switch {
 		case generation.IsRetired(s, name) || known != nil && generation.Recovered(known):
 			return errRetired
 		case known != nil:
-			union = known.Clone()
+			multiRegion = known.Clone()
 		default:
-			union = &catalog.Union{Name: name, Regions: r.Regions, Generation: r.GetGeneration(), Founders: map[string]cluster.NodeID{self: m.chooseFounder(s)}}
+			multiRegion = &catalog.Union{Name: name, Regions: r.Regions, Generation: r.GetGeneration(), Founders: map[string]cluster.NodeID{self: m.chooseInitialMember(s)}}
 		}
-		if !union.Founded {
+		if !multiRegion.Founded {
 			// A founder starts only when it knows the others, so this region has lost its earlier record.
-			union.Rejoining = r.Founded && len(union.Founders) < generation.Regions
-			union.Aborting = !r.Founded && (union.Aborting || r.Abort)
+			multiRegion.Rejoining = r.Founded && len(multiRegion.Founders) < generation.Regions
+			multiRegion.Aborting = !r.Founded && (multiRegion.Aborting || r.Abort)
 		}
-		union.Founded = union.Founded || r.Founded
-		for region, founder := range r.Founders {
-			if slices.Contains(r.Regions, region) && union.Founders[region] == "" && founder != "" {
-				union.Founders[region] = cluster.NodeID(founder)
+		multiRegion.Founded = multiRegion.Founded || r.Founded
+		for region, initialMember := range r.Founders {
+			if slices.Contains(r.Regions, region) && multiRegion.Founders[region] == "" && initialMember != "" {
+				multiRegion.Founders[region] = cluster.NodeID(initialMember)
 			}
 		}
-		if !reflect.DeepEqual(union, known) {
-			t.PutUnion(union)
+		if !reflect.DeepEqual(multiRegion, known) {
+			t.PutUnion(multiRegion)
 		}
 		return nil
 	})
-	return union, err
+	return multiRegion, err
 }
 
-// chooseFounder prefers this node, which is known to be up, unless it is leaving.
-func (m *membership) chooseFounder(s *catalog.State) cluster.NodeID {
-	for _, id := range append([]cluster.NodeID{m.home.ID()}, s.NodeIDs()...) {
+// chooseInitialMember prefers this node, which is known to be up, unless it is leaving.
+func (m *membership) chooseInitialMember(s *catalog.State) cluster.NodeID {
+	for _, id := range append([]cluster.NodeID{m.regional.ID()}, s.NodeIDs()...) {
 		if s.Leaving(id) == nil {
 			return id
 		}
 	}
-	return m.home.ID()
+	return m.regional.ID()
 }
 
 // joinReplies sums up the other regions' replies to Join.
 type joinReplies struct {
 	// These count regions.
-	answered, aborting, rejoining, unused int
+	replied, aborting, rejoining, unused int
 	// failure is why regions did not answer.
 	failure error
 	// next is the current generation, if this one is retired.
@@ -150,7 +150,7 @@ type joinReplies struct {
 func (s joinReplies) quorumLost() bool { return s.rejoining == generation.Regions-1 }
 
 func (s *joinReplies) add(reply *pb.JoinReply) {
-	s.answered++
+	s.replied++
 	if reply.Aborting {
 		s.aborting++
 	}
@@ -164,43 +164,43 @@ func (s *joinReplies) add(reply *pb.JoinReply) {
 
 // syncClusterState exchanges the state of a cluster with the other regions and records the result. It
 // returns errRetired if the cluster has ended.
-func (m *membership) syncClusterState(ctx context.Context, union *catalog.Union) (joinReplies, error) {
+func (m *membership) syncClusterState(ctx context.Context, multiRegion *catalog.Union) (joinReplies, error) {
 	r := &pb.JoinRequest{
-		Cluster: m.remotes.deployment, Union: union.Name, Regions: union.Regions, Generation: &union.Generation,
-		Founders: map[string]string{}, Founded: union.Founded, Abort: union.Aborting,
+		Cluster: m.remotes.deployment, Union: multiRegion.Name, Regions: multiRegion.Regions, Generation: &multiRegion.Generation,
+		Founders: map[string]string{}, Founded: multiRegion.Founded, Abort: multiRegion.Aborting,
 	}
-	for region, founder := range union.Founders {
-		r.Founders[region] = string(founder)
+	for region, initialMember := range multiRegion.Founders {
+		r.Founders[region] = string(initialMember)
 	}
-	learned := &pb.JoinRequest{Regions: union.Regions, Generation: &union.Generation, Founders: map[string]string{}}
-	var heard joinReplies
+	learned := &pb.JoinRequest{Regions: multiRegion.Regions, Generation: &multiRegion.Generation, Founders: map[string]string{}}
+	var replies joinReplies
 	end := func(forced bool) (joinReplies, error) {
-		if err := m.recordRetired(ctx, union.Name, forced); err != nil {
-			return heard, err
+		if err := m.recordRetired(ctx, multiRegion.Name, forced); err != nil {
+			return replies, err
 		}
-		return heard, errRetired
+		return replies, errRetired
 	}
-	for _, region := range union.Regions {
+	for _, region := range multiRegion.Regions {
 		if region == m.region {
 			continue
 		}
 		reply, err := m.callJoin(ctx, region, r)
 		switch {
 		case err != nil:
-			heard.failure = errors.Join(heard.failure, err)
+			replies.failure = errors.Join(replies.failure, err)
 		case reply.Retired:
-			heard.next = reply.NextGeneration
+			replies.next = reply.NextGeneration
 			return end(reply.Forced)
 		default:
-			heard.add(reply)
+			replies.add(reply)
 			learned.Founders[region], learned.Founded = reply.Founder, learned.Founded || reply.Founded
 		}
 	}
-	if union.Aborting && heard.aborting == generation.Regions-1 || union.Suspended && heard.quorumLost() {
+	if multiRegion.Aborting && replies.aborting == generation.Regions-1 || multiRegion.Suspended && replies.quorumLost() {
 		return end(false)
 	}
 	_, err := m.registerCluster(ctx, learned)
-	return heard, err
+	return replies, err
 }
 
 func (m *membership) callJoin(ctx context.Context, region string, r *pb.JoinRequest) (*pb.JoinReply, error) {
@@ -220,7 +220,7 @@ type service struct {
 }
 
 // Register registers the gRPC service used by remote regions and by this region's other nodes.
-func (u *Unions) Register(s grpc.ServiceRegistrar) { pb.RegisterUnionServer(s, u.service) }
+func (m *Manager) Register(s grpc.ServiceRegistrar) { pb.RegisterUnionServer(s, m.service) }
 
 // Join records another region's view of a cluster, and replies with this region's.
 func (s service) Join(ctx context.Context, r *pb.JoinRequest) (*pb.JoinReply, error) {
@@ -235,11 +235,11 @@ func (s service) Join(ctx context.Context, r *pb.JoinRequest) (*pb.JoinReply, er
 		return nil, err
 	}
 	// The caller may retire the cluster because of the reply.
-	if err := m.home.Catalog().Refresh(ctx); err != nil {
+	if err := m.regional.Catalog().Refresh(ctx); err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
-	union, err := m.registerCluster(ctx, r)
-	state := m.home.Catalog().State()
+	multiRegion, err := m.registerCluster(ctx, r)
+	state := m.regional.Catalog().State()
 	switch {
 	case errors.Is(err, errRetired):
 		known := generation.Record(state, r.Union)
@@ -248,7 +248,7 @@ func (s service) Join(ctx context.Context, r *pb.JoinRequest) (*pb.JoinReply, er
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
 	return &pb.JoinReply{
-		Founder: string(union.Founders[m.region]), Founded: union.Founded, Aborting: union.Aborting, Rejoining: union.Rejoining,
-		Unused: len(tablesIn(state, union.Name)) == 0,
+		Founder: string(multiRegion.Founders[m.region]), Founded: multiRegion.Founded, Aborting: multiRegion.Aborting, Rejoining: multiRegion.Rejoining,
+		Unused: len(tablesIn(state, multiRegion.Name)) == 0,
 	}, nil
 }

@@ -121,24 +121,24 @@ func findUnits(s *catalog.Strong, setting catalog.ReplicaUnits) int {
 }
 
 // Elsewhere returns a strong table with the capacity that it has in another region.
-func (u *Unions) Elsewhere(t *catalog.Table, region string) *schema.Table {
-	there := *t
-	applyUnits(&there, region)
-	return &there.Table
+func (u *Manager) Elsewhere(t *catalog.Table, region string) *schema.Table {
+	shared := *t
+	applyUnits(&shared, region)
+	return &shared.Table
 }
 
 // ReadScaling returns the read targets of another region's replica.
-func (u *Unions) ReadScaling(t *catalog.Table, region string) []catalog.ScalingTarget {
+func (u *Manager) ReadScaling(t *catalog.Table, region string) []catalog.ScalingTarget {
 	return t.Strong.ReadScaling[region]
 }
 
 // SetReadScaling replaces the read targets of another region's replica. Call it within UpdateTable.
-func (u *Unions) SetReadScaling(t *catalog.Table, region string, targets []catalog.ScalingTarget) {
+func (u *Manager) SetReadScaling(t *catalog.Table, region string, targets []catalog.ScalingTarget) {
 	setReadScaling(t.Strong, region, targets)
 }
 
 // RequestedWrites returns the write capacity that this region requests for a table or a GSI.
-func (u *Unions) RequestedWrites(t *catalog.Table, index string) int64 {
+func (u *Manager) RequestedWrites(t *catalog.Table, index string) int64 {
 	d := catalog.ScalingDimension{Index: index, Write: true}
 	if at := findUnits(t.Strong, catalog.ReplicaUnits{ScalingDimension: d}); at >= 0 {
 		if units, ok := t.Strong.Units[at].Regions[u.region]; ok {
@@ -151,7 +151,7 @@ func (u *Unions) RequestedWrites(t *catalog.Table, index string) int64 {
 
 // RequestWrites changes this region's request, and lowers those of the others to limit. Call it
 // within UpdateTable.
-func (u *Unions) RequestWrites(t *catalog.Table, index string, units, limit int64) {
+func (u *Manager) RequestWrites(t *catalog.Table, index string, units, limit int64) {
 	setting := catalog.ReplicaUnits{ScalingDimension: catalog.ScalingDimension{Index: index, Write: true}}
 	editUnits(t, setting, func(byRegion map[string]int64) {
 		for region, requested := range byRegion {
@@ -163,7 +163,7 @@ func (u *Unions) RequestWrites(t *catalog.Table, index string, units, limit int6
 }
 
 // Override sets a replica's read capacity or on-demand maxima. Call it within UpdateTable.
-func (u *Unions) Override(t *catalog.Table, region string, o schema.Overrides) {
+func (u *Manager) Override(t *catalog.Table, region string, o schema.Overrides) {
 	override(t, region, o)
 	applyUnits(t, u.region)
 }

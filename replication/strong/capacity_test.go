@@ -8,20 +8,20 @@ import (
 )
 
 // sharedRecord is a multi-region cluster's record of a table.
-type sharedRecord struct{ there *catalog.Table }
+type sharedRecord struct{ shared *catalog.Table }
 
-func (s *sharedRecord) in(region string) (*Unions, *catalog.Table) {
-	u := &Unions{site: site{region: region}}
-	return u, mergedRecord(region, new(catalog.Table), s.there)
+func (s *sharedRecord) in(region string) (*Manager, *catalog.Table) {
+	m := &Manager{site: site{region: region}}
+	return m, mergedRecord(region, new(catalog.Table), s.shared)
 }
 
 // change does what UpdateTable does to the record.
-func (s *sharedRecord) change(region string, change func(*Unions, *catalog.Table)) {
-	u, t := s.in(region)
+func (s *sharedRecord) change(region string, change func(*Manager, *catalog.Table)) {
+	m, t := s.in(region)
 	before := t.Clone()
-	change(u, t)
+	change(m, t)
 	recordCapacity(before, t, region)
-	s.there = t
+	s.shared = t
 }
 
 func TestCapacityOfStrongReplicas(t *testing.T) {
@@ -39,7 +39,7 @@ func TestCapacityOfStrongReplicas(t *testing.T) {
 		}
 	}
 	request := func(region string, units, limit int64) {
-		s.change(region, func(u *Unions, t *catalog.Table) { u.RequestWrites(t, "", units, limit) })
+		s.change(region, func(m *Manager, t *catalog.Table) { m.RequestWrites(t, "", units, limit) })
 	}
 	writes, indexReads := catalog.ScalingDimension{Write: true}, catalog.ScalingDimension{Index: "ages"}
 
@@ -47,22 +47,22 @@ func TestCapacityOfStrongReplicas(t *testing.T) {
 	want(writes, 10, 10)
 	request("a", 300, 1000)
 	want(writes, 300, 300)
-	if u, table := s.in("b"); u.RequestedWrites(table, "") != 1 {
-		t.Errorf("b requests %d units, want 1", u.RequestedWrites(table, ""))
+	if m, table := s.in("b"); m.RequestedWrites(table, "") != 1 {
+		t.Errorf("b requests %d units, want 1", m.RequestedWrites(table, ""))
 	}
 	request("b", 1, 50)
 	want(writes, 50, 50)
 	request("a", 4, 50)
 	want(writes, 4, 4)
 
-	s.change("b", func(u *Unions, t *catalog.Table) {
-		u.Override(t, "b", schema.Overrides{IndexReadUnits: map[string]int64{"ages": 70, "missing": 1}})
+	s.change("b", func(m *Manager, t *catalog.Table) {
+		m.Override(t, "b", schema.Overrides{IndexReadUnits: map[string]int64{"ages": 70, "missing": 1}})
 	})
-	s.change("b", func(_ *Unions, t *catalog.Table) { t.WriteUnits = 20 })
+	s.change("b", func(_ *Manager, t *catalog.Table) { t.WriteUnits = 20 })
 	want(writes, 20, 20)
 	want(indexReads, 5, 70)
-	s.change("a", func(_ *Unions, t *catalog.Table) { t.DropIndex("ages") })
-	if units := s.there.Strong.Units; len(units) != 0 {
+	s.change("a", func(_ *Manager, t *catalog.Table) { t.DropIndex("ages") })
+	if units := s.shared.Strong.Units; len(units) != 0 {
 		t.Errorf("obsolete capacity is kept: %+v", units)
 	}
 }

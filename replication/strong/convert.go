@@ -78,7 +78,7 @@ func (c *converter) convert(ctx context.Context, t *catalog.Table, j *tableJob) 
 	}
 	age := time.Since(j.firstSeen)
 	if _, started, ok := originOf(t.Strong); ok {
-		age = max(age, c.home.Now().Sub(started))
+		age = max(age, c.regional.Now().Sub(started))
 	}
 	var timeout error
 	if age > conversionTimeout {
@@ -115,8 +115,8 @@ func latestRecord(ctx context.Context, nodes *embedded.Supervisor, t *catalog.Ta
 	if err := l.Catalog().Refresh(ctx); err != nil {
 		return nil, nil, fmt.Errorf("the multi-region cluster of %v is unavailable: %w", regionsOf(t.Strong), err)
 	}
-	there, _ := l.Catalog().State().TableByID(t.Strong.ID)
-	return l, there, nil
+	shared, _ := l.Catalog().State().TableByID(t.Strong.ID)
+	return l, shared, nil
 }
 
 // prepareConversion carries out steps 1 to 3.
@@ -129,7 +129,7 @@ func (c *converter) prepareConversion(ctx context.Context, t *catalog.Table, j *
 			return err // waiting needs no quorum read
 		}
 	}
-	l, there, err := latestRecord(ctx, c.nodes, t)
+	l, shared, err := latestRecord(ctx, c.nodes, t)
 	if err != nil {
 		return err
 	}
@@ -142,16 +142,16 @@ func (c *converter) prepareConversion(ctx context.Context, t *catalog.Table, j *
 	if !hasOrigin(t.Strong) {
 		return c.prepareWithoutOrigin(ctx, t, l)
 	}
-	if there == nil {
+	if shared == nil {
 		return c.create(ctx, t, l)
 	}
-	if err := c.replicas.replicasReady(there); err != nil {
+	if err := c.replicas.replicasReady(shared); err != nil {
 		return err
 	}
 	if err := c.readyToHandOver(ctx, t, l); err != nil {
 		return err
 	}
-	from, to := hosted.Located{Table: t, Node: c.home}, hosted.Located{Table: there, Node: l.Node}
+	from, to := hosted.Located{Table: t, Node: c.regional}, hosted.Located{Table: shared, Node: l.Node}
 	if err := c.copyStreams(ctx, from, to); err != nil {
 		return err
 	}
@@ -192,24 +192,24 @@ func (c *converter) commitConversion(ctx context.Context, t *catalog.Table, time
 	if timeout != nil && generation.IsRetired(c.state(), t.Strong.Union) {
 		return abortError{timeout}
 	}
-	l, there, err := latestRecord(ctx, c.nodes, t)
+	l, shared, err := latestRecord(ctx, c.nodes, t)
 	if err != nil {
 		return err
 	}
-	gone := there == nil || there.Status == catalog.Deleting
+	gone := shared == nil || shared.Status == catalog.Deleting
 	switch {
 	case gone && timeout != nil:
 		return abortError{timeout}
-	case there == nil && !hasOrigin(t.Strong):
+	case shared == nil && !hasOrigin(t.Strong):
 		return c.create(ctx, t, l)
-	case gone || !slices.Contains(there.Strong.Regions, c.region):
+	case gone || !slices.Contains(shared.Strong.Regions, c.region):
 		return abortError{errors.New("another region removed the replica")}
-	case there.Status == catalog.Creating && timeout != nil:
-		return discard(ctx, l, there, c.region)
-	case there.Status == catalog.Creating:
+	case shared.Status == catalog.Creating && timeout != nil:
+		return discard(ctx, l, shared, c.region)
+	case shared.Status == catalog.Creating:
 		return errNoLeaders
 	}
-	if err := c.replicas.publishReplica(ctx, t, there, l); err != nil {
+	if err := c.replicas.publishReplica(ctx, t, shared, l); err != nil {
 		return err
 	}
 	if t.Committing {
@@ -222,7 +222,7 @@ func (c *converter) commitConversion(ctx context.Context, t *catalog.Table, time
 
 // stepConversion changes the region's catalog, unless the conversion has moved on from t.
 func (c *converter) stepConversion(ctx context.Context, t *catalog.Table, step func(*catalog.Txn, *catalog.Table) error) error {
-	return c.home.Catalog().Update(ctx, func(txn *catalog.Txn) error {
+	return c.regional.Catalog().Update(ctx, func(txn *catalog.Txn) error {
 		now, ok := txn.Table(t.Name)
 		if !ok || !converting(now) || now.Strong.ID != t.Strong.ID || now.ConversionError != t.ConversionError ||
 			len(now.Partitions) != len(t.Partitions) || now.Committing != t.Committing {
@@ -241,17 +241,17 @@ func (c *converter) create(ctx context.Context, t *catalog.Table, l *embedded.No
 	if streams && c.hasSequenceTimes() && l.Catalog().State().Region.Level < command.VersionSequenceTimes {
 		return waitError{errors.New("waiting for cluster version 13 in the multi-region cluster, which the stream's sequence numbers need")}
 	}
-	there := &catalog.Table{Table: sharedFields(&t.Table), Strong: t.Strong.Clone(), Epoch: t.Epoch}
-	there.ID, there.InheritedTags = t.Strong.ID, t.InheritableTags() // see adoptTable
+	shared := &catalog.Table{Table: sharedFields(&t.Table), Strong: t.Strong.Clone(), Epoch: t.Epoch}
+	shared.ID, shared.InheritedTags = t.Strong.ID, t.InheritableTags() // see adoptTable
 	if streams {
-		like, err := withClosedShards(ctx, hosted.Located{Table: t, Node: c.home})
+		like, err := withClosedShards(ctx, hosted.Located{Table: t, Node: c.regional})
 		if err != nil {
 			return err
 		}
-		there.Partitions = like
-		c.replicas.shareRetention(t, there) // or the copies would expire after a day
+		shared.Partitions = like
+		c.replicas.shareRetention(t, shared) // or the copies would expire after a day
 	}
-	_, err := l.Tables.Create(ctx, there)
+	_, err := l.Tables.Create(ctx, shared)
 	if storage.KindOf(err) == storage.LimitExceeded {
 		return abortError{err}
 	}

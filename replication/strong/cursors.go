@@ -30,12 +30,12 @@ const cursorWorkers = 32
 // requireHandled refuses a table whose triggers have a backlog, because a conversion that fails in its
 // last step loses the stream records.
 func (f fences) requireHandled(ctx context.Context, t *catalog.Table) error {
-	if f.home.Catalog().State().Region.Triggers == 0 {
+	if f.regional.Catalog().State().Region.Triggers == 0 {
 		return nil
 	}
 	deadline := time.Now().Add(cursorWait)
 	for pending := t.AllPartitions(); len(pending) > 0; {
-		events, err := f.home.Router().Events(ctx, pending[0], dispatch.EventsRequest{})
+		events, err := f.regional.Router().Events(ctx, pending[0], dispatch.EventsRequest{})
 		switch {
 		case err != nil:
 			return err

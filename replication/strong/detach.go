@@ -16,18 +16,18 @@ import (
 
 // Detach stores a recovery plan for each multi-region cluster of a node that node.Detach has opened
 // with c. The next start applies the plans before any embedded node runs, and moves the tables into the region.
-func Detach(ctx context.Context, c node.Config, home *node.Node) error {
-	for union := range generation.Records(home.Catalog().State()) {
-		if union.Retired {
+func Detach(ctx context.Context, c node.Config, regional *node.Node) error {
+	for multiRegion := range generation.Records(regional.Catalog().State()) {
+		if multiRegion.Retired {
 			continue
 		}
-		plan, err := planAlone(c, home, union)
+		plan, err := planLocalRecovery(c, regional, multiRegion)
 		if err != nil {
-			return fmt.Errorf("read multi-region cluster %s: %w", union.Name, err)
+			return fmt.Errorf("read multi-region cluster %s: %w", multiRegion.Name, err)
 		}
-		err = generation.Update(ctx, home.Catalog(), union.Name, func(now *catalog.Union) {
+		err = generation.Update(ctx, regional.Catalog(), multiRegion.Name, func(now *catalog.Union) {
 			now.Recovery, now.Founded, now.Aborting, now.Rejoining, now.Suspended = plan, true, false, false, false
-			now.Founders = map[string]cluster.NodeID{home.Region(): home.ID()}
+			now.Founders = map[string]cluster.NodeID{regional.Region(): regional.ID()}
 		})
 		if err != nil {
 			return err
@@ -36,17 +36,17 @@ func Detach(ctx context.Context, c node.Config, home *node.Node) error {
 	return nil
 }
 
-// planAlone plans a recovery from this node's copies. It creates the embedded node's directory if there is none.
-func planAlone(c node.Config, home *node.Node, union *catalog.Union) (*catalog.Recovery, error) {
+// planLocalRecovery plans a recovery from this node's copies. It creates the embedded node's directory if there is none.
+func planLocalRecovery(c node.Config, regional *node.Node, multiRegion *catalog.Union) (*catalog.Recovery, error) {
 	disk, err := node.Inspect(node.Config{
-		ID: cluster.NodeID(tunnel.Address{Node: home.ID(), Region: home.Region()}.String()), Region: union.Name, Lent: true,
-		Dir: filepath.Join(c.Dir, datadir.EmbeddedDir, union.Name), Keys: c.Keys, Logger: c.Logger,
+		ID: cluster.NodeID(tunnel.Address{Node: regional.ID(), Region: regional.Region()}.String()), Region: multiRegion.Name, Lent: true,
+		Dir: filepath.Join(c.Dir, datadir.EmbeddedDir, multiRegion.Name), Keys: c.Keys, Logger: c.Logger,
 		MemoryBudget: embedded.MinMemory, LogSegmentBytes: c.LogSegmentBytes,
 	})
 	if err != nil {
 		return nil, err
 	}
-	r := recovery{site: site{region: home.Region(), home: home}}
-	_, plan := r.planRecovery(union, []*inventory{{Inventory: *disk, Tables: listTables(disk.Catalog, home.Region())}})
+	r := recovery{site: site{region: regional.Region(), regional: regional}}
+	_, plan := r.planRecovery(multiRegion, []*inventory{{Inventory: *disk, Tables: listTables(disk.Catalog, regional.Region())}})
 	return plan, nil
 }

@@ -25,30 +25,30 @@ func showExtensions(t *catalog.Table) {
 }
 
 // SyncTable brings the region's record of a strong table up to date with the changes of all regions.
-func (u *Unions) SyncTable(ctx context.Context, t *catalog.Table) error {
-	if t.Local() || t.Moving() != nil || !t.Strong.Serves(u.region) || t.Status == catalog.Deleting {
+func (m *Manager) SyncTable(ctx context.Context, t *catalog.Table) error {
+	if t.Local() || t.Moving() != nil || !t.Strong.Serves(m.region) || t.Status == catalog.Deleting {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
-	l, there, err := latestRecord(ctx, u.nodes, t)
+	l, shared, err := latestRecord(ctx, m.nodes, t)
 	if err != nil {
 		return storage.Errorf(storage.Unavailable, "read the settings of table %s: %w", t.Name, err)
 	}
-	if there == nil || !hasReplica(there, u.region) {
+	if shared == nil || !hasReplica(shared, m.region) {
 		return nil // the replica is about to be deleted
 	}
-	return u.replicas.syncFromCluster(ctx, t, l)
+	return m.replicas.syncFromCluster(ctx, t, l)
 }
 
 // ApplySettings returns nil once all partitions of a strong table have the settings of t, or newer ones.
-func (u *Unions) ApplySettings(ctx context.Context, t *catalog.Table) error {
-	l, there, err := u.nodes.Find(t)
-	if err == nil && there.Epoch < t.Epoch {
-		l, there, err = latestRecord(ctx, u.nodes, t)
+func (m *Manager) ApplySettings(ctx context.Context, t *catalog.Table) error {
+	l, shared, err := m.nodes.Find(t)
+	if err == nil && shared.Epoch < t.Epoch {
+		l, shared, err = latestRecord(ctx, m.nodes, t)
 	}
-	if err != nil || there == nil {
+	if err != nil || shared == nil {
 		return err
 	}
-	return l.Maintenance.ApplySettings(ctx, there)
+	return l.Maintenance.ApplySettings(ctx, shared)
 }

@@ -27,7 +27,7 @@ func conversionFence(t *catalog.Table) string {
 }
 
 // fences keeps the regional partitions of a table empty during its conversion.
-type fences struct{ home *node.Node }
+type fences struct{ regional *node.Node }
 
 // sealEmpty stops writes to the regional partitions of a table, including those in flight and
 // those from nodes with a stale catalog, and checks that no write got in first.
@@ -77,7 +77,7 @@ func (f fences) requireEmpty(ctx context.Context, t *catalog.Table) error {
 // firstItem returns the first page with an item, or the last page. Tombstones and deletions can fill a page.
 func (f fences) firstItem(ctx context.Context, t *catalog.Table, verified bool) (machine.Page, error) {
 	for req := (machine.PageRequest{Limit: 1, Verified: verified, MaxGarbage: machine.MaxPageGarbage}); ; {
-		page, err := f.home.Router().Page(ctx, t, req, true)
+		page, err := f.regional.Router().Page(ctx, t, req, true)
 		if err != nil || page.Scanned > 0 || !page.More {
 			return page, err
 		}
@@ -91,7 +91,7 @@ func (f fences) changeFence(ctx context.Context, t *catalog.Table, partitions []
 	for i, p := range partitions {
 		cmds[i] = router.TableCommand{Table: t, Group: p.Group, Command: &command.Command{Kind: command.Consumer, Key: p.Lo, Consumer: change}}
 	}
-	outcomes := f.home.Router().ExecuteAll(ctx, cmds)
+	outcomes := f.regional.Router().ExecuteAll(ctx, cmds)
 	return outcomes, firstFailure(outcomes)
 }
 
@@ -110,9 +110,9 @@ func firstFailure(outcomes []router.Outcome) error {
 // removeLateFences removes fences that a former coordinator set after the rollback of a table,
 // from the partitions that this node leads.
 func (f fences) removeLateFences(ctx context.Context, t *catalog.Table) error {
-	home := f.home
+	regional := f.regional
 	for i, p := range t.Partitions {
-		g, ok := home.Host().Group(p.Group)
+		g, ok := regional.Host().Group(p.Group)
 		if !ok || !g.IsLeader() {
 			continue
 		}
@@ -121,10 +121,10 @@ func (f fences) removeLateFences(ctx context.Context, t *catalog.Table) error {
 				continue
 			}
 			// The fence may belong to a new attempt.
-			if err := home.Catalog().Refresh(ctx); err != nil {
+			if err := regional.Catalog().Refresh(ctx); err != nil {
 				return err
 			}
-			if now, ok := home.Catalog().State().TableByID(t.ID); !ok || now.Strong != nil {
+			if now, ok := regional.Catalog().State().TableByID(t.ID); !ok || now.Strong != nil {
 				return nil
 			}
 			if _, err := f.changeFence(ctx, t, t.Partitions[i:i+1], command.ConsumerChange{Op: command.Remove, Name: name}); err != nil {

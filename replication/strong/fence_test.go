@@ -24,7 +24,7 @@ func TestEmptinessCheckReadsPastTombstones(t *testing.T) {
 	f.run(t, func(t *testing.T, a, _, _ *fleetHost) {
 		ctx, pk := t.Context(), schema.KeyAttribute{Name: "pk", Kind: item.S}
 		sk := schema.KeyAttribute{Name: "sk", Kind: item.S}
-		_, err := a.home.CreateTable(ctx, schema.Table{Name: "orders", Partition: pk, Sort: &sk, Attributes: []schema.KeyAttribute{pk, sk}}, nil)
+		_, err := a.regional.CreateTable(ctx, schema.Table{Name: "orders", Partition: pk, Sort: &sk, Attributes: []schema.KeyAttribute{pk, sk}}, nil)
 		f.must(err)
 		f.await("the table", func() bool { return a.state().Tables["orders"].Status == catalog.Active })
 		table := a.state().Tables["orders"]
@@ -43,15 +43,15 @@ func TestEmptinessCheckReadsPastTombstones(t *testing.T) {
 			writes = append(writes, router.TableCommand{Table: table, Command: cmd})
 		}
 		for some := range slices.Chunk(writes[:tombstones], 500) {
-			f.must(firstFailure(a.home.Router().ExecuteAll(ctx, some)))
+			f.must(firstFailure(a.regional.Router().ExecuteAll(ctx, some)))
 		}
-		check := fences{a.home}
+		check := fences{a.regional}
 		if err := check.requireEmpty(ctx, table); err != nil {
 			t.Errorf("only tombstones: %v", err)
 		}
 
-		f.must(firstFailure(a.home.Router().ExecuteAll(ctx, writes[tombstones:])))
-		page, err := a.home.Router().Page(ctx, table, machine.PageRequest{Limit: 1}, true)
+		f.must(firstFailure(a.regional.Router().ExecuteAll(ctx, writes[tombstones:])))
+		page, err := a.regional.Router().Page(ctx, table, machine.PageRequest{Limit: 1}, true)
 		if err != nil || !bytes.Equal(page.Last, writes[tombstones-1].Command.Key) {
 			t.Fatalf("the first page does not end at the last tombstone: %+v, %v", page, err)
 		}

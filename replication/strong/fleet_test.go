@@ -45,10 +45,10 @@ type fleet struct {
 
 // fleetHost is one process.
 type fleetHost struct {
-	*Unions
+	*Manager
 	f            *fleet
 	region, slot int
-	home         *node.Node
+	regional     *node.Node
 	// links is empty unless a test sets it before a boot.
 	links map[string]*link.Link
 	// opened counts the attempts to open an embedded node, and fatal is the last one's Config.Fatal.
@@ -104,7 +104,7 @@ func (f *fleet) boot(hosts ...*fleetHost) {
 	for _, h := range hosts {
 		h.assemble()
 		starting.Go(func() {
-			if err := h.home.Start(f.t.Context()); err != nil {
+			if err := h.regional.Start(f.t.Context()); err != nil {
 				f.t.Error(err)
 			}
 		})
@@ -137,7 +137,7 @@ func (h *fleetHost) assemble() {
 		Logger: slog.New(slog.NewTextHandler(f.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})).With("at", ip),
 		Fatal:  func(err error) { h.failure.Store(&err) },
 	}
-	home, err := node.New(c)
+	regional, err := node.New(c)
 	f.must(err)
 	remotes := map[string][]string{}
 	for i, name := range f.regions {
@@ -145,13 +145,13 @@ func (h *fleetHost) assemble() {
 			remotes[name] = []string{fleetIP(i, 0) + ":1", fleetIP(i, 1) + ":1"}
 		}
 	}
-	h.home, h.Unions = home, Start(Options{
-		Region: c.Region, Home: home, Like: c, Remotes: remotes, Logger: c.Logger, Update: home.UpdateTable,
+	h.regional, h.Manager = regional, Start(Options{
+		Region: c.Region, Regional: regional, RegionalConfig: c, Remotes: remotes, Logger: c.Logger, Update: regional.UpdateTable,
 		Dial:   func(ctx context.Context, _, address string) (net.Conn, error) { return c.Dial(ctx, address) },
 		Link:   func(region string) *link.Link { return h.links[region] },
 		Vacant: func(context.Context, string, string) error { return nil },
 		Coordinator: func() bool {
-			g, ok := home.Host().Group(cluster.CatalogGroup)
+			g, ok := regional.Host().Group(cluster.CatalogGroup)
 			return ok && g.IsLeader()
 		},
 		Configure: func(c *node.Config) {
@@ -159,21 +159,21 @@ func (h *fleetHost) assemble() {
 			h.fatal.Store(c.Fatal)
 		},
 	})
-	h.Register(home.Server())
+	h.Register(regional.Server())
 }
 
 func (f *fleet) stop(hosts ...*fleetHost) {
 	for _, h := range hosts {
-		if h.home == nil {
+		if h.regional == nil {
 			continue
 		}
 		if err := h.failure.Swap(nil); err != nil && !node.IsRemoved(*err) {
 			f.t.Errorf("a process failed: %v", *err)
 		}
-		if err := errors.Join(h.Close(), h.home.Close()); err != nil {
+		if err := errors.Join(h.Close(), h.regional.Close()); err != nil {
 			f.t.Errorf("Close: %v", err)
 		}
-		h.home = nil
+		h.regional = nil
 	}
 }
 
@@ -186,13 +186,13 @@ func (f *fleet) wipe(hosts ...*fleetHost) {
 	f.boot(hosts...)
 }
 
-func (h *fleetHost) state() *catalog.State { return h.home.Catalog().State() }
+func (h *fleetHost) state() *catalog.State { return h.regional.Catalog().State() }
 
 // create creates a regional table.
 func (h *fleetHost) create(table string) {
 	f, key := h.f, schema.KeyAttribute{Name: "pk", Kind: item.S}
 	f.t.Helper()
-	_, err := h.home.CreateTable(f.t.Context(), schema.Table{Name: table, Partition: key, Attributes: []schema.KeyAttribute{key}}, nil)
+	_, err := h.regional.CreateTable(f.t.Context(), schema.Table{Name: table, Partition: key, Attributes: []schema.KeyAttribute{key}}, nil)
 	f.must(err)
 	time.Sleep(3 * time.Second) // until the regions are connected
 	f.await("the table", func() bool { return h.state().Tables[table].Status == catalog.Active })

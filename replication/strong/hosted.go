@@ -21,47 +21,47 @@ import (
 )
 
 // Clusters lists the clusters that this process is, or has yet to become, a member of.
-func (u *Unions) Clusters() hosted.List {
-	list := hosted.List{hosted.Regional(u.home)}
-	records := u.state().Unions
+func (m *Manager) Clusters() hosted.List {
+	list := hosted.List{hosted.Regional(m.regional)}
+	records := m.state().Unions
 	for _, name := range slices.Sorted(maps.Keys(records)) {
 		if records[name].Founded {
-			list = append(list, multiRegion{u.site, u.nodes, records[name], u.nodes.Running(name)})
+			list = append(list, hostedCluster{m.site, m.nodes, records[name], m.nodes.Running(name)})
 		}
 	}
 	return list
 }
 
-// multiRegion implements hosted.Cluster.
-type multiRegion struct {
+// hostedCluster implements hosted.Cluster.
+type hostedCluster struct {
 	site
 	nodes    *embedded.Supervisor
 	record   *catalog.Union
 	embedded *embedded.Node // nil while it is not running
 }
 
-func (c multiRegion) Name() string      { return c.record.Name }
-func (c multiRegion) Regions() []string { return c.record.Regions }
+func (c hostedCluster) Name() string      { return c.record.Name }
+func (c hostedCluster) Regions() []string { return c.record.Regions }
 
-func (c multiRegion) Node() *node.Node {
+func (c hostedCluster) Node() *node.Node {
 	if c.embedded == nil {
 		return nil
 	}
 	return c.embedded.Node
 }
 
-func (c multiRegion) MemberID(host cluster.NodeID) cluster.NodeID {
+func (c hostedCluster) MemberID(host cluster.NodeID) cluster.NodeID {
 	return cluster.NodeID(tunnel.Address{Node: host, Region: c.region}.String())
 }
 
-func (c multiRegion) Drain(ctx context.Context) error {
+func (c hostedCluster) Drain(ctx context.Context) error {
 	if !c.embedded.Joined() {
 		return nil
 	}
 	return c.Node().Drain(ctx)
 }
 
-func (c multiRegion) Table(t *catalog.Table) *catalog.Table {
+func (c hostedCluster) Table(t *catalog.Table) *catalog.Table {
 	if c.embedded == nil || !c.serves(t) {
 		return nil
 	}
@@ -69,13 +69,13 @@ func (c multiRegion) Table(t *catalog.Table) *catalog.Table {
 	return stored
 }
 
-func (c multiRegion) serves(t *catalog.Table) bool {
+func (c hostedCluster) serves(t *catalog.Table) bool {
 	return !t.Local() && t.Strong.Union == c.Name() && t.Strong.Serves(c.region)
 }
 
 var errNotJoined = errors.New("this node has not joined their cluster yet")
 
-func (c multiRegion) Ready() error {
+func (c hostedCluster) Ready() error {
 	err := cmp.Or(c.nodes.JoinError(c.Name()), errNotJoined)
 	if c.embedded.Joined() {
 		err = c.Node().Ready()
@@ -87,7 +87,7 @@ func (c multiRegion) Ready() error {
 }
 
 // inUse reports whether this region may be a replica or the witness of one of the cluster's tables.
-func (c multiRegion) inUse() bool {
+func (c hostedCluster) inUse() bool {
 	if c.embedded == nil || c.Node().Catalog().State().Revision == 0 {
 		return true // only the cluster's catalog names the witnesses
 	}
@@ -104,8 +104,8 @@ func (c multiRegion) inUse() bool {
 	return false
 }
 
-// syncDepartures extends drain and remove to the embedded nodes while this node is the coordinator.
-func syncDepartures(ctx context.Context, clusters func() hosted.List, coordinator func() bool, logger *slog.Logger) {
+// syncDecommissions extends drain and remove to the embedded nodes while this node is the coordinator.
+func syncDecommissions(ctx context.Context, clusters func() hosted.List, coordinator func() bool, logger *slog.Logger) {
 	leader.Loop{Leads: coordinator, Schedule: loop.Sleeps(ctx, pollInterval)}.Run(ctx, func(ctx context.Context) {
 		if err := clusters().SyncDepartures(ctx); err != nil && ctx.Err() == nil {
 			logger.Warn("failed to decommission a node from strong tables; retrying", "error", err)

@@ -42,7 +42,7 @@ func (s *scheduler) run(ctx context.Context, clusterChanged <-chan struct{}) {
 	var workers loop.Workers[tableKey, chan struct{}]
 	defer workers.Wait()
 	for ctx.Err() == nil {
-		changed := s.home.Catalog().Changed()
+		changed := s.regional.Catalog().Changed()
 		due := s.due()
 		workers.Retain(func(key tableKey, _ chan struct{}) bool { return due[key] })
 		for key := range due {
@@ -78,17 +78,17 @@ func (s *scheduler) due() map[tableKey]bool {
 		if !coordinator || !l.Joined() {
 			continue
 		}
-		for _, there := range l.Catalog().State().Tables {
-			if hasReplica(there, s.region) {
-				due[tableKey{there.ID, there.Name}] = true
+		for _, shared := range l.Catalog().State().Tables {
+			if hasReplica(shared, s.region) {
+				due[tableKey{shared.ID, shared.Name}] = true
 			}
 		}
 	}
 	return due
 }
 
-func hasReplica(there *catalog.Table, region string) bool {
-	return there.Strong != nil && there.Status != catalog.Deleting && slices.Contains(there.Strong.Regions, region)
+func hasReplica(shared *catalog.Table, region string) bool {
+	return shared.Strong != nil && shared.Status != catalog.Deleting && slices.Contains(shared.Strong.Regions, region)
 }
 
 // work reconciles a table at each wake-up. stop does not interrupt a run, whose own change may have caused it.
@@ -115,8 +115,8 @@ func (s *scheduler) reconcile(ctx context.Context, key tableKey, j *tableJob) er
 	case !s.coordinator():
 	case t == nil || t.Strong == nil || t.Strong.ID != key.id:
 		for _, l := range s.nodes.All() {
-			if there, ok := l.Catalog().State().TableByID(key.id); ok && l.Joined() && hasReplica(there, s.region) {
-				return s.replicas.adoptTable(ctx, there, l)
+			if shared, ok := l.Catalog().State().TableByID(key.id); ok && l.Joined() && hasReplica(shared, s.region) {
+				return s.replicas.adoptTable(ctx, shared, l)
 			}
 		}
 	case t.Moving() != nil: // see runMoves

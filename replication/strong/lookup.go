@@ -36,7 +36,7 @@ func (s *Store) Lookup(name string) (*catalog.Table, error) {
 	ctx, cancel := context.WithTimeout(s.ctx, catchUpTimeout)
 	defer cancel()
 	if t.Status == catalog.Creating {
-		if _, there, _ := latestRecord(ctx, s.nodes, t); there == nil || !there.Strong.Settled() {
+		if _, shared, _ := latestRecord(ctx, s.nodes, t); shared == nil || !shared.Strong.Settled() {
 			return t, nil
 		}
 	}
@@ -55,7 +55,7 @@ func (s *Store) Lookup(name string) (*catalog.Table, error) {
 func (s *Store) RefreshTable(t *catalog.Table) error {
 	ctx, cancel := context.WithTimeout(s.ctx, refreshTimeout)
 	defer cancel()
-	err := s.home.Catalog().Refresh(ctx)
+	err := s.regional.Catalog().Refresh(ctx)
 	if err == nil && !t.Local() {
 		_, _, err = latestRecord(ctx, s.nodes, t)
 	}
@@ -70,20 +70,20 @@ func (s *Store) view(t *catalog.Table) (*catalog.Table, bool) {
 	}
 	view := *t
 	view.Partitions, view.Retired = nil, nil
-	there := s.nodes.Stored(t)
-	if there == nil {
+	shared := s.nodes.Stored(t)
+	if shared == nil {
 		return &view, t.Status == catalog.Deleting
 	}
-	view.Partitions, view.Retired = there.Partitions, there.Retired
+	view.Partitions, view.Retired = shared.Partitions, shared.Retired
 	if t.Status == catalog.Deleting {
 		return &view, true
 	}
-	if there.Strong.Extensions != t.Strong.Extensions && there.Epoch > t.Epoch {
+	if shared.Strong.Extensions != t.Strong.Extensions && shared.Epoch > t.Epoch {
 		view.Strong = t.Strong.Clone()
-		view.Strong.SetExtensions(there.Strong.Extensions)
+		view.Strong.SetExtensions(shared.Strong.Extensions)
 	}
-	if there.Status == catalog.Active && there.Epoch >= t.Epoch {
-		view.Attributes, view.Indexes, view.VectorIndexes, view.Streams = there.Attributes, there.Indexes, there.VectorIndexes, there.Streams
+	if shared.Status == catalog.Active && shared.Epoch >= t.Epoch {
+		view.Attributes, view.Indexes, view.VectorIndexes, view.Streams = shared.Attributes, shared.Indexes, shared.VectorIndexes, shared.Streams
 	}
 	return &view, t.Status != catalog.Creating && !converting(t)
 }
@@ -99,8 +99,8 @@ func (s *Store) Past() map[string]*catalog.Table {
 		}
 		view := *t
 		view.Partitions, view.Retired, past[id] = nil, nil, &view
-		if there := s.nodes.Stored(t); there != nil {
-			view.Partitions, view.Retired = there.Partitions, there.Retired
+		if shared := s.nodes.Stored(t); shared != nil {
+			view.Partitions, view.Retired = shared.Partitions, shared.Retired
 		} else if l := s.nodes.Running(t.Strong.Union); state.Unions[t.Strong.Union] == nil || l.Joined() {
 			delete(past, id) // the cluster no longer retains the stream
 		}
@@ -114,8 +114,8 @@ func (s *Store) Events(ctx context.Context, p *catalog.Partition, req dispatch.E
 		return s.Router.Events(ctx, p, req)
 	}
 	for _, l := range s.nodes.All() {
-		if there := embedded.TableOrPast(l.Catalog().State(), p.TableID); there != nil {
-			return s.clusterEvents(ctx, l, there.Name, p, req)
+		if shared := embedded.TableOrPast(l.Catalog().State(), p.TableID); shared != nil {
+			return s.clusterEvents(ctx, l, shared.Name, p, req)
 		}
 	}
 	// Group IDs are per cluster: the region's group of that ID belongs to another table.

@@ -20,12 +20,12 @@ func TestMembershipOutlivesFounders(t *testing.T) {
 		a.begin("orders")
 		f.serve("orders", 0, a, b, c)
 		var next []*fleetHost
-		for _, founder := range []*fleetHost{a, b, c} {
-			h := f.add(founder.region, 1)
+		for _, initialMember := range []*fleetHost{a, b, c} {
+			h := f.add(initialMember.region, 1)
 			f.serve("orders", 0, h)
-			f.must(h.Clusters().Depart(t.Context(), founder.home.ID(), catalog.Removed, true))
+			f.must(h.Clusters().Depart(t.Context(), initialMember.regional.ID(), catalog.Removed, true))
 			f.await("the removal of a founder", func() bool { return len(h.state().Nodes) == 1 })
-			f.stop(founder)
+			f.stop(initialMember)
 			next = append(next, h)
 		}
 		f.stop(next...)

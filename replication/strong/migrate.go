@@ -58,13 +58,13 @@ func (c *converter) prepareWithoutOrigin(ctx context.Context, t *catalog.Table, 
 
 // abandonReplicas ends a conversion without an origin whose replicas do not
 // become ready. This region may have accepted writes, so it keeps the table, which then moves home.
-func (r *replicas) abandonReplicas(ctx context.Context, t, there *catalog.Table, l *embedded.Node, j *tableJob) error {
-	reason := r.replicasReady(there)
+func (r *replicas) abandonReplicas(ctx context.Context, t, shared *catalog.Table, l *embedded.Node, j *tableJob) error {
+	reason := r.replicasReady(shared)
 	if _, abort := errors.AsType[abortError](reason); reason == nil || !abort && time.Since(j.firstSeen) < conversionTimeout {
 		return nil
 	}
-	_, err := l.UpdateTable(ctx, there.Name, func(now *catalog.Table) error {
-		if now.ID != there.ID || now.Strong.Settled() {
+	_, err := l.UpdateTable(ctx, shared.Name, func(now *catalog.Table) error {
+		if now.ID != shared.ID || now.Strong.Settled() {
 			return errSuperseded
 		}
 		now.Strong.Regions, now.Strong.Witness, now.Strong.Ready = []string{r.region}, "", []string{r.region}
@@ -74,7 +74,7 @@ func (r *replicas) abandonReplicas(ctx context.Context, t, there *catalog.Table,
 		return err
 	}
 	r.logger.Warn("conversion to STRONG rolled back", "table", t.Name, "reason", reason)
-	_, err = r.home.UpdateTable(ctx, t.Name, func(now *catalog.Table) error {
+	_, err = r.regional.UpdateTable(ctx, t.Name, func(now *catalog.Table) error {
 		if now.ID == t.ID {
 			now.ConversionError = reason.Error()
 		}

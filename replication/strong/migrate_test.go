@@ -21,7 +21,7 @@ func (h *fleetHost) beginWithoutOrigin(table string, dropped bool) {
 	h.create(table)
 	name, err := h.service.membership.clusterFor(f.t.Context(), f.regions)
 	f.must(err)
-	f.must(h.home.Catalog().Update(f.t.Context(), func(txn *catalog.Txn) error {
+	f.must(h.regional.Catalog().Update(f.t.Context(), func(txn *catalog.Txn) error {
 		t, _ := txn.Table(table)
 		t.Strong, t.Status = &catalog.Strong{ID: uuid.NewString(), Union: name, Regions: f.regions}, catalog.Updating
 		if txn.PutTable(t); dropped {

@@ -53,21 +53,21 @@ type mover struct {
 }
 
 // Weaken begins to delete the replicas of a table in all other regions, and to move its data here.
-func (u *Unions) Weaken(ctx context.Context, table string) error {
-	return u.mover.deleteReplicas(ctx, table)
+func (m *Manager) Weaken(ctx context.Context, table string) error {
+	return m.mover.deleteReplicas(ctx, table)
 }
 
 func (mv *mover) deleteReplicas(ctx context.Context, table string) error {
-	t, err := mv.home.Lookup(table)
+	t, err := mv.regional.Lookup(table)
 	if err != nil {
 		return err
 	}
-	l, there, err := mv.nodes.Find(t)
+	l, shared, err := mv.nodes.Find(t)
 	if err != nil {
 		return err
 	}
-	_, err = l.UpdateTable(ctx, there.Name, func(now *catalog.Table) error {
-		if now.ID != there.ID || !now.Strong.Settled() || now.Moving() != nil || !now.Strong.Serves(mv.region) {
+	_, err = l.UpdateTable(ctx, shared.Name, func(now *catalog.Table) error {
+		if now.ID != shared.ID || !now.Strong.Settled() || now.Moving() != nil || !now.Strong.Serves(mv.region) {
 			return inUseError()
 		}
 		if slices.ContainsFunc(now.Strong.Protected, func(region string) bool { return region != mv.region }) {
@@ -100,8 +100,8 @@ func (mv *mover) attemptSource(s *catalog.State) string {
 
 // lostDuringMove reports whether this region was bootstrapped again while a table was moving to
 // it. The cluster then has the only copy.
-func lostDuringMove(home *catalog.State, there *catalog.Table) bool {
-	m, region := there.Moving(), home.Region
+func lostDuringMove(regional *catalog.State, shared *catalog.Table) bool {
+	m, region := shared.Moving(), regional.Region
 	return m != nil && m.RegionID != region.ID && !slices.Contains(region.Former, m.RegionID)
 }
 
@@ -114,7 +114,7 @@ func (mv *mover) showDeletion(ctx context.Context, t *catalog.Table, l *embedded
 	// syncFromCluster yields to a concurrent change. The coordinator then repeats it.
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
-	_, err := mv.home.Catalog().Await(ctx, func(s *catalog.State) bool {
+	_, err := mv.regional.Catalog().Await(ctx, func(s *catalog.State) bool {
 		now, ok := s.TableByID(t.ID)
 		return !ok || now.Strong == nil || len(now.Strong.Regions) == 1
 	})
@@ -135,8 +135,8 @@ func (mv *mover) shouldMove(t *catalog.Table) bool {
 	if t.Moving() != nil {
 		return true
 	}
-	l, there := mv.nodes.Running(t.Strong.Union), mv.nodes.Stored(t)
-	return there != nil && l.Joined() && there.Status != catalog.Deleting && lastReplica(mv.region, there.Strong)
+	l, shared := mv.nodes.Running(t.Strong.Union), mv.nodes.Stored(t)
+	return shared != nil && l.Joined() && shared.Status != catalog.Deleting && lastReplica(mv.region, shared.Strong)
 }
 
 // runMoves keeps one goroutine for each table that has to move, while this node is the coordinator.
@@ -149,11 +149,11 @@ func (mv *mover) runMoves(ctx context.Context, coordinator func() bool) {
 		}
 		return ids
 	}
-	leader.Supervise(ctx, coordinator, loop.Wakeups(ctx, pollInterval, mv.home.Catalog().Changed), due, mv.moveHome)
+	leader.Supervise(ctx, coordinator, loop.Wakeups(ctx, pollInterval, mv.regional.Catalog().Changed), due, mv.moveToRegion)
 }
 
-// moveHome works on one table until ctx ends.
-func (mv *mover) moveHome(ctx context.Context, id string) {
+// moveToRegion works on one table until ctx ends.
+func (mv *mover) moveToRegion(ctx context.Context, id string) {
 	var reported time.Time
 	for ctx.Err() == nil {
 		if t, ok := mv.state().TableByID(id); ok && mv.shouldMove(t) {
@@ -178,21 +178,21 @@ func (mv *mover) moveStep(ctx context.Context, t *catalog.Table) error {
 	if t.Local() {
 		return mv.completeMove(ctx, t)
 	}
-	l, there := mv.nodes.Running(t.Strong.Union), mv.nodes.Stored(t)
+	l, shared := mv.nodes.Running(t.Strong.Union), mv.nodes.Stored(t)
 	switch m := t.Moving(); {
 	case !l.Joined():
 		return fmt.Errorf("this node is not connected to cluster %s", t.Strong.Union)
-	case there == nil || there.Status == catalog.Deleting:
+	case shared == nil || shared.Status == catalog.Deleting:
 		return fmt.Errorf("cluster %s does not have the table", t.Strong.Union)
-	case m == nil || there.Moving() == nil || lostDuringMove(mv.state(), there):
-		return mv.beginMove(ctx, t, there, l)
-	case there.Splitting():
+	case m == nil || shared.Moving() == nil || lostDuringMove(mv.state(), shared):
+		return mv.beginMove(ctx, t, shared, l)
+	case shared.Splitting():
 		return errSplitting
-	case len(there.Streams) > 0 && l.Level() >= command.VersionSequenceTimes && mv.home.Level() < command.VersionSequenceTimes:
+	case len(shared.Streams) > 0 && l.Level() >= command.VersionSequenceTimes && mv.regional.Level() < command.VersionSequenceTimes:
 		return errOldNumbers
 	case m.Attempt == 0:
 		// Later attempts replace these partitions, and must not wait: the table may be fenced.
-		if err := mv.home.RequirePeerCapacity("the move of table "+t.Name, len(there.Partitions)); err != nil {
+		if err := mv.regional.RequirePeerCapacity("the move of table "+t.Name, len(shared.Partitions)); err != nil {
 			return err
 		}
 		mv.awaitArchives(ctx, t)
@@ -201,7 +201,7 @@ func (mv *mover) moveStep(ctx context.Context, t *catalog.Table) error {
 		return mv.newAttempt(ctx, t, l, "")
 	}
 	// Clients must not wait for the new copy to start.
-	if err := liftMoveFences(ctx, t.Moving(), hosted.Located{Table: there, Node: l.Node}); err != nil {
+	if err := liftMoveFences(ctx, t.Moving(), hosted.Located{Table: shared, Node: l.Node}); err != nil {
 		return err
 	}
 	if err := mv.txns.checked(ctx, mv.state().Unions[t.Strong.Union]); err != nil {
@@ -216,24 +216,24 @@ func (mv *mover) moveStep(ctx context.Context, t *catalog.Table) error {
 			return ctx.Err()
 		}
 	}
-	if err := mv.copyHome(ctx, t, there, l); errors.Is(err, relocate.ErrRestart) {
+	if err := mv.copyToRegion(ctx, t, shared, l); errors.Is(err, relocate.ErrRestart) {
 		mv.logger.Warn("restarting the move of a table", "table", t.Name, "error", err)
 		return mv.newAttempt(ctx, t, l, "")
 	} else if err != nil {
 		return err
 	}
-	return mv.switchOver(ctx, t, there, l)
+	return mv.switchOver(ctx, t, shared, l)
 }
 
 // switchOver routes requests to the new partitions, once the old ones are fenced.
-func (mv *mover) switchOver(ctx context.Context, t, there *catalog.Table, l *embedded.Node) error {
+func (mv *mover) switchOver(ctx context.Context, t, shared *catalog.Table, l *embedded.Node) error {
 	// The report before the fences may have failed, and backups rely on it to notice the cut-over.
 	if now, ok := mv.state().TableByID(t.ID); !ok || !now.CuttingOver() {
 		if err := mv.updateMove(ctx, t, func(_ *catalog.Txn, now *catalog.Table) { now.Strong.Move.Percent = 100 }); err != nil {
 			return err
 		}
 	}
-	if err := mv.archives.handOver(ctx, t, hosted.Located{Table: there, Node: l.Node}, hosted.Located{Table: t, Node: mv.home}); err != nil {
+	if err := mv.archives.handOver(ctx, t, hosted.Located{Table: shared, Node: l.Node}, hosted.Located{Table: t, Node: mv.regional}); err != nil {
 		// The copies are closed to further changes, so only new ones can follow the table again.
 		mv.logger.Warn("restarting the move of a table", "table", t.Name, "error", err)
 		return mv.newAttempt(ctx, t, l, fmt.Sprintf("%.300s", err))
@@ -242,11 +242,11 @@ func (mv *mover) switchOver(ctx context.Context, t, there *catalog.Table, l *emb
 }
 
 // beginMove marks a table that has lost its other replicas without a move on record, as by forced recovery.
-func (mv *mover) beginMove(ctx context.Context, t, there *catalog.Table, l *embedded.Node) error {
+func (mv *mover) beginMove(ctx context.Context, t, shared *catalog.Table, l *embedded.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, jobTimeout)
 	defer cancel()
-	_, err := l.UpdateTable(ctx, there.Name, func(now *catalog.Table) error {
-		if now.ID != there.ID || now.Status == catalog.Deleting || !lastReplica(mv.region, now.Strong) {
+	_, err := l.UpdateTable(ctx, shared.Name, func(now *catalog.Table) error {
+		if now.ID != shared.ID || now.Status == catalog.Deleting || !lastReplica(mv.region, now.Strong) {
 			return errors.New("the table was deleted or has other replicas")
 		}
 		if m := now.Moving(); m == nil || m.Region != mv.region || lostDuringMove(mv.state(), now) {
@@ -265,7 +265,7 @@ func (mv *mover) beginMove(ctx context.Context, t, there *catalog.Table, l *embe
 func (mv *mover) updateMove(ctx context.Context, t *catalog.Table, change func(*catalog.Txn, *catalog.Table)) error {
 	ctx, cancel := context.WithTimeout(ctx, jobTimeout)
 	defer cancel()
-	return mv.home.Catalog().Update(ctx, func(txn *catalog.Txn) error {
+	return mv.regional.Catalog().Update(ctx, func(txn *catalog.Txn) error {
 		now, ok := txn.Table(t.Name)
 		if !ok || now.ID != t.ID || now.Status == catalog.Deleting || now.Moving() == nil || t.Moving() == nil ||
 			now.Strong.ID != t.Strong.ID || now.Moving().Attempt != t.Moving().Attempt || now.Local() != t.Local() {
@@ -290,11 +290,11 @@ func (mv *mover) newAttempt(ctx context.Context, t *catalog.Table, l *embedded.N
 		return err
 	}
 	source := l.Catalog().State()
-	there, ok := source.TableByID(t.Strong.ID)
+	shared, ok := source.TableByID(t.Strong.ID)
 	if !ok {
 		return errMoveSuperseded
 	}
-	like, err := withClosedShards(ctx, hosted.Located{Table: there, Node: l.Node})
+	like, err := withClosedShards(ctx, hosted.Located{Table: shared, Node: l.Node})
 	if err != nil {
 		return err
 	}
@@ -303,28 +303,28 @@ func (mv *mover) newAttempt(ctx context.Context, t *catalog.Table, l *embedded.N
 		m.Attempt, m.Source, m.Percent, m.Stalled = m.Attempt+1, mv.attemptSource(source), 0, stalled
 		now.Status = catalog.Updating
 		txn.LendTable(now.Name)
-		mv.home.AddPartitionsLike(txn, now.ID, like)
+		mv.regional.AddPartitionsLike(txn, now.ID, like)
 	})
 }
 
-func (mv *mover) copyHome(ctx context.Context, t, there *catalog.Table, l *embedded.Node) error {
-	if !sameRanges(t, there) {
+func (mv *mover) copyToRegion(ctx context.Context, t, shared *catalog.Table, l *embedded.Node) error {
+	if !sameRanges(t, shared) {
 		return relocate.ErrRestart
 	}
 	configuring, cancel := context.WithTimeout(ctx, jobTimeout)
 	defer cancel()
-	if err := errors.Join(l.Maintenance.ApplySettings(configuring, there), mv.home.Maintenance.ApplySettings(configuring, t)); err != nil {
+	if err := errors.Join(l.Maintenance.ApplySettings(configuring, shared), mv.regional.Maintenance.ApplySettings(configuring, t)); err != nil {
 		return err
 	}
-	from, to := hosted.Located{Table: there, Node: l.Node}, hosted.Located{Table: t, Node: mv.home}
+	from, to := hosted.Located{Table: shared, Node: l.Node}, hosted.Located{Table: t, Node: mv.regional}
 	pairs := make([]relocate.Pair, len(t.Partitions))
 	for i, p := range t.Partitions {
 		pairs[i] = relocate.Pair{
-			Source: l.GroupClient(there.Partitions[i].Group), Target: mv.home.GroupClient(p.Group),
+			Source: l.GroupClient(shared.Partitions[i].Group), Target: mv.regional.GroupClient(p.Group),
 			Ancestors: ancestorsOf(p, from),
 		}
 		if t.Strong.ExtensionsUsed {
-			pairs[i].Tokens = l.GroupClient(there.Partitions[i].Group)
+			pairs[i].Tokens = l.GroupClient(shared.Partitions[i].Group)
 		}
 	}
 	// The cursors go first, so that the copies hold the same expired records, and again at the end.
@@ -350,7 +350,7 @@ func (mv *mover) vectorsBuilt(t *catalog.Table) func(context.Context) bool {
 	if len(t.VectorIndexes) == 0 {
 		return nil
 	}
-	built := mv.home.VectorsBuilt()
+	built := mv.regional.VectorsBuilt()
 	return func(ctx context.Context) bool {
 		now, ok := mv.state().TableByID(t.ID) // its peers may have moved
 		if !ok || now.Moving() == nil {
@@ -398,10 +398,10 @@ func (mv *mover) releaseCopy(ctx context.Context, t *catalog.Table) error {
 	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()
 	err := l.Catalog().Update(ctx, func(txn *catalog.Txn) error {
-		if there, ok := txn.State().TableByID(t.Strong.ID); ok {
-			there = there.Clone()
-			there.Status = catalog.Deleting
-			txn.PutTable(there)
+		if shared, ok := txn.State().TableByID(t.Strong.ID); ok {
+			shared = shared.Clone()
+			shared.Status = catalog.Deleting
+			txn.PutTable(shared)
 		}
 		return nil
 	})

@@ -21,16 +21,16 @@ import (
 
 // syncProtection publishes the protection of this region's replica, and restores what the region has lost.
 // It returns the region's record.
-func (r *replicas) syncProtection(ctx context.Context, t, there *catalog.Table, l *embedded.Node) (*catalog.Table, error) {
+func (r *replicas) syncProtection(ctx context.Context, t, shared *catalog.Table, l *embedded.Node) (*catalog.Table, error) {
 	if min(r.state().Region.Level, l.Catalog().State().Region.Level) < command.VersionReplicaProtection {
 		return t, nil
 	}
-	if changed, _ := reconcileProtection(t.Clone(), there, r.region, time.Now()); changed {
+	if changed, _ := reconcileProtection(t.Clone(), shared, r.region, time.Now()); changed {
 		// The embedded node may have been rolled back together with the region.
 		if err := l.Catalog().Refresh(ctx); err != nil {
 			return t, err
 		}
-		latest, ok := l.Catalog().State().TableByID(there.ID)
+		latest, ok := l.Catalog().State().TableByID(shared.ID)
 		if !ok {
 			return t, nil
 		}
@@ -47,11 +47,11 @@ func (r *replicas) syncProtection(ctx context.Context, t, there *catalog.Table, 
 			r.logger.Warn("restored settings that this region's replica had lost", "table", t.Name, "settings", restored)
 		}
 	}
-	if !mergeProtection(there.Clone(), t) {
+	if !mergeProtection(shared.Clone(), t) {
 		return t, nil
 	}
-	_, err := l.UpdateTable(ctx, there.Name, func(now *catalog.Table) error {
-		if now.ID != there.ID {
+	_, err := l.UpdateTable(ctx, shared.Name, func(now *catalog.Table) error {
+		if now.ID != shared.ID {
 			return errSuperseded
 		}
 		mergeProtection(now, t)
@@ -79,11 +79,11 @@ func (s *Store) ConfirmProtection(ctx context.Context) error {
 			}
 			refreshed[t.Strong.Union] = l
 		}
-		there, ok := refreshed[t.Strong.Union].Catalog().State().TableByID(t.Strong.ID)
+		shared, ok := refreshed[t.Strong.Union].Catalog().State().TableByID(t.Strong.ID)
 		if !ok {
 			continue
 		}
-		if _, lost := reconcileProtection(t.Clone(), there, s.region, time.Now()); len(lost) > 0 {
+		if _, lost := reconcileProtection(t.Clone(), shared, s.region, time.Now()); len(lost) > 0 {
 			return errors.New("the policies of a strong table are being restored")
 		}
 	}
@@ -92,11 +92,11 @@ func (s *Store) ConfirmProtection(ctx context.Context) error {
 
 // reconcileProtection gives versions to the changes in a region's record t, and restores the other settings
 // if the cluster's record has newer ones.
-func reconcileProtection(t, there *catalog.Table, region string, now time.Time) (changed bool, restored []string) {
+func reconcileProtection(t, shared *catalog.Table, region string, now time.Time) (changed bool, restored []string) {
 	settings := map[string]catalog.Setting{}
 	for _, name := range protection.Names(region) {
 		own, recorded := t.Protection[name]
-		published, value := there.Protection[name], protection.Value(t, name)
+		published, value := shared.Protection[name], protection.Value(t, name)
 		unchanged := bytes.Equal(value, own.Value)
 		switch {
 		case published.Version.Newer(own.Version) && (unchanged || !recorded) && protection.Restore(t, name, published.Value) == nil:
@@ -112,23 +112,23 @@ func reconcileProtection(t, there *catalog.Table, region string, now time.Time) 
 }
 
 // mergeProtection copies the newer settings of a region's record to the cluster's, and reports whether there were any.
-func mergeProtection(there, t *catalog.Table) (changed bool) {
+func mergeProtection(shared, t *catalog.Table) (changed bool) {
 	merged := map[string]catalog.Setting{}
-	maps.Copy(merged, there.Protection)
+	maps.Copy(merged, shared.Protection)
 	for name, s := range t.Protection {
 		if s.Version.Newer(merged[name].Version) {
 			merged[name], changed = s, true
 		}
 	}
-	there.Protection = merged
+	shared.Protection = merged
 	return changed
 }
 
 // restoreProtection gives a replica that is about to be created the protection that it had before its region was lost.
-func restoreProtection(replica, there *catalog.Table, region string) error {
-	replica.DeletionProtection = slices.Contains(there.Strong.Protected, region) // all that is published at cluster version 12
+func restoreProtection(replica, shared *catalog.Table, region string) error {
+	replica.DeletionProtection = slices.Contains(shared.Strong.Protected, region) // all that is published at cluster version 12
 	for _, name := range protection.Names(region) {
-		if s, ok := there.Protection[name]; ok {
+		if s, ok := shared.Protection[name]; ok {
 			if err := protection.Restore(replica, name, s.Value); err != nil {
 				return err
 			}

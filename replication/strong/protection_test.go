@@ -9,11 +9,11 @@ import (
 )
 
 func TestRolledBackReplicaRegainsItsProtection(t *testing.T) {
-	there, own, now := &catalog.Table{Strong: &catalog.Strong{}}, &catalog.Table{Strong: &catalog.Strong{}}, time.UnixMilli(1e12)
+	shared, own, now := &catalog.Table{Strong: &catalog.Strong{}}, &catalog.Table{Strong: &catalog.Strong{}}, time.UnixMilli(1e12)
 	sync := func() bool {
 		now = now.Add(time.Second)
-		changed, _ := reconcileProtection(own, there, "eu", now)
-		return mergeProtection(there, own) || changed
+		changed, _ := reconcileProtection(own, shared, "eu", now)
+		return mergeProtection(shared, own) || changed
 	}
 	beforeUpgrade := own.Clone()
 	sync()

@@ -56,57 +56,57 @@ type recovery struct {
 
 // Recover reports what this region holds of a multi-region cluster and, if confirmed, makes the
 // cluster continue in this region alone. Repeated calls report the progress.
-func (u *Unions) Recover(ctx context.Context, req RecoverRequest) (*RecoveryReport, error) {
-	return u.recovery.force(ctx, req)
+func (m *Manager) Recover(ctx context.Context, req RecoverRequest) (*RecoveryReport, error) {
+	return m.recovery.force(ctx, req)
 }
 
 func (r *recovery) force(ctx context.Context, req RecoverRequest) (*RecoveryReport, error) {
 	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
 	defer cancel()
-	union, err := r.recoverable(ctx, req.Lost)
+	multiRegion, err := r.recoverable(ctx, req.Lost)
 	if err != nil {
 		return nil, err
 	}
-	if union.Retired {
-		return r.withFindings(ctx, union, &RecoveryReport{Region: r.region, Cluster: union.Name, Started: true})
+	if multiRegion.Retired {
+		return r.withFindings(ctx, multiRegion, &RecoveryReport{Region: r.region, Cluster: multiRegion.Name, Started: true})
 	}
 	var report *RecoveryReport
 	var plan *catalog.Recovery
 	for _, stop := range []bool{false, true} {
-		nodes, err := r.collectInventories(ctx, inventoryRequest{Cluster: union.Name, Stop: stop})
+		nodes, err := r.collectInventories(ctx, inventoryRequest{Cluster: multiRegion.Name, Stop: stop})
 		if err != nil {
 			return nil, err
 		}
-		if report = r.recoveryProgress(union, nodes); report != nil {
-			return r.withFindings(ctx, union, report)
+		if report = r.recoveryProgress(multiRegion, nodes); report != nil {
+			return r.withFindings(ctx, multiRegion, report)
 		}
-		if report, plan = r.planRecovery(union, nodes); !req.Confirm {
+		if report, plan = r.planRecovery(multiRegion, nodes); !req.Confirm {
 			return report, nil
 		}
 		if report.Incomplete() && !req.AcceptMissing {
 			return nil, ErrIncomplete
 		}
 	}
-	if err := r.commitRecovery(ctx, union, plan); err != nil {
+	if err := r.commitRecovery(ctx, multiRegion, plan); err != nil {
 		return nil, err
 	}
-	r.logger.Warn("started the forced recovery of a multi-region cluster", "cluster", union.Name, "lost_regions", req.Lost, "incomplete", report.Incomplete())
+	r.logger.Warn("started the forced recovery of a multi-region cluster", "cluster", multiRegion.Name, "lost_regions", req.Lost, "incomplete", report.Incomplete())
 	report.Started, report.Waiting = true, "the nodes are applying the plan"
 	return report, nil
 }
 
 // withFindings adds the result of the check of transactions to the report of a recovery that has started.
-func (r *recovery) withFindings(ctx context.Context, union *catalog.Union, report *RecoveryReport) (_ *RecoveryReport, err error) {
+func (r *recovery) withFindings(ctx context.Context, multiRegion *catalog.Union, report *RecoveryReport) (_ *RecoveryReport, err error) {
 	if report.Waiting != "" {
 		return report, nil
 	}
-	if !union.Retired {
-		if err := r.txns.checked(ctx, union); err != nil {
+	if !multiRegion.Retired {
+		if err := r.txns.checked(ctx, multiRegion); err != nil {
 			report.Waiting = err.Error()
 			return report, nil
 		}
 	}
-	report.Transactions, err = r.txns.findings(ctx, union.Name)
+	report.Transactions, err = r.txns.findings(ctx, multiRegion.Name)
 	return report, err
 }
 
@@ -120,20 +120,20 @@ func (r *recovery) recoverable(ctx context.Context, lost []string) (*catalog.Uni
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*joinTimeout)
 	defer cancel()
-	if err := r.home.Catalog().Refresh(ctx); err != nil {
+	if err := r.regional.Catalog().Refresh(ctx); err != nil {
 		return nil, fmt.Errorf("region %s has no quorum itself: start its nodes or, if they are lost, run roundtable recover --data-dir first: %w", r.region, err)
 	}
 	s := r.state()
 	regions := slices.Sorted(slices.Values(append([]string{r.region}, lost...)))
 	var found *catalog.Union
 	var known [][]string
-	for union := range generation.Records(s) {
-		if s.Unions[union.Name] == nil && !generation.Recovered(union) {
+	for multiRegion := range generation.Records(s) {
+		if s.Unions[multiRegion.Name] == nil && !generation.Recovered(multiRegion) {
 			continue
 		}
-		known = append(known, union.Regions)
-		if slices.Equal(union.Regions, regions) && (found == nil || union.Generation > found.Generation) {
-			found = union
+		known = append(known, multiRegion.Regions)
+		if slices.Equal(multiRegion.Regions, regions) && (found == nil || multiRegion.Generation > found.Generation) {
+			found = multiRegion
 		}
 	}
 	if found == nil {
@@ -147,18 +147,18 @@ func (r *recovery) collectInventories(ctx context.Context, req inventoryRequest)
 	s := r.state()
 	ids := s.NodeIDs()
 	nodes, errs := make([]*inventory, len(ids)), make([]error, len(ids))
-	var asking sync.WaitGroup
+	var callCtx sync.WaitGroup
 	for i, id := range ids {
-		asking.Go(func() {
+		callCtx.Go(func() {
 			inv, err := r.inventoryOf(ctx, id, req)
 			if d := s.Leaving(id); err == nil {
 				nodes[i] = inv
-			} else if d == nil || d.Why != catalog.Removed || id == r.home.ID() {
+			} else if d == nil || d.Why != catalog.Removed || id == r.regional.ID() {
 				errs[i] = storage.Errorf(storage.Unavailable, "node %s may hold the only copy of a partition: start it, or give it up with roundtable node remove: %w", id, err)
 			}
 		})
 	}
-	asking.Wait()
+	callCtx.Wait()
 	nodes = slices.DeleteFunc(nodes, func(n *inventory) bool { return n == nil })
 	for _, n := range nodes {
 		if n.Alive != "" {
@@ -174,11 +174,11 @@ func (r *recovery) collectInventories(ctx context.Context, req inventoryRequest)
 func (r *recovery) inventoryOf(ctx context.Context, id cluster.NodeID, req inventoryRequest) (*inventory, error) {
 	ctx, cancel := context.WithTimeout(ctx, inventoryTimeout)
 	defer cancel()
-	if id == r.home.ID() {
+	if id == r.regional.ID() {
 		return r.inspector.localInventory(ctx, req)
 	}
 	for deadline := time.Now().Add(reconnectTimeout); ; loop.Sleep(ctx, reconnectInterval) {
-		inv, err := inventoryMethod.Call(ctx, r.home.Transport(), id, req)
+		inv, err := inventoryMethod.Call(ctx, r.regional.Transport(), id, req)
 		if storage.KindOf(err) != storage.Unavailable || ctx.Err() != nil || time.Now().After(deadline) {
 			return inv, err
 		}
@@ -187,18 +187,18 @@ func (r *recovery) inventoryOf(ctx context.Context, id cluster.NodeID, req inven
 
 // recoveryProgress reports on the stored plan. It returns nil if a new plan is needed, because
 // there is none or because one of its disks has been lost since.
-func (r *recovery) recoveryProgress(union *catalog.Union, nodes []*inventory) *RecoveryReport {
-	if !generation.Recovered(union) {
+func (r *recovery) recoveryProgress(multiRegion *catalog.Union, nodes []*inventory) *RecoveryReport {
+	if !generation.Recovered(multiRegion) {
 		return nil
 	}
-	report := &RecoveryReport{Region: r.region, Cluster: union.Name, Started: true}
-	absent := maps.Clone(union.Recovery.Stores)
+	report := &RecoveryReport{Region: r.region, Cluster: multiRegion.Name, Started: true}
+	absent := maps.Clone(multiRegion.Recovery.Stores)
 	for _, n := range nodes {
 		if absent[n.Node] != n.Store {
 			continue
 		}
 		delete(absent, n.Node)
-		if n.Recovered < union.Recovery.Attempt || !n.Serving {
+		if n.Recovered < multiRegion.Recovery.Attempt || !n.Serving {
 			report.Waiting = fmt.Sprintf("node %s is not serving yet", n.Node)
 			if n.Failure != "" {
 				report.Waiting = n.Failure
@@ -213,14 +213,14 @@ func (r *recovery) recoveryProgress(union *catalog.Union, nodes []*inventory) *R
 	return report
 }
 
-func (r *recovery) planRecovery(union *catalog.Union, nodes []*inventory) (*RecoveryReport, *catalog.Recovery) {
+func (r *recovery) planRecovery(multiRegion *catalog.Union, nodes []*inventory) (*RecoveryReport, *catalog.Recovery) {
 	var disks []*noderecovery.Inventory
 	for _, n := range nodes {
 		disks = append(disks, &n.Inventory)
 	}
-	plan := node.PlanRecovery(disks, union.Recovery)
+	plan := node.PlanRecovery(disks, multiRegion.Recovery)
 	plan.Fenced = true
-	report := &RecoveryReport{Region: r.region, Cluster: union.Name, Lost: nodes[0].Lost}
+	report := &RecoveryReport{Region: r.region, Cluster: multiRegion.Name, Lost: nodes[0].Lost}
 	var listed map[string]string
 	for _, n := range nodes {
 		if n.Node == plan.Groups[cluster.CatalogGroup].Peers[0].Node {
@@ -234,11 +234,11 @@ func (r *recovery) planRecovery(union *catalog.Union, nodes []*inventory) (*Reco
 	return report, plan
 }
 
-func (r *recovery) commitRecovery(ctx context.Context, union *catalog.Union, plan *catalog.Recovery) error {
-	return r.home.Catalog().Update(ctx, func(t *catalog.Txn) error {
-		now := t.State().Unions[union.Name]
-		if now == nil || generation.Recovered(now) && (!generation.Recovered(union) || now.Recovery.ID != union.Recovery.ID) {
-			return storage.Errorf(storage.ResourceInUse, "cluster %s has changed meanwhile: run the command again", union.Name)
+func (r *recovery) commitRecovery(ctx context.Context, multiRegion *catalog.Union, plan *catalog.Recovery) error {
+	return r.regional.Catalog().Update(ctx, func(t *catalog.Txn) error {
+		now := t.State().Unions[multiRegion.Name]
+		if now == nil || generation.Recovered(now) && (!generation.Recovered(multiRegion) || now.Recovery.ID != multiRegion.Recovery.ID) {
+			return storage.Errorf(storage.ResourceInUse, "cluster %s has changed meanwhile: run the command again", multiRegion.Name)
 		}
 		now = now.Clone()
 		now.Recovery, now.Founded, now.Aborting, now.Rejoining = plan, true, false, false

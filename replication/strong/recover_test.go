@@ -34,8 +34,8 @@ func (f *fleet) delayFrom(h *fleetHost) {
 }
 
 func TestRecoveryDuringConversion(t *testing.T) {
-	for step, reached := range map[string]func(here, there *catalog.Table) bool{
-		"prepare": func(_, there *catalog.Table) bool { return there != nil && there.Status == catalog.Active },
+	for step, reached := range map[string]func(here, shared *catalog.Table) bool{
+		"prepare": func(_, shared *catalog.Table) bool { return shared != nil && shared.Status == catalog.Active },
 		"commit":  func(here, _ *catalog.Table) bool { return len(here.Partitions) == 0 },
 	} {
 		t.Run(step, func(t *testing.T) {

@@ -92,31 +92,31 @@ func (in *inspector) serveInventory(_ cluster.NodeID, _ cluster.GroupID, req inv
 }
 
 func (in *inspector) localInventory(ctx context.Context, req inventoryRequest) (*inventory, error) {
-	home := in.home.Catalog()
+	regional := in.regional.Catalog()
 	// A node that has just restarted may still be replaying the catalog's log. One that knows the
 	// cluster answers even if it cannot reach the catalog's leader.
-	if home.State().Unions[req.Cluster] == nil {
-		if err := home.Refresh(ctx); err != nil {
+	if regional.State().Unions[req.Cluster] == nil {
+		if err := regional.Refresh(ctx); err != nil {
 			return nil, err
 		}
 	}
-	union := home.State().Unions[req.Cluster]
-	if union == nil {
+	multiRegion := regional.State().Unions[req.Cluster]
+	if multiRegion == nil {
 		return nil, storage.Errorf(storage.Unavailable, "cluster %s is not active on this node", req.Cluster)
 	}
 	inv := &inventory{Lost: map[string]string{}}
 	var pause time.Duration
 	if req.Stop {
 		pause = stopFor
-	} else if !generation.Recovered(union) {
-		in.probeRegions(ctx, union, inv)
+	} else if !generation.Recovered(multiRegion) {
+		in.probeRegions(ctx, multiRegion, inv)
 	}
-	disk, err := in.nodes.Inventory(ctx, union, pause, func(l *embedded.Node) {
+	disk, err := in.nodes.Inventory(ctx, multiRegion, pause, func(l *embedded.Node) {
 		inv.Serving, inv.Fenced = l.Joined(), hasRecoveryFence(l)
 		for _, p := range l.StatusCollector.Local().Peers {
 			inv.Serving = inv.Serving && p.Leader != ""
 			// The link may work in one direction only, or --remotes may be incomplete.
-			if at, err := tunnel.ParseAddress(string(p.Leader)); err == nil && at.Region != in.region && !generation.Recovered(union) {
+			if at, err := tunnel.ParseAddress(string(p.Leader)); err == nil && at.Region != in.region && !generation.Recovered(multiRegion) {
 				inv.Alive = at.Region
 			}
 		}
@@ -125,24 +125,24 @@ func (in *inspector) localInventory(ctx context.Context, req inventoryRequest) (
 		return nil, err
 	}
 	inv.Inventory, inv.Tables = *disk, listTables(disk.Catalog, in.region)
-	if err := in.nodes.JoinError(union.Name); err != nil {
+	if err := in.nodes.JoinError(multiRegion.Name); err != nil {
 		inv.Failure = err.Error()
 	}
 	return inv, nil
 }
 
-func (in *inspector) probeRegions(ctx context.Context, union *catalog.Union, inv *inventory) {
+func (in *inspector) probeRegions(ctx context.Context, multiRegion *catalog.Union, inv *inventory) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	reasons := make([]string, len(union.Regions))
+	reasons := make([]string, len(multiRegion.Regions))
 	var probing sync.WaitGroup
-	for i, region := range union.Regions {
+	for i, region := range multiRegion.Regions {
 		if region != in.region {
-			probing.Go(func() { reasons[i] = in.whyLost(ctx, union, region) })
+			probing.Go(func() { reasons[i] = in.whyLost(ctx, multiRegion, region) })
 		}
 	}
 	probing.Wait()
-	for i, region := range union.Regions {
+	for i, region := range multiRegion.Regions {
 		if reasons[i] != "" {
 			inv.Lost[region] = reasons[i]
 		} else if region != in.region {
@@ -152,7 +152,7 @@ func (in *inspector) probeRegions(ctx context.Context, union *catalog.Union, inv
 }
 
 // whyLost says why a region seems to have lost its part of a cluster, or "" if it has not.
-func (in *inspector) whyLost(ctx context.Context, union *catalog.Union, region string) string {
+func (in *inspector) whyLost(ctx context.Context, multiRegion *catalog.Union, region string) string {
 	if len(in.remotes.addresses(region)) == 0 {
 		return "could not be checked, because it is not linked"
 	}
@@ -163,24 +163,24 @@ func (in *inspector) whyLost(ctx context.Context, union *catalog.Union, region s
 	// Any node rejects an empty packet. Join would look unavailable in a region without a quorum.
 	_, err = client.Tell(ctx, new(pb.Packet))
 	if s := status.Convert(err); s.Code() == codes.Unavailable || s.Code() == codes.DeadlineExceeded {
-		if in.answers(ctx, region) || in.remotes.outdated(region) {
+		if in.isRunning(ctx, region) || in.remotes.outdated(region) {
 			return ""
 		}
 		return "is unreachable: " + s.Message()
 	}
-	join := &pb.JoinRequest{Cluster: in.remotes.deployment, Union: union.Name, Regions: union.Regions, Generation: &union.Generation, Founded: union.Founded}
+	join := &pb.JoinRequest{Cluster: in.remotes.deployment, Union: multiRegion.Name, Regions: multiRegion.Regions, Generation: &multiRegion.Generation, Founded: multiRegion.Founded}
 	switch reply, err := client.Join(ctx, join); {
 	case err != nil:
 	case reply.Rejoining:
 		return "runs with new disks, and has no copy"
-	case reply.Retired && reply.Forced && unmovedTable(in.region, in.state(), union.Name) != nil:
+	case reply.Retired && reply.Forced && unmovedTable(in.region, in.state(), multiRegion.Name) != nil:
 		return "has left the cluster after a recovery in another region, whose copies of these tables will stay separate"
 	}
 	return ""
 }
 
-// answers reports whether the known cluster of a region is running, even if it refuses this process.
-func (in *inspector) answers(ctx context.Context, region string) bool {
+// isRunning reports whether the known cluster of a region is running, even if it refuses this process.
+func (in *inspector) isRunning(ctx context.Context, region string) bool {
 	l, known := in.remotes.link(region), in.state().Remotes[region]
 	if l == nil || known == nil {
 		return false
@@ -191,37 +191,39 @@ func (in *inspector) answers(ctx context.Context, region string) bool {
 }
 
 // repairTables returns the step that makes a recovered cluster's tables those of this region alone.
-func repairTables(at site, union *catalog.Union) func(*catalog.Txn) bool {
-	home := dependents(at.state(), union.Name)
-	return func(t *catalog.Txn) bool { return restoreTable(t, home) || isolateTable(at, t, home, union.Recovery) }
+func repairTables(at site, multiRegion *catalog.Union) func(*catalog.Txn) bool {
+	regional := dependents(at.state(), multiRegion.Name)
+	return func(t *catalog.Txn) bool {
+		return restoreTable(t, regional) || isolateTable(at, t, regional, multiRegion.Recovery)
+	}
 }
 
 // restoreTable copies the next definition that the cluster's catalog lacks from the region's. The
 // surviving catalog peer may have lagged, or may be a new one.
-func restoreTable(txn *catalog.Txn, home map[string]*catalog.Table) (changed bool) {
+func restoreTable(txn *catalog.Txn, regional map[string]*catalog.Table) (changed bool) {
 	s := txn.State()
-	for id, t := range home {
-		there := s.Tables[t.Name]
+	for id, t := range regional {
+		shared := s.Tables[t.Name]
 		// A table that holds the name under another id is an earlier or a later one.
-		if s.Past[id] != nil || there != nil && there.ID == id && there.Epoch >= t.Epoch || there != nil && there.ID != id && there.CreatedMillis > t.CreatedMillis {
+		if s.Past[id] != nil || shared != nil && shared.ID == id && shared.Epoch >= t.Epoch || shared != nil && shared.ID != id && shared.CreatedMillis > t.CreatedMillis {
 			continue
 		}
-		if there != nil && there.ID != id {
+		if shared != nil && shared.ID != id {
 			txn.DeleteTable(t.Name)
 			return true
 		}
 		// The cluster's table job makes it ACTIVE once every partition has its indexes and stream.
-		there = &catalog.Table{Table: sharedFields(&t.Table), Strong: t.Strong.Clone(), Epoch: t.Epoch, Status: catalog.Updating}
-		there.InheritedTags = t.InheritableTags()
-		there.ID, there.CreatedMillis = id, t.CreatedMillis
-		txn.PutTable(there)
+		shared = &catalog.Table{Table: sharedFields(&t.Table), Strong: t.Strong.Clone(), Epoch: t.Epoch, Status: catalog.Updating}
+		shared.InheritedTags = t.InheritableTags()
+		shared.ID, shared.CreatedMillis = id, t.CreatedMillis
+		txn.PutTable(shared)
 		return true
 	}
 	return false
 }
 
 // isolateTable makes this region the only replica of the next table that has others.
-func isolateTable(at site, txn *catalog.Txn, home map[string]*catalog.Table, plan *catalog.Recovery) (changed bool) {
+func isolateTable(at site, txn *catalog.Txn, regional map[string]*catalog.Table, plan *catalog.Recovery) (changed bool) {
 	self := at.region
 	for _, t := range txn.State().Tables {
 		if t.Strong == nil || t.Status == catalog.Deleting || onlyIn(t.Strong, self) {
@@ -232,7 +234,7 @@ func isolateTable(at site, txn *catalog.Txn, home map[string]*catalog.Table, pla
 		t.Holds = nil // the lost regions would never release theirs, and this one renews its own
 		// Without a record in the region, as at a witness, an empty Ready makes adoptTable create one.
 		s.Regions, s.Witness, s.Ready, s.Protected, s.Move, t.ConversionError = []string{self}, "", nil, nil, nil, ""
-		if home[t.ID] != nil {
+		if regional[t.ID] != nil {
 			s.Ready = []string{self}
 		} else if aborted {
 			t.Status = catalog.Deleting // the region's table has its own partitions

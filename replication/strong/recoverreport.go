@@ -86,9 +86,9 @@ func onlyIn(s *catalog.Strong, region string) bool {
 }
 
 // dependents lists the region's tables whose data is in a cluster, by their id there.
-func dependents(home *catalog.State, name string) map[string]*catalog.Table {
+func dependents(regional *catalog.State, name string) map[string]*catalog.Table {
 	tables := map[string]*catalog.Table{}
-	for _, t := range tablesIn(home, name) {
+	for _, t := range tablesIn(regional, name) {
 		if t.Status != catalog.Deleting && !t.Local() && (established(t) || t.HandedOver()) {
 			tables[t.Strong.ID] = t
 		}
@@ -97,7 +97,7 @@ func dependents(home *catalog.State, name string) map[string]*catalog.Table {
 }
 
 // addTables reports every table that either catalog lists, or that has a copy.
-func (r *RecoveryReport) addTables(home *catalog.State, listed map[string]string, plan *catalog.Recovery, copies map[cluster.GroupID]noderecovery.Copy) {
+func (r *RecoveryReport) addTables(regional *catalog.State, listed map[string]string, plan *catalog.Recovery, copies map[cluster.GroupID]noderecovery.Copy) {
 	r.CatalogDamaged = copies[cluster.CatalogGroup].Damaged || copies[cluster.CatalogGroup].Outdated
 	names := map[string]string{}
 	for id, c := range copies {
@@ -110,11 +110,11 @@ func (r *RecoveryReport) addTables(home *catalog.State, listed map[string]string
 			delete(names, id)
 		}
 	}
-	for id, t := range dependents(home, r.Cluster) {
+	for id, t := range dependents(regional, r.Cluster) {
 		names[id] = t.Name
 	}
 	for id, name := range names {
-		named := home.Tables[name]
+		named := regional.Tables[name]
 		t := RecoveryTable{ID: id, Name: name, NameTaken: named != nil && (named.Strong == nil || named.Strong.ID != id)}
 		for _, p := range node.RecoveredPartitions(plan, id) {
 			if c := copies[p.Group]; len(p.Peers) > 0 {
@@ -141,22 +141,22 @@ type Stored struct {
 
 // Inspect lists the multi-region clusters of a stopped node, and changes none of their data. c has
 // the node's Dir, Region and Keys. home is its copy of the region's catalog, which may be stale.
-func Inspect(c node.Config, home *catalog.State) ([]Stored, error) {
+func Inspect(c node.Config, regional *catalog.State) ([]Stored, error) {
 	dir := filepath.Join(c.Dir, datadir.EmbeddedDir)
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, fmt.Errorf("list the multi-region clusters: %w", err)
 	}
-	unions := maps.Clone(home.Unions)
+	clusters := maps.Clone(regional.Unions)
 	for _, e := range entries {
-		if name := e.Name(); generation.Record(home, name) == nil && !strings.Contains(name, ".") {
-			unions[name] = new(catalog.Union)
+		if name := e.Name(); generation.Record(regional, name) == nil && !strings.Contains(name, ".") {
+			clusters[name] = new(catalog.Union)
 		}
 	}
 	var all []Stored
-	for _, name := range slices.Sorted(maps.Keys(unions)) {
-		s := Stored{RecoveryReport: RecoveryReport{Region: c.Region, Cluster: name, Started: generation.Recovered(unions[name])}}
-		s.Others = slices.DeleteFunc(slices.Clone(unions[name].Regions), func(r string) bool { return r == c.Region })
+	for _, name := range slices.Sorted(maps.Keys(clusters)) {
+		s := Stored{RecoveryReport: RecoveryReport{Region: c.Region, Cluster: name, Started: generation.Recovered(clusters[name])}}
+		s.Others = slices.DeleteFunc(slices.Clone(clusters[name].Regions), func(r string) bool { return r == c.Region })
 		embedded := node.Config{Dir: filepath.Join(dir, name), Lent: true, Keys: c.Keys, MemoryBudget: embedded.MinMemory, Logger: c.Logger}
 		var inv *noderecovery.Inventory
 		if err := embedded.Identify(); err == nil {
@@ -166,7 +166,7 @@ func Inspect(c node.Config, home *catalog.State) ([]Stored, error) {
 		}
 		inv = cmp.Or(inv, new(noderecovery.Inventory))
 		disks := []*noderecovery.Inventory{inv}
-		s.addTables(home, listTables(inv.Catalog, c.Region), node.PlanRecovery(disks, nil), node.BestCopies(disks))
+		s.addTables(regional, listTables(inv.Catalog, c.Region), node.PlanRecovery(disks, nil), node.BestCopies(disks))
 		s.Misplaced = dependsOnNeighbours(inv, c.Region)
 		all = append(all, s)
 	}

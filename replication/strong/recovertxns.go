@@ -45,26 +45,28 @@ type txnRecovery struct {
 	system *systable.Table
 }
 
-func needsCheck(union *catalog.Union) bool {
-	return union != nil && generation.Recovered(union) && union.Recovery.Fenced
+func needsCheck(multiRegion *catalog.Union) bool {
+	return multiRegion != nil && generation.Recovered(multiRegion) && multiRegion.Recovery.Fenced
 }
 
-func findingsKey(union *catalog.Union) string { return union.Name + "/" + union.Recovery.ID }
+func findingsKey(multiRegion *catalog.Union) string {
+	return multiRegion.Name + "/" + multiRegion.Recovery.ID
+}
 
 // run works while this node is the coordinator, until ctx ends.
 func (r txnRecovery) run(ctx context.Context, coordinator func() bool) {
 	done := map[string]string{} // plan IDs by cluster
 	for range loop.Ticks(ctx, pollInterval) {
-		for name, union := range r.state().Unions {
-			if !needsCheck(union) || done[name] == union.Recovery.ID || !coordinator() {
+		for name, multiRegion := range r.state().Unions {
+			if !needsCheck(multiRegion) || done[name] == multiRegion.Recovery.ID || !coordinator() {
 				continue
 			}
 			l := r.nodes.Running(name)
-			if !l.Joined() || l.Catalog().State().Region.ID != union.Recovery.ID {
+			if !l.Joined() || l.Catalog().State().Region.ID != multiRegion.Recovery.ID {
 				continue
 			}
-			if err := r.finish(ctx, union, l); err == nil {
-				done[name] = union.Recovery.ID
+			if err := r.finish(ctx, multiRegion, l); err == nil {
+				done[name] = multiRegion.Recovery.ID
 			} else if ctx.Err() == nil {
 				r.logger.Warn("failed to check the transactions of recovered strong tables, will retry", "cluster", name, "error", err)
 			}
@@ -72,15 +74,15 @@ func (r txnRecovery) run(ctx context.Context, coordinator func() bool) {
 	}
 }
 
-func (r txnRecovery) finish(ctx context.Context, union *catalog.Union, l *embedded.Node) error {
+func (r txnRecovery) finish(ctx context.Context, multiRegion *catalog.Union, l *embedded.Node) error {
 	refreshing, cancel := context.WithTimeout(ctx, jobTimeout)
 	defer cancel()
 	if err := l.Catalog().Refresh(refreshing); err != nil {
 		return err
 	}
-	err := r.checked(ctx, union)
+	err := r.checked(ctx, multiRegion)
 	if errors.Is(err, errUnchecked) {
-		err = r.check(ctx, union, l)
+		err = r.check(ctx, multiRegion, l)
 	}
 	if err != nil {
 		return err
@@ -89,20 +91,20 @@ func (r txnRecovery) finish(ctx context.Context, union *catalog.Union, l *embedd
 }
 
 // checked returns errUnchecked while the transactions of a cluster have yet to be checked. union may be nil.
-func (r txnRecovery) checked(ctx context.Context, union *catalog.Union) error {
-	if !needsCheck(union) {
+func (r txnRecovery) checked(ctx context.Context, multiRegion *catalog.Union) error {
+	if !needsCheck(multiRegion) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, jobTimeout)
 	defer cancel()
-	_, err := r.system.Get(ctx, findingsSpace, findingsKey(union))
+	_, err := r.system.Get(ctx, findingsSpace, findingsKey(multiRegion))
 	if errors.Is(err, systable.ErrNotFound) {
 		return errUnchecked
 	}
 	return err
 }
 
-func (r txnRecovery) check(ctx context.Context, union *catalog.Union, l *embedded.Node) error {
+func (r txnRecovery) check(ctx context.Context, multiRegion *catalog.Union, l *embedded.Node) error {
 	tables := map[string]*catalog.Table{}
 	for _, t := range l.Catalog().State().Tables {
 		tables[t.ID] = t
@@ -117,19 +119,19 @@ func (r txnRecovery) check(ctx context.Context, union *catalog.Union, l *embedde
 		return err
 	}
 	found := describeFindings(result, tables)
-	if err := r.store(ctx, union, found); err != nil {
+	if err := r.store(ctx, multiRegion, found); err != nil {
 		return err
 	}
 	if n := len(found.Partial) + found.Omitted; n > 0 {
-		r.logger.Warn("the forced recovery has lost parts of transactions; roundtable recover --lost-regions lists them", "cluster", union.Name, "transactions", n)
+		r.logger.Warn("the forced recovery has lost parts of transactions; roundtable recover --lost-regions lists them", "cluster", multiRegion.Name, "transactions", n)
 	}
 	return nil
 }
 
-func (r txnRecovery) store(ctx context.Context, union *catalog.Union, found TransactionFindings) error {
+func (r txnRecovery) store(ctx context.Context, multiRegion *catalog.Union, found TransactionFindings) error {
 	ctx, cancel := context.WithTimeout(ctx, jobTimeout)
 	defer cancel()
-	now, err := r.home.RegionClock().Now()
+	now, err := r.regional.RegionClock().Now()
 	if err != nil {
 		return err
 	}
@@ -149,7 +151,7 @@ func (r txnRecovery) store(ctx context.Context, union *catalog.Union, found Tran
 		return err
 	}
 	// Like the cluster's tombstone, the head stays: the check cannot be repeated without the fences.
-	_, err = r.system.CompareAndPut(ctx, findingsSpace, systable.Record{Key: findingsKey(union), Value: encoded})
+	_, err = r.system.CompareAndPut(ctx, findingsSpace, systable.Record{Key: findingsKey(multiRegion), Value: encoded})
 	return err
 }
 

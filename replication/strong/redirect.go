@@ -43,15 +43,15 @@ func (s *Store) redirect(ctx context.Context, t *catalog.Table, cause error, wai
 	if kind != storage.ResourceNotFound && kind != storage.Unavailable {
 		return cause
 	}
-	home := s.home.Catalog()
-	state := home.State()
-	if _, there, _ := s.nodes.Find(t); kind == storage.ResourceNotFound || t.Strong.Serves(s.region) && there == nil {
+	regional := s.regional.Catalog()
+	state := regional.State()
+	if _, shared, _ := s.nodes.Find(t); kind == storage.ResourceNotFound || t.Strong.Serves(s.region) && shared == nil {
 		// The table is fenced or released, which this node's catalog may not show yet.
 		ctx, cancel := context.WithDeadline(ctx, wait.deadline())
 		defer cancel()
-		err := home.Refresh(ctx)
-		if state = home.State(); err == nil && kind == storage.ResourceNotFound {
-			state, err = home.Await(ctx, func(s *catalog.State) bool {
+		err := regional.Refresh(ctx)
+		if state = regional.State(); err == nil && kind == storage.ResourceNotFound {
+			state, err = regional.Await(ctx, func(s *catalog.State) bool {
 				now, ok := s.TableByID(t.ID)
 				return !ok || now.Moving() == nil || !now.CuttingOver()
 			})
@@ -87,9 +87,9 @@ func fenceError(res *command.Result, err error) error {
 // routed runs a request on a strong table where the table's items are.
 func routed[T any](ctx context.Context, s *Store, t *catalog.Table, do func(*router.Router, *catalog.Table) (T, error)) (out T, err error) {
 	for wait := (cutOverWait{}); ; loop.Sleep(ctx, liftInterval) {
-		r, there, err := s.routerFor(t)
+		r, shared, err := s.routerFor(t)
 		if err == nil {
-			if out, err = do(r, there); err == nil {
+			if out, err = do(r, shared); err == nil {
 				return out, nil
 			}
 		}
@@ -134,11 +134,11 @@ func (s *Store) clusterEvents(ctx context.Context, l *embedded.Node, table strin
 	if n := len(events.Streams); err != nil || p.Retired() || n == 0 || events.Streams[n-1].End == 0 {
 		return events, err
 	}
-	home := s.home.Catalog()
-	if err := home.Refresh(ctx); err != nil {
+	regional := s.regional.Catalog()
+	if err := regional.Refresh(ctx); err != nil {
 		return journal.Events{}, err
 	}
-	if t := home.State().Tables[table]; t != nil && t.Local() {
+	if t := regional.State().Tables[table]; t != nil && t.Local() {
 		if moved := copyOf(t, p); moved != nil {
 			return s.Router.Events(ctx, moved, req)
 		}

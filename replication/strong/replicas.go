@@ -32,9 +32,9 @@ func inUseError() error {
 
 // Table returns the multi-region cluster's record of a table, with its partitions, or nil
 // if it is unavailable.
-func (u *Unions) Table(t *catalog.Table) *catalog.Table {
-	_, there, _ := u.nodes.Find(t)
-	return there
+func (m *Manager) Table(t *catalog.Table) *catalog.Table {
+	_, shared, _ := m.nodes.Find(t)
+	return shared
 }
 
 // replicas keeps the region's record of each strong table consistent with its cluster's.
@@ -52,37 +52,37 @@ func (r *replicas) reconcileReplica(ctx context.Context, t *catalog.Table, l *em
 			return err
 		}
 	}
-	there, ok := l.Catalog().State().TableByID(t.Strong.ID)
+	shared, ok := l.Catalog().State().TableByID(t.Strong.ID)
 	switch {
-	case !ok || there.Status == catalog.Deleting:
+	case !ok || shared.Status == catalog.Deleting:
 		return r.updateLocal(ctx, t, func(t *catalog.Table) { t.Status = catalog.Deleting })
-	case there.Status == catalog.Creating:
+	case shared.Status == catalog.Creating:
 		return nil
-	case !slices.Contains(there.Strong.Regions, r.region) && !t.DeletionProtection:
+	case !slices.Contains(shared.Strong.Regions, r.region) && !t.DeletionProtection:
 		return r.updateLocal(ctx, t, func(t *catalog.Table) {
 			if !t.DeletionProtection {
 				t.Status = catalog.Deleting
 			}
 		})
 	}
-	if there.Moving() != nil {
+	if shared.Moving() != nil {
 		return r.syncFromCluster(ctx, t, l)
 	}
-	if origin, overdue := r.overdue(there); overdue {
-		return discard(ctx, l, there, origin)
+	if origin, overdue := r.overdue(shared); overdue {
+		return discard(ctx, l, shared, origin)
 	}
-	if t.Status == catalog.Creating && len(there.Strong.Regions) > 1 && !there.Strong.Serves(r.region) {
+	if t.Status == catalog.Creating && len(shared.Strong.Regions) > 1 && !shared.Strong.Serves(r.region) {
 		if err := r.nodesJoined(ctx, l); err != nil {
 			return err
 		}
 	}
-	if t.Status == catalog.Updating && !there.Strong.Settled() {
-		if err := r.abandonReplicas(ctx, t, there, l, j); err != nil {
+	if t.Status == catalog.Updating && !shared.Strong.Settled() {
+		if err := r.abandonReplicas(ctx, t, shared, l, j); err != nil {
 			return err
 		}
 	}
-	t, unprotected := r.syncProtection(ctx, t, there, l)
-	if err := r.publishReplica(ctx, t, there, l); err != nil {
+	t, unprotected := r.syncProtection(ctx, t, shared, l)
+	if err := r.publishReplica(ctx, t, shared, l); err != nil {
 		return err
 	}
 	return cmp.Or(r.syncFromCluster(ctx, t, l), unprotected)
@@ -91,14 +91,14 @@ func (r *replicas) reconcileReplica(ctx context.Context, t *catalog.Table, l *em
 // publishReplica records in the cluster that this region's replica is serving, and whether it has
 // deletion protection. A replica that was protected concurrently with its removal is added
 // back.
-func (r *replicas) publishReplica(ctx context.Context, t, there *catalog.Table, l *embedded.Node) error {
+func (r *replicas) publishReplica(ctx context.Context, t, shared *catalog.Table, l *embedded.Node) error {
 	self := r.region
-	s := there.Strong
-	if slices.Contains(s.Regions, self) && s.Serves(self) && slices.Contains(s.Protected, self) == t.DeletionProtection && !r.retentionDiffers(t, there) {
+	s := shared.Strong
+	if slices.Contains(s.Regions, self) && s.Serves(self) && slices.Contains(s.Protected, self) == t.DeletionProtection && !r.retentionDiffers(t, shared) {
 		return nil
 	}
-	_, err := l.UpdateTable(ctx, there.Name, func(now *catalog.Table) error {
-		if now.ID != there.ID || now.Status == catalog.Deleting || now.Moving() != nil || !slices.Contains(now.Strong.Regions, self) && !t.DeletionProtection {
+	_, err := l.UpdateTable(ctx, shared.Name, func(now *catalog.Table) error {
+		if now.ID != shared.ID || now.Status == catalog.Deleting || now.Moving() != nil || !slices.Contains(now.Strong.Regions, self) && !t.DeletionProtection {
 			return errSuperseded
 		}
 		r.shareRetention(t, now)
@@ -123,37 +123,37 @@ func insertSorted(regions []string, region string) []string {
 
 // syncFromCluster copies a table's shared fields from the cluster's catalog to the region's.
 func (r *replicas) syncFromCluster(ctx context.Context, t *catalog.Table, l *embedded.Node) error {
-	there, ok := l.Catalog().State().TableByID(t.Strong.ID)
-	if !ok || sharedFieldsEqual(t, mergedRecord(r.region, t, there)) {
+	shared, ok := l.Catalog().State().TableByID(t.Strong.ID)
+	if !ok || sharedFieldsEqual(t, mergedRecord(r.region, t, shared)) {
 		return nil
 	}
 	// A stale record must not undo a change that UpdateTable has already made in both catalogs.
 	if err := l.Catalog().Refresh(ctx); err != nil {
 		return err
 	}
-	if there, ok = l.Catalog().State().TableByID(t.Strong.ID); !ok || !r.mayFollow(there) {
+	if shared, ok = l.Catalog().State().TableByID(t.Strong.ID); !ok || !r.mayFollow(shared) {
 		return nil
 	}
 	return r.updateLocal(ctx, t, func(now *catalog.Table) {
 		if sharedFieldsEqual(now, t) {
-			*now = *mergedRecord(r.region, now, there)
+			*now = *mergedRecord(r.region, now, shared)
 		}
 	})
 }
 
 // mayFollow reports whether the region may copy the cluster's record. It must not adopt another
 // region's move, nor show a table as regional just before its own move begins.
-func (r *replicas) mayFollow(there *catalog.Table) bool {
-	if m := there.Moving(); m != nil {
+func (r *replicas) mayFollow(shared *catalog.Table) bool {
+	if m := shared.Moving(); m != nil {
 		return m.Region == r.region
 	}
-	return !lastReplica(r.region, there.Strong)
+	return !lastReplica(r.region, shared.Strong)
 }
 
 // updateLocal updates the region's record of a table, unless the table was replaced. A moving
 // table no longer depends on the cluster's record, and is left alone.
 func (r *replicas) updateLocal(ctx context.Context, t *catalog.Table, change func(*catalog.Table)) error {
-	_, err := r.home.UpdateTable(ctx, t.Name, func(now *catalog.Table) error {
+	_, err := r.regional.UpdateTable(ctx, t.Name, func(now *catalog.Table) error {
 		if now.ID == t.ID && now.Strong != nil && now.Strong.ID == t.Strong.ID && now.Moving() == nil {
 			change(now)
 		}
@@ -164,63 +164,63 @@ func (r *replicas) updateLocal(ctx context.Context, t *catalog.Table, change fun
 
 // adoptTable creates the region's record for a table of the cluster. If the table was deleted
 // here and has no other replica, it deletes the cluster's record instead.
-func (r *replicas) adoptTable(ctx context.Context, there *catalog.Table, l *embedded.Node) error {
-	if origin, overdue := r.overdue(there); there.Status == catalog.Creating && !overdue && origin != r.region {
+func (r *replicas) adoptTable(ctx context.Context, shared *catalog.Table, l *embedded.Node) error {
+	if origin, overdue := r.overdue(shared); shared.Status == catalog.Creating && !overdue && origin != r.region {
 		return nil
 	}
-	if err := r.home.Catalog().Refresh(ctx); err != nil {
+	if err := r.regional.Catalog().Refresh(ctx); err != nil {
 		return err
 	}
 	if err := l.Catalog().Refresh(ctx); err != nil {
 		return err
 	}
-	there, ok := l.Catalog().State().TableByID(there.ID)
-	if !ok || !hasReplica(there, r.region) {
+	shared, ok := l.Catalog().State().TableByID(shared.ID)
+	if !ok || !hasReplica(shared, r.region) {
 		return nil
 	}
-	named := r.state().Tables[there.Name]
-	origin, overdue := r.overdue(there)
+	named := r.state().Tables[shared.Name]
+	origin, overdue := r.overdue(shared)
 	switch {
-	case named != nil && named.Strong != nil && named.Strong.ID == there.ID:
+	case named != nil && named.Strong != nil && named.Strong.ID == shared.ID:
 		return nil
-	case overdue || origin == r.region && uncommitted(there.Strong, origin):
-		return discard(ctx, l, there, origin) // the conversion was rolled back
-	case there.Status == catalog.Creating:
+	case overdue || origin == r.region && uncommitted(shared.Strong, origin):
+		return discard(ctx, l, shared, origin) // the conversion was rolled back
+	case shared.Status == catalog.Creating:
 		return nil
-	case slices.Equal(there.Strong.Ready, []string{r.region}) && len(there.Strong.Regions) == 1 && !lostDuringMove(r.state(), there):
-		_, err := l.UpdateTable(ctx, there.Name, func(now *catalog.Table) error {
-			if now.ID == there.ID {
+	case slices.Equal(shared.Strong.Ready, []string{r.region}) && len(shared.Strong.Regions) == 1 && !lostDuringMove(r.state(), shared):
+		_, err := l.UpdateTable(ctx, shared.Name, func(now *catalog.Table) error {
+			if now.ID == shared.ID {
 				now.Status = catalog.Deleting
 			}
 			return nil
 		})
 		return err
 	case named != nil:
-		return r.refuseReplica(ctx, there, named, l)
+		return r.refuseReplica(ctx, shared, named, l)
 	}
-	replica := &catalog.Table{Table: sharedFields(&there.Table), Strong: there.Strong.Clone(), Epoch: there.Epoch}
-	replica.InheritedTags = there.InheritedTags
-	if err := restoreProtection(replica, there, r.region); err != nil {
+	replica := &catalog.Table{Table: sharedFields(&shared.Table), Strong: shared.Strong.Clone(), Epoch: shared.Epoch}
+	replica.InheritedTags = shared.InheritedTags
+	if err := restoreProtection(replica, shared, r.region); err != nil {
 		return err
 	}
 	applyCapacity(replica, r.region)
 	showExtensions(replica)
-	_, err := r.home.Tables.Create(ctx, replica)
+	_, err := r.regional.Tables.Create(ctx, replica)
 	return err
 }
 
 // replicasReady checks that all other regions have created their replica.
-func (r *replicas) replicasReady(there *catalog.Table) error {
+func (r *replicas) replicasReady(shared *catalog.Table) error {
 	switch {
-	case there.ConversionError != "":
-		return abortError{errors.New(there.ConversionError)}
-	case there.Status == catalog.Deleting:
+	case shared.ConversionError != "":
+		return abortError{errors.New(shared.ConversionError)}
+	case shared.Status == catalog.Deleting:
 		return abortError{errors.New("another region timed out waiting for this one")}
-	case there.Status == catalog.Creating:
+	case shared.Status == catalog.Creating:
 		return errNoLeaders
 	}
-	for _, region := range there.Strong.Regions {
-		if region != r.region && !there.Strong.Serves(region) {
+	for _, region := range shared.Strong.Regions {
+		if region != r.region && !shared.Strong.Serves(region) {
 			return waitError{fmt.Errorf("the replica in region %s is not ready", region)}
 		}
 	}
@@ -232,14 +232,14 @@ func (r *replicas) replicasReady(there *catalog.Table) error {
 func (r *replicas) nodesJoined(ctx context.Context, l *embedded.Node) error {
 	// The revision is fixed while nodes catch up. In a busy catalog they never have the latest one.
 	revision := r.state().Revision
-	nodes := r.home.StatusCollector.RegionWithUsage(ctx)
+	nodes := r.regional.StatusCollector.RegionWithUsage(ctx)
 	outdated := func(n status.Node) bool { return n.Reachable && n.Catalog < revision }
 	pause := loop.Backoff{Min: 50 * time.Millisecond, Max: time.Second}
 	for try := 0; try < 5 && slices.ContainsFunc(nodes, outdated); try++ {
 		if !pause.Sleep(ctx) {
 			return context.Cause(ctx)
 		}
-		nodes = r.home.StatusCollector.RegionWithUsage(ctx)
+		nodes = r.regional.StatusCollector.RegionWithUsage(ctx)
 	}
 	joined := l.StatusCollector.RegionWithUsage(ctx)
 	for _, n := range nodes {

@@ -23,8 +23,8 @@ import (
 // instead. To the others that looks like a crash, so it is safe whatever they have done meanwhile.
 
 const (
-	// surveyEvery is how often regions exchange the state of a bootstrapped cluster.
-	surveyEvery = 5 * time.Second
+	// clusterSyncInterval is how often regions exchange the state of a bootstrapped cluster.
+	clusterSyncInterval = 5 * time.Second
 	// idleTimeout is how long a cluster is unneeded before it is retired or suspended.
 	idleTimeout = 10 * time.Second
 )
@@ -56,24 +56,24 @@ func (w *stopwatch) held(condition bool, d time.Duration) bool {
 
 // observation is what manage remembers of a cluster between reviews.
 type observation struct {
-	surveyed                 time.Time
+	syncedAt                 time.Time
 	stalled, empty, isolated stopwatch
 }
 
 // manage drives the bootstrap, suspension and retirement of the region's clusters.
 func (m *membership) manage(ctx context.Context, resolveOrphan func(context.Context, *catalog.Table) error) {
 	observed := map[string]*observation{}
-	for range loop.Wakeups(ctx, pollInterval, m.home.Catalog().Changed) {
+	for range loop.Wakeups(ctx, pollInterval, m.regional.Catalog().Changed) {
 		s := m.state()
 		maps.DeleteFunc(observed, func(name string, _ *observation) bool { return !m.manages(generation.Record(s, name)) })
-		for union := range generation.Records(s) {
-			if !m.manages(union) {
+		for multiRegion := range generation.Records(s) {
+			if !m.manages(multiRegion) {
 				continue
 			}
-			if observed[union.Name] == nil {
-				observed[union.Name] = new(observation)
+			if observed[multiRegion.Name] == nil {
+				observed[multiRegion.Name] = new(observation)
 			}
-			m.attempt(ctx, union.Name, func(ctx context.Context) error { return m.review(ctx, union, observed[union.Name]) })
+			m.attempt(ctx, multiRegion.Name, func(ctx context.Context) error { return m.review(ctx, multiRegion, observed[multiRegion.Name]) })
 		}
 		if len(s.InactiveUnions) > 0 && m.coordinator() {
 			for _, t := range s.Tables {
@@ -87,11 +87,11 @@ func (m *membership) manage(ctx context.Context, resolveOrphan func(context.Cont
 
 // manages reports whether this node reviews a cluster. Besides the coordinator, the node with a
 // peer of the cluster's catalog does: after a restart without a quorum, no other can read it.
-func (m *membership) manages(union *catalog.Union) bool {
-	if union == nil || union.Retired {
+func (m *membership) manages(multiRegion *catalog.Union) bool {
+	if multiRegion == nil || multiRegion.Retired {
 		return false
 	}
-	if l := m.nodes.Running(union.Name); l != nil {
+	if l := m.nodes.Running(multiRegion.Name); l != nil {
 		if _, ok := l.Host().Group(cluster.CatalogGroup); ok {
 			return true
 		}
@@ -108,53 +108,53 @@ func (m *membership) attempt(ctx context.Context, name string, job func(context.
 }
 
 // review takes the next step in the life of a cluster.
-func (m *membership) review(ctx context.Context, union *catalog.Union, o *observation) error {
-	l := m.nodes.Running(union.Name)
+func (m *membership) review(ctx context.Context, multiRegion *catalog.Union, o *observation) error {
+	l := m.nodes.Running(multiRegion.Name)
 	if l != nil && l.Catalog().State().Region.Retired {
-		return m.recordRetired(ctx, union.Name, false)
+		return m.recordRetired(ctx, multiRegion.Name, false)
 	}
-	if (union.Founded || union.Suspended) && time.Since(o.surveyed) < surveyEvery {
+	if (multiRegion.Founded || multiRegion.Suspended) && time.Since(o.syncedAt) < clusterSyncInterval {
 		return nil
 	}
-	o.surveyed = time.Now()
-	var heard joinReplies
-	if !generation.Recovered(union) {
+	o.syncedAt = time.Now()
+	var replies joinReplies
+	if !generation.Recovered(multiRegion) {
 		var err error
-		if heard, err = m.syncClusterState(ctx, union); err != nil {
+		if replies, err = m.syncClusterState(ctx, multiRegion); err != nil {
 			return err
 		}
 	}
 	s := m.state()
-	tables := tablesIn(s, union.Name)
+	tables := tablesIn(s, multiRegion.Name)
 	partners := 1 // that make a quorum possible
-	if !union.Founded || union.Rejoining {
+	if !multiRegion.Founded || multiRegion.Rejoining {
 		partners = generation.Regions - 1
 	}
-	quorum := generation.Recovered(union) || heard.answered-heard.rejoining >= partners
-	unused := len(tables) == 0 && heard.unused == heard.answered
-	stalled := o.stalled.held(quorum && !union.Founded, bootstrapTimeout)
+	quorum := generation.Recovered(multiRegion) || replies.replied-replies.rejoining >= partners
+	unused := len(tables) == 0 && replies.unused == replies.replied
+	stalled := o.stalled.held(quorum && !multiRegion.Founded, bootstrapTimeout)
 	empty := o.empty.held(quorum && unused && l.Joined() && retirable(l.Catalog().State()), idleTimeout)
-	isolated := o.isolated.held(!quorum && !slices.ContainsFunc(tables, established) && m.dispensable(union, l), idleTimeout)
+	isolated := o.isolated.held(!quorum && !slices.ContainsFunc(tables, established) && m.dispensable(multiRegion, l), idleTimeout)
 	switch {
-	case union.Suspended && (quorum || len(tables) > 0):
-		return generation.Update(ctx, m.home.Catalog(), union.Name, func(now *catalog.Union) { now.Suspended = false })
+	case multiRegion.Suspended && (quorum || len(tables) > 0):
+		return generation.Update(ctx, m.regional.Catalog(), multiRegion.Name, func(now *catalog.Union) { now.Suspended = false })
 	case stalled:
-		return generation.Update(ctx, m.home.Catalog(), union.Name, func(now *catalog.Union) { now.Aborting = !now.Founded })
+		return generation.Update(ctx, m.regional.Catalog(), multiRegion.Name, func(now *catalog.Union) { now.Aborting = !now.Founded })
 	case empty:
 		return retireCluster(ctx, l.Catalog())
-	case isolated && heard.quorumLost():
-		return m.recordRetired(ctx, union.Name, false)
-	case isolated && len(tables) == 0 && !union.Suspended:
-		m.logger.Info("suspending an unused multi-region cluster until its other regions are reachable", "cluster", union.Name)
-		return generation.Update(ctx, m.home.Catalog(), union.Name, func(now *catalog.Union) { now.Suspended = !generation.Recovered(now) })
+	case isolated && replies.quorumLost():
+		return m.recordRetired(ctx, multiRegion.Name, false)
+	case isolated && len(tables) == 0 && !multiRegion.Suspended:
+		m.logger.Info("suspending an unused multi-region cluster until its other regions are reachable", "cluster", multiRegion.Name)
+		return generation.Update(ctx, m.regional.Catalog(), multiRegion.Name, func(now *catalog.Union) { now.Suspended = !generation.Recovered(now) })
 	}
 	return nil
 }
 
 // dispensable reports whether this region's peers store no table that another region has. A
 // witness may hold the last copy of one.
-func (m *membership) dispensable(union *catalog.Union, l *embedded.Node) bool {
-	if !union.Founded || union.Rejoining {
+func (m *membership) dispensable(multiRegion *catalog.Union, l *embedded.Node) bool {
+	if !multiRegion.Founded || multiRegion.Rejoining {
 		return true
 	}
 	if !l.Joined() {
@@ -198,7 +198,7 @@ func unmovedTable(region string, s *catalog.State, name string) *catalog.Table {
 
 // recordRetired turns the region's record of a cluster into a tombstone, and deletes older ones.
 func (m *membership) recordRetired(ctx context.Context, name string, forced bool) error {
-	return m.home.Catalog().Update(ctx, func(t *catalog.Txn) error {
+	return m.regional.Catalog().Update(ctx, func(t *catalog.Txn) error {
 		s := t.State()
 		known := generation.Record(s, name)
 		if known == nil || known.Retired || forced && generation.Recovered(known) {

@@ -35,7 +35,7 @@ func (c *converter) finishRollback(ctx context.Context, t *catalog.Table) error 
 		now.Strong, now.Committing = nil, false
 		txn.PutTable(now)
 		if len(now.Partitions) == 0 {
-			c.home.AddPartitions(txn, now.ID)
+			c.regional.AddPartitions(txn, now.ID)
 		}
 		return nil
 	})
@@ -74,9 +74,9 @@ func (c *converter) resolveOrphan(ctx context.Context, t *catalog.Table) error {
 }
 
 // discard deletes a table from the multi-region cluster, unless its origin has committed.
-func discard(ctx context.Context, l *embedded.Node, there *catalog.Table, origin string) error {
-	_, err := l.UpdateTable(ctx, there.Name, func(now *catalog.Table) error {
-		if now.ID != there.ID || !uncommitted(now.Strong, origin) {
+func discard(ctx context.Context, l *embedded.Node, shared *catalog.Table, origin string) error {
+	_, err := l.UpdateTable(ctx, shared.Name, func(now *catalog.Table) error {
+		if now.ID != shared.ID || !uncommitted(now.Strong, origin) {
 			return errSuperseded
 		}
 		now.Status = catalog.Deleting
@@ -86,21 +86,21 @@ func discard(ctx context.Context, l *embedded.Node, there *catalog.Table, origin
 }
 
 // overdue reports whether the origin of a conversion has neither committed nor cleaned up in time.
-func (r *replicas) overdue(there *catalog.Table) (origin string, ok bool) {
-	origin, started, ok := originOf(there.Strong)
-	return origin, ok && uncommitted(there.Strong, origin) && r.home.Now().Sub(started) > 2*conversionTimeout
+func (r *replicas) overdue(shared *catalog.Table) (origin string, ok bool) {
+	origin, started, ok := originOf(shared.Strong)
+	return origin, ok && uncommitted(shared.Strong, origin) && r.regional.Now().Sub(started) > 2*conversionTimeout
 }
 
 // refuseReplica tells the origin that the name is taken here.
-func (r *replicas) refuseReplica(ctx context.Context, there, named *catalog.Table, l *embedded.Node) error {
-	reason := fmt.Errorf("region %s has another table named %s", r.region, there.Name)
+func (r *replicas) refuseReplica(ctx context.Context, shared, named *catalog.Table, l *embedded.Node) error {
+	reason := fmt.Errorf("region %s has another table named %s", r.region, shared.Name)
 	// The replica of an aborted conversion is about to release the name.
 	leaving := named.Status == catalog.Deleting || named.Status == catalog.Creating && named.Strong != nil
-	if leaving || there.ConversionError != "" || len(there.Strong.Regions) == 1 || there.Strong.Settled() {
+	if leaving || shared.ConversionError != "" || len(shared.Strong.Regions) == 1 || shared.Strong.Settled() {
 		return reason
 	}
-	_, err := l.UpdateTable(ctx, there.Name, func(now *catalog.Table) error {
-		if now.ID != there.ID {
+	_, err := l.UpdateTable(ctx, shared.Name, func(now *catalog.Table) error {
+		if now.ID != shared.ID {
 			return errSuperseded
 		}
 		now.ConversionError = reason.Error()

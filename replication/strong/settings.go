@@ -27,17 +27,17 @@ func withLocalFields(c schema.Table, own *schema.Table) schema.Table {
 }
 
 // mergedRecord returns the region's record t, updated from the multi-region cluster's record.
-func mergedRecord(region string, t, there *catalog.Table) *catalog.Table {
+func mergedRecord(region string, t, shared *catalog.Table) *catalog.Table {
 	now := t.Clone()
-	now.Table = withLocalFields(sharedFields(&there.Table), &t.Table)
-	now.Strong, now.Epoch = there.Strong.Clone(), there.Epoch
-	if now.ConfiguredEpoch = 0; there.Strong.Settled() {
-		now.ConfiguredEpoch = there.ConfiguredEpoch
+	now.Table = withLocalFields(sharedFields(&shared.Table), &t.Table)
+	now.Strong, now.Epoch = shared.Strong.Clone(), shared.Epoch
+	if now.ConfiguredEpoch = 0; shared.Strong.Settled() {
+		now.ConfiguredEpoch = shared.ConfiguredEpoch
 	}
 	applyCapacity(now, region)
 	showExtensions(now)
 	switch {
-	case there.Status == catalog.Active && there.Strong.Settled() && there.Moving() == nil:
+	case shared.Status == catalog.Active && shared.Strong.Settled() && shared.Moving() == nil:
 		now.Status = catalog.Active
 	case t.Status == catalog.Active:
 		now.Status = catalog.Updating
@@ -61,30 +61,30 @@ func sharedFieldsEqual(a, b *catalog.Table) bool {
 
 // UpdateTable changes a table's record. Shared settings of a strong table change in the
 // multi-region cluster's catalog, and every region copies them from there.
-func (u *Unions) UpdateTable(ctx context.Context, name string, change func(*catalog.Table) error) (*catalog.Table, error) {
-	return u.replicas.updateTable(ctx, name, change)
+func (m *Manager) UpdateTable(ctx context.Context, name string, change func(*catalog.Table) error) (*catalog.Table, error) {
+	return m.replicas.updateTable(ctx, name, change)
 }
 
 func (r *replicas) updateTable(ctx context.Context, name string, change func(*catalog.Table) error) (*catalog.Table, error) {
-	t, err := r.home.Lookup(name)
+	t, err := r.regional.Lookup(name)
 	if err != nil || t.Strong == nil || t.Moving() != nil {
 		return r.update(ctx, name, change)
 	}
-	asked := t.Clone()
-	if err := change(asked); err != nil {
+	requested := t.Clone()
+	if err := change(requested); err != nil {
 		return nil, err
 	}
-	recordCapacity(t, asked, r.region)
-	if sharedFieldsEqual(t, asked) {
+	recordCapacity(t, requested, r.region)
+	if sharedFieldsEqual(t, requested) {
 		return r.update(ctx, name, change)
 	}
-	l, there, err := r.nodes.Find(t)
+	l, shared, err := r.nodes.Find(t)
 	if err != nil {
 		return nil, err
 	}
 	var changed *catalog.Table
-	_, err = l.UpdateTable(ctx, there.Name, func(now *catalog.Table) error {
-		if now.ID != there.ID || now.Status == catalog.Deleting || now.Moving() != nil {
+	_, err = l.UpdateTable(ctx, shared.Name, func(now *catalog.Table) error {
+		if now.ID != shared.ID || now.Status == catalog.Deleting || now.Moving() != nil {
 			return inUseError()
 		}
 		changed = mergedRecord(r.region, t, now)
@@ -151,21 +151,21 @@ func patch[V comparable](m, before, after map[string]V) map[string]V {
 }
 
 // retentionDiffers reports whether the cluster has yet to learn this region's stream retention.
-func (r *replicas) retentionDiffers(t, there *catalog.Table) bool {
-	return t.Table.StreamsKeep() != max(there.Strong.Retention[r.region], schema.StreamRetention)
+func (r *replicas) retentionDiffers(t, shared *catalog.Table) bool {
+	return t.Table.StreamsKeep() != max(shared.Strong.Retention[r.region], schema.StreamRetention)
 }
 
 // shareRetention writes the stream retention of this region's tags into the cluster's record.
-func (r *replicas) shareRetention(t, there *catalog.Table) {
-	if !r.retentionDiffers(t, there) {
+func (r *replicas) shareRetention(t, shared *catalog.Table) {
+	if !r.retentionDiffers(t, shared) {
 		return
 	}
-	before := there.StreamsKeep()
-	delete(there.Strong.Retention, r.region)
+	before := shared.StreamsKeep()
+	delete(shared.Strong.Retention, r.region)
 	if keep := t.Table.StreamsKeep(); keep != schema.StreamRetention {
-		there.Strong.Retention = patch(there.Strong.Retention, nil, map[string]int64{r.region: keep})
+		shared.Strong.Retention = patch(shared.Strong.Retention, nil, map[string]int64{r.region: keep})
 	}
-	if len(there.Streams) > 0 && there.StreamsKeep() != before {
-		there.Epoch++
+	if len(shared.Streams) > 0 && shared.StreamsKeep() != before {
+		shared.Epoch++
 	}
 }

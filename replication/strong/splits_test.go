@@ -49,7 +49,7 @@ func (h *fleetHost) expectFilled(table string) {
 func (h *fleetHost) storing(table string) (*node.Node, *catalog.Table) {
 	t := h.state().Tables[table]
 	if t.Local() {
-		return h.home, t
+		return h.regional, t
 	}
 	return h.nodes.Running(t.Strong.Union).Node, h.nodes.Stored(t)
 }
@@ -69,7 +69,7 @@ func TestStrongTableSplitsAndMoves(t *testing.T) {
 	f.run(t, func(t *testing.T, a, b, c *fleetHost) {
 		f.delayFrom(a)
 		key := schema.KeyAttribute{Name: "pk", Kind: item.S}
-		_, err := a.home.CreateTable(t.Context(), schema.Table{Name: "orders", Partition: key, Attributes: []schema.KeyAttribute{key}}, nil)
+		_, err := a.regional.CreateTable(t.Context(), schema.Table{Name: "orders", Partition: key, Attributes: []schema.KeyAttribute{key}}, nil)
 		f.must(err)
 		f.await("the table", func() bool {
 			s := a.state()
@@ -126,8 +126,8 @@ func TestRecoveryOfASplitTable(t *testing.T) {
 				f.serve("orders", 0, a, b, c)
 				a.fill("orders")
 				a.beginSplit("orders", 0x80)()
-				n, there := a.storing("orders")
-				parent, err := n.Splitter.Begin(t.Context(), there.Partitions[0].Group, []byte{0x40}, catalog.SplitManual)
+				n, shared := a.storing("orders")
+				parent, err := n.Splitter.Begin(t.Context(), shared.Partitions[0].Group, []byte{0x40}, catalog.SplitManual)
 				f.must(err)
 				f.await(step, func() bool { return reached(n, parent) })
 				f.stop(b, c)
@@ -148,8 +148,8 @@ func TestRecoveryFromARegionBehindASplit(t *testing.T) {
 		a.begin("orders")
 		f.serve("orders", 0, a, b, c)
 		a.fill("orders")
-		n, there := b.storing("orders")
-		parent, err := n.Splitter.Begin(t.Context(), there.Partitions[0].Group, []byte{0x40}, catalog.SplitManual)
+		n, shared := b.storing("orders")
+		parent, err := n.Splitter.Begin(t.Context(), shared.Partitions[0].Group, []byte{0x40}, catalog.SplitManual)
 		f.must(err)
 		f.await("the commit", func() bool {
 			_, ok := n.Host().Group(parent.Split.Left)

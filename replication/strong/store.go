@@ -21,18 +21,18 @@ type Store struct {
 }
 
 // Store returns the store that serves this node's clients.
-func (u *Unions) Store() *Store { return &Store{u.home.Router(), u.site, u.nodes, u.ctx} }
+func (m *Manager) Store() *Store { return &Store{m.regional.Router(), m.site, m.nodes, m.ctx} }
 
 // routerFor returns the router of the cluster that stores a table, and that cluster's record of it.
 func (s *Store) routerFor(t *catalog.Table) (*router.Router, *catalog.Table, error) {
 	if t.Local() {
 		return s.Router, t, nil
 	}
-	l, there, err := s.nodes.Find(t)
+	l, shared, err := s.nodes.Find(t)
 	if err != nil {
 		return nil, nil, err
 	}
-	return l.Router(), there, nil
+	return l.Router(), shared, nil
 }
 
 // Execute executes one command exactly once.
@@ -106,11 +106,11 @@ func (s *Store) SearchVectors(ctx context.Context, t *catalog.Table, q router.Ve
 
 // VectorIndexSizes returns the sizes of a table's vector indexes by ID.
 func (s *Store) VectorIndexSizes(ctx context.Context, t *catalog.Table) (map[uint16]router.VectorIndexSize, error) {
-	r, there, err := s.routerFor(t)
+	r, shared, err := s.routerFor(t)
 	if err != nil {
 		return nil, err
 	}
-	return r.VectorIndexSizes(ctx, there)
+	return r.VectorIndexSizes(ctx, shared)
 }
 
 // TableSize returns a table's item count and size in bytes.
@@ -119,11 +119,11 @@ func (s *Store) TableSize(t *catalog.Table) (items, bytes int64) { return s.Inde
 // IndexSize is TableSize of one of the table's indexes.
 func (s *Store) IndexSize(t *catalog.Table, index uint16) (items, bytes int64) {
 	if t.Local() {
-		return s.home.IndexSize(t, index)
+		return s.regional.IndexSize(t, index)
 	}
-	l, there, err := s.nodes.Find(t)
+	l, shared, err := s.nodes.Find(t)
 	if err != nil {
 		return 0, 0
 	}
-	return l.IndexSize(there, index)
+	return l.IndexSize(shared, index)
 }

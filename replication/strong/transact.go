@@ -42,7 +42,7 @@ func (s *Store) Transact(ctx context.Context, cmds []router.TableCommand, token 
 
 // claims keeps the claims of all tokens in this region, so they cost strong tables no round trip to another.
 func (s *Store) claims() *router.Claims {
-	return &router.Claims{Home: s.Router, SystemTable: systable.New(s.home).Ensure, Execute: s.Execute}
+	return &router.Claims{Home: s.Router, SystemTable: systable.New(s.regional).Ensure, Execute: s.Execute}
 }
 
 // Replay returns what Transact would if the transaction has already committed with this token. It only reads.
@@ -185,7 +185,7 @@ func (s *Store) awaitMoves(ctx context.Context, tables []*catalog.Table) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, refusalTimeout)
 	defer cancel()
-	_, err := s.home.Catalog().Await(ctx, func(*catalog.State) bool {
+	_, err := s.regional.Catalog().Await(ctx, func(*catalog.State) bool {
 		s.reload(tables)
 		return !partlyMoved(tables)
 	})
@@ -241,7 +241,7 @@ func (s *Store) redirectAny(ctx context.Context, tables []*catalog.Table, cause 
 func (s *Store) refresh(ctx context.Context, tables []*catalog.Table) {
 	ctx, cancel := context.WithTimeout(ctx, refusalTimeout)
 	defer cancel()
-	_ = s.home.Catalog().Refresh(ctx)
+	_ = s.regional.Catalog().Refresh(ctx)
 	if i := slices.IndexFunc(tables, func(t *catalog.Table) bool { return !t.Local() && !t.Strong.Extensions }); i >= 0 {
 		_, _, _ = latestRecord(ctx, s.nodes, tables[i])
 	}

@@ -36,9 +36,9 @@ import (
 type Options struct {
 	// Region is the local region, Cluster the name of the deployment, and Home the host node.
 	Region, Cluster string
-	Home            *node.Node
-	// Like is Home's configuration, from which that of the embedded nodes is derived.
-	Like node.Config
+	Regional        *node.Node
+	// RegionalConfig is Home's configuration, from which that of the embedded nodes is derived.
+	RegionalConfig node.Config
 	// Configure, if set, changes the configuration of each embedded node before it is opened.
 	// The simulator uses it to inject disk and network faults.
 	Configure func(*node.Config)
@@ -67,15 +67,15 @@ type Options struct {
 
 // site is where this process runs: its region, and its node there.
 type site struct {
-	region string
-	home   *node.Node
-	logger *slog.Logger
+	region   string
+	regional *node.Node
+	logger   *slog.Logger
 }
 
-func (s site) state() *catalog.State { return s.home.Catalog().State() }
+func (s site) state() *catalog.State { return s.regional.Catalog().State() }
 
-// Unions manages a node's membership in multi-region clusters. It is safe for concurrent use.
-type Unions struct {
+// Manager manages a node's membership in multi-region clusters. It is safe for concurrent use.
+type Manager struct {
 	site
 	nodes     *embedded.Supervisor
 	service   service
@@ -108,8 +108,8 @@ func (o *Options) setDefaults() {
 			return tcp.DialContext(ctx, "tcp", address)
 		}
 	}
-	if o.Like.Dial == nil {
-		o.Like.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+	if o.RegionalConfig.Dial == nil {
+		o.RegionalConfig.Dial = func(ctx context.Context, address string) (net.Conn, error) {
 			return tcp.DialContext(ctx, "tcp", address)
 		}
 	}
@@ -117,71 +117,71 @@ func (o *Options) setDefaults() {
 
 // Start starts the background tasks. The caller must Register the result with a gRPC
 // server, and Close it before the host node.
-func Start(o Options) *Unions {
+func Start(o Options) *Manager {
 	o.setDefaults()
 	ctx, cancel := context.WithCancel(context.Background())
 	active, deactivate := context.WithCancel(ctx)
-	at, changed := site{o.Region, o.Home, o.Logger}, make(chan struct{}, 1)
+	at, changed := site{o.Region, o.Regional, o.Logger}, make(chan struct{}, 1)
 	pool := tunnel.NewPool(ctx, tunnel.Options{
-		Region: o.Region, Home: o.Home, Peers: o.Peers, Addresses: o.Addresses, Link: o.Link, DialRegion: o.Dial, DialNode: o.Like.Dial, Logger: o.Logger,
+		Region: o.Region, Regional: o.Regional, Peers: o.Peers, Addresses: o.Addresses, Link: o.Link, DialRegion: o.Dial, DialNode: o.RegionalConfig.Dial, Logger: o.Logger,
 	})
 	nodes := embedded.New(embedded.Options{
-		Region: o.Region, Home: o.Home, Like: o.Like, Configure: o.Configure, Logger: o.Logger, Tunnels: pool, Changed: changed,
-		Repair: func(union *catalog.Union) func(*catalog.Txn) bool { return repairTables(at, union) },
+		Region: o.Region, Regional: o.Regional, RegionalConfig: o.RegionalConfig, Configure: o.Configure, Logger: o.Logger, Tunnels: pool, Changed: changed,
+		Repair: func(multiRegion *catalog.Union) func(*catalog.Txn) bool { return repairTables(at, multiRegion) },
 	})
-	remotes, fences, archives := remotes{o.Cluster, o.Addresses, o.Link, pool}, fences{o.Home}, archives{at, o.Archiver}
+	remotes, fences, archives := remotes{o.Cluster, o.Addresses, o.Link, pool}, fences{o.Regional}, archives{at, o.Archiver}
 	membership := &membership{at, remotes, nodes, o.Coordinator}
 	replicas := &replicas{at, nodes, o.Update}
 	converter := &converter{at, nodes, replicas, fences, archives, membership.clusterFor}
 	scheduler := &scheduler{at, nodes, converter, replicas, fences, o.Coordinator}
-	txns := txnRecovery{at, nodes, systable.New(o.Home)}
-	u := &Unions{
+	txns := txnRecovery{at, nodes, systable.New(o.Regional)}
+	m := &Manager{
 		site: at, nodes: nodes, replicas: replicas, ctx: ctx, cancel: cancel, deactivate: deactivate, supervised: make(chan struct{}),
 		service:   service{tunnel.Server{Pool: pool, Endpoint: nodes.Endpoint}, membership},
 		admission: &admission{at, nodes, membership, fences, archives, o.Vacant, o.RequireVersion},
 		mover:     &mover{at, nodes, replicas, archives, txns, make(chan struct{}, maxMoves)},
-		recovery:  &recovery{at, o.Like.InMemory, txns, &inspector{site: at, remotes: remotes, nodes: nodes, ctx: active}},
+		recovery:  &recovery{at, o.RegionalConfig.InMemory, txns, &inspector{site: at, remotes: remotes, nodes: nodes, ctx: active}},
 	}
-	inventoryMethod.Handle(o.Home.Transport(), u.recovery.inspector.serveInventory)
-	o.Home.Rebalancer.DelayRemoval(func(id cluster.NodeID) bool { return u.Clusters().Needs(id) })
-	u.tasks.Go(func() { syncDepartures(ctx, u.Clusters, o.Coordinator, o.Logger) })
-	u.tasks.Go(func() { scheduler.run(ctx, changed) })
-	u.tasks.Go(func() { u.mover.runMoves(ctx, o.Coordinator) })
-	u.tasks.Go(func() { txns.run(ctx, o.Coordinator) })
-	u.tasks.Go(func() { membership.manage(active, converter.resolveOrphan) })
-	u.tasks.Go(func() {
-		defer close(u.supervised)
+	inventoryMethod.Handle(o.Regional.Transport(), m.recovery.inspector.serveInventory)
+	o.Regional.Rebalancer.DelayRemoval(func(id cluster.NodeID) bool { return m.Clusters().Needs(id) })
+	m.tasks.Go(func() { syncDecommissions(ctx, m.Clusters, o.Coordinator, o.Logger) })
+	m.tasks.Go(func() { scheduler.run(ctx, changed) })
+	m.tasks.Go(func() { m.mover.runMoves(ctx, o.Coordinator) })
+	m.tasks.Go(func() { txns.run(ctx, o.Coordinator) })
+	m.tasks.Go(func() { membership.manage(active, converter.resolveOrphan) })
+	m.tasks.Go(func() {
+		defer close(m.supervised)
 		nodes.Run(active)
 	})
-	return u
+	return m
 }
 
 // Close stops the embedded nodes and waits for all goroutines.
-func (u *Unions) Close() error {
-	u.deactivate()
-	<-u.supervised
-	u.service.Pool.Refuse()
-	err := u.nodes.Close()
-	u.cancel()
-	u.service.Pool.Close()
-	u.recovery.inspector.close()
-	u.tasks.Wait()
+func (m *Manager) Close() error {
+	m.deactivate()
+	<-m.supervised
+	m.service.Pool.Refuse()
+	err := m.nodes.Close()
+	m.cancel()
+	m.service.Pool.Close()
+	m.recovery.inspector.close()
+	m.tasks.Wait()
 	return err
 }
 
 // Drain transfers leadership away from the embedded nodes. No embedded node is opened afterwards.
-func (u *Unions) Drain(ctx context.Context) error {
-	if err := u.Quiesce(ctx); err != nil {
+func (m *Manager) Drain(ctx context.Context) error {
+	if err := m.Quiesce(ctx); err != nil {
 		return err
 	}
-	return u.Clusters()[1:].Drain(ctx)
+	return m.Clusters()[1:].Drain(ctx)
 }
 
 // Quiesce prepares a shutdown: when it returns, embedded nodes no longer start or stop.
-func (u *Unions) Quiesce(ctx context.Context) error {
-	u.deactivate()
+func (m *Manager) Quiesce(ctx context.Context) error {
+	m.deactivate()
 	select {
-	case <-u.supervised:
+	case <-m.supervised:
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)

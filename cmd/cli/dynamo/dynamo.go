@@ -37,11 +37,11 @@ func (e *Endpoint) Call(ctx context.Context, target, body string) (int, []byte, 
 	if err := v4.NewSigner().SignHTTP(ctx, e.Credentials, r, hex.EncodeToString(sum[:]), service.SigningName, e.Region, time.Now()); err != nil {
 		return 0, nil, err
 	}
-	answer, err := e.Client.Do(r)
+	response, err := e.Client.Do(r)
 	if err != nil {
 		return 0, nil, err
 	}
-	defer answer.Body.Close()
-	got, err := io.ReadAll(answer.Body)
-	return answer.StatusCode, got, err
+	defer response.Body.Close()
+	got, err := io.ReadAll(response.Body)
+	return response.StatusCode, got, err
 }

@@ -17,23 +17,23 @@ func Choose(ctx context.Context, endpoints []string, fallbackPath string) (chose
 	if skipped = try(ctx, endpoints[0], trafficCheck); skipped == nil {
 		return endpoints[0], nil
 	}
-	if i := firstToAnswer(ctx, endpoints[1:], trafficCheck); i >= 0 {
+	if i := firstToRespond(ctx, endpoints[1:], trafficCheck); i >= 0 {
 		return endpoints[1+i], skipped
 	}
-	if i := firstToAnswer(ctx, endpoints, fallbackPath); i > 0 {
+	if i := firstToRespond(ctx, endpoints, fallbackPath); i > 0 {
 		return endpoints[i], skipped
 	}
 	return endpoints[0], nil
 }
 
-func firstToAnswer(ctx context.Context, endpoints []string, path string) int {
+func firstToRespond(ctx context.Context, endpoints []string, path string) int {
 	return slices.Index(loop.Map(endpoints, func(endpoint string) error { return try(ctx, endpoint, path) }), nil)
 }
 
 func try(ctx context.Context, endpoint, path string) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	_, err := Ask(ctx, http.MethodGet, endpoint, path)
+	_, err := Call(ctx, http.MethodGet, endpoint, path)
 	if errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("no answer within %v", probeTimeout)
 	}

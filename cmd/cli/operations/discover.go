@@ -97,15 +97,15 @@ func LacksAPI(ctx context.Context, endpoint string) bool {
 	return err == nil && root.code != http.StatusOK && root.code != http.StatusBadRequest
 }
 
-// greeting is what an operations port says about itself in every response.
-type greeting struct {
+// portInfo is what an operations port says about itself in every response.
+type portInfo struct {
 	code            int
 	region, keyFile string
 	// address is the other end of the connection.
 	address netip.AddrPort
 }
 
-func get(ctx context.Context, target string) (g greeting, err error) {
+func get(ctx context.Context, target string) (g portInfo, err error) {
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(info httptrace.GotConnInfo) {
 		g.address, _ = netip.ParseAddrPort(info.Conn.RemoteAddr().String()) // no key fits the zero value
 	}})

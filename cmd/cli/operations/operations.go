@@ -36,8 +36,8 @@ const mostBytes = 64 << 20
 // maxMisdirected bounds the retries to reach, through a load balancer, the node that issued a cursor.
 const maxMisdirected = 50
 
-// Ask returns what a node answers, or a Refusal. The endpoint may lack its http://.
-func Ask(ctx context.Context, method, endpoint, path string) ([]byte, error) {
+// Call returns what a node answers, or a Refusal. The endpoint may lack its http://.
+func Call(ctx context.Context, method, endpoint, path string) ([]byte, error) {
 	return exchange(ctx, method, endpoint, path, nil)
 }
 
@@ -143,7 +143,7 @@ func Send(ctx context.Context, method, endpoint, path string, request, into any)
 
 // Status returns a node's status report for its region.
 func Status(ctx context.Context, endpoint string) (s status.Status, err error) {
-	body, err := Ask(ctx, http.MethodGet, endpoint, "/status")
+	body, err := Call(ctx, http.MethodGet, endpoint, "/status")
 	if err != nil {
 		return s, err
 	}

@@ -59,12 +59,12 @@ func TestLoopbackWithCertificateForPublicHost(t *testing.T) {
 	defer node.Close()
 	ca := filepath.Join(dir, "ca.pem")
 	for trust, want := range map[Trust]bool{{}: false, {ca, ""}: true, {leaf, ""}: true, {key, ""}: false, {ca, "db.example.com"}: true, {ca, "other.example.com"}: false} {
-		if _, err := Ask(WithTrust(t.Context(), trust), http.MethodGet, node.URL, "/readyz"); (err == nil) != want {
+		if _, err := Call(WithTrust(t.Context(), trust), http.MethodGet, node.URL, "/readyz"); (err == nil) != want {
 			t.Errorf("%+v: %v", trust, err)
 		}
 	}
 	t.Setenv("AWS_CA_BUNDLE", ca)
-	_, err = Ask(t.Context(), http.MethodGet, node.URL, "/readyz")
+	_, err = Call(t.Context(), http.MethodGet, node.URL, "/readyz")
 	must.Succeed(t, err)
 }
 
@@ -91,10 +91,10 @@ func TestSigning(t *testing.T) {
 	}{{"id", "broken", true}, {"", "ops", true}, {"", "broken", false}, {"unrelated", "ops", false}} {
 		t.Setenv("AWS_ACCESS_KEY_ID", tt.id)
 		t.Setenv("AWS_PROFILE", tt.profile)
-		if _, err := Ask(t.Context(), http.MethodPost, node.URL, "/nodes/a%2Cb/drain?fewer-peers&from=%2B%2F"); (err == nil) != tt.want {
+		if _, err := Call(t.Context(), http.MethodPost, node.URL, "/nodes/a%2Cb/drain?fewer-peers&from=%2B%2F"); (err == nil) != tt.want {
 			t.Errorf("%+v: %v", tt, err)
 		}
-		_, err := Ask(t.Context(), http.MethodPost, node.URL, "/local")
+		_, err := Call(t.Context(), http.MethodPost, node.URL, "/local")
 		must.Succeed(t, err)
 	}
 }

@@ -65,7 +65,7 @@ func (r Request[T]) Do(ctx context.Context, endpoint string) (response T, err er
 // Change posts to a route that has no response body, and waits without a timeout. Errors are those of
 // Explain. They name the endpoint if it has not responded.
 func Change(ctx context.Context, endpoint, path string) error {
-	_, err := Ask(ctx, http.MethodPost, endpoint, path)
+	_, err := Call(ctx, http.MethodPost, endpoint, path)
 	if _, refused := errors.AsType[*Refusal](err); err == nil || refused {
 		return Explain(err)
 	}

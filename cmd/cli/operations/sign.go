@@ -41,7 +41,7 @@ func sign(req *http.Request, endpoint string, body []byte) error {
 }
 
 // proveLocal uses the key file that a node on this machine has named, if any.
-func proveLocal(req *http.Request, node greeting, body []byte) error {
+func proveLocal(req *http.Request, node portInfo, body []byte) error {
 	if node.keyFile == "" || !opsguard.IsLocalHost(req.URL.Hostname()) {
 		return nil
 	}

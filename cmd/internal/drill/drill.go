@@ -26,8 +26,8 @@ import (
 )
 
 const (
-	// patience is how long requests may fail, which is enough for a node to restart.
-	patience       = 2 * time.Minute
+	// retryTimeout is how long requests may fail, which is enough for a node to restart.
+	retryTimeout   = 2 * time.Minute
 	cleanupTimeout = time.Minute
 	maxExamples    = 20
 )
@@ -151,7 +151,7 @@ func (d Drill) step(ctx context.Context, step restore.DrillStep, title string, v
 			answered = time.Now()
 		case ctx.Err() != nil:
 			continue
-		case storage.KindOf(err) == storage.Validation || time.Since(answered) > patience:
+		case storage.KindOf(err) == storage.Validation || time.Since(answered) > retryTimeout:
 			return count, fmt.Errorf("%s: %w", title, err)
 		default:
 			reply = restore.DrillReply{Waiting: "retrying: " + err.Error()}

@@ -103,7 +103,7 @@ func (c *call) choose(tables []*catalog.Table, possible ...Kind) (fault pending,
 		return pending{}, false
 	}
 	if isNew {
-		c.tell(&c.fault.Rule, tables[at])
+		c.logFault(&c.fault.Rule, tables[at])
 	}
 	return c.fault, isNew
 }
@@ -167,11 +167,11 @@ func (c *call) announceExpiryLocked(tables []*catalog.Table) {
 			clear(in.announced)
 		}
 		in.announced[t.ID] = true
-		c.tell(&Rule{Kind: LateExpiry, Delay: expiryLag}, t)
+		c.logFault(&Rule{Kind: LateExpiry, Delay: expiryLag}, t)
 	}
 }
 
-func (c *call) tell(r *Rule, t *catalog.Table) {
+func (c *call) logFault(r *Rule, t *catalog.Table) {
 	attributes := []any{"fault", string(r.Kind), "operation", c.operation, "table", t.Name, "sequence", c.number}
 	if r.Delay > 0 {
 		attributes = append(attributes, "delay", r.Delay)

@@ -79,23 +79,23 @@ func start(t *testing.T, seed *int64, exclude ...faults.Kind) *fixture {
 }
 
 // try sends a request once, without an SDK.
-func (f *fixture) try(operation, body string) (status int, answer map[string]json.RawMessage) {
+func (f *fixture) try(operation, body string) (status int, response map[string]json.RawMessage) {
 	f.t.Helper()
 	e := dynamo.Endpoint{
 		URL: f.kit.Endpoints().Endpoint, Region: region, Client: http.DefaultClient, Credentials: aws.Credentials{AccessKeyID: "test", SecretAccessKey: "test"},
 	}
 	status, text, err := e.Call(f.t.Context(), "DynamoDB_20120810."+operation, body)
-	must.Succeed(f.t, errors.Join(err, json.Unmarshal(text, &answer)))
-	return status, answer
+	must.Succeed(f.t, errors.Join(err, json.Unmarshal(text, &response)))
+	return status, response
 }
 
 func (f *fixture) call(operation, body string) map[string]json.RawMessage {
 	f.t.Helper()
-	status, answer := f.try(operation, body)
+	status, response := f.try(operation, body)
 	if status != http.StatusOK {
-		f.t.Fatalf("%s %s: %s", operation, body, answer)
+		f.t.Fatalf("%s %s: %s", operation, body, response)
 	}
-	return answer
+	return response
 }
 
 func (f *fixture) inject(r faults.Rule) {

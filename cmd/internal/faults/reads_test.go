@@ -46,15 +46,15 @@ func hasFilter(read [2]string) bool {
 }
 
 // checkLastKey fails unless the key of a page is that of an item which it has read.
-func (f *fixture) checkLastKey(read [2]string, answer map[string]json.RawMessage, page []json.RawMessage) {
+func (f *fixture) checkLastKey(read [2]string, response map[string]json.RawMessage, page []json.RawMessage) {
 	f.t.Helper()
 	var key, last map[string]json.RawMessage
-	if answer["LastEvaluatedKey"] == nil {
+	if response["LastEvaluatedKey"] == nil {
 		return
 	}
-	must.Succeed(f.t, json.Unmarshal(answer["LastEvaluatedKey"], &key))
+	must.Succeed(f.t, json.Unmarshal(response["LastEvaluatedKey"], &key))
 	switch {
-	case string(answer["ScannedCount"]) == "0":
+	case string(response["ScannedCount"]) == "0":
 	case !hasFilter(read):
 		must.Succeed(f.t, json.Unmarshal(page[len(page)-1], &last))
 	case len(f.kit.State("").Faults) > 0 && f.kit.State("").Faults[0].Kind == faults.StaleRead:
@@ -65,7 +65,7 @@ func (f *fixture) checkLastKey(read [2]string, answer map[string]json.RawMessage
 	}
 	for name, value := range key {
 		if string(last[name]) != string(value) {
-			f.t.Fatalf("%s: the page ends at %s, which it has not read", read, answer["LastEvaluatedKey"])
+			f.t.Fatalf("%s: the page ends at %s, which it has not read", read, response["LastEvaluatedKey"])
 		}
 	}
 }
@@ -79,17 +79,17 @@ func (f *fixture) readAll(read [2]string) (items []string, sizes []int) {
 	}
 	for start, seen := "", map[string]bool{}; !seen[start]; {
 		seen[start] = true
-		answer := f.call(read[0], "{"+read[1]+start+"}")
+		response := f.call(read[0], "{"+read[1]+start+"}")
 		var page []json.RawMessage
-		must.Succeed(f.t, json.Unmarshal(answer["Items"], &page))
-		f.checkLastKey(read, answer, page)
+		must.Succeed(f.t, json.Unmarshal(response["Items"], &page))
+		f.checkLastKey(read, response, page)
 		for _, it := range page {
 			items = append(items, string(it))
 		}
-		if sizes = append(sizes, len(page)); answer[from] == nil {
+		if sizes = append(sizes, len(page)); response[from] == nil {
 			return items, sizes
 		}
-		start = fmt.Sprintf(`,%q:%s`, to, answer[from])
+		start = fmt.Sprintf(`,%q:%s`, to, response[from])
 	}
 	f.t.Fatalf("%s does not progress", read)
 	return nil, nil
@@ -238,8 +238,8 @@ func TestErrors(t *testing.T) {
 		{faults.Conflict, "TransactWriteItems", transact, "[TransactionConflict]"},
 	} {
 		f.inject(faults.Rule{Kind: c.kind, Operation: c.operation, Table: "orders"})
-		if _, answer := f.try(c.operation, c.body); !strings.Contains(fmt.Sprintf("%s", answer), c.want) {
-			t.Errorf("%s in %s: %s, want %s", c.kind, c.operation, answer, c.want)
+		if _, response := f.try(c.operation, c.body); !strings.Contains(fmt.Sprintf("%s", response), c.want) {
+			t.Errorf("%s in %s: %s, want %s", c.kind, c.operation, response, c.want)
 		}
 		f.call(c.operation, c.body)
 	}
@@ -258,8 +258,8 @@ func TestErrors(t *testing.T) {
 	}
 	f.kit.ClearFaults("")
 	f.inject(faults.Rule{Kind: faults.ErrorAfterWrite})
-	if _, answer := f.try("DeleteItem", `{"TableName":"orders","Key":`+key+`,"ConditionExpression":"attribute_not_exists(p)"}`); len(f.kit.State("").Faults) != 1 {
-		t.Errorf("a write without effect has used the fault up: %s", answer)
+	if _, response := f.try("DeleteItem", `{"TableName":"orders","Key":`+key+`,"ConditionExpression":"attribute_not_exists(p)"}`); len(f.kit.State("").Faults) != 1 {
+		t.Errorf("a write without effect has used the fault up: %s", response)
 	}
 }
 

@@ -50,8 +50,8 @@ type checkpoint struct {
 	Extension extension `json:"extension,omitzero"`
 	// Verified is what the last cutover checked.
 	Verified *verification `json:"verified,omitempty"`
-	// Obstacle is what delays the last requested cutover.
-	Obstacle string `json:"obstacle,omitempty"`
+	// Blocker is what delays the last requested cutover.
+	Blocker string `json:"obstacle,omitempty"`
 	// Completed is the opposite route, from its cutover until this one starts.
 	Completed string `json:"completed,omitempty"`
 

@@ -237,7 +237,7 @@ func (c Cutover) Run(ctx context.Context) error {
 		case c.comparesAll() && state.Comparison.failedSince(began) && state.Comparison.Began.After(began) && os.Remove(path) == nil:
 			return withdrawn(errors.New(state.Comparison.Failure))
 		case (ctx.Err() != nil || time.Now().After(deadline)) && os.Remove(path) == nil:
-			reason := fmt.Errorf("after %v, %s", deadline.Sub(began).Round(time.Millisecond), cmp.Or(state.Obstacle, "the copy has not answered"))
+			reason := fmt.Errorf("after %v, %s", deadline.Sub(began).Round(time.Millisecond), cmp.Or(state.Blocker, "the copy has not answered"))
 			return withdrawn(cmp.Or(context.Cause(ctx), reason))
 		}
 	}
@@ -296,16 +296,16 @@ func (f *follower) awaitCutover(ctx context.Context) error {
 			return err
 		}
 		if pending != request {
-			request, since, f.verifyObstacle = pending, time.Now(), ""
+			request, since, f.verifyBlocker = pending, time.Now(), ""
 			f.setUrgent(request != cutoverRequest{})
 		}
 		if request == (cutoverRequest{}) {
 			continue
 		}
 		quietLocked := func() bool {
-			obstacle := f.obstacleLocked(since, request.Settle)
-			f.state.Obstacle = cmp.Or(obstacle, f.state.Obstacle)
-			return obstacle == ""
+			blocker := f.blockerLocked(since, request.Settle)
+			f.state.Blocker = cmp.Or(blocker, f.state.Blocker)
+			return blocker == ""
 		}
 		var quiet bool
 		var lastWrite time.Time
@@ -316,7 +316,7 @@ func (f *follower) awaitCutover(ctx context.Context) error {
 		if errors.Is(err, errGap) {
 			return err
 		} else if err != nil {
-			f.locked(func() { f.state.Obstacle = err.Error() })
+			f.locked(func() { f.state.Blocker = err.Error() })
 			loop.Sleep(ctx, saveInterval)
 			continue
 		}
@@ -339,8 +339,8 @@ func (f *follower) setUrgent(urgent bool) {
 	f.Target.meter(f.TargetTable).setUrgent(urgent)
 }
 
-// obstacleLocked returns "" if every shard was at its end at least settle after both the request and the last write.
-func (f *follower) obstacleLocked(requested time.Time, settle time.Duration) string {
+// blockerLocked returns "" if every shard was at its end at least settle after both the request and the last write.
+func (f *follower) blockerLocked(requested time.Time, settle time.Duration) string {
 	stream := f.state.Stream
 	drained := stream.earliest(func(s *shardPosition) time.Time { return s.drained })
 	f.shards.settled = later(requested, f.lastWrite).Add(settle)
@@ -357,7 +357,7 @@ func (f *follower) obstacleLocked(requested time.Time, settle time.Duration) str
 
 // prepareCutover returns the checkpoint of the way back, if the settings and the items allow the cutover.
 func (f *follower) prepareCutover(ctx context.Context, request cutoverRequest, lastWrite time.Time) (*checkpoint, error) {
-	next, sourceTTL, err := f.prepareWayBack(ctx, request)
+	next, sourceTTL, err := f.prepareRollback(ctx, request)
 	if err != nil {
 		return nil, err
 	}
@@ -367,16 +367,16 @@ func (f *follower) prepareCutover(ctx context.Context, request cutoverRequest, l
 	if err = f.checkTargetWritable(verifying); err == nil {
 		err = f.verifyItems(verifying, request, sourceTTL, next)
 	}
-	switch f.verifyObstacle = ""; {
+	switch f.verifyBlocker = ""; {
 	case errors.Is(context.Cause(verifying), errWritten):
 		err = errWritten
 	case err != nil && verifying.Err() != nil:
-		f.locked(func() { err = errors.New(f.state.Obstacle) })
+		f.locked(func() { err = errors.New(f.state.Blocker) })
 	case err != nil:
-		f.verifyObstacle = err.Error()
+		f.verifyBlocker = err.Error()
 	case time.Since(began) > quickScan: // the settings and the target's shards may have changed
 		checked := next
-		if next, _, err = f.prepareWayBack(ctx, request); err == nil {
+		if next, _, err = f.prepareRollback(ctx, request); err == nil {
 			next.Verified, next.SourceHasMore = checked.Verified, checked.SourceHasMore
 		}
 	}
@@ -385,15 +385,15 @@ func (f *follower) prepareCutover(ctx context.Context, request cutoverRequest, l
 
 // checkTargetWritable notices a target that has become read-only since the copy's last write.
 func (f *follower) checkTargetWritable(ctx context.Context) error {
-	f.locked(func() { f.state.Obstacle = cmp.Or(f.verifyObstacle, "the target has not accepted a test write yet") })
+	f.locked(func() { f.state.Blocker = cmp.Or(f.verifyBlocker, "the target has not accepted a test write yet") })
 	if err := f.Target.checkWritable(ctx, f.TargetTable, f.keys); err != nil {
 		return fmt.Errorf("the target does not accept writes: %w", err)
 	}
 	return nil
 }
 
-// prepareWayBack is prepareCutover without the checks of writes and items.
-func (f *follower) prepareWayBack(ctx context.Context, request cutoverRequest) (_ *checkpoint, sourceTTL string, _ error) {
+// prepareRollback is prepareCutover without the checks of writes and items.
+func (f *follower) prepareRollback(ctx context.Context, request cutoverRequest) (_ *checkpoint, sourceTTL string, _ error) {
 	next, err := f.opposite(ctx)
 	if errors.Is(err, errGap) {
 		return nil, "", err

@@ -30,8 +30,8 @@ type follower struct {
 	// checking orders the comparisons of the settings, and guards announced, the differences that were printed.
 	checking  *semaphore.Weighted
 	announced differences
-	// verifyObstacle is the last failure of verifyItems, which stays the obstacle during the next attempt.
-	verifyObstacle string
+	// verifyBlocker is the last failure of verifyItems, which stays the obstacle during the next attempt.
+	verifyBlocker string
 
 	// The rest is guarded by state.mu.
 

@@ -80,15 +80,15 @@ func (c *Client) trustsEveryone(ctx context.Context) bool {
 
 // requirePolicies decides on an obstacle to the policies of a table in c, which may be nil. It is a warning if
 // they would have no effect.
-func (c *Client) requirePolicies(ctx context.Context, console Console, obstacle error) error {
-	if obstacle == nil {
+func (c *Client) requirePolicies(ctx context.Context, console Console, blocker error) error {
+	if blocker == nil {
 		return nil
 	} else if ctx.Err() != nil {
 		return context.Cause(ctx)
 	} else if !c.trustsEveryone(ctx) {
-		return fmt.Errorf("%w\ncorrect that, or %s", obstacle, skipAdvice)
+		return fmt.Errorf("%w\ncorrect that, or %s", blocker, skipAdvice)
 	}
-	console.printf("warning: continuing without resource policies, which the target does not enforce: %v", obstacle)
+	console.printf("warning: continuing without resource policies, which the target does not enforce: %v", blocker)
 	return nil
 }
 

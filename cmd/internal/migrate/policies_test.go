@@ -71,10 +71,10 @@ func TestWeakerPolicyPreventsTheCutover(t *testing.T) {
 }
 
 func TestUnreadablePolicyStopsTheCopy(t *testing.T) {
-	for answer, want := range map[string]string{"AccessDeniedException": "--skip-policies", "UnknownOperationException": ""} {
-		runLive(t, answer, func(l *live) {
+	for response, want := range map[string]string{"AccessDeniedException": "--skip-policies", "UnknownOperationException": ""} {
+		runLive(t, response, func(l *live) {
 			l.from.set(1, number(1))
-			l.job.Follow, l.from.policyError = false, answer
+			l.job.Follow, l.from.policyError = false, response
 			l.expect(l.job.Run(l.Context()), want)
 			if written := len(l.to.snapshot()) > 0; written != (want == "") {
 				l.Errorf("items were written: %t", written)

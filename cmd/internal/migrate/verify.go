@@ -261,7 +261,7 @@ func (f *follower) verifyItems(ctx context.Context, request cutoverRequest, sour
 	if s := f.Source.meter(f.Table).reads.Status(); s.Limited() {
 		reading += fmt.Sprintf(", which the copy's --read-capacity limits to %s: raise --timeout, or restart the copy with a share", unitsPerSecond(s.Rate))
 	}
-	f.locked(func() { f.state.Obstacle = cmp.Or(f.verifyObstacle, reading) })
+	f.locked(func() { f.state.Blocker = cmp.Or(f.verifyBlocker, reading) })
 	sampled, err := f.checkSample(ctx, sourceTTL)
 	if err != nil {
 		return fmt.Errorf("the check of the sampled items failed: %w", explainUnreadable(err))
@@ -272,7 +272,7 @@ func (f *follower) verifyItems(ctx context.Context, request cutoverRequest, sour
 	var c *comparison
 	f.locked(func() {
 		c = f.comparisonLocked()
-		f.state.Obstacle = cmp.Or(f.verifyObstacle, "the items are still being compared: run cutover --ready first, raise or omit --timeout, or see --verify")
+		f.state.Blocker = cmp.Or(f.verifyBlocker, "the items are still being compared: run cutover --ready first, raise or omit --timeout, or see --verify")
 	})
 	affordable := min(quickScan, time.Until(time.Unix(0, request.Deadline))/3)
 	if request.Verify == VerifyAll || c == nil || c.Failure != "" || c.scanTime <= affordable {

@@ -70,8 +70,8 @@ func burst(rate float64) float64 { return max(rate, min(burstUnits, burstSeconds
 // Pacer admits the requests of all workers in order of arrival. It is safe for concurrent use.
 type Pacer struct {
 	limit Limit
-	// turn is held by the next request, which changed wakes.
-	turn, changed chan struct{}
+	// slot is held by the next request, which changed wakes.
+	slot, changed chan struct{}
 
 	mu                 sync.Mutex
 	table              bucket
@@ -87,7 +87,7 @@ type Pacer struct {
 
 // New returns a Pacer for a table without a capacity.
 func New(limit Limit) *Pacer {
-	return &Pacer{limit: limit, turn: make(chan struct{}, 1), changed: make(chan struct{}, 1), table: bucket{used: 1}, updated: time.Now()}
+	return &Pacer{limit: limit, slot: make(chan struct{}, 1), changed: make(chan struct{}, 1), table: bucket{used: 1}, updated: time.Now()}
 }
 
 // lock also credits the time that has passed.
@@ -230,8 +230,8 @@ type Reservation struct {
 // Reserve waits until nothing is owed, and then charges an estimate of the table's units.
 func (p *Pacer) Reserve(ctx context.Context, units float64) (*Reservation, error) {
 	select {
-	case p.turn <- struct{}{}:
-		defer func() { <-p.turn }()
+	case p.slot <- struct{}{}:
+		defer func() { <-p.slot }()
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}

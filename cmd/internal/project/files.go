@@ -45,12 +45,12 @@ type file struct {
 	single bool
 	// suspect is set if the text seems to have a table.
 	suspect bool
-	// doubt is set for JSON that looks like a definition, but yields no table.
-	doubt *doubt
+	// candidate is set for JSON that looks like a definition, but yields no table.
+	candidate *candidate
 }
 
-// doubt holds the outcome of reading a definition until all tables are known, because an item can have any members.
-type doubt struct {
+// candidate holds the outcome of reading a definition until all tables are known, because an item can have any members.
+type candidate struct {
 	warnings []string
 	err      error
 }
@@ -197,7 +197,7 @@ func (r *reader) readFile(f *file) (defined bool, _ error) {
 	if !jsonStart.Match(text) && json.Valid(text) && extension == ".json" {
 		f.first, f.single = &node{}, true // it has no object
 	} else if jsonStart.Match(text) {
-		if outline, err = f.survey(text); err != nil && mustParse() {
+		if outline, err = f.findSections(text); err != nil && mustParse() {
 			return false, err
 		} else if err != nil || r.definition(f, outline, text) == nil {
 			return false, nil
@@ -223,7 +223,7 @@ func (r *reader) readFile(f *file) (defined bool, _ error) {
 	if outline == nil {
 		return true, err
 	}
-	f.doubt, r.Warnings = &doubt{slices.Clone(r.Warnings[warnings:]), err}, r.Warnings[:warnings]
+	f.candidate, r.Warnings = &candidate{slices.Clone(r.Warnings[warnings:]), err}, r.Warnings[:warnings]
 	return false, nil
 }
 
@@ -273,9 +273,9 @@ func hasResources(root *node) bool {
 	return false
 }
 
-// survey finds the sections of a JSON text. It returns the first value with only the first element of each list,
+// findSections finds the sections of a JSON text. It returns the first value with only the first element of each list,
 // which is enough to recognize a definition, and keeps a large seed out of memory.
-func (f *file) survey(text []byte) (outline *node, _ error) {
+func (f *file) findSections(text []byte) (outline *node, _ error) {
 	values := jsonValues{parser: newJSONParser(f.path, text)}
 	values.parser.skim = true
 	for {
@@ -304,17 +304,17 @@ func (f *file) survey(text []byte) (outline *node, _ error) {
 // settle reports whether a file in doubt is a seed: it belongs to a table, and has that table's partition key.
 func (r *reader) settle(f file) (isSeed bool, _ error) {
 	t, _ := r.tableOf(f)
-	if f.doubt.err != nil && f.table == "" && !r.isNamedAfterTable(f) {
+	if f.candidate.err != nil && f.table == "" && !r.isNamedAfterTable(f) {
 		t = nil // more likely a broken definition
 	}
 	if t != nil && f.beginsWithItemOf(t) {
 		return true, nil
 	}
-	r.Warnings = append(r.Warnings, f.doubt.warnings...)
-	if t != nil && f.inFolder && f.doubt.err == nil {
+	r.Warnings = append(r.Warnings, f.candidate.warnings...)
+	if t != nil && f.inFolder && f.candidate.err == nil {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("skipped %s: it defines no table, and lacks the partition key of %s", f.path, t.Name))
 	}
-	return false, f.doubt.err
+	return false, f.candidate.err
 }
 
 func (r *reader) isNamedAfterTable(f file) bool {

@@ -69,7 +69,7 @@ func (c *template) ref(at Position, name string) *node {
 	case !passed.absent():
 		return passed
 	case name == "AWS::Region":
-		return c.home
+		return c.awsRegion
 	case name == "AWS::StackName" && c.stack != nil:
 		return c.stack
 	case name == "AWS::StackName":

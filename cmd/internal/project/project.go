@@ -216,7 +216,7 @@ func readDefinitions(arguments []string, o Options) (r *reader, others []file, e
 	var seeds []file
 	for _, f := range others {
 		isSeed := true
-		if f.doubt != nil {
+		if f.candidate != nil {
 			if isSeed, err = r.settle(f); err != nil {
 				return r, nil, err
 			}

@@ -269,7 +269,7 @@ func TestRecursionTakesLittleMemory(t *testing.T) {
 func TestSurveyKeepsOneItem(t *testing.T) {
 	const items = `[{"id": "a"}, {"id": "b"}, {"id": "c"}]`
 	for _, text := range []string{items, `{"Items": ` + items + "}"} {
-		outline, err := new(file).survey([]byte(text))
+		outline, err := new(file).findSections([]byte(text))
 		if must.Succeed(t, err); len(outline.elements())+len(outline.get("Items").elements()) != 1 {
 			t.Errorf("%s: %+v", text, outline)
 		}

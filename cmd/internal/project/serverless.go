@@ -124,7 +124,7 @@ func (s *serverless) resources() (*node, error) {
 
 // readStack takes the parameters in the form of CloudFormation's API.
 func (s *serverless) readStack(root, name, parameters *node) error {
-	c := &template{reader: s.reader, root: root, stack: name, home: s.awsRegion(root.Position), label: cmp.Or(name.str(), s.folderName())}
+	c := &template{reader: s.reader, root: root, stack: name, awsRegion: s.awsRegion(root.Position), label: cmp.Or(name.str(), s.folderName())}
 	if c.passed = parameters; !parameters.is(invalidKind) {
 		c.passed = &node{kind: mapKind}
 		for _, p := range parameters.elements() {

@@ -27,7 +27,7 @@ func (r *reader) readTemplate(root *node) error {
 	if !strings.HasSuffix(name, cdkSuffix) && slices.Contains([]string{"template", "cloudformation", "stack", "sam"}, strings.ToLower(label)) {
 		label = filepath.Base(filepath.Dir(identity(root.File)))
 	}
-	c := &template{reader: r, root: root, home: root.Position.text(r.region()), label: label, source: identity(root.File)}
+	c := &template{reader: r, root: root, awsRegion: root.Position.text(r.region()), label: label, source: identity(root.File)}
 	if i := slices.IndexFunc(r.stacks, c.isCopyOf); i >= 0 {
 		c.label, c.source = r.stacks[i].label, r.stacks[i].source
 		if other := r.stacks[i].root.File; !builtTemplate.MatchString(name + " " + filepath.Base(other)) {
@@ -157,7 +157,7 @@ func (c *template) nested(id, resource *node) error {
 		return id.errorf("the stack %s nests itself, or too many others", id.text)
 	}
 	child := &template{
-		reader: c.reader, home: c.home, passed: c.resolve(properties.get("Parameters")),
+		reader: c.reader, awsRegion: c.awsRegion, passed: c.resolve(properties.get("Parameters")),
 		label: c.label + "-" + id.text, source: cmp.Or(c.source, c.label) + "/" + id.text,
 	}
 	if c.stack != nil {

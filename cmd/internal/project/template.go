@@ -14,7 +14,7 @@ type template struct {
 	*reader
 	root *node
 	// stack is AWS::StackName, or nil unless the files decide it. home is AWS::Region.
-	stack, home *node
+	stack, awsRegion *node
 	// passed has the parameters that the parent stack or serverless.yml sets.
 	passed *node
 	// label and source are those of origin.
@@ -245,7 +245,7 @@ func (c *template) customReplicas(resources *node, tables map[string]*Table) {
 			continue
 		}
 		if len(t.Replicas) == 0 {
-			t.Replicas = []Replica{{Region: cmp.Or(c.home.str(), c.region())}}
+			t.Replicas = []Replica{{Region: cmp.Or(c.awsRegion.str(), c.region())}}
 		}
 		t.Replicas = append(t.Replicas, Replica{Region: region})
 	}

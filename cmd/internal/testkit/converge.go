@@ -111,7 +111,7 @@ func (r *Regions) awaitDelivery(ctx context.Context) error {
 func (r *Regions) undelivered(ctx context.Context, p *process.Process, t *catalog.Table, before time.Time) (pending []string) {
 	source, key := p.Node().Region(), replication.WatermarkKey(t.Global)
 	for _, target := range t.Global.Others(source) {
-		asked := time.Now()
+		requestedAt := time.Now()
 		all, err := p.Replicator().Watermarks(ctx, source, link.WatermarkQuery{Target: target, Table: t.Global.ID})
 		w, replica := all[key], r.replica(target, t.Name, key)
 		reason := cmp.Or(w.Reason, "changes are still being sent")
@@ -126,7 +126,7 @@ func (r *Regions) undelivered(ctx context.Context, p *process.Process, t *catalo
 			reason = "an index is being built"
 		case replica.Global.MergeUsed() && !r.configured(ctx, target, replica):
 			reason = "the partitions do not have the table's settings yet"
-		case w.Known && asked.Add(-w.Age).After(before):
+		case w.Known && requestedAt.Add(-w.Age).After(before):
 			continue
 		}
 		if cut, _ := r.wan.Way(source, target); cut {

@@ -39,7 +39,7 @@ func ConfigureNode(c *process.Config, dir string) {
 	n.MemoryBudget, n.LogSegmentBytes, n.LogCacheBytes, n.MaxDeletedTables = 48<<20, logBytes, logBytes, maxDeletedTables
 	// The only peer of a group has nobody to wait for. The groups of strong tables do, across regions.
 	n.Group = group.Tuning{HeartbeatTimeout: 40 * time.Millisecond}
-	c.Tuning.Unions = func(o *strong.Options) { o.Like.Group = group.Tuning{} }
+	c.Tuning.Strong = func(o *strong.Options) { o.RegionalConfig.Group = group.Tuning{} }
 }
 
 // Regions are linked regions of one node each, which has the name of its region. They are safe for concurrent use.

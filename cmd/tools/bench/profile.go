@@ -94,7 +94,7 @@ func (p profiler) fetch(ctx context.Context, server string) ([]byte, error) {
 		fmt.Errorf("timed out %v after the measurement; if the node is overloaded, try fewer clients", drainTime))
 	defer cancel()
 	path := fmt.Sprintf("/debug/pprof/profile?seconds=%d", p.seconds)
-	body, err := operations.Ask(ctx, http.MethodGet, server, path)
+	body, err := operations.Call(ctx, http.MethodGet, server, path)
 	if refusal, ok := errors.AsType[*operations.Refusal](err); ok && refusal.Code == http.StatusNotFound {
 		return nil, fmt.Errorf("%s%s: not found: start the node with --pprof", server, path)
 	} else if ok {

@@ -29,8 +29,8 @@ type Options struct {
 	Plan *Plan
 	// Table is the name prefix of the tables that the run creates.
 	Table string
-	// Tell receives progress messages, one line at a time.
-	Tell func(line string)
+	// Log receives progress messages, one line at a time.
+	Log func(line string)
 }
 
 const (
@@ -62,7 +62,7 @@ type run struct {
 // result.
 func Run(ctx context.Context, o Options) (*Result, error) {
 	r := &run{Options: o, random: rand.New(rand.NewPCG(o.Seed, 0)), result: &Result{Seed: o.Seed}}
-	o.Plan.tell = o.Tell
+	o.Plan.log = o.Log
 	if err := r.startPartial(ctx); err != nil {
 		return nil, err
 	}
@@ -91,7 +91,7 @@ func Run(ctx context.Context, o Options) (*Result, error) {
 	r.result.Seconds = time.Since(begin).Seconds()
 	r.result.finish()
 	if err := r.drop(ctx); err != nil {
-		r.Tell("the tables that begin with " + o.Table + " could not be removed: " + err.Error())
+		r.Log("the tables that begin with " + o.Table + " could not be removed: " + err.Error())
 	}
 	return r.result, nil
 }
@@ -178,14 +178,14 @@ func (r *run) round(ctx context.Context, d draw) {
 	working, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.lasts+recovery)
 	defer cancel()
 	number := len(r.result.rounds) + len(r.result.Recoveries) + 1
-	r.Tell(fmt.Sprintf("round %d: %s for %v", number, d.Name, d.lasts.Round(time.Second/10)))
+	r.Log(fmt.Sprintf("round %d: %s for %v", number, d.Name, d.lasts.Round(time.Second/10)))
 	if d.partial != nil {
 		if err := r.partialRound(ctx, *d.partial); err != nil {
 			r.result.broken(fmt.Errorf("round %d, %s: %w", number, d.Name, err))
 		}
 		return
 	}
-	crowd := sdk.StartCrowd(working, r.Regions, r.Table, fmt.Sprintf("round-%d", number))
+	crowd := sdk.StartMixedWorkload(working, r.Regions, r.Table, fmt.Sprintf("round-%d", number))
 	err := crowd.Progress(working, 3)
 	if err == nil {
 		err = d.During(working, func() error {
@@ -205,9 +205,9 @@ func (r *run) round(ctx context.Context, d draw) {
 	r.result.add(d, outcome)
 	if err = errors.Join(err, broken); err != nil {
 		r.result.broken(fmt.Errorf("round %d, %s: %w", number, d.Name, err))
-		r.Tell("  " + err.Error())
+		r.Log("  " + err.Error())
 		return
 	}
-	r.Tell(fmt.Sprintf("  %d writes acknowledged, longest write outage %v; regions converged after %v",
+	r.Log(fmt.Sprintf("  %d writes acknowledged, longest write outage %v; regions converged after %v",
 		outcome.Acknowledged, short(outcome.Writes), short(outcome.Converge)))
 }

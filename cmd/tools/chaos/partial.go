@@ -54,10 +54,10 @@ func (r *run) partialRound(ctx context.Context, f partial.Fault) error {
 	}
 	got, err := r.Plan.partial.Run(ctx, f)
 	if ctx.Err() != nil {
-		r.Tell("  interrupted, so recovery was not measured")
+		r.Log("  interrupted, so recovery was not measured")
 		return err
 	}
-	r.Tell(fmt.Sprintf("  %v", got))
+	r.Log(fmt.Sprintf("  %v", got))
 	r.result.Recoveries = append(r.result.Recoveries, RecoveryResult{f.String(), ms(got.Requests), ms(got.Replication), got.Elections})
 	return err
 }

@@ -19,8 +19,8 @@ type Plan struct {
 	delay      time.Duration
 	disks      map[*local.Node]*fault.Disk
 	damage     map[*local.Region]func(fault.Damage, int) fault.Fault
-	// tell reports the outcome of disk damage.
-	tell  func(string)
+	// log reports the outcome of disk damage.
+	log   func(string)
 	kinds []string
 	own   []fault.Fault
 	// partial is set during a run with partialKind.
@@ -77,7 +77,7 @@ var kinds = map[string][]func(t target) (string, fault.Fault){
 			return "cut off a node", fault.Cut(t.deployment, t.nodes[0].Name())
 		},
 		func(t target) (string, fault.Fault) {
-			return "cut between two nodes", fault.CutWays(t.deployment, t.nodes[0].Name(), t.nodes[1].Name())
+			return "cut between two nodes", fault.CutBothWays(t.deployment, t.nodes[0].Name(), t.nodes[1].Name())
 		},
 		func(t target) (string, fault.Fault) {
 			return "cut a node to another, one way", fault.CutWay(t.deployment, t.nodes[0].Name(), t.nodes[1].Name())
@@ -142,8 +142,8 @@ func CheckKinds(names []string) error {
 	return nil
 }
 
-// Given returns a plan of faults that the caller supplies. Without any, no fault is injected.
-func Given(faults ...fault.Fault) *Plan { return &Plan{own: faults} }
+// NewPlan returns a plan of faults that the caller supplies. Without any, no fault is injected.
+func NewPlan(faults ...fault.Fault) *Plan { return &Plan{own: faults} }
 
 // A fault lasts a few seconds, but one in three lasts longer, so that a node may need a snapshot afterwards. No
 // fault takes more than 1/share of the run, unless that is less than shortest.

@@ -74,7 +74,7 @@ func (s *Started) start(ctx context.Context, binary string) error {
 	s.deployment = s.Deployment
 	s.damage = map[*local.Region]func(fault.Damage, int) fault.Fault{}
 	for _, r := range s.Regions {
-		s.damage[r] = fault.DamagedDisks(r, func(line string) { s.tell("  " + line) })
+		s.damage[r] = fault.DamagedDisks(r, func(line string) { s.log("  " + line) })
 	}
 	for i, d := range s.Mounted {
 		s.disks[s.Regions[i].Nodes[fullNode]] = d

@@ -14,8 +14,8 @@ import (
 
 func outcome(waits ...time.Duration) *sdk.Outcome {
 	return &sdk.Outcome{
-		Fates: check.Fates{Acknowledged: 1000, Same: 900, Other: 20, Unanswered: 5, Seen: 2},
-		Items: 40, Histories: 3, Operations: 500, Converge: 250 * time.Millisecond,
+		WriteCounts: check.WriteCounts{Acknowledged: 1000, Same: 900, Other: 20, Unanswered: 5, Seen: 2},
+		Items:       40, Histories: 3, Operations: 500, Converge: 250 * time.Millisecond,
 		Writes: waits[0], Strong: waits[1], Eventual: waits[2],
 		Lags: []time.Duration{12 * time.Millisecond, 3 * time.Second},
 	}

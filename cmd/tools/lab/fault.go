@@ -39,7 +39,7 @@ func (p *stepReader) readFault(n *yaml.Node) (action, error) {
 
 func (f *fault) needsControl() {}
 
-func (f *fault) told() []string {
+func (f *fault) describe() []string {
 	request := f.operation
 	if f.table != "" {
 		request += " on " + f.table

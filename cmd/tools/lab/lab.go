@@ -43,8 +43,8 @@ type Options struct {
 	// Links and Control are nil if the regions do not support them.
 	Links   Links
 	Control Control
-	// Tell receives the report of each completed step.
-	Tell func(*Report) error
+	// OnStep receives the report of each completed step.
+	OnStep func(*Report) error
 }
 
 // ErrFailed means that an expectation of the scenario did not hold.
@@ -71,12 +71,12 @@ func Run(ctx context.Context, s *Scenario, o Options) (err error) {
 	}
 	failed := false
 	for i := range s.Steps {
-		report := &Report{Step: i + 1, Line: s.Steps[i].Line, Say: s.Steps[i].Say}
+		report := &Report{Step: i + 1, Line: s.Steps[i].Line, Comment: s.Steps[i].Comment}
 		if err := r.take(ctx, &s.Steps[i], report); err != nil {
 			return fmt.Errorf("step %d, line %d: %w", report.Step, report.Line, err)
 		}
 		failed = failed || report.Failed != ""
-		if err := o.Tell(report); err != nil {
+		if err := o.OnStep(report); err != nil {
 			return err
 		}
 	}

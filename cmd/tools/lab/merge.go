@@ -149,8 +149,8 @@ func countedChanges(name string, before, after item.Value, changed []branch) (co
 	return counted
 }
 
-// incrementPatience is how long the lab waits for an increment before it reports it as lost.
-const incrementPatience = 15 * time.Second
+// incrementTimeout is how long the lab waits for an increment before it reports it as lost.
+const incrementTimeout = 15 * time.Second
 
 // awaitIncrements waits while a counter lacks a change. Without versions, regions that have each
 // added the same number look converged before they have received each other's write.
@@ -158,7 +158,7 @@ func (r *replay) awaitIncrements(ctx context.Context, apart map[string]states) e
 	if r.options.Control != nil {
 		return nil
 	}
-	deadline := time.Now().Add(incrementPatience)
+	deadline := time.Now().Add(incrementTimeout)
 	return until(ctx, "increments to replicate", func(ctx context.Context) (bool, error) {
 		if !slices.ContainsFunc(r.judge(apart), r.losesCounter) || time.Now().After(deadline) {
 			return true, nil

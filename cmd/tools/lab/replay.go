@@ -31,11 +31,11 @@ type replay struct {
 
 // region is a region's last observed state.
 type region struct {
-	name           string
-	endpoint       dynamo.Endpoint
-	apart, stopped bool
-	skew           time.Duration
-	holds          states
+	name              string
+	endpoint          dynamo.Endpoint
+	isolated, stopped bool
+	skew              time.Duration
+	holds             states
 }
 
 // place identifies an item, which may have been deleted.
@@ -57,13 +57,13 @@ type state struct {
 
 const (
 	// poll is the interval at which regions are polled, and patience is the timeout.
-	poll     = 5 * time.Millisecond
-	patience = time.Minute
+	poll          = 5 * time.Millisecond
+	replayTimeout = time.Minute
 )
 
 // until polls until ok returns true or an error.
 func until(ctx context.Context, what string, ok func(context.Context) (bool, error)) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, patience, fmt.Errorf("timed out after %s waiting for %s", patience, what))
+	ctx, cancel := context.WithTimeoutCause(ctx, replayTimeout, fmt.Errorf("timed out after %s waiting for %s", replayTimeout, what))
 	defer cancel()
 	err := loop.Poll(ctx, poll, func() (bool, error) { return ok(ctx) })
 	return cmp.Or(context.Cause(ctx), err)
@@ -83,7 +83,7 @@ func (r *replay) take(ctx context.Context, s *Step, report *Report) error {
 	if s.act == nil {
 		return nil
 	}
-	report.Do = s.act.told()
+	report.Do = s.act.describe()
 	before := r.held()
 	if err := s.act.do(ctx, r, report); err != nil {
 		return err
@@ -112,7 +112,7 @@ func (r *replay) held() map[string]states {
 
 // connected are the regions that reach each other.
 func (r *replay) connected() []*region {
-	return slices.DeleteFunc(slices.Clone(r.regions), func(g *region) bool { return g.apart || g.stopped })
+	return slices.DeleteFunc(slices.Clone(r.regions), func(g *region) bool { return g.isolated || g.stopped })
 }
 
 // settle polls all regions until the connected ones converge.
@@ -224,7 +224,7 @@ func (r *replay) version(ctx context.Context, g *region, p place, s *state, wrot
 	if wrote.IsZero() {
 		wrote = time.Now()
 		for _, other := range r.regions {
-			if has := other.holds[p]; has.item.Equal(s.item) && !has.version.IsZero() && !g.apart && !other.apart {
+			if has := other.holds[p]; has.item.Equal(s.item) && !has.version.IsZero() && !g.isolated && !other.isolated {
 				return has.version, nil
 			}
 		}
@@ -263,7 +263,7 @@ func (r *replay) separate(ctx context.Context, apart func(*region) bool) error {
 }
 
 // cutOff reports whether the scenario has cut a region off.
-func (g *region) cutOff() bool { return g.apart }
+func (g *region) cutOff() bool { return g.isolated }
 
 // setClocks sets each region's clocks to the scenario's time plus its skew.
 func (r *replay) setClocks(ctx context.Context) error {

@@ -21,13 +21,13 @@ type Report struct {
 	About   string   `json:"about,omitempty"`
 	Regions []string `json:"regions,omitempty"`
 
-	Say string `json:"say,omitempty"`
+	Comment string `json:"say,omitempty"`
 	// Do describes the step's actions, and Answers the regions' responses.
-	Do      []string `json:"do,omitempty"`
-	Answers []string `json:"answers,omitempty"`
-	// Apart is what the regions held before replication, if the step isolated them, and Holds is what they held
+	Do        []string `json:"do,omitempty"`
+	Responses []string `json:"answers,omitempty"`
+	// Isolated is what the regions held before replication, if the step isolated them, and Holds is what they held
 	// afterwards. Both list only the items that the step changed.
-	Apart     []Holding  `json:"apart,omitempty"`
+	Isolated  []Holding  `json:"apart,omitempty"`
 	Holds     []Holding  `json:"holds,omitempty"`
 	Conflicts []Conflict `json:"conflicts,omitempty"`
 	// Failed describes an expectation that did not hold.
@@ -204,8 +204,8 @@ func Text(out io.Writer) func(*Report) error {
 			if r.Holds != nil {
 				b.WriteString("\n")
 			}
-		} else if r.Say != "" {
-			fmt.Fprintf(&b, "\n%s\n", r.Say)
+		} else if r.Comment != "" {
+			fmt.Fprintf(&b, "\n%s\n", r.Comment)
 		}
 		for i, line := range r.Do {
 			if i == 0 {
@@ -214,16 +214,16 @@ func Text(out io.Writer) func(*Report) error {
 				fmt.Fprintf(&b, "    %s\n", line)
 			}
 		}
-		for _, line := range r.Answers {
+		for _, line := range r.Responses {
 			fmt.Fprintf(&b, "      %s\n", line)
 		}
-		tellHoldings(&b, r.Apart)
-		if r.Apart != nil && r.Holds != nil {
+		writeHoldings(&b, r.Isolated)
+		if r.Isolated != nil && r.Holds != nil {
 			b.WriteString("      after replication:\n")
 		}
-		tellHoldings(&b, r.Holds)
+		writeHoldings(&b, r.Holds)
 		for _, c := range r.Conflicts {
-			tellConflict(&b, c)
+			writeConflict(&b, c)
 		}
 		if r.Failed != "" {
 			fmt.Fprintf(&b, "\n    FAILED, line %d: %s\n", r.Line, strings.ReplaceAll(r.Failed, "\n", "\n    "))
@@ -233,7 +233,7 @@ func Text(out io.Writer) func(*Report) error {
 	}
 }
 
-func tellConflict(b *strings.Builder, c Conflict) {
+func writeConflict(b *strings.Builder, c Conflict) {
 	if c.Merged != "" {
 		fmt.Fprintf(b, "      merged: %s %s\n", c.Table, c.Merged)
 	} else {
@@ -248,7 +248,7 @@ func tellConflict(b *strings.Builder, c Conflict) {
 	}
 }
 
-func tellHoldings(b *strings.Builder, all []Holding) {
+func writeHoldings(b *strings.Builder, all []Holding) {
 	for _, h := range all {
 		fmt.Fprintf(b, "      %s: %s %s\n", strings.Join(h.Regions, ", "), h.Table, h.Item)
 	}

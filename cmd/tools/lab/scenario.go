@@ -53,8 +53,8 @@ func (t *Table) keyNames() []string {
 // Step is one step of a scenario.
 type Step struct {
 	Line int
-	// Say is an optional comment on the step.
-	Say string
+	// Comment is an optional comment on the step.
+	Comment string
 
 	name string // as the scenario has it
 	act  action // nil for a step that only says something
@@ -225,7 +225,7 @@ func (p *stepReader) step(n *yaml.Node) (Step, error) {
 	step := Step{Line: n.Line}
 	var where, fails string
 	all := readers{
-		"say":   into(&step.Say),
+		"say":   into(&step.Comment),
 		"in":    into(&where),
 		"fails": into(&fails),
 	}
@@ -242,7 +242,7 @@ func (p *stepReader) step(n *yaml.Node) (Step, error) {
 	if err := all.read(n); err != nil {
 		return step, err
 	}
-	if step.act == nil && (step.Say == "" || where != "" || fails != "") {
+	if step.act == nil && (step.Comment == "" || where != "" || fails != "") {
 		return step, errorAt(n, "the step has no action")
 	}
 	return step, p.complete(n, step.act, where, fails)

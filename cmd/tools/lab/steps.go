@@ -17,8 +17,8 @@ import (
 
 // action is what happens in a step.
 type action interface {
-	// told describes the action, as lines of text.
-	told() []string
+	// describe describes the action, as lines of text.
+	describe() []string
 	do(ctx context.Context, r *replay, report *Report) error
 }
 
@@ -97,14 +97,14 @@ func (p *stepReader) readOperation(name string, n *yaml.Node) (action, error) {
 	return &request{operation: name, body: text, text: name + " " + text}, err
 }
 
-func (q *request) told() []string { return strings.Split(q.in+": "+q.text, "\n") }
+func (q *request) describe() []string { return strings.Split(q.in+": "+q.text, "\n") }
 
 func (q *request) do(ctx context.Context, r *replay, report *Report) error {
-	var answer struct {
+	var response struct {
 		Item  json.RawMessage
 		Items []json.RawMessage
 	}
-	err := r.region(q.in).call(ctx, q.operation, q.body, &answer)
+	err := r.region(q.in).call(ctx, q.operation, q.body, &response)
 	refused, ok := err.(*exception)
 	switch {
 	case err == nil && q.fails != "":
@@ -112,19 +112,19 @@ func (q *request) do(ctx context.Context, r *replay, report *Report) error {
 	case ok && refused.name != q.fails:
 		report.fail("%s: %v", q.in, refused)
 	case ok:
-		report.Answers = append(report.Answers, fmt.Sprintf("%s refuses: %v", q.in, refused))
+		report.Responses = append(report.Responses, fmt.Sprintf("%s refuses: %v", q.in, refused))
 	case err != nil:
 		return err
 	}
-	if answer.Item != nil {
-		answer.Items = append(answer.Items, answer.Item)
+	if response.Item != nil {
+		response.Items = append(response.Items, response.Item)
 	}
-	for _, text := range answer.Items {
+	for _, text := range response.Items {
 		it, err := decode(text)
 		if err != nil {
 			return err
 		}
-		report.Answers = append(report.Answers, q.in+" answers: "+r.scenario.clock.itemText(it, nil))
+		report.Responses = append(report.Responses, q.in+" answers: "+r.scenario.clock.itemText(it, nil))
 	}
 	return nil
 }
@@ -143,7 +143,7 @@ func (p *stepReader) readTogether(n *yaml.Node) (action, error) {
 			return err
 		}
 		q, ok := step.act.(*request)
-		if !ok || step.Say != "" {
+		if !ok || step.Comment != "" {
 			return errorAt(e, "only requests can be sent together")
 		}
 		all = append(all, q)
@@ -155,10 +155,10 @@ func (p *stepReader) readTogether(n *yaml.Node) (action, error) {
 	return all, err
 }
 
-func (t together) told() []string {
+func (t together) describe() []string {
 	var lines []string
 	for _, q := range t {
-		lines = append(lines, q.told()...)
+		lines = append(lines, q.describe()...)
 	}
 	return lines
 }
@@ -188,7 +188,7 @@ func (t together) do(ctx context.Context, r *replay, report *Report) error {
 			return err
 		}
 	}
-	report.Apart = r.changed(before)
+	report.Isolated = r.changed(before)
 	return r.separate(ctx, (*region).cutOff)
 }
 
@@ -203,11 +203,11 @@ func (p *stepReader) readCut(name string, n *yaml.Node) (action, error) {
 	return &cut{name, regions}, err
 }
 
-func (c *cut) told() []string { return []string{c.name + " " + strings.Join(c.regions, ", ")} }
+func (c *cut) describe() []string { return []string{c.name + " " + strings.Join(c.regions, ", ")} }
 
 func (c *cut) do(ctx context.Context, r *replay, _ *Report) error {
 	for _, name := range c.regions {
-		r.region(name).apart = c.name == "cut"
+		r.region(name).isolated = c.name == "cut"
 	}
 	return r.separate(ctx, (*region).cutOff)
 }
@@ -245,7 +245,7 @@ func (p *stepReader) readChange(name string, n *yaml.Node) (action, error) {
 
 func (c *change) needsControl() {}
 
-func (c *change) told() []string { return []string{c.name + " " + strings.Join(c.regions, ", ")} }
+func (c *change) describe() []string { return []string{c.name + " " + strings.Join(c.regions, ", ")} }
 
 func (c *change) do(ctx context.Context, r *replay, _ *Report) error {
 	for _, name := range c.regions {
@@ -271,7 +271,7 @@ func (p *stepReader) readWait(n *yaml.Node) (action, error) {
 
 func (w wait) needsControl() {}
 
-func (w wait) told() []string { return []string{shortly(time.Duration(w)) + " later"} }
+func (w wait) describe() []string { return []string{shortly(time.Duration(w)) + " later"} }
 
 func (w wait) do(ctx context.Context, r *replay, _ *Report) error {
 	r.waited += time.Duration(w)
@@ -306,7 +306,7 @@ func (p *stepReader) readClock(n *yaml.Node) (action, error) {
 
 func (s skew) needsControl() {}
 
-func (s skew) told() []string {
+func (s skew) describe() []string {
 	var lines []string
 	for _, name := range slices.Sorted(maps.Keys(s)) {
 		switch d := s[name]; {
@@ -352,7 +352,7 @@ func (p *stepReader) readExpect(n *yaml.Node) (action, error) {
 	})
 }
 
-func (x *expect) told() []string { return nil } // only its findings are reported
+func (x *expect) describe() []string { return nil } // only its findings are reported
 
 func (x *expect) do(_ context.Context, r *replay, report *Report) error {
 	for _, t := range r.scenario.Tables {

@@ -39,5 +39,5 @@ func (r *replay) makeStrong(ctx context.Context, t *Table) error {
 
 // serves reports whether a region can read a table consistently. A strong table needs a quorum for that.
 func (r *replay) serves(g *region, t *Table) bool {
-	return !g.stopped && (!t.strong || !g.apart && len(r.connected()) > strongRegions/2)
+	return !g.stopped && (!t.strong || !g.isolated && len(r.connected()) > strongRegions/2)
 }

@@ -24,7 +24,7 @@ func (x *exception) Error() string { return x.name + ": " + x.message }
 
 // call executes an operation in a region. An error response is an *exception.
 func (g *region) call(ctx context.Context, operation, body string, into any) error {
-	status, answer, err := g.endpoint.Call(ctx, awsjson.TargetPrefix+operation, body)
+	status, response, err := g.endpoint.Call(ctx, awsjson.TargetPrefix+operation, body)
 	if err != nil {
 		return fmt.Errorf("%s: %w", g.name, err)
 	}
@@ -33,7 +33,7 @@ func (g *region) call(ctx context.Context, operation, body string, into any) err
 			Type    string `json:"__type"`
 			Message string `json:"message"`
 		}
-		if err := json.Unmarshal(answer, &x); err != nil || x.Type == "" {
+		if err := json.Unmarshal(response, &x); err != nil || x.Type == "" {
 			return fmt.Errorf("%s answers %s with status %d, which is not DynamoDB's", g.name, operation, status)
 		}
 		return &exception{x.Type[strings.LastIndex(x.Type, "#")+1:], x.Message}
@@ -41,7 +41,7 @@ func (g *region) call(ctx context.Context, operation, body string, into any) err
 	if into == nil {
 		return nil
 	}
-	return json.Unmarshal(answer, into)
+	return json.Unmarshal(response, into)
 }
 
 // object is a request as it goes over the wire.
@@ -148,7 +148,7 @@ func (r *replay) begin(ctx context.Context) error {
 		return err
 	}
 	r.agree()
-	return r.options.Tell(&Report{Title: r.scenario.Title, About: r.scenario.About, Regions: r.scenario.Regions, Holds: r.changed(before)})
+	return r.options.OnStep(&Report{Title: r.scenario.Title, About: r.scenario.About, Regions: r.scenario.Regions, Holds: r.changed(before)})
 }
 
 // create makes a table in the first region, then its replicas, and then its items.

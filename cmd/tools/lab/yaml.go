@@ -36,11 +36,11 @@ func syntaxError(text []byte, err error) error {
 			return fmt.Errorf("line %d: indented with a tab: use spaces", i+1)
 		}
 	}
-	said := strings.TrimPrefix(err.Error(), "yaml: ")
-	if strings.Contains(said, "mapping values are not allowed") {
-		said += ": a string with a colon followed by a space needs quotes"
+	message := strings.TrimPrefix(err.Error(), "yaml: ")
+	if strings.Contains(message, "mapping values are not allowed") {
+		message += ": a string with a colon followed by a space needs quotes"
 	}
-	return errors.New(said)
+	return errors.New(message)
 }
 
 func errorAt(n *yaml.Node, format string, args ...any) error {

@@ -159,7 +159,7 @@ func (d *Deployment) connect(from *Node, tried bool) error {
 		if to == from || !abroad && !tried {
 			continue
 		}
-		at, err := d.lay(from, to, to.Peer)
+		at, err := d.proxy(from, to, to.Peer)
 		if err != nil {
 			return err
 		}
@@ -168,10 +168,10 @@ func (d *Deployment) connect(from *Node, tried bool) error {
 			continue
 		}
 		ways[to.Peer] = at
-		if at, err = d.lay(from, to, to.Gossip); err != nil {
+		if at, err = d.proxy(from, to, to.Gossip); err != nil {
 			return err
 		}
-		if ways[to.Gossip], err = d.WAN.LayPackets(from.Name(), to.Name(), at, to.Gossip); err != nil {
+		if ways[to.Gossip], err = d.WAN.ProxyPackets(from.Name(), to.Name(), at, to.Gossip); err != nil {
 			return err
 		}
 	}
@@ -184,13 +184,13 @@ func (d *Deployment) connect(from *Node, tried bool) error {
 	return from.conditions.Write(from.trial)
 }
 
-// lay lays a way from a node to an address of another, and says where it begins.
-func (d *Deployment) lay(from, to *Node, address string) (string, error) {
+// proxy lays a way from a node to an address of another, and says where it begins.
+func (d *Deployment) proxy(from, to *Node, address string) (string, error) {
 	at, err := d.ports.Address()
 	if err != nil {
 		return "", err
 	}
-	return d.WAN.Lay(from.Name(), to.Name(), at, address)
+	return d.WAN.Proxy(from.Name(), to.Name(), at, address)
 }
 
 // Start starts all nodes and returns when they are ready.

@@ -11,14 +11,14 @@ import (
 // disk is a directory on the real file system, with injectable sync latency.
 type disk struct {
 	wal.FS
-	dir   string
-	trial *Trial
+	dir      string
+	injector *Injector
 }
 
 func (d disk) at(name string) string { return filepath.Join(d.dir, name) }
 
 // For returns the same disk for the log of an embedded node with the given data directory.
-func (d disk) For(dir string) wal.FS { return d.trial.Disk(dir) }
+func (d disk) For(dir string) wal.FS { return d.injector.Disk(dir) }
 
 // MkdirAll makes a folder and those above it.
 func (d disk) MkdirAll(dir string) error { return d.FS.MkdirAll(d.at(dir)) }
@@ -48,17 +48,17 @@ func (d disk) slow(f wal.File, err error) (wal.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return slowFile{f, d.trial}, nil
+	return slowFile{f, d.injector}, nil
 }
 
 // slowFile is a file with injected sync latency.
 type slowFile struct {
 	wal.File
-	trial *Trial
+	injector *Injector
 }
 
 // Sync makes all writes durable, with the injected delay.
 func (f slowFile) Sync() error {
-	time.Sleep(f.trial.now.Load().Sync)
+	time.Sleep(f.injector.now.Load().Sync)
 	return f.File.Sync()
 }

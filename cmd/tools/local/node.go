@@ -113,5 +113,5 @@ const patience = 5 * time.Second
 func (n *Node) Ask(ctx context.Context, path string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	return operations.Ask(ctx, http.MethodGet, n.Operations, path)
+	return operations.Call(ctx, http.MethodGet, n.Operations, path)
 }

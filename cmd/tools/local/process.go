@@ -23,8 +23,8 @@ type Process struct {
 
 	mu struct {
 		sync.Mutex
-		told bool // to end: by a signal, or by what is expected of it
-		err  error
+		expectedToEnd bool // to end: by a signal, or by what is expected of it
+		err           error
 		// mayCrash is set by ExpectCrash.
 		mayCrash bool
 	}
@@ -96,13 +96,13 @@ func (p *Process) ID() int { return p.cmd.Process.Pid }
 // panic.
 func (p *Process) Failure() error {
 	p.mu.Lock()
-	told, mayCrash := p.mu.told, p.mu.mayCrash
+	expectedToEnd, mayCrash := p.mu.expectedToEnd, p.mu.mayCrash
 	p.mu.Unlock()
 	if mayCrash {
 		return nil
 	}
 	var errs []error
-	if p.ended() && !told {
+	if p.ended() && !expectedToEnd {
 		errs = append(errs, fmt.Errorf("%s exited unexpectedly: %v", p.name, p.exit()))
 	}
 	return errors.Join(append(errs, CheckLog(p.name, p.Output()))...)
@@ -175,7 +175,7 @@ func (p *Process) exit() error {
 func (p *Process) expectEnd() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.mu.told = true
+	p.mu.expectedToEnd = true
 }
 
 // Wait waits until the process has ended. The error is that of its exit.

@@ -58,22 +58,22 @@ func read(file string) (*Conditions, error) {
 	return c, nil
 }
 
-// Trial holds a node's current conditions.
-type Trial struct{ now atomic.Pointer[Conditions] }
+// Injector holds a node's current conditions.
+type Injector struct{ now atomic.Pointer[Conditions] }
 
-// Every is the interval at which a node reads its conditions.
-const Every = 50 * time.Millisecond
+// PollInterval is the interval at which a node reads its conditions.
+const PollInterval = 50 * time.Millisecond
 
 // Follow polls a file for conditions until ctx ends.
-func Follow(ctx context.Context, file string) (*Trial, error) {
+func Follow(ctx context.Context, file string) (*Injector, error) {
 	c, err := read(file)
 	if err != nil {
 		return nil, err
 	}
-	t := new(Trial)
+	t := new(Injector)
 	t.now.Store(c)
 	go func() {
-		for range loop.Ticks(ctx, Every) {
+		for range loop.Ticks(ctx, PollInterval) {
 			if c, err := read(file); err == nil { // on an error, keep the previous conditions
 				t.now.Store(c)
 			}
@@ -83,22 +83,22 @@ func Follow(ctx context.Context, file string) (*Trial, error) {
 }
 
 // Now returns the time of the skewed clock.
-func (t *Trial) Now() time.Time { return time.Now().Add(t.now.Load().Ahead) }
+func (t *Injector) Now() time.Time { return time.Now().Add(t.now.Load().Ahead) }
 
 // IgnoreDamage returns Conditions.IgnoreDamage.
-func (t *Trial) IgnoreDamage() bool { return t.now.Load().IgnoreDamage }
+func (t *Injector) IgnoreDamage() bool { return t.now.Load().IgnoreDamage }
 
 // SegmentBytes returns Conditions.SegmentBytes.
-func (t *Trial) SegmentBytes() int64 { return t.now.Load().SegmentBytes }
+func (t *Injector) SegmentBytes() int64 { return t.now.Load().SegmentBytes }
 
-// Way returns the address to use in place of another node's.
-func (t *Trial) Way(address string) string { return cmp.Or(t.now.Load().Ways[address], address) }
+// Route returns the address to use in place of another node's.
+func (t *Injector) Route(address string) string { return cmp.Or(t.now.Load().Ways[address], address) }
 
 // Dial connects to another node, through its replacement address if it has one.
-func (t *Trial) Dial(ctx context.Context, address string) (net.Conn, error) {
+func (t *Injector) Dial(ctx context.Context, address string) (net.Conn, error) {
 	var d net.Dialer
-	return d.DialContext(ctx, "tcp", t.Way(address))
+	return d.DialContext(ctx, "tcp", t.Route(address))
 }
 
 // Disk returns the file system for the log of a node with the given data directory.
-func (t *Trial) Disk(dir string) wal.FS { return disk{FS: wal.OS(), dir: dir, trial: t} }
+func (t *Injector) Disk(dir string) wal.FS { return disk{FS: wal.OS(), dir: dir, injector: t} }

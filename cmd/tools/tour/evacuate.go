@@ -80,6 +80,6 @@ func (t *Tour) resume(ctx context.Context) error {
 func (t *Tour) operate(ctx context.Context, method, route string) error {
 	ctx, cancel := context.WithTimeout(operations.WithCredentials(ctx, t.clients[0].Options().Credentials), time.Minute)
 	defer cancel()
-	_, err := operations.Ask(ctx, method, t.options.EvacuateEndpoint, "/regions/"+url.PathEscape(t.options.Regions[0].Name)+"/"+route)
+	_, err := operations.Call(ctx, method, t.options.EvacuateEndpoint, "/regions/"+url.PathEscape(t.options.Regions[0].Name)+"/"+route)
 	return err
 }

@@ -26,41 +26,41 @@ type Network struct {
 	mu struct {
 		sync.Mutex
 		delay   time.Duration
-		cut     map[way]bool  // has an entry for every link
-		changed chan struct{} // closed and replaced when a way is healed or its extra delay changes
-		moved   map[way]int64
-		extra   map[way]time.Duration
-		mtu     map[way]int
+		cut     map[direction]bool // has an entry for every link
+		changed chan struct{}      // closed and replaced when a way is healed or its extra delay changes
+		moved   map[direction]int64
+		extra   map[direction]time.Duration
+		mtu     map[direction]int
 	}
 }
 
-// way is a directed link from one place to another.
-type way struct{ from, to string }
+// direction is a directed link from one place to another.
+type direction struct{ from, to string }
 
 // within reports whether a place is another one, or a node of it.
 func within(place, other string) bool {
 	return place == other || strings.HasPrefix(place, other+"/")
 }
 
-// abroad reports whether a link leads to another region.
-func (w way) abroad() bool {
+// crossesRegions reports whether a link leads to another region.
+func (w direction) crossesRegions() bool {
 	r := w.regions()
 	return r.from != r.to
 }
 
 // regions returns the link between the regions of its two ends.
-func (w way) regions() way {
+func (w direction) regions() direction {
 	from, _, _ := strings.Cut(w.from, "/")
 	to, _, _ := strings.Cut(w.to, "/")
-	return way{from, to}
+	return direction{from, to}
 }
 
 // NewNetwork returns a network with the given one-way delay between regions.
 func NewNetwork(delay time.Duration) *Network {
 	w := new(Network)
 	w.ctx, w.cancel = context.WithCancel(context.Background())
-	w.mu.delay, w.mu.cut, w.mu.changed, w.mu.moved = delay, map[way]bool{}, make(chan struct{}), map[way]int64{}
-	w.mu.extra, w.mu.mtu = map[way]time.Duration{}, map[way]int{}
+	w.mu.delay, w.mu.cut, w.mu.changed, w.mu.moved = delay, map[direction]bool{}, make(chan struct{}), map[direction]int64{}
+	w.mu.extra, w.mu.mtu = map[direction]time.Duration{}, map[direction]int{}
 	return w
 }
 
@@ -79,8 +79,8 @@ func (w *Network) Cut(place string) { w.set(around(place), true) }
 func (w *Network) Heal(place string) { w.set(around(place), false) }
 
 // around matches the links that have exactly one end in a place.
-func around(place string) func(way) bool {
-	return func(on way) bool { return within(on.from, place) != within(on.to, place) }
+func around(place string) func(direction) bool {
+	return func(on direction) bool { return within(on.from, place) != within(on.to, place) }
 }
 
 // CutWay drops the traffic from one place to another, but not in the opposite direction.
@@ -102,11 +102,11 @@ func (w *Network) SetMTU(from, to string, bytes int) {
 	w.signalLocked()
 }
 
-func between(from, to string) func(way) bool {
-	return func(on way) bool { return within(on.from, from) && within(on.to, to) }
+func between(from, to string) func(direction) bool {
+	return func(on direction) bool { return within(on.from, from) && within(on.to, to) }
 }
 
-func (w *Network) set(which func(way) bool, cut bool) {
+func (w *Network) set(which func(direction) bool, cut bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for on := range w.mu.cut {
@@ -116,7 +116,7 @@ func (w *Network) set(which func(way) bool, cut bool) {
 	}
 }
 
-func (w *Network) setLocked(on way, cut bool) {
+func (w *Network) setLocked(on direction, cut bool) {
 	if !cut && w.mu.cut[on] {
 		w.signalLocked()
 	}
@@ -140,7 +140,7 @@ func (w *Network) Delay(d time.Duration) {
 func (w *Network) DelayWay(from, to string, d time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.mu.extra[way{from, to}] = d
+	w.mu.extra[direction{from, to}] = d
 	w.signalLocked()
 }
 
@@ -148,11 +148,11 @@ func (w *Network) DelayWay(from, to string, d time.Duration) {
 func (w *Network) Way(from, to string) (cut bool, delay time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.mu.cut[way{from, to}], w.mu.extra[way{from, to}]
+	return w.mu.cut[direction{from, to}], w.mu.extra[direction{from, to}]
 }
 
 // awaitDue waits until a chunk has been delayed for long enough, or ctx ends.
-func (w *Network) awaitDue(ctx context.Context, on way, c chunk) {
+func (w *Network) awaitDue(ctx context.Context, on direction, c chunk) {
 	for {
 		w.mu.Lock()
 		wait, changed := time.Until(c.due.Add(w.mu.extra[on.regions()])), w.mu.changed
@@ -175,8 +175,8 @@ func (w *Network) Moved(from, to string) (bytes int64) {
 	return bytes
 }
 
-func (w *Network) due(on way) time.Time {
-	if !on.abroad() {
+func (w *Network) due(on direction) time.Time {
+	if !on.crossesRegions() {
 		return time.Time{}
 	}
 	w.mu.Lock()
@@ -185,7 +185,7 @@ func (w *Network) due(on way) time.Time {
 }
 
 // try lets bytes pass unless a way is cut or they exceed its MTU. changed is closed when it is worth trying again.
-func (w *Network) try(on way, bytes int) (passed bool, changed <-chan struct{}) {
+func (w *Network) try(on direction, bytes int) (passed bool, changed <-chan struct{}) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if mtu := w.mu.mtu[on]; w.mu.cut[on] || mtu > 0 && bytes > mtu {
@@ -197,7 +197,7 @@ func (w *Network) try(on way, bytes int) (passed bool, changed <-chan struct{}) 
 
 // pass waits until a way is open, and counts the bytes that pass. It returns
 // false when ctx ends first.
-func (w *Network) pass(ctx context.Context, on way, bytes int) bool {
+func (w *Network) pass(ctx context.Context, on direction, bytes int) bool {
 	for {
 		passed, changed := w.try(on, bytes)
 		if passed {
@@ -211,9 +211,9 @@ func (w *Network) pass(ctx context.Context, on way, bytes int) bool {
 	}
 }
 
-// Lay starts a proxy that listens on at, and forwards connections over the link between two places to the address
+// Proxy starts a proxy that listens on at, and forwards connections over the link between two places to the address
 // node. It returns its listen address, including the port.
-func (w *Network) Lay(from, to, at, node string) (string, error) {
+func (w *Network) Proxy(from, to, at, node string) (string, error) {
 	l, err := net.Listen("tcp", at)
 	if err != nil {
 		return "", err
@@ -233,13 +233,13 @@ func (w *Network) Lay(from, to, at, node string) (string, error) {
 }
 
 // open registers a link in both directions.
-func (w *Network) open(from, to string) way {
+func (w *Network) open(from, to string) direction {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, on := range []way{{from, to}, {to, from}} {
+	for _, on := range []direction{{from, to}, {to, from}} {
 		w.setLocked(on, w.mu.cut[on])
 	}
-	return way{from, to}
+	return direction{from, to}
 }
 
 // Dial connects this process, as one place, to a node at another. The connection ends at once
@@ -274,11 +274,11 @@ func (d dialed) Close() error {
 }
 
 // carry proxies a connection to a node until either end closes. It stops waiting to connect when wanted ends.
-func (w *Network) carry(wanted context.Context, near net.Conn, out way, node string) {
+func (w *Network) carry(wanted context.Context, near net.Conn, out direction, node string) {
 	ctx, cancel := context.WithCancel(w.ctx)
 	defer cancel()
 	defer near.Close()
-	back := way{out.to, out.from}
+	back := direction{out.to, out.from}
 	if !w.pass(wanted, out, 0) || !w.pass(wanted, back, 0) {
 		return
 	}
@@ -291,7 +291,7 @@ func (w *Network) carry(wanted context.Context, near net.Conn, out way, node str
 	context.AfterFunc(ctx, func() { _ = near.Close(); _ = far.Close() })
 	var both sync.WaitGroup
 	for _, half := range []struct {
-		on       way
+		on       direction
 		from, to net.Conn
 	}{{out, near, far}, {back, far, near}} {
 		both.Go(func() {
@@ -309,7 +309,7 @@ type chunk struct {
 }
 
 // pump forwards bytes from one end to the other, with the link's delay, until either end closes.
-func (w *Network) pump(ctx context.Context, on way, from, to net.Conn) {
+func (w *Network) pump(ctx context.Context, on direction, from, to net.Conn) {
 	under := newQueue()
 	defer context.AfterFunc(ctx, under.close)()
 	var read sync.WaitGroup

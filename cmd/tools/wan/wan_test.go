@@ -20,7 +20,7 @@ func TestWAN(t *testing.T) {
 	const delay = 20 * time.Millisecond
 	w := wan.NewNetwork(delay)
 	defer w.Close()
-	at, err := w.Lay("a", "b", "127.0.0.1:0", l.Addr().String())
+	at, err := w.Proxy("a", "b", "127.0.0.1:0", l.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,7 +74,7 @@ func TestPackets(t *testing.T) {
 	defer far.Close()
 	w := wan.NewNetwork(0)
 	defer w.Close()
-	at, err := w.LayPackets("r/a", "r/b", "127.0.0.1:0", far.LocalAddr().String())
+	at, err := w.ProxyPackets("r/a", "r/b", "127.0.0.1:0", far.LocalAddr().String())
 	if err != nil {
 		t.Fatal(err)
 	}

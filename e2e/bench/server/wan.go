@@ -35,7 +35,7 @@ func (w *WAN) Connect(regions ...*Region) error {
 				if err != nil {
 					return err
 				}
-				at, err := w.Lay(from.Name, to.Name, free[0], n.Peer)
+				at, err := w.Proxy(from.Name, to.Name, free[0], n.Peer)
 				if err != nil {
 					return err
 				}

@@ -60,8 +60,8 @@ func (f *credentialsFile) version() fileVersion { return fileVersion{f.Digest, f
 type received struct {
 	report
 	age int
-	// askedWith is the digest of this node's credentials file in the request.
-	askedWith string
+	// requestDigest is the digest of this node's credentials file in the request.
+	requestDigest string
 }
 
 // Feature exports a Monitor. path is the file from which credentials were loaded.
@@ -88,7 +88,7 @@ func (m *Monitor) prepare(ctx context.Context) {
 	loop.Map(ids, func(id cluster.NodeID) struct{} {
 		if id != m.node.ID() {
 			select {
-			case <-m.ask(id):
+			case <-m.requestReport(id):
 			case <-ctx.Done(): // each round asks again
 			}
 		}
@@ -116,7 +116,7 @@ func (m *Monitor) compareFiles(nodes int) {
 	m.file.note(m.credentials.Digest(), time.Now(), m.fileWritten)
 	var others []report
 	for id, r := range m.reports {
-		if r.askedWith == m.file.Digest { // only then does it have the keys
+		if r.requestDigest == m.file.Digest { // only then does it have the keys
 			m.file.noteUndo(&r.File, m.placed)
 			r.leftOwnFile = m.shared[id] == m.file.version()
 			others = append(others, r.report)
@@ -189,7 +189,7 @@ func (m *Monitor) round() error {
 		} else if s.Leaving(id) == nil {
 			o.absent = append(o.absent, id)
 		}
-		m.ask(id)
+		m.requestReport(id)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -262,8 +262,8 @@ func (m *Monitor) useReport(id cluster.NodeID) (report, bool) {
 // method sends the digest of the sender's credentials file.
 var method = rpc.Method[[]byte, report]{Number: transport.TrafficReport, Lane: transport.Control, Group: cluster.CatalogGroup, Timeout: callTimeout}
 
-// ask requests a node's report. The result is closed once the call has ended.
-func (m *Monitor) ask(id cluster.NodeID) <-chan struct{} {
+// requestReport requests a node's report. The result is closed once the call has ended.
+func (m *Monitor) requestReport(id cluster.NodeID) <-chan struct{} {
 	done, digest := make(chan struct{}), m.credentials.Digest()
 	method.Send(m.node.Transport(), id, []byte(digest), func(r report, err error) {
 		defer close(done)
@@ -273,7 +273,7 @@ func (m *Monitor) ask(id cluster.NodeID) <-chan struct{} {
 		r.node = id
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		m.reports[id] = &received{report: r, askedWith: digest}
+		m.reports[id] = &received{report: r, requestDigest: digest}
 	})
 	return done
 }

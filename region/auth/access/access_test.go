@@ -57,13 +57,13 @@ func TestConditionKeys(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		answer, err := operation(t.Context(), &awsjson.Request{
+		response, err := operation(t.Context(), &awsjson.Request{
 			Operation: "TransactWriteItems", Remote: "[::ffff:10.1.2.3]:5000", Secure: true,
 			HTTP:   &http.Request{Header: http.Header{"User-Agent": {"aws-cli/2"}, "Referer": {"https://shop.example/"}}},
 			Caller: &policy.Principal{ARN: "arn:aws:iam::000000000000:user/anna", User: "anna", Tags: map[string]string{"team": "shop"}, Policies: []*policy.Document{d}},
 		}, nil)
-		if err != nil || string(answer) != "done" {
-			t.Errorf("%+v: %s, %v", tc, answer, err)
+		if err != nil || string(response) != "done" {
+			t.Errorf("%+v: %s, %v", tc, response, err)
 		}
 	}
 }
@@ -71,8 +71,8 @@ func TestConditionKeys(t *testing.T) {
 // Without authentication, the request is not even parsed.
 func TestCallersWithoutLimits(t *testing.T) {
 	operation := guarded(t, func([]byte) ([]access.Need, error) { panic("read") })
-	if answer, err := operation(t.Context(), &awsjson.Request{}, nil); err != nil || string(answer) != "done" {
-		t.Errorf("%s, %v", answer, err)
+	if response, err := operation(t.Context(), &awsjson.Request{}, nil); err != nil || string(response) != "done" {
+		t.Errorf("%s, %v", response, err)
 	}
 }
 

@@ -10,12 +10,12 @@ import (
 // Assume returns an error unless the caller of r may assume a role. The role's trust policy must name the caller.
 // If it names only the account, the caller's own policies must allow the action too. said holds the request's
 // values of condition keys, which are in lower case. Only a tag of the role can have an empty value.
-func (g *Guard) Assume(r *awsjson.Request, role string, trust *policy.Document, said map[string]string) error {
+func (g *Guard) Assume(r *awsjson.Request, role string, trust *policy.Document, values map[string]string) error {
 	if r.Caller == nil {
 		return nil
 	}
 	request := policy.Request{Action: "sts:" + r.Operation, Resource: role, Caller: r.Caller, Values: func(key string) ([]string, error) {
-		if value, ok := said[strings.ToLower(key)]; value != "" || ok && (strings.HasPrefix(key, policy.ResourceTagPrefix) || strings.HasPrefix(key, policy.IAMResourceTagPrefix)) {
+		if value, ok := values[strings.ToLower(key)]; value != "" || ok && (strings.HasPrefix(key, policy.ResourceTagPrefix) || strings.HasPrefix(key, policy.IAMResourceTagPrefix)) {
 			return known(value, true)
 		}
 		if key == "aws:principalaccount" && r.Caller.Account() == "" {

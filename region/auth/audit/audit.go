@@ -219,7 +219,7 @@ func (l *Log) writeLocked(e Event) {
 	if e.isChange() {
 		l.keepChangeLocked(line)
 	}
-	l.makeRoomLocked(len(line) + len("\n"))
+	l.freeSpaceLocked(len(line) + len("\n"))
 	if l.mu.torn {
 		line = append([]byte{'\n'}, line...)
 	}

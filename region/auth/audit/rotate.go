@@ -20,9 +20,9 @@ func (l *Log) LimitSize(bytes int64) {
 	l.mu.fileLimit = (bytes - l.mu.changesLimit*3/2) / 2
 }
 
-// makeRoomLocked starts a new file if n more bytes do not fit. If that fails, the file grows beyond its limit,
+// freeSpaceLocked starts a new file if n more bytes do not fit. If that fails, the file grows beyond its limit,
 // because no event should be lost while the disk has space.
-func (l *Log) makeRoomLocked(n int) {
+func (l *Log) freeSpaceLocked(n int) {
 	f, ok := l.mu.to.(*os.File)
 	if !ok || l.mu.fileLimit == 0 {
 		return

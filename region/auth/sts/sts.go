@@ -63,7 +63,7 @@ func IsFor(r *http.Request) bool {
 // ServeHTTP answers one request.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	request := &awsjson.Request{ID: uuid.NewString(), Host: r.Host, Remote: r.RemoteAddr, Secure: r.TLS != nil, HTTP: r}
-	answer, err := h.call(w, r, request)
+	response, err := h.call(w, r, request)
 	exception := ""
 	if err != nil {
 		exception = awsjson.ExceptionOf(err).Name
@@ -73,12 +73,12 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	status := http.StatusOK
 	if err != nil {
-		status, answer = awsquery.Failure(h.Logger, r, namespace, request.ID, err)
+		status, response = awsquery.Failure(h.Logger, r, namespace, request.ID, err)
 		if request.Operation == webIdentity && exception == "ExpiredTokenException" {
 			status = http.StatusBadRequest // a parameter has expired, not the caller's credentials
 		}
 	}
-	awsquery.Write(w, status, request.ID, answer)
+	awsquery.Write(w, status, request.ID, response)
 }
 
 func (h *Handler) call(w http.ResponseWriter, r *http.Request, request *awsjson.Request) (any, error) {
@@ -159,11 +159,11 @@ func (h *Handler) begin(r *awsjson.Request, form url.Values, now time.Time) (*as
 		return nil, cmp.Or[error](h.Verifier.CheckStored(),
 			awsjson.NewException("AccessDeniedException", "User: %s is not authorized to perform: sts:%s on resource: %s%s", caller.ARN, r.Operation, r.Resource, why))
 	}
-	said := map[string]string{"sts:rolesessionname": session, "sts:externalid": form.Get("ExternalId")}
+	values := map[string]string{"sts:rolesessionname": session, "sts:externalid": form.Get("ExternalId")}
 	for key, value := range role.Tags() {
-		said[policy.ResourceTagPrefix+key], said[policy.IAMResourceTagPrefix+key] = value, value
+		values[policy.ResourceTagPrefix+key], values[policy.IAMResourceTagPrefix+key] = value, value
 	}
-	if err := h.Guard.Assume(r, role.ARN, role.Trust, said); err != nil {
+	if err := h.Guard.Assume(r, role.ARN, role.Trust, values); err != nil {
 		return nil, cmp.Or(h.Verifier.CheckStored(), err)
 	}
 	duration, err := durationOf(form.Get("DurationSeconds"), role.MaxDuration)

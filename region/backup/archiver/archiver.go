@@ -38,8 +38,8 @@ type archiver struct {
 	writer  *archive.ManifestWriter
 	wroteAt time.Time
 	// awaited is a predecessor's last write, after which the archiver may take over at turn.
-	awaited position
-	turn    time.Time
+	awaited    position
+	takeoverAt time.Time
 	// steady says that the rounds follow the interval. unshared is the time that one has left to shareHeartbeat.
 	steady   bool
 	unshared *archive.Manifest
@@ -106,7 +106,7 @@ func (s *Service) superviseArchivers(ctx context.Context) {
 }
 
 func (a *archiver) run(ctx context.Context) {
-	defer a.forgetStats()
+	defer a.removeStats()
 	defer a.collector.Wait()
 	for pause := (loop.Backoff{Min: minPause, Max: retryInterval}); ; {
 		began, wait := time.Now(), retryInterval
@@ -115,14 +115,14 @@ func (a *archiver) run(ctx context.Context) {
 			if err = cmp.Or(err, a.shareHeartbeat(ctx)); ctx.Err() != nil {
 				return
 			}
-			a.report(t, ignore(err, errAwaitingTurn))
+			a.report(t, ignore(err, errAwaitingTakeover))
 			switch a.steady = false; {
-			case errors.Is(err, errAwaitingTurn):
-				wait = min(time.Until(a.turn), retryInterval/4)
+			case errors.Is(err, errAwaitingTakeover):
+				wait = min(time.Until(a.takeoverAt), retryInterval/4)
 			case errors.Is(err, errWatching):
 				wait = retryInterval / 4
 				pause.Reset()
-			case err != nil || t.Status == catalog.Deleting || !a.line.sound() || a.oldImages:
+			case err != nil || t.Status == catalog.Deleting || !a.line.usable() || a.oldImages:
 				wait = pause.Next()
 			case t.Moving() != nil:
 				wait = time.Second
@@ -245,7 +245,7 @@ func (a *archiver) takeOver(ctx context.Context, t *catalog.Table) error {
 		return err
 	}
 	a.resolved = sum.Resolved
-	if err := a.checkTurn(t, sum.Intent); err != nil {
+	if err := a.checkTakeover(t, sum.Intent); err != nil {
 		return err
 	}
 	if err := a.location.readConfirmation(ctx); err != nil {

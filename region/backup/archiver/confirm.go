@@ -79,7 +79,7 @@ func (s *Service) ConfirmMove(ctx context.Context, dryRun bool) (c Confirmation,
 		err = s.owner.conflicts.delete(ctx, conflictKey)
 	}
 	if err == nil {
-		err = s.presence.forgetCopies(ctx)
+		err = s.presence.pruneCopies(ctx)
 	}
 	c.Confirmed = err == nil
 	return c, err
@@ -118,8 +118,8 @@ func (g *locationGuard) otherArchived(ctx context.Context, own nodeLocation) (la
 	return last, interval, err
 }
 
-// forgetCopies resumes deletions until another history raises the counter again.
-func (g *presenceGuard) forgetCopies(ctx context.Context) error {
+// pruneCopies resumes deletions until another history raises the counter again.
+func (g *presenceGuard) pruneCopies(ctx context.Context) error {
 	stored, err := g.archive.ReadPresence(ctx, g.regionDir())
 	if err == nil {
 		_, err = g.updatePresence(ctx, func(p *presence) { p.Counter, p.Override, p.Behind = max(p.Counter, stored), "", time.Time{} })

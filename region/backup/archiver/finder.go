@@ -17,33 +17,33 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 )
 
-// Inquirer asks a linked region what it has under a table's name.
-type Inquirer func(ctx context.Context, table, region string) (link.Presence, error)
+// RemoteLookup asks a linked region what it has under a table's name.
+type RemoteLookup func(ctx context.Context, table, region string) (link.Presence, error)
 
-// SetInquirer lets ResolveTime ask other regions for their archives. Call it before the service is used.
-func (s *Service) SetInquirer(inquire Inquirer) { s.finder.inquire = inquire }
+// SetRemoteLookup lets ResolveTime ask other regions for their archives. Call it before the service is used.
+func (s *Service) SetRemoteLookup(lookupRemote RemoteLookup) { s.finder.lookupRemote = lookupRemote }
 
 // archiveFinder looks in the object store for backups and PITR archives that this region has no
 // record of, such as those of other regions.
 type archiveFinder struct {
 	localRegion
 	archive *archive.Archive
-	// inquire is nil unless SetInquirer has been called.
-	inquire Inquirer
+	// lookupRemote is nil unless SetRemoteLookup has been called.
+	lookupRemote RemoteLookup
 }
 
 // resolveRemote is ResolveTime for another region. Names do not identify an archive: a drill or a
 // predecessor may have written to the store under the same region and table names.
 func (f *archiveFinder) resolveRemote(ctx context.Context, region, table string, at time.Time) (Point, error) {
-	var there link.Presence
-	answered := f.inquire != nil && within(ctx, probeTimeout, func(ctx context.Context) (err error) {
-		there, err = f.inquire(ctx, table, region)
+	var remote link.Presence
+	answered := f.lookupRemote != nil && within(ctx, probeTimeout, func(ctx context.Context) (err error) {
+		remote, err = f.lookupRemote(ctx, table, region)
 		return err
 	}) == nil
 	switch {
-	case answered && !there.Exists:
+	case answered && !remote.Exists:
 		return Point{}, ErrTableNotFound
-	case there.TableID == "":
+	case remote.TableID == "":
 		m, err := f.searchArchive(ctx, region, table)
 		if err == nil {
 			err = f.checkUnbranched(ctx, m.Dir, table)
@@ -52,10 +52,10 @@ func (f *archiveFinder) resolveRemote(ctx context.Context, region, table string,
 			return Point{}, err
 		}
 		return remotePoint(m, at)
-	case there.Archive == "":
+	case remote.Archive == "":
 		return Point{}, ErrPITRDisabled
 	}
-	dir := archive.Dir{Region: region, RegionID: there.ArchiveRegionID, TableID: there.TableID, Name: there.Archive}
+	dir := archive.Dir{Region: region, RegionID: remote.ArchiveRegionID, TableID: remote.TableID, Name: remote.Archive}
 	if err := f.checkUnbranched(ctx, dir, table); err != nil {
 		return Point{}, err
 	}

@@ -150,8 +150,8 @@ func (ht *healthTracker) updateStats(name string, change func(stats status.PITRS
 	ht.stats[name] = change(stats, known)
 }
 
-// forgetArchiver drops an archive's statistics together with the failure of its background task.
-func (ht *healthTracker) forgetArchiver(name, task string) {
+// removeArchiver drops an archive's statistics together with the failure of its background task.
+func (ht *healthTracker) removeArchiver(name, task string) {
 	ht.mu.Lock()
 	defer ht.mu.Unlock()
 	delete(ht.stats, name)

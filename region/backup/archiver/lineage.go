@@ -100,8 +100,8 @@ func (l *timeline) merge(u uploaded) (uploaded, error) {
 	return merged, nil
 }
 
-// forgetExpired drops the writer's state of those of the given partitions that have left the manifest.
-func (l *timeline) forgetExpired(current []archive.Partition) {
+// pruneExpired drops the writer's state of those of the given partitions that have left the manifest.
+func (l *timeline) pruneExpired(current []archive.Partition) {
 	kept := indexByGroup(l.Partitions)
 	var cursors []journal.Position
 	for i, p := range current {

@@ -49,7 +49,7 @@ func (a *archiver) rebuildTimeline(ctx context.Context, t *catalog.Table, sum *s
 		return nil, ignore(err, archive.ErrNotFound)
 	}
 	l, err := timelineOf(m)
-	if err != nil || !l.sound() || l.state.Generation != sum.Generation {
+	if err != nil || !l.usable() || l.state.Generation != sum.Generation {
 		return nil, err
 	}
 	switch _, adopted, err := a.captures.catchUp(ctx, t, l); {

@@ -28,8 +28,8 @@ func watchTime(interval time.Duration) time.Duration { return 3 * interval }
 
 var errWatching = errors.New("the archive is ahead of this region's disks; checking that no other copy of the region is writing it")
 
-// errAwaitingTurn is no failure: see untilTurn.
-var errAwaitingTurn = errors.New("the archive's last writer may still be running")
+// errAwaitingTakeover is no failure: see untilTakeover.
+var errAwaitingTakeover = errors.New("the archive's last writer may still be running")
 
 // position orders the writes to an archive, including heartbeats.
 type position struct {
@@ -197,27 +197,27 @@ func (g *ownerGuard) recordConflict(ctx context.Context, dir archive.Dir) error 
 	return c.err()
 }
 
-// untilTurn gives the last writer time for its next round, because a copy of the disks that is only
+// untilTakeover gives the last writer time for its next round, because a copy of the disks that is only
 // seconds old looks like a restart. Of two that wait, the one that started first goes first. A copy
 // is older than its processes, so a node that has been running does not wait after a failover.
-func (g *ownerGuard) untilTurn(last intent) time.Duration {
+func (g *ownerGuard) untilTakeover(last intent) time.Duration {
 	if age := max(g.now().Sub(last.Time), time.Since(g.started)); last.Writer != g.writer && age < last.overdue() {
 		return (last.overdue() - age) * 3 / 4
 	}
 	return 0
 }
 
-// checkTurn returns errAwaitingTurn until untilTurn has passed, which may take longer than a round. Somebody
+// checkTakeover returns errAwaitingTakeover until untilTakeover has passed, which may take longer than a round. Somebody
 // may be waiting for the backup of a deleted table, so for that it is enough that the keep-alive has stopped.
-func (a *archiver) checkTurn(t *catalog.Table, last intent) error {
+func (a *archiver) checkTakeover(t *catalog.Table, last intent) error {
 	if t.Status == catalog.Deleting && last.KeepAlive && a.keepAlive.alone.Load() {
 		return nil
 	}
 	if last.position != a.awaited {
-		a.awaited, a.turn = last.position, time.Now().Add(a.owner.untilTurn(last))
+		a.awaited, a.takeoverAt = last.position, time.Now().Add(a.owner.untilTakeover(last))
 	}
-	if time.Now().Before(a.turn) {
-		return errAwaitingTurn
+	if time.Now().Before(a.takeoverAt) {
+		return errAwaitingTakeover
 	}
 	return nil
 }
@@ -285,7 +285,7 @@ func (g *ownerGuard) checkOwner(ctx context.Context) error {
 const checkTimeout = 5 * objstore.MaxPITRInterval
 
 func (g *ownerGuard) checkArchive(ctx context.Context, sum *summary) error {
-	loop.Sleep(ctx, g.untilTurn(sum.Intent))
+	loop.Sleep(ctx, g.untilTakeover(sum.Intent))
 	for w := new(watch); ; {
 		_, err := g.readOwn(ctx, sum.Dir, w)
 		if archive.Permanent(err) {

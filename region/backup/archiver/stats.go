@@ -58,7 +58,7 @@ func (a *archiver) statsAfterRound(stats status.PITRStatus, t *catalog.Table, no
 	return stats
 }
 
-func (a *archiver) forgetStats() { a.health.forgetArchiver(a.dir.Name, a.collectionTask()) }
+func (a *archiver) removeStats() { a.health.removeArchiver(a.dir.Name, a.collectionTask()) }
 
 // observe exports Stats and Health.
 func (s *Service) observe() (metric.Registration, error) {

@@ -66,13 +66,13 @@ func (a *archiver) finalRound(ctx context.Context, t *catalog.Table) error {
 	if interrupted(l.Gaps) && l.Gaps[len(l.Gaps)-1].Reason == reasonRebuild {
 		return a.abandon(ctx, a.dir, errors.New("the replica was deleted during its rebuild"))
 	}
-	if at, err := a.env.Clusters().Locate(t); err == nil && movedAway(at.Table) && !l.sound() {
+	if at, err := a.env.Clusters().Locate(t); err == nil && movedAway(at.Table) && !l.usable() {
 		return a.abandon(ctx, a.dir, errors.New("the table moved to another region before its snapshot was complete"))
 	}
 	if err := cmp.Or(a.captures.flush(ctx, t, l.capture(), d.final), a.update(ctx, t)); err != nil {
 		return a.checkLost(ctx, t, err)
 	}
-	if !l.sound() || l.Resolved < d.final {
+	if !l.usable() || l.Resolved < d.final {
 		return nil
 	}
 	at := max(d.final, l.state.Start)
@@ -146,7 +146,7 @@ func (s *Service) stepSystemBackup(ctx context.Context, j *job.Job, _ *job.Task)
 	}
 	if archiving {
 		err := fmt.Errorf("the last writes to deleted table %s have not reached the object store yet", j.Subject)
-		if sum, unknown := s.summaries.get(ctx, dir.Name); unknown == nil && s.owner.untilTurn(sum.Intent) > 0 {
+		if sum, unknown := s.summaries.get(ctx, dir.Name); unknown == nil && s.owner.untilTakeover(sum.Intent) > 0 {
 			err = job.Waiting(err)
 		}
 		return false, err

@@ -152,8 +152,8 @@ func lastSnapshot(m *archive.Manifest) archive.Snapshot {
 	return m.Snapshots[len(m.Snapshots)-1]
 }
 
-// sound reports whether the capture has a snapshot, and neither that nor a later change is lost.
-func (l *timeline) sound() bool {
+// usable reports whether the capture has a snapshot, and neither that nor a later change is lost.
+func (l *timeline) usable() bool {
 	return l.state.Based && l.Damage.Breaks(lastSnapshot(l.Manifest), math.MaxInt64) == nil
 }
 
@@ -162,7 +162,7 @@ func (l *timeline) needsSnapshot() bool {
 	if !l.state.Based {
 		return true
 	}
-	if !l.sound() {
+	if !l.usable() {
 		return l.Damage.Breaks(archive.Snapshot{Start: l.Resolved}, math.MaxInt64) == nil // it must start after the lost changes
 	}
 	last := lastSnapshot(l.Manifest)
@@ -184,7 +184,7 @@ func (l *timeline) beginSnapshot(id string) {
 
 // expire drops what only serves times before first, but never the latest restorable state.
 func (l *timeline) expire(first archive.Time) {
-	if !l.sound() {
+	if !l.usable() {
 		return
 	}
 	if excess := len(l.Gaps) - maxGaps; excess > 0 {
@@ -192,7 +192,7 @@ func (l *timeline) expire(first archive.Time) {
 	}
 	current := l.Partitions[l.current():]
 	l.Expire(newWindow(l.RecoveryDays, first, l.Resolved, l.Gaps).Earliest.UnixMilli())
-	l.forgetExpired(current)
+	l.pruneExpired(current)
 	l.state.Repeated = slices.DeleteFunc(l.state.Repeated, func(g archive.Gap) bool { return g.To <= l.Earliest })
 }
 

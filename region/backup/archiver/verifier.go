@@ -41,10 +41,10 @@ type verifierTerm struct {
 	// values, so a target is replaced and never changed.
 	targets            map[string]*target
 	discovered, polled time.Time
-	// rested is when the rate allows the next step.
-	rested time.Time
-	// answered keeps a request that is repeated, or cannot be deleted, from costing a search each time.
-	answered map[[2]string]bool
+	// nextStepAt is when the rate allows the next step.
+	nextStepAt time.Time
+	// served keeps a request that is repeated, or cannot be deleted, from costing a search each time.
+	served map[[2]string]bool
 	// All archives share their keys. When one of lostKeys is first found, the other archives become
 	// urgent: they begin a pass at once.
 	lostKeys, urgent map[string]bool
@@ -81,7 +81,7 @@ func (v *verifier) run(ctx context.Context) {
 // round answers readers' reports, takes the step that is most overdue, and returns the time to wait.
 func (v *verifierTerm) round(ctx context.Context, woken bool) time.Duration {
 	if age := time.Since(v.discovered); age >= verifyDelay || len(v.targets) == 0 && age >= sweepInterval {
-		v.answered = map[[2]string]bool{}
+		v.served = map[[2]string]bool{}
 		if v.health.noteOutcome(ctx, "list the backups to verify", v.discover(ctx)) != nil {
 			return retryInterval
 		}
@@ -90,10 +90,10 @@ func (v *verifierTerm) round(ctx context.Context, woken bool) time.Duration {
 		v.polled = time.Now()
 		// Failures show in the store's health or in the target.
 		_ = v.archive.Suspects(ctx, v.regionDir(), func(dir archive.Dir, object string) error {
-			return v.answer(ctx, dir, object)
+			return v.serve(ctx, dir, object)
 		})
 	}
-	if rest := time.Until(v.rested); rest > 0 {
+	if rest := time.Until(v.nextStepAt); rest > 0 {
 		return min(rest, retryInterval)
 	}
 	var next *target
@@ -146,9 +146,9 @@ func (v *verifierTerm) noteLostKey(key string, found archive.Dir) {
 	}
 }
 
-func (v *verifierTerm) answer(ctx context.Context, dir archive.Dir, object string) error {
+func (v *verifierTerm) serve(ctx context.Context, dir archive.Dir, object string) error {
 	key := [2]string{dir.Name, object}
-	if v.answered[key] {
+	if v.served[key] {
 		return nil
 	}
 	// The directory may be new, or have become a system backup.
@@ -161,21 +161,21 @@ func (v *verifierTerm) answer(ctx context.Context, dir archive.Dir, object strin
 			return c.confirm(ctx, s, object, v.now())
 		})
 	}
-	v.answered[key] = err == nil
+	v.served[key] = err == nil
 	return err
 }
 
 // step runs verify, charges its cost, and publishes the outcome.
 func (v *verifierTerm) step(ctx context.Context, t target, work func(context.Context, *check, *archive.Scrubber) error) error {
 	scrubber, failing, knownDamage := v.archive.NewScrubber(), t.Error != "", t.finding().Damage
-	if now := time.Now(); v.rested.Before(now) {
-		v.rested = now
+	if now := time.Now(); v.nextStepAt.Before(now) {
+		v.nextStepAt = now
 	}
 	err := within(ctx, time.Hour, func(ctx context.Context) error {
 		return v.verify(ctx, &t, scrubber, func(c *check) error { return work(ctx, c, scrubber) })
 	})
 	seconds := float64(max(scrubber.Cost, archive.RequestBytes)) / float64(v.stores.VerifyBandwidth())
-	v.rested = v.rested.Add(time.Duration(seconds * float64(time.Second)))
+	v.nextStepAt = v.nextStepAt.Add(time.Duration(seconds * float64(time.Second)))
 	if err != nil {
 		t.Error, t.Updated = errorText(err), v.now()
 	}

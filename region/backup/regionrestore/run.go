@@ -15,8 +15,8 @@ const (
 	concurrency = 8
 	// The pause between polls grows while no table ends.
 	minPause, maxPause = 100 * time.Millisecond, 2 * time.Second
-	// patience is how long calls for a table may fail, which is enough for a node to restart.
-	patience = 2 * time.Minute
+	// retryTimeout is how long calls for a table may fail, which is enough for a node to restart.
+	retryTimeout = 2 * time.Minute
 )
 
 // Run restores the plan's pending tables and resources, and calls progress after each round of polls.
@@ -37,7 +37,7 @@ func Run(ctx context.Context, region Region, p *Plan, progress func()) error {
 				return ctx.Err()
 			case failingSince[t].IsZero():
 				failingSince[t] = time.Now()
-			case time.Since(failingSince[t]) > patience:
+			case time.Since(failingSince[t]) > retryTimeout:
 				return fmt.Errorf("table %s: %w", t.Name, err)
 			}
 			if t.Ended() {

@@ -180,10 +180,10 @@ func TestRetriedErrorIsNamed(t *testing.T) {
 	var logged lastFailure
 	configure := func(c *process.Config) { c.Logger = slog.New(slog.NewTextHandler(&logged, nil)) }
 	run(t, processtest.Options{Partitions: 1, Configure: configure}, func(r *rig) {
-		var answer atomic.Pointer[kerr.Error]
+		var reply atomic.Pointer[kerr.Error]
 		r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 			r.broker.KeepControl()
-			e, response := answer.Load(), req.ResponseKind().(*kmsg.ProduceResponse)
+			e, response := reply.Load(), req.ResponseKind().(*kmsg.ProduceResponse)
 			if e == nil {
 				return nil, nil, false
 			}
@@ -200,13 +200,13 @@ func TestRetriedErrorIsNamed(t *testing.T) {
 		})
 		r.create("")
 		for _, e := range []*kerr.Error{kerr.NotEnoughReplicas, kerr.NotEnoughReplicasAfterAppend} {
-			answer.Store(e)
+			reply.Store(e)
 			r.put("k", 0)
 			time.Sleep(35 * time.Second)
 			if line := fmt.Sprint(logged.Load()); !strings.Contains(line, e.Message+`"`) {
 				r.t.Errorf("the log does not name %s: %s", e.Message, line)
 			}
-			answer.Store(nil)
+			reply.Store(nil)
 			r.expectDelivery()
 		}
 	})

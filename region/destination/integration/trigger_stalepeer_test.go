@@ -22,7 +22,7 @@ func TestStalePeerDoesNotRestartAFinishedShard(t *testing.T) {
 		return transport.Verdict{Drop: stale.Load() && m.Group != cluster.CatalogGroup && m.Method == transport.RaftAppend && m.To == "eu-1@eu" && !m.Reply}
 	}
 	o := processtest.Options{Regions: map[string]int{"ap": 1, "eu": 1, "us": 1}, Partitions: 1, Configure: func(c *process.Config) {
-		c.Tuning.Unions = func(o *strong.Options) { o.Configure = func(c *node.Config) { c.Tap = tap } }
+		c.Tuning.Strong = func(o *strong.Options) { o.Configure = func(c *node.Config) { c.Tap = tap } }
 	}}
 	triggerRun(t, o, func(r *triggerRig) {
 		eu, us := r.d.At("eu"), r.d.At("us")

@@ -163,11 +163,11 @@ func (s *Service) Create(ctx context.Context, r Request, authorize func(*catalog
 	}
 	d := catalog.KafkaDestination{Name: r.Name, Cluster: r.Cluster, Topic: r.Topic, ExistingItems: r.ExistingItems, Loading: r.ExistingItems}
 	d.ID, d.Status = s.env.NewID(), catalog.KinesisEnabling
-	trial, err := s.openSession(ctx, d, "check")
+	probe, err := s.openSession(ctx, d, "check")
 	if err != nil {
 		return Description{}, invalid("cannot send to topic %s of Kafka cluster %s: %v", r.Topic, r.Cluster, err)
 	}
-	trial.close()
+	probe.close()
 	err = s.manager.ChangeTable(ctx, r.Table, func(state *catalog.State, now *catalog.Table) error {
 		if now.ID != t.ID {
 			return invalid("table %s was deleted", r.Table)

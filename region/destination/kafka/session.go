@@ -102,8 +102,8 @@ func (s *session) bounded(ctx context.Context, timeout time.Duration, f func(con
 	if err == nil || ctx.Err() == nil {
 		return err
 	}
-	if answer := s.retries.last.Load(); answer != nil {
-		return fmt.Errorf("the brokers did not complete a request within %v: the last error was %s", timeout, *answer)
+	if response := s.retries.last.Load(); response != nil {
+		return fmt.Errorf("the brokers did not complete a request within %v: the last error was %s", timeout, *response)
 	}
 	return fmt.Errorf("the brokers did not complete a request within %v", timeout)
 }
@@ -126,7 +126,7 @@ func (s *session) bootstrap(ctx context.Context, addresses []string) error {
 	if len(addresses) == 1 {
 		return nil
 	}
-	type answer struct {
+	type response struct {
 		address string
 		err     error
 	}
@@ -134,14 +134,14 @@ func (s *session) bootstrap(ctx context.Context, addresses []string) error {
 	defer attempts.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	seeds, answers := s.client.SeedBrokers(), make(chan answer, len(addresses))
+	seeds, answers := s.client.SeedBrokers(), make(chan response, len(addresses))
 	var failure error
 	for started, failed := 0, 0; failed < len(addresses); {
 		var slow <-chan time.Time
 		if i := started; i < len(addresses) {
 			attempts.Go(func() {
 				_, err := s.metadata(ctx, seeds[i])
-				answers <- answer{addresses[i], err}
+				answers <- response{addresses[i], err}
 			})
 			started, slow = i+1, time.After(bootstrapSpread/time.Duration(max(len(addresses), 10)))
 		}

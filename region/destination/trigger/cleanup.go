@@ -140,7 +140,7 @@ func (s *Service) overBudget() (localPeer, bool) {
 	if total == 0 {
 		return localPeer{}, false
 	}
-	if space, room := s.opts.Space(); space.Total == 0 || total <= feed.DiskBudget(space, room) {
+	if space, capacity := s.opts.Space(); space.Total == 0 || total <= feed.DiskBudget(space, capacity) {
 		return localPeer{}, false
 	}
 	return slices.MaxFunc(holding, func(a, b localPeer) int {

@@ -61,10 +61,10 @@ func (s *Service) assign(d *delivery, wanted map[workerID]assignment) {
 	if err != nil || c.State == Creating {
 		return
 	}
-	home := s.opts.Node()
+	regional := s.opts.Node()
 	for _, p := range at.Table.AllPartitions() {
 		peer, ok := at.Node.Peer(p.Group)
-		if !ok || at.Node.Host().Contradicted(p.Group) || !feed.Delivers(peer, at.Node != home) {
+		if !ok || at.Node.Host().Contradicted(p.Group) || !feed.Delivers(peer, at.Node != regional) {
 			continue
 		}
 		if m := peer.Machine().Meta(); m.Cursors.Find(s.opts.Region, c.UUID) != nil || isOpen(m.Streams, c.Stream.ID) {

@@ -31,13 +31,13 @@ var errStreamGone = errors.New("the table has been deleted")
 
 // locate finds the partitions that have a mapping's stream at this moment.
 func (s *Service) locate(r *record) (hosted.Located, error) {
-	home := s.opts.Node()
-	state := home.Catalog().State()
+	regional := s.opts.Node()
+	state := regional.Catalog().State()
 	switch t := state.TableOf(r.TableID); {
 	case t == nil, !t.Local() && state.Past[t.ID] != nil:
 		return hosted.Located{}, errStreamGone
 	case t.Local(), t.Moving() == nil && len(t.Partitions) > 0: // the latter is being converted to a strong table
-		return hosted.Located{Table: t, Node: home}, nil
+		return hosted.Located{Table: t, Node: regional}, nil
 	default:
 		return s.opts.Clusters().Locate(t)
 	}
@@ -50,11 +50,11 @@ func (s *Service) findStream(ctx context.Context, r *record) error {
 	if parts == nil {
 		return errorf(ErrInvalid, "EventSourceArn must be the ARN of a DynamoDB stream")
 	}
-	home := s.opts.Node().Catalog()
-	if err := home.Refresh(ctx); err != nil {
+	regional := s.opts.Node().Catalog()
+	if err := regional.Refresh(ctx); err != nil {
 		return err
 	}
-	t, label := home.State().Tables[parts[2]], parts[3]
+	t, label := regional.State().Tables[parts[2]], parts[3]
 	if t == nil || t.Status == catalog.Deleting || parts[1] != s.opts.Region {
 		return missing
 	}

@@ -87,19 +87,19 @@ func (s *signals) current() map[cluster.NodeID]signal {
 
 // pressure implements Options.Pressure.
 func (s *signals) pressure(tables []string) map[string]Pressure {
-	home, clusters := s.env.Node(), s.env.Clusters()
+	regional, clusters := s.env.Node(), s.env.Clusters()
 	if s.pollDue() {
-		s.poll(home)
+		s.poll(regional)
 	}
 	nodes := s.current()
-	nodes[home.ID()] = signal{Debt: s.machine.debt(home)}
+	nodes[regional.ID()] = signal{Debt: s.machine.debt(regional)}
 	var short []string
 	for _, got := range nodes {
 		short = append(short, got.Short...)
 	}
 	all := make(map[string]Pressure, len(tables))
 	for _, id := range tables {
-		t, ok := home.Catalog().State().TableByID(id)
+		t, ok := regional.Catalog().State().TableByID(id)
 		if !ok {
 			continue
 		}
@@ -108,11 +108,11 @@ func (s *signals) pressure(tables []string) map[string]Pressure {
 			continue
 		}
 		p := Pressure{Shared: HasOther(short, id)}
-		if at.Node != home {
+		if at.Node != regional {
 			p.Debt = s.machine.debt(at.Node) // a strong table
 		} else {
 			for _, partition := range at.Table.Partitions {
-				leader := nodes[leaderOf(home, partition)]
+				leader := nodes[leaderOf(regional, partition)]
 				p.Busy, p.Debt = max(p.Busy, leader.Busy), max(p.Debt, leader.Debt, quorumDebt(partition.Peers, nodes))
 			}
 		}

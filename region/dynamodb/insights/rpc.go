@@ -53,7 +53,7 @@ func (s *Service) serve(_ cluster.NodeID, _ cluster.GroupID, req request, reply 
 	s.mu.Lock()
 	ctx := s.mu.running
 	started := ctx != nil && s.handlers.TryGo(func() error {
-		reply(s.answer(ctx, req))
+		reply(s.localResults(ctx, req))
 		return nil
 	})
 	s.mu.Unlock()
@@ -62,7 +62,7 @@ func (s *Service) serve(_ cluster.NodeID, _ cluster.GroupID, req request, reply 
 	}
 }
 
-func (s *Service) answer(ctx context.Context, req request) ([]result, error) {
+func (s *Service) localResults(ctx context.Context, req request) ([]result, error) {
 	waiting, cancel := context.WithTimeout(ctx, catalogTimeout)
 	defer cancel()
 	// A node whose catalog lags still reports what it has.

@@ -19,7 +19,7 @@ const (
 // longReadsWait reports whether the request would probably have to wait in beginLongRead.
 func (a *apiCall) longReadsWait() bool {
 	d := &a.demand
-	return d.entered && !d.scanAsked && a.Admission.ScansWait(d.work.Table, d.work.Scan)
+	return d.entered && !d.scanRequested && a.Admission.ScansWait(d.work.Table, d.work.Scan)
 }
 
 // beginLongRead waits for a slot, once per request. Without one, the page should end early. The
@@ -28,10 +28,10 @@ func (a *apiCall) beginLongRead() (ok bool, err error) {
 	d := &a.demand
 	if !d.entered {
 		defer trace.BeginWait(a.ctx, trace.Admission).End(nil)
-		return a.request.Use.Turn(a.ctx) == nil, nil
+		return a.request.Use.AcquireSlot(a.ctx) == nil, nil
 	}
-	if !d.scanAsked {
-		d.scanAsked = true
+	if !d.scanRequested {
+		d.scanRequested = true
 		wait := trace.BeginWait(a.ctx, trace.Admission)
 		if d.scan, err = a.Admission.BeginScan(a.ctx, d.work.Table, &d.ticket); err != nil {
 			wait.End(cpuOverloaded)

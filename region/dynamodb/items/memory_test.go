@@ -77,7 +77,7 @@ func TestPageTakesItsSlotBeforeItsMemory(t *testing.T) {
 		c := newCrowded(t)
 		var other fairshare.Use
 		other.Begin(c.shares)
-		if err := other.Turn(t.Context()); err != nil {
+		if err := other.AcquireSlot(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		time.AfterFunc(time.Second, func() {
@@ -112,7 +112,7 @@ func TestRequestsWaitForASlotWithoutMemory(t *testing.T) {
 		} {
 			var other fairshare.Use
 			other.Begin(c.shares)
-			if !other.TryTurn() {
+			if !other.TryAcquireSlot() {
 				t.Fatal("the slot is taken")
 			}
 			time.AfterFunc(time.Second, func() {

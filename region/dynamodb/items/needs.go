@@ -25,9 +25,9 @@ const (
 	fullScanKey   = "dynamodb:fulltablescan"
 )
 
-// said supplies a request's condition key values for one table. Each is computed only if a policy refers to it. A
+// conditionValues supplies a request's condition key values for one table. Each is computed only if a policy refers to it. A
 // nil function means no values.
-type said struct {
+type conditionValues struct {
 	keys func() ([]item.Value, error)
 	// queried replaces keys in a Query, whose partition key may have several attributes.
 	queried           func(position int) ([]item.Value, error)
@@ -37,7 +37,7 @@ type said struct {
 	capacity          awsjson.Text
 }
 
-func (s *said) values(key string) ([]string, error) {
+func (s *conditionValues) values(key string) ([]string, error) {
 	one := func(value func() (string, error)) ([]string, error) {
 		if value == nil {
 			return nil, nil
@@ -87,7 +87,7 @@ func texts(values []item.Value, err error) ([]string, error) {
 }
 
 // need returns the permission that a request requires on a table or one of its indexes.
-func need(action, table string, index awsjson.Text, s said) access.Need {
+func need(action, table string, index awsjson.Text, s conditionValues) access.Need {
 	resource := "table/" + validate.TableName(table)
 	if index.Set {
 		resource += "/index/" + index.Value
@@ -98,7 +98,7 @@ func need(action, table string, index awsjson.Text, s said) access.Need {
 // writeNeeds are the needs of a write or a condition check. What it returns on success and what
 // it returns when its condition fails both count as dynamodb:ReturnValues. Policies treat that
 // key as single-valued, so each value is authorized separately.
-func writeNeeds(action, table string, index awsjson.Text, s said, onFailure awsjson.Text) (needs []access.Need) {
+func writeNeeds(action, table string, index awsjson.Text, s conditionValues, onFailure awsjson.Text) (needs []access.Need) {
 	s.returns = cmp.Or(s.returns, "NONE")
 	if onFailure.Value == "ALL_OLD" {
 		if s.returns != "NONE" {
@@ -112,7 +112,7 @@ func writeNeeds(action, table string, index awsjson.Text, s said, onFailure awsj
 // paginatedNeeds are the needs of a paginated read. Key attributes that it does not name count as
 // dynamodb:Attributes only if it returns a cursor, which shows them, or resumes from one, which
 // compares them. AWS's example policies leave out some of the keys.
-func paginatedNeeds(action, table string, index awsjson.Text, s said, withKeys func() ([]string, error), resumes bool) []access.Need {
+func paginatedNeeds(action, table string, index awsjson.Text, s conditionValues, withKeys func() ([]string, error), resumes bool) []access.Need {
 	named := need(action, table, index, s)
 	s.attributes = withKeys
 	cursor := need(action, table, index, s)
@@ -208,7 +208,7 @@ func (a *API) needsOfItem(action string, in *itemRequest, capacity awsjson.Text)
 	if in.operation == putItem {
 		subject = in.item.Item
 	}
-	s := said{
+	s := conditionValues{
 		keys:       func() ([]item.Value, error) { return a.leading(in.table.Value, subject) },
 		attributes: func() ([]string, error) { return in.attributes(subject) },
 		capacity:   capacity,
@@ -247,7 +247,7 @@ func (a *API) pageNeeds(class string) func(body []byte) ([]access.Need, error) {
 		if err != nil {
 			return nil, err
 		}
-		s := said{
+		s := conditionValues{
 			attributes: in.attributes,
 			selects:    func() (string, error) { return in.selected(), nil },
 			capacity:   in.capacity,
@@ -338,7 +338,7 @@ func (a *API) batchGetNeeds(body []byte) ([]access.Need, error) {
 	for i := range in.tables {
 		t := &in.tables[i]
 		keys := itemsOf(t.keys)
-		needs = append(needs, need("BatchGetItem", t.name, awsjson.Text{}, said{
+		needs = append(needs, need("BatchGetItem", t.name, awsjson.Text{}, conditionValues{
 			keys: func() ([]item.Value, error) { return a.leading(t.name, keys...) },
 			attributes: func() ([]string, error) {
 				if err := in.check(); err != nil {
@@ -375,7 +375,7 @@ func (a *API) batchWriteNeeds(body []byte) ([]access.Need, error) {
 			subjects = append(subjects, w.put, w.delete)
 		}
 		items := itemsOf(subjects)
-		needs = append(needs, need("BatchWriteItem", t.name, awsjson.Text{}, said{
+		needs = append(needs, need("BatchWriteItem", t.name, awsjson.Text{}, conditionValues{
 			keys:       func() ([]item.Value, error) { return a.leading(t.name, items...) },
 			attributes: func() ([]string, error) { return names(nil, items...) },
 			returns:    "NONE",

@@ -37,9 +37,9 @@ type demand struct {
 	table   *catalog.Table
 	entered bool
 	ticket  admission.Ticket
-	// scan is the slot of a long read. scanAsked is set even if the request got none.
-	scan      *admission.Scan
-	scanAsked bool
+	// scan is the slot of a long read. scanRequested is set even if the request got none.
+	scan          *admission.Scan
+	scanRequested bool
 }
 
 // plan adds one item to the request's cost. cmd is nil for a read.

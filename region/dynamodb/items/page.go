@@ -410,7 +410,7 @@ func (a *apiCall) readPage(ctx context.Context, t *catalog.Table, req machine.Pa
 		return page, err
 	}
 	// The slot comes first, because its holders may be waiting for memory.
-	if !a.demand.entered && pageFootprint(&page) > fairshare.SmallRead && !a.request.Use.TryTurn() {
+	if !a.demand.entered && pageFootprint(&page) > fairshare.SmallRead && !a.request.Use.TryAcquireSlot() {
 		a.memory.Refund(pageFootprint(&page))
 		a.memory.Trim()
 		page = machine.Page{}

@@ -94,13 +94,13 @@ func (w *twins) call(operation string, members map[string]any) (int, map[string]
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	status, answer := apitest.Call(w.outer, w.handler, operation, string(body))
+	status, response := apitest.Call(w.outer, w.handler, operation, string(body))
 	var got map[string]any
-	if err := json.Unmarshal([]byte(answer), &got); err != nil {
-		w.t.Fatalf("%s %s is answered %d %s", operation, body, status, answer)
+	if err := json.Unmarshal([]byte(response), &got); err != nil {
+		w.t.Fatalf("%s %s is answered %d %s", operation, body, status, response)
 	}
 	if status >= 500 {
-		w.t.Fatalf("%s %s is answered %d %s", operation, body, status, answer)
+		w.t.Fatalf("%s %s is answered %d %s", operation, body, status, response)
 	}
 	return status, got
 }
@@ -118,8 +118,8 @@ func (w *twins) fill() {
 				it["a"] = map[string]string{"N": strconv.Itoa(a)}
 			}
 			for _, name := range w.names {
-				if status, answer := w.call("PutItem", map[string]any{"TableName": name, "Item": it}); status != http.StatusOK {
-					w.t.Fatal(answer)
+				if status, response := w.call("PutItem", map[string]any{"TableName": name, "Item": it}); status != http.StatusOK {
+					w.t.Fatal(response)
 				}
 			}
 		}
@@ -145,15 +145,15 @@ func (w *twins) read(say saying) {
 	}
 	items := []any{}
 	for pages := 0; ; pages++ {
-		status, answer := w.call("ExecuteStatement", request)
+		status, response := w.call("ExecuteStatement", request)
 		if status != http.StatusOK {
-			if text := fmt.Sprint(answer["message"]); !strings.HasPrefix(text, "Overlapping conditions") {
+			if text := fmt.Sprint(response["message"]); !strings.HasPrefix(text, "Overlapping conditions") {
 				w.t.Fatalf("%v: %s", request, text)
 			}
 			return
 		}
-		items = append(items, answer["Items"].([]any)...)
-		if request["NextToken"] = answer["NextToken"]; answer["NextToken"] == nil {
+		items = append(items, response["Items"].([]any)...)
+		if request["NextToken"] = response["NextToken"]; response["NextToken"] == nil {
 			break
 		}
 		if pages > 50 {

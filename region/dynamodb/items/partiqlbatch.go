@@ -177,7 +177,7 @@ func (a *apiCall) batchExecuteStatement(ctx context.Context, r *awsjson.Request,
 	for _, s := range in.parts {
 		size += len(s.found)
 	}
-	return in.answer(growFor(dst, size)), nil
+	return in.appendResponse(growFor(dst, size)), nil
 }
 
 // reserveStatements reserves memory for the items of a batch, before any statement runs.
@@ -255,7 +255,7 @@ var statementCodes = map[string]string{
 	"ReadOnlyRegionException":                  "AccessDenied", // the codes are an enumeration in the SDKs
 }
 
-func (in *batchExecuteRequest) answer(dst []byte) []byte {
+func (in *batchExecuteRequest) appendResponse(dst []byte) []byte {
 	var uses []tableUse
 	w := writer{b: dst}
 	w.begin()

@@ -78,7 +78,7 @@ var returningValues = map[string]string{
 // statementNeeds are the needs of a parsed statement. token is nil if its operation has no pages.
 func (a *API) statementNeeds(s *statement, capacity awsjson.Text, token *awsjson.Text) []access.Need {
 	action, index := statementActions[s.Verb], awsjson.Text{Set: s.HasIndex, Value: s.Index}
-	about := said{
+	about := conditionValues{
 		keys: func() ([]item.Value, error) {
 			values, _, err := s.reached(a)
 			return values, err

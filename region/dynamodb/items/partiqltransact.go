@@ -169,7 +169,7 @@ func (a *apiCall) transactSelects(ctx context.Context, in *executeTransactionReq
 		found[i].Exists = found[i].Item != nil
 		get.gets[i].projection = nil // already applied
 	}
-	return get.answer(dst, found)
+	return get.appendResponse(dst, found)
 }
 
 // transactStatements carries out a transaction that writes.

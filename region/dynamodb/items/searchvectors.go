@@ -63,7 +63,7 @@ func searchNeeds(body []byte) ([]access.Need, error) {
 	if err != nil {
 		return nil, err
 	}
-	n := need("SearchVectors", in.table.Value, in.index, said{
+	n := need("SearchVectors", in.table.Value, in.index, conditionValues{
 		attributes: func() ([]string, error) { return nil, nil },
 		selects:    func() (string, error) { return selected(in.Projection.Set), nil },
 		capacity:   in.capacity,

@@ -102,7 +102,7 @@ func (a *apiCall) transactGetItems(ctx context.Context, r *awsjson.Request, dst 
 	if err != nil {
 		return dst, err
 	}
-	return in.answer(dst, found)
+	return in.appendResponse(dst, found)
 }
 
 // getSnapshot reads the items of a transaction.
@@ -143,7 +143,7 @@ func conflict(items int) error {
 	return canceled(machine.Cancel(results), results)
 }
 
-func (in *transactGetRequest) answer(dst []byte, found []layout.Record) ([]byte, error) {
+func (in *transactGetRequest) appendResponse(dst []byte, found []layout.Record) ([]byte, error) {
 	var uses []tableUse
 	size := 0
 	for i, g := range in.gets {

@@ -100,7 +100,7 @@ func TestLongReadsGiveWay(t *testing.T) {
 		}
 		var other fairshare.Use
 		other.Begin(c.shares)
-		if err := other.Turn(t.Context()); err != nil {
+		if err := other.AcquireSlot(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		for _, r := range reads {

@@ -101,8 +101,8 @@ func newObservedRegion(t *testing.T, o usage.Observer, limiter *throttle.Limiter
 	all := targets(store)
 	maps.Copy(all, items.Operations().Targets())
 	h := awsjson.NewHandler(awsjson.Options{Targets: all, Region: apitest.Region})
-	if status, answer := apitest.Call(t, h, "CreateTable", createUsed); status != http.StatusOK {
-		t.Fatal(answer)
+	if status, response := apitest.Call(t, h, "CreateTable", createUsed); status != http.StatusOK {
+		t.Fatal(response)
 	}
 	return store, h
 }
@@ -151,9 +151,9 @@ func TestEveryOperationReportsItsUsage(t *testing.T) {
 			"PartiQLDelete ok: all w5 y/1, used w11 a/1 5011B"},
 	} {
 		operation, body, _ := strings.Cut(c[0], " ")
-		_, answer := apitest.Call(t, h, operation, expand(body))
+		_, response := apitest.Call(t, h, operation, expand(body))
 		if seen.String() != c[1] || seen.Operation != operation || seen.End.IsZero() {
-			t.Errorf("%s\nreported %s %q\n    want %q\nanswer %.200s", c[0], seen.Operation, seen, c[1], answer)
+			t.Errorf("%s\nreported %s %q\n    want %q\nanswer %.200s", c[0], seen.Operation, seen, c[1], response)
 		}
 	}
 }
@@ -237,10 +237,10 @@ func TestThrottlingIsReported(t *testing.T) {
 		} {
 			table.Throttling = catalog.ThrottlingMode(c[0])
 			operation, body, _ := strings.Cut(c[1], " ")
-			_, answer := apitest.Call(t, h, operation, expand(body))
+			_, response := apitest.Call(t, h, operation, expand(body))
 			if c[2] == "" { // two of the three keys fit, and the page ends there
-				if len(seen.Accesses) != 3 || !seen.Accesses[2].Rejected || !strings.Contains(answer, "NextToken") {
-					t.Errorf("%s\nreported %q\nanswer %s", c[1], seen, answer)
+				if len(seen.Accesses) != 3 || !seen.Accesses[2].Rejected || !strings.Contains(response, "NextToken") {
+					t.Errorf("%s\nreported %q\nanswer %s", c[1], seen, response)
 				}
 			} else if seen.String() != c[2] {
 				t.Errorf("%s: %s\nreported %q\n    want %q", c[0], c[1], seen, c[2])
@@ -256,7 +256,7 @@ func TestReportedWriteUnitsMatchConsumedCapacity(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 500 {
 		operation, body := randomWrite(random)
-		status, answer := apitest.Call(t, h, operation, expand(`{TABLE,"ReturnConsumedCapacity":"INDEXES",`+body+`}`))
+		status, response := apitest.Call(t, h, operation, expand(`{TABLE,"ReturnConsumedCapacity":"INDEXES",`+body+`}`))
 		type capacity struct{ CapacityUnits float64 }
 		var out struct {
 			ConsumedCapacity struct {
@@ -264,8 +264,8 @@ func TestReportedWriteUnitsMatchConsumedCapacity(t *testing.T) {
 				LocalSecondaryIndexes, GlobalSecondaryIndexes map[string]capacity
 			}
 		}
-		if err := json.Unmarshal([]byte(answer), &out); err != nil || status != http.StatusOK {
-			t.Fatal(answer, err)
+		if err := json.Unmarshal([]byte(response), &out); err != nil || status != http.StatusOK {
+			t.Fatal(response, err)
 		}
 		consumed := out.ConsumedCapacity
 		want := map[string]float64{"": consumed.Table.CapacityUnits + consumed.LocalSecondaryIndexes["local"].CapacityUnits}

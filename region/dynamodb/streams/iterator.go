@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// iteratorLife is how long an iterator may be used.
-	iteratorLife = 15 * time.Minute
+	// iteratorLifetime is how long an iterator may be used.
+	iteratorLifetime = 15 * time.Minute
 	// maxIteratorLength is the API's limit. The longest table name needs about half of it.
 	maxIteratorLength = 2048
 )
@@ -59,7 +59,7 @@ func (s *Streams) redeem(text *string) (iterator, error) {
 	if err != nil || json.Unmarshal(data, &it) != nil || it.Stream == "" || bar >= 0 && (*text)[:bar] != it.Stream {
 		return invalid()
 	}
-	if s.Now().UnixMilli()-it.Millis > iteratorLife.Milliseconds() {
+	if s.Now().UnixMilli()-it.Millis > iteratorLifetime.Milliseconds() {
 		return iterator{}, awsjson.NewException("ExpiredIteratorException", "Iterator expired. The iterator was created more than 15 minutes ago.")
 	}
 	return it, nil

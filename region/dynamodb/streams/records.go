@@ -28,10 +28,10 @@ const (
 	maxBytes   = limits.MaxPageSize
 	// recordOverhead is about the size of a record without its key and images.
 	recordOverhead = 300
-	// patience is how long GetRecords waits for a new record at the end of a shard. The partition responds as soon
+	// pollTimeout is how long GetRecords waits for a new record at the end of a shard. The partition responds as soon
 	// as there is one. If it responds early without one, GetRecords polls again after lookEvery.
-	patience  = 200 * time.Millisecond
-	lookEvery = 5 * time.Millisecond
+	pollTimeout = 200 * time.Millisecond
+	lookEvery   = 5 * time.Millisecond
 )
 
 func trimmed() error {
@@ -141,8 +141,8 @@ func (s *Streams) report(x named, records []record, events []journal.Event, star
 // read reads a shard's records, starting at from. At the end of an open shard it waits briefly. end is the position
 // at which the shard ends, or 0 while it is open.
 func (s *Streams) read(ctx context.Context, x named, p *catalog.Partition, from uint64, limit int) (_ []journal.Event, end uint64, _ error) {
-	trace.ExpectWait(ctx, patience)
-	for until := time.Now().Add(patience); ; {
+	trace.ExpectWait(ctx, pollTimeout)
+	for until := time.Now().Add(pollTimeout); ; {
 		events, err := budget.Read(ctx, budget.AccountOf(ctx), func() (journal.Events, int, error) {
 			events, err := s.events(ctx, p, dispatch.EventsRequest{
 				From: from, Limit: limit, MaxBytes: maxBytes, Wait: time.Until(until), Tail: x.stream.ID,

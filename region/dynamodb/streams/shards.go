@@ -120,7 +120,7 @@ func (s *Streams) confirmEnd(ctx context.Context, x named, p *catalog.Partition)
 	if x.explainsEnd(p) {
 		return true
 	}
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(pollTimeout)
 	for x, err := s.refresh(ctx, x); err == nil; x, err = s.find(&x.arn) {
 		newest := x.partition(x.hasID(shard.ID(x.stream, p)))
 		if newest == nil || !newest.Splitting() {

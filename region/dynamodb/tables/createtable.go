@@ -101,7 +101,7 @@ func (a *Control) createTable(ctx context.Context, in *CreateTableInput) (*table
 		return nil, err
 	}
 	a.warnOfIdleCounters(created)
-	a.encryption.tellPretended(ctx, table.Name, in.SSESpecification)
+	a.encryption.logPretended(ctx, table.Name, in.SSESpecification)
 	if in.ResourcePolicy != nil {
 		a.policies.lintPolicy(ctx, table.Name, "", *in.ResourcePolicy)
 	}

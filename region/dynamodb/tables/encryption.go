@@ -102,8 +102,8 @@ func (e *encryption) encryptionIn(region string, t *schema.Table) *types.SSEDesc
 	return &types.SSEDescription{Status: types.SSEStatusEnabled, SSEType: types.SSETypeKms, KMSMasterKeyArn: aws.String(arn)}
 }
 
-// tellPretended logs that a table is not encrypted as requested.
-func (e *encryption) tellPretended(ctx context.Context, table string, s *types.SSESpecification) {
+// logPretended logs that a table is not encrypted as requested.
+func (e *encryption) logPretended(ctx context.Context, table string, s *types.SSESpecification) {
 	if s != nil && aws.ToBool(s.Enabled) && !e.encrypted {
 		e.log.LogAttrs(ctx, slog.LevelWarn, "SSESpecification is accepted, but the table is not encrypted: this node has no encryption key", slog.String("table", table))
 	}

@@ -53,10 +53,10 @@ func TestEncryptedTables(t *testing.T) {
 	store := apitest.New(t)
 	call := func(encrypted bool, operation, body string) string {
 		t.Helper()
-		_, answer := apitest.Call(t, awsjson.NewHandler(awsjson.Options{Region: apitest.Region, Targets: tables.New(tables.Options{
+		_, response := apitest.Call(t, awsjson.NewHandler(awsjson.Options{Region: apitest.Region, Targets: tables.New(tables.Options{
 			Region: apitest.Region, Tables: store, Encrypted: encrypted,
 		}).Operations().Targets()}), operation, body)
-		return answer
+		return response
 	}
 	const enabled = `"SSEDescription":{"KMSMasterKeyArn":"` + defaultKey + `","SSEType":"KMS","Status":"ENABLED"}`
 	for name, tt := range map[string]struct {
@@ -94,11 +94,11 @@ func TestPretendedKeys(t *testing.T) {
 	}).Operations().Targets()})
 	call := func(operation, body string) string {
 		t.Helper()
-		status, answer := apitest.Call(t, handler, operation, body)
+		status, response := apitest.Call(t, handler, operation, body)
 		if status != http.StatusOK {
-			t.Fatalf("%s %s is answered %d %s", operation, body, status, answer)
+			t.Fatalf("%s %s is answered %d %s", operation, body, status, response)
 		}
-		return answer
+		return response
 	}
 	for name, tt := range map[string]struct{ key, arn string }{
 		"own":      {``, defaultKey},

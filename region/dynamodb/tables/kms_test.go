@@ -77,9 +77,9 @@ func serve(t *testing.T) func(user, signingName, target, body string) string {
 		must(v4.NewSigner().SignHTTP(t.Context(), key, r, hex.EncodeToString(sum[:]), signingName, apitest.Region, time.Now()))
 		response, err := client.Do(r)
 		must(err)
-		answer, err := io.ReadAll(response.Body)
+		reply, err := io.ReadAll(response.Body)
 		must(errors.Join(err, response.Body.Close()))
-		return string(answer)
+		return string(reply)
 	}
 }
 

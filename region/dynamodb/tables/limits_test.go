@@ -19,9 +19,9 @@ func expecter(t *testing.T, store *apitest.Store, now func() time.Time) func(ope
 	h := awsjson.NewHandler(awsjson.Options{Region: apitest.Region, Targets: tables.New(tables.Options{Region: apitest.Region, Tables: store, Now: now}).Operations().Targets()})
 	return func(operation, body, want string) {
 		t.Helper()
-		status, answer := apitest.Call(t, h, operation, body)
-		if want == "" && status != 200 || want != "" && (status != 400 || !strings.Contains(answer, want)) {
-			t.Fatalf("%s: %d %.500s, want %q", operation, status, answer, want)
+		status, response := apitest.Call(t, h, operation, body)
+		if want == "" && status != 200 || want != "" && (status != 400 || !strings.Contains(response, want)) {
+			t.Fatalf("%s: %d %.500s, want %q", operation, status, response, want)
 		}
 	}
 }

@@ -19,8 +19,8 @@ func TestPolicyRevisions(t *testing.T) {
 	store, now := apitest.New(t), time.UnixMilli(1000)
 	c := tables.New(tables.Options{Region: apitest.Region, Tables: store, Now: func() time.Time { return now }})
 	handler := awsjson.NewHandler(awsjson.Options{Region: apitest.Region, Targets: c.Operations().Targets()})
-	if status, answer := apitest.Call(t, handler, "CreateTable", `{"TableName":"orders",`+rest); status != http.StatusOK {
-		t.Fatal(answer)
+	if status, response := apitest.Call(t, handler, "CreateTable", `{"TableName":"orders",`+rest); status != http.StatusOK {
+		t.Fatal(response)
 	}
 	// Earlier releases stored a policy as it was sent.
 	const (
@@ -64,8 +64,8 @@ func TestDenyByIssueTimeNeedsClusterVersion13(t *testing.T) {
 		return nil
 	}})
 	handler := awsjson.NewHandler(awsjson.Options{Region: apitest.Region, Targets: c.Operations().Targets()})
-	if status, answer := apitest.Call(t, handler, "CreateTable", `{"TableName":"orders",`+rest); status != http.StatusOK {
-		t.Fatal(answer)
+	if status, response := apitest.Call(t, handler, "CreateTable", `{"TableName":"orders",`+rest); status != http.StatusOK {
+		t.Fatal(response)
 	}
 	text := strconv.Quote(`{"Statement": {"Effect": "Deny", "Principal": "*", "Action": "dynamodb:BulkPutItems", "Resource": "*",
 		"Condition": {"Null": {"aws:TokenIssueTime": false}}}}`)
@@ -74,9 +74,9 @@ func TestDenyByIssueTimeNeedsClusterVersion13(t *testing.T) {
 			"PutResourcePolicy": `{"ResourceArn":"` + c.TableARN("orders") + `","Policy":` + text + `}`,
 			"CreateTable":       `{"TableName":"invoices","ResourcePolicy":` + text + `,` + rest,
 		} {
-			status, answer := apitest.Call(t, handler, operation, body)
-			if held := version < required; held != strings.Contains(answer, "requires version "+strconv.Itoa(int(required))) || held == (status == http.StatusOK) {
-				t.Errorf("%s at version %d: %s", operation, version, answer)
+			status, response := apitest.Call(t, handler, operation, body)
+			if held := version < required; held != strings.Contains(response, "requires version "+strconv.Itoa(int(required))) || held == (status == http.StatusOK) {
+				t.Errorf("%s at version %d: %s", operation, version, response)
 			}
 		}
 	}

@@ -24,8 +24,8 @@ func TestUnmatchableResourcePolicyIsLogged(t *testing.T) {
 		{"PutResourcePolicy", `{"ResourceArn":"` + arn + `","Policy":` + text + `}`},
 	} {
 		log.Reset()
-		if status, answer := apitest.Call(t, handler, call[0], call[1]); status != http.StatusOK {
-			t.Fatal(answer)
+		if status, response := apitest.Call(t, handler, call[0], call[1]); status != http.StatusOK {
+			t.Fatal(response)
 		}
 		if !strings.Contains(log.String(), "policy="+arn+` statement=Partner reason="principal 111122223333 is not in account`) {
 			t.Errorf("%s logged %q", call[0], log.String())

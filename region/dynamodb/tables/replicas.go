@@ -42,11 +42,11 @@ type replicaSettings struct {
 
 // replicaUpdates parses a request's replica actions. Only one replica may be added or removed at a time, and
 // duplicate actions count once.
-func replicaUpdates(asked []types.ReplicationGroupUpdate) ([]replicaUpdate, error) {
+func replicaUpdates(requested []types.ReplicationGroupUpdate) ([]replicaUpdate, error) {
 	var all []replicaUpdate
 	members := 0
-	for i, u := range asked {
-		if slices.ContainsFunc(asked[:i], func(before types.ReplicationGroupUpdate) bool { return reflect.DeepEqual(before, u) }) {
+	for i, u := range requested {
+		if slices.ContainsFunc(requested[:i], func(before types.ReplicationGroupUpdate) bool { return reflect.DeepEqual(before, u) }) {
 			continue
 		}
 		update, err := replicaAction(u)
@@ -146,8 +146,8 @@ func (s *replicaSettings) translate() error {
 		if m == nil || m.MaxReadRequestUnits == nil {
 			return nil, nil
 		}
-		asked := types.OnDemandThroughput{MaxReadRequestUnits: m.MaxReadRequestUnits}
-		return aws.Int64(max(*m.MaxReadRequestUnits, 0)), checkOnDemand(&asked, -1, of)
+		requested := types.OnDemandThroughput{MaxReadRequestUnits: m.MaxReadRequestUnits}
+		return aws.Int64(max(*m.MaxReadRequestUnits, 0)), checkOnDemand(&requested, -1, of)
 	}
 	if s.reads != nil {
 		o.ReadUnits = s.reads.ReadCapacityUnits
@@ -179,8 +179,8 @@ func (s *replicaSettings) none() bool {
 }
 
 // updateReplicas carries out the replica updates of a request.
-func (a *Control) updateReplicas(ctx context.Context, t *catalog.Table, asked []types.ReplicationGroupUpdate) (*catalog.Table, error) {
-	updates, err := replicaUpdates(asked)
+func (a *Control) updateReplicas(ctx context.Context, t *catalog.Table, requested []types.ReplicationGroupUpdate) (*catalog.Table, error) {
+	updates, err := replicaUpdates(requested)
 	if err != nil {
 		return nil, err
 	}
@@ -308,14 +308,14 @@ func (ds *describer) describeReplicas(d *tableDescription, t *catalog.Table) {
 
 // describeReplica shows another region's replica, with those of its settings that differ from this region's.
 func (ds *describer) describeReplica(t *catalog.Table, region string) types.ReplicaDescription {
-	there, status := &t.Table, cmp.Or(t.Global.Members[region].ReplicaStatus(), catalog.ReplicaActive)
+	remote, status := &t.Table, cmp.Or(t.Global.Members[region].ReplicaStatus(), catalog.ReplicaActive)
 	if ds.replicas != nil {
-		there = ds.replicas.Elsewhere(t, region)
+		remote = ds.replicas.Elsewhere(t, region)
 	}
 	if status == catalog.ReplicaActive && (ds.replicas == nil || !ds.replicas.Linked(region)) {
 		status = string(types.ReplicaStatusRegionDisabled)
 	}
-	reads, writes := warm(there)
+	reads, writes := warm(remote)
 	r := types.ReplicaDescription{
 		RegionName:    aws.String(region),
 		ReplicaStatus: types.ReplicaStatus(status),
@@ -328,30 +328,30 @@ func (ds *describer) describeReplica(t *catalog.Table, region string) types.Repl
 	if m := t.Global.Members[region]; m.Draining() {
 		r.ReplicaStatusPercentProgress = aws.String(fmt.Sprint(m.Drain.Report.Percent()))
 	}
-	if there.TableClass != "" {
-		r.ReplicaTableClassSummary = &types.TableClassSummary{TableClass: types.TableClass(there.TableClass), LastUpdateDateTime: moment(there.TableClassMillis)}
+	if remote.TableClass != "" {
+		r.ReplicaTableClassSummary = &types.TableClassSummary{TableClass: types.TableClass(remote.TableClass), LastUpdateDateTime: moment(remote.TableClassMillis)}
 	}
-	if sse := ds.encryption.encryptionIn(region, there); sse != nil {
+	if sse := ds.encryption.encryptionIn(region, remote); sse != nil {
 		r.KMSMasterKeyId = sse.KMSMasterKeyArn
 	}
-	describeOverrides(&r, &t.Table, there)
+	describeOverrides(&r, &t.Table, remote)
 	return r
 }
 
 // describeOverrides shows where the capacity of another replica differs from that of t.
-func describeOverrides(r *types.ReplicaDescription, t, there *schema.Table) {
-	if there.ReadUnits != t.ReadUnits {
-		r.ProvisionedThroughputOverride = &types.ProvisionedThroughputOverride{ReadCapacityUnits: aws.Int64(there.ReadUnits)}
+func describeOverrides(r *types.ReplicaDescription, t, remote *schema.Table) {
+	if remote.ReadUnits != t.ReadUnits {
+		r.ProvisionedThroughputOverride = &types.ProvisionedThroughputOverride{ReadCapacityUnits: aws.Int64(remote.ReadUnits)}
 	}
-	if there.MaxReadUnits != t.MaxReadUnits && t.BillingMode == schema.PayPerRequest {
-		r.OnDemandThroughputOverride = &types.OnDemandThroughputOverride{MaxReadRequestUnits: aws.Int64(cmp.Or(there.MaxReadUnits, -1))}
+	if remote.MaxReadUnits != t.MaxReadUnits && t.BillingMode == schema.PayPerRequest {
+		r.OnDemandThroughputOverride = &types.OnDemandThroughputOverride{MaxReadRequestUnits: aws.Int64(cmp.Or(remote.MaxReadUnits, -1))}
 	}
-	for i := range there.Indexes {
-		x := &there.Indexes[i]
+	for i := range remote.Indexes {
+		x := &remote.Indexes[i]
 		if x.Local {
 			continue
 		}
-		reads, writes := warmIndex(there, x)
+		reads, writes := warmIndex(remote, x)
 		index := types.ReplicaGlobalSecondaryIndexDescription{IndexName: aws.String(x.Name), WarmThroughput: &types.GlobalSecondaryIndexWarmThroughputDescription{
 			ReadUnitsPerSecond: aws.Int64(reads), WriteUnitsPerSecond: aws.Int64(writes), Status: types.IndexStatusActive,
 		}}

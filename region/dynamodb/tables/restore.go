@@ -205,7 +205,7 @@ func (a *Control) CheckRestoreTarget(ctx context.Context, name string) error {
 // DescribeRestore returns the response to a restore that has created t. It says which time was restored
 // even if it has waited for the end, when the table no longer knows.
 func (a *Control) DescribeRestore(ctx context.Context, t *catalog.Table, o *RestoreOverrides) *types.TableDescription {
-	a.encryption.tellPretended(ctx, t.Name, o.Encryption)
+	a.encryption.logPretended(ctx, t.Name, o.Encryption)
 	finished := a.finish(ctx, t)
 	d := a.Describe(finished)
 	if restoring(t) {

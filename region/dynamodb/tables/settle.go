@@ -20,12 +20,12 @@ const (
 
 // settled waits until a table has no change in progress, and returns its record, or nil if it has been deleted.
 // After patience, or when ctx ends, it returns the current record.
-func (a *Control) settled(ctx context.Context, t *catalog.Table, patience time.Duration) *catalog.Table {
+func (a *Control) settled(ctx context.Context, t *catalog.Table, timeout time.Duration) *catalog.Table {
 	if a.changed == nil || a.settledNow(t) {
 		return t
 	}
-	trace.ExpectWait(ctx, patience)
-	timer := time.NewTimer(patience)
+	trace.ExpectWait(ctx, timeout)
+	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	for {
 		changed := a.changed()

@@ -17,8 +17,8 @@ func TestStreamTags(t *testing.T) {
 	handler := awsjson.NewHandler(awsjson.Options{Region: apitest.Region, Targets: c.Operations().Targets()})
 	call := func(operation, body, want string) {
 		t.Helper()
-		if status, answer := apitest.Call(t, handler, operation, body); !strings.Contains(fmt.Sprint(status, " ", answer), want) {
-			t.Fatalf("%s %.200s: %d %s, want %s", operation, body, status, answer, want)
+		if status, response := apitest.Call(t, handler, operation, body); !strings.Contains(fmt.Sprint(status, " ", response), want) {
+			t.Fatalf("%s %.200s: %d %s, want %s", operation, body, status, response, want)
 		}
 	}
 	const (

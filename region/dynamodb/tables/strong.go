@@ -115,8 +115,8 @@ var errStrongOverride = notYet("TableClassOverride or KMSMasterKeyId with MultiR
 func (s *replicaSettings) capacityOnly() bool { return s.key == nil && s.class == "" }
 
 // updateStrongReplicas carries out Update actions on the replicas of a strong table.
-func (a *Control) updateStrongReplicas(ctx context.Context, t *catalog.Table, asked []types.ReplicationGroupUpdate) (*catalog.Table, error) {
-	updates, err := replicaUpdates(asked)
+func (a *Control) updateStrongReplicas(ctx context.Context, t *catalog.Table, requested []types.ReplicationGroupUpdate) (*catalog.Table, error) {
+	updates, err := replicaUpdates(requested)
 	if err != nil {
 		return nil, err
 	}

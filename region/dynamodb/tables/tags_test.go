@@ -17,11 +17,11 @@ func TestRetentionTag(t *testing.T) {
 	handler := awsjson.NewHandler(awsjson.Options{Region: apitest.Region, Targets: tables.New(tables.Options{Region: apitest.Region, Tables: store}).Operations().Targets()})
 	call := func(operation, body string, status int) string {
 		t.Helper()
-		got, answer := apitest.Call(t, handler, operation, body)
+		got, response := apitest.Call(t, handler, operation, body)
 		if got != status {
-			t.Fatalf("%s %s is answered %d %s", operation, body, got, answer)
+			t.Fatalf("%s %s is answered %d %s", operation, body, got, response)
 		}
-		return answer
+		return response
 	}
 	keeps := func(want int64) {
 		t.Helper()
@@ -70,9 +70,9 @@ func TestMisspeltSettingsAreRefused(t *testing.T) {
 			{"roundtable:write-regions", " ", "expected region names"},
 			{"roundtable-team", "shop", ""},
 		} {
-			status, answer := apitest.Call(t, handler, request[0], request[1]+`"Tags":[{"Key":"`+c[0]+`","Value":"`+c[1]+`"}]}`)
-			if (status == http.StatusOK) != (c[2] == "") || !strings.Contains(answer, c[2]) {
-				t.Errorf("%s with %s: got %d %s", request[0], c[0], status, answer)
+			status, response := apitest.Call(t, handler, request[0], request[1]+`"Tags":[{"Key":"`+c[0]+`","Value":"`+c[1]+`"}]}`)
+			if (status == http.StatusOK) != (c[2] == "") || !strings.Contains(response, c[2]) {
+				t.Errorf("%s with %s: got %d %s", request[0], c[0], status, response)
 			}
 		}
 	}

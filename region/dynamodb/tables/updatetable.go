@@ -59,7 +59,7 @@ func (a *Control) updateTable(ctx context.Context, request *UpdateTableInput) (*
 	if err != nil {
 		return nil, err
 	}
-	a.encryption.tellPretended(ctx, name, in.SSESpecification)
+	a.encryption.logPretended(ctx, name, in.SSESpecification)
 	d := a.describer.describe(a.finish(ctx, t))
 	if answersUpdating(in) {
 		// The change is being carried out, or was just now.

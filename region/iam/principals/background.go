@@ -63,7 +63,7 @@ func (s *Service) pass(ctx context.Context, in inputs) error {
 	ctx, cancel := context.WithTimeout(ctx, passTimeout)
 	defer cancel()
 	binder := identity.NewBinder(in.stored, in.file)
-	pending := slices.DeleteFunc(slices.Clone(s.surveyor.survey(in.state, in.stored)), func(a attached) bool {
+	pending := slices.DeleteFunc(slices.Clone(s.policyLister.list(in.state, in.stored)), func(a attached) bool {
 		return a.nextBindings(binder, in.final) == nil
 	})
 	if len(pending) > 0 {

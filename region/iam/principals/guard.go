@@ -46,7 +46,7 @@ func (s *Service) checkAllRegionsBind(stored *identity.Directory) error {
 
 // checkUnbound refuses to move an ARN from or to somebody while a stored policy still matches by that ARN.
 func (s *Service) checkUnbound(stored *identity.Directory, from, to string) error {
-	for _, a := range s.surveyor.survey(s.state(), stored) {
+	for _, a := range s.policyLister.list(s.state(), stored) {
 		for _, n := range a.names {
 			switch _, bound := a.Bindings[n.Key]; {
 			case bound:

@@ -29,8 +29,8 @@ type Service struct {
 	env *service.Env
 	// empty stands in for the store of a region that has none.
 	empty *identity.Directory
-	// fileSurveyor has the trust policies of the credentials file.
-	surveyor, fileSurveyor surveyor
+	// filePolicyLister has the trust policies of the credentials file.
+	policyLister, filePolicyLister policyLister
 }
 
 // Feature must follow that of package identities.

@@ -40,8 +40,8 @@ func (a attached) String() string {
 	return "the policy of table " + a.table.Name
 }
 
-// surveyor lists the stored policies that name users or roles, and parses each only once. It is safe for concurrent use.
-type surveyor struct {
+// policyLister lists the stored policies that name users or roles, and parses each only once. It is safe for concurrent use.
+type policyLister struct {
 	mu     sync.Mutex
 	state  *catalog.State
 	stored *identity.Directory
@@ -50,8 +50,8 @@ type surveyor struct {
 	known map[any]*parsed
 }
 
-// survey returns a list that the caller must not change. It leaves out policies that cannot be parsed, which deny everything.
-func (s *surveyor) survey(state *catalog.State, stored *identity.Directory) []attached {
+// list returns a list that the caller must not change. It leaves out policies that cannot be parsed, which deny everything.
+func (s *policyLister) list(state *catalog.State, stored *identity.Directory) []attached {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.state == state && s.stored == stored {
@@ -110,7 +110,7 @@ func parseTrust(account policy.Account, role *identity.Entity) *parsed {
 
 var noTables = new(catalog.State)
 
-func (s *Service) fileRoles() []attached { return s.fileSurveyor.survey(noTables, s.file()) }
+func (s *Service) fileRoles() []attached { return s.filePolicyLister.list(noTables, s.file()) }
 
 // maxListed is how many names the detail of a problem lists.
 const maxListed = 10
@@ -144,7 +144,7 @@ func (s *Service) problems(l *problem.List) {
 	}
 	binder := identity.NewBinder(stored, s.file())
 	s.reportFileRoles(l, binder)
-	for _, a := range s.surveyor.survey(s.state(), stored) {
+	for _, a := range s.policyLister.list(s.state(), stored) {
 		// The policies of a deleted table cannot be saved again, and end with its streams.
 		if a.deleted || !slices.ContainsFunc(a.names, func(n policy.Name) bool { _, exists := binder.Current(n, a.Bindings); return !exists }) {
 			continue

@@ -70,8 +70,8 @@ func (w *nodeWatcher) observe(record *catalog.Node, live map[cluster.NodeID]tran
 		w.listed[id] = time.Now()
 	}
 	last, known := w.last[id]
-	life, up := live[id]
-	now := Process{id, life.Store, life.Boot}
+	liveness, up := live[id]
+	now := Process{id, liveness.Store, liveness.Boot}
 	// Gossip may notice the end of a process later than that of its successor.
 	up = up && (now.Store != last.Store || now.Boot >= last.Boot)
 	switch {

@@ -32,13 +32,13 @@ func Feature(version string, plain func() []string, expires func() time.Time) se
 		})
 		observeAutoSplit(m, env)
 		observeSplits(m, env)
-		surveys := newSurveys(env.Clusters)
-		observeRedundancy(m, surveys)
+		snapshots := newSnapshots(env.Clusters)
+		observeRedundancy(m, snapshots)
 		observeRetained(m, env)
 		observeCapacity(m, env)
 		observeClocks(m, env)
 		observeBackground(m, env)
-		return service.Service{Metrics: m, Problems: conflictProblems(env), Close: surveys.close, Exports: []any{surveys}}, nil
+		return service.Service{Metrics: m, Problems: conflictProblems(env), Close: snapshots.close, Exports: []any{snapshots}}, nil
 	}
 }
 
@@ -111,7 +111,7 @@ func (f *nodeFacts) addGroups(n *node.Node) {
 		if _, known := g.Leader(); !known {
 			f.leaderless++
 		}
-		if p := state.Groups[g.ID()]; p != nil && g.IsLeader() && peersThere(n, p) < min(usualPeers, len(state.Nodes)) {
+		if p := state.Groups[g.ID()]; p != nil && g.IsLeader() && reachablePeers(n, p) < min(usualPeers, len(state.Nodes)) {
 			f.short++
 		}
 	}
@@ -165,15 +165,15 @@ func (f *nodeFacts) addIndexes(table string, t *catalog.Table, counts *layout.Co
 	}
 }
 
-// peersThere is how many peers of a partition that n leads are on nodes that answer.
-func peersThere(n *node.Node, p *catalog.Partition) int {
-	there := 0
+// reachablePeers is how many peers of a partition that n leads are on nodes that answer.
+func reachablePeers(n *node.Node, p *catalog.Partition) int {
+	reachable := 0
 	for _, peer := range p.Peers {
 		if peer.Node == n.ID() || !n.Transport().Away(peer.Node) {
-			there++
+			reachable++
 		}
 	}
-	return there
+	return reachable
 }
 
 // observeNode measures what read returns at each scrape.

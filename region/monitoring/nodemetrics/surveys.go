@@ -10,38 +10,38 @@ import (
 )
 
 const (
-	// surveyTTL is how long scrapes share a survey.
-	surveyTTL = 10 * time.Second
-	// A scrape waits for a new survey for surveyWait. Then it uses the previous one, up to maxSurveyAge.
-	surveyWait   = 250 * time.Millisecond
-	maxSurveyAge = 5 * time.Minute
+	// snapshotTTL is how long scrapes share a survey.
+	snapshotTTL = 10 * time.Second
+	// A scrape waits for a new survey for snapshotWait. Then it uses the previous one, up to maxSnapshotAge.
+	snapshotWait   = 250 * time.Millisecond
+	maxSnapshotAge = 5 * time.Minute
 )
 
-// Survey is the reports of a cluster's nodes. It must not be changed.
-type Survey struct {
+// Snapshot is the reports of a cluster's nodes. It must not be changed.
+type Snapshot struct {
 	Nodes      []status.Node
 	Redundancy status.Redundancy
 }
 
-// Surveys asks the nodes of the clusters whose catalog this process leads, so that each cluster is surveyed
+// Snapshots asks the nodes of the clusters whose catalog this process leads, so that each cluster is surveyed
 // by one node, however many are scraped. It does nothing between scrapes, and is safe for concurrent use.
-type Surveys struct {
+type Snapshots struct {
 	clusters func() hosted.List
 	ctx      context.Context
 	cancel   context.CancelFunc
 	running  sync.WaitGroup
 
 	mu               sync.Mutex
-	newest, previous map[string]*surveyRun // by cluster; the maps are replaced, never changed
+	newest, previous map[string]*snapshotRun // by cluster; the maps are replaced, never changed
 }
 
-type surveyRun struct {
+type snapshotRun struct {
 	began  time.Time
 	done   chan struct{}
-	result Survey
+	result Snapshot
 }
 
-func (r *surveyRun) finished() bool {
+func (r *snapshotRun) finished() bool {
 	select {
 	case <-r.done:
 		return true
@@ -50,25 +50,25 @@ func (r *surveyRun) finished() bool {
 	}
 }
 
-func newSurveys(clusters func() hosted.List) *Surveys {
+func newSnapshots(clusters func() hosted.List) *Snapshots {
 	ctx, cancel := context.WithCancel(context.Background())
-	return &Surveys{clusters: clusters, ctx: ctx, cancel: cancel}
+	return &Snapshots{clusters: clusters, ctx: ctx, cancel: cancel}
 }
 
 // Latest returns the surveys by the name of their cluster.
-func (s *Surveys) Latest(ctx context.Context) map[string]Survey {
-	all := map[string]Survey{}
+func (s *Snapshots) Latest(ctx context.Context) map[string]Snapshot {
+	all := map[string]Snapshot{}
 	newest, previous := s.refresh()
 	for name, run := range newest {
 		select {
 		case <-run.done:
-		case <-time.After(time.Until(run.began.Add(surveyWait))):
+		case <-time.After(time.Until(run.began.Add(snapshotWait))):
 		case <-ctx.Done():
 		}
 		if !run.finished() {
 			run = previous[name]
 		}
-		if run != nil && time.Since(run.began) < maxSurveyAge {
+		if run != nil && time.Since(run.began) < maxSnapshotAge {
 			all[name] = run.result
 		}
 	}
@@ -76,11 +76,11 @@ func (s *Surveys) Latest(ctx context.Context) map[string]Survey {
 }
 
 // refresh starts the surveys that are due.
-func (s *Surveys) refresh() (newest, previous map[string]*surveyRun) {
+func (s *Snapshots) refresh() (newest, previous map[string]*snapshotRun) {
 	clusters := s.clusters()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	newest, previous = map[string]*surveyRun{}, map[string]*surveyRun{}
+	newest, previous = map[string]*snapshotRun{}, map[string]*snapshotRun{}
 	for _, c := range clusters {
 		n, name := c.Node(), c.Name()
 		if n == nil || s.ctx.Err() != nil {
@@ -90,13 +90,13 @@ func (s *Surveys) refresh() (newest, previous map[string]*surveyRun) {
 			continue
 		}
 		newest[name], previous[name] = s.newest[name], s.previous[name]
-		if last := newest[name]; last == nil || last.finished() && time.Since(last.began) >= surveyTTL {
-			run := &surveyRun{began: time.Now(), done: make(chan struct{})}
+		if last := newest[name]; last == nil || last.finished() && time.Since(last.began) >= snapshotTTL {
+			run := &snapshotRun{began: time.Now(), done: make(chan struct{})}
 			newest[name], previous[name] = run, last
 			s.running.Go(func() {
 				defer close(run.done)
 				nodes := n.StatusCollector.RegionWithUsage(s.ctx) // it has its own timeout
-				run.result = Survey{nodes, n.StatusCollector.Redundancy(nodes)}
+				run.result = Snapshot{nodes, n.StatusCollector.Redundancy(nodes)}
 			})
 		}
 	}
@@ -104,7 +104,7 @@ func (s *Surveys) refresh() (newest, previous map[string]*surveyRun) {
 	return newest, previous
 }
 
-func (s *Surveys) close() error {
+func (s *Snapshots) close() error {
 	s.mu.Lock()
 	s.cancel()
 	s.mu.Unlock()

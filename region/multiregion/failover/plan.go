@@ -67,11 +67,11 @@ func parseTime(text string, now time.Time) (time.Time, error) {
 }
 
 func (s *reporter) plan(ctx context.Context, t *catalog.Table, query url.Values) (any, error) {
-	asked, err := s.parsePeriod(t, query)
+	requested, err := s.parsePeriod(t, query)
 	if err != nil {
 		return nil, err
 	}
-	periods, err := s.periods(ctx, t, asked)
+	periods, err := s.periods(ctx, t, requested)
 	if err != nil {
 		return nil, err
 	}
@@ -93,24 +93,24 @@ func (s *reporter) plan(ctx context.Context, t *catalog.Table, query url.Values)
 }
 
 // periods fills in what a request leaves open, for each source.
-func (s *reporter) periods(ctx context.Context, t *catalog.Table, asked period) (periods []period, _ error) {
+func (s *reporter) periods(ctx context.Context, t *catalog.Table, requested period) (periods []period, _ error) {
 	now := s.now()
-	if asked.Since.IsZero() {
+	if requested.Since.IsZero() {
 		marks, err := s.failover.Watermarks(ctx, t.Name)
 		if err != nil {
 			return nil, err
 		}
-		if periods = latestOutages(marks, asked, now); len(periods) == 0 {
+		if periods = latestOutages(marks, requested, now); len(periods) == 0 {
 			return nil, storage.Validationf("region %s has recorded no outage of %s for table %s: give the period with --since",
-				s.env.Region, cmp.Or(asked.Source, "another region"), t.Name)
+				s.env.Region, cmp.Or(requested.Source, "another region"), t.Name)
 		}
 		return periods, nil
 	}
 	for _, region := range slices.Sorted(maps.Keys(t.Global.Members)) {
 		m := t.Global.Members[region]
-		wasReplica := m.Present || m.Version.Time.Millis() >= asked.Since.UnixMilli()
-		if region == asked.Source || asked.Source == "" && region != s.env.Region && wasReplica {
-			periods = append(periods, period{region, asked.Since, cmp.Or(asked.Until, now)})
+		wasReplica := m.Present || m.Version.Time.Millis() >= requested.Since.UnixMilli()
+		if region == requested.Source || requested.Source == "" && region != s.env.Region && wasReplica {
+			periods = append(periods, period{region, requested.Since, cmp.Or(requested.Until, now)})
 		}
 	}
 	if len(periods) == 0 {
@@ -121,9 +121,9 @@ func (s *reporter) periods(ctx context.Context, t *catalog.Table, asked period) 
 
 // latestOutages returns the outage that ended last, and each other source's latest one if they
 // overlap, as they do when this region was the one cut off.
-func latestOutages(marks []status.Watermark, asked period, now time.Time) (periods []period) {
+func latestOutages(marks []status.Watermark, requested period, now time.Time) (periods []period) {
 	for _, w := range marks {
-		if len(w.Outages) > 0 && (asked.Source == "" || asked.Source == w.Source) {
+		if len(w.Outages) > 0 && (requested.Source == "" || requested.Source == w.Source) {
 			last := w.Outages[len(w.Outages)-1]
 			periods = append(periods, period{w.Source, last.From, cmp.Or(last.To, now)})
 		}
@@ -134,7 +134,7 @@ func latestOutages(marks []status.Watermark, asked period, now time.Time) (perio
 	latest := slices.MaxFunc(periods, func(a, b period) int { return a.Until.Compare(b.Until) })
 	periods = slices.DeleteFunc(periods, func(p period) bool { return p.Until.Before(latest.Since) })
 	for i := range periods {
-		periods[i].Until = cmp.Or(asked.Until, periods[i].Until)
+		periods[i].Until = cmp.Or(requested.Until, periods[i].Until)
 	}
 	return periods
 }

@@ -82,19 +82,19 @@ type sourceChecks struct {
 }
 
 func (s *Service) checkSources(ctx context.Context, all []transfer, since time.Time) (sourceChecks, error) {
-	asked, needed := queries{}, map[string]bool{}
+	requests, needed := queries{}, map[string]bool{}
 	for _, x := range all {
 		for _, region := range slices.Concat(x.from, x.to) {
 			needed[region] = true
 		}
 		for _, source := range x.from {
 			for _, by := range x.checkers(source) {
-				asked.add(direction{by, source}, x.table)
-				asked.add(direction{source, by}, x.table)
+				requests.add(direction{by, source}, x.table)
+				requests.add(direction{source, by}, x.table)
 			}
 		}
 	}
-	checks := sourceChecks{replies: s.queryAll(ctx, asked, needed, since)}
+	checks := sourceChecks{replies: s.queryAll(ctx, requests, needed, since)}
 	for i := range all {
 		x := &all[i]
 		t, ok := s.state().TableByID(x.table.ID)

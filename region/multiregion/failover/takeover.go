@@ -59,15 +59,15 @@ func (s *Service) lastWritable(ctx context.Context, sc scope) (causes []string) 
 // evacuatedSuccessors returns, by table ID, the successors that are known to be evacuated.
 func (s *Service) evacuatedSuccessors(ctx context.Context, tables []*catalog.Table, to []string) map[string][]string {
 	s.refreshStrong(ctx, tables)
-	asked := queries{}
+	requests := queries{}
 	for _, t := range tables {
 		for _, region := range s.successors(t, to) {
 			if t.Strong == nil {
-				asked.add(direction{region, s.env.Region}, t)
+				requests.add(direction{region, s.env.Region}, t)
 			}
 		}
 	}
-	replies, evacuated := s.queryAll(ctx, asked, nil, time.Now()), map[string][]string{}
+	replies, evacuated := s.queryAll(ctx, requests, nil, time.Now()), map[string][]string{}
 	for _, t := range tables {
 		for _, region := range s.successors(t, to) {
 			if s.isEvacuated(t, region, replies[direction{region, s.env.Region}]) {

@@ -65,13 +65,13 @@ func (s *Service) awaitThirdWrites(ctx context.Context, all []thirdWrites, deadl
 		pending = slices.DeleteFunc(pending, func(w thirdWrites) bool {
 			through, reason := replies[w.direction].watermark(w.table)
 			// A source that has not passed this region's rollback check may have lost writes that are here.
-			checked, doubt := replies[direction{s.env.Region, w.source}].watermark(w.table)
+			checked, unknown := replies[direction{s.env.Region, w.source}].watermark(w.table)
 			// Likewise, it may have writes that this region has lost.
-			intact, ownDoubt := replies[direction{w.source, s.env.Region}].watermark(w.table)
+			intact, ownUnknown := replies[direction{w.source, s.env.Region}].watermark(w.table)
 			if through.After(before) && !checked.IsZero() && !intact.IsZero() {
 				return true
 			}
-			reason = cmp.Or(reason, doubt, ownDoubt, "changes are still being sent")
+			reason = cmp.Or(reason, unknown, ownUnknown, "changes are still being sent")
 			if err := replies[w.direction].err; err != nil || time.Since(before) >= min(relayAfter, deadline.Sub(before)/2) {
 				r := s.pollRelay(w, err == nil)
 				if r.done {
@@ -88,13 +88,13 @@ func (s *Service) awaitThirdWrites(ctx context.Context, all []thirdWrites, deadl
 }
 
 func (s *Service) queryThirdRegions(ctx context.Context, pending []thirdWrites, since time.Time) map[direction]reply {
-	asked := queries{}
+	requests := queries{}
 	for _, w := range pending {
 		for _, d := range []direction{w.direction, {s.env.Region, w.source}, {w.source, s.env.Region}} {
-			asked.add(d, w.table)
+			requests.add(d, w.table)
 		}
 	}
-	return s.queryAll(ctx, asked, nil, since)
+	return s.queryAll(ctx, requests, nil, since)
 }
 
 // queries has one query for all the tables of a direction.

@@ -23,8 +23,8 @@ const (
 	maxRetry       = time.Second
 )
 
-// answers is what a source has confirmed.
-type answers struct {
+// confirmations is what a source has confirmed.
+type confirmations struct {
 	access bool
 	tables map[string]bool
 	// failure is that of the last attempt.
@@ -42,15 +42,15 @@ func (s *Service) prepare(ctx context.Context) {
 
 // begin starts the time for which requests wait. It reports whether the region has a quorum.
 func (s *Service) begin(ctx context.Context) bool {
-	other := s.askNodes(ctx)
+	other := s.collectReports(ctx)
 	// What the other node has confirmed is in the catalog.
 	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
 	quorum := s.catalog().Refresh(ctx) == nil
 	s.update(func(st *state) {
-		st.vouched = st.vouched || other.Confirmed
+		st.confirmedByPeer = st.confirmedByPeer || other.Confirmed
 		if quorum || !st.prepared {
-			st.prepared, st.expired = true, st.vouched || other.Released
+			st.prepared, st.expired = true, st.confirmedByPeer || other.Released
 		}
 		if quorum {
 			st.tables = map[string]bool{}
@@ -118,7 +118,7 @@ func (s *Service) awaitQuorum(ctx context.Context) bool {
 // giveUp releases the requests, and reports whether it had to warn of that.
 func (s *Service) giveUp() (warned bool) {
 	st := s.update(func(st *state) { st.expired = true })
-	if st == nil || st.vouched {
+	if st == nil || st.confirmedByPeer {
 		return false
 	}
 	for _, source := range slices.Sorted(maps.Keys(st.pending)) {
@@ -136,8 +136,8 @@ func (s *Service) giveUp() (warned bool) {
 func (s *Service) remainingLocked(st *state) map[string]pending {
 	all, linked := map[string]pending{}, s.env.LinkedRegions()
 	add := func(source string, t *catalog.Table) {
-		p, got := all[source], s.answersLocked(source)
-		p.access = !got.access && !st.vouched
+		p, got := all[source], s.confirmationsLocked(source)
+		p.access = !got.access && !st.confirmedByPeer
 		if p.reason = got.failure; st.tables == nil {
 			p.reason = "this region has no quorum"
 		}
@@ -173,16 +173,16 @@ func (s *Service) remainingLocked(st *state) map[string]pending {
 	return all
 }
 
-func (s *Service) answersLocked(source string) *answers {
-	if s.answers[source] == nil {
-		s.answers[source] = &answers{tables: map[string]bool{}}
+func (s *Service) confirmationsLocked(source string) *confirmations {
+	if s.confirmations[source] == nil {
+		s.confirmations[source] = &confirmations{tables: map[string]bool{}}
 	}
-	return s.answers[source]
+	return s.confirmations[source]
 }
 
 // record changes what a source has confirmed.
-func (s *Service) record(source string, change func(*answers)) {
-	s.update(func(*state) { change(s.answersLocked(source)) })
+func (s *Service) record(source string, change func(*confirmations)) {
+	s.update(func(*state) { change(s.confirmationsLocked(source)) })
 	loop.Signal(s.progress)
 }
 
@@ -194,8 +194,8 @@ func (s *Service) confirm(ctx context.Context, source string) {
 		if l := s.env.Replicator.Link(source); l != nil {
 			reached = l.Reached()
 		}
-		if err := s.ask(ctx, source, st.pending[source]); err != nil && ctx.Err() == nil {
-			s.record(source, func(a *answers) { a.failure = err.Error() })
+		if err := s.confirmOnce(ctx, source, st.pending[source]); err != nil && ctx.Err() == nil {
+			s.record(source, func(a *confirmations) { a.failure = err.Error() })
 		}
 		if !st.expired {
 			backoff.Reset()
@@ -204,14 +204,14 @@ func (s *Service) confirm(ctx context.Context, source string) {
 	}
 }
 
-// ask makes one attempt. The exchange comes first, because it tells this region of replicas and rollbacks.
-func (s *Service) ask(ctx context.Context, source string, p pending) error {
+// confirmOnce makes one attempt. The exchange comes first, because it tells this region of replicas and rollbacks.
+func (s *Service) confirmOnce(ctx context.Context, source string, p pending) error {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	var failed error
 	if p.access {
 		if failed = s.confirmAccess(ctx, source); failed == nil {
-			s.record(source, func(a *answers) { a.access = true })
+			s.record(source, func(a *confirmations) { a.access = true })
 		}
 	}
 	if len(p.tables) == 0 {
@@ -259,7 +259,7 @@ func (s *Service) confirmTables(ctx context.Context, region string, ids map[stri
 		}
 	}
 	if len(passed) > 0 {
-		s.record(region, func(a *answers) {
+		s.record(region, func(a *confirmations) {
 			for _, id := range passed {
 				a.tables[id] = true
 			}

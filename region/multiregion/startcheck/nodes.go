@@ -33,11 +33,11 @@ type nodeReport struct {
 
 func (s *Service) serveNode(rpc.None) (nodeReport, error) {
 	st := s.state.Load()
-	return nodeReport{Confirmed: st == nil || st.vouched, Released: st == nil || st.released(), Start: s.start.Load()}, nil
+	return nodeReport{Confirmed: st == nil || st.confirmedByPeer, Released: st == nil || st.released(), Start: s.start.Load()}, nil
 }
 
-// askNodes returns the most advanced report of the other nodes, and adopts the start of those that are unconfirmed.
-func (s *Service) askNodes(ctx context.Context) (best nodeReport) {
+// collectReports returns the most advanced report of the other nodes, and adopts the start of those that are unconfirmed.
+func (s *Service) collectReports(ctx context.Context) (best nodeReport) {
 	n := s.env.Node()
 	others := slices.DeleteFunc(n.Catalog().State().NodeIDs(), func(id cluster.NodeID) bool { return id == n.ID() })
 	for r, err := range nodeMethod.Stream(ctx, n.Transport(), others, rpc.None{}) {
@@ -57,7 +57,7 @@ func (s *Service) askNodes(ctx context.Context) (best nodeReport) {
 // all. They agree while writes still wait. It returns when ctx ends.
 func (s *Service) agreeOnStart(ctx context.Context) {
 	for backoff := (loop.Backoff{Min: retryWhileHeld, Max: time.Minute}); ctx.Err() == nil; loop.Sleep(ctx, backoff.Next()) {
-		s.askNodes(ctx)
+		s.collectReports(ctx)
 		// The time need not be right. It only has to differ from earlier starts.
 		s.start.CompareAndSwap(0, uint64(time.Now().UnixNano()))
 	}

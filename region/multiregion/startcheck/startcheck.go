@@ -37,8 +37,8 @@ type Service struct {
 	// progress wakes run.
 	progress chan struct{}
 
-	mu      sync.Mutex // serializes the changes of state, and guards answers
-	answers map[string]*answers
+	mu            sync.Mutex // serializes the changes of state, and guards answers
+	confirmations map[string]*confirmations
 }
 
 // Users is an identity store that other regions may share.
@@ -59,8 +59,8 @@ type state struct {
 	pending map[string]pending
 	// expired says that requests no longer wait.
 	expired bool
-	// vouched says that another node of the region has finished its check, so the region was not restored since.
-	vouched bool
+	// confirmedByPeer says that another node of the region has finished its check, so the region was not restored since.
+	confirmedByPeer bool
 	// changed is closed when the state is replaced.
 	changed chan struct{}
 }
@@ -79,7 +79,7 @@ const strongTables = ""
 
 // New returns a service whose hooks may be called before its Feature.
 func New() *Service {
-	s := &Service{progress: make(chan struct{}, 1), answers: map[string]*answers{}}
+	s := &Service{progress: make(chan struct{}, 1), confirmations: map[string]*confirmations{}}
 	s.state.Store(&state{changed: make(chan struct{})})
 	return s
 }
@@ -146,7 +146,7 @@ func (st *state) holdsWrites(tableID string) bool {
 }
 
 // released reports whether the time for the check is over.
-func (st *state) released() bool { return st.vouched || st.expired && st.tables != nil }
+func (st *state) released() bool { return st.confirmedByPeer || st.expired && st.tables != nil }
 
 // await waits while the state holds a request, and reports whether it has stopped doing so.
 func (s *Service) await(ctx context.Context, holds func(*state) bool) bool {
@@ -221,7 +221,7 @@ func (e unavailable) Unwrap() error         { return storage.Errorf(storage.Unav
 
 func (s *Service) problems(l *problem.List) {
 	st := s.state.Load()
-	if st == nil || !st.expired || st.vouched {
+	if st == nil || !st.expired || st.confirmedByPeer {
 		return
 	}
 	for _, source := range slices.Sorted(maps.Keys(st.pending)) {

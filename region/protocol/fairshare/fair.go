@@ -28,8 +28,8 @@ const (
 	// and the garbage from all three.
 	bodyWeight = 4
 
-	// patience is how long a request waits for memory or a concurrency slot.
-	patience = 5 * time.Second
+	// waitTimeout is how long a request waits for memory or a concurrency slot.
+	waitTimeout = 5 * time.Second
 )
 
 // Shares holds a node's memory pools and concurrency slots for requests in flight. It is safe for concurrent use. A
@@ -41,16 +41,16 @@ type Shares struct {
 	// fits is the result of Use.Fits.
 	fits int
 
-	turns *semaphore.Weighted
+	slots *semaphore.Weighted
 }
 
 // New divides bytes of memory among the pools. turns is the number of concurrency slots for long-running work: one
 // for each CPU that such work may use.
-func New(bytes int64, turns int) *Shares {
-	s := &Shares{turns: semaphore.NewWeighted(int64(max(1, turns)))}
-	s.bodies = budget.NewPool(bytes/4, patience)
-	s.largeBodies = budget.NewPool(bytes/2, patience)
-	s.responses = budget.NewPool(bytes/4, patience)
+func New(bytes int64, slots int) *Shares {
+	s := &Shares{slots: semaphore.NewWeighted(int64(max(1, slots)))}
+	s.bodies = budget.NewPool(bytes/4, waitTimeout)
+	s.largeBodies = budget.NewPool(bytes/2, waitTimeout)
+	s.responses = budget.NewPool(bytes/4, waitTimeout)
 	s.serving = budget.NewServing(bytes / 4)
 	s.fits = max(SmallRead, int(bytes/4/budget.Weight))
 	return s
@@ -69,10 +69,10 @@ func (s *Shares) Stats() budget.Stats {
 
 // Use tracks what one request holds of the Shares. It belongs to the request's goroutine. A nil Use has no limits.
 type Use struct {
-	shares *Shares
-	body   budget.Reservation
-	items  budget.Account
-	turn   bool
+	shares    *Shares
+	body      budget.Reservation
+	items     budget.Account
+	holdsSlot bool
 }
 
 // Begin resets u for a new request, which holds nothing yet.
@@ -158,32 +158,32 @@ func (u *Use) Fits() int {
 	return u.shares.fits
 }
 
-// Turn waits for a concurrency slot for long-running work. The request may Yield the slot between steps.
-func (u *Use) Turn(ctx context.Context) error {
-	if u == nil || u.shares == nil || u.turn {
+// AcquireSlot waits for a concurrency slot for long-running work. The request may Yield the slot between steps.
+func (u *Use) AcquireSlot(ctx context.Context) error {
+	if u == nil || u.shares == nil || u.holdsSlot {
 		return nil
 	}
-	if err := acquire(ctx, u.shares.turns, 1); err != nil {
+	if err := acquire(ctx, u.shares.slots, 1); err != nil {
 		return err
 	}
-	u.turn = true
+	u.holdsSlot = true
 	return nil
 }
 
-// TryTurn is like Turn, but reports false instead of waiting.
-func (u *Use) TryTurn() bool {
+// TryAcquireSlot is like Turn, but reports false instead of waiting.
+func (u *Use) TryAcquireSlot() bool {
 	if u == nil || u.shares == nil {
 		return true
 	}
-	u.turn = u.turn || u.shares.turns.TryAcquire(1)
-	return u.turn
+	u.holdsSlot = u.holdsSlot || u.shares.slots.TryAcquire(1)
+	return u.holdsSlot
 }
 
 // Yield releases the request's concurrency slot, if it holds one.
 func (u *Use) Yield() {
-	if u != nil && u.turn {
-		u.turn = false
-		u.shares.turns.Release(1)
+	if u != nil && u.holdsSlot {
+		u.holdsSlot = false
+		u.shares.slots.Release(1)
 	}
 }
 
@@ -191,7 +191,7 @@ func acquire(ctx context.Context, free *semaphore.Weighted, n int64) error {
 	if free.TryAcquire(n) {
 		return nil
 	}
-	waiting, cancel := context.WithTimeout(ctx, patience)
+	waiting, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	if free.Acquire(waiting, n) == nil {
 		return nil

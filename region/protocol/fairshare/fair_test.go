@@ -26,7 +26,7 @@ func TestKinds(t *testing.T) {
 			"item":  func(u *Use) error { return u.Receive(t.Context(), item) },
 			"batch": func(u *Use) error { return u.Receive(t.Context(), batch) },
 			"page":  func(u *Use) error { return u.Read(t.Context(), page) },
-			"turn":  func(u *Use) error { return u.Turn(t.Context()) },
+			"turn":  func(u *Use) error { return u.AcquireSlot(t.Context()) },
 		}
 		fit := map[string]int{"item": 2, "batch": 1, "page": 1, "turn": 1}
 		var all []*Use
@@ -41,7 +41,7 @@ func TestKinds(t *testing.T) {
 		}
 		for kind, take := range takes {
 			start := time.Now()
-			if err := take(request(s)); !errors.Is(err, budget.ErrBusy) || time.Since(start) != patience {
+			if err := take(request(s)); !errors.Is(err, budget.ErrBusy) || time.Since(start) != waitTimeout {
 				t.Errorf("one %s too many: %v after %v", kind, err, time.Since(start))
 			}
 		}
@@ -74,7 +74,7 @@ func TestSmall(t *testing.T) {
 			t.Errorf("%d bytes fit", u.Fits())
 		}
 		if u != nil && u.shares == nil || u == nil {
-			if err := errors.Join(u.Receive(t.Context(), 1<<30), u.Read(t.Context(), 1<<30), u.Turn(t.Context())); err != nil {
+			if err := errors.Join(u.Receive(t.Context(), 1<<30), u.Read(t.Context(), 1<<30), u.AcquireSlot(t.Context())); err != nil {
 				t.Error(err)
 			}
 		}
@@ -89,19 +89,19 @@ func TestGoneWhileWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := New(1<<20, 1)
 		first, second := request(s), request(s)
-		if err := first.Turn(t.Context()); err != nil {
+		if err := first.AcquireSlot(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if err := second.Turn(ctx); !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, budget.ErrBusy) {
+		if err := second.AcquireSlot(ctx); !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, budget.ErrBusy) {
 			t.Error(err)
 		}
 		first.Yield()
-		if err := second.Turn(t.Context()); err != nil {
+		if err := second.AcquireSlot(t.Context()); err != nil {
 			t.Error(err)
 		}
-		if err := second.Turn(t.Context()); err != nil {
+		if err := second.AcquireSlot(t.Context()); err != nil {
 			t.Errorf("a turn within a turn: %v", err)
 		}
 		second.End()

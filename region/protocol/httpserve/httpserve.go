@@ -95,7 +95,7 @@ func New(settings *http.Server) *Server {
 	settings.ConnState = func(c net.Conn, state http.ConnState) {
 		s.lent.changed(c, state)
 		if state == http.StateClosed || state == http.StateHijacked {
-			s.tellRoom()
+			s.signalCapacity()
 		}
 	}
 	return s
@@ -120,7 +120,7 @@ func (s *Server) Serve(l net.Listener) error {
 		}
 		if err == nil {
 			pause = 0
-			if s.makeRoom() {
+			if s.awaitCapacity() {
 				s.start(rwc)
 			} else {
 				_ = rwc.Close()
@@ -195,7 +195,7 @@ func (s *Server) forget(c *conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.mu.conns, c)
-	s.tellRoom()
+	s.signalCapacity()
 }
 
 // Shutdown stops accepting, closes idle connections and waits until the others

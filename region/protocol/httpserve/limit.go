@@ -26,13 +26,13 @@ const (
 // compared is how many idle connections are sampled to find one that has been idle for long.
 const compared = 64
 
-// makeRoom waits until the limit allows another connection. It reports false if the server is closing.
-func (s *Server) makeRoom() bool {
+// awaitCapacity waits until the limit allows another connection. It reports false if the server is closing.
+func (s *Server) awaitCapacity() bool {
 	if s.maxConns <= 0 {
 		return true
 	}
-	hasRoom := func() bool { return s.open() < s.maxConns || s.closeSilent() }
-	if hasRoom() {
+	hasCapacity := func() bool { return s.open() < s.maxConns || s.closeSilent() }
+	if hasCapacity() {
 		return true
 	}
 	s.waited.Add(1)
@@ -40,7 +40,7 @@ func (s *Server) makeRoom() bool {
 	defer s.waiting.Add(-1)
 	recheck := time.NewTicker(recheckIdle)
 	defer recheck.Stop()
-	for !hasRoom() {
+	for !hasCapacity() {
 		select {
 		case <-s.room:
 		case <-recheck.C:
@@ -80,8 +80,8 @@ func (s *Server) serveLent(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// tellRoom wakes makeRoom.
-func (s *Server) tellRoom() {
+// signalCapacity wakes makeRoom.
+func (s *Server) signalCapacity() {
 	if s.waiting.Load() > 0 {
 		select {
 		case s.room <- struct{}{}:

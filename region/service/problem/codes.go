@@ -14,7 +14,7 @@ const (
 	// Every node exports local codes from its own report, so they need no quorum.
 	local scope = iota
 	// The catalog's leader exports the codes that need the reports of all nodes.
-	surveyed
+	clusterWide
 )
 
 var codes []*Code
@@ -39,7 +39,7 @@ func RemedyOf(code string) string {
 var (
 	StatusIncomplete    = define("status_incomplete", warning, local, "troubleshooting.md#nodes", "Read the node's log, and check again.")
 	NodeNotJoined       = define("node_not_joined", critical, local, "troubleshooting.md#nodes", "Start the missing nodes, and check --seeds and the network.")
-	NodeUnreachable     = define("node_unreachable", critical, surveyed, "troubleshooting.md#nodes", "Start the node, repair its network or replace it. Stop no other node meanwhile.")
+	NodeUnreachable     = define("node_unreachable", critical, clusterWide, "troubleshooting.md#nodes", "Start the node, repair its network or replace it. Stop no other node meanwhile.")
 	LinkDown            = define("link_down", warning, local, "troubleshooting.md#broken-links", "Check the routes, firewalls and MTU between the two ends.")
 	NodeNotReady        = define("node_not_ready", warning, local, "troubleshooting.md#roundtablenodenotready", "Wait if the node is catching up. Otherwise read its log.")
 	NodeOverloaded      = define("node_overloaded", warning, local, "operate/overload.md", "Reduce the load, or add that resource.")
@@ -50,7 +50,7 @@ var (
 	ClockWrong          = define("clock_wrong", warning, local, "troubleshooting.md#roundtableclockwrong", "Fix NTP on that machine.")
 	CertificateInvalid  = define("certificate_invalid", critical, local, "operate/encryption.md#certificate-problems", "Correct the certificate files. Restart no node until then.")
 	CertificateWarning  = define("certificate_warning", notice, local, "operate/encryption.md#certificate-problems", "Check the certificate, and renew it with roundtable cert --renew.")
-	SettingsDiffer      = define("settings_differ", warning, surveyed, "operate/machines.md#settings-that-must-agree", "Give all nodes the same value or file, and reload or restart them.")
+	SettingsDiffer      = define("settings_differ", warning, clusterWide, "operate/machines.md#settings-that-must-agree", "Give all nodes the same value or file, and reload or restart them.")
 	PolicyWeakened      = define("policy_weakened", warning, local, "operate/access-control.md#account-id", "Correct the policy, or add the ID to --account-id-aliases on all nodes.")
 	TagInvalid          = define("tag_invalid", warning, local, "reference/limits.md#tags-that-are-settings", "Set the tag that was meant, and remove this one with UntagResource.")
 	PrincipalMissing    = define("principal_missing", warning, local, "operate/access-control.md#principals", "Read the policy, correct or remove the name or ID, and save it again.")
@@ -61,19 +61,19 @@ var (
 	TLSDisabled         = define("tls_disabled", notice, local, "operate/encryption.md#tls", "Give the node a certificate: see roundtable cert --help.")
 	VersionHeld         = define("version_held", notice, local, "operate/upgrades.md#cluster-version-and-rollback", "Upgrade the nodes, then run roundtable upgrade finalize.")
 	UpgradeNotFinalized = define("upgrade_not_finalized", notice, local, "troubleshooting.md#roundtableupgradenotfinalized", "Upgrade all nodes and run roundtable upgrade finalize, or roll back.")
-	UpgradeIncomplete   = define("upgrade_incomplete", notice, surveyed, "operate/upgrades.md#rolling-upgrade", "Upgrade the remaining nodes.")
+	UpgradeIncomplete   = define("upgrade_incomplete", notice, clusterWide, "operate/upgrades.md#rolling-upgrade", "Upgrade the remaining nodes.")
 	MetricHistoryBehind = define("metric_history_behind", notice, local, "troubleshooting.md#roundtablemetrichistorybehind", "Restore the quorum of the system table, or free space on its nodes.")
 )
 
 // Partitions and indexes.
 var (
 	NoLeader                 = define("no_leader", critical, local, "troubleshooting.md#roundtablepartitionswithoutleader", "Start the nodes that are down, and check the network between the nodes.")
-	SinglePointOfFailure     = define("single_point_of_failure", critical, surveyed, "troubleshooting.md#roundtablesinglepointoffailure", "Keep the named nodes or zones running until redundancy is restored.")
-	UnderReplicated          = define("under_replicated", warning, surveyed, "troubleshooting.md#roundtablepartitionsunderreplicated", "Start the missing nodes, or wait until the peers are rebuilt.")
-	Misplaced                = define("misplaced", warning, surveyed, "troubleshooting.md#roundtablepartitionsmisplaced", "Give every zone a running node with free space.")
-	ZonesUneven              = define("zones_uneven", notice, surveyed, "operate/sizing.md#nodes", "Add or remove nodes until each zone has the same number.")
+	SinglePointOfFailure     = define("single_point_of_failure", critical, clusterWide, "troubleshooting.md#roundtablesinglepointoffailure", "Keep the named nodes or zones running until redundancy is restored.")
+	UnderReplicated          = define("under_replicated", warning, clusterWide, "troubleshooting.md#roundtablepartitionsunderreplicated", "Start the missing nodes, or wait until the peers are rebuilt.")
+	Misplaced                = define("misplaced", warning, clusterWide, "troubleshooting.md#roundtablepartitionsmisplaced", "Give every zone a running node with free space.")
+	ZonesUneven              = define("zones_uneven", notice, clusterWide, "operate/sizing.md#nodes", "Add or remove nodes until each zone has the same number.")
 	StrongTableMisplaced     = define("strong_table_misplaced", warning, local, "troubleshooting.md#roundtablestrongtablemisplaced", "Bring all three regions up, and finish their upgrades.")
-	RedundancyUnknown        = define("redundancy_unknown", warning, surveyed, "troubleshooting.md#roundtableredundancyunknown", "Check again. If it lasts, check the leaders of these partitions.")
+	RedundancyUnknown        = define("redundancy_unknown", warning, clusterWide, "troubleshooting.md#roundtableredundancyunknown", "Check again. If it lasts, check the leaders of these partitions.")
 	PeerMoveWaiting          = define("peer_move_waiting", notice, local, "operate/monitoring.md#redundancy", "Add a node or free space, as the reason suggests.")
 	PartitionLimit           = define("partition_limit", warning, local, "operate/sizing.md#partitions-per-node", "Raise --memory-mb, add nodes or delete tables.")
 	SplitStuck               = define("split_stuck", warning, local, "troubleshooting.md#roundtablesplitstuck", "Start the partition's nodes, and read the log of its leader.")
@@ -93,12 +93,12 @@ var (
 
 // Other regions.
 var (
-	RegionUnreachable      = define("region_unreachable", critical, surveyed, "troubleshooting.md#roundtableregionunreachable", "Check that region and the network to it. Changes are kept until it is back.")
+	RegionUnreachable      = define("region_unreachable", critical, clusterWide, "troubleshooting.md#roundtableregionunreachable", "Check that region and the network to it. Changes are kept until it is back.")
 	ClaimantRefused        = define("claimant_refused", warning, local, "troubleshooting.md#roundtableclaimantrefused", "Stop or detach the node if it is a copy. Otherwise correct the link's addresses.")
 	ReplicationLag         = define("replication_lag", warning, local, "troubleshooting.md#roundtablereplicationlag", "Check the link's bandwidth, and the other region's leaders and clocks.")
 	ReplicationPaused      = define("replication_paused", warning, local, "regions/global-tables.md#pause-replication", "Run roundtable replication resume. The replicas diverge until then.")
-	ReplicaStale           = define("replica_stale", warning, surveyed, "regions/failover.md#unplanned-failover", "Check the other region's replication. If that region is lost, fail over.")
-	ReplicaDelayed         = define("replica_delayed", notice, surveyed, "regions/failover.md#watermarks", "Wait for the other region to report.")
+	ReplicaStale           = define("replica_stale", warning, clusterWide, "regions/failover.md#unplanned-failover", "Check the other region's replication. If that region is lost, fail over.")
+	ReplicaDelayed         = define("replica_delayed", notice, clusterWide, "regions/failover.md#watermarks", "Wait for the other region to report.")
 	ReplicaBackfilling     = define("replica_backfilling", warning, local, "regions/failover.md#watermarks", "Wait for the backfill before you fail over to that replica.")
 	ProtectionUnpublished  = define("protection_unpublished", warning, local, "design/replica-lifecycle.md#a-replicas-own-protection", "Shorten the policies of the table and its streams, or remove tags, in any of its regions.")
 	StateUnconfirmed       = define("state_unconfirmed", warning, local, "recover/copied-disks.md#the-check-after-a-start", "Restore the quorum, the link or replication. If the disks were restored, keep clients away until then.")
@@ -117,15 +117,15 @@ var (
 // Backups, jobs and destinations.
 var (
 	ObjectStoreFailing       = define("object_store_failing", warning, local, "troubleshooting.md#roundtableobjectstorefailing", "Repair the store, or the node's access to it.")
-	ObjectStoreMissing       = define("object_store_missing", warning, surveyed, "operate/object-store.md", "Set --object-store on every node.")
+	ObjectStoreMissing       = define("object_store_missing", warning, clusterWide, "operate/object-store.md", "Set --object-store on every node.")
 	BackupUnusable           = define("backup_unusable", critical, local, "recover/damaged-backups.md", "Put the lost objects back, or take a new backup and delete the damaged one.")
-	BackupsUnreported        = define("backups_unreported", warning, surveyed, "operate/backups.md#verification", "Check again in a minute.")
+	BackupsUnreported        = define("backups_unreported", warning, clusterWide, "operate/backups.md#verification", "Check again in a minute.")
 	ArchiveIncomplete        = define("archive_incomplete", notice, local, "operate/backups.md#verification", "Put the lost objects back if you need the times that depend on them.")
 	BackupMaintenanceFailing = define("backup_maintenance_failing", warning, local, "troubleshooting.md#roundtablearchivemaintenancefailing", "Check that the nodes may list, read and delete objects.")
 	MoveUnconfirmed          = define("move_unconfirmed", warning, local, "recover/copied-disks.md#confirm-a-move", "Stop or detach every copy. Then run roundtable backup confirm-move, for the original only.")
 	ResourceBackupFailing    = define("resource_backup_failing", warning, local, "troubleshooting.md#roundtableresourcebackupfailing", "Read the log of the catalog's leader.")
 	PITRBehind               = define("pitr_behind", critical, local, "troubleshooting.md#roundtablepitrbehind", "Fix the cause before the backlog overflows. It is usually the object store.")
-	PITRUnreported           = define("pitr_unreported", warning, surveyed, "operate/monitoring.md#backups-and-jobs", "Check again once the catalog has a leader.")
+	PITRUnreported           = define("pitr_unreported", warning, clusterWide, "operate/monitoring.md#backups-and-jobs", "Check again once the catalog has a leader.")
 	PITRInterrupted          = define("pitr_interrupted", critical, local, "troubleshooting.md#roundtablepitrgap", "Keep the object store available until a new snapshot is complete.")
 	PITRGap                  = define("pitr_gap", notice, local, "troubleshooting.md#roundtablepitrgap", "Restore to a time before or after the gap.")
 	JobRetrying              = define("job_retrying", warning, local, "troubleshooting.md#roundtablejobstuck", "Run roundtable jobs for the error.")

@@ -16,9 +16,9 @@ type Scrape struct {
 	Region string
 	// Own is the problems that follow from this node's report alone.
 	Own []Problem
-	// Surveyed is those that follow from the reports of all nodes of Clusters, whose catalogs this node leads.
-	Surveyed []Problem
-	Clusters []string
+	// ClusterWide is those that follow from the reports of all nodes of Clusters, whose catalogs this node leads.
+	ClusterWide []Problem
+	Clusters    []string
 }
 
 type series struct {
@@ -41,14 +41,14 @@ func Observe(meters metric.MeterProvider, read func(context.Context) Scrape) *me
 // counts includes effects, because they have alerts of their own.
 func (s Scrape) counts() map[series]int64 {
 	counts := map[series]int64{}
-	problems := map[scope][]Problem{local: flatten(s.Own), surveyed: flatten(s.Surveyed)}
+	problems := map[scope][]Problem{local: flatten(s.Own), clusterWide: flatten(s.ClusterWide)}
 	for _, c := range codes {
 		if c.scope == local || slices.Contains(s.Clusters, s.Region) {
 			counts[series{code: c}] = 0
 		}
 		seriesByKind := map[string]int{}
 		for _, p := range problems[c.scope] {
-			if p.Code != c.name || c.scope == surveyed && !slices.Contains(s.Clusters, cmp.Or(p.Subject.Cluster, s.Region)) {
+			if p.Code != c.name || c.scope == clusterWide && !slices.Contains(s.Clusters, cmp.Or(p.Subject.Cluster, s.Region)) {
 				continue
 			}
 			// The scrape target names the node. RoundtableProblem drops the target's labels, so its codes keep theirs.

@@ -22,7 +22,7 @@ func read(t *testing.T, name string) string {
 func TestEveryCodeIsInTheManual(t *testing.T) {
 	page := read(t, "docs/reference/problems.md")
 	for _, c := range codes {
-		row := fmt.Sprintf("\n| [`%s`](%s)%s | %s | ", c.name, strings.TrimPrefix("../../internal/"+c.manual, "../reference/"), map[scope]string{surveyed: " *"}[c.scope], c.severity)
+		row := fmt.Sprintf("\n| [`%s`](%s)%s | %s | ", c.name, strings.TrimPrefix("../../internal/"+c.manual, "../reference/"), map[scope]string{clusterWide: " *"}[c.scope], c.severity)
 		if !strings.Contains(page, row) {
 			t.Errorf("docs/reference/problems.md lacks the row:%s", row)
 		}
@@ -107,7 +107,7 @@ func TestGaugeHasOnlyWhatTheNodeCanJudge(t *testing.T) {
 		"eu":     "[disk_slow: link_down:a node_unreachable:b under_replicated:eu]",
 		"strong": "[disk_slow: link_down:a under_replicated:strong]",
 	} {
-		counts := Scrape{Region: "eu", Own: l.Problems(), Surveyed: l.Problems(), Clusters: strings.Fields(leads)}.counts()
+		counts := Scrape{Region: "eu", Own: l.Problems(), ClusterWide: l.Problems(), Clusters: strings.Fields(leads)}.counts()
 		var got []string
 		for s, count := range counts {
 			for range count {

@@ -137,10 +137,10 @@ type RemoteStatus struct {
 	Lag     time.Duration `json:"lagNanos"`
 	// Uncounted lists the tables with a partition that has no leader, and so is missing in Pending and Lag.
 	Uncounted []string `json:"uncounted,omitempty"`
-	// FoundedAnew is when this region met it after it had lost its disks, and Filling
+	// Rebootstrapped is when this region met it after it had lost its disks, and Filling
 	// how many of its replicas are not complete.
-	FoundedAnew time.Time `json:"foundedAnew,omitzero"`
-	Filling     int       `json:"filling,omitempty"`
+	Rebootstrapped time.Time `json:"foundedAnew,omitzero"`
+	Backfilling    int       `json:"filling,omitempty"`
 	// Copied is how much of each of these it has been shipped from here, from 0 to 1.
 	Copied map[string]float64 `json:"copied,omitempty"`
 	// Paused is the tables whose changes are not exchanged with it for now.

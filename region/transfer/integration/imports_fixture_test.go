@@ -177,7 +177,7 @@ func (f *importsFixture) expectCount(table string, index *string, want int) {
 func (f *importsFixture) call(operation, body string) (status int, response string) {
 	f.t.Helper()
 	endpoint := dynamo.Endpoint{URL: f.node.URL, Region: f.node.Region, Client: f.HTTP, Credentials: aws.Credentials{AccessKeyID: "key", SecretAccessKey: "secret"}}
-	status, answer, err := endpoint.Call(f.t.Context(), awsjson.TargetPrefix+operation, body)
+	status, reply, err := endpoint.Call(f.t.Context(), awsjson.TargetPrefix+operation, body)
 	f.must(err)
-	return status, string(answer)
+	return status, string(reply)
 }

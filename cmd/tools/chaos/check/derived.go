@@ -21,8 +21,8 @@ func Indexed(name string, want, got map[string]string) error {
 	return nil
 }
 
-// Mended checks that a partition's comparison of its indexes with its items found nothing to repair.
-func Mended(missing, stale, leftOver [][]byte) error {
+// NothingRepaired checks that a partition's comparison of its indexes with its items found nothing to repair.
+func NothingRepaired(missing, stale, leftOver [][]byte) error {
 	if len(missing)+len(stale)+len(leftOver) > 0 {
 		return indexViolation("compared, entries %q are missing, %q stale and %q left over", missing, stale, leftOver)
 	}

@@ -44,7 +44,7 @@ func precedence(history []Transaction, lists map[string]*list) *graph {
 	}
 	for i, t := range history {
 		if happened[i] {
-			g.addSights(i, t.Visits, lists)
+			g.addReadEdges(i, t.Accesses, lists)
 		}
 	}
 	g.addTimes(history, happened)
@@ -64,7 +64,7 @@ func happenedOf(history []Transaction, lists map[string]*list) []bool {
 		}
 	}
 	for i, t := range history {
-		for _, v := range t.Visits {
+		for _, v := range t.Accesses {
 			if l := lists[v.List]; happened[i] && v.Append != 0 && !slices.Contains(l.order, v.Append) {
 				l.unseen = append(l.unseen, i)
 			}
@@ -73,8 +73,8 @@ func happenedOf(history []Transaction, lists map[string]*list) []bool {
 	return happened
 }
 
-// addSights adds the edges for a transaction's reads: from the appends that it saw, and to those that it did not.
-func (g *graph) addSights(t int, visits []Visit, lists map[string]*list) {
+// addReadEdges adds the edges for a transaction's reads: from the appends that it saw, and to those that it did not.
+func (g *graph) addReadEdges(t int, visits []ListAccess, lists map[string]*list) {
 	for _, v := range visits {
 		l := lists[v.List]
 		if !v.Saw || v.Length > len(l.order) {
@@ -118,19 +118,19 @@ func (g *graph) addTimes(history []Transaction, happened []bool) {
 	}
 }
 
-// circle returns a shortest cycle, or nil if there is none.
-func (g *graph) circle() (shortest []int) {
-	for _, start := range g.tangled() {
-		if way := g.wayBack(start); way != nil && (shortest == nil || len(way) < len(shortest)) {
+// shortestCycle returns a shortest cycle, or nil if there is none.
+func (g *graph) shortestCycle() (shortest []int) {
+	for _, start := range g.cyclicNodes() {
+		if way := g.cycleThrough(start); way != nil && (shortest == nil || len(way) < len(shortest)) {
 			shortest = way
 		}
 	}
 	return shortest
 }
 
-// tangled returns the nodes that remain after repeatedly removing those without predecessors. It is empty if the
+// cyclicNodes returns the nodes that remain after repeatedly removing those without predecessors. It is empty if the
 // graph is acyclic.
-func (g *graph) tangled() []int {
+func (g *graph) cyclicNodes() []int {
 	waits := make([]int, len(g.after))
 	for _, edges := range g.after {
 		for _, e := range edges {
@@ -159,8 +159,8 @@ func (g *graph) tangled() []int {
 	return rest
 }
 
-// wayBack returns a shortest cycle through a node, without repeating the node at its end.
-func (g *graph) wayBack(start int) []int {
+// cycleThrough returns a shortest cycle through a node, without repeating the node at its end.
+func (g *graph) cycleThrough(start int) []int {
 	from := map[int]int{}
 	for queue := []int{start}; len(queue) > 0; queue = queue[1:] {
 		at := queue[0]

@@ -14,11 +14,11 @@ import (
 // lost, or the state was deleted and resurrected. It is safe for concurrent use.
 type Replaced struct {
 	mu   sync.Mutex
-	keys map[string][]Turn
+	keys map[string][]ItemOp
 }
 
-// Turn is one operation on such an item.
-type Turn struct {
+// ItemOp is one operation on such an item.
+type ItemOp struct {
 	Region string
 	// Tag is unique among all operations, and empty for a strong read. A write stores it in the item. A deletion
 	// stores nothing.
@@ -32,8 +32,8 @@ type Turn struct {
 	Start, End time.Time
 }
 
-// Fates counts the outcomes of writes.
-type Fates struct {
+// WriteCounts counts the outcomes of writes.
+type WriteCounts struct {
 	// Acknowledged counts writes and deletions. Same and Other are how many of the writes
 	// were replaced by one of their own region, and by another region's.
 	Acknowledged, Same, Other int
@@ -44,23 +44,23 @@ type Fates struct {
 }
 
 // NewReplaced begins a check.
-func NewReplaced() *Replaced { return &Replaced{keys: map[string][]Turn{}} }
+func NewReplaced() *Replaced { return &Replaced{keys: map[string][]ItemOp{}} }
 
 // Note records a finished operation. Do not record one that was refused.
-func (r *Replaced) Note(key string, t Turn) {
+func (r *Replaced) Note(key string, t ItemOp) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.keys[key] = append(r.keys[key], t)
 }
 
 // Check checks all operations against held, the tags of the states on which all regions have converged.
-func (r *Replaced) Check(held map[string]string) (Fates, error) {
+func (r *Replaced) Check(held map[string]string) (WriteCounts, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	var all Fates
+	var all WriteCounts
 	var findings []string
 	for _, key := range slices.Sorted(maps.Keys(r.keys)) {
-		h := newHand(r.keys[key], held[key])
+		h := newItemHistory(r.keys[key], held[key])
 		h.judge()
 		h.count(&all)
 		for _, f := range h.findings {
@@ -70,9 +70,9 @@ func (r *Replaced) Check(held map[string]string) (Fates, error) {
 	return all, report("an item never goes back to what was replaced", findings)
 }
 
-// hand is the history of one item, ordered by start time.
-type hand struct {
-	turns []Turn
+// itemHistory is the history of one item, ordered by start time.
+type itemHistory struct {
+	ops   []ItemOp
 	held  string
 	byTag map[string]int
 	// next is, for each state, the operations that are known to have replaced it.
@@ -84,13 +84,13 @@ type hand struct {
 	findings          []string
 }
 
-func newHand(turns []Turn, held string) *hand {
-	h := &hand{
-		turns: slices.Clone(turns), held: held, byTag: map[string]int{}, next: map[string][]int{},
+func newItemHistory(ops []ItemOp, held string) *itemHistory {
+	h := &itemHistory{
+		ops: slices.Clone(ops), held: held, byTag: map[string]int{}, next: map[string][]int{},
 		newer: map[string]map[int]bool{}, lost: map[string]bool{}, resurrected: map[string]bool{},
 	}
-	slices.SortStableFunc(h.turns, func(a, b Turn) int { return a.Start.Compare(b.Start) })
-	for i, t := range h.turns {
+	slices.SortStableFunc(h.ops, func(a, b ItemOp) int { return a.Start.Compare(b.Start) })
+	for i, t := range h.ops {
 		if t.Tag != "" {
 			h.byTag[t.Tag] = i
 		}
@@ -103,23 +103,23 @@ func newHand(turns []Turn, held string) *hand {
 
 // judge compares each observation of the item with the writes that its region had acknowledged before, and the
 // final state with the writes of all regions.
-func (h *hand) judge() {
-	for _, look := range h.turns {
+func (h *itemHistory) judge() {
+	for _, look := range h.ops {
 		if look.Outcome == Done {
-			h.look(look.Found, look.Region, func(t Turn) bool { return t.Region == look.Region && t.End.Before(look.Start) })
+			h.look(look.Found, look.Region, func(t ItemOp) bool { return t.Region == look.Region && t.End.Before(look.Start) })
 		}
 	}
-	h.look(h.held, "the end", func(Turn) bool { return true })
+	h.look(h.held, "the end", func(ItemOp) bool { return true })
 }
 
 // look records a violation for each acknowledged write that is known, but newer than the observed state.
-func (h *hand) look(found, where string, known func(Turn) bool) {
+func (h *itemHistory) look(found, where string, known func(ItemOp) bool) {
 	if found == "" {
 		h.lookAtNothing(where, known)
 		return
 	}
 	for i := range h.after(found) {
-		t := h.turns[i]
+		t := h.ops[i]
 		if t.Outcome != Done || !known(t) {
 			continue
 		}
@@ -133,12 +133,12 @@ func (h *hand) look(found, where string, known func(Turn) bool) {
 
 // lookAtNothing is like look, for an observation of no item. Each known write then requires a deletion that may be
 // newer.
-func (h *hand) lookAtNothing(where string, known func(Turn) bool) {
-	for _, t := range h.turns {
+func (h *itemHistory) lookAtNothing(where string, known func(ItemOp) bool) {
+	for _, t := range h.ops {
 		if t.Tag == "" || t.Deletes || t.Outcome != Done || !known(t) {
 			continue
 		}
-		deleted := slices.ContainsFunc(h.turns, func(d Turn) bool { return d.Deletes && !h.precedes(d, t) })
+		deleted := slices.ContainsFunc(h.ops, func(d ItemOp) bool { return d.Deletes && !h.precedes(d, t) })
 		if !deleted {
 			h.lose(t, where, "nothing")
 		}
@@ -146,13 +146,13 @@ func (h *hand) lookAtNothing(where string, known func(Turn) bool) {
 }
 
 // precedes reports whether a is known to be older than b: it finished in the same region before b began.
-func (h *hand) precedes(a, b Turn) bool {
+func (h *itemHistory) precedes(a, b ItemOp) bool {
 	return a.Outcome == Done && a.Region == b.Region && a.End.Before(b.Start)
 }
 
 // after returns the writes that are known to be newer than a state: they replaced it, or came later in a region
 // that had it or a newer state.
-func (h *hand) after(tag string) map[int]bool {
+func (h *itemHistory) after(tag string) map[int]bool {
 	if newer, known := h.newer[tag]; known {
 		return newer
 	}
@@ -162,7 +162,7 @@ func (h *hand) after(tag string) map[int]bool {
 	add := func(i int) {
 		if !newer[i] {
 			newer[i] = true
-			queue = append(queue, h.turns[i].Tag)
+			queue = append(queue, h.ops[i].Tag)
 		}
 	}
 	had := map[string]time.Time{} // since when each region has had it
@@ -174,12 +174,12 @@ func (h *hand) after(tag string) map[int]bool {
 		if !known {
 			continue
 		}
-		t := h.turns[at]
+		t := h.ops[at]
 		if since, known := had[t.Region]; t.Outcome != Done || known && !t.End.Before(since) {
 			continue
 		}
 		had[t.Region] = t.End
-		for i, later := range h.turns {
+		for i, later := range h.ops {
 			if later.Tag != "" && later.Outcome == Done && h.precedes(t, later) {
 				add(i)
 			}
@@ -188,36 +188,36 @@ func (h *hand) after(tag string) map[int]bool {
 	return newer
 }
 
-func (h *hand) lose(t Turn, where, found string) {
+func (h *itemHistory) lose(t ItemOp, where, found string) {
 	if !h.lost[t.Tag] {
 		h.lost[t.Tag] = true
 		h.findings = append(h.findings, fmt.Sprintf("%s of %s was acknowledged, and %s has %s, which is older", t.Tag, t.Region, where, found))
 	}
 }
 
-func (h *hand) resurrect(tag, where string) {
+func (h *itemHistory) resurrect(tag, where string) {
 	if !h.resurrected[tag] {
 		h.resurrected[tag] = true
 		h.findings = append(h.findings, fmt.Sprintf("%s was deleted, and is back in %s", tag, where))
 	}
 }
 
-// overwrittenAtHome reports whether a write was replaced by one from its own region. If no write reports replacing
+// overwrittenLocally reports whether a write was replaced by one from its own region. If no write reports replacing
 // it, a concurrent write from another region did, provided that there is one.
-func (h *hand) overwrittenAtHome(t Turn) bool {
+func (h *itemHistory) overwrittenLocally(t ItemOp) bool {
 	if next := h.next[t.Tag]; len(next) > 0 {
-		return slices.ContainsFunc(next, func(i int) bool { return h.turns[i].Region == t.Region })
+		return slices.ContainsFunc(next, func(i int) bool { return h.ops[i].Region == t.Region })
 	}
-	return !slices.ContainsFunc(h.turns, func(o Turn) bool { return o.Tag != "" && o.Region != t.Region })
+	return !slices.ContainsFunc(h.ops, func(o ItemOp) bool { return o.Tag != "" && o.Region != t.Region })
 }
 
 // count adds the outcomes of the writes to f.
-func (h *hand) count(f *Fates) {
+func (h *itemHistory) count(f *WriteCounts) {
 	seen := map[string]bool{h.held: true}
-	for _, t := range h.turns {
+	for _, t := range h.ops {
 		seen[t.Found] = true
 	}
-	for _, t := range h.turns {
+	for _, t := range h.ops {
 		switch {
 		case t.Tag == "":
 		case t.Outcome == Unknown:
@@ -230,7 +230,7 @@ func (h *hand) count(f *Fates) {
 			if t.Deletes || t.Tag == h.held || h.lost[t.Tag] {
 				continue
 			}
-			if h.overwrittenAtHome(t) {
+			if h.overwrittenLocally(t) {
 				f.Same++
 			} else {
 				f.Other++

@@ -8,8 +8,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// turns makes one operation after the other, each taking a second.
-func turns(list ...Turn) *Replaced {
+// ops makes one operation after the other, each taking a second.
+func ops(list ...ItemOp) *Replaced {
 	r := NewReplaced()
 	for i, t := range list {
 		t.Start = time.Unix(int64(2*i), 0)
@@ -21,49 +21,49 @@ func turns(list ...Turn) *Replaced {
 
 func TestReplaced(t *testing.T) {
 	for name, c := range map[string]struct {
-		turns []Turn
-		held  string
-		want  Fates
+		ops  []ItemOp
+		held string
+		want WriteCounts
 	}{
 		"each replaces the last": {
-			turns: []Turn{{Region: "a", Tag: "1"}, {Region: "a", Tag: "2", Found: "1"}, {Region: "b", Tag: "3", Found: "2"}},
-			held:  "3", want: Fates{Acknowledged: 3, Same: 1, Other: 1},
+			ops:  []ItemOp{{Region: "a", Tag: "1"}, {Region: "a", Tag: "2", Found: "1"}, {Region: "b", Tag: "3", Found: "2"}},
+			held: "3", want: WriteCounts{Acknowledged: 3, Same: 1, Other: 1},
 		},
 		"the other region had not seen it": {
-			turns: []Turn{{Region: "a", Tag: "1"}, {Region: "b", Tag: "2"}, {Region: "a", Found: "2"}},
-			held:  "2", want: Fates{Acknowledged: 2, Other: 1},
+			ops:  []ItemOp{{Region: "a", Tag: "1"}, {Region: "b", Tag: "2"}, {Region: "a", Found: "2"}},
+			held: "2", want: WriteCounts{Acknowledged: 2, Other: 1},
 		},
 		"the last is lost": {
-			turns: []Turn{{Region: "a", Tag: "1"}, {Region: "a", Tag: "2", Found: "1"}},
-			held:  "1", want: Fates{Acknowledged: 2, Lost: 1},
+			ops:  []ItemOp{{Region: "a", Tag: "1"}, {Region: "a", Tag: "2", Found: "1"}},
+			held: "1", want: WriteCounts{Acknowledged: 2, Lost: 1},
 		},
 		"one is lost in between": {
-			turns: []Turn{{Region: "a", Tag: "1"}, {Region: "a", Tag: "2", Found: "1"}, {Region: "a", Tag: "3", Found: "1"}},
-			held:  "3", want: Fates{Acknowledged: 3, Same: 1, Lost: 1},
+			ops:  []ItemOp{{Region: "a", Tag: "1"}, {Region: "a", Tag: "2", Found: "1"}, {Region: "a", Tag: "3", Found: "1"}},
+			held: "3", want: WriteCounts{Acknowledged: 3, Same: 1, Lost: 1},
 		},
 		"all is lost": {
-			turns: []Turn{{Region: "a", Tag: "0", Deletes: true}, {Region: "a", Tag: "1"}},
-			held:  "", want: Fates{Acknowledged: 2, Lost: 1},
+			ops:  []ItemOp{{Region: "a", Tag: "0", Deletes: true}, {Region: "a", Tag: "1"}},
+			held: "", want: WriteCounts{Acknowledged: 2, Lost: 1},
 		},
 		"a deletion that nobody has an answer to": {
-			turns: []Turn{{Region: "a", Tag: "1"}, {Region: "b", Tag: "2", Deletes: true, Outcome: Unknown}},
-			held:  "", want: Fates{Acknowledged: 1, Other: 1, Unanswered: 1},
+			ops:  []ItemOp{{Region: "a", Tag: "1"}, {Region: "b", Tag: "2", Deletes: true, Outcome: Unknown}},
+			held: "", want: WriteCounts{Acknowledged: 1, Other: 1, Unanswered: 1},
 		},
 		"a write that nobody has an answer to, and somebody has seen": {
-			turns: []Turn{{Region: "a", Tag: "1", Outcome: Unknown}, {Region: "a", Tag: "2", Found: "1"}},
-			held:  "2", want: Fates{Acknowledged: 1, Unanswered: 1, Seen: 1},
+			ops:  []ItemOp{{Region: "a", Tag: "1", Outcome: Unknown}, {Region: "a", Tag: "2", Found: "1"}},
+			held: "2", want: WriteCounts{Acknowledged: 1, Unanswered: 1, Seen: 1},
 		},
 		"deleted, and read again": {
-			turns: []Turn{{Region: "a", Tag: "1"}, {Region: "a", Tag: "2", Found: "1", Deletes: true}, {Region: "a", Found: "1"}},
-			held:  "", want: Fates{Acknowledged: 2, Same: 1, Resurrected: 1},
+			ops:  []ItemOp{{Region: "a", Tag: "1"}, {Region: "a", Tag: "2", Found: "1", Deletes: true}, {Region: "a", Found: "1"}},
+			held: "", want: WriteCounts{Acknowledged: 2, Same: 1, Resurrected: 1},
 		},
 		"deleted elsewhere, and there in the end": {
-			turns: []Turn{{Region: "a", Tag: "1"}, {Region: "b", Tag: "2", Found: "1", Deletes: true}},
-			held:  "1", want: Fates{Acknowledged: 2, Resurrected: 1},
+			ops:  []ItemOp{{Region: "a", Tag: "1"}, {Region: "b", Tag: "2", Found: "1", Deletes: true}},
+			held: "1", want: WriteCounts{Acknowledged: 2, Resurrected: 1},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got, err := turns(c.turns...).Check(map[string]string{"k": c.held})
+			got, err := ops(c.ops...).Check(map[string]string{"k": c.held})
 			if diff := cmp.Diff(c.want, got); diff != "" {
 				t.Error(diff)
 			}

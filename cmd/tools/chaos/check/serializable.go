@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// Visit is a transaction's access to one list of numbers: a read, an append, or both. Lists only grow, and no two
+// ListAccess is a transaction's access to one list of numbers: a read, an append, or both. Lists only grow, and no two
 // transactions append the same number to a list.
-type Visit struct {
+type ListAccess struct {
 	List string
 	// Append is the number that is appended, 0 for none.
 	Append int
@@ -23,24 +23,24 @@ type Visit struct {
 // Transaction is one client's atomic operation on one or more lists.
 type Transaction struct {
 	Client     int
-	Visits     []Visit
+	Accesses   []ListAccess
 	Outcome    Outcome
 	Start, End time.Duration // since the beginning of the history
 }
 
-// Book records the history of clients' transactions. It is safe for concurrent use.
-type Book struct {
+// TxnHistory records the history of clients' transactions. It is safe for concurrent use.
+type TxnHistory struct {
 	begin time.Time
 
 	mu   sync.Mutex
 	done []Transaction
 }
 
-// NewBook begins a history of transactions.
-func NewBook() *Book { return &Book{begin: time.Now()} }
+// NewTxnHistory begins a history of transactions.
+func NewTxnHistory() *TxnHistory { return &TxnHistory{begin: time.Now()} }
 
 // Do runs a transaction and records it. carryOut fills in its observations and its outcome.
-func (b *Book) Do(client int, carryOut func(*Transaction)) {
+func (b *TxnHistory) Do(client int, carryOut func(*Transaction)) {
 	t := Transaction{Client: client, Start: time.Since(b.begin)}
 	carryOut(&t)
 	t.End = time.Since(b.begin)
@@ -50,7 +50,7 @@ func (b *Book) Do(client int, carryOut func(*Transaction)) {
 }
 
 // Transactions returns what was noted, in order of ending.
-func (b *Book) Transactions() []Transaction {
+func (b *TxnHistory) Transactions() []Transaction {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return slices.Clone(b.done)
@@ -66,7 +66,7 @@ func Serializable(history []Transaction) error {
 	lists, findings := orders(history)
 	if len(findings) == 0 {
 		g := precedence(history, lists)
-		if circle := g.circle(); circle != nil {
+		if circle := g.shortestCycle(); circle != nil {
 			findings = append(findings, g.describe(history, circle))
 		}
 	}
@@ -85,7 +85,7 @@ type list struct {
 func orders(history []Transaction) (lists map[string]*list, findings []string) {
 	lists = map[string]*list{}
 	for i, t := range history {
-		for _, v := range t.Visits {
+		for _, v := range t.Accesses {
 			if lists[v.List] == nil {
 				lists[v.List] = &list{writer: map[int]int{}}
 			}
@@ -99,7 +99,7 @@ func orders(history []Transaction) (lists map[string]*list, findings []string) {
 		}
 	}
 	for _, t := range history {
-		for _, v := range t.Visits {
+		for _, v := range t.Accesses {
 			l := lists[v.List]
 			if t.Outcome != Done || !v.Saw {
 				continue
@@ -110,13 +110,13 @@ func orders(history []Transaction) (lists map[string]*list, findings []string) {
 		}
 	}
 	for name, l := range lists {
-		findings = append(findings, l.strangers(name, history)...)
+		findings = append(findings, l.invalidNumbers(name, history)...)
 	}
 	return lists, findings
 }
 
-// strangers reports the numbers in a list that were never appended, were refused, or appear twice.
-func (l *list) strangers(name string, history []Transaction) (findings []string) {
+// invalidNumbers reports the numbers in a list that were never appended, were refused, or appear twice.
+func (l *list) invalidNumbers(name string, history []Transaction) (findings []string) {
 	for i, n := range l.order {
 		switch by, known := l.writer[n]; {
 		case !known:
@@ -133,7 +133,7 @@ func (l *list) strangers(name string, history []Transaction) (findings []string)
 // String describes a transaction.
 func (t Transaction) String() string {
 	text := fmt.Sprintf("client %d, %v … %v:", t.Client, t.Start, t.End)
-	for _, v := range t.Visits {
+	for _, v := range t.Accesses {
 		if v.Saw {
 			text += fmt.Sprintf(" %s has %d numbers", v.List, v.Length)
 		}

@@ -7,8 +7,8 @@ import (
 )
 
 // at gives a transaction a start and an end time.
-func at(start, end time.Duration, visits ...Visit) Transaction {
-	return Transaction{Visits: visits, Start: start, End: end}
+func at(start, end time.Duration, visits ...ListAccess) Transaction {
+	return Transaction{Accesses: visits, Start: start, End: end}
 }
 
 func (t Transaction) but(o Outcome) Transaction {
@@ -16,15 +16,15 @@ func (t Transaction) but(o Outcome) Transaction {
 	return t
 }
 
-func gets(list string, n int) Visit { return Visit{List: list, Append: n} }
+func gets(list string, n int) ListAccess { return ListAccess{List: list, Append: n} }
 
-func holds(list string, seen ...int) Visit {
-	return Visit{List: list, Saw: true, Length: len(seen), Seen: append([]int{}, seen...)}
+func holds(list string, seen ...int) ListAccess {
+	return ListAccess{List: list, Saw: true, Length: len(seen), Seen: append([]int{}, seen...)}
 }
 
 // counted is an append on the condition that the list has so many numbers, or none with 0.
-func counted(list string, length, n int) Visit {
-	return Visit{List: list, Append: n, Saw: true, Length: length}
+func counted(list string, length, n int) ListAccess {
+	return ListAccess{List: list, Append: n, Saw: true, Length: length}
 }
 
 func TestSerializable(t *testing.T) {

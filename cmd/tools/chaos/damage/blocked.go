@@ -108,9 +108,9 @@ func (r *Region) runAlone(ctx context.Context) error {
 func (c *client) expectUnavailable(ctx context.Context) error {
 	c.conns[0].Close() // the node has restarted since the last request
 	defer c.conns[0].Close()
-	answer, err := c.conns[0].Call(ctx, "Scan", fmt.Appendf(nil, `{"TableName":%q,"Select":"COUNT"}`, c.table))
+	response, err := c.conns[0].Call(ctx, "Scan", fmt.Appendf(nil, `{"TableName":%q,"Select":"COUNT"}`, c.table))
 	if status, ok := errors.AsType[*wire.StatusError](err); !ok || status.Status < 500 {
-		return wrong("a scan of the damaged table returned %q, %v", answer, err)
+		return wrong("a scan of the damaged table returned %q, %v", response, err)
 	}
 	return nil
 }

@@ -129,16 +129,16 @@ func (c *client) call(ctx context.Context, node int, operation, body string) (re
 	for attempt := 0; ; attempt++ {
 		at := (node + attempt) % len(c.conns)
 		r := response{node: operation + " on " + c.nodes[at].Name(), repeated: attempt > 0}
-		answer, err := c.conns[at].Call(ctx, operation, []byte(body))
+		response, err := c.conns[at].Call(ctx, operation, []byte(body))
 		if status, ok := errors.AsType[*wire.StatusError](err); ok && status.Status < 500 && !strings.Contains(status.Body, "ThrottlingException") {
 			if !strings.Contains(status.Body, "ConditionalCheckFailedException") {
 				return r, wrong("%s failed with an error that is not retryable: %v", r.node, err)
 			}
-			answer, err = []byte(status.Body), nil
+			response, err = []byte(status.Body), nil
 		}
 		if err == nil {
-			if err := json.Unmarshal(answer, &r); err != nil {
-				return r, wrong("%s returned %.200q: %v", r.node, answer, err)
+			if err := json.Unmarshal(response, &r); err != nil {
+				return r, wrong("%s returned %.200q: %v", r.node, response, err)
 			}
 			if len(r.UnprocessedItems) == 0 {
 				c.checked++

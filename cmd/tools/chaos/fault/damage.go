@@ -29,7 +29,7 @@ func DamageRunner(r *local.Region, tables int) func(ctx context.Context, node in
 //
 // Each damages one file, while clients of its own check every response against a model. It ends when
 // the node has repaired itself and `roundtable verify` finds nothing. tell then gets a summary.
-func DamagedDisks(r *local.Region, tell func(string)) func(d Damage, node int) Fault {
+func DamagedDisks(r *local.Region, log func(string)) func(d Damage, node int) Fault {
 	region := damage.NewRegion(r, 1)
 	return func(d Damage, node int) Fault {
 		begun := false
@@ -46,7 +46,7 @@ func DamagedDisks(r *local.Region, tell func(string)) func(d Damage, node int) F
 				}
 				class, summary, err := region.End()
 				if err == nil {
-					tell(class + "; " + summary)
+					log(class + "; " + summary)
 				}
 				return err
 			},

@@ -152,8 +152,8 @@ func CutWay(d *local.Deployment, from, to string) Fault {
 	return network("cut "+from+" to "+to, func() { d.WAN.CutWay(from, to) }, func() { d.WAN.HealWay(from, to) })
 }
 
-// CutWays drops what two regions or nodes send to each other.
-func CutWays(d *local.Deployment, one, other string) Fault {
+// CutBothWays drops what two regions or nodes send to each other.
+func CutBothWays(d *local.Deployment, one, other string) Fault {
 	return network("cut between "+one+" and "+other,
 		func() { d.WAN.CutWay(one, other); d.WAN.CutWay(other, one) },
 		func() { d.WAN.HealWay(one, other); d.WAN.HealWay(other, one) })

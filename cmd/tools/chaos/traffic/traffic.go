@@ -229,7 +229,7 @@ func (j *Journal) note(op Operation, a Answer, start time.Time) {
 }
 
 func (j *Journal) noteReplaced(op Operation, a Answer, start time.Time) {
-	turn := check.Turn{
+	turn := check.ItemOp{
 		Region: j.Region, Tag: op.Tag, Deletes: op.Kind == check.Delete, Found: a.Replaced,
 		Outcome: a.Outcome, Start: start, End: time.Now(),
 	}

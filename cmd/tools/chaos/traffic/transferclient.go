@@ -35,7 +35,7 @@ func (t *Transfers) transfer(ctx context.Context, home int, x transfer) {
 		for attempts == 0 || token.Outcome() == check.Unknown && attempts < len(t.Regions) {
 			attempt()
 		}
-		record.Outcome, record.Visits = token.Outcome(), []check.Visit{{List: x.from, Append: x.number}, {List: x.to, Append: x.number}}
+		record.Outcome, record.Accesses = token.Outcome(), []check.ListAccess{{List: x.from, Append: x.number}, {List: x.to, Append: x.number}}
 	})
 	if token.Outcome() == check.Done {
 		if t.count(&t.counts.Transfers); x.number%3 == 0 {
@@ -78,7 +78,7 @@ func (t *Transfers) audit(ctx context.Context, region int, b *bank) (err error) 
 		record.Outcome = check.Done
 		for _, name := range b.accounts {
 			seen := items[name].Transfers
-			record.Visits = append(record.Visits, check.Visit{List: name, Saw: true, Length: len(seen), Seen: seen})
+			record.Accesses = append(record.Accesses, check.ListAccess{List: name, Saw: true, Length: len(seen), Seen: seen})
 		}
 		if err := b.check(items); err != nil {
 			t.violated(region, err)

@@ -61,7 +61,7 @@ const (
 // bank is a set of accounts, and the history of their transactions.
 type bank struct {
 	accounts []string
-	history  *check.Book
+	history  *check.TxnHistory
 }
 
 // Start starts the clients, which pause between transactions for the given time on average.
@@ -171,7 +171,7 @@ func (t *Transfers) draw(random *rand.Rand) transfer {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.last%transfersPerBank == 0 {
-		b := &bank{history: check.NewBook()}
+		b := &bank{history: check.NewTxnHistory()}
 		for i := range accountsPerBank {
 			b.accounts = append(b.accounts, fmt.Sprint("bank ", len(t.banks), " account ", i))
 		}

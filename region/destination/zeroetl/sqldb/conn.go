@@ -46,14 +46,14 @@ func (c *Conn) transact(ctx context.Context, body func(*tx)) error {
 	x.run(c.dialect.begin)
 	body(x)
 	if x.err != nil {
-		_, _ = c.ask(ctx, "ROLLBACK", nil) // fails only if the connection is closed
+		_, _ = c.queryWithTimeout(ctx, "ROLLBACK", nil) // fails only if the connection is closed
 	}
 	x.bulk("COMMIT")
 	return x.err
 }
 
-// ask runs a statement within replyTimeout.
-func (c *Conn) ask(ctx context.Context, sql string, params [][]byte) (result, error) {
+// queryWithTimeout runs a statement within replyTimeout.
+func (c *Conn) queryWithTimeout(ctx context.Context, sql string, params [][]byte) (result, error) {
 	limited, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()
 	r, err := c.session.run(limited, sql, params)
@@ -71,7 +71,7 @@ func (x *tx) fail(err error) {
 
 func (x *tx) send(sql string, params [][]byte, handlesItems bool) (r result) {
 	if x.err == nil {
-		r, x.err = x.ask(x.ctx, sql, params)
+		r, x.err = x.queryWithTimeout(x.ctx, sql, params)
 		x.err = redact(x.err, sql, handlesItems)
 	}
 	if x.err != nil {

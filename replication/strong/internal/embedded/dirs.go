@@ -22,11 +22,11 @@ const (
 
 // dirOf is the data directory of an embedded node.
 func (sv *Supervisor) dirOf(name string) string {
-	return filepath.Join(sv.options.Like.Dir, datadir.EmbeddedDir, name)
+	return filepath.Join(sv.options.RegionalConfig.Dir, datadir.EmbeddedDir, name)
 }
 
 func (sv *Supervisor) hasDir(name string) bool {
-	if sv.options.Like.InMemory {
+	if sv.options.RegionalConfig.InMemory {
 		return false
 	}
 	_, err := os.Stat(sv.dirOf(name))
@@ -51,7 +51,7 @@ func (sv *Supervisor) removeDir(name string) error {
 // sweepDirs cleans up after retired clusters and interrupted deletions. It leaves directories
 // that the catalog says nothing about, because the catalog may be stale.
 func (sv *Supervisor) sweepDirs(s *catalog.State) error {
-	if sv.options.Like.InMemory || len(s.Unions)+len(s.InactiveUnions) == 0 {
+	if sv.options.RegionalConfig.InMemory || len(s.Unions)+len(s.InactiveUnions) == 0 {
 		return nil
 	}
 	entries, err := os.ReadDir(sv.dirOf(""))

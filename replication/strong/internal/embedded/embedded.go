@@ -62,11 +62,11 @@ const (
 
 // Options configures a Supervisor. Fields without a comment are as in strong.Options.
 type Options struct {
-	Region    string
-	Home      *node.Node
-	Like      node.Config
-	Configure func(*node.Config)
-	Logger    *slog.Logger
+	Region         string
+	Regional       *node.Node
+	RegionalConfig node.Config
+	Configure      func(*node.Config)
+	Logger         *slog.Logger
 	// Tunnels connects the nodes to their clusters.
 	Tunnels *tunnel.Pool
 	// Changed is signaled when the catalog of a multi-region cluster changes.
@@ -114,8 +114,8 @@ func (sv *Supervisor) Close() (err error) {
 func (sv *Supervisor) Run(ctx context.Context) {
 	var swept *catalog.State
 	for ctx.Err() == nil {
-		changed := sv.options.Home.Catalog().Changed()
-		s := sv.options.Home.Catalog().State()
+		changed := sv.options.Regional.Catalog().Changed()
+		s := sv.options.Regional.Catalog().State()
 		for _, l := range sv.All() {
 			sv.reap(s, l)
 		}
@@ -128,8 +128,8 @@ func (sv *Supervisor) Run(ctx context.Context) {
 				sv.options.Logger.Warn("failed to delete the directory of a retired multi-region cluster", "error", err)
 			}
 		}
-		for _, union := range s.Unions {
-			sv.join(ctx, union)
+		for _, multiRegion := range s.Unions {
+			sv.join(ctx, multiRegion)
 		}
 		select {
 		case call := <-sv.calls:
@@ -164,17 +164,17 @@ func (sv *Supervisor) reap(s *catalog.State, l *Node) {
 }
 
 // join opens and starts the embedded node of a cluster, if that is due.
-func (sv *Supervisor) join(ctx context.Context, union *catalog.Union) {
-	if !sv.applyRecovery(ctx, union) || sv.Running(union.Name) != nil || !sv.mayOpen(ctx, union) {
+func (sv *Supervisor) join(ctx context.Context, multiRegion *catalog.Union) {
+	if !sv.applyRecovery(ctx, multiRegion) || sv.Running(multiRegion.Name) != nil || !sv.mayOpen(ctx, multiRegion) {
 		return
 	}
-	l := &Node{name: union.Name, done: make(chan struct{})}
+	l := &Node{name: multiRegion.Name, done: make(chan struct{})}
 	l.ctx, l.Stop = context.WithCancelCause(context.WithoutCancel(ctx))
 	var err error
-	if l.Node, err = node.New(sv.config(union, l)); err != nil {
+	if l.Node, err = node.New(sv.config(multiRegion, l)); err != nil {
 		l.Stop(err)
 		if last := sv.lastFailure(l.name).err; errors.Is(err, node.ErrLocked) && errors.Is(last, node.ErrRestart) {
-			sv.options.Like.Fatal(last) // the damaged store has failed to close
+			sv.options.RegionalConfig.Fatal(last) // the damaged store has failed to close
 		}
 		sv.backOff(l.name, err)
 		return
@@ -187,49 +187,49 @@ func (sv *Supervisor) join(ctx context.Context, union *catalog.Union) {
 }
 
 // mayOpen reports whether this process should open its embedded node now.
-func (sv *Supervisor) mayOpen(ctx context.Context, union *catalog.Union) bool {
-	home := sv.options.Home
-	founder := len(union.Founders) == generation.Regions && union.Founders[sv.options.Region] == home.ID()
-	if ctx.Err() != nil || !union.Founded && !founder || time.Now().Before(sv.lastFailure(union.Name).retry) {
+func (sv *Supervisor) mayOpen(ctx context.Context, multiRegion *catalog.Union) bool {
+	regional := sv.options.Regional
+	isInitialMember := len(multiRegion.Founders) == generation.Regions && multiRegion.Founders[sv.options.Region] == regional.ID()
+	if ctx.Err() != nil || !multiRegion.Founded && !isInitialMember || time.Now().Before(sv.lastFailure(multiRegion.Name).retry) {
 		return false
 	}
-	if sv.hasDir(union.Name) {
+	if sv.hasDir(multiRegion.Name) {
 		return true
 	}
-	if _, room := home.Host().Space(); room == engine.Full {
+	if _, space := regional.Host().Space(); space == engine.Full {
 		// Running out of space for the new log would end the process.
-		sv.backOff(union.Name, engine.ErrDiskFull)
+		sv.backOff(multiRegion.Name, engine.ErrDiskFull)
 		return false
 	}
 	// A stale catalog could bring back a removed node or a retired cluster.
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	if home.Catalog().Refresh(ctx) != nil {
+	if regional.Catalog().Refresh(ctx) != nil {
 		return false
 	}
-	s := home.Catalog().State()
-	now, leaving := s.Unions[union.Name], s.Leaving(home.ID())
+	s := regional.Catalog().State()
+	now, leaving := s.Unions[multiRegion.Name], s.Leaving(regional.ID())
 	// A drained node still serves clients, so it needs its embedded node.
-	stays := s.Nodes[home.ID()] != nil && (leaving == nil || leaving.Why == catalog.Drained)
-	return stays && now != nil && now.Founded == union.Founded
+	stays := s.Nodes[regional.ID()] != nil && (leaving == nil || leaving.Why == catalog.Drained)
+	return stays && now != nil && now.Founded == multiRegion.Founded
 }
 
 // config derives the configuration of an embedded node from its host's, and gives l its endpoint.
-func (sv *Supervisor) config(union *catalog.Union, l *Node) node.Config {
-	c := sv.options.Like
-	l.endpoint = sv.options.Tunnels.Attach(&c, union)
-	c.ID, c.Lent, c.Region, c.Zone = cluster.NodeID(c.Address), true, union.Name, sv.options.Region
-	c.Dir = sv.dirOf(union.Name)
-	c.HoldVersion, c.Home = false, sv.options.Home.Catalog()
+func (sv *Supervisor) config(multiRegion *catalog.Union, l *Node) node.Config {
+	c := sv.options.RegionalConfig
+	l.endpoint = sv.options.Tunnels.Attach(&c, multiRegion)
+	c.ID, c.Lent, c.Region, c.Zone = cluster.NodeID(c.Address), true, multiRegion.Name, sv.options.Region
+	c.Dir = sv.dirOf(multiRegion.Name)
+	c.HoldVersion, c.Home = false, sv.options.Regional.Catalog()
 	c.MemoryBudget = max(c.MemoryBudget/memoryShare, MinMemory)
-	c.BackgroundBudget = sv.options.Home.BackgroundBudget()
+	c.BackgroundBudget = sv.options.Regional.BackgroundBudget()
 	c.Group.CrossRegion = true
-	others := slices.DeleteFunc(slices.Clone(union.Regions), func(region string) bool { return region == sv.options.Region })
-	c.Passed = func() (time.Time, string) { return sv.options.Home.RegionClock().PassedInTwo(others) }
+	others := slices.DeleteFunc(slices.Clone(multiRegion.Regions), func(region string) bool { return region == sv.options.Region })
+	c.Passed = func() (time.Time, string) { return sv.options.Regional.RegionClock().PassedInTwo(others) }
 	c.LogCacheBytes = cmp.Or(c.LogCacheBytes, MinMemory) / memoryShare
-	c.Expect, c.JoinOnly = generation.Regions, union.Founded
+	c.Expect, c.JoinOnly = generation.Regions, multiRegion.Founded
 	c.Logger, c.LogFS, c.Tap = sv.options.Logger, nil, nil
-	if disk, ok := sv.options.Like.LogFS.(interface{ For(dir string) wal.FS }); ok {
+	if disk, ok := sv.options.RegionalConfig.LogFS.(interface{ For(dir string) wal.FS }); ok {
 		c.LogFS = disk.For(c.Dir) // injected faults affect the whole disk
 	}
 	c.Fatal = func(err error) {
@@ -237,7 +237,7 @@ func (sv *Supervisor) config(union *catalog.Union, l *Node) node.Config {
 		if storage.KindOf(err) == storage.Validation && storage.AsDamage(err) == nil {
 			l.Stop(err)
 		} else {
-			sv.options.Like.Fatal(err)
+			sv.options.RegionalConfig.Fatal(err)
 		}
 	}
 	if sv.options.Configure != nil {
@@ -254,14 +254,14 @@ func (sv *Supervisor) start(l *Node) {
 		return
 	}
 	for l.ctx.Err() == nil {
-		here, there := sv.options.Home.Catalog().Changed(), l.Catalog().Changed()
+		here, shared := sv.options.Regional.Catalog().Changed(), l.Catalog().Changed()
 		if sv.completeJoin(l.ctx, l) {
 			l.ready.Store(true)
 			break
 		}
 		select {
 		case <-here:
-		case <-there:
+		case <-shared:
 		case <-time.After(pollInterval):
 		case <-l.ctx.Done():
 		}
@@ -277,7 +277,7 @@ func (sv *Supervisor) completeJoin(ctx context.Context, l *Node) bool {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
 	usable := false
-	err := generation.Update(ctx, sv.options.Home.Catalog(), l.name, func(now *catalog.Union) {
+	err := generation.Update(ctx, sv.options.Regional.Catalog(), l.name, func(now *catalog.Union) {
 		now.Founded = now.Founded || !now.Aborting && len(l.Catalog().State().Nodes) >= generation.Regions
 		now.Rejoining, usable = false, now.Founded
 	})
@@ -311,7 +311,7 @@ func (sv *Supervisor) shareResources() {
 	for _, l := range sv.All() {
 		nodes = append(nodes, l.Node)
 	}
-	if excess := sv.options.Home.Share(nodes); excess > 0 {
+	if excess := sv.options.Regional.Share(nodes); excess > 0 {
 		sv.options.Logger.Warn("embedded nodes exceed the storage share of the memory budget; raise --memory-mb", "clusters", len(nodes), "excess_bytes", excess)
 	}
 }
@@ -334,13 +334,13 @@ func (sv *Supervisor) backOff(name string, err error) {
 
 // JoinError is why this process's embedded node last failed to open or join. It is nil once the
 // node has joined, and while its first attempt is under way.
-func (sv *Supervisor) JoinError(union string) error {
-	err, l := sv.lastFailure(union).err, sv.Running(union)
+func (sv *Supervisor) JoinError(multiRegion string) error {
+	err, l := sv.lastFailure(multiRegion).err, sv.Running(multiRegion)
 	if l != nil {
 		err = cmp.Or(l.Damage(), err)
 	}
 	if err == nil || l.Joined() {
 		return nil
 	}
-	return fmt.Errorf("node %s cannot join multi-region cluster %s: %w", sv.options.Home.ID(), union, err)
+	return fmt.Errorf("node %s cannot join multi-region cluster %s: %w", sv.options.Regional.ID(), multiRegion, err)
 }

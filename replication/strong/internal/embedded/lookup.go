@@ -41,11 +41,11 @@ func (sv *Supervisor) Find(t *catalog.Table) (*Node, *catalog.Table, error) {
 	if l == nil {
 		return nil, nil, storage.Errorf(storage.Unavailable, "this node has not yet joined multi-region cluster %s, which stores table %s", t.Strong.Union, t.Name)
 	}
-	there, ok := l.Catalog().State().TableByID(t.Strong.ID)
+	shared, ok := l.Catalog().State().TableByID(t.Strong.ID)
 	if !ok {
 		return nil, nil, storage.Errorf(storage.Unavailable, "this node's catalog of multi-region cluster %s does not list table %s yet", t.Strong.Union, t.Name)
 	}
-	return l, there, nil
+	return l, shared, nil
 }
 
 // Stored is the cluster's record of a strong table, deleted or not, if this node has it.

@@ -55,8 +55,8 @@ func Record(s *catalog.State, name string) *catalog.Union {
 func Records(s *catalog.State) iter.Seq[*catalog.Union] {
 	return func(yield func(*catalog.Union) bool) {
 		for _, records := range []map[string]*catalog.Union{s.Unions, s.InactiveUnions} {
-			for _, union := range records {
-				if !yield(union) {
+			for _, multiRegion := range records {
+				if !yield(multiRegion) {
 					return
 				}
 			}
@@ -65,13 +65,13 @@ func Records(s *catalog.State) iter.Seq[*catalog.Union] {
 }
 
 // Recovered reports whether this region has force-recovered a cluster without the other two.
-func Recovered(union *catalog.Union) bool { return union.Recovery != nil }
+func Recovered(multiRegion *catalog.Union) bool { return multiRegion.Recovery != nil }
 
 // Current is the generation of a series that takes new tables.
 func Current(s *catalog.State, series string) (current uint64) {
-	for union := range Records(s) {
-		of, generation := parseName(union.Name)
-		if union.Retired || Recovered(union) {
+	for multiRegion := range Records(s) {
+		of, generation := parseName(multiRegion.Name)
+		if multiRegion.Retired || Recovered(multiRegion) {
 			generation++
 		}
 		if of == series {
@@ -83,16 +83,16 @@ func Current(s *catalog.State, series string) (current uint64) {
 
 // IsRetired reports whether a region knows that a cluster has ended.
 func IsRetired(s *catalog.State, name string) bool {
-	if union := Record(s, name); union != nil {
-		return union.Retired
+	if multiRegion := Record(s, name); multiRegion != nil {
+		return multiRegion.Retired
 	}
 	series, generation := parseName(name)
 	return generation < Current(s, series)
 }
 
 // Update changes the region's record of a cluster, unless that is retired.
-func Update(ctx context.Context, home *catalog.Catalog, name string, change func(*catalog.Union)) error {
-	return home.Update(ctx, func(t *catalog.Txn) error {
+func Update(ctx context.Context, regional *catalog.Catalog, name string, change func(*catalog.Union)) error {
+	return regional.Update(ctx, func(t *catalog.Txn) error {
 		if known := Record(t.State(), name); known != nil && !known.Retired {
 			now := known.Clone()
 			if change(now); !reflect.DeepEqual(now, known) {

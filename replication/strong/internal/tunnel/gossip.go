@@ -22,14 +22,14 @@ type Endpoint struct {
 }
 
 // Attach sets the address, listener, dialer and gossip of this process's node in a cluster.
-func (r *Pool) Attach(c *node.Config, union *catalog.Union) *Endpoint {
-	self := Address{r.options.Home.ID(), r.options.Region}.String()
-	carrier := gossipTunnel{r, union.Name, self}
+func (r *Pool) Attach(c *node.Config, multiRegion *catalog.Union) *Endpoint {
+	self := Address{r.options.Regional.ID(), r.options.Region}.String()
+	carrier := gossipTunnel{r, multiRegion.Name, self}
 	e := &Endpoint{listener{name: address(self), conns: make(chan net.Conn)}, gossip.NewCarried(self, carrier)}
 	e.listener.ctx, e.listener.close = context.WithCancel(context.Background())
 	c.Listener, c.Address, c.Peers, c.ServerOptions = &e.listener, self, nil, nil
-	c.Dial = func(ctx context.Context, to string) (net.Conn, error) { return r.dial(ctx, carrier.way(to)) }
-	c.Gossip = &node.Gossip{Transport: e.gossip, Seeds: r.seeds(union, e.gossip)}
+	c.Dial = func(ctx context.Context, to string) (net.Conn, error) { return r.dial(ctx, carrier.route(to)) }
+	c.Gossip = &node.Gossip{Transport: e.gossip, Seeds: r.seeds(multiRegion, e.gossip)}
 	return e
 }
 
@@ -38,31 +38,31 @@ const anyNode cluster.NodeID = "*"
 
 // seeds lists the gossip seeds of an embedded node. The founders are for the bootstrap, and for
 // regions whose version does not resolve anyNode.
-func (r *Pool) seeds(union *catalog.Union, gossip *gossip.Carried) []string {
-	var regions, founders []string
-	for _, region := range union.Regions {
-		if generation.Recovered(union) && region != r.options.Region {
+func (r *Pool) seeds(multiRegion *catalog.Union, gossip *gossip.Carried) []string {
+	var regions, initialMembers []string
+	for _, region := range multiRegion.Regions {
+		if generation.Recovered(multiRegion) && region != r.options.Region {
 			continue
 		}
 		regions = append(regions, gossip.Seed(Address{anyNode, region}.String()))
-		if founder := union.Founders[region]; founder != "" && region != r.options.Region {
-			founders = append(founders, gossip.Seed(Address{founder, region}.String()))
+		if initialMember := multiRegion.Founders[region]; initialMember != "" && region != r.options.Region {
+			initialMembers = append(initialMembers, gossip.Seed(Address{initialMember, region}.String()))
 		}
 	}
-	if generation.Recovered(union) {
+	if generation.Recovered(multiRegion) {
 		// One common seed keeps the restarting nodes from forming separate pools.
-		return append([]string{gossip.Seed(string(union.Recovery.Groups[cluster.CatalogGroup].Peers[0].Node))}, regions...)
+		return append([]string{gossip.Seed(string(multiRegion.Recovery.Groups[cluster.CatalogGroup].Peers[0].Node))}, regions...)
 	}
-	if !union.Founded {
-		return append(founders, regions...)
+	if !multiRegion.Founded {
+		return append(initialMembers, regions...)
 	}
-	return append(regions, founders...)
+	return append(regions, initialMembers...)
 }
 
 // resolveSeed replaces this region's anyNode in a way: by this node if it has joined the cluster,
 // and otherwise by a random one, so that retries reach a member.
 func (r *Pool) resolveSeed(way *pb.Way, joined bool) {
-	self := Address{r.options.Home.ID(), r.options.Region}
+	self := Address{r.options.Regional.ID(), r.options.Region}
 	if way.GetTo() != (Address{anyNode, self.Region}).String() {
 		return
 	}
@@ -70,7 +70,7 @@ func (r *Pool) resolveSeed(way *pb.Way, joined bool) {
 	if joined && way.From != way.To {
 		return
 	}
-	others := slices.DeleteFunc(r.options.Home.Catalog().State().NodeIDs(), func(id cluster.NodeID) bool {
+	others := slices.DeleteFunc(r.options.Regional.Catalog().State().NodeIDs(), func(id cluster.NodeID) bool {
 		return Address{id, self.Region}.String() == way.From
 	})
 	if len(others) > 0 {
@@ -80,17 +80,19 @@ func (r *Pool) resolveSeed(way *pb.Way, joined bool) {
 
 // gossipTunnel carries the gossip of one multi-region cluster.
 type gossipTunnel struct {
-	pool        *Pool
-	union, self string
+	pool              *Pool
+	clusterName, self string
 }
 
 const (
-	// maxGossipInFlight bounds the packets of gossip that are on their way, which take tellTimeout at most.
+	// maxGossipInFlight bounds the packets of gossip that are on their way, which take gossipSendTimeout at most.
 	maxGossipInFlight = 64
-	tellTimeout       = 2 * time.Second
+	gossipSendTimeout = 2 * time.Second
 )
 
-func (c gossipTunnel) way(to string) *pb.Way { return &pb.Way{Union: c.union, From: c.self, To: to} }
+func (c gossipTunnel) route(to string) *pb.Way {
+	return &pb.Way{Union: c.clusterName, From: c.self, To: to}
+}
 
 // Tell implements gossip.Carrier.
 func (c gossipTunnel) Tell(to string, packet []byte) {
@@ -102,14 +104,14 @@ func (c gossipTunnel) Tell(to string, packet []byte) {
 	}
 	if !r.run(func() {
 		defer func() { <-r.gossipSlots }()
-		ctx, cancel := context.WithTimeout(r.ctx, tellTimeout)
+		ctx, cancel := context.WithTimeout(r.ctx, gossipSendTimeout)
 		defer cancel()
 		at, err := ParseAddress(to)
 		if err != nil {
 			return
 		}
 		if client, err := r.Client(at); err == nil {
-			_, _ = client.Tell(ctx, &pb.Packet{Way: c.way(to), Data: packet})
+			_, _ = client.Tell(ctx, &pb.Packet{Way: c.route(to), Data: packet})
 		}
 	}) {
 		<-r.gossipSlots
@@ -118,7 +120,7 @@ func (c gossipTunnel) Tell(to string, packet []byte) {
 
 // Dial implements gossip.Carrier.
 func (c gossipTunnel) Dial(ctx context.Context, to string) (net.Conn, error) {
-	way := c.way(to)
+	way := c.route(to)
 	way.Gossip = true
 	if c.pool.resolveSeed(way, false); way.To == c.self {
 		return nil, net.ErrClosed // the region has no other node

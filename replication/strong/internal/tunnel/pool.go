@@ -46,9 +46,9 @@ const AddressTimeout = 3 * time.Second
 
 // Options says how to reach other nodes. Only Peers may be nil, for plain text.
 type Options struct {
-	Region string
-	Home   *node.Node
-	Peers  *certs.Peers
+	Region   string
+	Regional *node.Node
+	Peers    *certs.Peers
 	// Addresses returns where the nodes of a linked region listen.
 	Addresses  func(region string) []string
 	DialRegion func(ctx context.Context, region, address string) (net.Conn, error)
@@ -129,7 +129,7 @@ func (r *Pool) route(to Address) (*route, error) {
 
 // dialNode connects to another node of this region.
 func (r *Pool) dialNode(ctx context.Context, rt *route) (net.Conn, error) {
-	address, ok := r.options.Home.AddressOf(rt.to.Node)
+	address, ok := r.options.Regional.AddressOf(rt.to.Node)
 	if !ok {
 		return nil, fmt.Errorf("the address of node %s is unknown", rt.to.Node)
 	}

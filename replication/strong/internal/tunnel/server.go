@@ -19,7 +19,7 @@ type Server struct {
 	pb.UnimplementedUnionServer
 	Pool *Pool
 	// Endpoint returns that of a cluster's embedded node, or nil, and whether the node has joined.
-	Endpoint func(union string) (e *Endpoint, joined bool)
+	Endpoint func(multiRegion string) (e *Endpoint, joined bool)
 }
 
 // Authorize rejects callers whose certificate names a region outside the cluster.
@@ -38,14 +38,14 @@ func (s Server) checkRoute(ctx context.Context, way *pb.Way) (Address, *Endpoint
 	if err != nil {
 		return Address{}, nil, status.Error(codes.InvalidArgument, err.Error())
 	}
-	union, ok := s.Pool.options.Home.Catalog().State().Unions[way.Union]
+	multiRegion, ok := s.Pool.options.Regional.Catalog().State().Unions[way.Union]
 	if !ok || to.Region != s.Pool.options.Region {
 		return Address{}, nil, status.Errorf(codes.FailedPrecondition, "region %s has no node %s in multi-region cluster %q", s.Pool.options.Region, way.To, way.Union)
 	}
-	if from, _ := ParseAddress(way.From); generation.Recovered(union) && from.Region != to.Region {
+	if from, _ := ParseAddress(way.From); generation.Recovered(multiRegion) && from.Region != to.Region {
 		return Address{}, nil, status.Errorf(codes.FailedPrecondition, "region %s has recovered cluster %s without the other regions", to.Region, way.Union)
 	}
-	return to, local, Authorize(ctx, s.Pool.options.Region, union.Regions)
+	return to, local, Authorize(ctx, s.Pool.options.Region, multiRegion.Regions)
 }
 
 // Connect accepts a tunnel to this node, or forwards it.
@@ -58,7 +58,7 @@ func (s Server) Connect(in pb.Union_ConnectServer) error {
 	if err != nil {
 		return err
 	}
-	if to.Node != s.Pool.options.Home.ID() {
+	if to.Node != s.Pool.options.Regional.ID() {
 		return s.forward(in, first.Way)
 	}
 	if n == nil {
@@ -112,7 +112,7 @@ func (s Server) Tell(ctx context.Context, p *pb.Packet) (*pb.Told, error) {
 	if err != nil {
 		return nil, err
 	}
-	if to.Node != s.Pool.options.Home.ID() {
+	if to.Node != s.Pool.options.Regional.ID() {
 		client, err := s.Pool.Client(to)
 		if err != nil {
 			return nil, status.Error(codes.Unavailable, err.Error())

@@ -14,16 +14,16 @@ import (
 const (
 	writersOfRegion = 3
 	clientsOfRegion = 2
-	// impatience is how long a client waits for a response before it tries another node.
-	impatience = time.Second
+	// attemptTimeout is how long a client waits for a response before it tries another node.
+	attemptTimeout = time.Second
 	// convergeWithin bounds how long regions may take to converge after all faults are healed and all writes have
 	// stopped.
 	convergeWithin = time.Minute
 )
 
-// Crowd runs clients in all regions at once, with several workloads: counters, registers, items that all regions
+// MixedWorkload runs clients in all regions at once, with several workloads: counters, registers, items that all regions
 // write, and readers.
-type Crowd struct {
+type MixedWorkload struct {
 	regions   []*local.Region
 	table     string
 	counters  map[string]*Counters
@@ -34,16 +34,16 @@ type Crowd struct {
 	unwatch   context.CancelFunc
 }
 
-// StartCrowd starts clients in every region, on a table that all have. The
+// StartMixedWorkload starts clients in every region, on a table that all have. The
 // prefix begins the names of their items.
-func StartCrowd(ctx context.Context, regions []*local.Region, table, prefix string) *Crowd {
-	c := &Crowd{
+func StartMixedWorkload(ctx context.Context, regions []*local.Region, table, prefix string) *MixedWorkload {
+	c := &MixedWorkload{
 		regions: regions, table: table, counters: map[string]*Counters{}, registers: map[string]*Registers{},
 		shared: check.NewReplaced(), names: prefix + "-all-",
 	}
 	own := func(r *local.Region) string { return prefix + "-" + r.Name }
 	for i, r := range regions {
-		c.counters[r.Name] = StartCounters(ctx, Client(r, Once, Impatient(impatience)), table, own(r), writersOfRegion)
+		c.counters[r.Name] = StartCounters(ctx, Client(r, Once, Impatient(attemptTimeout)), table, own(r), writersOfRegion)
 		c.registers[r.Name] = startRegisters(ctx, r, table, own(r), uint64(i), clientsOfRegion, c.shared, c.names)
 	}
 	ctx, c.unwatch = context.WithCancel(ctx)
@@ -53,7 +53,7 @@ func StartCrowd(ctx context.Context, regions []*local.Region, table, prefix stri
 
 // Progress waits until every counter of some regions, or of all, has been
 // acknowledged more writes.
-func (c *Crowd) Progress(ctx context.Context, more int, regions ...*local.Region) error {
+func (c *MixedWorkload) Progress(ctx context.Context, more int, regions ...*local.Region) error {
 	if len(regions) == 0 {
 		regions = c.regions
 	}
@@ -67,7 +67,7 @@ func (c *Crowd) Progress(ctx context.Context, more int, regions ...*local.Region
 
 // Outcome is the result of a Crowd's workloads.
 type Outcome struct {
-	check.Fates
+	check.WriteCounts
 	// Divergent counts the items that did not converge.
 	Divergent int
 	// Operations and Histories count what was checked for linearizability, and Undecided the histories whose check
@@ -92,7 +92,7 @@ func (o *Outcome) String() string {
 // Stop stops all clients and checks their observations: no region lacks a write that it acknowledged, each region
 // is linearizable on its own, and all regions converge on a state with every acknowledged write. All faults must be
 // healed first.
-func (c *Crowd) Stop(ctx context.Context) (*Outcome, error) {
+func (c *MixedWorkload) Stop(ctx context.Context) (*Outcome, error) {
 	c.unwatch()
 	c.watch.wg.Wait()
 	for _, r := range c.regions {
@@ -128,7 +128,7 @@ func findings(err error) int {
 }
 
 // converge waits until all regions are the same.
-func (c *Crowd) converge(ctx context.Context, o *Outcome, stopped time.Time) (err error) {
+func (c *MixedWorkload) converge(ctx context.Context, o *Outcome, stopped time.Time) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, convergeWithin)
 	defer cancel()
 	o.Items, err = Converge(ctx, c.regions, c.table)
@@ -137,7 +137,7 @@ func (c *Crowd) converge(ctx context.Context, o *Outcome, stopped time.Time) (er
 }
 
 // account adds one region's results to o.
-func (c *Crowd) account(o *Outcome, r *local.Region) error {
+func (c *MixedWorkload) account(o *Outcome, r *local.Region) error {
 	counters := c.counters[r.Name]
 	o.Acknowledged += counters.Acked()
 	o.Same += counters.Overwritten()
@@ -158,7 +158,7 @@ func (c *Crowd) account(o *Outcome, r *local.Region) error {
 }
 
 // checkShared checks the items that all regions have written. The regions must have converged.
-func (c *Crowd) checkShared(ctx context.Context, o *Outcome) error {
+func (c *MixedWorkload) checkShared(ctx context.Context, o *Outcome) error {
 	values, err := tags(ctx, Client(c.regions[0]), c.table)
 	if err != nil {
 		return err

@@ -44,7 +44,7 @@ func NewFailover(regions []*local.Region, table string) *traffic.Failover {
 	}
 	f.Post = func(ctx context.Context, region int, path string) error {
 		nodes := regions[region].Nodes
-		_, err := operations.Ask(ctx, http.MethodPost, nodes[rand.IntN(len(nodes))].Operations, path)
+		_, err := operations.Call(ctx, http.MethodPost, nodes[rand.IntN(len(nodes))].Operations, path)
 		return err
 	}
 	return f

@@ -70,8 +70,8 @@ func startRegisters(ctx context.Context, r *local.Region, table, prefix string, 
 		w.wg.Go(func() {
 			for ctx.Err() == nil {
 				op := script.Next(time.Since(begin))
-				answer := journal.Do(ctx, store, id, op)
-				if script.Learn(op, answer); answer.Outcome == check.Unknown {
+				response := journal.Do(ctx, store, id, op)
+				if script.Learn(op, response); response.Outcome == check.Unknown {
 					loop.Sleep(ctx, errorPause)
 				}
 			}
@@ -80,8 +80,8 @@ func startRegisters(ctx context.Context, r *local.Region, table, prefix string, 
 	return w
 }
 
-// checkPatience bounds how long a history is checked.
-const checkPatience = 30 * time.Second
+// checkTimeout bounds how long a history is checked.
+const checkTimeout = 30 * time.Second
 
 // Stop stops the clients.
 func (w *Registers) Stop() {
@@ -110,7 +110,7 @@ func (w *Registers) Check() (History, error) {
 		}
 	}
 	var errs []error
-	err := check.Linearizable(w.history.Operations(), checkPatience)
+	err := check.Linearizable(w.history.Operations(), checkTimeout)
 	if violation := (*check.Violation)(nil); errors.As(err, &violation) {
 		errs = append(errs, err)
 	} else if err != nil {

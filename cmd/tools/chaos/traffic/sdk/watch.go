@@ -32,7 +32,7 @@ const (
 func startWatch(ctx context.Context, regions []*local.Region, table string, counters map[string]*Counters, prefix func(*local.Region) string) *Watch {
 	w := new(Watch)
 	for i, in := range regions {
-		c := Client(in, Once, Impatient(impatience))
+		c := Client(in, Once, Impatient(attemptTimeout))
 		for writer := range writersOfRegion {
 			w.follow(ctx, reader{c: c, table: table, key: counter(prefix(in), writer), strong: true, every: strongEvery}, &w.strong)
 		}
