@@ -1,5 +1,3 @@
-// Package admin is the nodes' part of `roundtable background`, which bounds the share of the CPUs
-// that background work gets. See docs/design/background-work.md.
 package admin
 
 import (
@@ -25,7 +23,8 @@ import (
 
 const backgroundTimeout = 20 * time.Second
 
-// BackgroundFeature adds the routes. Each responds with the share after its change.
+// BackgroundFeature serves `roundtable background`, which bounds the share of the CPUs that background work
+// gets. Each route responds with the share after its change. See docs/design/background-work.md.
 func BackgroundFeature(env *service.Env) (service.Service, error) {
 	n := env.Node()
 	after := func(pattern, action string, change func(*catalog.Txn, *http.Request) error) opsguard.Route {

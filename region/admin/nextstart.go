@@ -1,5 +1,3 @@
-// Package admin is the feature that asks a node whether it could start again with the settings and
-// files that it has now.
 package admin
 
 import (
@@ -29,7 +27,7 @@ type response struct {
 
 var method = rpc.Method[rpc.None, response]{Number: transport.NextStart, Lane: transport.Client}
 
-// NextStartChecker asks the nodes of a region, and answers them.
+// NextStartChecker asks a node whether it could start again with its current settings and files.
 type NextStartChecker struct {
 	env   *service.Env
 	check func() error
@@ -40,7 +38,7 @@ type NextStartChecker struct {
 	closed  bool
 }
 
-// NextStartFeature exports a *Checker. check returns the error with which this node would fail to start. It may be nil.
+// NextStartFeature exports a *NextStartChecker. check returns the error with which this node would fail to start. It may be nil.
 func NextStartFeature(check func() error) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
 		c := &NextStartChecker{env: env, check: check}

@@ -1,5 +1,3 @@
-// Package admin holds the operator routes of a node, with the types of their responses, and the
-// health checks. Package process serves them.
 package admin
 
 import (

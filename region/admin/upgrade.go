@@ -1,5 +1,3 @@
-// Package admin is the nodes' part of `roundtable upgrade`, which holds the cluster version so that
-// a release can be rolled back. See docs/design/formats.md.
 package admin
 
 import (
@@ -19,7 +17,8 @@ import (
 
 const upgradeTimeout = 20 * time.Second
 
-// UpgradeFeature adds the routes. Each responds with the state of the upgrade after its change.
+// UpgradeFeature serves `roundtable upgrade`, which holds the cluster version so that a release can be rolled
+// back. Each route responds with the state of the upgrade after its change. See docs/design/formats.md.
 func UpgradeFeature(env *service.Env) (service.Service, error) {
 	after := func(pattern, action string, change func(*node.Node, context.Context) error) opsguard.Route {
 		return opsguard.Route{

@@ -1,6 +1,9 @@
-// Package backup serves DynamoDB's operations on backups, point-in-time recovery (PITR) and
-// restores. It validates requests, declares their permissions and translates errors. The work is
-// done by region/backup/archiver and region/backup/restore.
+// Package backup serves DynamoDB's operations on backups, point-in-time recovery (PITR) and restores, and the
+// routes of restore drills. It validates requests, declares their permissions and translates errors. It also
+// opens the node's object store.
+//
+// Package archiver takes the backups, archive stores them, restore creates a table from one, and regionrestore
+// restores a lost region.
 package backup
 
 import (

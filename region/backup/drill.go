@@ -1,6 +1,3 @@
-// Package backup is the nodes' part of `roundtable backup drill`. It restores a temporary table, lists
-// digests of its items and of the live table's at the same time, and deletes the temporary tables that
-// no client uses any more. The client compares. See docs/design/archive.md.
 package backup
 
 import (
@@ -49,7 +46,9 @@ type server struct {
 	restores *restore.Service
 }
 
-// DrillFeature is restore drills.
+// DrillFeature serves `roundtable backup drill`. It restores a temporary table, lists digests of its items and
+// of the live table's at the same time, and deletes the temporary tables that no client uses any more. The
+// client compares the digests. See docs/design/archive.md.
 func DrillFeature(env *service.Env) (service.Service, error) {
 	s := &server{env, service.Use[*archiver.Service](env), service.Use[*restore.Service](env)}
 	return service.Service{Run: s.sweep, Routes: []opsguard.Route{{

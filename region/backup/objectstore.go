@@ -1,4 +1,3 @@
-// Package backup is the feature that opens and monitors the object store.
 package backup
 
 import (
@@ -17,7 +16,8 @@ import (
 	"github.com/roundtabledb/roundtable/region/service/objstore"
 )
 
-// ObjectStoreFeature sets Env.Stores and Env.ScratchDir, and exports the *archive.Archive. All are zero without an object store.
+// ObjectStoreFeature opens and monitors the object store. It sets Env.Stores and Env.ScratchDir, and exports
+// the *archive.Archive. All are zero without an object store.
 func ObjectStoreFeature(c objstore.Config) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
 		c.Registry, c.Meters, c.Logger = storeRegistry{env}, env.Meters, env.Logger

@@ -1,4 +1,5 @@
-// Package destination is what the systems that receive the changes of tables have in common.
+// Package destination is the common part of change delivery to Kafka, Kinesis, triggers and zero-ETL
+// integrations: registration, life cycle, record format, lag reporting and the redaction of errors.
 //
 // Each kind of destination is a Driver, which region/process/features.go registers. The kinds that follow
 // the journal, Kinesis and Kafka, also share the format of their records and a Manager. That runs the

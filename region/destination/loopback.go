@@ -1,4 +1,3 @@
-// Package destination recognizes the hosts to which a secret can be sent without TLS.
 package destination
 
 import (

@@ -1,5 +1,3 @@
-// Package destination describes the failures of destinations without repeating what they have answered.
-// An answer may quote items, and errors are shown to callers and log readers who may not read those.
 package destination
 
 import (
@@ -16,6 +14,9 @@ import (
 	"github.com/aws/smithy-go"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 )
+
+// The Redact functions describe the failures of destinations without repeating their responses. A response may
+// quote items, and errors are shown to callers and log readers who may not read those.
 
 // knownCodes has error codes of Lambda, Kinesis and S3, without the suffix "Exception".
 var knownCodes = strings.Fields(`

@@ -1,8 +1,9 @@
-// Package iam serves the part of the IAM API that applications need: users, access keys, roles, inline and
-// managed policies, and tags.
+// Package iam stores users, access keys, roles, policies and their tags, and serves the part of the IAM API
+// that manages them. It keeps each node's copy of the store current, and shares the store between regions.
 //
 // An action is a function of one identity.Directory. It is authenticated, authorized and validated against
 // that directory, and its changes are stored only if nothing else has changed since.
+// See docs/design/identities.md.
 package iam
 
 import (

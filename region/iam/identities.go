@@ -1,5 +1,3 @@
-// Package iam is the feature that stores users, roles, policies and access keys, keeps each node's copy
-// of them current, and shares them between regions. See docs/design/identities.md.
 package iam
 
 import (
@@ -54,7 +52,7 @@ type Service struct {
 	backup  atomic.Pointer[encodedBackup]
 }
 
-// Feature exports a *Service.
+// Feature runs the identity store. It exports the *Service.
 func Feature(o Options) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
 		if o.StoreName != "" {

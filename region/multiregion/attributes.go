@@ -1,4 +1,3 @@
-// Package multiregion shows operators which writes the attributes of an item come from. It stores nothing.
 package multiregion
 
 import (
@@ -64,7 +63,7 @@ func writeOf(v hlc.Version) write {
 	return write{v.Region, time.UnixMilli(v.Time.Millis()).UTC(), v.Time.String()}
 }
 
-// AttributesFeature adds the route.
+// AttributesFeature shows operators which writes the attributes of an item come from.
 func AttributesFeature(env *service.Env) (service.Service, error) {
 	return service.Service{Routes: []opsguard.Route{{
 		Pattern: "POST /attributes/{table}", Class: opsguard.Operator, Action: "ReadConflicts",

@@ -1,5 +1,3 @@
-// Package multiregion shows operators the tags that a replica has inherited from its source. They restrict
-// access, but ListTagsOfResource leaves them out, because DynamoDB does not copy tags to replicas.
 package multiregion
 
 import (
@@ -28,7 +26,8 @@ type tag struct {
 	Value    string `json:"value"`
 }
 
-// InheritedTagsFeature adds the route.
+// InheritedTagsFeature shows operators the tags that a replica has inherited from its source. They restrict
+// access, but ListTagsOfResource leaves them out, because DynamoDB does not copy tags to replicas.
 func InheritedTagsFeature(env *service.Env) (service.Service, error) {
 	tableARN := func(r *http.Request) string { return arn.Table(env.Region, env.Account, r.PathValue("table")) }
 	return service.Service{Routes: []opsguard.Route{{

@@ -1,5 +1,3 @@
-// Package multiregion is the feature that exports the metrics of replication, for the
-// partitions that the node leads.
 package multiregion
 
 import (
@@ -18,7 +16,7 @@ import (
 	"github.com/roundtabledb/roundtable/replication/sender"
 )
 
-// MetricsFeature exports the metrics.
+// MetricsFeature exports the metrics of replication, for the partitions that the node leads.
 func MetricsFeature(env *service.Env) (service.Service, error) {
 	return service.Service{Metrics: observeReplication(service.Use[*telemetry.Telemetry](env), env.Replicator.Metrics), Problems: func(l *problem.List) {
 		for _, table := range env.Replicator.Tables().TablesWithUnpublishedProtection() {

@@ -1,5 +1,5 @@
-// Package certificates is the feature that checks a node's certificates against the other nodes, and
-// reports their problems in the status and as a metric.
+// Package certificates checks a node's TLS certificates against the other nodes, and reports their problems
+// in the status and as a metric.
 package certificates
 
 import (

@@ -1,7 +1,3 @@
-// Package checklist checks a region against the production checklist of the manual.
-//
-// The findings tell an intruder where to start, so they are served to operators only, and are never
-// part of the public status. They name settings, files and users, but no secret.
 package checklist
 
 import (

@@ -1,5 +1,3 @@
-// Package checklist lists the stored tags that look like settings but configure nothing. Requests cannot set such
-// tags, but an earlier release could, and restores and replication keep them.
 package checklist
 
 import (
@@ -16,7 +14,8 @@ import (
 	"github.com/roundtabledb/roundtable/region/service/problem"
 )
 
-// TagFeature reports the tags of tables, streams and triggers.
+// TagFeature reports the tags of tables, streams and triggers that look like settings but configure nothing.
+// Requests cannot set such tags, but stored data may have them, and restores and replication keep them.
 func TagFeature(env *service.Env) (service.Service, error) {
 	triggers := service.Use[*trigger.Service](env)
 	return service.Service{Problems: func(l *problem.List) {

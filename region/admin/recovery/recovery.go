@@ -1,4 +1,5 @@
-// Package recovery connects the restore of a lost region with the features whose resources it restores.
+// Package recovery serves the routes that restore the resources of a lost region and confirm a moved one. It
+// connects package regionrestore with the features whose resources it restores.
 package recovery
 
 import (

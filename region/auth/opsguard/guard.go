@@ -1,4 +1,4 @@
-// Package opsguard routes and authorizes the requests of the operations port.
+// Package opsguard routes and authorizes the requests of the operations port, and encodes their JSON responses.
 //
 // A Guard is built from a route table in which every route has an access class. A caller is an
 // operator if it has a valid SigV4 signature and its policies allow the route's action, or if it is

@@ -1,4 +1,3 @@
-// Package opsguard turns functions into handlers of the operations port.
 package opsguard
 
 import (

@@ -1,9 +1,3 @@
-// Package restore fills a new table in bulk, for restores and imports.
-//
-// A job calls Create, writes items through any number of Writers on any nodes, and then calls
-// Finish or Abort. Until then the table is CREATING, so clients cannot use it. Finish makes the
-// partitions refuse further batches, so a delayed worker cannot overwrite a client's write.
-// Everything but Create is idempotent.
 package restore
 
 import (
@@ -30,7 +24,12 @@ func Permanent(err error) bool {
 	return errors.Is(err, ErrLoadEnded) || errors.Is(err, ErrRecovered) || errors.Is(err, ErrIncomplete)
 }
 
-// Loader loads tables of a node's region.
+// Loader fills new tables of a node's region in bulk, for restores and imports.
+//
+// A job calls Create, writes items through any number of LoadWriters on any nodes, and then calls
+// Finish or Abort. Until then the table is CREATING, so clients cannot use it. Finish makes the
+// partitions refuse further batches, so a delayed worker cannot overwrite a client's write.
+// Everything but Create is idempotent.
 type Loader struct {
 	node *node.Node
 	// debt is a pointer so that a Loader is comparable.

@@ -1,5 +1,6 @@
-// Package restore creates a table from a backup or from a point in time. The table becomes ACTIVE
-// only once it is complete; a restore that fails or is canceled deletes it.
+// Package restore creates a table from a backup or from a point in time, and loads new tables in bulk for
+// restores and imports. A table becomes ACTIVE only once it is complete; a restore that fails or is canceled
+// deletes it.
 package restore
 
 import (

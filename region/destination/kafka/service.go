@@ -1,5 +1,3 @@
-// Package kafka is the feature that sends the changes of tables to Kafka topics, at least once and in
-// order for each item. See docs/develop/kafka.md and docs/design/kafka.md.
 package kafka
 
 import (

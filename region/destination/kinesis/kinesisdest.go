@@ -1,5 +1,3 @@
-// Package kinesis serves DynamoDB's four operations on Kinesis streaming destinations.
-// Package pipeline/kinesis does the work.
 package kinesis
 
 import (

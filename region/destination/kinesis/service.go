@@ -1,7 +1,3 @@
-// Package kinesis sends the changes of tables to Kinesis data streams, at least once.
-//
-// A destination is a setting in the region's record of a table. The catalog's leader carries out its
-// state changes, and a journal consumer with old images delivers the records. See docs/develop/kinesis.md.
 package kinesis
 
 import (

@@ -1,9 +1,3 @@
-// Package trigger serves Lambda's event source mapping API for DynamoDB streams, and the same
-// operations for operators. It validates and authorizes requests. Package trigger stores the
-// mappings and delivers the records.
-//
-// There is no execution role. Whoever creates or updates a mapping must be allowed everything that
-// the mapping does on their behalf.
 package trigger
 
 import (

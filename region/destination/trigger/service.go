@@ -1,7 +1,3 @@
-// Package trigger invokes functions with the records of DynamoDB streams, like Lambda's event source
-// mappings. Mappings are stored in the system table, and their cursors in the partitions. Every node
-// delivers the partitions that it leads, at least once and in order for each item.
-// See docs/design/triggers.md.
 package trigger
 
 import (

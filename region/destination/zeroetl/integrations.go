@@ -1,4 +1,3 @@
-// Package zeroetl serves the operations port's routes for zero-ETL integrations.
 package zeroetl
 
 import (

@@ -1,6 +1,3 @@
-// Package zeroetl keeps copies of tables in PostgreSQL or Redshift, from their point-in-time
-// archives. Each copy is an integration: a job loads it, and a runner then applies the changes in
-// rounds. See docs/design/zero-etl.md.
 package zeroetl
 
 import (

@@ -1,10 +1,10 @@
-// Package admission decides when a node starts a client's request, and whether it rejects it.
+// Package admission protects a node from overload: it decides when a client's request starts, and whether it
+// is rejected. It also exchanges load signals with the other nodes, and reports exhausted resources in the
+// status and the metrics.
 //
 // Each table has its own limits and queues, so a table that waits for the network or a disk takes
-// nothing from the others. The limits apply only while CPU or storage is short. See
-// docs/design/admission.md.
-//
-// The package knows tables by their IDs, and nothing of HTTP or the cluster.
+// nothing from the others. The limits apply only while CPU or storage is short. The Controller knows
+// tables by their IDs, and nothing of HTTP or the cluster. See docs/design/admission.md.
 package admission
 
 import (

@@ -1,5 +1,3 @@
-// Package admission is the feature that runs a node's admission controller. It exchanges load
-// signals with the other nodes, and reports exhausted resources in the status and the metrics.
 package admission
 
 import (
@@ -43,7 +41,7 @@ func (m Machine) debt(n *node.Node) float64 {
 	return max(m.Debt(), n.StorageDebt())
 }
 
-// Feature exports the *Controller, which is nil unless enabled. It sets Env.TableDebt.
+// Feature runs the node's *Controller and exports it, or nil unless enabled. It sets Env.TableDebt.
 func Feature(enabled bool, m Machine, memory, connections Shortage) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
 		peers := &signals{env: env, machine: m, received: map[cluster.NodeID]signal{}}

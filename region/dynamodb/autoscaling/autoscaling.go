@@ -1,6 +1,6 @@
-// Package autoscaling serves the Application Auto Scaling API for DynamoDB tables and global
-// secondary indexes. It validates requests, declares their permissions and stores the settings.
-// Package controller acts on them.
+// Package autoscaling serves the Application Auto Scaling API for DynamoDB tables and global secondary indexes,
+// and DynamoDB's two operations on the auto scaling of replicas. It validates requests, declares their
+// permissions and stores the settings. Package controller acts on them.
 package autoscaling
 
 import (

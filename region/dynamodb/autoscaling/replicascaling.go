@@ -1,5 +1,3 @@
-// Package autoscaling serves DescribeTableReplicaAutoScaling and UpdateTableReplicaAutoScaling.
-// They show and change the scalable targets of all replicas of a table through one region.
 package autoscaling
 
 import (
@@ -41,7 +39,8 @@ func NewReplicaAPI(o ReplicaOptions) *ReplicaAPI {
 	return &ReplicaAPI{tables: o.Tables, noHistory: o.NoHistory, now: o.Now}
 }
 
-// ReplicaFeature is the auto scaling settings of replicas.
+// ReplicaFeature serves DescribeTableReplicaAutoScaling and UpdateTableReplicaAutoScaling. They show and
+// change the scalable targets of all replicas of a table through one region.
 func ReplicaFeature(metricHistory bool) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
 		api := NewReplicaAPI(ReplicaOptions{Tables: service.Use[*tables.Control](env), NoHistory: !metricHistory, Now: env.Node().Now})

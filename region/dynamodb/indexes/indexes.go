@@ -1,4 +1,6 @@
-// Package indexes is the feature that maintains partitioned GSIs.
+// Package indexes runs the maintenance of partitioned global secondary indexes, and reports their state and
+// that of vector indexes in the status and the metrics. The indexes are implemented in cluster/gsi and
+// cluster/vector.
 package indexes
 
 import (
@@ -16,8 +18,8 @@ import (
 	"github.com/roundtabledb/roundtable/region/service/metrics"
 )
 
-// PartitionedFeature exports the *gsi.Service. Every node runs it, whatever its default, because a tag can
-// turn partitioned indexes on.
+// PartitionedFeature maintains partitioned GSIs, and exports the *gsi.Service. Every node runs it, whatever its
+// default, because a tag can turn partitioned indexes on.
 func PartitionedFeature(byDefault bool, tuning gsi.Tuning) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
 		delay, err := env.Meters.Meter("github.com/roundtabledb/roundtable/gsi").Float64Histogram("roundtable.index.delivery.duration", metric.WithUnit("s"),

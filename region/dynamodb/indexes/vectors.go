@@ -1,4 +1,3 @@
-// Package indexes is the feature that reports the state of vector indexes in the status and in metrics.
 package indexes
 
 import (
@@ -16,7 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/service/status"
 )
 
-// VectorFeature adds the status section and the metrics.
+// VectorFeature reports the state of vector indexes in the status and in metrics.
 func VectorFeature(env *service.Env) (service.Service, error) {
 	indexes := func() []status.VectorIndexStatus { all, _, _ := read(env); return all }
 	return service.Service{Status: service.NewSection("vectorIndexes", indexes, merge), Metrics: observeVectors(env)}, nil

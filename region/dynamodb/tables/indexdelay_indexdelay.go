@@ -1,6 +1,3 @@
-// Package tables prolongs the creation and deletion of global secondary indexes, so that tests
-// of an application can observe CREATING and DELETING. Its state is in the memory of one node, which
-// must both receive the UpdateTable and lead the catalog.
 package tables
 
 import (
@@ -15,8 +12,11 @@ import (
 // activationTime is ample for a table to become ACTIVE after its delay.
 const activationTime = 3 * time.Second
 
-// IndexDelay knows the delayed change of each table. It is safe for concurrent use. A nil Tracker
-// delays nothing.
+// IndexDelay prolongs the creation and deletion of global secondary indexes, so that tests of an
+// application can observe CREATING and DELETING. Its state is in the memory of one node, which must both
+// receive the UpdateTable and lead the catalog.
+//
+// It is safe for concurrent use. A nil IndexDelay delays nothing.
 type IndexDelay struct {
 	delay time.Duration
 
@@ -31,7 +31,7 @@ type change struct {
 	deleted *schema.Index
 }
 
-// NewIndexDelay returns a Tracker that delays each change by at least delay.
+// NewIndexDelay returns an IndexDelay that delays each change by at least delay.
 func NewIndexDelay(delay time.Duration) *IndexDelay {
 	return &IndexDelay{delay: delay, changes: map[string]change{}}
 }

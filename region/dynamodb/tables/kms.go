@@ -1,5 +1,3 @@
-// Package tables serves KMS's DescribeKey for the AWS managed key of DynamoDB. Terraform calls it to
-// tell that key from a customer managed one. The key is only a name: there is no key material.
 package tables
 
 import (
@@ -11,7 +9,8 @@ import (
 	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
-// KMS serves the operations. It is safe for concurrent use.
+// KMS serves DescribeKey for the AWS managed key of DynamoDB. Terraform calls it to tell that key from a
+// customer managed one. The key is only a name: there is no key material. KMS is safe for concurrent use.
 type KMS struct{ keys KMSKeys }
 
 // NewKMS returns the KMS API of a region.

@@ -1,4 +1,4 @@
-// Package throttle applies DynamoDB's throughput limits to clients' reads and writes.
+// Package throttle applies DynamoDB's throughput limits, provisioned and on-demand, to clients' reads and writes.
 //
 // It decides which token buckets an access takes from, and what the client is told when one is
 // empty. The buckets are those of package quota, so the limits hold for the whole region. Only

@@ -1,4 +1,3 @@
-// Package throttle is the feature that enforces the capacity of tables.
 package throttle
 
 import (
@@ -14,7 +13,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/service/metrics"
 )
 
-// Feature exports the *Limiter.
+// Feature enforces the capacity of tables. It exports the *Limiter.
 func Feature(buckets *quota.Limiter) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
 		limiter := New(buckets, env.Node().Now)

@@ -1,5 +1,3 @@
-// Package principals finds the policies that another account's ID or a misspelt action makes weaker than they read. A new policy of
-// that kind is refused where it is written. Those that a region already has stay in force, and are listed as problems.
 package principals
 
 import (
@@ -24,7 +22,8 @@ func CheckNewRegion(v *auth.Verifier, file string) error {
 	return nil
 }
 
-// AccountFeature reports the weakened policies of the credentials file and of tables.
+// AccountFeature reports the weakened policies of the credentials file and of tables. A new policy of that kind
+// is refused where it is written. Those that a region already has stay in force, and are listed as problems.
 func AccountFeature(v *auth.Verifier) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
 		stored := &storedPolicies{account: v.Account()}

@@ -1,5 +1,5 @@
-// Package nodemetrics is the feature that exports the metrics of a node and its partitions. It sums
-// them over the clusters that the process hosts.
+// Package nodemetrics exports the Prometheus metrics of a node and its partitions, such as redundancy, splits,
+// WAL size and integrity checks. It sums them over the clusters that the process hosts.
 package nodemetrics
 
 import (

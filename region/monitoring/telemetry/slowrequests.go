@@ -1,4 +1,3 @@
-// Package telemetry serves the recent slow requests of the region at GET /slow-requests.
 package telemetry
 
 import (
@@ -35,7 +34,7 @@ type report struct {
 	Requests []SlowRequest `json:"requests"`
 }
 
-// SlowRequestsFeature adds the route.
+// SlowRequestsFeature serves the recent slow requests of the region at GET /slow-requests.
 func SlowRequestsFeature(env *service.Env) (service.Service, error) {
 	t := service.Use[*Telemetry](env)
 	local := func() report { return report{t.LogsSlowRequests(), t.SlowRequests()} }

@@ -1,5 +1,3 @@
-// Package telemetry is the feature that collects the metrics of tables, for /metrics and the
-// metric history.
 package telemetry
 
 import (
@@ -22,7 +20,8 @@ const historyFlushTimeout = 2 * time.Second
 // because nothing else may notice that the node is back.
 const awayTimeout = 100 * time.Millisecond
 
-// TableMetricsFeature exports the *history.Recorder, which stores nothing unless keepHistory is set.
+// TableMetricsFeature collects the metrics of tables, for /metrics and the metric history.
+// It exports the *history.Recorder, which stores nothing unless keepHistory is set.
 func TableMetricsFeature(collector *history.Collector, keepHistory bool) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
 		n := env.Node()

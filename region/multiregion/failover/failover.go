@@ -1,5 +1,6 @@
-// Package failover is the feature that tells how complete this region's replicas are, and lets
-// clients leave the region without losing writes. See docs/design/watermarks.md.
+// Package failover lets clients leave a region without losing writes. It reports the watermarks that tell how
+// complete the region's replicas are, evacuates the region, and lists the writes of an outage.
+// See docs/design/watermarks.md.
 package failover
 
 import (

@@ -1,5 +1,3 @@
-// Package failover serves the report of "roundtable replication outage": which periods to examine,
-// and which of this replica's items another region wrote in them. It stores nothing.
 package failover
 
 import (
@@ -24,7 +22,8 @@ type reporter struct {
 	guard    *access.Guard
 }
 
-// OutageFeature adds the routes of the report.
+// OutageFeature serves the report of `roundtable replication outage`: which periods to examine, and which of
+// this replica's items another region wrote in them. It stores nothing.
 func OutageFeature(env *service.Env) (service.Service, error) {
 	guard := &access.Guard{Region: env.Region, Account: env.Account, AccountAliases: env.AccountAliases, Tables: env.Node(), Now: env.Node().Now}
 	s := &reporter{env, service.Use[*Service](env), guard}

@@ -1,5 +1,5 @@
-// Package startcheck is the feature that makes a region compare its state with the other regions after all its nodes
-// have started, because their disks may have been restored from snapshots. Requests wait for that, but only for a few
+// Package startcheck makes a region compare its state with the other regions after all its nodes have started,
+// because their disks may have been restored from snapshots. Requests wait for that, but only for a few
 // seconds. See docs/design/replica-lifecycle.md.
 package startcheck
 

@@ -1,4 +1,4 @@
-// Package awsquery has what STS and IAM share of AWS's Query protocol: form-encoded requests and XML responses.
+// Package awsquery implements AWS's Query protocol for STS and IAM: form-encoded requests and XML responses.
 package awsquery
 
 import (

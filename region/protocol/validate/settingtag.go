@@ -1,5 +1,3 @@
-// Package validate knows the tags that configure a resource. It rejects those that look like one but would
-// configure nothing, because their author relies on a setting that is not in effect.
 package validate
 
 import (
@@ -59,6 +57,7 @@ const (
 )
 
 // SettingTagKey returns an error if a key is not a setting of the resource, but looks like a setting.
+// The author of such a tag would rely on a setting that is not in effect.
 func SettingTagKey(r TaggedResource, key string) error {
 	if i := slices.IndexFunc(settings, func(s setting) bool { return s.key == key }); i >= 0 {
 		if settings[i].of == r {

@@ -1,4 +1,3 @@
-// Package jobs is the feature that delivers the change journal to its consumers.
 package jobs
 
 import (
@@ -12,7 +11,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/service/metrics"
 )
 
-// ConsumersFeature sets Env.Feed.
+// ConsumersFeature delivers the change journal to its consumers. It sets Env.Feed.
 func ConsumersFeature(env *service.Env) (service.Service, error) {
 	env.Feed = feed.NewRunner(feed.Options{Clusters: env.Clusters, MemoryBytes: env.MemoryBudget, Logger: env.Logger})
 	return service.Service{Run: env.Feed.Run, Metrics: observeJournal(env.Meters, env.Feed.Stats)}, nil

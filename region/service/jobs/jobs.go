@@ -1,4 +1,5 @@
-// Package jobs is the feature that runs resumable jobs.
+// Package jobs starts a node's manager of resumable jobs and its delivery of the change journal, and exports
+// their metrics. They are implemented in cluster/job and cluster/feed.
 package jobs
 
 import (
@@ -21,7 +22,8 @@ import (
 // minTaskMemory is a task's budget on the smallest nodes.
 const minTaskMemory = 8 << 20
 
-// Feature sets Env.Jobs and Env.MemoryBudget. Jobs slow down while the count of requests grows.
+// Feature runs resumable jobs. It sets Env.Jobs and Env.MemoryBudget.
+// Jobs slow down while the count of requests grows.
 func Feature(concurrency int, requests func() uint64) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
 		env.Jobs = job.New(job.Options{Node: env.Node(), Table: env.System, Concurrency: concurrency, Requests: requests, Logger: env.Logger})

@@ -1,5 +1,3 @@
-// Package exports writes a table's state at a time, or its changes in a period, from the
-// point-in-time archive to a bucket, in the layout of DynamoDB's exports.
 package exports
 
 import (

@@ -1,5 +1,7 @@
-// Package exports serves ExportTableToPointInTime, DescribeExport and ListExports. It validates
-// requests and words the responses; package export does the work.
+// Package exports implements ExportTableToPointInTime, DescribeExport and ListExports.
+//
+// An export is a job. It writes a table's state at a time, or its changes in a period, from the
+// point-in-time archive to a bucket, in the layout of DynamoDB's exports.
 package exports
 
 import (

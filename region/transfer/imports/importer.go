@@ -1,7 +1,3 @@
-// Package imports creates a table from the objects of a bucket.
-//
-// An import is a job. Its plan lists the objects, creates the loading table and divides the objects
-// among tasks. Invalid items are skipped and counted; any other failure deletes the table.
 package imports
 
 import (

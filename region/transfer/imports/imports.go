@@ -1,5 +1,8 @@
-// Package imports serves ImportTable, DescribeImport and ListImports. It validates requests and
-// describes results; package importer does the work.
+// Package imports implements ImportTable, which creates a table from the objects of a bucket, and
+// DescribeImport and ListImports.
+//
+// An import is a job. Its plan lists the objects, creates the loading table and divides the objects
+// among tasks. Invalid items are skipped and counted; any other failure deletes the table.
 package imports
 
 import (
