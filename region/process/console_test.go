@@ -14,7 +14,7 @@ import (
 // tsc checks the console against the typedefs in status.js. This checks those against the responses,
 // so that a renamed field cannot silently empty a part of the overview.
 func TestTheConsoleReadsFieldsThatExist(t *testing.T) {
-	source, err := os.ReadFile("../console/static/pages/overview/status.js")
+	source, err := os.ReadFile("../admin/console/static/pages/overview/status.js")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -111,7 +111,7 @@ var problemCases = [][2]string{
 	{`"destinations": [{"kind": "integration", "lag": 1021e9, "expectedLag": 900e9}]`, "destination_behind"},
 	{`"destinations": [{"kind": "kinesis", "lag": 301e9}, {"kind": "integration", "lag": 121e9}]`, "destination_behind destination_behind"},
 	{`"destinations": [{"kind": "trigger", "lag": 901e9, "failing": true}]`, "destination_failing(destination_behind)"},
-	{`"destinations": [{"loading": true, "lag": 900e9}, {"loading": true, "lag": 901e9}]`, "integration_loading"},
+	{`"destinations": [{"kind": "integration", "loading": true, "lag": 900e9}, {"kind": "integration", "loading": true, "lag": 901e9}]`, "integration_loading"},
 }
 
 func TestBrokenLinksHaveTwoEnds(t *testing.T) {

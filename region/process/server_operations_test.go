@@ -324,7 +324,7 @@ func TestPanic(t *testing.T) {
 	if err := s.Close(t.Context()); err != nil {
 		t.Error(err)
 	}
-	for _, want := range []string{"level=ERROR", "target=DynamoDB_20120810.GetItem", `cause="of a store"`, "server_test.TestPanic"} {
+	for _, want := range []string{"level=ERROR", "target=DynamoDB_20120810.GetItem", `cause="of a store"`, "process_test.TestPanic"} {
 		if !strings.Contains(log.String(), want) {
 			t.Errorf("no %q in the log:\n%s", want, log.String())
 		}
