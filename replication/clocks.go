@@ -84,7 +84,7 @@ func (r *Replicator) readRemoteClocks(ctx context.Context, c *clock.Clock) int {
 	for region, l := range links {
 		callCtx.Go(func() {
 			if reading, err := l.Time(ctx); err == nil {
-				c.Hear(region, reading)
+				c.RecordRemote(region, reading)
 			}
 		})
 	}

@@ -12,7 +12,7 @@ import (
 // lost returns the values of the losing writes in a region's conflict log.
 func (r *region) lost() (values []string) {
 	for _, group := range r.groups() {
-		conflicts, _, err := r.partition(group).machine.Clashes(0, 1000, 1<<20)
+		conflicts, _, err := r.partition(group).machine.Conflicts(0, 1000, 1<<20)
 		if err != nil {
 			r.t.Fatal(err)
 		}

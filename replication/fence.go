@@ -44,8 +44,8 @@ func updateFence(ctx context.Context, p sender.Partition, g *catalog.Global, reg
 	}
 	var changes []command.ConsumerChange
 	current := fenceName(self)
-	if self.Drain.Started && string(consumers[current].State) != g.Set() {
-		changes = append(changes, command.ConsumerChange{Name: current, Op: command.Register, State: []byte(g.Set())})
+	if self.Drain.Started && string(consumers[current].State) != g.ReplicaSetID() {
+		changes = append(changes, command.ConsumerChange{Name: current, Op: command.Register, State: []byte(g.ReplicaSetID())})
 	}
 	for name := range consumers {
 		if strings.HasPrefix(name, machine.FencePrefix) && name < current {

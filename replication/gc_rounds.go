@@ -46,7 +46,7 @@ func (r *Replicator) beginGCRounds(ctx context.Context) {
 // is backfilled again.
 func (r *Replicator) beginGCRound(ctx context.Context, p sender.Partition, t *catalog.Table) error {
 	self := t.Global.Members[r.config.Self.Region]
-	last := p.Meta().Turns.Last
+	last := p.Meta().GCRounds.Last
 	if r.lacksGCRound(p, t) {
 		r.config.Logger.Warn("replication: this region was rolled back and will be backfilled again", "table", t.Name, "gc_round", last, "expected_gc_round", self.Turn.After)
 		return r.tables.Refill(ctx, t.Global.ID, r.config.Self.Region, self.Version)
@@ -64,19 +64,19 @@ func (r *Replicator) beginGCRound(ctx context.Context, p sender.Partition, t *ca
 // lacksGCRound reports whether a partition lacks a round that all its peers once had. It must then send nothing,
 // because a replica that has joined since would accept its deleted items.
 func (r *Replicator) lacksGCRound(p sender.Partition, t *catalog.Table) bool {
-	return p.Meta().Turns.Last < t.Global.Members[r.config.Self.Region].Turn.After
+	return p.Meta().GCRounds.Last < t.Global.Members[r.config.Self.Region].Turn.After
 }
 
 // confirmGCRound checks and records whether all peers of a partition have its latest round.
 func (r *Replicator) confirmGCRound(ctx context.Context, p sender.Partition, term uint64, group cluster.GroupID) bool {
 	meta := p.Meta()
-	if meta.Turns.Last == 0 || r.onAllPeers(group, term, meta.Turns.Last) {
+	if meta.GCRounds.Last == 0 || r.onAllPeers(group, term, meta.GCRounds.Last) {
 		return true
 	}
 	r.mu.Lock()
 	now := r.mu.gcRounds[group]
-	if now.term != term || now.number != meta.Turns.Last {
-		now = gcRound{term: term, number: meta.Turns.Last, index: meta.AppliedIndex}
+	if now.term != term || now.number != meta.GCRounds.Last {
+		now = gcRound{term: term, number: meta.GCRounds.Last, index: meta.AppliedIndex}
 	}
 	r.mu.Unlock()
 	now.onAllPeers = r.config.Cluster.Everywhere(ctx, group, now.index)

@@ -103,5 +103,5 @@ func (r *Replicator) unlessFuture(t hlc.Timestamp) hlc.Timestamp {
 // collectedThrough returns the time through which a partition may have collected tombstones. A change of the
 // replica set resets the threshold, but not the floor.
 func collectedThrough(m *layout.Meta) hlc.Timestamp {
-	return max(m.GCFloor, hlc.FromMillis(m.Turns.Forget))
+	return max(m.GCFloor, hlc.FromMillis(m.GCRounds.Threshold))
 }

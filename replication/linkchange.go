@@ -132,7 +132,7 @@ func checkUnused(s *catalog.State, region string) error {
 		switch t := s.Tables[name]; {
 		case t.Global != nil && t.Global.Members[region].Present:
 			global = append(global, name)
-		case t.Strong != nil && slices.Contains(clusters, t.Strong.Union):
+		case t.Strong != nil && slices.Contains(clusters, t.Strong.Cluster):
 			strong = append(strong, name)
 		}
 	}

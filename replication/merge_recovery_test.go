@@ -140,7 +140,7 @@ func TestMergedItemsRaiseNoRollbackAlarm(t *testing.T) {
 				reconnect(func() { w.count("amber", merged) })
 				reconnect(func() { w.count("birch", merged) })
 				w.expectItem(merged, counted(merged, 2, "amber", "birch"))
-				if after, _ := w.regions["amber"].table(); after.Global.Set() != before.Global.Set() {
+				if after, _ := w.regions["amber"].table(); after.Global.ReplicaSetID() != before.Global.ReplicaSetID() {
 					t.Errorf("a healthy region was declared rolled back:\n%s", w.describe())
 				}
 			}, fastGC, withoutCheckpoints)

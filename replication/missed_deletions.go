@@ -51,7 +51,7 @@ func (r *Replicator) searchMissedDeletions(ctx context.Context) {
 	due := func() (keys []searchKey) {
 		for _, t := range c.State().Tables {
 			if t.Global != nil && globaltable.MayHaveMissedDeletions(t.Global, r.config.Self.Region) {
-				keys = append(keys, searchKey{t.ID, t.Global.Set()})
+				keys = append(keys, searchKey{t.ID, t.Global.ReplicaSetID()})
 			}
 		}
 		return keys
@@ -61,7 +61,7 @@ func (r *Replicator) searchMissedDeletions(ctx context.Context) {
 
 // deletionsApplied implements globaltable.Options.DeletionsApplied.
 func (r *Replicator) deletionsApplied(t *catalog.Table) bool {
-	_, ok := r.searched.Load(searchKey{t.ID, t.Global.Set()})
+	_, ok := r.searched.Load(searchKey{t.ID, t.Global.ReplicaSetID()})
 	return ok
 }
 
@@ -127,7 +127,7 @@ func (s *deletionSearch) step(ctx context.Context, from, to []byte) (next []byte
 	ctx, cancel := context.WithTimeout(ctx, searchStepTimeout)
 	defer cancel()
 	t, ok := s.config.Cluster.State().TableByID(s.tableID)
-	if !ok || t.Global.Set() != s.set {
+	if !ok || t.Global.ReplicaSetID() != s.set {
 		return nil, errors.New("the replica set has changed")
 	}
 	p := t.Find(from)

@@ -211,7 +211,7 @@ func TestRestoredRegionAddsNothingToARecreatedItem(t *testing.T) {
 		w.expectItem(deleted, "")
 		logged := 0
 		for _, group := range w.regions["birch"].groups() {
-			conflicts, _, err := w.regions["birch"].partition(group).machine.Clashes(0, 100, 1<<20)
+			conflicts, _, err := w.regions["birch"].partition(group).machine.Conflicts(0, 100, 1<<20)
 			w.must(err)
 			logged += len(conflicts)
 		}

@@ -411,7 +411,7 @@ func (n *node) Digest(ctx context.Context, p *catalog.Partition, q machine.Diges
 
 func (n *node) Conflicts(context.Context, string, string) (page router.ConflictPage, _ error) {
 	for _, group := range n.region.groups() {
-		some, _, err := n.region.partition(group).machine.Clashes(0, 1000, 1<<20)
+		some, _, err := n.region.partition(group).machine.Conflicts(0, 1000, 1<<20)
 		if err != nil {
 			return page, err
 		}

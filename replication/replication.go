@@ -286,7 +286,7 @@ func (r *Replicator) Close() {
 // be made with link.GRPCServerOptions.
 func (r *Replicator) Register(s grpc.ServiceRegistrar) {
 	r.server.Register(s)
-	r.server.RegisterClock(s, r.config.Cluster.RegionClock().Tell)
+	r.server.RegisterClock(s, r.config.Cluster.RegionClock().Reading)
 	r.server.RegisterWatermarks(s, r.tableWatermarks)
 }
 

@@ -39,7 +39,7 @@ func (w *world) expectNoRefill(name string) {
 	before, _ := w.regions[name].table()
 	w.isolate(name, false)
 	w.pass(30 * time.Second)
-	if after, _ := w.regions[name].table(); after.Global.Set() != before.Global.Set() {
+	if after, _ := w.regions[name].table(); after.Global.ReplicaSetID() != before.Global.ReplicaSetID() {
 		w.t.Fatalf("a healthy region was declared rolled back:\n%s", w.describe())
 	}
 	w.converged()
@@ -62,7 +62,7 @@ func TestWriteAfterTombstoneGCIsNoRollback(t *testing.T) {
 				if tt.deleter != "" {
 					w.write(tt.deleter, k, "")
 				} else {
-					w.execute("cedar", k, command.Command{Kind: command.Configure, Settings: command.Settings{Epoch: 1, Expiry: "line"}})
+					w.execute("cedar", k, command.Command{Kind: command.Configure, Settings: command.Settings{Epoch: 1, TTLAttribute: "line"}})
 					w.note(k, state{version: w.execute("cedar", k, command.Command{Kind: command.Tend}).Version, tombstone: true})
 				}
 				w.converged()

@@ -87,7 +87,7 @@ func (r *Replicator) plans() map[route]plan {
 		if t.Global == nil || t.Status == catalog.Deleting || !t.Global.Members[r.config.Self.Region].Present {
 			continue
 		}
-		members := fmt.Sprint(t.Global.Set(), r.returns(t.Global), t.Paused)
+		members := fmt.Sprint(t.Global.ReplicaSetID(), r.returns(t.Global), t.Paused)
 		for _, p := range withPendingChildren(t) {
 			partition, term, ok := r.lead(p.Group)
 			if !ok {

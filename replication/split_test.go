@@ -100,8 +100,8 @@ func inPair(t *testing.T, test func(t *testing.T, w *world, amber, birch *region
 		before, _ := amber.table()
 		test(t, w, amber, w.regions["birch"])
 		w.converged()
-		if after, _ := amber.table(); after.Global.Set() != before.Global.Set() {
-			t.Errorf("the replica set changed from %s to %s", before.Global.Set(), after.Global.Set())
+		if after, _ := amber.table(); after.Global.ReplicaSetID() != before.Global.ReplicaSetID() {
+			t.Errorf("the replica set changed from %s to %s", before.Global.ReplicaSetID(), after.Global.ReplicaSetID())
 		}
 	}, options...)
 }

@@ -69,7 +69,7 @@ const (
 
 // due reports whether to scan a partition now, and if so records the scan.
 func (l gcSchedule) due(m layout.Meta, alone bool, now time.Time) bool {
-	last, threshold := l.at[m.Group], m.Turns.Forget
+	last, threshold := l.at[m.Group], m.GCRounds.Threshold
 	if m.Tombstones == 0 || !alone && threshold == last.threshold {
 		return false
 	}
@@ -111,13 +111,13 @@ func (r *Replicator) collectPartition(ctx context.Context, t *catalog.Table, gro
 		if err != nil {
 			return fmt.Errorf("look for tombstones: %w", err)
 		}
-		threshold := partition.Meta().Turns.Forget
+		threshold := partition.Meta().GCRounds.Threshold
 		lastReplica := isLastReplica(t, r.config.Self.Region)
 		if now, ok := r.config.Cluster.State().TableByID(t.ID); !lastReplica && (!ok || !now.Global.Settled(r.config.Self.Region)) {
 			return nil // a region that is being backfilled may lack them
 		}
 		gone := slices.DeleteFunc(page.Stored, func(s layout.Record) bool {
-			return !s.Tombstone || !lastReplica && s.MadeMillis >= threshold
+			return !s.Tombstone || !lastReplica && s.TombstoneMillis >= threshold
 		})
 		if len(gone) > 0 {
 			if lastReplica {

@@ -33,7 +33,7 @@ func TestTombstoneScansUnderTTL(t *testing.T) {
 		perMinute, scans := test.items/test.lifetimeDays/day, int64(0)
 		for minute := range int64(days * day) {
 			m.Tombstones += perMinute
-			m.Turns.Forget = 1 + minute/5
+			m.GCRounds.Threshold = 1 + minute/5
 			if schedule.due(m, false, time.Unix(60*minute, 0)) {
 				scans, m.Tombstones = scans+1, min(m.Tombstones, retention*perMinute)
 			}

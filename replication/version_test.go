@@ -34,7 +34,7 @@ func TestReplicationPausesWithAnOutdatedRegion(t *testing.T) {
 		w.write("amber", key("deleted", 0), "v")
 		w.converged()
 		table, _ := w.regions["amber"].table()
-		members := table.Global.Set()
+		members := table.Global.ReplicaSetID()
 
 		outdated.Store(true)
 		w.wan.reset("amber", "birch")
@@ -65,7 +65,7 @@ func TestReplicationPausesWithAnOutdatedRegion(t *testing.T) {
 		outdated.Store(false)
 		w.converged()
 		w.await("the tombstone is collected", w.allCollected)
-		if table, _ = w.regions["amber"].table(); table.Global.Set() != members {
+		if table, _ = w.regions["amber"].table(); table.Global.ReplicaSetID() != members {
 			t.Errorf("the members have changed:\n%s", w.describe())
 		}
 	}, fastGC, func(w *world) {

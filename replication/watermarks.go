@@ -34,7 +34,7 @@ type PartitionWatermark struct {
 
 // WatermarkKey identifies a table with its replica set. A watermark holds for one set only: a region
 // may have rejoined without its items, or left others to pass its writes on.
-func WatermarkKey(g *catalog.Global) uint64 { return xxhash.Sum64String(g.ID + " " + g.Set()) }
+func WatermarkKey(g *catalog.Global) uint64 { return xxhash.Sum64String(g.ID + " " + g.ReplicaSetID()) }
 
 // Watermarks queries a region, which may be this one. The result is by WatermarkKey.
 func (r *Replicator) Watermarks(ctx context.Context, source string, q link.WatermarkQuery) (map[uint64]link.Watermark, error) {

@@ -145,7 +145,7 @@ func (b *builder) set(key string, rec *record) {
 	case leavingPrefix:
 		put(b, &b.Departures, name, decode[Departure](b, key, rec))
 	case unionPrefix:
-		b.setUnion(name, decode[Union](b, key, rec))
+		b.setStrongCluster(name, decode[StrongCluster](b, key, rec))
 	case settingsPrefix:
 		put(b, &b.shared, name, decode[shared](b, key, rec))
 		b.staleNames[name] = true
@@ -186,8 +186,8 @@ func groupOfKey(name string) (cluster.GroupID, error) {
 	return cluster.GroupID(id), nil
 }
 
-func (b *builder) setUnion(name string, u *Union) {
-	var inactive *Union
+func (b *builder) setStrongCluster(name string, u *StrongCluster) {
+	var inactive *StrongCluster
 	if u != nil && (u.Suspended || u.Retired) {
 		u, inactive = nil, u
 	}

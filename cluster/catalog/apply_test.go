@@ -125,7 +125,7 @@ func writeAnyRecord(t *rapid.T, x *Txn) {
 		key = policiesKey([]string{name, pastPoliciesName(id)}[n(2)])
 		body = &policies{TableID: id, Policies: map[string]schema.Policy{"": {Text: fmt.Sprint(n(2))}}}
 	case 7:
-		key, body = unionKey(name), &Union{Name: name, Retired: n(2) == 0}
+		key, body = unionKey(name), &StrongCluster{Name: name, Retired: n(2) == 0}
 	case 8:
 		key = []string{nodeKey("a"), remoteKey("a"), leavingKey("a"), linkPrefix + "a", "unknown/a"}[n(5)]
 		body = map[string]string{"region": name, "store": id}

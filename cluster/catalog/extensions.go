@@ -33,7 +33,7 @@ func (t *Table) CheckTransaction(other *Table) error {
 	switch {
 	case t.Strong != nil && !t.Strong.Extensions:
 		return storage.Validationf("Transactions are not supported on table %s, as its MultiRegionConsistency is STRONG.", t.Name)
-	case t.Local() && other.Local(), !t.Local() && !other.Local() && t.Strong.Union == other.Strong.Union:
+	case t.Local() && other.Local(), !t.Local() && !other.Local() && t.Strong.Cluster == other.Strong.Cluster:
 		return nil
 	}
 	return storage.Validationf("A transaction on a table with MultiRegionConsistency STRONG can only include other such tables of the same three regions. Table %s %s, but table %s %s.",

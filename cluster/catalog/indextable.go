@@ -72,8 +72,8 @@ func (t *Table) IndexPartitioned(id uint16) bool {
 // IndexDefinition returns what a partition needs to know of one of the table's indexes.
 func (t *Table) IndexDefinition(x *schema.Index) index.Definition {
 	d := index.Of(x)
-	d.Shown = x.Projected(&t.Table)
-	d.Local, d.Whole, d.Partitioned = x.Local, d.Shown == nil, t.IndexPartitioned(x.ID)
+	d.Projected = x.Projected(&t.Table)
+	d.Local, d.ProjectsAll, d.Partitioned = x.Local, d.Projected == nil, t.IndexPartitioned(x.ID)
 	return d
 }
 

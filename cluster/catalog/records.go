@@ -263,7 +263,7 @@ type Table struct {
 
 // Settings is what the table's partitions have to know of it; false if that is nothing.
 func (t *Table) Settings() (command.Settings, bool) {
-	s := command.Settings{Epoch: t.Epoch, Expiry: t.Expires, MergeAttributes: t.Merge.Enabled, Counters: t.Merge.CounterNames()}
+	s := command.Settings{Epoch: t.Epoch, TTLAttribute: t.Expires, MergeAttributes: t.Merge.Enabled, Counters: t.Merge.CounterNames()}
 	s.RevisedMerge, s.ExpiredValues = t.Merge.Revised, t.Merge.ExpiredValues
 	for i := range t.Indexes {
 		s.Indexes = append(s.Indexes, t.IndexDefinition(&t.Indexes[i]))
@@ -274,16 +274,16 @@ func (t *Table) Settings() (command.Settings, bool) {
 	if x := t.OpenStream(); x != nil {
 		s.Stream = command.StreamSettings{ID: x.ID, View: views[x.View]}
 	}
-	if keep := t.StreamsKeep(); len(t.Streams) > 0 && keep != schema.StreamRetention {
-		s.Stream.KeepMillis = keep
+	if keep := t.StreamRetentionMillis(); len(t.Streams) > 0 && keep != schema.StreamRetention {
+		s.Stream.RetentionMillis = keep
 	}
-	if keep := t.ClashesKeep(); keep != schema.ClashRetention {
-		s.ClashMillis = keep
+	if keep := t.ConflictRetentionMillis(); keep != schema.ConflictRetention {
+		s.ConflictRetentionMillis = keep
 	}
 	if limit := t.ConflictLimit(); limit != schema.DefaultConflictLimit {
 		s.ConflictLimit = limit
 	}
-	return s, s.Epoch > 0 || s.Expiry != "" || s.Indexes != nil || s.Stream.ID != 0 || s.ClashMillis != 0 || s.ConflictLimit != 0 ||
+	return s, s.Epoch > 0 || s.TTLAttribute != "" || s.Indexes != nil || s.Stream.ID != 0 || s.ConflictRetentionMillis != 0 || s.ConflictLimit != 0 ||
 		s.MergeAttributes || s.Vectors != nil
 }
 
@@ -356,8 +356,8 @@ type Member struct {
 	// became a member. It only grows, until a new Version.
 	Sources []string `json:"sources,omitempty"`
 	// Again says that the region had its table before it became this member.
-	Again bool `json:"again,omitempty"`
-	Turn  Turn `json:"turn,omitzero"`
+	Again bool       `json:"again,omitempty"`
+	Turn  GCProgress `json:"turn,omitzero"`
 	// CanDrain says that the region takes part in drains. Members that older releases wrote lack both fields.
 	CanDrain bool  `json:"canDrain,omitempty"`
 	Drain    Drain `json:"drain,omitzero"`

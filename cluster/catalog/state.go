@@ -95,9 +95,9 @@ type State struct {
 	// Departures, by the names of disks.
 	Departures map[string]*Departure
 	// Unions that the region is part of, by name.
-	Unions map[string]*Union
+	Unions map[string]*StrongCluster
 	// InactiveUnions has the suspended and retired ones, which are not in Unions.
-	InactiveUnions map[string]*Union
+	InactiveUnions map[string]*StrongCluster
 	// Tables, by name, with their partitions.
 	Tables map[string]*Table
 	// Past is tables that were deleted, by id, with their partitions: their streams can
@@ -158,7 +158,7 @@ func emptyState() *State {
 		Links:       map[string]*Link{},
 		Evacuations: map[string]*Evacuation{},
 		Departures:  map[string]*Departure{},
-		Unions:      map[string]*Union{},
+		Unions:      map[string]*StrongCluster{},
 		Tables:      map[string]*Table{},
 		Past:        map[string]*Table{},
 		Groups:      map[cluster.GroupID]*Partition{},
@@ -167,7 +167,7 @@ func emptyState() *State {
 		policies:    map[string]*policies{},
 		head:        head{NextGroup: cluster.CatalogGroup + 1},
 
-		InactiveUnions: map[string]*Union{},
+		InactiveUnions: map[string]*StrongCluster{},
 	}
 }
 

@@ -15,9 +15,9 @@ import (
 // stream is disabled.
 const StreamSetting = "stream"
 
-// ShownStream is the newest stream of t as clients see it, or nil. idle says that it has yet to be
-// started with BeginShown.
-func (t *Table) ShownStream() (s *schema.Stream, idle bool) {
+// VisibleStream is the newest stream of t as clients see it, or nil. idle says that it has yet to be
+// started with StartVisibleStream.
+func (t *Table) VisibleStream() (s *schema.Stream, idle bool) {
 	if t.OpenStream() != nil || !t.unasked() {
 		return t.LatestStream(), false
 	}
@@ -30,7 +30,7 @@ func (t *Table) ShownStream() (s *schema.Stream, idle bool) {
 // unasked reports whether t has an implicit stream: it has replicas, or it had some and the stream has not been
 // disabled since.
 func (t *Table) unasked() bool {
-	if t.Global == nil || t.Global.Several() {
+	if t.Global == nil || t.Global.HasSeveralReplicas() {
 		return t.Global != nil
 	}
 	latest, setting := t.LatestStream(), t.Global.Each[StreamSetting]
@@ -44,16 +44,16 @@ func (t *Table) unasked() bool {
 	return false
 }
 
-// BeginShown starts an idle stream, by adding it to the settings of t's partitions.
-func (t *Table) BeginShown() {
-	if s, idle := t.ShownStream(); idle {
+// StartVisibleStream starts an idle stream, by adding it to the settings of t's partitions.
+func (t *Table) StartVisibleStream() {
+	if s, idle := t.VisibleStream(); idle {
 		t.Streams = append(t.Streams[:len(t.Streams):len(t.Streams)], *s)
 		t.Epoch++
 	}
 }
 
-// Several reports whether there is more than one replica.
-func (g *Global) Several() bool {
+// HasSeveralReplicas reports whether there is more than one replica.
+func (g *Global) HasSeveralReplicas() bool {
 	if g == nil {
 		return false
 	}
@@ -66,10 +66,10 @@ func (g *Global) Several() bool {
 	return present > 1
 }
 
-// StreamsKeep is the stream retention in milliseconds. The replicas of a strong table share one
+// StreamRetentionMillis is the stream retention in milliseconds. The replicas of a strong table share one
 // stream, so the longest retention of any of them applies.
-func (t *Table) StreamsKeep() int64 {
-	keep := t.Table.StreamsKeep()
+func (t *Table) StreamRetentionMillis() int64 {
+	keep := t.Table.StreamRetentionMillis()
 	if t.Strong != nil {
 		for _, millis := range t.Strong.Retention {
 			keep = max(keep, millis)
@@ -78,16 +78,16 @@ func (t *Table) StreamsKeep() int64 {
 	return keep
 }
 
-// StreamOver reports whether a stream was disabled more than StreamsKeep ago.
-func (t *Table) StreamOver(s *schema.Stream, nowMillis int64) bool {
-	return s.ClosedMillis != 0 && nowMillis-s.ClosedMillis > t.StreamsKeep()
+// StreamExpired reports whether a stream was disabled more than StreamRetentionMillis ago.
+func (t *Table) StreamExpired(s *schema.Stream, nowMillis int64) bool {
+	return s.ClosedMillis != 0 && nowMillis-s.ClosedMillis > t.StreamRetentionMillis()
 }
 
 // PruneStreams removes the streams whose retention has ended, with their policies and tags. The latest
 // stays: DescribeTable shows it, and the next stream's ID follows from it.
 func (t *Table) PruneStreams(nowMillis int64) {
 	t.Streams = slices.DeleteFunc(slices.Clone(t.Streams), func(s schema.Stream) bool {
-		return s.ID != t.LatestStream().ID && t.StreamOver(&s, nowMillis)
+		return s.ID != t.LatestStream().ID && t.StreamExpired(&s, nowMillis)
 	})
 	t.PrunePolicies(nowMillis)
 }
@@ -95,11 +95,11 @@ func (t *Table) PruneStreams(nowMillis int64) {
 // PrunePolicies removes the policies and tags of streams that clients no longer see.
 func (t *Table) PrunePolicies(nowMillis int64) {
 	keep := map[string]bool{"": true}
-	if s, _ := t.ShownStream(); s != nil {
+	if s, _ := t.VisibleStream(); s != nil {
 		keep[s.Label()] = true
 	}
 	for _, s := range t.Streams {
-		if s.ID == t.LatestStream().ID || !t.StreamOver(&s, nowMillis) {
+		if s.ID == t.LatestStream().ID || !t.StreamExpired(&s, nowMillis) {
 			keep[s.Label()] = true
 		}
 	}

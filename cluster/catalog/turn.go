@@ -8,11 +8,11 @@ import (
 	"slices"
 )
 
-// Turn is one member's progress in the tombstone GC rounds, by which the regions of a replica set find out which
+// GCProgress is one member's progress in the tombstone GC rounds, by which the regions of a replica set find out which
 // deletions all of them have received (package globaltable, gc_rounds.go). Only the member itself changes it.
-type Turn struct {
-	// Set is the Global.Set of the replica set that agreed on the rounds.
-	Set string `json:"set,omitempty"`
+type GCProgress struct {
+	// ReplicaSetID is the Global.Set of the replica set that agreed on the rounds.
+	ReplicaSetID string `json:"set,omitempty"`
 	// Base is the round number from which the member proposed to count.
 	Base uint64 `json:"base,omitempty"`
 	// Began is the round that the member's partitions must begin. Done is the latest round such that all their
@@ -25,12 +25,12 @@ type Turn struct {
 }
 
 // Newer reports whether t is a later state of a member than u.
-func (t Turn) Newer(u Turn) bool {
+func (t GCProgress) Newer(u GCProgress) bool {
 	return t.Began > u.Began || t.Began == u.Began && t.Done > u.Done
 }
 
-// Set returns an identifier of the replica set. It changes whenever the membership does.
-func (g *Global) Set() string {
+// ReplicaSetID returns an identifier of the replica set. It changes whenever the membership does.
+func (g *Global) ReplicaSetID() string {
 	h := sha256.New()
 	for _, region := range slices.Sorted(maps.Keys(g.Members)) {
 		m := g.Members[region]

@@ -7,19 +7,19 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 )
 
-// Union is the record of a multi-region cluster of strong tables to which this region belongs. Such a cluster works
+// StrongCluster is the record of a multi-region cluster of strong tables to which this region belongs. Such a cluster works
 // like a region, but consists of nodes embedded in three regions. Its Raft groups have peers in all three, and it
 // has its own catalog.
-type Union struct {
+type StrongCluster struct {
 	Name string `json:"name"`
 	// Regions holds the three regions, sorted.
 	Regions []string `json:"regions"`
 	// Recovery is set once an operator has declared the other regions lost.
 	Recovery *Recovery `json:"recovery,omitempty"`
-	// Founders holds the node of each region that bootstraps the cluster. Each region chooses its own.
-	Founders map[string]cluster.NodeID `json:"founders"`
-	// Founded is set once the cluster is bootstrapped. All other nodes of the region then join it.
-	Founded bool `json:"founded,omitempty"`
+	// InitialMembers holds the node of each region that bootstraps the cluster. Each region chooses its own.
+	InitialMembers map[string]cluster.NodeID `json:"founders"`
+	// Bootstrapped is set once the cluster is bootstrapped. All other nodes of the region then join it.
+	Bootstrapped bool `json:"founded,omitempty"`
 
 	// Generation counts the earlier clusters of the same regions.
 	Generation uint64 `json:"generation,omitempty"`
@@ -36,18 +36,18 @@ type Union struct {
 }
 
 // Clone returns a copy that may be modified.
-func (u *Union) Clone() *Union {
+func (u *StrongCluster) Clone() *StrongCluster {
 	dup := *u
-	dup.Founders = maps.Clone(u.Founders)
+	dup.InitialMembers = maps.Clone(u.InitialMembers)
 	return &dup
 }
 
 // Strong describes a table with multi-region strong consistency (MRSC). It is stored in the catalog of each region,
 // and in that of the multi-region cluster, which is authoritative.
 type Strong struct {
-	// Union names the multi-region cluster that stores the items. ID is the table's ID in that cluster.
-	Union string `json:"union"`
-	ID    string `json:"id"`
+	// Cluster names the multi-region cluster that stores the items. ID is the table's ID in that cluster.
+	Cluster string `json:"union"`
+	ID      string `json:"id"`
 	// Regions holds the regions with a replica, sorted. Witness is the region without one, if any.
 	Regions []string `json:"regions"`
 	Witness string   `json:"witness,omitempty"`
@@ -100,9 +100,11 @@ func (s *Strong) Settled() bool {
 	return !slices.ContainsFunc(s.Regions, func(region string) bool { return !s.Serves(region) })
 }
 
-// Lent reports whether a region's table stores its items in a multi-region cluster instead of the region's own
+// InStrongCluster reports whether a region's table stores its items in a multi-region cluster instead of the region's own
 // partitions.
-func (t *Table) Lent(region string) bool { return t.Strong != nil && t.Strong.Union != region }
+func (t *Table) InStrongCluster(region string) bool {
+	return t.Strong != nil && t.Strong.Cluster != region
+}
 
 // Witnesses reports whether an embedded node belongs to a region that has no replica of a partition's table. No
 // client request arrives through such a node, so every request is slower while it leads.
@@ -112,5 +114,5 @@ func (s *State) Witnesses(id cluster.NodeID, p *Partition) bool {
 		return false
 	}
 	n := s.Nodes[id]
-	return n != nil && !t.Lent(n.Region) && !slices.Contains(t.Strong.Regions, n.Zone)
+	return n != nil && !t.InStrongCluster(n.Region) && !slices.Contains(t.Strong.Regions, n.Zone)
 }

@@ -71,7 +71,7 @@ func (t *Txn) PutRemote(r *Remote) { t.writes[remoteKey(r.Region)] = r }
 func (t *Txn) DeleteRemote(region string) { t.writes[remoteKey(region)] = nil }
 
 // PutUnion writes the record of a union.
-func (t *Txn) PutUnion(u *Union) { t.writes[unionKey(u.Name)] = u }
+func (t *Txn) PutUnion(u *StrongCluster) { t.writes[unionKey(u.Name)] = u }
 
 // DeleteUnion removes the record of a union.
 func (t *Txn) DeleteUnion(name string) { t.writes[unionKey(name)] = nil }

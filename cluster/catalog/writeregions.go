@@ -13,7 +13,7 @@ const WriteRegionsTag = "roundtable:write-regions"
 // on a table with a single replica, or before the first of its regions is added. It stays in effect
 // when they are removed, because the remaining replicas could otherwise conflict.
 func (t *Table) WriteRegions() []string {
-	if t.Global == nil || t.Tags[WriteRegionsTag] == "" || !t.Global.Several() {
+	if t.Global == nil || t.Tags[WriteRegionsTag] == "" || !t.Global.HasSeveralReplicas() {
 		return nil
 	}
 	regions := strings.Fields(t.Tags[WriteRegionsTag])

@@ -88,8 +88,8 @@ type excess struct {
 }
 
 // DiskBudget returns how many bytes a node may keep for readers that are behind.
-func DiskBudget(space engine.Space, room engine.Room) int64 {
-	divisor := [...]uint64{engine.Roomy: 2, engine.Low: 8, engine.Tight: 32, engine.Full: 32}[room]
+func DiskBudget(space engine.Space, spaceState engine.SpaceState) int64 {
+	divisor := [...]uint64{engine.Ample: 2, engine.Low: 8, engine.Tight: 32, engine.Full: 32}[spaceState]
 	return max(int64(space.Free/divisor), minDiskBudget)
 }
 
@@ -97,11 +97,11 @@ func DiskBudget(space engine.Space, room engine.Room) int64 {
 func (d *diskGuard) protect(ctx context.Context, all []registration) {
 	before := d.excess
 	d.excess = map[registrationID]excess{}
-	space, room := d.runner.opts.Space()
+	space, spaceState := d.runner.opts.Space()
 	if len(all) == 0 || space.Total == 0 {
 		return
 	}
-	budget := DiskBudget(space, room)
+	budget := DiskBudget(space, spaceState)
 	slices.SortFunc(all, func(a, b registration) int { return cmp.Compare(a.backlog, b.backlog) })
 	// The consumers of a partition share its blocks.
 	kept := map[*group.Group]int64{}

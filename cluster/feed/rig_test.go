@@ -107,7 +107,7 @@ func (r *rig) region(size int) {
 }
 
 func (r *rig) runOn(list hosted.List) {
-	space := func() (engine.Space, engine.Room) {
+	space := func() (engine.Space, engine.SpaceState) {
 		if r.fullDisk.Load() == list[0].Node() {
 			return engine.Space{Free: 1 << 20, Total: 1 << 40}, engine.Full
 		}
@@ -123,11 +123,11 @@ func (r *rig) runOn(list hosted.List) {
 	r.tasks.Go(func() { runner.Run(r.ctx) })
 }
 
-func (r *rig) space() (engine.Space, engine.Room) {
+func (r *rig) space() (engine.Space, engine.SpaceState) {
 	if r.lowDisk.Load() {
 		return engine.Space{Free: 32 << 20, Total: 1 << 40}, engine.Low
 	}
-	return engine.Space{Free: 1 << 39, Total: 1 << 40}, engine.Roomy
+	return engine.Space{Free: 1 << 39, Total: 1 << 40}, engine.Ample
 }
 
 // drop records a gap in every partition.

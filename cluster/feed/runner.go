@@ -43,7 +43,7 @@ type Options struct {
 	MemoryBytes int64
 	Logger      *slog.Logger
 	// Space measures the disk. The default asks the region's node.
-	Space func() (engine.Space, engine.Room)
+	Space func() (engine.Space, engine.SpaceState)
 }
 
 // Runner runs the sinks that one process is responsible for. It is safe for concurrent use.
@@ -87,7 +87,7 @@ func NewRunner(o Options) *Runner {
 	o.MemoryBytes = max(cmp.Or(o.MemoryBytes, defaultMemoryBytes), limits.MaxJournalBlockBytes)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.Space == nil {
-		o.Space = func() (engine.Space, engine.Room) { return o.Clusters()[0].Node().Host().Space() }
+		o.Space = func() (engine.Space, engine.SpaceState) { return o.Clusters()[0].Node().Host().Space() }
 	}
 	r := &Runner{Client: NewClient(o.Clusters), opts: o, memory: semaphore.NewWeighted(o.MemoryBytes)}
 	r.registered = make(chan struct{}, 1)
@@ -191,7 +191,7 @@ func (r *Runner) registrations() []registration {
 // registrationsAt lists the consumers of some peers of each node.
 func (r *Runner) registrationsAt(peers func(*node.Node) []*group.Group) (all []registration) {
 	clusters := r.opts.Clusters()
-	home := clusters[0].Node()
+	regional := clusters[0].Node()
 	for _, c := range clusters {
 		n := c.Node()
 		if n == nil {
@@ -199,18 +199,18 @@ func (r *Runner) registrationsAt(peers func(*node.Node) []*group.Group) (all []r
 		}
 		for _, peer := range peers(n) {
 			s := peer.Machine().Journal()
-			if len(s.Consumers) == 0 || n.Host().Contradicted(peer.ID()) {
+			if len(s.Consumers) == 0 || n.Host().Diverged(peer.ID()) {
 				continue
 			}
-			src := sourceOf(home, c, peer)
-			delivers := Delivers(peer, n != home)
+			src := sourceOf(regional, c, peer)
+			delivers := Delivers(peer, n != regional)
 			for i := range s.Consumers {
 				consumer := &s.Consumers[i]
 				src.Consumer = consumer.Name
 				all = append(all, registration{
 					registrationID: registrationID{peer, consumer.Region, consumer.Name, consumer.Since},
 					node:           n, consumer: consumer, backlog: s.Backlog(consumer), source: src,
-					responsible: delivers && consumer.Region == home.Region(),
+					responsible: delivers && consumer.Region == regional.Region(),
 				})
 			}
 		}
@@ -218,7 +218,7 @@ func (r *Runner) registrationsAt(peers func(*node.Node) []*group.Group) (all []r
 	return all
 }
 
-func sourceOf(home *node.Node, c hosted.Cluster, peer *group.Group) (src Source) {
+func sourceOf(regional *node.Node, c hosted.Cluster, peer *group.Group) (src Source) {
 	src.Node = c.Node()
 	state := c.Node().Catalog().State()
 	if src.Partition = state.GroupOrPending(peer.ID()); src.Partition == nil {
@@ -230,7 +230,7 @@ func sourceOf(home *node.Node, c hosted.Cluster, peer *group.Group) (src Source)
 	if src.Stored, _ = state.Stored(src.Partition.TableID); src.Stored == nil {
 		return src
 	}
-	region := home.Catalog().State()
+	region := regional.Catalog().State()
 	if t := region.Tables[src.Stored.Name]; t != nil && serves(c, t, src.Stored) {
 		src.Table = t
 		return src

@@ -73,8 +73,8 @@ func TestRegisterCoversAbandonedTransaction(t *testing.T) {
 		r.skew(other, 0, 30*time.Second)
 		primary, read, unread := putIn(other, 0, 0, "txn"), putIn(r.table, 1, 0, "txn"), putIn(r.table, 2, 0, "txn")
 		txn := &command.Txn{
-			ID: command.NewTxnID(time.Now().UnixMilli(), [8]byte{1}), Anchor: command.Place{Table: other.ID, Key: primary.Key},
-			Others: []command.Place{{Table: r.table.ID, Key: read.Key}, {Table: r.table.ID, Key: unread.Key}},
+			ID: command.NewTxnID(time.Now().UnixMilli(), [8]byte{1}), Primary: command.ItemRef{Table: other.ID, Key: primary.Key},
+			Others: []command.ItemRef{{Table: r.table.ID, Key: read.Key}, {Table: r.table.ID, Key: unread.Key}},
 		}
 		primary.Txn, read.Txn, unread.Txn = txn, txn, txn
 		r.execute(other, 0, primary)
@@ -235,9 +235,9 @@ func TestStrongTableIsDeliveredByTheRegionsPeer(t *testing.T) {
 		r.node, r.table = peers[0], r.createTable(peers[0], "table")
 		var runners []*feed.Runner
 		for i, region := range []string{"eu", "us", "ap"} {
-			home := r.cluster(region, 1)[0]
-			r.createTable(home, "table")
-			r.runOn(hosted.List{serving{hosted.Regional(home), nil}, serving{hosted.Regional(peers[i]), r.table}})
+			regional := r.cluster(region, 1)[0]
+			r.createTable(regional, "table")
+			r.runOn(hosted.List{serving{hosted.Regional(regional), nil}, serving{hosted.Regional(peers[i]), r.table}})
 			r.register(feed.Registration{})
 			runners = append(runners, r.feed)
 		}
@@ -248,7 +248,7 @@ func TestStrongTableIsDeliveredByTheRegionsPeer(t *testing.T) {
 			}
 		}
 		_, err := r.node.UpdateTable(r.ctx, "table", func(t *catalog.Table) error {
-			t.Strong = &catalog.Strong{Union: "strong", ID: t.ID, Regions: []string{"eu", "us"}}
+			t.Strong = &catalog.Strong{Cluster: "strong", ID: t.ID, Regions: []string{"eu", "us"}}
 			return nil
 		})
 		r.must(err)

@@ -94,7 +94,7 @@ func (w *worker) awaitParent(ctx context.Context) error {
 		}
 		parent := cluster.GroupID(s.Parent)
 		var changed <-chan struct{}
-		if local, ok := w.node.Host().Group(parent); ok && !w.node.Host().Contradicted(parent) {
+		if local, ok := w.node.Host().Group(parent); ok && !w.node.Host().Diverged(parent) {
 			changed = local.Machine().JournalChanged()
 			if w.hasDrained(local.Machine().Journal()) {
 				return nil

@@ -251,15 +251,15 @@ func TestEachRegionOfAStrongTableDrainsByItself(t *testing.T) {
 		r.node, r.table = peers[0], r.createTable(peers[0], "table")
 		var runners []*feed.Runner
 		for i, region := range []string{"eu", "us"} {
-			home := r.cluster(region, 1)[0]
-			r.createTable(home, "table")
-			r.runOn(hosted.List{serving{hosted.Regional(home), nil}, serving{hosted.Regional(peers[i]), r.table}})
+			regional := r.cluster(region, 1)[0]
+			r.createTable(regional, "table")
+			r.runOn(hosted.List{serving{hosted.Regional(regional), nil}, serving{hosted.Regional(peers[i]), r.table}})
 			r.register(feed.Registration{})
 			runners = append(runners, r.feed)
 		}
 		// The third region has a consumer, but delivers nothing.
-		home := r.cluster("ap", 1)[0]
-		stalled := feed.NewClient(func() hosted.List { return hosted.List{hosted.Regional(home)} }).At(hosted.Located{Table: r.table, Node: peers[2]})
+		regional := r.cluster("ap", 1)[0]
+		stalled := feed.NewClient(func() hosted.List { return hosted.List{hosted.Regional(regional)} }).At(hosted.Located{Table: r.table, Node: peers[2]})
 		_, err := stalled.Register(r.ctx, r.table, feed.Registration{Name: name})
 		r.must(err)
 		for round, key := range []int{4, 2} {

@@ -182,7 +182,7 @@ func (w *worker) batchDue(s *journal.State, c *journal.Consumer) bool {
 		return true
 	}
 	enough := min(w.kind.BatchBytes, int64(c.MaxBacklog/4)+1)
-	if _, room := w.runner.opts.Space(); room >= engine.Low {
+	if _, spaceState := w.runner.opts.Space(); spaceState >= engine.Low {
 		enough = min(enough, lowDiskBatchBytes)
 	}
 	return s.Backlog(c) >= enough || c.Gap != command.NoGap || c.Resolved < c.Flush && c.Flush <= s.Resolved || !time.Now().Before(w.due)

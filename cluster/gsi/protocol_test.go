@@ -28,7 +28,7 @@ import (
 var (
 	sourcePartition = &catalog.Partition{Group: 2}
 	hiddenTable     = &catalog.Table{Partitions: []*catalog.Partition{{Group: 3, Hi: []byte{0x80}}, {Group: 4, Lo: []byte{0x80}}}}
-	byGroup         = &index.Definition{Partition: []schema.KeyAttribute{{Name: "g", Kind: item.S}}, Shown: []string{"g", "v"}}
+	byGroup         = &index.Definition{Partition: []schema.KeyAttribute{{Name: "g", Kind: item.S}}, Projected: []string{"g", "v"}}
 )
 
 // world is one partition of a table and two of its index, without Raft. Its network loses

@@ -104,7 +104,7 @@ func (d *driver) assign(ctx context.Context, j *jobRecord, index int) (*taskReco
 }
 
 // supervise polls an attempt until it ends, and keeps t's progress current.
-func (d *driver) supervise(term, work context.Context, node cluster.NodeID, t *taskRecord, patience time.Duration) (last response, _ error) {
+func (d *driver) supervise(term, work context.Context, node cluster.NodeID, t *taskRecord, timeout time.Duration) (last response, _ error) {
 	req := request{Task: assignment{Job: d.id, Index: t.Index, Epoch: t.Epoch}}
 	for start := time.Now(); ; {
 		d.status.setTask(t.Index, taskStatus{progress: t.Progress, node: node})
@@ -125,7 +125,7 @@ func (d *driver) supervise(term, work context.Context, node cluster.NodeID, t *t
 			return last, last.err()
 		}
 		req.Yield = d.slots.shouldYield(&d.share, node, time.Since(start))
-		if last.Silence > maxSilence || req.Yield && last.Silence > patience {
+		if last.Silence > maxSilence || req.Yield && last.Silence > timeout {
 			d.stop(term, node, req.Task)
 			return last, fmt.Errorf("no progress for %s", last.Silence.Round(time.Second))
 		}

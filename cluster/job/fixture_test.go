@@ -53,7 +53,7 @@ type step struct {
 func run(t *testing.T, test func(*testing.T, *fixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fixture{Region: simregion.New(t), t: t, managers: map[cluster.NodeID]*job.Manager{}}
-		f.Configure = func(c *node.Config) { c.BackgroundBudget = background.NewBudget(background.Options{Processors: 2}) }
+		f.Configure = func(c *node.Config) { c.BackgroundBudget = background.NewBudget(background.Options{CPUs: 2}) }
 		f.Attach = func(n *node.Node) func(context.Context) {
 			var requests uint64
 			m := job.New(job.Options{Node: n, Table: systable.New(n), Concurrency: concurrency, Requests: func() uint64 {

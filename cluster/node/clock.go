@@ -17,7 +17,7 @@ func (n wiring) wireClock() {
 		Wall:   n.config.Now,
 		Others: n.time.clockPeers,
 		Vote:   n.time.voteOf,
-		Ask: func(to cluster.NodeID, timeout time.Duration, done func([]byte, error)) {
+		Poll: func(to cluster.NodeID, timeout time.Duration, done func([]byte, error)) {
 			n.transport.Call(to, transport.Control, transport.ConfirmTerm, 0, nil, timeout, done)
 		},
 		Linked: n.time.linkedRegions,

@@ -42,7 +42,7 @@ func TestWrongWallClocks(t *testing.T) {
 				}
 				for id, n := range r.nodes {
 					s := n.StatusCollector.Local().Clock
-					if want := map[bool]time.Duration{true: off}[id == "c"]; (s.Off - want).Abs() > 100*time.Millisecond {
+					if want := map[bool]time.Duration{true: off}[id == "c"]; (s.Offset - want).Abs() > 100*time.Millisecond {
 						t.Errorf("node %s reports %+v", id, s)
 					}
 				}
@@ -73,7 +73,7 @@ func TestRestartWaitsForTheTimeOfLinkedRegions(t *testing.T) {
 		r.stopAll()
 
 		r.wall = func(cluster.NodeID) time.Time { return time.Now().Add(5 * time.Hour) }
-		r.configure = func(c *node.Config) { c.Clock = clock.Tuning{Every: time.Second, Settle: time.Second} }
+		r.configure = func(c *node.Config) { c.Clock = clock.Tuning{Every: time.Second, JumpDelay: time.Second} }
 		var starting sync.WaitGroup
 		for _, id := range []cluster.NodeID{"a", "b", "c"} {
 			n, err := r.open(id, 3)
@@ -83,7 +83,7 @@ func TestRestartWaitsForTheTimeOfLinkedRegions(t *testing.T) {
 			r.nodes[id] = n
 			starting.Go(func() {
 				time.Sleep(2 * time.Second)
-				n.RegionClock().Hear("us", clock.Reading{Time: time.Now(), Wall: time.Now()})
+				n.RegionClock().RecordRemote("us", clock.Reading{Time: time.Now(), Wall: time.Now()})
 			})
 			starting.Go(func() {
 				if err := n.Start(t.Context()); err != nil {

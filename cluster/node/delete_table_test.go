@@ -40,15 +40,15 @@ func TestDecisionsOutliveTheirTable(t *testing.T) {
 		r.awaitClusterVersion("a", command.NewestVersion)
 		id := command.NewTxnID(time.Now().UnixMilli(), [8]byte{1})
 		n := r.nodes["a"].Router()
-		var places []command.Place
+		var places []command.ItemRef
 		do := func(table string, c command.Command) {
 			at, _ := n.Table(table)
 			it, k := key(t, at, "x")
 			c.Key = k
 			if c.Kind == command.Put {
 				c.Item = item.Encode(it.With("v", item.String("new")))
-				places = append(places, command.Place{Table: at.ID, Key: k})
-				c.Txn.Anchor = places[0]
+				places = append(places, command.ItemRef{Table: at.ID, Key: k})
+				c.Txn.Primary = places[0]
 			}
 			out := n.ExecuteAll(t.Context(), []router.TableCommand{{Table: at, Command: &c}})[0]
 			if out.Err != nil || out.Result.Err != nil {

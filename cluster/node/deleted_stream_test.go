@@ -63,7 +63,7 @@ func TestStreamsOutliveTheirTable(t *testing.T) {
 				if m := g.Machine().Meta(); m.Items != 0 {
 					t.Errorf("%d items of a deleted table are still there", m.Items)
 				}
-				if strays, err := g.Machine().Strays(10); err != nil || len(strays) > 0 {
+				if strays, err := g.Machine().StaleIndexEntries(10); err != nil || len(strays) > 0 {
 					t.Errorf("%d entries of its index are still there, %v", len(strays), err)
 				}
 			}

@@ -21,9 +21,9 @@ var ErrDetached = errors.New("the directory is detached already")
 // DetachSteps are the caller's parts of Detach, in order. An error from any of them ends it.
 type DetachSteps struct {
 	// Confirm sees the new cluster name and the data of the last checkpoint, before anything changes.
-	Confirm func(clusterName string, r *recovery.Remains) error
+	Confirm func(clusterName string, r *recovery.Assessment) error
 	// Check sees all data, before the missing partitions are replaced with empty ones.
-	Check func(*recovery.Remains) error
+	Check func(*recovery.Assessment) error
 	// Rewrite gets the node once it leads every group, and runs no jobs. It must be idempotent.
 	Rewrite func(context.Context, *Node) error
 }
@@ -52,7 +52,7 @@ func Detach(ctx context.Context, c Config, steps DetachSteps) error {
 			return err
 		}
 		assessor = recovery.NewAssessor(recovery.AssessorOptions{ID: c.ID, Region: c.Region, Cluster: c.Cluster, Identity: n.identity, Detach: true})
-		refusal = assessor.Confirm(ctx, survivors, func(r *recovery.Remains) error { return cmp.Or(steps.Confirm(c.Cluster, r), ctx.Err()) })
+		refusal = assessor.Confirm(ctx, survivors, func(r *recovery.Assessment) error { return cmp.Or(steps.Confirm(c.Cluster, r), ctx.Err()) })
 		return refusal
 	}
 	n, err := New(c)

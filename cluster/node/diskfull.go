@@ -18,7 +18,7 @@ func IsDiskFull(err error) bool {
 // checkLogSpace fails if the Raft log has no next segment, because the node would stop again as soon
 // as it needs one.
 func checkLogSpace(store *engine.Engine, log *wal.Log) error {
-	if _, room, err := store.Space(); err != nil || room < engine.Tight {
+	if _, spaceState, err := store.Space(); err != nil || spaceState < engine.Tight {
 		return err
 	}
 	if err := log.AwaitSegment(); err != nil {

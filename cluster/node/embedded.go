@@ -27,7 +27,7 @@ func (n *Node) Share(embedded []*Node) (excess int64) {
 
 // sharing is a node and its embedded nodes.
 type sharing struct {
-	home *Node
+	regional *Node
 
 	mu       sync.Mutex
 	embedded []*Node
@@ -38,7 +38,7 @@ func (n *Node) processNodes() []*Node {
 	s := n.sharing.Load()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return append([]*Node{s.home}, s.embedded...)
+	return append([]*Node{s.regional}, s.embedded...)
 }
 
 // otherPeers counts the peers that are assigned to the other nodes of this node's process.
@@ -55,21 +55,21 @@ func (n wiring) otherPeers() (count int) {
 func (s *sharing) divide() (excess int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	all := append([]*Node{s.home}, s.embedded...)
+	all := append([]*Node{s.regional}, s.embedded...)
 	var budget, fixed, elastic, reserve int64
 	for _, m := range all {
-		needs := m.engine.Needs()
+		needs := m.engine.Requirements()
 		fixed += needs.Fixed
 		elastic += needs.Elastic + m.log.CacheBytes()
 		reserve += needs.Reserve
-		if m == s.home {
+		if m == s.regional {
 			budget = fixed + elastic
 		}
 		fixed += m.vectors.Reserved()
 	}
 	fraction := max(float64(budget-fixed)/float64(elastic), minCacheFraction)
 	for _, m := range all {
-		m.engine.Share(fraction, reserve-m.engine.Needs().Reserve)
+		m.engine.Share(fraction, reserve-m.engine.Requirements().Reserve)
 		m.log.ScaleCache(fraction)
 	}
 	return max(0, fixed+int64(fraction*float64(elastic))-budget)

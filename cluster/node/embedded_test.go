@@ -34,7 +34,7 @@ func TestShareReportsWhatDoesNotFit(t *testing.T) {
 
 func TestIsRemoved(t *testing.T) {
 	for _, why := range []catalog.Leaving{catalog.Removed, catalog.Replaced} {
-		if err := handshake.DepartedError(&catalog.Departure{Node: "a", Why: why}, "eu"); !IsRemoved(err) || !errors.Is(err, ErrRemoved) {
+		if err := handshake.RemovedError(&catalog.Departure{Node: "a", Why: why}, "eu"); !IsRemoved(err) || !errors.Is(err, ErrRemoved) {
 			t.Errorf("not recognised: %v", err)
 		}
 	}

@@ -136,8 +136,8 @@ func TestACopiedDirectory(t *testing.T) {
 	})
 }
 
-// TestARegionFoundedAnew bootstraps a region again. A node that was down meanwhile must not bring old data back.
-func TestARegionFoundedAnew(t *testing.T) {
+// TestRegionBootstrappedAgain bootstraps a region again. A node that was down meanwhile must not bring old data back.
+func TestRegionBootstrappedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		old := newRegion(t)
 		old.start(3, "a", "b", "c")
@@ -169,9 +169,9 @@ func TestARegionFoundedAnew(t *testing.T) {
 	})
 }
 
-// TestAFounderThatMissesTheWord covers a bootstrap to which all nodes have agreed, but whose start signal reaches
+// TestInitialMemberMissesTheBootstrapCommit covers a bootstrap to which all nodes have agreed, but whose start signal reaches
 // only the first.
-func TestAFounderThatMissesTheWord(t *testing.T) {
+func TestInitialMemberMissesTheBootstrapCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRegion(t)
 		defer r.stopAll()

@@ -41,11 +41,11 @@ func (n *Node) StorageDebt() float64 { return max(n.engine.Debt(), n.host.WALDeb
 func (n *Node) Events() cluster.EventFunc { return n.emit }
 
 // LiveProcesses returns the Store and Boot of each of the LiveNodes.
-func (n *Node) LiveProcesses() map[cluster.NodeID]transport.Life {
+func (n *Node) LiveProcesses() map[cluster.NodeID]transport.Incarnation {
 	self := n.identity.Read()
-	live := map[cluster.NodeID]transport.Life{n.ID(): {Store: self.Store, Boot: self.Boot}}
+	live := map[cluster.NodeID]transport.Incarnation{n.ID(): {Store: self.Store, Boot: self.Boot}}
 	for _, m := range n.discovery.Alive() {
-		live[m.NodeID] = transport.Life{Store: m.Store, Boot: m.Boot}
+		live[m.NodeID] = transport.Incarnation{Store: m.Store, Boot: m.Boot}
 	}
 	return live
 }

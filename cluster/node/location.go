@@ -62,7 +62,7 @@ func (n *Node) callOwnAddress(ctx context.Context) {
 }
 
 // admit checks this node first, because a copy must not judge others by its outdated catalog.
-func (n wiring) admit(g transport.Greeting) error {
+func (n wiring) admit(g transport.Handshake) error {
 	if err := n.copyGuard.Admit(g); err != nil {
 		return err
 	}

@@ -226,7 +226,7 @@ func TestMoveWithoutAQuorumIsAcceptedLater(t *testing.T) {
 func TestIncarnationOfACopyDoesNotOutdateTheNode(t *testing.T) {
 	f := datadir.Record{Boot: 4, MovedAfter: 2}
 	f.Starts = []datadir.Start{{Boot: 2, Process: 2, Position: 10}, {Boot: 3, Process: 3, Position: 20}, {Boot: 4, Process: 4, Position: 20}}
-	for seen, want := range map[transport.Life]bool{
+	for seen, want := range map[transport.Incarnation]bool{
 		{Boot: 2, Process: 9, Position: 30}: false,
 		{Boot: 2, Process: 2, Position: 20}: false,
 		{Boot: 2, Process: 2, Position: 21}: true,
@@ -245,7 +245,7 @@ func TestRestartsOfACopyDoNotHideThatItIsOutdated(t *testing.T) {
 		f.Boot++
 		f.AddStart(datadir.Start{Boot: f.Boot, Process: f.Boot, Position: 10 * f.Boot})
 	}
-	for seen, want := range map[transport.Life]bool{
+	for seen, want := range map[transport.Incarnation]bool{
 		{Boot: 2, Process: 2, Position: 30}: false,
 		{Boot: 2, Process: 2, Position: 31}: true,
 		{Boot: 3, Process: 99}:              true,

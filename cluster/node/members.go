@@ -47,7 +47,7 @@ func (n *Node) LiveNodes() []cluster.NodeID {
 func (n *Node) MovedFrom() string { return n.discovery.MovedFrom() }
 
 // BootstrapHindrance says why a node with Gossip.ListenFirst does not bootstrap a region, or returns "".
-func (n *Node) BootstrapHindrance() string { return n.joiner.Hindrance() }
+func (n *Node) BootstrapHindrance() string { return n.joiner.Blocker() }
 
 // CheckSplitBrain returns an error if the node's region was bootstrapped more than once.
 func (n *Node) CheckSplitBrain() error { return n.gate.CheckSplitBrain(n.catalog.State()) }

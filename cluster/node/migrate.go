@@ -50,8 +50,8 @@ func (n wiring) checkMigration() error {
 func (n wiring) outdatedPeers(f datadir.Record) []string {
 	t := transport.New(transport.Options{
 		Self: f.Node, Dial: n.config.Dial, Peers: n.config.Peers, Instance: n.process,
-		Greeting: func() transport.Greeting {
-			return transport.Greeting{
+		Greeting: func() transport.Handshake {
+			return transport.Handshake{
 				Cluster: n.config.Cluster, Account: f.Account, Region: f.Region, RegionID: f.RegionID,
 				Store: f.Store, Boot: f.Boot, ClusterVersion: uint8(n.config.Level),
 			}

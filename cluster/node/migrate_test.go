@@ -42,7 +42,7 @@ func outdatedRegion(t *testing.T) *region {
 
 // answerAs answers handshakes at a node's address, as a binary that supports a version.
 func (r *region) answerAs(id cluster.NodeID, clusterVersion command.ClusterVersion) (stop func()) {
-	peer := transport.New(transport.Options{Self: id, Greeting: func() transport.Greeting { return transport.Greeting{ClusterVersion: uint8(clusterVersion)} }})
+	peer := transport.New(transport.Options{Self: id, Greeting: func() transport.Handshake { return transport.Handshake{ClusterVersion: uint8(clusterVersion)} }})
 	server, listener := transport.NewServer(nil), must.Get(r.net.Listen(string(id)+":7000"))
 	peer.Register(server)
 	go server.Serve(listener)

@@ -101,7 +101,7 @@ func New(c Config) (*Node, error) {
 // newNode returns a node that has opened nothing yet. lock is the directory's, if it is held already.
 func newNode(c Config, lock io.Closer) *Node {
 	n := &Node{config: c, logger: c.Logger, lock: lock, refusals: make(chan error, 1), process: rand.Uint64()}
-	n.sharing.Store(&sharing{home: n})
+	n.sharing.Store(&sharing{regional: n})
 	n.config.Fatal = func(err error) {
 		n.fatalCalled.Store(true)
 		c.Fatal(n.disk.Stopped(err))

@@ -13,7 +13,7 @@ func (n *Node) ExplainNoLeader(err error, table string) error {
 	if storage.KindOf(err) != storage.NotLeader {
 		return err
 	}
-	if space, room := n.Host().Space(); room == engine.Full {
+	if space, spaceState := n.Host().Space(); spaceState == engine.Full {
 		return storage.Errorf(storage.Full, "%s is unavailable, probably because disks are too full to create its peers: node %s has %d MiB free",
 			table, n.ID(), space.Free>>20)
 	}

@@ -149,7 +149,7 @@ func (n wiring) openGroups() error {
 		CheckpointEvery: n.config.CheckpointEvery,
 		CurrentPhase:    func() float64 { return checkpointPhase(n.config.ID, n.catalog.State().Nodes) },
 		Now:             n.time.stamp,
-		TellTime:        n.clock.Answer,
+		TellTime:        n.clock.PollResponse,
 		Level:           n.versions.Current,
 		Survive:         survive,
 		Doubtful:        n.detector.Suspected,

@@ -24,7 +24,7 @@ import (
 // c.Cluster may rename the cluster. agree sees the data as of the last checkpoint before anything
 // changes, and aborts by returning an error. Recover refuses while the other nodes have a catalog
 // leader, and if a file is damaged or the disk is being rebuilt. If interrupted, it must be repeated before the node can start.
-func Recover(ctx context.Context, c Config, agree func(*recovery.Remains) error) (*recovery.Remains, error) {
+func Recover(ctx context.Context, c Config, agree func(*recovery.Assessment) error) (*recovery.Assessment, error) {
 	f, err := datadir.ReadRecord(c.Dir)
 	if err != nil {
 		return nil, err
@@ -77,7 +77,7 @@ func checkCatalogIntact(dir string, survivors []host.Survivor) error {
 }
 
 // remains describes the running peers.
-func (n *Node) remains(assessor *recovery.Assessor) *recovery.Remains {
+func (n *Node) remains(assessor *recovery.Assessor) *recovery.Assessment {
 	return assessor.Report(n.catalog.State(), func(id cluster.GroupID) int64 {
 		g, ok := n.host.Group(id)
 		if !ok {

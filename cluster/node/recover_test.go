@@ -25,10 +25,10 @@ func (r *region) disk(id cluster.NodeID) node.Config {
 }
 
 // recover rebuilds a region from one node's disk.
-func (r *region) recover(id cluster.NodeID) *recovery.Remains {
+func (r *region) recover(id cluster.NodeID) *recovery.Assessment {
 	r.t.Helper()
-	var agreed *recovery.Remains
-	done, err := node.Recover(r.t.Context(), r.disk(id), func(what *recovery.Remains) error {
+	var agreed *recovery.Assessment
+	done, err := node.Recover(r.t.Context(), r.disk(id), func(what *recovery.Assessment) error {
 		agreed = what
 		return nil
 	})
@@ -58,7 +58,7 @@ func TestRecover(t *testing.T) {
 		before := map[cluster.NodeID]string{"a": r.dirs["a"], "b": r.dirs["b"]}
 
 		declined := errors.New("declined")
-		if _, err := node.Recover(t.Context(), r.disk("c"), func(*recovery.Remains) error { return declined }); !errors.Is(err, declined) {
+		if _, err := node.Recover(t.Context(), r.disk("c"), func(*recovery.Assessment) error { return declined }); !errors.Is(err, declined) {
 			t.Errorf("a recovery that nobody wants: %v", err)
 		}
 		r.start(3, "b", "c") // which changed nothing
@@ -125,7 +125,7 @@ func TestRecoverIsInterrupted(t *testing.T) {
 		r.stopAll()
 
 		ctx, cancel := context.WithCancel(t.Context())
-		if _, err := node.Recover(ctx, r.disk("c"), func(*recovery.Remains) error { cancel(); return nil }); err == nil {
+		if _, err := node.Recover(ctx, r.disk("c"), func(*recovery.Assessment) error { cancel(); return nil }); err == nil {
 			t.Error("an interrupted recovery is said to be done")
 		}
 		if _, err := r.open("c", 3); err == nil || !strings.Contains(err.Error(), "run roundtable recover again") {
@@ -142,7 +142,7 @@ func TestRecoverIsInterrupted(t *testing.T) {
 		r.stop("c")
 		third := r.disk("c")
 		third.Cluster = "third"
-		if _, err := node.Recover(t.Context(), third, func(*recovery.Remains) error { return nil }); err != nil {
+		if _, err := node.Recover(t.Context(), third, func(*recovery.Assessment) error { return nil }); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := r.open("c", 3); err == nil || !strings.Contains(err.Error(), "belongs to cluster third, not to cluster other") {
@@ -217,7 +217,7 @@ func TestRecoverWhatLives(t *testing.T) {
 		r.table("a", "orders")
 		time.Sleep(time.Second)
 		r.stop("c")
-		_, err := node.Recover(t.Context(), r.disk("c"), func(*recovery.Remains) error {
+		_, err := node.Recover(t.Context(), r.disk("c"), func(*recovery.Assessment) error {
 			t.Error("somebody is asked to agree")
 			return nil
 		})
@@ -235,7 +235,7 @@ func TestRecoverNeedsTheDisk(t *testing.T) {
 		r := newRegion(t)
 		defer r.stopAll()
 		r.start(1, "a")
-		_, err := node.Recover(t.Context(), r.disk("a"), func(*recovery.Remains) error {
+		_, err := node.Recover(t.Context(), r.disk("a"), func(*recovery.Assessment) error {
 			t.Error("somebody is asked to agree")
 			return nil
 		})

@@ -35,7 +35,7 @@ func TestTheOnlyCopyStaysInPlace(t *testing.T) {
 		if delete(after, r.path("a", "damage.json")); !maps.Equal(before, after) {
 			r.t.Error("the files have changed")
 		}
-		_, err := node.Recover(r.t.Context(), r.disk("a"), func(*recovery.Remains) error { return nil })
+		_, err := node.Recover(r.t.Context(), r.disk("a"), func(*recovery.Assessment) error { return nil })
 		clustertest.WantError(r.t, err, path+" is damaged")
 
 		r.flipBit("a", firstSegment)
@@ -57,7 +57,7 @@ func TestSalvageOfTheOnlyCopy(t *testing.T) {
 	withSingleNode(t, nil, func(r *region) {
 		r.damageLastCopy()
 		r.stop("a")
-		_, err := node.Recover(r.t.Context(), r.disk("a"), func(left *recovery.Remains) error {
+		_, err := node.Recover(r.t.Context(), r.disk("a"), func(left *recovery.Assessment) error {
 			if p := left.Partitions[0]; p.Table != "orders" || !p.Damaged {
 				r.t.Errorf("the operator is told %+v", p)
 			}

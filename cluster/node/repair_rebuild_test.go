@@ -148,7 +148,7 @@ func TestOldFilesOutlastAnIncompleteRebuild(t *testing.T) {
 			r.t.Errorf("an eventually consistent read beside an empty peer returns %q", got)
 		}
 		r.stop("c")
-		_, err := node.Recover(r.t.Context(), r.disk("c"), func(*recovery.Remains) error { return nil })
+		_, err := node.Recover(r.t.Context(), r.disk("c"), func(*recovery.Assessment) error { return nil })
 		clustertest.WantError(r.t, err, "has not been rebuilt completely")
 
 		r.start(3, "c")
@@ -173,7 +173,7 @@ func TestOldFilesOutlastAnIncompleteRebuild(t *testing.T) {
 	})
 }
 
-func TestOldFilesMakeRoom(t *testing.T) {
+func TestOldFilesAreDeletedToFreeSpace(t *testing.T) {
 	withSplitRig(t, func(r *splitRig) {
 		var free atomic.Uint64
 		free.Store(100 << 30)

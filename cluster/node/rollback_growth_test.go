@@ -59,7 +59,7 @@ func TestDiskFromBeforeTheRegionGrewIsFenced(t *testing.T) {
 
 		r.stop("b")
 		r.stop("c")
-		if _, err := node.Recover(t.Context(), node.Config{Dir: old, Dial: r.net.Dialer("a"), LogSegmentBytes: logSegmentBytes}, func(*recovery.Remains) error { return nil }); err != nil {
+		if _, err := node.Recover(t.Context(), node.Config{Dir: old, Dial: r.net.Dialer("a"), LogSegmentBytes: logSegmentBytes}, func(*recovery.Assessment) error { return nil }); err != nil {
 			t.Fatal(err)
 		}
 		r.start(1, "a")

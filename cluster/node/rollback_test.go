@@ -73,7 +73,7 @@ func (r *region) reaches(id cluster.NodeID, key, what string) {
 
 // One disk is rolled back to before a write that the third node has missed. These two nodes must not continue
 // without the one that has the write.
-func TestADiskThatWasPutBackDecidesNothing(t *testing.T) {
+func TestRolledBackDiskDecidesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRegion(t)
 		defer r.stopAll()
@@ -116,7 +116,7 @@ func TestADiskThatWasPutBackDecidesNothing(t *testing.T) {
 
 // All disks are rolled back, each to a different time. No write in the newest copy is lost, whichever node starts
 // first.
-func TestAllDisksPutBackToDifferentMoments(t *testing.T) {
+func TestAllDisksRolledBackToDifferentMoments(t *testing.T) {
 	for _, order := range [][]cluster.NodeID{{"a", "b", "c"}, {"a", "c", "b"}, {"c", "b", "a"}} {
 		t.Run(fmt.Sprint(order), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -29,7 +29,7 @@ func TestRecoverDuringSplit(t *testing.T) {
 				var items int64
 				disk := r.disk(id)
 				r.configure(&disk)
-				done, err := node.Recover(r.t.Context(), disk, func(*recovery.Remains) error { return nil })
+				done, err := node.Recover(r.t.Context(), disk, func(*recovery.Assessment) error { return nil })
 				if err != nil {
 					r.t.Fatal(err)
 				}
@@ -123,12 +123,12 @@ func (r *splitRig) awaitRepair(groups int) {
 	r.t.Helper()
 	r.await("the repair", func() bool {
 		for _, n := range r.nodes {
-			if n.Ready() != nil || len(n.Host().Doubts()) > 0 || len(n.Host().Groups()) != groups {
+			if n.Ready() != nil || len(n.Host().SuspectedRollbacks()) > 0 || len(n.Host().Groups()) != groups {
 				return false
 			}
 			for _, g := range n.Host().Groups() {
 				p := n.Catalog().State().Groups[g.ID()]
-				if p == nil || p.TableID != g.Machine().Meta().Table || n.Host().Contradicted(g.ID()) || !g.Fresh(time.Second) {
+				if p == nil || p.TableID != g.Machine().Meta().Table || n.Host().Diverged(g.ID()) || !g.Fresh(time.Second) {
 					return false
 				}
 			}

@@ -17,7 +17,7 @@ const vectorEighths = 3
 
 // openVectors precedes the groups, so that it sees every entry that they apply.
 func (n wiring) openVectors() (err error) {
-	needs := n.engine.Needs()
+	needs := n.engine.Requirements()
 	n.vectors, err = vector.Open(vector.Options{
 		Region:      n.config.Region,
 		Engine:      n.engine,

@@ -19,8 +19,8 @@ import (
 type Claims struct {
 	// Account is the caller's. It is empty for the region's first account.
 	Account string
-	// Home is the router of the region's own cluster, also for a transaction on strong tables.
-	Home *Router
+	// Regional is the router of the region's own cluster, also for a transaction on strong tables.
+	Regional *Router
 	// SystemTable returns Home's system table, which it creates if necessary.
 	SystemTable func(context.Context) (*catalog.Table, error)
 	// Execute executes a command on a table of Home's catalog, in whichever cluster stores it.
@@ -37,7 +37,7 @@ func claimKey(account string, token []byte) []byte {
 type claim struct {
 	*Claims
 	token   *command.Txn
-	primary command.Place
+	primary command.ItemRef
 	// frees is set if the transaction adds no data, so full disks accept it.
 	frees bool
 	// held is the ID under which the request may commit, or zero. revoked is the last ID known to be revoked.
@@ -46,12 +46,12 @@ type claim struct {
 }
 
 func (r *Router) newClaim(claims *Claims, cmds []TableCommand, token *command.Txn) *claim {
-	if claims == nil || token == nil || min(r.catalog.State().Region.Level, claims.Home.catalog.State().Region.Level) < command.VersionTokenClaims {
+	if claims == nil || token == nil || min(r.catalog.State().Region.Level, claims.Regional.catalog.State().Region.Level) < command.VersionTokenClaims {
 		return nil
 	}
 	primary := cmds[Primary(cmds)]
 	c := &claim{Claims: claims, token: token, frees: true, wait: r.newBackoff(),
-		primary: command.Place{Table: primary.Table.TransactionID(), Key: primary.Command.Key}}
+		primary: command.ItemRef{Table: primary.Table.TransactionID(), Key: primary.Command.Key}}
 	for _, cmd := range cmds {
 		c.frees = c.frees && (cmd.Command.Kind == command.Delete || cmd.Command.Kind == command.Check)
 	}
@@ -117,9 +117,9 @@ func (c *claim) write(ctx context.Context) (other *command.Claim, age int64, err
 	if err != nil {
 		return nil, 0, err
 	}
-	txn := &command.Txn{ID: command.NewTxnID(0, random()), Digest: c.token.Digest, Anchor: c.primary, Claim: c.revoked, Force: c.frees}
+	txn := &command.Txn{ID: command.NewTxnID(0, random()), Digest: c.token.Digest, Primary: c.primary, Claim: c.revoked, Force: c.frees}
 	cmd := &command.Command{Kind: command.ClaimToken, Key: claimKey(c.Account, c.token.Token), Txn: txn}
-	res, err := c.Home.Execute(ctx, table, cmd)
+	res, err := c.Regional.Execute(ctx, table, cmd)
 	if err := cmp.Or(err, errorOf(&res)); err != nil {
 		return nil, 0, err
 	}
@@ -139,7 +139,7 @@ func (c *claim) write(ctx context.Context) (other *command.Claim, age int64, err
 // revoke makes sure that another request with the token never commits under its claim.
 func (c *claim) revoke(ctx context.Context, other *command.Claim, age int64) error {
 	var res command.Result
-	table, err := c.Home.transactionTable(ctx, other.Primary.Table)
+	table, err := c.Regional.transactionTable(ctx, other.Primary.Table)
 	if err == nil {
 		cmd := &command.Command{Kind: command.RevokeClaim, Key: other.Primary.Key, Txn: &command.Txn{Token: c.token.Token, Claim: other.ID}}
 		res, err = c.Execute(ctx, table, cmd)

@@ -37,7 +37,7 @@ type transfer struct{ from, to, n int }
 
 func claimsOf(r *Router, account string) *Claims {
 	system := func(context.Context) (*catalog.Table, error) { return r.catalog.State().System, nil }
-	return &Claims{Account: account, Home: r, SystemTable: system, Execute: r.Execute}
+	return &Claims{Account: account, Regional: r, SystemTable: system, Execute: r.Execute}
 }
 
 func (b *bank) sendAs(r *Router, account, token string, x transfer) error {

@@ -46,7 +46,7 @@ func (r *Router) Conflicts(ctx context.Context, table, from string) (ConflictPag
 	}
 	page := ConflictPage{Dropped: journal.Dropped{Exact: true}}
 	for _, p := range t.AllPartitions() {
-		req := dispatch.ClashesRequest{From: positions[p.Group], Limit: conflictPageItems, MaxBytes: conflictPageBytes}
+		req := dispatch.ConflictsRequest{From: positions[p.Group], Limit: conflictPageItems, MaxBytes: conflictPageBytes}
 		some, err := r.dispatcher.Clashes(ctx, r.target(p), req)
 		if isRefusal(err) && p.Retired() {
 			continue // deleted just now, so its conflicts have expired
@@ -54,8 +54,8 @@ func (r *Router) Conflicts(ctx context.Context, table, from string) (ConflictPag
 		if err != nil {
 			return ConflictPage{}, err
 		}
-		if positions[p.Group] = some.Next; len(some.Clashes) > 0 {
-			page = ConflictPage{Conflicts: some.Clashes, More: true}
+		if positions[p.Group] = some.Next; len(some.Conflicts) > 0 {
+			page = ConflictPage{Conflicts: some.Conflicts, More: true}
 			break
 		}
 		page.Dropped = page.Dropped.Plus(some.Dropped)

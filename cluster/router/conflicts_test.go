@@ -19,9 +19,9 @@ type conflicted struct {
 	counts map[cluster.GroupID]uint64
 }
 
-func (c conflicted) Clashes(_ context.Context, t dispatch.Target, req dispatch.ClashesRequest) (found dispatch.Clashes, _ error) {
+func (c conflicted) Clashes(_ context.Context, t dispatch.Target, req dispatch.ConflictsRequest) (found dispatch.Conflicts, _ error) {
 	for found.Next = max(req.From, 1); found.Next <= c.counts[t.Group]; found.Next++ {
-		found.Clashes = append(found.Clashes, journal.Conflict{Seq: found.Next, Millis: int64(t.Group)})
+		found.Conflicts = append(found.Conflicts, journal.Conflict{Seq: found.Next, Millis: int64(t.Group)})
 	}
 	return found, nil
 }
@@ -74,9 +74,9 @@ type dropping struct {
 	counts map[cluster.GroupID]uint64
 }
 
-func (d dropping) Clashes(_ context.Context, t dispatch.Target, _ dispatch.ClashesRequest) (dispatch.Clashes, error) {
+func (d dropping) Clashes(_ context.Context, t dispatch.Target, _ dispatch.ConflictsRequest) (dispatch.Conflicts, error) {
 	count, known := d.counts[t.Group]
-	return dispatch.Clashes{Dropped: journal.Dropped{Count: count, Exact: known}}, nil
+	return dispatch.Conflicts{Dropped: journal.Dropped{Count: count, Exact: known}}, nil
 }
 
 func TestDroppedConflictsIncludeRetiredPartitions(t *testing.T) {

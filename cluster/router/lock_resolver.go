@@ -97,11 +97,11 @@ func (r *Router) resolveTableLocks(ctx context.Context, locks []tableLock) (_ bo
 	for _, l := range locks {
 		if !slices.Contains(asked, l.ID) {
 			// The primary may be in a table that this node has not heard of yet.
-			if _, err := r.tableDeleted(ctx, l.Anchor.Table); err != nil {
+			if _, err := r.tableDeleted(ctx, l.Primary.Table); err != nil {
 				return false, err
 			}
 			asked = append(asked, l.ID)
-			asks = append(asks, txnStep(l.Anchor, command.Resolve, command.Txn{ID: l.ID}))
+			asks = append(asks, txnStep(l.Primary, command.Resolve, command.Txn{ID: l.ID}))
 		}
 	}
 	decisions := make([]command.Txn, len(asks))
@@ -124,7 +124,7 @@ func (r *Router) resolveTableLocks(ctx context.Context, locks []tableLock) (_ bo
 	var ends []TableCommand
 	for _, l := range locks {
 		if d := decisions[slices.Index(asked, l.ID)]; d.Decision != command.Undecided {
-			ends = append(ends, txnStep(command.Place{Table: l.table, Key: l.Key}, command.Finish, d))
+			ends = append(ends, txnStep(command.ItemRef{Table: l.table, Key: l.Key}, command.Finish, d))
 		}
 	}
 	return len(ends) > 0, r.executeSteps(ctx, ends)
@@ -168,7 +168,7 @@ func firstError(outcomes []Outcome) error {
 }
 
 // txnStep builds a transaction step for one item.
-func txnStep(p command.Place, kind command.Kind, txn command.Txn) TableCommand {
+func txnStep(p command.ItemRef, kind command.Kind, txn command.Txn) TableCommand {
 	return TableCommand{
 		Table:   &catalog.Table{Table: schema.Table{ID: p.Table}},
 		Command: &command.Command{Kind: kind, Key: p.Key, Txn: &txn},
@@ -204,7 +204,7 @@ func (r *Router) Recover(ctx context.Context, t *catalog.Table, held []layout.Lo
 		}
 		releases := make([]TableCommand, len(some))
 		for i, u := range some {
-			releases[i] = releaseStep(command.Place{Table: t.ID, Key: u.Key}, u.ID)
+			releases[i] = releaseStep(command.ItemRef{Table: t.ID, Key: u.Key}, u.ID)
 		}
 		if err := r.executeSteps(ctx, releases); err != nil {
 			return err
@@ -218,8 +218,8 @@ func (r *Router) Recover(ctx context.Context, t *catalog.Table, held []layout.Lo
 const recoverBatch = 32
 
 // releaseStep tells the primary of a committed transaction that all secondaries are finished.
-func releaseStep(anchor command.Place, id command.TxnID) TableCommand {
-	return txnStep(anchor, command.Finish, command.Txn{ID: id, Decision: command.Committed, Force: true})
+func releaseStep(primary command.ItemRef, id command.TxnID) TableCommand {
+	return txnStep(primary, command.Finish, command.Txn{ID: id, Decision: command.Committed, Force: true})
 }
 
 // finish applies committed transactions to their secondaries, skipping deleted tables.

@@ -71,7 +71,7 @@ func (r *Router) lockedSnapshot(ctx context.Context, read *snapshotRead) ([]layo
 		return nil, machine.Conflict()
 	}
 	slices.SortFunc(checks, compareItems)
-	items := string(command.AppendPlaces(nil, placesOf(checks)))
+	items := string(command.AppendItemRefs(nil, placesOf(checks)))
 	lock, first := r.readLocks.join(items)
 	defer lock.readers.Done()
 	if first {

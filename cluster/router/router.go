@@ -64,7 +64,7 @@ type (
 		GetAll(ctx context.Context, t dispatch.Target, keys [][]byte) ([]layout.Record, error)
 		Page(ctx context.Context, t dispatch.Target, req machine.PageRequest, consistent bool) (machine.Page, error)
 		Events(ctx context.Context, t dispatch.Target, req dispatch.EventsRequest) (journal.Events, error)
-		Clashes(ctx context.Context, t dispatch.Target, req dispatch.ClashesRequest) (dispatch.Clashes, error)
+		Clashes(ctx context.Context, t dispatch.Target, req dispatch.ConflictsRequest) (dispatch.Conflicts, error)
 		Compare(ctx context.Context, t dispatch.Target, from []byte, limit int) (machine.Compared, error)
 		Digest(ctx context.Context, t dispatch.Target, q machine.DigestRequest) (machine.Digest, error)
 		Versions(ctx context.Context, t dispatch.Target, lo, hi []byte, limit int) (dispatch.Versions, error)

@@ -145,8 +145,8 @@ func (r *region) Versions(ctx context.Context, t dispatch.Target, lo, hi []byte,
 
 func (*region) HasPeer(cluster.GroupID) bool { return false }
 
-func (r *region) Clashes(_ context.Context, t dispatch.Target, req dispatch.ClashesRequest) (c dispatch.Clashes, err error) {
-	c.Clashes, c.Next, err = r.part(t.Group).Clashes(req.From, req.Limit, req.MaxBytes)
+func (r *region) Clashes(_ context.Context, t dispatch.Target, req dispatch.ConflictsRequest) (c dispatch.Conflicts, err error) {
+	c.Conflicts, c.Next, err = r.part(t.Group).Conflicts(req.From, req.Limit, req.MaxBytes)
 	return c, err
 }
 

@@ -26,7 +26,7 @@ func TestPrimaryLockInConvertedTable(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		txn := &command.Txn{ID: command.NewTxnID(time.Now().UnixMilli(), [8]byte{1}), Anchor: command.Place{Table: "s", Key: []byte("k")}}
+		txn := &command.Txn{ID: command.NewTxnID(time.Now().UnixMilli(), [8]byte{1}), Primary: command.ItemRef{Table: "s", Key: []byte("k")}}
 		if _, err := b.apply(2, &command.Command{Kind: command.Delete, Key: []byte("a"), Txn: txn}); err != nil || !b.locked() {
 			t.Fatalf("no lock: %v", err)
 		}

@@ -139,7 +139,7 @@ func dropItems(found []layout.Record) {
 		found[i] = layout.Record{Exists: s.Exists, Tombstone: s.Tombstone, Version: s.Version, Size: s.Size}
 		if s.Lock != nil {
 			lock := *s.Lock
-			lock.Key, lock.Anchor.Key = bytes.Clone(lock.Key), bytes.Clone(lock.Anchor.Key)
+			lock.Key, lock.Primary.Key = bytes.Clone(lock.Key), bytes.Clone(lock.Primary.Key)
 			found[i].Lock = &lock
 		}
 	}

@@ -143,7 +143,7 @@ func random() (b [8]byte) {
 // transaction is the coordinator's state for one attempt.
 type transaction struct {
 	id      command.TxnID
-	places  []command.Place
+	places  []command.ItemRef
 	primary int // index into places
 	locks   []TableCommand
 	token   command.Txn
@@ -177,7 +177,7 @@ func newTransaction(id command.TxnID, cmds []TableCommand, token *command.Txn) *
 	x.primary = Primary(cmds)
 	for i, c := range cmds {
 		lock := *c.Command
-		lock.Txn = &command.Txn{ID: id, Anchor: x.places[x.primary]}
+		lock.Txn = &command.Txn{ID: id, Primary: x.places[x.primary]}
 		if i == x.primary {
 			lock.Txn.Token, lock.Txn.Digest = x.token.Token, x.token.Digest
 		}
@@ -195,12 +195,12 @@ func (x *transaction) nameOthers() {
 	x.locks[x.primary].Command.Txn.Others = x.secondaries()
 }
 
-func placeOf(c TableCommand) command.Place {
-	return command.Place{Table: c.Table.ID, Key: c.Command.Key}
+func placeOf(c TableCommand) command.ItemRef {
+	return command.ItemRef{Table: c.Table.ID, Key: c.Command.Key}
 }
 
-func placesOf(cmds []TableCommand) []command.Place {
-	places := make([]command.Place, len(cmds))
+func placesOf(cmds []TableCommand) []command.ItemRef {
+	places := make([]command.ItemRef, len(cmds))
 	for i, c := range cmds {
 		places[i] = placeOf(c)
 	}
@@ -224,7 +224,7 @@ func compareItems(a, b TableCommand) int {
 }
 
 // secondaries returns all items except the primary.
-func (x *transaction) secondaries() []command.Place {
+func (x *transaction) secondaries() []command.ItemRef {
 	return slices.Concat(x.places[:x.primary], x.places[x.primary+1:])
 }
 

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// sayAgain is the interval between warnings about a peer that stays unreachable.
-const sayAgain = time.Minute
+// outageLogInterval is the interval between warnings about a peer that stays unreachable.
+const outageLogInterval = time.Minute
 
 // OutageLog tracks the reachability of one kind of peer. It is safe for concurrent use.
 type OutageLog struct {
@@ -21,13 +21,13 @@ type OutageLog struct {
 	key    string // log key for the name; "node" and "region" identify the local node
 
 	mu   sync.Mutex
-	away map[string]*absence
+	away map[string]*outage
 }
 
-// absence is the state of one unreachable peer.
-type absence struct {
-	since, said time.Time
-	attempts    int
+// outage is the state of one unreachable peer.
+type outage struct {
+	since, logged time.Time
+	attempts      int
 }
 
 // NewOutageLog returns a Log for one kind of peer, such as "node".
@@ -36,7 +36,7 @@ func NewOutageLog(logger *slog.Logger, kind string) *OutageLog {
 	if kind == "node" {
 		key = "peer_node"
 	}
-	return &OutageLog{logger: logger, kind: kind, key: key, away: map[string]*absence{}}
+	return &OutageLog{logger: logger, kind: kind, key: key, away: map[string]*outage{}}
 }
 
 // Failed records a failed attempt to reach a peer.
@@ -46,13 +46,13 @@ func (l *OutageLog) Failed(name string, err error) {
 	now := time.Now()
 	a := l.away[name]
 	if a == nil {
-		l.away[name] = &absence{since: now, said: now, attempts: 1}
+		l.away[name] = &outage{since: now, logged: now, attempts: 1}
 		l.logger.Warn("cannot reach a "+l.kind, l.key, name, "error", OutageReason(err))
 		return
 	}
 	a.attempts++
-	if now.Sub(a.said) >= sayAgain {
-		a.said = now
+	if now.Sub(a.logged) >= outageLogInterval {
+		a.logged = now
 		l.logger.Warn("still cannot reach a "+l.kind, l.key, name, "for", now.Sub(a.since).Round(time.Second), "attempts", a.attempts, "error", OutageReason(err))
 	}
 }
@@ -67,8 +67,8 @@ func (l *OutageLog) Reached(name string) {
 	}
 }
 
-// Away reports whether the last attempt to reach a peer failed.
-func (l *OutageLog) Away(name string) bool {
+// Unreachable reports whether the last attempt to reach a peer failed.
+func (l *OutageLog) Unreachable(name string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.away[name] != nil

@@ -10,7 +10,7 @@ import (
 )
 
 // A node is unreachable for two and a half minutes, while four connections to it are retried ten times a second.
-func TestAbsence(t *testing.T) {
+func TestOutageLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
 		l := NewOutageLog(slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {

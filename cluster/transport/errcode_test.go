@@ -18,7 +18,7 @@ func TestOnlyTheRefusedNodeGetsTheCode(t *testing.T) {
 		heard := make(chan error, 10)
 		c.options = func(o *transport.Options) { o.Refused = func(err error) { heard <- err } }
 		a := c.add("a", handleEcho)
-		c.options = func(o *transport.Options) { o.Admit = func(transport.Greeting) error { return refusal } }
+		c.options = func(o *transport.Options) { o.Admit = func(transport.Handshake) error { return refusal } }
 		b := c.add("b", handleEcho)
 		for _, err := range []error{a.echo(background, "b", "x"), b.echo(background, "a", "x")} {
 			if err == nil || errors.Is(err, errcode.NodeRemoved) {

@@ -15,8 +15,8 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 )
 
-// Greeting is the handshake message with which a node identifies itself at the start of every connection.
-type Greeting struct {
+// Handshake is the handshake message with which a node identifies itself at the start of every connection.
+type Handshake struct {
 	Node cluster.NodeID
 	// Cluster and Region are names, which are not unique across deployments.
 	Cluster, Region string
@@ -34,25 +34,25 @@ type Greeting struct {
 	// Instance is a random ID of the process, and Position is the position of the log on its disk. Recalled is the
 	// latest incarnation of the recipient that the sender remembers. The transport fills in all three.
 	Instance, Position uint64
-	Recalled           Life
+	Remembered         Incarnation
 }
 
 // twinTimeout bounds the search for another process with a node's id.
 const twinTimeout = time.Second
 
-// Heard returns the last handshake received from a node.
-func (t *Transport) Heard(id cluster.NodeID) (Greeting, bool) {
+// LastHandshake returns the last handshake received from a node.
+func (t *Transport) LastHandshake(id cluster.NodeID) (Handshake, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	g, ok := t.mu.heard[id]
 	return g, ok
 }
 
-// hear records the handshake of an admitted node. It first reports the incarnation that the peer remembers of this
+// recordHandshake records the handshake of an admitted node. It first reports the incarnation that the peer remembers of this
 // node, so a disk rollback is detected before any request from that peer arrives.
-func (t *Transport) hear(g Greeting) {
-	if g.Recalled != (Life{}) {
-		t.options.Reminded(g.Node, g.Recalled)
+func (t *Transport) recordHandshake(g Handshake) {
+	if g.Remembered != (Incarnation{}) {
+		t.options.Reminded(g.Node, g.Remembered)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -63,17 +63,17 @@ func (t *Transport) hear(g Greeting) {
 // maxRefused is how many refused nodes are remembered.
 const maxRefused = 100
 
-// tellRefused logs why a node is refused. It logs each reason once, because the node retries for as long as it
+// logRefusal logs why a node is refused. It logs each reason once, because the node retries for as long as it
 // runs.
-func (t *Transport) tellRefused(g Greeting, err error) {
+func (t *Transport) logRefusal(g Handshake, err error) {
 	t.mu.Lock()
-	told := t.mu.refused[g.Node] == err.Error()
+	logged := t.mu.refused[g.Node] == err.Error()
 	if len(t.mu.refused) >= maxRefused {
 		clear(t.mu.refused)
 	}
 	t.mu.refused[g.Node] = err.Error()
 	t.mu.Unlock()
-	if !told {
+	if !logged {
 		t.options.Logger.Warn("refused a handshake from another node", "from", g.Node, "at", g.Address, "error", err)
 	}
 }
@@ -89,19 +89,19 @@ func (t *Transport) hello(to cluster.NodeID) *peer.Hello {
 	}
 }
 
-func greetingOf(h *peer.Hello) Greeting {
-	return Greeting{
+func handshakeOf(h *peer.Hello) Handshake {
+	return Handshake{
 		Node: cluster.NodeID(h.From), Instance: h.Instance,
 		Cluster: h.Cluster, Region: h.Region, RegionID: h.RegionId, Account: h.Account,
 		Store: h.Store, Boot: h.Boot, ClusterVersion: uint8(min(h.Level, 0xff)), Address: h.Address,
-		Position: h.Position, Recalled: lifeOf(h.Recalled),
+		Position: h.Position, Remembered: incarnationOf(h.Recalled),
 	}
 }
 
-// greet performs the handshake on a new connection, and checks that the peer is the intended node and belongs to
+// handshake performs the handshake on a new connection, and checks that the peer is the intended node and belongs to
 // this region. Its errors carry no errcode: they reach callers on any node, which would mistake another node's
 // removal for their own.
-func (t *Transport) greet(ctx context.Context, conn *grpc.ClientConn, to cluster.NodeID) (Greeting, error) {
+func (t *Transport) handshake(ctx context.Context, conn *grpc.ClientConn, to cluster.NodeID) (Handshake, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	hello := t.hello(to)
@@ -112,20 +112,20 @@ func (t *Transport) greet(ctx context.Context, conn *grpc.ClientConn, to cluster
 	case codes.PermissionDenied:
 		refusal := storage.Validationf("%s", status.Convert(err).Message())
 		t.options.Refused(errcode.OfStatus(err).Wrap(refusal))
-		return Greeting{}, refusal
+		return Handshake{}, refusal
 	default:
-		return Greeting{}, err
+		return Handshake{}, err
 	}
 	if h.From != string(to) {
-		return Greeting{}, fmt.Errorf("the address belongs to node %s, not %s", h.From, to)
+		return Handshake{}, fmt.Errorf("the address belongs to node %s, not %s", h.From, to)
 	}
-	g := greetingOf(h)
+	g := handshakeOf(h)
 	if err := t.options.Admit(g); err != nil {
-		t.tellRefused(g, err) // the other node may not know the reason
-		return Greeting{}, storage.Errorf(storage.KindOf(err), "%v", err)
+		t.logRefusal(g, err) // the other node may not know the reason
+		return Handshake{}, storage.Errorf(storage.KindOf(err), "%v", err)
 	}
-	t.hear(g)
-	t.record(to).note(g.life())
+	t.recordHandshake(g)
+	t.record(to).note(g.incarnation())
 	return g, nil
 }
 
@@ -148,30 +148,30 @@ func (s service) Greet(ctx context.Context, h *peer.Hello) (*peer.Hello, error) 
 		return nil, errcode.Status(codes.PermissionDenied, errcode.DuplicateNode.Wrap(fmt.Errorf(
 			"the id of node %s is in use at %s: two processes are running from copies of one data directory; stop one of them", g.Node, twin.Address)))
 	}
-	s.t.hear(g)
+	s.t.recordHandshake(g)
 	reply := s.t.hello(g.Node)
 	reply.Padding = h.Padding
 	return reply, nil
 }
 
 // check refuses a handshake that is addressed to another node, or that comes from a node that is not admitted.
-func (t *Transport) check(h *peer.Hello) (Greeting, error) {
+func (t *Transport) check(h *peer.Hello) (Handshake, error) {
 	if h == nil || h.From == "" {
-		return Greeting{}, status.Error(codes.InvalidArgument, "the connection did not start with a handshake")
+		return Handshake{}, status.Error(codes.InvalidArgument, "the connection did not start with a handshake")
 	}
 	if h.To != string(t.options.Self) {
-		return Greeting{}, status.Errorf(codes.FailedPrecondition, "this is node %s, not %s", t.options.Self, h.To)
+		return Handshake{}, status.Errorf(codes.FailedPrecondition, "this is node %s, not %s", t.options.Self, h.To)
 	}
-	g := greetingOf(h)
+	g := handshakeOf(h)
 	err := t.options.Admit(g)
 	if err == nil {
 		return g, nil
 	}
-	t.tellRefused(g, err)
+	t.logRefusal(g, err)
 	if storage.KindOf(err) == storage.Validation {
-		return Greeting{}, errcode.Status(codes.PermissionDenied, err)
+		return Handshake{}, errcode.Status(codes.PermissionDenied, err)
 	}
-	return Greeting{}, status.Error(codes.FailedPrecondition, err.Error())
+	return Handshake{}, status.Error(codes.FailedPrecondition, err.Error())
 }
 
 // CallSelf triggers Options.Called if addr leads to this process. Any other process ignores the call.
@@ -189,17 +189,17 @@ func (t *Transport) CallSelf(ctx context.Context, addr string) {
 
 // twin looks for another running process with the same node ID, by calling the address in that node's previous
 // handshake. If the node has merely restarted, either nothing answers there or the new process does.
-func (t *Transport) twin(ctx context.Context, g Greeting) (Greeting, bool) {
-	last, ok := t.Heard(g.Node)
+func (t *Transport) twin(ctx context.Context, g Handshake) (Handshake, bool) {
+	last, ok := t.LastHandshake(g.Node)
 	if !ok || last.Instance == g.Instance || last.Address == "" {
-		return Greeting{}, false
+		return Handshake{}, false
 	}
 	ctx, cancel := context.WithTimeout(ctx, twinTimeout)
 	defer cancel()
 	defer context.AfterFunc(t.ctx, cancel)()
 	conn, err := t.dial(last.Address)
 	if err != nil {
-		return Greeting{}, false
+		return Handshake{}, false
 	}
 	defer conn.Close()
 	h, err := peer.NewPeerClient(conn).Greet(ctx, t.hello(g.Node))

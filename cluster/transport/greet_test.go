@@ -21,10 +21,10 @@ import (
 // of makes a node claim a region in its handshake, and admit only nodes of that region.
 func of(region string) func(*transport.Options) {
 	return func(o *transport.Options) {
-		o.Greeting = func() transport.Greeting {
-			return transport.Greeting{RegionID: region, ClusterVersion: 1, Address: string(o.Self) + ":7000"}
+		o.Greeting = func() transport.Handshake {
+			return transport.Handshake{RegionID: region, ClusterVersion: 1, Address: string(o.Self) + ":7000"}
 		}
-		o.Admit = func(g transport.Greeting) error {
+		o.Admit = func(g transport.Handshake) error {
 			if g.RegionID != region {
 				return errors.New(string(g.Node) + " is of region " + g.RegionID)
 			}
@@ -34,7 +34,7 @@ func of(region string) func(*transport.Options) {
 }
 
 // admitAll is for the side whose admission check is not under test.
-func admitAll(o *transport.Options) { o.Admit = func(transport.Greeting) error { return nil } }
+func admitAll(o *transport.Options) { o.Admit = func(transport.Handshake) error { return nil } }
 
 // TestForeignNodesAreRefused checks both sides of a connection, for messages and for snapshots.
 func TestForeignNodesAreRefused(t *testing.T) {
@@ -88,7 +88,7 @@ func TestRefusal(t *testing.T) {
 		c.options = func(o *transport.Options) { o.Refused = func(err error) { heard <- err } }
 		a := c.add("a", nil)
 		c.options = func(o *transport.Options) {
-			o.Admit = func(transport.Greeting) error { return storage.Validationf("its disk is another one") }
+			o.Admit = func(transport.Handshake) error { return storage.Validationf("its disk is another one") }
 		}
 		c.add("b", handleEcho)
 		wantKind(t, "a message", a.echo(background, "b", "x"), storage.Unavailable)

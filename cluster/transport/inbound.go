@@ -51,7 +51,7 @@ type inbound struct {
 	from cluster.NodeID
 	lane Lane
 	// there is who has opened it.
-	there Greeting
+	there Handshake
 	// wake has room for one signal that answers wait, room for one that they
 	// have been sent.
 	wake, room chan struct{}

@@ -88,10 +88,10 @@ func (g *GroupTransport) beforeSnapshot(peer cluster.PeerID) {
 	}
 }
 
-// askVoter asks a peer for a vote or pre-vote, and its partner too if it has one.
-func askVoter[R any](g *GroupTransport, peer cluster.PeerID, resp *R, ask func(cluster.PeerID, *R) error, granted func(*R) bool) error {
+// requestVote asks a peer for a vote or pre-vote, and its partner too if it has one.
+func requestVote[R any](g *GroupTransport, peer cluster.PeerID, resp *R, ask func(cluster.PeerID, *R) error, granted func(*R) bool) error {
 	if partner, ok := g.partnerFor(peer); ok {
-		return askBoth(g, peer, partner, resp, ask, granted)
+		return requestFromBoth(g, peer, partner, resp, ask, granted)
 	}
 	return ask(peer, resp)
 }
@@ -110,7 +110,7 @@ func (g *GroupTransport) appendJointly(peer cluster.PeerID, lane Lane, args *raf
 		if !ok {
 			return send(peer, resp)
 		}
-		err := askBoth(g, peer, partner, resp, send, func(r *raft.AppendEntriesResponse) bool { return r.Success })
+		err := requestFromBoth(g, peer, partner, resp, send, func(r *raft.AppendEntriesResponse) bool { return r.Success })
 		if mayPass(err) {
 			// The cause is not wrapped, or persist would wait for a stream to the outgoing voter.
 			return storage.Errorf(storage.Unavailable, "neither %v nor %v accepted the request: %v", peer, partner, err)
@@ -122,9 +122,9 @@ func (g *GroupTransport) appendJointly(peer cluster.PeerID, lane Lane, args *raf
 	return g.persist(peer, lane, attempt(), over, attempt)
 }
 
-// askBoth returns the outgoing voter's answer or the partner's agreement, whichever comes first.
+// requestFromBoth returns the outgoing voter's answer or the partner's agreement, whichever comes first.
 // If there is neither, it returns the outgoing voter's error.
-func askBoth[R any](g *GroupTransport, outgoing, partner cluster.PeerID, resp *R, ask func(cluster.PeerID, *R) error, agrees func(*R) bool) error {
+func requestFromBoth[R any](g *GroupTransport, outgoing, partner cluster.PeerID, resp *R, ask func(cluster.PeerID, *R) error, agrees func(*R) bool) error {
 	if !g.t.enter() {
 		return errClosed()
 	}

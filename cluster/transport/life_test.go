@@ -12,15 +12,15 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/transport"
 )
 
-func TestLatestLife(t *testing.T) {
-	old := transport.Life{Boot: 3, Process: 1, Position: 90}
-	for _, later := range []transport.Life{{Boot: 3, Process: 1, Position: 91}, {Boot: 4, Process: 2, Position: 10}} {
+func TestLatestIncarnation(t *testing.T) {
+	old := transport.Incarnation{Boot: 3, Process: 1, Position: 90}
+	for _, later := range []transport.Incarnation{{Boot: 3, Process: 1, Position: 91}, {Boot: 4, Process: 2, Position: 10}} {
 		if transport.Latest(old, later) != later || transport.Latest(later, old) != later {
 			t.Errorf("%+v is not later than %+v", later, old)
 		}
 	}
-	fresh, replaced := transport.Life{Store: "new", Boot: 1}, transport.Life{Store: "old", Boot: 9}
-	if transport.Latest(fresh, replaced) != fresh || transport.Latest(transport.Life{}, fresh) != fresh {
+	fresh, replaced := transport.Incarnation{Store: "new", Boot: 1}, transport.Incarnation{Store: "old", Boot: 9}
+	if transport.Latest(fresh, replaced) != fresh || transport.Latest(transport.Incarnation{}, fresh) != fresh {
 		t.Error("the life of a new disk is hidden")
 	}
 }
@@ -33,13 +33,13 @@ func TestNodesAreReminded(t *testing.T) {
 		defer c.stop()
 		var position atomic.Uint64
 		position.Store(7)
-		reminded := make(chan transport.Life, 100)
+		reminded := make(chan transport.Incarnation, 100)
 		start := func() {
 			c.options = func(o *transport.Options) {
-				o.Greeting = func() transport.Greeting { return transport.Greeting{ClusterVersion: 1, Store: "disk", Boot: 5} }
+				o.Greeting = func() transport.Handshake { return transport.Handshake{ClusterVersion: 1, Store: "disk", Boot: 5} }
 				o.Position = position.Load
 				o.Instance = 55
-				o.Reminded = func(by cluster.NodeID, l transport.Life) { reminded <- l }
+				o.Reminded = func(by cluster.NodeID, l transport.Incarnation) { reminded <- l }
 			}
 			c.add("a", handleEcho)
 			c.options = nil
@@ -55,8 +55,8 @@ func TestNodesAreReminded(t *testing.T) {
 		ask()
 		position.Store(9)
 		ask()
-		want := transport.Life{Store: "disk", Boot: 5, Process: 55, Position: 9}
-		if got := b.Met("a"); got != want {
+		want := transport.Incarnation{Store: "disk", Boot: 5, Process: 55, Position: 9}
+		if got := b.LastIncarnation("a"); got != want {
 			t.Errorf("b remembers %+v, want %+v", got, want)
 		}
 		c.nodes["a"].stop()
@@ -75,19 +75,19 @@ func TestNodesAreReminded(t *testing.T) {
 
 // A node that initiates the handshake also learns of its rollback, even if it has advanced further from the copy of
 // its disk than its lost incarnation did.
-func TestWhoGreetsIsReminded(t *testing.T) {
-	forgotten := transport.Life{Store: "disk", Boot: 5, Process: 55, Position: 9}
-	for _, now := range []transport.Life{{Boot: 5, Process: 56, Position: 10}, {Boot: 6, Process: 57, Position: 3}} {
+func TestHandshakeReturnsTheRememberedIncarnation(t *testing.T) {
+	forgotten := transport.Incarnation{Store: "disk", Boot: 5, Process: 55, Position: 9}
+	for _, now := range []transport.Incarnation{{Boot: 5, Process: 56, Position: 10}, {Boot: 6, Process: 57, Position: 3}} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(t)
 			defer c.stop()
 			c.add("b", handleEcho)
-			live := func(l transport.Life) (reminded *atomic.Bool) {
+			live := func(l transport.Incarnation) (reminded *atomic.Bool) {
 				reminded = new(atomic.Bool)
 				c.options = func(o *transport.Options) {
-					o.Greeting = func() transport.Greeting { return transport.Greeting{ClusterVersion: 1, Store: "disk", Boot: l.Boot} }
+					o.Greeting = func() transport.Handshake { return transport.Handshake{ClusterVersion: 1, Store: "disk", Boot: l.Boot} }
 					o.Position, o.Instance = func() uint64 { return l.Position }, l.Process
-					o.Reminded = func(_ cluster.NodeID, of transport.Life) { reminded.CompareAndSwap(false, of == forgotten) }
+					o.Reminded = func(_ cluster.NodeID, of transport.Incarnation) { reminded.CompareAndSwap(false, of == forgotten) }
 				}
 				if err := c.add("a", handleEcho).echo(t.Context(), "b", "hello"); err != nil {
 					t.Error(err)

@@ -40,7 +40,7 @@ type link struct {
 	// The rest belongs to run.
 
 	// there is who serves the stream.
-	there Greeting
+	there Handshake
 	// session counts the streams opened so far.
 	session uint64
 	// retryAt is when a stream may be opened again, after backoff.
@@ -159,7 +159,7 @@ func (l *link) serve() (worked bool, err error) {
 	defer conn.Close()
 	ctx, cancel := context.WithCancel(l.t.ctx)
 	defer cancel()
-	if l.there, err = l.t.greet(ctx, conn, l.to); err != nil {
+	if l.there, err = l.t.handshake(ctx, conn, l.to); err != nil {
 		return false, fmt.Errorf("handshake with the node at %s: %w", addr, err)
 	}
 	l.session++

@@ -27,5 +27,5 @@ func (t *Transport) SupportedVersion(ctx context.Context, id cluster.NodeID, add
 	} else if err != nil {
 		return 0, err
 	}
-	return command.ClusterVersion(greetingOf(h).ClusterVersion), nil
+	return command.ClusterVersion(handshakeOf(h).ClusterVersion), nil
 }

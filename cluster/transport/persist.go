@@ -26,8 +26,8 @@ const (
 	lastPause  = 500 * time.Millisecond
 )
 
-// duties tracks which of a leader's requests must still be retried.
-type duties struct {
+// retries tracks which of a leader's requests must still be retried.
+type retries struct {
 	sync.Mutex
 	// deposed is the latest term in which this peer is known to have lost leadership. removed lists the peers that
 	// were removed since.
@@ -64,7 +64,7 @@ func (g *GroupTransport) Added(peer cluster.PeerID) {
 }
 
 // end applies a change, and cancels the retries that it makes obsolete.
-func (d *duties) end(change func()) {
+func (d *retries) end(change func()) {
 	d.Lock()
 	defer d.Unlock()
 	change()
@@ -77,12 +77,12 @@ func (d *duties) end(change func()) {
 	})
 }
 
-func (d *duties) overLocked(one *obligation) bool {
+func (d *retries) overLocked(one *obligation) bool {
 	return one.term <= d.deposed || slices.Contains(d.removed, one.to)
 }
 
 // begin registers a request. over is closed when retries must stop, or by leave, which the caller must call.
-func (d *duties) begin(term uint64, to cluster.PeerID) (over <-chan struct{}, leave func()) {
+func (d *retries) begin(term uint64, to cluster.PeerID) (over <-chan struct{}, leave func()) {
 	one := &obligation{term: term, to: to, over: make(chan struct{})}
 	d.Lock()
 	defer d.Unlock()
@@ -160,7 +160,7 @@ func (g *GroupTransport) persistAppend(peer cluster.PeerID, lane Lane, args *raf
 // setReturned records whether a peer has just become reachable again, and returns the previous value. Such a peer
 // must not be pipelined immediately. In a pipeline, Raft sends it one request's worth of entries and then waits for
 // new ones. Outside a pipeline, Raft sends the whole backlog.
-func (d *duties) setReturned(peer cluster.PeerID, returned bool) (before bool) {
+func (d *retries) setReturned(peer cluster.PeerID, returned bool) (before bool) {
 	d.Lock()
 	defer d.Unlock()
 	before = d.returned[peer]
@@ -182,8 +182,8 @@ var ErrSnapshotInterrupted = errors.New("the transfer was interrupted")
 // These bound how long a snapshot is retried, and so how long the leader keeps its view. Once a
 // transfer has made progress, it waits long enough for the receiver to restart.
 const (
-	snapshotPatience = time.Minute
-	resumePatience   = 5 * time.Minute
+	snapshotRetryTimeout = time.Minute
+	resumeRetryTimeout   = 5 * time.Minute
 )
 
 // persistSnapshot sends a snapshot and retries until it has arrived: the other node may be unreachable, or busy
@@ -201,10 +201,10 @@ func (g *GroupTransport) persistSnapshot(peer cluster.PeerID, term uint64, attem
 	defer leave()
 
 	err := attempt(ctx)
-	deadline := time.Now().Add(snapshotPatience)
+	deadline := time.Now().Add(snapshotRetryTimeout)
 	for pause := (loop.Backoff{Min: firstPause, Max: lastPause}); mayPass(err); {
 		if errors.Is(err, ErrSnapshotInterrupted) {
-			deadline = time.Now().Add(resumePatience)
+			deadline = time.Now().Add(resumeRetryTimeout)
 		}
 		patient, stop := context.WithDeadline(ctx, deadline)
 		again := patient.Err() == nil && g.await(peer, Control, err, time.Now().Add(pause.Next()), patient.Done())

@@ -96,7 +96,7 @@ type GroupTransport struct {
 	self    cluster.PeerID
 	encoded []byte
 	hooks   atomic.Pointer[GroupHooks]
-	duties  duties
+	duties  retries
 	pauser  pauser
 
 	candidacy atomic.Pointer[jointTerm]
@@ -323,7 +323,7 @@ func (g *GroupTransport) RequestVote(_ raft.ServerID, target raft.ServerAddress,
 		return err
 	}
 	g.noteCandidacy(args.Term)
-	return askVoter(g, peer, resp, func(to cluster.PeerID, r *raft.RequestVoteResponse) error {
+	return requestVote(g, peer, resp, func(to cluster.PeerID, r *raft.RequestVoteResponse) error {
 		body := wire.EncodeVote(g.head(to, args.RPCHeader), args)
 		return g.ask(to, Control, g.hooks.Load().HeartbeatTimeout, &call{method: RaftVote, body: body}, r)
 	}, func(r *raft.RequestVoteResponse) bool { return r.Granted })
@@ -338,7 +338,7 @@ func (g *GroupTransport) RequestPreVote(_ raft.ServerID, target raft.ServerAddre
 	if err := g.hooks.Load().Refuses(args, true); err != nil {
 		return err
 	}
-	return askVoter(g, peer, resp, func(to cluster.PeerID, r *raft.RequestPreVoteResponse) error {
+	return requestVote(g, peer, resp, func(to cluster.PeerID, r *raft.RequestPreVoteResponse) error {
 		body := wire.EncodePreVote(g.head(to, args.RPCHeader), args)
 		return g.withBackoff(args, to, func() error {
 			return g.ask(to, Control, g.hooks.Load().HeartbeatTimeout, &call{method: RaftPreVote, body: body}, r)

@@ -54,7 +54,7 @@ func (t *Transport) SendSnapshot(ctx context.Context, to cluster.NodeID, header 
 	defer cancel()
 	defer context.AfterFunc(t.ctx, cancel)()
 
-	if _, err := t.greet(ctx, conn, to); err != nil {
+	if _, err := t.handshake(ctx, conn, to); err != nil {
 		return nil, storage.Errorf(storage.Unavailable, "handshake with node %s at %s: %w", to, addr, err)
 	}
 	timer := time.AfterFunc(connectTimeout, cancel)

@@ -88,7 +88,7 @@ func (s *sorter) sort(conn net.Conn) {
 	if window > streamWindow {
 		to = s.far
 	}
-	if !s.peers.Home(met.Who) {
+	if !s.peers.InRegion(met.Peer) {
 		to = s.foreign
 	}
 	select {
@@ -100,7 +100,7 @@ func (s *sorter) sort(conn net.Conn) {
 
 // discard closes the socket first, so that TLS cannot block on its closing alert. Closing what Accept
 // has returned makes certs.Peers forget the connection.
-func discard(conn net.Conn, met *certs.Met) {
+func discard(conn net.Conn, met *certs.AcceptedConn) {
 	_ = conn.Close()
 	if met.Conn != nil {
 		_ = met.Close()
@@ -108,9 +108,9 @@ func discard(conn net.Conn, met *certs.Met) {
 }
 
 // meet authenticates a connection and reads the window that its client announces.
-func (s *sorter) meet(conn net.Conn) (met *certs.Met, window uint32, err error) {
-	met = new(certs.Met)
-	if met.Conn, met.Who, err = s.peers.Accept(new(Meter).Wrap(conn)); err == nil {
+func (s *sorter) meet(conn net.Conn) (met *certs.AcceptedConn, window uint32, err error) {
+	met = new(certs.AcceptedConn)
+	if met.Conn, met.Peer, err = s.peers.Accept(new(Meter).Wrap(conn)); err == nil {
 		window, met.First, err = readWindow(met.Conn)
 	}
 	return met, window, err

@@ -30,12 +30,12 @@ type Options struct {
 	// is asked each time a stream is opened, and must not block.
 	Resolve func(cluster.NodeID) (addr string, ok bool)
 	// Greeting is what this node says of itself. The default is nothing but its name.
-	Greeting func() Greeting
+	Greeting func() Handshake
 	// Admit judges another node by its greeting, when a connection begins on either
 	// side. A Validation error says that the other node is at fault: it hears of it
 	// through its Refused. With any other error the two just do not belong together.
 	// The default admits all. It must not block.
-	Admit func(Greeting) error
+	Admit func(Handshake) error
 	// Refused is told why another node of the region says that this one must not run
 	// as it does. It may be told often. The default does nothing.
 	Refused func(error)
@@ -49,8 +49,8 @@ type Options struct {
 	// Recall is the latest that this node remembers of another one's disk. The default
 	// is Transport.Met. Reminded is told what another node remembers of this one's,
 	// before anything that it asks is served. It may be told often.
-	Recall   func(cluster.NodeID) Life
-	Reminded func(by cluster.NodeID, life Life)
+	Recall   func(cluster.NodeID) Incarnation
+	Reminded func(by cluster.NodeID, life Incarnation)
 	// Peers secure the connections. nil is plain text.
 	Peers *certs.Peers
 	// CloseStalled closes the connections to a node once one of them has been silent for three seconds.
@@ -73,10 +73,10 @@ func (o *Options) ensureDefaults() {
 		o.Resolve = func(cluster.NodeID) (string, bool) { return "", false }
 	}
 	if o.Greeting == nil {
-		o.Greeting = func() Greeting { return Greeting{} }
+		o.Greeting = func() Handshake { return Handshake{} }
 	}
 	if o.Admit == nil {
-		o.Admit = func(Greeting) error { return nil }
+		o.Admit = func(Handshake) error { return nil }
 	}
 	if o.Refused == nil {
 		o.Refused = func(error) {}
@@ -91,7 +91,7 @@ func (o *Options) ensureDefaults() {
 		o.Position = func() uint64 { return 0 }
 	}
 	if o.Reminded == nil {
-		o.Reminded = func(cluster.NodeID, Life) {}
+		o.Reminded = func(cluster.NodeID, Incarnation) {}
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -149,7 +149,7 @@ type Transport struct {
 		gates  map[linkKey]*gate
 		// heard is the last greeting of each node that was admitted, and refused what
 		// was said to each that was not.
-		heard   map[cluster.NodeID]Greeting
+		heard   map[cluster.NodeID]Handshake
 		refused map[cluster.NodeID]string
 		records map[cluster.NodeID]*record
 	}
@@ -161,7 +161,7 @@ type Transport struct {
 }
 
 // Away reports whether another node could not be reached when it was needed last.
-func (t *Transport) Away(id cluster.NodeID) bool { return t.away.Away(string(id)) }
+func (t *Transport) Away(id cluster.NodeID) bool { return t.away.Unreachable(string(id)) }
 
 // linkKey names one lane to or from a node.
 type linkKey struct {
@@ -174,13 +174,13 @@ func New(o Options) *Transport {
 	o.ensureDefaults()
 	t := &Transport{options: o, instance: o.Instance}
 	if o.Recall == nil {
-		t.options.Recall = t.Met
+		t.options.Recall = t.LastIncarnation
 	}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.away = NewOutageLog(o.Logger, "node")
 	t.outboxes.Store(&map[linkKey]*outbox{})
 	t.mu.gates = make(map[linkKey]*gate)
-	t.mu.heard = make(map[cluster.NodeID]Greeting)
+	t.mu.heard = make(map[cluster.NodeID]Handshake)
 	t.mu.refused = make(map[cluster.NodeID]string)
 	t.mu.records = make(map[cluster.NodeID]*record)
 	t.groups.byID = make(map[cluster.GroupID]*GroupTransport)

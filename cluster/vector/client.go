@@ -288,7 +288,7 @@ func (c *Client) send(ctx context.Context, node cluster.NodeID, req request) (re
 
 // call sends an encoded search to another node.
 func (c *Client) call(ctx context.Context, node cluster.NodeID, request []byte) (_ []byte, err error) {
-	timer := trace.Begin(ctx, trace.Ask)
+	timer := trace.Begin(ctx, trace.Request)
 	defer func() { timer.EndAt(trace.Place{Node: node}, err) }()
 	return c.Transport.CallWaitTraced(ctx, timer.Parent(), node, transport.Client, transport.VectorSearch, 0, request)
 }

@@ -233,7 +233,7 @@ func (s *Service) trackLocked(partition *machine.Partition, m *layout.Meta) {
 func (s *Service) splitLocked(parent *peer, c machine.Commit) {
 	s.dropLocked(parent.group)
 	for _, id := range c.Children {
-		child := &peer{group: id, keyspace: parent.keyspace, keyRange: keyRange{parent.lo, c.Meta.Split.Key}, applied: layout.BirthIndex}
+		child := &peer{group: id, keyspace: parent.keyspace, keyRange: keyRange{parent.lo, c.Meta.Split.Key}, applied: layout.InitialIndex}
 		if id == c.Meta.Split.Right {
 			child.keyRange = keyRange{c.Meta.Split.Key, parent.hi}
 		}

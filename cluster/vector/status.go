@@ -82,8 +82,8 @@ func idsOf(t *catalog.Table) []indexID {
 	return ids
 }
 
-// survey returns the status of a table's indexes on each of its nodes that answers.
-func (c *Client) survey(ctx context.Context, t *catalog.Table) map[cluster.NodeID][]indexStatus {
+// collectStatus returns the status of a table's indexes on each of its nodes that answers.
+func (c *Client) collectStatus(ctx context.Context, t *catalog.Table) map[cluster.NodeID][]indexStatus {
 	ids, up := idsOf(t), c.Up()
 	var nodes []cluster.NodeID
 	for _, p := range t.Partitions {
@@ -117,7 +117,7 @@ func (c *Client) Sizes(ctx context.Context, t *catalog.Table) (map[uint16]Size, 
 	if slices.ContainsFunc(answers[c.Self], func(x indexStatus) bool {
 		return slices.ContainsFunc(t.Partitions, func(p *catalog.Partition) bool { return !x.Parts[p.Group].Built })
 	}) {
-		if answers = c.survey(ctx, t); len(answers) == 0 {
+		if answers = c.collectStatus(ctx, t); len(answers) == 0 {
 			return nil, storage.Errorf(storage.Unavailable, "no node of table %s has reported the size of its vector indexes", t.Name)
 		}
 	}
@@ -190,7 +190,7 @@ func (a *Activation) Ready(ctx context.Context, t *catalog.Table) bool {
 		a.tables[t.ID] = want
 	}
 	want.asked = time.Now()
-	quorum, all := want.reached(t, a.Client.survey(ctx, t))
+	quorum, all := want.reached(t, a.Client.collectStatus(ctx, t))
 	if !quorum {
 		want.quorum = time.Time{}
 		return false

@@ -338,8 +338,8 @@ func (w *worker) step(earned bool) (next time.Time, err error) {
 
 // lacksSpace reports whether the disk must keep what is left for deletions.
 func (w *worker) lacksSpace() bool {
-	_, room, err := w.service.opts.Engine.Space()
-	full := err == nil && room >= engine.Tight
+	_, spaceState, err := w.service.opts.Engine.Space()
+	full := err == nil && spaceState >= engine.Tight
 	if full && !w.diskFull {
 		w.logger.Warn("the disk is nearly full; pausing the backfill and tuning of a vector index")
 	}

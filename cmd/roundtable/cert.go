@@ -90,7 +90,7 @@ func (s *certSettings) run(cmd *cobra.Command) error {
 	if err := os.MkdirAll(s.dir, 0o700); err != nil {
 		return err
 	}
-	authority, err := certs.OpenAuthority(s.dir, s.deployment)
+	authority, err := certs.OpenCA(s.dir, s.deployment)
 	if err != nil {
 		return err
 	}

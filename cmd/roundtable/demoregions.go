@@ -94,12 +94,12 @@ func (d *demo) start(ctx context.Context) error {
 // secure makes what nodes know each other by, as `roundtable cert` does. Clients need none of it.
 func (d *demo) secure() error {
 	rand.Read(d.gossipKey[:])
-	authority, err := certs.OpenAuthority(d.data.dir, defaultDeployment)
+	authority, err := certs.OpenCA(d.data.dir, defaultDeployment)
 	if err != nil {
 		return err
 	}
 	for _, region := range demoRegions {
-		files := certs.Files{Authority: filepath.Join(d.data.dir, "ca.pem")}
+		files := certs.Files{CA: filepath.Join(d.data.dir, "ca.pem")}
 		if files.Certificate, files.Key, err = authority.Issue(d.data.dir, region, defaultDeployment, nil, 365*24*time.Hour); err != nil {
 			return err
 		}

@@ -98,7 +98,7 @@ func detachCopy(ctx context.Context, o detach.Options, yes bool, in io.Reader, o
 		if err := showDetached(out, r); err != nil {
 			return err
 		}
-		nodes := nodeNames(&recovery.Remains{Others: r.Nodes})
+		nodes := nodeNames(&recovery.Assessment{Others: r.Nodes})
 		fmt.Fprintf(out, detachConsequences, r.Deployment, strings.Join(nodes, ", "), cmp.Or(strings.Join(r.Regions, ", "), "none"), dir)
 		return confirmRegion(r.Region, yes, in, out)
 	}

@@ -42,7 +42,7 @@ var _ lab.Control = (*labRegions)(nil)
 
 // labClock has regions follow their clocks at once. A wait moves them one region at a time, also
 // across a cut, which other regions would veto.
-var labClock = clock.Tuning{Every: 10 * time.Millisecond, Settle: time.Millisecond, IgnoreRegions: true}
+var labClock = clock.Tuning{Every: 10 * time.Millisecond, JumpDelay: time.Millisecond, IgnoreRegions: true}
 
 // startLabRegions starts regions with these names. If a node fails, it calls failed.
 func startLabRegions(ctx context.Context, names []string, failed context.CancelCauseFunc, logger *slog.Logger) (*labRegions, error) {

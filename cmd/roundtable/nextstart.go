@@ -65,7 +65,7 @@ func (s *serveSettings) checkNextStart(diskKey string) error {
 	if next.memoryMB == 0 {
 		next.memoryMB = defaultMemoryMB(memlimit.FromCgroup)
 	}
-	if t := next.tls; slices.ContainsFunc([]string{t.nodes.Authority, t.nodes.Certificate, t.nodes.Key, t.api.Certificate, t.api.Key}, isPipe) {
+	if t := next.tls; slices.ContainsFunc([]string{t.nodes.CA, t.nodes.Certificate, t.nodes.Key, t.api.Certificate, t.api.Key}, isPipe) {
 		next.tls = tlsSettings{}
 	}
 	config, err := next.configWithoutListeners(slog.New(slog.DiscardHandler))

@@ -15,7 +15,7 @@ import (
 
 func TestNodeWithCredentialsAdmitsNoStrangers(t *testing.T) {
 	t.Chdir(t.TempDir())
-	_, _, err := must.Get(certs.OpenAuthority(".", defaultDeployment)).Issue(".", "eu", defaultDeployment, nil, 1000*time.Hour)
+	_, _, err := must.Get(certs.OpenCA(".", defaultDeployment)).Issue(".", "eu", defaultDeployment, nil, 1000*time.Hour)
 	must.Succeed(t, err)
 	const (
 		node  = "--node-id a --region eu --data-dir data --peer-advertise 127.0.0.1:7000 --gossip-advertise 127.0.0.1:7001 "

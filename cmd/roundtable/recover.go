@@ -113,7 +113,7 @@ func recoverRegion(ctx context.Context, c node.Config, tls *tlsSettings, yes boo
 	c.Region, c.Peers = stored.Region, secured.Node.Peers
 	renamed := stored.Cluster != "" && secured.Cluster != stored.Cluster
 	keepPrivate()
-	done, err := node.Recover(ctx, c, func(r *recovery.Remains) error {
+	done, err := node.Recover(ctx, c, func(r *recovery.Assessment) error {
 		fmt.Fprintf(out, "Node %s of region %s. Disk contents at the last checkpoint:\n\n", r.Node, r.Region)
 		if err := showRemains(out, r); err != nil {
 			return err
@@ -181,13 +181,15 @@ Region %s will be rebuilt from this disk alone:
 `
 
 // warnOfDamagedReplica says what the operator must check, because the disk's view of other regions may be stale.
-func warnOfDamagedReplica(out io.Writer, r *recovery.Remains, table string) {
+func warnOfDamagedReplica(out io.Writer, r *recovery.Assessment, table string) {
 	g := r.Catalog.Tables[table].Global
 	if g == nil || !g.Shared(r.Region) {
 		return
 	}
 	has := func(discarded bool) bool {
-		return slices.ContainsFunc(r.Partitions, func(p recovery.PartitionRemains) bool { return p.Table == table && p.Damaged && p.Missing == discarded })
+		return slices.ContainsFunc(r.Partitions, func(p recovery.PartitionAssessment) bool {
+			return p.Table == table && p.Damaged && p.Missing == discarded
+		})
 	}
 	others := strings.Join(g.Others(r.Region), " or ")
 	if has(true) {
@@ -198,7 +200,7 @@ func warnOfDamagedReplica(out io.Writer, r *recovery.Remains, table string) {
 	}
 }
 
-func nodeNames(r *recovery.Remains) []string {
+func nodeNames(r *recovery.Assessment) []string {
 	names := []string{}
 	for _, id := range r.Others {
 		names = append(names, string(id))
@@ -210,7 +212,7 @@ func nodeNames(r *recovery.Remains) []string {
 }
 
 // showRemains prints the surviving state of each partition.
-func showRemains(out io.Writer, r *recovery.Remains) error {
+func showRemains(out io.Writer, r *recovery.Assessment) error {
 	w := cli.NewTable(out)
 	fmt.Fprintln(w, "TABLE\tGROUP\tITEMS\tLAST ENTRY\tNEWEST WRITE\tNOTE")
 	for _, p := range r.Partitions {

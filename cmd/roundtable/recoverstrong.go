@@ -166,7 +166,7 @@ directories of other nodes, start the nodes, and then run:
 `
 
 // showStrong is the part of a regional recovery's report that covers the multi-region clusters.
-func showStrong(out io.Writer, c node.Config, r *recovery.Remains, renamed bool) error {
+func showStrong(out io.Writer, c node.Config, r *recovery.Assessment, renamed bool) error {
 	clusters, err := strong.Inspect(c, r.Catalog)
 	for _, s := range clusters {
 		others := cmp.Or(strings.Join(s.Others, ","), "REGION,REGION")

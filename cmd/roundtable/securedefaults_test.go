@@ -17,7 +17,7 @@ const singleNode = "--node-id a --region eu --data-dir data --memory-mb 128 --pe
 
 func TestSecureDefaults(t *testing.T) {
 	t.Chdir(t.TempDir())
-	_, _, err := must.Get(certs.OpenAuthority(".", defaultDeployment)).Issue(".", "eu", defaultDeployment, nil, 1000*time.Hour)
+	_, _, err := must.Get(certs.OpenCA(".", defaultDeployment)).Issue(".", "eu", defaultDeployment, nil, 1000*time.Hour)
 	must.Succeed(t, err)
 	must.Succeed(t, os.WriteFile("plain.yaml", []byte("ops-tls: false\naudit-log-mb: 1024\n"), 0o600))
 	const keys, https = "--credentials keys", " --api-tls-cert eu.pem --api-tls-key eu-key.pem"

@@ -516,7 +516,7 @@ func (s *serveSettings) configWithoutListeners(logger *slog.Logger) (process.Con
 			Logger: logger,
 		},
 	}
-	c.SecretFiles, c.CAFile, c.Warnings = s.secrets, s.tls.nodes.Authority, warnings
+	c.SecretFiles, c.CAFile, c.Warnings = s.secrets, s.tls.nodes.CA, warnings
 	if c.ConsoleURLs, err = consoleURLs(s.consoleURLs); err != nil {
 		return c, err
 	}

@@ -23,7 +23,7 @@ func openingConfig(t *testing.T) (c process.Config, address string) {
 
 func TestSlowStartAnswersLiveness(t *testing.T) {
 	dir := t.TempDir()
-	certificate, key, err := must.Get(certs.OpenAuthority(dir, "test")).Issue(dir, "eu", "test", []string{"127.0.0.1"}, time.Hour)
+	certificate, key, err := must.Get(certs.OpenCA(dir, "test")).Issue(dir, "eu", "test", []string{"127.0.0.1"}, time.Hour)
 	must.Succeed(t, err)
 	ctx := operations.WithTrust(t.Context(), operations.Trust{CAFile: filepath.Join(dir, "ca.pem")})
 	for _, scheme := range []string{"http://", "https://"} {

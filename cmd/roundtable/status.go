@@ -283,7 +283,7 @@ func disk(d status.Disk) string {
 	if d.TotalBytes == 0 {
 		return "-"
 	}
-	state := d.Room
+	state := d.SpaceState
 	if state == "roomy" { // the JSON value is a stable interface
 		state = "ok"
 	}
@@ -296,7 +296,7 @@ func disk(d status.Disk) string {
 
 // timeOf is how a machine's clock is beside the time that its region goes by.
 func timeOf(c clock.Status) string {
-	off := c.Off.Round(time.Millisecond)
+	off := c.Offset.Round(time.Millisecond)
 	switch {
 	case !c.Known:
 		return "-"

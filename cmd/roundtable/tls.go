@@ -16,13 +16,13 @@ type tlsSettings struct {
 	nodes, api certs.Files
 	mixed      bool
 	operators  bool
-	keepers    []*certs.Keeper
+	keepers    []*certs.Reloader
 	// operatorsByDefault means that no setting has asked for operators.
 	operatorsByDefault bool
 }
 
 func (s *tlsSettings) peerFlags(f *pflag.FlagSet) {
-	f.StringVar(&s.nodes.Authority, "tls-ca", "", "CA certificate file for mTLS between nodes; see roundtable cert")
+	f.StringVar(&s.nodes.CA, "tls-ca", "", "CA certificate file for mTLS between nodes; see roundtable cert")
 	f.StringVar(&s.nodes.Certificate, "tls-cert", "", "the region's certificate file for mTLS between nodes")
 	f.StringVar(&s.nodes.Key, "tls-key", "", "private key file for --tls-cert")
 	f.BoolVar(&s.mixed, "tls-mixed", false, "also allow plaintext connections between nodes, during a rolling migration to mTLS")
@@ -38,7 +38,7 @@ func (s *tlsSettings) flags(f *pflag.FlagSet) {
 // apply reads the files.
 func (s *tlsSettings) apply(c *process.Config) error {
 	if n := s.nodes; n != (certs.Files{}) {
-		if n.Authority == "" || n.Certificate == "" || n.Key == "" {
+		if n.CA == "" || n.Certificate == "" || n.Key == "" {
 			return errors.New("set --tls-ca, --tls-cert and --tls-key together")
 		}
 		keeper, err := certs.Open(n, c.Logger)
@@ -70,7 +70,7 @@ func (s *tlsSettings) apply(c *process.Config) error {
 
 // apiKeeper shares the node's certificate if the API uses the same files. A replacement that the
 // other nodes reject is then kept from clients too, which most likely trust the same CA.
-func (s *tlsSettings) apiKeeper(logger *slog.Logger) (*certs.Keeper, error) {
+func (s *tlsSettings) apiKeeper(logger *slog.Logger) (*certs.Reloader, error) {
 	if s.api.Certificate == s.nodes.Certificate && s.api.Key == s.nodes.Key {
 		return s.keepers[0], nil
 	}

@@ -25,7 +25,7 @@ func TestClientsByTLS(t *testing.T) {
 	endpoint := "https://" + d.Nodes()[0].API
 	run := func(trusted harness.Certificate, command ...string) (string, error) {
 		cmd := exec.CommandContext(within(t, time.Minute), command[0], command[1:]...)
-		cmd.Env = append(os.Environ(), "AWS_CA_BUNDLE="+trusted.Authority, "AWS_ACCESS_KEY_ID=APP", "AWS_SECRET_ACCESS_KEY=secret",
+		cmd.Env = append(os.Environ(), "AWS_CA_BUNDLE="+trusted.CA, "AWS_ACCESS_KEY_ID=APP", "AWS_SECRET_ACCESS_KEY=secret",
 			"AWS_DEFAULT_REGION=us-east-1", "AWS_MAX_ATTEMPTS=1", "AWS_PAGER=", "AWS_CONFIG_FILE=/dev/null", "AWS_EC2_METADATA_DISABLED=true")
 		out, err := cmd.CombinedOutput()
 		return string(out), err

@@ -20,11 +20,11 @@ type Certificate struct {
 func Certify(t testing.TB, dir, region string, lasts time.Duration) Certificate {
 	t.Helper()
 	const deployment = "roundtable"
-	authority, err := certs.OpenAuthority(dir, deployment)
+	authority, err := certs.OpenCA(dir, deployment)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := Certificate{certs.Files{Authority: filepath.Join(dir, "ca.pem")}, &tls.Config{RootCAs: authority.Roots()}}
+	c := Certificate{certs.Files{CA: filepath.Join(dir, "ca.pem")}, &tls.Config{RootCAs: authority.Roots()}}
 	if c.Certificate, c.Key, err = authority.Issue(dir, region, deployment, []string{"127.0.0.1"}, lasts); err != nil {
 		t.Fatal(err)
 	}
@@ -34,5 +34,5 @@ func Certify(t testing.TB, dir, region string, lasts time.Duration) Certificate 
 // Args returns the flags that make a node use the certificate for both peers and clients. The operations port
 // keeps plain HTTP, which the harness uses.
 func (c Certificate) Args() []string {
-	return []string{"--tls-ca", c.Authority, "--tls-cert", c.Certificate, "--tls-key", c.Key, "--api-tls-cert", c.Certificate, "--api-tls-key", c.Key, "--ops-tls=false"}
+	return []string{"--tls-ca", c.CA, "--tls-cert", c.Certificate, "--tls-key", c.Key, "--api-tls-cert", c.Certificate, "--api-tls-key", c.Key, "--ops-tls=false"}
 }

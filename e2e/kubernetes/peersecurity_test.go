@@ -182,7 +182,7 @@ func TestLinkedReleasesShareACA(t *testing.T) {
 	n.refuses(linked, "must share one CA")
 	n.refuses("networkPolicy: {regions: [{ipBlock: {cidr: 10.2.0.0/16}}]}", "must share one CA")
 	dir := t.TempDir()
-	must.Get(certs.OpenAuthority(dir, "shop"))
+	must.Get(certs.OpenCA(dir, "shop"))
 	ca := string(must.Get(os.ReadFile(dir + "/ca.pem")))
 	n.setSecret("roundtable-peer-ca", map[string]string{"tls.crt": ca})
 	n.refuses(linked, "tls.key")

@@ -259,7 +259,7 @@ func TestRecoveryReportsAnIncompletePeer(t *testing.T) {
 		s.loseItem()
 		s.Stop("eu")
 		c := node.Config{Dir: s.eu.Dir(), Region: "eu", Dial: s.Net.Dialer("eu"), MemoryBudget: 32 << 20}
-		done, err := node.Recover(s.t.Context(), c, func(*recovery.Remains) error { return nil })
+		done, err := node.Recover(s.t.Context(), c, func(*recovery.Assessment) error { return nil })
 		must.Succeed(s.t, err)
 		if p := done.Partitions[0]; !p.Damaged || p.Missing {
 			s.t.Errorf("the recovery reports %+v", p)

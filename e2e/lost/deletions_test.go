@@ -93,7 +93,7 @@ func TestRecoveryFromAnOldDiskRevivesNothing(t *testing.T) {
 		r.deleteAndCollect()
 		restore()
 		c := node.Config{Dir: r.At("eu").Dir(), Region: "eu", Dial: r.Net.Dialer("eu"), MemoryBudget: 32 << 20}
-		_, err := node.Recover(r.t.Context(), c, func(*recovery.Remains) error { return nil })
+		_, err := node.Recover(r.t.Context(), c, func(*recovery.Assessment) error { return nil })
 		must.Succeed(r.t, err)
 		r.Start("eu")
 		r.await("a write", func() bool { return r.put("eu", "later") == nil })

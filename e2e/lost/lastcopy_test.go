@@ -64,7 +64,7 @@ func TestDamagedReplicaIsReplaced(t *testing.T) {
 
 		s.Stop("eu")
 		c := node.Config{Dir: s.eu.Dir(), Region: "eu", Dial: s.Net.Dialer("eu"), MemoryBudget: 32 << 20}
-		if _, err := node.Recover(s.t.Context(), c, func(*recovery.Remains) error { return nil }); err == nil || !strings.Contains(err.Error(), "force-delete") {
+		if _, err := node.Recover(s.t.Context(), c, func(*recovery.Assessment) error { return nil }); err == nil || !strings.Contains(err.Error(), "force-delete") {
 			s.t.Errorf("the salvage ends with %v", err)
 		}
 
@@ -108,12 +108,12 @@ func TestRecoveryBackfillsADamagedReplica(t *testing.T) {
 		c := node.Config{Dir: a.Dir(), Region: "us", Dial: w.Net.Dialer("a"), MemoryBudget: 32 << 20}
 		interrupted, interrupt := context.WithCancel(w.t.Context())
 		defer interrupt()
-		if _, err := node.Recover(interrupted, c, func(*recovery.Remains) error { interrupt(); return nil }); !errors.Is(err, context.Canceled) {
+		if _, err := node.Recover(interrupted, c, func(*recovery.Assessment) error { interrupt(); return nil }); !errors.Is(err, context.Canceled) {
 			w.t.Fatalf("the interrupted recovery ends with %v", err)
 		}
-		done, err := node.Recover(w.t.Context(), c, func(*recovery.Remains) error { return nil })
+		done, err := node.Recover(w.t.Context(), c, func(*recovery.Assessment) error { return nil })
 		must.Succeed(w.t, err)
-		lost := slices.DeleteFunc(done.Partitions, func(p recovery.PartitionRemains) bool { return !p.Missing && !p.Damaged })
+		lost := slices.DeleteFunc(done.Partitions, func(p recovery.PartitionAssessment) bool { return !p.Missing && !p.Damaged })
 		if len(lost) != 1 || !lost[0].Missing || !lost[0].Damaged {
 			w.t.Errorf("the recovery reports %+v", lost)
 		}

@@ -164,7 +164,7 @@ func (w *world) recoverRegion(host string) (lost []string) {
 	w.lose(lost...)
 	w.Stop(host)
 	c := node.Config{Dir: w.At(host).Dir(), Region: "us", Dial: w.Net.Dialer(host), MemoryBudget: 32 << 20}
-	_, err := node.Recover(w.t.Context(), c, func(r *recovery.Remains) error {
+	_, err := node.Recover(w.t.Context(), c, func(r *recovery.Assessment) error {
 		stored, err := strong.Inspect(c, r.Catalog)
 		if len(stored) != 1 || stored[0].Err != nil || stored[0].Misplaced || len(stored[0].Tables) != 1 || stored[0].Tables[0].Name != table {
 			w.t.Errorf("the disk's strong tables are reported as %+v", stored)

@@ -69,7 +69,7 @@ func (f certificateFiles) issue(ca string, lasts time.Duration, nodes ...*local.
 func (f certificateFiles) trust(cas []string, nodes ...*local.Node) {
 	var sources []string
 	for _, ca := range cas {
-		sources = append(sources, harness.Certify(f.t, ca, "unused", time.Hour).Authority)
+		sources = append(sources, harness.Certify(f.t, ca, "unused", time.Hour).CA)
 	}
 	for _, n := range nodes {
 		f.write(n, "ca.pem", sources...)
@@ -315,7 +315,7 @@ func TestAPICertificateIsRotatedUnderLoad(t *testing.T) {
 	var versions [2]harness.Certificate
 	for i := range versions {
 		versions[i] = harness.Certify(t, t.TempDir(), "api", certificateValidity)
-		ca, err := os.ReadFile(versions[i].Authority)
+		ca, err := os.ReadFile(versions[i].CA)
 		must(t, err)
 		roots.AppendCertsFromPEM(ca)
 	}

@@ -94,7 +94,7 @@ func loadInstalled(t *testing.T, empty bool) *installed {
 			text := replacedSettings.ReplaceAllString(string(must.Get(os.ReadFile(config))), "")
 			must.Succeed(t, os.WriteFile(config, []byte(strings.ReplaceAll(text, "@DIR@", dir)), 0o600))
 			n.Args = append(slices.DeleteFunc(n.Args, func(arg string) bool { return arg == "--insecure-peers" }),
-				"--config", config, "--tls-ca", c.Authority, "--tls-cert", c.Certificate, "--tls-key", c.Key)
+				"--config", config, "--tls-ca", c.CA, "--tls-cert", c.Certificate, "--tls-key", c.Key)
 		}
 	}
 	return d

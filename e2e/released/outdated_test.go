@@ -84,7 +84,7 @@ func (s *keySet) await(regions ...*local.Region) {
 func TestOutdatedNodes(t *testing.T) {
 	t.Parallel()
 	tls := harness.Certify(t, t.TempDir(), "us-east-1", 24*time.Hour)
-	u := startOutdated(t, local.Options{Args: []string{"--tls-ca", tls.Authority, "--tls-cert", tls.Certificate, "--tls-key", tls.Key}})
+	u := startOutdated(t, local.Options{Args: []string{"--tls-ca", tls.CA, "--tls-cert", tls.Certificate, "--tls-key", tls.Key}})
 	r, items := u.Regions[0], u.keysOf("items")
 	a, b, c := r.Nodes[0], r.Nodes[1], r.Nodes[2]
 	old, client := a.Binary, sdk.Client(r)

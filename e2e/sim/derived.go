@@ -88,7 +88,7 @@ func (w *World) checkDerived(t *catalog.Table, p *machine.Partition, ancestor fu
 // compared runs a partition's own index verification, which must find no difference. A partition that is still
 // backfilling refuses it.
 func compared(p *machine.Partition) error {
-	if s := p.Meta().Settings; s == nil || !s.Noted {
+	if s := p.Meta().Settings; s == nil || !s.Backfilled {
 		return nil
 	}
 	var from []byte

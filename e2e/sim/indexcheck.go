@@ -135,7 +135,7 @@ func checkSource(t *catalog.Table, p *machine.Partition) error {
 func checkColocated(t *catalog.Table, p *machine.Partition) error {
 	m := p.Meta()
 	for _, x := range t.Indexes {
-		if d := m.Index(x.ID); d == nil || !m.Settings.Noted || d.Partitioned != t.IndexPartitioned(x.ID) {
+		if d := m.Index(x.ID); d == nil || !m.Settings.Backfilled || d.Partitioned != t.IndexPartitioned(x.ID) {
 			return fmt.Errorf("index %s is not where the catalog has it: the settings are %+v", x.Name, m.Settings)
 		}
 	}

@@ -115,7 +115,7 @@ func (n *Node) decommission(ctx context.Context, why catalog.Leaving) error {
 		if p.knowsRemoved(n) {
 			return nil // the answer to an earlier attempt was lost
 		}
-		return p.server.Clusters().Depart(ctx, n.id, why, false)
+		return p.server.Clusters().Decommission(ctx, n.id, why, false)
 	}
 	finish := n.drained
 	if why == catalog.Removed {

@@ -233,7 +233,7 @@ func Draw(seed uint64, storm time.Duration) Plan {
 	}
 	if r.IntN(2) == 0 {
 		// The region follows its clocks soon when all of them jump.
-		p.Clock = clock.Tuning{Every: 200 * time.Millisecond, Settle: time.Second}
+		p.Clock = clock.Tuning{Every: 200 * time.Millisecond, JumpDelay: time.Second}
 	}
 	switch r.IntN(10) {
 	case 0, 1:

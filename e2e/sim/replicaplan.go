@@ -114,7 +114,7 @@ func (d *drawer) wrongClock(by time.Duration) {
 // jump when all its nodes restart, or after Tuning.Settle.
 func (d *drawer) shiftRegion(region int, by time.Duration, isolated, restart bool) time.Duration {
 	if !restart {
-		d.plan.Clock = clock.Tuning{Every: 200 * time.Millisecond, Settle: time.Second}
+		d.plan.Clock = clock.Tuning{Every: 200 * time.Millisecond, JumpDelay: time.Second}
 	}
 	wrong := upTo(d.Rand, d.plan.Storm/4)
 	if isolated {

@@ -35,7 +35,7 @@ func TestVersions(t *testing.T) {
 			plan := calm(time.Second)
 			plan.Clients, plan.Diarists, plan.Regions, plan.Shared = 0, 0, 2, 2
 			plan.Network.Far, plan.Network.FarJitter = 10*time.Millisecond, 0
-			plan.Clock = clock.Tuning{Every: 200 * time.Millisecond, Settle: time.Second}
+			plan.Clock = clock.Tuning{Every: 200 * time.Millisecond, JumpDelay: time.Second}
 			plan.Tuning = group.Tuning{SnapshotInterval: time.Second, SnapshotThreshold: 4, TrailingLogs: 4}
 			n := notesOf([]string{following, refreshed, unchanged, adopted, dropped})
 			twist := sim.Twist{Story: n.stamp}

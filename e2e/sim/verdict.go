@@ -157,7 +157,7 @@ func (w *World) remembered() error {
 		for _, part := range t.Partitions {
 			if g, ok := p.Node.Host().Group(part.Group); ok && g.Machine().Meta().Tombstones > 0 {
 				m := g.Machine().Meta()
-				return fmt.Errorf("%s: %v remembers %d deletions: %+v, turns %+v", n.host, part.Group, m.Tombstones, t.Global, m.Turns)
+				return fmt.Errorf("%s: %v remembers %d deletions: %+v, turns %+v", n.host, part.Group, m.Tombstones, t.Global, m.GCRounds)
 			}
 		}
 		return nil

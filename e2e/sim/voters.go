@@ -197,7 +197,7 @@ func (n *Node) has(role Role) bool {
 func (w *World) noteFounders() {
 	for _, n := range w.nodes() {
 		for _, u := range n.process().Node.Catalog().State().Unions {
-			n.founder = u.Founders[n.region.Name] == n.id
+			n.founder = u.InitialMembers[n.region.Name] == n.id
 		}
 	}
 }

@@ -42,12 +42,12 @@ var transportSecurity = &workloadKind{
 // issueCertificates returns the files of each region.
 func (w *World) issueCertificates() (map[string]certs.Files, error) {
 	dir, files := w.options.Dir, map[string]certs.Files{}
-	ca, err := certs.OpenAuthority(dir, deploymentName)
+	ca, err := certs.OpenCA(dir, deploymentName)
 	if err != nil {
 		return nil, err
 	}
 	for _, r := range w.Regions {
-		f := certs.Files{Authority: filepath.Join(dir, "ca.pem")}
+		f := certs.Files{CA: filepath.Join(dir, "ca.pem")}
 		if f.Certificate, f.Key, err = ca.Issue(dir, r.Name, deploymentName, []string{"localhost"}, Year); err != nil {
 			return nil, err
 		}
@@ -57,7 +57,7 @@ func (w *World) issueCertificates() (map[string]certs.Files, error) {
 }
 
 func (p *Process) useTLS(c *process.Config, files certs.Files) error {
-	roots, err := certs.ReadRoots(files.Authority)
+	roots, err := certs.ReadRoots(files.CA)
 	if err != nil {
 		return err
 	}

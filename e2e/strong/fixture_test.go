@@ -137,7 +137,7 @@ func number(n int64) types.AttributeValue { return &types.AttributeValueMemberN{
 // counter is an item with a number. Its place and group are those in the multi-region cluster.
 type counter struct {
 	table, name string
-	place       command.Place
+	place       command.ItemRef
 	group       cluster.GroupID
 }
 
@@ -150,7 +150,7 @@ func (w *world) counters(table, prefix string) (all []counter) {
 		name := fmt.Sprint(prefix, i)
 		key := must.Get(t.EncodeKey(item.NewItem(item.Attribute{Name: "pk", Value: item.String(name)})))
 		if p := t.Find(key); p == t.Partitions[len(all)] {
-			all = append(all, counter{table, name, command.Place{Table: t.ID, Key: key}, p.Group})
+			all = append(all, counter{table, name, command.ItemRef{Table: t.ID, Key: key}, p.Group})
 		}
 	}
 	return all
@@ -215,14 +215,14 @@ type manual struct {
 }
 
 func (w *world) lock(counters ...counter) *manual {
-	m := &manual{w: w, counters: counters, txn: command.Txn{ID: command.NewTxnID(time.Now().UnixMilli(), [8]byte{1}), Anchor: counters[0].place}}
+	m := &manual{w: w, counters: counters, txn: command.Txn{ID: command.NewTxnID(time.Now().UnixMilli(), [8]byte{1}), Primary: counters[0].place}}
 	for _, c := range counters[1:] {
 		m.txn.Others = append(m.txn.Others, c.place)
 	}
 	for i, c := range counters {
 		txn := m.txn
 		if i > 0 {
-			txn.Others = []command.Place{txn.Anchor}
+			txn.Others = []command.ItemRef{txn.Primary}
 		}
 		it := item.NewItem(item.Attribute{Name: "pk", Value: item.String(c.name)}, item.Attribute{Name: "n", Value: item.Num(item.NumberFromInt(1))})
 		m.step(c, command.Command{Kind: command.Put, Item: item.Encode(it), Txn: &txn})

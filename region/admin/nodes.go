@@ -15,8 +15,8 @@ import (
 type Nodes interface {
 	// Decommission decommissions a node: its data moves to other nodes.
 	Decommission(ctx context.Context, id cluster.NodeID, why catalog.Leaving, fewer bool) error
-	// Keep cancels Depart.
-	Keep(ctx context.Context, id cluster.NodeID) error
+	// Recommission cancels Depart.
+	Recommission(ctx context.Context, id cluster.NodeID) error
 }
 
 // changeTimeout bounds how long a change to the region may take to commit.
@@ -32,7 +32,7 @@ func changeNodes(nodes Nodes, verb string) http.Handler {
 		case "remove":
 			return nodes.Decommission(ctx, id, catalog.Removed, fewer)
 		case "keep":
-			return nodes.Keep(ctx, id)
+			return nodes.Recommission(ctx, id)
 		default:
 			return errNoChange
 		}

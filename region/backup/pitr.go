@@ -45,7 +45,7 @@ func (a *API) updateContinuousBackups(ctx context.Context, in *dynamodb.UpdateCo
 // isReplica reports whether the table is a replica of a global or strong table, and is not being deleted.
 func (a *API) isReplica(table string) bool {
 	t, err := a.tables.Lookup(table, tableNotFound(table))
-	return err == nil && t.Status != catalog.Deleting && (t.Global.Several() || t.Strong != nil)
+	return err == nil && t.Status != catalog.Deleting && (t.Global.HasSeveralReplicas() || t.Strong != nil)
 }
 
 func checkSpecification(spec *types.PointInTimeRecoverySpecification) error {

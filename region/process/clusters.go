@@ -36,11 +36,11 @@ func (p *Process) requireUpgrade(level command.ClusterVersion, feature string) e
 type operator struct{ process *Process }
 
 func (o operator) Decommission(ctx context.Context, id cluster.NodeID, why catalog.Leaving, fewer bool) error {
-	return o.process.Clusters().Depart(ctx, id, why, fewer)
+	return o.process.Clusters().Decommission(ctx, id, why, fewer)
 }
 
-func (o operator) Keep(ctx context.Context, id cluster.NodeID) error {
-	return o.process.Clusters().Keep(ctx, id)
+func (o operator) Recommission(ctx context.Context, id cluster.NodeID) error {
+	return o.process.Clusters().Recommission(ctx, id)
 }
 
 func (o operator) CheckStop(ctx context.Context, id cluster.NodeID) (hosted.StopReport, error) {

@@ -66,7 +66,7 @@ type Config struct {
 	RoutingListen string
 	// Certificate has clients connect by TLS, and operators if OperationsTLS says so. nil
 	// serves plain text.
-	Certificate   *certs.Keeper
+	Certificate   *certs.Reloader
 	OperationsTLS bool
 	// OperationsOnAPI serves operators where clients connect, too.
 	OperationsOnAPI bool

@@ -28,9 +28,9 @@ func (r *rules) checkNode(n status.Node) {
 		r.Add(problem.NodeOverloaded, subject{Node: id, Resource: resource}, "node %s is overloaded (%s)", id, resource)
 	}
 	switch d := n.Disk; {
-	case d.Room == "low":
+	case d.SpaceState == "low":
 		r.Add(problem.DiskLow, at, "node %s is short of disk space", id)
-	case d.Room != "" && d.Room != "roomy":
+	case d.SpaceState != "" && d.SpaceState != "roomy":
 		r.Add(problem.DiskFull, at, "node %s is out of disk space", id)
 	case float64(d.FreeBytes) < 0.15*float64(d.TotalBytes):
 		r.Add(problem.DiskFilling, at, "less than 15%% of the disk of node %s is free", id)
@@ -38,8 +38,8 @@ func (r *rules) checkNode(n status.Node) {
 	if n.Disk.Slow {
 		r.Add(problem.DiskSlow, at, "node %s has a slow disk", id).Detail(fmt.Sprintf("its latest fsync took %d ms", n.Disk.SyncMillis))
 	}
-	if n.Clock.Known && n.Clock.Off.Abs() > 250*time.Millisecond {
-		r.Add(problem.ClockWrong, at, "the clock of node %s is wrong", id).Detail(clockOffset(n.Clock.Off.Round(time.Millisecond)))
+	if n.Clock.Known && n.Clock.Offset.Abs() > 250*time.Millisecond {
+		r.Add(problem.ClockWrong, at, "the clock of node %s is wrong", id).Detail(clockOffset(n.Clock.Offset.Round(time.Millisecond)))
 	}
 	if l := n.PeerLimit; l.Reached {
 		r.Add(problem.PartitionLimit, at, "node %s holds %d partitions, and its memory allows %d", id, l.Used, l.Max)

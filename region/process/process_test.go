@@ -88,7 +88,7 @@ func start(t *testing.T, names ...string) []*region {
 // certified has nodes of a region known by a certificate.
 func certified(t *testing.T, dir, region string) *certs.Peers {
 	t.Helper()
-	authority, err := certs.OpenAuthority(dir, "roundtable")
+	authority, err := certs.OpenCA(dir, "roundtable")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -96,7 +96,7 @@ func certified(t *testing.T, dir, region string) *certs.Peers {
 	if err != nil {
 		t.Fatal(err)
 	}
-	keeper, err := certs.Open(certs.Files{Certificate: certificate, Key: key, Authority: filepath.Join(dir, "ca.pem")}, slog.New(slog.DiscardHandler))
+	keeper, err := certs.Open(certs.Files{Certificate: certificate, Key: key, CA: filepath.Join(dir, "ca.pem")}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}

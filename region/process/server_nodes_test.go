@@ -30,7 +30,7 @@ func (d *decommissions) Decommission(_ context.Context, id cluster.NodeID, why c
 	return nil
 }
 
-func (d *decommissions) Keep(_ context.Context, id cluster.NodeID) error {
+func (d *decommissions) Recommission(_ context.Context, id cluster.NodeID) error {
 	return storage.Validationf("node %s stays anyway", id)
 }
 

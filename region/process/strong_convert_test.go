@@ -141,7 +141,7 @@ func TestConversionLosesNoWrite(t *testing.T) {
 		stale = ap.record("locked")
 		lock := ap.putCommand(stale)
 		id := command.NewTxnID(time.Now().UnixMilli(), [8]byte{1})
-		lock.Txn = &command.Txn{ID: id, Anchor: command.Place{Table: stale.ID, Key: lock.Key}}
+		lock.Txn = &command.Txn{ID: id, Primary: command.ItemRef{Table: stale.ID, Key: lock.Key}}
 		if !ap.applied(stale, lock) {
 			t.Fatal("no lock")
 		}
@@ -171,7 +171,7 @@ func TestConversionWithDroppedPartitionsIsRolledBack(t *testing.T) {
 		us.must(us.p.Node().Catalog().Update(t.Context(), func(txn *catalog.Txn) error {
 			stuck, _ := txn.Table("dropped")
 			stuck.Status = catalog.Updating
-			stuck.Strong = &catalog.Strong{Union: ap.record("dropped").Strong.Union, ID: "stuck", Regions: []string{"eu", "us"}, Witness: "ap"}
+			stuck.Strong = &catalog.Strong{Cluster: ap.record("dropped").Strong.Cluster, ID: "stuck", Regions: []string{"eu", "us"}, Witness: "ap"}
 			txn.PutTable(stuck)
 			txn.LendTable("dropped")
 			return nil

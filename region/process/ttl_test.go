@@ -36,7 +36,7 @@ func TestDisabledTTLIsOffInEveryPartitionOfEveryRegion(t *testing.T) {
 	for _, r := range regions {
 		for _, p := range r.node.Catalog().State().Tables["orders"].Partitions {
 			g, _ := r.node.Host().Group(p.Group)
-			if s := g.Machine().Meta().Settings; s == nil || s.Expiry != "" {
+			if s := g.Machine().Meta().Settings; s == nil || s.TTLAttribute != "" {
 				t.Errorf("partition %v in %s has settings %+v", p.Group, r.name, s)
 			}
 		}

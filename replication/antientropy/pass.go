@@ -55,7 +55,7 @@ func newPass(t *catalog.Table, remote string) *pass {
 }
 
 // replicasOf changes whenever a replica is added, removed or backfilled again.
-func replicasOf(t *catalog.Table) string { return t.ID + "/" + t.Global.Set() }
+func replicasOf(t *catalog.Table) string { return t.ID + "/" + t.Global.ReplicaSetID() }
 
 // long reports whether the pass has taken too long to simply repeat it.
 func (p *pass) long() bool { return p.Worked >= timeSlice }

@@ -142,7 +142,7 @@ func (r *Repairer) send(ctx context.Context, remote string, s *link.Shipment) (l
 // current replica set. It assigns the candidates to partitions, and returns a GC round that each of
 // those had begun by then. Later reads reflect at least that round.
 func (r *Repairer) awaitDelivery(ctx context.Context, t *catalog.Table, remote string, candidates []candidate) (map[cluster.GroupID]uint64, error) {
-	set := t.Global.Set()
+	set := t.Global.ReplicaSetID()
 	for end := time.Now().Add(deliveryTimeout); ; {
 		statuses, err := r.options.Tables.Progress(ctx, t.Global.ID, remote)
 		if err != nil {
@@ -180,7 +180,7 @@ func (r *Repairer) checkCaughtUp(ctx context.Context, t *catalog.Table, remote s
 	if err != nil {
 		return err
 	}
-	set, ready := t.Global.Set(), map[uint64]bool{}
+	set, ready := t.Global.ReplicaSetID(), map[uint64]bool{}
 	for _, st := range statuses {
 		ready[st.Group] = ready[st.Group] || isStreaming(&st.Status, set) && st.CaughtUp
 	}

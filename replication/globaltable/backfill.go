@@ -209,7 +209,7 @@ func (b *backfiller) confirmBackfill(ctx context.Context, t *catalog.Table, regi
 	if b.mustRestart(t.Global, region) {
 		return b.reinvite(ctx, t, region)
 	}
-	sent, set := append(missingFormerMembers(t.Global, region), b.local.self), t.Global.Set()
+	sent, set := append(missingFormerMembers(t.Global, region), b.local.self), t.Global.ReplicaSetID()
 	if len(sent) == 1 && slices.Contains(t.Global.Members[region].Sources, b.local.self) {
 		return nil
 	}

@@ -76,7 +76,7 @@ func worstTable(letter string) *catalog.Table {
 	for _, region := range t.Paused {
 		t.Global.Members[region] = catalog.Member{
 			Version: v, Present: true, Status: catalog.ReplicaCreating, Sources: t.Paused, Again: true,
-			Turn:     catalog.Turn{Set: t.Global.Set(), Base: worstUnits, Began: worstUnits, Done: worstUnits, After: worstUnits},
+			Turn:     catalog.GCProgress{ReplicaSetID: t.Global.ReplicaSetID(), Base: worstUnits, Began: worstUnits, Done: worstUnits, After: worstUnits},
 			CanDrain: true, Drain: catalog.Drain{
 				Request: v, Started: true, Successors: t.Paused, Barrier: worstUnits,
 				Report: catalog.DrainReport{Millis: worstMillis, Unsent: worstUnits, Total: worstUnits, Detail: strings.Repeat("d", 256)},

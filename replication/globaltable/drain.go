@@ -178,9 +178,9 @@ func (d *drainer) dependent(t *catalog.Table) string {
 // finishDrain takes this region out of the replica set, if that is still the one in t.
 func (d *drainer) finishDrain(ctx context.Context, t *catalog.Table) error {
 	d.logger.Info("globaltable: finished draining replica", "table", t.Name)
-	set := t.Global.Set()
+	set := t.Global.ReplicaSetID()
 	return d.updater.updateMember(ctx, t, d.local.self, func(t *catalog.Table, self *catalog.Member) error {
-		if t.Global.Set() != set {
+		if t.Global.ReplicaSetID() != set {
 			return errUnchanged
 		}
 		*self = removed(t.Global, d.local.self, d.local.now().UnixMilli(), catalog.ReplicaDeleting)

@@ -153,7 +153,7 @@ func (p *fakeRegion) progress(_ context.Context, globalID, remote string) ([]Pro
 	}
 	return []Progress{{Status: sender.Status{
 		Group: uint64(cluster.GroupID(2)), Joined: t.Global.Members[remote].Version, Registered: true, CaughtUp: p.stalled == "",
-		Set: t.Global.Set(), Phase: sender.Feed,
+		Set: t.Global.ReplicaSetID(), Phase: sender.Feed,
 	}, Fenced: t.Global.Members[p.name].Drain.Started}}, nil
 }
 

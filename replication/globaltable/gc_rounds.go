@@ -48,11 +48,11 @@ func newGCRounds(local *localRegion, updater *updater, progress senderProgress, 
 
 // advanceGC advances a table's tombstone GC by one step.
 func (gc *gcRounds) advanceGC(ctx context.Context, t *catalog.Table) error {
-	self, set := t.Global.Members[gc.local.self], t.Global.Set()
+	self, set := t.Global.Members[gc.local.self], t.Global.ReplicaSetID()
 	if !gc.complete(t.Global) {
 		return nil
 	}
-	if self.Turn.Set != set {
+	if self.Turn.ReplicaSetID != set {
 		return gc.recordRound(ctx, t, gc.baseRound(t.Global, set))
 	}
 	if self.Turn.Began > self.Turn.Done {
@@ -87,26 +87,26 @@ const roundGap = 1 << 20
 
 // baseRound returns this region's starting point in a replica set. Partitions do not run it as
 // a round.
-func (gc *gcRounds) baseRound(g *catalog.Global, set string) catalog.Turn {
+func (gc *gcRounds) baseRound(g *catalog.Global, set string) catalog.GCProgress {
 	last := g.Members[gc.local.self].Turn
 	base := uint64(g.Next(gc.local.self, gc.local.now().UnixMilli()).Time) + roundGap
 	after := last.After
 	if last.Done > last.Base {
 		after = last.Done
 	}
-	return catalog.Turn{Set: set, Base: base, Began: base, Done: base, After: after}
+	return catalog.GCProgress{ReplicaSetID: set, Base: base, Began: base, Done: base, After: after}
 }
 
 // nextRound returns a region's next round, if all regions are ready for it. called is set if
 // another region has already begun it.
-func nextRound(g *catalog.Global, region string) (next catalog.Turn, called, ok bool) {
+func nextRound(g *catalog.Global, region string) (next catalog.GCProgress, called, ok bool) {
 	next = g.Members[region].Turn
 	first := uint64(0)
 	for _, member := range g.Members {
 		if !member.Present {
 			continue
 		}
-		if member.Turn.Set != next.Set {
+		if member.Turn.ReplicaSetID != next.ReplicaSetID {
 			return next, false, false
 		}
 		first = max(first, member.Turn.Base+1)
@@ -154,7 +154,7 @@ const roundsUntilStable = 4
 // lastChange is a table's count of changes, and this region's round when that count was first seen.
 type lastChange struct {
 	changes uint64
-	round   catalog.Turn
+	round   catalog.GCProgress
 }
 
 // changedRecently reports whether fewer than roundsUntilStable rounds have followed the table's last change.
@@ -181,7 +181,7 @@ type senderTotals struct {
 // roundDelivered reports whether all changes from before a round have reached all other regions.
 func (gc *gcRounds) roundDelivered(ctx context.Context, t *catalog.Table, round uint64) (done bool, totals senderTotals, err error) {
 	done = len(t.Partitions) > 0
-	set := t.Global.Set()
+	set := t.Global.ReplicaSetID()
 	for _, region := range t.Global.Others(gc.local.self) {
 		statuses, err := gc.progress(ctx, t.Global.ID, region)
 		if err != nil {
@@ -201,11 +201,11 @@ func (gc *gcRounds) roundDelivered(ctx context.Context, t *catalog.Table, round 
 }
 
 // recordRound stores this region's round, unless its round or the membership changed concurrently.
-func (gc *gcRounds) recordRound(ctx context.Context, t *catalog.Table, next catalog.Turn) error {
+func (gc *gcRounds) recordRound(ctx context.Context, t *catalog.Table, next catalog.GCProgress) error {
 	last := t.Global.Members[gc.local.self]
 	return gc.updater.update(ctx, t, func(t *catalog.Table) error {
 		self := t.Global.Members[gc.local.self]
-		if self.Version != last.Version || self.Turn != last.Turn || t.Global.Set() != next.Set || !gc.complete(t.Global) {
+		if self.Version != last.Version || self.Turn != last.Turn || t.Global.ReplicaSetID() != next.ReplicaSetID || !gc.complete(t.Global) {
 			return errUnchanged
 		}
 		self.Turn = next

@@ -25,14 +25,14 @@ func TestGCRoundsStayInStep(t *testing.T) {
 			}
 			views[name] = g
 		}
-		own := func(name string) catalog.Turn { return views[name].Members[name].Turn }
+		own := func(name string) catalog.GCProgress { return views[name].Members[name].Turn }
 		step := func(name string) {
 			g := views[name]
 			self := g.Members[name]
 			gc := &gcRounds{local: &localRegion{self: name, now: time.Now}}
 			switch {
-			case self.Turn.Set != g.Set():
-				self.Turn = gc.baseRound(g, g.Set())
+			case self.Turn.ReplicaSetID != g.ReplicaSetID():
+				self.Turn = gc.baseRound(g, g.ReplicaSetID())
 			case self.Turn.Began > self.Turn.Done:
 				self.Turn.Done = self.Turn.Began
 			default:
@@ -43,7 +43,7 @@ func TestGCRoundsStayInStep(t *testing.T) {
 				first := max(own("amber").Base, own("birch").Base, own("cedar").Base) + 1
 				for _, other := range names {
 					round := own(other)
-					if round.Set != g.Set() || next.Began < first || next.Began > first && round.Done < next.Began-1 {
+					if round.ReplicaSetID != g.ReplicaSetID() || next.Began < first || next.Began > first && round.Done < next.Began-1 {
 						t.Fatalf("%s begins turn %d, and %s is at %+v", name, next.Began, other, round)
 					}
 				}
@@ -94,7 +94,7 @@ func TestCountersNeedGCRounds(t *testing.T) {
 func TestReturn(t *testing.T) {
 	m := newManager(Options{Self: "amber"})
 	g := &catalog.Global{ID: "g", Members: map[string]catalog.Member{
-		"amber": {Version: hlc.Version{Time: 1, Region: "amber"}, Present: true, Status: catalog.ReplicaActive, Turn: catalog.Turn{Set: "s", Base: 5, Began: 7, Done: 6}},
+		"amber": {Version: hlc.Version{Time: 1, Region: "amber"}, Present: true, Status: catalog.ReplicaActive, Turn: catalog.GCProgress{ReplicaSetID: "s", Base: 5, Began: 7, Done: 6}},
 		"birch": {Version: hlc.Version{Time: 2, Region: "amber"}, Present: true, Status: catalog.ReplicaActive},
 	}}
 	theirs := g.Clone()
@@ -110,7 +110,7 @@ func TestReturn(t *testing.T) {
 	theirs.Invite("amber", "birch", 4)
 	merged = merge(g, theirs)
 	m.gc.noteRejoin(g, merged)
-	if got := merged.Members["amber"]; !got.Again || got.Status != catalog.ReplicaCreating || got.Turn != (catalog.Turn{}) || got.Version.Time <= 7 {
+	if got := merged.Members["amber"]; !got.Again || got.Status != catalog.ReplicaCreating || got.Turn != (catalog.GCProgress{}) || got.Version.Time <= 7 {
 		t.Errorf("another membership: %+v", got)
 	}
 	if merged.Members["birch"].Again {

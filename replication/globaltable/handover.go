@@ -55,7 +55,7 @@ func (d *drainer) handoverTo(ctx context.Context, t *catalog.Table, region strin
 	if err != nil {
 		return handover{}, err
 	}
-	set, byGroup := t.Global.Set(), map[uint64]Progress{}
+	set, byGroup := t.Global.ReplicaSetID(), map[uint64]Progress{}
 	for _, p := range all {
 		// Two nodes may lead one partition for a moment. A sealed fence is true on either.
 		if p.Set == set && p.Registered && !byGroup[p.Group].Fenced {

@@ -29,7 +29,7 @@ func inheritanceOf(t *catalog.Table) inheritance {
 // to take precedence over a third region's, or over that of a canceled invitation.
 func offerTags(t *catalog.Table, region string, v hlc.Version) {
 	name, tags := inheritSetting+region, inheritanceOf(t)
-	if len(tags.Table)+len(tags.Stream) > 0 || t.Global.Several() || t.Global.Each[name].Value != nil {
+	if len(tags.Table)+len(tags.Stream) > 0 || t.Global.HasSeveralReplicas() || t.Global.Each[name].Value != nil {
 		putSetting(t.Global, name, encode(tags), v)
 	}
 }

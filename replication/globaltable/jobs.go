@@ -121,7 +121,7 @@ func (m *Manager) detach(ctx context.Context, t *catalog.Table) error {
 	if m.drains.succeeds(t.Global) != "" {
 		return nil
 	}
-	set := t.Global.Set()
+	set := t.Global.ReplicaSetID()
 	for _, region := range t.Global.Others(m.options.Self) {
 		ready, err := m.progress.allSending(ctx, t, region, func(p Progress) bool { return p.Set == set && done(p) })
 		if err != nil || !ready {

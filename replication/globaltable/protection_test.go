@@ -25,7 +25,7 @@ func (p *fakeRegion) asClient(t *testing.T, change func(*catalog.Table)) {
 func (p *fakeRegion) protectAll(t *testing.T, mark string) {
 	t.Helper()
 	p.asClient(t, func(t *catalog.Table) {
-		t.BeginShown()
+		t.StartVisibleStream()
 		label := t.LatestStream().Label()
 		t.Policies = map[string]schema.Policy{"": {Text: mark, Millis: 7}, label: {Text: mark + " stream/" + label, Millis: 8}}
 		t.Tags, t.StreamTags = map[string]string{"team": mark}, schema.TagSets{label: {"team": mark}}

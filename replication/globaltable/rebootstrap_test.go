@@ -178,11 +178,11 @@ func TestStreamCanBeDisabledAfterAFastClock(t *testing.T) {
 		_, err := amber.manager.UpdateTable(t.Context(), "orders", func(t *catalog.Table) error { change(t); return nil })
 		noError(t, err)
 	}
-	update((*catalog.Table).BeginShown)
+	update((*catalog.Table).StartVisibleStream)
 	noError(t, amber.manager.RemoveReplica(t.Context(), "orders", "birch"))
 	ps.settle(t)
 	update(func(t *catalog.Table) { t.StopStream(ps.now.UnixMilli()) })
-	if s, idle := amber.table().ShownStream(); idle || s.ClosedMillis == 0 {
+	if s, idle := amber.table().VisibleStream(); idle || s.ClosedMillis == 0 {
 		t.Errorf("the table has the stream %+v", s)
 	}
 }

@@ -211,7 +211,7 @@ func applyStream(t *catalog.Table, nowMillis int64) {
 		return
 	}
 	want, has := settingValue[string](t.Global, streamSetting), ""
-	if want == "" && t.Global.Several() {
+	if want == "" && t.Global.HasSeveralReplicas() {
 		return // it was disabled before the table got its current replicas
 	}
 	if open := t.OpenStream(); open != nil {
@@ -223,8 +223,8 @@ func applyStream(t *catalog.Table, nowMillis int64) {
 	if has != "" && has != want {
 		t.StopStream(nowMillis)
 	}
-	if s, idle := t.ShownStream(); idle && s.View == want {
-		t.BeginShown() // under the name that clients know
+	if s, idle := t.VisibleStream(); idle && s.View == want {
+		t.StartVisibleStream() // under the name that clients know
 	} else if want != "" && has != want {
 		t.StartStream(want, nowMillis)
 	}

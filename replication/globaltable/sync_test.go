@@ -192,7 +192,7 @@ func TestFirstSettingsAreOrderedByTime(t *testing.T) {
 			t.Expires = "late"
 			t.AddIndex(indexOn("late", "g", item.N))
 		})
-		late.set(t, (*catalog.Table).BeginShown)
+		late.set(t, (*catalog.Table).StartVisibleStream)
 		ps.settle(t)
 		ps.agree(t)
 		got := early.table()

@@ -25,7 +25,7 @@ func (u *updater) updateTable(ctx context.Context, name string, change func(*cat
 	return u.tables.UpdateTable(ctx, name, func(t *catalog.Table) error {
 		u.date(t)
 		before := t.Clone()
-		shown, implicit := t.ShownStream()
+		shown, implicit := t.VisibleStream()
 		if err := change(t); err != nil {
 			return err
 		}

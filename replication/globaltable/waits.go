@@ -24,7 +24,7 @@ func (m *Manager) Waits(t *catalog.Table) map[string][]string {
 		} else if member.Present {
 			reasons = append(reasons, m.mergeRevisionWait(t))
 		}
-		if member.Present && g.Several() && ttlPendingIn(g, g.Each[ttlSetting], region) {
+		if member.Present && g.HasSeveralReplicas() && ttlPendingIn(g, g.Each[ttlSetting], region) {
 			reasons = append(reasons, fmt.Sprintf("waiting for %s to apply the TTL setting and deliver its earlier deletions", region))
 		}
 		if reasons = slices.DeleteFunc(reasons, func(s string) bool { return s == "" }); len(reasons) > 0 {

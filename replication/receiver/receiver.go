@@ -249,7 +249,7 @@ func (r *Receiver) Lack(ctx context.Context, from string, s *link.Shipment) ([]i
 		if st.Tombstone && !here.Exists {
 			return false, nil
 		}
-		return machine.Lacks(here, st, func(region string) bool {
+		return machine.IsMissingWrites(here, st, func(region string) bool {
 			return st.Metadata == nil || region == from || region == r.options.Region || !t.Global.Members[region].Present
 		})
 	})

@@ -128,7 +128,7 @@ func (s *Sender) sendNext(c *cursor, now time.Time) error {
 		maxBytes: min(shipmentBytes, c.size/2),
 		Shipment: link.Shipment{
 			// Taken before the states are read. If another round begins meanwhile, the worst is a refusal.
-			Turn:         s.membership.turn(s.options.Partition.Meta().Turns),
+			Turn:         s.membership.turn(s.options.Partition.Meta().GCRounds),
 			Priority:     c.priority,
 			Table:        s.options.Global.ID,
 			Source:       s.options.Partition.ID(),

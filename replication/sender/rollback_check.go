@@ -102,7 +102,7 @@ func (s *Sender) uncoveredSamples() []sampledState {
 
 // checkRollback verifies that the region has the sampled states, and restarts its backfill if not.
 func (s *Sender) checkRollback(ctx context.Context) error {
-	states, rounds := s.emptyShipment(), s.options.Partition.Meta().Turns
+	states, rounds := s.emptyShipment(), s.options.Partition.Meta().GCRounds
 	for _, h := range s.uncoveredSamples() {
 		stored, err := s.options.Partition.Get([]byte(h.key))
 		if err != nil {

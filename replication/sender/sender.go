@@ -209,7 +209,7 @@ func Start(o Options) *Sender {
 		options:    o,
 		name:       machine.RegionPrefix + o.Remote,
 		membership: membership{self: o.Self, remote: o.Remote, members: o.Global.Members},
-		set:        o.Global.Set(),
+		set:        o.Global.ReplicaSetID(),
 		writer:     newRecordWriter(),
 		cancel:     cancel,
 		done:       make(chan struct{}),

@@ -147,9 +147,9 @@ func (s *Sender) Status() Status {
 	}
 	meta := s.options.Partition.Meta()
 	out.Tombstones = meta.Tombstones
-	out.Acked, out.Turn, out.Asking = st.acked.seq, s.membership.turn(meta.Turns), st.asking
-	if st.safe.phase == Feed && st.safe.seq >= meta.Turns.Seq && !st.asking {
-		out.Passed = meta.Turns.Last
+	out.Acked, out.Turn, out.Asking = st.acked.seq, s.membership.turn(meta.GCRounds), st.asking
+	if st.safe.phase == Feed && st.safe.seq >= meta.GCRounds.Seq && !st.asking {
+		out.Passed = meta.GCRounds.Last
 	}
 	if head := s.options.Partition.Head(); head > st.acked.seq {
 		out.Foreign = st.inherited.foreignAfter(st.acked.seq) + st.recentAcked

@@ -188,7 +188,7 @@ func (s *Sender) scheduleFlush() {
 func (s *Sender) flushDue(now time.Time) bool {
 	// Tombstone GC relies on the cursor having passed the start of a round. The next leader must
 	// not resume before it, with states marked live that have been deleted and collected since.
-	if round := s.options.Partition.Meta().Turns.Seq; s.durable.seq < round && round <= s.acked.seq {
+	if round := s.options.Partition.Meta().GCRounds.Seq; s.durable.seq < round && round <= s.acked.seq {
 		return true
 	}
 	return !s.flushAt.IsZero() && !now.Before(s.flushAt) || s.acked.seq-s.durable.seq >= flushChanges

@@ -69,7 +69,7 @@ func (a *admission) begin(ctx context.Context, table string, others []string, wi
 		return err
 	}
 	// This fails if the cluster has yet to start and a region is unreachable.
-	if strong.Union, err = a.membership.clusterFor(ctx, regions); err != nil {
+	if strong.Cluster, err = a.membership.clusterFor(ctx, regions); err != nil {
 		return err
 	}
 	if err := a.admit(ctx, table, strong); err != nil {
@@ -110,17 +110,17 @@ const admitTimeout = 5 * time.Second
 // admit refuses a conversion that a running cluster is known to be unable to complete. It gives a
 // table that is leaving the cluster a moment to release the name.
 func (a *admission) admit(ctx context.Context, name string, strong *catalog.Strong) error {
-	l := a.nodes.Running(strong.Union)
+	l := a.nodes.Running(strong.Cluster)
 	if !l.Joined() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, admitTimeout)
 	defer cancel()
-	if err := l.Catalog().Refresh(ctx); err != nil && a.nodes.Running(strong.Union) == l {
+	if err := l.Catalog().Refresh(ctx); err != nil && a.nodes.Running(strong.Cluster) == l {
 		return storage.Errorf(storage.Unavailable, "the multi-region cluster of %v is unavailable: %w", regionsOf(strong), err)
 	}
 	_, _ = l.Catalog().Await(ctx, func(s *catalog.State) bool { return s.Tables[name] == nil })
-	if holder := l.Catalog().State().Tables[name]; holder != nil && a.nodes.Running(strong.Union) == l {
+	if holder := l.Catalog().State().Tables[name]; holder != nil && a.nodes.Running(strong.Cluster) == l {
 		return nameHeld(holder)
 	}
 	return nil

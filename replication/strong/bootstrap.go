@@ -76,11 +76,11 @@ func (m *membership) clusterFor(ctx context.Context, regions []string) (string, 
 			number = max(number+1, replies.next)
 			continue
 		}
-		if err == nil && (multiRegion.Suspended || !multiRegion.Founded) {
+		if err == nil && (multiRegion.Suspended || !multiRegion.Bootstrapped) {
 			err = replies.failure
 		}
 		if err == nil {
-			err = generation.Update(ctx, m.regional.Catalog(), multiRegion.Name, func(now *catalog.Union) { now.Suspended = false })
+			err = generation.Update(ctx, m.regional.Catalog(), multiRegion.Name, func(now *catalog.StrongCluster) { now.Suspended = false })
 		}
 		switch {
 		case err == nil:
@@ -93,9 +93,9 @@ func (m *membership) clusterFor(ctx context.Context, regions []string) (string, 
 }
 
 // registerCluster merges what is known of a cluster into the region's record, which it creates if necessary.
-func (m *membership) registerCluster(ctx context.Context, r *pb.JoinRequest) (*catalog.Union, error) {
+func (m *membership) registerCluster(ctx context.Context, r *pb.JoinRequest) (*catalog.StrongCluster, error) {
 	name, self := generation.Name(r.Regions, r.GetGeneration()), m.region
-	var multiRegion *catalog.Union
+	var multiRegion *catalog.StrongCluster
 	err := m.regional.Catalog().Update(ctx, func(t *catalog.Txn) error {
 		s := t.State()
 		known := generation.Record(s, name)
@@ -105,17 +105,17 @@ func (m *membership) registerCluster(ctx context.Context, r *pb.JoinRequest) (*c
 		case known != nil:
 			multiRegion = known.Clone()
 		default:
-			multiRegion = &catalog.Union{Name: name, Regions: r.Regions, Generation: r.GetGeneration(), Founders: map[string]cluster.NodeID{self: m.chooseInitialMember(s)}}
+			multiRegion = &catalog.StrongCluster{Name: name, Regions: r.Regions, Generation: r.GetGeneration(), InitialMembers: map[string]cluster.NodeID{self: m.chooseInitialMember(s)}}
 		}
-		if !multiRegion.Founded {
+		if !multiRegion.Bootstrapped {
 			// A founder starts only when it knows the others, so this region has lost its earlier record.
-			multiRegion.Rejoining = r.Founded && len(multiRegion.Founders) < generation.Regions
+			multiRegion.Rejoining = r.Founded && len(multiRegion.InitialMembers) < generation.Regions
 			multiRegion.Aborting = !r.Founded && (multiRegion.Aborting || r.Abort)
 		}
-		multiRegion.Founded = multiRegion.Founded || r.Founded
+		multiRegion.Bootstrapped = multiRegion.Bootstrapped || r.Founded
 		for region, initialMember := range r.Founders {
-			if slices.Contains(r.Regions, region) && multiRegion.Founders[region] == "" && initialMember != "" {
-				multiRegion.Founders[region] = cluster.NodeID(initialMember)
+			if slices.Contains(r.Regions, region) && multiRegion.InitialMembers[region] == "" && initialMember != "" {
+				multiRegion.InitialMembers[region] = cluster.NodeID(initialMember)
 			}
 		}
 		if !reflect.DeepEqual(multiRegion, known) {
@@ -164,12 +164,12 @@ func (s *joinReplies) add(reply *pb.JoinReply) {
 
 // syncClusterState exchanges the state of a cluster with the other regions and records the result. It
 // returns errRetired if the cluster has ended.
-func (m *membership) syncClusterState(ctx context.Context, multiRegion *catalog.Union) (joinReplies, error) {
+func (m *membership) syncClusterState(ctx context.Context, multiRegion *catalog.StrongCluster) (joinReplies, error) {
 	r := &pb.JoinRequest{
 		Cluster: m.remotes.deployment, Union: multiRegion.Name, Regions: multiRegion.Regions, Generation: &multiRegion.Generation,
-		Founders: map[string]string{}, Founded: multiRegion.Founded, Abort: multiRegion.Aborting,
+		Founders: map[string]string{}, Founded: multiRegion.Bootstrapped, Abort: multiRegion.Aborting,
 	}
-	for region, initialMember := range multiRegion.Founders {
+	for region, initialMember := range multiRegion.InitialMembers {
 		r.Founders[region] = string(initialMember)
 	}
 	learned := &pb.JoinRequest{Regions: multiRegion.Regions, Generation: &multiRegion.Generation, Founders: map[string]string{}}
@@ -248,7 +248,7 @@ func (s service) Join(ctx context.Context, r *pb.JoinRequest) (*pb.JoinReply, er
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
 	return &pb.JoinReply{
-		Founder: string(multiRegion.Founders[m.region]), Founded: multiRegion.Founded, Aborting: multiRegion.Aborting, Rejoining: multiRegion.Rejoining,
+		Founder: string(multiRegion.InitialMembers[m.region]), Founded: multiRegion.Bootstrapped, Aborting: multiRegion.Aborting, Rejoining: multiRegion.Rejoining,
 		Unused: len(tablesIn(state, multiRegion.Name)) == 0,
 	}, nil
 }

@@ -104,10 +104,10 @@ func (c *converter) convert(ctx context.Context, t *catalog.Table, j *tableJob) 
 
 // latestRecord reads the latest record of a table from its cluster. It is nil if there is none.
 func latestRecord(ctx context.Context, nodes *embedded.Supervisor, t *catalog.Table) (*embedded.Node, *catalog.Table, error) {
-	l := nodes.Running(t.Strong.Union)
+	l := nodes.Running(t.Strong.Cluster)
 	if !l.Joined() {
 		err := fmt.Errorf("the multi-region cluster of %v has not started", regionsOf(t.Strong))
-		if cause := nodes.JoinError(t.Strong.Union); cause != nil {
+		if cause := nodes.JoinError(t.Strong.Cluster); cause != nil {
 			err = fmt.Errorf("%w: %w", err, cause)
 		}
 		return nil, nil, waitError{err}
@@ -189,7 +189,7 @@ func dropPartitions(txn *catalog.Txn, t *catalog.Table) error {
 // commitConversion carries out step 4. An earlier attempt may have succeeded, so it aborts only
 // once the cluster has confirmed that none did.
 func (c *converter) commitConversion(ctx context.Context, t *catalog.Table, timeout error) error {
-	if timeout != nil && generation.IsRetired(c.state(), t.Strong.Union) {
+	if timeout != nil && generation.IsRetired(c.state(), t.Strong.Cluster) {
 		return abortError{timeout}
 	}
 	l, shared, err := latestRecord(ctx, c.nodes, t)

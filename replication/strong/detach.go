@@ -25,9 +25,9 @@ func Detach(ctx context.Context, c node.Config, regional *node.Node) error {
 		if err != nil {
 			return fmt.Errorf("read multi-region cluster %s: %w", multiRegion.Name, err)
 		}
-		err = generation.Update(ctx, regional.Catalog(), multiRegion.Name, func(now *catalog.Union) {
-			now.Recovery, now.Founded, now.Aborting, now.Rejoining, now.Suspended = plan, true, false, false, false
-			now.Founders = map[string]cluster.NodeID{regional.Region(): regional.ID()}
+		err = generation.Update(ctx, regional.Catalog(), multiRegion.Name, func(now *catalog.StrongCluster) {
+			now.Recovery, now.Bootstrapped, now.Aborting, now.Rejoining, now.Suspended = plan, true, false, false, false
+			now.InitialMembers = map[string]cluster.NodeID{regional.Region(): regional.ID()}
 		})
 		if err != nil {
 			return err
@@ -37,7 +37,7 @@ func Detach(ctx context.Context, c node.Config, regional *node.Node) error {
 }
 
 // planLocalRecovery plans a recovery from this node's copies. It creates the embedded node's directory if there is none.
-func planLocalRecovery(c node.Config, regional *node.Node, multiRegion *catalog.Union) (*catalog.Recovery, error) {
+func planLocalRecovery(c node.Config, regional *node.Node, multiRegion *catalog.StrongCluster) (*catalog.Recovery, error) {
 	disk, err := node.Inspect(node.Config{
 		ID: cluster.NodeID(tunnel.Address{Node: regional.ID(), Region: regional.Region()}.String()), Region: multiRegion.Name, Lent: true,
 		Dir: filepath.Join(c.Dir, datadir.EmbeddedDir, multiRegion.Name), Keys: c.Keys, Logger: c.Logger,

@@ -223,7 +223,7 @@ func (f *fleet) serve(table string, number uint64, hosts ...*fleetHost) {
 			result, err := h.Store().Execute(ctx, t, &command.Command{Kind: command.Put, Key: key, Item: it})
 			return err == nil && result.Err == nil
 		})
-		if got, want := h.state().Tables[table].Strong.Union, generation.Name(f.regions, number); got != want {
+		if got, want := h.state().Tables[table].Strong.Cluster, generation.Name(f.regions, number); got != want {
 			f.t.Fatalf("table %s is in %s, want %s", table, got, want)
 		}
 	}

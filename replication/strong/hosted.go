@@ -25,7 +25,7 @@ func (m *Manager) Clusters() hosted.List {
 	list := hosted.List{hosted.Regional(m.regional)}
 	records := m.state().Unions
 	for _, name := range slices.Sorted(maps.Keys(records)) {
-		if records[name].Founded {
+		if records[name].Bootstrapped {
 			list = append(list, hostedCluster{m.site, m.nodes, records[name], m.nodes.Running(name)})
 		}
 	}
@@ -36,7 +36,7 @@ func (m *Manager) Clusters() hosted.List {
 type hostedCluster struct {
 	site
 	nodes    *embedded.Supervisor
-	record   *catalog.Union
+	record   *catalog.StrongCluster
 	embedded *embedded.Node // nil while it is not running
 }
 
@@ -70,7 +70,7 @@ func (c hostedCluster) Table(t *catalog.Table) *catalog.Table {
 }
 
 func (c hostedCluster) serves(t *catalog.Table) bool {
-	return !t.Local() && t.Strong.Union == c.Name() && t.Strong.Serves(c.region)
+	return !t.Local() && t.Strong.Cluster == c.Name() && t.Strong.Serves(c.region)
 }
 
 var errNotJoined = errors.New("this node has not joined their cluster yet")
@@ -107,7 +107,7 @@ func (c hostedCluster) inUse() bool {
 // syncDecommissions extends drain and remove to the embedded nodes while this node is the coordinator.
 func syncDecommissions(ctx context.Context, clusters func() hosted.List, coordinator func() bool, logger *slog.Logger) {
 	leader.Loop{Leads: coordinator, Schedule: loop.Sleeps(ctx, pollInterval)}.Run(ctx, func(ctx context.Context) {
-		if err := clusters().SyncDepartures(ctx); err != nil && ctx.Err() == nil {
+		if err := clusters().SyncDecommissions(ctx); err != nil && ctx.Err() == nil {
 			logger.Warn("failed to decommission a node from strong tables; retrying", "error", err)
 		}
 	})

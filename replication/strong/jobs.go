@@ -123,7 +123,7 @@ func (s *scheduler) reconcile(ctx context.Context, key tableKey, j *tableJob) er
 	case converting(t):
 		return s.converter.convert(ctx, t, j)
 	case t.Status != catalog.Deleting:
-		if l := s.nodes.Running(t.Strong.Union); l.Joined() {
+		if l := s.nodes.Running(t.Strong.Cluster); l.Joined() {
 			return s.replicas.reconcileReplica(ctx, t, l, j)
 		}
 	}

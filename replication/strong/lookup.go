@@ -101,7 +101,7 @@ func (s *Store) Past() map[string]*catalog.Table {
 		view.Partitions, view.Retired, past[id] = nil, nil, &view
 		if shared := s.nodes.Stored(t); shared != nil {
 			view.Partitions, view.Retired = shared.Partitions, shared.Retired
-		} else if l := s.nodes.Running(t.Strong.Union); state.Unions[t.Strong.Union] == nil || l.Joined() {
+		} else if l := s.nodes.Running(t.Strong.Cluster); state.Unions[t.Strong.Cluster] == nil || l.Joined() {
 			delete(past, id) // the cluster no longer retains the stream
 		}
 	}

@@ -23,7 +23,7 @@ func TestMembershipOutlivesFounders(t *testing.T) {
 		for _, initialMember := range []*fleetHost{a, b, c} {
 			h := f.add(initialMember.region, 1)
 			f.serve("orders", 0, h)
-			f.must(h.Clusters().Depart(t.Context(), initialMember.regional.ID(), catalog.Removed, true))
+			f.must(h.Clusters().Decommission(t.Context(), initialMember.regional.ID(), catalog.Removed, true))
 			f.await("the removal of a founder", func() bool { return len(h.state().Nodes) == 1 })
 			f.stop(initialMember)
 			next = append(next, h)

@@ -23,7 +23,7 @@ func (h *fleetHost) beginWithoutOrigin(table string, dropped bool) {
 	f.must(err)
 	f.must(h.regional.Catalog().Update(f.t.Context(), func(txn *catalog.Txn) error {
 		t, _ := txn.Table(table)
-		t.Strong, t.Status = &catalog.Strong{ID: uuid.NewString(), Union: name, Regions: f.regions}, catalog.Updating
+		t.Strong, t.Status = &catalog.Strong{ID: uuid.NewString(), Cluster: name, Regions: f.regions}, catalog.Updating
 		if txn.PutTable(t); dropped {
 			txn.LendTable(table)
 		}

@@ -135,7 +135,7 @@ func (mv *mover) shouldMove(t *catalog.Table) bool {
 	if t.Moving() != nil {
 		return true
 	}
-	l, shared := mv.nodes.Running(t.Strong.Union), mv.nodes.Stored(t)
+	l, shared := mv.nodes.Running(t.Strong.Cluster), mv.nodes.Stored(t)
 	return shared != nil && l.Joined() && shared.Status != catalog.Deleting && lastReplica(mv.region, shared.Strong)
 }
 
@@ -178,12 +178,12 @@ func (mv *mover) moveStep(ctx context.Context, t *catalog.Table) error {
 	if t.Local() {
 		return mv.completeMove(ctx, t)
 	}
-	l, shared := mv.nodes.Running(t.Strong.Union), mv.nodes.Stored(t)
+	l, shared := mv.nodes.Running(t.Strong.Cluster), mv.nodes.Stored(t)
 	switch m := t.Moving(); {
 	case !l.Joined():
-		return fmt.Errorf("this node is not connected to cluster %s", t.Strong.Union)
+		return fmt.Errorf("this node is not connected to cluster %s", t.Strong.Cluster)
 	case shared == nil || shared.Status == catalog.Deleting:
-		return fmt.Errorf("cluster %s does not have the table", t.Strong.Union)
+		return fmt.Errorf("cluster %s does not have the table", t.Strong.Cluster)
 	case m == nil || shared.Moving() == nil || lostDuringMove(mv.state(), shared):
 		return mv.beginMove(ctx, t, shared, l)
 	case shared.Splitting():
@@ -204,7 +204,7 @@ func (mv *mover) moveStep(ctx context.Context, t *catalog.Table) error {
 	if err := liftMoveFences(ctx, t.Moving(), hosted.Located{Table: shared, Node: l.Node}); err != nil {
 		return err
 	}
-	if err := mv.txns.checked(ctx, mv.state().Unions[t.Strong.Union]); err != nil {
+	if err := mv.txns.checked(ctx, mv.state().Unions[t.Strong.Cluster]); err != nil {
 		return err
 	}
 	// A table that was interrupted at its cut-over is fenced, and must not queue behind long copies.
@@ -375,13 +375,13 @@ func (mv *mover) completeMove(ctx context.Context, t *catalog.Table) error {
 	if err := mv.releaseCopy(ctx, t); err != nil && ctx.Err() == nil {
 		mv.logger.Warn("failed to delete the old copy of a moved table, will retry when its cluster is available", "table", t.Name, "error", err)
 	}
-	mv.logger.Info("moved a table out of its multi-region cluster", "table", t.Name, "cluster", t.Strong.Union)
+	mv.logger.Info("moved a table out of its multi-region cluster", "table", t.Name, "cluster", t.Strong.Cluster)
 	return mv.updateMove(ctx, t, func(_ *catalog.Txn, now *catalog.Table) {
 		if now.Strong.ExtensionsUsed {
 			now.FormerStrongID = now.Strong.ID
 		}
-		retention := now.StreamsKeep()
-		if now.Strong, now.Protection = nil, nil; now.StreamsKeep() != retention {
+		retention := now.StreamRetentionMillis()
+		if now.Strong, now.Protection = nil, nil; now.StreamRetentionMillis() != retention {
 			now.Epoch++ // a deleted replica had asked for a longer one
 		}
 		if now.Status = catalog.Active; slices.ContainsFunc(now.Indexes, func(x schema.Index) bool { return x.Building }) || now.BuildsVectorIndex() {
@@ -391,7 +391,7 @@ func (mv *mover) completeMove(ctx context.Context, t *catalog.Table) error {
 }
 
 func (mv *mover) releaseCopy(ctx context.Context, t *catalog.Table) error {
-	l := mv.nodes.Running(t.Strong.Union)
+	l := mv.nodes.Running(t.Strong.Cluster)
 	if !l.Joined() {
 		return nil // adoptTable deletes the copy once the embedded node runs
 	}

@@ -72,14 +72,14 @@ func (s *Store) ConfirmProtection(ctx context.Context) error {
 		if t == nil || t.Local() || t.Status == catalog.Deleting {
 			continue
 		}
-		if refreshed[t.Strong.Union] == nil {
+		if refreshed[t.Strong.Cluster] == nil {
 			l, _, err := latestRecord(ctx, s.nodes, t)
 			if err != nil {
 				return err
 			}
-			refreshed[t.Strong.Union] = l
+			refreshed[t.Strong.Cluster] = l
 		}
-		shared, ok := refreshed[t.Strong.Union].Catalog().State().TableByID(t.Strong.ID)
+		shared, ok := refreshed[t.Strong.Cluster].Catalog().State().TableByID(t.Strong.ID)
 		if !ok {
 			continue
 		}

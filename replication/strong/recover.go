@@ -96,7 +96,7 @@ func (r *recovery) force(ctx context.Context, req RecoverRequest) (*RecoveryRepo
 }
 
 // withFindings adds the result of the check of transactions to the report of a recovery that has started.
-func (r *recovery) withFindings(ctx context.Context, multiRegion *catalog.Union, report *RecoveryReport) (_ *RecoveryReport, err error) {
+func (r *recovery) withFindings(ctx context.Context, multiRegion *catalog.StrongCluster, report *RecoveryReport) (_ *RecoveryReport, err error) {
 	if report.Waiting != "" {
 		return report, nil
 	}
@@ -114,7 +114,7 @@ func (r *recovery) withFindings(ctx context.Context, multiRegion *catalog.Union,
 var ErrIncomplete error = storage.Validationf("some partitions or table definitions have no copy in this region or only a damaged one, and nothing was changed: add --accept-missing to recover the rest")
 
 // recoverable finds the newest cluster that this region shares with the lost ones.
-func (r *recovery) recoverable(ctx context.Context, lost []string) (*catalog.Union, error) {
+func (r *recovery) recoverable(ctx context.Context, lost []string) (*catalog.StrongCluster, error) {
 	if r.inMemory {
 		return nil, storage.Validationf("a node without a data directory cannot be recovered")
 	}
@@ -125,7 +125,7 @@ func (r *recovery) recoverable(ctx context.Context, lost []string) (*catalog.Uni
 	}
 	s := r.state()
 	regions := slices.Sorted(slices.Values(append([]string{r.region}, lost...)))
-	var found *catalog.Union
+	var found *catalog.StrongCluster
 	var known [][]string
 	for multiRegion := range generation.Records(s) {
 		if s.Unions[multiRegion.Name] == nil && !generation.Recovered(multiRegion) {
@@ -187,7 +187,7 @@ func (r *recovery) inventoryOf(ctx context.Context, id cluster.NodeID, req inven
 
 // recoveryProgress reports on the stored plan. It returns nil if a new plan is needed, because
 // there is none or because one of its disks has been lost since.
-func (r *recovery) recoveryProgress(multiRegion *catalog.Union, nodes []*inventory) *RecoveryReport {
+func (r *recovery) recoveryProgress(multiRegion *catalog.StrongCluster, nodes []*inventory) *RecoveryReport {
 	if !generation.Recovered(multiRegion) {
 		return nil
 	}
@@ -213,7 +213,7 @@ func (r *recovery) recoveryProgress(multiRegion *catalog.Union, nodes []*invento
 	return report
 }
 
-func (r *recovery) planRecovery(multiRegion *catalog.Union, nodes []*inventory) (*RecoveryReport, *catalog.Recovery) {
+func (r *recovery) planRecovery(multiRegion *catalog.StrongCluster, nodes []*inventory) (*RecoveryReport, *catalog.Recovery) {
 	var disks []*noderecovery.Inventory
 	for _, n := range nodes {
 		disks = append(disks, &n.Inventory)
@@ -234,14 +234,14 @@ func (r *recovery) planRecovery(multiRegion *catalog.Union, nodes []*inventory) 
 	return report, plan
 }
 
-func (r *recovery) commitRecovery(ctx context.Context, multiRegion *catalog.Union, plan *catalog.Recovery) error {
+func (r *recovery) commitRecovery(ctx context.Context, multiRegion *catalog.StrongCluster, plan *catalog.Recovery) error {
 	return r.regional.Catalog().Update(ctx, func(t *catalog.Txn) error {
 		now := t.State().Unions[multiRegion.Name]
 		if now == nil || generation.Recovered(now) && (!generation.Recovered(multiRegion) || now.Recovery.ID != multiRegion.Recovery.ID) {
 			return storage.Errorf(storage.ResourceInUse, "cluster %s has changed meanwhile: run the command again", multiRegion.Name)
 		}
 		now = now.Clone()
-		now.Recovery, now.Founded, now.Aborting, now.Rejoining = plan, true, false, false
+		now.Recovery, now.Bootstrapped, now.Aborting, now.Rejoining = plan, true, false, false
 		t.PutUnion(now)
 		return nil
 	})

@@ -82,7 +82,7 @@ func describeGap(gap txncheck.Gap, table string) string {
 		table, time.UnixMilli(gap.Millis).UTC().Format(time.RFC3339), unlisted)
 }
 
-func describeItems(places []command.Place, tables map[string]*catalog.Table) []TransactionItem {
+func describeItems(places []command.ItemRef, tables map[string]*catalog.Table) []TransactionItem {
 	items := make([]TransactionItem, len(places))
 	for i, p := range places {
 		t := tables[p.Table]

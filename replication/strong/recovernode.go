@@ -131,7 +131,7 @@ func (in *inspector) localInventory(ctx context.Context, req inventoryRequest) (
 	return inv, nil
 }
 
-func (in *inspector) probeRegions(ctx context.Context, multiRegion *catalog.Union, inv *inventory) {
+func (in *inspector) probeRegions(ctx context.Context, multiRegion *catalog.StrongCluster, inv *inventory) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	reasons := make([]string, len(multiRegion.Regions))
@@ -152,7 +152,7 @@ func (in *inspector) probeRegions(ctx context.Context, multiRegion *catalog.Unio
 }
 
 // whyLost says why a region seems to have lost its part of a cluster, or "" if it has not.
-func (in *inspector) whyLost(ctx context.Context, multiRegion *catalog.Union, region string) string {
+func (in *inspector) whyLost(ctx context.Context, multiRegion *catalog.StrongCluster, region string) string {
 	if len(in.remotes.addresses(region)) == 0 {
 		return "could not be checked, because it is not linked"
 	}
@@ -168,7 +168,7 @@ func (in *inspector) whyLost(ctx context.Context, multiRegion *catalog.Union, re
 		}
 		return "is unreachable: " + s.Message()
 	}
-	join := &pb.JoinRequest{Cluster: in.remotes.deployment, Union: multiRegion.Name, Regions: multiRegion.Regions, Generation: &multiRegion.Generation, Founded: multiRegion.Founded}
+	join := &pb.JoinRequest{Cluster: in.remotes.deployment, Union: multiRegion.Name, Regions: multiRegion.Regions, Generation: &multiRegion.Generation, Founded: multiRegion.Bootstrapped}
 	switch reply, err := client.Join(ctx, join); {
 	case err != nil:
 	case reply.Rejoining:
@@ -191,7 +191,7 @@ func (in *inspector) isRunning(ctx context.Context, region string) bool {
 }
 
 // repairTables returns the step that makes a recovered cluster's tables those of this region alone.
-func repairTables(at site, multiRegion *catalog.Union) func(*catalog.Txn) bool {
+func repairTables(at site, multiRegion *catalog.StrongCluster) func(*catalog.Txn) bool {
 	regional := dependents(at.state(), multiRegion.Name)
 	return func(t *catalog.Txn) bool {
 		return restoreTable(t, regional) || isolateTable(at, t, regional, multiRegion.Recovery)

@@ -150,7 +150,7 @@ func Inspect(c node.Config, regional *catalog.State) ([]Stored, error) {
 	clusters := maps.Clone(regional.Unions)
 	for _, e := range entries {
 		if name := e.Name(); generation.Record(regional, name) == nil && !strings.Contains(name, ".") {
-			clusters[name] = new(catalog.Union)
+			clusters[name] = new(catalog.StrongCluster)
 		}
 	}
 	var all []Stored

@@ -45,11 +45,11 @@ type txnRecovery struct {
 	system *systable.Table
 }
 
-func needsCheck(multiRegion *catalog.Union) bool {
+func needsCheck(multiRegion *catalog.StrongCluster) bool {
 	return multiRegion != nil && generation.Recovered(multiRegion) && multiRegion.Recovery.Fenced
 }
 
-func findingsKey(multiRegion *catalog.Union) string {
+func findingsKey(multiRegion *catalog.StrongCluster) string {
 	return multiRegion.Name + "/" + multiRegion.Recovery.ID
 }
 
@@ -74,7 +74,7 @@ func (r txnRecovery) run(ctx context.Context, coordinator func() bool) {
 	}
 }
 
-func (r txnRecovery) finish(ctx context.Context, multiRegion *catalog.Union, l *embedded.Node) error {
+func (r txnRecovery) finish(ctx context.Context, multiRegion *catalog.StrongCluster, l *embedded.Node) error {
 	refreshing, cancel := context.WithTimeout(ctx, jobTimeout)
 	defer cancel()
 	if err := l.Catalog().Refresh(refreshing); err != nil {
@@ -91,7 +91,7 @@ func (r txnRecovery) finish(ctx context.Context, multiRegion *catalog.Union, l *
 }
 
 // checked returns errUnchecked while the transactions of a cluster have yet to be checked. union may be nil.
-func (r txnRecovery) checked(ctx context.Context, multiRegion *catalog.Union) error {
+func (r txnRecovery) checked(ctx context.Context, multiRegion *catalog.StrongCluster) error {
 	if !needsCheck(multiRegion) {
 		return nil
 	}
@@ -104,7 +104,7 @@ func (r txnRecovery) checked(ctx context.Context, multiRegion *catalog.Union) er
 	return err
 }
 
-func (r txnRecovery) check(ctx context.Context, multiRegion *catalog.Union, l *embedded.Node) error {
+func (r txnRecovery) check(ctx context.Context, multiRegion *catalog.StrongCluster, l *embedded.Node) error {
 	tables := map[string]*catalog.Table{}
 	for _, t := range l.Catalog().State().Tables {
 		tables[t.ID] = t
@@ -128,7 +128,7 @@ func (r txnRecovery) check(ctx context.Context, multiRegion *catalog.Union, l *e
 	return nil
 }
 
-func (r txnRecovery) store(ctx context.Context, multiRegion *catalog.Union, found TransactionFindings) error {
+func (r txnRecovery) store(ctx context.Context, multiRegion *catalog.StrongCluster, found TransactionFindings) error {
 	ctx, cancel := context.WithTimeout(ctx, jobTimeout)
 	defer cancel()
 	now, err := r.regional.RegionClock().Now()

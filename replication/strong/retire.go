@@ -32,7 +32,7 @@ const (
 // tablesIn lists the region's tables that refer to a cluster.
 func tablesIn(s *catalog.State, name string) (tables []*catalog.Table) {
 	for _, t := range s.Tables {
-		if t.Strong != nil && t.Strong.Union == name {
+		if t.Strong != nil && t.Strong.Cluster == name {
 			tables = append(tables, t)
 		}
 	}
@@ -77,8 +77,8 @@ func (m *membership) manage(ctx context.Context, resolveOrphan func(context.Cont
 		}
 		if len(s.InactiveUnions) > 0 && m.coordinator() {
 			for _, t := range s.Tables {
-				if t.Strong != nil && t.Status != catalog.Deleting && generation.IsRetired(s, t.Strong.Union) {
-					m.attempt(ctx, t.Strong.Union, func(ctx context.Context) error { return resolveOrphan(ctx, t) })
+				if t.Strong != nil && t.Status != catalog.Deleting && generation.IsRetired(s, t.Strong.Cluster) {
+					m.attempt(ctx, t.Strong.Cluster, func(ctx context.Context) error { return resolveOrphan(ctx, t) })
 				}
 			}
 		}
@@ -87,7 +87,7 @@ func (m *membership) manage(ctx context.Context, resolveOrphan func(context.Cont
 
 // manages reports whether this node reviews a cluster. Besides the coordinator, the node with a
 // peer of the cluster's catalog does: after a restart without a quorum, no other can read it.
-func (m *membership) manages(multiRegion *catalog.Union) bool {
+func (m *membership) manages(multiRegion *catalog.StrongCluster) bool {
 	if multiRegion == nil || multiRegion.Retired {
 		return false
 	}
@@ -108,12 +108,12 @@ func (m *membership) attempt(ctx context.Context, name string, job func(context.
 }
 
 // review takes the next step in the life of a cluster.
-func (m *membership) review(ctx context.Context, multiRegion *catalog.Union, o *observation) error {
+func (m *membership) review(ctx context.Context, multiRegion *catalog.StrongCluster, o *observation) error {
 	l := m.nodes.Running(multiRegion.Name)
 	if l != nil && l.Catalog().State().Region.Retired {
 		return m.recordRetired(ctx, multiRegion.Name, false)
 	}
-	if (multiRegion.Founded || multiRegion.Suspended) && time.Since(o.syncedAt) < clusterSyncInterval {
+	if (multiRegion.Bootstrapped || multiRegion.Suspended) && time.Since(o.syncedAt) < clusterSyncInterval {
 		return nil
 	}
 	o.syncedAt = time.Now()
@@ -127,34 +127,34 @@ func (m *membership) review(ctx context.Context, multiRegion *catalog.Union, o *
 	s := m.state()
 	tables := tablesIn(s, multiRegion.Name)
 	partners := 1 // that make a quorum possible
-	if !multiRegion.Founded || multiRegion.Rejoining {
+	if !multiRegion.Bootstrapped || multiRegion.Rejoining {
 		partners = generation.Regions - 1
 	}
 	quorum := generation.Recovered(multiRegion) || replies.replied-replies.rejoining >= partners
 	unused := len(tables) == 0 && replies.unused == replies.replied
-	stalled := o.stalled.held(quorum && !multiRegion.Founded, bootstrapTimeout)
+	stalled := o.stalled.held(quorum && !multiRegion.Bootstrapped, bootstrapTimeout)
 	empty := o.empty.held(quorum && unused && l.Joined() && retirable(l.Catalog().State()), idleTimeout)
 	isolated := o.isolated.held(!quorum && !slices.ContainsFunc(tables, established) && m.dispensable(multiRegion, l), idleTimeout)
 	switch {
 	case multiRegion.Suspended && (quorum || len(tables) > 0):
-		return generation.Update(ctx, m.regional.Catalog(), multiRegion.Name, func(now *catalog.Union) { now.Suspended = false })
+		return generation.Update(ctx, m.regional.Catalog(), multiRegion.Name, func(now *catalog.StrongCluster) { now.Suspended = false })
 	case stalled:
-		return generation.Update(ctx, m.regional.Catalog(), multiRegion.Name, func(now *catalog.Union) { now.Aborting = !now.Founded })
+		return generation.Update(ctx, m.regional.Catalog(), multiRegion.Name, func(now *catalog.StrongCluster) { now.Aborting = !now.Bootstrapped })
 	case empty:
 		return retireCluster(ctx, l.Catalog())
 	case isolated && replies.quorumLost():
 		return m.recordRetired(ctx, multiRegion.Name, false)
 	case isolated && len(tables) == 0 && !multiRegion.Suspended:
 		m.logger.Info("suspending an unused multi-region cluster until its other regions are reachable", "cluster", multiRegion.Name)
-		return generation.Update(ctx, m.regional.Catalog(), multiRegion.Name, func(now *catalog.Union) { now.Suspended = !generation.Recovered(now) })
+		return generation.Update(ctx, m.regional.Catalog(), multiRegion.Name, func(now *catalog.StrongCluster) { now.Suspended = !generation.Recovered(now) })
 	}
 	return nil
 }
 
 // dispensable reports whether this region's peers store no table that another region has. A
 // witness may hold the last copy of one.
-func (m *membership) dispensable(multiRegion *catalog.Union, l *embedded.Node) bool {
-	if !multiRegion.Founded || multiRegion.Rejoining {
+func (m *membership) dispensable(multiRegion *catalog.StrongCluster, l *embedded.Node) bool {
+	if !multiRegion.Bootstrapped || multiRegion.Rejoining {
 		return true
 	}
 	if !l.Joined() {
@@ -214,7 +214,7 @@ func (m *membership) recordRetired(ctx context.Context, name string, forced bool
 			}
 		}
 		now := known.Clone()
-		now.Retired, now.Forced, now.Suspended, now.Founders = true, forced, false, nil
+		now.Retired, now.Forced, now.Suspended, now.InitialMembers = true, forced, false, nil
 		t.PutUnion(now)
 		return nil
 	})

@@ -52,7 +52,7 @@ func (c *converter) resolveOrphan(ctx context.Context, t *catalog.Table) error {
 		return nil // its data has moved to this region
 	}
 	if established(t) {
-		c.logger.Warn("deleting the replica of a strong table whose cluster is retired", "table", t.Name, "cluster", t.Strong.Union)
+		c.logger.Warn("deleting the replica of a strong table whose cluster is retired", "table", t.Name, "cluster", t.Strong.Cluster)
 		return c.replicas.updateLocal(ctx, t, func(now *catalog.Table) { now.Status = catalog.Deleting })
 	}
 	if t.ConversionError != "" {
@@ -67,8 +67,8 @@ func (c *converter) resolveOrphan(ctx context.Context, t *catalog.Table) error {
 		return err
 	}
 	return c.replicas.updateLocal(ctx, t, func(now *catalog.Table) {
-		if now.Strong.Union == t.Strong.Union {
-			now.Strong.Union = next
+		if now.Strong.Cluster == t.Strong.Cluster {
+			now.Strong.Cluster = next
 		}
 	})
 }

@@ -152,7 +152,7 @@ func patch[V comparable](m, before, after map[string]V) map[string]V {
 
 // retentionDiffers reports whether the cluster has yet to learn this region's stream retention.
 func (r *replicas) retentionDiffers(t, shared *catalog.Table) bool {
-	return t.Table.StreamsKeep() != max(shared.Strong.Retention[r.region], schema.StreamRetention)
+	return t.Table.StreamRetentionMillis() != max(shared.Strong.Retention[r.region], schema.StreamRetention)
 }
 
 // shareRetention writes the stream retention of this region's tags into the cluster's record.
@@ -160,12 +160,12 @@ func (r *replicas) shareRetention(t, shared *catalog.Table) {
 	if !r.retentionDiffers(t, shared) {
 		return
 	}
-	before := shared.StreamsKeep()
+	before := shared.StreamRetentionMillis()
 	delete(shared.Strong.Retention, r.region)
-	if keep := t.Table.StreamsKeep(); keep != schema.StreamRetention {
+	if keep := t.Table.StreamRetentionMillis(); keep != schema.StreamRetention {
 		shared.Strong.Retention = patch(shared.Strong.Retention, nil, map[string]int64{r.region: keep})
 	}
-	if len(shared.Streams) > 0 && shared.StreamsKeep() != before {
+	if len(shared.Streams) > 0 && shared.StreamRetentionMillis() != before {
 		shared.Epoch++
 	}
 }

@@ -51,7 +51,7 @@ func (h *fleetHost) storing(table string) (*node.Node, *catalog.Table) {
 	if t.Local() {
 		return h.regional, t
 	}
-	return h.nodes.Running(t.Strong.Union).Node, h.nodes.Stored(t)
+	return h.nodes.Running(t.Strong.Cluster).Node, h.nodes.Stored(t)
 }
 
 // beginSplit starts to split the partition that contains a one-byte key, and returns a function that

@@ -20,7 +20,7 @@ const streamsFeature = "Converting a table with a stream"
 // hasStreams reports whether a table has a stream that can be read, even a disabled one.
 func (s site) hasStreams(t *catalog.Table) bool {
 	last := t.LatestStream()
-	return last != nil && !t.StreamOver(last, s.regional.Now().UnixMilli())
+	return last != nil && !t.StreamExpired(last, s.regional.Now().UnixMilli())
 }
 
 // hasSequenceTimes reports whether the region writes stream records that older clusters cannot store.

@@ -42,7 +42,7 @@ func (s *Store) Transact(ctx context.Context, cmds []router.TableCommand, token 
 
 // claims keeps the claims of all tokens in this region, so they cost strong tables no round trip to another.
 func (s *Store) claims() *router.Claims {
-	return &router.Claims{Home: s.Router, SystemTable: systable.New(s.regional).Ensure, Execute: s.Execute}
+	return &router.Claims{Regional: s.Router, SystemTable: systable.New(s.regional).Ensure, Execute: s.Execute}
 }
 
 // Replay returns what Transact would if the transaction has already committed with this token. It only reads.

@@ -34,12 +34,12 @@ func (s *Settings) ContinuesBackfill(last *Settings) bool {
 			return reflect.DeepEqual(old, d)
 		})
 	}
-	return s.Epoch == last.Epoch+1 && s.Expiry == last.Expiry && !slices.ContainsFunc(s.Indexes, added)
+	return s.Epoch == last.Epoch+1 && s.TTLAttribute == last.TTLAttribute && !slices.ContainsFunc(s.Indexes, added)
 }
 
 // HasBackfillPosition reports whether s carries the position of an unfinished backfill.
 func (s *Settings) HasBackfillPosition() bool {
-	return !s.Noted && s.Backfill.After(BackfillPosition{})
+	return !s.Backfilled && s.Backfill.After(BackfillPosition{})
 }
 
 // The states of a backfill in encoded settings.
@@ -51,7 +51,7 @@ const (
 
 func (s *Settings) appendBackfill(dst []byte) []byte {
 	if !s.HasBackfillPosition() {
-		return appendBool(dst, s.Noted)
+		return appendBool(dst, s.Backfilled)
 	}
 	dst = codec.AppendBytes(append(dst, backfillAtPosition), s.Backfill.Next)
 	return binary.AppendUvarint(appendBool(dst, s.Backfill.Done), s.Backfill.Items)
@@ -61,7 +61,7 @@ func (s *Settings) readBackfill(r *codec.Reader) {
 	switch r.Byte() {
 	case backfillPending:
 	case backfillComplete:
-		s.Noted = true
+		s.Backfilled = true
 	case backfillAtPosition:
 		s.Backfill = BackfillPosition{Next: string(r.Bytes()), Done: readBool(r), Items: r.Uvarint()}
 		if !s.HasBackfillPosition() || len(s.Backfill.Next) > MaxBackfillKeyBytes {

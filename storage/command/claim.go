@@ -8,12 +8,12 @@ type Claim struct {
 	ID TxnID
 	// Digest is the request's Txn.Digest, and Primary the item that knows its outcome.
 	Digest  []byte
-	Primary Place
+	Primary ItemRef
 }
 
 // Append appends the encoding of c: its fields in order.
 func (c *Claim) Append(dst []byte) []byte {
-	return AppendPlace(codec.AppendBytes(append(dst, c.ID[:]...), c.Digest), c.Primary)
+	return AppendItemRef(codec.AppendBytes(append(dst, c.ID[:]...), c.Digest), c.Primary)
 }
 
 // DecodeClaim reads what Append wrote, all of b. The result shares memory with b.

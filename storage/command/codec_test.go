@@ -74,12 +74,12 @@ func examples(t testing.TB) map[string]*Command {
 		Condition: condition(t, "n = :v"), Return: ReturnUpdatedNew}
 	del := Command{Kind: Delete, Key: []byte("k3")}
 	check := Command{Kind: Check, Key: []byte("k4"), Condition: condition(t, "attribute_exists(pk)")}
-	settings := Settings{Epoch: 3, Expiry: "until", Stream: StreamSettings{ID: 2, View: ViewNew}, Indexes: []index.Definition{
-		{ID: 1, Name: "by-n", Partition: []schema.KeyAttribute{{Name: "pk", Kind: item.S}}, Sort: []schema.KeyAttribute{{Name: "n", Kind: item.N}}, Local: true, Whole: true},
-		{ID: 2, Name: "by-m", Partition: []schema.KeyAttribute{{Name: "m", Kind: item.S}}, Building: true, Shown: []string{"m", "pk"}},
+	settings := Settings{Epoch: 3, TTLAttribute: "until", Stream: StreamSettings{ID: 2, View: ViewNew}, Indexes: []index.Definition{
+		{ID: 1, Name: "by-n", Partition: []schema.KeyAttribute{{Name: "pk", Kind: item.S}}, Sort: []schema.KeyAttribute{{Name: "n", Kind: item.N}}, Local: true, ProjectsAll: true},
+		{ID: 2, Name: "by-m", Partition: []schema.KeyAttribute{{Name: "m", Kind: item.S}}, Building: true, Projected: []string{"m", "pk"}},
 	}}
 	kept := settings
-	kept.Stream.KeepMillis, kept.ClashMillis = 300, 200
+	kept.Stream.RetentionMillis, kept.ConflictRetentionMillis = 300, 200
 	single := put
 	single.Request = id
 	return map[string]*Command{
@@ -90,11 +90,11 @@ func examples(t testing.TB) map[string]*Command {
 		"tombstone":      {Kind: Merge, Key: []byte("k5"), Version: v},
 		"transact":       {Request: id, Kind: Transact, Ops: []Command{put, upd, del, check}},
 		"transact-token": {Request: id, Kind: Transact, Ops: []Command{del}, Txn: &Txn{Token: []byte("token"), Digest: []byte("digest")}},
-		"lock":           {Request: id, Kind: Check, Key: []byte("k4"), Condition: check.Condition, Txn: &Txn{ID: TxnID{15: 1}, Anchor: Place{Table: "t", Key: []byte("k1")}}},
-		"commit":         {Kind: Commit, Key: []byte("k1"), Txn: &Txn{ID: TxnID{15: 1}, Others: []Place{{Table: "t", Key: []byte("k4")}, {Table: "u", Key: []byte("k5")}}}},
+		"lock":           {Request: id, Kind: Check, Key: []byte("k4"), Condition: check.Condition, Txn: &Txn{ID: TxnID{15: 1}, Primary: ItemRef{Table: "t", Key: []byte("k1")}}},
+		"commit":         {Kind: Commit, Key: []byte("k1"), Txn: &Txn{ID: TxnID{15: 1}, Others: []ItemRef{{Table: "t", Key: []byte("k4")}, {Table: "u", Key: []byte("k5")}}}},
 		"finish":         {Kind: Finish, Key: []byte("k1"), Txn: &Txn{ID: TxnID{15: 1}, Decision: Committed}},
 		"cancel-token":   {Kind: CancelToken, Key: []byte("k1"), Txn: &Txn{Token: []byte("token"), Digest: []byte("digest")}},
-		"claim-token":    {Kind: ClaimToken, Key: []byte("k1"), Txn: &Txn{ID: TxnID{15: 1}, Digest: []byte("digest"), Anchor: Place{Table: "t", Key: []byte("k4")}}},
+		"claim-token":    {Kind: ClaimToken, Key: []byte("k1"), Txn: &Txn{ID: TxnID{15: 1}, Digest: []byte("digest"), Primary: ItemRef{Table: "t", Key: []byte("k4")}}},
 		"revoke-claim":   {Kind: RevokeClaim, Key: []byte("k4"), Txn: &Txn{Token: []byte("token"), Claim: TxnID{15: 2}}},
 		"transact-claim": {Kind: Transact, Ops: []Command{del}, Txn: &Txn{Token: []byte("token"), Digest: []byte("digest"), Claim: TxnID{15: 2}}},
 		"commit-claim":   {Kind: Commit, Key: []byte("k1"), Txn: &Txn{ID: TxnID{15: 1}, Millis: 1000, Claim: TxnID{15: 2}}},

@@ -14,14 +14,14 @@ import (
 type Settings struct {
 	// Epoch is the version of a table's settings. A partition ignores settings that are older than its own.
 	Epoch uint64
-	// Expiry is the name of the TTL attribute. It is empty if TTL is disabled.
-	Expiry string
+	// TTLAttribute is the name of the TTL attribute. It is empty if TTL is disabled.
+	TTLAttribute string
 	// Indexes lists the secondary indexes that the partition maintains.
 	Indexes []index.Definition
 	// Stream is the table's stream. Its ID is 0 if there is none.
 	Stream StreamSettings
-	// ClashMillis is the retention of conflict records, or 0 for schema.ClashRetention.
-	ClashMillis int64
+	// ConflictRetentionMillis is the retention of conflict records, or 0 for schema.ConflictRetention.
+	ConflictRetentionMillis int64
 	// ConflictLimit is how many conflict records are kept, 0 for schema.DefaultConflictLimit. It is of VersionConflictLimit.
 	ConflictLimit uint64
 	// MergeAttributes says that updates record which attributes they write, and Counters names those
@@ -34,9 +34,9 @@ type Settings struct {
 	ExpiredValues bool
 	// Vectors are the table's vector indexes. They are of VersionVectorIndexes.
 	Vectors []index.Vector
-	// Noted means that the backfill is complete: the partition has recorded the TTL times and index entries of all
+	// Backfilled means that the backfill is complete: the partition has recorded the TTL times and index entries of all
 	// its items, including those that predate the settings.
-	Noted bool
+	Backfilled bool
 	// Backfill is the position of the backfill until then. It is of VersionBackfillPositions.
 	Backfill BackfillPosition
 }
@@ -46,8 +46,8 @@ type StreamSettings struct {
 	// ID distinguishes the stream from the table's earlier ones.
 	ID   uint64
 	View StreamView
-	// KeepMillis is how long events are kept, 0 for schema.StreamRetention.
-	KeepMillis int64
+	// RetentionMillis is how long events are kept, 0 for schema.StreamRetention.
+	RetentionMillis int64
 }
 
 // StreamView selects the item images in a stream's records. Its values are stored, so bits may only be added.
@@ -79,15 +79,15 @@ func (v StreamView) HasOld() bool { return v&ViewOld != 0 }
 //	vectors  uvarint count and definitions as AppendVector writes them, if the view has settingsVectors
 func (s *Settings) Append(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, s.Epoch)
-	dst = codec.AppendBytes(s.appendBackfill(dst), s.Expiry)
+	dst = codec.AppendBytes(s.appendBackfill(dst), s.TTLAttribute)
 	dst = binary.AppendUvarint(dst, uint64(len(s.Indexes)))
 	for _, d := range s.Indexes {
 		dst = append(binary.AppendUvarint(dst, uint64(d.ID)), indexFlags(&d))
 		dst = codec.AppendBytes(dst, d.Name)
 		dst = appendAttributes(appendAttributes(dst, d.Partition), d.Sort)
-		if d.Shown != nil {
-			dst = binary.AppendUvarint(dst, uint64(len(d.Shown)))
-			for _, name := range d.Shown {
+		if d.Projected != nil {
+			dst = binary.AppendUvarint(dst, uint64(len(d.Projected)))
+			for _, name := range d.Projected {
 				dst = codec.AppendBytes(dst, name)
 			}
 		}
@@ -97,7 +97,7 @@ func (s *Settings) Append(dst []byte) []byte {
 	dst = append(dst, byte(s.Stream.View))
 	if s.keeps() {
 		dst[view] |= settingsKeep
-		dst = codec.AppendUvarints(dst, uint64(s.Stream.KeepMillis), uint64(s.ClashMillis))
+		dst = codec.AppendUvarints(dst, uint64(s.Stream.RetentionMillis), uint64(s.ConflictRetentionMillis))
 	}
 	if s.ConflictLimit != 0 {
 		dst[view] |= settingsConflictLimit
@@ -145,20 +145,22 @@ const settingsRevisedMerge = 1 << 3
 const settingsExpiredValues = 1 << 2
 
 // keeps reports whether the settings specify a retention.
-func (s *Settings) keeps() bool { return s.Stream.KeepMillis != 0 || s.ClashMillis != 0 }
+func (s *Settings) keeps() bool {
+	return s.Stream.RetentionMillis != 0 || s.ConflictRetentionMillis != 0
+}
 
 // Flags of an index. All but the first are of VersionIndexCounts, and indexPartitioned is of VersionPartitionedIndexes.
 const (
 	indexBuilding = 1 << iota
 	indexLocal
-	indexWhole
-	indexShown
+	indexProjectsAll
+	indexProjected
 	indexPartitioned
 	indexFlagsKnown = 1<<iota - 1
 )
 
 func indexFlags(d *index.Definition) (flags byte) {
-	for i, set := range [...]bool{d.Building, d.Local, d.Whole, d.Shown != nil, d.Partitioned} {
+	for i, set := range [...]bool{d.Building, d.Local, d.ProjectsAll, d.Projected != nil, d.Partitioned} {
 		if set {
 			flags |= 1 << i
 		}
@@ -184,12 +186,12 @@ func (s Settings) At(clusterVersion ClusterVersion) Settings {
 		s.ConflictLimit = 0
 	}
 	if clusterVersion < VersionCustomRetention {
-		s.Stream.KeepMillis, s.ClashMillis = 0, 0
+		s.Stream.RetentionMillis, s.ConflictRetentionMillis = 0, 0
 	}
 	if clusterVersion < VersionIndexCounts {
 		s.Indexes = slices.Clone(s.Indexes)
 		for i := range s.Indexes {
-			s.Indexes[i].Local, s.Indexes[i].Whole, s.Indexes[i].Shown = false, false, nil
+			s.Indexes[i].Local, s.Indexes[i].ProjectsAll, s.Indexes[i].Projected = false, false, nil
 		}
 	}
 	return s
@@ -249,21 +251,21 @@ const maxIndexes = 1 << 10
 func ReadSettings(r *codec.Reader) Settings {
 	s := Settings{Epoch: r.Uvarint()}
 	s.readBackfill(r)
-	s.Expiry = string(r.Bytes())
+	s.TTLAttribute = string(r.Bytes())
 	for range readCount(r) {
 		id, flags := uint16(r.Uvarint()), r.Byte()
 		if flags > indexFlagsKnown {
 			r.Fail("unknown flags of an index")
 		}
 		d := index.Definition{
-			ID: id, Building: flags&indexBuilding != 0, Local: flags&indexLocal != 0, Whole: flags&indexWhole != 0,
+			ID: id, Building: flags&indexBuilding != 0, Local: flags&indexLocal != 0, ProjectsAll: flags&indexProjectsAll != 0,
 			Name: string(r.Bytes()), Partition: readAttributes(r), Sort: readAttributes(r),
 		}
 		d.Partitioned = flags&indexPartitioned != 0
-		if flags&indexShown != 0 {
-			d.Shown = []string{}
+		if flags&indexProjected != 0 {
+			d.Projected = []string{}
 			for range readCount(r) {
-				d.Shown = append(d.Shown, string(r.Bytes()))
+				d.Projected = append(d.Projected, string(r.Bytes()))
 			}
 		}
 		s.Indexes = append(s.Indexes, d)
@@ -271,7 +273,7 @@ func ReadSettings(r *codec.Reader) Settings {
 	s.Stream = StreamSettings{ID: r.Uvarint(), View: StreamView(r.Byte())}
 	if s.Stream.View&settingsKeep != 0 {
 		s.Stream.View &^= settingsKeep
-		s.Stream.KeepMillis, s.ClashMillis = int64(r.Uvarint()), int64(r.Uvarint())
+		s.Stream.RetentionMillis, s.ConflictRetentionMillis = int64(r.Uvarint()), int64(r.Uvarint())
 	}
 	if s.Stream.View&settingsConflictLimit != 0 {
 		s.Stream.View &^= settingsConflictLimit

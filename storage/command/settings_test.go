@@ -3,14 +3,14 @@ package command
 import "testing"
 
 func TestConflictLimitNeedsVersion9(t *testing.T) {
-	s := Settings{Epoch: 2, Stream: StreamSettings{ID: 1, View: ViewBoth}, ClashMillis: 5, ConflictLimit: 300}
+	s := Settings{Epoch: 2, Stream: StreamSettings{ID: 1, View: ViewBoth}, ConflictRetentionMillis: 5, ConflictLimit: 300}
 	b := (&Command{Kind: Configure, Settings: s}).Append(nil)
 	golden(t, "command-configure-limit", b)
 	var c Command
 	if err := DecodeInto(&c, b, V8); err == nil {
 		t.Error("version 8 reads a conflict limit")
 	}
-	if err := DecodeInto(&c, b, V9); err != nil || c.Settings.ConflictLimit != 300 || c.Settings.Stream != s.Stream || c.Settings.ClashMillis != 5 {
+	if err := DecodeInto(&c, b, V9); err != nil || c.Settings.ConflictLimit != 300 || c.Settings.Stream != s.Stream || c.Settings.ConflictRetentionMillis != 5 {
 		t.Errorf("got %+v, %v", c.Settings, err)
 	}
 	if older := s.At(V8); older.RequiredVersion() > V8 {

@@ -16,15 +16,15 @@ type Txn struct {
 	// ID identifies a multi-partition transaction. A Resolve with ID 0 closes the partition: no transaction can
 	// commit there afterwards.
 	ID TxnID
-	// Anchor is the primary: the item that holds the commit record. Every lock names it.
-	Anchor Place
+	// Primary is the primary: the item that holds the commit record. Every lock names it.
+	Primary ItemRef
 	// Others lists the secondaries. Commit stores them until all have finished.
 	//
 	// From VersionStrongExtensions on, a lock may have them too, and a secondary's lock then lists the primary. The
 	// item remembers them, so that a forced recovery can tell whether it has the whole transaction.
 	// Such a secondary's lock also has Token, but no Digest. A Finish with Token, at a primary without a lock, marks
 	// the token as that of a transaction of which the recovery has lost a part.
-	Others []Place
+	Others []ItemRef
 	// Decision is the outcome that Finish applies.
 	Decision Decision
 	// Force makes Resolve abort an undecided transaction immediately, and makes Finish tell the primary that all
@@ -60,8 +60,8 @@ func (id TxnID) WithToken(token []byte) TxnID {
 // HasToken reports whether the ID has the token's hash. A collision only makes a client retry.
 func (id TxnID) HasToken(token []byte) bool { return id == id.WithToken(token) }
 
-// Place identifies an item by its table's ID and its encoded key.
-type Place struct {
+// ItemRef identifies an item by its table's ID and its encoded key.
+type ItemRef struct {
 	Table string
 	Key   []byte
 }
@@ -87,9 +87,9 @@ func (k Kind) mayJoin() bool { return k <= Check || k == Transact }
 // secondaries, prefixed with their count. A place is encoded as table and key.
 func (t *Txn) append(dst []byte) []byte {
 	dst = append(codec.AppendBytes(codec.AppendBytes(dst, t.Token), t.Digest), t.ID[:]...)
-	dst = AppendPlace(dst, t.Anchor)
+	dst = AppendItemRef(dst, t.Primary)
 	dst = appendBool(append(dst, byte(t.Decision)), t.Force)
-	return AppendPlaces(dst, t.Others)
+	return AppendItemRefs(dst, t.Others)
 }
 
 func readTxn(r *codec.Reader) *Txn {
@@ -97,7 +97,7 @@ func readTxn(r *codec.Reader) *Txn {
 	for i := range t.ID {
 		t.ID[i] = r.Byte()
 	}
-	t.Anchor = readPlace(r)
+	t.Primary = readPlace(r)
 	if t.Decision = Decision(r.Byte()); t.Decision > Aborted {
 		r.Fail("unknown decision")
 	}
@@ -106,30 +106,30 @@ func readTxn(r *codec.Reader) *Txn {
 	return t
 }
 
-// AppendPlace appends the encoding of a place.
-func AppendPlace(dst []byte, p Place) []byte {
+// AppendItemRef appends the encoding of a place.
+func AppendItemRef(dst []byte, p ItemRef) []byte {
 	return codec.AppendBytes(codec.AppendBytes(dst, p.Table), p.Key)
 }
 
-// AppendPlaces appends the encoding of places.
-func AppendPlaces(dst []byte, places []Place) []byte {
+// AppendItemRefs appends the encoding of places.
+func AppendItemRefs(dst []byte, places []ItemRef) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(places)))
 	for _, p := range places {
-		dst = AppendPlace(dst, p)
+		dst = AppendItemRef(dst, p)
 	}
 	return dst
 }
 
-// DecodePlaces reads what AppendPlaces wrote, all of b.
-func DecodePlaces(b []byte) ([]Place, error) {
+// DecodeItemRefs reads what AppendItemRefs wrote, all of b.
+func DecodeItemRefs(b []byte) ([]ItemRef, error) {
 	r := codec.Reader{Rest: b}
 	places := readPlaces(&r)
 	return places, r.End("places")
 }
 
-func readPlace(r *codec.Reader) Place { return Place{Table: string(r.Bytes()), Key: r.Bytes()} }
+func readPlace(r *codec.Reader) ItemRef { return ItemRef{Table: string(r.Bytes()), Key: r.Bytes()} }
 
-func readPlaces(r *codec.Reader) (places []Place) {
+func readPlaces(r *codec.Reader) (places []ItemRef) {
 	n := r.Uvarint()
 	if n > MaxTransactOps {
 		r.Fail("too many items")

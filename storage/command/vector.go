@@ -26,8 +26,8 @@ func AppendVector(dst []byte, v *index.Vector) []byte {
 		hash = append(hash, *v.Hash)
 	}
 	dst = appendAttributes(appendAttributes(dst, hash), v.Filters)
-	dst = binary.AppendUvarint(dst, uint64(len(v.Shown)))
-	for _, name := range v.Shown {
+	dst = binary.AppendUvarint(dst, uint64(len(v.Projected)))
+	for _, name := range v.Projected {
 		dst = codec.AppendBytes(dst, name)
 	}
 	return dst
@@ -44,7 +44,7 @@ func ReadVector(r *codec.Reader) index.Vector {
 	}
 	v.Filters = readAttributes(r)
 	for range readCount(r) {
-		v.Shown = append(v.Shown, string(r.Bytes()))
+		v.Projected = append(v.Projected, string(r.Bytes()))
 	}
 	return v
 }

@@ -13,7 +13,7 @@ import (
 func TestVectorSettingsNeedVersion10(t *testing.T) {
 	s := Settings{Epoch: 2, Stream: StreamSettings{ID: 1, View: ViewBoth}, Vectors: []index.Vector{
 		{ID: 1, Name: "plain", Attribute: "v", Dimensions: 4096, Distance: schema.Cosine},
-		{ID: 2, Name: "tenants", Attribute: "v", Dimensions: 3, Distance: schema.DotProduct, Shown: []string{"pk", "v"},
+		{ID: 2, Name: "tenants", Attribute: "v", Dimensions: 3, Distance: schema.DotProduct, Projected: []string{"pk", "v"},
 			Hash: &schema.KeyAttribute{Name: "tenant", Kind: item.S}, Filters: []schema.KeyAttribute{{Name: "year", Kind: item.N}}},
 	}}
 	b := (&Command{Kind: Configure, Settings: s}).Append(nil)

@@ -113,7 +113,7 @@ func TestFoldedSumsMerge(t *testing.T) {
 		receive := func(s *sample, other sample) {
 			joined, losses, err := Join(&s.State, &other.State, Losses12)
 			summary := State{Version: other.Version, Item: other.Item, Metadata: must.Get(other.Summary())}
-			if lacks := must.Get(s.Lacks(&summary, func(string) bool { return true })); lacks && sameState(joined, s.State) || !lacks && !joined.Item.Equal(s.Item) {
+			if lacks := must.Get(s.IsMissingWrites(&summary, func(string) bool { return true })); lacks && sameState(joined, s.State) || !lacks && !joined.Item.Equal(s.Item) {
 				t.Fatalf("Lacks is %t, but %s and %s give %s", lacks, show(s.State), show(other.State), show(joined))
 			}
 			*s, logged = sample{must.Get(joined, err), s.saw | other.saw}, logged || len(losses) > 0

@@ -22,9 +22,9 @@ func (s *State) Summary() ([]byte, error) {
 	return m.encode(), nil
 }
 
-// Lacks reports whether another state has a write that a join would add to s, from a region that
+// IsMissingWrites reports whether another state has a write that a join would add to s, from a region that
 // counts. That state has its Summary for metadata, and any item unless it is deleted.
-func (s *State) Lacks(other *State, counts func(region string) bool) (bool, error) {
+func (s *State) IsMissingWrites(other *State, counts func(region string) bool) (bool, error) {
 	ours, err := s.decode(nil)
 	if err != nil {
 		return false, err

@@ -131,7 +131,7 @@ func TestMissingWritesAreNoticed(t *testing.T) {
 			}
 			for _, other := range samples {
 				summary := State{Version: other.Version, Item: other.Item, Metadata: must.Get(other.Summary())}
-				lacks, joined := must.Get(here.Lacks(&summary, func(string) bool { return true })), join(here.State, other.State)
+				lacks, joined := must.Get(here.IsMissingWrites(&summary, func(string) bool { return true })), join(here.State, other.State)
 				if changes := !joined.Item.Equal(here.Item); changes && !lacks || lacks && sameState(joined, here.State) {
 					t.Fatalf("Lacks is %t, but %s and %s give %s", lacks, show(here.State), show(other.State), show(joined))
 				}

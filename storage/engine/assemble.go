@@ -17,7 +17,7 @@ func (e *Engine) assemble() {
 		lastLevel: e.plan.badger.MaxLevels - 1, blockSize: int64(e.plan.badger.BlockSize),
 		maintenance: &e.maintenance, closing: &e.closing, discarded: &e.discarded,
 		background: e.opts.Background, failure: e.failure, observe: e.observe,
-		spareRoom: e.spareRoom, flushMemtable: e.flushMemtable, retryCompaction: e.retryCompaction,
+		spareBytes: e.spareBytes, flushMemtable: e.flushMemtable, retryCompaction: e.retryCompaction,
 	}
 	e.collector = collector{
 		sweep: int64(e.opts.sweep), earlyCheckpoint: int64(e.opts.earlyCheckpoint),
@@ -27,7 +27,7 @@ func (e *Engine) assemble() {
 		collector: &e.collector, ctx: e.compactors.ctx, idle: e.reclaimer.idle,
 		valueFile: int64(e.opts.valueFile), sweepWait: e.opts.sweepWait, yield: e.opts.Pause, background: e.opts.Background,
 		maintenance: &e.maintenance, closing: &e.closing, fail: e.fail, observe: e.observe, failure: e.failure,
-		space: e.Space, roomFor: e.roomFor, liveValues: e.liveValues, pointsTo: e.pointsTo, writeCopies: e.writeCopies,
+		space: e.Space, requireSpace: e.requireSpace, liveValues: e.liveValues, pointsTo: e.pointsTo, writeCopies: e.writeCopies,
 		markUseless: func(file uint64) error { return e.moveValues(file, nil, nil) },
 		steps:       make(chan func()),
 	}

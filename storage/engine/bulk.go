@@ -18,7 +18,7 @@ func (e *Engine) CommitBulk(b *Batch) error {
 
 // writeBulk runs on the flusher's goroutine, so a checkpoint covers all of a batch or none of it.
 func (e *Engine) writeBulk(b *Batch) error {
-	if err := e.roomFor(int64(b.Bytes())); err != nil {
+	if err := e.requireSpace(int64(b.Bytes())); err != nil {
 		return err
 	}
 	defer e.opts.Background()()

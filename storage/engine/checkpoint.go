@@ -85,7 +85,7 @@ func (e *Engine) checkpoint() error {
 	if e.opts.InMemory {
 		return nil
 	}
-	if err := e.roomFor(0); err != nil {
+	if err := e.requireSpace(0); err != nil {
 		return err
 	}
 	if err := e.flushAll(); err != nil {

@@ -62,7 +62,7 @@ func (e *Engine) cleanUpIfDue() error {
 		return nil
 	}
 	// The remaining space is for the reclaimer, which runs under any load by then.
-	if _, room, err := e.Space(); err != nil || room >= Tight {
+	if _, spaceState, err := e.Space(); err != nil || spaceState >= Tight {
 		return cmp.Or(err, ErrDiskFull)
 	}
 	if len(due) > 0 {
@@ -114,7 +114,7 @@ func (e *Engine) cleanUp(ranges []lsm.KeyRange) error {
 		for waited := time.Duration(0); ; waited += cleanupPoll {
 			err := e.retryCompaction(func() error {
 				defer t.unthrottled.finish()
-				return compact(e.spareRoom())
+				return compact(e.spareBytes())
 			})
 			if errors.Is(err, lsm.ErrTooLarge) {
 				return ErrDiskFull

@@ -251,7 +251,7 @@ func (e *Engine) DiscardDamage(ctx context.Context, d Damage) error {
 func (e *Engine) discardTable(ctx context.Context, id uint64, d Damage) error {
 	for _, t := range e.tree.Tables() {
 		if t.ID == id {
-			if err := e.roomFor(int64(t.OnDiskSize)); err != nil {
+			if err := e.requireSpace(int64(t.OnDiskSize)); err != nil {
 				return err
 			}
 		}

@@ -253,7 +253,7 @@ func (e *Engine) prepare() (c covered, report lsm.Report, err error) {
 	if err := valuelog.NewSizes(e.opts.Dir).CheckLength(c.values); err != nil {
 		return c, report, err
 	}
-	if err := e.roomToOpen(); err != nil {
+	if err := e.requireSpaceToOpen(); err != nil {
 		return c, report, err
 	}
 	if c.ts == 0 { // from here on, a missing checkpoint is damage

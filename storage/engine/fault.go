@@ -43,8 +43,8 @@ func ignoreMissing(err error) error {
 	return err
 }
 
-// trial returns the name for a temporary test file. It removes any file of that name that a crash left behind.
-func (e *Engine) trial() string {
+// probeFile returns the name for a temporary test file. It removes any file of that name that a crash left behind.
+func (e *Engine) probeFile() string {
 	name := filepath.Join(e.opts.Dir, fmt.Sprintf("trial-%d", e.trials.Add(1)))
 	_ = os.Remove(name) // if this fails, creating the file fails too
 	return name
@@ -52,8 +52,8 @@ func (e *Engine) trial() string {
 
 // stall detects operations of Badger or the disk that do not finish.
 type stall struct {
-	patience time.Duration
-	watch    *watchdog.Watchdog
+	timeout time.Duration
+	watch   *watchdog.Watchdog
 	// looks counts the successful disk checks since the current operation began or made progress.
 	looks   atomic.Int32
 	looking sync.WaitGroup
@@ -66,8 +66,8 @@ type stall struct {
 const maxLooks = 12
 
 func (e *Engine) initStall() {
-	e.stall.patience = e.opts.StuckAfter
-	e.stall.watch = watchdog.New(e.stall.patience, e.suspect)
+	e.stall.timeout = e.opts.StuckAfter
+	e.stall.watch = watchdog.New(e.stall.timeout, e.suspect)
 }
 
 // timed runs work under the watchdog. The work normally takes a fraction of a second.
@@ -94,8 +94,8 @@ func (e *Engine) suspect() (again bool) {
 		e.stall.looks.Store(0)
 		return true
 	}
-	hangs := watchdog.New(e.stall.patience, func() bool {
-		_ = e.fail(storage.Errorf(storage.Other, "engine: the data disk is stalled: a test write did not finish within %v", e.stall.patience))
+	hangs := watchdog.New(e.stall.timeout, func() bool {
+		_ = e.fail(storage.Errorf(storage.Other, "engine: the data disk is stalled: a test write did not finish within %v", e.stall.timeout))
 		return false
 	})
 	hangs.Begin()
@@ -114,7 +114,7 @@ func (e *Engine) suspect() (again bool) {
 
 // tryDisk writes and syncs a small file.
 func (e *Engine) tryDisk() error {
-	name := e.trial()
+	name := e.probeFile()
 	err := os.WriteFile(name, []byte("Roundtable tries whether this disk works.\n"), 0o600)
 	if err == nil {
 		err = e.opts.Sync(name)

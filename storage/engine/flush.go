@@ -165,7 +165,7 @@ func (e *Engine) flush() error {
 	if frozen == nil {
 		return nil
 	}
-	if err := e.roomFor(frozen.bytes); err != nil {
+	if err := e.requireSpace(frozen.bytes); err != nil {
 		return err
 	}
 	e.reserved.flush.Store(frozen.bytes)

@@ -100,7 +100,7 @@ func (e *Engine) ingest(b *Batch) error {
 	if err := e.prepareGap(first); err != nil {
 		return err
 	}
-	if e.reserved.starved.Load() > 0 || int64(b.Bytes()+b.Len()*writeOverhead) > e.spareRoom() {
+	if e.reserved.starved.Load() > 0 || int64(b.Bytes()+b.Len()*writeOverhead) > e.spareBytes() {
 		return errNotIngested
 	}
 	table, err := e.tree.NewTable(lsm.IngestedVersion, b.Bytes())
@@ -138,9 +138,9 @@ func (e *Engine) checkUnused(first, last []byte) error {
 func (e *Engine) prepareGap(key []byte) error {
 	key, done := bytes.Clone(key), make(chan error, 1)
 	e.maintenance.Go(func() {
-		err := e.tree.SplitAt(key, e.spareRoom())
+		err := e.tree.SplitAt(key, e.spareBytes())
 		if levels := e.db.Levels(); err == nil && levels[len(levels)-1].NumTables >= cmp.Or(e.opts.manyTables, miniature.Size(manyTables, 4)) {
-			err = e.tree.MergeIngested(key, e.spareRoom())
+			err = e.tree.MergeIngested(key, e.spareBytes())
 		}
 		done <- err
 	})

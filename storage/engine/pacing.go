@@ -40,7 +40,7 @@ type throttle struct {
 	engine *Engine
 	// slice is set by the first pause.
 	slice    func(urgency float64)
-	roomy    bool
+	ample    bool
 	measured time.Time
 	// unthrottled has begun while the compaction runs at full speed.
 	unthrottled backgroundWork
@@ -55,11 +55,11 @@ func (t *throttle) pause(awaited bool) {
 		t.slice = e.opts.Throttle()
 	}
 	if time.Since(t.measured) >= measureEvery {
-		_, room, err := e.Space()
-		t.roomy, t.measured = err == nil && room == Roomy, time.Now()
+		_, spaceState, err := e.Space()
+		t.ample, t.measured = err == nil && spaceState == Ample, time.Now()
 	}
 	urgency := e.pacing.urgency.load()
-	if awaited || !t.roomy || e.pacing.idle() || e.compactors.ctx.Err() != nil || e.skips.payForSlice() {
+	if awaited || !t.ample || e.pacing.idle() || e.compactors.ctx.Err() != nil || e.skips.payForSlice() {
 		urgency = 1
 	}
 	if urgency < 1 {

@@ -36,7 +36,7 @@ type reclaimer struct {
 	background      func() (end func())
 	failure         func() error
 	observe         func(error) error
-	spareRoom       func() int64
+	spareBytes      func() int64
 	flushMemtable   func() error
 	retryCompaction func(compact func() error) error
 
@@ -207,7 +207,7 @@ func (r *reclaimer) mergeLevel0(deleted int64) error {
 				output += l.Size
 			}
 		}
-		if clamp(output-deleted, 0, r.estimator.liveTableBytes()) > r.spareRoom() {
+		if clamp(output-deleted, 0, r.estimator.liveTableBytes()) > r.spareBytes() {
 			return errPostponed
 		}
 		if err := r.compactPaced(r.tree.MergeLevel0); err != nil {
@@ -247,8 +247,8 @@ func (r *reclaimer) mergeTables() error {
 // mergeTable moves an SSTable one step towards the values that it hides. split
 // records the key ranges that were split before.
 func (r *reclaimer) mergeTable(t badger.TableInfo, split map[string]bool) (changed bool, err error) {
-	size, room := int64(t.OnDiskSize), r.spareRoom()
-	if t.MaxVersion > r.discarded.Load() || size > room {
+	size, available := int64(t.OnDiskSize), r.spareBytes()
+	if t.MaxVersion > r.discarded.Load() || size > available {
 		return false, errPostponed
 	}
 	levels := r.tree.Shape().Levels
@@ -256,7 +256,7 @@ func (r *reclaimer) mergeTable(t badger.TableInfo, split map[string]bool) (chang
 		return true, r.compactPaced(func() error { return r.tree.Rewrite(t.Level, t.ID, levels[t.Level].TargetFileSize) })
 	}
 	limit := lsm.MaxOverlap * levels[t.Level+1].TargetFileSize
-	err = r.compactPaced(func() error { return r.tree.MergeDown(t.Level, t.ID, min(limit, room)) })
+	err = r.compactPaced(func() error { return r.tree.MergeDown(t.Level, t.ID, min(limit, available)) })
 	if !errors.Is(err, lsm.ErrTooLarge) {
 		return true, err
 	}
@@ -265,7 +265,7 @@ func (r *reclaimer) mergeTable(t badger.TableInfo, split map[string]bool) (chang
 		split[keys] = err == nil
 		return true, err
 	}
-	if room < limit {
+	if available < limit {
 		return false, errPostponed
 	}
 	return false, nil // so few keys are not worth so large a compaction

@@ -71,16 +71,16 @@ func (e *Engine) require(bytes int64) error {
 // margin is the space that must stay free. Any write to Badger may have to flush the memtable.
 func (e *Engine) margin() int64 { return e.plan.badger.MemTableSize + leastFree }
 
-// roomFor reports ErrDiskFull unless so many bytes can be written to Badger.
-func (e *Engine) roomFor(bytes int64) error {
+// requireSpace reports ErrDiskFull unless so many bytes can be written to Badger.
+func (e *Engine) requireSpace(bytes int64) error {
 	if e.reserved.starved.Load() > 0 { // level 0 would fill up
 		return fmt.Errorf("%w: a compaction in %s is waiting for space", ErrDiskFull, e.opts.Dir)
 	}
 	return e.require(bytes + e.margin())
 }
 
-// spareRoom is how many bytes a new compaction can write without waiting. It may be negative.
-func (e *Engine) spareRoom() int64 {
+// spareBytes is how many bytes a new compaction can write without waiting. It may be negative.
+func (e *Engine) spareBytes() int64 {
 	s, err := e.opts.FreeSpace(e.opts.Dir)
 	if err != nil {
 		return -1 // the next checkpoint reports it
@@ -135,8 +135,8 @@ func (e *Engine) memtableBytes() (bytes int64) {
 	return bytes + bytes/4 // for the index and the filter
 }
 
-// roomToOpen reports ErrDiskFull unless Badger can open.
-func (e *Engine) roomToOpen() error {
+// requireSpaceToOpen reports ErrDiskFull unless Badger can open.
+func (e *Engine) requireSpaceToOpen() error {
 	if logs := e.memtableBytes(); logs > 0 {
 		return e.require(logs + leastFree)
 	}

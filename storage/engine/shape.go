@@ -24,8 +24,8 @@ func (e *Engine) fitShapeToDisk() {
 		return // its output takes space only until it ends, and a lower limit would stop the flushes meanwhile
 	}
 	var maxBase int64
-	s, room, err := e.Space()
-	if err == nil && room == Roomy && s.Free >= uint64(wideReserves*e.plan.reserve+e.sharedReserve.Load()) {
+	s, spaceState, err := e.Space()
+	if err == nil && spaceState == Ample && s.Free >= uint64(wideReserves*e.plan.reserve+e.sharedReserve.Load()) {
 		maxBase = maxBaseTables * e.plan.level0Table
 		if e.opts.baseLevel != 0 {
 			maxBase = 3 * e.opts.baseLevel

@@ -41,17 +41,17 @@ func TestLevelsFollowTheFreeSpace(t *testing.T) {
 			}
 		}
 		write(40)
-		for _, roomy := range []bool{true, false, true} {
-			d.free.Store(map[bool]uint64{true: 1 << 40, false: 2 << 30}[roomy])
+		for _, ample := range []bool{true, false, true} {
+			d.free.Store(map[bool]uint64{true: 1 << 40, false: 2 << 30}[ample])
 			write(10)
 			s := e.shape()
 			for _, l := range s.Levels {
-				if l.IsBaseLevel && (l.TargetSize > baseLevel && s.Level0Limit == 32) != roomy {
-					t.Errorf("roomy %t: the shape is %+v", roomy, s)
+				if l.IsBaseLevel && (l.TargetSize > baseLevel && s.Level0Limit == 32) != ample {
+					t.Errorf("roomy %t: the shape is %+v", ample, s)
 				}
 			}
 			if !maps.Equal(contents(t, e), want) {
-				t.Fatalf("roomy %t: the contents are wrong", roomy)
+				t.Fatalf("roomy %t: the contents are wrong", ample)
 			}
 		}
 	})

@@ -1,7 +1,7 @@
 package engine
 
-// Needs is what a store takes of resources that it may share with others in the process.
-type Needs struct {
+// Requirements is what a store takes of resources that it may share with others in the process.
+type Requirements struct {
 	// Fixed is the memory that Badger is given when the store opens. Elastic is the rest of the
 	// budget: the deltas and the value cache.
 	Fixed, Elastic int64
@@ -9,11 +9,11 @@ type Needs struct {
 	Reserve int64
 }
 
-// Needs returns the store's needs at its full budget.
-func (e *Engine) Needs() Needs {
+// Requirements returns the store's needs at its full budget.
+func (e *Engine) Requirements() Requirements {
 	full := e.opts.plan()
 	elastic := 2*full.delta + full.cache
-	return Needs{Fixed: e.opts.MemoryBudget - elastic, Elastic: elastic, Reserve: full.reserve}
+	return Requirements{Fixed: e.opts.MemoryBudget - elastic, Elastic: elastic, Reserve: full.reserve}
 }
 
 // Share limits the store to a positive fraction of its elastic memory, and makes Space allow

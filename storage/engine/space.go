@@ -5,13 +5,13 @@ import "fmt"
 // Space is the free and total size of a disk, in bytes.
 type Space struct{ Free, Total uint64 }
 
-// Room classifies a disk's free space by the writes that it still allows.
-type Room uint8
+// SpaceState classifies a disk's free space by the writes that it still allows.
+type SpaceState uint8
 
 // The levels of Room, from plenty to none.
 const (
-	// Roomy means that there is plenty of free space.
-	Roomy Room = iota
+	// Ample means that there is plenty of free space.
+	Ample SpaceState = iota
 	// Low means that an operator should free space, but all writes still work.
 	Low
 	// Tight means that writes must not add data. The remaining space is for deletions, and for what Badger and the
@@ -22,7 +22,7 @@ const (
 )
 
 // String is the level's name in a status.
-func (r Room) String() string { return [...]string{"roomy", "low", "tight", "full"}[r] }
+func (r SpaceState) String() string { return [...]string{"roomy", "low", "tight", "full"}[r] }
 
 // levels holds the thresholds, in free bytes, below which a disk is Low, Tight and Full.
 type levels struct{ low, tight, full uint64 }
@@ -39,16 +39,16 @@ func (p *plan) levels(total uint64) levels {
 }
 
 // Space measures the disk. A store in memory is Roomy.
-func (e *Engine) Space() (Space, Room, error) { return e.SpaceAfter(0) }
+func (e *Engine) Space() (Space, SpaceState, error) { return e.SpaceAfter(0) }
 
 // SpaceAfter is Space, with the Room that would be left after writing so many bytes.
-func (e *Engine) SpaceAfter(bytes uint64) (Space, Room, error) {
+func (e *Engine) SpaceAfter(bytes uint64) (Space, SpaceState, error) {
 	if e.opts.InMemory {
-		return Space{}, Roomy, nil
+		return Space{}, Ample, nil
 	}
 	s, err := e.opts.FreeSpace(e.opts.Dir)
 	if err != nil {
-		return s, Roomy, fmt.Errorf("engine: free space: %w", err)
+		return s, Ample, fmt.Errorf("engine: free space: %w", err)
 	}
 	l := e.plan.levels(s.Total)
 	others := uint64(e.sharedReserve.Load()) + bytes
@@ -60,5 +60,5 @@ func (e *Engine) SpaceAfter(bytes uint64) (Space, Room, error) {
 	case s.Free < l.low+others:
 		return s, Low, nil
 	}
-	return s, Roomy, nil
+	return s, Ample, nil
 }

@@ -57,8 +57,8 @@ func TestFullDisk(t *testing.T) {
 		if e, err = Open(opts); err != nil {
 			t.Fatal(err)
 		}
-		if _, room, err := e.Space(); room != Full || err != nil {
-			t.Errorf("the disk is %v, %v", room, err)
+		if _, spaceState, err := e.Space(); spaceState != Full || err != nil {
+			t.Errorf("the disk is %v, %v", spaceState, err)
 		}
 		if got, err := e.Get([]byte("before")); string(got) != "1" {
 			t.Errorf("got %q, %v", got, err)
@@ -97,7 +97,7 @@ func TestFullDisk(t *testing.T) {
 }
 
 // On a nearly full disk, deletions free space even without further writes.
-func TestDeletionsGiveRoomBack(t *testing.T) {
+func TestDeletionsFreeSpace(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		d := newDisk(500 << 20)
@@ -105,8 +105,8 @@ func TestDeletionsGiveRoomBack(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, room, _ := e.Space(); room != Tight {
-			t.Fatalf("the disk is %v: the test proves nothing", room)
+		if _, spaceState, _ := e.Space(); spaceState != Tight {
+			t.Fatalf("the disk is %v: the test proves nothing", spaceState)
 		}
 		size := func() (tables, values uint64) {
 			for _, table := range e.db.Tables() {

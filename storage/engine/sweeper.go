@@ -36,8 +36,8 @@ type sweeper struct {
 	closing       *atomic.Bool
 	fail, observe func(error) error
 	failure       func() error
-	space         func() (Space, Room, error)
-	roomFor       func(bytes int64) error
+	space         func() (Space, SpaceState, error)
+	requireSpace  func(bytes int64) error
 	liveValues    func(file, length uint64, pause func() error) ([]liveValue, error)
 	pointsTo      func(key []byte, p valuelog.Pointer) (bool, error)
 	writeCopies   func([]write) error
@@ -190,7 +190,7 @@ func (s *sweeper) admit(f *valueFile) (bool, error) {
 		return false, nil
 	}
 	if s.copied {
-		if _, room, err := s.space(); err != nil || room >= Tight {
+		if _, spaceState, err := s.space(); err != nil || spaceState >= Tight {
 			return false, err
 		}
 	}
@@ -261,7 +261,7 @@ func (s *sweeper) empty(f *valueFile) error {
 			return nil
 		}
 		s.budget -= used
-		return s.roomFor(used)
+		return s.requireSpace(used)
 	})
 	if err != nil || !worth {
 		return err
@@ -318,7 +318,7 @@ func (s *sweeper) write(batch []readValue) error {
 			writes, size = append(writes, write{key: v.key, value: v.value}), size+v.at.Size()
 		}
 	}
-	if err := s.roomFor(size); err != nil {
+	if err := s.requireSpace(size); err != nil {
 		return err
 	}
 	defer s.background()()

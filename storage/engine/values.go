@@ -143,7 +143,7 @@ func (e *Engine) pointsTo(key []byte, p valuelog.Pointer) (bool, error) {
 // of a damaged value, unless accept returns an error.
 func (e *Engine) moveValues(file uint64, live []liveValue, accept func(lsm.Loss) error) error {
 	if used := bytesOf(live); used > 0 {
-		if err := e.roomFor(used); err != nil {
+		if err := e.requireSpace(used); err != nil {
 			return err
 		}
 	}

@@ -205,7 +205,7 @@ func (e *Engine) verifyMetadata(c covered, progress lsm.Progress) error {
 	}
 	e.opts.Logger.Error("found a damaged memtable log; flushing the memtable", "error", err)
 	return e.onFlusher(func() error {
-		if err := e.roomFor(0); err != nil {
+		if err := e.requireSpace(0); err != nil {
 			return err
 		}
 		return e.replaceMemtable()

@@ -10,9 +10,9 @@ import (
 // maxReaches limits the key ranges that are derived from a condition. A condition with more requires a full scan.
 const maxReaches = 300
 
-// Reach is a key range in which items may satisfy a condition: a partition key, and a conjunction of comparisons on
+// KeyRange is a key range in which items may satisfy a condition: a partition key, and a conjunction of comparisons on
 // the sort key.
-type Reach struct {
+type KeyRange struct {
 	Partition item.Value
 	Sort      []KeyTerm
 	// Loose says that the condition also excludes sort keys here, by NOT or <>.
@@ -25,14 +25,14 @@ type alternative struct {
 	loose bool
 }
 
-// Reach returns the key ranges of a table or index that can hold items which satisfy c. A zero sort means that
+// KeyRanges returns the key ranges of a table or index that can hold items which satisfy c. A zero sort means that
 // there is no sort key. nil and false mean that any item may match. Items in the ranges need not satisfy c. If a
 // key is compared with a value that it cannot have, the ranges are returned together with the error.
-func (c *Condition) Reach(partition, sort KeyName) ([]Reach, bool, error) {
+func (c *Condition) KeyRanges(partition, sort KeyName) ([]KeyRange, bool, error) {
 	if c == nil {
 		return nil, false, nil
 	}
-	var places []Reach
+	var places []KeyRange
 	var invalid error
 	for _, a := range alternatives(&c.root, partition.Name, sort.Name) {
 		place, possible, err := a.place(partition, sort)
@@ -59,7 +59,7 @@ func (e *KeyTypeError) Unwrap() error {
 }
 
 // place returns the key range of a. possible is false if a requires one attribute to equal two values.
-func (a *alternative) place(partition, sort KeyName) (place Reach, possible bool, err error) {
+func (a *alternative) place(partition, sort KeyName) (place KeyRange, possible bool, err error) {
 	place.Loose, possible = a.loose, true
 	equal := map[string]item.Value{}
 	for _, t := range a.terms {

@@ -31,7 +31,7 @@ func TestReach(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", expression, err)
 		}
-		places, keyed, err := c.Reach(KeyName{"p", item.S}, KeyName{"s", item.S})
+		places, keyed, err := c.KeyRanges(KeyName{"p", item.S}, KeyName{"s", item.S})
 		var told []string
 		for _, place := range places {
 			text := place.Partition.Str()

@@ -48,7 +48,7 @@ func Narrow(defs []Definition, it item.Encoded) item.Encoded {
 		for _, a := range slices.Concat(d.Partition, d.Sort) {
 			named[a.Name] = true
 		}
-		for _, name := range d.Shown {
+		for _, name := range d.Projected {
 			named[name] = true
 		}
 	}

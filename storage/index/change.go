@@ -18,8 +18,8 @@ func KeyOf(entry []byte) []byte {
 	return entry[hashSize:end:end]
 }
 
-// SameShown reports whether two items agree in the attributes of Shown.
-func (d *Definition) SameShown(a, b item.Encoded) bool {
+// SameProjection reports whether two items agree in the attributes of Shown.
+func (d *Definition) SameProjection(a, b item.Encoded) bool {
 	left, leftErr := a.Fields()
 	right, rightErr := b.Fields()
 	if leftErr != nil || rightErr != nil {
@@ -39,7 +39,7 @@ func (d *Definition) SameShown(a, b item.Encoded) bool {
 // nextShown advances to the next attribute of Shown.
 func (d *Definition) nextShown(fields *item.Fields) bool {
 	for fields.Next() {
-		if slices.ContainsFunc(d.Shown, func(name string) bool { return name == string(fields.Name) }) {
+		if slices.ContainsFunc(d.Projected, func(name string) bool { return name == string(fields.Name) }) {
 			return true
 		}
 	}

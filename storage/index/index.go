@@ -41,15 +41,15 @@ type Definition struct {
 	// Partitioned says that its entries are in a hidden table. The partition still validates, counts
 	// and charges them.
 	Partitioned bool
-	// Whole means that the index projects all attributes. Otherwise Shown lists the projected ones, or is nil if
+	// ProjectsAll means that the index projects all attributes. Otherwise Shown lists the projected ones, or is nil if
 	// they were not specified.
-	Whole bool
-	Shown []string
+	ProjectsAll bool
+	Projected   []string
 }
 
 // Size returns the size of an item's projection, by DynamoDB's rules. whole is the size of the item itself.
 func (d *Definition) Size(it item.Encoded, whole int) (int, error) {
-	if d.Whole {
+	if d.ProjectsAll {
 		return whole, nil
 	}
 	fields, err := it.Fields()
@@ -58,7 +58,7 @@ func (d *Definition) Size(it item.Encoded, whole int) (int, error) {
 	}
 	size := 0
 	for fields.Next() {
-		if slices.ContainsFunc(d.Shown, func(name string) bool { return name == string(fields.Name) }) {
+		if slices.ContainsFunc(d.Projected, func(name string) bool { return name == string(fields.Name) }) {
 			n, err := fields.Value.Size()
 			if err != nil {
 				return 0, err

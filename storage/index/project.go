@@ -6,7 +6,7 @@ import (
 
 // Project returns the attributes of an item that the index stores.
 func (d *Definition) Project(it item.Encoded) (item.Encoded, error) {
-	if d.Whole {
+	if d.ProjectsAll {
 		return it, nil
 	}
 	fields, err := it.Fields()

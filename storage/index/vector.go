@@ -20,15 +20,15 @@ type Vector struct {
 	Distance   string
 	Hash       *schema.KeyAttribute
 	Filters    []schema.KeyAttribute
-	// Shown is the projected attributes, or nil for all.
-	Shown []string
+	// Projected is the projected attributes, or nil for all.
+	Projected []string
 }
 
 // VectorOf returns the definition of one of a table's vector indexes.
 func VectorOf(t *schema.Table, x *schema.VectorIndex) Vector {
 	return Vector{
 		ID: x.ID, Name: x.Name, Attribute: x.Attribute, Dimensions: x.Dimensions, Distance: x.Distance,
-		Hash: x.Hash, Filters: x.Filters, Shown: x.Projected(t),
+		Hash: x.Hash, Filters: x.Filters, Projected: x.Projected(t),
 	}
 }
 
@@ -66,7 +66,7 @@ func (v *Vector) Size(it item.Encoded) (int, error) {
 	}
 	size := len(v.Attribute) + 4*v.Dimensions
 	for fields.Next() {
-		if string(fields.Name) == v.Attribute || v.Shown != nil && !slices.Contains(v.Shown, string(fields.Name)) {
+		if string(fields.Name) == v.Attribute || v.Projected != nil && !slices.Contains(v.Projected, string(fields.Name)) {
 			continue
 		}
 		n, err := fields.Value.Size()
@@ -81,7 +81,7 @@ func (v *Vector) Size(it item.Encoded) (int, error) {
 // Written returns the bytes that a change of an item writes in the index. Either state may be nil.
 // A change of no projected attribute writes none.
 func (v *Vector) Written(before, after item.Encoded) (written int, err error) {
-	if projection := (Definition{Shown: v.Shown}); v.Shown != nil && projection.SameShown(before, after) {
+	if projection := (Definition{Projected: v.Projected}); v.Projected != nil && projection.SameProjection(before, after) {
 		return 0, nil
 	}
 	for _, it := range [...]item.Encoded{before, after} {
@@ -137,7 +137,7 @@ func WriteSize(indexes []Vector, it item.Encoded, size int) int {
 // Saved adds up the savings of the attributes that the index shows.
 func (d *Definition) Saved(savings []Saving) (total int) {
 	for _, s := range savings {
-		if d.Whole || slices.Contains(d.Shown, s.Attribute) {
+		if d.ProjectsAll || slices.Contains(d.Projected, s.Attribute) {
 			total += s.Bytes
 		}
 	}

@@ -25,14 +25,14 @@ const maxCompactBytes = 8 << 10
 
 // appendCompact appends the fields from key to middle. It appends nothing if e is too large.
 func appendCompact(dst []byte, e *Event) (_ []byte, ok bool) {
-	room := maxCompactBytes - len(e.Key) - len(e.New)
-	if room < 0 {
+	available := maxCompactBytes - len(e.Key) - len(e.New)
+	if available < 0 {
 		return dst, false
 	}
 	prefix := commonPrefix(e.Old, e.New)
 	suffix := commonSuffix(e.Old[prefix:], e.New[prefix:])
 	middle := e.Old[prefix : len(e.Old)-suffix]
-	if len(middle) > room {
+	if len(middle) > available {
 		return dst, false
 	}
 	dst = codec.AppendUvarints(codec.AppendBytes(dst, e.Key), uint64(prefix), uint64(suffix))

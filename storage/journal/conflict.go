@@ -66,16 +66,16 @@ func decodeConflict(number uint64, b []byte) (Conflict, error) {
 
 // ConflictRetention returns how long a partition keeps conflicts, in milliseconds.
 func ConflictRetention(m *layout.Meta) int64 {
-	if m.Settings != nil && m.Settings.ClashMillis != 0 {
-		return m.Settings.ClashMillis
+	if m.Settings != nil && m.Settings.ConflictRetentionMillis != 0 {
+		return m.Settings.ConflictRetentionMillis
 	}
-	return schema.ClashRetention
+	return schema.ConflictRetention
 }
 
 // AppendConflict stores a conflict under the next sequence number, which it returns. It ignores c.Seq.
 func (w *Writer) AppendConflict(b *engine.Batch, m *layout.Meta, c *Conflict) uint64 {
-	if m.NextClash == 0 {
-		m.FirstClash, m.NextClash = 1, 1
+	if m.NextConflict == 0 {
+		m.FirstConflict, m.NextConflict = 1, 1
 	}
 	kind := byte(lostItem)
 	if c.Item == nil {
@@ -92,10 +92,10 @@ func (w *Writer) AppendConflict(b *engine.Batch, m *layout.Meta, c *Conflict) ui
 			w.buf = codec.AppendBytes(w.buf, name)
 		}
 	}
-	b.Put(layout.ConflictKey(w.ks, w.group, m.NextClash), w.buf, c.Item)
+	b.Put(layout.ConflictKey(w.ks, w.group, m.NextConflict), w.buf, c.Item)
 	w.conflicts.pending = append(w.conflicts.pending, recordInfo{millis: c.Millis})
-	m.NextClash++
-	return m.NextClash - 1
+	m.NextConflict++
+	return m.NextConflict - 1
 }
 
 // DeleteConflicts deletes up to limit conflicts that are older than keep milliseconds or in excess
@@ -104,24 +104,24 @@ func (w *Writer) DeleteConflicts(b *engine.Batch, m *layout.Meta, now, keep int6
 	if now-m.Dropped.Millis > keep {
 		m.Dropped = layout.DroppedConflicts{}
 	}
-	for ; deleted < limit && m.FirstClash < m.NextClash; deleted++ {
-		info, err := w.conflictInfo(m, m.FirstClash)
+	for ; deleted < limit && m.FirstConflict < m.NextConflict; deleted++ {
+		info, err := w.conflictInfo(m, m.FirstConflict)
 		expired := now-info.millis > keep
-		if err != nil || !expired && m.NextClash-m.FirstClash <= conflictLimit(m) {
+		if err != nil || !expired && m.NextConflict-m.FirstConflict <= conflictLimit(m) {
 			return deleted, err
 		}
 		if !expired && m.ClusterVersion >= command.VersionConflictLimit {
 			m.Dropped.Count++
 			m.Dropped.Millis = max(m.Dropped.Millis, info.millis)
 		}
-		b.Delete(layout.ConflictKey(w.ks, w.group, m.FirstClash))
-		m.FirstClash++
+		b.Delete(layout.ConflictKey(w.ks, w.group, m.FirstConflict))
+		m.FirstConflict++
 	}
 	return deleted, nil
 }
 
 func (w *Writer) conflictInfo(m *layout.Meta, number uint64) (recordInfo, error) {
-	return w.conflicts.get(number, m.NextClash, func() (recordInfo, error) {
+	return w.conflicts.get(number, m.NextConflict, func() (recordInfo, error) {
 		record, _, err := w.engine.Find(layout.ConflictKey(w.ks, w.group, number))
 		if err != nil {
 			return recordInfo{}, err
@@ -136,8 +136,8 @@ func (w *Writer) conflictInfo(m *layout.Meta, number uint64) (recordInfo, error)
 func (j *Journal) Conflicts(m *layout.Meta, from uint64, limit, maxBytes int) (found []Conflict, next uint64, err error) {
 	view := j.engine.View()
 	defer view.Close()
-	next = max(from, m.FirstClash)
-	it := view.Iterate(layout.ConflictKey(j.ks, j.group, next), layout.ConflictKey(j.ks, j.group, max(next, m.NextClash)), false)
+	next = max(from, m.FirstConflict)
+	it := view.Iterate(layout.ConflictKey(j.ks, j.group, next), layout.ConflictKey(j.ks, j.group, max(next, m.NextConflict)), false)
 	defer it.Close()
 	for size := 0; len(found) < limit && size < maxBytes && it.Next(); {
 		value, err := it.Value()
@@ -162,13 +162,13 @@ func (j *Journal) ConflictsDue(m *layout.Meta, now int64) (bool, error) {
 	if m.Dropped != (layout.DroppedConflicts{}) && now-m.Dropped.Millis > ConflictRetention(m) {
 		return true, nil
 	}
-	if count := m.NextClash - m.FirstClash; count == 0 || count > conflictLimit(m) {
+	if count := m.NextConflict - m.FirstConflict; count == 0 || count > conflictLimit(m) {
 		return count > 0, nil
 	}
-	record, err := j.engine.Get(layout.ConflictKey(j.ks, j.group, m.FirstClash))
+	record, err := j.engine.Get(layout.ConflictKey(j.ks, j.group, m.FirstConflict))
 	if err != nil {
 		return false, err
 	}
-	c, err := decodeConflict(m.FirstClash, record)
+	c, err := decodeConflict(m.FirstConflict, record)
 	return now-c.Millis > ConflictRetention(m), err
 }

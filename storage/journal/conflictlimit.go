@@ -33,7 +33,7 @@ func DroppedConflicts(m *layout.Meta) Dropped {
 	if m.ClusterVersion < command.VersionConflictLimit {
 		// Dropped records are older than all others. A log that is not full has lost a record to its
 		// age since it last dropped one, so those have expired too.
-		return Dropped{Exact: m.FirstClash <= 1 || m.NextClash-m.FirstClash < schema.DefaultConflictLimit}
+		return Dropped{Exact: m.FirstConflict <= 1 || m.NextConflict-m.FirstConflict < schema.DefaultConflictLimit}
 	}
 	return Dropped{Count: m.Dropped.Count, Exact: !m.Dropped.Uncounted}
 }

@@ -87,8 +87,8 @@ func decodePart(number uint64, b []byte, withImages bool) (_ Event, size int64, 
 
 // StreamRetention returns how long a partition keeps stream records, in milliseconds.
 func StreamRetention(m *layout.Meta) int64 {
-	if m.Settings != nil && m.Settings.Stream.KeepMillis != 0 {
-		return m.Settings.Stream.KeepMillis
+	if m.Settings != nil && m.Settings.Stream.RetentionMillis != 0 {
+		return m.Settings.Stream.RetentionMillis
 	}
 	return schema.StreamRetention
 }

@@ -62,12 +62,12 @@ func TestIndexIsCheckedOnlyIfComplete(t *testing.T) {
 	e := memory(t)
 	for name, edit := range map[string]func(*layout.Meta){
 		"complete":    func(*layout.Meta) {},
-		"backfilling": func(m *layout.Meta) { m.Settings.Noted = false },
+		"backfilling": func(m *layout.Meta) { m.Settings.Backfilled = false },
 		"counting":    func(m *layout.Meta) { m.Counts.Indexes[0].Full = false },
 		"partitioned": func(m *layout.Meta) { m.Settings.Indexes[0].Partitioned = true },
 	} {
 		s := &Snapshot{view: e.View(), ks: 1, meta: layout.Meta{
-			Settings: &command.Settings{Noted: true, Indexes: []index.Definition{{ID: 1}}},
+			Settings: &command.Settings{Backfilled: true, Indexes: []index.Definition{{ID: 1}}},
 			Counts:   &layout.Counts{Indexes: []layout.IndexCount{{ID: 1, Items: 1, Full: true}}},
 		}}
 		edit(&s.meta)

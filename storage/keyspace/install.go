@@ -29,9 +29,9 @@ type Installer struct {
 // which costs a checkpoint.
 var loadAfter = miniature.Size[uint64](16<<20, 1<<10)
 
-// Instead forces the snapshot to replace the peer's state even if that is as new or newer. Use it
+// Force forces the snapshot to replace the peer's state even if that is as new or newer. Use it
 // when the peer's history has diverged from its group's.
-func (i *Installer) Instead() { i.force = true }
+func (i *Installer) Force() { i.force = true }
 
 // Install starts receiving a snapshot into a new keyspace. A group can have only one installation
 // at a time.
@@ -54,7 +54,7 @@ func (r *Registry) install(group uint64, header, source []byte) (*Installer, err
 		return nil, storage.Errorf(storage.Internal, "snapshot of group %d was sent to group %d", m.Group, group)
 	}
 	i := &Installer{registry: r, peer: p, keyspace: r.mu.next, meta: m}
-	i.position = position{group: group, replica: p.Replica, source: source, chunks: chunkReader{hash: newContentHash()}}
+	i.position = position{group: group, replica: p.Number, source: source, chunks: chunkReader{hash: newContentHash()}}
 	if resumed, err := r.resumeLocked(i); err != nil {
 		return nil, err
 	} else if resumed {

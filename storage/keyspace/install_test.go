@@ -154,7 +154,7 @@ func TestForcedInstallReplacesNewerState(t *testing.T) {
 	for _, c := range chunks {
 		check(t, i.Add(c))
 	}
-	i.Instead()
+	i.Force()
 	check(t, i.Finish())
 
 	reg = openRegistry(t, e)

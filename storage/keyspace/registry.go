@@ -38,8 +38,8 @@ const (
 
 // Peer is the node's record of one of its peers.
 type Peer struct {
-	Group, Replica uint64
-	Keyspace       layout.Keyspace
+	Group, Number uint64
+	Keyspace      layout.Keyspace
 	// Installed is set from when a snapshot replaces the peer's state until its Raft log is reset to
 	// match.
 	Installed bool
@@ -123,7 +123,7 @@ func (r *Registry) load(key, value []byte) error {
 		if v.Byte() != peerFormat {
 			v.Fail("unknown format")
 		}
-		p := Peer{Group: k.Uint64(), Replica: v.Uint64(), Keyspace: layout.Keyspace(v.Uint64())}
+		p := Peer{Group: k.Uint64(), Number: v.Uint64(), Keyspace: layout.Keyspace(v.Uint64())}
 		p.Installed = v.Byte()&peerInstalled != 0
 		r.mu.peers[p.Group] = p
 	case registryTombstones:
@@ -179,13 +179,13 @@ func (r *Registry) Create(replica uint64, m layout.Meta) (Peer, error) {
 		return Peer{}, storage.Errorf(storage.Internal, "cannot create peer %d of group %d: it was permanently removed from this node", replica, m.Group)
 	}
 	if p, ok := r.mu.peers[m.Group]; ok {
-		if p.Replica != replica {
+		if p.Number != replica {
 			return Peer{}, storage.Errorf(storage.Internal,
-				"cannot create peer %d of group %d: this node already hosts peer %d", replica, m.Group, p.Replica)
+				"cannot create peer %d of group %d: this node already hosts peer %d", replica, m.Group, p.Number)
 		}
 		return p, nil
 	}
-	p := Peer{Group: m.Group, Replica: replica, Keyspace: r.mu.next}
+	p := Peer{Group: m.Group, Number: replica, Keyspace: r.mu.next}
 	var b engine.Batch
 	putNext(&b, p.Keyspace+1)
 	putPeer(&b, p)
@@ -198,8 +198,8 @@ func (r *Registry) Create(replica uint64, m layout.Meta) (Peer, error) {
 	return p, nil
 }
 
-// Settled clears Peer.Installed. Call it after resetting the Raft log.
-func (r *Registry) Settled(group uint64) error {
+// ClearInstalled clears Peer.Installed. Call it after resetting the Raft log.
+func (r *Registry) ClearInstalled(group uint64) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	p, ok := r.mu.peers[group]
@@ -225,7 +225,7 @@ func (r *Registry) Destroy(group, replica uint64) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	p, here := r.mu.peers[group]
-	here = here && p.Replica == replica
+	here = here && p.Number == replica
 	var b engine.Batch
 	b.Put(registryKey(registryTombstones, group, replica))
 	var left garbage
@@ -251,7 +251,7 @@ func putNext(b *engine.Batch, next layout.Keyspace) {
 }
 
 func putPeer(b *engine.Batch, p Peer) {
-	v := binary.BigEndian.AppendUint64([]byte{peerFormat}, p.Replica)
+	v := binary.BigEndian.AppendUint64([]byte{peerFormat}, p.Number)
 	v = binary.BigEndian.AppendUint64(v, uint64(p.Keyspace))
 	var flags byte
 	if p.Installed {

@@ -82,7 +82,7 @@ func (r *Registry) loadSuspended() error {
 		if err != nil {
 			return err
 		}
-		if p != nil && r.mu.peers[p.group].Replica == p.replica && d.keyspace > r.mu.suspended[p.group] {
+		if p != nil && r.mu.peers[p.group].Number == p.replica && d.keyspace > r.mu.suspended[p.group] {
 			r.discardLocked(p.group)
 			r.mu.installing[d.keyspace], r.mu.suspended[p.group] = p.group, d.keyspace
 			r.mu.received[d.keyspace] = p.chunks.bytes

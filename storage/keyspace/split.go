@@ -20,14 +20,14 @@ func (r *Registry) CommitSplit(b *engine.Batch, parent uint64, children [2]uint6
 	var unused []garbage
 	for _, child := range children {
 		_, exists := r.mu.peers[child]
-		_, destroyed := r.mu.destroyed[[2]uint64{child, from.Replica}]
+		_, destroyed := r.mu.destroyed[[2]uint64{child, from.Number}]
 		if exists || destroyed {
 			d := garbage{keyspace: from.Keyspace, group: child}
 			b.Put(d.key())
 			unused = append(unused, d)
 			continue
 		}
-		p := Peer{Group: child, Replica: from.Replica, Keyspace: from.Keyspace}
+		p := Peer{Group: child, Number: from.Number, Keyspace: from.Keyspace}
 		putPeer(b, p)
 		added = append(added, p)
 	}

@@ -17,7 +17,7 @@ func TestSweepKeepsOtherGroupsOfAKeyspace(t *testing.T) {
 	ks := peer.Keyspace
 	var b engine.Batch
 	layout.InitMeta(&b, ks, layout.Meta{Group: 8, Lo: []byte("m")})
-	putPeer(&b, Peer{Group: 8, Replica: 1, Keyspace: ks})
+	putPeer(&b, Peer{Group: 8, Number: 1, Keyspace: ks})
 	left, right := []byte("a"), []byte("m")
 	for _, key := range [][]byte{left, right} {
 		b.Put(layout.ItemKey(ks, key))

@@ -64,13 +64,13 @@ type Meta struct {
 	SequenceLead int64
 	// Counts holds the item counts of the indexes. It is nil until counting starts.
 	Counts *Counts
-	// Turns is the state of tombstone GC. It is zero before the first round.
-	Turns GCRounds
+	// GCRounds is the state of tombstone GC. It is zero before the first round.
+	GCRounds GCRounds
 	// Unconfirmed is zero once the other regions have confirmed the partition's state, and below command.VersionUnconfirmedWrites.
 	Unconfirmed Unconfirmed
-	// FirstClash is the number of the oldest retained conflict and NextClash that of the next. Both
+	// FirstConflict is the number of the oldest retained conflict and NextConflict that of the next. Both
 	// are 0 before the first conflict.
-	FirstClash, NextClash uint64
+	FirstConflict, NextConflict uint64
 	// Dropped counts the conflicts that were deleted before they expired. It is zero below command.VersionConflictLimit.
 	Dropped DroppedConflicts
 	// EventBytes is the size of the keys and images in retained stream records. Records written
@@ -154,7 +154,7 @@ func (m *Meta) optionalParts() (parts byte) {
 	if m.Counts != nil {
 		parts |= metaCounts
 	}
-	if m.NextClash > 0 {
+	if m.NextConflict > 0 {
 		parts |= metaConflicts
 	}
 	if m.EventBytes > 0 {
@@ -190,7 +190,7 @@ func (m *Meta) format() byte {
 			format = metaFifth
 		}
 	}
-	if m.Turns != (GCRounds{}) || m.optionalParts()&^(metaSettings|metaCounts) != 0 {
+	if m.GCRounds != (GCRounds{}) || m.optionalParts()&^(metaSettings|metaCounts) != 0 {
 		format = metaSixth
 	}
 	if m.Dropped != (DroppedConflicts{}) {
@@ -259,10 +259,10 @@ func (m *Meta) Append(dst []byte) []byte {
 		}
 	}
 	if format >= metaSixth {
-		dst = m.Turns.append(dst)
+		dst = m.GCRounds.append(dst)
 	}
-	if m.NextClash > 0 {
-		dst = binary.AppendUvarint(binary.AppendUvarint(dst, m.FirstClash), m.NextClash)
+	if m.NextConflict > 0 {
+		dst = binary.AppendUvarint(binary.AppendUvarint(dst, m.FirstConflict), m.NextConflict)
 	}
 	if m.EventBytes > 0 {
 		dst = binary.AppendUvarint(dst, uint64(m.EventBytes))
@@ -327,10 +327,10 @@ func DecodeMeta(b []byte) (Meta, error) {
 		}
 	}
 	if format >= metaSixth {
-		m.Turns.read(&r)
+		m.GCRounds.read(&r)
 	}
 	if parts&metaConflicts != 0 {
-		m.FirstClash, m.NextClash = r.Uvarint(), r.Uvarint()
+		m.FirstConflict, m.NextConflict = r.Uvarint(), r.Uvarint()
 	}
 	if parts&metaEventBytes != 0 {
 		m.EventBytes = int64(r.Uvarint())

@@ -59,13 +59,13 @@ func TestMetaContains(t *testing.T) {
 }
 
 func TestMetaWithGCRounds(t *testing.T) {
-	rounds := GCRounds{Last: 9, Seq: 8, Began: [3]int64{7, 6, 5}, Forget: 4, Old: 8}
-	settings := &command.Settings{Epoch: 1, Expiry: "ttl"}
+	rounds := GCRounds{Last: 9, Seq: 8, Began: [3]int64{7, 6, 5}, Threshold: 4, Old: 8}
+	settings := &command.Settings{Epoch: 1, TTLAttribute: "ttl"}
 	for _, want := range []Meta{{}, {Settings: settings}, {Settings: settings, Counts: &Counts{Done: true}}} {
-		want.Group, want.ClusterVersion, want.Turns = 1, command.VersionTombstoneGC, rounds
+		want.Group, want.ClusterVersion, want.GCRounds = 1, command.VersionTombstoneGC, rounds
 		b := want.Append(nil)
 		got, err := DecodeMeta(b)
-		if err != nil || got.Turns != rounds || (got.Settings == nil) != (want.Settings == nil) || (got.Counts == nil) != (want.Counts == nil) {
+		if err != nil || got.GCRounds != rounds || (got.Settings == nil) != (want.Settings == nil) || (got.Counts == nil) != (want.Counts == nil) {
 			t.Errorf("%+v, %v", got, err)
 		}
 		for n := range b {

@@ -24,9 +24,9 @@ type Record struct {
 	Size int
 	// Version is zero when there is neither item nor tombstone.
 	Version hlc.Version
-	// MadeMillis is the partition clock when a tombstone was created or received. It is 0 before
+	// TombstoneMillis is the partition clock when a tombstone was created or received. It is 0 before
 	// command.VersionWallTime.
-	MadeMillis int64
+	TombstoneMillis int64
 	// Expires is the item's time in the TTL queue, in Unix seconds, or 0 if it is not queued.
 	Expires int64
 	// Saw is the version vector of the writes that preceded this one, for conflict detection. It is
@@ -52,9 +52,9 @@ func (s *Record) Holds(it item.Encoded) bool {
 // Lock is a cross-partition transaction's lock on an item. The stored item stays current until the
 // transaction commits at its primary lock, Anchor.
 type Lock struct {
-	Key    []byte
-	ID     command.TxnID
-	Anchor command.Place
+	Key     []byte
+	ID      command.TxnID
+	Primary command.ItemRef
 }
 
 // The formats of an item record. The second requires command.V2, and is used only for
@@ -82,7 +82,7 @@ func IsTombstone(record []byte) bool { return record[1]&recordTombstone != 0 }
 //	format   u8      1, or 2 if any flag other than tombstone is set
 //	flags    u8      from bit 0: tombstone, made, expires, saw, OversizedKey, metadata
 //	version  as package version encodes it
-//	made     uvarint MadeMillis, if flagged
+//	made     uvarint TombstoneMillis, if flagged
 //	expires  uvarint Expires, if flagged
 //	saw      uvarint length and Saw, if flagged
 //	metadata uvarint length and Metadata, if flagged
@@ -90,7 +90,7 @@ func IsTombstone(record []byte) bool { return record[1]&recordTombstone != 0 }
 //	item     item.Encoded, unless a tombstone
 func AppendRecord(dst []byte, s *Record) []byte {
 	var flags byte
-	if s.MadeMillis != 0 {
+	if s.TombstoneMillis != 0 {
 		flags |= recordMade
 	}
 	if s.Expires != 0 {
@@ -113,8 +113,8 @@ func AppendRecord(dst []byte, s *Record) []byte {
 		flags |= recordTombstone
 	}
 	dst = s.Version.Append(append(dst, format, flags))
-	if s.MadeMillis != 0 {
-		dst = binary.AppendUvarint(dst, uint64(s.MadeMillis))
+	if s.TombstoneMillis != 0 {
+		dst = binary.AppendUvarint(dst, uint64(s.TombstoneMillis))
 	}
 	if s.Expires != 0 {
 		dst = binary.AppendUvarint(dst, uint64(s.Expires))
@@ -151,7 +151,7 @@ func DecodeRecord(b []byte, home string) (Record, error) {
 		s.Version.Region = string(region)
 	}
 	if flags&recordMade != 0 {
-		s.MadeMillis = int64(r.Uvarint())
+		s.TombstoneMillis = int64(r.Uvarint())
 	}
 	if flags&recordExpires != 0 {
 		s.Expires = int64(r.Uvarint())

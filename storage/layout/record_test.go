@@ -10,9 +10,9 @@ import (
 func TestItemRecordRefuses(t *testing.T) {
 	v := hlc.Version{Time: hlc.FromMillis(5), Region: "us"}
 	tombstone := AppendRecord(nil, &Record{Tombstone: true, Version: v})
-	made := AppendRecord(nil, &Record{Tombstone: true, Version: v, MadeMillis: 300})
+	made := AppendRecord(nil, &Record{Tombstone: true, Version: v, TombstoneMillis: 300})
 	for b, want := range map[string]int64{string(tombstone): 0, string(made): 300} {
-		if s, err := DecodeRecord([]byte(b), "eu"); err != nil || !s.Tombstone || s.Version != v || s.MadeMillis != want {
+		if s, err := DecodeRecord([]byte(b), "eu"); err != nil || !s.Tombstone || s.Version != v || s.TombstoneMillis != want {
 			t.Fatalf("%+v, %v", s, err)
 		}
 	}

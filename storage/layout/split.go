@@ -7,8 +7,8 @@ import (
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
-// BirthIndex is the applied index with which a group starts.
-const BirthIndex = 10
+// InitialIndex is the applied index with which a group starts.
+const InitialIndex = 10
 
 // Split is a partition's prepared or committed split.
 type Split struct {

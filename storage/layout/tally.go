@@ -94,7 +94,7 @@ func (t *Tally) Check(m *Meta) *CountMismatch {
 // CheckEntries compares the entries of each co-located index that is fully counted.
 // It skips the indexes during a backfill, because items are counted before they have their entries.
 func (t *Tally) CheckEntries(m *Meta) *CountMismatch {
-	if m.Counts == nil || !m.Settings.Noted {
+	if m.Counts == nil || !m.Settings.Backfilled {
 		return nil
 	}
 	for i, count := range m.Counts.Indexes {

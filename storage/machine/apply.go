@@ -535,7 +535,7 @@ func (a *applier) write(key []byte, old *layout.Record, v hlc.Version, e effect)
 		next.Saw = a.writeVector(old, v)
 	}
 	if next.Tombstone && a.level >= command.V2 {
-		next.MadeMillis = a.millis
+		next.TombstoneMillis = a.millis
 	}
 	a.moveTTLEntry(key, old.Expires, next.Expires)
 	a.scratch = layout.AppendRecord(a.scratch[:0], &next)

@@ -36,13 +36,13 @@ func OldestWrite(s *layout.Record) (oldest hlc.Timestamp, replaces bool, err err
 	return stateOf(s).OldestWrite()
 }
 
-// Lacks reports whether a state of a Digest has a write that here lacks, from a region that counts.
-func Lacks(here, other *layout.Record, counts func(region string) bool) (bool, error) {
+// IsMissingWrites reports whether a state of a Digest has a write that here lacks, from a region that counts.
+func IsMissingWrites(here, other *layout.Record, counts func(region string) bool) (bool, error) {
 	theirs := stateOf(other)
 	if theirs.Item = nil; !other.Tombstone {
 		theirs.Item = item.Encoded{}
 	}
-	return stateOf(here).Lacks(theirs, counts)
+	return stateOf(here).IsMissingWrites(theirs, counts)
 }
 
 // AttributeSources says which writes the attributes of a stored item come from.
@@ -94,7 +94,7 @@ func (a *applier) updateRules() crdt.Rules {
 		return r
 	}
 	// What precedes round n is stable in round n+3, as for a tombstone. Old is then n+2.
-	r.Round, r.Stable = a.meta.Turns.Last+1, max(a.meta.Turns.Old, 2)-2
+	r.Round, r.Stable = a.meta.GCRounds.Last+1, max(a.meta.GCRounds.Old, 2)-2
 	return r
 }
 
@@ -131,7 +131,7 @@ func (a *applier) writeMetadata(old *layout.Record, v hlc.Version, e *effect) ([
 	a.spent.work += metadataWork * expr.Work(len(old.Metadata))
 	switch state := stateOf(old); {
 	case e.action == expire:
-		return state.Expire(v, a.mergeRules(), a.meta.Settings.Expiry)
+		return state.Expire(v, a.mergeRules(), a.meta.Settings.TTLAttribute)
 	case e.changes != nil:
 		return state.Update(v, a.updateRules(), e.changes, e.item)
 	case len(a.meta.Settings.Counters) > 0:

@@ -51,9 +51,9 @@ func (m *merging) in(region string) *rig {
 func (m *merging) configure(region string, merges bool) {
 	m.epoch++
 	m.in(region).must(command.Command{Kind: command.Configure, Settings: command.Settings{
-		Epoch: m.epoch, MergeAttributes: merges, RevisedMerge: m.revised, Counters: []string{"n"}, Expiry: "ends",
+		Epoch: m.epoch, MergeAttributes: merges, RevisedMerge: m.revised, Counters: []string{"n"}, TTLAttribute: "ends",
 		Stream:  command.StreamSettings{ID: 1, View: command.ViewBoth},
-		Indexes: []index.Definition{{ID: 1, Name: "by-n", Whole: true, Partition: []schema.KeyAttribute{{Name: "n", Kind: item.N}}}},
+		Indexes: []index.Definition{{ID: 1, Name: "by-n", ProjectsAll: true, Partition: []schema.KeyAttribute{{Name: "n", Kind: item.N}}}},
 	}})
 }
 
@@ -93,7 +93,7 @@ func (m *merging) expect(pairs ...any) {
 
 func (m *merging) conflicts() (all []string) {
 	for _, r := range m.regions {
-		found, _, err := r.p.Clashes(0, 100, 1<<30)
+		found, _, err := r.p.Conflicts(0, 100, 1<<30)
 		if err != nil {
 			m.Fatal(err)
 		}

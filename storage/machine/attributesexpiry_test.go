@@ -15,7 +15,7 @@ func extendedAndExpired(t *testing.T, clusterVersion command.ClusterVersion, exp
 	for _, name := range mergingRegions {
 		m.regions[name].level = clusterVersion
 		m.in(name).must(command.Command{Kind: command.Configure, Settings: command.Settings{
-			Epoch: 100, MergeAttributes: true, RevisedMerge: true, ExpiredValues: expiredValues, Counters: []string{"ends"}, Expiry: "ends",
+			Epoch: 100, MergeAttributes: true, RevisedMerge: true, ExpiredValues: expiredValues, Counters: []string{"ends"}, TTLAttribute: "ends",
 		}})
 	}
 	m.in("ap").must(put("k", "ends", now-1, "who", "ann"))

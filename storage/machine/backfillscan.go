@@ -28,7 +28,7 @@ type backfillScan struct {
 
 // planBackfillScan is called before an entry's commands. While reads are slow, the items are prefetched instead.
 func (a *applier) planBackfillScan(cmds [][]byte) {
-	if s := a.meta.Settings; s == nil || s.Noted || a.p.engine.SlowReads() {
+	if s := a.meta.Settings; s == nil || s.Backfilled || a.p.engine.SlowReads() {
 		return
 	}
 	items := 0

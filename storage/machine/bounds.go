@@ -75,9 +75,9 @@ func checkFields(c *command.Command) *storage.Error {
 	t := c.Txn
 	switch {
 	case t == nil:
-	case max(len(t.Token), len(t.Digest), len(t.Anchor.Table)) > limits.MaxLabelBytes || len(t.Anchor.Key) > limits.MaxKeyBytes:
+	case max(len(t.Token), len(t.Digest), len(t.Primary.Table)) > limits.MaxLabelBytes || len(t.Primary.Key) > limits.MaxKeyBytes:
 		return storage.Validationf("the token or the primary lock of the transaction is too long")
-	case len(t.Others) > 0 && len(command.AppendPlaces(nil, t.Others)) > limits.MaxParticipantsBytes:
+	case len(t.Others) > 0 && len(command.AppendItemRefs(nil, t.Others)) > limits.MaxParticipantsBytes:
 		return storage.Validationf("the keys of the transaction are too long")
 	}
 	return nil

@@ -21,7 +21,7 @@ func writeWorstRecords(r *rig) {
 	worst := putValue(key, tinySets(item.MaxSize-4))
 	settings := indexOn("g", "")
 	settings.Settings.Stream = command.StreamSettings{ID: 1, View: command.ViewBoth}
-	settings.Settings.Expiry = text(limits.MaxSettingsBytes - 100)
+	settings.Settings.TTLAttribute = text(limits.MaxSettingsBytes - 100)
 	r.must(settings)
 	r.must(follow("images", true))
 	r.must(consumer(command.Register, "region:us", 0, ""))
@@ -33,11 +33,11 @@ func writeWorstRecords(r *rig) {
 	remote.Version, remote.Item = at(3000, strings.ToUpper(label)), putValue(key, tinySets(item.MaxSize-5)).Item
 	r.must(remote)
 
-	others := slices.Repeat([]command.Place{{Table: label, Key: worst.Key}}, limits.MaxTransactItems-1)
-	worst.Txn = &command.Txn{ID: txnAt(1000, 1), Anchor: others[0], Others: others, Token: []byte(label), Digest: []byte(label)}
+	others := slices.Repeat([]command.ItemRef{{Table: label, Key: worst.Key}}, limits.MaxTransactItems-1)
+	worst.Txn = &command.Txn{ID: txnAt(1000, 1), Primary: others[0], Others: others, Token: []byte(label), Digest: []byte(label)}
 	r.must(request(returning(worst, command.ReturnAllOld), 1, 1, 1))
 	r.must(step(command.Commit, key, *worst.Txn))
-	worst.Txn = &command.Txn{ID: txnAt(1000, 2), Anchor: others[0]}
+	worst.Txn = &command.Txn{ID: txnAt(1000, 2), Primary: others[0]}
 	r.must(worst)
 
 	var failing []command.Command
@@ -104,10 +104,10 @@ func TestOversizedFieldsFailAlone(t *testing.T) {
 	listKey.Settings.Indexes[0].Partition[0].Kind = item.L
 	for _, c := range []command.Command{
 		merge("a", at(1, string(huge))),
-		lock(command.Txn{Token: huge}), lock(command.Txn{Digest: huge}), lock(command.Txn{Anchor: command.Place{Key: huge}}),
-		step(command.Commit, "a", command.Txn{Others: []command.Place{{Key: huge}}}),
+		lock(command.Txn{Token: huge}), lock(command.Txn{Digest: huge}), lock(command.Txn{Primary: command.ItemRef{Key: huge}}),
+		step(command.Commit, "a", command.Txn{Others: []command.ItemRef{{Key: huge}}}),
 		{Kind: command.Reindex, Key: huge[:engine.MaxKeySize]},
-		{Kind: command.Configure, Settings: command.Settings{Expiry: string(huge)}},
+		{Kind: command.Configure, Settings: command.Settings{TTLAttribute: string(huge)}},
 		indexOn("", "g"), listKey,
 	} {
 		r.fails(c, storage.Validation, "")

@@ -29,7 +29,7 @@ func (a *applier) claimToken(c *command.Command, res *command.Result) error {
 	if err != nil {
 		return err
 	}
-	claim := command.Claim{ID: c.Txn.ID, Digest: c.Txn.Digest, Primary: c.Txn.Anchor}
+	claim := command.Claim{ID: c.Txn.ID, Digest: c.Txn.Digest, Primary: c.Txn.Primary}
 	if stored != nil && stored.ID != c.Txn.Claim {
 		res.Item, res.Millis = stored.Append(nil), max(a.millis-renewed, 0)
 		if !bytes.Equal(stored.Digest, claim.Digest) {

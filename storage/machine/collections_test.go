@@ -23,8 +23,8 @@ var threads = &schema.Table{
 
 func localSettings() command.Settings {
 	return command.Settings{Epoch: 1, Indexes: []index.Definition{
-		{ID: 1, Partition: []schema.KeyAttribute{threads.Partition}, Sort: []schema.KeyAttribute{{Name: "v", Kind: item.S}}, Local: true, Whole: true},
-		{ID: 2, Partition: []schema.KeyAttribute{{Name: "v", Kind: item.S}}, Shown: []string{"v"}},
+		{ID: 1, Partition: []schema.KeyAttribute{threads.Partition}, Sort: []schema.KeyAttribute{{Name: "v", Kind: item.S}}, Local: true, ProjectsAll: true},
+		{ID: 2, Partition: []schema.KeyAttribute{{Name: "v", Kind: item.S}}, Projected: []string{"v"}},
 	}}
 }
 

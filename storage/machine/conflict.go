@@ -90,14 +90,14 @@ func (a *applier) detectConflict(c *command.Command, old *layout.Record, foresee
 
 // trimConflicts deletes a bounded number of expired conflicts.
 func (a *applier) trimConflicts() error {
-	limit := a.trimLimit(a.meta.NextClash - a.trimming.nextConflict)
+	limit := a.trimLimit(a.meta.NextConflict - a.trimming.nextConflict)
 	_, err := a.journal.DeleteConflicts(&a.batch, &a.meta, a.millis, journal.ConflictRetention(&a.meta), limit)
 	return err
 }
 
-// Clashes returns up to limit conflicts, and about maxBytes, starting at from. The next page
+// Conflicts returns up to limit conflicts, and about maxBytes, starting at from. The next page
 // starts at next.
-func (p *Partition) Clashes(from uint64, limit, maxBytes int) (found []journal.Conflict, next uint64, err error) {
+func (p *Partition) Conflicts(from uint64, limit, maxBytes int) (found []journal.Conflict, next uint64, err error) {
 	if err := p.usable(); err != nil {
 		return nil, 0, err
 	}

@@ -76,7 +76,7 @@ func (m *threeRegions) ship(from, to string, priors bool) {
 	m.steps = append(m.steps, fmt.Sprintf("%s hears of %v, and has %v", to, s.Version, m.regions[to].get("k").Version))
 	m.regions[to].priors = priors
 	res := m.regions[to].must(command.Command{Kind: command.Merge, Key: []byte("k"), Version: s.Version, Item: s.Item, Saw: s.Saw})
-	if next := m.regions[to].p.Meta().NextClash; res.Seq != 0 && res.Seq != next-1 {
+	if next := m.regions[to].p.Meta().NextConflict; res.Seq != 0 && res.Seq != next-1 {
 		m.Fatalf("a merge was clash %d, and the next is %d", res.Seq, next)
 	}
 }
@@ -108,11 +108,11 @@ func TestConflictDetection(t *testing.T) {
 		lost := map[hlc.Version]bool{}
 		for name, r := range m.regions {
 			r.reopen()
-			clashes, _, err := r.p.Clashes(0, 1000, 1<<20)
+			conflicts, _, err := r.p.Conflicts(0, 1000, 1<<20)
 			if err != nil {
 				rt.Fatal(err)
 			}
-			for _, c := range clashes {
+			for _, c := range conflicts {
 				lost[c.Lost] = true
 				if m.past[c.Won][c.Lost] || m.past[c.Lost][c.Won] || !c.Won.Newer(c.Lost) {
 					rt.Fatalf("%s takes %v for lost against %v:\n%s", name, c.Lost, c.Won, strings.Join(m.steps, "\n"))
@@ -146,13 +146,13 @@ func TestConflictRetention(t *testing.T) {
 	r.level = command.VersionConflictRecords
 	r.must(consumer(command.Register, "region:us", 0, ""))
 	count := func() int {
-		found, next, err := r.p.Clashes(0, 2*schema.DefaultConflictLimit, 1<<30)
-		if err != nil || next != r.p.Meta().NextClash {
+		found, next, err := r.p.Conflicts(0, 2*schema.DefaultConflictLimit, 1<<30)
+		if err != nil || next != r.p.Meta().NextConflict {
 			t.Fatal(next, err)
 		}
 		return len(found)
 	}
-	clash := func(n int) {
+	conflict := func(n int) {
 		cmds := []command.Command{put("k", "n", n)}
 		for i := range n {
 			c := merge("k", at(int64(i+1), "us"), "v", "lost")
@@ -162,18 +162,18 @@ func TestConflictRetention(t *testing.T) {
 		r.do(cmds...)
 	}
 	r.now, r.wall = hlc.FromMillis(1_000_000), 1_000_000
-	clash(3)
+	conflict(3)
 	checkMeta(t, r.p)
 	if got := count(); got != 3 {
 		t.Fatalf("%d of 3 clashes", got)
 	}
-	r.wall += schema.ClashRetention
+	r.wall += schema.ConflictRetention
 	r.must(put("other"))
 	if got := count(); got != 3 {
 		t.Errorf("%d of 3 clashes are kept for a day", got)
 	}
-	r.must(command.Command{Kind: command.Configure, Settings: command.Settings{Epoch: 1, ClashMillis: 2 * schema.ClashRetention}})
-	r.wall += schema.ClashRetention
+	r.must(command.Command{Kind: command.Configure, Settings: command.Settings{Epoch: 1, ConflictRetentionMillis: 2 * schema.ConflictRetention}})
+	r.wall += schema.ConflictRetention
 	r.must(put("other"))
 	if got := count(); got != 3 {
 		t.Errorf("%d of 3 clashes are kept for two days", got)
@@ -184,7 +184,7 @@ func TestConflictRetention(t *testing.T) {
 		t.Errorf("%d clashes are kept for ever", got)
 	}
 	for range 3 {
-		clash(schema.DefaultConflictLimit / 2)
+		conflict(schema.DefaultConflictLimit / 2)
 	}
 	for range schema.DefaultConflictLimit / 2 / trimStep {
 		r.must(put("other"))

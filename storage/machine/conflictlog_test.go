@@ -29,7 +29,7 @@ func TestConflictsWithEqualResults(t *testing.T) {
 			m := newThreeRegions(t, memory(t), 1)
 			for _, r := range m.regions {
 				r.level, r.wall, r.priors = tc.clusterVersion, 1_000_000, priors
-				r.must(configuring(command.Settings{Epoch: 1, Expiry: "t"}))
+				r.must(configuring(command.Settings{Epoch: 1, TTLAttribute: "t"}))
 			}
 			m.regions["ap"].must(put("k", "t", 2000))
 			m.ship("ap", "eu", priors)
@@ -50,7 +50,7 @@ func TestConflictsWithEqualResults(t *testing.T) {
 				m.ship("us", "ap", priors)
 			}
 			for region, want := range map[string]int{"ap": 0, "eu": tc.want, "us": tc.want} {
-				found, _, err := m.regions[region].p.Clashes(0, 9, 1<<20)
+				found, _, err := m.regions[region].p.Conflicts(0, 9, 1<<20)
 				if err != nil || len(found) != want || want > 0 && (!found[0].Equal || found[0].Lost.Region != "eu") {
 					t.Errorf("%s: %s has %+v, %v; want %d with an equal result", name, region, found, err, want)
 				}
@@ -62,8 +62,8 @@ func TestConflictsWithEqualResults(t *testing.T) {
 func (r *rig) expectConflicts(when string, retained uint64, dropped journal.Dropped) {
 	r.Helper()
 	m := r.p.Meta()
-	if got := r.p.DroppedConflicts(); got != dropped || m.NextClash-m.FirstClash != retained {
-		r.Fatalf("%s: %d retained and %+v dropped; want %d and %+v", when, m.NextClash-m.FirstClash, got, retained, dropped)
+	if got := r.p.DroppedConflicts(); got != dropped || m.NextConflict-m.FirstConflict != retained {
+		r.Fatalf("%s: %d retained and %+v dropped; want %d and %+v", when, m.NextConflict-m.FirstConflict, got, retained, dropped)
 	}
 }
 
@@ -76,7 +76,7 @@ func TestDroppedConflictsAreCounted(t *testing.T) {
 	r.must(configuring(command.Settings{Epoch: 1, ConflictLimit: 10}))
 	r.conflictMany(10)
 	r.expectConflicts("at the limit", 10, exactly(0))
-	r.wall += schema.ClashRetention + 1
+	r.wall += schema.ConflictRetention + 1
 	r.conflictMany(13)
 	r.expectConflicts("after ten have expired", 10, exactly(3))
 
@@ -92,7 +92,7 @@ func TestDroppedConflictsAreCounted(t *testing.T) {
 	r = openRig(t, other, 7)
 	r.expectConflicts("after a snapshot", 4, exactly(9))
 	r.reopen()
-	r.wall += schema.ClashRetention
+	r.wall += schema.ConflictRetention
 	r.must(trim)
 	r.expectConflicts("after a restart, at the end of the retention", 4, exactly(9))
 	r.wall++

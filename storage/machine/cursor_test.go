@@ -104,7 +104,7 @@ func TestCursorsHoldExpiredRecords(t *testing.T) {
 func TestCursorsAcrossASplit(t *testing.T) {
 	reg, r := newParent(t)
 	settings := enableStream()
-	settings.Settings.Noted = true
+	settings.Settings.Backfilled = true
 	r.must(settings)
 	r.must(cursorCommand(command.AddCursor, "a", 0, 0))
 	r.putMany(10)

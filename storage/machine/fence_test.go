@@ -65,7 +65,7 @@ func TestHandoverFenceStopsExpiryFromItsVersion(t *testing.T) {
 		p := machinetest.New(t, layout.Meta{Group: 7, Table: "t"}, "amber")
 		key, value := []byte("a"), item.Encode(item.NewItem(item.Attribute{Name: "ttl", Value: item.Num(item.NumberFromInt(1))}))
 		for _, cmd := range []command.Command{
-			{Kind: command.Configure, Settings: command.Settings{Epoch: 1, Expiry: "ttl"}},
+			{Kind: command.Configure, Settings: command.Settings{Epoch: 1, TTLAttribute: "ttl"}},
 			{Kind: command.Put, Key: key, Item: value},
 			{Kind: command.Consumer, Consumer: command.ConsumerChange{Name: machine.HandoverFencePrefix + "1", Op: command.Register}},
 			{Kind: command.Tend, Key: key},

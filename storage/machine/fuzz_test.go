@@ -179,7 +179,7 @@ func (r *fuzzRun) backfill() {
 	for _, s := range page.Stored {
 		apply(command.Command{Kind: command.Tend, Key: s.Key})
 	}
-	strays, err := r.p.Strays(1 << 20)
+	strays, err := r.p.StaleIndexEntries(1 << 20)
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -187,7 +187,7 @@ func (r *fuzzRun) backfill() {
 		apply(command.Command{Kind: command.Reindex, Key: key})
 	}
 	done := command.Command{Kind: command.Configure, Settings: *r.p.Meta().Settings}
-	done.Settings.Noted = true
+	done.Settings.Backfilled = true
 	for apply(done); r.p.meta.Load().Counting(); {
 		apply(done)
 	}
@@ -200,7 +200,7 @@ func (r *fuzzRun) verifyIndexes() {
 		return
 	}
 	// Below the seventh level a backfill skips an expired item that is locked.
-	if !s.Noted || s.Expiry != "" {
+	if !s.Backfilled || s.TTLAttribute != "" {
 		r.level = command.NewestVersion
 		r.backfill()
 	}

@@ -163,14 +163,14 @@ func (in *fuzzInput) settings() command.Settings {
 	in.epoch++
 	keys := choose(in, [2]string{"g", ""}, [2]string{"a", "g"}, [2]string{"abcd", "efgh"}, [2]string{"l", ""})
 	d := index.Definition{ID: uint16(in.epoch), Name: "index", Partition: stringKeys(keys[0]), Sort: stringKeys(keys[1]),
-		Local: in.chance(4), Whole: in.chance(2), Shown: []string{"g", in.label("l")}}
+		Local: in.chance(4), ProjectsAll: in.chance(2), Projected: []string{"g", in.label("l")}}
 	if in.chance(32) {
 		d.Partition = choose(in, nil, []schema.KeyAttribute{{Name: "l", Kind: item.L}})
 	}
 	kept := in.indexes[min(in.below(2), len(in.indexes)):]
-	return command.Settings{Epoch: in.epoch, Indexes: append(slices.Clone(kept), d), Expiry: choose(in, "", "t"),
+	return command.Settings{Epoch: in.epoch, Indexes: append(slices.Clone(kept), d), TTLAttribute: choose(in, "", "t"),
 		MergeAttributes: in.epoch%4 != 0, RevisedMerge: in.epoch%2 != 0, ExpiredValues: in.epoch%3 != 0, Counters: []string{"a", "t"},
-		Stream:        command.StreamSettings{ID: uint64(in.below(3)), View: command.ViewBoth, KeepMillis: choose[int64](in, 0, 1)},
+		Stream:        command.StreamSettings{ID: uint64(in.below(3)), View: command.ViewBoth, RetentionMillis: choose[int64](in, 0, 1)},
 		ConflictLimit: in.epoch % 3, Vectors: in.vectors()}
 }
 
@@ -178,7 +178,7 @@ func (in *fuzzInput) settings() command.Settings {
 func (in *fuzzInput) vectors() []index.Vector {
 	all := []index.Vector{
 		{ID: 1000, Name: "whole", Attribute: "v", Dimensions: 2, Distance: schema.Cosine},
-		{ID: 1001, Name: "hashed", Attribute: "v", Dimensions: 2, Distance: schema.Euclidean, Hash: &stringKeys("g")[0], Shown: []string{"g", "v"}},
+		{ID: 1001, Name: "hashed", Attribute: "v", Dimensions: 2, Distance: schema.Euclidean, Hash: &stringKeys("g")[0], Projected: []string{"g", "v"}},
 		{ID: 1002, Name: "invalid items", Attribute: "l", Dimensions: 1, Distance: schema.DotProduct, Filters: stringKeys("at")},
 		{ID: 1003, Name: "invalid definition", Attribute: "v", Dimensions: 1 << 20, Distance: schema.Cosine},
 	}
@@ -186,13 +186,13 @@ func (in *fuzzInput) vectors() []index.Vector {
 }
 
 func (in *fuzzInput) txn() *command.Txn {
-	place := command.Place{Table: in.label("t"), Key: in.key()}
+	place := command.ItemRef{Table: in.label("t"), Key: in.key()}
 	t := &command.Txn{
-		ID: command.NewTxnID(in.millis-in.millis%60_000, [8]byte{choose[byte](in, 0, 0, 0, 1)}), Anchor: place,
+		ID: command.NewTxnID(in.millis-in.millis%60_000, [8]byte{choose[byte](in, 0, 0, 0, 1)}), Primary: place,
 		Token: []byte(in.label("", "token")), Digest: []byte(in.label("a", "b")),
 		Decision: choose(in, command.Committed, command.Aborted, command.Undecided), Force: in.chance(2),
 	}
-	t.Others = slices.Repeat([]command.Place{{Table: "t", Key: place.Key}}, choose(in, 0, 0, 1, 1, 2, 2, 99, 700))
+	t.Others = slices.Repeat([]command.ItemRef{{Table: "t", Key: place.Key}}, choose(in, 0, 0, 1, 1, 2, 2, 99, 700))
 	if in.journal != nil {
 		t.Millis = choose(in, 0, 1, in.millis-1, in.millis, in.millis+500, -1)
 	}

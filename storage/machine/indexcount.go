@@ -24,7 +24,7 @@ func isConfigure(cmd []byte) bool { return len(cmd) > 0 && command.Kind(cmd[0]) 
 func (a *applier) resetCounts() {
 	a.unprepareSplit()
 	s := a.meta.Settings
-	lacksProjection := func(d index.Definition) bool { return !d.Whole && d.Shown == nil }
+	lacksProjection := func(d index.Definition) bool { return !d.ProjectsAll && d.Projected == nil }
 	if a.level < command.VersionIndexCounts || len(s.Indexes) == 0 || slices.ContainsFunc(s.Indexes, lacksProjection) {
 		a.meta.Counts = nil
 		return

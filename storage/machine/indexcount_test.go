@@ -19,7 +19,7 @@ func TestCountsAfterUpgrade(t *testing.T) {
 	r := newRig(t)
 	r.level = command.VersionIndexCounts - 1
 	by := func(id uint16, name string) index.Definition {
-		return index.Definition{ID: id, Partition: []schema.KeyAttribute{{Name: name, Kind: item.S}}, Whole: true}
+		return index.Definition{ID: id, Partition: []schema.KeyAttribute{{Name: name, Kind: item.S}}, ProjectsAll: true}
 	}
 	settings := command.Settings{Epoch: 1, Indexes: []index.Definition{by(1, "v")}}
 	configure := func() { r.must(command.Command{Kind: command.Configure, Settings: settings}) }

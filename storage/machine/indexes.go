@@ -48,13 +48,13 @@ func (a *applier) reindex(key []byte, from, to *layout.Record, count bool, meter
 			continue
 		}
 		moved := string(old) != string(next)
-		if !moved && a.meta.Settings.Noted {
+		if !moved && a.meta.Settings.Backfilled {
 			continue // during a backfill, an unchanged entry may not exist yet
 		}
 		if !moved {
 			old = nil
 		}
-		a.moveEntry(old, next, count && a.meta.Settings.Noted)
+		a.moveEntry(old, next, count && a.meta.Settings.Backfilled)
 	}
 	return nil
 }
@@ -170,9 +170,9 @@ type strayCursor struct {
 	key   []byte
 }
 
-// Strays returns up to limit entries of deleted or partitioned indexes, for Reindex to remove. It
+// StaleIndexEntries returns up to limit entries of deleted or partitioned indexes, for Reindex to remove. It
 // returns ErrScanIncomplete if it has found none yet, but there may be some.
-func (p *Partition) Strays(limit int) ([][]byte, error) {
+func (p *Partition) StaleIndexEntries(limit int) ([][]byte, error) {
 	m := p.meta.Load()
 	if err := p.usable(); err != nil || m.Retired() || m.Emptied {
 		return nil, err

@@ -73,7 +73,7 @@ func TestAcceptedItemIsLeftOutOfTheIndex(t *testing.T) {
 				for _, c := range cmds(text(size)) {
 					r.must(c)
 				}
-				if !r.p.Meta().Settings.Noted {
+				if !r.p.Meta().Settings.Backfilled {
 					(&fuzzRun{rig: r}).backfill()
 				}
 				wantIndexed(t, r, 0)
@@ -126,7 +126,7 @@ func TestBackfillIndexesAnExpiredLockedItem(t *testing.T) {
 	r.must(put("a", "g", "g", "t", 1))
 	r.must(locking(update("a", "REMOVE t"), txnAt(1000, 1)))
 	settings := indexOn("g", "")
-	settings.Settings.Expiry = "t"
+	settings.Settings.TTLAttribute = "t"
 	r.must(settings)
 	(&fuzzRun{rig: r}).backfill()
 	r.must(step(command.Commit, "a", command.Txn{ID: txnAt(1000, 1)}))

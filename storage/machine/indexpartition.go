@@ -147,7 +147,7 @@ func (a *applier) markReturning(next *command.Settings) {
 // dropEntry is what a write does for a partitioned index. Until all co-located entries are removed,
 // the remaining ones must not go stale: the index may return to them.
 func (a *applier) dropEntry(entry []byte) {
-	if !a.meta.Settings.Noted && storable(entry) {
+	if !a.meta.Settings.Backfilled && storable(entry) {
 		a.batch.Delete(entry)
 	}
 }

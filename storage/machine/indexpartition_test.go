@@ -83,8 +83,8 @@ func TestIndexUpdateStopsBetweenRecordsWhenTheBudgetIsUsed(t *testing.T) {
 func TestIndexReturnsFromItsOwnPartitions(t *testing.T) {
 	r := rigAtVersion(t, command.VersionPartitionedIndexes)
 	configure := func(epoch uint64, partitioned, noted bool) {
-		d := index.Definition{ID: 1, Partition: []schema.KeyAttribute{{Name: "g", Kind: item.S}}, Whole: true, Partitioned: partitioned}
-		r.must(command.Command{Kind: command.Configure, Settings: command.Settings{Epoch: epoch, Noted: noted, Indexes: []index.Definition{d}}})
+		d := index.Definition{ID: 1, Partition: []schema.KeyAttribute{{Name: "g", Kind: item.S}}, ProjectsAll: true, Partitioned: partitioned}
+		r.must(command.Command{Kind: command.Configure, Settings: command.Settings{Epoch: epoch, Backfilled: noted, Indexes: []index.Definition{d}}})
 	}
 	configure(1, false, false)
 	for i := range 6 {
@@ -94,7 +94,7 @@ func TestIndexReturnsFromItsOwnPartitions(t *testing.T) {
 	if _, err := r.p.Page(PageRequest{Index: 1}); err != ErrIndexPartitioned {
 		t.Errorf("a query of a partitioned index: %v", err)
 	}
-	strays, err := r.p.Strays(10)
+	strays, err := r.p.StaleIndexEntries(10)
 	if err != nil || len(strays) != 6 {
 		t.Fatalf("%d entries are to be removed: %v", len(strays), err)
 	}
@@ -106,7 +106,7 @@ func TestIndexReturnsFromItsOwnPartitions(t *testing.T) {
 			t.Error("a write was not charged for the index")
 		}
 	}
-	if strays, _ := r.p.Strays(10); len(strays) > 3 || r.p.Meta().Counts.Indexes[0].Items != 8 {
+	if strays, _ := r.p.StaleIndexEntries(10); len(strays) > 3 || r.p.Meta().Counts.Indexes[0].Items != 8 {
 		t.Errorf("%d entries are left, and the index counts %+v", len(strays), r.p.Meta().Counts.Indexes)
 	}
 

@@ -67,7 +67,7 @@ func (a *applier) chargeLock(key []byte, old *layout.Record, e *effect, res *com
 // nothing if the index shows the same, and a delete and a put if the entry moves.
 func (m *indexMeter) charge(d *index.Definition, from, to *layout.Record, oldEntry, newEntry []byte) error {
 	moved := string(oldEntry) != string(newEntry)
-	if !moved && (newEntry == nil || !d.Whole && d.SameShown(from.Item, to.Item)) {
+	if !moved && (newEntry == nil || !d.ProjectsAll && d.SameProjection(from.Item, to.Item)) {
 		return nil
 	}
 	var oldSize, newSize int

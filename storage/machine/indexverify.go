@@ -41,7 +41,7 @@ func (p *Partition) Compare(from []byte, limit int) (Compared, error) {
 	if m.Retired() {
 		return Compared{}, errRetired()
 	}
-	if m.Settings == nil || !m.Settings.Noted {
+	if m.Settings == nil || !m.Settings.Backfilled {
 		return Compared{}, storage.Errorf(storage.Unavailable, "the partition is still backfilling its indexes; retry when the backfill has finished")
 	}
 	c := indexVerifier{ks: p.ks, region: p.region, view: view, meta: &m, limit: limit, skips: p.skipLimit, garbage: p.garbageLimit}

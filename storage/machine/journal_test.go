@@ -86,7 +86,7 @@ func TestJournalRecordsEveryChange(t *testing.T) {
 	for _, oldImages := range []bool{false, true} {
 		r := rigAtVersion(t, command.VersionJournal)
 		r.priors, r.wall = true, 10_000
-		r.do(put("before"), del("before"), command.Command{Kind: command.Configure, Settings: command.Settings{Epoch: 1, Expiry: "t"}})
+		r.do(put("before"), del("before"), command.Command{Kind: command.Configure, Settings: command.Settings{Epoch: 1, TTLAttribute: "t"}})
 		if n := r.keysIn(layout.Journal); n != 0 {
 			t.Fatalf("%d journal keys without a consumer", n)
 		}
@@ -123,7 +123,7 @@ func TestJournalCommitTime(t *testing.T) {
 
 	// Another participant's clock is ahead.
 	r.must(locking(put("a"), id))
-	commit := step(command.Commit, "a", command.Txn{ID: id, Millis: 3000, Others: []command.Place{{Table: "t", Key: []byte("z")}}})
+	commit := step(command.Commit, "a", command.Txn{ID: id, Millis: 3000, Others: []command.ItemRef{{Table: "t", Key: []byte("z")}}})
 	r.must(commit)
 	r.reopen()
 	r.must(del("a"))
@@ -262,6 +262,6 @@ func TestGoldenJournal(t *testing.T) {
 	id := txnAt(1000, 1)
 	r.do(follow("c", true), put("a"))
 	r.do(catchUp(r.p.Journal(), "c"), locking(put("a", "n", 1), id), locking(put("b"), id),
-		step(command.Commit, "a", command.Txn{ID: id, Millis: 1200, Others: []command.Place{{Table: "t", Key: []byte("b")}}}), del("a"))
+		step(command.Commit, "a", command.Txn{ID: id, Millis: 1200, Others: []command.ItemRef{{Table: "t", Key: []byte("b")}}}), del("a"))
 	goldenStore(t, "keyspace-journal", r.p.engine)
 }

@@ -384,13 +384,13 @@ func (m *model) put(key string, next modelState, same, merged bool, r *command.R
 }
 
 func (m *model) configure(s command.Settings) command.Result {
-	if now := m.settings; now != nil && (s.Epoch < now.Epoch || s.Epoch == now.Epoch && (now.Noted || !s.Noted)) {
+	if now := m.settings; now != nil && (s.Epoch < now.Epoch || s.Epoch == now.Epoch && (now.Backfilled || !s.Backfilled)) {
 		return command.Result{}
 	}
 	if m.settings == nil || s.Epoch > m.settings.Epoch {
-		s.Noted = !slices.ContainsFunc(slices.Collect(maps.Values(m.items)), func(s modelState) bool { return s.exists })
+		s.Backfilled = !slices.ContainsFunc(slices.Collect(maps.Values(m.items)), func(s modelState) bool { return s.exists })
 	}
-	if now := m.settings; m.level >= command.V8 && now != nil && !now.Noted {
+	if now := m.settings; m.level >= command.V8 && now != nil && !now.Backfilled {
 		s.Indexes = slices.Clone(s.Indexes)
 		for i, d := range s.Indexes { // an index is building until a backfill completes
 			s.Indexes[i].Building = d.Building || slices.ContainsFunc(now.Indexes, func(old index.Definition) bool { return old.ID == d.ID && old.Building })
@@ -519,7 +519,7 @@ func (m *model) compare(t *rapid.T, p *Partition) {
 	var want []layout.Record
 	for _, key := range keys {
 		s := m.items[key]
-		stored := layout.Record{Key: []byte(key), Exists: s.exists, Tombstone: s.tombstone, Version: s.version, Size: s.size(key), MadeMillis: s.made, Expires: s.expires}
+		stored := layout.Record{Key: []byte(key), Exists: s.exists, Tombstone: s.tombstone, Version: s.version, Size: s.size(key), TombstoneMillis: s.made, Expires: s.expires}
 		if s.exists {
 			stored.Item = s.item(key)
 		}

@@ -14,9 +14,9 @@ import (
 )
 
 var modelIndexes = []index.Definition{
-	{ID: 1, Partition: []schema.KeyAttribute{{Name: "v", Kind: item.S}}, Whole: true},
-	{ID: 3, Partition: []schema.KeyAttribute{{Name: "v", Kind: item.S}}, Sort: []schema.KeyAttribute{{Name: "n", Kind: item.N}}, Shown: []string{"v", "n"}},
-	{ID: 4, Partition: []schema.KeyAttribute{{Name: "n", Kind: item.S}}, Shown: []string{}}, // which is a number
+	{ID: 1, Partition: []schema.KeyAttribute{{Name: "v", Kind: item.S}}, ProjectsAll: true},
+	{ID: 3, Partition: []schema.KeyAttribute{{Name: "v", Kind: item.S}}, Sort: []schema.KeyAttribute{{Name: "n", Kind: item.N}}, Projected: []string{"v", "n"}},
+	{ID: 4, Partition: []schema.KeyAttribute{{Name: "n", Kind: item.S}}, Projected: []string{}}, // which is a number
 }
 
 // index moves the entries of a key that the settings know of.
@@ -59,7 +59,7 @@ func (m *model) compareIndexes(t *rapid.T, p *Partition) {
 		for _, d := range m.settings.Indexes {
 			reverse := rapid.Bool().Draw(t, "reverse")
 			page, err := p.Page(PageRequest{Index: d.ID, WithTombstones: true, Reverse: reverse})
-			if building := d.Building && !m.settings.Noted; building != (storage.KindOf(err) == storage.Unavailable) {
+			if building := d.Building && !m.settings.Backfilled; building != (storage.KindOf(err) == storage.Unavailable) {
 				t.Fatalf("index %d, building %v: %v", d.ID, building, err)
 			}
 			entries := want[d.ID]
@@ -88,7 +88,7 @@ func (m *model) compareIndexes(t *rapid.T, p *Partition) {
 			}
 		}
 	}
-	strays, err := p.Strays(1000)
+	strays, err := p.StaleIndexEntries(1000)
 	if left := slices.Concat(slices.Collect(maps.Values(want))...); err != nil || len(strays) != len(left) {
 		t.Fatalf("strays are %q, %v, want %q", strays, err, left)
 	}

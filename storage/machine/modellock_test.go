@@ -16,7 +16,7 @@ import (
 // modelLocks is what the model knows of transactions over several partitions.
 type modelLocks struct {
 	items     map[string]*modelLock
-	decisions map[modelPart][]command.Place
+	decisions map[modelPart][]command.ItemRef
 	over      map[modelPart]modelEnd
 	closed    bool
 	// timed is set from cluster version 8 on. committed holds the commit times.
@@ -44,7 +44,7 @@ type modelLock struct {
 }
 
 func newModelLocks() modelLocks {
-	return modelLocks{items: map[string]*modelLock{}, decisions: map[modelPart][]command.Place{}, over: map[modelPart]modelEnd{}, committed: map[modelPart]int64{}}
+	return modelLocks{items: map[string]*modelLock{}, decisions: map[modelPart][]command.ItemRef{}, over: map[modelPart]modelEnd{}, committed: map[modelPart]int64{}}
 }
 
 // genTxn draws the transaction of a command, for most writes none.
@@ -56,10 +56,10 @@ func genTxn(t *rapid.T, kind command.Kind) (txn command.Txn) {
 		return txn
 	}
 	txn.ID = txnAt(rapid.SampledFrom([]int64{1000, 1000, TokenWindow}).Draw(t, "begin"), rapid.Byte().Draw(t, "id")%2)
-	txn.Anchor = command.Place{Table: "t", Key: []byte("a")}
+	txn.Primary = command.ItemRef{Table: "t", Key: []byte("a")}
 	txn.Force = rapid.Bool().Draw(t, "force")
 	if kind == command.Commit && rapid.Bool().Draw(t, "others") {
-		txn.Others = []command.Place{{Table: "t", Key: []byte("b")}}
+		txn.Others = []command.ItemRef{{Table: "t", Key: []byte("b")}}
 	}
 	if kind == command.Finish {
 		txn.Decision = rapid.SampledFrom([]command.Decision{command.Committed, command.Aborted}).Draw(t, "decision")
@@ -177,7 +177,7 @@ func (l *modelLocks) of(key string) *layout.Lock {
 	if l.items[key] == nil {
 		return nil
 	}
-	return &layout.Lock{Key: []byte(key), ID: l.items[key].txn.ID, Anchor: l.items[key].txn.Anchor}
+	return &layout.Lock{Key: []byte(key), ID: l.items[key].txn.ID, Primary: l.items[key].txn.Primary}
 }
 
 // compare compares what a partition says of transactions that have not ended.

@@ -86,9 +86,9 @@ func genOp(t *rapid.T, nested bool) op {
 		return o
 	case command.Configure:
 		o.settings = command.Settings{Epoch: rapid.Uint64Range(1, 4).Draw(t, "epoch"),
-			Expiry: rapid.SampledFrom([]string{"", "n", "n", "v"}).Draw(t, "expiry")}
+			TTLAttribute: rapid.SampledFrom([]string{"", "n", "n", "v"}).Draw(t, "expiry")}
 		o.settings.Stream = command.StreamSettings{ID: rapid.Uint64Range(0, 2).Draw(t, "stream"), View: command.StreamView(rapid.IntRange(0, 3).Draw(t, "images")),
-			KeepMillis: rapid.SampledFrom([]int64{0, 0, 2 * schema.StreamRetention}).Draw(t, "keep")}
+			RetentionMillis: rapid.SampledFrom([]int64{0, 0, 2 * schema.StreamRetention}).Draw(t, "keep")}
 		for _, d := range modelIndexes {
 			if d.Building = rapid.Bool().Draw(t, "building"); rapid.Bool().Draw(t, "index") {
 				o.settings.Indexes = append(o.settings.Indexes, d)

@@ -128,7 +128,7 @@ func (tb *modelTable) drawOps(most int) []op {
 
 // backfill does the maintenance that must precede a split.
 func (tb *modelTable) backfill(g *modelGroup) {
-	for m := g.p.Meta(); m.Settings != nil && (!m.Settings.Noted || m.Counting()); m = g.p.Meta() {
+	for m := g.p.Meta(); m.Settings != nil && (!m.Settings.Backfilled || m.Counting()); m = g.p.Meta() {
 		tb.run(g, g.model.tendAll(), nil, nil)
 	}
 }
@@ -262,7 +262,7 @@ func TestSplitModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		tb := modelTable{t: t, registry: one, nextGroup: &nextGroup, wall: 1000}
 		root := bounded()
-		root.Group, root.AppliedIndex = tb.newGroup(), layout.BirthIndex
+		root.Group, root.AppliedIndex = tb.newGroup(), layout.InitialIndex
 		for _, reg := range []*Registry{one, other} {
 			if _, err := reg.Create(1, root); err != nil {
 				t.Fatal(err)

@@ -61,8 +61,8 @@ func (m *model) tell(o op, old, next modelState) {
 // end ends an entry.
 func (m *model) end() {
 	keep := int64(schema.StreamRetention)
-	if m.settings != nil && m.settings.Stream.KeepMillis > 0 {
-		keep = m.settings.Stream.KeepMillis
+	if m.settings != nil && m.settings.Stream.RetentionMillis > 0 {
+		keep = m.settings.Stream.RetentionMillis
 	}
 	for len(m.events) > 0 && m.made-m.events[0].Millis > keep {
 		m.events = m.events[1:]

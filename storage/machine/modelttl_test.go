@@ -10,7 +10,7 @@ import (
 
 // expiry returns an item's TTL. The attribute "n" can hold one; "v" has the wrong type.
 func (m *model) expiry(s modelState) int64 {
-	if s.exists && m.settings != nil && m.settings.Expiry == "n" {
+	if s.exists && m.settings != nil && m.settings.TTLAttribute == "n" {
 		return int64(s.n)
 	}
 	return 0
@@ -19,7 +19,7 @@ func (m *model) expiry(s modelState) int64 {
 // tendAll backfills a partition after a change of settings.
 func (m *model) tendAll() []op {
 	done := *m.settings
-	done.Noted = true
+	done.Backfilled = true
 	ops := []op{{kind: command.Configure, settings: done}}
 	for key := range m.items {
 		ops = append(ops, op{kind: command.Tend, key: key})

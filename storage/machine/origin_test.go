@@ -13,7 +13,7 @@ func TestOriginOfStreamRecords(t *testing.T) {
 	r := newTrimRig(t, command.VersionStreamOrigins-1)
 	r.wall = now * 1000
 	settings := enableStream()
-	settings.Settings.Expiry = "ends"
+	settings.Settings.TTLAttribute = "ends"
 	r.must(settings)
 	r.must(consumer(command.Register, RegionPrefix+"us", 0, ""))
 	expect := func(what string, c command.Command, want journal.Origin) hlc.Version {

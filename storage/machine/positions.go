@@ -72,7 +72,7 @@ func (a *applier) changeOnce(c *command.Command, prior []byte, res *command.Resu
 	}
 	passed, _ := task.find(at.From)
 	freed := decidedBytes(task.Decided[:passed]...)
-	if job == nil && !p.hasRoomForJob() || p.tasks[taskName] == nil && len(p.tasks) >= maxOpenTasks ||
+	if job == nil && !p.canAddJob() || p.tasks[taskName] == nil && len(p.tasks) >= maxOpenTasks ||
 		task.bytes-freed >= maxTaskBytes || p.bytes-freed >= maxPositionBytes {
 		res.Err = errTooManyPositions()
 		return nil
@@ -150,7 +150,7 @@ func (p *positions) end(c *command.Command) *storage.Error {
 	case job != nil && job.Ended != 0:
 		return nil
 	case job != nil:
-	case p.hasRoomForJob():
+	case p.canAddJob():
 		job = p.addJob(name)
 	case c.Kind == command.EndJob:
 		return nil // there is nothing to remove, and a job must always be able to end
@@ -183,7 +183,7 @@ func (p *positions) firstEnded() (first string) {
 	return first
 }
 
-func (p *positions) hasRoomForJob() bool { return len(p.jobs) < maxJobs || p.firstEnded() != "" }
+func (p *positions) canAddJob() bool { return len(p.jobs) < maxJobs || p.firstEnded() != "" }
 
 func (p *positions) addJob(name string) *layout.JobState {
 	if len(p.jobs) >= maxJobs {

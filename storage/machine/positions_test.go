@@ -85,7 +85,7 @@ func TestPositionedWritesTakeEffectOnce(t *testing.T) {
 func TestOnlyFinalRefusalsAreDecided(t *testing.T) {
 	_, r := newParent(t)
 	c, lock := ofTask(put("a", "n", 1), 0, "1", ""), put("a")
-	lock.Txn = &command.Txn{ID: txnAt(r.wall, 1), Anchor: command.Place{Table: "t", Key: []byte("b")}}
+	lock.Txn = &command.Txn{ID: txnAt(r.wall, 1), Primary: command.ItemRef{Table: "t", Key: []byte("b")}}
 	r.must(lock)
 	r.fails(c, storage.TransactionConflict, "")
 	r.must(step(command.Finish, "a", command.Txn{ID: lock.Txn.ID, Decision: command.Aborted}))

@@ -12,7 +12,7 @@ import (
 func TestCorrectionHoldsAfterLaterWrites(t *testing.T) {
 	r := newRig(t)
 	r.level = command.VersionIndexCounts
-	byValue := index.Definition{ID: 1, Partition: []schema.KeyAttribute{{Name: "v", Kind: item.S}}, Whole: true}
+	byValue := index.Definition{ID: 1, Partition: []schema.KeyAttribute{{Name: "v", Kind: item.S}}, ProjectsAll: true}
 	r.must(command.Command{Kind: command.Configure, Settings: command.Settings{Epoch: 1, Indexes: []index.Definition{byValue}}})
 	r.p.applier.meta.SetTotals(command.Totals{Items: 2, Bytes: 9, Tombstones: 1, Indexes: []command.IndexTotal{{Items: 2, Bytes: 9}}})
 	r.must(put("a", "v", "a"))

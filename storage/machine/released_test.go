@@ -25,7 +25,7 @@ func putValue(key string, v item.Value) command.Command {
 // indexOn configures one index. Each letter names a key attribute.
 func indexOn(partition, sort string) command.Command {
 	return command.Command{Kind: command.Configure, Settings: command.Settings{Epoch: 1, Indexes: []index.Definition{
-		{ID: 1, Name: "gsi", Partition: stringKeys(partition), Sort: stringKeys(sort), Whole: true},
+		{ID: 1, Name: "gsi", Partition: stringKeys(partition), Sort: stringKeys(sort), ProjectsAll: true},
 	}}}
 }
 

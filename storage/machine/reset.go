@@ -35,8 +35,8 @@ func (a *applier) applyReset(c *command.Command, res *command.Result) error {
 	}
 	res.Version = old.Version
 	if !a.inFuture(old.Version.Time.Millis()) {
-		if a.inFuture(old.MadeMillis) { // a tombstone that arrived meanwhile, which GC would keep until then
-			old.MadeMillis = a.millis
+		if a.inFuture(old.TombstoneMillis) { // a tombstone that arrived meanwhile, which GC would keep until then
+			old.TombstoneMillis = a.millis
 			a.scratch = layout.AppendRecord(a.scratch[:0], &old)
 			a.overlay[string(c.Key)] = a.batch.Put(a.itemKey(c.Key), a.scratch)
 		}
@@ -78,9 +78,9 @@ func (a *applier) resetClock(lead hlc.Timestamp) bool {
 		a.keepSequenceAfter(sequenceMillis)
 		m.UnkeyedTokensUntil = min(m.UnkeyedTokensUntil, now+TokenWindow)
 		// A GC threshold in the future would cover tombstones that are yet to be written.
-		m.Turns.Forget = min(m.Turns.Forget, now)
-		for i, began := range m.Turns.Began {
-			m.Turns.Began[i] = min(began, now)
+		m.GCRounds.Threshold = min(m.GCRounds.Threshold, now)
+		for i, began := range m.GCRounds.Began {
+			m.GCRounds.Began[i] = min(began, now)
 		}
 		// The queues are not replicated state. They must not skip what a restarted peer would find.
 		a.tokens.byGroup, a.tokens.keyed, a.tokens.newPeriod = tokenQueue{}, tokenQueue{}, true

@@ -49,7 +49,7 @@ func TestResetRenewsVersionsAndNothingElse(t *testing.T) {
 	if want := at(present+leadMillis, home); it.Version != want || gone.Version != want || !want.Newer(rejected) {
 		t.Errorf("versions %v and %v, want %v", it.Version, gone.Version, want)
 	}
-	if !it.Holds(put("item", "v", 1).Item) || !gone.Tombstone || gone.MadeMillis != present {
+	if !it.Holds(put("item", "v", 1).Item) || !gone.Tombstone || gone.TombstoneMillis != present {
 		t.Errorf("item %+v, tombstone %+v", it, gone)
 	}
 	for v, want := range map[hlc.Version]bool{at(present-1, "ap"): true, at(present+1, "ap"): false} {

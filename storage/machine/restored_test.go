@@ -54,10 +54,10 @@ func (m *threeRegions) deliver(from, to string, priors bool) (logged []journal.C
 		return nil
 	}
 	m.steps = append(m.steps, fmt.Sprintf("%s hears of %v, and has %v", to, s.Version, r.get("k").Version))
-	next := r.p.Meta().NextClash
+	next := r.p.Meta().NextConflict
 	r.priors = priors
 	r.must(command.Command{Kind: command.Merge, Key: []byte("k"), Version: s.Version, Item: s.Item, Saw: s.Saw})
-	logged, _, err := r.p.Clashes(next, 10, 1<<20)
+	logged, _, err := r.p.Conflicts(next, 10, 1<<20)
 	if err != nil {
 		m.Fatal(err)
 	}

@@ -21,23 +21,23 @@ func (a *applier) configure(s *command.Settings, res *command.Result) {
 		now.ConflictLimit = s.ConflictLimit
 		a.meta.Settings = now
 	}
-	if now != nil && s.Epoch == now.Epoch && !now.Noted && s.Backfill.After(now.Backfill) {
+	if now != nil && s.Epoch == now.Epoch && !now.Backfilled && s.Backfill.After(now.Backfill) {
 		now = new(*now)
 		now.Backfill = s.Backfill
 		a.meta.Settings = now
 	}
-	if now != nil && (s.Epoch < now.Epoch || s.Epoch == now.Epoch && (now.Noted || !s.Noted)) {
+	if now != nil && (s.Epoch < now.Epoch || s.Epoch == now.Epoch && (now.Backfilled || !s.Backfilled)) {
 		return
 	}
 	next := *s
 	if now == nil || s.Epoch > now.Epoch {
-		next.Noted = a.meta.Items == 0 || a.changesOnlyVectors(s) // an empty partition needs no backfill
+		next.Backfilled = a.meta.Items == 0 || a.changesOnlyVectors(s) // an empty partition needs no backfill
 	}
 	next.Backfill = command.BackfillPosition{}
-	if now != nil && !next.Noted && next.ContinuesBackfill(now) {
+	if now != nil && !next.Backfilled && next.ContinuesBackfill(now) {
 		next.Backfill = now.Backfill
 	}
-	if a.markReturning(&next); next.Noted {
+	if a.markReturning(&next); next.Backfilled {
 		next.Indexes = slices.Clone(next.Indexes)
 		for i := range next.Indexes {
 			next.Indexes[i].Building = false
@@ -56,7 +56,7 @@ func (a *applier) adoptProjections(defs []index.Definition) {
 	for i := range next.Indexes {
 		x := &next.Indexes[i]
 		if at := slices.IndexFunc(defs, func(d index.Definition) bool { return d.ID == x.ID }); at >= 0 {
-			x.Local, x.Whole, x.Shown = defs[at].Local, defs[at].Whole, defs[at].Shown
+			x.Local, x.ProjectsAll, x.Projected = defs[at].Local, defs[at].ProjectsAll, defs[at].Projected
 		}
 	}
 	a.meta.Settings = &next

@@ -28,11 +28,11 @@ func siblingItem(sibling, i, value int) command.Command {
 // newSiblings splits a table with an index and TTL.
 func newSiblings(t *testing.T) (all []*rig) {
 	reg, rest := newParent(t)
-	settings := command.Settings{Epoch: 1, Expiry: "t", Indexes: []index.Definition{
-		{ID: 1, Name: "by-g", Whole: true, Partition: []schema.KeyAttribute{{Name: "g", Kind: item.S}}},
+	settings := command.Settings{Epoch: 1, TTLAttribute: "t", Indexes: []index.Definition{
+		{ID: 1, Name: "by-g", ProjectsAll: true, Partition: []schema.KeyAttribute{{Name: "g", Kind: item.S}}},
 	}}
 	rest.must(configuring(settings))
-	settings.Noted = true
+	settings.Backfilled = true
 	rest.must(configuring(settings))
 	for n := range siblingCount {
 		var puts []command.Command
@@ -173,7 +173,7 @@ func TestSharedScanFindsWrongEntries(t *testing.T) {
 // The manual states this as a limit.
 func TestStreamStaysWithTheRetiredParent(t *testing.T) {
 	reg, r := newParent(t)
-	r.must(configuring(command.Settings{Epoch: 1, Noted: true, Stream: command.StreamSettings{ID: 1, View: command.ViewBoth}}))
+	r.must(configuring(command.Settings{Epoch: 1, Backfilled: true, Stream: command.StreamSettings{ID: 1, View: command.ViewBoth}}))
 	for i := range 100 {
 		r.must(put("a", "v", strings.Repeat(fmt.Sprint(i%10), 1000)))
 	}

@@ -88,7 +88,7 @@ func TestSnapshotIsTheWholeState(t *testing.T) {
 	}
 	install(t, reg, 7, header, chunks)
 	peer, _ := reg.Peer(7)
-	if !peer.Installed || peer.Keyspace == empty.Keyspace || peer.Replica != 4 {
+	if !peer.Installed || peer.Keyspace == empty.Keyspace || peer.Number != 4 {
 		t.Errorf("got %+v", peer)
 	}
 	p, err := reg.Open(7)
@@ -112,7 +112,7 @@ func TestSnapshotIsTheWholeState(t *testing.T) {
 	if hash(t, from.p) != hash(t, p) {
 		t.Error("hashes differ after another entry")
 	}
-	if err := reg.Settled(7); err != nil {
+	if err := reg.ClearInstalled(7); err != nil {
 		t.Fatal(err)
 	}
 	if peer, _ := openRegistry(t, e).Peer(7); peer.Installed {
@@ -279,7 +279,7 @@ func installTo(t *testing.T, reg *Registry, header []byte, chunks [][]byte, step
 		}
 	}
 	if step >= 4 {
-		if err := reg.Settled(7); err != nil {
+		if err := reg.ClearInstalled(7); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -356,7 +356,7 @@ func TestRegistryDestroy(t *testing.T) {
 	if _, ok := reg.Peer(2); !ok {
 		t.Error("destroying another replica took the peer")
 	}
-	if err := reg.Settled(5); storage.KindOf(err) != storage.Unavailable {
+	if err := reg.ClearInstalled(5); storage.KindOf(err) != storage.Unavailable {
 		t.Errorf("Settled: %v", err)
 	}
 	sweep(t, reg)

@@ -82,7 +82,7 @@ func (a *applier) splitBlocker() command.SplitStatus {
 		return command.SplitFenced
 	case m.Import != nil && !m.Import.Done:
 		return command.SplitImporting
-	case m.Settings != nil && !m.Settings.Noted || m.Counting():
+	case m.Settings != nil && !m.Settings.Backfilled || m.Counting():
 		return command.SplitBackfilling
 	case a.millis < m.UnkeyedTokensUntil:
 		return command.SplitOldTokens
@@ -171,8 +171,8 @@ func (a *applier) childMeta(group uint64, lo, hi []byte) layout.Meta {
 	m := &a.meta
 	child := layout.Meta{
 		Group: group, Table: m.Table, Lo: lo, Hi: hi, Parent: m.Group,
-		AppliedIndex: layout.BirthIndex, AppliedTerm: m.AppliedTerm, ConfigIndex: layout.BirthIndex, Config: m.Config,
-		ClusterVersion: m.ClusterVersion, WallMillis: m.WallMillis, MaxTime: m.MaxTime, GCFloor: m.GCFloor, Turns: m.Turns, Unconfirmed: m.Unconfirmed,
+		AppliedIndex: layout.InitialIndex, AppliedTerm: m.AppliedTerm, ConfigIndex: layout.InitialIndex, Config: m.Config,
+		ClusterVersion: m.ClusterVersion, WallMillis: m.WallMillis, MaxTime: m.MaxTime, GCFloor: m.GCFloor, GCRounds: m.GCRounds, Unconfirmed: m.Unconfirmed,
 		NextSeq: m.NextSeq, InheritedSeq: m.NextSeq - 1,
 		Settings: m.Settings, Counts: m.Counts, IndexState: m.IndexState,
 		// The numbering continues, so an item's stream records are in order across shards.
@@ -241,12 +241,12 @@ func (a *applier) admitRetired(c *command.Command) bool {
 
 // adoptRetention applies the only settings that matter to a retired partition.
 func (a *applier) adoptRetention(s *command.Settings) {
-	next := command.Settings{Noted: true}
+	next := command.Settings{Backfilled: true}
 	if a.meta.Settings != nil {
 		next = *a.meta.Settings
 	}
 	if s.Epoch > next.Epoch {
-		next.Epoch, next.Stream.KeepMillis, next.ClashMillis = s.Epoch, s.Stream.KeepMillis, s.ClashMillis
+		next.Epoch, next.Stream.RetentionMillis, next.ConflictRetentionMillis = s.Epoch, s.Stream.RetentionMillis, s.ConflictRetentionMillis
 		next.ConflictLimit = s.ConflictLimit
 		a.meta.Settings = &next
 	}
@@ -272,7 +272,7 @@ func (p *Partition) serving() error {
 // journal consumer left. It reads only memory.
 func (p *Partition) Drained() bool {
 	m := p.meta.Load()
-	return m.Retired() && len(m.Streams) == 0 && m.FirstEvent == m.NextEvent && m.FirstClash == m.NextClash &&
+	return m.Retired() && len(m.Streams) == 0 && m.FirstEvent == m.NextEvent && m.FirstConflict == m.NextConflict &&
 		len(m.Cursors) == 0 && len(p.Journal().Consumers) == 0
 }
 

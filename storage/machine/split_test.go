@@ -45,7 +45,7 @@ func replace(t tester, reg *Registry, p *Partition) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	i.Instead()
+	i.Force()
 	for _, c := range chunks {
 		err = errors.Join(err, i.Add(c))
 	}
@@ -136,7 +136,7 @@ func TestSplitIsRefused(t *testing.T) {
 		want    command.SplitStatus
 	}{
 		"backfill": {[]command.Command{configuring(command.Settings{Epoch: 1})}, command.SplitBackfilling},
-		"settings": {[]command.Command{configuring(command.Settings{Epoch: 1}), configuring(command.Settings{Epoch: 1, Noted: true})}, command.SplitStale},
+		"settings": {[]command.Command{configuring(command.Settings{Epoch: 1}), configuring(command.Settings{Epoch: 1, Backfilled: true})}, command.SplitStale},
 		"load":     {[]command.Command{loadItems("v", 1)}, command.SplitStale},
 		"fence":    {[]command.Command{consumer(command.Register, FencePrefix+"1", 0, "")}, command.SplitFenced},
 		"deletion": {[]command.Command{step(command.Resolve, "a", command.Txn{})}, command.SplitClosed},
@@ -218,7 +218,7 @@ func TestRetiredPartition(t *testing.T) {
 	if diff := cmp.Diff(want, r.must(first), compareResults); diff != "" {
 		t.Errorf("a retry (-want +got):\n%s", diff)
 	}
-	settings.Epoch, settings.Stream.ID, settings.Stream.KeepMillis = 2, 2, 2*schema.StreamRetention
+	settings.Epoch, settings.Stream.ID, settings.Stream.RetentionMillis = 2, 2, 2*schema.StreamRetention
 	for _, c := range []command.Command{
 		put("a"), transact(put("a")), beginning(1), loadItems("v", 1), consumer(command.Register, "c", 0, ""), configuring(settings),
 		step(command.Resolve, "a", command.Txn{}), follow("c", false), journaling(command.JournalRequest{Op: command.JournalTick}),
@@ -311,7 +311,7 @@ func TestTransactionsAcrossASplit(t *testing.T) {
 	open, aborted := txnAt(r.wall, 1), txnAt(r.wall, 2)
 	once := tokened("t", "d", put("x"), update("b", "ADD n :one"))
 	r.do(once, locking(put("a"), open), locking(put("y"), open), step(command.Resolve, "z", command.Txn{ID: aborted, Force: true}),
-		step(command.Commit, "a", command.Txn{ID: open, Others: []command.Place{{Table: "t", Key: []byte("y")}}}))
+		step(command.Commit, "a", command.Txn{ID: open, Others: []command.ItemRef{{Table: "t", Key: []byte("y")}}}))
 	left, right := r.split(reg, "m")
 	if r.p.Locked() || !left.p.Locked() || !right.p.Locked() {
 		t.Error("the locks were not handed over")
@@ -423,7 +423,7 @@ func TestCollectionsAcrossASplit(t *testing.T) {
 func TestScansSkipSiblingsInSteps(t *testing.T) {
 	reg, r := newParent(t)
 	settings := indexOn("g", "").Settings
-	settings.Expiry = "ttl"
+	settings.TTLAttribute = "ttl"
 	r.must(configuring(settings))
 	for i := range 20 {
 		r.must(put(fmt.Sprint("a", i), "g", "1", "ttl", 1))
@@ -452,7 +452,7 @@ func TestScansSkipSiblingsInSteps(t *testing.T) {
 		},
 		func() (int, error) {
 			right.must(configuring(command.Settings{Epoch: 2}))
-			strays, err := p.Strays(10)
+			strays, err := p.StaleIndexEntries(10)
 			if len(strays) == 0 && !errors.Is(err, ErrScanIncomplete) {
 				t.Fatalf("no strays are left: %v", err)
 			}

@@ -31,7 +31,7 @@ func benchmarkStream(b *testing.B, clusterVersion command.ClusterVersion, stream
 	r := benchRig(b)
 	r.level = clusterVersion
 	r.do(consumer(command.Register, "region:us", 1<<62, ""),
-		configuring(command.Settings{Epoch: 1, Stream: command.StreamSettings{ID: stream, View: command.ViewBoth, KeepMillis: retainedEntries}}))
+		configuring(command.Settings{Epoch: 1, Stream: command.StreamSettings{ID: stream, View: command.ViewBoth, RetentionMillis: retainedEntries}}))
 	random := rand.New(rand.NewPCG(1, 2))
 	letters := make([]byte, 1<<20)
 	for i := range letters {

@@ -22,34 +22,34 @@ import (
 // beginGCRound starts a round unless it has already started. A gap in the numbers discards the
 // earlier rounds, because a different set of regions agreed on them.
 func (a *applier) beginGCRound(number uint64, res *command.Result) {
-	last := a.meta.Turns
+	last := a.meta.GCRounds
 	if number <= last.Last {
 		return
 	}
 	next := layout.GCRounds{Last: number, Seq: a.meta.NextSeq - 1, Began: [3]int64{a.millis}, Old: last.Old}
 	if number == last.Last+1 {
 		next.Began[1], next.Began[2] = last.Began[0], last.Began[1]
-		next.Forget = last.Began[2]
+		next.Threshold = last.Began[2]
 	}
-	if next.Forget > 0 {
+	if next.Threshold > 0 {
 		next.Old = number - 1
 	}
-	a.meta.Turns = next
+	a.meta.GCRounds = next
 	res.Applied = true
 }
 
 // refuseStale refuses a merge that was read before tombstones that have been collected.
 func (a *applier) refuseStale(c *command.Command) *storage.Error {
-	if c.Turn == 0 || c.Turn >= a.meta.Turns.Old || a.faults.MergeBlindly {
+	if c.Turn == 0 || c.Turn >= a.meta.GCRounds.Old || a.faults.MergeBlindly {
 		return nil
 	}
-	return storage.Errorf(storage.Unavailable, "the state was read in turn %d, and may have been deleted by turn %d: read it again", c.Turn, a.meta.Turns.Old)
+	return storage.Errorf(storage.Unavailable, "the state was read in turn %d, and may have been deleted by turn %d: read it again", c.Turn, a.meta.GCRounds.Old)
 }
 
 // collectible reports whether every region has this tombstone or a newer write. A tombstone whose
 // version is ahead of the GC threshold is kept, because any write after its collection must have a
 // newer version.
 func (a *applier) collectible(s *layout.Record) bool {
-	forget := a.meta.Turns.Forget
-	return a.level >= command.VersionTombstoneGC && s.MadeMillis < forget && s.Version.Time < hlc.FromMillis(forget)
+	forget := a.meta.GCRounds.Threshold
+	return a.level >= command.VersionTombstoneGC && s.TombstoneMillis < forget && s.Version.Time < hlc.FromMillis(forget)
 }

@@ -48,7 +48,7 @@ func TestTombstoneGCRounds(t *testing.T) {
 			}
 			r.do(put("late"), del("late"))
 			if res := r.must(forgetting("gone", gone)); res.Applied != tt.goes {
-				t.Errorf("forgotten: %v, of %+v", res.Applied, r.p.Meta().Turns)
+				t.Errorf("forgotten: %v, of %+v", res.Applied, r.p.Meta().GCRounds)
 			}
 			if res := r.must(forgetting("late", r.get("late").Version)); res.Applied {
 				t.Error("a deletion was forgotten that others may lack")

@@ -27,7 +27,7 @@ type trimBudget struct {
 }
 
 func newTrimBudget(m *layout.Meta) trimBudget {
-	return trimBudget{nextEvent: m.NextEvent, nextConflict: m.NextClash}
+	return trimBudget{nextEvent: m.NextEvent, nextConflict: m.NextConflict}
 }
 
 // trimLimit is how many expired records an entry deletes after adding some. Deleting twice as

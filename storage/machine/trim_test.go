@@ -64,9 +64,9 @@ func TestTrimIsProportionalFromVersion7(t *testing.T) {
 			t.Errorf("version %d trimmed %d stream records, want %d", clusterVersion, got, want)
 		}
 		r.conflictMany(1000)
-		r.wall += schema.ClashRetention + 1
+		r.wall += schema.ConflictRetention + 1
 		r.conflictMany(200)
-		if got := r.p.Meta().FirstClash - 1; got != want {
+		if got := r.p.Meta().FirstConflict - 1; got != want {
 			t.Errorf("version %d trimmed %d conflicts, want %d", clusterVersion, got, want)
 		}
 	}

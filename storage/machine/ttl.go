@@ -22,10 +22,10 @@ const (
 // expiry returns an item's TTL in Unix seconds, or 0 if the item is nil or does not expire.
 func (a *applier) expiry(it item.Encoded) int64 {
 	s := a.meta.Settings
-	if it == nil || s == nil || s.Expiry == "" {
+	if it == nil || s == nil || s.TTLAttribute == "" {
 		return 0
 	}
-	v, ok, err := it.Attribute(s.Expiry)
+	v, ok, err := it.Attribute(s.TTLAttribute)
 	if err != nil || !ok || v.Kind() != item.N {
 		return 0
 	}

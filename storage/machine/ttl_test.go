@@ -17,7 +17,7 @@ const now = 1_800_000_000 // seconds
 func expiring(t *testing.T) *rig {
 	r := newRig(t)
 	r.level, r.wall, r.now = command.VersionTableSettings, now*1000, hlc.FromMillis(now*1000)
-	r.must(command.Command{Kind: command.Configure, Settings: command.Settings{Epoch: 1, Expiry: "ends"}})
+	r.must(command.Command{Kind: command.Configure, Settings: command.Settings{Epoch: 1, TTLAttribute: "ends"}})
 	return r
 }
 

@@ -30,7 +30,7 @@ const (
 //	lock           transaction ID, action u8, table and key of the primary lock,
 //	               the changed attributes if the action has lockChanges,
 //	               other items, token and digest if the action has lockOthers, item
-//	commit record  the other participants, as command.AppendPlaces encodes them
+//	commit record  the other participants, as command.AppendItemRefs encodes them
 //
 // A commit record with the zero ID marks the partition as closed to commits.
 const lockFormat = 1
@@ -63,7 +63,7 @@ func readLockHeader(r *codec.Reader) (millis int64) {
 
 // commitRecord is a committed transaction whose other participants may still be locked.
 type commitRecord struct {
-	others []command.Place
+	others []command.ItemRef
 	millis int64
 }
 
@@ -85,7 +85,7 @@ func Conflict() *storage.Error {
 // intent is a transaction's pending write to an item that it has locked.
 type intent struct {
 	id      command.TxnID
-	primary command.Place
+	primary command.ItemRef
 	action  action // nothing, write or remove
 	item    item.Encoded
 	changes []crdt.Change
@@ -137,7 +137,7 @@ func decodeIntent(b []byte) (*intent, error) {
 	i := &intent{millis: readLockHeader(&r)}
 	copy(i.id[:], r.Take(uint64(len(i.id))))
 	i.action = action(r.Byte())
-	i.primary = command.Place{Table: string(r.Bytes()), Key: r.BytesOrNil()}
+	i.primary = command.ItemRef{Table: string(r.Bytes()), Key: r.BytesOrNil()}
 	if i.action&lockChanges != 0 {
 		i.action, i.changes = i.action&^lockChanges, crdt.ReadChanges(&r)
 	}
@@ -155,7 +155,7 @@ func decodeCommitRecord(b []byte) (c commitRecord, err error) {
 	if c.millis = readLockHeader(&r); r.Failed() {
 		return c, r.Err("commit record")
 	}
-	c.others, err = command.DecodePlaces(slices.Clone(r.Rest))
+	c.others, err = command.DecodeItemRefs(slices.Clone(r.Rest))
 	return c, err
 }
 
@@ -220,14 +220,14 @@ func (a *applier) admitLock(c *command.Command, res *command.Result) (bool, erro
 
 // lock locks an item and stores the effect to perform on commit.
 func (a *applier) lock(c *command.Command, old *layout.Record, e effect, res *command.Result) error {
-	i := &intent{id: c.Txn.ID, primary: command.Place{Table: c.Txn.Anchor.Table, Key: slices.Clone(c.Txn.Anchor.Key)},
+	i := &intent{id: c.Txn.ID, primary: command.ItemRef{Table: c.Txn.Primary.Table, Key: slices.Clone(c.Txn.Primary.Key)},
 		action: e.action, item: slices.Clone(e.item), changes: e.changes, millis: a.txnClock()}
 	for n := range i.changes { // the names may share memory with the log entry
 		i.changes[n].Name = strings.Clone(i.changes[n].Name)
 	}
 	// A strong table does not merge attributes, and a record has no room for both.
 	if t := c.Txn; len(t.Others) > 0 && i.changes == nil && a.level >= command.VersionStrongExtensions {
-		i.others, i.token, i.digest = command.AppendPlaces(nil, t.Others), slices.Clone(t.Token), slices.Clone(t.Digest)
+		i.others, i.token, i.digest = command.AppendItemRefs(nil, t.Others), slices.Clone(t.Token), slices.Clone(t.Digest)
 	}
 	res.Millis = i.millis
 	if _, locked := a.locks.items[string(c.Key)]; locked {
@@ -396,7 +396,7 @@ func (a *applier) commitTxn(c *command.Command, res *command.Result) error {
 	d = verdict{command.Committed, max(t.Millis, a.txnClock())}
 	d.answer(res)
 	if len(t.Others) > 0 {
-		others := command.AppendPlaces(appendLockHeader(nil, d.millis), t.Others)
+		others := command.AppendItemRefs(appendLockHeader(nil, d.millis), t.Others)
 		a.batch.Put(layout.CommitRecordKey(a.p.ks, c.Key, t.ID), others)
 		kept, err := decodeCommitRecord(others)
 		if err != nil {
@@ -438,7 +438,7 @@ func (a *applier) resolve(c *command.Command, res *command.Result) error {
 func (a *applier) closeToCommits(c *command.Command, res *command.Result) {
 	if !a.locks.closed {
 		a.locks.closed = true
-		a.batch.Put(layout.CommitRecordKey(a.p.ks, c.Key, command.TxnID{}), command.AppendPlaces([]byte{lockFormat}, nil))
+		a.batch.Put(layout.CommitRecordKey(a.p.ks, c.Key, command.TxnID{}), command.AppendItemRefs([]byte{lockFormat}, nil))
 	}
 	res.Applied = len(a.locks.commitRecords) == 0
 }

@@ -12,7 +12,7 @@ func txnAt(millis int64, n byte) command.TxnID { return command.NewTxnID(millis,
 
 // locking makes c lock its item for a transaction whose primary lock is "a".
 func locking(c command.Command, id command.TxnID) command.Command {
-	c.Txn = &command.Txn{ID: id, Anchor: command.Place{Table: "t", Key: []byte("a")}}
+	c.Txn = &command.Txn{ID: id, Primary: command.ItemRef{Table: "t", Key: []byte("a")}}
 	return c
 }
 
@@ -38,7 +38,7 @@ func TestLockedItem(t *testing.T) {
 	}
 	r.fails(transact(put("a"), put("c")), storage.TransactionCanceled, "[TransactionConflict, None]")
 	for _, key := range []string{"a", "b"} {
-		if s := r.get(key); !s.Item.Equal(doc("pk", key, "n", 1)) || s.Lock == nil || s.Lock.ID != id || s.Lock.Anchor.Table != "t" {
+		if s := r.get(key); !s.Item.Equal(doc("pk", key, "n", 1)) || s.Lock == nil || s.Lock.ID != id || s.Lock.Primary.Table != "t" {
 			t.Errorf("%s is %+v meanwhile", key, s)
 		}
 	}
@@ -46,7 +46,7 @@ func TestLockedItem(t *testing.T) {
 	if err != nil || len(page.Items) != 1 || len(page.Locks) != 1 {
 		t.Errorf("a page of one item: %+v, %v", page, err)
 	}
-	others := []command.Place{{Table: "t", Key: []byte("b")}}
+	others := []command.ItemRef{{Table: "t", Key: []byte("b")}}
 	if res := r.must(step(command.Commit, "a", command.Txn{ID: id, Others: others})); decisionIn(res) != command.Committed {
 		t.Fatalf("%+v", res)
 	}
@@ -104,7 +104,7 @@ func TestPrimaryLockDecides(t *testing.T) {
 // TTL deletes a locked item only after the lock is released.
 func TestExpiryWaitsForTransactions(t *testing.T) {
 	r := newTokenRig(t)
-	r.must(command.Command{Kind: command.Configure, Settings: command.Settings{Epoch: 1, Expiry: "n"}})
+	r.must(command.Command{Kind: command.Configure, Settings: command.Settings{Epoch: 1, TTLAttribute: "n"}})
 	r.must(put("a", "n", int(r.wall/1000)+1))
 	id := txnAt(r.wall, 1)
 	r.must(locking(check("a", "attribute_exists(pk)"), id))
@@ -124,7 +124,7 @@ func TestPartitionClosedToCommits(t *testing.T) {
 	r := newTokenRig(t)
 	first, second := txnAt(r.wall, 1), txnAt(r.wall, 2)
 	r.must(locking(put("a"), first))
-	r.must(step(command.Commit, "a", command.Txn{ID: first, Others: []command.Place{{Table: "other", Key: []byte("b")}}}))
+	r.must(step(command.Commit, "a", command.Txn{ID: first, Others: []command.ItemRef{{Table: "other", Key: []byte("b")}}}))
 	r.must(locking(put("a", "n", 2), second))
 	if res := r.must(step(command.Resolve, "a", command.Txn{})); res.Applied {
 		t.Error("it may go, though nobody else knows what was committed")

@@ -15,7 +15,7 @@ import (
 type Unfinished struct {
 	Key    []byte
 	ID     command.TxnID
-	Others []command.Place
+	Others []command.ItemRef
 	// Millis is the commit time, or 0 if the transaction committed below command.VersionCommitTimes.
 	Millis int64
 }
@@ -44,7 +44,7 @@ func (p *Partition) lockOf(key []byte, get func([]byte) ([]byte, error)) (*layou
 	if err != nil {
 		return nil, err
 	}
-	return &layout.Lock{Key: key, ID: i.id, Anchor: i.primary}, nil
+	return &layout.Lock{Key: key, ID: i.id, Primary: i.primary}, nil
 }
 
 // unlocked reports whether the partition has had no locks since before was loaded from p.locked. A
@@ -79,7 +79,7 @@ func (p *Partition) locksOf(view *engine.View, r *PageRequest, page *Page) ([]la
 		if err != nil {
 			return nil, err
 		}
-		found = append(found, layout.Lock{Key: slices.Clone(it.Key()[layout.PrefixSize:]), ID: i.id, Anchor: i.primary})
+		found = append(found, layout.Lock{Key: slices.Clone(it.Key()[layout.PrefixSize:]), ID: i.id, Primary: i.primary})
 	}
 	return found, it.Err()
 }

@@ -47,7 +47,7 @@ type TxnRecord struct {
 	Millis int64
 	// Digest is set for a token. Others is the command.Txn.Others of the item's lock.
 	Digest []byte
-	Others []command.Place
+	Others []command.ItemRef
 	// Token is the client's token in that lock, if any. It is stored at this item if HoldsToken is set, and otherwise at Others[0].
 	Token      []byte
 	HoldsToken bool
@@ -111,7 +111,7 @@ func (s *txnScanner) add(r TxnRecord, forRecovery []byte) (err error) {
 	if len(forRecovery) > 0 {
 		in := codec.Reader{Rest: bytes.Clone(forRecovery)}
 		r.Token, r.HoldsToken = in.BytesOrNil(), in.Byte() == 1
-		r.Others, err = command.DecodePlaces(in.Rest)
+		r.Others, err = command.DecodeItemRefs(in.Rest)
 	}
 	r.Key, r.Digest = bytes.Clone(r.Key), bytes.Clone(r.Digest)
 	s.page.Records, s.bytes = append(s.page.Records, r), s.bytes+len(r.Key)+len(r.Digest)+len(forRecovery)

@@ -95,7 +95,7 @@ func TestScanTxnsPagesTokens(t *testing.T) {
 func TestScanTxnsPagesByBytes(t *testing.T) {
 	const committed, all = 12, 15
 	p := machinetest.New(t, layout.Meta{Group: 7, Table: "t"}, "amber")
-	id, others := command.NewTxnID(scanEpoch, [8]byte{1}), slices.Repeat([]command.Place{{Table: "u", Key: make([]byte, 1024)}}, 99)
+	id, others := command.NewTxnID(scanEpoch, [8]byte{1}), slices.Repeat([]command.ItemRef{{Table: "u", Key: make([]byte, 1024)}}, 99)
 	applyEach(t, p, scanEpoch, 0, all, func(key []byte) command.Command {
 		return command.Command{Kind: command.Delete, Key: key, Txn: &command.Txn{ID: id, Others: others}}
 	})

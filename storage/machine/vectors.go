@@ -76,14 +76,14 @@ func (a *applier) chargeVectors(old *layout.Record, e *effect, res *command.Resu
 func (a *applier) changesOnlyVectors(next *command.Settings) bool {
 	now := a.meta.Settings
 	if now == nil {
-		now = &command.Settings{Noted: true}
+		now = &command.Settings{Backfilled: true}
 	}
-	return now.Noted && len(now.Vectors)+len(next.Vectors) > 0 && bytes.Equal(backfilledPart(now), backfilledPart(next))
+	return now.Backfilled && len(now.Vectors)+len(next.Vectors) > 0 && bytes.Equal(backfilledPart(now), backfilledPart(next))
 }
 
 // backfilledPart encodes the settings whose change needs a backfill.
 func backfilledPart(s *command.Settings) []byte {
-	part := command.Settings{Expiry: s.Expiry, Indexes: slices.Clone(s.Indexes)}
+	part := command.Settings{TTLAttribute: s.TTLAttribute, Indexes: slices.Clone(s.Indexes)}
 	for i := range part.Indexes {
 		part.Indexes[i].Building = false
 	}

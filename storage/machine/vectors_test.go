@@ -13,7 +13,7 @@ import (
 )
 
 var nearIndex = index.Vector{ID: 3, Name: "near", Attribute: "v", Dimensions: 2, Distance: schema.Cosine,
-	Hash: &schema.KeyAttribute{Name: "h", Kind: item.S}, Shown: []string{"pk", "v", "h"}}
+	Hash: &schema.KeyAttribute{Name: "h", Kind: item.S}, Projected: []string{"pk", "v", "h"}}
 
 func configureVectors(epoch uint64, defs ...index.Vector) command.Command {
 	return command.Command{Kind: command.Configure, Settings: command.Settings{Epoch: epoch, Vectors: defs}}
@@ -67,7 +67,7 @@ func TestVectorWritesAreMetered(t *testing.T) {
 	r.must(configureVectors(1, nearIndex))
 	const size = len("pk"+"a"+"h"+"x"+"v") + 2*4
 	lock := withVector(put("b", "h", "x"), "1", "2")
-	lock.Txn = &command.Txn{ID: command.NewTxnID(r.wall, [8]byte{1}), Anchor: command.Place{Table: "t", Key: lock.Key}}
+	lock.Txn = &command.Txn{ID: command.NewTxnID(r.wall, [8]byte{1}), Primary: command.ItemRef{Table: "t", Key: lock.Key}}
 	for i, step := range []struct {
 		c    command.Command
 		want int
@@ -144,7 +144,7 @@ func TestVectorCountsFourBytesPerDimension(t *testing.T) {
 	}
 	r.level = command.VersionVectorFilters
 	lock := long(put("b", "h", "x"))
-	lock.Txn = &command.Txn{ID: command.NewTxnID(r.wall, [8]byte{1}), Anchor: command.Place{Table: "t", Key: lock.Key}}
+	lock.Txn = &command.Txn{ID: command.NewTxnID(r.wall, [8]byte{1}), Primary: command.ItemRef{Table: "t", Key: lock.Key}}
 	for i, step := range []struct {
 		c             command.Command
 		want, entries int
@@ -174,10 +174,10 @@ func TestVectorIndexesNeedNoBackfill(t *testing.T) {
 	r := newVectorRig(t)
 	r.must(put("a"))
 	withTTL := configureVectors(8, nearIndex)
-	withTTL.Settings.Expiry = "t"
+	withTTL.Settings.TTLAttribute = "t"
 	for i, c := range []command.Command{configureVectors(2, nearIndex), configureVectors(5), withTTL} {
 		r.must(c)
-		if got, want := r.p.Meta().Settings.Noted, i < 2; got != want {
+		if got, want := r.p.Meta().Settings.Backfilled, i < 2; got != want {
 			t.Errorf("settings %d: Noted is %t", i, got)
 		}
 	}
@@ -203,7 +203,7 @@ func TestSecondaryIndexesChargeVectorsByDimension(t *testing.T) {
 	by := []schema.KeyAttribute{{Name: "h", Kind: item.S}}
 	configure := configureVectors(1, wide)
 	configure.Settings.Indexes = []index.Definition{
-		{ID: 4, Partition: by, Whole: true}, {ID: 5, Partition: by, Shown: []string{"pk", "h", "v"}}, {ID: 6, Partition: by, Shown: []string{"pk", "h"}},
+		{ID: 4, Partition: by, ProjectsAll: true}, {ID: 5, Partition: by, Projected: []string{"pk", "h", "v"}}, {ID: 6, Partition: by, Projected: []string{"pk", "h"}},
 	}
 	r.must(configure)
 	embed := func(key string) command.Command {
@@ -225,6 +225,6 @@ func TestSecondaryIndexesChargeVectorsByDimension(t *testing.T) {
 	expect(update("b", "SET h = :a"), 2, 2, 2, 2, 1, 1)
 	expect(del("a"), 2, 2, 1)
 	lock := embed("c")
-	lock.Txn = &command.Txn{ID: command.NewTxnID(r.wall, [8]byte{1}), Anchor: command.Place{Table: "t", Key: lock.Key}}
+	lock.Txn = &command.Txn{ID: command.NewTxnID(r.wall, [8]byte{1}), Primary: command.ItemRef{Table: "t", Key: lock.Key}}
 	expect(lock, 2, 2, 1)
 }

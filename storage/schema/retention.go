@@ -10,21 +10,21 @@ const (
 	// StreamRetention is how long a stream keeps its records, in milliseconds, unless its table
 	// has StreamRetentionTag.
 	StreamRetention = 24 * 60 * 60 * 1000
-	// ClashRetention is the default retention of conflict records: the writes that lost to another region's.
-	ClashRetention = StreamRetention
-	maxRetention   = 7 * StreamRetention
+	// ConflictRetention is the default retention of conflict records: the writes that lost to another region's.
+	ConflictRetention = StreamRetention
+	maxRetention      = 7 * StreamRetention
 )
 
 // These table tags extend the retention to between one and seven days, as in "7d" or "36h".
 const (
-	StreamRetentionTag = "roundtable:stream-retention"
-	ClashRetentionTag  = "roundtable:conflict-retention"
+	StreamRetentionTag   = "roundtable:stream-retention"
+	ConflictRetentionTag = "roundtable:conflict-retention"
 )
 
 // CheckRetention reports whether a tag has a valid retention, or is not a retention tag.
 func CheckRetention(key, value string) bool {
 	_, ok := parseRetention(value)
-	return ok || key != StreamRetentionTag && key != ClashRetentionTag
+	return ok || key != StreamRetentionTag && key != ConflictRetentionTag
 }
 
 func parseRetention(s string) (millis int64, ok bool) {
@@ -41,11 +41,15 @@ func parseRetention(s string) (millis int64, ok bool) {
 	return millis, err == nil && millis >= StreamRetention && millis <= maxRetention
 }
 
-// StreamsKeep is how long the streams of t keep their records, in milliseconds.
-func (t *Table) StreamsKeep() int64 { return t.retention(StreamRetentionTag, StreamRetention) }
+// StreamRetentionMillis is how long the streams of t keep their records, in milliseconds.
+func (t *Table) StreamRetentionMillis() int64 {
+	return t.retention(StreamRetentionTag, StreamRetention)
+}
 
-// ClashesKeep returns the retention of t's conflict records, in milliseconds.
-func (t *Table) ClashesKeep() int64 { return t.retention(ClashRetentionTag, ClashRetention) }
+// ConflictRetentionMillis returns the retention of t's conflict records, in milliseconds.
+func (t *Table) ConflictRetentionMillis() int64 {
+	return t.retention(ConflictRetentionTag, ConflictRetention)
+}
 
 func (t *Table) retention(tag string, otherwise int64) int64 {
 	if millis, ok := parseRetention(t.Tags[tag]); ok {

@@ -12,17 +12,17 @@ func TestRetention(t *testing.T) {
 		if ok != (want != 0) || ok && millis != want {
 			t.Errorf("%q: %d, %v; want %d", value, millis, ok, want)
 		}
-		if CheckRetention(ClashRetentionTag, value) != ok || !CheckRetention("team", value) {
+		if CheckRetention(ConflictRetentionTag, value) != ok || !CheckRetention("team", value) {
 			t.Errorf("the tag %q is judged wrongly", value)
 		}
 		table := Table{Tags: map[string]string{StreamRetentionTag: value}}
 		if want == 0 {
 			want = StreamRetention
 		}
-		if got := table.StreamsKeep(); got != want {
+		if got := table.StreamRetentionMillis(); got != want {
 			t.Errorf("a table with the tag %q keeps records for %d ms", value, got)
 		}
-		if got := table.ClashesKeep(); got != ClashRetention {
+		if got := table.ConflictRetentionMillis(); got != ConflictRetention {
 			t.Errorf("its clashes are kept for %d ms", got)
 		}
 	}

@@ -27,8 +27,8 @@ const watchTicks = 10
 
 // New returns a watchdog that calls bark, on its own goroutine, when an operation takes longer than patience. If
 // bark returns true and the operation is still running, its timeout restarts.
-func New(patience time.Duration, bark func() (again bool)) *Watchdog {
-	w := &Watchdog{tick: patience / watchTicks, bark: bark}
+func New(timeout time.Duration, bark func() (again bool)) *Watchdog {
+	w := &Watchdog{tick: timeout / watchTicks, bark: bark}
 	w.timer = time.AfterFunc(w.tick, w.tock)
 	w.timer.Stop()
 	return w

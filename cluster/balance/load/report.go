@@ -41,9 +41,9 @@ type report struct {
 // Node is the state of a node's CPU and disk.
 type Node struct {
 	// CPU is the fraction in use, or 0 if that is unknown.
-	CPU       float64     `json:"cpu,omitempty"`
-	FreeBytes int64       `json:"freeBytes,omitempty"`
-	Room      engine.Room `json:"room,omitempty"`
+	CPU        float64           `json:"cpu,omitempty"`
+	FreeBytes  int64             `json:"freeBytes,omitempty"`
+	SpaceState engine.SpaceState `json:"room,omitempty"`
 }
 
 // Size is what a partition holds.
@@ -88,7 +88,7 @@ type Catalog interface {
 // Host is the part of host.Host that this package uses.
 type Host interface {
 	Groups() []*group.Group
-	Space() (engine.Space, engine.Room)
+	Space() (engine.Space, engine.SpaceState)
 }
 
 // Leaders is the part of rebalance.LeaderBalancer that this package uses.
@@ -133,8 +133,8 @@ var Method = rpc.Method[request, report]{
 func (r *Reporter) Serve(req request) (report, error) { return r.report(req), nil }
 
 func (r *Reporter) report(req request) report {
-	space, room := r.opts.Host.Space()
-	out := report{Node: Node{FreeBytes: int64(min(space.Free, 1<<62)), Room: room}, Throttled: r.throttled.take()}
+	space, spaceState := r.opts.Host.Space()
+	out := report{Node: Node{FreeBytes: int64(min(space.Free, 1<<62)), SpaceState: spaceState}, Throttled: r.throttled.take()}
 	if r.opts.CPU != nil {
 		out.Node.CPU = r.opts.CPU()
 	}
@@ -161,7 +161,7 @@ func (r *Reporter) report(req request) report {
 }
 
 func sizeOf(m *layout.Meta) Size {
-	size := Size{Items: m.Items, Bytes: m.Bytes, Retained: m.EventBytes + conflictBytes*int64(m.NextClash-m.FirstClash)}
+	size := Size{Items: m.Items, Bytes: m.Bytes, Retained: m.EventBytes + conflictBytes*int64(m.NextConflict-m.FirstConflict)}
 	if m.Counts != nil {
 		for _, x := range m.Counts.Indexes {
 			if d := m.Index(x.ID); d != nil && !d.Partitioned {

@@ -72,15 +72,15 @@ func (rb *Rebalancer) removable(s *catalog.State) *catalog.Departure {
 }
 
 // hasLeftGroups reports whether no group counts on a node any more.
-func (rb *Rebalancer) hasLeftGroups(s *catalog.State, survey status.Survey, id cluster.NodeID) bool {
+func (rb *Rebalancer) hasLeftGroups(s *catalog.State, snapshot status.GroupSnapshot, id cluster.NodeID) bool {
 	for group, p := range s.Groups {
 		// A group without a leader may still count the node as a voter. In a multi-region cluster
 		// that is an ordinary state, caused by another region's outage.
-		if survey.MayInclude(p, id) || rb.opts.MultiRegion && !survey.HasLeader(group) {
+		if snapshot.MayInclude(p, id) || rb.opts.MultiRegion && !snapshot.HasLeader(group) {
 			return false
 		}
 	}
-	return len(survey.Settled) > 0
+	return len(snapshot.Settled) > 0
 }
 
 // removeNode completes a removal, and reports whether it was still valid.

@@ -40,7 +40,7 @@ type Topology interface {
 
 // Status is the part of status.Collector that this package uses.
 type Status interface {
-	SurveyGroups(ctx context.Context, s *catalog.State) status.Survey
+	CollectGroups(ctx context.Context, s *catalog.State) status.GroupSnapshot
 }
 
 // Dispatcher is the part of dispatch.Dispatcher that this package uses.

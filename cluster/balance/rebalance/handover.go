@@ -66,9 +66,9 @@ func (lb *LeaderBalancer) leaveBrokenLinks(ctx context.Context, s *catalog.State
 	for _, g := range groups {
 		l := lb.groups[g.ID()]
 		if l.better = lb.betterConnected(s, g); len(l.better) == 0 {
-			l.rounds, l.patience = 0, 0
+			l.rounds, l.waitRounds = 0, 0
 			rest = append(rest, g)
-		} else if l.rounds++; l.rounds >= max(l.patience, confirmRounds) {
+		} else if l.rounds++; l.rounds >= max(l.waitRounds, confirmRounds) {
 			leaving = append(leaving, g)
 		}
 	}
@@ -76,7 +76,7 @@ func (lb *LeaderBalancer) leaveBrokenLinks(ctx context.Context, s *catalog.State
 		l := lb.groups[g.ID()]
 		for _, peer := range l.better {
 			if lb.current(ctx, g, peer) {
-				l.rounds, l.patience = 0, min(max(2*l.patience, confirmRounds), maxConfirmRounds)
+				l.rounds, l.waitRounds = 0, min(max(2*l.waitRounds, confirmRounds), maxConfirmRounds)
 				return peer, true
 			}
 		}

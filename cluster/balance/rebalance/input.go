@@ -25,20 +25,20 @@ const silenceTimeout = 15 * time.Second
 func (rb *Rebalancer) placementInput(s *catalog.State, recent recentMoves) *placement.Region {
 	r := &placement.Region{
 		Up: rb.opts.Discovery.Up(), Zones: rb.opts.Topology.Constraint(s), NodeZones: rb.opts.Topology.NodeZones(s),
-		Left: map[cluster.NodeID]bool{}, Few: map[cluster.NodeID]bool{}, Stalled: map[cluster.NodeID]bool{},
+		Excluded: map[cluster.NodeID]bool{}, MayUnderReplicate: map[cluster.NodeID]bool{}, Stalled: map[cluster.NodeID]bool{},
 	}
 	for id := range s.Nodes {
 		d := s.Leaving(id)
 		since, missing := rb.down[id]
-		r.Few[id] = d != nil && d.Fewer
-		r.Left[id] = d != nil || missing && rb.opts.ReplaceAfter > 0 && time.Since(since) >= rb.opts.ReplaceAfter
+		r.MayUnderReplicate[id] = d != nil && d.Fewer
+		r.Excluded[id] = d != nil || missing && rb.opts.ReplaceAfter > 0 && time.Since(since) >= rb.opts.ReplaceAfter
 		r.Stalled[id] = rb.opts.Host.TightNode(id) || missing && time.Since(since) >= stallTimeout
 	}
 	active := placement.ActiveNodes(s)
 	if r.Copies = min(placement.Replication, len(active)); r.Zones != nil {
 		r.Copies = min(r.Copies, r.Zones.Count())
 	}
-	r.Open = slices.DeleteFunc(active, func(n placement.Node) bool { return !r.Up[n.ID] || r.Left[n.ID] })
+	r.Eligible = slices.DeleteFunc(active, func(n placement.Node) bool { return !r.Up[n.ID] || r.Excluded[n.ID] })
 	r.Groups = make([]placement.Group, 0, len(s.Groups))
 	for _, id := range slices.Sorted(maps.Keys(s.Groups)) {
 		p := s.Groups[id]
@@ -48,43 +48,43 @@ func (rb *Rebalancer) placementInput(s *catalog.State, recent recentMoves) *plac
 	return r
 }
 
-// addSurvey adds the moves in progress, and current sizes and free space. All of it comes from the
+// addSnapshot adds the moves in progress, and current sizes and free space. All of it comes from the
 // nodes, so a new leader of the catalog knows as much as its predecessor.
-func addSurvey(r *placement.Region, s *catalog.State, survey status.Survey) {
+func addSnapshot(r *placement.Region, s *catalog.State, snapshot status.GroupSnapshot) {
 	// A node that did not answer may still have a peer of any group.
-	silent := func(n placement.Node) bool { return slices.Contains(survey.Silent, n.ID) }
-	if slices.ContainsFunc(r.Open, silent) {
-		r.Open = slices.DeleteFunc(r.Open, func(n placement.Node) bool { return silent(n) && !r.Busy[n.ID] })
-		r.Few = nil // no peer is given up for lack of a target that may answer next time
+	silent := func(n placement.Node) bool { return slices.Contains(snapshot.Unreachable, n.ID) }
+	if slices.ContainsFunc(r.Eligible, silent) {
+		r.Eligible = slices.DeleteFunc(r.Eligible, func(n placement.Node) bool { return silent(n) && !r.Busy[n.ID] })
+		r.MayUnderReplicate = nil // no peer is given up for lack of a target that may answer next time
 	}
-	for i := range r.Open {
-		n := &r.Open[i]
-		disk := survey.Disks[n.ID]
+	for i := range r.Eligible {
+		n := &r.Eligible[i]
+		disk := snapshot.Disks[n.ID]
 		if disk.TotalBytes == 0 {
 			continue // it keeps its data in memory
 		}
-		n.FreeBytes, n.LowSpace = max(1, usableBytes(disk)), disk.Room != engine.Roomy.String()
-		if disk.Room == engine.Tight.String() || disk.Room == engine.Full.String() {
+		n.FreeBytes, n.LowSpace = max(1, usableBytes(disk)), disk.SpaceState != engine.Ample.String()
+		if disk.SpaceState == engine.Tight.String() || disk.SpaceState == engine.Full.String() {
 			r.Stalled[n.ID] = true
 		}
 	}
 	for i := range r.Groups {
 		g := &r.Groups[i]
-		g.Leader, g.Holders, g.Changing = survey.Leaders[g.ID], survey.Holders[g.ID], survey.Changing[g.ID]
-		g.Frozen = g.Frozen || !survey.HasLeader(g.ID)
-		g.Bytes = max(g.Bytes, survey.Bytes[g.ID])
-		g.Incoming = incoming(s.Groups[g.ID], survey)
-		if old, ok := outgoing(s.Groups[g.ID], survey); ok && !r.Stalled[old.Node] {
+		g.Leader, g.Holders, g.Changing = snapshot.Leaders[g.ID], snapshot.Holders[g.ID], snapshot.Changing[g.ID]
+		g.Frozen = g.Frozen || !snapshot.HasLeader(g.ID)
+		g.Bytes = max(g.Bytes, snapshot.Bytes[g.ID])
+		g.Incoming = incoming(s.Groups[g.ID], snapshot)
+		if old, ok := outgoing(s.Groups[g.ID], snapshot); ok && !r.Stalled[old.Node] {
 			g.Outgoing = old.Node
 		}
 	}
 }
 
 // markBusy marks the nodes as busy that have missed surveys for less than silenceTimeout.
-func (rb *Rebalancer) markBusy(r *placement.Region, survey status.Survey) {
+func (rb *Rebalancer) markBusy(r *placement.Region, snapshot status.GroupSnapshot) {
 	before := rb.silent
 	rb.silent, r.Busy = map[cluster.NodeID]time.Time{}, map[cluster.NodeID]bool{}
-	for _, id := range survey.Silent {
+	for _, id := range snapshot.Unreachable {
 		rb.silent[id] = cmp.Or(before[id], time.Now())
 		r.Busy[id] = time.Since(rb.silent[id]) < silenceTimeout
 	}
@@ -97,11 +97,11 @@ func usableBytes(disk status.Disk) int64 {
 
 // incoming lists the nodes that are assigned a peer of a group and may not have all of its data yet:
 // those that say so, and that of the newest peer while the members change.
-func incoming(p *catalog.Partition, survey status.Survey) (nodes []cluster.NodeID) {
+func incoming(p *catalog.Partition, snapshot status.GroupSnapshot) (nodes []cluster.NodeID) {
 	for _, peer := range p.Peers {
-		_, answered := survey.Disks[peer.Node]
-		newest := peer.Replica+1 == p.NextReplica && survey.Members[p.Group] != nil
-		if newest || answered && !survey.HasData(p.Group, peer.Node) {
+		_, answered := snapshot.Disks[peer.Node]
+		newest := peer.Replica+1 == p.NextReplica && snapshot.Members[p.Group] != nil
+		if newest || answered && !snapshot.HasData(p.Group, peer.Node) {
 			nodes = append(nodes, peer.Node)
 		}
 	}
@@ -109,9 +109,9 @@ func incoming(p *catalog.Partition, survey status.Survey) (nodes []cluster.NodeI
 }
 
 // outgoing returns the member that a move in progress replaces, if its node has answered with its data.
-func outgoing(p *catalog.Partition, survey status.Survey) (cluster.PeerID, bool) {
-	for _, member := range survey.Members[p.Group] {
-		if _, assigned := p.PeerOn(member.Node); !assigned && survey.HasData(p.Group, member.Node) {
+func outgoing(p *catalog.Partition, snapshot status.GroupSnapshot) (cluster.PeerID, bool) {
+	for _, member := range snapshot.Members[p.Group] {
+		if _, assigned := p.PeerOn(member.Node); !assigned && snapshot.HasData(p.Group, member.Node) {
 			return member, true
 		}
 	}
@@ -120,13 +120,13 @@ func outgoing(p *catalog.Partition, survey status.Survey) (cluster.PeerID, bool)
 
 // markStarved marks the nodes as stalled that have had less space than an incoming peer takes for
 // stallTimeout. Such a node refuses the snapshot, and so may never become nearly full.
-func (rb *Rebalancer) markStarved(r *placement.Region, survey status.Survey) {
+func (rb *Rebalancer) markStarved(r *placement.Region, snapshot status.GroupSnapshot) {
 	before := rb.starved
 	rb.starved = map[cluster.NodeID]time.Time{}
 	for i := range r.Groups {
 		g := &r.Groups[i]
 		for _, id := range g.Incoming {
-			if disk := survey.Disks[id]; disk.TotalBytes > 0 && usableBytes(disk) < g.Bytes && !survey.HasData(g.ID, id) {
+			if disk := snapshot.Disks[id]; disk.TotalBytes > 0 && usableBytes(disk) < g.Bytes && !snapshot.HasData(g.ID, id) {
 				rb.starved[id] = cmp.Or(before[id], time.Now())
 				r.Stalled[id] = r.Stalled[id] || time.Since(rb.starved[id]) >= stallTimeout
 			}

@@ -65,8 +65,8 @@ type ledGroup struct {
 	followed bool
 	// better lists the better connected peers, and rounds is for how many rounds there have been any.
 	// patience is how many must pass before the next attempt.
-	better           []cluster.PeerID
-	rounds, patience int
+	better             []cluster.PeerID
+	rounds, waitRounds int
 }
 
 // Demand returns how many writes and consistent reads a group has served since this node began to

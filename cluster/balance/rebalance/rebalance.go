@@ -104,34 +104,34 @@ func (rb *Rebalancer) movePeers(ctx context.Context, s *catalog.State) error {
 		return err // the change starts the next round
 	}
 	r, removed := rb.placementInput(s, rb.movedPeers), rb.removable(s)
-	if plan := r.Plan(placement.Limits{Total: 1}); removed == nil && !rb.needsSurvey(plan) {
+	if plan := r.Plan(placement.Limits{Total: 1}); removed == nil && !rb.needsSnapshot(plan) {
 		rb.quietAt, rb.silent, rb.moving = time.Now(), nil, nil
 		rb.reportWaits(r, plan.Waits)
 		return nil
 	}
-	survey := rb.opts.Status.SurveyGroups(ctx, s)
-	rb.markBusy(r, survey)
-	addSurvey(r, s, survey)
-	rb.markStarved(r, survey)
+	snapshot := rb.opts.Status.CollectGroups(ctx, s)
+	rb.markBusy(r, snapshot)
+	addSnapshot(r, s, snapshot)
+	rb.markStarved(r, snapshot)
 	plan := r.Plan(limits)
 	rb.reportWaits(r, append(plan.Waits, rb.slowMoves(r)...))
-	if rb.quietAt = (time.Time{}); len(plan.Moves) == 0 && len(survey.Changing) == 0 {
+	if rb.quietAt = (time.Time{}); len(plan.Moves) == 0 && len(snapshot.Changing) == 0 {
 		rb.quietAt = time.Now()
 	}
-	if removed != nil && !rb.hasLeftGroups(s, survey, removed.Node) {
+	if removed != nil && !rb.hasLeftGroups(s, snapshot, removed.Node) {
 		removed = nil
 	}
 	if len(plan.Moves) == 0 && removed == nil {
 		return nil
 	}
-	return rb.commit(ctx, s, survey, plan.Moves, removed)
+	return rb.commit(ctx, s, snapshot, plan.Moves, removed)
 }
 
-// needsSurvey reports whether a round must ask the nodes, given the plan that it made without them.
+// needsSnapshot reports whether a round must ask the nodes, given the plan that it made without them.
 // A move in progress may stall, and after a pause another node may have led the catalog and begun one.
-func (rb *Rebalancer) needsSurvey(plan placement.Plan) bool {
+func (rb *Rebalancer) needsSnapshot(plan placement.Plan) bool {
 	if len(plan.Moves) > 0 || time.Since(rb.quietAt) > maxPause ||
-		slices.ContainsFunc(plan.Waits, func(w placement.Wait) bool { return w.Obstacle == placement.NoSpace }) {
+		slices.ContainsFunc(plan.Waits, func(w placement.Wait) bool { return w.Blocker == placement.NoSpace }) {
 		return true
 	}
 	if rb.opts.Load != nil {
@@ -147,7 +147,7 @@ func (rb *Rebalancer) needsSurvey(plan placement.Plan) bool {
 }
 
 // commit records moves and a removal. Each depends only on the records of its group and its target.
-func (rb *Rebalancer) commit(ctx context.Context, s *catalog.State, survey status.Survey, moves []placement.Move, removed *catalog.Departure) error {
+func (rb *Rebalancer) commit(ctx context.Context, s *catalog.State, snapshot status.GroupSnapshot, moves []placement.Move, removed *catalog.Departure) error {
 	var recorded []placement.Move
 	var gone bool
 	err := rb.opts.Catalog.Update(ctx, func(t *catalog.Txn) error {
@@ -159,7 +159,7 @@ func (rb *Rebalancer) commit(ctx context.Context, s *catalog.State, survey statu
 			if p == nil || p.Splitting() || !slices.Equal(p.Peers, planned.Peers) || m.To != "" && now.Nodes[m.To] == nil {
 				continue
 			}
-			switch old, ok := outgoing(planned, survey); {
+			switch old, ok := outgoing(planned, snapshot); {
 			case ok && old.Node == m.To:
 				undoMove(t, m, old)
 			case now.Leaving(m.To) != nil:

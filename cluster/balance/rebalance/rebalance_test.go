@@ -15,13 +15,15 @@ import (
 
 type fakeCluster struct {
 	Host
-	survey status.Survey
+	snapshot status.GroupSnapshot
 }
 
-func (*fakeCluster) TightNode(cluster.NodeID) bool                                { return false }
-func (f *fakeCluster) SurveyGroups(context.Context, *catalog.State) status.Survey { return f.survey }
+func (*fakeCluster) TightNode(cluster.NodeID) bool { return false }
+func (f *fakeCluster) CollectGroups(context.Context, *catalog.State) status.GroupSnapshot {
+	return f.snapshot
+}
 
-var healthy = status.Survey{Settled: map[cluster.GroupID]bool{cluster.CatalogGroup: true}}
+var healthy = status.GroupSnapshot{Settled: map[cluster.GroupID]bool{cluster.CatalogGroup: true}}
 
 // newRebalancer sees node c as down.
 func newRebalancer(c *catalog.Catalog, f *fakeCluster) *Rebalancer {
@@ -41,17 +43,17 @@ func TestReplacementReportsOnlyALastingLossOfQuorum(t *testing.T) {
 		})
 		for _, step := range []struct {
 			after     time.Duration
-			survey    status.Survey
+			snapshot  status.GroupSnapshot
 			err, disk string
 		}{
-			{0, status.Survey{Stale: true}, "", "disk-c"},
-			{time.Second, status.Survey{}, "", "disk-c"},
-			{electionGrace, status.Survey{}, "no majority", "disk-c"},
-			{0, status.Survey{Stale: true}, "outdated catalog", "disk-c"},
+			{0, status.GroupSnapshot{Stale: true}, "", "disk-c"},
+			{time.Second, status.GroupSnapshot{}, "", "disk-c"},
+			{electionGrace, status.GroupSnapshot{}, "no majority", "disk-c"},
+			{0, status.GroupSnapshot{Stale: true}, "outdated catalog", "disk-c"},
 			{0, healthy, "", "new"},
 		} {
 			time.Sleep(step.after)
-			f.survey = step.survey
+			f.snapshot = step.snapshot
 			clustertest.WantError(t, rb.Rebalance(t.Context(), c.State()), step.err)
 			if got := c.State().Nodes["c"].Store; got != step.disk {
 				t.Errorf("disk = %v, want %v", got, step.disk)
@@ -67,7 +69,7 @@ func TestBlockedReplacementDoesNotStopOtherRepairs(t *testing.T) {
 			x.PutPartition(&catalog.Partition{Group: 10, Peers: c.State().Groups[cluster.CatalogGroup].Peers, NextReplica: 4})
 			x.PutDeparture(&catalog.Departure{Node: "c", Store: "disk-c", Why: catalog.Replaced, By: "new"})
 		})
-		rb := newRebalancer(c, &fakeCluster{survey: healthy}) // group 10 has no leader
+		rb := newRebalancer(c, &fakeCluster{snapshot: healthy}) // group 10 has no leader
 		for _, step := range []struct{ err, peers string }{{"", "[a b c] [a b c]"}, {"no majority", "[a b d] [a b c]"}} {
 			clustertest.WantError(t, rb.Rebalance(t.Context(), c.State()), step.err)
 			if got := fmt.Sprint(c.State().Groups[cluster.CatalogGroup].Nodes(), c.State().Groups[10].Nodes()); got != step.peers {
@@ -80,8 +82,8 @@ func TestBlockedReplacementDoesNotStopOtherRepairs(t *testing.T) {
 
 func TestReplacementIsCanceledIfTheOldDiskReturns(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
-		f := &fakeCluster{survey: healthy}
-		f.survey.Holders = map[cluster.GroupID][]cluster.NodeID{cluster.CatalogGroup: {"a", "c"}}
+		f := &fakeCluster{snapshot: healthy}
+		f.snapshot.Holders = map[cluster.GroupID][]cluster.NodeID{cluster.CatalogGroup: {"a", "c"}}
 		clustertest.Update(t, c, func(x *catalog.Txn) {
 			x.PutDeparture(&catalog.Departure{Node: "c", Store: "disk-c", Why: catalog.Replaced, By: "new"})
 		})
@@ -94,7 +96,7 @@ func TestReplacementIsCanceledIfTheOldDiskReturns(t *testing.T) {
 
 func TestRemovalWaitsUntilTheNodeIsNotNeeded(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
-		rb := newRebalancer(c, &fakeCluster{survey: healthy})
+		rb := newRebalancer(c, &fakeCluster{snapshot: healthy})
 		clustertest.WantError(t, rb.Decommission(t.Context(), "c", catalog.Removed, false), "--fewer-peers")
 		clustertest.Must(t, rb.Decommission(t.Context(), "c", catalog.Removed, true))
 		for _, needed := range []bool{true, true, false} {
@@ -109,7 +111,7 @@ func TestRemovalWaitsUntilTheNodeIsNotNeeded(t *testing.T) {
 
 func TestPeersLeaveANodeThatStaysDown(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
-		rb := newRebalancer(c, &fakeCluster{survey: healthy})
+		rb := newRebalancer(c, &fakeCluster{snapshot: healthy})
 		clustertest.Update(t, c, func(x *catalog.Txn) {
 			x.PutNode(&catalog.Node{ID: "d", Store: "disk-d"})
 		})
@@ -125,23 +127,23 @@ func TestPeersLeaveANodeThatStaysDown(t *testing.T) {
 }
 
 // planMoves plans for a region of groups whose records have only peers.
-func planMoves(survey status.Survey, r *placement.Region) []placement.Move {
+func planMoves(snapshot status.GroupSnapshot, r *placement.Region) []placement.Move {
 	s := &catalog.State{Groups: map[cluster.GroupID]*catalog.Partition{}}
 	for _, g := range r.Groups {
 		s.Groups[g.ID] = &catalog.Partition{Group: g.ID}
 	}
-	addSurvey(r, s, survey)
+	addSnapshot(r, s, snapshot)
 	return r.Plan(limits).Moves
 }
 
 func TestMoveWaitsUntilItsTargetHasDestroyedAnOldPeer(t *testing.T) {
 	plan := func(holders ...cluster.NodeID) []placement.Move {
-		survey := status.Survey{Settled: map[cluster.GroupID]bool{2: true}, Holders: map[cluster.GroupID][]cluster.NodeID{2: holders}}
-		return planMoves(survey, &placement.Region{
-			Open:   []placement.Node{{ID: "b"}, {ID: "c", Load: 1}, {ID: "d", Load: 1}},
-			Up:     map[cluster.NodeID]bool{"a": true, "b": true, "c": true, "d": true},
-			Left:   map[cluster.NodeID]bool{"a": true},
-			Groups: []placement.Group{{ID: 2, Peers: []cluster.NodeID{"a", "c", "d"}}},
+		snapshot := status.GroupSnapshot{Settled: map[cluster.GroupID]bool{2: true}, Holders: map[cluster.GroupID][]cluster.NodeID{2: holders}}
+		return planMoves(snapshot, &placement.Region{
+			Eligible: []placement.Node{{ID: "b"}, {ID: "c", Load: 1}, {ID: "d", Load: 1}},
+			Up:       map[cluster.NodeID]bool{"a": true, "b": true, "c": true, "d": true},
+			Excluded: map[cluster.NodeID]bool{"a": true},
+			Groups:   []placement.Group{{ID: 2, Peers: []cluster.NodeID{"a", "c", "d"}}},
 		})
 	}
 	if moves := plan("a", "b", "c", "d"); len(moves) > 0 {
@@ -153,19 +155,19 @@ func TestMoveWaitsUntilItsTargetHasDestroyedAnOldPeer(t *testing.T) {
 }
 
 func TestNoMoveToANodeThatDidNotAnswer(t *testing.T) {
-	survey := status.Survey{Settled: map[cluster.GroupID]bool{2: true}, Silent: []cluster.NodeID{"b"}}
-	moves := planMoves(survey, &placement.Region{
-		Open:   []placement.Node{{ID: "b"}, {ID: "c", Load: 1}, {ID: "d", Load: 1}, {ID: "e", Load: 5}},
-		Up:     map[cluster.NodeID]bool{"a": true, "b": true, "c": true, "d": true, "e": true},
-		Left:   map[cluster.NodeID]bool{"a": true},
-		Groups: []placement.Group{{ID: 2, Peers: []cluster.NodeID{"a", "c", "d"}}},
+	snapshot := status.GroupSnapshot{Settled: map[cluster.GroupID]bool{2: true}, Unreachable: []cluster.NodeID{"b"}}
+	moves := planMoves(snapshot, &placement.Region{
+		Eligible: []placement.Node{{ID: "b"}, {ID: "c", Load: 1}, {ID: "d", Load: 1}, {ID: "e", Load: 5}},
+		Up:       map[cluster.NodeID]bool{"a": true, "b": true, "c": true, "d": true, "e": true},
+		Excluded: map[cluster.NodeID]bool{"a": true},
+		Groups:   []placement.Group{{ID: 2, Peers: []cluster.NodeID{"a", "c", "d"}}},
 	})
 	if len(moves) != 1 || moves[0].To != "e" {
 		t.Errorf("got %v, want a move to e", moves)
 	}
 }
 
-func TestDrainKeepsItsZoneIfTheTargetMissesASurvey(t *testing.T) {
+func TestDrainKeepsItsZoneIfTheTargetMissesASnapshot(t *testing.T) {
 	for silence, want := range map[time.Duration]string{time.Second: "[d b c]", 2 * silenceTimeout: "[e b c]"} {
 		clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
 			clustertest.Update(t, c, func(x *catalog.Txn) {
@@ -173,13 +175,13 @@ func TestDrainKeepsItsZoneIfTheTargetMissesASurvey(t *testing.T) {
 				x.PutNode(&catalog.Node{ID: "e", Zone: "b", Store: "disk-e"})
 				x.PutDeparture(&catalog.Departure{Node: "a", Store: "disk-a", Why: catalog.Drained})
 			})
-			f := &fakeCluster{survey: healthy}
+			f := &fakeCluster{snapshot: healthy}
 			rb := newRebalancer(c, f)
 			rb.opts.Discovery = clustertest.Live{"a", "b", "c", "d", "e"}
-			f.survey.Silent = []cluster.NodeID{"d"}
+			f.snapshot.Unreachable = []cluster.NodeID{"d"}
 			for start := time.Now(); c.State().Groups[cluster.CatalogGroup].Home() == "a" && time.Since(start) < time.Minute; time.Sleep(time.Second) {
 				if time.Since(start) >= silence {
-					f.survey.Silent = nil
+					f.snapshot.Unreachable = nil
 				}
 				clustertest.Must(t, rb.Rebalance(t.Context(), c.State()))
 			}

@@ -46,7 +46,7 @@ func (rb *Rebalancer) renewPeers(ctx context.Context, s *catalog.State) (bool, e
 	if d == nil {
 		return false, nil
 	}
-	groups := rb.opts.Status.SurveyGroups(ctx, s)
+	groups := rb.opts.Status.CollectGroups(ctx, s)
 	if d.Upto == 0 && !groups.Stale && holdsPeers(groups, d.Node) {
 		return true, rb.cancelReplacement(ctx, d)
 	}
@@ -65,7 +65,7 @@ func (rb *Rebalancer) renewPeers(ctx context.Context, s *catalog.State) (bool, e
 }
 
 // holdsPeers reports whether a node answered the survey with peers, which only its registered disk can.
-func holdsPeers(groups status.Survey, id cluster.NodeID) bool {
+func holdsPeers(groups status.GroupSnapshot, id cluster.NodeID) bool {
 	for _, holders := range groups.Holders {
 		if slices.Contains(holders, id) {
 			return true
@@ -87,7 +87,7 @@ func (rb *Rebalancer) cancelReplacement(ctx context.Context, d *catalog.Departur
 }
 
 // reportBlocked returns why a replacement is waiting for a group, or nil during electionGrace.
-func (rb *Rebalancer) reportBlocked(d *catalog.Departure, id cluster.GroupID, groups status.Survey) error {
+func (rb *Rebalancer) reportBlocked(d *catalog.Departure, id cluster.GroupID, groups status.GroupSnapshot) error {
 	if rb.blocked.store != d.Store {
 		rb.blocked = blockedReplacement{d.Store, time.Now()}
 	}

@@ -23,7 +23,7 @@ func drainInProgress(t *testing.T, c *catalog.Catalog) (*fakeCluster, []cluster.
 		x.PutPartition(&catalog.Partition{Group: 10, Peers: peers, NextReplica: 4})
 		x.PutDeparture(&catalog.Departure{Node: "a", Store: "disk-a", Why: catalog.Drained})
 	})
-	f := &fakeCluster{survey: status.Survey{
+	f := &fakeCluster{snapshot: status.GroupSnapshot{
 		Settled: map[cluster.GroupID]bool{1: true, 10: true},
 		Holders: map[cluster.GroupID][]cluster.NodeID{1: {"a", "b"}, 10: {"a", "b"}},
 		Bytes:   map[cluster.GroupID]int64{1: gibibyte, 10: gibibyte},
@@ -34,14 +34,14 @@ func drainInProgress(t *testing.T, c *catalog.Catalog) (*fakeCluster, []cluster.
 	if moving.Node != "d" {
 		t.Fatalf("the drain has not begun: %v", c.State().Groups[1].Peers)
 	}
-	delete(f.survey.Settled, 1)
-	f.survey.Changing = map[cluster.GroupID]bool{1: true}
-	f.survey.Members = map[cluster.GroupID][]cluster.PeerID{1: append(slices.Clone(peers), moving)}
+	delete(f.snapshot.Settled, 1)
+	f.snapshot.Changing = map[cluster.GroupID]bool{1: true}
+	f.snapshot.Members = map[cluster.GroupID][]cluster.PeerID{1: append(slices.Clone(peers), moving)}
 	return f, peers
 }
 
-func diskWith(usable uint64, room string) status.Disk {
-	return status.Disk{FreeBytes: usable + 10*gibibyte, UsableBytes: &usable, TotalBytes: 100 * gibibyte, Room: room}
+func diskWith(usable uint64, spaceState string) status.Disk {
+	return status.Disk{FreeBytes: usable + 10*gibibyte, UsableBytes: &usable, TotalBytes: 100 * gibibyte, SpaceState: spaceState}
 }
 
 func TestNewLeaderReservesSpaceForMovesInProgress(t *testing.T) {
@@ -58,7 +58,7 @@ func TestNewLeaderReservesSpaceForMovesInProgress(t *testing.T) {
 	})
 }
 
-func TestMoveToADiskWithoutRoomIsUndone(t *testing.T) {
+func TestMoveToADiskWithoutSpaceIsUndone(t *testing.T) {
 	for name, test := range map[string]struct {
 		disk  status.Disk
 		after time.Duration
@@ -69,7 +69,7 @@ func TestMoveToADiskWithoutRoomIsUndone(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
 				f, peers := drainInProgress(t, c)
-				f.survey.Disks["d"] = test.disk
+				f.snapshot.Disks["d"] = test.disk
 				rb, start := newRebalancer(c, f), time.Now()
 				for ; time.Since(start) <= stallTimeout; time.Sleep(time.Minute) {
 					clustertest.Must(t, rb.Rebalance(t.Context(), c.State()))

@@ -32,7 +32,7 @@ func TestPeersDoNotChangeDuringASplit(t *testing.T) {
 					}
 				})
 				settled := map[cluster.GroupID]bool{cluster.CatalogGroup: true, parent: true, left: true, right: true}
-				rb := newRebalancer(c, &fakeCluster{survey: status.Survey{Settled: settled}})
+				rb := newRebalancer(c, &fakeCluster{snapshot: status.GroupSnapshot{Settled: settled}})
 				rounds := func() {
 					for range 3 {
 						clustertest.Must(t, rb.Rebalance(t.Context(), c.State()))

@@ -58,9 +58,9 @@ func (rb *Rebalancer) addUsage(r *placement.Region, s *catalog.State, recent rec
 		r.RepairOnly = true
 		return
 	}
-	for i := range r.Open {
-		reported := poll.Nodes[r.Open[i].ID]
-		r.Open[i].FreeBytes, r.Open[i].LowSpace = reported.FreeBytes, reported.Room >= engine.Low
+	for i := range r.Eligible {
+		reported := poll.Nodes[r.Eligible[i].ID]
+		r.Eligible[i].FreeBytes, r.Eligible[i].LowSpace = reported.FreeBytes, reported.SpaceState >= engine.Low
 	}
 	for i := range r.Groups {
 		g := &r.Groups[i]
@@ -81,7 +81,7 @@ func (rb *Rebalancer) spreadLeaders(ctx context.Context, s *catalog.State) (chan
 	}
 	rb.leadersPlanned = poll.Time
 	r := rb.placementInput(s, rb.movedLeaders)
-	r.Open = slices.DeleteFunc(r.Open, func(n placement.Node) bool { return r.Stalled[n.ID] })
+	r.Eligible = slices.DeleteFunc(r.Eligible, func(n placement.Node) bool { return r.Stalled[n.ID] })
 	for i := range r.Groups {
 		g := &r.Groups[i]
 		reported := poll.Groups[g.ID]

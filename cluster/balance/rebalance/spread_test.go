@@ -39,7 +39,7 @@ func TestSpreadingByLoad(t *testing.T) {
 						x.PutPartition(&catalog.Partition{Group: id, Peers: x.State().Groups[cluster.CatalogGroup].Peers, NextReplica: 4})
 					}
 				})
-				rb := newRebalancer(c, &fakeCluster{survey: status.Survey{Settled: map[cluster.GroupID]bool{10: true, 11: true, 12: true}}})
+				rb := newRebalancer(c, &fakeCluster{snapshot: status.GroupSnapshot{Settled: map[cluster.GroupID]bool{10: true, 11: true, 12: true}}})
 				rb.opts.Load, rb.opts.MultiRegion = &fakeLoad{test.poll}, test.multiRegion
 				for range 3 {
 					clustertest.Must(t, rb.Rebalance(t.Context(), c.State()))

@@ -14,8 +14,8 @@ import (
 
 // A move that has been in progress for slowMoveAfter is reported with the obstacle catchingUp.
 const (
-	slowMoveAfter                    = 15 * time.Minute
-	catchingUp    placement.Obstacle = "catchingUp"
+	slowMoveAfter                   = 15 * time.Minute
+	catchingUp    placement.Blocker = "catchingUp"
 )
 
 // Waits returns the necessary moves that could not start in the latest round, and the slow ones. It is
@@ -36,7 +36,7 @@ func (rb *Rebalancer) slowMoves(r *placement.Region) (waits []placement.Wait) {
 		if g := &r.Groups[i]; len(g.Incoming) > 0 {
 			m := placement.Move{Group: g.ID, To: g.Incoming[0]}
 			if rb.moving[m] = cmp.Or(before[m], time.Now()); g.Changing && time.Since(rb.moving[m]) >= slowMoveAfter {
-				waits = append(waits, placement.Wait{Group: g.ID, Node: g.Outgoing, Obstacle: catchingUp})
+				waits = append(waits, placement.Wait{Group: g.ID, Node: g.Outgoing, Blocker: catchingUp})
 			}
 		}
 	}
@@ -46,13 +46,13 @@ func (rb *Rebalancer) slowMoves(r *placement.Region) (waits []placement.Wait) {
 // reportWaits publishes one entry for each node and obstacle, and logs the beginning of a wait for space.
 func (rb *Rebalancer) reportWaits(r *placement.Region, waits []placement.Wait) {
 	type cause struct {
-		node     cluster.NodeID
-		obstacle placement.Obstacle
+		node    cluster.NodeID
+		blocker placement.Blocker
 	}
 	counts, smallest := map[cause]int{}, map[cause]*placement.Group{}
 	for _, w := range waits {
 		at, _ := slices.BinarySearchFunc(r.Groups, w.Group, func(g placement.Group, id cluster.GroupID) int { return cmp.Compare(g.ID, id) })
-		c, g := cause{w.Node, w.Obstacle}, &r.Groups[at]
+		c, g := cause{w.Node, w.Blocker}, &r.Groups[at]
 		if counts[c]++; smallest[c] == nil || g.Bytes < smallest[c].Bytes {
 			smallest[c] = g
 		}
@@ -61,11 +61,11 @@ func (rb *Rebalancer) reportWaits(r *placement.Region, waits []placement.Wait) {
 	lackedSpace := rb.lacksSpace
 	rb.lacksSpace = false
 	for _, c := range slices.SortedFunc(maps.Keys(counts), func(a, b cause) int {
-		return cmp.Or(cmp.Compare(a.node, b.node), cmp.Compare(a.obstacle, b.obstacle))
+		return cmp.Or(cmp.Compare(a.node, b.node), cmp.Compare(a.blocker, b.blocker))
 	}) {
-		w := status.MoveWait{Node: c.node, Groups: counts[c], Group: smallest[c].ID, Reason: explain(c.obstacle, smallest[c])}
+		w := status.MoveWait{Node: c.node, Groups: counts[c], Group: smallest[c].ID, Reason: explain(c.blocker, smallest[c])}
 		report = append(report, w)
-		if c.obstacle == placement.NoSpace || c.obstacle == placement.PeerLimit {
+		if c.blocker == placement.NoSpace || c.blocker == placement.PeerLimit {
 			if rb.lacksSpace = true; !lackedSpace {
 				rb.opts.Logger.Warn("peers cannot move", "peer_node", w.Node, "groups", w.Groups, "reason", w.Reason)
 			}
@@ -74,8 +74,8 @@ func (rb *Rebalancer) reportWaits(r *placement.Region, waits []placement.Wait) {
 	rb.waits.Store(&report)
 }
 
-func explain(obstacle placement.Obstacle, g *placement.Group) string {
-	switch obstacle {
+func explain(blocker placement.Blocker, g *placement.Group) string {
+	switch blocker {
 	case placement.NoSpace:
 		return fmt.Sprintf("no eligible node has enough free space (%v needs %d MiB above the disk's reserve); add disk space or a node", g.ID, 2*g.Bytes>>20+1)
 	case placement.PeerLimit:

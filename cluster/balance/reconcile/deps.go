@@ -70,5 +70,5 @@ type Gate interface {
 
 // Status is the part of status.Collector that this package uses.
 type Status interface {
-	SurveyGroups(ctx context.Context, s *catalog.State) status.Survey
+	CollectGroups(ctx context.Context, s *catalog.State) status.GroupSnapshot
 }

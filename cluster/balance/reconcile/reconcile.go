@@ -173,17 +173,17 @@ func (rec *Reconciler) destroyPeers(ctx context.Context, s *catalog.State, peers
 	if s.Revision == 0 {
 		return
 	}
-	var survey *status.Survey
+	var snapshot *status.GroupSnapshot
 	for _, g := range peers {
 		p := s.GroupOrPending(g.ID())
 		ok := p != nil
 		if ok && slices.Contains(p.Peers, g.Peer()) {
 			continue
 		}
-		if ok && survey == nil {
-			survey = new(rec.opts.Status.SurveyGroups(ctx, s))
+		if ok && snapshot == nil {
+			snapshot = new(rec.opts.Status.CollectGroups(ctx, s))
 		}
-		if ok && !survey.Settled[g.ID()] && !superseded(g.Peer(), p, survey.Members[g.ID()]) {
+		if ok && !snapshot.Settled[g.ID()] && !superseded(g.Peer(), p, snapshot.Members[g.ID()]) {
 			continue // its copy is needed until another one has a vote
 		}
 		attempt, cancel := context.WithTimeout(ctx, confirmTimeout)

@@ -11,7 +11,7 @@ import (
 
 func TestBudgetLetsALongCountFinish(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		budget, began := background.NewBudget(background.Options{Processors: 2}), time.Now()
+		budget, began := background.NewBudget(background.Options{CPUs: 2}), time.Now()
 		budget.NoteBusy(24 * time.Hour)
 		r := run{
 			Splitter: &Splitter{opts: Options{Budget: budget, WALWritten: func() float64 { return 0 }, Now: func() (time.Time, error) { return time.Now(), nil }}},
@@ -43,7 +43,7 @@ func TestBudgetLetsALongCountFinish(t *testing.T) {
 func TestCountHurriesAsTheWALFills(t *testing.T) {
 	count := func(mbPerSecond float64) (took time.Duration) {
 		synctest.Test(t, func(t *testing.T) {
-			budget, began := background.NewBudget(background.Options{Processors: 2}), time.Now()
+			budget, began := background.NewBudget(background.Options{CPUs: 2}), time.Now()
 			budget.NoteBusy(24 * time.Hour)
 			r := run{
 				Splitter: &Splitter{opts: Options{

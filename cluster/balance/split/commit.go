@@ -54,7 +54,7 @@ func (r *run) commitOrCancel(ctx context.Context) error {
 func (r *run) supervise(ctx context.Context) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	check := func() {
-		if err := r.obstacle(); err != nil {
+		if err := r.blocker(); err != nil {
 			cancel(err)
 		}
 	}
@@ -72,8 +72,8 @@ func (r *run) supervise(ctx context.Context) (_ context.Context, stop func()) {
 	}
 }
 
-// obstacle returns why the split should not commit, or nil.
-func (r *run) obstacle() error {
+// blocker returns why the split should not commit, or nil.
+func (r *run) blocker() error {
 	if !r.group.IsLeader() {
 		return r.group.ErrNotLeader()
 	}
@@ -83,11 +83,11 @@ func (r *run) obstacle() error {
 	if now, err := r.opts.Now(); err == nil && now.Sub(time.UnixMilli(r.parent.Split.BeganMillis)) > maxDuration {
 		return fmt.Errorf("it did not finish within %v", maxDuration)
 	}
-	return obstacle(r.opts.Catalog.State(), r.parent)
+	return blocker(r.opts.Catalog.State(), r.parent)
 }
 
-// obstacle returns what in the catalog waits for a split to end, or nil.
-func obstacle(s *catalog.State, parent *catalog.Partition) error {
+// blocker returns what in the catalog waits for a split to end, or nil.
+func blocker(s *catalog.State, parent *catalog.Partition) error {
 	table, ok := s.TableByID(parent.TableID)
 	switch {
 	case !ok:

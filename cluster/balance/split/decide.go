@@ -196,7 +196,7 @@ func (pl *planner) splitHelps(table *catalog.Table, p *catalog.Partition) bool {
 	}
 	for id, n := range pl.load.Nodes {
 		_, holds := p.PeerOn(id)
-		open := n.Room == engine.Roomy && pl.catalog.Leaving(id) == nil
+		open := n.SpaceState == engine.Ample && pl.catalog.Leaving(id) == nil
 		if !holds && open && n.CPU > 0 && n.CPU <= pl.load.Nodes[g.Leader].CPU-cpuAdvantage {
 			return true
 		}
@@ -208,18 +208,18 @@ func (pl *planner) splitHelps(table *catalog.Table, p *catalog.Partition) bool {
 func (pl *planner) admit(s split) {
 	p, g := pl.catalog.Groups[s.group], pl.load.Groups[s.group]
 	table, _ := pl.catalog.TableByID(p.TableID)
-	obstacle := cmp.Or(pl.partitionObstacle(p), pl.nodeObstacle(p), pl.limitObstacle(table, p, s.reason))
+	blocker := cmp.Or(pl.partitionBlocker(p), pl.nodeBlocker(p), pl.limitBlocker(table, p, s.reason))
 	if s.reason == catalog.SplitSize {
-		pl.oversized = append(pl.oversized, status.Oversized{Table: table.Name, Group: p.Group, Bytes: g.Bytes, Waiting: obstacle})
+		pl.oversized = append(pl.oversized, status.Oversized{Table: table.Name, Group: p.Group, Bytes: g.Bytes, Waiting: blocker})
 	}
-	if obstacle == "" {
+	if blocker == "" {
 		pl.splits = append(pl.splits, s)
 		pl.reserve(p)
 	}
 }
 
-// partitionObstacle says why a partition cannot split now, or is empty.
-func (pl *planner) partitionObstacle(p *catalog.Partition) string {
+// partitionBlocker says why a partition cannot split now, or is empty.
+func (pl *planner) partitionBlocker(p *catalog.Partition) string {
 	g, err := pl.load.Groups[p.Group], pl.catalog.CheckSplit(p.Group)
 	switch {
 	case p.Splitting() || pl.running[p.Group]:
@@ -238,8 +238,8 @@ func (pl *planner) partitionObstacle(p *catalog.Partition) string {
 	return ""
 }
 
-// nodeObstacle says why one of a partition's nodes cannot take part in a split, or is empty.
-func (pl *planner) nodeObstacle(p *catalog.Partition) string {
+// nodeBlocker says why one of a partition's nodes cannot take part in a split, or is empty.
+func (pl *planner) nodeBlocker(p *catalog.Partition) string {
 	for _, id := range p.Nodes() {
 		n, answers := pl.load.Nodes[id]
 		switch {
@@ -247,7 +247,7 @@ func (pl *planner) nodeObstacle(p *catalog.Partition) string {
 			return fmt.Sprintf("node %s is unreachable", id)
 		case pl.catalog.Leaving(id) != nil:
 			return fmt.Sprintf("node %s is leaving", id)
-		case n.Room >= engine.Tight: // the children need logs, and copy the change log's tail
+		case n.SpaceState >= engine.Tight: // the children need logs, and copy the change log's tail
 			return fmt.Sprintf("the disk of node %s is nearly full", id)
 		case pl.peers[id]+catalog.PeersPerSplit > maxPeersPerNode:
 			return fmt.Sprintf("node %s has reached the limit of %d partitions", id, maxPeersPerNode)
@@ -261,8 +261,8 @@ func (pl *planner) nodeObstacle(p *catalog.Partition) string {
 	return ""
 }
 
-// limitObstacle says which limit a further split would exceed, or is empty.
-func (pl *planner) limitObstacle(table *catalog.Table, p *catalog.Partition, reason catalog.SplitReason) string {
+// limitBlocker says which limit a further split would exceed, or is empty.
+func (pl *planner) limitBlocker(table *catalog.Table, p *catalog.Partition, reason catalog.SplitReason) string {
 	switch {
 	case reason != catalog.SplitSize && len(table.Partitions)+pl.growing[table.ID] >= maxPartitionsByLoad:
 		return "the table has too many partitions"

@@ -176,9 +176,9 @@ func (b *balancer) sideEffects(u *unit, d, from, to int) (gain float64, harmless
 			continue
 		}
 		source, target, mean := b.bins[from].total[other], b.bins[to].total[other], b.bins[to].mean[other]
-		hasRoom := target+weight <= max(dim.low*mean, dim.floor/2)
+		hasCapacity := target+weight <= max(dim.low*mean, dim.floor/2)
 		evensOut := source-target >= 2*max(weight, dim.tolerance*source)
-		if other < d && !hasRoom && !evensOut {
+		if other < d && !hasCapacity && !evensOut {
 			return 0, false
 		}
 		scale := dim.allowedGap(mean)

@@ -21,9 +21,9 @@ func (r *Region) shift(m Move) {
 }
 
 func (r *Region) open(id cluster.NodeID) *Node {
-	for i := range r.Open {
-		if r.Open[i].ID == id {
-			return &r.Open[i]
+	for i := range r.Eligible {
+		if r.Eligible[i].ID == id {
+			return &r.Eligible[i]
 		}
 	}
 	return nil

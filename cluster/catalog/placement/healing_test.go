@@ -46,7 +46,7 @@ type flight struct {
 	rounds   int
 }
 
-const roomyDisk = 100_000 * gigabyte
+const ampleDisk = 100_000 * gigabyte
 
 func newHealing(t *testing.T, seed uint64) *healing {
 	h := &healing{
@@ -54,7 +54,7 @@ func newHealing(t *testing.T, seed uint64) *healing {
 		hosts:      map[cluster.NodeID]*simulatedHost{}, zoneOf: map[cluster.NodeID]string{}, flights: map[cluster.GroupID]*flight{},
 	}
 	for _, n := range h.nodes {
-		h.hosts[n.ID], h.zoneOf[n.ID] = &simulatedHost{capacity: roomyDisk}, n.Zone
+		h.hosts[n.ID], h.zoneOf[n.ID] = &simulatedHost{capacity: ampleDisk}, n.Zone
 	}
 	h.groups[0].ID = cluster.CatalogGroup
 	for i := range h.groups {
@@ -170,15 +170,15 @@ func (h *healing) observe(traffic bool) *Region {
 	}
 	r := &Region{
 		Groups: h.groups, NodeZones: h.zoneOf, Copies: Replication,
-		Up: map[cluster.NodeID]bool{}, Left: map[cluster.NodeID]bool{}, Stalled: map[cluster.NodeID]bool{},
+		Up: map[cluster.NodeID]bool{}, Excluded: map[cluster.NodeID]bool{}, Stalled: map[cluster.NodeID]bool{},
 	}
 	for _, n := range h.nodes {
 		host := h.hosts[n.ID]
 		r.Up[n.ID] = host.up()
-		r.Left[n.ID] = h.left[n.ID] || !host.up() && h.round >= host.downSince+replaceRounds
+		r.Excluded[n.ID] = h.left[n.ID] || !host.up() && h.round >= host.downSince+replaceRounds
 		r.Stalled[n.ID] = host.full() || !host.up() && h.round >= host.downSince+stallRounds
-		if n.Load, n.FreeBytes = host.peers, max(1, host.capacity-host.used); host.up() && !r.Left[n.ID] {
-			r.Open = append(r.Open, n)
+		if n.Load, n.FreeBytes = host.peers, max(1, host.capacity-host.used); host.up() && !r.Excluded[n.ID] {
+			r.Eligible = append(r.Eligible, n)
 		}
 	}
 	return r
@@ -207,7 +207,7 @@ func (h *healing) step(traffic bool) (rests bool) {
 	}
 	h.checkLimits(r, targets, senders)
 	for _, w := range plan.Waits {
-		if w.Obstacle == NoSpace {
+		if w.Blocker == NoSpace {
 			h.spaceWaits++
 		}
 	}
@@ -218,12 +218,12 @@ func (h *healing) step(traffic bool) (rests bool) {
 func (h *healing) start(r *Region, g *Group, m Move) (copies bool) {
 	at, f := slices.Index(g.Peers, m.From), h.flights[g.ID]
 	undo := f != nil && m.From == f.to && m.To == f.from
-	if at < 0 || slices.Contains(g.Peers, m.To) || g.Leader == "" || !r.Up[m.To] || r.Stalled[m.To] || r.Left[m.To] && !undo {
+	if at < 0 || slices.Contains(g.Peers, m.To) || g.Leader == "" || !r.Up[m.To] || r.Stalled[m.To] || r.Excluded[m.To] && !undo {
 		h.t.Fatalf("round %d: %v is not valid for %+v", h.round, m, g)
 	}
 	before := h.zoneCount(g)
 	g.Peers[at] = m.To
-	if h.zoneCount(g) < before && !r.Left[m.From] && f == nil {
+	if h.zoneCount(g) < before && !r.Excluded[m.From] && f == nil {
 		h.t.Fatalf("round %d: %v gives up a zone without need", h.round, m)
 	}
 	h.moves++
@@ -311,7 +311,7 @@ func (h *healing) run() {
 		h.step(true)
 	}
 	for _, host := range h.hosts {
-		host.downSince, host.capacity = 0, roomyDisk
+		host.downSince, host.capacity = 0, ampleDisk
 	}
 	for ; !h.step(h.round <= 2*faultRounds) || h.round <= 2*faultRounds; h.round++ {
 		if h.round > faultRounds+maxHealingRounds {

@@ -30,14 +30,14 @@ type Group struct {
 
 // Region is the input for planning moves: a region's nodes and groups.
 type Region struct {
-	// Open lists the nodes on which peers may be placed. Their loads must match Groups.
-	Open []Node
+	// Eligible lists the nodes on which peers may be placed. Their loads must match Groups.
+	Eligible []Node
 	// Up holds the nodes that respond, including those that are not open.
 	Up map[cluster.NodeID]bool
-	// Left holds the nodes that should have no peers. Few is the subset whose peers may be removed even if no other
+	// Excluded holds the nodes that should have no peers. Few is the subset whose peers may be removed even if no other
 	// node can take them.
-	Left, Few map[cluster.NodeID]bool
-	Groups    []Group
+	Excluded, MayUnderReplicate map[cluster.NodeID]bool
+	Groups                      []Group
 	// Zones, if set, makes one peer per zone a requirement instead of a preference.
 	Zones Zones
 	// NodeZones has the zone of every node, open or not. Without it or Zones, no peer moves only to

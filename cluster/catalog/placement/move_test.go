@@ -13,9 +13,9 @@ import (
 
 // world is a region whose open nodes are those of nodes that are not left and up.
 func world(nodes []Node, down, left []cluster.NodeID, peers ...[]cluster.NodeID) *Region {
-	r := &Region{Up: map[cluster.NodeID]bool{}, Left: map[cluster.NodeID]bool{}, Few: map[cluster.NodeID]bool{}}
+	r := &Region{Up: map[cluster.NodeID]bool{}, Excluded: map[cluster.NodeID]bool{}, MayUnderReplicate: map[cluster.NodeID]bool{}}
 	for _, id := range left {
-		r.Left[id] = true
+		r.Excluded[id] = true
 	}
 	for i, p := range peers {
 		r.Groups = append(r.Groups, Group{ID: cluster.GroupID(i + 1), Peers: p})
@@ -28,8 +28,8 @@ func world(nodes []Node, down, left []cluster.NodeID, peers ...[]cluster.NodeID)
 				n.Load++
 			}
 		}
-		if r.Up[n.ID] && !r.Left[n.ID] {
-			r.Open = append(r.Open, n)
+		if r.Up[n.ID] && !r.Excluded[n.ID] {
+			r.Eligible = append(r.Eligible, n)
 		}
 	}
 	return r
@@ -59,7 +59,7 @@ func TestMoves(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			r := world(four, tt.down, tt.left, tt.groups...)
 			for _, id := range tt.few {
-				r.Few[id] = true
+				r.MayUnderReplicate[id] = true
 			}
 			if diff := cmp.Diff(tt.want, r.Moves(10)); diff != "" {
 				t.Errorf("Moves (-want +got):\n%s", diff)

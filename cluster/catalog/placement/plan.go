@@ -35,23 +35,23 @@ type Plan struct {
 type Wait struct {
 	Group cluster.GroupID
 	// Node is the node that the peer should leave. It is empty if the group lacks a peer or a zone.
-	Node     cluster.NodeID
-	Obstacle Obstacle
+	Node    cluster.NodeID
+	Blocker Blocker
 }
 
-// Obstacle is why a move cannot start.
-type Obstacle string
+// Blocker is why a move cannot start.
+type Blocker string
 
 // The obstacles to a move.
 const (
-	NoSpace   Obstacle = "noSpace"   // the eligible nodes lack free space
-	PeerLimit Obstacle = "peerLimit" // the eligible nodes have reached Node.MaxPeers
-	NoTarget  Obstacle = "noTarget"  // no open node is eligible
-	NoQuorum  Obstacle = "noQuorum"  // half of the group's peers or more are down, or would be
-	Frozen    Obstacle = "frozen"    // see Group.Frozen
+	NoSpace   Blocker = "noSpace"   // the eligible nodes lack free space
+	PeerLimit Blocker = "peerLimit" // the eligible nodes have reached Node.MaxPeers
+	NoTarget  Blocker = "noTarget"  // no open node is eligible
+	NoQuorum  Blocker = "noQuorum"  // half of the group's peers or more are down, or would be
+	Frozen    Blocker = "frozen"    // see Group.Frozen
 
 	// busy means that the move can start once others have ended.
-	busy Obstacle = "busy"
+	busy Blocker = "busy"
 )
 
 // Plan decides the next moves, at most one for a group. It first repairs groups, those with the
@@ -71,14 +71,14 @@ func (r *Region) Plan(limits Limits) Plan {
 		if len(plan.Moves) >= limits.Total {
 			return plan
 		}
-		switch m, obstacle := p.meet(n); obstacle {
+		switch m, blocker := p.meet(n); blocker {
 		case "":
 			plan.Moves = append(plan.Moves, m)
 			p.record(n.group, m)
 		case busy:
 			queued = true
 		default:
-			plan.Waits = append(plan.Waits, Wait{Group: n.group.ID, Node: m.From, Obstacle: obstacle})
+			plan.Waits = append(plan.Waits, Wait{Group: n.group.ID, Node: m.From, Blocker: blocker})
 		}
 	}
 	if len(plan.Moves) == 0 && !queued && !r.RepairOnly {
@@ -119,13 +119,13 @@ type planner struct {
 
 func newPlanner(r *Region, limits Limits) *planner {
 	p := &planner{
-		region: r, open: make([]nodeState, len(r.Open)), nodes: make(map[cluster.NodeID]*nodeState, len(r.Open)),
+		region: r, open: make([]nodeState, len(r.Eligible)), nodes: make(map[cluster.NodeID]*nodeState, len(r.Eligible)),
 		zoneNumbers: map[string]int{}, slots: math.MaxInt, balanceSlots: math.MaxInt,
 	}
 	if limits.PerNode > 0 {
 		p.slots, p.balanceSlots = largeSlots*limits.PerNode, largeSlots*max(1, limits.PerNode-1)
 	}
-	for i, n := range r.Open {
+	for i, n := range r.Eligible {
 		state := &p.open[i]
 		p.addNode(state, n)
 		p.zones[state.zone] = append(p.zones[state.zone], state)
@@ -153,7 +153,7 @@ func (p *planner) addNode(state *nodeState, n Node) {
 		zone, p.zoneNumbers[n.Zone] = len(p.zones), len(p.zones)
 		p.zones = append(p.zones, nil)
 	}
-	*state = nodeState{Node: n, zone: zone, up: r.Up[n.ID], left: r.Left[n.ID], stalled: r.Stalled[n.ID], busy: r.Busy[n.ID]}
+	*state = nodeState{Node: n, zone: zone, up: r.Up[n.ID], left: r.Excluded[n.ID], stalled: r.Stalled[n.ID], busy: r.Busy[n.ID]}
 	p.nodes[n.ID] = state
 }
 

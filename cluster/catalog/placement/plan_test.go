@@ -12,13 +12,13 @@ import (
 // prefix: "-" if it is down, "!" if it is lost, and "<" if it is being drained.
 func regionWith(nodes string, groups ...Group) *Region {
 	r := regionOf("", groups...)
-	r.NodeZones, r.Left, r.Stalled = map[cluster.NodeID]string{}, map[cluster.NodeID]bool{}, map[cluster.NodeID]bool{}
+	r.NodeZones, r.Excluded, r.Stalled = map[cluster.NodeID]string{}, map[cluster.NodeID]bool{}, map[cluster.NodeID]bool{}
 	r.RepairOnly, r.Copies = true, Replication
 	for word := range strings.FieldsSeq(nodes) {
 		state, n := word[:len(word)-2], Node{ID: cluster.NodeID(word[len(word)-2 : len(word)-1]), Zone: word[len(word)-1:]}
-		r.NodeZones[n.ID], r.Up[n.ID], r.Left[n.ID] = n.Zone, state == "" || state == "<", state == "!" || state == "<"
+		r.NodeZones[n.ID], r.Up[n.ID], r.Excluded[n.ID] = n.Zone, state == "" || state == "<", state == "!" || state == "<"
 		if state == "" {
-			r.Open = append(r.Open, n)
+			r.Eligible = append(r.Eligible, n)
 		}
 	}
 	return r
@@ -34,10 +34,13 @@ func TestPlan(t *testing.T) {
 	}
 	free := func(id cluster.NodeID, bytes int64, r *Region) *Region { r.open(id).FreeBytes = bytes; return r }
 	full := func(id cluster.NodeID, r *Region) *Region { r.Stalled[id] = true; return r }
-	fewer := func(id cluster.NodeID, r *Region) *Region { r.Few = map[cluster.NodeID]bool{id: true}; return r }
-	limited := func(id cluster.NodeID, room int, r *Region) *Region {
+	fewer := func(id cluster.NodeID, r *Region) *Region {
+		r.MayUnderReplicate = map[cluster.NodeID]bool{id: true}
+		return r
+	}
+	limited := func(id cluster.NodeID, available int, r *Region) *Region {
 		n := r.open(id)
-		n.MaxPeers, n.ExtraPeers = 100, 100-room-n.Load
+		n.MaxPeers, n.ExtraPeers = 100, 100-available-n.Load
 		return r
 	}
 	exempt := func(g *Group) { g.Exempt = true }

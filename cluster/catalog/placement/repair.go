@@ -65,7 +65,7 @@ func (p *planner) hasVacantZone(taken []int) bool {
 }
 
 // meet returns the move for a need, or the obstacle to its most urgent one. The move then has only From.
-func (p *planner) meet(n need) (Move, Obstacle) {
+func (p *planner) meet(n need) (Move, Blocker) {
 	g := n.group
 	if n.stalled != nil && !g.Frozen {
 		return p.abandon(n)
@@ -82,32 +82,32 @@ func (p *planner) meet(n need) (Move, Obstacle) {
 	case g.Frozen:
 		return first, Frozen
 	}
-	var obstacle Obstacle
+	var blocker Blocker
 	for _, from := range sources {
 		m, o := p.replace(g, from, false)
 		if o == "" || o == busy {
 			return m, o
 		}
-		if o == NoTarget && p.region.Zones == nil && p.region.Few[from] && len(g.Peers) > 1 {
+		if o == NoTarget && p.region.Zones == nil && p.region.MayUnderReplicate[from] && len(g.Peers) > 1 {
 			if !p.region.quorate(g.Peers, from) {
 				return m, NoQuorum
 			}
 			return m, ""
 		}
-		obstacle = cmp.Or(obstacle, o)
+		blocker = cmp.Or(blocker, o)
 		// Under Zones, a peer that has nowhere to go must not block those in other zones.
 		if from != "" && p.region.Zones == nil {
 			return m, o
 		}
 	}
 	if !n.crowded {
-		return first, obstacle
+		return first, blocker
 	}
 	m, o := p.replace(g, p.surplus(g), true)
 	if o == "" || o == busy {
 		return m, o
 	}
-	return first, cmp.Or(obstacle, o)
+	return first, cmp.Or(blocker, o)
 }
 
 // sources appends the peers that must be replaced, in order of urgency: those on lost nodes, then
@@ -131,7 +131,7 @@ func (p *planner) sources(n need, sources []cluster.NodeID) []cluster.NodeID {
 
 // abandon ends a move whose target has stalled. It undoes the move, which copies nothing, unless the
 // source has to be left and another node can take the peer.
-func (p *planner) abandon(n need) (Move, Obstacle) {
+func (p *planner) abandon(n need) (Move, Blocker) {
 	g := n.group
 	undo := Move{Group: g.ID, From: n.stalled.ID, To: g.Outgoing}
 	// With two moves in progress, Outgoing may belong to the other one, in another zone.
@@ -139,14 +139,14 @@ func (p *planner) abandon(n need) (Move, Obstacle) {
 	if undoable && !p.node(g.Outgoing).left {
 		return undo, ""
 	}
-	m, obstacle := Move{Group: g.ID, From: n.stalled.ID}, NoQuorum
+	m, blocker := Move{Group: g.ID, From: n.stalled.ID}, NoQuorum
 	if n.quorate {
-		m, obstacle = p.replace(g, n.stalled.ID, false)
+		m, blocker = p.replace(g, n.stalled.ID, false)
 	}
-	if obstacle != "" && obstacle != busy && undoable {
+	if blocker != "" && blocker != busy && undoable {
 		return undo, ""
 	}
-	return m, obstacle
+	return m, blocker
 }
 
 // surplus picks the peer that leaves a zone with several: one that is down or has to leave anyway,
@@ -177,8 +177,8 @@ func (p *planner) peersIn(zone int, g *Group, except cluster.NodeID) (count int)
 // replace finds a node for the peer on from, or for a new peer if from is empty. It takes the zones
 // with the fewest other peers that have a node with room, and waits if those nodes are busy. With
 // vacantOnly it takes no zone that has a peer.
-func (p *planner) replace(g *Group, from cluster.NodeID, vacantOnly bool) (Move, Obstacle) {
-	m, obstacle := Move{Group: g.ID, From: from}, NoTarget
+func (p *planner) replace(g *Group, from cluster.NodeID, vacantOnly bool) (Move, Blocker) {
+	m, blocker := Move{Group: g.ID, From: from}, NoTarget
 	var buffer [8]int
 	others, home := append(buffer[:0], make([]int, len(p.zones))...), -1
 	for _, id := range g.Peers {
@@ -195,11 +195,11 @@ func (p *planner) replace(g *Group, from cluster.NodeID, vacantOnly bool) (Move,
 				continue
 			}
 			for _, n := range nodes {
-				switch o := p.obstacleAt(n, g); {
+				switch o := p.blockerAt(n, g); {
 				case o == "" && (best == nil || n.preferredTo(best)):
 					best = n
-				case o == busy, o == NoSpace && obstacle != busy, o == PeerLimit && obstacle == NoTarget:
-					obstacle = o
+				case o == busy, o == NoSpace && blocker != busy, o == PeerLimit && blocker == NoTarget:
+					blocker = o
 				}
 			}
 		}
@@ -207,15 +207,15 @@ func (p *planner) replace(g *Group, from cluster.NodeID, vacantOnly bool) (Move,
 			m.To = best.ID
 			return m, ""
 		}
-		if best != nil || obstacle == busy {
+		if best != nil || blocker == busy {
 			return m, busy
 		}
 	}
-	return m, obstacle
+	return m, blocker
 }
 
-// obstacleAt returns why an open node cannot receive a peer of a group now, if it cannot.
-func (p *planner) obstacleAt(n *nodeState, g *Group) Obstacle {
+// blockerAt returns why an open node cannot receive a peer of a group now, if it cannot.
+func (p *planner) blockerAt(n *nodeState, g *Group) Blocker {
 	switch {
 	case slices.Contains(g.Peers, n.ID):
 		return NoTarget

@@ -134,7 +134,7 @@ func (s *simulation) region() *Region {
 	r := &Region{Up: map[cluster.NodeID]bool{}, Groups: s.groups}
 	load := map[cluster.NodeID]int{}
 	if len(s.left) > 0 {
-		r.Left = s.left
+		r.Excluded = s.left
 		for _, g := range s.groups {
 			for _, id := range g.Peers {
 				load[id]++
@@ -143,7 +143,7 @@ func (s *simulation) region() *Region {
 	}
 	for _, n := range s.nodes {
 		if r.Up[n.ID], n.Load = true, load[n.ID]; !s.left[n.ID] {
-			r.Open = append(r.Open, n)
+			r.Eligible = append(r.Eligible, n)
 		}
 	}
 	return r

@@ -61,10 +61,10 @@ func (p *planner) spreadPeers(limit int) []Move {
 		}
 		u.fixed = !p.maySend(u.group, p.balanceSlots) // for the rest of this plan
 		return !u.fixed && p.mayBalance(u.group, &p.open[to]) &&
-			(r.Zones == nil || r.Zones.allows(u.group.Peers, r.Open[from].ID, r.Open[to].ID))
+			(r.Zones == nil || r.Zones.allows(u.group.Peers, r.Eligible[from].ID, r.Eligible[to].ID))
 	}
 	b.accepts = func(to int) bool {
-		return !r.Open[to].LowSpace && !p.open[to].stalled && !p.open[to].busy && p.open[to].receiving < p.balanceSlots &&
+		return !r.Eligible[to].LowSpace && !p.open[to].stalled && !p.open[to].busy && p.open[to].receiving < p.balanceSlots &&
 			!p.open[to].exceeds(fillPercent, 1)
 	}
 	b.moved = func(u *unit, to int) {
@@ -113,8 +113,8 @@ func (r *Region) LeaderMoves(limit int) []Move {
 // newBalancer returns a balancer of empty nodes, a weightless unit for each group, and the index of
 // each open node.
 func (r *Region) newBalancer(dimensions ...dimension) (*balancer, []unit, map[cluster.NodeID]int) {
-	index := make(map[cluster.NodeID]int, len(r.Open))
-	for i, n := range r.Open {
+	index := make(map[cluster.NodeID]int, len(r.Eligible))
+	for i, n := range r.Eligible {
 		index[n.ID] = i
 	}
 	units := make([]unit, len(r.Groups))
@@ -130,7 +130,7 @@ func (r *Region) newBalancer(dimensions ...dimension) (*balancer, []unit, map[cl
 		}
 		units[i] = unit{group: g, peers: peers[first:], fixed: g.Frozen || g.Changing}
 	}
-	return &balancer{dimensions: dimensions, nodes: r.Open, bins: make([]bin, len(r.Open))}, units, index
+	return &balancer{dimensions: dimensions, nodes: r.Eligible, bins: make([]bin, len(r.Eligible))}, units, index
 }
 
 // count is a group's weight among peers or leaders. A retired one weighs only what it holds.
@@ -143,9 +143,9 @@ func (g *Group) count() float64 {
 
 // zoneNumbers numbers the zones of the open nodes.
 func (r *Region) zoneNumbers() []int {
-	zones := make([]int, len(r.Open))
-	for i, n := range r.Open {
-		zones[i] = slices.IndexFunc(r.Open, func(first Node) bool { return first.Zone == n.Zone })
+	zones := make([]int, len(r.Eligible))
+	for i, n := range r.Eligible {
+		zones[i] = slices.IndexFunc(r.Eligible, func(first Node) bool { return first.Zone == n.Zone })
 	}
 	return zones
 }

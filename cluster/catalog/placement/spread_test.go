@@ -27,7 +27,7 @@ func on(nodes string, u Usage, changes ...func(*Group)) Group {
 func regionOf(nodes string, groups ...Group) *Region {
 	r := &Region{Up: map[cluster.NodeID]bool{}, Groups: groups}
 	for n := range strings.FieldsSeq(nodes) {
-		r.Open = append(r.Open, Node{ID: cluster.NodeID(n[:1]), Zone: n[1:]})
+		r.Eligible = append(r.Eligible, Node{ID: cluster.NodeID(n[:1]), Zone: n[1:]})
 		r.Up[cluster.NodeID(n[:1])] = true
 	}
 	for i := range groups {
@@ -60,8 +60,8 @@ func TestSpreadPeers(t *testing.T) {
 		"just moved from there": {uneven(hot, func(g *Group) { g.Avoid = []cluster.NodeID{"d"} }), "[]"},
 		"splitting":             {uneven(big, frozen), "[]"},
 		"repairs only":          {with(uneven(big), func(r *Region) { r.RepairOnly = true }), "[]"},
-		"target is low":         {with(uneven(big), func(r *Region) { r.Open[3].LowSpace = true }), "[]"},
-		"target is too small":   {with(uneven(big), func(r *Region) { r.Open[3].FreeBytes = 5 * gigabyte }), "[]"},
+		"target is low":         {with(uneven(big), func(r *Region) { r.Eligible[3].LowSpace = true }), "[]"},
+		"target is too small":   {with(uneven(big), func(r *Region) { r.Eligible[3].FreeBytes = 5 * gigabyte }), "[]"},
 		"one large group":       {regionOf(nodes, on("abc", big), on("abd", none)), "[]"},
 		"counts keep bytes even": {
 			regionOf(nodes, on("abd", Usage{Bytes: 12 * gigabyte}), on("abc", big), on("abc", big), on("abc", big)), "[]"},
@@ -119,7 +119,7 @@ func TestSixteenChildrenSpreadOverSixNodes(t *testing.T) {
 				peers[id]++
 			}
 		}
-		for _, n := range r.Open {
+		for _, n := range r.Eligible {
 			if peers[n.ID] != 8 || leaders[n.ID] < 2 || leaders[n.ID] > 3 {
 				t.Errorf("with %+v: peers = %v, leaders = %v", usage, peers, leaders)
 				break

@@ -45,8 +45,8 @@ const (
 	idleIntegrityShare = 1.0 / 4
 	// noLimit is more processors than any work can take.
 	noLimit = 1e9
-	// leastProcessors keeps work moving on the smallest nodes.
-	leastProcessors = 2
+	// minCPUs keeps work moving on the smallest nodes.
+	minCPUs = 2
 
 	// lateCredit is how much of a pause that lasted too long is made up for. On a saturated node every
 	// pause does, and the work would otherwise get far less than its share.
@@ -95,7 +95,7 @@ var classes = [classCount]struct {
 // Budget is a token bucket of working time for each class. It is safe for concurrent use.
 // A nil Budget limits nothing.
 type Budget struct {
-	processors float64
+	cpus float64
 
 	mu       sync.Mutex
 	bounds   func() Bounds
@@ -132,17 +132,17 @@ type Options struct {
 	// Requests counts the requests of the node's clients, and RequestTime adds up their durations. Both may be nil.
 	Requests    func() uint64
 	RequestTime func() time.Duration
-	// Processors defaults to those of the process.
-	Processors int
+	// CPUs defaults to those of the process.
+	CPUs int
 }
 
 // NewBudget returns a budget for one node.
 func NewBudget(o Options) *Budget {
-	if o.Processors == 0 {
-		o.Processors = max(loop.CPUs(), leastProcessors)
+	if o.CPUs == 0 {
+		o.CPUs = max(loop.CPUs(), minCPUs)
 	}
 	c := clients{requests: o.Requests, requestTime: o.RequestTime, sampled: time.Now()}
-	return &Budget{processors: float64(o.Processors), bounds: defaultBounds, clients: c, idle: idleTime{ceiling: noLimit}}
+	return &Budget{cpus: float64(o.CPUs), bounds: defaultBounds, clients: c, idle: idleTime{ceiling: noLimit}}
 }
 
 // Start returns a function for one goroutine to call between slices of work, each of which is charged
@@ -240,12 +240,12 @@ func (b *Budget) rateLocked(c Class, urgency float64, now time.Time) float64 {
 		bounds = Bounds{Min: max(bounds.Min, DefaultFloor), Max: 1}
 	}
 	if c == Integrity {
-		idle = min(idle, b.processors*math.Pow(idleIntegrityShare, 1-urgency))
+		idle = min(idle, b.cpus*math.Pow(idleIntegrityShare, 1-urgency))
 	}
 	if bounds.Max < 1 {
-		idle = min(idle, b.processors*bounds.Max/active)
+		idle = min(idle, b.cpus*bounds.Max/active)
 	}
-	return max(idle, b.processors*math.Pow(bounds.Min/active, 1-urgency))
+	return max(idle, b.cpus*math.Pow(bounds.Min/active, 1-urgency))
 }
 
 // Stats describes one class.

@@ -13,22 +13,22 @@ import (
 func TestShare(t *testing.T) {
 	const slice, period = 300 * time.Microsecond, 10 * time.Second
 	for name, c := range map[string]struct {
-		processors, workers int
-		urgency             float64
+		cpus, workers int
+		urgency       float64
 		// late is how long a worker waits for a processor after a pause.
 		late time.Duration
 		want float64
 	}{
-		"one worker":       {processors: 1, workers: 1, want: 1.0 / 16},
-		"is shared":        {processors: 1, workers: 4, want: 1.0 / 16},
-		"per processor":    {processors: 8, workers: 4, want: 0.5},
-		"with urgency":     {processors: 1, workers: 2, urgency: 0.5, want: 0.25},
-		"at full urgency":  {processors: 1, workers: 2, urgency: 1, want: 2},
-		"a saturated node": {processors: 1, workers: 1, late: 20 * time.Millisecond, want: 1.0 / 16},
+		"one worker":       {cpus: 1, workers: 1, want: 1.0 / 16},
+		"is shared":        {cpus: 1, workers: 4, want: 1.0 / 16},
+		"per processor":    {cpus: 8, workers: 4, want: 0.5},
+		"with urgency":     {cpus: 1, workers: 2, urgency: 0.5, want: 0.25},
+		"at full urgency":  {cpus: 1, workers: 2, urgency: 1, want: 2},
+		"a saturated node": {cpus: 1, workers: 1, late: 20 * time.Millisecond, want: 1.0 / 16},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b, began := NewBudget(Options{Processors: c.processors}), time.Now()
+				b, began := NewBudget(Options{CPUs: c.cpus}), time.Now()
 				var slices atomic.Int64
 				var workers sync.WaitGroup
 				for range c.workers {
@@ -99,7 +99,7 @@ func TestClassesDivideOneBudget(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b := NewBudget(Options{Processors: 4})
+				b := NewBudget(Options{CPUs: 4})
 				if c.busy {
 					b.NoteBusy(time.Hour)
 				}
@@ -119,7 +119,7 @@ func TestWorkYieldsOnlyToClients(t *testing.T) {
 		const paced = 80*time.Millisecond - lateCredit
 		var requests uint64
 		var took time.Duration
-		b := NewBudget(Options{Processors: 2, Requests: func() uint64 { return requests }, RequestTime: func() time.Duration { return took }})
+		b := NewBudget(Options{CPUs: 2, Requests: func() uint64 { return requests }, RequestTime: func() time.Duration { return took }})
 		for _, step := range []struct {
 			requests    uint64
 			took, pause time.Duration
@@ -136,7 +136,7 @@ func TestWorkYieldsOnlyToClients(t *testing.T) {
 // The part of a pause that is canceled, or that the end of the load forgives, is not waited for.
 func TestPauseEndsEarly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := NewBudget(Options{Processors: 2})
+		b := NewBudget(Options{CPUs: 2})
 		b.NoteBusy(2 * time.Second)
 		b.Charge(Expiry, time.Hour, 0)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -161,7 +161,7 @@ func TestPauseEndsEarly(t *testing.T) {
 // An embedded node goes on compacting while it stops, and its host shares the budget.
 func TestCanceledWorkLeavesNoDebt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := NewBudget(Options{Processors: 2})
+		b := NewBudget(Options{CPUs: 2})
 		ctx, cancel := context.WithCancel(t.Context())
 		pause := b.StartCompaction(ctx)
 		cancel()
@@ -177,7 +177,7 @@ func TestCanceledWorkLeavesNoDebt(t *testing.T) {
 
 func TestClassInheritsUrgencyWhileItIsNeeded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := NewBudget(Options{Processors: 1})
+		b := NewBudget(Options{CPUs: 1})
 		b.NoteBusy(time.Hour)
 		first := b.Charge(Expiry, time.Second, 0.5)
 		if got := b.Charge(Expiry, time.Second, 0) - first; got != 4*time.Second {

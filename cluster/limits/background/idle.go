@@ -61,7 +61,7 @@ func (b *Budget) BackOff(d time.Duration) {
 
 func (b *Budget) backOffLocked(now time.Time, d time.Duration) {
 	t := &b.idle
-	if taken := min(t.used, t.granted(now)); taken > b.processors*b.bounds().Min {
+	if taken := min(t.used, t.granted(now)); taken > b.cpus*b.bounds().Min {
 		t.ceiling = taken / 2
 	}
 	if until := now.Add(d); until.After(t.backOffUntil) {
@@ -152,7 +152,7 @@ func (w *watcher) clientsQueue(now reading, saturated bool) bool {
 		return false
 	}
 	elapsed, latency := now.at.Sub(w.last.at).Seconds(), took/count
-	queueing := took >= count*w.usual*slowdown+queueLength*elapsed || saturated && took >= w.processors*elapsed
+	queueing := took >= count*w.usual*slowdown+queueLength*elapsed || saturated && took >= w.cpus*elapsed
 	switch {
 	case w.last.backingOff && now.backingOff:
 		w.usual += (latency - w.usual) / 2

@@ -40,7 +40,7 @@ func watch(t *testing.T, m model, test func(*testing.T, *watched)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &watched{model: m}
 		w.Budget = NewBudget(Options{
-			Processors:  modelCPUs,
+			CPUs:        modelCPUs,
 			Requests:    func() uint64 { defer w.lock()(); return uint64(w.requests) },
 			RequestTime: func() time.Duration { defer w.lock()(); return w.requestTime },
 		})
@@ -218,7 +218,7 @@ func TestLowestBoundsDoNotSlowUrgentWork(t *testing.T) {
 		for _, urgency := range []float64{0.01, 0.5, 1} {
 			var pauses [2]time.Duration
 			for i, bounds := range []Bounds{defaultBounds(), {0.01, 0.01}} {
-				b := NewBudget(Options{Processors: 2})
+				b := NewBudget(Options{CPUs: 2})
 				b.UseBounds(func() Bounds { return bounds })
 				b.NoteBusy(time.Hour)
 				pauses[i] = b.Charge(Expiry, time.Second, urgency)

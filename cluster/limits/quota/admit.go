@@ -15,7 +15,7 @@ const (
 	exhausted
 )
 
-func (l *Limiter) admit(charges []Charge, patience time.Duration) bool {
+func (l *Limiter) admit(charges []Charge, timeout time.Duration) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	start := l.now()
@@ -25,12 +25,12 @@ func (l *Limiter) admit(charges []Charge, patience time.Duration) bool {
 	}
 
 	now := start
-	result := l.check(charges, start, now, patience > 0)
+	result := l.check(charges, start, now, timeout > 0)
 	waited := result == unknown
 	for result == unknown {
-		l.awaitLeases(charges, now, start+patience)
+		l.awaitLeases(charges, now, start+timeout)
 		now = l.now()
-		result = l.check(charges, start, now, now < start+patience)
+		result = l.check(charges, start, now, now < start+timeout)
 	}
 
 	admitted := result == available

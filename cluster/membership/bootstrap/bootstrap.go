@@ -38,7 +38,7 @@ func (j *Joiner) bootstrap(ctx context.Context) error {
 	if invited := j.invited.Load(); j.opts.NoBootstrap && invited != nil {
 		wanted = slices.Equal(members, *invited)
 	}
-	if j.opts.JoinOnly || !wanted || j.Hindrance() != "" {
+	if j.opts.JoinOnly || !wanted || j.Blocker() != "" {
 		return nil
 	}
 	if members[0] != j.opts.ID {
@@ -114,8 +114,8 @@ func (j *Joiner) send(ctx context.Context, id cluster.NodeID, req request) (comm
 // offeredVersion is the highest cluster version with which this node would bootstrap. An embedded node
 // does not get ahead of its region.
 func (j *Joiner) offeredVersion() command.ClusterVersion {
-	if j.opts.Home != nil {
-		return min(j.opts.MaxVersion, j.opts.Home.State().Region.Level)
+	if j.opts.RegionCatalog != nil {
+		return min(j.opts.MaxVersion, j.opts.RegionCatalog.State().Region.Level)
 	}
 	return j.opts.MaxVersion
 }

@@ -77,7 +77,7 @@ func TestListeningNodeProposesOnlyIfNobodyHasCalled(t *testing.T) {
 			Identity: clustertest.Identity(t), Host: failingHost{}, Discovery: announcing{}, Logger: slog.New(slog.DiscardHandler),
 		})
 		j.began.Store(new(time.Now().Add(-c.waited)))
-		why := j.Hindrance()
+		why := j.Blocker()
 		clustertest.Must(t, j.bootstrap(t.Context()))
 		if proposed := len(j.opts.Identity.Read().InitialMembers) > 0; proposed != (c.hindrance == "") || !strings.Contains(why, c.hindrance) {
 			t.Errorf("%+v: the node says %q, and has proposed a region: %t", c, why, proposed)

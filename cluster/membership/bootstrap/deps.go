@@ -47,5 +47,5 @@ type Versions interface {
 
 // Detector is the part of rollback.Detector that this package uses.
 type Detector interface {
-	Observe(by cluster.NodeID, l transport.Life)
+	Observe(by cluster.NodeID, l transport.Incarnation)
 }

@@ -95,7 +95,7 @@ func (dir *Directory) Resolve(id cluster.NodeID) (string, bool) {
 			address, boot = m.PeerAddr, m.Boot
 		}
 	}
-	if g, ok := dir.opts.Transport.Heard(id); ok && g.Address != "" && g.Boot >= boot {
+	if g, ok := dir.opts.Transport.LastHandshake(id); ok && g.Address != "" && g.Boot >= boot {
 		address = g.Address
 	}
 	return address, address != ""

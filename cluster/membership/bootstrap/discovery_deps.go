@@ -13,5 +13,5 @@ type DirectoryCatalog interface {
 
 // DirectoryTransport is the part of transport.Transport that this package uses.
 type DirectoryTransport interface {
-	Heard(id cluster.NodeID) (transport.Greeting, bool)
+	LastHandshake(id cluster.NodeID) (transport.Handshake, bool)
 }

@@ -14,12 +14,12 @@ import (
 type fakeNetwork struct {
 	Gossip
 	nodes []gossip.Meta
-	heard transport.Greeting
+	heard transport.Handshake
 }
 
-func (f *fakeNetwork) Nodes() []gossip.Meta                            { return f.nodes }
-func (f *fakeNetwork) Latest(cluster.NodeID) (gossip.Meta, bool)       { return f.nodes[0], true }
-func (f *fakeNetwork) Heard(cluster.NodeID) (transport.Greeting, bool) { return f.heard, true }
+func (f *fakeNetwork) Nodes() []gossip.Meta                                     { return f.nodes }
+func (f *fakeNetwork) Latest(cluster.NodeID) (gossip.Meta, bool)                { return f.nodes[0], true }
+func (f *fakeNetwork) LastHandshake(cluster.NodeID) (transport.Handshake, bool) { return f.heard, true }
 
 func TestResolvePrefersTheLatestStart(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
@@ -27,7 +27,7 @@ func TestResolvePrefersTheLatestStart(t *testing.T) {
 			x.PutNode(&catalog.Node{ID: "b", Address: "catalog", Boot: 5})
 		})
 		for want, boots := range map[string][2]uint64{"catalog": {4, 4}, "gossip": {6, 5}, "handshake": {6, 6}} {
-			f := &fakeNetwork{nodes: []gossip.Meta{{PeerAddr: "gossip", Boot: boots[0]}}, heard: transport.Greeting{Address: "handshake", Boot: boots[1]}}
+			f := &fakeNetwork{nodes: []gossip.Meta{{PeerAddr: "gossip", Boot: boots[0]}}, heard: transport.Handshake{Address: "handshake", Boot: boots[1]}}
 			address, _ := NewDirectory(DirectoryOptions{Identity: clustertest.Identity(t), Catalog: c, Transport: f, Gossip: func() Gossip { return f }}).Resolve("b")
 			if got := address; got != want {
 				t.Errorf("address = %v, want %v", got, want)
@@ -61,8 +61,8 @@ func TestMovedDiskIgnoresStoredAddresses(t *testing.T) {
 		})
 		identity := clustertest.Identity(t)
 		clustertest.Must(t, identity.Update(func(f *datadir.Record) { f.Addresses = map[cluster.NodeID]string{"a": "old", "b": "production"} }))
-		for i, start := range []struct{ greetedBy, want string }{{}, {}, {"staging", "staging"}, {}, {"production", "production"}, {"", "production"}} {
-			f := &fakeNetwork{heard: transport.Greeting{Address: start.greetedBy}}
+		for i, start := range []struct{ handshakeFrom, want string }{{}, {}, {"staging", "staging"}, {}, {"production", "production"}, {"", "production"}} {
+			f := &fakeNetwork{heard: transport.Handshake{Address: start.handshakeFrom}}
 			dir := NewDirectory(DirectoryOptions{ID: "a", Address: "new", Logger: clustertest.Logger, Identity: identity, Catalog: c, Transport: f, Gossip: func() Gossip { return nil }})
 			clustertest.Must(t, dir.PublishCatalog(nil))
 			if got, _ := dir.Resolve("b"); got != start.want {

@@ -40,8 +40,8 @@ type Options struct {
 	MaxVersion command.ClusterVersion
 	// HoldVersion makes the node hold the cluster version if its binary supports a higher one.
 	HoldVersion bool
-	// Home is the catalog of an embedded node's region, and nil for other nodes.
-	Home Catalog
+	// RegionCatalog is the catalog of an embedded node's region, and nil for other nodes.
+	RegionCatalog Catalog
 	// Process distinguishes this process from others started from the same disk or a copy.
 	Process uint64
 	// MaxPeers is the peer limit of the process. If it is set, OtherPeers counts the peers in its other clusters.
@@ -207,7 +207,7 @@ func (j *Joiner) register(ctx context.Context) error {
 		}
 		// Nodes with an outdated catalog may have admitted a removed disk.
 		if d := t.State().Departures[self.Store]; d != nil && d.Done {
-			return handshake.DepartedError(d, self.Region)
+			return handshake.RemovedError(d, self.Region)
 		}
 		if err := checkMigration(t.State(), self, f); err != nil {
 			return err

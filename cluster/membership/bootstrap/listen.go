@@ -8,8 +8,8 @@ import (
 // A node that bootstraps alone cannot tell its first start from the loss of its disk. Other nodes may have joined
 // it since, which its settings do not list. Those probe it once a second, so it first listens for them.
 
-// Hindrance says why this node does not bootstrap a region although it needs no other, or returns "".
-func (j *Joiner) Hindrance() string {
+// Blocker says why this node does not bootstrap a region although it needs no other, or returns "".
+func (j *Joiner) Blocker() string {
 	if j.opts.ListenFirst == 0 || j.opts.Identity.Read().HasJoined() {
 		return ""
 	}

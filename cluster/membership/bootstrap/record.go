@@ -33,10 +33,10 @@ func (j *Joiner) recordIn(s *catalog.State) *catalog.Node {
 	switch {
 	case s.VersionHeld:
 		return self.LimitedTo(s.Region.Level)
-	case j.opts.Home != nil:
+	case j.opts.RegionCatalog != nil:
 		// A multi-region cluster that got ahead of a region would keep that from rolling back. The
 		// region's version is a safer limit than its hold, which an outdated catalog may not show.
-		return self.LimitedTo(max(s.Region.Level, j.opts.Home.State().Region.Level))
+		return self.LimitedTo(max(s.Region.Level, j.opts.RegionCatalog.State().Region.Level))
 	}
 	return self
 }
@@ -57,9 +57,9 @@ func (j *Joiner) recordFor(t *catalog.Txn) *catalog.Node {
 func (j *Joiner) MaintainRecords(ctx context.Context) {
 	for ctx.Err() == nil {
 		changed := j.opts.Catalog.Changed()
-		var homeChanged <-chan struct{}
-		if j.opts.Home != nil {
-			homeChanged = j.opts.Home.Changed()
+		var regionChanged <-chan struct{}
+		if j.opts.RegionCatalog != nil {
+			regionChanged = j.opts.RegionCatalog.Changed()
 		}
 		s := j.opts.Catalog.State()
 		if known, ok := s.Nodes[j.opts.ID]; ok {
@@ -70,7 +70,7 @@ func (j *Joiner) MaintainRecords(ctx context.Context) {
 		}
 		select {
 		case <-changed:
-		case <-homeChanged:
+		case <-regionChanged:
 		case <-time.After(recordInterval):
 		case <-ctx.Done():
 		}

@@ -25,21 +25,21 @@ func (o origin) sub(p origin) time.Duration {
 	return time.UnixMicro(int64(o)).Sub(time.UnixMicro(int64(p)))
 }
 
-// sight is a sample of one node's clocks.
-type sight struct {
+// sample is a sample of one node's clocks.
+type sample struct {
 	wall origin
 	// agreed is the region time according to that node. It is valid if knows is set.
 	agreed origin
 	knows  bool
 }
 
-func (s sight) wallClock() (origin, bool)  { return s.wall, true }
-func (s sight) regionTime() (origin, bool) { return s.agreed, s.knows }
+func (s sample) wallClock() (origin, bool)  { return s.wall, true }
+func (s sample) regionTime() (origin, bool) { return s.agreed, s.knows }
 
 // view holds the results of a round of polling so far.
 type view struct {
-	// sights holds a sample from each node that reported its time. This node's is first.
-	sights []sight
+	// samples holds a sample from each node that reported its time. This node's is first.
+	samples []sample
 	// voters is the number of nodes that could have reported, including this one.
 	voters int
 	// slack is the largest difference between samples that agree: near, plus the uncertainty from latency.
@@ -54,12 +54,12 @@ type view struct {
 	stored  origin
 }
 
-func (v *view) add(t told) {
+func (v *view) add(t pollResult) {
 	switch {
-	case t.tells:
-		v.sights = append(v.sights, t.sight)
+	case t.hasTime:
+		v.samples = append(v.samples, t.sample)
 		v.slack = max(v.slack, near+t.took/2)
-	case t.heard:
+	case t.responded:
 		v.voters--
 	}
 }
@@ -67,9 +67,9 @@ func (v *view) add(t told) {
 func (v *view) near(a, b origin) bool { return a.sub(b).Abs() <= v.slack }
 
 // majority returns the median time, and whether more than half of the voters agree with it.
-func (v *view) majority(read func(sight) (origin, bool)) (origin, bool) {
+func (v *view) majority(read func(sample) (origin, bool)) (origin, bool) {
 	var all []origin
-	for _, s := range v.sights {
+	for _, s := range v.samples {
 		if o, ok := read(s); ok {
 			all = append(all, o)
 		}
@@ -91,8 +91,8 @@ func (v *view) majority(read func(sight) (origin, bool)) (origin, bool) {
 
 // agrees reports whether the view is sufficient to set the initial time.
 func (v *view) agrees() bool {
-	_, remembered := v.majority(sight.regionTime)
-	_, walls := v.majority(sight.wallClock)
+	_, remembered := v.majority(sample.regionTime)
+	_, walls := v.majority(sample.wallClock)
 	return remembered || walls
 }
 
@@ -100,7 +100,7 @@ func (v *view) agrees() bool {
 // A slow clock does no lasting harm, but timestamps in the future do.
 func (v *view) earliest() origin {
 	var known, walls []origin
-	for _, s := range v.sights {
+	for _, s := range v.samples {
 		walls = append(walls, s.wall)
 		if s.knows {
 			known = append(known, s.agreed)
@@ -112,16 +112,16 @@ func (v *view) earliest() origin {
 	return slices.Min(walls)
 }
 
-// belief is a node's estimate of the region time, with the state from which it is derived.
-type belief struct {
+// estimate is a node's estimate of the region time, with the state from which it is derived.
+type estimate struct {
 	time  origin
 	known bool
 	// wrong means that this machine's wall clock is skewed from the region time.
 	wrong bool
-	// leaving is set while the wall clocks of a majority have jumped away from the region time. departed is the
+	// jumping is set while the wall clocks of a majority have jumped away from the region time. departed is the
 	// time that they show, and since is the monotonic time at which the jump was first seen.
-	leaving  bool
-	departed origin
+	jumping  bool
+	jumpedTo origin
 	since    time.Duration
 	// refused means that the jump has persisted long enough, but other regions contradict it.
 	refused bool
@@ -129,13 +129,13 @@ type belief struct {
 	waiting   bool
 	waitUntil time.Duration
 
-	heard, voters int
+	responded, voters int
 }
 
 // start sets the initial time, given that the region's nodes suggest t. Unless a running node confirms t, the whole
 // region has restarted, and other regions are the only check on its wall clocks.
-func (b *belief) start(v *view, t origin, now time.Duration) (ok bool) {
-	if slices.ContainsFunc(v.sights, func(s sight) bool { return s.knows && v.near(s.agreed, t) }) {
+func (b *estimate) start(v *view, t origin, now time.Duration) (ok bool) {
+	if slices.ContainsFunc(v.samples, func(s sample) bool { return s.knows && v.near(s.agreed, t) }) {
 		b.time = t
 		return true
 	}
@@ -150,10 +150,10 @@ func (b *belief) start(v *view, t origin, now time.Duration) (ok bool) {
 }
 
 // after returns the belief that results from a round of polling.
-func (b belief) after(v *view, now, settle time.Duration) belief {
-	b.heard, b.voters = len(v.sights), v.voters
-	region, remembered := v.majority(sight.regionTime)
-	walls, agree := v.majority(sight.wallClock)
+func (b estimate) after(v *view, now, settle time.Duration) estimate {
+	b.responded, b.voters = len(v.samples), v.voters
+	region, remembered := v.majority(sample.regionTime)
+	walls, agree := v.majority(sample.wallClock)
 	switch {
 	case remembered && !(b.known && v.near(b.time, region)):
 		b.time = region
@@ -162,7 +162,7 @@ func (b belief) after(v *view, now, settle time.Duration) belief {
 		if !b.start(v, walls, now) {
 			return b
 		}
-	case v.complete && len(v.sights) > 1:
+	case v.complete && len(v.samples) > 1:
 		if !b.start(v, v.earliest(), now) {
 			return b
 		}
@@ -174,9 +174,9 @@ func (b belief) after(v *view, now, settle time.Duration) belief {
 	switch {
 	case !agree: // without a majority, the wall clocks are no evidence
 	case v.near(walls, b.time):
-		b.leaving, b.refused = false, false
-	case !b.leaving || !v.near(walls, b.departed):
-		b.leaving, b.refused, b.departed, b.since = true, false, walls, now
+		b.jumping, b.refused = false, false
+	case !b.jumping || !v.near(walls, b.jumpedTo):
+		b.jumping, b.refused, b.jumpedTo, b.since = true, false, walls, now
 	case walls > b.time && v.remotes.contradict(walls):
 		b.refused = now-b.since >= settle
 	case now-b.since >= settle, v.remotes.confirm(walls) && !v.remotes.confirm(b.time):
@@ -186,7 +186,7 @@ func (b belief) after(v *view, now, settle time.Duration) belief {
 	}
 	b.time = v.remotes.outvote(b.time)
 
-	own := v.sights[0].wall
+	own := v.samples[0].wall
 	if b.wrong = !v.near(own, b.time); !b.wrong {
 		b.time = own
 	}

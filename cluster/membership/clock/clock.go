@@ -34,9 +34,9 @@ import (
 type Tuning struct {
 	// Every is the interval at which the other nodes are polled. The default is 10 s.
 	Every time.Duration
-	// Settle is how long a common jump of a majority's wall clocks must persist before it is adopted. The default
+	// JumpDelay is how long a common jump of a majority's wall clocks must persist before it is adopted. The default
 	// is 5 minutes.
-	Settle time.Duration
+	JumpDelay time.Duration
 	// IgnoreRegions keeps the node from asking other regions for their time. It is
 	// for simulations that move the clocks on purpose.
 	IgnoreRegions bool
@@ -49,8 +49,8 @@ func (t *Tuning) ensureDefaults() {
 	if t.Every == 0 {
 		t.Every = 10 * time.Second
 	}
-	if t.Settle == 0 {
-		t.Settle = 5 * time.Minute
+	if t.JumpDelay == 0 {
+		t.JumpDelay = 5 * time.Minute
 	}
 }
 
@@ -64,9 +64,9 @@ type Options struct {
 	// Vote, if set, names the vote that a node shares with others, such as that of its region. The first of them
 	// to answer casts it. It returns "" for a node that shares this node's vote.
 	Vote func(cluster.NodeID) string
-	// Ask requests a node's Answer. It calls done once, on any goroutine. The answer is empty if the node cannot
+	// Poll requests a node's Answer. It calls done once, on any goroutine. The answer is empty if the node cannot
 	// report its time.
-	Ask func(to cluster.NodeID, timeout time.Duration, done func([]byte, error))
+	Poll func(to cluster.NodeID, timeout time.Duration, done func([]byte, error))
 	// Linked returns the other regions whose Reading is worth a short wait before the first time.
 	// It reports false while they are not known. The default is none.
 	Linked func() ([]string, bool)
@@ -78,11 +78,11 @@ type Options struct {
 }
 
 const (
-	// askTimeout is how long a node may take to report its time.
-	askTimeout = time.Second
-	// While the time is unknown, the other nodes are polled again after lookAgain, or as soon as a caller needs the
-	// time. askAgain is the minimum delay between rounds.
-	askAgain, lookAgain = 10 * time.Millisecond, 100 * time.Millisecond
+	// pollTimeout is how long a node may take to report its time.
+	pollTimeout = time.Second
+	// While the time is unknown, the other nodes are polled again after unknownPollDelay, or as soon as a caller needs the
+	// time. minPollDelay is the minimum delay between rounds.
+	minPollDelay, unknownPollDelay = 10 * time.Millisecond, 100 * time.Millisecond
 )
 
 // Clock is a node's clock. It is safe for concurrent use.
@@ -94,8 +94,8 @@ type Clock struct {
 	wanted chan struct{}
 	// known is closed once the time is known.
 	known chan struct{}
-	// belief is replaced only by Run's goroutine.
-	belief atomic.Pointer[belief]
+	// estimate is replaced only by Run's goroutine.
+	estimate atomic.Pointer[estimate]
 	// remotes is replaced whenever another region reports its time.
 	remotes atomic.Pointer[remotes]
 	// compared is set by Retain.
@@ -124,7 +124,7 @@ func New(o Options) *Clock {
 	if o.Tuning.Virtual {
 		c.begin = o.Wall()
 	}
-	c.belief.Store(&belief{})
+	c.estimate.Store(&estimate{})
 	c.remotes.Store(&remotes{})
 	return c
 }
@@ -132,7 +132,7 @@ func New(o Options) *Clock {
 // Now returns the region time. It fails with an error of kind Unavailable while the time is unknown, which normally
 // lasts only briefly after startup.
 func (c *Clock) Now() (time.Time, error) {
-	b := c.belief.Load()
+	b := c.estimate.Load()
 	if !b.known {
 		c.want()
 		return time.Time{}, errUnknown
@@ -170,28 +170,28 @@ func (c *Clock) elapsed() time.Duration {
 type Status struct {
 	// Known is false before the region's time is known.
 	Known bool `json:"known"`
-	// Off is how far this machine's wall clock is ahead of the region time. It is negative if the clock is behind.
-	Off time.Duration `json:"offNanos"`
-	// Heard is the number of nodes that reported their time in the last round, including this one. Voters is the
+	// Offset is how far this machine's wall clock is ahead of the region time. It is negative if the clock is behind.
+	Offset time.Duration `json:"offNanos"`
+	// Responded is the number of nodes that reported their time in the last round, including this one. Voters is the
 	// number that were expected to.
-	Heard  int `json:"heard"`
-	Voters int `json:"voters"`
+	Responded int `json:"heard"`
+	Voters    int `json:"voters"`
 }
 
 // Status returns the current state of the clock.
 func (c *Clock) Status() Status {
-	b := c.belief.Load()
-	s := Status{Known: b.known, Heard: b.heard, Voters: b.voters}
+	b := c.estimate.Load()
+	s := Status{Known: b.known, Responded: b.responded, Voters: b.voters}
 	if b.known {
-		s.Off = originOf(c.options.Wall(), c.elapsed()).sub(b.time)
+		s.Offset = originOf(c.options.Wall(), c.elapsed()).sub(b.time)
 	}
 	return s
 }
 
-// Answer encodes this node's time for other nodes: the wall clock, followed by the region time if that is known.
+// PollResponse encodes this node's time for other nodes: the wall clock, followed by the region time if that is known.
 // Each is in microseconds since the Unix epoch, as eight big-endian bytes. Decoders must allow trailing bytes.
-func (c *Clock) Answer() []byte {
-	own := c.sight(c.belief.Load())
+func (c *Clock) PollResponse() []byte {
+	own := c.sample(c.estimate.Load())
 	at := c.elapsed()
 	answer := binary.BigEndian.AppendUint64(nil, uint64(own.wall.at(at).UnixMicro()))
 	if own.knows {
@@ -200,25 +200,25 @@ func (c *Clock) Answer() []byte {
 	return answer
 }
 
-// readAnswer decodes an Answer that was produced when the local monotonic clock read at. It reports false if the
+// decodePollResponse decodes an Answer that was produced when the local monotonic clock read at. It reports false if the
 // node cannot report its time.
-func readAnswer(b []byte, at time.Duration) (sight, bool) {
+func decodePollResponse(b []byte, at time.Duration) (sample, bool) {
 	if len(b) < 8 {
-		return sight{}, false
+		return sample{}, false
 	}
 	read := func(b []byte) origin {
 		return originOf(time.UnixMicro(int64(binary.BigEndian.Uint64(b))), at)
 	}
-	s := sight{wall: read(b)}
+	s := sample{wall: read(b)}
 	if len(b) >= 16 {
 		s.agreed, s.knows = read(b[8:]), true
 	}
 	return s, true
 }
 
-// sight samples this node's own clocks.
-func (c *Clock) sight(b *belief) sight {
-	return sight{wall: originOf(c.options.Wall(), c.elapsed()), agreed: b.time, knows: b.known}
+// sample samples this node's own clocks.
+func (c *Clock) sample(b *estimate) sample {
+	return sample{wall: originOf(c.options.Wall(), c.elapsed()), agreed: b.time, knows: b.known}
 }
 
 // Run keeps the clock synchronized until ctx ends.
@@ -227,7 +227,7 @@ func (c *Clock) Run(ctx context.Context) {
 	defer timer.Stop()
 	for {
 		wanted := c.wanted
-		if c.belief.Load().known {
+		if c.estimate.Load().known {
 			wanted = nil
 		}
 		select {
@@ -238,23 +238,23 @@ func (c *Clock) Run(ctx context.Context) {
 		}
 		c.round(ctx)
 		wait := c.options.Tuning.Every
-		if !c.belief.Load().known {
-			if !loop.Sleep(ctx, askAgain) {
+		if !c.estimate.Load().known {
+			if !loop.Sleep(ctx, minPollDelay) {
 				return
 			}
-			wait = lookAgain
+			wait = unknownPollDelay
 		}
 		timer.Reset(wait)
 	}
 }
 
-// told is the result of polling one node.
-type told struct {
-	sight
-	// tells is false if the node did not report a time. heard is false if it did not respond at all.
-	tells, heard bool
-	took         time.Duration
-	vote         string
+// pollResult is the result of polling one node.
+type pollResult struct {
+	sample
+	// hasTime is false if the node did not report a time. heard is false if it did not respond at all.
+	hasTime, responded bool
+	took               time.Duration
+	vote               string
 }
 
 // round polls all other nodes and updates the region time from their answers.
@@ -264,23 +264,23 @@ func (c *Clock) round(ctx context.Context) {
 		return
 	}
 	others = slices.DeleteFunc(slices.Clone(others), func(id cluster.NodeID) bool { return c.options.Vote(id) == "" })
-	answers, uncast := make(chan told, len(others)), map[string]bool{}
+	answers, uncast := make(chan pollResult, len(others)), map[string]bool{}
 	for _, id := range others {
 		asked, vote := c.elapsed(), c.options.Vote(id)
 		uncast[vote] = true
-		c.options.Ask(id, askTimeout, func(answer []byte, err error) {
-			t := told{took: c.elapsed() - asked, heard: err == nil, vote: vote}
+		c.options.Poll(id, pollTimeout, func(answer []byte, err error) {
+			t := pollResult{took: c.elapsed() - asked, responded: err == nil, vote: vote}
 			// The node read its clocks between the request and the response, so assume the midpoint.
-			t.sight, t.tells = readAnswer(answer, asked+t.took/2)
+			t.sample, t.hasTime = decodePollResponse(answer, asked+t.took/2)
 			answers <- t
 		})
 	}
 	v := view{voters: 1 + len(uncast), slack: near}
-	v.sights = append(v.sights, c.sight(c.belief.Load()))
+	v.samples = append(v.samples, c.sample(c.estimate.Load()))
 	for range others {
 		select {
 		case t := <-answers:
-			if t.heard && uncast[t.vote] {
+			if t.responded && uncast[t.vote] {
 				delete(uncast, t.vote)
 				v.add(t)
 			}
@@ -288,31 +288,31 @@ func (c *Clock) round(ctx context.Context) {
 			return
 		}
 		// Set the initial time as soon as a majority agrees, without waiting for unreachable nodes.
-		if !c.belief.Load().known && v.agrees() {
-			c.believe(&v)
+		if !c.estimate.Load().known && v.agrees() {
+			c.updateEstimate(&v)
 		}
 	}
 	v.complete = true
-	c.believe(&v)
+	c.updateEstimate(&v)
 }
 
-// believe updates the belief from the answers in v.
-func (c *Clock) believe(v *view) {
-	before := c.belief.Load()
-	v.sights[0], v.remotes = c.sight(before), *c.remotes.Load()
+// updateEstimate updates the belief from the answers in v.
+func (c *Clock) updateEstimate(v *view) {
+	before := c.estimate.Load()
+	v.samples[0], v.remotes = c.sample(before), *c.remotes.Load()
 	if !before.known {
 		v.awaited, v.stored = c.awaitsRemotes(v.remotes), originOf(c.options.Stored(), c.elapsed())
 	}
-	after := before.after(v, c.elapsed(), c.options.Tuning.Settle)
-	c.belief.Store(&after)
+	after := before.after(v, c.elapsed(), c.options.Tuning.JumpDelay)
+	c.estimate.Store(&after)
 	if after.known && !before.known {
 		close(c.known)
 	}
-	c.report(before, &after, v.sights[0].wall)
+	c.report(before, &after, v.samples[0].wall)
 }
 
 // report logs the changes of state that concern an operator.
-func (c *Clock) report(before, after *belief, wall origin) {
+func (c *Clock) report(before, after *estimate, wall origin) {
 	if !after.known {
 		return
 	}
@@ -320,8 +320,8 @@ func (c *Clock) report(before, after *belief, wall origin) {
 	switch {
 	case after.refused && !before.refused:
 		log.Warn("the region's clocks are ahead of other regions; keeping the previous time, check NTP in this region")
-	case after.leaving && !before.leaving:
-		log.Warn("the region's clocks jumped; the new time will be adopted if it persists and no other region contradicts it", "for", c.options.Tuning.Settle)
+	case after.jumping && !before.jumping:
+		log.Warn("the region's clocks jumped; the new time will be adopted if it persists and no other region contradicts it", "for", c.options.Tuning.JumpDelay)
 	case after.wrong && !before.wrong:
 		log.Warn("local clock is skewed; using the region's time instead, check NTP on this machine")
 	case !after.wrong && before.wrong:

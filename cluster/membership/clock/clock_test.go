@@ -60,7 +60,7 @@ func (r *region) close() {
 }
 
 func (n *node) start() {
-	c := New(Options{Wall: n.wall, Others: n.others, Ask: n.ask, Vote: n.vote})
+	c := New(Options{Wall: n.wall, Others: n.others, Poll: n.ask, Vote: n.vote})
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { c.Run(ctx) })
@@ -116,7 +116,7 @@ func (n *node) ask(to cluster.NodeID, timeout time.Duration, done func([]byte, e
 			time.Sleep(timeout)
 			done(nil, errors.New("timeout"))
 		default:
-			answer := c.Answer()
+			answer := c.PollResponse()
 			time.Sleep(time.Millisecond)
 			done(answer, nil)
 		}
@@ -181,7 +181,7 @@ func TestOneWrongClock(t *testing.T) {
 				r.right("in the moment of a jump", 0, 0, 1, 2)
 				time.Sleep(time.Hour)
 				r.right("an hour later", 0, 0, 1, 2)
-				if s := r.nodes[1].Status(); (s.Off-off).Abs() > 20*time.Millisecond || !s.Known || s.Heard != 3 || s.Voters != 3 {
+				if s := r.nodes[1].Status(); (s.Offset-off).Abs() > 20*time.Millisecond || !s.Known || s.Responded != 3 || s.Voters != 3 {
 					t.Errorf("%+v of a clock that is off by %v", s, off)
 				}
 			})
@@ -256,9 +256,9 @@ func TestOneMachineSlept(t *testing.T) {
 		r.start(0, 1, 2)
 		time.Sleep(time.Minute)
 		n := r.nodes[0].Clock
-		b := *n.belief.Load()
+		b := *n.estimate.Load()
 		b.time = b.time - origin(time.Hour/time.Microsecond)
-		n.belief.Store(&b)
+		n.estimate.Store(&b)
 		time.Sleep(11 * time.Second)
 		r.right("after the next round", 0, 0, 1, 2)
 	})
@@ -314,13 +314,13 @@ func FuzzAnswer(f *testing.F) {
 	f.Add(make([]byte, 8))
 	f.Add([]byte("\xff\xff\xff\xff\xff\xff\xff\xff\x7f\xff\xff\xff\xff\xff\xff\xff and more"))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		s, tells := readAnswer(b, time.Hour)
-		if tells != (len(b) >= 8) || s.knows != (len(b) >= 16) {
-			t.Errorf("%d bytes: %+v, %t", len(b), s, tells)
+		s, hasTime := decodePollResponse(b, time.Hour)
+		if hasTime != (len(b) >= 8) || s.knows != (len(b) >= 16) {
+			t.Errorf("%d bytes: %+v, %t", len(b), s, hasTime)
 		}
-		v := view{voters: 2, slack: near, complete: true, sights: []sight{{wall: 1}}}
-		v.add(told{sight: s, tells: tells, heard: true})
-		if after := (belief{}).after(&v, 0, time.Minute); !after.known {
+		v := view{voters: 2, slack: near, complete: true, samples: []sample{{wall: 1}}}
+		v.add(pollResult{sample: s, hasTime: hasTime, responded: true})
+		if after := (estimate{}).after(&v, 0, time.Minute); !after.known {
 			t.Error("one answer is enough for a time")
 		}
 	})

@@ -32,7 +32,7 @@ type remote struct {
 	// time equals wall unless known is set.
 	time, wall      origin
 	known, disputed bool
-	heard           time.Duration
+	receivedAt      time.Duration
 }
 
 // remotes is the other regions that have answered, by name. It is never modified.
@@ -99,24 +99,24 @@ func (rs remotes) startAt(t, stored origin) origin {
 	return slices.Max(earlier)
 }
 
-// Tell returns the Reading for other regions.
-func (c *Clock) Tell() Reading {
-	b, at := c.belief.Load(), c.elapsed()
+// Reading returns the Reading for other regions.
+func (c *Clock) Reading() Reading {
+	b, at := c.estimate.Load(), c.elapsed()
 	if !b.known {
 		return Reading{Wall: c.options.Wall()}
 	}
 	rs := *c.remotes.Load()
 	r := Reading{Time: b.time.at(at), Wall: b.time.at(at), Disputed: len(rs.times()) > 0 && !rs.confirm(b.time)}
-	if b.leaving {
-		r.Wall = b.departed.at(at)
+	if b.jumping {
+		r.Wall = b.jumpedTo.at(at)
 	}
 	return r
 }
 
-// Hear records a Reading that has just arrived from another region.
-func (c *Clock) Hear(region string, r Reading) {
+// RecordRemote records a Reading that has just arrived from another region.
+func (c *Clock) RecordRemote(region string, r Reading) {
 	at := c.elapsed()
-	heard := remote{heard: at, known: !r.Time.IsZero(), disputed: r.Disputed}
+	heard := remote{receivedAt: at, known: !r.Time.IsZero(), disputed: r.Disputed}
 	heard.wall = originOf(r.Wall, at)
 	if heard.time = heard.wall; heard.known {
 		heard.time = originOf(r.Time, at)
@@ -168,10 +168,10 @@ type Remote struct {
 
 // Remotes describes the other regions whose time is known.
 func (c *Clock) Remotes() map[string]Remote {
-	b, all := c.belief.Load(), map[string]Remote{}
+	b, all := c.estimate.Load(), map[string]Remote{}
 	for region, r := range *c.remotes.Load() {
 		if r.known && b.known {
-			all[region] = Remote{Age: c.elapsed() - r.heard, Ahead: r.time.sub(b.time)}
+			all[region] = Remote{Age: c.elapsed() - r.receivedAt, Ahead: r.time.sub(b.time)}
 		}
 	}
 	return all
@@ -183,7 +183,7 @@ func (c *Clock) Remotes() map[string]Remote {
 // A region that is ahead of all others is probably wrong. It leaves a global table to the other
 // replicas, and judges a regional table by the latest of their times.
 func (c *Clock) Passed(replicas []string) (t time.Time, whyNot string) {
-	b, rs := c.belief.Load(), *c.remotes.Load()
+	b, rs := c.estimate.Load(), *c.remotes.Load()
 	if !b.known {
 		return time.Time{}, "the region's time is not known yet"
 	}
@@ -212,7 +212,7 @@ func (c *Clock) Passed(replicas []string) (t time.Time, whyNot string) {
 // PassedInTwo returns the latest time that has passed in two regions, among this one and the given others. One wrong
 // clock cannot advance it. If there is none, it says why.
 func (c *Clock) PassedInTwo(others []string) (t time.Time, whyNot string) {
-	b, rs := c.belief.Load(), *c.remotes.Load()
+	b, rs := c.estimate.Load(), *c.remotes.Load()
 	if !b.known || !c.compared.Load() {
 		return c.Passed(nil)
 	}

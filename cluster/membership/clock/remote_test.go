@@ -99,7 +99,7 @@ func (d *deployment) ask(region string, c *Clock, others []string) {
 		var cut bool
 		d.with(func() { other, cut = d.clocks[name], d.cut[region] || d.cut[name] })
 		if other != nil && !cut {
-			c.Hear(name, other.Tell())
+			c.RecordRemote(name, other.Reading())
 		}
 	}
 }

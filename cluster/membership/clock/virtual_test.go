@@ -22,7 +22,7 @@ func TestVirtualClockFollowsAStepAtOnce(t *testing.T) {
 		for range 2 {
 			now, err := c.Now()
 			passed, whyNot := c.Passed(nil)
-			if err != nil || !now.Equal(wall()) || !passed.Equal(now) || c.Status().Off != 0 {
+			if err != nil || !now.Equal(wall()) || !passed.Equal(now) || c.Status().Offset != 0 {
 				t.Errorf("the time is %v (%v) and %v has passed (%s), want %v", now, err, passed, whyNot, wall())
 			}
 			time.Sleep(time.Hour)

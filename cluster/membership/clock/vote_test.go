@@ -49,13 +49,13 @@ func TestPassedInTwo(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c, others := New(Options{}), []string{"eu", "us"}
-			c.belief.Store(&belief{known: true, time: originOf(time.Now().Add(tt.own), 0)})
+			c.estimate.Store(&estimate{known: true, time: originOf(time.Now().Add(tt.own), 0)})
 			c.Retain(others)
 			if _, whyNot := c.PassedInTwo(others); whyNot == "" {
 				t.Errorf("%s: one region's time was enough", name)
 			}
 			for region, off := range tt.others {
-				c.Hear(region, Reading{Time: time.Now().Add(off), Wall: time.Now().Add(off)})
+				c.RecordRemote(region, Reading{Time: time.Now().Add(off), Wall: time.Now().Add(off)})
 			}
 			if got, whyNot := c.PassedInTwo(others); time.Until(got) != tt.want {
 				t.Errorf("%s: got %v %q, want %v", name, time.Until(got), whyNot, tt.want)

@@ -93,7 +93,7 @@ func (s *StoreUsage) estimate() EstimateUsage {
 			}
 		}
 		e.Streams += streamBytes(m, samples[section{m.Table, layout.StreamRecords}])
-		conflicts := int64(m.NextClash-m.FirstClash) * (size / max(1, m.Items+m.Tombstones))
+		conflicts := int64(m.NextConflict-m.FirstConflict) * (size / max(1, m.Items+m.Tombstones))
 		e.Journals += journalBytes(s.Peers[i].Journal) + int64(m.NextSeq-m.FirstSeq)*(key+changeOverhead) + conflicts
 	}
 	return e

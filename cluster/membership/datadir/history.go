@@ -14,7 +14,7 @@ type History struct {
 	// RolledBack is set while the disk may lack something that the node acknowledged.
 	RolledBack bool `json:"doubt,omitempty"`
 	// Incarnations is the last saved incarnation of each other node.
-	Incarnations map[cluster.NodeID]transport.Life `json:"lives,omitempty"`
+	Incarnations map[cluster.NodeID]transport.Incarnation `json:"lives,omitempty"`
 }
 
 // Start is one process start. Position is the log position at that time.
@@ -35,7 +35,7 @@ func (m *History) AddStart(s Start) {
 
 // Includes reports whether an incarnation that another node saw is part of this disk's history.
 // boot and position are the current values.
-func (m *History) Includes(l transport.Life, boot, position uint64) bool {
+func (m *History) Includes(l transport.Incarnation, boot, position uint64) bool {
 	for i, s := range m.Starts {
 		if s.Boot != l.Boot {
 			continue

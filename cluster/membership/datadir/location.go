@@ -52,9 +52,9 @@ func (l Location) Matches(o Location) bool {
 }
 
 // OutdatedBy reports whether an incarnation shows that the node ran on after this directory had moved.
-func (f *Record) OutdatedBy(l transport.Life, position uint64) bool {
+func (f *Record) OutdatedBy(l transport.Incarnation, position uint64) bool {
 	// If another process has the number of a start from before the move, that process was the copy.
-	ofCopy := l.Boot <= f.MovedAfter && !f.Includes(transport.Life{Boot: l.Boot, Process: l.Process}, f.Boot, position)
+	ofCopy := l.Boot <= f.MovedAfter && !f.Includes(transport.Incarnation{Boot: l.Boot, Process: l.Process}, f.Boot, position)
 	unknown := f.MovedAfter != 0 && l.Boot > f.MovedAfter && !slices.ContainsFunc(f.Starts, func(s Start) bool { return s.Boot == l.Boot })
 	return l.Store == f.Store && !ofCopy && (unknown || !f.Includes(l, f.Boot, position))
 }

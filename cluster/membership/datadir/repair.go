@@ -271,8 +271,8 @@ func DeleteSetAside(c *Options) error {
 	return nil
 }
 
-// LacksRoom reports whether a new disk could not even be opened. measure may be nil.
-func LacksRoom(c *Options, measure func(dir string) (engine.Space, error)) bool {
+// LacksSpace reports whether a new disk could not even be opened. measure may be nil.
+func LacksSpace(c *Options, measure func(dir string) (engine.Space, error)) bool {
 	if measure == nil {
 		measure = func(dir string) (engine.Space, error) {
 			var s syscall.Statfs_t

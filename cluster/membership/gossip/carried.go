@@ -15,8 +15,8 @@ import (
 
 // Carrier delivers gossip to nodes that are identified only by name.
 type Carrier interface {
-	// Tell sends a packet, which may be lost. It must not block.
-	Tell(to string, packet []byte)
+	// SendPacket sends a packet, which may be lost. It must not block.
+	SendPacket(to string, packet []byte)
 	// Dial opens a stream.
 	Dial(ctx context.Context, to string) (net.Conn, error)
 }
@@ -115,7 +115,7 @@ func (t *Carried) WriteTo(b []byte, address string) (time.Time, error) {
 // WriteToAddress implements memberlist.NodeAwareTransport.
 func (t *Carried) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
 	if name := t.nameOf(a); name != "" && t.ctx.Err() == nil {
-		t.carrier.Tell(name, append([]byte(nil), b...))
+		t.carrier.SendPacket(name, append([]byte(nil), b...))
 	}
 	return time.Now(), nil
 }

@@ -98,7 +98,7 @@ func (c *CopyGuard) CheckAddress() error {
 
 // Admit stops this node if a handshake shows that it is a copy. Its error is not final, which would
 // stop the other node.
-func (c *CopyGuard) Admit(g transport.Greeting) error {
+func (c *CopyGuard) Admit(g transport.Handshake) error {
 	if !c.refused.Load() && c.outdated(g) {
 		c.opts.Stop(c.Refuse(fmt.Errorf("node %s has seen a later state of this node", g.Node)))
 	}
@@ -110,12 +110,12 @@ func (c *CopyGuard) Admit(g transport.Greeting) error {
 
 // outdated reports whether the directory has changed its location, and the node has run without it.
 // If the other node has moved too, the whole region may have been restored from snapshots.
-func (c *CopyGuard) outdated(g transport.Greeting) bool {
+func (c *CopyGuard) outdated(g transport.Handshake) bool {
 	if c.addresses == nil || c.addresses[g.Node] != g.Address {
 		return false
 	}
 	f := c.opts.Identity.Read()
-	return c.moved() && f.OutdatedBy(g.Recalled, c.opts.Position())
+	return c.moved() && f.OutdatedBy(g.Remembered, c.opts.Position())
 }
 
 // moved reports whether the directory is known to be at another location than the accepted one.

@@ -24,7 +24,7 @@ type CatalogPeer interface {
 
 // Transport is the part of transport.Transport that this package uses.
 type Transport interface {
-	Heard(id cluster.NodeID) (transport.Greeting, bool)
+	LastHandshake(id cluster.NodeID) (transport.Handshake, bool)
 }
 
 // Discovery is the part of bootstrap.Directory that this package uses.

@@ -56,10 +56,10 @@ func NewGate(o GateOptions) *Gate {
 	return &Gate{opts: o}
 }
 
-// Greeting is this node's half of the handshake.
-func (gate *Gate) Greeting() transport.Greeting {
+// Handshake is this node's half of the handshake.
+func (gate *Gate) Handshake() transport.Handshake {
 	f := gate.opts.Identity.Read()
-	return transport.Greeting{
+	return transport.Handshake{
 		Cluster:        gate.opts.Cluster,
 		Account:        f.Account,
 		Region:         gate.opts.Region,
@@ -72,7 +72,7 @@ func (gate *Gate) Greeting() transport.Greeting {
 }
 
 // Admit checks another node's half of the handshake.
-func (gate *Gate) Admit(g transport.Greeting) error {
+func (gate *Gate) Admit(g transport.Handshake) error {
 	s := gate.opts.Catalog.State()
 	if g.RegionID != "" && g.Region == gate.opts.Region && g.Cluster == gate.opts.Cluster {
 		gate.caller.Store(new(g.Node))
@@ -129,15 +129,15 @@ type origin struct{ cluster, region, id string }
 
 // checkOrigin refuses a node of another region. Ids take precedence over names, which deployments
 // often share.
-func (gate *Gate) checkOrigin(id cluster.NodeID, there origin) error {
+func (gate *Gate) checkOrigin(id cluster.NodeID, remote origin) error {
 	here := origin{gate.opts.Cluster, gate.opts.Region, gate.opts.Discovery.RegionID()}
 	switch {
-	case here.id != "" && here.id == there.id:
-		return gate.checkClusterName(id, there.cluster)
-	case here.id != "" && there.id != "":
-		return fmt.Errorf("node %s belongs to another region also named %s: its region id is %s, ours is %s", id, there.region, there.id, here.id)
-	case there.cluster != here.cluster || there.region != here.region:
-		return fmt.Errorf("node %s belongs to region %s of cluster %s, this is region %s of cluster %s", id, there.region, there.cluster, here.region, here.cluster)
+	case here.id != "" && here.id == remote.id:
+		return gate.checkClusterName(id, remote.cluster)
+	case here.id != "" && remote.id != "":
+		return fmt.Errorf("node %s belongs to another region also named %s: its region id is %s, ours is %s", id, remote.region, remote.id, here.id)
+	case remote.cluster != here.cluster || remote.region != here.region:
+		return fmt.Errorf("node %s belongs to region %s of cluster %s, this is region %s of cluster %s", id, remote.region, remote.cluster, here.region, here.cluster)
 	}
 	return nil
 }
@@ -146,7 +146,7 @@ func (gate *Gate) checkOrigin(id cluster.NodeID, there origin) error {
 // still list its peers, which could undo later writes.
 func (gate *Gate) checkFormerMember(id cluster.NodeID, regionID, store string) error {
 	if d := gate.opts.Catalog.State().Departures[store]; d != nil && d.Done {
-		return DepartedError(d, gate.opts.Region)
+		return RemovedError(d, gate.opts.Region)
 	}
 	r := &gate.opts.Catalog.State().Region
 	if !slices.Contains(r.LeftStores, store) && !slices.Contains(gate.opts.Identity.Read().Left, store) && !slices.Contains(r.Former, regionID) {
@@ -172,17 +172,17 @@ func (gate *Gate) checkClusterName(id cluster.NodeID, name string) error {
 
 // checkAccount refuses a node with another account ID, under which policies would match other requests. The
 // refusal is final only once this node has joined, because until then its own ID may be the wrong one.
-func (gate *Gate) checkAccount(g transport.Greeting) error {
+func (gate *Gate) checkAccount(g transport.Handshake) error {
 	f := gate.opts.Identity.Read()
-	here, there := datadir.AccountID(f.Account), datadir.AccountID(g.Account)
+	here, remote := datadir.AccountID(f.Account), datadir.AccountID(g.Account)
 	switch {
-	case here == there:
+	case here == remote:
 		return nil
 	case !f.HasJoined():
-		return fmt.Errorf("node %s has account ID %s, but this node has %s: all nodes of region %s need the same --account-id", g.Node, there, here, gate.opts.Region)
+		return fmt.Errorf("node %s has account ID %s, but this node has %s: all nodes of region %s need the same --account-id", g.Node, remote, here, gate.opts.Region)
 	}
 	return storage.Validationf("region %s has account ID %s, but node %s has %s: restart it with --account-id %[2]s",
-		gate.opts.Region, here, g.Node, there)
+		gate.opts.Region, here, g.Node, remote)
 }
 
 // PinClusterName persists the cluster name once a majority uses it. Older directories have none,
@@ -193,7 +193,7 @@ func (gate *Gate) PinClusterName(s *catalog.State) error {
 	}
 	agree := 0
 	for id := range s.Nodes {
-		if g, ok := gate.opts.Transport.Heard(id); id == gate.opts.ID || ok && g.Cluster == gate.opts.Cluster {
+		if g, ok := gate.opts.Transport.LastHandshake(id); id == gate.opts.ID || ok && g.Cluster == gate.opts.Cluster {
 			agree++
 		}
 	}

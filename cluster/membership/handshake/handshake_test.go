@@ -36,15 +36,15 @@ func TestAdmit(t *testing.T) {
 		clustertest.Update(t, c, func(x *catalog.Txn) {
 			x.PutDeparture(&catalog.Departure{Store: "gone", Why: catalog.Removed, Done: true})
 		})
-		for want, change := range map[string]func(*transport.Greeting){
-			"":                  func(*transport.Greeting) {},
-			"another region":    func(g *transport.Greeting) { g.RegionID = "two" },
-			"recovered without": func(g *transport.Greeting) { g.RegionID = "zero" },
-			"the same name":     func(g *transport.Greeting) { g.Cluster = "test" },
-			"was removed":       func(g *transport.Greeting) { g.Store = "gone" },
-			"up to version 12":  func(g *transport.Greeting) { g.ClusterVersion = 12 },
+		for want, change := range map[string]func(*transport.Handshake){
+			"":                  func(*transport.Handshake) {},
+			"another region":    func(g *transport.Handshake) { g.RegionID = "two" },
+			"recovered without": func(g *transport.Handshake) { g.RegionID = "zero" },
+			"the same name":     func(g *transport.Handshake) { g.Cluster = "test" },
+			"was removed":       func(g *transport.Handshake) { g.Store = "gone" },
+			"up to version 12":  func(g *transport.Handshake) { g.ClusterVersion = 12 },
 		} {
-			g := transport.Greeting{Node: "b", Cluster: "prod", Region: "eu", RegionID: "one", Store: "disk-b", Boot: 1, ClusterVersion: uint8(command.NewestVersion)}
+			g := transport.Handshake{Node: "b", Cluster: "prod", Region: "eu", RegionID: "one", Store: "disk-b", Boot: 1, ClusterVersion: uint8(command.NewestVersion)}
 			change(&g)
 			clustertest.WantError(t, newGate(t, c).Admit(g), want)
 		}
@@ -55,19 +55,19 @@ func TestAdmitComparesAccounts(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
 		const id = "111122223333"
 		for _, tt := range []struct {
-			here, there, joined string
-			clusterVersion      uint8
-			want                string
+			here, remote, joined string
+			clusterVersion       uint8
+			want                 string
 		}{
-			{here: id, there: id, joined: "one", clusterVersion: 12},
+			{here: id, remote: id, joined: "one", clusterVersion: 12},
 			{joined: "one", clusterVersion: 11},
 			{here: id, joined: "one", clusterVersion: 11, want: "node b has 000000000000: restart it"},
-			{there: id, joined: "one", clusterVersion: 12, want: "restart it with --account-id 000000000000"},
+			{remote: id, joined: "one", clusterVersion: 12, want: "restart it with --account-id 000000000000"},
 			{here: id, clusterVersion: 11, want: "need the same --account-id"},
 		} {
 			gate := newGate(t, c)
 			clustertest.Must(t, gate.opts.Identity.Update(func(f *datadir.Record) { f.Account, f.RegionID = tt.here, tt.joined }))
-			err := gate.checkAccount(transport.Greeting{Node: "b", Account: tt.there, ClusterVersion: tt.clusterVersion})
+			err := gate.checkAccount(transport.Handshake{Node: "b", Account: tt.remote, ClusterVersion: tt.clusterVersion})
 			clustertest.WantError(t, err, tt.want)
 			if final := storage.KindOf(err) == storage.Validation; err != nil && final != (tt.joined != "") {
 				t.Errorf("%+v: only a member of the region may stop another node", tt)
@@ -161,8 +161,8 @@ func TestReplacementInTheLog(t *testing.T) {
 			}
 			_ = gate.AdmitGossip(tt.gossip)
 			t.Log(name)
-			greeting := transport.Greeting{Node: "c", Cluster: "prod", Region: "eu", RegionID: "one", Store: "new-c", Boot: 1, ClusterVersion: uint8(command.NewestVersion)}
-			clustertest.WantError(t, gate.Admit(greeting), tt.refusal)
+			hello := transport.Handshake{Node: "c", Cluster: "prod", Region: "eu", RegionID: "one", Store: "new-c", Boot: 1, ClusterVersion: uint8(command.NewestVersion)}
+			clustertest.WantError(t, gate.Admit(hello), tt.refusal)
 		}
 	})
 }

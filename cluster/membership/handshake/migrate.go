@@ -12,7 +12,7 @@ import (
 // checkVersion refuses a node that could not read this one's entries, or could pass them to one that cannot.
 // The refusal is final only once the region has left the node behind. Until then the outdated nodes may be
 // the quorum, and one node that was upgraded by mistake must not stop them.
-func (gate *Gate) checkVersion(s *catalog.State, g transport.Greeting) error {
+func (gate *Gate) checkVersion(s *catalog.State, g transport.Handshake) error {
 	supported := command.ClusterVersion(g.ClusterVersion)
 	switch {
 	case supported < command.MinVersion && g.RegionID != "" && s.Region.ID != "" && g.RegionID != s.Region.ID:

@@ -33,7 +33,7 @@ func TestOutdatedBinariesAreRefused(t *testing.T) {
 				gate := newGate(t, c)
 				gate.opts.MultiRegion = tt.embedded
 				clustertest.Must(t, gate.opts.Identity.Update(func(f *datadir.Record) { f.RegionID, f.ClusterVersion = "one", tt.stored }))
-				err := gate.Admit(transport.Greeting{Node: "b", Cluster: "prod", Region: "eu", RegionID: "one", Store: "disk-b", ClusterVersion: uint8(tt.binary)})
+				err := gate.Admit(transport.Handshake{Node: "b", Cluster: "prod", Region: "eu", RegionID: "one", Store: "disk-b", ClusterVersion: uint8(tt.binary)})
 				clustertest.WantError(t, err, tt.want)
 				if final := err != nil && storage.KindOf(err) == storage.Validation; final != tt.final {
 					t.Errorf("the refusal stops the other node: %t", final)
@@ -46,7 +46,7 @@ func TestOutdatedBinariesAreRefused(t *testing.T) {
 func TestOutdatedNodeOfAnotherRegionIsNotStopped(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
 		clustertest.Update(t, c, func(x *catalog.Txn) { x.PutRegion(&catalog.Region{ID: "one", Level: command.MinVersion}) })
-		err := newGate(t, c).Admit(transport.Greeting{Node: "b", Cluster: "prod", Region: "eu", RegionID: "two", ClusterVersion: uint8(command.MinVersion - 1)})
+		err := newGate(t, c).Admit(transport.Handshake{Node: "b", Cluster: "prod", Region: "eu", RegionID: "two", ClusterVersion: uint8(command.MinVersion - 1)})
 		if err == nil || storage.KindOf(err) == storage.Validation {
 			t.Errorf("got %v, want a refusal that is not final", err)
 		}

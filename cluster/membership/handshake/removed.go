@@ -6,8 +6,8 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 )
 
-// DepartedError refuses a disk that was removed or replaced.
-func DepartedError(d *catalog.Departure, region string) error {
+// RemovedError refuses a disk that was removed or replaced.
+func RemovedError(d *catalog.Departure, region string) error {
 	if d.Why == catalog.Removed {
 		return errcode.NodeRemoved.Wrap(storage.Validationf("node %s was removed from region %s: to add it again, start it with an empty data directory", d.Node, region))
 	}
@@ -26,6 +26,6 @@ func (gate *Gate) StillMember(s *catalog.State) bool {
 	if d == nil || !d.Done {
 		return true
 	}
-	gate.opts.Fatal(DepartedError(d, gate.opts.Region))
+	gate.opts.Fatal(RemovedError(d, gate.opts.Region))
 	return false
 }

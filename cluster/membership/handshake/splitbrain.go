@@ -22,10 +22,10 @@ const duplicateTTL = 90 * time.Second
 // duplicateRegions records regions with this region's name and cluster but a different id.
 type duplicateRegions struct {
 	mu   sync.Mutex
-	seen map[string]sighting // by the id of the region
+	seen map[string]observation // by the id of the region
 }
 
-type sighting struct {
+type observation struct {
 	text string
 	at   time.Time
 	// several says that the region has more than one node.
@@ -37,14 +37,14 @@ func (d *duplicateRegions) note(m gossip.Meta) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.seen == nil {
-		d.seen = map[string]sighting{}
+		d.seen = map[string]observation{}
 	}
 	d.forget()
-	d.seen[m.RegionID] = sighting{fmt.Sprintf("node %s at %s in %.8s", m.NodeID, m.PeerAddr, m.RegionID), time.Now(), len(m.Catalog) > 1}
+	d.seen[m.RegionID] = observation{fmt.Sprintf("node %s at %s in %.8s", m.NodeID, m.PeerAddr, m.RegionID), time.Now(), len(m.Catalog) > 1}
 }
 
 func (d *duplicateRegions) forget() {
-	maps.DeleteFunc(d.seen, func(_ string, d sighting) bool { return time.Since(d.at) > duplicateTTL })
+	maps.DeleteFunc(d.seen, func(_ string, d observation) bool { return time.Since(d.at) > duplicateTTL })
 }
 
 // heard describes the recent sightings, sorted, and reports whether one of those regions has several nodes.

@@ -55,11 +55,11 @@ func (rep *Repairer) Run(ctx context.Context) {
 
 // awaitCatchUp returns when the suspicion is cleared. Meanwhile it logs which nodes are needed.
 func (rep *Repairer) awaitCatchUp(ctx context.Context) {
-	told := ""
+	logged := ""
 	for ctx.Err() == nil {
 		loop.Sleep(ctx, catchUpInterval)
-		if why := rep.waitingFor(); why != "" && why != told {
-			told = why
+		if why := rep.waitingFor(); why != "" && why != logged {
+			logged = why
 			rep.opts.Logger.Warn(why)
 		}
 		if !rep.upToDate() {
@@ -92,7 +92,7 @@ func (rep *Repairer) upToDate() bool {
 			}
 		}
 	}
-	return len(rep.opts.Host.Doubts()) == 0
+	return len(rep.opts.Host.SuspectedRollbacks()) == 0
 }
 
 // waitingFor names the nodes that must answer before this one can vote again. It is empty if there
@@ -102,7 +102,7 @@ func (rep *Repairer) waitingFor() string {
 		return ""
 	}
 	var missing []cluster.NodeID
-	for _, d := range rep.opts.Host.Doubts() {
+	for _, d := range rep.opts.Host.SuspectedRollbacks() {
 		for _, peer := range d.Missing {
 			missing = append(missing, peer.Node)
 		}
@@ -118,10 +118,10 @@ func (rep *Repairer) waitingFor() string {
 // show the text to anyone, so it names no table.
 func (rep *Repairer) Explain(id cluster.GroupID) string {
 	switch {
-	case rep.opts.Host.Contradicted(cluster.CatalogGroup):
+	case rep.opts.Host.Diverged(cluster.CatalogGroup):
 		return fmt.Sprintf("the region's catalog was rolled back; this node has a diverged copy at revision %d, and its log names the tables that only it has",
 			rep.opts.Catalog.State().Revision)
-	case rep.opts.Host.Contradicted(id):
+	case rep.opts.Host.Diverged(id):
 		return fmt.Sprintf("group %s has lost writes in a disk rollback; this node is restoring them", id)
 	}
 	return rep.waitingFor()

@@ -14,7 +14,7 @@ func (r fixedRecord) NodeRecord() *catalog.Node { return &r.node }
 
 type caughtUpHost struct{ Host }
 
-func (caughtUpHost) Doubts() []host.Doubt { return nil }
+func (caughtUpHost) SuspectedRollbacks() []host.SuspectedRollback { return nil }
 
 func TestCatchUpIgnoresPeersOfOtherClusters(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {

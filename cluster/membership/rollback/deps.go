@@ -21,7 +21,7 @@ type Catalog interface {
 
 // Transport is the part of transport.Transport that this package uses.
 type Transport interface {
-	Met(id cluster.NodeID) transport.Life
+	LastIncarnation(id cluster.NodeID) transport.Incarnation
 }
 
 // Log is the part of wal.Log that this package uses.
@@ -31,12 +31,12 @@ type Log interface {
 
 // Host is the part of host.Host that this package uses.
 type Host interface {
-	Contradicted(id cluster.GroupID) bool
+	Diverged(id cluster.GroupID) bool
 	Destroy(id cluster.GroupID) error
-	Doubts() []host.Doubt
+	SuspectedRollbacks() []host.SuspectedRollback
 	Group(id cluster.GroupID) (*group.Group, bool)
 	Groups() []*group.Group
-	Surrender(id cluster.GroupID)
+	AdoptGroupState(id cluster.GroupID)
 }
 
 // Dispatcher is the part of dispatch.Dispatcher that this package uses.

@@ -72,7 +72,7 @@ func RecordStart(id *datadir.Identity, process, position uint64) error {
 func (det *Detector) Suspected() bool { return det.suspected.Load() }
 
 // Observe checks an incarnation of this node that another node has seen.
-func (det *Detector) Observe(by cluster.NodeID, l transport.Life) {
+func (det *Detector) Observe(by cluster.NodeID, l transport.Incarnation) {
 	now := det.opts.Identity.Read()
 	if l.Store != now.Store || now.Includes(l, now.Boot, det.opts.Log.Position()) {
 		return
@@ -106,8 +106,8 @@ func (det *Detector) clear() error {
 }
 
 // LastSeen is the latest known incarnation of another node.
-func (det *Detector) LastSeen(id cluster.NodeID) transport.Life {
-	l := transport.Latest(det.opts.Transport.Met(id), det.opts.Identity.Read().Incarnations[id])
+func (det *Detector) LastSeen(id cluster.NodeID) transport.Incarnation {
+	l := transport.Latest(det.opts.Transport.LastIncarnation(id), det.opts.Identity.Read().Incarnations[id])
 	if known, ok := det.opts.Catalog.State().Nodes[id]; ok {
 		l = transport.Latest(l, IncarnationOf(known))
 	}
@@ -115,8 +115,8 @@ func (det *Detector) LastSeen(id cluster.NodeID) transport.Life {
 }
 
 // IncarnationOf is the incarnation in a node's catalog record.
-func IncarnationOf(known *catalog.Node) transport.Life {
-	return transport.Life{Store: known.Store, Boot: known.Boot, Process: known.Process}
+func IncarnationOf(known *catalog.Node) transport.Incarnation {
+	return transport.Incarnation{Store: known.Store, Boot: known.Boot, Process: known.Process}
 }
 
 // Save persists the other nodes' incarnations if one has restarted or, with all set, if any log has
@@ -125,11 +125,11 @@ func (det *Detector) Save(all bool) error {
 	before := det.opts.Identity.Read().Incarnations
 	seen := maps.Clone(before)
 	if seen == nil {
-		seen = map[cluster.NodeID]transport.Life{}
+		seen = map[cluster.NodeID]transport.Incarnation{}
 	}
 	changed := false
 	for id := range det.opts.Catalog.State().Nodes {
-		if l := transport.Latest(det.opts.Transport.Met(id), before[id]); id != det.opts.ID && l != before[id] {
+		if l := transport.Latest(det.opts.Transport.LastIncarnation(id), before[id]); id != det.opts.ID && l != before[id] {
 			seen[id] = l
 			changed = changed || all || l.Boot != before[id].Boot || l.Store != before[id].Store
 		}

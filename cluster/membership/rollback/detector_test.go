@@ -15,12 +15,12 @@ func TestSuspicionSurvivesRestartsUntilCleared(t *testing.T) {
 	o := DetectorOptions{Identity: clustertest.Identity(t), Process: 7, Log: logAt(100), Logger: clustertest.Logger}
 	clustertest.Must(t, RecordStart(o.Identity, 7, 50))
 	det, store := NewDetector(o), o.Identity.Read().Store
-	det.Observe("b", transport.Life{Store: store, Boot: 1, Process: 7, Position: 100})
-	det.Observe("b", transport.Life{Store: "another", Boot: 9})
+	det.Observe("b", transport.Incarnation{Store: store, Boot: 1, Process: 7, Position: 100})
+	det.Observe("b", transport.Incarnation{Store: "another", Boot: 9})
 	if det.Suspected() {
 		t.Error("suspected without evidence")
 	}
-	det.Observe("b", transport.Life{Store: store, Boot: 9})
+	det.Observe("b", transport.Incarnation{Store: store, Boot: 9})
 	if ok := det.Suspected(); !ok {
 		t.Error("not suspected after a forgotten start")
 	}

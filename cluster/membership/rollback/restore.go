@@ -32,10 +32,10 @@ const (
 // RestoreLostWrites starts restoring the next diverged group in the background, the catalog first.
 // It reports whether the local catalog agrees with the region's.
 func (rep *Repairer) RestoreLostWrites() bool {
-	own := !rep.opts.Host.Contradicted(cluster.CatalogGroup)
+	own := !rep.opts.Host.Diverged(cluster.CatalogGroup)
 	for _, g := range rep.opts.Host.Groups() {
 		orphan := own && rep.Orphaned(g)
-		if !orphan && !rep.opts.Host.Contradicted(g.ID()) {
+		if !orphan && !rep.opts.Host.Diverged(g.ID()) {
 			continue
 		}
 		if rep.restoring.CompareAndSwap(false, true) {
@@ -71,8 +71,8 @@ func (rep *Repairer) restoreGroup(ctx context.Context, g *group.Group) error {
 	} else if err := rep.restoreItems(ctx, g, region.TableOf(p.TableID)); err != nil {
 		return err
 	}
-	rep.opts.Host.Surrender(id)
-	for rep.opts.Host.Contradicted(id) && ctx.Err() == nil {
+	rep.opts.Host.AdoptGroupState(id)
+	for rep.opts.Host.Diverged(id) && ctx.Err() == nil {
 		loop.Sleep(ctx, 100*time.Millisecond) // for the leader's snapshot
 	}
 	return nil

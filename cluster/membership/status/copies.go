@@ -21,8 +21,8 @@ const (
 
 // addStanding adds to the report of a local peer what decides whether it is a live copy.
 func (col *Collector) addStanding(p *Peer, g *group.Group) {
-	p.Replica = g.Peer().Replica
-	p.Impaired = !g.Fresh(contactTimeout) || g.Withheld() || g.RefusesEntries() || !col.opts.Host.Answers(g) || col.opts.Host.Unreadable(g.ID())
+	p.Number = g.Peer().Replica
+	p.Impaired = !g.Fresh(contactTimeout) || g.Withheld() || g.RefusesEntries() || !col.opts.Host.MayServeReads(g) || col.opts.Host.Unreadable(g.ID())
 	p.CountMismatch = g.Machine().CheckCopyable() != nil
 	if !p.Leads {
 		return
@@ -175,7 +175,7 @@ func quorumOf(leader peerReport) (q group.Quorum, ok bool) {
 
 // is reports whether a report comes from the given voter.
 func (r peerReport) is(voter cluster.PeerID) bool {
-	return r.node.ID == voter.Node && r.Replica == voter.Replica
+	return r.node.ID == voter.Node && r.Number == voter.Replica
 }
 
 // quorateWithout reports whether one of the live voters on the nodes that are not lost reaches a quorum of them.

@@ -19,11 +19,11 @@ type Catalog interface {
 // Host is the part of host.Host that this package uses.
 type Host interface {
 	Unreadable(cluster.GroupID) bool
-	Answers(g *group.Group) bool
+	MayServeReads(g *group.Group) bool
 	DiskLatency() wal.Latency
 	Group(id cluster.GroupID) (*group.Group, bool)
 	Groups() []*group.Group
-	Space() (engine.Space, engine.Room)
+	Space() (engine.Space, engine.SpaceState)
 }
 
 // Clock is the part of clock.Clock that this package uses.

@@ -114,7 +114,7 @@ func (c *census) layout(multiRegion bool) nodeLayout {
 			l.zones[record.Zone] = true
 		}
 		// A group of strong tables needs a voter in each region, whatever the state of that region.
-		if n := c.reachable[id]; multiRegion || n != nil && n.Disk.Room != "tight" && n.Disk.Room != "full" {
+		if n := c.reachable[id]; multiRegion || n != nil && n.Disk.SpaceState != "tight" && n.Disk.SpaceState != "full" {
 			l.usable[record.Zone] = true
 		}
 	}

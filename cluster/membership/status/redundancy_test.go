@@ -48,7 +48,7 @@ func (f *fixture) add(nodes string) *catalog.Partition {
 		voters = append(voters, p.Peers[i].String())
 	}
 	for i, peer := range p.Peers {
-		report := Peer{Group: p.Group, Replica: peer.Replica, Leader: p.Peers[0].Node, Term: 2, Applied: fixtureApplied}
+		report := Peer{Group: p.Group, Number: peer.Replica, Leader: p.Peers[0].Node, Term: 2, Applied: fixtureApplied}
 		if i == 0 {
 			report.Leads, report.Voters = true, voters
 		}
@@ -61,7 +61,7 @@ func (f *fixture) add(nodes string) *catalog.Partition {
 // move assigns the first group's last peer to a node, where it has caught up but does not vote.
 func (f *fixture) move(to string) {
 	f.state.Groups[1].Peers[2] = cluster.PeerID{Node: cluster.NodeID(to), Replica: 4}
-	f.node(to).Peers = []Peer{{Group: 1, Replica: 4, Leader: "a1", Term: 2, Applied: fixtureApplied}}
+	f.node(to).Peers = []Peer{{Group: 1, Number: 4, Leader: "a1", Term: 2, Applied: fixtureApplied}}
 	f.peer("a1").Changing = true
 }
 
@@ -123,7 +123,7 @@ func TestVotersAreJudgedByTheirReports(t *testing.T) {
 			f.node("c1").Reachable = false
 		}, "a1 b1 a b", needsBoth, ""},
 		{"deposed leader", func(f *fixture) {
-			*f.peer("c1") = Peer{Group: 1, Replica: 3, Leads: true, Leader: "c1", Term: 1, Applied: 5, Voters: []string{"c1/3"}}
+			*f.peer("c1") = Peer{Group: 1, Number: 3, Leads: true, Leader: "c1", Term: 1, Applied: 5, Voters: []string{"c1/3"}}
 		}, lacksC1, needsBoth, ""},
 		{"leader silent", func(f *fixture) { f.node("a1").Reachable = false }, "unknown", "", "a1 b1 c1"},
 		{"no leader", func(f *fixture) {

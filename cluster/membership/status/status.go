@@ -88,8 +88,8 @@ func (col *Collector) Local() Node {
 		MaxClusterVersion: col.opts.MaxVersion,
 	}
 	if !col.opts.InMemory {
-		space, room := col.opts.Host.Space()
-		status.Disk = Disk{FreeBytes: space.Free, TotalBytes: space.Total, Room: room.String(), Key: col.opts.EncryptionKey}
+		space, spaceState := col.opts.Host.Space()
+		status.Disk = Disk{FreeBytes: space.Free, TotalBytes: space.Total, SpaceState: spaceState.String(), Key: col.opts.EncryptionKey}
 	}
 	latency := col.opts.Host.DiskLatency()
 	status.Disk.Slow, status.Disk.SyncMillis = latency.Slow, latency.Last.Milliseconds()
@@ -195,22 +195,24 @@ func (col *Collector) Serve(_ cluster.NodeID, _ cluster.GroupID, body []byte, re
 }
 
 // Region asks every node of the region for its status, in order of id.
-func (col *Collector) Region(ctx context.Context) []Node { return col.askAll(ctx, "") }
+func (col *Collector) Region(ctx context.Context) []Node { return col.requestAll(ctx, "") }
 
 // RegionWithUsage is Region with Disk.Usage, which background work does not need.
-func (col *Collector) RegionWithUsage(ctx context.Context) []Node { return col.askAll(ctx, wantUsage) }
+func (col *Collector) RegionWithUsage(ctx context.Context) []Node {
+	return col.requestAll(ctx, wantUsage)
+}
 
-func (col *Collector) askAll(ctx context.Context, request string) []Node {
+func (col *Collector) requestAll(ctx context.Context, request string) []Node {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	s := col.opts.Catalog.State()
 	all := loop.Map(s.NodeIDs(), func(id cluster.NodeID) Node { return col.ask(ctx, s.Nodes[id], request) })
 	slices.SortFunc(all, func(a, b Node) int { return strings.Compare(string(a.ID), string(b.ID)) })
-	survey := sync.OnceValue(func() Survey { return newSurvey(s, all) })
+	snapshot := sync.OnceValue(func() GroupSnapshot { return newGroupSnapshot(s, all) })
 	counts := s.PeerCounts()
 	for i := range all {
 		if d := s.Leaving(all[i].ID); d != nil {
-			all[i].Leaving, all[i].Assigned = string(d.Why), remainingPeers(s, survey(), all[i].ID)
+			all[i].Leaving, all[i].Assigned = string(d.Why), remainingPeers(s, snapshot(), all[i].ID)
 		} else {
 			all[i].Assigned = placement.AssignedPeers(s, all[i].ID)
 		}

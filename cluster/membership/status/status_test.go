@@ -23,26 +23,26 @@ func (r reports) CallWait(_ context.Context, to cluster.NodeID, _ transport.Lane
 	return nil, errors.New("unreachable")
 }
 
-func TestSurveyGroups(t *testing.T) {
+func TestCollectGroups(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
 		clustertest.Update(t, c, func(x *catalog.Txn) { x.PutPartition(&catalog.Partition{Group: 5}) })
 		r := reports{"a": {ID: "a", Reachable: true, Catalog: c.State().Revision, Peers: []Peer{{Group: 5, Leads: true}, {Group: 6, Leads: true, Changing: true}, {Group: 7}}}}
 		col := New(Options{Catalog: c, Transport: r})
-		if s := col.SurveyGroups(t.Context(), c.State()); s.Stale || !s.Settled[5] || !s.Changing[6] || s.HasLeader(7) {
+		if s := col.CollectGroups(t.Context(), c.State()); s.Stale || !s.Settled[5] || !s.Changing[6] || s.HasLeader(7) {
 			t.Errorf("survey = %+v", s)
 		}
 		clustertest.Update(t, c, func(x *catalog.Txn) { x.PutNode(&catalog.Node{ID: "d"}) })
-		if s := col.SurveyGroups(t.Context(), c.State()); s.Stale || !s.Settled[5] {
+		if s := col.CollectGroups(t.Context(), c.State()); s.Stale || !s.Settled[5] {
 			t.Errorf("survey after an unrelated change = %+v", s)
 		}
 		clustertest.Update(t, c, func(x *catalog.Txn) { x.PutPartition(&catalog.Partition{Group: 5}) })
-		if s := col.SurveyGroups(t.Context(), c.State()); s.Settled[5] || !s.Changing[5] {
+		if s := col.CollectGroups(t.Context(), c.State()); s.Settled[5] || !s.Changing[5] {
 			t.Errorf("survey of a leader that has not seen its group's record = %+v", s)
 		}
 		clustertest.Update(t, c, func(x *catalog.Txn) {
 			x.PutDeparture(&catalog.Departure{Node: "c", Store: "disk-c", Why: catalog.Replaced})
 		})
-		if s := col.SurveyGroups(t.Context(), c.State()); !s.Stale {
+		if s := col.CollectGroups(t.Context(), c.State()); !s.Stale {
 			t.Errorf("survey of a node that has not seen a disk replacement = %+v", s)
 		}
 	})
@@ -62,10 +62,10 @@ func TestDrainIsNotOverWhileALeaderlessGroupMayNeedTheNode(t *testing.T) {
 		"an unrelated election":        {a: []Peer{follower}, b: []Peer{follower}},
 	} {
 		s := &catalog.State{Groups: map[cluster.GroupID]*catalog.Partition{5: {Group: 5, Peers: []cluster.PeerID{{Node: "a"}, {Node: "b"}, {Node: "c"}}}}}
-		survey := newSurvey(s, []Node{
+		snapshot := newGroupSnapshot(s, []Node{
 			{ID: "a", Reachable: true, Peers: test.a}, {ID: "b", Reachable: true, Peers: test.b}, {ID: "c"}, {ID: "d", Reachable: test.d != nil, Peers: test.d},
 		})
-		if got := remainingPeers(s, survey, "d"); got != test.want {
+		if got := remainingPeers(s, snapshot, "d"); got != test.want {
 			t.Errorf("%s: %d peers remain, want %d", name, got, test.want)
 		}
 	}

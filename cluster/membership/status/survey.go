@@ -9,9 +9,9 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 )
 
-// Survey is what the nodes report about their groups. A group without a leader is neither
+// GroupSnapshot is what the nodes report about their groups. A group without a leader is neither
 // settled nor changing.
-type Survey struct {
+type GroupSnapshot struct {
 	// Settled groups have exactly the members that the catalog assigns. Changing groups do not, or
 	// their leader has not seen the group's latest record.
 	Settled, Changing map[cluster.GroupID]bool
@@ -19,8 +19,8 @@ type Survey struct {
 	Leaders map[cluster.GroupID]cluster.NodeID
 	// Members is the members of each changing group, if its leader reports them.
 	Members map[cluster.GroupID][]cluster.PeerID
-	// Silent is the nodes that did not answer. Holders omits their copies.
-	Silent []cluster.NodeID
+	// Unreachable is the nodes that did not answer. Holders omits their copies.
+	Unreachable []cluster.NodeID
 	// Holders is the nodes that have a peer of each group, and Empty those of them whose peer still
 	// waits for its snapshot.
 	Holders, Empty map[cluster.GroupID][]cluster.NodeID
@@ -35,21 +35,21 @@ type Survey struct {
 }
 
 // HasLeader reports whether a node claims to lead a group.
-func (s Survey) HasLeader(id cluster.GroupID) bool { return s.Settled[id] || s.Changing[id] }
+func (s GroupSnapshot) HasLeader(id cluster.GroupID) bool { return s.Settled[id] || s.Changing[id] }
 
 // HasData reports whether a node answered with a peer of a group that is not empty.
-func (s Survey) HasData(id cluster.GroupID, node cluster.NodeID) bool {
+func (s GroupSnapshot) HasData(id cluster.GroupID, node cluster.NodeID) bool {
 	return slices.Contains(s.Holders[id], node) && !slices.Contains(s.Empty[id], node)
 }
 
 // MayInclude reports whether a node without an assigned peer may still be a member of a group.
-func (s Survey) MayInclude(p *catalog.Partition, node cluster.NodeID) bool {
+func (s GroupSnapshot) MayInclude(p *catalog.Partition, node cluster.NodeID) bool {
 	id := p.Group
 	if s.HasLeader(id) {
 		members := s.Members[id]
 		return s.Changing[id] && (members == nil || slices.ContainsFunc(members, func(m cluster.PeerID) bool { return m.Node == node }))
 	}
-	if !slices.Contains(s.Silent, node) {
+	if !slices.Contains(s.Unreachable, node) {
 		return slices.Contains(s.Holders[id], node)
 	}
 	// No report lists the members. The node may be the leader, or the source of an unfinished move.
@@ -59,14 +59,14 @@ func (s Survey) MayInclude(p *catalog.Partition, node cluster.NodeID) bool {
 	})
 }
 
-// SurveyGroups asks all nodes. A report on a group depends only on that group's record, so changes
+// CollectGroups asks all nodes. A report on a group depends only on that group's record, so changes
 // of other records do not invalidate it.
-func (col *Collector) SurveyGroups(ctx context.Context, s *catalog.State) Survey {
-	return newSurvey(s, col.Region(ctx))
+func (col *Collector) CollectGroups(ctx context.Context, s *catalog.State) GroupSnapshot {
+	return newGroupSnapshot(s, col.Region(ctx))
 }
 
-func newSurvey(s *catalog.State, nodes []Node) Survey {
-	out := Survey{
+func newGroupSnapshot(s *catalog.State, nodes []Node) GroupSnapshot {
+	out := GroupSnapshot{
 		Settled: map[cluster.GroupID]bool{}, Changing: map[cluster.GroupID]bool{}, Leaders: map[cluster.GroupID]cluster.NodeID{},
 		Members: map[cluster.GroupID][]cluster.PeerID{}, Bytes: map[cluster.GroupID]int64{}, Disks: map[cluster.NodeID]Disk{},
 		Holders: map[cluster.GroupID][]cluster.NodeID{}, Empty: map[cluster.GroupID][]cluster.NodeID{},
@@ -81,7 +81,7 @@ func newSurvey(s *catalog.State, nodes []Node) Survey {
 	terms := map[cluster.GroupID]uint64{}
 	for _, node := range nodes {
 		if !node.Reachable {
-			out.Silent = append(out.Silent, node.ID)
+			out.Unreachable = append(out.Unreachable, node.ID)
 			continue
 		}
 		out.Stale = out.Stale || node.Catalog < replacement

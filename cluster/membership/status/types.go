@@ -65,9 +65,9 @@ type Disk struct {
 	TotalBytes uint64 `json:"totalBytes"`
 	// UsableBytes is how much may be added before the disk is tight.
 	UsableBytes *uint64 `json:"usableBytes,omitempty"`
-	// Room classifies free space: "roomy" (enough), "low" (needs attention), "tight" (data
+	// SpaceState classifies free space: "roomy" (enough), "low" (needs attention), "tight" (data
 	// must not grow) or "full".
-	Room string `json:"room,omitempty"`
+	SpaceState string `json:"room,omitempty"`
 	// Key is the ID of the operator's key that the disk is encrypted with, if it is.
 	Key string `json:"key,omitempty"`
 	// Slow is set while the node avoids leading because its log's syncs are slow. SyncMillis is
@@ -87,8 +87,8 @@ type Peer struct {
 	Changing bool `json:"changing,omitempty"`
 	// Members is the applied configuration of a changing group.
 	Members []cluster.PeerID `json:"members,omitempty"`
-	// Replica is the number in the peer's ID.
-	Replica uint64 `json:"replica,omitempty"`
+	// Number is the number in the peer's ID.
+	Number uint64 `json:"replica,omitempty"`
 	// Impaired is set if the peer cannot be counted on for a quorum: it has no state, a wrong or an unreadable one,
 	// no contact with a leader, no room for entries, or may not vote yet after a restart.
 	Impaired bool `json:"impaired,omitempty"`
@@ -134,5 +134,5 @@ type Retained struct {
 }
 
 func retained(m *layout.Meta) Retained {
-	return Retained{StreamRecords: m.NextEvent - m.FirstEvent, StreamBytes: m.EventBytes, Conflicts: m.NextClash - m.FirstClash}
+	return Retained{StreamRecords: m.NextEvent - m.FirstEvent, StreamBytes: m.EventBytes, Conflicts: m.NextConflict - m.FirstConflict}
 }

@@ -19,11 +19,11 @@ type MoveWait struct {
 
 // remainingPeers counts the groups that a node is assigned to or may still be a member of. The
 // catalog reassigns a peer when its move begins, so the assignments alone would end a drain early.
-func remainingPeers(s *catalog.State, survey Survey, id cluster.NodeID) (count int) {
-	silent := slices.Contains(survey.Silent, id)
+func remainingPeers(s *catalog.State, snapshot GroupSnapshot, id cluster.NodeID) (count int) {
+	silent := slices.Contains(snapshot.Unreachable, id)
 	for group, p := range s.Groups {
 		// A node that answers lists its peers itself, which is exact even if the members are unknown.
-		if _, assigned := p.PeerOn(id); assigned || survey.MayInclude(p, id) && (silent || slices.Contains(survey.Holders[group], id)) {
+		if _, assigned := p.PeerOn(id); assigned || snapshot.MayInclude(p, id) && (silent || slices.Contains(snapshot.Holders[group], id)) {
 			count++
 		}
 	}

@@ -14,15 +14,15 @@ import (
 // The region's catalog alone records which nodes are drained or removed. The other clusters follow
 // it, so a decommission is one atomic decision that survives any crash.
 
-// Depart starts to move a node's peers in all clusters to other nodes. See rebalance.Rebalancer.Decommission. Groups
+// Decommission starts to move a node's peers in all clusters to other nodes. See rebalance.Rebalancer.Decommission. Groups
 // that span regions keep their peer in this region even if fewer is set.
-func (l List) Depart(ctx context.Context, id cluster.NodeID, why catalog.Leaving, fewer bool) error {
-	return l.home().Rebalancer.Decommission(ctx, id, why, fewer)
+func (l List) Decommission(ctx context.Context, id cluster.NodeID, why catalog.Leaving, fewer bool) error {
+	return l.regionalNode().Rebalancer.Decommission(ctx, id, why, fewer)
 }
 
-// Keep cancels Depart.
-func (l List) Keep(ctx context.Context, id cluster.NodeID) error {
-	return l.home().Rebalancer.Recommission(ctx, id)
+// Recommission cancels Depart.
+func (l List) Recommission(ctx context.Context, id cluster.NodeID) error {
+	return l.regionalNode().Rebalancer.Recommission(ctx, id)
 }
 
 // Needs reports whether a node may still be a member of another cluster, and so must not leave the
@@ -40,9 +40,9 @@ func (l List) Needs(host cluster.NodeID) bool {
 // syncTimeout keeps a cluster without a quorum from delaying the others.
 const syncTimeout = 5 * time.Second
 
-// SyncDepartures makes the other clusters follow the region's catalog. One node of the region
+// SyncDecommissions makes the other clusters follow the region's catalog. One node of the region
 // should call it periodically.
-func (l List) SyncDepartures(ctx context.Context) error {
+func (l List) SyncDecommissions(ctx context.Context) error {
 	var errs []error
 	for _, c := range l[1:] {
 		if c.Node() == nil || len(l.departures(c, c.Node().Catalog().State())) == 0 {
@@ -60,7 +60,7 @@ func (l List) sync(ctx context.Context, c Cluster) error {
 	defer cancel()
 	return c.Node().Catalog().Update(ctx, func(t *catalog.Txn) error {
 		// A stale catalog would mistake a new node for one that has left.
-		if err := l.home().Catalog().Refresh(ctx); err != nil {
+		if err := l.regionalNode().Catalog().Refresh(ctx); err != nil {
 			return err
 		}
 		for _, d := range l.departures(c, t.State()) {
@@ -76,7 +76,7 @@ func (l List) sync(ctx context.Context, c Cluster) error {
 
 // departures lists the records to change in state s of a cluster. An empty Why cancels one.
 func (l List) departures(c Cluster, s *catalog.State) (changes []catalog.Departure) {
-	region := l.home().Catalog().State()
+	region := l.regionalNode().Catalog().State()
 	wanted := map[cluster.NodeID]catalog.Leaving{}
 	for host := range region.Nodes {
 		wanted[c.MemberID(host)] = leaving(region, host)
@@ -88,7 +88,7 @@ func (l List) departures(c Cluster, s *catalog.State) (changes []catalog.Departu
 		}
 		// Each cluster detects a replaced disk by itself.
 		have := leaving(s, id)
-		if member.Zone == l.home().Region() && want != have && want != catalog.Replaced && have != catalog.Replaced {
+		if member.Zone == l.regionalNode().Region() && want != have && want != catalog.Replaced && have != catalog.Replaced {
 			changes = append(changes, catalog.Departure{Store: member.Store, Node: id, Why: want})
 		}
 	}

@@ -29,13 +29,13 @@ func TestDecommissionWaitsForEveryCluster(t *testing.T) {
 					return first.ID != "a" || why == catalog.Drained && first.Assigned == 0
 				}
 				d.stop("a@ap", "a@us")
-				d.must(list.Depart(ctx, "a", why, true))
+				d.must(list.Decommission(ctx, "a", why, true))
 				time.Sleep(15 * time.Second)
-				if err := list.SyncDepartures(ctx); err == nil || done() {
+				if err := list.SyncDecommissions(ctx); err == nil || done() {
 					d.t.Fatalf("without a quorum: done = %v, error = %v", done(), err)
 				}
 				d.Start("a@ap", "a@us")
-				d.await("the decommission", func() bool { return list.SyncDepartures(ctx) == nil && done() })
+				d.await("the decommission", func() bool { return list.SyncDecommissions(ctx) == nil && done() })
 				if got := d.members(); got != "a@ap a@us b@eu" {
 					d.t.Errorf("done while the members are %s", got)
 				}
@@ -49,11 +49,11 @@ func TestOtherClustersFollowTheRegion(t *testing.T) {
 		ctx, list := d.t.Context(), d.twoHosts()
 		state := list[1].Node().Catalog().State
 		await := func(what string, done func() bool) {
-			d.await(what, func() bool { return list.SyncDepartures(ctx) == nil && done() })
+			d.await(what, func() bool { return list.SyncDecommissions(ctx) == nil && done() })
 		}
-		d.must(list.Depart(ctx, "a", catalog.Drained, true))
+		d.must(list.Decommission(ctx, "a", catalog.Drained, true))
 		await("the drain", func() bool { return state().Leaving("a@eu") != nil })
-		d.must(list.Keep(ctx, "a"))
+		d.must(list.Recommission(ctx, "a"))
 		await("its cancellation", func() bool { return state().Leaving("a@eu") == nil })
 
 		d.Start("c@eu")

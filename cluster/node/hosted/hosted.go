@@ -51,13 +51,13 @@ func (r regional) Ready() error                                { return r.node.R
 func (r regional) Drain(ctx context.Context) error             { return r.node.Drain(ctx) }
 
 func (r regional) Table(t *catalog.Table) *catalog.Table {
-	if t.Lent(r.node.Region()) && !t.Local() {
+	if t.InStrongCluster(r.node.Region()) && !t.Local() {
 		return nil
 	}
 	return t
 }
 
-func (l List) home() *node.Node { return l[0].Node() }
+func (l List) regionalNode() *node.Node { return l[0].Node() }
 
 // Nodes lists the members that are running.
 func (l List) Nodes() (nodes []*node.Node) {
@@ -93,23 +93,23 @@ func (l List) Locate(t *catalog.Table) (Located, error) {
 			return Located{stored, c.Node()}, nil
 		}
 	}
-	return Located{}, storage.Errorf(storage.Unavailable, "node %s does not serve table %s yet", l.home().ID(), t.Name)
+	return Located{}, storage.Errorf(storage.Unavailable, "node %s does not serve table %s yet", l.regionalNode().ID(), t.Name)
 }
 
 // LocateByName is Locate with the newest catalogs, for operations that act on single partitions.
 // The name may be catalog.SystemTableName or a catalog.IndexTableName.
 func (l List) LocateByName(ctx context.Context, name string) (Located, error) {
-	home := l.home().Catalog()
-	if err := home.Refresh(ctx); err != nil {
+	regional := l.regionalNode().Catalog()
+	if err := regional.Refresh(ctx); err != nil {
 		return Located{}, err
 	}
-	s := home.State()
+	s := regional.State()
 	if name == catalog.SystemTableName && s.System != nil {
-		return Located{s.System, l.home()}, nil
+		return Located{s.System, l.regionalNode()}, nil
 	}
 	for _, hidden := range s.IndexTables {
 		if hidden.Name == name {
-			return Located{hidden, l.home()}, nil
+			return Located{hidden, l.regionalNode()}, nil
 		}
 	}
 	t, ok := s.Tables[name]
@@ -117,7 +117,7 @@ func (l List) LocateByName(ctx context.Context, name string) (Located, error) {
 		return Located{}, storage.Errorf(storage.ResourceNotFound, "table %s not found", name)
 	}
 	at, err := l.Locate(t)
-	if err != nil || at.Node == l.home() {
+	if err != nil || at.Node == l.regionalNode() {
 		return at, err
 	}
 	if err := at.Node.Catalog().Refresh(ctx); err != nil {
@@ -128,7 +128,7 @@ func (l List) LocateByName(ctx context.Context, name string) (Located, error) {
 
 // VerifyIndexes is router.VerifyIndexes in the cluster that stores the table.
 func (l List) VerifyIndexes(ctx context.Context, table string, from []byte) (router.Verified, error) {
-	t, err := l.home().Lookup(table)
+	t, err := l.regionalNode().Lookup(table)
 	if err != nil {
 		return router.Verified{}, err
 	}

@@ -39,11 +39,11 @@ func (l List) Purge(ctx context.Context, name string, deleted bool, req command.
 
 func (l List) locate(ctx context.Context, name string, deleted bool) ([]Located, error) {
 	// A stale catalog could mistake a deleted table for the existing one.
-	if err := l.home().Catalog().Refresh(ctx); err != nil {
+	if err := l.regionalNode().Catalog().Refresh(ctx); err != nil {
 		return nil, err
 	}
 	past := slices.DeleteFunc(l.Deleted(), func(at Located) bool { return at.Table.Name != name })
-	t := l.home().Catalog().State().Tables[name]
+	t := l.regionalNode().Catalog().State().Tables[name]
 	switch {
 	case deleted && len(past) == 0:
 		return nil, storage.Errorf(storage.ResourceNotFound, "no deleted table named %s has a retained stream", name)

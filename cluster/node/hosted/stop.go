@@ -55,8 +55,8 @@ func (l List) CheckStop(ctx context.Context, id cluster.NodeID) (StopReport, err
 	report.Clusters = loop.Map(l, func(c Cluster) ClusterStopCheck {
 		return ClusterStopCheck{c.Name(), c.Regions(), checkStop(ctx, c, id)}
 	})
-	if s := l.home().Catalog().State(); s.Nodes[id] == nil && report.Clusters[0].Unchecked == "" {
-		return StopReport{}, storage.Errorf(storage.ResourceNotFound, "region %s has no node %q", l.home().Region(), id)
+	if s := l.regionalNode().Catalog().State(); s.Nodes[id] == nil && report.Clusters[0].Unchecked == "" {
+		return StopReport{}, storage.Errorf(storage.ResourceNotFound, "region %s has no node %q", l.regionalNode().Region(), id)
 	}
 	for _, c := range report.Clusters {
 		if c.Unsafe.Count > 0 {

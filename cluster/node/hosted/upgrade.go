@@ -36,13 +36,13 @@ type ClusterVersion struct {
 // Upgrade asks the region's nodes for their releases. It needs a quorum of the catalog, because an
 // operator relies on the hold that it reports.
 func (l List) Upgrade(ctx context.Context) (Upgrade, error) {
-	home := l.home()
-	if err := home.Catalog().Refresh(ctx); err != nil {
+	regional := l.regionalNode()
+	if err := regional.Catalog().Refresh(ctx); err != nil {
 		return Upgrade{}, err
 	}
-	s := home.Catalog().State()
-	u := Upgrade{Region: home.Region(), ClusterVersion: s.Region.Level, Held: s.VersionHeld}
-	for _, n := range home.StatusCollector.RegionWithUsage(ctx) {
+	s := regional.Catalog().State()
+	u := Upgrade{Region: regional.Region(), ClusterVersion: s.Region.Level, Held: s.VersionHeld}
+	for _, n := range regional.StatusCollector.RegionWithUsage(ctx) {
 		u.Nodes = append(u.Nodes, NodeRelease{n.ID, n.Version, n.MaxClusterVersion, n.Reachable})
 	}
 	for _, c := range l[1:] {

@@ -24,10 +24,10 @@ import (
 )
 
 const (
-	// surveyEvery is how often a node that is not ready polls the others. With many groups it waits
-	// surveyPerGroup for each, because the answers list them all and share a lane with votes.
-	surveyEvery    = 250 * time.Millisecond
-	surveyPerGroup = 500 * time.Microsecond
+	// collectInterval is how often a node that is not ready polls the others. With many groups it waits
+	// collectIntervalPerGroup for each, because the answers list them all and share a lane with votes.
+	collectInterval         = 250 * time.Millisecond
+	collectIntervalPerGroup = 500 * time.Microsecond
 	// maxLag is the age of the leader's applied index that peers must have reached.
 	maxLag = 2 * time.Second
 	// remoteTimeout bounds the wait for other nodes' peers, which may be gone for good.
@@ -106,7 +106,7 @@ func (mon *Monitor) Run(ctx context.Context) {
 			loop.Sleep(ctx, checkInterval)
 		}
 		mon.setLag(errNotCompared)
-		loop.Sleep(ctx, surveyEvery) // a peer can be up to date and still have no leader
+		loop.Sleep(ctx, collectInterval) // a peer can be up to date and still have no leader
 	}
 }
 
@@ -116,7 +116,7 @@ func (mon *Monitor) catchUp(ctx context.Context, others time.Duration) {
 	var had progress
 	var asked, complete time.Time // when had was sampled; when the local peers first were up to date
 	for ctx.Err() == nil {
-		now := mon.survey(ctx)
+		now := mon.collectProgress(ctx)
 		s := mon.opts.Catalog.State()
 		own, theirs := mon.behind(s, had, now)
 		if own != nil {
@@ -134,7 +134,7 @@ func (mon *Monitor) catchUp(ctx context.Context, others time.Duration) {
 		if time.Since(asked) > maxLag {
 			had, asked = now, time.Now()
 		}
-		loop.Sleep(ctx, max(surveyEvery, time.Duration(len(s.Groups))*surveyPerGroup))
+		loop.Sleep(ctx, max(collectInterval, time.Duration(len(s.Groups))*collectIntervalPerGroup))
 	}
 }
 
@@ -150,8 +150,8 @@ type peerOn struct {
 	node  cluster.NodeID
 }
 
-// survey asks all nodes of the region.
-func (mon *Monitor) survey(ctx context.Context) progress {
+// collectProgress asks all nodes of the region.
+func (mon *Monitor) collectProgress(ctx context.Context) progress {
 	p := progress{peers: map[peerOn]uint64{}, leaders: map[cluster.GroupID]uint64{}}
 	for _, node := range mon.opts.Status.Region(ctx) {
 		for _, peer := range node.Peers {

@@ -396,7 +396,7 @@ func (d *Dispatcher) remote(c *call, method transport.Method, done chan<- answer
 }
 
 func (d *Dispatcher) send(c *call, method transport.Method, body []byte, done chan<- answer) {
-	d.transport.CallTraced(d.tracing.beginAttempt(c, trace.Ask), c.node, d.lane(c), method, c.target.Group, body, c.timeout(), d.answered(c, done))
+	d.transport.CallTraced(d.tracing.beginAttempt(c, trace.Request), c.node, d.lane(c), method, c.target.Group, body, c.timeout(), d.answered(c, done))
 }
 
 // answered is the Reply that ends an attempt.

@@ -12,47 +12,47 @@ import (
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
-// Clashes is a page of a partition's conflict log: the writes that lost to writes of other regions.
-type Clashes struct {
-	Clashes []journal.Conflict
+// Conflicts is a page of a partition's conflict log: the writes that lost to writes of other regions.
+type Conflicts struct {
+	Conflicts []journal.Conflict
 	// Next is the record number at which the next page starts.
 	Next    uint64
 	Dropped journal.Dropped
 }
 
-// ClashesRequest asks for conflict records starting at a number: at most Limit records, and about MaxBytes.
-type ClashesRequest struct {
+// ConflictsRequest asks for conflict records starting at a number: at most Limit records, and about MaxBytes.
+type ConflictsRequest struct {
 	From            uint64
 	Limit, MaxBytes int
 }
 
 // Clashes reads a page of a group's conflict log.
-func (d *Dispatcher) Clashes(ctx context.Context, t Target, req ClashesRequest) (Clashes, error) {
+func (d *Dispatcher) Clashes(ctx context.Context, t Target, req ConflictsRequest) (Conflicts, error) {
 	c := &call{target: t, method: transport.Clashes, body: codec.AppendUvarints([]byte{flagConsistent}, req.From, uint64(req.Limit), uint64(req.MaxBytes))}
-	return read(ctx, d, c, true, req.read, decodeClashes)
+	return read(ctx, d, c, true, req.read, decodeConflicts)
 }
 
-func (q *ClashesRequest) read(m *machine.Partition) (found Clashes, err error) {
-	found.Clashes, found.Next, err = m.Clashes(q.From, q.Limit, q.MaxBytes)
+func (q *ConflictsRequest) read(m *machine.Partition) (found Conflicts, err error) {
+	found.Conflicts, found.Next, err = m.Conflicts(q.From, q.Limit, q.MaxBytes)
 	found.Dropped = m.DroppedConflicts()
 	return found, err
 }
 
-// serveClashes answers a Clashes.
-func (d *Dispatcher) serveClashes(ctx context.Context, from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
+// serveConflicts answers a Clashes.
+func (d *Dispatcher) serveConflicts(ctx context.Context, from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
 	r := codec.Reader{Rest: body}
-	flags, req := r.Byte(), ClashesRequest{From: r.Uvarint(), Limit: int(r.Uvarint()), MaxBytes: int(r.Uvarint())}
+	flags, req := r.Byte(), ConflictsRequest{From: r.Uvarint(), Limit: int(r.Uvarint()), MaxBytes: int(r.Uvarint())}
 	if err := r.Err(message); err != nil {
 		reply(nil, err)
 		return
 	}
-	serveMuch(ctx, d, from, id, flags, reply, req.read, appendClashes)
+	serveMuch(ctx, d, from, id, flags, reply, req.read, appendConflicts)
 }
 
-func appendClashes(dst []byte, c Clashes) []byte {
-	dst = codec.AppendUvarints(dst, c.Next, uint64(len(c.Clashes)))
-	for i := range c.Clashes {
-		x := &c.Clashes[i]
+func appendConflicts(dst []byte, c Conflicts) []byte {
+	dst = codec.AppendUvarints(dst, c.Next, uint64(len(c.Conflicts)))
+	for i := range c.Conflicts {
+		x := &c.Conflicts[i]
 		dst = codec.AppendUvarints(dst, x.Seq, uint64(x.Millis))
 		for _, v := range [...]hlc.Version{x.Lost, x.Won} {
 			dst = codec.AppendBytes(codec.AppendUvarints(dst, uint64(v.Time)), v.Region)
@@ -65,12 +65,12 @@ func appendClashes(dst []byte, c Clashes) []byte {
 // appendConflictDetails appends the following, unless it is all zero:
 // Dropped.Count, and a byte each for Dropped.Exact and for every conflict's Equal. If any conflict
 // has Attributes, their count and names follow for each.
-func appendConflictDetails(dst []byte, c Clashes) []byte {
+func appendConflictDetails(dst []byte, c Conflicts) []byte {
 	flags := []bool{c.Dropped.Exact}
-	for i := range c.Clashes {
-		flags = append(flags, c.Clashes[i].Equal)
+	for i := range c.Conflicts {
+		flags = append(flags, c.Conflicts[i].Equal)
 	}
-	named := slices.ContainsFunc(c.Clashes, func(x journal.Conflict) bool { return len(x.Attributes) > 0 })
+	named := slices.ContainsFunc(c.Conflicts, func(x journal.Conflict) bool { return len(x.Attributes) > 0 })
 	if c.Dropped.Count == 0 && !named && !slices.Contains(flags, true) {
 		return dst
 	}
@@ -80,35 +80,35 @@ func appendConflictDetails(dst []byte, c Clashes) []byte {
 			dst[len(dst)-1] = 1
 		}
 	}
-	for i := 0; named && i < len(c.Clashes); i++ {
-		dst = codec.AppendUvarints(dst, uint64(len(c.Clashes[i].Attributes)))
-		for _, name := range c.Clashes[i].Attributes {
+	for i := 0; named && i < len(c.Conflicts); i++ {
+		dst = codec.AppendUvarints(dst, uint64(len(c.Conflicts[i].Attributes)))
+		for _, name := range c.Conflicts[i].Attributes {
 			dst = codec.AppendBytes(dst, name)
 		}
 	}
 	return dst
 }
 
-func decodeClashes(b []byte) (Clashes, error) {
+func decodeConflicts(b []byte) (Conflicts, error) {
 	r := codec.Reader{Rest: b}
-	c := Clashes{Next: r.Uvarint()}
+	c := Conflicts{Next: r.Uvarint()}
 	for n := r.Uvarint(); n > 0 && !r.Failed(); n-- {
 		x := journal.Conflict{Seq: r.Uvarint(), Millis: int64(r.Uvarint())}
 		for _, v := range [...]*hlc.Version{&x.Lost, &x.Won} {
 			v.Time, v.Region = hlc.Timestamp(r.Uvarint()), string(r.Bytes())
 		}
 		x.Key, x.Item = r.BytesOrNil(), r.BytesOrNil() // an item has a key, so it is not empty
-		c.Clashes = append(c.Clashes, x)
+		c.Conflicts = append(c.Conflicts, x)
 	}
 	if len(r.Rest) > 0 {
 		c.Dropped = journal.Dropped{Count: r.Uvarint(), Exact: r.Byte() != 0}
-		for i := range c.Clashes {
-			c.Clashes[i].Equal = r.Byte() != 0
+		for i := range c.Conflicts {
+			c.Conflicts[i].Equal = r.Byte() != 0
 		}
 	}
-	for i, named := 0, len(r.Rest) > 0; named && i < len(c.Clashes); i++ {
+	for i, named := 0, len(r.Rest) > 0; named && i < len(c.Conflicts); i++ {
 		for n := r.Uvarint(); n > 0 && !r.Failed(); n-- {
-			c.Clashes[i].Attributes = append(c.Clashes[i].Attributes, string(r.Bytes()))
+			c.Conflicts[i].Attributes = append(c.Conflicts[i].Attributes, string(r.Bytes()))
 		}
 	}
 	return c, r.Err(message)

@@ -82,7 +82,7 @@ func appendStored(dst []byte, s layout.Record) []byte {
 
 func appendLock(dst []byte, l *layout.Lock) []byte {
 	dst = append(codec.AppendBytes(dst, l.Key), l.ID[:]...)
-	return codec.AppendBytes(codec.AppendBytes(dst, l.Anchor.Table), l.Anchor.Key)
+	return codec.AppendBytes(codec.AppendBytes(dst, l.Primary.Table), l.Primary.Key)
 }
 
 func decodeStored(b []byte) (layout.Record, error) {
@@ -274,6 +274,6 @@ func readStored(r *codec.Reader) layout.Record {
 func readLock(r *codec.Reader) (l layout.Lock) {
 	l.Key = r.BytesOrNil()
 	copy(l.ID[:], r.Take(uint64(len(l.ID))))
-	l.Anchor.Table, l.Anchor.Key = string(r.Bytes()), r.BytesOrNil()
+	l.Primary.Table, l.Primary.Key = string(r.Bytes()), r.BytesOrNil()
 	return l
 }

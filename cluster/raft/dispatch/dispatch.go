@@ -128,7 +128,7 @@ func New(self cluster.NodeID, h *host.Host, t *transport.Transport) (*Dispatcher
 	t.HandleContext(transport.Events, d.serveEvents)
 	t.HandleContext(transport.GetAll, d.serveGetAll)
 	t.HandleContext(transport.Compare, d.serveCompare)
-	t.HandleContext(transport.Clashes, d.serveClashes)
+	t.HandleContext(transport.Clashes, d.serveConflicts)
 	t.HandleContext(transport.Digest, d.serveDigest)
 	t.HandleContext(transport.Export, d.serveExport)
 	t.HandleContext(transport.ScanTxns, d.serveScanTxns)

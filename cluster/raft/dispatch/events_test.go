@@ -82,9 +82,9 @@ func TestLockedShardIsNotIdle(t *testing.T) {
 					t.Error(err, result)
 				}
 			}
-			id, key, primary := command.NewTxnID(now, [8]byte{1}), []byte("b"), command.Place{Table: "other", Key: []byte("a")}
+			id, key, primary := command.NewTxnID(now, [8]byte{1}), []byte("b"), command.ItemRef{Table: "other", Key: []byte("a")}
 			apply(command.Command{Kind: command.Configure, Settings: command.Settings{Epoch: 1, Stream: command.StreamSettings{ID: 5}}})
-			apply(command.Command{Kind: command.Put, Key: key, Item: item.Encode(item.NewItem()), Txn: &command.Txn{ID: id, Anchor: primary}})
+			apply(command.Command{Kind: command.Put, Key: key, Item: item.Encode(item.NewItem()), Txn: &command.Txn{ID: id, Primary: primary}})
 			req := EventsRequest{From: 1, Limit: 9, MaxBytes: 99, Wait: 200 * time.Millisecond, Tail: 5}
 			if found, err := new(Dispatcher).await(t.Context(), p, &req); storage.KindOf(err) != storage.Unavailable {
 				t.Fatalf("while locked: %d events, %v", len(found.Events), err)

@@ -59,7 +59,7 @@ const (
 func (d *Dispatcher) follow(c *call, done chan<- answer) bool {
 	id := c.target.Group
 	g, ok := d.peer(id)
-	if !ok || g.Machine().Meta().ConfigIndex == 0 || !d.host.Answers(g) {
+	if !ok || g.Machine().Meta().ConfigIndex == 0 || !d.host.MayServeReads(g) {
 		return false
 	}
 	f := &d.following
@@ -102,7 +102,7 @@ func (f *following) wasBehind(id cluster.GroupID) bool {
 func (d *Dispatcher) ask(to linkTo, reads []follower) {
 	body := binary.AppendUvarint(make([]byte, 0, 16), uint64(len(reads)))
 	if g, ok := d.peer(to.group); ok {
-		body = d.appendAsker(body, g)
+		body = d.appendRequester(body, g)
 	}
 	d.transport.Call(to.leader, transport.Control, transport.ReadIndex, to.group, body, askTimeout, func(reply []byte, err error) {
 		f := &d.following
@@ -168,7 +168,7 @@ func (d *Dispatcher) serveReadIndex(from cluster.NodeID, id cluster.GroupID, bod
 	count := r.Uvarint()
 	var asks host.Asker
 	if len(r.Rest) > 0 { // it has lost its peer since
-		asks = readAsker(&r, from)
+		asks = readRequester(&r, from)
 	}
 	if err := r.Err(message); err != nil {
 		reply(nil, err)

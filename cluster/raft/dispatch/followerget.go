@@ -26,23 +26,23 @@ func (c *call) canSendTerm() bool {
 
 // sendFollowerGet makes one attempt at a consistent Get. g is this node's peer.
 func (d *Dispatcher) sendFollowerGet(c *call, g *group.Group, done chan<- answer) {
-	body := d.appendAsker(make([]byte, 0, 2*binary.MaxVarintLen64+len(c.body)), g)
+	body := d.appendRequester(make([]byte, 0, 2*binary.MaxVarintLen64+len(c.body)), g)
 	d.send(c, transport.FollowerGet, append(body, c.body...), done)
 }
 
-// appendAsker appends the replica and term of a local peer. The term vouches only for reads that
+// appendRequester appends the replica and term of a local peer. The term vouches only for reads that
 // arrived before this call.
-func (d *Dispatcher) appendAsker(dst []byte, g *group.Group) []byte {
-	return binary.AppendUvarint(binary.AppendUvarint(dst, g.Peer().Replica), d.host.TermTold(g))
+func (d *Dispatcher) appendRequester(dst []byte, g *group.Group) []byte {
+	return binary.AppendUvarint(binary.AppendUvarint(dst, g.Peer().Replica), d.host.ReportedTerm(g))
 }
 
-func readAsker(r *codec.Reader, from cluster.NodeID) host.Asker {
+func readRequester(r *codec.Reader, from cluster.NodeID) host.Asker {
 	return host.Asker{Peer: cluster.PeerID{Node: from, Replica: r.Uvarint()}, Term: r.Uvarint()}
 }
 
 func (d *Dispatcher) serveFollowerGet(ctx context.Context, from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
 	r := codec.Reader{Rest: body}
-	asker, flags := readAsker(&r, from), r.Byte()
+	requester, flags := readRequester(&r, from), r.Byte()
 	if err := r.Err(message); err != nil {
 		reply(nil, err)
 		return
@@ -52,5 +52,5 @@ func (d *Dispatcher) serveFollowerGet(ctx context.Context, from cluster.NodeID, 
 		return
 	}
 	key := r.Rest
-	d.confirmFor(ctx, from, id, asker, reply, func(m *machine.Partition) { d.getFor(ctx, from, id, flags, reply, m, key) })
+	d.confirmFor(ctx, from, id, requester, reply, func(m *machine.Partition) { d.getFor(ctx, from, id, flags, reply, m, key) })
 }

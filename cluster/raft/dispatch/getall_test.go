@@ -15,7 +15,7 @@ func TestAllStoredTravelWhole(t *testing.T) {
 	want := []layout.Record{
 		{},
 		{Exists: true, Size: 5, Item: []byte("item"), Version: hlc.Version{Time: 9, Region: "eu"},
-			Lock: &layout.Lock{Key: []byte("k"), ID: command.TxnID{1, 15: 2}, Anchor: command.Place{Table: "t", Key: []byte("a")}}},
+			Lock: &layout.Lock{Key: []byte("k"), ID: command.TxnID{1, 15: 2}, Primary: command.ItemRef{Table: "t", Key: []byte("a")}}},
 		{Tombstone: true, Version: hlc.Version{Time: 10, Region: "us"}},
 	}
 	b := appendAllStored(nil, want)

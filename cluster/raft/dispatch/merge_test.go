@@ -47,15 +47,15 @@ func TestStoredStateWithoutMetadataKeepsItsEncoding(t *testing.T) {
 // Earlier releases stop reading before the names.
 func TestAttributeNamesExtendTheConflictReply(t *testing.T) {
 	for _, equal := range []bool{false, true} {
-		released := Clashes{Next: 4, Clashes: []journal.Conflict{{Seq: 1, Key: []byte("k")}, {Seq: 2, Key: []byte("l"), Equal: equal}, {Seq: 3, Key: []byte("m")}}}
-		want := Clashes{Next: 4, Clashes: slices.Clone(released.Clashes)}
-		want.Clashes[0].Attributes, want.Clashes[2].Attributes = []string{"name", "größe"}, []string{"n"}
-		b := appendClashes(nil, want)
-		got, err := decodeClashes(b)
-		if diff := cmp.Diff(want, got); diff != "" || err != nil || !bytes.HasPrefix(b, appendClashes(nil, released)) {
+		released := Conflicts{Next: 4, Conflicts: []journal.Conflict{{Seq: 1, Key: []byte("k")}, {Seq: 2, Key: []byte("l"), Equal: equal}, {Seq: 3, Key: []byte("m")}}}
+		want := Conflicts{Next: 4, Conflicts: slices.Clone(released.Conflicts)}
+		want.Conflicts[0].Attributes, want.Conflicts[2].Attributes = []string{"name", "größe"}, []string{"n"}
+		b := appendConflicts(nil, want)
+		got, err := decodeConflicts(b)
+		if diff := cmp.Diff(want, got); diff != "" || err != nil || !bytes.HasPrefix(b, appendConflicts(nil, released)) {
 			t.Errorf("%x: %v (-want +got):\n%s", b, err, diff)
 		}
-		if _, err := decodeClashes(b[:len(b)-1]); err == nil {
+		if _, err := decodeConflicts(b[:len(b)-1]); err == nil {
 			t.Error("a truncated name is accepted")
 		}
 	}

@@ -17,8 +17,8 @@ const (
 	electionsTake = 5 * time.Second
 	// outageTries is how long a request is still retried during an outage.
 	outageTries = 250 * time.Millisecond
-	// outageForgotten is how long an outage is remembered if the group gets no further requests.
-	outageForgotten = 10 * time.Second
+	// outageRetention is how long an outage is remembered if the group gets no further requests.
+	outageRetention = 10 * time.Second
 
 	// searchFor is how long an eventually consistent read searches for a peer that has heard from its leader. If
 	// there is none, searchAgain is the delay before another read searches. Until then, reads use the available
@@ -59,7 +59,7 @@ func (d *Dispatcher) note(c *call) {
 	}
 	o.some.Store(true)
 	known := o.groups[c.target.Group]
-	if known == nil || now.Sub(known.last) > outageForgotten {
+	if known == nil || now.Sub(known.last) > outageRetention {
 		known = &outage{since: now}
 		if o.groups == nil {
 			o.groups = make(map[cluster.GroupID]*outage)
@@ -106,7 +106,7 @@ func (d *Dispatcher) hopeless(c *call, begun time.Time) bool {
 	o := &d.outages
 	o.Lock()
 	known := o.groups[c.target.Group]
-	lasts := known != nil && time.Since(known.last) < outageForgotten && time.Since(known.since) > electionsTake
+	lasts := known != nil && time.Since(known.last) < outageRetention && time.Since(known.since) > electionsTake
 	o.Unlock()
 	return lasts && d.leaderless(c)
 }

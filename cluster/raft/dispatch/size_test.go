@@ -37,8 +37,8 @@ func TestStreamAndConflictRepliesFit(t *testing.T) {
 	if n := len(appendEvents(nil, events)); err != nil || n < 2*len(items[0]) || n > limits.LegacyMessageBytes {
 		t.Errorf("stream records take %d bytes: %v", n, err)
 	}
-	conflicts, err := (&ClashesRequest{Limit: 1000, MaxBytes: limits.MaxPageSize}).read(p)
-	if n := len(appendClashes(nil, conflicts)); err != nil || n < len(items[0]) || n > limits.LegacyMessageBytes {
+	conflicts, err := (&ConflictsRequest{Limit: 1000, MaxBytes: limits.MaxPageSize}).read(p)
+	if n := len(appendConflicts(nil, conflicts)); err != nil || n < len(items[0]) || n > limits.LegacyMessageBytes {
 		t.Errorf("conflicts take %d bytes: %v", n, err)
 	}
 }

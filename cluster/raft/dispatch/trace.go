@@ -80,7 +80,7 @@ func (tr *tracing) endAttempt(c *call, a *answer) {
 	c.timer = trace.Timer{}
 	switch parts := a.times.parts(); {
 	case t.Stage() == trace.ReadIndex && a.err == nil && a.peer == nil:
-		t = t.As(trace.Ask) // the local peer was behind, so the leader has served the read
+		t = t.As(trace.Request) // the local peer was behind, so the leader has served the read
 	case !a.times.known():
 	case a.local && t.HasSpan():
 		t.Split(parts[:], tr.attributes(c.target.Group)...)

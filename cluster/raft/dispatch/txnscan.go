@@ -34,7 +34,7 @@ func appendTxnPage(dst []byte, p machine.TxnPage) []byte {
 	dst = codec.AppendUvarints(codec.AppendBytes(dst, p.Next), uint64(p.Clock), uint64(p.RecoveredAt), uint64(len(p.Records)))
 	for _, r := range p.Records {
 		dst = codec.AppendBytes(codec.AppendUvarints(codec.AppendBytes(dst, r.Key), uint64(r.Millis)), r.Digest)
-		dst = codec.AppendBytes(append(dst, r.ID[:]...), command.AppendPlaces(nil, r.Others))
+		dst = codec.AppendBytes(append(dst, r.ID[:]...), command.AppendItemRefs(nil, r.Others))
 		dst = append(codec.AppendBytes(dst, r.Token), flagIf(r.HoldsToken, 1))
 	}
 	return dst
@@ -46,7 +46,7 @@ func decodeTxnPage(b []byte) (p machine.TxnPage, err error) {
 	for n := r.Uvarint(); n > 0 && !r.Failed(); n-- {
 		record := machine.TxnRecord{Key: r.BytesOrNil(), Millis: int64(r.Uvarint()), Digest: r.BytesOrNil()}
 		copy(record.ID[:], r.Take(uint64(len(record.ID))))
-		if record.Others, err = command.DecodePlaces(r.Bytes()); err != nil {
+		if record.Others, err = command.DecodeItemRefs(r.Bytes()); err != nil {
 			return machine.TxnPage{}, err
 		}
 		record.Token, record.HoldsToken = r.BytesOrNil(), r.Byte() == 1

@@ -26,7 +26,7 @@ func (d *Dispatcher) Versions(ctx context.Context, t Target, lo, hi []byte, limi
 func versionsReader(req machine.PageRequest) func(*machine.Partition) (Versions, error) {
 	return func(m *machine.Partition) (Versions, error) {
 		page, err := m.Page(req)
-		return Versions{page, m.Meta().Turns.Forget}, err
+		return Versions{page, m.Meta().GCRounds.Threshold}, err
 	}
 }
 

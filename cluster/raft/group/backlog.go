@@ -11,8 +11,8 @@ import (
 // may use half of an allowance freely. They get the other half in step with the transfer, and then half of
 // what the follower appends.
 
-// pacingPatience is how long writes wait for a follower that makes no progress.
-const pacingPatience = 5 * time.Second
+// pacingTimeout is how long writes wait for a follower that makes no progress.
+const pacingTimeout = 5 * time.Second
 
 var errPaced = overloaded(
 	"writes to this partition are slowed until a node has caught up from a snapshot; an operator can raise --wal-mb or --snapshot-bandwidth")
@@ -72,7 +72,7 @@ func (g *Group) PaceWrites(allowance uint64) bool {
 			r.cancel(errOutgrown)
 			continue
 		}
-		if time.Since(p.advanced) > pacingPatience { // writes were not limited, and need not make up for it
+		if time.Since(p.advanced) > pacingTimeout { // writes were not limited, and need not make up for it
 			p.limit = max(p.limit, applied, r.firstBytes+allowance/2)
 		}
 		if r.sent > p.sent || r.index > p.index {
@@ -81,7 +81,7 @@ func (g *Group) PaceWrites(allowance uint64) bool {
 			p.limit += uint64(transferred*float64(allowance/2)) + (appended-p.appended)/2
 			p.sent, p.appended, p.index, p.advanced = r.sent, appended, r.index, time.Now()
 		}
-		if time.Since(p.advanced) <= pacingPatience && (limit == 0 || p.limit < limit) {
+		if time.Since(p.advanced) <= pacingTimeout && (limit == 0 || p.limit < limit) {
 			limit = p.limit
 		}
 		if !p.logged && s.refused.Load() {

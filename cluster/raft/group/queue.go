@@ -168,7 +168,7 @@ func (q *queue) add(p proposal) (notable bool, err *storage.Error) {
 		return false, q.mu.noGrowth
 	}
 	if q.noClaims.Load() && command.KindOf(p.cmd) == command.ClaimToken && grows(p.cmd) {
-		return false, errNoRoom
+		return false, errNoSpace
 	}
 	l := &q.mu.clients
 	if p.merge() {

@@ -14,10 +14,10 @@ const (
 	// retainFactor times Tuning.TrailingBytes is the least that a retention may keep. It may also
 	// keep as much as the partition holds: beyond that, a new snapshot is cheaper.
 	retainFactor = 16
-	// catchUpPoll is how often a follower is asked for its progress, and catchUpPatience how long
+	// catchUpPoll is how often a follower is asked for its progress, and catchUpTimeout how long
 	// it may make none.
-	catchUpPoll     = time.Second
-	catchUpPatience = time.Minute
+	catchUpPoll    = time.Second
+	catchUpTimeout = time.Minute
 )
 
 // errOutgrown is not retryable, so Raft starts again with a new snapshot.
@@ -52,7 +52,7 @@ func (g *Group) oldestRetained() (index uint64, ok bool) {
 
 func (g *Group) retentionLimit() uint64 {
 	limit := uint64(g.opts.Tuning.TrailingBytes)
-	if g.TakesGrowth() {
+	if g.AcceptsGrowth() {
 		meta := g.opts.Machine.Meta()
 		limit = max(retainFactor*limit, meta.EstimatedSize())
 	}
@@ -129,7 +129,7 @@ func (g *Group) awaitCatchUp(ctx context.Context, r *retention, lastIndex func(c
 	defer ticker.Stop()
 	for advanced := time.Now(); g.IsLeader(); {
 		target := g.opts.Machine.Meta().AppliedIndex
-		asking, cancel := context.WithTimeout(ctx, catchUpPatience)
+		asking, cancel := context.WithTimeout(ctx, catchUpTimeout)
 		last, err := lastIndex(asking)
 		cancel()
 		switch {
@@ -141,7 +141,7 @@ func (g *Group) awaitCatchUp(ctx context.Context, r *retention, lastIndex func(c
 			g.snapshots.mu.Lock()
 			r.index = last
 			g.snapshots.mu.Unlock()
-		case time.Since(advanced) >= catchUpPatience:
+		case time.Since(advanced) >= catchUpTimeout:
 			g.opts.Logger.Warn("a follower has stalled after its snapshot; the log is no longer kept for it", "index", r.index, "error", err)
 			return
 		}

@@ -9,8 +9,8 @@ import (
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
-// Room describes the free space on the disks of a group's voters.
-type Room struct {
+// VoterSpace describes the free space on the disks of a group's voters.
+type VoterSpace struct {
 	// Tight means that no quorum has enough free space. As leader, this peer accepts commands that free space and
 	// refuses those that add data.
 	Tight bool
@@ -18,29 +18,29 @@ type Room struct {
 	// this peer is full and has not transferred leadership. It acts like Tight, with a retryable error. Tight takes
 	// precedence.
 	Waiting bool
-	// Away means that this peer's disk is full and a quorum of other peers has free space. This peer accepts no
+	// LocalFull means that this peer's disk is full and a quorum of other peers has free space. This peer accepts no
 	// more entries, and catches up once space is freed.
-	Away bool
+	LocalFull bool
 	// NoClaims is Tight for the system table, which refuses only the token claims of transactions that add data.
 	NoClaims bool
 }
 
-// SetRoom updates the group's write limits for the free space that r describes.
-func (g *Group) SetRoom(r Room) {
+// SetVoterSpace updates the group's write limits for the free space that r describes.
+func (g *Group) SetVoterSpace(r VoterSpace) {
 	switch {
 	case r.Tight:
-		g.queue.refuseGrowth(errNoRoom)
+		g.queue.refuseGrowth(errNoSpace)
 	case r.Waiting:
-		g.queue.refuseGrowth(errWaitingForRoom)
+		g.queue.refuseGrowth(errWaitingForSpace)
 	default:
 		g.queue.refuseGrowth(nil)
 	}
 	g.queue.noClaims.Store(r.NoClaims)
-	g.log.away.Store(r.Away)
+	g.log.away.Store(r.LocalFull)
 }
 
-// TakesGrowth reports whether this peer, as leader, accepts commands that add data.
-func (g *Group) TakesGrowth() bool {
+// AcceptsGrowth reports whether this peer, as leader, accepts commands that add data.
+func (g *Group) AcceptsGrowth() bool {
 	g.queue.mu.Lock()
 	defer g.queue.mu.Unlock()
 	return g.queue.mu.noGrowth == nil
@@ -51,15 +51,15 @@ func (g *Group) TakesGrowth() bool {
 func (g *Group) OutOfSpace() bool {
 	g.queue.mu.Lock()
 	defer g.queue.mu.Unlock()
-	return g.queue.mu.noGrowth == errNoRoom
+	return g.queue.mu.noGrowth == errNoSpace
 }
 
-// errNoRoom is the error for commands that add data while the disks are full.
-var errNoRoom = storage.Errorf(storage.Full,
+// errNoSpace is the error for commands that add data while the disks are full.
+var errNoSpace = storage.Errorf(storage.Full,
 	"The disks that hold this item are nearly full: reads and deletes still work, and writes resume when space is freed. An operator can free the space of stream records with roundtable purge")
 
-// errWaitingForRoom is the error for Room.Waiting.
-var errWaitingForRoom = storage.Errorf(storage.Unavailable,
+// errWaitingForSpace is the error for Room.Waiting.
+var errWaitingForSpace = storage.Errorf(storage.Unavailable,
 	"a disk of this partition is nearly full, and a quorum of nodes with free space is not available yet")
 
 // grows reports whether an encoded command may make the state larger. Whether an item

@@ -58,7 +58,7 @@ func TestFullSystemTableRefusesOnlyClaimsOfWrites(t *testing.T) {
 		"a record":                {command.Command{Kind: command.Put, Key: key, Item: item.Encode(item.Item{})}, true, false},
 	} {
 		q.noClaims.Store(c.full)
-		if _, err := q.add(proposal{cmd: c.cmd.Append(nil)}); (err != nil) != c.refused || c.refused && err != errNoRoom {
+		if _, err := q.add(proposal{cmd: c.cmd.Append(nil)}); (err != nil) != c.refused || c.refused && err != errNoSpace {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -50,9 +50,9 @@ func (ps *guardSet) admitCandidate(id cluster.GroupID, request any) {
 	}
 }
 
-// askCandidate gets the report of an unknown candidate. It may be the only live peer that
+// pollCandidate gets the report of an unknown candidate. It may be the only live peer that
 // can tell a guarded peer who the voters are now.
-func (vp *voterPoller) askCandidate(ctx context.Context, g *group.Group, p *rollbackGuard) []report {
+func (vp *voterPoller) pollCandidate(ctx context.Context, g *group.Group, p *rollbackGuard) []report {
 	candidate := p.candidate.Load()
 	if candidate == nil {
 		return nil

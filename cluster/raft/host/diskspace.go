@@ -38,13 +38,13 @@ type diskMonitor struct {
 	wg   sync.WaitGroup
 	// last is the previous measurement, and bounded is set if groups may have a limit in
 	// force. Only run uses them.
-	last    engine.Room
+	last    engine.SpaceState
 	bounded bool
 
 	mu struct {
 		sync.Mutex
-		space engine.Space
-		room  engine.Room
+		space      engine.Space
+		spaceState engine.SpaceState
 		// tight records when each node last reported a nearly full disk.
 		tight map[cluster.NodeID]time.Time
 		// notified records when each node was last notified that this disk is nearly full.
@@ -97,24 +97,24 @@ func (s *diskMonitor) close() {
 
 // check measures free space and updates the limits of all groups.
 func (s *diskMonitor) check() {
-	space, room, err := s.host.opts.Engine.Space()
+	space, spaceState, err := s.host.opts.Engine.Space()
 	if err != nil {
 		s.host.opts.Fatal(fmt.Errorf("host: %w", err))
 		return
 	}
 	now := time.Now()
 	s.mu.Lock()
-	s.mu.space, s.mu.room = space, room
+	s.mu.space, s.mu.spaceState = space, spaceState
 	for node, at := range s.mu.tight {
 		if now.Sub(at) > noticeTTL {
 			delete(s.mu.tight, node)
 		}
 	}
 	maps.DeleteFunc(s.mu.slow, func(_ cluster.NodeID, at time.Time) bool { return now.Sub(at) > slowTTL })
-	quiet := room < engine.Tight && len(s.mu.notified) == 0 && len(s.mu.tight) == 0
+	quiet := spaceState < engine.Tight && len(s.mu.notified) == 0 && len(s.mu.tight) == 0
 	s.mu.Unlock()
-	s.log(space, room)
-	s.host.opts.Log.Economize(room >= engine.Tight)
+	s.log(space, spaceState)
+	s.host.opts.Log.Economize(spaceState >= engine.Tight)
 	loop.Signal(s.host.wal.tick)
 	if quiet && !s.bounded {
 		return
@@ -123,34 +123,34 @@ func (s *diskMonitor) check() {
 	groups := s.host.Groups()
 	if quiet {
 		for _, g := range groups {
-			g.SetRoom(group.Room{})
+			g.SetVoterSpace(group.VoterSpace{})
 		}
 		return
 	}
-	s.notify(groups, room >= engine.Tight, now)
+	s.notify(groups, spaceState >= engine.Tight, now)
 	answers := make(map[cluster.NodeID]bool)
 	for _, g := range groups {
-		s.limitGroup(g, room, answers)
+		s.limitGroup(g, spaceState, answers)
 	}
 }
 
 // log reports each threshold crossing, so that operators are warned before writes are refused.
-func (s *diskMonitor) log(space engine.Space, room engine.Room) {
-	if room == s.last {
+func (s *diskMonitor) log(space engine.Space, spaceState engine.SpaceState) {
+	if spaceState == s.last {
 		return
 	}
 	level, msg := slog.LevelWarn, ""
 	switch {
-	case room == engine.Roomy:
+	case spaceState == engine.Ample:
 		level, msg = slog.LevelInfo, "the disk has enough space again"
-	case room == engine.Low:
+	case spaceState == engine.Low:
 		msg = "the disk is filling up: add space or delete items before writes are refused"
-	case room == engine.Tight:
+	case spaceState == engine.Tight:
 		msg = "the disk is nearly full: partitions without a quorum of nodes with free space refuse writes that add data; add space or delete items"
 	default:
 		msg = "the disk is full: this node accepts only deletes, and stops replicating partitions that have a quorum with free space elsewhere; add space"
 	}
-	s.last = room
+	s.last = spaceState
 	s.host.opts.Logger.Log(context.Background(), level, msg, "freeMiB", space.Free>>20, "ofMiB", space.Total>>20)
 }
 
@@ -211,7 +211,7 @@ func (s *diskMonitor) serve(from cluster.NodeID, _ cluster.GroupID, body []byte,
 }
 
 // limitGroup sets the write limits of a group. answers caches which nodes respond.
-func (s *diskMonitor) limitGroup(g *group.Group, own engine.Room, answers map[cluster.NodeID]bool) {
+func (s *diskMonitor) limitGroup(g *group.Group, own engine.SpaceState, answers map[cluster.NodeID]bool) {
 	members, err := g.Members()
 	if err != nil || g.ID() == cluster.CatalogGroup {
 		return
@@ -238,15 +238,15 @@ func (s *diskMonitor) limitGroup(g *group.Group, own engine.Room, answers map[cl
 	}
 	quorum := voters/2 + 1
 	others := len(withSpace) >= quorum
-	room := group.Room{
-		Tight:   tight > 0 && voters-tight < quorum,
-		Waiting: tight > 0 && voters-tight-silent < quorum || own == engine.Full,
-		Away:    own == engine.Full && others,
+	spaceState := group.VoterSpace{
+		Tight:     tight > 0 && voters-tight < quorum,
+		Waiting:   tight > 0 && voters-tight-silent < quorum || own == engine.Full,
+		LocalFull: own == engine.Full && others,
 	}
 	if s.host.opts.IsSystem(g.ID()) {
-		room = group.Room{Away: room.Away, NoClaims: room.Tight}
+		spaceState = group.VoterSpace{LocalFull: spaceState.LocalFull, NoClaims: spaceState.Tight}
 	}
-	g.SetRoom(room)
+	g.SetVoterSpace(spaceState)
 	if own >= engine.Tight && others && g.IsLeader() {
 		s.transferLeadership(g, withSpace)
 	}
@@ -292,17 +292,17 @@ func (s *diskMonitor) responds(g *group.Group, peer cluster.PeerID, known map[cl
 }
 
 // Space returns the disk's free space, measured at most a second ago.
-func (h *Host) Space() (engine.Space, engine.Room) {
+func (h *Host) Space() (engine.Space, engine.SpaceState) {
 	h.space.mu.Lock()
 	defer h.space.mu.Unlock()
-	return h.space.mu.space, h.space.mu.room
+	return h.space.mu.space, h.space.mu.spaceState
 }
 
 // TightNode reports whether a node's disk is known to be too full for writes that add data.
 func (h *Host) TightNode(node cluster.NodeID) bool {
 	if node == h.opts.Node {
-		_, room := h.Space()
-		return room >= engine.Tight
+		_, spaceState := h.Space()
+		return spaceState >= engine.Tight
 	}
 	return h.space.tight(node)
 }

@@ -142,8 +142,8 @@ func TestAllFull(t *testing.T) {
 		if err := leader.remove(id, "a"); err != nil {
 			t.Errorf("a deletion: %v", err)
 		}
-		if space, room := leader.host.Space(); room != engine.Full || space.Free != full {
-			t.Errorf("the disk is %v, with %d MiB", room, space.Free/mib)
+		if space, spaceState := leader.host.Space(); spaceState != engine.Full || space.Free != full {
+			t.Errorf("the disk is %v, with %d MiB", spaceState, space.Free/mib)
 		}
 	})
 }

@@ -53,14 +53,14 @@ func (o *offer) contradicts(snapshot layout.Meta, g *group.Group) (index uint64,
 	return min(known[i].Index, own.Index), true
 }
 
-// Contradicted reports whether the local peer has diverged from its group.
-func (h *Host) Contradicted(id cluster.GroupID) bool {
+// Diverged reports whether the local peer has diverged from its group.
+func (h *Host) Diverged(id cluster.GroupID) bool {
 	p := h.guards.of(id)
 	return p != nil && p.stage.Load() != notDiverged
 }
 
-// Surrender lets a diverged peer adopt the group's state. Data that only this peer has is lost.
-func (h *Host) Surrender(id cluster.GroupID) {
+// AdoptGroupState lets a diverged peer adopt the group's state. Data that only this peer has is lost.
+func (h *Host) AdoptGroupState(id cluster.GroupID) {
 	if p := h.guards.of(id); p != nil {
 		p.stage.CompareAndSwap(diverged, awaitingSnapshot)
 	}
@@ -79,9 +79,9 @@ func (p *rollbackGuard) rejectIfDiverged(request any) error {
 	return errDiverged
 }
 
-// Answers reports whether the local peer may serve strong reads once it has applied the
+// MayServeReads reports whether the local peer may serve strong reads once it has applied the
 // leader's read index. A restarted peer may have diverged without knowing it yet.
-func (h *Host) Answers(g *group.Group) bool {
+func (h *Host) MayServeReads(g *group.Group) bool {
 	p := h.guards.of(g.ID())
 	return p == nil || p.unrestricted() && p.stage.Load() == notDiverged
 }

@@ -32,9 +32,9 @@ type Survivor struct {
 	Written time.Time
 	// Term is the term of the newest entry.
 	Term uint64
-	// Nothing is set if the peer never received its initial state. Behind is set if it is a
+	// Uninitialized is set if the peer never received its initial state. Behind is set if it is a
 	// non-voter that was still catching up.
-	Nothing, Behind bool
+	Uninitialized, Behind bool
 	// Damaged is set if the peer is quarantined or, except in the catalog, outvoted:
 	// items may be missing, outdated or undeleted.
 	Damaged bool
@@ -72,7 +72,7 @@ func (st *peerStore) forceRecover(peers []prepared) ([]prepared, error) {
 		}
 	}
 	for _, s := range all {
-		if s.Discard || s.Nothing {
+		if s.Discard || s.Uninitialized {
 			continue
 		}
 		children, err := st.recoverSplit(&s)
@@ -177,8 +177,8 @@ func readSurvivors(peers []prepared) ([]Survivor, error) {
 // read scans the unapplied log for the latest membership and the last entry.
 func (s *Survivor) read() error {
 	meta := s.State.Meta()
-	s.Table, s.Last, s.Nothing = meta.Table, meta.AppliedIndex, meta.ConfigIndex == 0
-	if s.Nothing {
+	s.Table, s.Last, s.Uninitialized = meta.Table, meta.AppliedIndex, meta.ConfigIndex == 0
+	if s.Uninitialized {
 		return nil
 	}
 	// A damaged catalog prevents a recovery, and one that merely differs is better than none.
@@ -222,7 +222,7 @@ func (s *Survivor) read() error {
 // commit once the peer leads. It does nothing if the peer is already alone, so an
 // interrupted recovery can be repeated.
 func (s *Survivor) forceSingleMember() error {
-	if s.alone || s.Nothing {
+	if s.alone || s.Uninitialized {
 		return nil
 	}
 	log := s.peer.log

@@ -199,7 +199,7 @@ func TestHibernatingGroupOutlastsAFollower(t *testing.T) {
 		leader.mustPut(g1, "k", "2")
 		follower.start()
 		r.same(g1, r.nodes...)
-		if r.asleep() != leader || leader.group(g1).Term() != term || len(follower.host.Doubts()) > 0 {
+		if r.asleep() != leader || leader.group(g1).Term() != term || len(follower.host.SuspectedRollbacks()) > 0 {
 			t.Error("there was an election, or the restarted follower is not verified")
 		}
 	})

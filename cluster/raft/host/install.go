@@ -153,7 +153,7 @@ type snapshotReceiver struct {
 	sweeps      *sweeper
 	bandwidth   *Bandwidth
 	// space is Host.Space, and replace is Host.replace, which does the other steps.
-	space   func() (engine.Space, engine.Room)
+	space   func() (engine.Space, engine.SpaceState)
 	replace func(offer, *group.Group, *wal.GroupLog, *keyspace.Installer) ([]byte, error)
 	logger  *slog.Logger
 

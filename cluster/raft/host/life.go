@@ -22,7 +22,7 @@ import (
 // on each of its first peers: all begin with the same state, so none has to
 // be told by another.
 const (
-	birthIndex = layout.BirthIndex
+	birthIndex = layout.InitialIndex
 	birthTerm  = 1
 )
 
@@ -159,7 +159,7 @@ func (st *peerStore) bury(id cluster.GroupID, self cluster.PeerID) error {
 }
 
 func (st *peerStore) self(p keyspace.Peer) cluster.PeerID {
-	return cluster.PeerID{Node: st.node, Replica: p.Replica}
+	return cluster.PeerID{Node: st.node, Replica: p.Number}
 }
 
 // prepared is a peer that is fit to be started.

@@ -36,7 +36,7 @@ func (h *Host) DiscardLost(ctx context.Context, log *wal.GroupLog) error {
 	defer leave()
 	lost, damage := log.Lost()
 	g, running := h.Group(id)
-	if damage == nil || !running || g.Withheld() || h.Contradicted(id) {
+	if damage == nil || !running || g.Withheld() || h.Diverged(id) {
 		return damage
 	}
 	applied := dispensable(g.Machine(), log)

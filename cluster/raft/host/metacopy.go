@@ -103,7 +103,7 @@ func (ms *metaStore) copyMetas(groups []*group.Group, checkpoint func() error) {
 	if len(writes) == 0 {
 		return
 	}
-	if _, room, err := ms.engine.Space(); err != nil || room == engine.Full {
+	if _, spaceState, err := ms.engine.Space(); err != nil || spaceState == engine.Full {
 		return // the rest of the log's space is for votes and deletions
 	}
 	err := checkpoint()

@@ -40,7 +40,7 @@ func (h *Host) Outvote(ctx context.Context, g *group.Group, rebuild bool) error 
 	}
 	defer leave()
 	log, hasLog := h.opts.Log.Lookup(id)
-	if now, ok := h.Group(id); !ok || now != g || !hasLog || isQuarantined(log) || h.Contradicted(id) {
+	if now, ok := h.Group(id); !ok || now != g || !hasLog || isQuarantined(log) || h.Diverged(id) {
 		return storage.Errorf(storage.Unavailable, "host: the peer of group %v has changed since it was compared", id)
 	}
 	h.guards.of(id).noRebuild.Store(!rebuild)

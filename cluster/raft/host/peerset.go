@@ -79,7 +79,7 @@ func (ps *peerSet) slot(id cluster.GroupID) (*slot, error) {
 	}
 	s, ok := ps.mu.slots[id]
 	if !ok {
-		s = &slot{life: make(lock, 1)}
+		s = &slot{lifecycle: make(lock, 1)}
 		ps.mu.slots[id] = s
 	}
 	return s, nil
@@ -91,14 +91,14 @@ func (ps *peerSet) enter(id cluster.GroupID) (leave func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	s.life.Lock()
+	s.lifecycle.Lock()
 	ps.mu.RLock()
 	defer ps.mu.RUnlock()
 	if ps.mu.closed {
-		s.life.Unlock()
+		s.lifecycle.Unlock()
 		return nil, errClosed
 	}
-	return s.life.Unlock, nil
+	return s.lifecycle.Unlock, nil
 }
 
 // ifCurrent enters the slot of a peer and calls f, unless the peer has been stopped or restarted.
@@ -121,8 +121,8 @@ func (ps *peerSet) closeSlots() {
 	ps.mu.Unlock()
 	for _, s := range slots {
 		// Whoever is at work on a peer goes on to the end; nobody begins.
-		s.life.Lock()
-		s.life.Unlock() //nolint:staticcheck // only to have waited
+		s.lifecycle.Lock()
+		s.lifecycle.Unlock() //nolint:staticcheck // only to have waited
 	}
 }
 
@@ -137,8 +137,8 @@ func (ps *peerSet) removeAll() []*group.Group {
 
 // slot serialises what happens to this node's peer of a group.
 type slot struct {
-	// life is held while the peer is made, started, replaced or destroyed.
-	life lock
+	// lifecycle is held while the peer is made, started, replaced or destroyed.
+	lifecycle lock
 	// install is held while a snapshot is received.
 	install sync.Mutex
 	// outOfSpace is when a snapshot last ran out of disk space midway. install guards it.

@@ -61,8 +61,8 @@ func (h *Host) inspect(id cluster.GroupID) (Copy, *layout.Meta, error) {
 	if err != nil {
 		return Copy{}, nil, err
 	}
-	s.life.Lock()
-	defer s.life.Unlock()
+	s.lifecycle.Lock()
+	defer s.lifecycle.Unlock()
 	peer, ok := h.registry.Peer(uint64(id))
 	if !ok {
 		return Copy{}, nil, nil
@@ -133,7 +133,7 @@ func (h *Host) HealthyElsewhere(ctx context.Context, id cluster.GroupID, since t
 	}
 	m := g.Machine().Meta()
 	question := binary.AppendUvarint([]byte{askVerified}, uint64(time.Since(since).Milliseconds()))
-	return slices.ContainsFunc(h.askVoters(ctx, g, question), func(r report) bool {
+	return slices.ContainsFunc(h.pollVoters(ctx, g, question), func(r report) bool {
 		return r.verified && !r.stateless && !r.suspect && !r.end.Before(group.End{Term: m.AppliedTerm, Index: m.AppliedIndex})
 	})
 }

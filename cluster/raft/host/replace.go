@@ -24,10 +24,10 @@ func (h *Host) replace(o offer, g *group.Group, log *wal.GroupLog, installer *ke
 		return nil, errors.Join(err, h.restart(o.group, g))
 	}
 	needed, answer, err := h.receiver.judge(o, installer.Meta(), g, log)
-	surrendered := h.Contradicted(o.group) && needed
+	surrendered := h.Diverged(o.group) && needed
 	rebuilt := surrendered || g.Withheld()
 	if rebuilt {
-		installer.Instead()
+		installer.Force()
 	}
 	if err == nil && needed {
 		answer, err = h.swap(o, g, log, installer)
@@ -114,7 +114,7 @@ func (st *peerStore) settle(p prepared) error {
 	if err != nil {
 		return fmt.Errorf("group %v: reset the log of peer %v: %w", p.id, p.self, err)
 	}
-	if err := st.registry.Settled(uint64(p.id)); err != nil {
+	if err := st.registry.ClearInstalled(uint64(p.id)); err != nil {
 		return fmt.Errorf("group %v: finish the snapshot installation of peer %v: %w", p.id, p.self, err)
 	}
 	if err := st.checkpoints.now(context.Background()); err != nil || !outvoted {

@@ -88,16 +88,16 @@ type guardState struct {
 	missing []cluster.PeerID
 }
 
-func newRollbackGuard(doubtful func() bool) *rollbackGuard {
-	p := &rollbackGuard{suspected: doubtful, since: time.Now()}
+func newRollbackGuard(suspectsRollback func() bool) *rollbackGuard {
+	p := &rollbackGuard{suspected: suspectsRollback, since: time.Now()}
 	p.state.Store(&guardState{})
 	p.eager.Store(true)
 	return p
 }
 
 // newVerifiedGuard returns the guard of a new peer, which cannot have forgotten anything.
-func newVerifiedGuard(doubtful func() bool) *rollbackGuard {
-	p := newRollbackGuard(doubtful)
+func newVerifiedGuard(suspectsRollback func() bool) *rollbackGuard {
+	p := newRollbackGuard(suspectsRollback)
 	p.state.Store(&guardState{verified: true})
 	p.eager.Store(false)
 	return p
@@ -158,17 +158,17 @@ type guardSet struct {
 	poller *voterPoller
 	tasks  *taskGroup
 	logger *slog.Logger
-	// doubtful is Options.Doubtful. trustDisk is a fault for tests, which skips all checks.
-	doubtful  func() bool
-	trustDisk bool
+	// suspectsRollback is Options.Doubtful. trustDisk is a fault for tests, which skips all checks.
+	suspectsRollback func() bool
+	trustDisk        bool
 
 	mu   sync.RWMutex
 	byID map[cluster.GroupID]*rollbackGuard
 }
 
-func newGuardSet(poller *voterPoller, tasks *taskGroup, logger *slog.Logger, doubtful func() bool, trustDisk bool) *guardSet {
+func newGuardSet(poller *voterPoller, tasks *taskGroup, logger *slog.Logger, suspectsRollback func() bool, trustDisk bool) *guardSet {
 	return &guardSet{
-		poller: poller, tasks: tasks, logger: logger, doubtful: doubtful, trustDisk: trustDisk,
+		poller: poller, tasks: tasks, logger: logger, suspectsRollback: suspectsRollback, trustDisk: trustDisk,
 		byID: make(map[cluster.GroupID]*rollbackGuard),
 	}
 }
@@ -190,7 +190,9 @@ func (ps *guardSet) set(id cluster.GroupID, p *rollbackGuard) {
 }
 
 // setVerified gives a peer a guard that needs no check.
-func (ps *guardSet) setVerified(id cluster.GroupID) { ps.set(id, newVerifiedGuard(ps.doubtful)) }
+func (ps *guardSet) setVerified(id cluster.GroupID) {
+	ps.set(id, newVerifiedGuard(ps.suspectsRollback))
+}
 
 // start starts the rollback check for a peer that is about to start.
 func (ps *guardSet) start(id cluster.GroupID) {
@@ -198,22 +200,22 @@ func (ps *guardSet) start(id cluster.GroupID) {
 		ps.setVerified(id)
 		return
 	}
-	p := newRollbackGuard(ps.doubtful)
+	p := newRollbackGuard(ps.suspectsRollback)
 	ps.set(id, p)
 	ps.tasks.wg.Go(func() { ps.poller.run(ps.tasks.ctx, id, p, func() bool { return ps.of(id) == p }) })
 }
 
-// doubts lists those of the given peers that are not yet verified.
-func (ps *guardSet) doubts(groups []*group.Group) []Doubt {
-	var doubts []Doubt
+// suspectedRollbacks lists those of the given peers that are not yet verified.
+func (ps *guardSet) suspectedRollbacks(groups []*group.Group) []SuspectedRollback {
+	var suspectedRollbacks []SuspectedRollback
 	for _, g := range groups {
 		if p := ps.of(g.ID()); p != nil {
 			if s := p.state.Load(); !s.verified || p.unchecked(g) {
-				doubts = append(doubts, Doubt{Group: g.ID(), Missing: s.missing})
+				suspectedRollbacks = append(suspectedRollbacks, SuspectedRollback{Group: g.ID(), Missing: s.missing})
 			}
 		}
 	}
-	return doubts
+	return suspectedRollbacks
 }
 
 // knowsTerm reports whether the local peer of a group can trust its term.
@@ -222,20 +224,22 @@ func (ps *guardSet) knowsTerm(id cluster.GroupID) bool {
 	return p == nil || p.knowsTerm()
 }
 
-// TermTold returns the term to report to a leader that is confirming its leadership. It is
+// ReportedTerm returns the term to report to a leader that is confirming its leadership. It is
 // 0 while the peer may have forgotten a later term.
-func (h *Host) TermTold(g *group.Group) uint64 {
+func (h *Host) ReportedTerm(g *group.Group) uint64 {
 	if !h.guards.knowsTerm(g.ID()) {
 		return 0
 	}
 	return g.Term()
 }
 
-// Doubt identifies a peer whose rollback check is incomplete, and the voters it waits for.
-type Doubt struct {
+// SuspectedRollback identifies a peer whose rollback check is incomplete, and the voters it waits for.
+type SuspectedRollback struct {
 	Group   cluster.GroupID
 	Missing []cluster.PeerID
 }
 
-// Doubts lists the local peers that are not yet verified against a disk rollback.
-func (h *Host) Doubts() []Doubt { return h.guards.doubts(h.Groups()) }
+// SuspectedRollbacks lists the local peers that are not yet verified against a disk rollback.
+func (h *Host) SuspectedRollbacks() []SuspectedRollback {
+	return h.guards.suspectedRollbacks(h.Groups())
+}

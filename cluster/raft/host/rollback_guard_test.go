@@ -16,8 +16,8 @@ func TestRollbackGuardRefusals(t *testing.T) {
 	}
 	prevote := &raft.RequestPreVoteRequest{Term: 9, LastLogTerm: 5, LastLogIndex: 70}
 	entries, now := &raft.AppendEntriesRequest{Term: 9}, &raft.TimeoutNowRequest{}
-	surveyed := guardState{quorumReplied: true, allReplied: true, longest: group.End{Term: 5, Index: 70}, term: 8}
-	caughtUp, presumed := surveyed, guardState{quorumReplied: true, presumed: true}
+	polled := guardState{quorumReplied: true, allReplied: true, longest: group.End{Term: 5, Index: 70}, term: 8}
+	caughtUp, presumed := polled, guardState{quorumReplied: true, presumed: true}
 	caughtUp.verified = true
 	for _, tt := range []struct {
 		name     string
@@ -31,14 +31,14 @@ func TestRollbackGuardRefusals(t *testing.T) {
 		{"entries at first", guardState{}, false, entries, false, false},
 		{"entries once a quorum has nothing to say", guardState{quorumReplied: true}, false, entries, false, true},
 		{"entries once it knows better", guardState{quorumReplied: true}, true, entries, false, false},
-		{"entries when all have answered", surveyed, true, entries, false, true},
-		{"a vote for the longest log", surveyed, true, vote(9, 5, 70), false, true},
-		{"a pre-vote for the longest log", surveyed, true, prevote, false, true},
-		{"a vote for a shorter one", surveyed, true, vote(9, 5, 69), false, false},
-		{"a vote for one of an earlier term", surveyed, true, vote(9, 4, 99), false, false},
-		{"a vote in a term in which it may have voted", surveyed, true, vote(8, 5, 70), false, false},
-		{"its own candidacy", surveyed, false, vote(9, 5, 70), true, false},
-		{"to be told to campaign", surveyed, false, now, false, false},
+		{"entries when all have answered", polled, true, entries, false, true},
+		{"a vote for the longest log", polled, true, vote(9, 5, 70), false, true},
+		{"a pre-vote for the longest log", polled, true, prevote, false, true},
+		{"a vote for a shorter one", polled, true, vote(9, 5, 69), false, false},
+		{"a vote for one of an earlier term", polled, true, vote(9, 4, 99), false, false},
+		{"a vote in a term in which it may have voted", polled, true, vote(8, 5, 70), false, false},
+		{"its own candidacy", polled, false, vote(9, 5, 70), true, false},
+		{"to be told to campaign", polled, false, now, false, false},
 		{"its own candidacy with all that the others have", caughtUp, true, vote(9, 5, 70), true, true},
 		{"any vote with all that the others have", caughtUp, true, vote(9, 4, 1), false, true}, // raft refuses it
 		{"a term in which it may have voted, for ever", caughtUp, true, vote(8, 9, 99), false, false},

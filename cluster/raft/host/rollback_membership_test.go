@@ -26,11 +26,11 @@ func (m *move) requireWaitFor(holder, restored *node, rollBack func()) {
 	m.configure = func(o *host.Options) { o.Doubtful = func() bool { return o.Node == restored.id } }
 	restored.start()
 	time.Sleep(20 * time.Second)
-	if doubts := restored.host.Doubts(); len(doubts) != 1 || !slices.Equal(doubts[0].Missing, []cluster.PeerID{peer}) {
-		m.t.Errorf("the restored node waits for %v, want %v", doubts, peer)
+	if suspectedRollbacks := restored.host.SuspectedRollbacks(); len(suspectedRollbacks) != 1 || !slices.Equal(suspectedRollbacks[0].Missing, []cluster.PeerID{peer}) {
+		m.t.Errorf("the restored node waits for %v, want %v", suspectedRollbacks, peer)
 	}
 	holder.start()
-	m.eventually("the restored node is verified", func() bool { return len(restored.host.Doubts()) == 0 })
+	m.eventually("the restored node is verified", func() bool { return len(restored.host.SuspectedRollbacks()) == 0 })
 	m.requireService("acknowledged")
 }
 
@@ -115,7 +115,7 @@ func TestRollbackCheckDoesNotWaitForARemovedVoter(t *testing.T) {
 		rollBack()
 		m.configure = func(o *host.Options) { o.Doubtful = func() bool { return true } }
 		m.b.start()
-		m.eventually("the restored node is verified", func() bool { return len(m.b.host.Doubts()) == 0 })
+		m.eventually("the restored node is verified", func() bool { return len(m.b.host.SuspectedRollbacks()) == 0 })
 		m.requireService("acknowledged", m.c, m.d)
 	})
 }

@@ -69,7 +69,7 @@ func (vp *voterPoller) run(ctx context.Context, id cluster.GroupID, p *rollbackG
 
 // pollVoters queries all other voters once and acts on their reports.
 func (vp *voterPoller) pollVoters(ctx context.Context, g *group.Group, p *rollbackGuard) {
-	hint := vp.askCandidate(ctx, g, p)
+	hint := vp.pollCandidate(ctx, g, p)
 	ctx, cancel := context.WithTimeout(ctx, vp.tuning.HeartbeatTimeoutOf(g.ID())/2)
 	defer cancel()
 	v, initialized := loggedVoters(g)
@@ -163,11 +163,11 @@ func (vp *voterPoller) updateGuard(ctx context.Context, g *group.Group, p *rollb
 			p.since = time.Now() // the peer will catch up
 		}
 	}
-	patience := presumeAfter * vp.tuning.HeartbeatTimeoutOf(g.ID())
+	timeout := presumeAfter * vp.tuning.HeartbeatTimeoutOf(g.ID())
 	if len(s.missing) == 0 {
-		patience = presumeLate * vp.tuning.HeartbeatTimeoutOf(g.ID())
+		timeout = presumeLate * vp.tuning.HeartbeatTimeoutOf(g.ID())
 	}
-	if !s.verified && !s.presumed && s.quorumReplied && !p.suspected() && time.Since(p.since) >= patience {
+	if !s.verified && !s.presumed && s.quorumReplied && !p.suspected() && time.Since(p.since) >= timeout {
 		s.presumed = true
 		// Candidates never ask a nonvoter, so they would not learn its term, and it would depose
 		// every leader.

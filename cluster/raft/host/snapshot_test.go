@@ -240,7 +240,7 @@ func TestLogIsKeptWithinALimit(t *testing.T) {
 
 // tightSpace returns a free space within 1 MiB of where the disk begins to be nearly full.
 func (n *node) tightSpace() (tight uint64) {
-	for room := engine.Full; room >= engine.Tight; _, room, _ = n.engine.Space() {
+	for spaceState := engine.Full; spaceState >= engine.Tight; _, spaceState, _ = n.engine.Space() {
 		tight += 1 << 20
 		n.free.Store(tight)
 	}

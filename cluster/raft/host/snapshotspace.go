@@ -29,8 +29,8 @@ func (r *snapshotReceiver) checkSpace(o offer, installer *keyspace.Installer) er
 	if size <= smallSnapshot {
 		rest, limit = 0, engine.Full
 	}
-	space, room, err := r.engine.SpaceAfter(rest)
-	if err == nil && room >= limit {
+	space, spaceState, err := r.engine.SpaceAfter(rest)
+	if err == nil && spaceState >= limit {
 		err = storage.Errorf(storage.Unavailable,
 			"not enough disk space: %d MiB are free, and about %d MiB more would leave the disk nearly full", space.Free>>20, rest>>20)
 	}
@@ -94,12 +94,12 @@ func (p *partials) run() {
 // expire discards what is due, and reports whether anything is left to watch.
 func (p *partials) expire() bool {
 	h := p.host
-	_, room := h.Space()
+	_, spaceState := h.Space()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for group, at := range p.attempted {
 		reason := "its sender has not resumed it"
-		if room >= engine.Tight {
+		if spaceState >= engine.Tight {
 			reason = "the disk is nearly full"
 		} else if time.Since(at) < partialLifetime {
 			continue

@@ -59,7 +59,7 @@ func (h *Host) onSplit(p prepared) func(leading bool) {
 // had, the entry would have been committed, and so within the logs that verified the peer.
 func (ps *guardSet) firstApplied(id cluster.GroupID, index uint64) bool {
 	guard := ps.of(id)
-	if guard == nil || ps.doubtful() || guard.stage.Load() != notDiverged {
+	if guard == nil || ps.suspectsRollback() || guard.stage.Load() != notDiverged {
 		return false
 	}
 	s := guard.state.Load()

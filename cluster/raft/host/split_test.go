@@ -100,8 +100,8 @@ func TestLoadFinishesAChild(t *testing.T) {
 					reg, err := machine.OpenRegistry(e, "here")
 					if err == nil {
 						_, err = reg.Create(peers[0].Replica, layout.Meta{
-							Group: uint64(leftChild), Parent: uint64(g1), AppliedIndex: layout.BirthIndex, AppliedTerm: 7,
-							ConfigIndex: layout.BirthIndex, Config: group.EncodeConfiguration(peers),
+							Group: uint64(leftChild), Parent: uint64(g1), AppliedIndex: layout.InitialIndex, AppliedTerm: 7,
+							ConfigIndex: layout.InitialIndex, Config: group.EncodeConfiguration(peers),
 						})
 					}
 					if err == nil && hasLog {
@@ -129,7 +129,7 @@ func TestReplayedChildIsOnProbation(t *testing.T) {
 				leader := startParent(r, func(o *host.Options) { o.GroupFaults.TrustChildren = trust })
 				n := r.others(leader)[0]
 				doubted := func() bool {
-					return slices.ContainsFunc(n.host.Doubts(), func(d host.Doubt) bool { return d.Group == leftChild })
+					return slices.ContainsFunc(n.host.SuspectedRollbacks(), func(d host.SuspectedRollback) bool { return d.Group == leftChild })
 				}
 				n.stop()
 				dir, fs := filepath.Join(t.TempDir(), "old"), n.fs.Lose(seeded())
@@ -137,7 +137,7 @@ func TestReplayedChildIsOnProbation(t *testing.T) {
 					t.Fatal(err)
 				}
 				n.start()
-				r.eventually("the parent is verified", func() bool { return len(n.host.Doubts()) == 0 })
+				r.eventually("the parent is verified", func() bool { return len(n.host.SuspectedRollbacks()) == 0 })
 				r.leader(g1).split()
 				if r.awaitChildren(n); doubted() {
 					t.Error("a new child is on probation")

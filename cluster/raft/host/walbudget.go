@@ -111,7 +111,7 @@ func (w *walBudget) run(ctx context.Context) {
 func (w *walBudget) updateDebt(pending bool) {
 	debt := 0.0
 	// A nearly full disk already refuses growth, and must go on accepting deletes.
-	if _, room := w.host.Space(); pending && room < engine.Tight {
+	if _, spaceState := w.host.Space(); pending && spaceState < engine.Tight {
 		s := w.host.opts.Log.Stats()
 		used := float64(s.DiskBytes-s.SpareBytes) / float64(w.budget)
 		debt = min(max((used-debtShare)/(1-debtShare), 0), 1)
@@ -204,7 +204,7 @@ func (w *walBudget) limitEntries(groups []*group.Group) {
 // freeSpace applies Raft's limits on a nearly full disk. Raft itself would wait for more writes, which
 // such a disk refuses.
 func (w *walBudget) freeSpace(groups []*group.Group) {
-	if _, room := w.host.Space(); room < engine.Tight {
+	if _, spaceState := w.host.Space(); spaceState < engine.Tight {
 		return
 	}
 	var all []truncation
@@ -225,7 +225,7 @@ func (w *walBudget) mayTruncate(ctx context.Context, g *group.Group, before uint
 	if t := h.opts.Tuning; t.TrailingLogs != 0 || t.TrailingBytes != 0 {
 		return true
 	}
-	if _, room := h.Space(); room >= engine.Tight {
+	if _, spaceState := h.Space(); spaceState >= engine.Tight {
 		return true
 	}
 	return w.appliedByAll(ctx, truncation{g, wal.Compaction{Before: before}}, new(sync.Map))
@@ -243,11 +243,11 @@ func (w *walBudget) compact(all []truncation) {
 		}
 		// The lock keeps a snapshot from replacing the state that the index refers to.
 		s, err := h.peers.slot(g.ID())
-		if err != nil || !s.life.TryLock() {
+		if err != nil || !s.lifecycle.TryLock() {
 			continue
 		}
-		defer s.life.Unlock()
-		if current, _ := h.Group(g.ID()); current == g && !g.Withheld() && !h.Contradicted(g.ID()) {
+		defer s.lifecycle.Unlock()
+		if current, _ := h.Group(g.ID()); current == g && !g.Withheld() && !h.Diverged(g.ID()) {
 			allowed = append(allowed, t)
 		}
 	}

@@ -218,11 +218,11 @@ func TestDivergenceIsDetectedAfterTruncation(t *testing.T) {
 				}
 				survivor.start()
 				if lost > 0 {
-					r.eventually("the peer notices", func() bool { return survivor.host.Contradicted(g1) })
+					r.eventually("the peer notices", func() bool { return survivor.host.Diverged(g1) })
 					if survivor.get(g1, "new") != "" {
 						t.Fatal("the diverged state was replaced")
 					}
-					survivor.host.Surrender(g1)
+					survivor.host.AdoptGroupState(g1)
 				}
 				r.awaitSame(g1)
 				history, err := survivor.group(g1).TermHistory(0)

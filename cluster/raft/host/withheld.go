@@ -150,7 +150,7 @@ func (h *Host) relay(ctx context.Context, g *group.Group, guard *rollbackGuard) 
 		guard.mayRelay.Store(false)
 		return
 	}
-	others := slices.DeleteFunc(h.askVoters(ctx, g, []byte{askLogged}), func(r report) bool { return r.stateless })
+	others := slices.DeleteFunc(h.pollVoters(ctx, g, []byte{askLogged}), func(r report) bool { return r.stateless })
 	end, ok := g.End()
 	electable := slices.IndexFunc(others, func(r report) bool { return !r.end.Before(end) })
 	guard.mayRelay.Store(ok && len(others) > 0 && electable < 0)
@@ -161,8 +161,8 @@ func (h *Host) relay(ctx context.Context, g *group.Group, guard *rollbackGuard) 
 	}
 }
 
-// askVoters returns the reports of the other voters that answer.
-func (h *Host) askVoters(ctx context.Context, g *group.Group, question []byte) []report {
+// pollVoters returns the reports of the other voters that answer.
+func (h *Host) pollVoters(ctx context.Context, g *group.Group, question []byte) []report {
 	ctx, cancel := context.WithTimeout(ctx, h.opts.Tuning.HeartbeatTimeoutOf(g.ID()))
 	defer cancel()
 	v, _ := votersOf(g)

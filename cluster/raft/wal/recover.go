@@ -200,7 +200,7 @@ func (r *recovery) apply(seg *segment, at int64, records []byte, first bool) err
 		records = records[size:]
 	}
 	if summary {
-		r.resolveDoubt(lastTruncation)
+		r.resolveGaps(lastTruncation)
 	}
 	return nil
 }
@@ -318,8 +318,8 @@ func (r *recovery) complete() error {
 	if err := cmp.Or(r.unreadable, r.gap); err != nil {
 		return err
 	}
-	if r.doubtFrom != 0 {
-		r.resolveDoubt(r.last)
+	if r.gapFrom != 0 {
+		r.resolveGaps(r.last)
 	}
 	if r.segments == 0 {
 		return damaged(l.options.Dir, "the log has no readable segment")

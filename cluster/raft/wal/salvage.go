@@ -20,9 +20,9 @@ type salvage struct {
 	// found has the latest record of each entry.
 	gap   error
 	found map[entryKey]location
-	// The gaps that no summary has followed yet begin with frame doubtFrom, and end at doubtEnd.
-	doubtFrom uint64
-	doubtEnd  location
+	// The gaps that no summary has followed yet begin with frame gapFrom, and end at gapEnd.
+	gapFrom uint64
+	gapEnd  location
 	// unreadable is a failed read that no valid frame has followed yet. Its block begins at unreadableAt.
 	unreadable   error
 	unreadableAt location
@@ -72,7 +72,7 @@ func (r *recovery) skip(seg *segment, damage error, next uint64, end location) {
 			}
 		}
 	}
-	r.doubtFrom, r.doubtEnd = cmp.Or(r.doubtFrom, r.last+1), end
+	r.gapFrom, r.gapEnd = cmp.Or(r.gapFrom, r.last+1), end
 	r.last = next - 1
 }
 
@@ -95,22 +95,22 @@ func (r *recovery) closeGap() {
 	s.live, r.gap = 0, nil
 }
 
-// resolveDoubt forgets all entries from before the gaps, unless the last truncation came before the gaps
+// resolveGaps forgets all entries from before the gaps, unless the last truncation came before the gaps
 // too. Otherwise a gap may hide the entries that have replaced them.
-func (r *recovery) resolveDoubt(lastTruncation uint64) {
+func (r *recovery) resolveGaps(lastTruncation uint64) {
 	c, s := &r.log.committer, &r.log.mu.state
 	c.lastTruncation = max(c.lastTruncation, lastTruncation)
-	if r.doubtFrom != 0 && lastTruncation >= r.doubtFrom {
+	if r.gapFrom != 0 && lastTruncation >= r.gapFrom {
 		for _, g := range s.groups {
 			for i, at := range g.mu.at {
-				if at.before(r.doubtEnd) {
+				if at.before(r.gapEnd) {
 					s.release(g.mu.at[i : i+1])
 					g.mu.at[i] = location{}
 				}
 			}
 		}
 	}
-	r.doubtFrom = 0
+	r.gapFrom = 0
 }
 
 // checkEntries marks the entries that were not found as lost, if damage explains that and they were applied.
@@ -119,7 +119,7 @@ func (r *recovery) checkEntries(g *GroupLog) error {
 		if at != (location{}) {
 			continue
 		}
-		index, damage := g.mu.first+uint64(i), r.log.damageUpTo(r.doubtEnd.segment)
+		index, damage := g.mu.first+uint64(i), r.log.damageUpTo(r.gapEnd.segment)
 		if len(damage) == 0 {
 			return damaged(r.log.options.Dir, "entry %d of group %v is missing", index, g.id)
 		}

@@ -43,7 +43,7 @@ const (
 	// recordTimeout keeps a hung disk from delaying the end of the process.
 	recordTimeout = 10 * time.Second
 	// A rebuilding node looks at its own peers every repairPollInterval, and at the others' less often.
-	repairPollInterval, repairSurveyInterval = time.Second, 5 * time.Second
+	repairPollInterval, repairCollectInterval = time.Second, 5 * time.Second
 	// maxFailedRebuilds stops a failing device from loading the region with endless rebuilds.
 	maxFailedRebuilds = 3
 
@@ -147,8 +147,8 @@ func (d *Disk) continueRepair() error {
 		d.dir.Logger.Warn("set the damaged files aside; rebuilding this node from the others", "dir", dir.Dir)
 		fallthrough
 	case datadir.Rebuilding:
-		if datadir.LacksRoom(dir, d.opts.FreeSpace) {
-			return d.makeRoom()
+		if datadir.LacksSpace(dir, d.opts.FreeSpace) {
+			return d.reclaimSpace()
 		}
 	}
 	return nil

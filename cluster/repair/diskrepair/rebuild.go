@@ -31,18 +31,18 @@ type Rebuild struct {
 // Run ends a repair once all of the node's peers have caught up.
 func (b *Rebuild) Run(ctx context.Context) {
 	var failed string
-	led, surveyed := time.Now(), time.Now()
+	led, collected := time.Now(), time.Now()
 	for ; b.Disk.repairs.Read().Phase != "" && ctx.Err() == nil; loop.Sleep(ctx, repairPollInterval) {
 		var err error
 		if b.rebuilt() {
 			err = b.complete(ctx)
-		} else if time.Since(surveyed) >= repairSurveyInterval {
-			surveyed = time.Now()
+		} else if time.Since(collected) >= repairCollectInterval {
+			collected = time.Now()
 			if id, ok := b.leaderless(ctx); !ok {
 				led = time.Now()
 				b.reportRefusals()
-				if _, room := b.Host.Space(); room >= engine.Low {
-					err = b.Disk.makeRoom()
+				if _, spaceState := b.Host.Space(); spaceState >= engine.Low {
+					err = b.Disk.reclaimSpace()
 				}
 			} else if time.Since(led) > blockedAfter {
 				b.Disk.block(fmt.Sprintf("Group %s has no leader. Any old files are in the directories named %s below %s. %s", id, datadir.DamagedDir, b.Disk.dir.Dir, b.Disk.remedyQuorum()))
@@ -120,8 +120,8 @@ func (b *Rebuild) complete(ctx context.Context) error {
 	return err
 }
 
-// makeRoom deletes the old files early. The region had a quorum without them when it admitted the new disk.
-func (d *Disk) makeRoom() error {
+// reclaimSpace deletes the old files early. The region had a quorum without them when it admitted the new disk.
+func (d *Disk) reclaimSpace() error {
 	dir := d.dir
 	if found, err := datadir.HasSetAside(dir); !found {
 		return err

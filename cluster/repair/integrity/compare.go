@@ -142,12 +142,12 @@ func (c *Checker) newComparison(g *group.Group, ahead uint64) (*comparison, erro
 
 // collect returns nil once at least two voters, or the one to keep, have sent their digests and the others have failed.
 func (c *comparison) collect(ctx context.Context, allVoters bool) error {
-	if err := c.obstacle(allVoters); err != nil {
+	if err := c.blocker(allVoters); err != nil {
 		return err
 	}
 	c.start(ctx)
 	for padded := false; ; padded = true {
-		if err := c.obstacle(allVoters); err != nil {
+		if err := c.blocker(allVoters); err != nil {
 			return err
 		}
 		if !slices.ContainsFunc(c.voters, func(v *voter) bool { return v.err == nil && v.Digest == nil }) {
@@ -177,7 +177,7 @@ func (c *comparison) collect(ctx context.Context, allVoters bool) error {
 // start asks the voters to begin their hashes.
 func (c *comparison) start(ctx context.Context) {
 	c.ask(func(v *voter) {
-		req := request{Op: opHash, ID: c.id, Replica: v.peer.Replica, Index: c.index, Counted: true, Keep: c.keep}
+		req := request{Op: opHash, ID: c.id, PeerNumber: v.peer.Replica, Index: c.index, Counted: true, Keep: c.keep}
 		if !c.since.IsZero() {
 			req.Age = ageOf(c.since)
 		}
@@ -193,14 +193,14 @@ func (c *comparison) present() []*voter {
 
 func (c *comparison) ask(f func(*voter)) { each(c.present(), f) }
 
-// obstacle returns why the attempt cannot go on.
-func (c *comparison) obstacle(allVoters bool) error {
+// blocker returns why the attempt cannot go on.
+func (c *comparison) blocker(allVoters bool) error {
 	present := c.present()
 	// The others may be waiting for a snapshot that the chosen copy cannot send until it is accepted.
 	chosen := len(present) == 1 && present[0].peer.Node == c.keep
 	switch {
 	case len(present) < 2 && !chosen || allVoters && len(present) < len(c.voters):
-		return errors.New(c.absences())
+		return errors.New(c.failures())
 	case slices.ContainsFunc(present, func(v *voter) bool { return v.Busy }):
 		return errBusy
 	case slices.ContainsFunc(present, func(v *voter) bool { return v.Passed }):
@@ -209,8 +209,8 @@ func (c *comparison) obstacle(allVoters bool) error {
 	return nil
 }
 
-// absences says why voters have failed.
-func (c *comparison) absences() string {
+// failures says why voters have failed.
+func (c *comparison) failures() string {
 	var reasons []string
 	for _, v := range c.voters {
 		if v.err != nil {
@@ -223,7 +223,7 @@ func (c *comparison) absences() string {
 // judge derives the outcome from the digests.
 func (c *comparison) judge() outcome {
 	meta := c.group.Machine().Meta()
-	b := ballot{present: c.present(), size: len(c.voters), absences: c.absences(), inherited: meta.Parent != 0, keep: c.keep}
+	b := ballot{present: c.present(), size: len(c.voters), failures: c.failures(), inherited: meta.Parent != 0, keep: c.keep}
 	f := finding.Finding{Time: c.opts.Now(), Group: c.group.ID(), TableID: meta.Table}
 	if t, ok := c.opts.Catalog.State().TableByID(meta.Table); ok {
 		f.Detail = fmt.Sprintf("in table %s, ", t.Name)

@@ -115,7 +115,7 @@ func (c *Checker) recordMismatch(g *group.Group) {
 	listed := c.opts.Catalog.State().Groups[g.ID()] != nil
 	c.mu.Lock()
 	// While the list is full, the peer waits: findings that displace each other would be compared without end.
-	add := listed && inService(g) && c.openLocked(f.Kind, f.Group) == nil && c.hasRoomLocked()
+	add := listed && inService(g) && c.openLocked(f.Kind, f.Group) == nil && c.canAddLocked()
 	if add {
 		c.addLocked(&record{Finding: f, Mismatch: mismatch, Keyspace: g.Machine().Keyspace(), recheck: time.Now().Add(minRecheck)})
 	}

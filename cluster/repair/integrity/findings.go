@@ -98,8 +98,8 @@ func (c *Checker) openLocked(kind finding.Kind, id cluster.GroupID) *record {
 	return nil
 }
 
-// hasRoomLocked reports whether a record can be added without dropping an open one.
-func (c *Checker) hasRoomLocked() bool {
+// canAddLocked reports whether a record can be added without dropping an open one.
+func (c *Checker) canAddLocked() bool {
 	return len(c.state.Findings) < maxFindings || slices.ContainsFunc(c.state.Findings, func(r *record) bool { return !r.open() })
 }
 
@@ -274,11 +274,11 @@ func (c *Checker) recheck(ctx context.Context, r *record) {
 	if !due || s.Revision == 0 || running && g.Withheld() {
 		return
 	}
-	resolved, obstacle := true, ""
+	resolved, blocker := true, ""
 	for _, p := range lineage(s, r.Group) {
 		out := c.compareAtLeader(ctx, p, request{})
 		if p.Group == r.Group {
-			resolved, obstacle = resolved && r.resolvedBy(&out), out.Incomplete
+			resolved, blocker = resolved && r.resolvedBy(&out), out.Incomplete
 		} else {
 			resolved = resolved && out.Incomplete == ""
 		}
@@ -288,10 +288,10 @@ func (c *Checker) recheck(ctx context.Context, r *record) {
 	delay := loop.Backoff{Min: minRecheck, Max: maxRecheck}.Delay(r.rechecks)
 	r.rechecks++
 	mismatch := c.openLocked(finding.CountMismatch, r.Group) == r
-	if mismatch && !resolved && r.State == finding.Repairing && obstacle != "" && r.rechecks >= blockAfter {
-		c.blockLocked(r, r.Detail+"; "+obstacle, remedyUncompared)
+	if mismatch && !resolved && r.State == finding.Repairing && blocker != "" && r.rechecks >= blockAfter {
+		c.blockLocked(r, r.Detail+"; "+blocker, remedyUncompared)
 	}
-	if !r.split && (r.Kind == finding.NoMajority || mismatch && r.State == finding.Blocked && obstacle == "") {
+	if !r.split && (r.Kind == finding.NoMajority || mismatch && r.State == finding.Blocked && blocker == "") {
 		delay = maxRecheck // it waits for an operator
 	}
 	r.recheck = time.Now().Add(delay)

@@ -31,7 +31,7 @@ const (
 var (
 	errNoPeer     = errors.New("its peer is not running")
 	errRebuilding = errors.New("its peer is waiting to be rebuilt")
-	errNoRoom     = errors.New("its disk is nearly full")
+	errNoSpace    = errors.New("its disk is nearly full")
 	errLagging    = errors.New("its peer lags behind the leader")
 )
 
@@ -71,9 +71,9 @@ type hashJob struct {
 func (c *Checker) startHash(id cluster.GroupID, req request) (response, error) {
 	g, ok := c.opts.Peer(id)
 	switch {
-	case !ok || g.Peer().Replica != req.Replica:
+	case !ok || g.Peer().Replica != req.PeerNumber:
 		return response{}, errNoPeer
-	case g.Withheld() || c.opts.Host.Contradicted(id):
+	case g.Withheld() || c.opts.Host.Diverged(id):
 		return response{}, errRebuilding
 	}
 	job := &hashJob{id: req.ID, peer: g, began: c.opts.Now(), since: req.since(), opened: time.Now(), polled: time.Now(), done: make(chan struct{})}
@@ -141,8 +141,8 @@ func (c *Checker) whileViewAllowed(g *group.Group, pause func() error) func() er
 		if closed(g.Done()) {
 			return errNoPeer
 		}
-		if _, room := c.opts.Host.Space(); room >= engine.Tight {
-			return errNoRoom // the view keeps deleted data on disk
+		if _, spaceState := c.opts.Host.Space(); spaceState >= engine.Tight {
+			return errNoSpace // the view keeps deleted data on disk
 		}
 		return pause()
 	}

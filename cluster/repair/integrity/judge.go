@@ -39,7 +39,7 @@ type ballot struct {
 	// present are the voters that have sent a digest, out of size. absences says why the others have not.
 	present  []*voter
 	size     int
-	absences string
+	failures string
 	// inherited says that the group has its counts from a split.
 	inherited bool
 	// keep is the node whose copy the operator has chosen, if any.
@@ -107,7 +107,7 @@ func (b *ballot) choice(all []*variant) (_ *variant, refusal string) {
 // judge derives the outcome. Its findings are completed copies of f.
 func (b *ballot) judge(f finding.Finding) outcome {
 	all := b.variants()
-	out := outcome{Hashed: len(b.present) > 1, Incomplete: b.absences, Counted: true}
+	out := outcome{Hashed: len(b.present) > 1, Incomplete: b.failures, Counted: true}
 	if len(all) == 1 && !all[0].fails() {
 		if 2*len(b.present) > b.size {
 			out.Majority = all[0].nodes
@@ -155,8 +155,8 @@ func recommend(all []*variant) string {
 func (b *ballot) blocked(all []*variant, f finding.Finding) (findings []finding.Finding) {
 	f.State = finding.Blocked
 	switch {
-	case b.absences != "":
-		f.Detail, f.Remedy = f.Detail+"; "+b.absences, remedyAbsent
+	case b.failures != "":
+		f.Detail, f.Remedy = f.Detail+"; "+b.failures, remedyAbsent
 	case slices.ContainsFunc(all, (*variant).passes):
 		if f.Remedy = remedyChoose; b.inherited && slices.ContainsFunc(all, (*variant).fails) {
 			f.Remedy = remedyInherited

@@ -41,10 +41,10 @@ const (
 )
 
 type request struct {
-	Op      string `json:"op"`
-	ID      uint64 `json:"id,omitempty"`
-	Replica uint64 `json:"replica,omitempty"`
-	Index   uint64 `json:"index,omitempty"`
+	Op         string `json:"op"`
+	ID         uint64 `json:"id,omitempty"`
+	PeerNumber uint64 `json:"replica,omitempty"`
+	Index      uint64 `json:"index,omitempty"`
 	// Scheduled lets a comparison that has already begun answer the request.
 	Scheduled bool `json:"scheduled,omitempty"`
 	// AllVoters skips the comparison if a voter cannot take part.

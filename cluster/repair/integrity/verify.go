@@ -22,9 +22,9 @@ const (
 	// outlasts an election.
 	verifyRounds = 5
 	roundPause   = 2 * time.Second
-	// restartPatience is how long a node that stops answering during its scrub may take to return. It gets a
+	// restartTimeout is how long a node that stops answering during its scrub may take to return. It gets a
 	// second more for each startBytesPerSecond of its files, because a start reads the index of every SSTable.
-	restartPatience     = time.Minute
+	restartTimeout      = time.Minute
 	startBytesPerSecond = 1 << 30
 	scrubAttempts       = 3
 	// maxUnchecked bounds the groups that a Verification names.
@@ -249,7 +249,7 @@ func (v *verifier) scrubNode(ctx context.Context, n *nodeCheck) {
 			return
 		}
 		damaged, err := v.gather(ctx, n)
-		timeout := restartPatience + time.Duration(n.total/startBytesPerSecond)*time.Second
+		timeout := restartTimeout + time.Duration(n.total/startBytesPerSecond)*time.Second
 		for deadline := time.Now().Add(timeout); err != nil && ctx.Err() == nil && time.Now().Before(deadline); {
 			loop.Sleep(ctx, pollFor)
 			damaged, err = v.gather(ctx, n)

@@ -50,8 +50,8 @@ type repair struct {
 	loss keyspace.Loss
 	// since is when this process first located the damage, and progressed when the repair last advanced.
 	since, progressed time.Time
-	// obstacle is the remedy if the damage stays pending.
-	obstacle string
+	// blocker is the remedy if the damage stays pending.
+	blocker string
 }
 
 func (x *repair) open() bool    { return x.State != finding.Repaired }
@@ -194,8 +194,8 @@ func (r *Repairer) review(ctx context.Context) {
 			r.setState(x, finding.Blocked, remedyLastCopy)
 		case refused >= 0:
 			r.setState(x, finding.Blocked, fmt.Sprintf(finding.RemedyDamagedSender, waiting[refused].DamagedSender, waiting[refused].Group))
-		case stalled && x.obstacle != "":
-			r.setState(x, finding.Blocked, x.obstacle)
+		case stalled && x.blocker != "":
+			r.setState(x, finding.Blocked, x.blocker)
 		case stalled && !x.Pending:
 			r.setState(x, finding.Blocked, fmt.Sprintf(remedyNoSnapshot, waiting[0].Group))
 		default:

@@ -190,7 +190,7 @@ func (r *Repairer) attempt(ctx context.Context) error {
 	for _, x := range r.repairs {
 		// Unless the result is empty, a file that it lacks may not have been examined.
 		if x.Pending && (x.tracked() || rechecked) && (len(found) == 0 || !r.opts.Engine.DamagePending(x.File)) {
-			x.Pending, x.obstacle, x.progressed = false, "", time.Now()
+			x.Pending, x.blocker, x.progressed = false, "", time.Now()
 			x.note(outcomeReadable)
 			r.dropUnmarked(x)
 		}
@@ -236,7 +236,7 @@ func (r *Repairer) discard(ctx context.Context, x *repair, d engine.Damage) erro
 		case d.Unreadable:
 		case c.Sole && c.Group == cluster.CatalogGroup:
 			return fmt.Errorf("%w: it holds the only copy of the catalog", errWholeNode)
-		case h.Contradicted(c.Group):
+		case h.Diverged(c.Group):
 			return fmt.Errorf("%w: the peer of group %v has diverged after a disk rollback", errWholeNode, c.Group)
 		}
 	}
@@ -247,7 +247,7 @@ func (r *Repairer) discard(ctx context.Context, x *repair, d engine.Damage) erro
 			return nil
 		}
 		if slices.Contains(loop.Map(owners, func(c host.Copy) bool { return r.dispensable(ctx, c, x.since) }), false) {
-			x.obstacle = remedyUnreadable
+			x.blocker = remedyUnreadable
 			return nil
 		}
 	}
@@ -255,7 +255,7 @@ func (r *Repairer) discard(ctx context.Context, x *repair, d engine.Damage) erro
 		return r.opts.LoseDerived(x.loss, func() error { return r.opts.Engine.DiscardDamage(ctx, d) })
 	})
 	if err == nil {
-		x.Pending, x.obstacle, x.progressed = false, "", time.Now()
+		x.Pending, x.blocker, x.progressed = false, "", time.Now()
 		x.note(outcomeDiscarded)
 		r.dropUnmarked(x)
 		r.logger.Warn("discarded the damaged part of a file", "file", d.File, "quarantined_peers", len(owners))
@@ -269,7 +269,7 @@ func sameRange(a, b engine.KeyRange) bool {
 
 // dispensable reports whether giving up a copy loses nothing. since is when its damage was located.
 func (r *Repairer) dispensable(ctx context.Context, c host.Copy, since time.Time) bool {
-	return c.Empty || !r.opts.Host.Contradicted(c.Group) && r.opts.Host.HealthyElsewhere(ctx, c.Group, since)
+	return c.Empty || !r.opts.Host.Diverged(c.Group) && r.opts.Host.HealthyElsewhere(ctx, c.Group, since)
 }
 
 // dropUnmarked forgets the peers that turned out to need no rebuild.
@@ -282,8 +282,8 @@ func (r *Repairer) dropUnmarked(x *repair) {
 }
 
 func (r *Repairer) postpone(x *repair, err error) {
-	if obstacle := fmt.Sprintf(remedyFailing, err); obstacle != x.obstacle {
-		x.obstacle = obstacle
+	if blocker := fmt.Sprintf(remedyFailing, err); blocker != x.blocker {
+		x.blocker = blocker
 		r.logger.Warn("failed to repair a damaged file; will retry", "file", x.File, "error", err)
 	}
 }

@@ -25,14 +25,14 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 )
 
-// Remains describes what one disk holds of a region.
-type Remains struct {
+// Assessment describes what one disk holds of a region.
+type Assessment struct {
 	Node   cluster.NodeID
 	Region string
 	// Others is the region's other nodes, as far as this one knows them.
 	Others []cluster.NodeID
 	// Partitions is in order of tables and of ranges.
-	Partitions []PartitionRemains
+	Partitions []PartitionAssessment
 	// Unverified lists the other nodes that accept connections but do not answer, as when TLS
 	// settings are missing. They may still have a quorum.
 	Unverified []cluster.NodeID
@@ -40,8 +40,8 @@ type Remains struct {
 	Catalog *catalog.State
 }
 
-// PartitionRemains describes what the disk holds of one partition.
-type PartitionRemains struct {
+// PartitionAssessment describes what the disk holds of one partition.
+type PartitionAssessment struct {
 	Table string
 	Group cluster.GroupID
 	// Items is the item count, Last the last log index, Written the time of the last write.
@@ -86,13 +86,13 @@ func NewAssessor(o AssessorOptions) *Assessor {
 
 // Confirm checks that the region is lost, unless it detaches, asks agree, and persists the decision.
 // From then on the node cannot start in the old region.
-func (as *Assessor) Confirm(ctx context.Context, survivors []host.Survivor, agree func(*Remains) error) error {
+func (as *Assessor) Confirm(ctx context.Context, survivors []host.Survivor, agree func(*Assessment) error) error {
 	as.survivors = map[cluster.GroupID]host.Survivor{}
 	for i, s := range survivors {
-		if !s.Nothing {
+		if !s.Uninitialized {
 			as.survivors[s.Group] = s
 		}
-		survivors[i].Discard = s.Nothing // an empty peer would wait for a snapshot for ever
+		survivors[i].Discard = s.Uninitialized // an empty peer would wait for a snapshot for ever
 	}
 	f := as.opts.Identity.Read()
 	of, ok := as.survivors[cluster.CatalogGroup]
@@ -163,8 +163,8 @@ func (as *Assessor) checkQuorumLost(ctx context.Context, addresses map[cluster.N
 			address, ok := addresses[id]
 			return address, ok
 		},
-		Greeting: func() transport.Greeting {
-			g := as.opts.Gate.Greeting()
+		Greeting: func() transport.Handshake {
+			g := as.opts.Gate.Handshake()
 			g.Cluster = as.opts.Cluster
 			return g
 		},
@@ -203,8 +203,8 @@ func probeLeader(ctx context.Context, t *transport.Transport, id cluster.NodeID)
 }
 
 // Report describes the surviving data. items counts the items of a local partition.
-func (as *Assessor) Report(s *catalog.State, items func(cluster.GroupID) int64) *Remains {
-	out := &Remains{Node: as.opts.ID, Region: as.opts.Region, Others: as.others, Unverified: as.unverified, Catalog: s}
+func (as *Assessor) Report(s *catalog.State, items func(cluster.GroupID) int64) *Assessment {
+	out := &Assessment{Node: as.opts.ID, Region: as.opts.Region, Others: as.others, Unverified: as.unverified, Catalog: s}
 	var tables []*catalog.Table
 	for _, name := range s.TableNames() {
 		tables = append(tables, s.Tables[name])
@@ -220,7 +220,7 @@ func (as *Assessor) Report(s *catalog.State, items func(cluster.GroupID) int64) 
 		for _, id := range slices.Compact(holders) {
 			left, ok := as.survivors[id]
 			_, damaged := as.damaged[id]
-			part := PartitionRemains{Table: table.Name, Group: id, Missing: !ok, Damaged: damaged}
+			part := PartitionAssessment{Table: table.Name, Group: id, Missing: !ok, Damaged: damaged}
 			if ok {
 				part.Items, part.Last, part.Written, part.Behind = items(id), left.Last, left.Written, left.Behind
 			}

@@ -17,7 +17,7 @@ func findDamaged(ctx context.Context, survivors []host.Survivor) (map[cluster.Gr
 	found := map[cluster.GroupID]cluster.PeerID{}
 	for _, s := range survivors {
 		damaged := s.Damaged
-		if !damaged && !s.Nothing {
+		if !damaged && !s.Uninitialized {
 			var err error
 			if damaged, err = miscounted(ctx, s.State); err != nil {
 				return nil, fmt.Errorf("count the items of group %v: %w", s.Group, err)

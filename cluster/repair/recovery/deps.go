@@ -12,7 +12,7 @@ import (
 
 // Gate is the part of handshake.Gate that this package uses.
 type Gate interface {
-	Greeting() transport.Greeting
+	Handshake() transport.Handshake
 }
 
 // Catalog is the part of catalog.Catalog that this package uses.

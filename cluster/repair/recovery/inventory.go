@@ -48,7 +48,7 @@ type Copy struct {
 func TakeInventory(f datadir.Record, peers []host.Survivor) (*Inventory, error) {
 	inv := &Inventory{Node: f.Node, Store: f.Store, Recovered: f.Recovered}
 	for _, p := range peers {
-		if p.Nothing {
+		if p.Uninitialized {
 			continue
 		}
 		meta := p.State.Meta()

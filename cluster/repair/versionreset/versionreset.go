@@ -179,7 +179,7 @@ func (o *Options) lead(t *catalog.Table) (time.Duration, error) {
 				o.Region, region, r.Ahead.Abs().Round(time.Second))
 		}
 	}
-	if off := o.Clock.Status().Off; !confirmed && off.Abs() > clock.Tolerance {
+	if off := o.Clock.Status().Offset; !confirmed && off.Abs() > clock.Tolerance {
 		return 0, storage.Validationf("this node's clock differs from the region's time by %v: correct the clocks, and wait until roundtable status shows no difference",
 			off.Abs().Round(time.Second))
 	}

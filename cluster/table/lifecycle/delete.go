@@ -97,7 +97,7 @@ func (tm *Manager) retire(t *catalog.Txn, table *catalog.Table) error {
 // unused reports whether no backup or stream reader needs the partitions of a deleted table.
 func unused(t *catalog.Table, now time.Time) bool {
 	last := t.LatestStream()
-	return !t.Held() && (last == nil || t.StreamOver(last, now.UnixMilli()))
+	return !t.Held() && (last == nil || t.StreamExpired(last, now.UnixMilli()))
 }
 
 func deletedFirst(a, b *catalog.Table) int {

@@ -18,7 +18,7 @@ func (tm *Manager) StartIdleStreams(ctx context.Context, s *catalog.State) error
 		err := tm.opts.Catalog.Update(ctx, func(t *catalog.Txn) error {
 			current, ok := t.Table(name)
 			if started = ok && lacksStream(current); started {
-				current.BeginShown()
+				current.StartVisibleStream()
 				t.PutTable(current)
 			}
 			return nil

@@ -17,7 +17,7 @@ func TestIdleStreamsOfEarlierReleasesStart(t *testing.T) {
 			x.PutTable(&catalog.Table{Table: schema.Table{Name: "regional", ID: "3"}, Status: catalog.Active})
 		})
 		old := c.State()
-		reported, _ := old.Tables["global"].ShownStream()
+		reported, _ := old.Tables["global"].VisibleStream()
 		tm := New(Options{Catalog: c, Logger: clustertest.Logger})
 		for range 2 { // as two successive leaders do
 			clustertest.Must(t, tm.StartIdleStreams(t.Context(), old))

@@ -104,7 +104,7 @@ func (tm *Manager) CreateAtLeast(ctx context.Context, record *catalog.Table, par
 		if tm.opts.MultiRegion && len(record.Partitions) > 0 {
 			return tm.opts.Topology.AddPartitionsLike(t, table.ID, record.Partitions)
 		}
-		if !record.Lent(tm.opts.Region) {
+		if !record.InStrongCluster(tm.opts.Region) {
 			return tm.opts.Topology.AddAtLeast(t, table.ID, partitions)
 		}
 		return nil
@@ -145,7 +145,7 @@ func (tm *Manager) Advance(ctx context.Context, table *catalog.Table) error {
 		if table.Loading != nil || table.Splitting() {
 			return nil
 		}
-		if table.Lent(tm.opts.Region) || table.Parting || !table.Global.Settled(tm.opts.Region) || !tm.hasLeaders(ctx, table) || !tm.configured(ctx, table) {
+		if table.InStrongCluster(tm.opts.Region) || table.Parting || !table.Global.Settled(tm.opts.Region) || !tm.hasLeaders(ctx, table) || !tm.configured(ctx, table) {
 			return nil
 		}
 		if !tm.sendSettings(ctx, table) {
@@ -158,7 +158,7 @@ func (tm *Manager) Advance(ctx context.Context, table *catalog.Table) error {
 			return nil
 		}
 		_, err := tm.Update(ctx, table.Name, func(t *catalog.Table) error {
-			if t.ID == table.ID && t.Epoch == table.Epoch && !t.Parting && t.Global.Settled(tm.opts.Region) && !t.Lent(tm.opts.Region) &&
+			if t.ID == table.ID && t.Epoch == table.Epoch && !t.Parting && t.Global.Settled(tm.opts.Region) && !t.InStrongCluster(tm.opts.Region) &&
 				(t.Status == catalog.Creating || t.Status == catalog.Updating) {
 				t.Status, t.ConfiguredEpoch = catalog.Active, 0
 				t.Indexes = slices.Clone(t.Indexes)

@@ -44,7 +44,7 @@ func (b *backfill) retarget(next command.Settings) (restarted bool) {
 // deleted table, which are about to be removed.
 func (w *worker) backfillItems(ctx context.Context) (bool, error) {
 	has, b := w.current(), &w.backfill
-	if has == nil || has.Noted || w.deleted && w.group.Machine().Meta().Items > w.undeletable {
+	if has == nil || has.Backfilled || w.deleted && w.group.Machine().Meta().Items > w.undeletable {
 		return false, nil
 	}
 	w.resumeBackfill(has.Backfill)
@@ -52,10 +52,10 @@ func (w *worker) backfillItems(ctx context.Context) (bool, error) {
 		// A backfill writes index entries and rewrites items whose expiry time changes. It may use
 		// the space reserved for deletions only if it can free some, by expiring items.
 		building := slices.ContainsFunc(has.Indexes, func(d index.Definition) bool { return d.Building })
-		if !w.group.TakesGrowth() && (building || has.Expiry == "") {
+		if !w.group.AcceptsGrowth() && (building || has.TTLAttribute == "") {
 			return false, nil
 		}
-		if w.opts.AdmitBackfill != nil && (building || has.Expiry != "") {
+		if w.opts.AdmitBackfill != nil && (building || has.TTLAttribute != "") {
 			// An item that the leader lacks would get no entries on any peer.
 			if err := w.opts.AdmitBackfill(w.group.Machine()); errors.Is(err, errcode.CountPending) {
 				return false, nil // until the next poll
@@ -76,7 +76,7 @@ func (w *worker) backfillItems(ctx context.Context) (bool, error) {
 		return false, w.savePosition(ctx, has.Backfill)
 	}
 	complete := w.want
-	complete.Noted = true
+	complete.Backfilled = true
 	return false, w.configure(ctx, complete)
 }
 
@@ -85,7 +85,7 @@ func (w *worker) removeIndexes(ctx context.Context) (bool, error) {
 	if w.backfill.indexesRemoved || w.current() == nil {
 		return false, nil
 	}
-	entries, err := w.group.Machine().Strays(w.maxItems)
+	entries, err := w.group.Machine().StaleIndexEntries(w.maxItems)
 	if errors.Is(err, machine.ErrScanIncomplete) {
 		return true, nil
 	}
@@ -105,7 +105,7 @@ func (w *worker) removeIndexes(ctx context.Context) (bool, error) {
 // countIndexes advances the item counts of indexes: each Configure counts one more page. It waits
 // for the backfill, whose completion restarts the count.
 func (w *worker) countIndexes(ctx context.Context) (bool, error) {
-	if has := w.current(); has == nil || !has.Noted || !w.uncounted() {
+	if has := w.current(); has == nil || !has.Backfilled || !w.uncounted() {
 		return false, nil
 	}
 	w.maxCharge = background.ItemsSlice(stepItems) // the apply rules fix the size of a page

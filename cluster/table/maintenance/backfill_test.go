@@ -8,7 +8,7 @@ func TestFollowerForgetsAFinishedBackfill(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
 		r.fill(10, 0)
 		r.change(addIndex)
-		r.until("the backfill", func() bool { return r.meta().Settings.Noted })
+		r.until("the backfill", func() bool { return r.meta().Settings.Backfilled })
 		r.following.Store(true)
 		r.until("the worker's removal", func() bool {
 			r.mu.Lock()

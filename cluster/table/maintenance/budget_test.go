@@ -39,7 +39,7 @@ func TestPolledWorkWaitsForItsPhaseOnlyBesideClients(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
 		began, phase := time.Now(), loop.Phase(2, pollInterval*3/4)
 		r.change(enableTTL)
-		r.until("the backfill", func() bool { return r.meta().Settings.Noted })
+		r.until("the backfill", func() bool { return r.meta().Settings.Backfilled })
 		// afterPoll returns how long after the next poll something is done.
 		afterPoll := func(prepare, await func()) time.Duration {
 			time.Sleep(2*pollInterval - time.Since(began)%pollInterval - time.Millisecond)
@@ -67,7 +67,7 @@ func TestExpiryOnAFullDiskDoesNotWaitForTheBudget(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
 		const items = 3 * background.SliceItems
 		r.change(enableTTL)
-		r.until("the backfill", func() bool { return r.meta().Settings.Noted })
+		r.until("the backfill", func() bool { return r.meta().Settings.Backfilled })
 		r.exhaust(background.Expiry, time.Hour)
 		r.fill(items, 0)
 		time.Sleep(10 * time.Second)
@@ -104,7 +104,7 @@ func TestExpiryThatStaysBehindGetsMore(t *testing.T) {
 			return items
 		}
 		for _, commit := range []time.Duration{5 * time.Millisecond, 50 * time.Millisecond} {
-			early, late := rate(commit, patience-time.Second), rate(commit, patience+urgencyRamp)
+			early, late := rate(commit, urgencyDelay-time.Second), rate(commit, urgencyDelay+urgencyRamp)
 			if unpaced := stepItems * int(time.Second/commit); early < 1000 || early > 2200 || late != unpaced {
 				t.Errorf("with commits of %v, %d items a second expire at first, and %d of %d later", commit, early, late, unpaced)
 			}
@@ -137,7 +137,7 @@ func TestCountingIsChargedForWholePages(t *testing.T) {
 		r.opts.Budget.NoteBusy(time.Hour)
 		r.configureTime.Store(int64(pageTime))
 		r.change(addIndex)
-		r.until("the backfill", func() bool { return r.meta().Settings.Noted })
+		r.until("the backfill", func() bool { return r.meta().Settings.Backfilled })
 		before := worked()
 		r.until("the count", func() bool { return r.meta().Counts.Done })
 		if charged := worked() - before; charged < 2*pageTime {

@@ -33,7 +33,7 @@ func (s *Scheduler) trimNow(ctx context.Context, g Group, at time.Time) bool {
 	w := worker{opts: &s.opts, group: g}
 	_, err := w.propose(ctx, trimCommand(command.TrimRequest{Target: command.TrimExpired}))
 	after := g.Machine().Meta()
-	return err != nil || after.FirstEvent != before.FirstEvent || after.FirstClash != before.FirstClash
+	return err != nil || after.FirstEvent != before.FirstEvent || after.FirstConflict != before.FirstConflict
 }
 
 // hasExpired reports whether a partition may hold items that TTL is about to delete.
@@ -42,7 +42,7 @@ func hasExpired(table *catalog.Table, g Group, at time.Time) bool {
 	if table.Expires == "" || table.Loading != nil || frozen(table) || m.Retired() {
 		return false
 	}
-	if has := m.Meta().Settings; has == nil || !has.Noted {
+	if has := m.Meta().Settings; has == nil || !has.Backfilled {
 		return true // the backfill has not queued all items yet
 	}
 	due, err := m.Due(at.UnixMilli(), 1)

@@ -39,7 +39,7 @@ const maxElected = 256
 // Group is this node's peer of a partition, as in package group.
 type Group interface {
 	IsLeader() bool
-	TakesGrowth() bool
+	AcceptsGrowth() bool
 	OutOfSpace() bool
 	Machine() *machine.Partition
 	Propose(cmd []byte, done func(command.Result, error))
@@ -252,7 +252,7 @@ func (s *Scheduler) resolveLocks(ctx context.Context, table *catalog.Table, g Gr
 
 // BackfillRemaining estimates how many items a partition that this node leads has yet to backfill.
 func (s *Scheduler) BackfillRemaining(m *layout.Meta) int64 {
-	if m.Settings == nil || m.Settings.Noted {
+	if m.Settings == nil || m.Settings.Backfilled {
 		return 0
 	}
 	s.mu.Lock()

@@ -81,7 +81,7 @@ func TestStreamDoesNotWaitForOrRestartABackfill(t *testing.T) {
 		}
 		r.change(func(t *catalog.Table) { t.DropIndex("x") })
 		r.staysIdle()
-		if left, err := r.partition.Strays(1); err != nil || len(left) > 0 || !r.meta().Settings.Noted {
+		if left, err := r.partition.StaleIndexEntries(1); err != nil || len(left) > 0 || !r.meta().Settings.Backfilled {
 			t.Errorf("the index was not removed: %v", err)
 		}
 	})
@@ -90,7 +90,7 @@ func TestStreamDoesNotWaitForOrRestartABackfill(t *testing.T) {
 func TestBackfillRestarts(t *testing.T) {
 	for name, next := range map[string]command.Settings{
 		"skipped epoch": {Epoch: 3},
-		"TTL":           {Epoch: 2, Expiry: "ttl"},
+		"TTL":           {Epoch: 2, TTLAttribute: "ttl"},
 		"new index":     {Epoch: 2, Indexes: []index.Definition{{ID: 1}}},
 	} {
 		b := backfill{settings: command.Settings{Epoch: 1}, items: cursor{done: true}}
@@ -103,7 +103,7 @@ func TestBackfillRestarts(t *testing.T) {
 func TestEnablingAStreamTouchesNoItem(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
 		r.fill(10, 0)
-		complete := func() bool { return r.meta().Settings.Noted }
+		complete := func() bool { return r.meta().Settings.Backfilled }
 		r.change(enableStream)
 		if r.until("the stream", complete); r.tended.Load() != 0 {
 			t.Errorf("%d items were backfilled for a stream", r.tended.Load())
@@ -124,7 +124,7 @@ func TestIndexBackfillWaitsForDiskSpace(t *testing.T) {
 			t.Error("an index was built on a full disk")
 		}
 		r.full.Store(false)
-		r.until("the index", func() bool { return r.meta().Settings.Noted })
+		r.until("the index", func() bool { return r.meta().Settings.Backfilled })
 	})
 }
 

@@ -37,7 +37,7 @@ func TestAnotherLeaderResumesABackfill(t *testing.T) {
 					r.publish(test.meanwhile)
 				}
 				r.following.Store(false)
-				r.until("the backfill", func() bool { return r.meta().Settings.Noted })
+				r.until("the backfill", func() bool { return r.meta().Settings.Backfilled })
 				if repeated := r.tended.Load() - items; repeated != map[bool]int64{true: stepItems}[test.restarts] {
 					t.Errorf("%d items were repeated", repeated)
 				}
@@ -59,8 +59,8 @@ func TestFastBackfillStoresMostOfItsProgress(t *testing.T) {
 		r.until("most steps", func() bool { return r.tended.Load() >= 8*stepItems })
 		r.following.Store(true)
 		time.Sleep(pollInterval)
-		if s, done := r.meta().Settings, r.tended.Load(); s.Noted || int64(s.Backfill.Items) < done*3/4 {
-			t.Errorf("the position has %d of %d items; the backfill is complete: %t", s.Backfill.Items, done, s.Noted)
+		if s, done := r.meta().Settings, r.tended.Load(); s.Backfilled || int64(s.Backfill.Items) < done*3/4 {
+			t.Errorf("the position has %d of %d items; the backfill is complete: %t", s.Backfill.Items, done, s.Backfilled)
 		}
 	})
 }

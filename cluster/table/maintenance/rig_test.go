@@ -64,7 +64,7 @@ func withRig(t *testing.T, test func(*testing.T, *rig)) {
 			Groups: map[cluster.GroupID]*catalog.Partition{2: p},
 		})
 		r.Scheduler = New(Options{
-			Budget:  background.NewBudget(background.Options{Processors: 2}),
+			Budget:  background.NewBudget(background.Options{CPUs: 2}),
 			Catalog: r, Execute: r.execute, Logger: slog.New(slog.DiscardHandler),
 			Group: func(cluster.GroupID) (Group, bool) { return incarnation{r, r.restarts.Load()}, !r.remote.Load() },
 			Now:   func() (time.Time, error) { return r.now(), nil },
@@ -89,7 +89,7 @@ func withRig(t *testing.T, test func(*testing.T, *rig)) {
 func (r *rig) State() *catalog.State       { return r.state.Load() }
 func (r *rig) Changed() <-chan struct{}    { return nil }
 func (r *rig) IsLeader() bool              { return !r.following.Load() }
-func (r *rig) TakesGrowth() bool           { return !r.full.Load() && !r.waiting.Load() }
+func (r *rig) AcceptsGrowth() bool         { return !r.full.Load() && !r.waiting.Load() }
 func (r *rig) OutOfSpace() bool            { return r.full.Load() }
 func (r *rig) Machine() *machine.Partition { return r.partition }
 func (r *rig) meta() layout.Meta           { return r.partition.Meta() }

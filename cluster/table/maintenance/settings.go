@@ -30,14 +30,14 @@ func (w *worker) updateSettings(ctx context.Context) error {
 		w.backfill.items.done = w.backfill.items.done || has == nil
 		return nil
 	}
-	if last := cmp.Or(has, &command.Settings{Noted: true}); last.Noted && last.Epoch < w.want.Epoch {
+	if last := cmp.Or(has, &command.Settings{Backfilled: true}); last.Backfilled && last.Epoch < w.want.Epoch {
 		// The items are in line with the partition's settings, whichever leader saw to that.
 		w.backfill = backfill{settings: *last, items: cursor{done: true}}
 	}
 	if restarted := w.backfill.retarget(w.want); restarted {
 		w.backfilled.Store(0)
 	}
-	if has != nil && has.Noted && has.Epoch == w.want.Epoch {
+	if has != nil && has.Backfilled && has.Epoch == w.want.Epoch {
 		// ApplySettings may replace these settings before this worker hears of the next ones. It must
 		// remember that the items needed no backfill until then.
 		w.backfill.items.done = true

@@ -33,7 +33,7 @@ func TestApplySettingsAheadOfTheWorkerTouchesNoItem(t *testing.T) {
 				}
 				r.change(enableMerge)
 				r.staysIdle()
-				if s := r.meta().Settings; r.tended.Load() != 0 || !s.Noted || !s.MergeAttributes {
+				if s := r.meta().Settings; r.tended.Load() != 0 || !s.Backfilled || !s.MergeAttributes {
 					t.Errorf("%d items were backfilled for %+v", r.tended.Load(), s)
 				}
 			})

@@ -11,7 +11,7 @@ import (
 // expire deletes items whose TTL has passed. The partition checks each one again at apply, against
 // the settings it has then.
 func (w *worker) expire(ctx context.Context) (bool, error) {
-	if has := w.current(); has == nil || has.Expiry == "" || frozen(w.table) {
+	if has := w.current(); has == nil || has.TTLAttribute == "" || frozen(w.table) {
 		return false, nil
 	}
 	if w.table.Loading != nil {

@@ -18,8 +18,8 @@ func TestExpiryWaitsForOtherRegions(t *testing.T) {
 				r.fill(10, 0)
 				r.change(enableTTL)
 				r.staysIdle()
-				if m := r.meta(); m.Items != 10 || !m.Settings.Noted {
-					t.Fatalf("%d of 10 items are left; backfill complete: %v", m.Items, m.Settings.Noted)
+				if m := r.meta(); m.Items != 10 || !m.Settings.Backfilled {
+					t.Fatalf("%d of 10 items are left; backfill complete: %v", m.Items, m.Settings.Backfilled)
 				}
 				r.suspended.Store(false)
 				r.unconfirmed.Store(0)

@@ -32,8 +32,8 @@ const (
 	// Clients may write items faster than the least budget expires them. So the urgency of expiry that
 	// has not caught up for patience rises, and reaches maxUrgency after another urgencyRamp. Its steps
 	// grow too, because a partition commits only one at a time.
-	patience, urgencyRamp = 10 * time.Minute, 30 * time.Minute
-	maxUrgency            = 0.75
+	urgencyDelay, urgencyRamp = 10 * time.Minute, 30 * time.Minute
+	maxUrgency                = 0.75
 )
 
 // worker maintains one partition while this node leads it.
@@ -130,7 +130,7 @@ func (w *worker) mayHaveWork() bool {
 	if w.group.Machine().Retired() {
 		return w.hasSettings && has == nil
 	}
-	return w.want.Expiry != "" || w.hasSettings && (has == nil || !has.Noted || w.uncounted())
+	return w.want.TTLAttribute != "" || w.hasSettings && (has == nil || !has.Backfilled || w.uncounted())
 }
 
 // run performs rounds of steps until no task has work left. A task that fails does not stop the
@@ -173,7 +173,7 @@ type turn struct {
 func (w *worker) takeTurn(ctx context.Context, t task, at *turn) (more bool, err error) {
 	began := time.Now()
 	// A partition that refuses growth only makes steps that free space.
-	paced := w.opts.Budget.Paced() && w.group.TakesGrowth()
+	paced := w.opts.Budget.Paced() && w.group.AcceptsGrowth()
 	if paced && began.Before(at.due) {
 		return true, nil
 	}
@@ -182,7 +182,7 @@ func (w *worker) takeTurn(ctx context.Context, t task, at *turn) (more bool, err
 	}
 	late := 0.0
 	if t.class == background.Expiry {
-		late = min(max(0, float64(began.Sub(at.behind)-patience)/float64(urgencyRamp)), 1)
+		late = min(max(0, float64(began.Sub(at.behind)-urgencyDelay)/float64(urgencyRamp)), 1)
 	}
 	w.maxItems, w.maxBytes = stepItems, stepBytes
 	if paced && !w.opts.CrossRegion {

@@ -23,13 +23,13 @@ func Name(region, deployment string) string { return "node." + region + "." + de
 
 // Files holds the paths of a certificate, its key and the CA certificate, each in PEM or DER. The CA is needed only
 // to verify the certificates of peers.
-type Files struct{ Certificate, Key, Authority string }
+type Files struct{ Certificate, Key, CA string }
 
 // lookEvery is the minimum interval between the checks for changed files that new connections trigger.
 const lookEvery = 5 * time.Second
 
-// Keeper holds the current certificate, and reloads it when its files change. It is safe for concurrent use.
-type Keeper struct {
+// Reloader holds the current certificate, and reloads it when its files change. It is safe for concurrent use.
+type Reloader struct {
 	files Files
 	log   *slog.Logger
 	// changed wakes Peers.Watch.
@@ -66,7 +66,7 @@ type held struct {
 }
 
 // Open loads the files. It fails if they are unusable, because a node cannot run without them.
-func Open(f Files, log *slog.Logger) (*Keeper, error) {
+func Open(f Files, log *slog.Logger) (*Reloader, error) {
 	k := newKeeper(f, log)
 	if err := k.read(); err != nil {
 		return nil, err
@@ -76,14 +76,14 @@ func Open(f Files, log *slog.Logger) (*Keeper, error) {
 	return k, nil
 }
 
-func newKeeper(f Files, log *slog.Logger) *Keeper {
-	k := &Keeper{files: f, log: log, changed: make(chan struct{}, 1)}
+func newKeeper(f Files, log *slog.Logger) *Reloader {
+	k := &Reloader{files: f, log: log, changed: make(chan struct{}, 1)}
 	k.mu.conns = map[*trackedConn][]*x509.Certificate{}
 	return k
 }
 
 // now returns the current content of the files, or the last usable content if they were rejected.
-func (k *Keeper) now() *held {
+func (k *Reloader) now() *held {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if time.Since(k.mu.looked) >= lookEvery {
@@ -94,10 +94,10 @@ func (k *Keeper) now() *held {
 }
 
 // Refresh reloads changed files and logs new problems, as a connection would.
-func (k *Keeper) Refresh() { k.now() }
+func (k *Reloader) Refresh() { k.now() }
 
 // Expires returns the earliest expiry of the certificate and its issuers. It is zero for a nil Keeper.
-func (k *Keeper) Expires() time.Time {
+func (k *Reloader) Expires() time.Time {
 	if k == nil {
 		return time.Time{}
 	}
@@ -106,7 +106,7 @@ func (k *Keeper) Expires() time.Time {
 
 // bind checks that peers would accept the certificate for name, and requires the same of every certificate that is
 // loaded later.
-func (k *Keeper) bind(name string) error {
+func (k *Reloader) bind(name string) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if err := k.mu.held.valid(name); err != nil {
@@ -131,7 +131,7 @@ func (h *held) valid(name string) error {
 }
 
 // Clients returns the configuration for a server that requires no client certificate. It is nil for a nil Keeper.
-func (k *Keeper) Clients() *tls.Config {
+func (k *Reloader) Clients() *tls.Config {
 	if k == nil {
 		return nil
 	}
@@ -142,7 +142,7 @@ func (k *Keeper) Clients() *tls.Config {
 }
 
 // accepting returns the server configuration for connections from nodes, which must present a certificate.
-func (k *Keeper) accepting() *tls.Config {
+func (k *Reloader) accepting() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
 		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
@@ -153,7 +153,7 @@ func (k *Keeper) accepting() *tls.Config {
 }
 
 // dialing returns the client configuration for a connection to a node whose certificate has the given name.
-func (k *Keeper) dialing(name string) *tls.Config {
+func (k *Reloader) dialing(name string) *tls.Config {
 	h := k.now()
 	return &tls.Config{MinVersion: tls.VersionTLS13, ServerName: name, Certificates: []tls.Certificate{h.pair}, RootCAs: h.roots}
 }

@@ -22,7 +22,7 @@ var quiet = slog.New(slog.DiscardHandler)
 // issue creates a certificate in a directory, signed by that directory's CA.
 func issue(t *testing.T, dir, region string, lasts time.Duration) Files {
 	t.Helper()
-	a, err := OpenAuthority(dir, deployment)
+	a, err := OpenCA(dir, deployment)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,7 +30,7 @@ func issue(t *testing.T, dir, region string, lasts time.Duration) Files {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return Files{Certificate: certificate, Key: key, Authority: filepath.Join(dir, "ca.pem")}
+	return Files{Certificate: certificate, Key: key, CA: filepath.Join(dir, "ca.pem")}
 }
 
 func peersOf(t *testing.T, f Files, region string, mixed bool) *Peers {
@@ -129,8 +129,8 @@ func TestPeersKnowEachOther(t *testing.T) {
 		if (err != nil) != c.refused || who != c.who {
 			t.Errorf("%s: met %q, %v", c.name, who.Region, err)
 		}
-		if err == nil && c.to.Home(who) != c.home {
-			t.Errorf("%s: taken for a node of the region: %t", c.name, c.to.Home(who))
+		if err == nil && c.to.InRegion(who) != c.home {
+			t.Errorf("%s: taken for a node of the region: %t", c.name, c.to.InRegion(who))
 		}
 	}
 }
@@ -170,7 +170,7 @@ func TestRenewalsThatAreWrong(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	takes := func(k *Keeper, next Files) bool {
+	takes := func(k *Reloader, next Files) bool {
 		before := k.mu.held.pair.Leaf
 		if err := errors.Join(os.Rename(next.Certificate, files.Certificate), os.Rename(next.Key, files.Key)); err != nil {
 			t.Fatal(err)
@@ -223,7 +223,7 @@ func TestFilesThatCannotBeUsed(t *testing.T) {
 		files Files
 		want  string
 	}{
-		{"a key of another certificate", Files{eu.Certificate, us.Key, eu.Authority}, us.Key},
+		{"a key of another certificate", Files{eu.Certificate, us.Key, eu.CA}, us.Key},
 		{"a file that is not there", Files{eu.Certificate, eu.Key, filepath.Join(dir, "none.pem")}, "none.pem"},
 		{"a key for an authority", Files{eu.Certificate, eu.Key, eu.Key}, "holds no certificate"},
 		{"another region's certificate", us, "node.eu.roundtable"},
@@ -236,13 +236,13 @@ func TestFilesThatCannotBeUsed(t *testing.T) {
 			t.Errorf("%s: %v", c.name, err)
 		}
 	}
-	if _, err := OpenAuthority(filepath.Dir(eu.Key), deployment); err != nil {
+	if _, err := OpenCA(filepath.Dir(eu.Key), deployment); err != nil {
 		t.Errorf("the authority cannot be used again: %v", err)
 	}
 	if err := os.Remove(filepath.Join(dir, "ca-key.pem")); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := OpenAuthority(dir, deployment); err == nil {
+	if _, err := OpenCA(dir, deployment); err == nil {
 		t.Error("an authority that has lost its key was replaced, which all nodes trust")
 	}
 }

@@ -10,7 +10,7 @@ import (
 // peer's CA is removed. Raft, replication and the tunnels of strong tables all use such connections.
 type trackedConn struct {
 	net.Conn
-	keeper *Keeper
+	keeper *Reloader
 }
 
 // register records the chain that the peer has presented.
@@ -33,7 +33,7 @@ func (c *trackedConn) Close() error {
 }
 
 // connectedLocked reports whether a connection is open to a node whose certificate has the name.
-func (k *Keeper) connectedLocked(name string) bool {
+func (k *Reloader) connectedLocked(name string) bool {
 	for _, chain := range k.mu.conns {
 		if chain[0].VerifyHostname(name) == nil {
 			return true
@@ -42,7 +42,7 @@ func (k *Keeper) connectedLocked(name string) bool {
 	return false
 }
 
-func (k *Keeper) closeUntrustedLocked() {
+func (k *Reloader) closeUntrustedLocked() {
 	closed := 0
 	trusted := map[string]bool{} // all nodes of a region have the same certificate
 	for c, chain := range k.mu.conns {
@@ -60,6 +60,6 @@ func (k *Keeper) closeUntrustedLocked() {
 		}
 	}
 	if closed > 0 {
-		k.log.Info("closed connections that were authenticated by a removed CA", "file", k.files.Authority, "connections", closed)
+		k.log.Info("closed connections that were authenticated by a removed CA", "file", k.files.CA, "connections", closed)
 	}
 }

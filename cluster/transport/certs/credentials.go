@@ -9,15 +9,15 @@ import (
 	"google.golang.org/grpc/peer"
 )
 
-// Met is a connection from Accept, with its peer's identity. Read first replays the bytes in First, which were
+// AcceptedConn is a connection from Accept, with its peer's identity. Read first replays the bytes in First, which were
 // already consumed from the connection.
-type Met struct {
+type AcceptedConn struct {
 	net.Conn
-	Who   Peer
+	Peer  Peer
 	First []byte
 }
 
-func (c *Met) Read(b []byte) (int, error) {
+func (c *AcceptedConn) Read(b []byte) (int, error) {
 	if len(c.First) == 0 {
 		return c.Conn.Read(b)
 	}
@@ -40,21 +40,21 @@ func Of(ctx context.Context) Peer {
 }
 
 // Credentials returns the transport credentials for a gRPC server whose connections are of type Met.
-func Credentials() credentials.TransportCredentials { return met{} }
+func Credentials() credentials.TransportCredentials { return acceptedCredentials{} }
 
-type met struct{}
+type acceptedCredentials struct{}
 
-func (met) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	if c, ok := conn.(*Met); ok {
-		return conn, c.Who, nil
+func (acceptedCredentials) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	if c, ok := conn.(*AcceptedConn); ok {
+		return conn, c.Peer, nil
 	}
 	return conn, Peer{}, nil
 }
 
-func (met) ClientHandshake(context.Context, string, net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (acceptedCredentials) ClientHandshake(context.Context, string, net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	return nil, nil, errors.New("certs: server credentials cannot be used for a client handshake")
 }
 
-func (met) Info() credentials.ProtocolInfo            { return credentials.ProtocolInfo{} }
-func (m met) Clone() credentials.TransportCredentials { return m }
-func (met) OverrideServerName(string) error           { return nil }
+func (acceptedCredentials) Info() credentials.ProtocolInfo            { return credentials.ProtocolInfo{} }
+func (m acceptedCredentials) Clone() credentials.TransportCredentials { return m }
+func (acceptedCredentials) OverrideServerName(string) error           { return nil }

@@ -25,7 +25,7 @@ type chainText struct{ leaf, key, intermediate, root string }
 func newChain(t *testing.T, edited string, edit func(*x509.Certificate)) chainText {
 	t.Helper()
 	var text chainText
-	parent, dir := new(Authority), t.TempDir()
+	parent, dir := new(CA), t.TempDir()
 	for i, into := range []*string{&text.root, &text.intermediate, &text.leaf} {
 		name := []string{"root", "intermediate", "leaf"}[i]
 		c, key, err := parent.sign(&x509.Certificate{
@@ -39,13 +39,13 @@ func newChain(t *testing.T, edited string, edit func(*x509.Certificate)) chainTe
 			edit(c)
 		}
 		if name == "root" {
-			parent = &Authority{c, key}
+			parent = &CA{c, key}
 		}
 		der, err := x509.CreateCertificate(rand.Reader, c, parent.certificate, key.Public(), parent.key)
 		if err != nil {
 			t.Fatal(err)
 		}
-		*into, parent = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})), &Authority{c, key}
+		*into, parent = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})), &CA{c, key}
 	}
 	key, err := os.ReadFile(filepath.Join(dir, "key"))
 	if err != nil {
@@ -58,7 +58,7 @@ func newChain(t *testing.T, edited string, edit func(*x509.Certificate)) chainTe
 func saveFiles(t *testing.T, dir, certificate, key, ca string) Files {
 	t.Helper()
 	f := Files{filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem"), filepath.Join(dir, "ca.pem")}
-	for name, text := range map[string]string{f.Certificate: certificate, f.Key: key, f.Authority: ca} {
+	for name, text := range map[string]string{f.Certificate: certificate, f.Key: key, f.CA: ca} {
 		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -119,10 +119,10 @@ func TestInvalidCertificatesAreReported(t *testing.T) {
 			use, name, _ := strings.Cut(which, " ")
 			var logged bytes.Buffer
 			dir := t.TempDir()
-			open := func(c chainText) *Keeper {
+			open := func(c chainText) *Reloader {
 				f := saveFiles(t, dir, c.leaf+c.intermediate, c.key, c.root)
 				if use == "api" {
-					f.Authority = ""
+					f.CA = ""
 				}
 				k, err := Open(f, slog.New(slog.NewTextHandler(&logged, nil)))
 				if err != nil {

@@ -21,19 +21,19 @@ import (
 )
 
 const (
-	authorityFor = 10 * 365 * 24 * time.Hour
+	caFor = 10 * 365 * 24 * time.Hour
 	// backdated is subtracted from NotBefore, to allow for nodes whose clocks are behind.
 	backdated = time.Hour
 )
 
-// Authority is the CA that signs a deployment's certificates.
-type Authority struct {
+// CA is the CA that signs a deployment's certificates.
+type CA struct {
 	certificate *x509.Certificate
 	key         crypto.Signer
 }
 
-// OpenAuthority loads the CA in a directory, or creates one there. All nodes need ca.pem. No node needs ca-key.pem.
-func OpenAuthority(dir, deployment string) (*Authority, error) {
+// OpenCA loads the CA in a directory, or creates one there. All nodes need ca.pem. No node needs ca-key.pem.
+func OpenCA(dir, deployment string) (*CA, error) {
 	certificate, key := filepath.Join(dir, "ca.pem"), filepath.Join(dir, "ca-key.pem")
 	pair, err := loadPair(certificate, key)
 	if err == nil {
@@ -44,16 +44,16 @@ func OpenAuthority(dir, deployment string) (*Authority, error) {
 		if err := errors.Join(checkDates(pair.Leaf), checkIssuer(pair.Leaf)); err != nil {
 			return nil, fmt.Errorf("%s: %w", certificate, err)
 		}
-		return &Authority{pair.Leaf, signer}, nil
+		return &CA{pair.Leaf, signer}, nil
 	}
 	for _, name := range []string{certificate, key} {
 		if _, missing := os.Lstat(name); !errors.Is(missing, fs.ErrNotExist) {
 			return nil, fmt.Errorf("the CA in %s cannot be used: %w", dir, err)
 		}
 	}
-	a := new(Authority)
+	a := new(CA)
 	template := &x509.Certificate{
-		Subject: pkix.Name{CommonName: deployment + " authority"}, NotAfter: time.Now().Add(authorityFor),
+		Subject: pkix.Name{CommonName: deployment + " authority"}, NotAfter: time.Now().Add(caFor),
 		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
 	}
 	a.certificate, a.key, err = a.sign(template, certificate, key)
@@ -61,7 +61,7 @@ func OpenAuthority(dir, deployment string) (*Authority, error) {
 }
 
 // Roots returns a pool that contains only this CA.
-func (a *Authority) Roots() *x509.CertPool {
+func (a *CA) Roots() *x509.CertPool {
 	roots := x509.NewCertPool()
 	roots.AddCert(a.certificate)
 	return roots
@@ -69,7 +69,7 @@ func (a *Authority) Roots() *x509.CertPool {
 
 // Issue writes a region's certificate and key to REGION.pem and REGION-key.pem. The certificate is valid between
 // nodes, and for clients that connect to one of hosts.
-func (a *Authority) Issue(dir, region, deployment string, hosts []string, lasts time.Duration) (certificate, key string, err error) {
+func (a *CA) Issue(dir, region, deployment string, hosts []string, lasts time.Duration) (certificate, key string, err error) {
 	if strings.EqualFold(region, "ca") || strings.EqualFold(region, "ca-key") {
 		return "", "", fmt.Errorf("the certificate of a region named %q would overwrite the CA", region)
 	}
@@ -113,7 +113,7 @@ func namesOf(c *x509.Certificate) []string {
 
 // sign generates a key and a certificate for it, and writes both. If the CA has no certificate yet, the new one is
 // self-signed.
-func (a *Authority) sign(template *x509.Certificate, certificateFile, keyFile string) (*x509.Certificate, crypto.Signer, error) {
+func (a *CA) sign(template *x509.Certificate, certificateFile, keyFile string) (*x509.Certificate, crypto.Signer, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, nil, err

@@ -18,20 +18,20 @@ import (
 
 // Peers authenticates the connections between nodes. With a nil Peers, nodes connect without TLS or authentication.
 type Peers struct {
-	keeper             *Keeper
+	keeper             *Reloader
 	region, deployment string
 	mixed              bool
 	log                *slog.Logger
 
 	mu struct {
 		sync.Mutex
-		told time.Time
+		logged time.Time
 	}
 }
 
 // NewPeers returns the Peers for a node of a region. With mixed, the node also accepts and dials nodes that have no
 // certificate, so that TLS can be enabled one node at a time.
-func NewPeers(k *Keeper, region, deployment string, mixed bool) (*Peers, error) {
+func NewPeers(k *Reloader, region, deployment string, mixed bool) (*Peers, error) {
 	if err := k.bind(Name(region, deployment)); err != nil {
 		return nil, err
 	}
@@ -50,7 +50,7 @@ func (p *Peers) Expires() time.Time {
 }
 
 // Uses reports whether k holds the certificate for other nodes.
-func (p *Peers) Uses(k *Keeper) bool { return p != nil && p.keeper == k }
+func (p *Peers) Uses(k *Reloader) bool { return p != nil && p.keeper == k }
 
 // Problems is Keeper.Problems for the node's certificate. It is empty without one.
 func (p *Peers) Problems() []Problem {
@@ -82,18 +82,18 @@ func (p *Peers) Accept(conn net.Conn) (net.Conn, Peer, error) {
 	if _, err := io.ReadFull(conn, first); err != nil {
 		return nil, Peer{}, err
 	}
-	conn = &Met{Conn: conn, First: first}
+	conn = &AcceptedConn{Conn: conn, First: first}
 	if first[0] != handshakeRecord {
 		if p.mixed {
 			return conn, Peer{}, nil
 		}
-		p.tell(conn, errPlain)
+		p.logRefusal(conn, errPlain)
 		return nil, Peer{}, errPlain
 	}
 	tracked := &trackedConn{conn, p.keeper}
 	secure := tls.Server(tracked, p.keeper.accepting())
 	if err := secure.Handshake(); err != nil {
-		p.tell(conn, err)
+		p.logRefusal(conn, err)
 		return nil, Peer{}, err
 	}
 	chain := secure.ConnectionState().PeerCertificates
@@ -102,13 +102,15 @@ func (p *Peers) Accept(conn net.Conn) (net.Conn, Peer, error) {
 		err = tracked.register(chain)
 	}
 	if err != nil {
-		p.tell(conn, err)
+		p.logRefusal(conn, err)
 	}
 	return secure, Peer{region}, err
 }
 
-// Home reports whether a peer may make the calls that are restricted to nodes of this region.
-func (p *Peers) Home(who Peer) bool { return p == nil || who.Region == "" || who.Region == p.region }
+// InRegion reports whether a peer may make the calls that are restricted to nodes of this region.
+func (p *Peers) InRegion(who Peer) bool {
+	return p == nil || who.Region == "" || who.Region == p.region
+}
 
 // regionOf returns the region that a certificate names. If it names several, this region takes precedence.
 func (p *Peers) regionOf(c *x509.Certificate) (string, error) {
@@ -124,11 +126,11 @@ func (p *Peers) regionOf(c *x509.Certificate) (string, error) {
 	return "", fmt.Errorf("the peer's certificate is for %q and names no region of %s", c.DNSNames, p.deployment)
 }
 
-// tellEvery is the minimum interval between log lines about refused connections, because a refused peer keeps
+// refusalLogInterval is the minimum interval between log lines about refused connections, because a refused peer keeps
 // retrying.
-const tellEvery = 10 * time.Second
+const refusalLogInterval = 10 * time.Second
 
-func (p *Peers) tell(conn net.Conn, err error) {
+func (p *Peers) logRefusal(conn net.Conn, err error) {
 	if errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) {
 		return
 	}
@@ -137,8 +139,8 @@ func (p *Peers) tell(conn net.Conn, err error) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if time.Since(p.mu.told) >= tellEvery {
-		p.mu.told = time.Now()
+	if time.Since(p.mu.logged) >= refusalLogInterval {
+		p.mu.logged = time.Now()
 		p.log.Warn("refused a connection from another node", "at", conn.RemoteAddr(), "error", err)
 	}
 }

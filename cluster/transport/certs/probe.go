@@ -29,8 +29,8 @@ func (t Target) String() string {
 // Dialer opens a connection without TLS to a node's peer port.
 type Dialer func(context.Context, Target) (net.Conn, error)
 
-// answer is the result of a trial handshake.
-type answer struct {
+// probeResult is the result of a trial handshake.
+type probeResult struct {
 	Target
 	// answered is false if the node neither accepted nor rejected the certificate. The other fields are then empty.
 	answered bool
@@ -47,10 +47,10 @@ const http2Preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + "\x00\x00\x00\x04\x00\
 
 // probe finds out whether a node accepts a certificate, and which one it has itself. It uses an
 // ordinary handshake, so it works with every release, and when no other connection can be made.
-func (p *Peers) probe(ctx context.Context, dial Dialer, to Target, pair *tls.Certificate) answer {
+func (p *Peers) probe(ctx context.Context, dial Dialer, to Target, pair *tls.Certificate) probeResult {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	unknown := answer{Target: to}
+	unknown := probeResult{Target: to}
 	conn, err := dial(ctx, to)
 	if err != nil {
 		return unknown
@@ -64,7 +64,7 @@ func (p *Peers) probe(ctx context.Context, dial Dialer, to Target, pair *tls.Cer
 		InsecureSkipVerify: true,
 	})
 	if err := secure.Handshake(); err != nil {
-		return answer{Target: to, answered: p.mixed && speaksPlain(err)}
+		return probeResult{Target: to, answered: p.mixed && speaksPlain(err)}
 	}
 	chain := secure.ConnectionState().PeerCertificates
 	if chain[0].VerifyHostname(name) != nil {
@@ -75,7 +75,7 @@ func (p *Peers) probe(ctx context.Context, dial Dialer, to Target, pair *tls.Cer
 	_, _ = io.WriteString(secure, http2Preface)
 	_, err = secure.Read(make([]byte, 1))
 	if op, ok := errors.AsType[*net.OpError](err); err == nil || ok && op.Op == "remote error" {
-		return answer{Target: to, answered: true, chain: chain, rejection: err}
+		return probeResult{Target: to, answered: true, chain: chain, rejection: err}
 	}
 	return unknown
 }

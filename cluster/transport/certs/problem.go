@@ -44,7 +44,7 @@ type Problem struct {
 
 // Problems lists what is wrong now. It always reads the files, so that a check just before a
 // restart sees what the restart will. It is empty without a Keeper.
-func (k *Keeper) Problems() []Problem {
+func (k *Reloader) Problems() []Problem {
 	if k == nil {
 		return nil
 	}
@@ -54,7 +54,7 @@ func (k *Keeper) Problems() []Problem {
 	return k.problemsLocked()
 }
 
-func (k *Keeper) problemsLocked() []Problem {
+func (k *Reloader) problemsLocked() []Problem {
 	var all []Problem
 	h := &k.mu.held
 	// With a CA file, Verify may find a valid path that checkDates does not follow.
@@ -80,7 +80,7 @@ type warning struct {
 }
 
 // report logs each problem once. The caller holds the lock.
-func (k *Keeper) report() {
+func (k *Reloader) report() {
 	var all []warning
 	for _, p := range k.mu.held.problems(k.files) {
 		all = append(all, warning{problem: p})

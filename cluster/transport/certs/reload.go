@@ -18,7 +18,7 @@ type contents struct{ certificate, key, authority string }
 
 func (f Files) read() (contents, error) {
 	var text [3][]byte
-	for i, name := range []string{f.Certificate, f.Key, f.Authority} {
+	for i, name := range []string{f.Certificate, f.Key, f.CA} {
 		if name == "" {
 			continue
 		}
@@ -35,8 +35,8 @@ func (f Files) parse(text contents) (held, error) {
 	if err != nil {
 		return held{}, err
 	}
-	if f.Authority != "" {
-		if h.authorities, err = parseCertificates(f.Authority, []byte(text.authority)); err != nil {
+	if f.CA != "" {
+		if h.authorities, err = parseCertificates(f.CA, []byte(text.authority)); err != nil {
 			return held{}, err
 		}
 		h.roots = poolOf(h.authorities)
@@ -54,14 +54,14 @@ type change struct {
 
 var errUnchecked = errors.New("they are being checked against the other nodes")
 
-func (k *Keeper) reloadLocked() {
+func (k *Reloader) reloadLocked() {
 	k.mu.looked = time.Now()
 	k.mu.refusal = k.read()
 	k.report()
 }
 
 // read adopts changed files, or returns why it does not. The caller holds the lock.
-func (k *Keeper) read() error {
+func (k *Reloader) read() error {
 	current, pending := &k.mu.held, k.mu.pending
 	k.mu.pending = nil
 	text, err := k.files.read()
@@ -94,10 +94,10 @@ func (k *Keeper) read() error {
 }
 
 // adoptLocked puts files to use, and closes the connections that they do not trust.
-func (k *Keeper) adoptLocked(next held) {
+func (k *Reloader) adoptLocked(next held) {
 	next.expires = slices.MinFunc(next.path(), func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }).NotAfter
 	if strings.Contains(next.text.authority, "BEGIN X509 CRL") {
-		k.log.Warn("certificate revocation lists are ignored", "file", k.files.Authority)
+		k.log.Warn("certificate revocation lists are ignored", "file", k.files.CA)
 	}
 	old := k.mu.held
 	k.mu.held = next
@@ -109,7 +109,7 @@ func (k *Keeper) adoptLocked(next held) {
 	if dropped := slices.DeleteFunc(namesOf(old.pair.Leaf), func(n string) bool { return slices.Contains(names, n) }); len(dropped) > 0 {
 		k.log.Warn("the new certificate lacks host names of the previous one", "file", k.files.Certificate, "hosts", dropped)
 	}
-	if k.files.Authority == "" && !bytes.Equal(old.pair.Leaf.AuthorityKeyId, next.pair.Leaf.AuthorityKeyId) {
+	if k.files.CA == "" && !bytes.Equal(old.pair.Leaf.AuthorityKeyId, next.pair.Leaf.AuthorityKeyId) {
 		k.log.Warn("the new certificate has another issuer, which clients must trust", "file", k.files.Certificate, "issuer", next.pair.Leaf.Issuer.String())
 	}
 	if next.withdraws(&old) {

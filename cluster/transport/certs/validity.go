@@ -44,7 +44,7 @@ func (h *held) problems(f Files) []string {
 	check := func(file string, certificates ...*x509.Certificate) {
 		for _, c := range certificates {
 			errs := []error{checkDates(c), checkServerUsage(c)}
-			if f.Authority != "" {
+			if f.CA != "" {
 				errs = append(errs, checkUsage(c, x509.ExtKeyUsageClientAuth, "clientAuth"))
 			}
 			if !c.Equal(h.pair.Leaf) {
@@ -59,7 +59,7 @@ func (h *held) problems(f Files) []string {
 	}
 	check(f.Certificate, h.pair.Leaf)
 	check(f.Certificate, h.intermediates...)
-	check(f.Authority, h.authorities...)
+	check(f.CA, h.authorities...)
 	return all
 }
 

@@ -12,8 +12,8 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/loop"
 )
 
-// surveyEvery is how often the other nodes are probed while nothing changes and nothing is wrong.
-const surveyEvery = 30 * time.Second
+// probeInterval is how often the other nodes are probed while nothing changes and nothing is wrong.
+const probeInterval = 30 * time.Second
 
 // Watch checks the certificates against the other nodes until ctx ends. Open connections hide a
 // mismatch until one side restarts, so it makes trial handshakes, and reports through Problems.
@@ -48,9 +48,9 @@ type watcher struct {
 	*Peers
 	targets func() []Target
 	dial    Dialer
-	// surveyed is the files that were last checked, and next is when to check them again.
-	surveyed contents
-	next     time.Time
+	// probed is the files that were last checked, and next is when to check them again.
+	probed contents
+	next   time.Time
 	// unconfirmed holds the nodes that have not answered since a change was adopted without them.
 	unconfirmed map[string]bool
 	// lastChains holds the chain that each linked region presented when it last answered.
@@ -69,7 +69,7 @@ func (w *watcher) step(ctx context.Context) {
 		}
 	}
 	current := k.now()
-	if current.text == w.surveyed && time.Now().Before(w.next) {
+	if current.text == w.probed && time.Now().Before(w.next) {
 		return
 	}
 	answers := w.ask(ctx, current)
@@ -79,17 +79,17 @@ func (w *watcher) step(ctx context.Context) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	problems := w.findProblemsLocked(current, answers)
-	w.surveyed, w.next = current.text, time.Now()
+	w.probed, w.next = current.text, time.Now()
 	// A node that is down may return with other files.
-	if len(problems) == 0 && !slices.ContainsFunc(answers, func(a answer) bool { return !a.answered || a.rejection != nil }) {
-		w.next = w.next.Add(surveyEvery)
+	if len(problems) == 0 && !slices.ContainsFunc(answers, func(a probeResult) bool { return !a.answered || a.rejection != nil }) {
+		w.next = w.next.Add(probeInterval)
 	}
 	k.mu.peerProblems = problems
 	k.report()
 }
 
-func (w *watcher) ask(ctx context.Context, with *held) []answer {
-	answers := loop.Map(w.targets(), func(t Target) answer { return w.probe(ctx, w.dial, t, &with.pair) })
+func (w *watcher) ask(ctx context.Context, with *held) []probeResult {
+	answers := loop.Map(w.targets(), func(t Target) probeResult { return w.probe(ctx, w.dial, t, &with.pair) })
 	chains := map[string][]*x509.Certificate{}
 	for _, a := range answers {
 		switch {
@@ -105,7 +105,7 @@ func (w *watcher) ask(ctx context.Context, with *held) []answer {
 }
 
 // withLastChains completes the answers of linked regions that are down, which will need their CA again.
-func (w *watcher) withLastChains(answers []answer) []answer {
+func (w *watcher) withLastChains(answers []probeResult) []probeResult {
 	answers = slices.Clone(answers)
 	for i, a := range answers {
 		if !a.answered {
@@ -116,7 +116,7 @@ func (w *watcher) withLastChains(answers []answer) []answer {
 }
 
 // decide adopts a change, or records the objection to it.
-func (w *watcher) decide(next *change, answers []answer) {
+func (w *watcher) decide(next *change, answers []probeResult) {
 	k := w.keeper
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -136,7 +136,7 @@ func (w *watcher) decide(next *change, answers []answer) {
 	}
 	// If all nodes get a new CA and its certificate at once, each waits for the others to trust
 	// that CA. So the CA file is adopted alone, provided that it disconnects nobody.
-	loses := func(a answer) bool { return current.trusts(a.chain) && !next.trusts(a.chain) }
+	loses := func(a probeResult) bool { return current.trusts(a.chain) && !next.trusts(a.chain) }
 	if next.text.authority != current.text.authority && next.trusts(current.chain()) && !slices.ContainsFunc(known, loses) {
 		current.text.authority, current.authorities, current.roots = next.text.authority, next.authorities, next.roots
 		k.adoptLocked(current)
@@ -147,25 +147,25 @@ func (w *watcher) decide(next *change, answers []answer) {
 //
 // Removing a CA is how an operator withdraws trust, so it may disconnect other nodes. It counts as a mistake only
 // if it isolates this node, or comes with a renewal, which easily overwrites a CA bundle.
-func (p *Peers) objection(current, next *held, answers []answer) error {
+func (p *Peers) objection(current, next *held, answers []probeResult) error {
 	newIssuer, renewed := !sameIssuers(current, next), !current.pair.Leaf.Equal(next.pair.Leaf)
 	nodes, connected := 1, 1 // of this region, this node included
 	var lost []Target
 	answered := map[string]bool{}
 	for _, a := range answers {
 		answered[a.Region] = answered[a.Region] || a.answered
-		home, trusted, stillTrusted := a.Region == p.region, current.trusts(a.chain), next.trusts(a.chain)
-		if home {
+		inRegion, trusted, stillTrusted := a.Region == p.region, current.trusts(a.chain), next.trusts(a.chain)
+		if inRegion {
 			nodes++
 		}
 		switch {
 		case trusted && newIssuer && a.rejection != nil:
 			return fmt.Errorf("%s rejects the new certificate, whose CA must be added to its CA file first: %w", a, a.rejection)
-		case trusted && !stillTrusted && home:
+		case trusted && !stillTrusted && inRegion:
 			lost = append(lost, a.Target)
 		case trusted && !stillTrusted && renewed:
 			return fmt.Errorf("the new CA file lacks the CA of %s; to withdraw that trust, change the CA file in a step of its own", a)
-		case home && a.answered && a.rejection == nil && (stillTrusted || a.chain == nil):
+		case inRegion && a.answered && a.rejection == nil && (stillTrusted || a.chain == nil):
 			connected++
 		}
 	}
@@ -207,7 +207,7 @@ func (e silentRegionsError) Error() string {
 }
 
 // findProblemsLocked returns at most one problem of each kind, because a region may have many nodes.
-func (w *watcher) findProblemsLocked(h *held, answers []answer) []Problem {
+func (w *watcher) findProblemsLocked(h *held, answers []probeResult) []Problem {
 	var rejecting, untrusted, silent []Target
 	var reason error
 	for _, a := range answers {

@@ -72,7 +72,7 @@ func (n *testNode) install(issuer testCA, lasts time.Duration, trusted ...testCA
 	}
 	bundle := ""
 	for _, ca := range trusted {
-		bundle += readText(n.t, issue(n.t, string(ca), "unused", time.Hour).Authority)
+		bundle += readText(n.t, issue(n.t, string(ca), "unused", time.Hour).CA)
 	}
 	return saveFiles(n.t, n.dir, readText(n.t, f.Certificate), readText(n.t, f.Key), bundle)
 }
@@ -357,7 +357,7 @@ func TestRenewalKeepsTheCAOfARegionThatIsDown(t *testing.T) {
 func TestNewIntermediateDoesNotWaitForARegionThatIsDown(t *testing.T) {
 	root, dir := testCA(t.TempDir()), t.TempDir()
 	a, remote := startNode(t, "eu", "a", root, root), startNode(t, "us", "", root, root)
-	authority, err := OpenAuthority(string(root), deployment)
+	authority, err := OpenCA(string(root), deployment)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -367,7 +367,7 @@ func TestNewIntermediateDoesNotWaitForARegionThatIsDown(t *testing.T) {
 	}
 	a.watch()
 	f, address := issue(t, dir, "eu", longValidity), remote.Address
-	saveFiles(t, a.dir, readText(t, f.Certificate)+readText(t, f.Authority), readText(t, f.Key), readText(t, string(root)+"/ca.pem"))
+	saveFiles(t, a.dir, readText(t, f.Certificate)+readText(t, f.CA), readText(t, f.Key), readText(t, string(root)+"/ca.pem"))
 	remote.Address = ""
 	a.expect([]*testNode{remote}, Unconfirmed)
 	remote.Address = address
@@ -378,13 +378,13 @@ func TestCAIsReplacedAfterItsExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		old := testCA(t.TempDir())
 		n := &testNode{Target: Target{Region: "eu"}, t: t, dir: t.TempDir()}
-		n.peers = peersOf(t, n.install(old, 2*authorityFor, old), "eu", false)
+		n.peers = peersOf(t, n.install(old, 2*caFor, old), "eu", false)
 		oldText := readText(t, string(old)+"/ca.pem")
-		time.Sleep(authorityFor + time.Hour)
+		time.Sleep(caFor + time.Hour)
 		n.expect(nil, Expired)
 
 		next := issue(t, t.TempDir(), "eu", longValidity)
-		nextText, expired := readText(t, next.Authority), n.peers.keeper.now().text
+		nextText, expired := readText(t, next.CA), n.peers.keeper.now().text
 		saveFiles(t, n.dir, expired.certificate, expired.key, nextText)
 		n.expect(nil, Expired, NotLoaded)
 		saveFiles(t, n.dir, expired.certificate, expired.key, oldText+nextText)

@@ -28,7 +28,7 @@ const (
 // Transport is the part of transport.Transport that this package uses.
 type Transport interface {
 	Call(to cluster.NodeID, lane transport.Lane, m transport.Method, g cluster.GroupID, body []byte, timeout time.Duration, done func([]byte, error))
-	Heard(id cluster.NodeID) (transport.Greeting, bool)
+	LastHandshake(id cluster.NodeID) (transport.Handshake, bool)
 }
 
 // Options configures a Monitor.
@@ -190,15 +190,15 @@ func (m *Monitor) round(now time.Time, others []cluster.NodeID, regions map[stri
 
 // answered records the answer to a probe.
 func (m *Monitor) answered(id cluster.NodeID, body []byte) {
-	greeting, _ := m.opts.Transport.Heard(id)
+	hello, _ := m.opts.Transport.LastHandshake(id)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	p := m.peers[id]
 	if p == nil {
 		return
 	}
-	if p.instance != greeting.Instance {
-		p.instance, p.hold = greeting.Instance, 0 // a restart says nothing about the network
+	if p.instance != hello.Instance {
+		p.instance, p.hold = hello.Instance, 0 // a restart says nothing about the network
 	}
 	p.answered = true
 	p.succeed()

@@ -54,7 +54,7 @@ func (e endpoint) Call(to cluster.NodeID, _ transport.Lane, _ transport.Method, 
 	}
 }
 
-func (e endpoint) Heard(id cluster.NodeID) (g transport.Greeting, ok bool) {
+func (e endpoint) LastHandshake(id cluster.NodeID) (g transport.Handshake, ok bool) {
 	if e.has("restarted " + id) {
 		g.Instance = 1
 	}

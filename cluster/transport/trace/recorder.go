@@ -111,7 +111,7 @@ func (r *Recorder) allowPhaseSpans() {
 	if r.breakdown == nil {
 		return
 	}
-	for s := Ask; s <= StoreRead; s++ {
+	for s := Request; s <= StoreRead; s++ {
 		total := &r.breakdown.totals[s]
 		total.spans = min(total.spans, MaxStageSpans-phaseSpans)
 	}

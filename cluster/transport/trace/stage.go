@@ -28,7 +28,7 @@ const (
 	VectorSearch
 	IndexSearch
 	IndexWait
-	Ask
+	Request
 	Commit
 	Queue
 	WALSync
@@ -49,7 +49,7 @@ var stageNames = [stageCount]string{
 	Receive: "receive", Admission: "admission", Memory: "memory", Throttle: "throttle",
 	Prepare: "txn_prepare", Decide: "txn_commit", Abort: "txn_abort", ResolveLocks: "resolve_locks", LockWait: "lock_wait",
 	VectorSearch: "vector_search", IndexSearch: "index_search", IndexWait: "index_wait",
-	Ask: "ask", Commit: "commit", Queue: "queue", WALSync: "wal_sync", Quorum: "quorum", Apply: "apply",
+	Request: "ask", Commit: "commit", Queue: "queue", WALSync: "wal_sync", Quorum: "quorum", Apply: "apply",
 	ReadIndex: "read_index", StoreRead: "store_read", Backoff: "backoff", Reroute: "reroute",
 	ObjectStore: "object_store", Pace: "pace", Send: "send",
 }

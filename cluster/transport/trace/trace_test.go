@@ -50,7 +50,7 @@ func TestSpansAreBoundedButTotalsAreComplete(t *testing.T) {
 		var recorder trace.Recorder
 		ctx = recorder.Start(ctx, time.Now())
 		for i := range 100 {
-			timer := trace.Begin(ctx, trace.Ask)
+			timer := trace.Begin(ctx, trace.Request)
 			time.Sleep(time.Duration(i+1) * time.Millisecond)
 			timer.EndAt(trace.Place{Group: 7, Node: "b", Attempt: i + 1}, context.DeadlineExceeded)
 		}
@@ -79,7 +79,7 @@ func TestSpansAreBoundedButTotalsAreComplete(t *testing.T) {
 		}; !maps.Equal(attributes, want) {
 			t.Errorf("got the totals %v, want %v", attributes, want)
 		}
-		want := trace.Pass{Stage: trace.Ask, Place: trace.Place{Group: 7, Node: "b", Attempt: 100}, Duration: 100 * time.Millisecond, Failure: "timeout"}
+		want := trace.Pass{Stage: trace.Request, Place: trace.Place{Group: 7, Node: "b", Attempt: 100}, Duration: 100 * time.Millisecond, Failure: "timeout"}
 		if b.Slowest != want || b.Attempts != 100 {
 			t.Errorf("the slowest of %d attempts is %+v, want %+v", b.Attempts, b.Slowest, want)
 		}
@@ -95,7 +95,7 @@ func TestLaterPhasesGetSpansWithinABound(t *testing.T) {
 		before := len(spans.Ended())
 		ctx, timer := trace.Enter(ctx, s)
 		for range asks {
-			trace.Begin(ctx, trace.Ask).End(nil)
+			trace.Begin(ctx, trace.Request).End(nil)
 		}
 		timer.End(nil)
 		return len(spans.Ended()) - before

@@ -288,8 +288,8 @@ func (t *txn) recenter(e *edit, centroid row) error {
 		norm = max(norm, t.normOf(&l.refs[i], &l.scalars[i]))
 	}
 	e.maxNorm = math.Float64bits(min(norm*normHeadroom, math.Float64frombits(e.maxNorm)))
-	if e.private && cap(l.refs) > l.roomy()+l.len()/4 {
-		l.reallocate(l.roomy())
+	if e.private && cap(l.refs) > l.grownCapacity()+l.len()/4 {
+		l.reallocate(l.grownCapacity())
 	}
 	return t.setCentroid(e, centroid)
 }

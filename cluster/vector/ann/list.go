@@ -93,8 +93,8 @@ func (l *list) full() bool {
 		len(l.codes)+l.dimensions > cap(l.codes) || len(l.labels)+l.filters > cap(l.labels)
 }
 
-// roomy is the capacity that the list gets when it is copied.
-func (l *list) roomy() int { return l.len() + l.len()/6 + 1 }
+// grownCapacity is the capacity that the list gets when it is copied.
+func (l *list) grownCapacity() int { return l.len() + l.len()/6 + 1 }
 
 func (l *list) append(r *row) {
 	l.refs = append(l.refs, r.ref)

@@ -227,7 +227,7 @@ func (t *txn) apply(e *edit, c rowChange) error {
 		if e.private {
 			t.listBytes -= l.bytes()
 		}
-		l.reallocate(l.roomy())
+		l.reallocate(l.grownCapacity())
 		t.listBytes += l.bytes()
 		e.private = true
 	}

@@ -47,7 +47,7 @@ func TestDiscover(t *testing.T) {
 
 func TestLoopbackWithCertificateForPublicHost(t *testing.T) {
 	dir := t.TempDir()
-	authority, err := certs.OpenAuthority(dir, "shop")
+	authority, err := certs.OpenCA(dir, "shop")
 	must.Succeed(t, err)
 	leaf, key, err := authority.Issue(dir, "eu", "shop", []string{"db.example.com"}, time.Hour)
 	must.Succeed(t, err)

@@ -45,14 +45,14 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	o.Node.KeepKey() // the original may not have a newer key, and must start after a refusal
 	var report *Report
 	err := node.Detach(ctx, o.Node, node.DetachSteps{
-		Confirm: func(deployment string, r *recovery.Remains) (err error) {
+		Confirm: func(deployment string, r *recovery.Assessment) (err error) {
 			if report, err = o.check(deployment, r); err != nil {
 				return err
 			}
 			return o.Confirm(report)
 		},
 		// After a crash or in a snapshot, the ends of the logs may add a table.
-		Check: func(r *recovery.Remains) (err error) {
+		Check: func(r *recovery.Assessment) (err error) {
 			report, err = o.check(report.Deployment, r)
 			return err
 		},
@@ -62,7 +62,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 }
 
 // check describes a disk, and refuses missing data unless the operator has accepted that.
-func (o Options) check(deployment string, disk *recovery.Remains) (*Report, error) {
+func (o Options) check(deployment string, disk *recovery.Assessment) (*Report, error) {
 	r, err := describe(o.Node, deployment, disk)
 	if err == nil && len(r.Missing) > 0 && !o.AcceptMissing {
 		err = fmt.Errorf("this copy is incomplete:\n  %s\nadd --accept-missing to continue without that data", strings.Join(r.Missing, "\n  "))

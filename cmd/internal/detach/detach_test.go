@@ -316,8 +316,8 @@ func TestMistakes(t *testing.T) {
 
 		for _, early := range []error{errors.New("interrupted"), nil} {
 			w.refused(node.Detach(t.Context(), w.config("eu"), node.DetachSteps{
-				Confirm: func(string, *recovery.Remains) error { return nil },
-				Check:   func(*recovery.Remains) error { return early },
+				Confirm: func(string, *recovery.Assessment) error { return nil },
+				Check:   func(*recovery.Assessment) error { return early },
 				Rewrite: func(context.Context, *node.Node) error { return errors.New("interrupted") },
 			}), "interrupted")
 			_, err = w.Open("eu")
@@ -369,7 +369,7 @@ func TestLinkedDirectoryIsRefused(t *testing.T) {
 func TestConvertingTableIsReported(t *testing.T) {
 	table := &catalog.Table{Strong: new(catalog.Strong)}
 	table.Name = "Orders"
-	partitions := []recovery.PartitionRemains{{Items: 3}, {Missing: true}}
+	partitions := []recovery.PartitionAssessment{{Items: 3}, {Missing: true}}
 	var converting Report
 	if converting.addTable(table, partitions); len(converting.Missing) != 1 || !slices.Equal(converting.Tables, []Table{{"Orders", "regional", 3}}) {
 		t.Errorf("before the commit: %+v", converting)

@@ -40,13 +40,13 @@ type Table struct {
 	Items int64 `json:"items"`
 }
 
-func describe(c node.Config, deployment string, disk *recovery.Remains) (*Report, error) {
+func describe(c node.Config, deployment string, disk *recovery.Assessment) (*Report, error) {
 	s := disk.Catalog
 	r := &Report{Deployment: deployment, Region: disk.Region, Node: disk.Node, Nodes: disk.Others, Regions: otherRegions(s)}
 	if err := r.addStrong(c, s); err != nil {
 		return nil, err
 	}
-	partitions := map[string][]recovery.PartitionRemains{}
+	partitions := map[string][]recovery.PartitionAssessment{}
 	for _, p := range disk.Partitions {
 		partitions[p.Table] = append(partitions[p.Table], p)
 	}
@@ -63,7 +63,7 @@ func describe(c node.Config, deployment string, disk *recovery.Remains) (*Report
 	return r, nil
 }
 
-func (r *Report) addTable(t *catalog.Table, partitions []recovery.PartitionRemains) {
+func (r *Report) addTable(t *catalog.Table, partitions []recovery.PartitionAssessment) {
 	if t.PITR != nil {
 		r.Disabled = append(r.Disabled, "point-in-time recovery of "+t.Name)
 	}
@@ -95,7 +95,7 @@ func (r *Report) addTable(t *catalog.Table, partitions []recovery.PartitionRemai
 }
 
 // count returns the number of a table's items, and notes the partitions that are not intact.
-func (r *Report) count(table string, partitions []recovery.PartitionRemains) (items int64) {
+func (r *Report) count(table string, partitions []recovery.PartitionAssessment) (items int64) {
 	var missing, damaged, behind int
 	for _, p := range partitions {
 		switch items += p.Items; {
@@ -144,10 +144,10 @@ func (r *Report) addStrong(c node.Config, s *catalog.State) error {
 
 func (r *Report) addStrongTable(t strong.RecoveryTable) {
 	name := cmp.Or(t.Name, "id "+t.ID)
-	var partitions []recovery.PartitionRemains
+	var partitions []recovery.PartitionAssessment
 	for _, c := range t.Copies {
 		if c != nil {
-			partitions = append(partitions, recovery.PartitionRemains{Items: c.Items, Damaged: c.Damaged, Behind: c.Behind})
+			partitions = append(partitions, recovery.PartitionAssessment{Items: c.Items, Damaged: c.Damaged, Behind: c.Behind})
 		}
 	}
 	switch {

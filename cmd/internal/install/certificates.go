@@ -34,7 +34,7 @@ func (g *generator) prepareCA() error {
 	if len(g.existing) > 0 {
 		return fmt.Errorf("%s is missing: bring the CA's folder back to add nodes", filepath.Join(g.result.CA, caFile))
 	}
-	if _, err := certs.OpenAuthority(g.scratch, g.cluster()); err != nil {
+	if _, err := certs.OpenCA(g.scratch, g.cluster()); err != nil {
 		return err
 	}
 	pair, err := readPair(g.scratch, caFile, caKeyFile)
@@ -150,7 +150,7 @@ func (g *generator) issue(region string, hosts []string) (files, error) {
 	if _, err := os.Stat(key); err != nil {
 		return nil, fmt.Errorf("the new nodes need a certificate, so bring the CA's key back: %w", err)
 	}
-	authority, err := certs.OpenAuthority(g.result.CA, g.cluster())
+	authority, err := certs.OpenCA(g.result.CA, g.cluster())
 	if err != nil {
 		return nil, err
 	}

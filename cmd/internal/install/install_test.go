@@ -348,7 +348,7 @@ func TestFailureLeavesADeploymentUnchanged(t *testing.T) {
 		"copy the secrets":           remove("nodes/eu/a/encryption-key"),
 		"existing nodes would refuse": func(dir string) error {
 			other := t.TempDir()
-			_, err := certs.OpenAuthority(other, "roundtable")
+			_, err := certs.OpenCA(other, "roundtable")
 			must.Succeed(t, err)
 			must.Succeed(t, remove("ca")(dir))
 			return os.Rename(other, filepath.Join(dir, "ca"))

@@ -247,7 +247,7 @@ func (r *Regions) unexpiredPeers(at time.Time, start map[strongPartition]map[str
 			return
 		}
 		meta := m.Meta()
-		behind := meta.AppliedIndex < slices.Max(slices.Collect(maps.Values(start[id]))) || meta.Settings == nil || !meta.Settings.Noted
+		behind := meta.AppliedIndex < slices.Max(slices.Collect(maps.Values(start[id]))) || meta.Settings == nil || !meta.Settings.Backfilled
 		if due, err := m.Due(at.UnixMilli(), 1); behind || err != nil || len(due) > 0 {
 			pending = append(pending, fmt.Sprintf("table %s in %s", id.table, region))
 		}

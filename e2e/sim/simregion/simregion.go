@@ -181,7 +181,7 @@ func (r *Region) Recover(id cluster.NodeID) {
 	r.t.Helper()
 	r.StopAll()
 	disk := node.Config{Dir: r.dirs[id], Dial: r.Net.Dialer(string(id))}
-	if _, err := node.Recover(r.t.Context(), disk, func(*recovery.Remains) error { return nil }); err != nil {
+	if _, err := node.Recover(r.t.Context(), disk, func(*recovery.Assessment) error { return nil }); err != nil {
 		r.t.Fatalf("recover from node %s: %v", id, err)
 	}
 	r.dirs = map[cluster.NodeID]string{id: disk.Dir}

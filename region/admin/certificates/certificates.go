@@ -18,7 +18,7 @@ import (
 )
 
 // Feature takes the certificates for other nodes and for clients, of which either may be nil.
-func Feature(peers *certs.Peers, api *certs.Keeper, targets func() []certs.Target, dial certs.Dialer) service.Feature {
+func Feature(peers *certs.Peers, api *certs.Reloader, targets func() []certs.Target, dial certs.Dialer) service.Feature {
 	problems := func() []certs.Problem {
 		if peers.Uses(api) {
 			return peers.Problems()

@@ -74,7 +74,7 @@ func (c checker) checkTable(t *catalog.Table) {
 // checkWriteRegions accepts a write region that has yet to get its replica.
 func (c checker) checkWriteRegions(t *catalog.Table) error {
 	known := func(region string) bool { return slices.Contains(c.regions, region) }
-	if t.Global == nil || !t.Global.Several() || t.WriteRegions() != nil || slices.ContainsFunc(strings.Fields(t.Tags[catalog.WriteRegionsTag]), known) {
+	if t.Global == nil || !t.Global.HasSeveralReplicas() || t.WriteRegions() != nil || slices.ContainsFunc(strings.Fields(t.Tags[catalog.WriteRegionsTag]), known) {
 		return nil
 	}
 	return errors.New("it names no linked region, so every replica accepts writes")

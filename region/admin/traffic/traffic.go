@@ -240,7 +240,7 @@ func weigh(missing, all int) int {
 // servesTablesOf reports whether a region's clients can use a table of a multi-region cluster.
 func servesTablesOf(s *catalog.State, region, name string) bool {
 	for _, t := range s.Tables {
-		if !t.Local() && t.Strong.Union == name && t.Strong.Serves(region) {
+		if !t.Local() && t.Strong.Cluster == name && t.Strong.Serves(region) {
 			return true
 		}
 	}

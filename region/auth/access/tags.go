@@ -148,7 +148,7 @@ func (n *Need) isExternal() bool {
 }
 
 func hasStream(t *catalog.Table, label string) bool {
-	shown, _ := t.ShownStream()
+	shown, _ := t.VisibleStream()
 	return shown != nil && shown.Label() == label || slices.ContainsFunc(t.Streams, func(s schema.Stream) bool { return s.Label() == label })
 }
 

@@ -180,7 +180,7 @@ func TestTimesThatOccurTwiceBetweenTwoRoundsAreRefused(t *testing.T) {
 	var offset atomic.Int64
 	skewed := func(c *process.Config) {
 		c.Node.Now = func() time.Time { return time.Now().Add(time.Duration(offset.Load())) }
-		c.Node.Clock.Every, c.Node.Clock.Settle = time.Second, time.Second
+		c.Node.Clock.Every, c.Node.Clock.JumpDelay = time.Second, time.Second
 		c.ObjectStore.PITRInterval = 5 * time.Minute
 	}
 	run(t, processtest.Options{Configure: skewed, Partitions: 1}, func(r *rig) {

@@ -97,7 +97,7 @@ func (c *clone) recoverDisk(r *rig) {
 	r.d.Stop("eu")
 	c.copyDisk(r)
 	r.d.Start("eu")
-	_, err := node.Recover(r.ctx, node.Config{Dir: c.dir, Dial: r.d.Net.Dialer("clone-1")}, func(*recovery.Remains) error { return nil })
+	_, err := node.Recover(r.ctx, node.Config{Dir: c.dir, Dial: r.d.Net.Dialer("clone-1")}, func(*recovery.Assessment) error { return nil })
 	r.must(err)
 }
 

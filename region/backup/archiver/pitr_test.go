@@ -50,7 +50,7 @@ func TestBacklogMovesWithDecommissionedPeers(t *testing.T) {
 		r.failStore("")
 		r.put(20, "before")
 		before := r.mark()
-		r.must(r.node.Clusters().Depart(r.ctx, "eu-2", catalog.Drained, false))
+		r.must(r.node.Clusters().Decommission(r.ctx, "eu-2", catalog.Drained, false))
 		r.d.Await("the node to have no peers", func() bool { return len(r.d.At("eu-2").Node().Host().Groups()) == 0 })
 		r.d.Stop("eu-2")
 		r.put(10, "after")
@@ -285,7 +285,7 @@ func TestClockThatWasAhead(t *testing.T) {
 	var offset atomic.Int64
 	skewed := func(c *process.Config) {
 		c.Node.Now = func() time.Time { return time.Now().Add(time.Duration(offset.Load())) }
-		c.Node.Clock.Every, c.Node.Clock.Settle = time.Second, time.Second
+		c.Node.Clock.Every, c.Node.Clock.JumpDelay = time.Second, time.Second
 	}
 	run(t, processtest.Options{Configure: skewed}, func(r *rig) {
 		jump := func(to time.Duration) {

@@ -269,7 +269,9 @@ func (s *Service) inspect(ctx context.Context, t *catalog.Table, src Source) (ou
 
 const replicatedReason = "a global table of this name exists, and gets its items from the other regions"
 
-func replicated(t *catalog.Table) bool { return t != nil && (t.Strong != nil || t.Global.Several()) }
+func replicated(t *catalog.Table) bool {
+	return t != nil && (t.Strong != nil || t.Global.HasSeveralReplicas())
+}
 
 // Start implements Region.
 func (s *Service) Start(ctx context.Context, src Source) (Status, error) {

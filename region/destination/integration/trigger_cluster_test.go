@@ -208,7 +208,9 @@ func TestRecordsOutliveTheRetention(t *testing.T) {
 		var running sync.WaitGroup
 		defer running.Wait()
 		defer cancel()
-		low := func() (engine.Space, engine.Room) { return engine.Space{Total: 1 << 30, Free: 1 << 20}, engine.Low }
+		low := func() (engine.Space, engine.SpaceState) {
+			return engine.Space{Total: 1 << 30, Free: 1 << 20}, engine.Low
+		}
 		running.Go(func() { trigger.New(trigger.Options{Env: *r.node.Env(), Space: low}).Run(ctx) })
 		r.awaitStatus(large, "the loss", func(s trigger.Status) bool { return s.LostRecords >= 12 && s.BacklogRecords == 2 })
 	})

@@ -108,7 +108,7 @@ func (a *API) openStream(ctx context.Context, table string) (string, error) {
 	} else if err != nil {
 		return "", err
 	}
-	s, _ := t.ShownStream()
+	s, _ := t.VisibleStream()
 	if s == nil || s.ClosedMillis != 0 {
 		return "", invalidf("table %s has no stream. Enable one with: aws dynamodb update-table --table-name %[1]s "+
 			"--stream-specification StreamEnabled=true,StreamViewType=NEW_AND_OLD_IMAGES", t.Name)

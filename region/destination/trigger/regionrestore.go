@@ -82,7 +82,7 @@ func oldRecords(t *catalog.Table, s Settings) string {
 	switch {
 	case t.Strong != nil:
 		return "the whole stream, including records from before the loss"
-	case t.Global.Several() && !s.LocalWritesOnly():
+	case t.Global.HasSeveralReplicas() && !s.LocalWritesOnly():
 		return "every item that was copied from other regions as an INSERT"
 	}
 	return ""

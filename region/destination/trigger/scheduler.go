@@ -64,7 +64,7 @@ func (s *Service) assign(d *delivery, wanted map[workerID]assignment) {
 	regional := s.opts.Node()
 	for _, p := range at.Table.AllPartitions() {
 		peer, ok := at.Node.Peer(p.Group)
-		if !ok || at.Node.Host().Contradicted(p.Group) || !feed.Delivers(peer, at.Node != regional) {
+		if !ok || at.Node.Host().Diverged(p.Group) || !feed.Delivers(peer, at.Node != regional) {
 			continue
 		}
 		if m := peer.Machine().Meta(); m.Cursors.Find(s.opts.Region, c.UUID) != nil || isOpen(m.Streams, c.Stream.ID) {

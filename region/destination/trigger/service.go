@@ -49,7 +49,7 @@ type Options struct {
 	// MemoryBytes is shared by the batches of all mappings on this node.
 	MemoryBytes int64
 	// Space measures the disk. The default asks the region's node.
-	Space func() (engine.Space, engine.Room)
+	Space func() (engine.Space, engine.SpaceState)
 }
 
 // Service manages the region's mappings and delivers this node's share of them. It is safe for concurrent use.
@@ -70,7 +70,7 @@ type Service struct {
 // New returns a Service. Delivery starts with Run.
 func New(o Options) *Service {
 	if o.Space == nil {
-		o.Space = func() (engine.Space, engine.Room) { return o.Node().Host().Space() }
+		o.Space = func() (engine.Space, engine.SpaceState) { return o.Node().Host().Space() }
 	}
 	s := &Service{opts: o, readers: make(chan struct{}, maxReaders), wake: make(chan struct{}, 1)}
 	s.mu.mappings = map[string]*delivery{}

@@ -63,11 +63,11 @@ func (s *Service) findStream(ctx context.Context, r *record) error {
 	if err != nil {
 		return err
 	}
-	if shown, idle := t.ShownStream(); idle && shown.Label() == label {
+	if shown, idle := t.VisibleStream(); idle && shown.Label() == label {
 		return errorf(ErrInUse, "The stream of table %s is being enabled. Try again", t.Name)
 	}
 	i := slices.IndexFunc(at.Table.Streams, func(x schema.Stream) bool { return x.Label() == label })
-	if i < 0 || at.Table.StreamOver(&at.Table.Streams[i], s.now().UnixMilli()) {
+	if i < 0 || at.Table.StreamExpired(&at.Table.Streams[i], s.now().UnixMilli()) {
 		return missing
 	}
 	r.Stream = at.Table.Streams[i]

@@ -119,7 +119,7 @@ func (r rig) awaitPartitioned() {
 		}
 		return !slices.ContainsFunc(t.Partitions, func(p *catalog.Partition) bool {
 			g, ok := r.Node.Node().Host().Group(p.Group)
-			return !ok || g.Machine().Meta().Settings.Epoch != t.Epoch || !g.Machine().Meta().Settings.Noted
+			return !ok || g.Machine().Meta().Settings.Epoch != t.Epoch || !g.Machine().Meta().Settings.Backfilled
 		})
 	})
 }

@@ -47,7 +47,7 @@ func TestRestoredWritesLeaveNoStaleEntry(t *testing.T) {
 		host := d.At("eu-1").Node().Host()
 		d.Await("the lost writes to be restored", func() bool {
 			out, err := r.Client.Scan(t.Context(), &dynamodb.ScanInput{TableName: aws.String(table), ConsistentRead: aws.Bool(true)})
-			return err == nil && out.Count == 2 && !slices.ContainsFunc(host.Groups(), func(g *group.Group) bool { return host.Contradicted(g.ID()) })
+			return err == nil && out.Count == 2 && !slices.ContainsFunc(host.Groups(), func(g *group.Group) bool { return host.Diverged(g.ID()) })
 		})
 		r.awaitEntries(2)
 		r.awaitMatch()

@@ -63,7 +63,7 @@ func TestTableSplitsBySizeAndSpreadsOverNewNodes(t *testing.T) {
 	processtest.Run(t, processtest.Options{Regions: map[string]int{"eu": 6}, Partitions: 1, Configure: configure}, func(t *testing.T, d *processtest.Deployment) {
 		n, added := d.At("eu"), []cluster.NodeID{"eu-4", "eu-5", "eu-6"}
 		for _, id := range added {
-			if err := n.Clusters().Depart(t.Context(), id, catalog.Drained, false); err != nil {
+			if err := n.Clusters().Decommission(t.Context(), id, catalog.Drained, false); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -71,7 +71,7 @@ func TestTableSplitsBySizeAndSpreadsOverNewNodes(t *testing.T) {
 		n.Put("orders", items(512, 193)...) // 16 times 6,400 bytes
 		d.Await("16 partitions", func() bool { return len(n.Record("orders").Partitions) >= 16 })
 		for _, id := range added {
-			if err := n.Clusters().Keep(t.Context(), id); err != nil {
+			if err := n.Clusters().Recommission(t.Context(), id); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -109,7 +109,7 @@ func keysOf(keys []schema.KeyAttribute) (partition, sort expr.KeyName) {
 func (s *statement) point() (key item.Item, ok bool, err error) {
 	keys := view{table: s.view.table}.keys()
 	partition, sort := keysOf(keys)
-	places, _, err := s.Where.Reach(partition, sort)
+	places, _, err := s.Where.KeyRanges(partition, sort)
 	if err != nil || len(places) == 0 {
 		return item.Item{}, false, err
 	}

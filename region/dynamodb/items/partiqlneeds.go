@@ -124,7 +124,7 @@ func (s *statement) reached(a *API) ([]item.Value, bool, error) {
 		v := s.Item.Get(partition.Name)
 		return []item.Value{v}, true, nil
 	}
-	places, keyed, err := s.Where.Reach(partition, sort)
+	places, keyed, err := s.Where.KeyRanges(partition, sort)
 	if keyed {
 		// An invalid key fails the statement when it runs, which a batch or a transaction
 		// reports for that statement alone.

@@ -33,7 +33,7 @@ type span struct {
 // scan.
 func (s *statement) spans() ([]span, bool, error) {
 	partition, sort := keysOf(s.view.keys())
-	places, keyed, err := s.Where.Reach(partition, sort)
+	places, keyed, err := s.Where.KeyRanges(partition, sort)
 	if err != nil || !keyed {
 		return []span{{}}, false, err
 	}

@@ -142,7 +142,7 @@ func (s *Streams) find(arn *string) (named, error) {
 				if t.CuttingOver() && t.Moving() == nil { // the new partitions may not have the records yet
 					return named{}, storage.Errorf(storage.Unavailable, "table %s is being converted to MultiRegionConsistency STRONG", t.Name)
 				}
-				found.table = shard.WithClosed(t, s.Now().UnixMilli()-t.StreamsKeep())
+				found.table = shard.WithClosed(t, s.Now().UnixMilli()-t.StreamRetentionMillis())
 				return found, nil
 			}
 		}
@@ -153,14 +153,14 @@ func (s *Streams) find(arn *string) (named, error) {
 // shown is the streams of a table that clients see.
 func (s *Streams) shown(t *catalog.Table) (all []named) {
 	add := func(x *schema.Stream) {
-		if !t.StreamOver(x, s.Now().UnixMilli()) {
+		if !t.StreamExpired(x, s.Now().UnixMilli()) {
 			all = append(all, named{ARN(s.Region, s.Account, t.Name, x), t, x})
 		}
 	}
 	for i := range t.Streams {
 		add(&t.Streams[i])
 	}
-	if x, idle := t.ShownStream(); idle {
+	if x, idle := t.VisibleStream(); idle {
 		add(x)
 	}
 	return all

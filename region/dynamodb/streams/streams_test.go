@@ -226,7 +226,7 @@ func TestReplicasHaveAStream(t *testing.T) {
 		t.Fatalf("streams are shown as %v, and there are %v", list.Streams, table.Streams)
 	}
 	arn := list.Streams[slices.IndexFunc(list.Streams, func(s struct{ StreamArn string }) bool { return s.StreamArn != w.arn(0) })].StreamArn
-	if _, err := w.store.UpdateTable(t.Context(), "tab", func(t *catalog.Table) error { t.BeginShown(); return nil }); err != nil {
+	if _, err := w.store.UpdateTable(t.Context(), "tab", func(t *catalog.Table) error { t.StartVisibleStream(); return nil }); err != nil {
 		t.Fatal(err)
 	}
 	w.put("a")

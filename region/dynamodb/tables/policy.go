@@ -115,7 +115,7 @@ func (a *Control) governed(resource *string) (governed, error) {
 
 // has returns an error if the stream is neither one of the table's nor its implicit stream.
 func (g *governed) has(t *catalog.Table) error {
-	if shown, _ := t.ShownStream(); shown != nil && shown.Label() == g.label {
+	if shown, _ := t.VisibleStream(); shown != nil && shown.Label() == g.label {
 		return nil
 	}
 	for i := range t.Streams {

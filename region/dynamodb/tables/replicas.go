@@ -231,7 +231,7 @@ func protectsBusyReplica(t *catalog.Table, in *dynamodb.UpdateTableInput) bool {
 	if in.DeletionProtectionEnabled != nil && backfilling(t) {
 		return t.DeletionProtection && !*in.DeletionProtectionEnabled
 	}
-	return in.DeletionProtectionEnabled != nil && t.Status == catalog.Updating && t.Global.Several() && !t.Global.Draining() && !t.Parting
+	return in.DeletionProtectionEnabled != nil && t.Status == catalog.Updating && t.Global.HasSeveralReplicas() && !t.Global.Draining() && !t.Parting
 }
 
 // backfilling reports whether a table is an incomplete replica.

@@ -19,7 +19,7 @@ func (a *Control) updateStream(t *catalog.Table, s *types.StreamSpecification) e
 		return nil
 	}
 	t.PruneStreams(a.now().UnixMilli())
-	_, idle := t.ShownStream()
+	_, idle := t.VisibleStream()
 	open := t.OpenStream()
 	on := open != nil
 	switch {
@@ -40,7 +40,7 @@ func (a *Control) updateStream(t *catalog.Table, s *types.StreamSpecification) e
 	case !on && !idle:
 		return awsjson.Validationf("Table has no stream to disable: TableName: %s", t.Name)
 	default:
-		t.BeginShown()
+		t.StartVisibleStream()
 		t.StopStream(a.now().UnixMilli())
 	}
 	t.Epoch++
@@ -49,7 +49,7 @@ func (a *Control) updateStream(t *catalog.Table, s *types.StreamSpecification) e
 }
 
 func (ds *describer) describeStream(d *tableDescription, t *catalog.Table) {
-	s, _ := t.ShownStream()
+	s, _ := t.VisibleStream()
 	if s == nil {
 		return
 	}

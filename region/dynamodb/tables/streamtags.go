@@ -67,10 +67,10 @@ func checkStreamTags(tags map[string]string) error {
 
 // showsStream reports whether a stream is the one that DescribeTable shows, or can still be read.
 func (a *Control) showsStream(t *catalog.Table, label string) bool {
-	if shown, _ := t.ShownStream(); shown != nil && shown.Label() == label {
+	if shown, _ := t.VisibleStream(); shown != nil && shown.Label() == label {
 		return true
 	}
 	return slices.ContainsFunc(t.Streams, func(s schema.Stream) bool {
-		return s.Label() == label && !t.StreamOver(&s, a.now().UnixMilli())
+		return s.Label() == label && !t.StreamExpired(&s, a.now().UnixMilli())
 	})
 }

@@ -180,7 +180,7 @@ func deletable(t *catalog.Table, region string) error {
 		return err
 	case t.Strong != nil && len(t.Strong.Regions) > 1:
 		return errOneReplica
-	case t.DeletionProtection && t.Global.Several():
+	case t.DeletionProtection && t.Global.HasSeveralReplicas():
 		return awsjson.Validationf("Cannot delete table %s in region %s because it has deletion protection enabled. Disable deletion protection first.", t.Name, region)
 	case t.DeletionProtection:
 		return awsjson.Validationf("Resource cannot be deleted as it is currently protected against deletion. Disable deletion protection first.")
@@ -204,7 +204,7 @@ func idle(t *catalog.Table) error {
 		return nil
 	case t.Status == catalog.Updating && t.BuildsVectorIndex():
 		return storage.Errorf(storage.ResourceInUse, "Attempt to change a resource which is still in use: A vector index is being created: %s", t.Name)
-	case t.Global.Several():
+	case t.Global.HasSeveralReplicas():
 		return storage.Errorf(storage.ResourceInUse, "The resource which you are attempting to change is in use.")
 	case t.Status == catalog.Creating:
 		being = "created"

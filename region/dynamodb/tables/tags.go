@@ -206,12 +206,12 @@ func (a *Control) tagResource(ctx context.Context, in *dynamodb.TagResourceInput
 // setTags gives a table other tags, of which some say how long things are kept.
 func (a *Control) setTags(t *catalog.Table, tags map[string]string) {
 	before, _ := t.Settings()
-	if (&schema.Table{Tags: tags}).StreamsKeep() > t.StreamsKeep() {
+	if (&schema.Table{Tags: tags}).StreamRetentionMillis() > t.StreamRetentionMillis() {
 		// A longer retention must not bring back an expired stream, whose policy may be gone.
 		t.PruneStreams(a.now().UnixMilli())
 	}
 	t.Tags = tags
-	if after, _ := t.Settings(); after.Stream != before.Stream || after.ClashMillis != before.ClashMillis || after.ConflictLimit != before.ConflictLimit {
+	if after, _ := t.Settings(); after.Stream != before.Stream || after.ConflictRetentionMillis != before.ConflictRetentionMillis || after.ConflictLimit != before.ConflictLimit {
 		t.Epoch++
 	}
 }

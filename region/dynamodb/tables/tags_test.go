@@ -26,8 +26,8 @@ func TestRetentionTag(t *testing.T) {
 	keeps := func(want int64) {
 		t.Helper()
 		table, _ := store.Table("orders")
-		if s, _ := table.Settings(); s.Stream.KeepMillis != want {
-			t.Errorf("its partitions keep records for %d ms, want %d", s.Stream.KeepMillis, want)
+		if s, _ := table.Settings(); s.Stream.RetentionMillis != want {
+			t.Errorf("its partitions keep records for %d ms, want %d", s.Stream.RetentionMillis, want)
 		}
 	}
 	create := func(value string, status int) string {

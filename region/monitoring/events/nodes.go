@@ -64,7 +64,7 @@ func (l *Log) watchNodes(ctx context.Context, n *node.Node) {
 	}
 }
 
-func (w *nodeWatcher) observe(record *catalog.Node, live map[cluster.NodeID]transport.Life) {
+func (w *nodeWatcher) observe(record *catalog.Node, live map[cluster.NodeID]transport.Incarnation) {
 	id := record.ID
 	if w.listed[id].IsZero() {
 		w.listed[id] = time.Now()

@@ -207,7 +207,7 @@ func observeNode(meters metric.MeterProvider, read func() nodeFacts) *metrics.Se
 		integrity(o, f.integrity, f.now)
 		wal(o, f.wal)
 		if f.clock.Known {
-			o.ObserveFloat64(ahead, f.clock.Off.Seconds())
+			o.ObserveFloat64(ahead, f.clock.Offset.Seconds())
 		}
 		if !f.expires.IsZero() {
 			o.ObserveInt64(expires, f.expires.Unix())

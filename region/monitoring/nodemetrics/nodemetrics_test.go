@@ -79,7 +79,7 @@ roundtable_wal_slowed_partitions 0
 	}
 	facts = nodeFacts{
 		version: "v1", clusterVersion: 6,
-		ready: true, clock: clock.Status{Known: true, Off: -90 * time.Minute}, freeBytes: 3, totalBytes: 10,
+		ready: true, clock: clock.Status{Known: true, Offset: -90 * time.Minute}, freeBytes: 3, totalBytes: 10,
 		leaderless: 1, short: 2, misplaced: 3, tables: map[string]tableSize{"orders": {items: 5, bytes: 70, behind: 2}}, plain: 2, expires: time.Unix(1_800_000_000, 0),
 	}
 	facts.hibernating, facts.wakeups = 4, 9

@@ -69,7 +69,7 @@ func (s *Service) AdmitWrite(ctx context.Context, t *catalog.Table) error {
 
 // partitionFence returns the fence of a table's partitions. Only asynchronous replication needs one.
 func (s *Service) partitionFence(state *catalog.State, t *catalog.Table) fence {
-	if t.Strong != nil || !t.Global.Several() {
+	if t.Strong != nil || !t.Global.HasSeveralReplicas() {
 		return fence{}
 	}
 	return s.fenceOf(state, t)

@@ -85,7 +85,7 @@ func (s *reporter) plan(ctx context.Context, t *catalog.Table, query url.Values)
 			out.Gaps = append(out.Gaps, err.Error())
 		}
 	}
-	retention := time.Duration(t.ClashesKeep()) * time.Millisecond
+	retention := time.Duration(t.ConflictRetentionMillis()) * time.Millisecond
 	if slices.ContainsFunc(periods, func(p period) bool { return s.now().Sub(p.Since) > retention }) {
 		out.Gaps = append(out.Gaps, fmt.Sprintf("conflict records older than %.0f hours have expired", retention.Hours()))
 	}

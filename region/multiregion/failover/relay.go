@@ -148,5 +148,5 @@ func (s *Service) relayID(state *catalog.State, t *catalog.Table, target string)
 	if e == nil || t.Global == nil {
 		return relayID{}
 	}
-	return relayID{e.ID, t.ID, t.Global.Set(), target}
+	return relayID{e.ID, t.ID, t.Global.ReplicaSetID(), target}
 }

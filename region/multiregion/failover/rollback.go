@@ -101,7 +101,7 @@ func (s *Service) checkSources(ctx context.Context, all []transfer, since time.T
 		if !ok || t.Global == nil {
 			return checks, storage.Validationf("table %s is no longer replicated", x.table.Name)
 		}
-		if t.Global.Set() != x.table.Global.Set() {
+		if t.Global.ReplicaSetID() != x.table.Global.ReplicaSetID() {
 			checks.waits = append(checks.waits, t.Name+": its replicas have changed")
 		}
 		x.table, *x.unchecked = t, nil

@@ -72,7 +72,7 @@ func (s *scenario) configure(c *process.Config, log io.Writer) {
 	case "us":
 		c.Logger = slog.New(slog.NewTextHandler(log, nil))
 	case "ap":
-		authority, err := certs.OpenAuthority(s.dir, "roundtable")
+		authority, err := certs.OpenCA(s.dir, "roundtable")
 		s.must(err)
 		certificate, key, err := authority.Issue(s.dir, "ap", "roundtable", []string{"ap-1"}, 365*24*time.Hour)
 		s.must(err)

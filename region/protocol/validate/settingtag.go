@@ -38,7 +38,7 @@ type setting struct {
 var settings = []setting{
 	{key: schema.ConflictLimitTag, of: TaggedTable},
 	{key: catalog.ConflictResolutionTag, of: TaggedTable},
-	{key: schema.ClashRetentionTag, of: TaggedTable},
+	{key: schema.ConflictRetentionTag, of: TaggedTable},
 	{key: catalog.CountersTag, of: TaggedTable},
 	{key: catalog.PartitionedIndexesTag, of: TaggedTable},
 	{key: schema.StreamRetentionTag, of: TaggedTable},

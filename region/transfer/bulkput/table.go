@@ -27,7 +27,7 @@ func (o *operations) availableTable(ctx context.Context, name string) (*catalog.
 	switch {
 	case t == nil || t.Status == catalog.Deleting:
 		return nil, storage.Errorf(storage.ResourceNotFound, "Requested resource not found: Table: %s not found", name)
-	case t.Strong != nil || t.Global.Several():
+	case t.Strong != nil || t.Global.HasSeveralReplicas():
 		return nil, awsjson.Validationf("Invalid Request: Bulk operations are not supported on global tables, and %s has replicas", name)
 	case t.Status == catalog.Creating || !t.Global.Settled(o.env.Region):
 		return nil, storage.Errorf(storage.ResourceInUse, "Table %s is being created, or its replicas are changing", name)

@@ -174,7 +174,7 @@ func FuzzParse(f *testing.F) {
 			if _, rest, err := expr.DecodeCondition(s.Where.Append(nil)); err != nil || len(rest) > 0 {
 				t.Fatalf("%q: its condition cannot be stored: %v", src, err)
 			}
-			if _, _, err := s.Where.Reach(expr.KeyName{Name: "k", Kind: item.S}, expr.KeyName{Name: "s", Kind: item.S}); err != nil && storage.KindOf(err) != storage.Validation {
+			if _, _, err := s.Where.KeyRanges(expr.KeyName{Name: "k", Kind: item.S}, expr.KeyName{Name: "s", Kind: item.S}); err != nil && storage.KindOf(err) != storage.Validation {
 				t.Fatalf("%q: %v", src, err)
 			}
 		}

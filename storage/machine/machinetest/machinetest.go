@@ -42,12 +42,12 @@ func Create(e *engine.Engine, m layout.Meta, region string) (*machine.Partition,
 		return nil, err
 	}
 	old, _ := r.Peer(m.Group)
-	if old.Replica != 0 {
-		if err := r.Destroy(m.Group, old.Replica); err != nil {
+	if old.Number != 0 {
+		if err := r.Destroy(m.Group, old.Number); err != nil {
 			return nil, err
 		}
 	}
-	if _, err := r.Create(old.Replica+1, m); err != nil {
+	if _, err := r.Create(old.Number+1, m); err != nil {
 		return nil, err
 	}
 	return r.Open(m.Group)

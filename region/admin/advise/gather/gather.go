@@ -117,7 +117,7 @@ func readRetention(ctx context.Context, db *dynamodb.Client, tableARN *string, o
 			table.Tags[aws.ToString(tag.Key)] = aws.ToString(tag.Value)
 		}
 		if out.NextToken == nil {
-			o.StreamRetention = time.Duration(table.StreamsKeep()) * time.Millisecond
+			o.StreamRetention = time.Duration(table.StreamRetentionMillis()) * time.Millisecond
 			return nil
 		}
 		in.NextToken = out.NextToken

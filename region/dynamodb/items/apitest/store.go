@@ -192,7 +192,7 @@ func (s *Store) configure(t *catalog.Table) error {
 	for _, stored := range page.Stored {
 		cmds = append(cmds, (&command.Command{Kind: command.Tend, Key: stored.Key}).Append(nil))
 	}
-	settings.Noted = true
+	settings.Backfilled = true
 	cmds = append(cmds, (&command.Command{Kind: command.Configure, Settings: settings}).Append(nil))
 	b := command.Batch{Level: command.NewestVersion, Time: hlc.FromMillis(time.Now().UnixMilli()), Commands: cmds}
 	_, err = part.Apply([]machine.Entry{{Index: part.Meta().AppliedIndex + 1, Term: 1, Data: b.Append(nil)}})

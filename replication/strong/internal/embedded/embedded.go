@@ -72,7 +72,7 @@ type Options struct {
 	// Changed is signaled when the catalog of a multi-region cluster changes.
 	Changed chan<- struct{}
 	// Repair returns the step that a forced recovery repeats on a cluster's catalog until it changes nothing.
-	Repair func(*catalog.Union) func(*catalog.Txn) (changed bool)
+	Repair func(*catalog.StrongCluster) func(*catalog.Txn) (changed bool)
 }
 
 // Supervisor opens and closes the embedded nodes. It is safe for concurrent use.
@@ -164,7 +164,7 @@ func (sv *Supervisor) reap(s *catalog.State, l *Node) {
 }
 
 // join opens and starts the embedded node of a cluster, if that is due.
-func (sv *Supervisor) join(ctx context.Context, multiRegion *catalog.Union) {
+func (sv *Supervisor) join(ctx context.Context, multiRegion *catalog.StrongCluster) {
 	if !sv.applyRecovery(ctx, multiRegion) || sv.Running(multiRegion.Name) != nil || !sv.mayOpen(ctx, multiRegion) {
 		return
 	}
@@ -187,10 +187,10 @@ func (sv *Supervisor) join(ctx context.Context, multiRegion *catalog.Union) {
 }
 
 // mayOpen reports whether this process should open its embedded node now.
-func (sv *Supervisor) mayOpen(ctx context.Context, multiRegion *catalog.Union) bool {
+func (sv *Supervisor) mayOpen(ctx context.Context, multiRegion *catalog.StrongCluster) bool {
 	regional := sv.options.Regional
-	isInitialMember := len(multiRegion.Founders) == generation.Regions && multiRegion.Founders[sv.options.Region] == regional.ID()
-	if ctx.Err() != nil || !multiRegion.Founded && !isInitialMember || time.Now().Before(sv.lastFailure(multiRegion.Name).retry) {
+	isInitialMember := len(multiRegion.InitialMembers) == generation.Regions && multiRegion.InitialMembers[sv.options.Region] == regional.ID()
+	if ctx.Err() != nil || !multiRegion.Bootstrapped && !isInitialMember || time.Now().Before(sv.lastFailure(multiRegion.Name).retry) {
 		return false
 	}
 	if sv.hasDir(multiRegion.Name) {
@@ -211,11 +211,11 @@ func (sv *Supervisor) mayOpen(ctx context.Context, multiRegion *catalog.Union) b
 	now, leaving := s.Unions[multiRegion.Name], s.Leaving(regional.ID())
 	// A drained node still serves clients, so it needs its embedded node.
 	stays := s.Nodes[regional.ID()] != nil && (leaving == nil || leaving.Why == catalog.Drained)
-	return stays && now != nil && now.Founded == multiRegion.Founded
+	return stays && now != nil && now.Bootstrapped == multiRegion.Bootstrapped
 }
 
 // config derives the configuration of an embedded node from its host's, and gives l its endpoint.
-func (sv *Supervisor) config(multiRegion *catalog.Union, l *Node) node.Config {
+func (sv *Supervisor) config(multiRegion *catalog.StrongCluster, l *Node) node.Config {
 	c := sv.options.RegionalConfig
 	l.endpoint = sv.options.Tunnels.Attach(&c, multiRegion)
 	c.ID, c.Lent, c.Region, c.Zone = cluster.NodeID(c.Address), true, multiRegion.Name, sv.options.Region
@@ -227,7 +227,7 @@ func (sv *Supervisor) config(multiRegion *catalog.Union, l *Node) node.Config {
 	others := slices.DeleteFunc(slices.Clone(multiRegion.Regions), func(region string) bool { return region == sv.options.Region })
 	c.Passed = func() (time.Time, string) { return sv.options.Regional.RegionClock().PassedInTwo(others) }
 	c.LogCacheBytes = cmp.Or(c.LogCacheBytes, MinMemory) / memoryShare
-	c.Expect, c.JoinOnly = generation.Regions, multiRegion.Founded
+	c.Expect, c.JoinOnly = generation.Regions, multiRegion.Bootstrapped
 	c.Logger, c.LogFS, c.Tap = sv.options.Logger, nil, nil
 	if disk, ok := sv.options.RegionalConfig.LogFS.(interface{ For(dir string) wal.FS }); ok {
 		c.LogFS = disk.For(c.Dir) // injected faults affect the whole disk
@@ -277,9 +277,9 @@ func (sv *Supervisor) completeJoin(ctx context.Context, l *Node) bool {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
 	usable := false
-	err := generation.Update(ctx, sv.options.Regional.Catalog(), l.name, func(now *catalog.Union) {
-		now.Founded = now.Founded || !now.Aborting && len(l.Catalog().State().Nodes) >= generation.Regions
-		now.Rejoining, usable = false, now.Founded
+	err := generation.Update(ctx, sv.options.Regional.Catalog(), l.name, func(now *catalog.StrongCluster) {
+		now.Bootstrapped = now.Bootstrapped || !now.Aborting && len(l.Catalog().State().Nodes) >= generation.Regions
+		now.Rejoining, usable = false, now.Bootstrapped
 	})
 	return err == nil && usable
 }

@@ -37,20 +37,20 @@ func (sv *Supervisor) Find(t *catalog.Table) (*Node, *catalog.Table, error) {
 	if !t.Strong.Serves(sv.options.Region) {
 		return nil, nil, storage.Errorf(storage.Unavailable, "table %s is being made strongly consistent in %v", t.Name, t.Strong.Regions)
 	}
-	l := sv.Running(t.Strong.Union)
+	l := sv.Running(t.Strong.Cluster)
 	if l == nil {
-		return nil, nil, storage.Errorf(storage.Unavailable, "this node has not yet joined multi-region cluster %s, which stores table %s", t.Strong.Union, t.Name)
+		return nil, nil, storage.Errorf(storage.Unavailable, "this node has not yet joined multi-region cluster %s, which stores table %s", t.Strong.Cluster, t.Name)
 	}
 	shared, ok := l.Catalog().State().TableByID(t.Strong.ID)
 	if !ok {
-		return nil, nil, storage.Errorf(storage.Unavailable, "this node's catalog of multi-region cluster %s does not list table %s yet", t.Strong.Union, t.Name)
+		return nil, nil, storage.Errorf(storage.Unavailable, "this node's catalog of multi-region cluster %s does not list table %s yet", t.Strong.Cluster, t.Name)
 	}
 	return l, shared, nil
 }
 
 // Stored is the cluster's record of a strong table, deleted or not, if this node has it.
 func (sv *Supervisor) Stored(t *catalog.Table) *catalog.Table {
-	if l := sv.Running(t.Strong.Union); l != nil {
+	if l := sv.Running(t.Strong.Cluster); l != nil {
 		return TableOrPast(l.Catalog().State(), t.Strong.ID)
 	}
 	return nil

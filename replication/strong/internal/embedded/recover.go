@@ -12,7 +12,7 @@ import (
 
 // Inventory lists this process's copies of a cluster. If stopFor is positive, it first closes the
 // node for that long or until there is a recovery plan. Otherwise it passes an open node to inspect.
-func (sv *Supervisor) Inventory(ctx context.Context, multiRegion *catalog.Union, stopFor time.Duration, inspect func(*Node)) (disk *recovery.Inventory, err error) {
+func (sv *Supervisor) Inventory(ctx context.Context, multiRegion *catalog.StrongCluster, stopFor time.Duration, inspect func(*Node)) (disk *recovery.Inventory, err error) {
 	done := make(chan struct{})
 	call := func() {
 		defer close(done)
@@ -44,7 +44,7 @@ func (sv *Supervisor) stopEmbedded(name string) {
 
 // applyRecovery brings an embedded node's directory in line with the cluster's recovery plan, if
 // there is one, and reports whether the node may run. It runs on the goroutine of Run.
-func (sv *Supervisor) applyRecovery(ctx context.Context, multiRegion *catalog.Union) bool {
+func (sv *Supervisor) applyRecovery(ctx context.Context, multiRegion *catalog.StrongCluster) bool {
 	name, plan := multiRegion.Name, multiRegion.Recovery
 	if plan == nil || sv.applied[name] == plan.ID {
 		return !time.Now().Before(sv.stoppedUntil[name])

@@ -47,14 +47,14 @@ func parseName(name string) (series string, generation uint64) {
 }
 
 // Record returns a region's record of a cluster, active or not, or nil.
-func Record(s *catalog.State, name string) *catalog.Union {
+func Record(s *catalog.State, name string) *catalog.StrongCluster {
 	return cmp.Or(s.Unions[name], s.InactiveUnions[name])
 }
 
 // Records yields all of a region's records of clusters.
-func Records(s *catalog.State) iter.Seq[*catalog.Union] {
-	return func(yield func(*catalog.Union) bool) {
-		for _, records := range []map[string]*catalog.Union{s.Unions, s.InactiveUnions} {
+func Records(s *catalog.State) iter.Seq[*catalog.StrongCluster] {
+	return func(yield func(*catalog.StrongCluster) bool) {
+		for _, records := range []map[string]*catalog.StrongCluster{s.Unions, s.InactiveUnions} {
 			for _, multiRegion := range records {
 				if !yield(multiRegion) {
 					return
@@ -65,7 +65,7 @@ func Records(s *catalog.State) iter.Seq[*catalog.Union] {
 }
 
 // Recovered reports whether this region has force-recovered a cluster without the other two.
-func Recovered(multiRegion *catalog.Union) bool { return multiRegion.Recovery != nil }
+func Recovered(multiRegion *catalog.StrongCluster) bool { return multiRegion.Recovery != nil }
 
 // Current is the generation of a series that takes new tables.
 func Current(s *catalog.State, series string) (current uint64) {
@@ -91,7 +91,7 @@ func IsRetired(s *catalog.State, name string) bool {
 }
 
 // Update changes the region's record of a cluster, unless that is retired.
-func Update(ctx context.Context, regional *catalog.Catalog, name string, change func(*catalog.Union)) error {
+func Update(ctx context.Context, regional *catalog.Catalog, name string, change func(*catalog.StrongCluster)) error {
 	return regional.Update(ctx, func(t *catalog.Txn) error {
 		if known := Record(t.State(), name); known != nil && !known.Retired {
 			now := known.Clone()

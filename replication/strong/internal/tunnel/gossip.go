@@ -22,7 +22,7 @@ type Endpoint struct {
 }
 
 // Attach sets the address, listener, dialer and gossip of this process's node in a cluster.
-func (r *Pool) Attach(c *node.Config, multiRegion *catalog.Union) *Endpoint {
+func (r *Pool) Attach(c *node.Config, multiRegion *catalog.StrongCluster) *Endpoint {
 	self := Address{r.options.Regional.ID(), r.options.Region}.String()
 	carrier := gossipTunnel{r, multiRegion.Name, self}
 	e := &Endpoint{listener{name: address(self), conns: make(chan net.Conn)}, gossip.NewCarried(self, carrier)}
@@ -38,14 +38,14 @@ const anyNode cluster.NodeID = "*"
 
 // seeds lists the gossip seeds of an embedded node. The founders are for the bootstrap, and for
 // regions whose version does not resolve anyNode.
-func (r *Pool) seeds(multiRegion *catalog.Union, gossip *gossip.Carried) []string {
+func (r *Pool) seeds(multiRegion *catalog.StrongCluster, gossip *gossip.Carried) []string {
 	var regions, initialMembers []string
 	for _, region := range multiRegion.Regions {
 		if generation.Recovered(multiRegion) && region != r.options.Region {
 			continue
 		}
 		regions = append(regions, gossip.Seed(Address{anyNode, region}.String()))
-		if initialMember := multiRegion.Founders[region]; initialMember != "" && region != r.options.Region {
+		if initialMember := multiRegion.InitialMembers[region]; initialMember != "" && region != r.options.Region {
 			initialMembers = append(initialMembers, gossip.Seed(Address{initialMember, region}.String()))
 		}
 	}
@@ -53,7 +53,7 @@ func (r *Pool) seeds(multiRegion *catalog.Union, gossip *gossip.Carried) []strin
 		// One common seed keeps the restarting nodes from forming separate pools.
 		return append([]string{gossip.Seed(string(multiRegion.Recovery.Groups[cluster.CatalogGroup].Peers[0].Node))}, regions...)
 	}
-	if !multiRegion.Founded {
+	if !multiRegion.Bootstrapped {
 		return append(initialMembers, regions...)
 	}
 	return append(regions, initialMembers...)
@@ -94,8 +94,8 @@ func (c gossipTunnel) route(to string) *pb.Way {
 	return &pb.Way{Union: c.clusterName, From: c.self, To: to}
 }
 
-// Tell implements gossip.Carrier.
-func (c gossipTunnel) Tell(to string, packet []byte) {
+// SendPacket implements gossip.Carrier.
+func (c gossipTunnel) SendPacket(to string, packet []byte) {
 	r := c.pool
 	select {
 	case r.gossipSlots <- struct{}{}:

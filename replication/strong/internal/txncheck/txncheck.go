@@ -49,7 +49,7 @@ type Partial struct {
 	// Millis is its commit time.
 	Millis int64
 	// If the primary item is among Lost, other lost items are unknown.
-	Kept, Lost []command.Place
+	Kept, Lost []command.ItemRef
 }
 
 // Gap is a partition whose transactions could not all be checked.
@@ -234,7 +234,7 @@ func (c *checker) markToken(ctx context.Context, p *partition, r machine.TxnReco
 }
 
 // owner returns an item's partition, or nil if its table is not checked.
-func (c *checker) owner(at command.Place) *partition {
+func (c *checker) owner(at command.ItemRef) *partition {
 	t := c.tables[at.Table]
 	if t == nil || len(t.Partitions) == 0 {
 		return nil
@@ -243,7 +243,7 @@ func (c *checker) owner(at command.Place) *partition {
 }
 
 // lost reports whether an item has lost its part in the transaction of r.
-func (c *checker) lost(r machine.TxnRecord, at command.Place) bool {
+func (c *checker) lost(r machine.TxnRecord, at command.ItemRef) bool {
 	p := c.owner(at)
 	_, kept := slices.BinarySearch(c.kept, c.hash(r.ID, at.Table, at.Key))
 	return p != nil && !p.damaged && p.remembers(r) && !kept
@@ -251,7 +251,7 @@ func (c *checker) lost(r machine.TxnRecord, at command.Place) bool {
 
 // checkOthers lists the transaction of a committed item if another of its items is lost.
 func (c *checker) checkOthers(ctx context.Context, p *partition, r machine.TxnRecord) error {
-	if !slices.ContainsFunc(r.Others, func(at command.Place) bool { return c.lost(r, at) }) {
+	if !slices.ContainsFunc(r.Others, func(at command.ItemRef) bool { return c.lost(r, at) }) {
 		return nil
 	}
 	x, known := c.partial[r.ID]
@@ -266,7 +266,7 @@ func (c *checker) checkOthers(ctx context.Context, p *partition, r machine.TxnRe
 	if c.partial[r.ID] = x; x == nil {
 		return nil
 	}
-	c.list(&x.Kept, command.Place{Table: p.TableID, Key: r.Key})
+	c.list(&x.Kept, command.ItemRef{Table: p.TableID, Key: r.Key})
 	for _, at := range r.Others {
 		if c.lost(r, at) {
 			c.list(&x.Lost, at)
@@ -280,9 +280,9 @@ func (c *checker) checkOthers(ctx context.Context, p *partition, r machine.TxnRe
 	return nil
 }
 
-func (c *checker) list(places *[]command.Place, at command.Place) {
-	if !slices.ContainsFunc(*places, func(p command.Place) bool { return p.Table == at.Table && bytes.Equal(p.Key, at.Key) }) {
-		*places = append(*places, command.Place{Table: at.Table, Key: bytes.Clone(at.Key)})
+func (c *checker) list(places *[]command.ItemRef, at command.ItemRef) {
+	if !slices.ContainsFunc(*places, func(p command.ItemRef) bool { return p.Table == at.Table && bytes.Equal(p.Key, at.Key) }) {
+		*places = append(*places, command.ItemRef{Table: at.Table, Key: bytes.Clone(at.Key)})
 		c.listedBytes += len(at.Table) + len(at.Key)
 	}
 }

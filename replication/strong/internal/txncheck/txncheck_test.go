@@ -71,7 +71,7 @@ func run(t *testing.T, a, b *fakeGroup) (Result, error) {
 
 func TestRun(t *testing.T) {
 	id, key := command.NewTxnID(began, [8]byte{1}), []byte("k")
-	in := func(table string) []command.Place { return []command.Place{{Table: table, Key: key}} }
+	in := func(table string) []command.ItemRef { return []command.ItemRef{{Table: table, Key: key}} }
 	naming := func(table string) []machine.TxnRecord {
 		return []machine.TxnRecord{{Key: key, ID: id, Millis: committed, Others: in(table)}}
 	}
@@ -116,7 +116,7 @@ func TestLongListIsCounted(t *testing.T) {
 	a, key := &fakeGroup{end: committed}, make([]byte, placeBytes-len("a"))
 	for i := range int64(listed + omitted) {
 		a.commits = append(a.commits, machine.TxnRecord{
-			Key: key, ID: command.NewTxnID(began-i, [8]byte{}), Millis: committed, Others: []command.Place{{Table: "b", Key: key}},
+			Key: key, ID: command.NewTxnID(began-i, [8]byte{}), Millis: committed, Others: []command.ItemRef{{Table: "b", Key: key}},
 		})
 	}
 	if got, err := run(t, a, &fakeGroup{}); err != nil || len(got.Partial) != listed || got.Omitted != omitted {
