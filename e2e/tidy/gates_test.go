@@ -11,7 +11,7 @@ import (
 
 // ordinalsFile declares the ordinal cluster versions, such as V9, and featuresFile what each has introduced.
 const (
-	ordinalsFile = "storage/command/level.go"
+	ordinalsFile = "storage/command/version.go"
 	featuresFile = "storage/command/features.go"
 )
 
