@@ -6,7 +6,7 @@ import (
 )
 
 // A successor passes on the writes of a region even if it has heard of a later departure first.
-func TestDeparturesHeardOutOfOrder(t *testing.T) {
+func TestRemovalsLearnedOutOfOrder(t *testing.T) {
 	names := []string{"amber", "birch", "cedar", "dune"}
 	inWorld(t, names, func(t *testing.T, w *world) {
 		w.found(names...)

@@ -38,7 +38,7 @@ func (w *world) rebootstrap(name string) {
 
 // A region that lost all its disks is fully backfilled, including its own writes, before it
 // serves clients.
-func TestRegionIsFoundedAnew(t *testing.T) {
+func TestRegionIsBootstrappedAgain(t *testing.T) {
 	for _, regions := range [][]string{three[:2], three} {
 		t.Run(fmt.Sprint(len(regions)), func(t *testing.T) {
 			inWorld(t, regions, func(t *testing.T, w *world) {

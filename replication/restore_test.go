@@ -55,7 +55,7 @@ func (w *world) restoreBackup(name string, b backup) {
 
 // A region is restored from a backup while the others continue. It regains the lost writes,
 // including its own, before it serves clients.
-func TestRegionIsPutBack(t *testing.T) {
+func TestRegionIsRolledBack(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		// writers are the regions that write after the backup.

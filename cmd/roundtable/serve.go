@@ -382,7 +382,7 @@ func (s *serveSettings) try(ctx context.Context, c *process.Config) error {
 	if s.trial == "" {
 		return nil
 	}
-	t, err := local.Follow(ctx, s.trial)
+	t, err := local.FollowConditions(ctx, s.trial)
 	if err != nil {
 		return err
 	}

@@ -97,7 +97,7 @@ func (r *backgroundRun) measure(ctx context.Context, name string) error {
 		"index":  r.addIndex, "expiry": r.expire, "replica": r.replicate,
 	}[name]
 	_, _, d := l.largeSize()
-	during, without := turns{name: "during it"}, turns{name: "without it"}
+	during, without := roundSamples{name: "during it"}, roundSamples{name: "without it"}
 	var took time.Duration
 	var unfinished bool
 	steps := []func() error{

@@ -75,7 +75,7 @@ func TestAlternateReversesOrder(t *testing.T) {
 
 func TestInvalidMeasurementsHaveNoVerdict(t *testing.T) {
 	compare := func(ours, theirs int64) judge.Row {
-		a, b := turns{samples: series{{P99: 1, Errors: ours}}}, turns{name: "b", samples: series{{P99: 4, Errors: theirs}}}
+		a, b := roundSamples{samples: series{{P99: 1, Errors: ours}}}, roundSamples{name: "b", samples: series{{P99: 4, Errors: theirs}}}
 		return new(lab).compare("p99", "ms", a, b, series.p99, judge.AtMost(0.35))
 	}
 	valid := compare(0, 0)
@@ -98,7 +98,7 @@ func TestCasesContinueAfterFailure(t *testing.T) {
 }
 
 func TestHighestRate(t *testing.T) {
-	at := func(rate float64, p99 ...float64) (t turns) {
+	at := func(rate float64, p99 ...float64) (t roundSamples) {
 		for _, ms := range p99 {
 			t.samples = append(t.samples, load.Sample{PerSecond: rate, P99: ms})
 		}
@@ -107,12 +107,12 @@ func TestHighestRate(t *testing.T) {
 	failed := at(200, 1)
 	failed.samples[0].Errors, failed.samples[0].First = 1, errors.New("rejected")
 	for name, c := range map[string]struct {
-		taken []turns
+		taken []roundSamples
 		want  float64
 	}{
-		"one slow round":            {[]turns{at(100, 3, 3, 3), at(200, 5, 40, 6), at(300, 10, 12, 9)}, 200},
-		"a slower rate is too slow": {[]turns{at(100, 11), at(200, 5)}, 0},
-		"a failure":                 {[]turns{at(100, 3), failed, at(300, 3)}, 100},
+		"one slow round":            {[]roundSamples{at(100, 3, 3, 3), at(200, 5, 40, 6), at(300, 10, 12, 9)}, 200},
+		"a slower rate is too slow": {[]roundSamples{at(100, 11), at(200, 5)}, 0},
+		"a failure":                 {[]roundSamples{at(100, 3), failed, at(300, 3)}, 100},
 	} {
 		if got := highestRate(c.taken, 10); got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)

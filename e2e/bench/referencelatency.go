@@ -70,7 +70,7 @@ func (r *reference) ycsb(name string) (func(int) (load.Client, error), error) {
 
 // highestRate returns the rate up to which the median p99 stays below a limit and no request fails, or 0.
 // The turns are in the order of their rates.
-func highestRate(taken []turns, limit float64) (rate float64) {
+func highestRate(taken []roundSamples, limit float64) (rate float64) {
 	for _, t := range taken {
 		if judge.Median(t.samples.p99()) >= limit || t.samples.errors() != "" {
 			break
@@ -80,7 +80,7 @@ func highestRate(taken []turns, limit float64) (rate float64) {
 	return rate
 }
 
-func (l *lab) plotReferenceLatency(r *reference, taken []turns, d time.Duration) error {
+func (l *lab) plotReferenceLatency(r *reference, taken []roundSamples, d time.Duration) error {
 	plot := chart.Chart{
 		Title: "YCSB A on three encrypted nodes", X: "requests per second", Y: "latency, ms",
 		Note: fmt.Sprintf("fixed schedule; %d items of 1 KB; one GSI; medians of %d rounds of %v", r.items, len(taken[0].samples), d),

@@ -79,7 +79,7 @@ func (r *reference) measureWorkload(ctx context.Context, workload string) error 
 		name: r.name, processes: r.processes, settle: context.Cause, // compactions are part of the result
 		clients: func(string) (func(int) (load.Client, error), error) { return r.workloadClients(workload) },
 	}
-	report := func(name, unit string, t turns, value func(series) []float64) {
+	report := func(name, unit string, t roundSamples, value func(series) []float64) {
 		l.report(unlessFailed(judge.Alone(l.goal, r.name+", "+name, unit, value(t.samples), judge.Target{}), t))
 	}
 	name := fmt.Sprintf("%s, %d clients", workload, productionClients)

@@ -107,14 +107,14 @@ func (l *lab) ratioRow(name, unit string, value float64, baseline string, base f
 }
 
 // compare judges one value. There is no verdict if a request failed, because failures can be fast.
-func (l *lab) compare(name, unit string, ours, theirs turns, value func(series) []float64, target judge.Target) judge.Row {
+func (l *lab) compare(name, unit string, ours, theirs roundSamples, value func(series) []float64, target judge.Target) judge.Row {
 	row := judge.Beside(l.goal, name, unit, value(ours.samples), theirs.name, value(theirs.samples), target).
 		With("stolen CPU time %s against %s", strings.Join(ours.stolen, " "), strings.Join(theirs.stolen, " "))
 	return unlessFailed(row, ours, theirs)
 }
 
 // unlessFailed withdraws the verdict if a request has failed.
-func unlessFailed(row judge.Row, all ...turns) judge.Row {
+func unlessFailed(row judge.Row, all ...roundSamples) judge.Row {
 	for _, t := range all {
 		if failures := t.samples.errors(); failures != "" {
 			row = row.With("not judged: %s: %.300s", t.name, failures)

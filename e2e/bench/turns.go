@@ -42,8 +42,8 @@ func (s system) profile(ctx context.Context, l *lab, name string, d time.Duratio
 	return l.profile(ctx, s.table.nodes, fmt.Sprint(name, "-", s.table.items), d)
 }
 
-// turns is what one system has measured, by round.
-type turns struct {
+// roundSamples is what one system has measured, by round.
+type roundSamples struct {
 	name    string
 	samples series
 	// stolen is the share of the machine's CPU time that its hypervisor took.
@@ -51,7 +51,7 @@ type turns struct {
 }
 
 // add measures once, and prints the result.
-func (t *turns) add(l *lab, what string, measure func() (load.Sample, error)) error {
+func (t *roundSamples) add(l *lab, what string, measure func() (load.Sample, error)) error {
 	before := readCPUTicks()
 	s, err := measure()
 	if err != nil {
@@ -69,9 +69,9 @@ func (t *turns) add(l *lab, what string, measure func() (load.Sample, error)) er
 }
 
 // alternate measures the systems in turn, and reverses their order in every other round.
-func (l *lab) alternate(ctx context.Context, what string, systems []system, measure func(system) (load.Sample, error)) ([]turns, error) {
+func (l *lab) alternate(ctx context.Context, what string, systems []system, measure func(system) (load.Sample, error)) ([]roundSamples, error) {
 	_, rounds, _ := l.largeSize()
-	taken := make([]turns, len(systems))
+	taken := make([]roundSamples, len(systems))
 	for round := range rounds {
 		for i := range systems {
 			if round%2 == 1 {

@@ -42,7 +42,7 @@ func TestDevelopment(t *testing.T) {
 var visits = map[string]func(t *testing.T, endpoint string, c known.Client){
 	"aws-sdk-go-v2": func(t *testing.T, endpoint string, _ known.Client) {
 		builders(t, endpoint)
-		tableLife(t, endpoint)
+		tableLifecycle(t, endpoint)
 	},
 	"aws-sdk-go-v2, streams": func(t *testing.T, endpoint string, _ known.Client) {
 		goStream(t, endpoint)

@@ -31,8 +31,8 @@ type lease struct {
 	Parent     string `dynamo:"parentShardId"`
 }
 
-// sighting records since when a worker has seen a lease with the same counter.
-type sighting struct {
+// observation records since when a worker has seen a lease with the same counter.
+type observation struct {
 	counter int
 	since   time.Time
 }
@@ -41,11 +41,11 @@ type sighting struct {
 // table is authoritative.
 type worker struct {
 	reader
-	name      string
-	leases    dynamo.Table
-	seen      *changes
-	sightings map[string]sighting
-	iterators map[string]*string
+	name         string
+	leases       dynamo.Table
+	seen         *changes
+	observations map[string]observation
+	iterators    map[string]*string
 }
 
 // changes is what all workers have seen.
@@ -65,7 +65,7 @@ func leasedStream(t *testing.T, endpoint string) {
 		hired++
 		return &worker{
 			reader: newReader(endpoint, stream, map[string]*string{}), name: fmt.Sprint("worker ", hired), leases: db.Table("leases"),
-			seen: seen, sightings: map[string]sighting{}, iterators: map[string]*string{},
+			seen: seen, observations: map[string]observation{}, iterators: map[string]*string{},
 		}
 	}
 	followed(t, endpoint, "followed-by-leases", func(stream string, pages int) []string {
@@ -131,10 +131,10 @@ func (w *worker) mayRead(l lease, all []lease) bool {
 	if l.Owner == w.name || l.Owner == "" {
 		return true
 	}
-	seen, ok := w.sightings[l.Shard]
+	seen, ok := w.observations[l.Shard]
 	if !ok || seen.counter != l.Counter {
-		seen = sighting{l.Counter, time.Now()}
-		w.sightings[l.Shard] = seen
+		seen = observation{l.Counter, time.Now()}
+		w.observations[l.Shard] = seen
 	}
 	return time.Since(seen.since) > 300*time.Millisecond
 }

@@ -23,9 +23,9 @@ type resource struct {
 	name string
 }
 
-// tableLife changes a table's declaration in steps: with an index and TTL, with a second index, and without the
+// tableLifecycle changes a table's declaration in steps: with an index and TTL, with a second index, and without the
 // first.
-func tableLife(t *testing.T, endpoint string) {
+func tableLifecycle(t *testing.T, endpoint string) {
 	ctx := within(t, 2*time.Minute)
 	r := resource{name: "declared", Client: harness.DefaultClient("eu-central-1", endpoint)}
 	r.create(t, ctx)

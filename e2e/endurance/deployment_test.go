@@ -57,7 +57,7 @@ func newDeployment(t *testing.T, tables []*table) *deployment {
 	}
 	trust, accessKey, secretKey := d.installed.loadProfile(t)
 	d.Deployment = must.Get(local.New(local.Options{
-		Binary: previous, Folder: d.dir, Regions: 3, Delay: wanDelay, Tried: true, Args: args,
+		Binary: previous, Folder: d.dir, Regions: 3, Delay: wanDelay, FaultInjection: true, Args: args,
 		Credentials: d.installed.file(local.Regions[0], nodeIDs[0], "credentials"),
 		Dir:         func(region, node string) string { return filepath.Join(data, region, node) },
 	}))

@@ -46,8 +46,8 @@ const (
 	outcomes
 )
 
-// A trial is the runs of the process in one directory.
-type trial struct {
+// A processRuns is the runs of the process in one directory.
+type processRuns struct {
 	*bench
 	injector
 	root string
@@ -61,7 +61,7 @@ type trial struct {
 }
 
 func (b *bench) setUp(t *testing.T) {
-	tr := &trial{bench: b, root: b.image.restore(t)}
+	tr := &processRuns{bench: b, root: b.image.restore(t)}
 	defer os.RemoveAll(tr.root)
 	if tr.run(t, plan.Setup, 0) != 0 {
 		t.Fatalf("the setup failed:\n%s", &tr.output)
@@ -71,8 +71,8 @@ func (b *bench) setUp(t *testing.T) {
 
 // try runs the phase with a fault, and restarts the process as a service manager does. A persistent
 // fault lasts through the first restart.
-func (b *bench) try(t *testing.T, f fault) (outcome, *trial) {
-	tr := &trial{bench: b, root: b.image.restore(t), injector: injector{fault: f}, unsynced: map[string]bool{}}
+func (b *bench) try(t *testing.T, f fault) (outcome, *processRuns) {
+	tr := &processRuns{bench: b, root: b.image.restore(t), injector: injector{fault: f}, unsynced: map[string]bool{}}
 	defer os.RemoveAll(tr.root)
 	code, result := tr.run(t, plan.Work, 1), survived
 	if tr.hit == "" {
@@ -99,7 +99,7 @@ func (b *bench) try(t *testing.T, f fault) (outcome, *trial) {
 
 // intercept is decide, and also loses a new file's data if its first sync fails with EIO, as Linux may.
 // Otherwise a node could ignore that error without harm.
-func (tr *trial) intercept(op sysfault.Op, name string) syscall.Errno {
+func (tr *processRuns) intercept(op sysfault.Op, name string) syscall.Errno {
 	errno, path := tr.decide(op, name), filepath.Join(tr.root, plan.Subject, name)
 	switch {
 	case errno == 0 && op == sysfault.Create:
@@ -127,7 +127,7 @@ func erase(path string) error {
 }
 
 // run runs the process once, and returns its exit code.
-func (tr *trial) run(t *testing.T, mode plan.Mode, number int) int {
+func (tr *processRuns) run(t *testing.T, mode plan.Mode, number int) int {
 	argument, err := json.Marshal(plan.Run{Root: tr.root, Phase: tr.phase, Mode: mode, Encrypted: tr.encrypted, Number: number})
 	must.Succeed(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), runTimeout)

@@ -18,7 +18,7 @@ func TestExposedPeerPortNeedsMTLS(t *testing.T) {
 }
 
 // exposesPeerPort changes the Service of an installed release. upgrade is its Helm command, with mTLS.
-func exposesPeerPort(t *testing.T, y *typist, upgrade, namespace string) {
+func exposesPeerPort(t *testing.T, y *commandRunner, upgrade, namespace string) {
 	t.Helper()
 	expect := func(want string) {
 		t.Helper()

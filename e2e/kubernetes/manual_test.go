@@ -14,8 +14,8 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/manual/document"
 )
 
-// typist runs the commands of docs/operate/kubernetes.md, in a directory with the files that it names.
-type typist struct {
+// commandRunner runs the commands of docs/operate/kubernetes.md, in a directory with the files that it names.
+type commandRunner struct {
 	t      *testing.T
 	dir    string
 	blocks []document.Block
@@ -27,9 +27,9 @@ type typist struct {
 
 var shellFunction = regexp.MustCompile(`(?m)^\w+\(\) \{.*\}\n`)
 
-func newTypist(t *testing.T) *typist {
+func newTypist(t *testing.T) *commandRunner {
 	t.Helper()
-	y := &typist{t: t, dir: t.TempDir(), blocks: document.Read(t, "../../docs/operate/kubernetes.md")}
+	y := &commandRunner{t: t, dir: t.TempDir(), blocks: document.Read(t, "../../docs/operate/kubernetes.md")}
 	deploy, err := filepath.Abs("../../deploy")
 	if err != nil {
 		t.Fatal(err)
@@ -46,7 +46,7 @@ func newTypist(t *testing.T) *typist {
 	return y
 }
 
-func (y *typist) write(name, text string) {
+func (y *commandRunner) write(name, text string) {
 	y.t.Helper()
 	if err := os.WriteFile(filepath.Join(y.dir, name), []byte(text), 0o600); err != nil {
 		y.t.Fatal(err)
@@ -54,7 +54,7 @@ func (y *typist) write(name, text string) {
 }
 
 // follow runs a section. Some of its blocks may be skipped here, but not all.
-func (y *typist) follow(section string) {
+func (y *commandRunner) follow(section string) {
 	y.t.Helper()
 	begin, typed := time.Now(), 0
 	for _, b := range y.blocks {
@@ -78,7 +78,7 @@ func (y *typist) follow(section string) {
 const patience = 5 * time.Minute
 
 // run types a script and returns what it says.
-func (y *typist) run(script string) string {
+func (y *commandRunner) run(script string) string {
 	y.t.Helper()
 	out, err := y.try(script)
 	if err != nil {
@@ -88,14 +88,14 @@ func (y *typist) run(script string) string {
 }
 
 // refused types a script that must fail with a message.
-func (y *typist) refused(script, want string) {
+func (y *commandRunner) refused(script, want string) {
 	y.t.Helper()
 	if out, err := y.try(script); err == nil || !strings.Contains(out, want) {
 		y.t.Fatalf("got %v, want a refusal with %q\n%s\n%s\n%s", err, want, script, out, y.explain())
 	}
 }
 
-func (y *typist) try(script string) (string, error) {
+func (y *commandRunner) try(script string) (string, error) {
 	ctx, cancel := context.WithTimeout(y.t.Context(), patience)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "-e", "-o", "pipefail", "-c", y.functions+script)
@@ -106,10 +106,10 @@ func (y *typist) try(script string) (string, error) {
 }
 
 // explain is what there is in the cluster, and what nodes said last.
-func (y *typist) explain() string { return y.describe(15) }
+func (y *commandRunner) explain() string { return y.describe(15) }
 
 // describe lists the objects in the cluster and the last lines of each node's log, all for -1.
-func (y *typist) describe(lines int) string {
+func (y *commandRunner) describe(lines int) string {
 	script := `kubectl get pods,pvc -A -o wide; kubectl get events -A --sort-by=.lastTimestamp | tail -n 20
 for n in eu us tenant open; do kubectl -n $n logs -l app.kubernetes.io/name=roundtable --prefix --tail=` + fmt.Sprint(lines) + "; done"
 	out, err := exec.Command("bash", "-c", script).CombinedOutput()

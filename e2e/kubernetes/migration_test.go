@@ -37,6 +37,6 @@ func TestMigration(t *testing.T) {
 }
 
 // generated returns the identities of the first region's generated Secrets.
-func (y *typist) generated() string {
+func (y *commandRunner) generated() string {
 	return y.run("kubectl -n eu get secret roundtable-{peer-ca,peer-tls,gossip,metrics} -o jsonpath='{.items[*].metadata.resourceVersion}'")
 }

@@ -176,7 +176,7 @@ func twoRegions(t *testing.T, eu, us *local.Region) {
 }
 
 // upgraded checks that three nodes run, all of the newer image.
-func (y *typist) upgraded() {
+func (y *commandRunner) upgraded() {
 	y.t.Helper()
 	images := y.run("kubectl -n eu get pods -l app.kubernetes.io/name=roundtable -o jsonpath='{.items[*].spec.containers[*].image}'")
 	if all := strings.Fields(images); len(all) != 3 || strings.Count(images, ":v2") != 3 {
@@ -185,7 +185,7 @@ func (y *typist) upgraded() {
 }
 
 // pods is the ids of the pods of the first region.
-func (y *typist) pods() string {
+func (y *commandRunner) pods() string {
 	return y.run("kubectl -n eu get pods -l app.kubernetes.io/name=roundtable -o jsonpath='{.items[*].metadata.uid}'")
 }
 

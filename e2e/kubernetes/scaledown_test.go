@@ -163,12 +163,12 @@ func TestDrainCheckPassesNetworkPolicy(t *testing.T) {
 }
 
 // revision is the latest revision of the first region's release.
-func (y *typist) revision() string {
+func (y *commandRunner) revision() string {
 	return y.run("helm status roundtable -n eu | sed -n 's/^REVISION: //p'")
 }
 
 // revisionWithDrainedTo adds a revision with drainedTo to the release's history, and returns its number.
-func revisionWithDrainedTo(y *typist) string {
+func revisionWithDrainedTo(y *commandRunner) string {
 	y.t.Helper()
 	y.run("upgrade --set drainedTo=3")
 	revision := y.revision()
@@ -177,7 +177,7 @@ func revisionWithDrainedTo(y *typist) string {
 }
 
 // acceptsDrainedTo adds a fourth node, and removes it with a drainedTo that is true.
-func acceptsDrainedTo(t *testing.T, y *typist, r *local.Region) {
+func acceptsDrainedTo(t *testing.T, y *commandRunner, r *local.Region) {
 	t.Helper()
 	const node = "kubectl -n eu exec roundtable-0 -- /roundtable node "
 	y.follow("Add nodes")
@@ -199,7 +199,7 @@ func acceptsDrainedTo(t *testing.T, y *typist, r *local.Region) {
 const ownSecrets = "tls.nodes=roundtable-peer-tls,metricsTokenSecret=roundtable-metrics,"
 
 // preSync runs the hook of helm template alone, as Argo CD does. It awaits a phase and returns the log.
-func preSync(y *typist, values, phase string) string {
+func preSync(y *commandRunner, values, phase string) string {
 	y.t.Helper()
 	return y.run(`pod=$(helm get values roundtable -n eu --output yaml |
   helm template roundtable deploy/kubernetes/roundtable -n eu --values - --set ` + ownSecrets + values + ` |
@@ -210,7 +210,7 @@ kubectl -n eu delete $pod`)
 }
 
 // refusesScaleDown tries every way to shrink a region of four nodes without a drain.
-func refusesScaleDown(t *testing.T, y *typist, staleRevision string) {
+func refusesScaleDown(t *testing.T, y *commandRunner, staleRevision string) {
 	t.Helper()
 	const drain = "kubectl --namespace eu exec roundtable-0 -- /roundtable node drain "
 	// This is how Argo CD applies a chart.

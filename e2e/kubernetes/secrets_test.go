@@ -16,7 +16,7 @@ import (
 )
 
 // encrypted encrypts the volumes of a running region, one after the other.
-func encrypted(t *testing.T, y *typist, eu *local.Region) {
+func encrypted(t *testing.T, y *commandRunner, eu *local.Region) {
 	t.Helper()
 	y.follow("Encrypt the volumes")
 	for node := 2; node >= 0; node-- {
@@ -40,7 +40,7 @@ until kubectl -n eu wait --for=condition=Ready pod/roundtable-%[1]d --timeout=3m
 }
 
 // restricted gives a region users with policies by its Secret, which its nodes notice.
-func restricted(t *testing.T, y *typist, eu *local.Region, authority string) {
+func restricted(t *testing.T, y *commandRunner, eu *local.Region, authority string) {
 	t.Helper()
 	y.write("credentials", `{"Users": {
   "all": {"AccessKeys": [{"AccessKeyId": "`+accessKey+`", "SecretAccessKey": "`+secretKey+`"}],

@@ -35,7 +35,7 @@ func TestClusterWideObjects(t *testing.T) {
 }
 
 // zonesMatchNodes checks that each node has the zone of the Node that its pod runs on.
-func zonesMatchNodes(t *testing.T, y *typist, r *local.Region, namespace string) {
+func zonesMatchNodes(t *testing.T, y *commandRunner, r *local.Region, namespace string) {
 	t.Helper()
 	s, err := r.Nodes[0].Status(signed(t.Context()))
 	if err != nil {

@@ -13,19 +13,19 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/tools/local"
 )
 
-// desk is a new user's environment: an empty home directory and a working directory.
-type desk struct {
+// userEnv is a new user's environment: an empty home directory and a working directory.
+type userEnv struct {
 	t          *testing.T
 	tree, home string
 	path       string
 }
 
-func newDesk(t *testing.T) *desk {
-	return &desk{t: t, tree: t.TempDir(), home: t.TempDir(), path: os.Getenv("PATH")}
+func newDesk(t *testing.T) *userEnv {
+	return &userEnv{t: t, tree: t.TempDir(), home: t.TempDir(), path: os.Getenv("PATH")}
 }
 
 // developersDesk has a copy of the tree.
-func developersDesk(t *testing.T) *desk {
+func developersDesk(t *testing.T) *userEnv {
 	t.Helper()
 	d := newDesk(t)
 	from, err := filepath.Abs("../..")
@@ -50,18 +50,18 @@ func developersDesk(t *testing.T) *desk {
 
 // terminal is a shell in a desk. Exported variables persist between its scripts.
 type terminal struct {
-	*desk
+	*userEnv
 	exported string
 }
 
-func (d *desk) terminal() *terminal {
-	return &terminal{desk: d, exported: filepath.Join(d.t.TempDir(), "exported")}
+func (d *userEnv) terminal() *terminal {
+	return &terminal{userEnv: d, exported: filepath.Join(d.t.TempDir(), "exported")}
 }
 
 // environment is what a shell has when it opens. Go's caches are the machine's, or all
 // modules would be fetched again. Should a document forget to give the AWS clients keys
 // or an endpoint, they must not look for them elsewhere: the proxy does not exist.
-func (d *desk) environment() []string {
+func (d *userEnv) environment() []string {
 	d.t.Helper()
 	names := []string{"GOMODCACHE", "GOCACHE", "GOPROXY", "GOFLAGS", "GOTOOLCHAIN"}
 	values, err := exec.Command("go", append([]string{"env"}, names...)...).Output()
@@ -159,7 +159,7 @@ func (term *terminal) stay(script string, setting ...string) (try string, end fu
 }
 
 // installed is a desk where the program under test is installed.
-func installed(t *testing.T) *desk {
+func installed(t *testing.T) *userEnv {
 	t.Helper()
 	d := newDesk(t)
 	bin := t.TempDir()

@@ -41,7 +41,7 @@ func TestChaos(t *testing.T) {
 // Isolating a node cuts its gossip too.
 func TestCutReachesGossip(t *testing.T) {
 	t.Parallel()
-	d := harness.Start(t, local.Options{Nodes: 2, Tried: true, Args: []string{"--log-level", "debug"}})
+	d := harness.Start(t, local.Options{Nodes: 2, FaultInjection: true, Args: []string{"--log-level", "debug"}})
 	a, b := d.Nodes()[0], d.Nodes()[1]
 	before := len(a.Process().Output())
 	d.WAN.Cut(b.Name())

@@ -77,7 +77,7 @@ func loadInstalled(t *testing.T, empty bool) *installed {
 	server := httptest.NewServer(&d.notify)
 	t.Cleanup(server.Close)
 	o := local.Options{
-		Regions: 2, NodesIn: map[string]int{"eu-west-1": 1}, Tried: true, Credentials: filepath.Join(dir, "nodes/us-east-1/a/credentials"),
+		Regions: 2, NodesIn: map[string]int{"eu-west-1": 1}, FaultInjection: true, Credentials: filepath.Join(dir, "nodes/us-east-1/a/credentials"),
 		Args: []string{"--function", "notify=" + server.URL, "--kafka-cluster", "events=kafka://" + harness.ClaimPorts(t).Address(t)},
 	}
 	if empty {

@@ -47,7 +47,7 @@ func loadKilled(t *testing.T, archive string, nodes int) (k *killed, dir string)
 	k = new(killed)
 	dir = load(t, archive, &k.want)
 	k.upgrade = newUpgrade(t, harness.New(t, local.Options{
-		Regions: 3, Nodes: 1, NodesIn: map[string]int{"us-east-1": nodes}, Tried: true,
+		Regions: 3, Nodes: 1, NodesIn: map[string]int{"us-east-1": nodes}, FaultInjection: true,
 		Dir: func(region, node string) string { return filepath.Join(dir, perNode(region, node)) },
 	}))
 	return k, dir

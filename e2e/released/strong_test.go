@@ -64,7 +64,7 @@ func (s *strongContents) startAfter(ctx context.Context, t *testing.T, d *local.
 func TestStrongRegionsOpen(t *testing.T) {
 	t.Parallel()
 	want, dir, o := loadStrong(t)
-	o.Regions, o.Tried, o.Dir = 3, true, func(region, node string) string { return filepath.Join(dir, perNode(region, node)) }
+	o.Regions, o.FaultInjection, o.Dir = 3, true, func(region, node string) string { return filepath.Join(dir, perNode(region, node)) }
 	ctx, d := deadline(t), harness.New(t, o)
 	us, eu := d.Regions[0], d.Regions[1]
 	d.WAN.Cut(eu.Name)

@@ -10,7 +10,7 @@ import (
 )
 
 // A region loses all its disks, and gets all its items back when it returns, including those that it wrote itself.
-func TestRegionIsFoundedAnew(t *testing.T) {
+func TestRegionIsBootstrappedAgain(t *testing.T) {
 	t.Parallel()
 	const items = 2000
 	holdsAll(t, 3*items, func(ctx context.Context, w *sim.World) error {
@@ -27,7 +27,7 @@ func TestRegionIsFoundedAnew(t *testing.T) {
 
 // All disks of a region are rolled back to the same time. It gets back the items that it lost, including those that
 // it wrote itself.
-func TestRegionIsPutBack(t *testing.T) {
+func TestRegionIsRolledBack(t *testing.T) {
 	t.Parallel()
 	const items = 1000
 	holdsAll(t, 4*items, func(ctx context.Context, w *sim.World) error {

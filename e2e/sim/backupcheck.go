@@ -37,7 +37,7 @@ type BackupRecord struct {
 	// strongCommits is when transactions on the strong table were acknowledged, in order.
 	strongCommits []time.Time
 	// seen is when a region was first found to have a value.
-	seen map[sighting]time.Time
+	seen map[observation]time.Time
 	// clocks is in order of time.
 	clocks []clockSample
 }
@@ -65,7 +65,7 @@ type write struct {
 	outcome      check.Outcome
 }
 
-type sighting struct {
+type observation struct {
 	region int
 	value  string
 }
@@ -111,10 +111,10 @@ func (b *BackupRecord) addStrongCommit() {
 	b.strongCommits = append(b.strongCommits, time.Now())
 }
 
-func (b *BackupRecord) addSighting(region int, value string) {
+func (b *BackupRecord) addObservation(region int, value string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if s := (sighting{region, value}); b.seen[s].IsZero() {
+	if s := (observation{region, value}); b.seen[s].IsZero() {
 		b.seen[s] = time.Now()
 	}
 }
@@ -213,7 +213,7 @@ func (b *BackupRecord) appliedBy(region int, w write) time.Time {
 	if w.outcome == check.Done && (w.region == region || b.plan.Strong != nil) {
 		return w.ended
 	}
-	return b.seen[sighting{region, w.value}]
+	return b.seen[observation{region, w.value}]
 }
 
 // sampleAfter is the index of the first sample after a time, or of the last one.

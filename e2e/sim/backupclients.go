@@ -169,7 +169,7 @@ func (c *backupClient) observe(ctx context.Context, key traffic.Key) {
 		return err
 	})
 	if err == nil && value != "" {
-		c.rec.addSighting(c.region.index, value)
+		c.rec.addObservation(c.region.index, value)
 	}
 }
 

@@ -28,7 +28,7 @@ func TestFailoverCheckersNotice(t *testing.T) {
 	t.Parallel()
 	var twist sim.Twist
 	twist.Replicate = func(c *replication.Config) {
-		c.Cluster = emptyBarriers{negligent{unguarded(c), func(ctx context.Context, _ router.TableCommand) bool {
+		c.Cluster = emptyBarriers{droppingRegion{unguarded(c), func(ctx context.Context, _ router.TableCommand) bool {
 			loop.Sleep(ctx, 500*time.Millisecond)
 			return false
 		}}}

@@ -25,17 +25,17 @@ const (
 	tooLate = "too late" // a state that arrives after its tombstone was collected is accepted as new
 )
 
-// TestForgetting breaks the rules of tombstone GC.
-func TestForgetting(t *testing.T) {
+// TestTombstoneGCRules breaks the rules of tombstone GC.
+func TestTombstoneGCRules(t *testing.T) {
 	for _, broken := range []bool{false, true} {
 		t.Run(fmt.Sprintf("broken %t", broken), func(t *testing.T) {
 			plan := calm(time.Second)
 			plan.Clients, plan.Diarists, plan.Regions, plan.Shared, plan.Forget = 0, 0, 2, 2, true
-			f := forgetting{notes: notesOf([]string{tooSoon, tooLate}), broken: broken}
+			f := gcScenario{notes: notesOf([]string{tooSoon, tooLate}), broken: broken}
 			for _, wrote := range f.notes {
 				wrote.newest.Forget()
 			}
-			rec := run(t, plan, sim.Twist{Story: f.forget, Replicate: func(c *replication.Config) { c.Cluster = forgetful{unguarded(c), &f} }})
+			rec := run(t, plan, sim.Twist{Story: f.forget, Replicate: func(c *replication.Config) { c.Cluster = brokenGCRegion{unguarded(c), &f} }})
 			if rec.Err != nil || rec.Peers != nil {
 				explain(t, rec, rec.Err)
 			}
@@ -44,8 +44,8 @@ func TestForgetting(t *testing.T) {
 	}
 }
 
-// forgetting is a scenario with delayed replication batches.
-type forgetting struct {
+// gcScenario is a scenario with delayed replication batches.
+type gcScenario struct {
 	notes
 	broken bool
 
@@ -55,7 +55,7 @@ type forgetting struct {
 	strays []func(context.Context)
 }
 
-func (f *forgetting) forget(ctx context.Context, w *sim.World) error {
+func (f *gcScenario) forget(ctx context.Context, w *sim.World) error {
 	amber := w.Regions[0]
 	f.deaf.Store(true)
 	if err := f.write(ctx, amber, command.Put, tooLate); err != nil {
@@ -106,14 +106,14 @@ func forgotten(w *sim.World) bool {
 	return true
 }
 
-// forgetful is a region as replication sees it.
-type forgetful struct {
+// brokenGCRegion is a region as replication sees it.
+type brokenGCRegion struct {
 	replication.Cluster
-	*forgetting
+	*gcScenario
 }
 
 // ExecuteAll carries out merges, unless they go astray.
-func (f forgetful) ExecuteAll(ctx context.Context, merges []router.TableCommand) []router.Outcome {
+func (f brokenGCRegion) ExecuteAll(ctx context.Context, merges []router.TableCommand) []router.Outcome {
 	if configures(merges) {
 		return f.Cluster.ExecuteAll(ctx, merges)
 	}
@@ -143,7 +143,7 @@ func (f forgetful) ExecuteAll(ctx context.Context, merges []router.TableCommand)
 
 // Progress reports the progress of the other regions. If that rule is broken, it claims that they have completed
 // every GC round.
-func (f forgetful) Progress(ctx context.Context, globalID, remote string) ([]globaltable.Progress, error) {
+func (f brokenGCRegion) Progress(ctx context.Context, globalID, remote string) ([]globaltable.Progress, error) {
 	all, err := f.Cluster.Progress(ctx, globalID, remote)
 	for i := range all {
 		if f.broken {

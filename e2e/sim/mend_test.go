@@ -14,9 +14,9 @@ import (
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
-// TestMending makes regions acknowledge each item once without storing it. Anti-entropy repair restores the items,
-// but must still report them. Without repair they stay missing, which TestTakingOver covers.
-func TestMending(t *testing.T) {
+// TestAntiEntropyRepair makes regions acknowledge each item once without storing it. Anti-entropy repair restores the items,
+// but must still report them. Without repair they stay missing, which TestMergeRules covers.
+func TestAntiEntropyRepair(t *testing.T) {
 	const rule = "kept"
 	plan := calm(time.Second)
 	plan.Clients, plan.Diarists, plan.Regions, plan.Shared, plan.Compare = 0, 0, 2, 2, true
@@ -31,7 +31,7 @@ func TestMending(t *testing.T) {
 		_, again := came.LoadOrStore(string(m.Command.Key), true)
 		return !again
 	}
-	rec := run(t, plan, sim.Twist{Story: story, Replicate: func(c *replication.Config) { c.Cluster = negligent{unguarded(c), first} }})
+	rec := run(t, plan, sim.Twist{Story: story, Replicate: func(c *replication.Config) { c.Cluster = droppingRegion{unguarded(c), first} }})
 	if rec.Err != nil || rec.Peers != nil {
 		explain(t, rec, rec.Err)
 	}

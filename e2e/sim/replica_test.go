@@ -40,7 +40,7 @@ func TestReplicaCheckersNotice(t *testing.T) {
 			shared: 2,
 			twist: sim.Twist{
 				Replicate: func(c *replication.Config) {
-					c.Cluster = negligent{unguarded(c), func(context.Context, router.TableCommand) bool { return true }}
+					c.Cluster = droppingRegion{unguarded(c), func(context.Context, router.TableCommand) bool { return true }}
 				},
 				Story: func(ctx context.Context, w *sim.World) error {
 					return w.Regions[0].Change(ctx, func(t *catalog.Table) { t.Expires = "" })

@@ -156,8 +156,8 @@ func (uncompared) RegionClock() *clock.Clock {
 	return clock.New(clock.Options{Tuning: clock.Tuning{IgnoreRegions: true}})
 }
 
-// negligent wraps a region for replication, and acknowledges some states without merging them.
-type negligent struct {
+// droppingRegion wraps a region for replication, and acknowledges some states without merging them.
+type droppingRegion struct {
 	replication.Cluster
 	drops func(context.Context, router.TableCommand) bool
 }
@@ -169,7 +169,7 @@ func configures(cmds []router.TableCommand) bool {
 }
 
 // ExecuteAll carries out the merges that are not dropped.
-func (n negligent) ExecuteAll(ctx context.Context, merges []router.TableCommand) []router.Outcome {
+func (n droppingRegion) ExecuteAll(ctx context.Context, merges []router.TableCommand) []router.Outcome {
 	if configures(merges) {
 		return n.Cluster.ExecuteAll(ctx, merges)
 	}

@@ -47,7 +47,7 @@ func TestVersions(t *testing.T) {
 				twist.Replicate = func(c *replication.Config) {
 					now := c.Now
 					c.MaxSkew = time.Hour
-					c.Cluster = negligent{unguarded(c), func(_ context.Context, m router.TableCommand) bool {
+					c.Cluster = droppingRegion{unguarded(c), func(_ context.Context, m router.TableCommand) bool {
 						ahead := time.UnixMilli(m.Command.Version.Time.Millis()).Sub(now())
 						return ruleOf(m.Table, m.Command.Key) == dropped && ahead > time.Second
 					}}

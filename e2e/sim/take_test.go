@@ -38,17 +38,17 @@ const (
 	restamped   = "restamped"    // a backfill sends newer versions than the stored ones
 )
 
-// TestTakingOver breaks the rules by which regions merge each other's states.
-func TestTakingOver(t *testing.T) {
+// TestMergeRules breaks the rules by which regions merge each other's states.
+func TestMergeRules(t *testing.T) {
 	for _, broken := range []bool{false, true} {
 		t.Run(fmt.Sprintf("broken %t", broken), func(t *testing.T) {
 			plan := calm(time.Second)
 			plan.Clients, plan.Diarists, plan.Shared = 0, 0, 2
 			plan.Network.Near, plan.Network.NearJitter = 0, 1 // or regions hardly write at one moment
-			m := meeting{notes: notesOf([]string{oneMoment, alike, deletedHere, neverCame, lost, echoed, restated, queuing, buried, restamped})}
+			m := conflictScenario{notes: notesOf([]string{oneMoment, alike, deletedHere, neverCame, lost, echoed, restated, queuing, buried, restamped})}
 			twist := sim.Twist{Story: m.meet}
 			if broken {
-				twist.Replicate = func(c *replication.Config) { c.Cluster = wrongTaker{unguarded(c), &m} }
+				twist.Replicate = func(c *replication.Config) { c.Cluster = brokenMergeRegion{unguarded(c), &m} }
 			}
 			rec := run(t, plan, twist)
 			if err := errors.Join(rec.Err, rec.Peers); err != nil {
@@ -62,8 +62,8 @@ func TestTakingOver(t *testing.T) {
 // ordersAt is where the partition of the orders is among the groups of a node: behind the catalog and the ledger.
 const ordersAt = 2
 
-// meeting makes states of the same items conflict in all relevant ways.
-type meeting struct {
+// conflictScenario makes states of the same items conflict in all relevant ways.
+type conflictScenario struct {
 	notes
 	// echoes counts how often a state was rewritten. hasty is set while new leaders ignore the previous leader's
 	// position.
@@ -71,7 +71,7 @@ type meeting struct {
 	hasty  atomic.Bool
 }
 
-func (m *meeting) meet(ctx context.Context, w *sim.World) error {
+func (m *conflictScenario) meet(ctx context.Context, w *sim.World) error {
 	amber, birch, cedar := w.Regions[0], w.Regions[1], w.Regions[2]
 	if err := errors.Join(m.write(ctx, amber, command.Put, buried), m.write(ctx, amber, command.Put, restamped), m.write(ctx, amber, command.Delete, buried)); err != nil {
 		return err
@@ -122,15 +122,15 @@ func (m *meeting) meet(ctx context.Context, w *sim.World) error {
 	return err
 }
 
-// wrongTaker is a region as replication sees it, which breaks the rules.
-type wrongTaker struct {
+// brokenMergeRegion is a region as replication sees it, which breaks the rules.
+type brokenMergeRegion struct {
 	replication.Cluster
-	*meeting
+	*conflictScenario
 }
 
 // ExecuteAll executes merges, and stores some as new writes instead. That is limited, or the regions would never
 // converge.
-func (w wrongTaker) ExecuteAll(ctx context.Context, merges []router.TableCommand) []router.Outcome {
+func (w brokenMergeRegion) ExecuteAll(ctx context.Context, merges []router.TableCommand) []router.Outcome {
 	if configures(merges) {
 		return w.Cluster.ExecuteAll(ctx, merges)
 	}
@@ -139,11 +139,11 @@ func (w wrongTaker) ExecuteAll(ctx context.Context, merges []router.TableCommand
 			merges[i].Command = &command.Command{Kind: command.Put, Key: m.Command.Key, Item: m.Command.Item}
 		}
 	}
-	return negligent{w.Cluster, w.passesOver}.ExecuteAll(ctx, merges)
+	return droppingRegion{w.Cluster, w.passesOver}.ExecuteAll(ctx, merges)
 }
 
 // passesOver reports whether a region wrongly skips a state.
-func (w wrongTaker) passesOver(ctx context.Context, m router.TableCommand) bool {
+func (w brokenMergeRegion) passesOver(ctx context.Context, m router.TableCommand) bool {
 	held, err := w.Cluster.Stored(ctx, m.Table, m.Command.Key, true)
 	shipped := m.Command
 	if err != nil || !shipped.Version.Newer(held.Version) {
@@ -166,21 +166,21 @@ func (w wrongTaker) passesOver(ctx context.Context, m router.TableCommand) bool 
 
 // Stored answers another region's rollback check. It claims to have every state, because a failed check would cause
 // a backfill, which would repair some of the injected damage.
-func (w wrongTaker) Stored(ctx context.Context, t *catalog.Table, key []byte, consistent bool) (layout.Record, error) {
+func (w brokenMergeRegion) Stored(ctx context.Context, t *catalog.Table, key []byte, consistent bool) (layout.Record, error) {
 	held, err := w.Cluster.Stored(ctx, t, key, consistent)
 	held.Version.Time = 1<<64 - 1
 	return held, err
 }
 
 // Lead gives senders a partition that hides some changes.
-func (w wrongTaker) Lead(group cluster.GroupID) (sender.Partition, uint64, bool) {
+func (w brokenMergeRegion) Lead(group cluster.GroupID) (sender.Partition, uint64, bool) {
 	p, term, ok := w.Cluster.Lead(group)
 	return wrongSource{p, w}, term, ok
 }
 
 type wrongSource struct {
 	sender.Partition
-	region wrongTaker
+	region brokenMergeRegion
 }
 
 // Changes names no item where a write has changed nothing.

@@ -8,12 +8,12 @@ import (
 // machineClock is the error of a clock: its last jump, plus its drift since then.
 type machineClock struct {
 	jumped  atomic.Int64
-	wanders atomic.Pointer[wander]
+	wanders atomic.Pointer[clockDrift]
 }
 
-// wander is a clock drift. From since on, the clock runs at 1.5 or 0.5 times the normal speed, until it is off by
+// clockDrift is a clock drift. From since on, the clock runs at 1.5 or 0.5 times the normal speed, until it is off by
 // most. If still is set, the clock stops instead.
-type wander struct {
+type clockDrift struct {
 	since time.Time
 	most  time.Duration
 	still bool
@@ -50,8 +50,8 @@ func (c *machineClock) apply(e Event) {
 			c.right()
 		}
 	case Drift, DriftAll:
-		c.wanders.Store(&wander{since: time.Now(), most: e.Amount})
+		c.wanders.Store(&clockDrift{since: time.Now(), most: e.Amount})
 	case StandStill:
-		c.wanders.Store(&wander{since: time.Now(), still: true})
+		c.wanders.Store(&clockDrift{since: time.Now(), still: true})
 	}
 }

@@ -26,7 +26,7 @@ var history = &workloadKind{
 	name: "history", auxiliary: true, ledger: true,
 	draw: func(d *drawer) { d.plan.Backups = &BackupPlan{} },
 	build: func(s *simulation) workload {
-		s.rec.Backups = &BackupRecord{plan: s.plan, writes: map[traffic.Key][]write{}, seen: map[sighting]time.Time{}}
+		s.rec.Backups = &BackupRecord{plan: s.plan, writes: map[traffic.Key][]write{}, seen: map[observation]time.Time{}}
 		b := &backupRun{simulation: s, rec: s.rec.Backups}
 		s.history = b
 		return workload{setUp: b.startEarlyClients, run: b.runClients}

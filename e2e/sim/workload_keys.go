@@ -17,8 +17,8 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
 )
 
-// keyFate is what the clients were told about a stored access key.
-type keyFate struct {
+// keyHistory is what the clients were told about a stored access key.
+type keyHistory struct {
 	user string
 	key  aws.Credentials
 	// revocation is check.Refused until one has been attempted.
@@ -29,7 +29,7 @@ type keyFate struct {
 type keyClients struct {
 	*simulation
 	mu   sync.Mutex
-	keys []*keyFate
+	keys []*keyHistory
 }
 
 // queryResponse has the fields of IAM's and STS's responses that the clients need.
@@ -99,13 +99,13 @@ func (c *keyClients) create(ctx context.Context, p *Process, user string) {
 	if out, ok := c.manage(ctx, p, "CreateAccessKey&UserName="+user); ok {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.keys = append(c.keys, &keyFate{user, aws.Credentials{AccessKeyID: out.ID, SecretAccessKey: out.Secret}, check.Refused})
+		c.keys = append(c.keys, &keyHistory{user, aws.Credentials{AccessKeyID: out.ID, SecretAccessKey: out.Secret}, check.Refused})
 	}
 }
 
 func (c *keyClients) revoke(ctx context.Context, p *Process, action string) {
 	c.mu.Lock()
-	i := slices.IndexFunc(c.keys, func(k *keyFate) bool { return k.revocation == check.Refused })
+	i := slices.IndexFunc(c.keys, func(k *keyHistory) bool { return k.revocation == check.Refused })
 	if i < 0 {
 		c.mu.Unlock()
 		return

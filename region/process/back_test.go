@@ -14,9 +14,9 @@ import (
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
-// TestRegionIsPutBack restores the disk of a region from a copy. An item that it
+// TestRegionIsRolledBack restores the disk of a region from a copy. An item that it
 // had forgotten is whole when it is updated there again.
-func TestRegionIsPutBack(t *testing.T) {
+func TestRegionIsRolledBack(t *testing.T) {
 	disks, copied := map[string]string{"eu": t.TempDir(), "us": t.TempDir()}, t.TempDir()+"/copy"
 	d := onLoopback(t, func(c *process.Config) {
 		c.Node.InMemory, c.Node.Dir = false, disks[c.Node.Region]

@@ -123,7 +123,7 @@ func (r *virtualRegion) countUp(table string, pk int, stop *atomic.Bool) (n int6
 	return n
 }
 
-func TestMoveHomeUnderLoad(t *testing.T) {
+func TestMoveToRegionUnderLoad(t *testing.T) {
 	withVirtualRegions(t, func(t *testing.T, ap, eu, us *virtualRegion) {
 		ctx, orders := t.Context(), aws.String("orders")
 		ap.create("offset") // so that group IDs differ between the clusters
@@ -185,7 +185,7 @@ func TestMoveHomeUnderLoad(t *testing.T) {
 }
 
 // The old partitions outlive the move, for the streams of the deleted replicas.
-func TestMoveHomeWithStaleRoutes(t *testing.T) {
+func TestMoveToRegionWithStaleRoutes(t *testing.T) {
 	withVirtualRegions(t, func(t *testing.T, ap, eu, _ *virtualRegion) {
 		ap.movable("orders")
 		ap.tailShards("orders")
@@ -228,7 +228,7 @@ func TestMoveHomeWithStaleRoutes(t *testing.T) {
 	})
 }
 
-func TestMoveHomeResumesWithOneRegionDown(t *testing.T) {
+func TestMoveToRegionResumesWithOneRegionDown(t *testing.T) {
 	withVirtualRegions(t, func(t *testing.T, ap, eu, _ *virtualRegion) {
 		ap.movable("orders")
 		eu.stop()
@@ -263,7 +263,7 @@ func TestMoveHomeResumesWithOneRegionDown(t *testing.T) {
 	})
 }
 
-func TestStalledMoveHomeCanBeDeleted(t *testing.T) {
+func TestStalledMoveToRegionCanBeDeleted(t *testing.T) {
 	withVirtualRegions(t, func(t *testing.T, ap, eu, us *virtualRegion) {
 		ap.movable("orders")
 		ap.startMove("orders")

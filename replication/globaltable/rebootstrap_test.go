@@ -21,7 +21,7 @@ func (p *fakeRegion) rebootstrap(older bool) {
 }
 
 // A region that is bootstrapped again rejoins with a new membership.
-func TestFoundedAnew(t *testing.T) {
+func TestBootstrappedAgain(t *testing.T) {
 	ps := replicated(t, "amber", "birch", "cedar")
 	birch := ps.byName["birch"]
 	before := birch.table().Global.Members["birch"].Version

@@ -67,24 +67,24 @@ func (m *membership) validRegions(regions []string) bool {
 func (m *membership) clusterFor(ctx context.Context, regions []string) (string, error) {
 	for number := uint64(0); ; {
 		number = max(number, generation.Current(m.state(), generation.Series(regions)))
-		multiRegion, err := m.registerCluster(ctx, &pb.JoinRequest{Regions: regions, Generation: &number})
+		strongCluster, err := m.registerCluster(ctx, &pb.JoinRequest{Regions: regions, Generation: &number})
 		var replies joinReplies
 		if err == nil {
-			replies, err = m.syncClusterState(ctx, multiRegion)
+			replies, err = m.syncClusterState(ctx, strongCluster)
 		}
 		if errors.Is(err, errRetired) {
 			number = max(number+1, replies.next)
 			continue
 		}
-		if err == nil && (multiRegion.Suspended || !multiRegion.Bootstrapped) {
+		if err == nil && (strongCluster.Suspended || !strongCluster.Bootstrapped) {
 			err = replies.failure
 		}
 		if err == nil {
-			err = generation.Update(ctx, m.regional.Catalog(), multiRegion.Name, func(now *catalog.StrongCluster) { now.Suspended = false })
+			err = generation.Update(ctx, m.regional.Catalog(), strongCluster.Name, func(now *catalog.StrongCluster) { now.Suspended = false })
 		}
 		switch {
 		case err == nil:
-			return multiRegion.Name, nil
+			return strongCluster.Name, nil
 		case storage.KindOf(err) == storage.Validation:
 			return "", err
 		}
@@ -95,7 +95,7 @@ func (m *membership) clusterFor(ctx context.Context, regions []string) (string, 
 // registerCluster merges what is known of a cluster into the region's record, which it creates if necessary.
 func (m *membership) registerCluster(ctx context.Context, r *pb.JoinRequest) (*catalog.StrongCluster, error) {
 	name, self := generation.Name(r.Regions, r.GetGeneration()), m.region
-	var multiRegion *catalog.StrongCluster
+	var strongCluster *catalog.StrongCluster
 	err := m.regional.Catalog().Update(ctx, func(t *catalog.Txn) error {
 		s := t.State()
 		known := generation.Record(s, name)
@@ -103,27 +103,27 @@ func (m *membership) registerCluster(ctx context.Context, r *pb.JoinRequest) (*c
 		case generation.IsRetired(s, name) || known != nil && generation.Recovered(known):
 			return errRetired
 		case known != nil:
-			multiRegion = known.Clone()
+			strongCluster = known.Clone()
 		default:
-			multiRegion = &catalog.StrongCluster{Name: name, Regions: r.Regions, Generation: r.GetGeneration(), InitialMembers: map[string]cluster.NodeID{self: m.chooseInitialMember(s)}}
+			strongCluster = &catalog.StrongCluster{Name: name, Regions: r.Regions, Generation: r.GetGeneration(), InitialMembers: map[string]cluster.NodeID{self: m.chooseInitialMember(s)}}
 		}
-		if !multiRegion.Bootstrapped {
+		if !strongCluster.Bootstrapped {
 			// A founder starts only when it knows the others, so this region has lost its earlier record.
-			multiRegion.Rejoining = r.Founded && len(multiRegion.InitialMembers) < generation.Regions
-			multiRegion.Aborting = !r.Founded && (multiRegion.Aborting || r.Abort)
+			strongCluster.Rejoining = r.Founded && len(strongCluster.InitialMembers) < generation.Regions
+			strongCluster.Aborting = !r.Founded && (strongCluster.Aborting || r.Abort)
 		}
-		multiRegion.Bootstrapped = multiRegion.Bootstrapped || r.Founded
+		strongCluster.Bootstrapped = strongCluster.Bootstrapped || r.Founded
 		for region, initialMember := range r.Founders {
-			if slices.Contains(r.Regions, region) && multiRegion.InitialMembers[region] == "" && initialMember != "" {
-				multiRegion.InitialMembers[region] = cluster.NodeID(initialMember)
+			if slices.Contains(r.Regions, region) && strongCluster.InitialMembers[region] == "" && initialMember != "" {
+				strongCluster.InitialMembers[region] = cluster.NodeID(initialMember)
 			}
 		}
-		if !reflect.DeepEqual(multiRegion, known) {
-			t.PutUnion(multiRegion)
+		if !reflect.DeepEqual(strongCluster, known) {
+			t.PutUnion(strongCluster)
 		}
 		return nil
 	})
-	return multiRegion, err
+	return strongCluster, err
 }
 
 // chooseInitialMember prefers this node, which is known to be up, unless it is leaving.
@@ -164,23 +164,23 @@ func (s *joinReplies) add(reply *pb.JoinReply) {
 
 // syncClusterState exchanges the state of a cluster with the other regions and records the result. It
 // returns errRetired if the cluster has ended.
-func (m *membership) syncClusterState(ctx context.Context, multiRegion *catalog.StrongCluster) (joinReplies, error) {
+func (m *membership) syncClusterState(ctx context.Context, strongCluster *catalog.StrongCluster) (joinReplies, error) {
 	r := &pb.JoinRequest{
-		Cluster: m.remotes.deployment, Union: multiRegion.Name, Regions: multiRegion.Regions, Generation: &multiRegion.Generation,
-		Founders: map[string]string{}, Founded: multiRegion.Bootstrapped, Abort: multiRegion.Aborting,
+		Cluster: m.remotes.deployment, Union: strongCluster.Name, Regions: strongCluster.Regions, Generation: &strongCluster.Generation,
+		Founders: map[string]string{}, Founded: strongCluster.Bootstrapped, Abort: strongCluster.Aborting,
 	}
-	for region, initialMember := range multiRegion.InitialMembers {
+	for region, initialMember := range strongCluster.InitialMembers {
 		r.Founders[region] = string(initialMember)
 	}
-	learned := &pb.JoinRequest{Regions: multiRegion.Regions, Generation: &multiRegion.Generation, Founders: map[string]string{}}
+	learned := &pb.JoinRequest{Regions: strongCluster.Regions, Generation: &strongCluster.Generation, Founders: map[string]string{}}
 	var replies joinReplies
 	end := func(forced bool) (joinReplies, error) {
-		if err := m.recordRetired(ctx, multiRegion.Name, forced); err != nil {
+		if err := m.recordRetired(ctx, strongCluster.Name, forced); err != nil {
 			return replies, err
 		}
 		return replies, errRetired
 	}
-	for _, region := range multiRegion.Regions {
+	for _, region := range strongCluster.Regions {
 		if region == m.region {
 			continue
 		}
@@ -196,7 +196,7 @@ func (m *membership) syncClusterState(ctx context.Context, multiRegion *catalog.
 			learned.Founders[region], learned.Founded = reply.Founder, learned.Founded || reply.Founded
 		}
 	}
-	if multiRegion.Aborting && replies.aborting == generation.Regions-1 || multiRegion.Suspended && replies.quorumLost() {
+	if strongCluster.Aborting && replies.aborting == generation.Regions-1 || strongCluster.Suspended && replies.quorumLost() {
 		return end(false)
 	}
 	_, err := m.registerCluster(ctx, learned)
@@ -238,7 +238,7 @@ func (s service) Join(ctx context.Context, r *pb.JoinRequest) (*pb.JoinReply, er
 	if err := m.regional.Catalog().Refresh(ctx); err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
-	multiRegion, err := m.registerCluster(ctx, r)
+	strongCluster, err := m.registerCluster(ctx, r)
 	state := m.regional.Catalog().State()
 	switch {
 	case errors.Is(err, errRetired):
@@ -248,7 +248,7 @@ func (s service) Join(ctx context.Context, r *pb.JoinRequest) (*pb.JoinReply, er
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
 	return &pb.JoinReply{
-		Founder: string(multiRegion.InitialMembers[m.region]), Founded: multiRegion.Bootstrapped, Aborting: multiRegion.Aborting, Rejoining: multiRegion.Rejoining,
-		Unused: len(tablesIn(state, multiRegion.Name)) == 0,
+		Founder: string(strongCluster.InitialMembers[m.region]), Founded: strongCluster.Bootstrapped, Aborting: strongCluster.Aborting, Rejoining: strongCluster.Rejoining,
+		Unused: len(tablesIn(state, strongCluster.Name)) == 0,
 	}, nil
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // The names have the maximum length, for founders and for the nodes that join later.
-func TestMembershipOutlivesFounders(t *testing.T) {
+func TestMembershipOutlivesInitialMembers(t *testing.T) {
 	long := strings.Repeat("x", 61)
 	f := &fleet{prefix: long, regions: []string{long + "ap", long + "eu", long + "us"}}
 	f.run(t, func(t *testing.T, a, b, c *fleetHost) {
@@ -70,7 +70,7 @@ func (h *fleetHost) block() {
 	h.f.must(os.WriteFile(h.dirOf(generation.Series(h.f.regions)), nil, 0o600))
 }
 
-func TestMembershipWithFailedFounder(t *testing.T) {
+func TestMembershipWithFailedInitialMember(t *testing.T) {
 	f := new(fleet)
 	f.run(t, func(t *testing.T, a, b, c *fleetHost) {
 		c.block()

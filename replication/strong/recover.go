@@ -63,50 +63,50 @@ func (m *Manager) Recover(ctx context.Context, req RecoverRequest) (*RecoveryRep
 func (r *recovery) force(ctx context.Context, req RecoverRequest) (*RecoveryReport, error) {
 	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
 	defer cancel()
-	multiRegion, err := r.recoverable(ctx, req.Lost)
+	strongCluster, err := r.recoverable(ctx, req.Lost)
 	if err != nil {
 		return nil, err
 	}
-	if multiRegion.Retired {
-		return r.withFindings(ctx, multiRegion, &RecoveryReport{Region: r.region, Cluster: multiRegion.Name, Started: true})
+	if strongCluster.Retired {
+		return r.withFindings(ctx, strongCluster, &RecoveryReport{Region: r.region, Cluster: strongCluster.Name, Started: true})
 	}
 	var report *RecoveryReport
 	var plan *catalog.Recovery
 	for _, stop := range []bool{false, true} {
-		nodes, err := r.collectInventories(ctx, inventoryRequest{Cluster: multiRegion.Name, Stop: stop})
+		nodes, err := r.collectInventories(ctx, inventoryRequest{Cluster: strongCluster.Name, Stop: stop})
 		if err != nil {
 			return nil, err
 		}
-		if report = r.recoveryProgress(multiRegion, nodes); report != nil {
-			return r.withFindings(ctx, multiRegion, report)
+		if report = r.recoveryProgress(strongCluster, nodes); report != nil {
+			return r.withFindings(ctx, strongCluster, report)
 		}
-		if report, plan = r.planRecovery(multiRegion, nodes); !req.Confirm {
+		if report, plan = r.planRecovery(strongCluster, nodes); !req.Confirm {
 			return report, nil
 		}
 		if report.Incomplete() && !req.AcceptMissing {
 			return nil, ErrIncomplete
 		}
 	}
-	if err := r.commitRecovery(ctx, multiRegion, plan); err != nil {
+	if err := r.commitRecovery(ctx, strongCluster, plan); err != nil {
 		return nil, err
 	}
-	r.logger.Warn("started the forced recovery of a multi-region cluster", "cluster", multiRegion.Name, "lost_regions", req.Lost, "incomplete", report.Incomplete())
+	r.logger.Warn("started the forced recovery of a multi-region cluster", "cluster", strongCluster.Name, "lost_regions", req.Lost, "incomplete", report.Incomplete())
 	report.Started, report.Waiting = true, "the nodes are applying the plan"
 	return report, nil
 }
 
 // withFindings adds the result of the check of transactions to the report of a recovery that has started.
-func (r *recovery) withFindings(ctx context.Context, multiRegion *catalog.StrongCluster, report *RecoveryReport) (_ *RecoveryReport, err error) {
+func (r *recovery) withFindings(ctx context.Context, strongCluster *catalog.StrongCluster, report *RecoveryReport) (_ *RecoveryReport, err error) {
 	if report.Waiting != "" {
 		return report, nil
 	}
-	if !multiRegion.Retired {
-		if err := r.txns.checked(ctx, multiRegion); err != nil {
+	if !strongCluster.Retired {
+		if err := r.txns.checked(ctx, strongCluster); err != nil {
 			report.Waiting = err.Error()
 			return report, nil
 		}
 	}
-	report.Transactions, err = r.txns.findings(ctx, multiRegion.Name)
+	report.Transactions, err = r.txns.findings(ctx, strongCluster.Name)
 	return report, err
 }
 
@@ -127,13 +127,13 @@ func (r *recovery) recoverable(ctx context.Context, lost []string) (*catalog.Str
 	regions := slices.Sorted(slices.Values(append([]string{r.region}, lost...)))
 	var found *catalog.StrongCluster
 	var known [][]string
-	for multiRegion := range generation.Records(s) {
-		if s.Unions[multiRegion.Name] == nil && !generation.Recovered(multiRegion) {
+	for strongCluster := range generation.Records(s) {
+		if s.Unions[strongCluster.Name] == nil && !generation.Recovered(strongCluster) {
 			continue
 		}
-		known = append(known, multiRegion.Regions)
-		if slices.Equal(multiRegion.Regions, regions) && (found == nil || multiRegion.Generation > found.Generation) {
-			found = multiRegion
+		known = append(known, strongCluster.Regions)
+		if slices.Equal(strongCluster.Regions, regions) && (found == nil || strongCluster.Generation > found.Generation) {
+			found = strongCluster
 		}
 	}
 	if found == nil {
@@ -187,18 +187,18 @@ func (r *recovery) inventoryOf(ctx context.Context, id cluster.NodeID, req inven
 
 // recoveryProgress reports on the stored plan. It returns nil if a new plan is needed, because
 // there is none or because one of its disks has been lost since.
-func (r *recovery) recoveryProgress(multiRegion *catalog.StrongCluster, nodes []*inventory) *RecoveryReport {
-	if !generation.Recovered(multiRegion) {
+func (r *recovery) recoveryProgress(strongCluster *catalog.StrongCluster, nodes []*inventory) *RecoveryReport {
+	if !generation.Recovered(strongCluster) {
 		return nil
 	}
-	report := &RecoveryReport{Region: r.region, Cluster: multiRegion.Name, Started: true}
-	absent := maps.Clone(multiRegion.Recovery.Stores)
+	report := &RecoveryReport{Region: r.region, Cluster: strongCluster.Name, Started: true}
+	absent := maps.Clone(strongCluster.Recovery.Stores)
 	for _, n := range nodes {
 		if absent[n.Node] != n.Store {
 			continue
 		}
 		delete(absent, n.Node)
-		if n.Recovered < multiRegion.Recovery.Attempt || !n.Serving {
+		if n.Recovered < strongCluster.Recovery.Attempt || !n.Serving {
 			report.Waiting = fmt.Sprintf("node %s is not serving yet", n.Node)
 			if n.Failure != "" {
 				report.Waiting = n.Failure
@@ -213,14 +213,14 @@ func (r *recovery) recoveryProgress(multiRegion *catalog.StrongCluster, nodes []
 	return report
 }
 
-func (r *recovery) planRecovery(multiRegion *catalog.StrongCluster, nodes []*inventory) (*RecoveryReport, *catalog.Recovery) {
+func (r *recovery) planRecovery(strongCluster *catalog.StrongCluster, nodes []*inventory) (*RecoveryReport, *catalog.Recovery) {
 	var disks []*noderecovery.Inventory
 	for _, n := range nodes {
 		disks = append(disks, &n.Inventory)
 	}
-	plan := node.PlanRecovery(disks, multiRegion.Recovery)
+	plan := node.PlanRecovery(disks, strongCluster.Recovery)
 	plan.Fenced = true
-	report := &RecoveryReport{Region: r.region, Cluster: multiRegion.Name, Lost: nodes[0].Lost}
+	report := &RecoveryReport{Region: r.region, Cluster: strongCluster.Name, Lost: nodes[0].Lost}
 	var listed map[string]string
 	for _, n := range nodes {
 		if n.Node == plan.Groups[cluster.CatalogGroup].Peers[0].Node {
@@ -234,11 +234,11 @@ func (r *recovery) planRecovery(multiRegion *catalog.StrongCluster, nodes []*inv
 	return report, plan
 }
 
-func (r *recovery) commitRecovery(ctx context.Context, multiRegion *catalog.StrongCluster, plan *catalog.Recovery) error {
+func (r *recovery) commitRecovery(ctx context.Context, strongCluster *catalog.StrongCluster, plan *catalog.Recovery) error {
 	return r.regional.Catalog().Update(ctx, func(t *catalog.Txn) error {
-		now := t.State().Unions[multiRegion.Name]
-		if now == nil || generation.Recovered(now) && (!generation.Recovered(multiRegion) || now.Recovery.ID != multiRegion.Recovery.ID) {
-			return storage.Errorf(storage.ResourceInUse, "cluster %s has changed meanwhile: run the command again", multiRegion.Name)
+		now := t.State().Unions[strongCluster.Name]
+		if now == nil || generation.Recovered(now) && (!generation.Recovered(strongCluster) || now.Recovery.ID != strongCluster.Recovery.ID) {
+			return storage.Errorf(storage.ResourceInUse, "cluster %s has changed meanwhile: run the command again", strongCluster.Name)
 		}
 		now = now.Clone()
 		now.Recovery, now.Bootstrapped, now.Aborting, now.Rejoining = plan, true, false, false

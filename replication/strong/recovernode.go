@@ -100,23 +100,23 @@ func (in *inspector) localInventory(ctx context.Context, req inventoryRequest) (
 			return nil, err
 		}
 	}
-	multiRegion := regional.State().Unions[req.Cluster]
-	if multiRegion == nil {
+	strongCluster := regional.State().Unions[req.Cluster]
+	if strongCluster == nil {
 		return nil, storage.Errorf(storage.Unavailable, "cluster %s is not active on this node", req.Cluster)
 	}
 	inv := &inventory{Lost: map[string]string{}}
 	var pause time.Duration
 	if req.Stop {
 		pause = stopFor
-	} else if !generation.Recovered(multiRegion) {
-		in.probeRegions(ctx, multiRegion, inv)
+	} else if !generation.Recovered(strongCluster) {
+		in.probeRegions(ctx, strongCluster, inv)
 	}
-	disk, err := in.nodes.Inventory(ctx, multiRegion, pause, func(l *embedded.Node) {
+	disk, err := in.nodes.Inventory(ctx, strongCluster, pause, func(l *embedded.Node) {
 		inv.Serving, inv.Fenced = l.Joined(), hasRecoveryFence(l)
 		for _, p := range l.StatusCollector.Local().Peers {
 			inv.Serving = inv.Serving && p.Leader != ""
 			// The link may work in one direction only, or --remotes may be incomplete.
-			if at, err := tunnel.ParseAddress(string(p.Leader)); err == nil && at.Region != in.region && !generation.Recovered(multiRegion) {
+			if at, err := tunnel.ParseAddress(string(p.Leader)); err == nil && at.Region != in.region && !generation.Recovered(strongCluster) {
 				inv.Alive = at.Region
 			}
 		}
@@ -125,24 +125,24 @@ func (in *inspector) localInventory(ctx context.Context, req inventoryRequest) (
 		return nil, err
 	}
 	inv.Inventory, inv.Tables = *disk, listTables(disk.Catalog, in.region)
-	if err := in.nodes.JoinError(multiRegion.Name); err != nil {
+	if err := in.nodes.JoinError(strongCluster.Name); err != nil {
 		inv.Failure = err.Error()
 	}
 	return inv, nil
 }
 
-func (in *inspector) probeRegions(ctx context.Context, multiRegion *catalog.StrongCluster, inv *inventory) {
+func (in *inspector) probeRegions(ctx context.Context, strongCluster *catalog.StrongCluster, inv *inventory) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	reasons := make([]string, len(multiRegion.Regions))
+	reasons := make([]string, len(strongCluster.Regions))
 	var probing sync.WaitGroup
-	for i, region := range multiRegion.Regions {
+	for i, region := range strongCluster.Regions {
 		if region != in.region {
-			probing.Go(func() { reasons[i] = in.whyLost(ctx, multiRegion, region) })
+			probing.Go(func() { reasons[i] = in.whyLost(ctx, strongCluster, region) })
 		}
 	}
 	probing.Wait()
-	for i, region := range multiRegion.Regions {
+	for i, region := range strongCluster.Regions {
 		if reasons[i] != "" {
 			inv.Lost[region] = reasons[i]
 		} else if region != in.region {
@@ -152,7 +152,7 @@ func (in *inspector) probeRegions(ctx context.Context, multiRegion *catalog.Stro
 }
 
 // whyLost says why a region seems to have lost its part of a cluster, or "" if it has not.
-func (in *inspector) whyLost(ctx context.Context, multiRegion *catalog.StrongCluster, region string) string {
+func (in *inspector) whyLost(ctx context.Context, strongCluster *catalog.StrongCluster, region string) string {
 	if len(in.remotes.addresses(region)) == 0 {
 		return "could not be checked, because it is not linked"
 	}
@@ -168,12 +168,12 @@ func (in *inspector) whyLost(ctx context.Context, multiRegion *catalog.StrongClu
 		}
 		return "is unreachable: " + s.Message()
 	}
-	join := &pb.JoinRequest{Cluster: in.remotes.deployment, Union: multiRegion.Name, Regions: multiRegion.Regions, Generation: &multiRegion.Generation, Founded: multiRegion.Bootstrapped}
+	join := &pb.JoinRequest{Cluster: in.remotes.deployment, Union: strongCluster.Name, Regions: strongCluster.Regions, Generation: &strongCluster.Generation, Founded: strongCluster.Bootstrapped}
 	switch reply, err := client.Join(ctx, join); {
 	case err != nil:
 	case reply.Rejoining:
 		return "runs with new disks, and has no copy"
-	case reply.Retired && reply.Forced && unmovedTable(in.region, in.state(), multiRegion.Name) != nil:
+	case reply.Retired && reply.Forced && unmovedTable(in.region, in.state(), strongCluster.Name) != nil:
 		return "has left the cluster after a recovery in another region, whose copies of these tables will stay separate"
 	}
 	return ""
@@ -191,10 +191,10 @@ func (in *inspector) isRunning(ctx context.Context, region string) bool {
 }
 
 // repairTables returns the step that makes a recovered cluster's tables those of this region alone.
-func repairTables(at site, multiRegion *catalog.StrongCluster) func(*catalog.Txn) bool {
-	regional := dependents(at.state(), multiRegion.Name)
+func repairTables(at site, strongCluster *catalog.StrongCluster) func(*catalog.Txn) bool {
+	regional := dependents(at.state(), strongCluster.Name)
 	return func(t *catalog.Txn) bool {
-		return restoreTable(t, regional) || isolateTable(at, t, regional, multiRegion.Recovery)
+		return restoreTable(t, regional) || isolateTable(at, t, regional, strongCluster.Recovery)
 	}
 }
 

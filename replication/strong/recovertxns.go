@@ -45,28 +45,28 @@ type txnRecovery struct {
 	system *systable.Table
 }
 
-func needsCheck(multiRegion *catalog.StrongCluster) bool {
-	return multiRegion != nil && generation.Recovered(multiRegion) && multiRegion.Recovery.Fenced
+func needsCheck(strongCluster *catalog.StrongCluster) bool {
+	return strongCluster != nil && generation.Recovered(strongCluster) && strongCluster.Recovery.Fenced
 }
 
-func findingsKey(multiRegion *catalog.StrongCluster) string {
-	return multiRegion.Name + "/" + multiRegion.Recovery.ID
+func findingsKey(strongCluster *catalog.StrongCluster) string {
+	return strongCluster.Name + "/" + strongCluster.Recovery.ID
 }
 
 // run works while this node is the coordinator, until ctx ends.
 func (r txnRecovery) run(ctx context.Context, coordinator func() bool) {
 	done := map[string]string{} // plan IDs by cluster
 	for range loop.Ticks(ctx, pollInterval) {
-		for name, multiRegion := range r.state().Unions {
-			if !needsCheck(multiRegion) || done[name] == multiRegion.Recovery.ID || !coordinator() {
+		for name, strongCluster := range r.state().Unions {
+			if !needsCheck(strongCluster) || done[name] == strongCluster.Recovery.ID || !coordinator() {
 				continue
 			}
 			l := r.nodes.Running(name)
-			if !l.Joined() || l.Catalog().State().Region.ID != multiRegion.Recovery.ID {
+			if !l.Joined() || l.Catalog().State().Region.ID != strongCluster.Recovery.ID {
 				continue
 			}
-			if err := r.finish(ctx, multiRegion, l); err == nil {
-				done[name] = multiRegion.Recovery.ID
+			if err := r.finish(ctx, strongCluster, l); err == nil {
+				done[name] = strongCluster.Recovery.ID
 			} else if ctx.Err() == nil {
 				r.logger.Warn("failed to check the transactions of recovered strong tables, will retry", "cluster", name, "error", err)
 			}
@@ -74,15 +74,15 @@ func (r txnRecovery) run(ctx context.Context, coordinator func() bool) {
 	}
 }
 
-func (r txnRecovery) finish(ctx context.Context, multiRegion *catalog.StrongCluster, l *embedded.Node) error {
+func (r txnRecovery) finish(ctx context.Context, strongCluster *catalog.StrongCluster, l *embedded.Node) error {
 	refreshing, cancel := context.WithTimeout(ctx, jobTimeout)
 	defer cancel()
 	if err := l.Catalog().Refresh(refreshing); err != nil {
 		return err
 	}
-	err := r.checked(ctx, multiRegion)
+	err := r.checked(ctx, strongCluster)
 	if errors.Is(err, errUnchecked) {
-		err = r.check(ctx, multiRegion, l)
+		err = r.check(ctx, strongCluster, l)
 	}
 	if err != nil {
 		return err
@@ -91,20 +91,20 @@ func (r txnRecovery) finish(ctx context.Context, multiRegion *catalog.StrongClus
 }
 
 // checked returns errUnchecked while the transactions of a cluster have yet to be checked. union may be nil.
-func (r txnRecovery) checked(ctx context.Context, multiRegion *catalog.StrongCluster) error {
-	if !needsCheck(multiRegion) {
+func (r txnRecovery) checked(ctx context.Context, strongCluster *catalog.StrongCluster) error {
+	if !needsCheck(strongCluster) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, jobTimeout)
 	defer cancel()
-	_, err := r.system.Get(ctx, findingsSpace, findingsKey(multiRegion))
+	_, err := r.system.Get(ctx, findingsSpace, findingsKey(strongCluster))
 	if errors.Is(err, systable.ErrNotFound) {
 		return errUnchecked
 	}
 	return err
 }
 
-func (r txnRecovery) check(ctx context.Context, multiRegion *catalog.StrongCluster, l *embedded.Node) error {
+func (r txnRecovery) check(ctx context.Context, strongCluster *catalog.StrongCluster, l *embedded.Node) error {
 	tables := map[string]*catalog.Table{}
 	for _, t := range l.Catalog().State().Tables {
 		tables[t.ID] = t
@@ -119,16 +119,16 @@ func (r txnRecovery) check(ctx context.Context, multiRegion *catalog.StrongClust
 		return err
 	}
 	found := describeFindings(result, tables)
-	if err := r.store(ctx, multiRegion, found); err != nil {
+	if err := r.store(ctx, strongCluster, found); err != nil {
 		return err
 	}
 	if n := len(found.Partial) + found.Omitted; n > 0 {
-		r.logger.Warn("the forced recovery has lost parts of transactions; roundtable recover --lost-regions lists them", "cluster", multiRegion.Name, "transactions", n)
+		r.logger.Warn("the forced recovery has lost parts of transactions; roundtable recover --lost-regions lists them", "cluster", strongCluster.Name, "transactions", n)
 	}
 	return nil
 }
 
-func (r txnRecovery) store(ctx context.Context, multiRegion *catalog.StrongCluster, found TransactionFindings) error {
+func (r txnRecovery) store(ctx context.Context, strongCluster *catalog.StrongCluster, found TransactionFindings) error {
 	ctx, cancel := context.WithTimeout(ctx, jobTimeout)
 	defer cancel()
 	now, err := r.regional.RegionClock().Now()
@@ -151,7 +151,7 @@ func (r txnRecovery) store(ctx context.Context, multiRegion *catalog.StrongClust
 		return err
 	}
 	// Like the cluster's tombstone, the head stays: the check cannot be repeated without the fences.
-	_, err = r.system.CompareAndPut(ctx, findingsSpace, systable.Record{Key: findingsKey(multiRegion), Value: encoded})
+	_, err = r.system.CompareAndPut(ctx, findingsSpace, systable.Record{Key: findingsKey(strongCluster), Value: encoded})
 	return err
 }
 

@@ -66,14 +66,14 @@ func (m *membership) manage(ctx context.Context, resolveOrphan func(context.Cont
 	for range loop.Wakeups(ctx, pollInterval, m.regional.Catalog().Changed) {
 		s := m.state()
 		maps.DeleteFunc(observed, func(name string, _ *observation) bool { return !m.manages(generation.Record(s, name)) })
-		for multiRegion := range generation.Records(s) {
-			if !m.manages(multiRegion) {
+		for strongCluster := range generation.Records(s) {
+			if !m.manages(strongCluster) {
 				continue
 			}
-			if observed[multiRegion.Name] == nil {
-				observed[multiRegion.Name] = new(observation)
+			if observed[strongCluster.Name] == nil {
+				observed[strongCluster.Name] = new(observation)
 			}
-			m.attempt(ctx, multiRegion.Name, func(ctx context.Context) error { return m.review(ctx, multiRegion, observed[multiRegion.Name]) })
+			m.attempt(ctx, strongCluster.Name, func(ctx context.Context) error { return m.review(ctx, strongCluster, observed[strongCluster.Name]) })
 		}
 		if len(s.InactiveUnions) > 0 && m.coordinator() {
 			for _, t := range s.Tables {
@@ -87,11 +87,11 @@ func (m *membership) manage(ctx context.Context, resolveOrphan func(context.Cont
 
 // manages reports whether this node reviews a cluster. Besides the coordinator, the node with a
 // peer of the cluster's catalog does: after a restart without a quorum, no other can read it.
-func (m *membership) manages(multiRegion *catalog.StrongCluster) bool {
-	if multiRegion == nil || multiRegion.Retired {
+func (m *membership) manages(strongCluster *catalog.StrongCluster) bool {
+	if strongCluster == nil || strongCluster.Retired {
 		return false
 	}
-	if l := m.nodes.Running(multiRegion.Name); l != nil {
+	if l := m.nodes.Running(strongCluster.Name); l != nil {
 		if _, ok := l.Host().Group(cluster.CatalogGroup); ok {
 			return true
 		}
@@ -108,53 +108,53 @@ func (m *membership) attempt(ctx context.Context, name string, job func(context.
 }
 
 // review takes the next step in the life of a cluster.
-func (m *membership) review(ctx context.Context, multiRegion *catalog.StrongCluster, o *observation) error {
-	l := m.nodes.Running(multiRegion.Name)
+func (m *membership) review(ctx context.Context, strongCluster *catalog.StrongCluster, o *observation) error {
+	l := m.nodes.Running(strongCluster.Name)
 	if l != nil && l.Catalog().State().Region.Retired {
-		return m.recordRetired(ctx, multiRegion.Name, false)
+		return m.recordRetired(ctx, strongCluster.Name, false)
 	}
-	if (multiRegion.Bootstrapped || multiRegion.Suspended) && time.Since(o.syncedAt) < clusterSyncInterval {
+	if (strongCluster.Bootstrapped || strongCluster.Suspended) && time.Since(o.syncedAt) < clusterSyncInterval {
 		return nil
 	}
 	o.syncedAt = time.Now()
 	var replies joinReplies
-	if !generation.Recovered(multiRegion) {
+	if !generation.Recovered(strongCluster) {
 		var err error
-		if replies, err = m.syncClusterState(ctx, multiRegion); err != nil {
+		if replies, err = m.syncClusterState(ctx, strongCluster); err != nil {
 			return err
 		}
 	}
 	s := m.state()
-	tables := tablesIn(s, multiRegion.Name)
+	tables := tablesIn(s, strongCluster.Name)
 	partners := 1 // that make a quorum possible
-	if !multiRegion.Bootstrapped || multiRegion.Rejoining {
+	if !strongCluster.Bootstrapped || strongCluster.Rejoining {
 		partners = generation.Regions - 1
 	}
-	quorum := generation.Recovered(multiRegion) || replies.replied-replies.rejoining >= partners
+	quorum := generation.Recovered(strongCluster) || replies.replied-replies.rejoining >= partners
 	unused := len(tables) == 0 && replies.unused == replies.replied
-	stalled := o.stalled.held(quorum && !multiRegion.Bootstrapped, bootstrapTimeout)
+	stalled := o.stalled.held(quorum && !strongCluster.Bootstrapped, bootstrapTimeout)
 	empty := o.empty.held(quorum && unused && l.Joined() && retirable(l.Catalog().State()), idleTimeout)
-	isolated := o.isolated.held(!quorum && !slices.ContainsFunc(tables, established) && m.dispensable(multiRegion, l), idleTimeout)
+	isolated := o.isolated.held(!quorum && !slices.ContainsFunc(tables, established) && m.dispensable(strongCluster, l), idleTimeout)
 	switch {
-	case multiRegion.Suspended && (quorum || len(tables) > 0):
-		return generation.Update(ctx, m.regional.Catalog(), multiRegion.Name, func(now *catalog.StrongCluster) { now.Suspended = false })
+	case strongCluster.Suspended && (quorum || len(tables) > 0):
+		return generation.Update(ctx, m.regional.Catalog(), strongCluster.Name, func(now *catalog.StrongCluster) { now.Suspended = false })
 	case stalled:
-		return generation.Update(ctx, m.regional.Catalog(), multiRegion.Name, func(now *catalog.StrongCluster) { now.Aborting = !now.Bootstrapped })
+		return generation.Update(ctx, m.regional.Catalog(), strongCluster.Name, func(now *catalog.StrongCluster) { now.Aborting = !now.Bootstrapped })
 	case empty:
 		return retireCluster(ctx, l.Catalog())
 	case isolated && replies.quorumLost():
-		return m.recordRetired(ctx, multiRegion.Name, false)
-	case isolated && len(tables) == 0 && !multiRegion.Suspended:
-		m.logger.Info("suspending an unused multi-region cluster until its other regions are reachable", "cluster", multiRegion.Name)
-		return generation.Update(ctx, m.regional.Catalog(), multiRegion.Name, func(now *catalog.StrongCluster) { now.Suspended = !generation.Recovered(now) })
+		return m.recordRetired(ctx, strongCluster.Name, false)
+	case isolated && len(tables) == 0 && !strongCluster.Suspended:
+		m.logger.Info("suspending an unused multi-region cluster until its other regions are reachable", "cluster", strongCluster.Name)
+		return generation.Update(ctx, m.regional.Catalog(), strongCluster.Name, func(now *catalog.StrongCluster) { now.Suspended = !generation.Recovered(now) })
 	}
 	return nil
 }
 
 // dispensable reports whether this region's peers store no table that another region has. A
 // witness may hold the last copy of one.
-func (m *membership) dispensable(multiRegion *catalog.StrongCluster, l *embedded.Node) bool {
-	if !multiRegion.Bootstrapped || multiRegion.Rejoining {
+func (m *membership) dispensable(strongCluster *catalog.StrongCluster, l *embedded.Node) bool {
+	if !strongCluster.Bootstrapped || strongCluster.Rejoining {
 		return true
 	}
 	if !l.Joined() {

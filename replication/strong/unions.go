@@ -127,7 +127,9 @@ func Start(o Options) *Manager {
 	})
 	nodes := embedded.New(embedded.Options{
 		Region: o.Region, Regional: o.Regional, RegionalConfig: o.RegionalConfig, Configure: o.Configure, Logger: o.Logger, Tunnels: pool, Changed: changed,
-		Repair: func(multiRegion *catalog.StrongCluster) func(*catalog.Txn) bool { return repairTables(at, multiRegion) },
+		Repair: func(strongCluster *catalog.StrongCluster) func(*catalog.Txn) bool {
+			return repairTables(at, strongCluster)
+		},
 	})
 	remotes, fences, archives := remotes{o.Cluster, o.Addresses, o.Link, pool}, fences{o.Regional}, archives{at, o.Archiver}
 	membership := &membership{at, remotes, nodes, o.Coordinator}

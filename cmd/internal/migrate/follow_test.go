@@ -362,7 +362,7 @@ func TestFinishedShardSurvivesAStaleListing(t *testing.T) {
 			t.Fatalf("listing %d: %q, %+v", i, hole, p.Shards["parent"])
 		}
 	}
-	if p.merge(listed[:1], now.Add(2*forgetAfter)); len(p.Shards) != 1 {
+	if p.merge(listed[:1], now.Add(2*shardRetention)); len(p.Shards) != 1 {
 		t.Error("a trimmed shard is never forgotten")
 	}
 }

@@ -152,18 +152,18 @@ func (t loadedTable) apply(ctx context.Context, target Target, history *seedHist
 		console.printf("warning: %s: table %s: %s", t.Position, t.Name, fmt.Sprintf(format, args...))
 	}
 	p := place(t.Table, target, warnf)
-	have, err := p.home.describe(ctx, t.Name)
+	have, err := p.origin.describe(ctx, t.Name)
 	if isException(err, notFound) {
 		if err := p.create(ctx, target); err != nil {
 			return err
 		}
-		if _, err := p.home.writeAll(ctx, t.Name, t.rules.keys, puts(t.items), false); err != nil {
+		if _, err := p.origin.writeAll(ctx, t.Name, t.rules.keys, puts(t.items), false); err != nil {
 			return err
 		}
 		console.printf("created table %s%s with %s", t.Name, p.where(target), countItems(int64(len(t.items))))
 		if target.Dir == "" {
 			return nil
-		} else if have, err = p.home.describe(ctx, t.Name); err != nil {
+		} else if have, err = p.origin.describe(ctx, t.Name); err != nil {
 			return errors.Unwrap(err)
 		}
 		return history.add(have, t, t.items)
@@ -174,7 +174,7 @@ func (t loadedTable) apply(ctx context.Context, target Target, history *seedHist
 		warnf("nothing is applied: %v; delete the table to create it again", err)
 		return nil
 	}
-	deviations, err := p.home.deviations(ctx, have, p.table)
+	deviations, err := p.origin.deviations(ctx, have, p.table)
 	if err != nil {
 		return err
 	}
@@ -195,7 +195,7 @@ func (t loadedTable) apply(ctx context.Context, target Target, history *seedHist
 	} else if changed > 0 {
 		warnf("the change of %s in its seeds is not applied; delete the table to create it again", countItems(changed))
 	}
-	added, rejected, err := t.addMissing(ctx, p.home, fresh)
+	added, rejected, err := t.addMissing(ctx, p.origin, fresh)
 	if err != nil {
 		return err
 	}

@@ -14,9 +14,9 @@ import (
 const (
 	// clockMargin is how far the clocks of one endpoint's servers may differ.
 	clockMargin = time.Minute
-	// forgetAfter is how long a finished shard is remembered once it is no longer listed. If a stale
+	// shardRetention is how long a finished shard is remembered once it is no longer listed. If a stale
 	// listing brought back a forgotten one, its records would be applied again.
-	forgetAfter = time.Hour
+	shardRetention = time.Hour
 	// shardRequests is the least number of shards that are read at a time.
 	shardRequests = 128
 )
@@ -135,7 +135,7 @@ func (p *position) merge(listed []listedShard, now time.Time) (hole string) {
 			s.Unlisted = time.Time{}
 		case s.Unlisted.IsZero():
 			s.Unlisted = now
-		case s.State == shardDone && now.Sub(s.Unlisted) > forgetAfter:
+		case s.State == shardDone && now.Sub(s.Unlisted) > shardRetention:
 			delete(p.Shards, id)
 		}
 	}

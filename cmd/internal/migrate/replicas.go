@@ -15,7 +15,7 @@ import (
 
 // placement is a definition, fitted to the regions that are available.
 type placement struct {
-	home *Client
+	origin *Client
 	// table has the settings of the replica at home, and only the other replicas that can be created.
 	table *project.Table
 }
@@ -31,16 +31,16 @@ func (t Target) client(region string) *Client {
 func place(definition *project.Table, target Target, warnf func(string, ...any)) placement {
 	t := *definition
 	p := placement{target.Regions[0], &t}
-	isHome := func(r project.Replica) bool { return !r.Witness && target.client(r.Region) != nil }
-	home := slices.IndexFunc(t.Replicas, isHome)
-	if home >= 0 {
-		p.home = target.client(t.Replicas[home].Region)
+	canBeOrigin := func(r project.Replica) bool { return !r.Witness && target.client(r.Region) != nil }
+	originIndex := slices.IndexFunc(t.Replicas, canBeOrigin)
+	if originIndex >= 0 {
+		p.origin = target.client(t.Replicas[originIndex].Region)
 	} else if len(t.Replicas) > 0 {
-		home = 0
+		originIndex = 0
 	} else {
 		return p
 	}
-	own := t.Replicas[home]
+	own := t.Replicas[originIndex]
 	t.Create.Tags, t.Replicas = slices.Concat(t.Create.Tags, own.Tags), nil
 	if own.Recovery != nil {
 		t.Recovery = own.Recovery
@@ -58,7 +58,7 @@ func place(definition *project.Table, target Target, warnf func(string, ...any))
 	for i, r := range definition.Replicas {
 		if c := target.client(r.Region); c == nil {
 			missing = append(missing, r.Region)
-		} else if i != home && c != p.home {
+		} else if i != originIndex && c != p.origin {
 			t.Replicas = append(t.Replicas, r)
 		}
 	}
@@ -110,7 +110,7 @@ func (p placement) where(target Target) string {
 	if len(target.Regions) == 1 {
 		return ""
 	}
-	regions := []string{p.home.endpoint.Region}
+	regions := []string{p.origin.endpoint.Region}
 	for _, r := range p.table.Replicas {
 		regions = append(regions, r.Region)
 	}
@@ -119,7 +119,7 @@ func (p placement) where(target Target) string {
 
 func (p placement) create(ctx context.Context, target Target) error {
 	t := p.table
-	if err := p.home.createDefined(ctx, t.Name, t); err != nil {
+	if err := p.origin.createDefined(ctx, t.Name, t); err != nil {
 		return err
 	}
 	var requests []*dynamodb.UpdateTableInput
@@ -140,7 +140,7 @@ func (p placement) create(ctx context.Context, target Target) error {
 		}
 	}
 	for _, in := range requests {
-		if err := p.home.update(ctx, in); err != nil {
+		if err := p.origin.update(ctx, in); err != nil {
 			return err
 		}
 		if err := target.Converge(ctx); err != nil {

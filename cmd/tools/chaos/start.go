@@ -63,7 +63,7 @@ func (s *Started) start(ctx context.Context, binary string) error {
 		return err
 	}
 	s.Deployment, err = local.New(local.Options{
-		Binary: binary, Folder: s.Dir, Regions: len(local.Regions), Delay: delay, Tried: true,
+		Binary: binary, Folder: s.Dir, Regions: len(local.Regions), Delay: delay, FaultInjection: true,
 		// Truncate the Raft logs often, so that nodes that were down also need snapshots.
 		Args: []string{"--trailing-logs", "256", "--snapshot-threshold", "128", "--snapshot-interval", "2s", "--checkpoint-every", "2s",
 			"--object-store", "file://" + objects},

@@ -33,9 +33,9 @@ type Options struct {
 	NodesIn map[string]int
 	// Delay is how long bytes take from region to region, one way.
 	Delay time.Duration
-	// Tried puts each node to a trial: see Node.Try. The ways between the nodes of a
+	// FaultInjection puts each node to a trial: see Node.Try. The ways between the nodes of a
 	// region can be cut then, too.
-	Tried bool
+	FaultInjection bool
 	// Credentials is a file of access keys. Without one everybody may call.
 	Credentials string
 	// Args are given to every node.
@@ -115,7 +115,7 @@ func (d *Deployment) prepare(o Options) error {
 	for _, r := range d.Regions {
 		for i, n := range r.Nodes {
 			n.Args = n.arguments(r, i, o)
-			if err := d.connect(n, o.Tried); err != nil {
+			if err := d.connect(n, o.FaultInjection); err != nil {
 				return err
 			}
 		}
@@ -152,11 +152,11 @@ func (n *Node) arguments(r *Region, i int, o Options) []string {
 
 // connect lays the ways from a node to those of other regions, and says where they
 // begin. If it is tried, so are those to the others of its region, for gossip too.
-func (d *Deployment) connect(from *Node, tried bool) error {
+func (d *Deployment) connect(from *Node, faultInjection bool) error {
 	ways := map[string]string{}
 	for _, to := range d.all {
 		abroad := to.Region != from.Region
-		if to == from || !abroad && !tried {
+		if to == from || !abroad && !faultInjection {
 			continue
 		}
 		at, err := d.proxy(from, to, to.Peer)
@@ -175,10 +175,10 @@ func (d *Deployment) connect(from *Node, tried bool) error {
 			return err
 		}
 	}
-	if !tried {
+	if !faultInjection {
 		return nil
 	}
-	from.conditions = Conditions{Ways: ways}
+	from.conditions = Conditions{Routes: ways}
 	from.trial = filepath.Join(from.logs, from.Region+"-"+from.ID+".trial")
 	from.Args = append(from.Args, "--trial", from.trial)
 	return from.conditions.Write(from.trial)

@@ -8,43 +8,43 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/raft/wal"
 )
 
-// disk is a directory on the real file system, with injectable sync latency.
-type disk struct {
+// slowDisk is a directory on the real file system, with injectable sync latency.
+type slowDisk struct {
 	wal.FS
 	dir      string
 	injector *Injector
 }
 
-func (d disk) at(name string) string { return filepath.Join(d.dir, name) }
+func (d slowDisk) at(name string) string { return filepath.Join(d.dir, name) }
 
 // For returns the same disk for the log of an embedded node with the given data directory.
-func (d disk) For(dir string) wal.FS { return d.injector.Disk(dir) }
+func (d slowDisk) For(dir string) wal.FS { return d.injector.Disk(dir) }
 
 // MkdirAll makes a folder and those above it.
-func (d disk) MkdirAll(dir string) error { return d.FS.MkdirAll(d.at(dir)) }
+func (d slowDisk) MkdirAll(dir string) error { return d.FS.MkdirAll(d.at(dir)) }
 
 // Rename gives a file another name.
-func (d disk) Rename(from, to string) error { return d.FS.Rename(d.at(from), d.at(to)) }
+func (d slowDisk) Rename(from, to string) error { return d.FS.Rename(d.at(from), d.at(to)) }
 
 // Remove removes a file.
-func (d disk) Remove(name string) error { return d.FS.Remove(d.at(name)) }
+func (d slowDisk) Remove(name string) error { return d.FS.Remove(d.at(name)) }
 
 // List returns the names of the files in a folder.
-func (d disk) List(dir string) ([]string, error) { return d.FS.List(d.at(dir)) }
+func (d slowDisk) List(dir string) ([]string, error) { return d.FS.List(d.at(dir)) }
 
 // SyncDir makes the names in a folder durable.
-func (d disk) SyncDir(dir string) error { return d.FS.SyncDir(d.at(dir)) }
+func (d slowDisk) SyncDir(dir string) error { return d.FS.SyncDir(d.at(dir)) }
 
 // Lock takes a lock.
-func (d disk) Lock(name string) (io.Closer, error) { return d.FS.Lock(d.at(name)) }
+func (d slowDisk) Lock(name string) (io.Closer, error) { return d.FS.Lock(d.at(name)) }
 
 // Create makes an empty file.
-func (d disk) Create(name string) (wal.File, error) { return d.slow(d.FS.Create(d.at(name))) }
+func (d slowDisk) Create(name string) (wal.File, error) { return d.slow(d.FS.Create(d.at(name))) }
 
 // Open opens a file.
-func (d disk) Open(name string) (wal.File, error) { return d.slow(d.FS.Open(d.at(name))) }
+func (d slowDisk) Open(name string) (wal.File, error) { return d.slow(d.FS.Open(d.at(name))) }
 
-func (d disk) slow(f wal.File, err error) (wal.File, error) {
+func (d slowDisk) slow(f wal.File, err error) (wal.File, error) {
 	if err != nil {
 		return nil, err
 	}

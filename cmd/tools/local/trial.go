@@ -21,8 +21,8 @@ import (
 
 // Conditions describes the faults to inject into a node.
 type Conditions struct {
-	// Ways maps the addresses of other nodes to those that connections and packets use instead.
-	Ways map[string]string
+	// Routes maps the addresses of other nodes to those that connections and packets use instead.
+	Routes map[string]string `json:"Ways"`
 	// Ahead is by how much the machine's clock is ahead.
 	Ahead time.Duration
 	// Sync is the latency added to each sync of the log's disk.
@@ -46,7 +46,7 @@ func (c Conditions) Write(file string) error {
 	return os.Rename(file+".new", file)
 }
 
-func read(file string) (*Conditions, error) {
+func readConditions(file string) (*Conditions, error) {
 	c := new(Conditions)
 	text, err := os.ReadFile(file)
 	if err == nil {
@@ -61,44 +61,46 @@ func read(file string) (*Conditions, error) {
 // Injector holds a node's current conditions.
 type Injector struct{ now atomic.Pointer[Conditions] }
 
-// PollInterval is the interval at which a node reads its conditions.
-const PollInterval = 50 * time.Millisecond
+// ConditionsInterval is the interval at which a node reads its conditions.
+const ConditionsInterval = 50 * time.Millisecond
 
-// Follow polls a file for conditions until ctx ends.
-func Follow(ctx context.Context, file string) (*Injector, error) {
-	c, err := read(file)
+// FollowConditions polls a file for conditions until ctx ends.
+func FollowConditions(ctx context.Context, file string) (*Injector, error) {
+	c, err := readConditions(file)
 	if err != nil {
 		return nil, err
 	}
-	t := new(Injector)
-	t.now.Store(c)
+	in := new(Injector)
+	in.now.Store(c)
 	go func() {
-		for range loop.Ticks(ctx, PollInterval) {
-			if c, err := read(file); err == nil { // on an error, keep the previous conditions
-				t.now.Store(c)
+		for range loop.Ticks(ctx, ConditionsInterval) {
+			if c, err := readConditions(file); err == nil { // on an error, keep the previous conditions
+				in.now.Store(c)
 			}
 		}
 	}()
-	return t, nil
+	return in, nil
 }
 
 // Now returns the time of the skewed clock.
-func (t *Injector) Now() time.Time { return time.Now().Add(t.now.Load().Ahead) }
+func (in *Injector) Now() time.Time { return time.Now().Add(in.now.Load().Ahead) }
 
 // IgnoreDamage returns Conditions.IgnoreDamage.
-func (t *Injector) IgnoreDamage() bool { return t.now.Load().IgnoreDamage }
+func (in *Injector) IgnoreDamage() bool { return in.now.Load().IgnoreDamage }
 
 // SegmentBytes returns Conditions.SegmentBytes.
-func (t *Injector) SegmentBytes() int64 { return t.now.Load().SegmentBytes }
+func (in *Injector) SegmentBytes() int64 { return in.now.Load().SegmentBytes }
 
 // Route returns the address to use in place of another node's.
-func (t *Injector) Route(address string) string { return cmp.Or(t.now.Load().Ways[address], address) }
+func (in *Injector) Route(address string) string {
+	return cmp.Or(in.now.Load().Routes[address], address)
+}
 
 // Dial connects to another node, through its replacement address if it has one.
-func (t *Injector) Dial(ctx context.Context, address string) (net.Conn, error) {
+func (in *Injector) Dial(ctx context.Context, address string) (net.Conn, error) {
 	var d net.Dialer
-	return d.DialContext(ctx, "tcp", t.Route(address))
+	return d.DialContext(ctx, "tcp", in.Route(address))
 }
 
 // Disk returns the file system for the log of a node with the given data directory.
-func (t *Injector) Disk(dir string) wal.FS { return disk{FS: wal.OS(), dir: dir, injector: t} }
+func (in *Injector) Disk(dir string) wal.FS { return slowDisk{FS: wal.OS(), dir: dir, injector: in} }

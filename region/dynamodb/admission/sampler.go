@@ -22,8 +22,8 @@ const (
 	loadRequests = 16
 	loadCost     = 1024
 	sampleFor    = 2 * time.Second
-	// forgetAfter is how long an unused table keeps its state. It exceeds the longest wait.
-	forgetAfter = 3 * defaultMaxWait
+	// idleRetention is how long an unused table keeps its state. It exceeds the longest wait.
+	idleRetention = 3 * defaultMaxWait
 )
 
 // SchedulerBusy returns an Options.Busy for this process. Runnable goroutines show that Go's
@@ -164,7 +164,7 @@ func (c *Controller) measureLocked(elapsed time.Duration) totals {
 	n := totals{cpus: c.opts.CPUs, top: 1}
 	paced := false
 	for id, t := range c.tables {
-		if c.now-t.lastUsed > forgetAfter {
+		if c.now-t.lastUsed > idleRetention {
 			delete(c.tables, id)
 			continue
 		}

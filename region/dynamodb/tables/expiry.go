@@ -38,7 +38,7 @@ func (a *Control) describeTimeToLive(ctx context.Context, in *dynamodb.DescribeT
 	if t.Expires != "" {
 		d.TimeToLiveStatus, d.AttributeName = types.TimeToLiveStatusEnabled, aws.String(t.Expires)
 	}
-	if !a.ttlInEffect(ctx, t, aMoment) {
+	if !a.ttlInEffect(ctx, t, describeWait) {
 		d.TimeToLiveStatus = types.TimeToLiveStatusDisabling
 		if t.Expires != "" {
 			d.TimeToLiveStatus = types.TimeToLiveStatusEnabling

@@ -42,7 +42,7 @@ func (a *Control) CatchUp(ctx context.Context) {
 	if a.refresh == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, aMoment)
+	ctx, cancel := context.WithTimeout(ctx, describeWait)
 	defer cancel()
 	_ = a.refresh(ctx)
 }

@@ -273,7 +273,7 @@ func describeRestoring(d *tableDescription, t *catalog.Table) {
 // PromptWait is how long an operation waits for work that it has started: 0 unless Options.Prompt is set.
 func (a *Control) PromptWait() time.Duration {
 	if a.prompt {
-		return allOfIt
+		return promptWait
 	}
 	return 0
 }

@@ -9,13 +9,13 @@ import (
 )
 
 const (
-	// aMoment is how long DescribeTable waits for a table that is being created, updated or deleted. Nearly all
+	// describeWait is how long DescribeTable waits for a table that is being created, updated or deleted. Nearly all
 	// such changes finish within milliseconds, and an SDK waiter that sees one in progress polls again only after
 	// 20 seconds.
-	aMoment = 500 * time.Millisecond
-	// allOfIt is how long operations wait if the Prompt option is set. Slower work, such as adding a replica of a
+	describeWait = 500 * time.Millisecond
+	// promptWait is how long operations wait if the Prompt option is set. Slower work, such as adding a replica of a
 	// large table, continues in the background.
-	allOfIt = 10 * time.Second
+	promptWait = 10 * time.Second
 )
 
 // settled waits until a table has no change in progress, and returns its record, or nil if it has been deleted.
@@ -55,7 +55,7 @@ func (a *Control) finish(ctx context.Context, t *catalog.Table) *catalog.Table {
 	if !a.prompt || a.indexDelay.Holds(t) {
 		return t
 	}
-	if done := a.settled(ctx, t, allOfIt); done != nil {
+	if done := a.settled(ctx, t, promptWait); done != nil {
 		return done
 	}
 	return t

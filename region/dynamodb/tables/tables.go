@@ -84,7 +84,7 @@ func (a *Control) describeTable(ctx context.Context, in *dynamodb.DescribeTableI
 	if err != nil {
 		return nil, err
 	}
-	if now := a.settled(ctx, t, aMoment); now != nil {
+	if now := a.settled(ctx, t, describeWait); now != nil {
 		d := a.describer.describe(now)
 		a.describer.describeProgress(ctx, d, now)
 		a.describer.describeVectorSizes(ctx, d, now)

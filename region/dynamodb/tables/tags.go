@@ -283,7 +283,7 @@ func (a *Control) listTags(ctx context.Context, in *dynamodb.ListTagsOfResourceI
 	t, tags := g.table, g.table.OwnTags(g.label)
 	if g.label == "" && t.Status != catalog.Creating && (t.Merge.Enabled || t.Global.MergeUsed()) {
 		// A client that sees another region's change expects its next write to follow it.
-		_ = a.awaitSettings(ctx, t, aMoment)
+		_ = a.awaitSettings(ctx, t, describeWait)
 	}
 	out := &listedTags{Tags: []types.Tag{}, InheritedTagKeys: slices.Sorted(maps.Keys(t.InheritedTags[g.label]))}
 	for _, key := range slices.Sorted(maps.Keys(tags)) {

@@ -128,8 +128,8 @@ func (sv *Supervisor) Run(ctx context.Context) {
 				sv.options.Logger.Warn("failed to delete the directory of a retired multi-region cluster", "error", err)
 			}
 		}
-		for _, multiRegion := range s.Unions {
-			sv.join(ctx, multiRegion)
+		for _, strongCluster := range s.Unions {
+			sv.join(ctx, strongCluster)
 		}
 		select {
 		case call := <-sv.calls:
@@ -164,14 +164,14 @@ func (sv *Supervisor) reap(s *catalog.State, l *Node) {
 }
 
 // join opens and starts the embedded node of a cluster, if that is due.
-func (sv *Supervisor) join(ctx context.Context, multiRegion *catalog.StrongCluster) {
-	if !sv.applyRecovery(ctx, multiRegion) || sv.Running(multiRegion.Name) != nil || !sv.mayOpen(ctx, multiRegion) {
+func (sv *Supervisor) join(ctx context.Context, strongCluster *catalog.StrongCluster) {
+	if !sv.applyRecovery(ctx, strongCluster) || sv.Running(strongCluster.Name) != nil || !sv.mayOpen(ctx, strongCluster) {
 		return
 	}
-	l := &Node{name: multiRegion.Name, done: make(chan struct{})}
+	l := &Node{name: strongCluster.Name, done: make(chan struct{})}
 	l.ctx, l.Stop = context.WithCancelCause(context.WithoutCancel(ctx))
 	var err error
-	if l.Node, err = node.New(sv.config(multiRegion, l)); err != nil {
+	if l.Node, err = node.New(sv.config(strongCluster, l)); err != nil {
 		l.Stop(err)
 		if last := sv.lastFailure(l.name).err; errors.Is(err, node.ErrLocked) && errors.Is(last, node.ErrRestart) {
 			sv.options.RegionalConfig.Fatal(last) // the damaged store has failed to close
@@ -187,18 +187,18 @@ func (sv *Supervisor) join(ctx context.Context, multiRegion *catalog.StrongClust
 }
 
 // mayOpen reports whether this process should open its embedded node now.
-func (sv *Supervisor) mayOpen(ctx context.Context, multiRegion *catalog.StrongCluster) bool {
+func (sv *Supervisor) mayOpen(ctx context.Context, strongCluster *catalog.StrongCluster) bool {
 	regional := sv.options.Regional
-	isInitialMember := len(multiRegion.InitialMembers) == generation.Regions && multiRegion.InitialMembers[sv.options.Region] == regional.ID()
-	if ctx.Err() != nil || !multiRegion.Bootstrapped && !isInitialMember || time.Now().Before(sv.lastFailure(multiRegion.Name).retry) {
+	isInitialMember := len(strongCluster.InitialMembers) == generation.Regions && strongCluster.InitialMembers[sv.options.Region] == regional.ID()
+	if ctx.Err() != nil || !strongCluster.Bootstrapped && !isInitialMember || time.Now().Before(sv.lastFailure(strongCluster.Name).retry) {
 		return false
 	}
-	if sv.hasDir(multiRegion.Name) {
+	if sv.hasDir(strongCluster.Name) {
 		return true
 	}
 	if _, space := regional.Host().Space(); space == engine.Full {
 		// Running out of space for the new log would end the process.
-		sv.backOff(multiRegion.Name, engine.ErrDiskFull)
+		sv.backOff(strongCluster.Name, engine.ErrDiskFull)
 		return false
 	}
 	// A stale catalog could bring back a removed node or a retired cluster.
@@ -208,26 +208,26 @@ func (sv *Supervisor) mayOpen(ctx context.Context, multiRegion *catalog.StrongCl
 		return false
 	}
 	s := regional.Catalog().State()
-	now, leaving := s.Unions[multiRegion.Name], s.Leaving(regional.ID())
+	now, leaving := s.Unions[strongCluster.Name], s.Leaving(regional.ID())
 	// A drained node still serves clients, so it needs its embedded node.
 	stays := s.Nodes[regional.ID()] != nil && (leaving == nil || leaving.Why == catalog.Drained)
-	return stays && now != nil && now.Bootstrapped == multiRegion.Bootstrapped
+	return stays && now != nil && now.Bootstrapped == strongCluster.Bootstrapped
 }
 
 // config derives the configuration of an embedded node from its host's, and gives l its endpoint.
-func (sv *Supervisor) config(multiRegion *catalog.StrongCluster, l *Node) node.Config {
+func (sv *Supervisor) config(strongCluster *catalog.StrongCluster, l *Node) node.Config {
 	c := sv.options.RegionalConfig
-	l.endpoint = sv.options.Tunnels.Attach(&c, multiRegion)
-	c.ID, c.Lent, c.Region, c.Zone = cluster.NodeID(c.Address), true, multiRegion.Name, sv.options.Region
-	c.Dir = sv.dirOf(multiRegion.Name)
+	l.endpoint = sv.options.Tunnels.Attach(&c, strongCluster)
+	c.ID, c.Lent, c.Region, c.Zone = cluster.NodeID(c.Address), true, strongCluster.Name, sv.options.Region
+	c.Dir = sv.dirOf(strongCluster.Name)
 	c.HoldVersion, c.Home = false, sv.options.Regional.Catalog()
 	c.MemoryBudget = max(c.MemoryBudget/memoryShare, MinMemory)
 	c.BackgroundBudget = sv.options.Regional.BackgroundBudget()
 	c.Group.CrossRegion = true
-	others := slices.DeleteFunc(slices.Clone(multiRegion.Regions), func(region string) bool { return region == sv.options.Region })
+	others := slices.DeleteFunc(slices.Clone(strongCluster.Regions), func(region string) bool { return region == sv.options.Region })
 	c.Passed = func() (time.Time, string) { return sv.options.Regional.RegionClock().PassedInTwo(others) }
 	c.LogCacheBytes = cmp.Or(c.LogCacheBytes, MinMemory) / memoryShare
-	c.Expect, c.JoinOnly = generation.Regions, multiRegion.Bootstrapped
+	c.Expect, c.JoinOnly = generation.Regions, strongCluster.Bootstrapped
 	c.Logger, c.LogFS, c.Tap = sv.options.Logger, nil, nil
 	if disk, ok := sv.options.RegionalConfig.LogFS.(interface{ For(dir string) wal.FS }); ok {
 		c.LogFS = disk.For(c.Dir) // injected faults affect the whole disk
@@ -334,13 +334,13 @@ func (sv *Supervisor) backOff(name string, err error) {
 
 // JoinError is why this process's embedded node last failed to open or join. It is nil once the
 // node has joined, and while its first attempt is under way.
-func (sv *Supervisor) JoinError(multiRegion string) error {
-	err, l := sv.lastFailure(multiRegion).err, sv.Running(multiRegion)
+func (sv *Supervisor) JoinError(strongCluster string) error {
+	err, l := sv.lastFailure(strongCluster).err, sv.Running(strongCluster)
 	if l != nil {
 		err = cmp.Or(l.Damage(), err)
 	}
 	if err == nil || l.Joined() {
 		return nil
 	}
-	return fmt.Errorf("node %s cannot join multi-region cluster %s: %w", sv.options.Regional.ID(), multiRegion, err)
+	return fmt.Errorf("node %s cannot join multi-region cluster %s: %w", sv.options.Regional.ID(), strongCluster, err)
 }

@@ -12,19 +12,19 @@ import (
 
 // Inventory lists this process's copies of a cluster. If stopFor is positive, it first closes the
 // node for that long or until there is a recovery plan. Otherwise it passes an open node to inspect.
-func (sv *Supervisor) Inventory(ctx context.Context, multiRegion *catalog.StrongCluster, stopFor time.Duration, inspect func(*Node)) (disk *recovery.Inventory, err error) {
+func (sv *Supervisor) Inventory(ctx context.Context, strongCluster *catalog.StrongCluster, stopFor time.Duration, inspect func(*Node)) (disk *recovery.Inventory, err error) {
 	done := make(chan struct{})
 	call := func() {
 		defer close(done)
 		if stopFor > 0 {
-			sv.stoppedUntil[multiRegion.Name] = time.Now().Add(stopFor)
-			sv.stopEmbedded(multiRegion.Name)
+			sv.stoppedUntil[strongCluster.Name] = time.Now().Add(stopFor)
+			sv.stopEmbedded(strongCluster.Name)
 		}
-		if l := sv.Running(multiRegion.Name); l != nil {
+		if l := sv.Running(strongCluster.Name); l != nil {
 			disk, err = l.Inventory()
 			inspect(l)
 		} else {
-			disk, err = node.Inspect(sv.config(multiRegion, new(Node)))
+			disk, err = node.Inspect(sv.config(strongCluster, new(Node)))
 		}
 	}
 	select {
@@ -44,8 +44,8 @@ func (sv *Supervisor) stopEmbedded(name string) {
 
 // applyRecovery brings an embedded node's directory in line with the cluster's recovery plan, if
 // there is one, and reports whether the node may run. It runs on the goroutine of Run.
-func (sv *Supervisor) applyRecovery(ctx context.Context, multiRegion *catalog.StrongCluster) bool {
-	name, plan := multiRegion.Name, multiRegion.Recovery
+func (sv *Supervisor) applyRecovery(ctx context.Context, strongCluster *catalog.StrongCluster) bool {
+	name, plan := strongCluster.Name, strongCluster.Recovery
 	if plan == nil || sv.applied[name] == plan.ID {
 		return !time.Now().Before(sv.stoppedUntil[name])
 	}
@@ -53,7 +53,7 @@ func (sv *Supervisor) applyRecovery(ctx context.Context, multiRegion *catalog.St
 	if time.Now().Before(sv.lastFailure(name).retry) {
 		return false
 	}
-	err := node.ApplyRecovery(ctx, sv.config(multiRegion, new(Node)), plan, sv.options.Repair(multiRegion))
+	err := node.ApplyRecovery(ctx, sv.config(strongCluster, new(Node)), plan, sv.options.Repair(strongCluster))
 	if err != nil {
 		if ctx.Err() == nil {
 			sv.backOff(name, fmt.Errorf("apply the recovery plan: %w", err))

@@ -55,8 +55,8 @@ func Record(s *catalog.State, name string) *catalog.StrongCluster {
 func Records(s *catalog.State) iter.Seq[*catalog.StrongCluster] {
 	return func(yield func(*catalog.StrongCluster) bool) {
 		for _, records := range []map[string]*catalog.StrongCluster{s.Unions, s.InactiveUnions} {
-			for _, multiRegion := range records {
-				if !yield(multiRegion) {
+			for _, strongCluster := range records {
+				if !yield(strongCluster) {
 					return
 				}
 			}
@@ -65,13 +65,13 @@ func Records(s *catalog.State) iter.Seq[*catalog.StrongCluster] {
 }
 
 // Recovered reports whether this region has force-recovered a cluster without the other two.
-func Recovered(multiRegion *catalog.StrongCluster) bool { return multiRegion.Recovery != nil }
+func Recovered(strongCluster *catalog.StrongCluster) bool { return strongCluster.Recovery != nil }
 
 // Current is the generation of a series that takes new tables.
 func Current(s *catalog.State, series string) (current uint64) {
-	for multiRegion := range Records(s) {
-		of, generation := parseName(multiRegion.Name)
-		if multiRegion.Retired || Recovered(multiRegion) {
+	for strongCluster := range Records(s) {
+		of, generation := parseName(strongCluster.Name)
+		if strongCluster.Retired || Recovered(strongCluster) {
 			generation++
 		}
 		if of == series {
@@ -83,8 +83,8 @@ func Current(s *catalog.State, series string) (current uint64) {
 
 // IsRetired reports whether a region knows that a cluster has ended.
 func IsRetired(s *catalog.State, name string) bool {
-	if multiRegion := Record(s, name); multiRegion != nil {
-		return multiRegion.Retired
+	if strongCluster := Record(s, name); strongCluster != nil {
+		return strongCluster.Retired
 	}
 	series, generation := parseName(name)
 	return generation < Current(s, series)

@@ -22,14 +22,14 @@ type Endpoint struct {
 }
 
 // Attach sets the address, listener, dialer and gossip of this process's node in a cluster.
-func (r *Pool) Attach(c *node.Config, multiRegion *catalog.StrongCluster) *Endpoint {
+func (r *Pool) Attach(c *node.Config, strongCluster *catalog.StrongCluster) *Endpoint {
 	self := Address{r.options.Regional.ID(), r.options.Region}.String()
-	carrier := gossipTunnel{r, multiRegion.Name, self}
+	carrier := gossipTunnel{r, strongCluster.Name, self}
 	e := &Endpoint{listener{name: address(self), conns: make(chan net.Conn)}, gossip.NewCarried(self, carrier)}
 	e.listener.ctx, e.listener.close = context.WithCancel(context.Background())
 	c.Listener, c.Address, c.Peers, c.ServerOptions = &e.listener, self, nil, nil
 	c.Dial = func(ctx context.Context, to string) (net.Conn, error) { return r.dial(ctx, carrier.route(to)) }
-	c.Gossip = &node.Gossip{Transport: e.gossip, Seeds: r.seeds(multiRegion, e.gossip)}
+	c.Gossip = &node.Gossip{Transport: e.gossip, Seeds: r.seeds(strongCluster, e.gossip)}
 	return e
 }
 
@@ -38,22 +38,22 @@ const anyNode cluster.NodeID = "*"
 
 // seeds lists the gossip seeds of an embedded node. The founders are for the bootstrap, and for
 // regions whose version does not resolve anyNode.
-func (r *Pool) seeds(multiRegion *catalog.StrongCluster, gossip *gossip.Carried) []string {
+func (r *Pool) seeds(strongCluster *catalog.StrongCluster, gossip *gossip.Carried) []string {
 	var regions, initialMembers []string
-	for _, region := range multiRegion.Regions {
-		if generation.Recovered(multiRegion) && region != r.options.Region {
+	for _, region := range strongCluster.Regions {
+		if generation.Recovered(strongCluster) && region != r.options.Region {
 			continue
 		}
 		regions = append(regions, gossip.Seed(Address{anyNode, region}.String()))
-		if initialMember := multiRegion.InitialMembers[region]; initialMember != "" && region != r.options.Region {
+		if initialMember := strongCluster.InitialMembers[region]; initialMember != "" && region != r.options.Region {
 			initialMembers = append(initialMembers, gossip.Seed(Address{initialMember, region}.String()))
 		}
 	}
-	if generation.Recovered(multiRegion) {
+	if generation.Recovered(strongCluster) {
 		// One common seed keeps the restarting nodes from forming separate pools.
-		return append([]string{gossip.Seed(string(multiRegion.Recovery.Groups[cluster.CatalogGroup].Peers[0].Node))}, regions...)
+		return append([]string{gossip.Seed(string(strongCluster.Recovery.Groups[cluster.CatalogGroup].Peers[0].Node))}, regions...)
 	}
-	if !multiRegion.Bootstrapped {
+	if !strongCluster.Bootstrapped {
 		return append(initialMembers, regions...)
 	}
 	return append(regions, initialMembers...)

@@ -19,7 +19,7 @@ type Server struct {
 	pb.UnimplementedUnionServer
 	Pool *Pool
 	// Endpoint returns that of a cluster's embedded node, or nil, and whether the node has joined.
-	Endpoint func(multiRegion string) (e *Endpoint, joined bool)
+	Endpoint func(strongCluster string) (e *Endpoint, joined bool)
 }
 
 // Authorize rejects callers whose certificate names a region outside the cluster.
@@ -38,14 +38,14 @@ func (s Server) checkRoute(ctx context.Context, way *pb.Way) (Address, *Endpoint
 	if err != nil {
 		return Address{}, nil, status.Error(codes.InvalidArgument, err.Error())
 	}
-	multiRegion, ok := s.Pool.options.Regional.Catalog().State().Unions[way.Union]
+	strongCluster, ok := s.Pool.options.Regional.Catalog().State().Unions[way.Union]
 	if !ok || to.Region != s.Pool.options.Region {
 		return Address{}, nil, status.Errorf(codes.FailedPrecondition, "region %s has no node %s in multi-region cluster %q", s.Pool.options.Region, way.To, way.Union)
 	}
-	if from, _ := ParseAddress(way.From); generation.Recovered(multiRegion) && from.Region != to.Region {
+	if from, _ := ParseAddress(way.From); generation.Recovered(strongCluster) && from.Region != to.Region {
 		return Address{}, nil, status.Errorf(codes.FailedPrecondition, "region %s has recovered cluster %s without the other regions", to.Region, way.Union)
 	}
-	return to, local, Authorize(ctx, s.Pool.options.Region, multiRegion.Regions)
+	return to, local, Authorize(ctx, s.Pool.options.Region, strongCluster.Regions)
 }
 
 // Connect accepts a tunnel to this node, or forwards it.
