@@ -34,7 +34,7 @@ func (n *Node) CheckPeers(count int) error {
 	return fmt.Errorf("node %s would hold %d partitions, and its memory allows %d; raise its --memory-mb, add nodes or delete tables", n.ID, count, n.MaxPeers)
 }
 
-// AtPeerLimit reports whether a node with that many peers has no room for a split. n may be nil.
+// AtPeerLimit reports whether a node with that many peers has no capacity for a split. n may be nil.
 func (n *Node) AtPeerLimit(count int) bool { return n.CheckPeers(count+PeersPerSplit) != nil }
 
 // ExemptFromPeerLimit reports whether a group is the catalog or stores the system table.

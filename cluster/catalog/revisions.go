@@ -6,7 +6,7 @@ import "github.com/roundtabledb/roundtable/cluster"
 // at that revision or a later one knows the record, whatever else has changed since.
 func (s *State) GroupRevision(id cluster.GroupID) uint64 { return s.writtenAt(groupKey(id)) }
 
-// DepartureRevision is GroupRevision for the departure of a disk.
+// DepartureRevision is GroupRevision for a disk's Departure record.
 func (s *State) DepartureRevision(store string) uint64 { return s.writtenAt(leavingKey(store)) }
 
 func (s *State) writtenAt(key string) uint64 {

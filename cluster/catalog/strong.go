@@ -23,7 +23,7 @@ type StrongCluster struct {
 
 	// Generation counts the earlier clusters of the same regions.
 	Generation uint64 `json:"generation,omitempty"`
-	// Aborting is this region's promise not to be the first to set Founded.
+	// Aborting is this region's promise not to be the first to set Bootstrapped.
 	Aborting bool `json:"aborting,omitempty"`
 	// Rejoining is set while a region that lost its disks has no node in the cluster.
 	Rejoining bool `json:"rejoining,omitempty"`

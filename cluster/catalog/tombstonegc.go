@@ -11,7 +11,7 @@ import (
 // GCProgress is one member's progress in the tombstone GC rounds, by which the regions of a replica set find out which
 // deletions all of them have received (package globaltable, gc_rounds.go). Only the member itself changes it.
 type GCProgress struct {
-	// ReplicaSetID is the Global.Set of the replica set that agreed on the rounds.
+	// ReplicaSetID is the Global.ReplicaSetID of the replica set that agreed on the rounds.
 	ReplicaSetID string `json:"set,omitempty"`
 	// Base is the round number from which the member proposed to count.
 	Base uint64 `json:"base,omitempty"`

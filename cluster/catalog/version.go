@@ -18,7 +18,7 @@ func (t *Txn) HoldVersion() {
 	t.limitNodes(t.state.Region.Level)
 }
 
-// ReleaseVersion ends a hold, and raises the cluster version to a level that all nodes support.
+// ReleaseVersion ends a hold, and raises the cluster version to one that all nodes support.
 func (t *Txn) ReleaseVersion(clusterVersion command.ClusterVersion) {
 	t.writes[holdKey] = nil
 	t.limitNodes(clusterVersion)
@@ -39,7 +39,7 @@ func (t *Txn) limitNodes(clusterVersion command.ClusterVersion) {
 // Supports is the highest cluster version that the node's binary supports.
 func (n *Node) Supports() command.ClusterVersion { return max(n.Level, n.Withheld, unrecordedVersion) }
 
-// LimitedTo returns a copy of the record that offers no cluster version above level. A hold works
+// LimitedTo returns a copy of the record that offers no cluster version above clusterVersion. A hold works
 // through these records: the catalog's leader sees nothing to raise.
 func (n *Node) LimitedTo(clusterVersion command.ClusterVersion) *Node {
 	limited := *n
@@ -62,7 +62,7 @@ func (s *State) NodesBelow(clusterVersion command.ClusterVersion) []string {
 	return ids
 }
 
-// RequireVersion returns nil if the cluster version is at least level. Otherwise it returns the
+// RequireVersion returns nil if the cluster version is at least clusterVersion. Otherwise it returns the
 // error of RequireUpgrade, or a retryable one if all nodes are upgraded and the version is
 // about to rise. feature is the subject of the message, such as "Pausing replication".
 func (s *State) RequireVersion(clusterVersion command.ClusterVersion, feature string) error {
@@ -73,7 +73,7 @@ func (s *State) RequireVersion(clusterVersion command.ClusterVersion, feature st
 }
 
 // RequireUpgrade returns a Validation error that names the nodes or the hold that keep the cluster
-// version below level, or nil if nothing does. SDKs do not retry it: only an operator can help.
+// version below clusterVersion, or nil if nothing does. SDKs do not retry it: only an operator can help.
 func (s *State) RequireUpgrade(clusterVersion command.ClusterVersion, feature string) error {
 	if s.Region.Level >= clusterVersion {
 		return nil

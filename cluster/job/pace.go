@@ -16,7 +16,7 @@ import (
 const busyFor = 3 * probeInterval
 
 // budget charges jobs to the node's budget for background work. While jobs run, their coordinator
-// spreads the news of clients to all nodes.
+// notifies all nodes that the region has clients.
 type budget struct {
 	node      *background.Budget
 	requests  func() uint64

@@ -48,7 +48,7 @@ func (n wiring) tableName(id cluster.GroupID) string {
 	return t.Name
 }
 
-// neighbour reports whether another node of a union is of this one's region.
+// neighbour reports whether another node of a multi-region cluster is in this node's region.
 func (n wiring) neighbour(id cluster.NodeID) bool {
 	return strings.HasSuffix(string(id), "@"+n.config.Zone)
 }

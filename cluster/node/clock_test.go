@@ -55,7 +55,7 @@ func TestWrongWallClocks(t *testing.T) {
 	}
 }
 
-// All nodes restart with fast clocks, and hear a linked region only after they have met each other.
+// All nodes restart with fast clocks, and get the time of a linked region only after they have connected to each other.
 func TestRestartWaitsForTheTimeOfLinkedRegions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRegion(t)

@@ -2,7 +2,7 @@
 // its place among the other nodes, its copy of the catalog and its router.
 //
 // It only wires, starts and stops these parts. Bootstrap, the handshake, rebalancing,
-// the table lifecycle and recovery are packages under cluster/internal, connected in
+// the table lifecycle and recovery are other packages under cluster, connected in
 // components.go. It knows nothing of HTTP or of other regions.
 package node
 

@@ -12,7 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 )
 
-// Start meets the other nodes: it serves, gossips, founds or joins the region
+// Start connects to the other nodes: it serves, gossips, bootstraps or joins the region
 // and begins to do the node's part. It returns when the node holds the
 // region's catalog and knows its time, or with ctx. A node of which the others are gone
 // starts with what it has: see package bootstrap.

@@ -8,7 +8,7 @@ import (
 // ExplainNoLeader replaces a NotLeader error that has outlasted the router's retries with one that
 // names the table and the likely cause. It returns any other error unchanged.
 //
-// A full disk cannot create peers, so a new table gets no leader until there is room.
+// A full disk cannot create peers, so a new table gets no leader until there is free space.
 func (n *Node) ExplainNoLeader(err error, table string) error {
 	if storage.KindOf(err) != storage.NotLeader {
 		return err

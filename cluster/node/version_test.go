@@ -13,7 +13,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
-// awaitClusterVersion waits until the region's catalog names a level, and for as long as other
+// awaitClusterVersion waits until the region's catalog names a cluster version, and for as long as other
 // jobs may take to raise it further.
 func (r *region) awaitClusterVersion(at cluster.NodeID, want command.ClusterVersion) {
 	r.t.Helper()

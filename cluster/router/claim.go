@@ -21,9 +21,9 @@ type Claims struct {
 	Account string
 	// Regional is the router of the region's own cluster, also for a transaction on strong tables.
 	Regional *Router
-	// SystemTable returns Home's system table, which it creates if necessary.
+	// SystemTable returns Regional's system table, which it creates if necessary.
 	SystemTable func(context.Context) (*catalog.Table, error)
-	// Execute executes a command on a table of Home's catalog, in whichever cluster stores it.
+	// Execute executes a command on a table of Regional's catalog, in whichever cluster stores it.
 	Execute func(context.Context, *catalog.Table, *command.Command) (command.Result, error)
 }
 

@@ -22,7 +22,7 @@ const finishTimeout = 10 * time.Second
 
 // twoPhaseCommit makes one attempt at a multi-partition transaction. Phase one locks each item
 // with a command that evaluates the operation and stores its result. Phase two commits at
-// one item, the primary (Txn.Anchor). That is the commit point: the client gets its
+// one item, the primary (Txn.Primary). That is the commit point: the client gets its
 // response, and the secondaries are finished in the background.
 // two_phase_commit_model_test.go checks a model of the protocol.
 func (r *Router) twoPhaseCommit(ctx context.Context, q *request) (command.Result, error) {

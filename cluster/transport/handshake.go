@@ -15,7 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 )
 
-// Handshake is the handshake message with which a node identifies itself at the start of every connection.
+// Handshake is the message with which a node identifies itself at the start of every connection.
 type Handshake struct {
 	Node cluster.NodeID
 	// Cluster and Region are names, which are not unique across deployments.
@@ -31,7 +31,7 @@ type Handshake struct {
 	ClusterVersion uint8
 	// Address is where the node accepts connections from peers.
 	Address string
-	// Instance is a random ID of the process, and Position is the position of the log on its disk. Recalled is the
+	// Instance is a random ID of the process, and Position is the position of the log on its disk. Remembered is the
 	// latest incarnation of the recipient that the sender remembers. The transport fills in all three.
 	Instance, Position uint64
 	Remembered         Incarnation

@@ -1,11 +1,11 @@
-// Package transport has what connections within and between regions share to detect a network that drops
-// their packets. It is internal to Roundtable, and exported only because two layers use it.
 package transport
 
 import (
 	"net"
 	"sync/atomic"
 )
+
+// Connections within and between regions use this file to detect a network that drops their packets.
 
 var padding [9000]byte
 
@@ -18,7 +18,7 @@ func Padding() []byte { return padding[:] }
 type Meter struct{ reads atomic.Uint64 }
 
 // Wrap returns a connection whose reads are counted.
-func (m *Meter) Wrap(c net.Conn) net.Conn { return conn{c, m} }
+func (m *Meter) Wrap(c net.Conn) net.Conn { return meteredConn{c, m} }
 
 // Progress returns a function for one goroutine, which reports whether data has arrived since its last call.
 // For a nil Meter, it always has.
@@ -37,23 +37,23 @@ func (m *Meter) Progress() func() bool {
 // MeterOf returns the Meter of the connection with a local address, or nil. The address is all that
 // a gRPC handler sees of its connection.
 func MeterOf(local net.Addr) *Meter {
-	a, _ := local.(addr)
+	a, _ := local.(meteredAddr)
 	return a.meter
 }
 
-type conn struct {
+type meteredConn struct {
 	net.Conn
 	meter *Meter
 }
 
-type addr struct {
+type meteredAddr struct {
 	net.Addr
 	meter *Meter
 }
 
-func (c conn) LocalAddr() net.Addr { return addr{c.Conn.LocalAddr(), c.meter} }
+func (c meteredConn) LocalAddr() net.Addr { return meteredAddr{c.Conn.LocalAddr(), c.meter} }
 
-func (c conn) Read(b []byte) (int, error) {
+func (c meteredConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if n > 0 {
 		c.meter.reads.Add(1)

@@ -1,6 +1,3 @@
-// Package transport logs unreachable peers: once when a peer becomes unreachable, periodically while it stays so, and
-// once when it is reachable again. Connections are retried many times a second, several at once, so logging each
-// attempt would only repeat the same error.
 package transport
 
 import (
@@ -14,14 +11,16 @@ import (
 // outageLogInterval is the interval between warnings about a peer that stays unreachable.
 const outageLogInterval = time.Minute
 
-// OutageLog tracks the reachability of one kind of peer. It is safe for concurrent use.
+// OutageLog logs unreachable peers of one kind: once when a peer becomes unreachable, periodically while it stays
+// so, and once when it is reachable again. Connections are retried many times a second, several at once, so logging
+// each attempt would only repeat the same error. It is safe for concurrent use.
 type OutageLog struct {
 	logger *slog.Logger
 	kind   string // "node", "region"
 	key    string // log key for the name; "node" and "region" identify the local node
 
 	mu   sync.Mutex
-	away map[string]*outage
+	outages map[string]*outage
 }
 
 // outage is the state of one unreachable peer.
@@ -30,13 +29,13 @@ type outage struct {
 	attempts      int
 }
 
-// NewOutageLog returns a Log for one kind of peer, such as "node".
+// NewOutageLog returns an OutageLog for one kind of peer, such as "node".
 func NewOutageLog(logger *slog.Logger, kind string) *OutageLog {
 	key := "remote_" + kind
 	if kind == "node" {
 		key = "peer_node"
 	}
-	return &OutageLog{logger: logger, kind: kind, key: key, away: map[string]*outage{}}
+	return &OutageLog{logger: logger, kind: kind, key: key, outages: map[string]*outage{}}
 }
 
 // Failed records a failed attempt to reach a peer.
@@ -44,9 +43,9 @@ func (l *OutageLog) Failed(name string, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
-	a := l.away[name]
+	a := l.outages[name]
 	if a == nil {
-		l.away[name] = &outage{since: now, logged: now, attempts: 1}
+		l.outages[name] = &outage{since: now, logged: now, attempts: 1}
 		l.logger.Warn("cannot reach a "+l.kind, l.key, name, "error", OutageReason(err))
 		return
 	}
@@ -61,8 +60,8 @@ func (l *OutageLog) Failed(name string, err error) {
 func (l *OutageLog) Reached(name string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if a := l.away[name]; a != nil {
-		delete(l.away, name)
+	if a := l.outages[name]; a != nil {
+		delete(l.outages, name)
 		l.logger.Info("reached a "+l.kind+" again", l.key, name, "after", time.Since(a.since).Round(time.Millisecond), "attempts", a.attempts)
 	}
 }
@@ -71,7 +70,7 @@ func (l *OutageLog) Reached(name string) {
 func (l *OutageLog) Unreachable(name string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.away[name] != nil
+	return l.outages[name] != nil
 }
 
 // OutageReason returns the underlying message of an error, for display. gRPC wraps and quotes the network's error

@@ -47,7 +47,7 @@ type Options struct {
 	// know.
 	Position func() uint64
 	// Recall is the latest that this node remembers of another one's disk. The default
-	// is Transport.Met. Reminded is told what another node remembers of this one's,
+	// is Transport.LastIncarnation. Reminded is told what another node remembers of this one's,
 	// before anything that it asks is served. It may be told often.
 	Recall   func(cluster.NodeID) Incarnation
 	Reminded func(by cluster.NodeID, life Incarnation)

@@ -42,7 +42,7 @@ type Client struct {
 	Self      cluster.NodeID
 	Local     *Service
 	Transport Transport
-	// Up returns the nodes that gossip believes to run.
+	// Up returns the nodes that gossip considers alive.
 	Up func() map[cluster.NodeID]bool
 	// Near reports whether another node is to be preferred. It may be nil.
 	Near func(cluster.NodeID) bool

@@ -169,7 +169,7 @@ type target struct {
 	epoch uint64
 	// applied is each leader's applied index when it was first asked.
 	applied map[cluster.GroupID]uint64
-	// asked is the time of the last survey. quorum is since when a quorum of each group is complete.
+	// asked is the time of the last status collection. quorum is since when a quorum of each group is complete.
 	asked, quorum time.Time
 }
 

@@ -133,7 +133,7 @@ type worker struct {
 	*derived
 	index  *ann.Index
 	logger *slog.Logger
-	// gaps are the ranges that may still have entries of departed peers.
+	// gaps are the ranges that may still have entries of removed peers.
 	gaps []keyRange
 	// untuned says that the index may have maintenance to do.
 	untuned bool
@@ -470,7 +470,7 @@ func (w *worker) indexed(r keyRange) (entries []ann.Entry, next []byte, err erro
 	return entries, next, err
 }
 
-// prune removes some entries of departed peers. A peer that arrives in the gap meanwhile is backfilled
+// prune removes some entries of removed peers. A peer that arrives in the gap meanwhile is backfilled
 // afterwards.
 func (w *worker) prune() error {
 	entries, next, err := w.indexed(w.gaps[0])

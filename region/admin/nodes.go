@@ -15,7 +15,7 @@ import (
 type Nodes interface {
 	// Decommission decommissions a node: its data moves to other nodes.
 	Decommission(ctx context.Context, id cluster.NodeID, why catalog.Leaving, fewer bool) error
-	// Recommission cancels Depart.
+	// Recommission cancels Decommission.
 	Recommission(ctx context.Context, id cluster.NodeID) error
 }
 

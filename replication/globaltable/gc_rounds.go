@@ -10,7 +10,7 @@ import (
 )
 
 // A tombstone must be kept until all regions have it and no older state of the item is in
-// flight. Regions establish this in tombstone GC rounds (catalog.Turn). A region begins a
+// flight. Regions establish this in tombstone GC rounds (catalog.GCProgress). A region begins a
 // round in all its partitions, and completes it once all their earlier changes have reached
 // all other regions. The next round begins only when every region is done. layout.GCRounds
 // defines which tombstones may then be collected.

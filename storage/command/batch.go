@@ -9,7 +9,7 @@ import (
 )
 
 // The codec versions of a batch and of the commands in it. One stands for the
-// rules of evaluation, too: there is a new one, and a new Level, when older peers
+// rules of evaluation, too: there is a new one, and a new ClusterVersion, when older peers
 // could not read a batch, or would apply it differently.
 const (
 	plainBatch      = 1  // V1

@@ -116,7 +116,7 @@ const (
 	// PurgeItems gives up all items of a partition that has a read fence. It is not applied if one is locked.
 	// It cannot be undone, and needs VersionPurgeItems.
 	PurgeItems
-	// ClaimToken stores the Claim of its Txn's ID, Digest and Anchor at Key, if that has none or the one that Txn.Claim
+	// ClaimToken stores the Claim of its Txn's ID, Digest and Primary at Key, if that has none or the one that Txn.Claim
 	// names. Otherwise it renews a claim with the same Digest, and Result.Item is the encoded claim that it found, and
 	// Result.Millis that claim's age. It is Applied if the stored claim has the Digest. With Txn.Force, full disks
 	// accept it. It needs VersionTokenClaims, as do the next three.

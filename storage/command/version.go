@@ -1,12 +1,12 @@
 package command
 
-// ClusterVersion is a cluster version. It selects the encoding of a batch, the commands that
+// ClusterVersion selects the encoding of a batch, the commands that
 // exist, and their effects. A region's catalog raises it once every registered node
-// supports the next one, and never lowers it. Each entry records the level at which
+// supports the next one, and never lowers it. Each entry records the version at which
 // it was written, so it has the same effect on any node at any later time.
 type ClusterVersion uint8
 
-// The levels. features.go says what each one adds.
+// The cluster versions. features.go says what each one adds.
 const (
 	// V1 uses codec versions 1 and 2. Every release supports it.
 	V1 ClusterVersion = 1
@@ -34,21 +34,21 @@ const (
 	V12 ClusterVersion = 12
 	// V13 uses codec version 14.
 	V13 ClusterVersion = 13
-	// MinVersion is the lowest level that this release writes: that of the previous release. It reads and applies all levels.
+	// MinVersion is the lowest version that this release writes: that of the previous release. It reads and applies all versions.
 	MinVersion = V12
-	// NewestVersion is the highest level that this release supports.
+	// NewestVersion is the highest version that this release supports.
 	NewestVersion = V13
 )
 
-// MaxKeySize returns the maximum size of an encoded key at the level.
-func (l ClusterVersion) MaxKeySize() int {
-	if l < VersionLongKeys {
+// MaxKeySize returns the maximum size of an encoded key at the cluster version.
+func (v ClusterVersion) MaxKeySize() int {
+	if v < VersionLongKeys {
 		return firstMaxKeySize
 	}
 	return MaxKeySize
 }
 
-// RequiredVersion returns the lowest level that supports an encoded command, or NewestVersion+1 if
+// RequiredVersion returns the lowest version that supports an encoded command, or NewestVersion+1 if
 // the command is unknown. Except for Configure, it reads only the kind and the flags: any
 // addition to a command, or to an operation of a transaction, must change one of those.
 func RequiredVersion(b []byte) ClusterVersion {
@@ -94,7 +94,7 @@ func KindOf(b []byte) Kind {
 // newestKind is the last of the kinds.
 const newestKind = positionedDelete
 
-// requiredVersion returns the level that introduced the kind.
+// requiredVersion returns the cluster version that introduced the kind.
 func (k Kind) requiredVersion() ClusterVersion {
 	switch {
 	case k <= Consumer:

@@ -7,7 +7,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/item"
 )
 
-// Summary returns what Lacks needs of the state's metadata and item.
+// Summary returns what IsMissingWrites needs of the state's metadata and item.
 func (s *State) Summary() ([]byte, error) {
 	if s.Metadata == nil {
 		return nil, nil

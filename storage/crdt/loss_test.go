@@ -25,7 +25,7 @@ func lostValues(a, b State, name string) (values []string) {
 	return values
 }
 
-// eu increments under many leaders, ships to us, and is restored from any earlier disk. With a correct
+// eu increments under many leaders, replicates to us, and is restored from any earlier disk. With a correct
 // clock, us must lose no increment. With a clock that is restored too, each lost one must be logged.
 func TestRestoresLoseNoIncrementSilently(t *testing.T) {
 	type disk struct {

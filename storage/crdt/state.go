@@ -1,4 +1,5 @@
-// Package crdt combines concurrent writes to an item, attribute by attribute.
+// Package crdt implements attribute-level merge: it resolves conflicts between concurrent writes to an
+// item in different regions, attribute by attribute.
 //
 // Regions exchange states, not operations, so Join is commutative, associative and idempotent.
 // Each top-level attribute is a last-writer-wins register. A counter also has one running sum per

@@ -118,7 +118,7 @@ func (e *Engine) prefetch(ts uint64, key []byte) {
 	}()
 }
 
-// fetch reads a key. It fails in any doubt, and then the reader reads for itself.
+// fetch reads a key. It fails if the result is uncertain, and then the reader reads for itself.
 func (e *Engine) fetch(f *prefetch) (value []byte, ok bool) {
 	key := []byte(f.id.key)
 	stored, isPointer, err := e.lookUp(f.id.ts, key)

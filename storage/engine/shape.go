@@ -18,7 +18,7 @@ func (e *Engine) shape() lsm.Shape {
 	return e.tree.Shape()
 }
 
-// fitShapeToDisk allows large levels while the disk has room for their merges.
+// fitShapeToDisk allows large levels while the disk has free space for their merges.
 func (e *Engine) fitShapeToDisk() {
 	if e.tree.MergingLevel0() {
 		return // its output takes space only until it ends, and a lower limit would stop the flushes meanwhile

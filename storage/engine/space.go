@@ -8,7 +8,7 @@ type Space struct{ Free, Total uint64 }
 // SpaceState classifies a disk's free space by the writes that it still allows.
 type SpaceState uint8
 
-// The levels of Room, from plenty to none.
+// The states of a disk, from the most free space to the least.
 const (
 	// Ample means that there is plenty of free space.
 	Ample SpaceState = iota
@@ -21,8 +21,8 @@ const (
 	Full
 )
 
-// String is the level's name in a status.
-func (r SpaceState) String() string { return [...]string{"roomy", "low", "tight", "full"}[r] }
+// String is the state's name in a status.
+func (s SpaceState) String() string { return [...]string{"roomy", "low", "tight", "full"}[s] }
 
 // levels holds the thresholds, in free bytes, below which a disk is Low, Tight and Full.
 type levels struct{ low, tight, full uint64 }
@@ -38,10 +38,10 @@ func (p *plan) levels(total uint64) levels {
 	return levels{low: max(tight+reserve, min(4*tight, total/5), total/20), tight: tight, full: (reserve + tight) / 2}
 }
 
-// Space measures the disk. A store in memory is Roomy.
+// Space measures the disk. A store in memory is Ample.
 func (e *Engine) Space() (Space, SpaceState, error) { return e.SpaceAfter(0) }
 
-// SpaceAfter is Space, with the Room that would be left after writing so many bytes.
+// SpaceAfter is Space, with the SpaceState that would be left after writing so many bytes.
 func (e *Engine) SpaceAfter(bytes uint64) (Space, SpaceState, error) {
 	if e.opts.InMemory {
 		return Space{}, Ample, nil

@@ -47,7 +47,7 @@ func (c *Condition) KeyRanges(partition, sort KeyName) ([]KeyRange, bool, error)
 	return places, true, invalid
 }
 
-// KeyTypeError is the error of Reach for a key attribute that is compared with a value of
+// KeyTypeError is the error of KeyRanges for a key attribute that is compared with a value of
 // another type.
 type KeyTypeError struct{ Name string }
 

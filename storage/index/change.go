@@ -18,7 +18,7 @@ func KeyOf(entry []byte) []byte {
 	return entry[hashSize:end:end]
 }
 
-// SameProjection reports whether two items agree in the attributes of Shown.
+// SameProjection reports whether two items agree in the attributes of Projected.
 func (d *Definition) SameProjection(a, b item.Encoded) bool {
 	left, leftErr := a.Fields()
 	right, rightErr := b.Fields()
@@ -26,7 +26,7 @@ func (d *Definition) SameProjection(a, b item.Encoded) bool {
 		return false
 	}
 	for {
-		inLeft, inRight := d.nextShown(&left), d.nextShown(&right)
+		inLeft, inRight := d.nextProjected(&left), d.nextProjected(&right)
 		if !inLeft || !inRight {
 			return inLeft == inRight
 		}
@@ -36,8 +36,8 @@ func (d *Definition) SameProjection(a, b item.Encoded) bool {
 	}
 }
 
-// nextShown advances to the next attribute of Shown.
-func (d *Definition) nextShown(fields *item.Fields) bool {
+// nextProjected advances to the next attribute of Projected.
+func (d *Definition) nextProjected(fields *item.Fields) bool {
 	for fields.Next() {
 		if slices.ContainsFunc(d.Projected, func(name string) bool { return name == string(fields.Name) }) {
 			return true

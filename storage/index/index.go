@@ -41,7 +41,7 @@ type Definition struct {
 	// Partitioned says that its entries are in a hidden table. The partition still validates, counts
 	// and charges them.
 	Partitioned bool
-	// ProjectsAll means that the index projects all attributes. Otherwise Shown lists the projected ones, or is nil if
+	// ProjectsAll means that the index projects all attributes. Otherwise Projected lists the projected ones, or is nil if
 	// they were not specified.
 	ProjectsAll bool
 	Projected   []string

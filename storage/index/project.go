@@ -14,7 +14,7 @@ func (d *Definition) Project(it item.Encoded) (item.Encoded, error) {
 		return nil, err
 	}
 	shown := item.Encode(item.Item{})
-	for d.nextShown(&fields) {
+	for d.nextProjected(&fields) {
 		shown = item.AppendField(shown, fields.Name, fields.Value)
 	}
 	return shown, fields.Err()

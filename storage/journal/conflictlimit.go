@@ -38,7 +38,7 @@ func DroppedConflicts(m *layout.Meta) Dropped {
 	return Dropped{Count: m.Dropped.Count, Exact: !m.Dropped.Uncounted}
 }
 
-// BeginCountingDropped must be called before m.Level rises to command.VersionConflictLimit.
+// BeginCountingDropped must be called before m.ClusterVersion rises to command.VersionConflictLimit.
 func BeginCountingDropped(m *layout.Meta) {
 	if !DroppedConflicts(m).Exact {
 		m.Dropped = layout.DroppedConflicts{Millis: m.WallMillis, Uncounted: true}

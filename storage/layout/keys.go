@@ -22,7 +22,7 @@
 //	'x' | index ID u16 | entry                → empty: index entry (package index)
 //
 // Numbers are big-endian. Keys that belong to an item omit the group, so that several groups can
-// divide one keyspace by key range. Keyspace 0 belongs to package registry.
+// divide one keyspace by key range. Keyspace 0 belongs to package keyspace.
 package layout
 
 import (

@@ -209,15 +209,15 @@ func (m *Meta) format() byte {
 func (m *Meta) HasCursorState() bool { return len(m.Cursors) > 0 || m.HeldEvents > 0 }
 
 // Append appends the encoding of m. Format 1 is a format byte and the fields from Group to
-// Tombstones in declaration order, without Level and WallMillis. Numbers are uvarints and byte
+// Tombstones in declaration order, without ClusterVersion and WallMillis. Numbers are uvarints and byte
 // strings are length-prefixed. Hi is preceded by a byte that is 0 for no bound. Later formats add:
 //
-//   - 2: Level and WallMillis.
+//   - 2: ClusterVersion and WallMillis.
 //   - 3: Settings and the streams.
 //   - 4: Counts.
 //   - 5: Counts.Collections, as one byte.
 //   - 6: a flags byte before Settings, which makes the parts of 3 to 5 optional. They are
-//     followed by Turns and, if flagged, the conflict numbers, EventBytes, Import, IndexState,
+//     followed by GCRounds and, if flagged, the conflict numbers, EventBytes, Import, IndexState,
 //     the state of splits, and the stream cursors with HeldEvents and HeldBytes.
 //   - 7: Dropped, at the end.
 //   - 8: nothing. The format itself stands for Emptied.

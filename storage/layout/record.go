@@ -50,7 +50,7 @@ func (s *Record) Holds(it item.Encoded) bool {
 }
 
 // Lock is a cross-partition transaction's lock on an item. The stored item stays current until the
-// transaction commits at its primary lock, Anchor.
+// transaction commits at its primary lock, Primary.
 type Lock struct {
 	Key     []byte
 	ID      command.TxnID

@@ -1,10 +1,9 @@
-// Package limits is the size budget. It holds the limits of DynamoDB's API and
-// derives from them what each layer below must accept, so that a request that the
-// API admits fits everywhere it is stored or sent.
+// Package limits defines the maximum sizes of items, keys, expressions, requests and stored records.
+// It holds the limits of DynamoDB's API and derives from them what each layer below must accept, so
+// that a request that the API admits fits everywhere it is stored or sent.
 //
-// A name that ends in Size counts bytes by DynamoDB's rules. A name that ends in
-// Bytes counts bytes of an encoding. A Legacy limit is the one of nodes and regions
-// below cluster version 7.
+// A name that ends in Size counts bytes by DynamoDB's rules. A name that ends in Bytes counts bytes
+// of an encoding. A Legacy limit applies to nodes and regions below cluster version 7.
 //
 // The package imports nothing of Roundtable.
 package limits

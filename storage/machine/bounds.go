@@ -64,7 +64,7 @@ func (a *applier) checkTransactCost(began spending) *storage.Error {
 }
 
 // checkFields refuses a command with a field that would not fit the record it is stored in.
-// No release proposes such a command, so the check holds at every level.
+// No release proposes such a command, so the check holds at every cluster version.
 func checkFields(c *command.Command) *storage.Error {
 	if len(c.Version.Region) > limits.MaxLabelBytes || len(c.Saw) > limits.MaxVersionVectorBytes {
 		return storage.Validationf("the version of the item is too long")

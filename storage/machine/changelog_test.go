@@ -11,7 +11,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/layout"
 )
 
-// TestChangesInRecords reads a log that was begun at the first level, from each of
+// TestChangesInRecords reads a log that was begun at cluster version 1, from each of
 // its changes on, and trims it from the midst of a record.
 func TestChangesInRecords(t *testing.T) {
 	r := newRig(t)

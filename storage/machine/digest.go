@@ -61,7 +61,7 @@ type Digest struct {
 	Items int
 	// Sums maps each bucket to its sum.
 	Sums map[uint32]uint64
-	// States holds the keys and versions in the wanted buckets, including tombstones, and what Lacks
+	// States holds the keys and versions in the wanted buckets, including tombstones, and what IsMissingWrites
 	// needs of their merge metadata.
 	States []layout.Record
 	// Head is the number of the newest change when the states were read.

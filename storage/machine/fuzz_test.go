@@ -199,7 +199,7 @@ func (r *fuzzRun) verifyIndexes() {
 	if s == nil {
 		return
 	}
-	// Below the seventh level a backfill skips an expired item that is locked.
+	// Below cluster version 7 a backfill skips an expired item that is locked.
 	if !s.Backfilled || s.TTLAttribute != "" {
 		r.level = command.NewestVersion
 		r.backfill()

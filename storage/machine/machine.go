@@ -7,7 +7,7 @@
 // the entries.
 //
 // Package layout defines the keys and the metadata that it stores. Package journal stores its
-// stream and conflict records. Package registry assigns keyspaces and transfers snapshots.
+// stream and conflict records. Package keyspace assigns keyspaces and transfers snapshots.
 //
 // # Rules
 //
@@ -30,7 +30,7 @@
 //
 // # Levels
 //
-// An entry is applied by the rules that it was written by, its command.Level, for
+// An entry is applied by the rules that it was written by, its command.ClusterVersion, for
 // ever. What is above holds for all, as far as this says nothing else. From
 // command.V2 on:
 //

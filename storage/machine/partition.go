@@ -45,7 +45,7 @@ type Partition struct {
 	undone atomic.Int64
 	tokens tokenStore
 	due    dueCursor
-	// strayCursor is where Strays resumes.
+	// strayCursor is where StaleIndexEntries resumes.
 	strayCursor atomic.Pointer[strayCursor]
 	// skipLimit is maxSkippedKeys, except in tests.
 	skipLimit int

@@ -29,7 +29,7 @@ func indexOn(partition, sort string) command.Command {
 	}}}
 }
 
-// Peers of 78477bb apply entries of the sixth level beside ours. The hash is the one that
+// Peers of 78477bb apply entries of cluster version 6 beside ours. The hash is the one that
 // they reach; it covers the results too, through the session.
 func TestVersion6KeepsItsResultsAtTheLimits(t *testing.T) {
 	r := rigAtVersion(t, command.V6)

@@ -55,7 +55,7 @@ func TestFormatsFollowTheClusterVersion(t *testing.T) {
 	if meta := r.metaBytes(); meta[0] != 2 {
 		t.Errorf("meta has format %d after the level was raised", meta[0])
 	}
-	// An entry of the first level has no wall time, and gets none.
+	// An entry of cluster version 1 has no wall time, and gets none.
 	r.level, r.now = command.V1, hlc.FromMillis(2000)
 	if res := r.must(put("b")); res.Version.Time != hlc.FromMillis(2000) {
 		t.Errorf("version is %v", res.Version)
@@ -153,7 +153,7 @@ func TestWithoutReplicasNothingIsRestated(t *testing.T) {
 			r.level = command.V2
 			r.must(consumer(command.Register, "index", 0, ""))
 		},
-		"the first level": func(r *rig) { r.must(consumer(command.Register, "region:us", 0, "")) },
+		"cluster version 1": func(r *rig) { r.must(consumer(command.Register, "region:us", 0, "")) },
 	} {
 		r := newRig(t)
 		begin(r)
@@ -195,7 +195,7 @@ func TestForget(t *testing.T) {
 		}
 		r.level = command.V1
 		if res := r.do(forgetting("gone", gone))[0]; res.Err == nil {
-			t.Error("an entry of the first level has the command")
+			t.Error("an entry of cluster version 1 has the command")
 		}
 		r.level = command.VersionTombstoneRemoval
 		head := r.p.Meta().NextSeq

@@ -10,13 +10,13 @@ import (
 // Watchdog watches one operation at a time, and calls a function if it takes too long.
 type Watchdog struct {
 	tick  time.Duration
-	bark  func() (again bool)
+	onTimeout  func() (again bool)
 	timer *time.Timer
 
 	mu struct {
 		sync.Mutex
 		// work changes at each Begin and End, and so identifies the operation. left is the number of ticks until
-		// bark is called. It is 0 if no operation is running, or if it has timed out.
+		// onTimeout is called. It is 0 if no operation is running, or if it has timed out.
 		work uint64
 		left int
 	}
@@ -25,10 +25,10 @@ type Watchdog struct {
 // watchTicks is how many ticks an operation may take.
 const watchTicks = 10
 
-// New returns a watchdog that calls bark, on its own goroutine, when an operation takes longer than patience. If
-// bark returns true and the operation is still running, its timeout restarts.
-func New(timeout time.Duration, bark func() (again bool)) *Watchdog {
-	w := &Watchdog{tick: timeout / watchTicks, bark: bark}
+// New returns a watchdog that calls onTimeout, on its own goroutine, when an operation takes longer than timeout. If
+// onTimeout returns true and the operation is still running, its timeout restarts.
+func New(timeout time.Duration, onTimeout func() (again bool)) *Watchdog {
+	w := &Watchdog{tick: timeout / watchTicks, onTimeout: onTimeout}
 	w.timer = time.AfterFunc(w.tick, w.tock)
 	w.timer.Stop()
 	return w
@@ -65,7 +65,7 @@ func (w *Watchdog) tock() {
 		w.timer.Reset(w.tick)
 	}
 	w.mu.Unlock()
-	if !stuck || !w.bark() {
+	if !stuck || !w.onTimeout() {
 		return
 	}
 	w.mu.Lock()

@@ -17,11 +17,11 @@ import (
 // takes, before the move is abandoned. A restart or the installation of a snapshot is shorter.
 const stallTimeout = 5 * time.Minute
 
-// silenceTimeout is how long moves wait for a node that is up but misses surveys, before they go to
+// silenceTimeout is how long moves wait for a node that is up but does not report its status, before they go to
 // another zone instead.
 const silenceTimeout = 15 * time.Second
 
-// placementInput describes the region as far as that needs no survey.
+// placementInput describes the region as far as that needs no status snapshot.
 func (rb *Rebalancer) placementInput(s *catalog.State, recent recentMoves) *placement.Region {
 	r := &placement.Region{
 		Up: rb.opts.Discovery.Up(), Zones: rb.opts.Topology.Constraint(s), NodeZones: rb.opts.Topology.NodeZones(s),
@@ -80,7 +80,7 @@ func addSnapshot(r *placement.Region, s *catalog.State, snapshot status.GroupSna
 	}
 }
 
-// markBusy marks the nodes as busy that have missed surveys for less than silenceTimeout.
+// markBusy marks the nodes as busy that have not reported their status for less than silenceTimeout.
 func (rb *Rebalancer) markBusy(r *placement.Region, snapshot status.GroupSnapshot) {
 	before := rb.silent
 	rb.silent, r.Busy = map[cluster.NodeID]time.Time{}, map[cluster.NodeID]bool{}

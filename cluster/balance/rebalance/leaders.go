@@ -64,7 +64,7 @@ type ledGroup struct {
 	total    uint64
 	followed bool
 	// better lists the better connected peers, and rounds is for how many rounds there have been any.
-	// patience is how many must pass before the next attempt.
+	// waitRounds is how many must pass before the next attempt.
 	better             []cluster.PeerID
 	rounds, waitRounds int
 }

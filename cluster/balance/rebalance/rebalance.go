@@ -55,7 +55,7 @@ type Rebalancer struct {
 	lacksSpace bool
 	// starved records since when a node has had too little space for an incoming peer.
 	starved map[cluster.NodeID]time.Time
-	// silent records since when a node has missed every survey.
+	// silent records since when a node has been missing from every status snapshot.
 	silent map[cluster.NodeID]time.Time
 	// moving records when each move in progress was first seen.
 	moving map[placement.Move]time.Time
@@ -165,7 +165,7 @@ func (rb *Rebalancer) commit(ctx context.Context, s *catalog.State, snapshot sta
 			case now.Leaving(m.To) != nil:
 				continue
 			case now.Nodes[m.To].CheckPeers(counts[m.To]+1) != nil && !now.ExemptFromPeerLimit(m.Group):
-				continue // a table or a split has taken the room since the plan
+				continue // a table or a split has taken the capacity since the plan
 			default:
 				movePeer(t, m)
 			}

@@ -64,7 +64,7 @@ func (rb *Rebalancer) renewPeers(ctx context.Context, s *catalog.State) (bool, e
 	})
 }
 
-// holdsPeers reports whether a node answered the survey with peers, which only its registered disk can.
+// holdsPeers reports whether a node reported peers, which only its registered disk can.
 func holdsPeers(groups status.GroupSnapshot, id cluster.NodeID) bool {
 	for _, holders := range groups.Holders {
 		if slices.Contains(holders, id) {

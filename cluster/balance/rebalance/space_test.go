@@ -14,7 +14,7 @@ import (
 
 const gibibyte = 1 << 30
 
-// drainInProgress drains node a of groups 1 and 10, which have 1 GiB each. Node d has room for one of
+// drainInProgress drains node a of groups 1 and 10, which have 1 GiB each. Node d has space for one of
 // them. It returns the peers before the drain, with group 1 on its way to d.
 func drainInProgress(t *testing.T, c *catalog.Catalog) (*fakeCluster, []cluster.PeerID) {
 	peers := c.State().Groups[cluster.CatalogGroup].Peers

@@ -12,7 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/membership/status"
 )
 
-// A move that has been in progress for slowMoveAfter is reported with the obstacle catchingUp.
+// A move that has been in progress for slowMoveAfter is reported with the blocker catchingUp.
 const (
 	slowMoveAfter                   = 15 * time.Minute
 	catchingUp    placement.Blocker = "catchingUp"
@@ -43,7 +43,7 @@ func (rb *Rebalancer) slowMoves(r *placement.Region) (waits []placement.Wait) {
 	return waits
 }
 
-// reportWaits publishes one entry for each node and obstacle, and logs the beginning of a wait for space.
+// reportWaits publishes one entry for each node and blocker, and logs the beginning of a wait for space.
 func (rb *Rebalancer) reportWaits(r *placement.Region, waits []placement.Wait) {
 	type cause struct {
 		node    cluster.NodeID

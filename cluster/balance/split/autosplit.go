@@ -1,8 +1,3 @@
-// Package split decides when and where partitions split: by size, by sustained load where more
-// groups would get more CPU, and by sustained throttling at the partition limit.
-//
-// It runs on the leader of the catalog, which sees all nodes and so can enforce the limits. Package
-// splitter carries the splits out. See docs/design/balancing.md.
 package split
 
 import (

@@ -11,7 +11,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/loop"
 )
 
-// Schedule yields whenever a round is due, and ends with the loop's context. Package duty has the
+// Schedule yields whenever a round is due, and ends with the loop's context. Package loop has the
 // schedules: Sleeps, Pauses, Ticks and Wakeups.
 type Schedule = func(yield func() bool)
 

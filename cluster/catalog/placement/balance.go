@@ -43,7 +43,7 @@ type weights [maxDimensions]float64
 type unit struct {
 	group  *Group
 	weight weights
-	// peers has the group's nodes as indexes of Region.Open, or -1 for those that are not open.
+	// peers has the group's nodes as indexes of Region.Eligible, or -1 for those that are not eligible.
 	peers []int
 	// fixed is set if the unit must not move, or has moved.
 	fixed bool

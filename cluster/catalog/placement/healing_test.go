@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// A round stands for several turns of the rebalancer, so a node has more moves in one.
+	// A round stands for several passes of the rebalancer, so a node has more moves in one.
 	healingMovesPerNode = 48
 	// A node loses its peers after replaceRounds, and the moves to it after stallRounds.
 	replaceRounds, stallRounds = 2, 1
@@ -199,7 +199,7 @@ func (h *healing) step(traffic bool) (rests bool) {
 		}
 		moved[m.Group] = true
 		if traffic && h.random.IntN(20) == 0 {
-			continue // the group's record has changed since the survey
+			continue // the group's record has changed since the status snapshot
 		}
 		if g := h.group(m.Group); h.start(r, g, m) {
 			targets[m.To], senders[g.Leader] = true, true
@@ -244,7 +244,7 @@ func (h *healing) start(r *Region, g *Group, m Move) (copies bool) {
 	return true
 }
 
-// checkLimits checks that the nodes with new moves are within their limit, and have room for all
+// checkLimits checks that the nodes with new moves are within their limit, and have space for all
 // that is on its way to them.
 func (h *healing) checkLimits(r *Region, targets, senders map[cluster.NodeID]bool) {
 	receiving, sending, arriving := map[cluster.NodeID]int{}, map[cluster.NodeID]int{}, map[cluster.NodeID]int64{}

@@ -34,8 +34,8 @@ type Region struct {
 	Eligible []Node
 	// Up holds the nodes that respond, including those that are not open.
 	Up map[cluster.NodeID]bool
-	// Excluded holds the nodes that should have no peers. Few is the subset whose peers may be removed even if no other
-	// node can take them.
+	// Excluded holds the nodes that should have no peers. MayUnderReplicate is the subset whose peers may be removed
+	// even if no other node can take them.
 	Excluded, MayUnderReplicate map[cluster.NodeID]bool
 	Groups                      []Group
 	// Zones, if set, makes one peer per zone a requirement instead of a preference.

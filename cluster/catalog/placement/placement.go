@@ -1,6 +1,6 @@
-// Package placement decides which nodes hold the peers of a partition. It is
+// Package placement decides which nodes hold the peers of a partition. Its rules are
 // pure: from what there is to what there should be, with no clock, no network
-// and no state of its own.
+// and no state of their own. A Planner applies them to the catalog and the live nodes.
 package placement
 
 import (

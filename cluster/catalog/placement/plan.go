@@ -42,7 +42,7 @@ type Wait struct {
 // Blocker is why a move cannot start.
 type Blocker string
 
-// The obstacles to a move.
+// The reasons why a move cannot start.
 const (
 	NoSpace   Blocker = "noSpace"   // the eligible nodes lack free space
 	PeerLimit Blocker = "peerLimit" // the eligible nodes have reached Node.MaxPeers
@@ -98,7 +98,7 @@ type nodeState struct {
 	reserved           int64
 }
 
-// fits reports whether a node has room for a peer besides those on their way. A peer needs twice its
+// fits reports whether a node has disk space for a peer besides those on their way. A peer needs twice its
 // size, which leaves a margin for compactions and for an underestimate.
 func (n *nodeState) fits(bytes int64) bool {
 	return n.FreeBytes == 0 || 2*(n.reserved+bytes) < n.FreeBytes
@@ -107,7 +107,7 @@ func (n *nodeState) fits(bytes int64) bool {
 // planner is the working state of Region.Plan.
 type planner struct {
 	region *Region
-	// open corresponds to Region.Open. nodes has those and every other node that has been looked up.
+	// open corresponds to Region.Eligible. nodes has those and every other node that has been looked up.
 	open  []nodeState
 	nodes map[cluster.NodeID]*nodeState
 	// zones has the open nodes of each zone, by the numbers in zoneNumbers.

@@ -1,7 +1,3 @@
-// Package placement selects the nodes that may hold new peers, and places new partitions on them.
-//
-// In a multi-region cluster a node's zone is its region, and every group has one voter per region.
-// Otherwise one region could acknowledge writes alone, and its loss would stop the group.
 package placement
 
 import (
@@ -28,7 +24,10 @@ type PlannerOptions struct {
 	Discovery  Discovery
 }
 
-// Planner applies package placement to the catalog and the live nodes.
+// Planner selects the live nodes that may hold new peers, and places new partitions on them.
+//
+// In a multi-region cluster a node's zone is its region, and every group has one voter per region.
+// Otherwise one region could acknowledge writes alone, and its loss would stop the group.
 type Planner struct {
 	opts PlannerOptions
 }

@@ -64,7 +64,7 @@ func (p *planner) hasVacantZone(taken []int) bool {
 	return false
 }
 
-// meet returns the move for a need, or the obstacle to its most urgent one. The move then has only From.
+// meet returns the move for a need, or the blocker of its most urgent one. The move then has only From.
 func (p *planner) meet(n need) (Move, Blocker) {
 	g := n.group
 	if n.stalled != nil && !g.Frozen {
@@ -175,7 +175,7 @@ func (p *planner) peersIn(zone int, g *Group, except cluster.NodeID) (count int)
 }
 
 // replace finds a node for the peer on from, or for a new peer if from is empty. It takes the zones
-// with the fewest other peers that have a node with room, and waits if those nodes are busy. With
+// with the fewest other peers that have a node with capacity, and waits if those nodes are busy. With
 // vacantOnly it takes no zone that has a peer.
 func (p *planner) replace(g *Group, from cluster.NodeID, vacantOnly bool) (Move, Blocker) {
 	m, blocker := Move{Group: g.ID, From: from}, NoTarget

@@ -1,4 +1,5 @@
-// Package quota provides token buckets that hold for a whole region, whichever nodes take from them.
+// Package quota provides the token buckets behind throughput throttling. A bucket holds for a whole
+// region, whichever nodes take from it.
 //
 // Each bucket lives in memory on one node, its owner, which is chosen by rendezvous hashing over
 // the nodes that are alive and answer. Other nodes lease tokens from the owner. A request is

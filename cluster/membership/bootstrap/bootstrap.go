@@ -182,7 +182,7 @@ func (j *Joiner) commitLate() error {
 	}
 	initial := InitialCatalog(f.InitialMembers)
 	for _, m := range j.opts.Discovery.Alive() {
-		// A new disk may have proposed a region before it heard that one exists. It must not
+		// A new disk may have proposed a region before it learned that one exists. It must not
 		// recreate the lost disk's peer, whose votes and entries it lacks.
 		if f.Proposed != "" && f.Proposed != m.RegionID {
 			continue

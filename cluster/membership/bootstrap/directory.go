@@ -1,5 +1,3 @@
-// Package bootstrap locates a region's nodes and its catalog group by combining gossip, handshakes,
-// the catalog and the identity file.
 package bootstrap
 
 import (
@@ -37,7 +35,8 @@ type DirectoryOptions struct {
 	Logger *slog.Logger
 }
 
-// Directory answers which nodes are up and where they are.
+// Directory reports which nodes are up, their addresses, and the peers of the catalog group. It
+// combines gossip, handshakes, the catalog and the identity file.
 type Directory struct {
 	opts DirectoryOptions
 	// joining is the id of the region that a new node has begun to join.

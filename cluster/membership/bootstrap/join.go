@@ -1,5 +1,8 @@
-// Package bootstrap makes a node a member of its region. It bootstraps the catalog group with the
-// other initial members or joins an existing one, and keeps the node's catalog record current.
+// Package bootstrap creates a new region or joins a node to an existing one, and discovers the
+// other nodes.
+//
+// The Joiner bootstraps the catalog group with the other initial members or joins an existing one,
+// and keeps the node's catalog record current. The Directory locates the nodes and the catalog group.
 package bootstrap
 
 import (

@@ -8,7 +8,7 @@
 //   - A node follows its wall clock while that is close to the region time, so NTP adjustments work as usual.
 //     Otherwise it follows the region.
 //   - If the wall clocks of a majority jump together, or that of a region's only node does, the new time is adopted
-//     once it has persisted for Tuning.Settle. Either the clocks were corrected, or a machine was suspended.
+//     once it has persisted for Tuning.JumpDelay. Either the clocks were corrected, or a machine was suspended.
 //   - Nodes that cannot report their time do not vote. An isolated node continues on monotonic time.
 //   - Other regions can veto a time that is far ahead of theirs, after a jump and when the whole region restarts.
 //
@@ -64,7 +64,7 @@ type Options struct {
 	// Vote, if set, names the vote that a node shares with others, such as that of its region. The first of them
 	// to answer casts it. It returns "" for a node that shares this node's vote.
 	Vote func(cluster.NodeID) string
-	// Poll requests a node's Answer. It calls done once, on any goroutine. The answer is empty if the node cannot
+	// Poll requests a node's PollResponse. It calls done once, on any goroutine. The response is empty if the node cannot
 	// report its time.
 	Poll func(to cluster.NodeID, timeout time.Duration, done func([]byte, error))
 	// Linked returns the other regions whose Reading is worth a short wait before the first time.
@@ -200,7 +200,7 @@ func (c *Clock) PollResponse() []byte {
 	return answer
 }
 
-// decodePollResponse decodes an Answer that was produced when the local monotonic clock read at. It reports false if the
+// decodePollResponse decodes a PollResponse that was produced when the local monotonic clock read at. It reports false if the
 // node cannot report its time.
 func decodePollResponse(b []byte, at time.Duration) (sample, bool) {
 	if len(b) < 8 {
@@ -251,7 +251,7 @@ func (c *Clock) Run(ctx context.Context) {
 // pollResult is the result of polling one node.
 type pollResult struct {
 	sample
-	// hasTime is false if the node did not report a time. heard is false if it did not respond at all.
+	// hasTime is false if the node did not report a time. responded is false if it did not respond at all.
 	hasTime, responded bool
 	took               time.Duration
 	vote               string
@@ -296,7 +296,7 @@ func (c *Clock) round(ctx context.Context) {
 	c.updateEstimate(&v)
 }
 
-// updateEstimate updates the belief from the answers in v.
+// updateEstimate updates the estimate from the responses in v.
 func (c *Clock) updateEstimate(v *view) {
 	before := c.estimate.Load()
 	v.samples[0], v.remotes = c.sample(before), *c.remotes.Load()

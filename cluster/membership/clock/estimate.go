@@ -118,7 +118,7 @@ type estimate struct {
 	known bool
 	// wrong means that this machine's wall clock is skewed from the region time.
 	wrong bool
-	// jumping is set while the wall clocks of a majority have jumped away from the region time. departed is the
+	// jumping is set while the wall clocks of a majority have jumped away from the region time. jumpedTo is the
 	// time that they show, and since is the monotonic time at which the jump was first seen.
 	jumping  bool
 	jumpedTo origin
@@ -149,7 +149,7 @@ func (b *estimate) start(v *view, t origin, now time.Duration) (ok bool) {
 	return true
 }
 
-// after returns the belief that results from a round of polling.
+// after returns the estimate that results from a round of polling.
 func (b estimate) after(v *view, now, settle time.Duration) estimate {
 	b.responded, b.voters = len(v.samples), v.voters
 	region, remembered := v.majority(sample.regionTime)

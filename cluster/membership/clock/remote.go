@@ -11,7 +11,7 @@ import (
 const (
 	// Tolerance is how far the times of two regions may differ before they are said to disagree.
 	Tolerance = 30 * time.Second
-	// remoteWait is how long a restarted region waits to hear the time of its linked regions.
+	// remoteWait is how long a restarted region waits for the time of its linked regions.
 	remoteWait = 3 * time.Second
 )
 
@@ -22,7 +22,7 @@ type Reading struct {
 	// Wall is what the region's wall clocks show. It differs from Time after a jump that has not
 	// been accepted.
 	Wall time.Time
-	// Disputed is set if Time disagrees with every other region that the node has heard.
+	// Disputed is set if Time disagrees with every other region from which the node has a Reading.
 	Disputed bool
 }
 
@@ -162,7 +162,7 @@ func (c *Clock) awaitsRemotes(rs remotes) bool {
 type Remote struct {
 	// Ahead is how far its time is ahead of this region's, negative if it is behind.
 	Ahead time.Duration `json:"aheadNanos"`
-	// Age is how long ago it was heard.
+	// Age is how long ago it was received.
 	Age time.Duration `json:"ageNanos"`
 }
 

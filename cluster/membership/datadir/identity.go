@@ -1,5 +1,6 @@
-// Package datadir manages the files that a node keeps beside its log and state: its identity, its
-// encryption key, the record of repairs, and their permissions.
+// Package datadir manages a node's data directory: its lock and permissions, the identity file
+// node.json, the encryption key and the record of repairs. It also measures the directory's disk
+// usage by kind of data. The WAL and the store in the directory belong to packages wal and engine.
 package datadir
 
 import (
@@ -84,7 +85,7 @@ type Record struct {
 	InitialMembers []cluster.NodeID `json:"founders,omitempty"`
 	// Proposed is the region id of the last bootstrap proposal that this node accepted.
 	Proposed string `json:"proposed,omitempty"`
-	// Catalog is the peers of the catalog group, as last heard.
+	// Catalog is the peers of the catalog group, as last known.
 	Catalog []cluster.PeerID `json:"catalog,omitempty"`
 	// Addresses lets nodes find each other without gossip after all have restarted.
 	Addresses map[cluster.NodeID]string `json:"addresses,omitempty"`

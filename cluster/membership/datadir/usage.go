@@ -1,8 +1,3 @@
-// Package datadir divides the size of a data directory by kind of data.
-//
-// The total and the WAL are measured from the files. The store's files mix all other kinds, so those
-// are estimated from the partitions' counters and the engine's samples of garbage. It reads no
-// stored data, and works only when asked.
 package datadir
 
 import (
@@ -16,6 +11,9 @@ import (
 )
 
 // Usage is the disk space of a node and its embedded nodes. The kinds add up to Total.
+//
+// The total and the WAL are measured from the files. The store's files mix all other kinds, so those
+// are estimated from the partitions' counters and the engine's samples of garbage, without reading stored data.
 type Usage struct {
 	Total int64 `json:"totalBytes"`
 	WAL   int64 `json:"walBytes"`

@@ -26,7 +26,7 @@ type measurement struct {
 	at    time.Time
 }
 
-// NewUsageMeter returns a Meter that answers while it is Run.
+// NewUsageMeter returns a UsageMeter, which measures only while Run is running.
 func NewUsageMeter() *UsageMeter { return &UsageMeter{requests: make(chan chan struct{})} }
 
 // Run serves Usage until ctx ends. measure returns nil if it fails.

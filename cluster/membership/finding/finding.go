@@ -1,4 +1,5 @@
-// Package finding describes what the data integrity checks find.
+// Package finding describes what the data integrity checks find: damaged files, divergent peers and
+// wrong counts, with the state of their repair. The checks themselves are under cluster/repair.
 package finding
 
 import (

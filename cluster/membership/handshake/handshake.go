@@ -47,7 +47,7 @@ type GateOptions struct {
 type Gate struct {
 	opts       GateOptions
 	duplicates duplicateRegions
-	// caller is the last node of an existing region that has greeted this one.
+	// caller is the last node of an existing region that has sent this one a handshake.
 	caller atomic.Pointer[cluster.NodeID]
 }
 

@@ -16,7 +16,7 @@ import (
 // Nodes that first start without seeds each bootstrap their own region. Given seeds later, they
 // would all report ready behind one load balancer, each with different data.
 
-// duplicateTTL is how long a sighting counts. Nodes retry their seeds every 30 seconds.
+// duplicateTTL is how long an observation counts. Nodes retry their seeds every 30 seconds.
 const duplicateTTL = 90 * time.Second
 
 // duplicateRegions records regions with this region's name and cluster but a different id.
@@ -47,8 +47,8 @@ func (d *duplicateRegions) forget() {
 	maps.DeleteFunc(d.seen, func(_ string, d observation) bool { return time.Since(d.at) > duplicateTTL })
 }
 
-// heard describes the recent sightings, sorted, and reports whether one of those regions has several nodes.
-func (d *duplicateRegions) heard() (all []string, several bool) {
+// recent describes the recent observations, sorted, and reports whether one of those regions has several nodes.
+func (d *duplicateRegions) recent() (all []string, several bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.forget()
@@ -67,7 +67,7 @@ func (gate *Gate) CheckSplitBrain(s *catalog.State) error {
 	if complete && len(s.Nodes) > 1 {
 		return nil
 	}
-	others, several := gate.duplicates.heard()
+	others, several := gate.duplicates.recent()
 	if len(others) == 0 || complete && !several {
 		return nil
 	}

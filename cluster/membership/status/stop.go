@@ -9,7 +9,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/loop"
 )
 
-// catchUpTime separates the two surveys of CheckStop. A follower that lags by more is not live.
+// catchUpTime separates the two status snapshots of CheckStop. A follower that lags by more is not live.
 const catchUpTime = time.Second
 
 // StopCheck says what would happen to one cluster's partitions if a node stopped.
@@ -24,7 +24,7 @@ type StopCheck struct {
 	Unchecked string `json:"unchecked,omitempty"`
 }
 
-// CheckStop surveys the cluster twice, and finds the partitions that need a node for their quorum.
+// CheckStop collects the cluster's status twice, and finds the partitions that need a node for their quorum.
 func (col *Collector) CheckStop(ctx context.Context, id cluster.NodeID) StopCheck {
 	earlier := newCensus(col.opts.Catalog.State(), col.Region(ctx))
 	loop.Sleep(ctx, catchUpTime)

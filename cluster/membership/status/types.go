@@ -55,7 +55,7 @@ type Node struct {
 type PeerLimit struct {
 	Max  int `json:"max"`
 	Used int `json:"used"`
-	// Reached is set if there is no room for a split.
+	// Reached is set if there is no capacity for a split.
 	Reached bool `json:"reached,omitempty"`
 }
 
@@ -90,7 +90,7 @@ type Peer struct {
 	// Number is the number in the peer's ID.
 	Number uint64 `json:"replica,omitempty"`
 	// Impaired is set if the peer cannot be counted on for a quorum: it has no state, a wrong or an unreadable one,
-	// no contact with a leader, no room for entries, or may not vote yet after a restart.
+	// no contact with a leader, no space for entries, or may not vote yet after a restart.
 	Impaired bool `json:"impaired,omitempty"`
 	// CountMismatch is set if the peer's items are known not to match their counts.
 	CountMismatch bool `json:"countMismatch,omitempty"`

@@ -46,7 +46,7 @@ func (vm *Manager) Finalize(ctx context.Context, running map[cluster.NodeID]comm
 	})
 }
 
-// checkUpgraded returns an error unless all nodes run and are registered with a binary that supports level.
+// checkUpgraded returns an error unless all nodes run and are registered with a binary that supports clusterVersion.
 func checkUpgraded(s *catalog.State, running map[cluster.NodeID]command.ClusterVersion, clusterVersion command.ClusterVersion) error {
 	var down, outdated, problems []string
 	for _, id := range s.NodeIDs() {

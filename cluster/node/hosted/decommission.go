@@ -20,7 +20,7 @@ func (l List) Decommission(ctx context.Context, id cluster.NodeID, why catalog.L
 	return l.regionalNode().Rebalancer.Decommission(ctx, id, why, fewer)
 }
 
-// Recommission cancels Depart.
+// Recommission cancels Decommission.
 func (l List) Recommission(ctx context.Context, id cluster.NodeID) error {
 	return l.regionalNode().Rebalancer.Recommission(ctx, id)
 }

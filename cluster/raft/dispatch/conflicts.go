@@ -38,7 +38,7 @@ func (q *ConflictsRequest) read(m *machine.Partition) (found Conflicts, err erro
 	return found, err
 }
 
-// serveConflicts answers a Clashes.
+// serveConflicts serves a request for a page of the conflict log.
 func (d *Dispatcher) serveConflicts(ctx context.Context, from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
 	r := codec.Reader{Rest: body}
 	flags, req := r.Byte(), ConflictsRequest{From: r.Uvarint(), Limit: int(r.Uvarint()), MaxBytes: int(r.Uvarint())}

@@ -30,7 +30,7 @@ type guardedLog struct {
 	// record, if set, is Group.RecordTerms.
 	record func(upTo uint64) (TermHistory, error)
 
-	// away is Room.Away, and refuses says whether that counts now. replaced is set
+	// away is VoterSpace.LocalFull, and refuses says whether that counts now. replaced is set
 	// between the deletion of a suffix and what another leader has in its place: raft
 	// has a wrong idea of its last entry if that is not taken.
 	away     atomic.Bool

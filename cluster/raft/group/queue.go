@@ -60,7 +60,7 @@ func (t *Tuning) queueLimits() queueLimits {
 // in it.
 type queue struct {
 	limits queueLimits
-	// noClaims is Room.NoClaims.
+	// noClaims is VoterSpace.NoClaims.
 	noClaims atomic.Bool
 
 	mu struct {

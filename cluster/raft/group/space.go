@@ -58,7 +58,7 @@ func (g *Group) OutOfSpace() bool {
 var errNoSpace = storage.Errorf(storage.Full,
 	"The disks that hold this item are nearly full: reads and deletes still work, and writes resume when space is freed. An operator can free the space of stream records with roundtable purge")
 
-// errWaitingForSpace is the error for Room.Waiting.
+// errWaitingForSpace is the error for VoterSpace.Waiting.
 var errWaitingForSpace = storage.Errorf(storage.Unavailable,
 	"a disk of this partition is nearly full, and a quorum of nodes with free space is not available yet")
 

@@ -15,7 +15,7 @@ import (
 // A peer diverges when it has committed entries that its group has lost: the other peers'
 // disks were rolled back, and they continued without it. Its leader then tries to overwrite
 // acknowledged entries. The peer keeps them and stays out of the group. A higher layer
-// restores the peer's data to the group and calls Surrender. The peer then reports an empty
+// restores the peer's data to the group and calls AdoptGroupState. The peer then reports an empty
 // log, and replaces its state with the leader's snapshot. The stage is not persisted, so a
 // restart repeats the process.
 

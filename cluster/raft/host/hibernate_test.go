@@ -30,7 +30,7 @@ func newHibernatingRegion(t *testing.T, nodes, voters int, tuning group.Tuning) 
 	r.tuning = tuning
 	r.configure = func(o *host.Options) {
 		var stalled atomic.Int64
-		// A proposer asks for the time, and later for the level to encode its entry.
+		// A proposer asks for the time, and later for the cluster version to encode its entry.
 		o.Now = func() (time.Time, error) {
 			stalled.Store(r.stall.Swap(0))
 			return time.Now(), nil

@@ -26,7 +26,7 @@ import (
 //     term reported and votes only in later ones. While it catches up, it votes only for
 //     candidates whose logs are up to date in this sense.
 //   - Presumed intact: no reachable node has evidence of a rollback. Nodes remember the
-//     progress of each other's disks (transport.Life) and report it before any request.
+//     progress of each other's disks (transport.Incarnation) and report it before any request.
 //     This applies when a voter stays unreachable, because an ordinary restart would
 //     otherwise wait for the last node. The presumption ends if evidence appears.
 //

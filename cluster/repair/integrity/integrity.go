@@ -1,5 +1,5 @@
-// Package integrity schedules a node's scrub, compares the peers of its groups, takes outvoted peers
-// out of service, and runs both checks across a cluster on demand.
+// Package integrity detects corrupt data. It schedules the scrub of a node's files, compares the peers
+// of its groups, takes outvoted peers out of service, and runs both checks across a cluster on demand.
 //
 // A comparison needs no log command. The leader picks a log index and asks each voter to hash its
 // state at exactly that index. For an idle group that is the applied index, so nothing is logged and

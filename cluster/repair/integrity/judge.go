@@ -36,7 +36,7 @@ func (v *variant) fails() bool  { return v.mismatch != nil }
 
 // ballot is what decides a comparison.
 type ballot struct {
-	// present are the voters that have sent a digest, out of size. absences says why the others have not.
+	// present are the voters that have sent a digest, out of size. failures says why the others have not.
 	present  []*voter
 	size     int
 	failures string

@@ -1,4 +1,5 @@
-// Package peerrepair confines a damaged SSTable or value log file to the peers whose keys it held.
+// Package peerrepair repairs a damaged SSTable or value log file by rebuilding only the peers whose
+// keys it held.
 //
 //  1. The engine locates the lost key ranges, and the host finds their owners.
 //  2. Those peers are quarantined by a mark in the WAL. They keep their logs and votes.

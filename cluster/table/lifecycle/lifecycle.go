@@ -1,5 +1,5 @@
-// Package lifecycle implements the table lifecycle in the catalog: creation, updates, activation and
-// deletion. Work inside partitions, such as TTL and backfill, is in package maintenance.
+// Package lifecycle creates, updates, activates and deletes tables in the catalog, and so takes a table
+// from CREATING to ACTIVE. Work inside partitions, such as TTL and backfill, is in package maintenance.
 package lifecycle
 
 import (

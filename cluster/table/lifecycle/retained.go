@@ -95,7 +95,7 @@ func (tm *Manager) classifyDeleted(s *catalog.State, now time.Time) (drop, candi
 	return drop, candidates
 }
 
-// nearPeerLimit reports whether a node has no room for a tenth more peers.
+// nearPeerLimit reports whether a node has no capacity for a tenth more peers.
 func nearPeerLimit(s *catalog.State) bool {
 	for id, count := range s.PeerCounts() {
 		if s.Nodes[id].AtPeerLimit(count + count/10) {

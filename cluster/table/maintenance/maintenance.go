@@ -1,14 +1,13 @@
-// Package maintenance runs the background work of the partitions that a node leads: applying table
-// settings, index backfill, removal and counts, TTL expiry, trimming of old records, emptying
-// deleted tables, and lock resolution.
+// Package maintenance runs TTL expiry, index backfill and the other background work of the partitions
+// that a node leads: applying table settings, removing and counting index entries, trimming old
+// records, emptying deleted tables, and resolving the locks of abandoned transactions.
 //
 // A partition has a worker goroutine only while it has work. The worker gives each task one bounded
 // step in turn and applies the catalog's current settings before every step, so no task delays a
-// settings change or another task by more than a step. A task that waits for the node's budget misses
-// its turn. Lock resolution waits for other partitions
-// and therefore runs beside the worker. Every step is idempotent, and a new leader continues from
-// the partition's state, which includes the position of a backfill. A partition with nothing due
-// gets no log entries.
+// settings change or another task by more than a step. A task that waits for the node's budget is
+// skipped. Lock resolution waits for other partitions and therefore runs beside the worker. Every step
+// is idempotent, and a new leader continues from the partition's state, which includes the position
+// of a backfill. A partition with nothing due gets no log entries.
 package maintenance
 
 import (

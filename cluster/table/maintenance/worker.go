@@ -30,7 +30,7 @@ const (
 	// recheckEvery is how often a worker that waits for the budget looks for other work, and for new settings.
 	recheckEvery = 250 * time.Millisecond
 	// Clients may write items faster than the least budget expires them. So the urgency of expiry that
-	// has not caught up for patience rises, and reaches maxUrgency after another urgencyRamp. Its steps
+	// has not caught up for urgencyDelay rises, and reaches maxUrgency after another urgencyRamp. Its steps
 	// grow too, because a partition commits only one at a time.
 	urgencyDelay, urgencyRamp = 10 * time.Minute, 30 * time.Minute
 	maxUrgency                = 0.75

@@ -96,7 +96,7 @@ func (k *Reloader) now() *held {
 // Refresh reloads changed files and logs new problems, as a connection would.
 func (k *Reloader) Refresh() { k.now() }
 
-// Expires returns the earliest expiry of the certificate and its issuers. It is zero for a nil Keeper.
+// Expires returns the earliest expiry of the certificate and its issuers. It is zero for a nil Reloader.
 func (k *Reloader) Expires() time.Time {
 	if k == nil {
 		return time.Time{}
@@ -130,7 +130,7 @@ func (h *held) valid(name string) error {
 	return nil
 }
 
-// Clients returns the configuration for a server that requires no client certificate. It is nil for a nil Keeper.
+// Clients returns the configuration for a server that requires no client certificate. It is nil for a nil Reloader.
 func (k *Reloader) Clients() *tls.Config {
 	if k == nil {
 		return nil

@@ -6,7 +6,7 @@ import (
 	"net"
 )
 
-// trackedConn is the socket below a TLS connection between nodes. The Keeper closes it when the
+// trackedConn is the socket below a TLS connection between nodes. The Reloader closes it when the
 // peer's CA is removed. Raft, replication and the tunnels of strong tables all use such connections.
 type trackedConn struct {
 	net.Conn

@@ -39,7 +39,7 @@ func Of(ctx context.Context) Peer {
 	return Peer{}
 }
 
-// Credentials returns the transport credentials for a gRPC server whose connections are of type Met.
+// Credentials returns the transport credentials for a gRPC server whose connections are of type AcceptedConn.
 func Credentials() credentials.TransportCredentials { return acceptedCredentials{} }
 
 type acceptedCredentials struct{}

@@ -52,7 +52,7 @@ func (p *Peers) Expires() time.Time {
 // Uses reports whether k holds the certificate for other nodes.
 func (p *Peers) Uses(k *Reloader) bool { return p != nil && p.keeper == k }
 
-// Problems is Keeper.Problems for the node's certificate. It is empty without one.
+// Problems is Reloader.Problems for the node's certificate. It is empty without one.
 func (p *Peers) Problems() []Problem {
 	if p == nil {
 		return nil

@@ -29,7 +29,7 @@ func (t Target) String() string {
 // Dialer opens a connection without TLS to a node's peer port.
 type Dialer func(context.Context, Target) (net.Conn, error)
 
-// probeResult is the result of a trial handshake.
+// probeResult is the result of a test handshake.
 type probeResult struct {
 	Target
 	// answered is false if the node neither accepted nor rejected the certificate. The other fields are then empty.

@@ -43,7 +43,7 @@ type Problem struct {
 }
 
 // Problems lists what is wrong now. It always reads the files, so that a check just before a
-// restart sees what the restart will. It is empty without a Keeper.
+// restart sees what the restart will. It is empty without a Reloader.
 func (k *Reloader) Problems() []Problem {
 	if k == nil {
 		return nil

@@ -16,7 +16,7 @@ import (
 const probeInterval = 30 * time.Second
 
 // Watch checks the certificates against the other nodes until ctx ends. Open connections hide a
-// mismatch until one side restarts, so it makes trial handshakes, and reports through Problems.
+// mismatch until one side restarts, so it makes test handshakes, and reports through Problems.
 //
 // From its start, files with another issuer or without a former CA are used only if the handshakes
 // show no objection. Before, all valid files are: a node that cannot join has no connection to lose.

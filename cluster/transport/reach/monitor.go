@@ -1,5 +1,6 @@
-// Package reach finds out which nodes of a cluster reach each other and the linked regions. Each node
-// probes all others, and a probe and its answer carry what their senders have found.
+// Package reach detects partial network partitions: which nodes of a cluster cannot reach each other
+// or the linked regions. Each node probes all others, and a probe and its response carry what their
+// senders have found.
 package reach
 
 import (

@@ -14,7 +14,7 @@ import (
 // docs/operate/tracing.md describes each one.
 type Stage uint8
 
-// The stages, roughly in the order in which a request passes them. Those from Ask to StoreRead are work at a partition.
+// The stages, roughly in the order in which a request passes them. Those from Request to StoreRead are work at a partition.
 const (
 	Receive Stage = iota
 	Admission

@@ -1,6 +1,6 @@
-// Package trace creates the spans that follow a request across nodes and regions. It propagates a request's trace
-// context over the wire, and remembers the trace of a write so that its replication to other regions can join that
-// trace.
+// Package trace creates the OpenTelemetry spans that follow a request across nodes and regions. It propagates a
+// request's trace context over the wire, and remembers the trace of a write so that its replication to other regions
+// can join that trace.
 //
 // Code marks each Stage of a request once, with Begin or BeginWait. The request's Recorder adds up the times, which
 // the slow-request log needs even while tracing is off, and creates spans only if the request is sampled. Neither gets

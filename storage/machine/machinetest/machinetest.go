@@ -53,7 +53,7 @@ func Create(e *engine.Engine, m layout.Meta, region string) (*machine.Partition,
 	return r.Open(m.Group)
 }
 
-// Apply applies a command as the next entry. Level and times of the entry are those of b.
+// Apply applies a command as the next entry. The cluster version and times of the entry are those of b.
 func Apply(p *machine.Partition, b command.Batch, cmd *command.Command) (command.Result, error) {
 	b.Commands = [][]byte{cmd.AppendFor(nil, b.Level)}
 	results, err := p.Apply([]machine.Entry{{Index: p.Meta().AppliedIndex + 1, Term: 1, Data: b.Append(nil)}})

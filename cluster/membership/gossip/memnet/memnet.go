@@ -1,4 +1,4 @@
-// Package memnet is a network in memory for the gossip of package member, for
+// Package memnet is a network in memory for the gossip of package gossip, for
 // tests and for the simulator. Packets are dropped and streams break where a
 // path is down. All waits are durably blocking in the sense of testing/synctest,
 // and nothing outlives Shutdown, which cannot be said of memberlist's own mock.

@@ -21,7 +21,7 @@ const (
 	maxFileSize = 64 << 20
 )
 
-// SetMaxBase sets how large the base level of a large store may grow. The disk must have room to rewrite
+// SetMaxBase sets how large the base level of a large store may grow. The disk must have free space to rewrite
 // that level together with a full level 0. With 0, the default, the levels have Badger's sizes.
 func (t *Tree) SetMaxBase(bytes int64) { t.maxBase.Store(bytes) }
 

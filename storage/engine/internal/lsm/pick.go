@@ -45,7 +45,7 @@ func (t *Tree) noteLevel0Seeks(tables int) {
 }
 
 // readsJustifyMerge reports whether reads have spent as much time in level 0 as its merge would take. Otherwise
-// a store that gets few writes would keep up to wideLevel0 SSTables there. A disk without room for large levels
+// a store that gets few writes would keep up to wideLevel0 SSTables there. A disk without space for large levels
 // gets no optional merges.
 func (t *Tree) readsJustifyMerge() bool {
 	work := t.level0Work.Load() - mergeOverhead
