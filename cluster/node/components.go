@@ -266,7 +266,7 @@ func (n wiring) wireMembership() {
 		Host:          n.host,
 		Transport:     n.transport,
 		Clock:         n.clock,
-		Discovery:     n.discovery,
+		Directory:     n.discovery,
 		Versions:      n.versions,
 		Detector:      n.detector,
 		Closed:        n.ctx.Done(),

@@ -43,7 +43,7 @@ func TestRestoresLoseNoIncrementSilently(t *testing.T) {
 		var samples []sample
 		var logged int64
 		disks, now := []disk{eu}, hlc.Timestamp(0)
-		ship := func() {
+		replicate := func() {
 			joined, losses, err := Join(&us.State, &eu.State, Losses12)
 			for _, l := range losses {
 				logged |= int64(counter(State{Item: l.Item}))
@@ -56,16 +56,16 @@ func TestRestoresLoseNoIncrementSilently(t *testing.T) {
 		for i := range 60 {
 			switch random.IntN(12) {
 			case 0:
-				ship()
+				replicate()
 				if eu = disks[random.IntN(len(disks))]; clockIsRestored {
 					now = eu.Version.Time
 				}
 				eu.rules.Writer = random.Uint64()
 			case 1, 2: // a cycle of GC rounds
-				ship()
+				replicate()
 				eu.sample, eu.rules.Stable, eu.rules.Round = us, uint64(i+1), uint64(i+2)
 			case 3, 4:
-				ship()
+				replicate()
 			default:
 				eu.rules.Writer = random.Uint64()
 			}
@@ -73,7 +73,7 @@ func TestRestoresLoseNoIncrementSilently(t *testing.T) {
 			eu.sample = sample{apply(eu.State, write{op: addN, value: 1 << i, rules: eu.rules, version: stamp(eu.State, addN, "eu", now)}), eu.saw | 1<<i}
 			disks, samples = append(disks, eu), append(samples, eu.sample, us)
 		}
-		ship()
+		replicate()
 		checkLaws(t, samples, 10)
 	})
 }

@@ -67,8 +67,8 @@ func (m *threeRegions) write(region string, deletes, priors bool) {
 	m.steps = append(m.steps, fmt.Sprintf("%s writes %v over %v", region, res.Version, before.Version))
 }
 
-// ship replicates a region's newest write to another region, if the write originated there.
-func (m *threeRegions) ship(from, to string, priors bool) {
+// replicate replicates a region's newest write to another region, if the write originated there.
+func (m *threeRegions) replicate(from, to string, priors bool) {
 	s := m.regions[from].get("k")
 	if s.Version.Region != from {
 		return
@@ -95,13 +95,13 @@ func TestConflictDetection(t *testing.T) {
 			if a == b {
 				m.write(a, rapid.IntRange(0, 3).Draw(rt, "deletes") == 0, priors)
 			} else {
-				m.ship(a, b, priors)
+				m.replicate(a, b, priors)
 			}
 		}
 		for _, a := range names {
 			for _, b := range names {
 				if a != b {
-					m.ship(a, b, true)
+					m.replicate(a, b, true)
 				}
 			}
 		}

@@ -32,8 +32,8 @@ func TestConflictsWithEqualResults(t *testing.T) {
 				r.must(configuring(command.Settings{Epoch: 1, TTLAttribute: "t"}))
 			}
 			m.regions["ap"].must(put("k", "t", 2000))
-			m.ship("ap", "eu", priors)
-			m.ship("ap", "us", priors)
+			m.replicate("ap", "eu", priors)
+			m.replicate("ap", "us", priors)
 			for i, region := range []string{"eu", "us"} {
 				r := m.regions[region]
 				r.wall, r.now = 3_000_000, hlc.FromMillis(3_000_000+int64(i))
@@ -41,13 +41,13 @@ func TestConflictsWithEqualResults(t *testing.T) {
 					t.Fatalf("%s: the write in %s had no effect", name, region)
 				}
 				if tc.sequential {
-					m.ship("eu", "us", priors)
+					m.replicate("eu", "us", priors)
 				}
 			}
-			m.ship("eu", "us", priors)
+			m.replicate("eu", "us", priors)
 			for range 2 { // the second delivery of a state is no conflict with itself
-				m.ship("us", "eu", priors)
-				m.ship("us", "ap", priors)
+				m.replicate("us", "eu", priors)
+				m.replicate("us", "ap", priors)
 			}
 			for region, want := range map[string]int{"ap": 0, "eu": tc.want, "us": tc.want} {
 				found, _, err := m.regions[region].p.Conflicts(0, 9, 1<<20)

@@ -46,11 +46,6 @@ func (c *Config) ensureDefaults() {
 	c.MinWrites = cmp.Or(c.MinWrites, 500)
 }
 
-// ControllerCatalog is the part of catalog.Catalog that this package uses.
-type ControllerCatalog interface {
-	State() *catalog.State
-}
-
 // Tracker is the part of load.Tracker that this package uses.
 type Tracker interface {
 	Poll(ctx context.Context, s *catalog.State, sample map[cluster.NodeID][]cluster.GroupID) *load.Snapshot
@@ -60,7 +55,7 @@ type Tracker interface {
 // ControllerOptions configures a Controller.
 type ControllerOptions struct {
 	Config  Config
-	Catalog ControllerCatalog
+	Catalog Catalog
 	Tracker Tracker
 	// Leads reports whether this node leads the catalog.
 	Leads func() bool

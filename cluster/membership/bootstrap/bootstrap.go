@@ -20,7 +20,7 @@ import (
 // visibleNodes lists the live nodes, including this one, sorted.
 func (j *Joiner) visibleNodes() []cluster.NodeID {
 	ids := []cluster.NodeID{j.opts.ID}
-	for _, m := range j.opts.Discovery.Alive() {
+	for _, m := range j.opts.Directory.Alive() {
 		if m.NodeID != j.opts.ID {
 			ids = append(ids, m.NodeID)
 		}
@@ -170,7 +170,7 @@ func (j *Joiner) createCatalog(members []cluster.NodeID) error {
 		}
 		j.opts.Catalog.Born()
 	}
-	return j.opts.Discovery.PublishCatalog(initial.Peers)
+	return j.opts.Directory.PublishCatalog(initial.Peers)
 }
 
 // commitLate completes a bootstrap whose commit message this node missed. Others announce a catalog
@@ -181,7 +181,7 @@ func (j *Joiner) commitLate() error {
 		return nil
 	}
 	initial := InitialCatalog(f.InitialMembers)
-	for _, m := range j.opts.Discovery.Alive() {
+	for _, m := range j.opts.Directory.Alive() {
 		// A new disk may have proposed a region before it learned that one exists. It must not
 		// recreate the lost disk's peer, whose votes and entries it lacks.
 		if f.Proposed != "" && f.Proposed != m.RegionID {

@@ -29,12 +29,10 @@ func TestOnlyOneMemberSetIsAccepted(t *testing.T) {
 	}
 }
 
-type announcing struct {
-	Discovery
-	others []gossip.Meta
+// directoryOf returns a Directory in which the given nodes are alive.
+func directoryOf(alive ...gossip.Meta) *Directory {
+	return &Directory{opts: DirectoryOptions{Gossip: func() Gossip { return &fakeNetwork{nodes: alive} }}}
 }
-
-func (a announcing) Alive() []gossip.Meta { return a.others }
 
 type failingHost struct{ Host }
 
@@ -43,7 +41,7 @@ func (failingHost) Create(host.Birth) error { return errors.New("created") }
 func TestOnlyTheAcceptedRegionIsCommittedLate(t *testing.T) {
 	members := []cluster.NodeID{"a", "b", "c"}
 	others := []gossip.Meta{{NodeID: "b", RegionID: "existing", Catalog: InitialCatalog(members).Peers}}
-	j := New(Options{ID: "a", Identity: clustertest.Identity(t), Host: failingHost{}, Discovery: announcing{others: others}})
+	j := New(Options{ID: "a", Identity: clustertest.Identity(t), Host: failingHost{}, Directory: directoryOf(others...)})
 	clustertest.Must(t, j.accept(request{InitialMembers: members, RegionID: "refused by the others"}))
 	clustertest.Must(t, j.commitLate())
 	clustertest.Must(t, j.accept(request{InitialMembers: members, RegionID: "existing"}))
@@ -54,7 +52,7 @@ func TestNoBootstrapAcceptsButNeverProposes(t *testing.T) {
 	for _, noBootstrap := range []bool{false, true} {
 		o := Options{
 			ID: "a", Expect: 1, NoBootstrap: noBootstrap,
-			Identity: clustertest.Identity(t), Host: failingHost{}, Discovery: announcing{}, Logger: slog.New(slog.DiscardHandler),
+			Identity: clustertest.Identity(t), Host: failingHost{}, Directory: directoryOf(), Logger: slog.New(slog.DiscardHandler),
 		}
 		New(o).bootstrap(t.Context())
 		if proposed := len(o.Identity.Read().InitialMembers) > 0; proposed == noBootstrap {
@@ -68,18 +66,18 @@ func TestNoBootstrapAcceptsButNeverProposes(t *testing.T) {
 
 func TestListeningNodeProposesOnlyIfNobodyHasCalled(t *testing.T) {
 	for _, c := range []struct {
-		waited    time.Duration
-		caller    cluster.NodeID
-		hindrance string
+		waited  time.Duration
+		caller  cluster.NodeID
+		blocker string
 	}{{0, "", "listens for 1m0s"}, {time.Hour, "b", "its node b has called"}, {time.Hour, "", ""}} {
 		j := New(Options{
 			ID: "a", Expect: 1, ListenFirst: time.Minute, Caller: func() cluster.NodeID { return c.caller },
-			Identity: clustertest.Identity(t), Host: failingHost{}, Discovery: announcing{}, Logger: slog.New(slog.DiscardHandler),
+			Identity: clustertest.Identity(t), Host: failingHost{}, Directory: directoryOf(), Logger: slog.New(slog.DiscardHandler),
 		})
 		j.began.Store(new(time.Now().Add(-c.waited)))
 		why := j.Blocker()
 		clustertest.Must(t, j.bootstrap(t.Context()))
-		if proposed := len(j.opts.Identity.Read().InitialMembers) > 0; proposed != (c.hindrance == "") || !strings.Contains(why, c.hindrance) {
+		if proposed := len(j.opts.Identity.Read().InitialMembers) > 0; proposed != (c.blocker == "") || !strings.Contains(why, c.blocker) {
 			t.Errorf("%+v: the node says %q, and has proposed a region: %t", c, why, proposed)
 		}
 	}

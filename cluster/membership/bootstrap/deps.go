@@ -6,7 +6,6 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/membership/gossip"
 	"github.com/roundtabledb/roundtable/cluster/raft/group"
 	"github.com/roundtabledb/roundtable/cluster/raft/host"
 	"github.com/roundtabledb/roundtable/cluster/transport"
@@ -33,11 +32,9 @@ type Clock interface {
 	Now() (time.Time, error)
 }
 
-// Discovery is the part of Directory that this package uses.
-type Discovery interface {
-	Alive() []gossip.Meta
-	CatalogPeers() []cluster.PeerID
-	PublishCatalog(peers []cluster.PeerID) error
+// Transport is the part of transport.Transport that a Directory uses.
+type Transport interface {
+	LastHandshake(id cluster.NodeID) (transport.Handshake, bool)
 }
 
 // Versions is the part of version.Manager that this package uses.

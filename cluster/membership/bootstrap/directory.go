@@ -26,8 +26,8 @@ type DirectoryOptions struct {
 	ID        cluster.NodeID
 	Address   string
 	Identity  *datadir.Identity
-	Catalog   DirectoryCatalog
-	Transport DirectoryTransport
+	Catalog   Catalog
+	Transport Transport
 	// Gossip returns nil until gossip has started.
 	Gossip func() Gossip
 	// Fatal stops the node.

@@ -69,7 +69,7 @@ type Options struct {
 	Host      Host
 	Transport rpc.Caller
 	Clock     Clock
-	Discovery Discovery
+	Directory *Directory
 	Versions  Versions
 	Detector  Detector
 	// Closed is closed when the node closes.
@@ -102,11 +102,11 @@ func New(o Options) *Joiner {
 // error, there was no quorum and the caller must run RegisterLate.
 func (j *Joiner) Join(ctx context.Context) (registered bool, err error) {
 	j.began.Store(new(time.Now()))
-	for len(j.opts.Discovery.CatalogPeers()) == 0 {
+	for len(j.opts.Directory.CatalogPeers()) == 0 {
 		if err := j.bootstrap(ctx); err != nil {
 			return false, err
 		}
-		if len(j.opts.Discovery.CatalogPeers()) > 0 {
+		if len(j.opts.Directory.CatalogPeers()) > 0 {
 			break
 		}
 		if err := j.awaitRetry(ctx); err != nil {
@@ -259,5 +259,5 @@ func (j *Joiner) register(ctx context.Context) error {
 	if err := j.opts.Versions.Adopt(j.opts.Catalog.State().Region); err != nil {
 		return err
 	}
-	return j.opts.Discovery.PublishCatalog(j.opts.Discovery.CatalogPeers())
+	return j.opts.Directory.PublishCatalog(j.opts.Directory.CatalogPeers())
 }

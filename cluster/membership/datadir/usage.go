@@ -19,13 +19,13 @@ type Usage struct {
 	WAL   int64 `json:"walBytes"`
 	// Other is the files that hold neither the WAL nor the store's data, and those that a repair has set aside.
 	Other     int64         `json:"otherBytes"`
-	Estimated EstimateUsage `json:"estimated"`
+	Estimated UsageEstimate `json:"estimated"`
 	// AgeSeconds is the time since the measurement.
 	AgeSeconds int64 `json:"ageSeconds"`
 }
 
-// EstimateUsage divides the data files of the stores.
-type EstimateUsage struct {
+// UsageEstimate divides the data files of the stores.
+type UsageEstimate struct {
 	// Items includes tombstones.
 	Items int64 `json:"itemBytes"`
 	// Indexes is the co-located, partitioned and vector indexes.
@@ -68,7 +68,7 @@ func MeasureUsage(ctx context.Context, dir string, stores map[string]StoreUsage)
 // addFitted adds a store whose data files have the given size. It scales down an estimate that exceeds
 // them, as when recent writes are only in memory and the WAL. Garbage is the least exact, so it gets
 // at most what the live data leaves.
-func (e *EstimateUsage) addFitted(store EstimateUsage, size int64) {
+func (e *UsageEstimate) addFitted(store UsageEstimate, size int64) {
 	sum := store.Items + store.Indexes + store.Streams + store.Journals + store.Snapshots
 	scale := min(1, float64(size)/float64(max(sum, 1)))
 	take := func(bytes int64) int64 {

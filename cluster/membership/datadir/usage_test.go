@@ -63,7 +63,7 @@ func TestEstimate(t *testing.T) {
 	for _, section := range []byte{layout.Items, layout.Indexes, layout.StreamRecords} {
 		s.SSTables = append(s.SSTables, engine.SSTable{First: key(section), Last: key(section), Keys: 2, Bytes: 600})
 	}
-	want := EstimateUsage{Items: 1000 + 10*(100+itemOverhead), Indexes: 5*300 + 7 + usualKey + itemOverhead, Streams: 10 * 300, Journals: 70}
+	want := UsageEstimate{Items: 1000 + 10*(100+itemOverhead), Indexes: 5*300 + 7 + usualKey + itemOverhead, Streams: 10 * 300, Journals: 70}
 	if got := s.estimate(); got != want {
 		t.Errorf("estimate = %+v, want %+v", got, want)
 	}

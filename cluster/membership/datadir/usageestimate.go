@@ -75,8 +75,8 @@ func (s *StoreUsage) samples() map[section]sample {
 }
 
 // estimate returns the size of each kind, without regard to the files.
-func (s *StoreUsage) estimate() EstimateUsage {
-	e, samples := EstimateUsage{Indexes: s.VectorBytes, Snapshots: s.SnapshotBytes, Garbage: max(0, s.GarbageBytes)}, s.samples()
+func (s *StoreUsage) estimate() UsageEstimate {
+	e, samples := UsageEstimate{Indexes: s.VectorBytes, Snapshots: s.SnapshotBytes, Garbage: max(0, s.GarbageBytes)}, s.samples()
 	for i := range s.Peers {
 		m := &s.Peers[i].Meta
 		items, entries := samples[section{m.Table, layout.Items}], samples[section{m.Table, layout.Indexes}]
