@@ -19,7 +19,7 @@ type OutageLog struct {
 	kind   string // "node", "region"
 	key    string // log key for the name; "node" and "region" identify the local node
 
-	mu   sync.Mutex
+	mu      sync.Mutex
 	outages map[string]*outage
 }
 

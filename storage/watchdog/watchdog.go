@@ -9,9 +9,9 @@ import (
 
 // Watchdog watches one operation at a time, and calls a function if it takes too long.
 type Watchdog struct {
-	tick  time.Duration
-	onTimeout  func() (again bool)
-	timer *time.Timer
+	tick      time.Duration
+	onTimeout func() (again bool)
+	timer     *time.Timer
 
 	mu struct {
 		sync.Mutex
