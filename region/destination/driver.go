@@ -24,7 +24,7 @@ type Driver struct {
 	// Settings returns the values that must agree between nodes, by flag and in any order. They
 	// exclude addresses, since each node may reach a destination at an address of its own.
 	Settings func() map[string][]string
-	// Alert adapts the DefaultAlert of a row of the status, which may come from another node.
+	// Alert adapts the default Alert of a row of the status, which may come from another node.
 	Alert func(status.Destination, *Alert)
 
 	// Space and Detach are for a kind whose records are in that space of the system table. Detach
@@ -43,8 +43,8 @@ type Alert struct {
 	Remedy string
 }
 
-// DefaultAlert returns the Alert that a Driver starts from.
-func DefaultAlert(d status.Destination) Alert {
+// defaultAlert returns the Alert that a Driver starts from.
+func defaultAlert(d status.Destination) Alert {
 	return Alert{
 		Subject: problem.Subject{Kind: d.Kind}, Behind: problem.DestinationBehind, MaxLag: 15 * time.Minute,
 		Remedy: fmt.Sprintf("Run roundtable %s describe %s for the cause.", d.Kind, d.Name),
@@ -58,4 +58,23 @@ func AuthorizeRead(ctx context.Context, t *catalog.Table, hint string) error {
 		return err
 	}
 	return access.CheckCopy(ctx, access.Source{Table: t.Name, Policy: t.Policies[""].Text})
+}
+
+// FindProblems adds the destinations that fail or lag in a region's status.
+func FindProblems(l *problem.List, s *status.Status, drivers []Driver) {
+	for _, d := range s.Destinations {
+		a := defaultAlert(d)
+		for _, driver := range drivers {
+			if driver.Name == d.Kind {
+				driver.Alert(d, &a)
+			}
+		}
+		var failing *problem.Entry
+		if d.Failing {
+			failing = l.Add(problem.DestinationFailing, a.Subject, "%s %s is failing", d.Kind, d.Name).Tables(d.Table).Remedy(a.Remedy)
+		}
+		if d.Lag > a.MaxLag {
+			l.Add(a.Behind, a.Subject, "%s %s lags by %v", d.Kind, d.Name, d.Lag.Round(time.Second)).Tables(d.Table).Remedy(a.Remedy).EffectOf(failing)
+		}
+	}
 }

@@ -2,14 +2,18 @@ package process
 
 import (
 	"context"
-	"fmt"
-	"strings"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/membership/status"
+	"github.com/roundtabledb/roundtable/region/admin/certificates"
+	"github.com/roundtabledb/roundtable/region/backup"
+	"github.com/roundtabledb/roundtable/region/destination"
+	"github.com/roundtabledb/roundtable/region/dynamodb/indexes"
 	"github.com/roundtabledb/roundtable/region/monitoring/nodemetrics"
+	"github.com/roundtabledb/roundtable/region/multiregion/failover"
 	"github.com/roundtabledb/roundtable/region/service"
+	"github.com/roundtabledb/roundtable/region/service/jobs"
 	"github.com/roundtabledb/roundtable/region/service/problem"
 	regionstatus "github.com/roundtabledb/roundtable/region/service/status"
 )
@@ -30,6 +34,7 @@ type rules struct {
 }
 
 // findProblems applies the rules to a status, and adds the problems that the nodes have reported themselves.
+// Problems of the same severity keep the order of these calls.
 func findProblems(s *regionstatus.Status, reports map[cluster.NodeID]report, now time.Time) []problem.Problem {
 	r := rules{s: s, reports: reports, now: now, silent: map[cluster.NodeID]*problem.Entry{}, lost: map[string]*problem.Entry{}, links: map[linkEnds]*problem.Entry{}}
 	var joining *problem.Entry
@@ -51,16 +56,17 @@ func findProblems(s *regionstatus.Status, reports map[cluster.NodeID]report, now
 	}
 	r.checkZones()
 	r.checkTLS()
+	certificates.FindProblems(&r.List, s)
 	r.checkSettings()
 	r.checkReplication()
-	r.checkWatermarks()
+	failover.FindProblems(&r.List, s, r.lost)
 	r.checkClocks()
 	r.checkTables()
 	r.checkSplits()
-	r.checkIndexes()
-	r.checkBackups()
-	r.checkPITR()
-	r.checkDeliveries()
+	indexes.FindProblems(&r.List, s)
+	backup.FindProblems(&r.List, s)
+	destination.FindProblems(&r.List, s, Destinations{}.Drivers())
+	jobs.FindProblems(&r.List, s)
 	r.checkReports()
 	return r.Problems()
 }
@@ -103,24 +109,6 @@ func (p *Process) scrapeProblems(ctx context.Context) problem.Scrape {
 	}
 	return scrape
 }
-
-func plural(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
-}
-
-// abridge joins the first few of total names.
-func abridge(names []string, total int) string {
-	shown := min(len(names), 5)
-	if total > shown && shown > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), total-shown)
-	}
-	return strings.Join(names[:shown], ", ")
-}
-
-func timestamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
 func clockOffset(ahead time.Duration) string {
 	if ahead < 0 {

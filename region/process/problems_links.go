@@ -35,7 +35,7 @@ func (r *rules) checkRegionLinks(joining *problem.Entry) {
 	for _, remote := range r.s.Replication {
 		region := remote.Region
 		if remote.Linked == 0 {
-			backlog := plural(int(remote.Pending), "pending change")
+			backlog := problem.Plural(int(remote.Pending), "pending change")
 			if len(remote.Uncounted) > 0 {
 				backlog = "an unknown number of pending changes"
 			}
@@ -45,7 +45,7 @@ func (r *rules) checkRegionLinks(joining *problem.Entry) {
 		for _, n := range r.s.Nodes {
 			var detail string
 			if i := slices.IndexFunc(n.BrokenLinks, func(l reach.BrokenLink) bool { return l.Region == region && l.Partial }); i >= 0 {
-				detail = "since " + timestamp(n.BrokenLinks[i].Since)
+				detail = "since " + problem.Timestamp(n.BrokenLinks[i].Since)
 			} else if remote.Linked == 0 || !slices.Contains(remote.Unlinked, n.ID) {
 				continue
 			}
@@ -95,7 +95,7 @@ func (r *rules) checkNodeLinks(c status.Cluster) {
 func (r *rules) addLinks(links []reach.BrokenLink) *problem.Entry {
 	from, to := r.hostOf(links[0].From), r.hostOf(links[0].To)
 	if len(links) == 1 {
-		return r.Add(problem.LinkDown, subject{Node: from, RemoteNode: to}, "the link between nodes %s and %s is down", from, to).Detail("since " + timestamp(links[0].Since))
+		return r.Add(problem.LinkDown, subject{Node: from, RemoteNode: to}, "the link between nodes %s and %s is down", from, to).Detail("since " + problem.Timestamp(links[0].Since))
 	}
 	if r.regionOf(to) == r.s.Region {
 		from, to = to, from
@@ -109,7 +109,7 @@ func (r *rules) addLinks(links []reach.BrokenLink) *problem.Entry {
 		}
 	}
 	return r.Add(problem.LinkDown, at, "%d links between regions %s and %s are down", len(links), r.regionOf(from), r.regionOf(to)).
-		Detail(abridge(names, len(names)))
+		Detail(problem.Abridge(names, len(names)))
 }
 
 // checkReachability finds one cause for each node that did not answer.

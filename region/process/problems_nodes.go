@@ -77,13 +77,6 @@ func (r *rules) checkTLS() {
 	if len(r.s.Plain) > 0 {
 		r.Add(problem.TLSDisabled, subject{Node: r.s.Node}, "node %s is reachable from other machines without TLS (%s)", r.s.Node, strings.Join(r.s.Plain, ", "))
 	}
-	for _, c := range r.s.CertificateProblems {
-		code := problem.CertificateInvalid
-		if c.Warning {
-			code = problem.CertificateWarning
-		}
-		r.Add(code, subject{Node: c.Node, Kind: string(c.Kind)}, "%s", c)
-	}
 }
 
 func (r *rules) checkVersions(c status.Cluster) {
@@ -106,6 +99,6 @@ func (r *rules) checkVersions(c status.Cluster) {
 		}
 	}
 	if len(outdated) > 0 {
-		r.Add(problem.UpgradeIncomplete, subject{Cluster: c.Name}, "some nodes run an older release, which may not report all problems").Detail(abridge(outdated, len(outdated))).EffectOf(held)
+		r.Add(problem.UpgradeIncomplete, subject{Cluster: c.Name}, "some nodes run an older release, which may not report all problems").Detail(problem.Abridge(outdated, len(outdated))).EffectOf(held)
 	}
 }

@@ -72,9 +72,9 @@ func (r *rules) checkRedundancy(c status.Cluster, joining *problem.Entry) {
 	for _, n := range c.Nodes {
 		anySilent = cmp.Or(anySilent, r.silent[n.ID])
 		for _, w := range n.MoveWaits {
-			goal := "restore the copies or zones of " + plural(w.Groups, "partition")
+			goal := "restore the copies or zones of " + problem.Plural(w.Groups, "partition")
 			if w.Node != "" {
-				goal = fmt.Sprintf("move %s off node %s", plural(w.Groups, "partition"), w.Node)
+				goal = fmt.Sprintf("move %s off node %s", problem.Plural(w.Groups, "partition"), w.Node)
 			}
 			r.Add(problem.PeerMoveWaiting, subject{Cluster: c.Name, Node: w.Node}, "waiting to %s", goal).Detail(w.Reason).EffectOf(r.silent[w.Node])
 		}
@@ -84,13 +84,13 @@ func (r *rules) checkRedundancy(c status.Cluster, joining *problem.Entry) {
 		r.Add(problem.RedundancyUnknown, at, "the redundancy of %s is unknown", title).Detail(found.Unchecked).Detail(partitionNames(unknown)).EffectOf(anySilent)
 	}
 	if l := found.UnderReplicated; l.Count > 0 {
-		r.Add(problem.UnderReplicated, at, "%s in %s", plural(l.Count, "under-replicated partition"), title).Detail(partitionNames(l)).EffectOf(r.silentVoter(l.First))
+		r.Add(problem.UnderReplicated, at, "%s in %s", problem.Plural(l.Count, "under-replicated partition"), title).Detail(partitionNames(l)).EffectOf(r.silentVoter(l.First))
 	}
 	if l := found.Misplaced; l.Count > 0 {
-		r.Add(problem.Misplaced, at, "%s in %s", plural(l.Count, "misplaced partition"), title).Detail(partitionNames(l))
+		r.Add(problem.Misplaced, at, "%s in %s", problem.Plural(l.Count, "misplaced partition"), title).Detail(partitionNames(l))
 	}
 	if len(c.Misplaced) > 0 {
-		r.Add(problem.StrongTableMisplaced, at, "the quorum of %s of %s is in one region", plural(len(c.Misplaced), "partition"), title)
+		r.Add(problem.StrongTableMisplaced, at, "the quorum of %s of %s is in one region", problem.Plural(len(c.Misplaced), "partition"), title)
 	}
 	r.checkCritical(c, "node", found.CriticalNodes)
 	r.checkCritical(c, "zone", found.CriticalZones)
@@ -110,7 +110,7 @@ func (r *rules) checkCritical(c status.Cluster, kind string, all []status.Critic
 	}
 	if len(names) > 0 {
 		r.Add(problem.SinglePointOfFailure, at, "%s would not survive the loss of one %s", r.titleOf(c), kind).
-			Detail("a quorum needs " + abridge(names, len(names))).EffectOf(cmp.Or(r.silentVoter(partitions), r.brokenLink(partitions)))
+			Detail("a quorum needs " + problem.Abridge(names, len(names))).EffectOf(cmp.Or(r.silentVoter(partitions), r.brokenLink(partitions)))
 	}
 }
 
@@ -148,7 +148,7 @@ func partitionNames(l status.Partitions) string {
 	for _, p := range l.First {
 		names = append(names, strings.TrimSuffix(fmt.Sprintf("%s of %s (%s)", p.Group, cmp.Or(p.Table, "the catalog"), p.Reason), " ()"))
 	}
-	return abridge(names, l.Count)
+	return problem.Abridge(names, l.Count)
 }
 
 func (r *rules) checkSplits() {
@@ -165,29 +165,5 @@ func (r *rules) checkSplits() {
 	}
 	for _, key := range r.s.HotKeys {
 		r.Add(problem.HotKey, subject{}, "one key has most of a partition's load").Tables(key.Table)
-	}
-}
-
-func (r *rules) checkIndexes() {
-	for _, table := range r.s.BlockedIndexTables {
-		r.Add(problem.PartitionLimit, subject{}, "indexes cannot be partitioned within the nodes' memory").Tables(table)
-	}
-	for _, table := range r.s.FanOutTables {
-		r.Add(problem.IndexFanOut, subject{}, "GSI queries read every partition").Tables(table)
-	}
-	for _, x := range r.s.PartitionedIndexes {
-		if at := (subject{Index: x.Index}); x.Damage != "" {
-			r.Add(problem.IndexRebuilding, at, "index %s is being rebuilt", x.Index).Detail(x.Damage).Tables(x.Table)
-		} else if x.Phase != catalog.IndexBackfilling && x.Lag > maxReplicationLag {
-			r.Add(problem.IndexBehind, at, "index %s lags by %v", x.Index, x.Lag.Round(time.Second)).Tables(x.Table)
-		}
-	}
-	for _, x := range r.s.VectorIndexes {
-		if x.Stale() {
-			r.Add(problem.VectorIndexStale, subject{Index: x.Index}, "vector index %s lags by %v", x.Index, x.Lag.Round(time.Second)).Tables(x.Table)
-		}
-		if x.Undercached {
-			r.Add(problem.VectorIndexUndercached, subject{Index: x.Index}, "vector index %s does not fit its cache", x.Index).Tables(x.Table)
-		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/membership/status"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/node/hosted"
+	"github.com/roundtabledb/roundtable/region/dynamodb/indexes"
 	"github.com/roundtabledb/roundtable/region/multiregion/failover"
 	"github.com/roundtabledb/roundtable/region/service"
 	"github.com/roundtabledb/roundtable/region/service/problem"
@@ -180,7 +181,9 @@ func addSections(s *regionstatus.Status, sections map[string]any, state *catalog
 	take(sections, "certificateProblems", &s.CertificateProblems)
 	take(sections, "jobs", &s.Jobs)
 	take(sections, "destinations", &s.Destinations)
-	s.PartitionedIndexes, s.FanOutTables = indexStatus(state, s.Nodes, indexLags)
+	s.PartitionedIndexes, s.FanOutTables = indexes.Describe(state, indexLags, func(t *catalog.Table) []regionstatus.PartitionStatus {
+		return tableStatus(t, "", t.Partitions, s.Nodes).Partitions
+	})
 	s.Watermarks, s.Evacuations = failoverStatus.Watermarks, failoverStatus.Evacuations
 	s.Features = sections
 }

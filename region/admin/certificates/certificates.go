@@ -14,6 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/transport/certs"
 	"github.com/roundtabledb/roundtable/region/service"
 	"github.com/roundtabledb/roundtable/region/service/metrics"
+	"github.com/roundtabledb/roundtable/region/service/problem"
 	"github.com/roundtabledb/roundtable/region/service/status"
 )
 
@@ -56,4 +57,15 @@ func observe(meters metric.MeterProvider, problems func() []certs.Problem) *metr
 			o.ObserveInt64(gauge, n, metric.WithAttributes(attribute.String("kind", string(kind))))
 		}
 	})
+}
+
+// FindProblems adds the problems of certificates that a region's status shows.
+func FindProblems(l *problem.List, s *status.Status) {
+	for _, c := range s.CertificateProblems {
+		code := problem.CertificateInvalid
+		if c.Warning {
+			code = problem.CertificateWarning
+		}
+		l.Add(code, problem.Subject{Node: c.Node, Kind: string(c.Kind)}, "%s", c)
+	}
 }

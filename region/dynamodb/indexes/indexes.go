@@ -54,15 +54,15 @@ func observe(meters metric.MeterProvider, s *gsi.Service) *metrics.Set {
 	rebuilds := m.IntCounter("roundtable.index.rebuilds", "{index}", "Partitioned indexes that this node found damaged, after a journal gap, a rollback or a verification. Normally 0.")
 	return m.OnScrape(func(_ context.Context, o metric.Observer) {
 		for name, behind := range s.Lags() {
-			table, index := SplitName(name)
+			table, index := splitName(name)
 			o.ObserveFloat64(lag, behind.Seconds(), metric.WithAttributes(attribute.String("table", table), attribute.String("index", index)))
 		}
 		o.ObserveInt64(rebuilds, int64(s.Rebuilds()))
 	})
 }
 
-// SplitName is the inverse of catalog.IndexTableName.
-func SplitName(name string) (table, index string) {
+// splitName is the inverse of catalog.IndexTableName.
+func splitName(name string) (table, index string) {
 	table, index, _ = strings.Cut(name, catalog.IndexTableName("", ""))
 	return table, index
 }

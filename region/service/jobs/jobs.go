@@ -91,3 +91,12 @@ func observeJobs(meters metric.MeterProvider, stats func() job.Stats) *metrics.S
 		}
 	})
 }
+
+// FindProblems adds the jobs that are being retried in a region's status.
+func FindProblems(l *problem.List, s *status.Status) {
+	for _, kind := range slices.Sorted(maps.Keys(s.Jobs)) {
+		if n := s.Jobs[kind].Retrying; n > 0 {
+			l.Add(problem.JobRetrying, problem.Subject{Kind: kind}, "retrying %s after an error", problem.Plural(int(n), kind+" job"))
+		}
+	}
+}

@@ -1,5 +1,9 @@
 package problem
 
+import (
+	"time"
+)
+
 // Code is a kind of problem. Its name is a stable interface, and has a row in docs/reference/problems.md.
 type Code struct {
 	name, severity string
@@ -140,3 +144,6 @@ var (
 	KafkaGap                 = define("kafka_gap", warning, local, "develop/kafka.md#failures", "Create the destination again with --existing-items and an empty topic.")
 	TriggerNearLimit         = define("trigger_near_limit", warning, local, "troubleshooting.md#roundtabletriggernearlimit", "Fix, enable or delete the trigger. Records are dropped at 1 GiB.")
 )
+
+// MaxLag is the lag beyond which a replica or a partitioned index is a problem.
+const MaxLag = time.Minute
