@@ -83,7 +83,7 @@ func TestRestrictedStatusHasNoFieldThatNamesAHiddenTable(t *testing.T) {
 	before := string(must.Get(json.Marshal(s)))
 	paths := func(allowed bool) []string {
 		var shown any
-		must.Succeed(t, json.Unmarshal(must.Get(json.Marshal(restrict(s, func(string) bool { return allowed }))), &shown))
+		must.Succeed(t, json.Unmarshal(must.Get(json.Marshal(regionstatus.Restrict(s, func(string) bool { return allowed }))), &shown))
 		return pathsWith(shown, table, "")
 	}
 	if leaks := slices.DeleteFunc(paths(false), neverTables.MatchString); len(leaks) > 0 {
@@ -113,7 +113,7 @@ func TestRestrictedStatusKeepsEveryProblem(t *testing.T) {
 		{Severity: "warning", Message: "table orders has diverged", Tables: []string{"orders"}},
 		{Severity: "warning", Message: "the partition of deleted has diverged", Tables: []string{""}},
 	}}
-	got := restrict(s, func(table string) bool { return table != "layoffs" }).Problems
+	got := regionstatus.Restrict(s, func(table string) bool { return table != "layoffs" }).Problems
 	text := string(must.Get(json.Marshal(got)))
 	if len(got) != len(s.Problems) || got[0].Severity != "critical" || strings.Contains(text, "layoffs") || strings.Contains(text, "deleted") ||
 		got[4].Message != "node unreachable (a)" || got[4].Remedy == "" || !reflect.DeepEqual(got[5], s.Problems[5]) {
@@ -130,7 +130,7 @@ func TestRestrictedStatusHidesTablesThatTheRegionLacks(t *testing.T) {
 	}
 	s.Nodes[0].PeerLimit.Reached = true
 	s.Problems = append(findProblems(&s, nil, time.Time{}), problem.Problem{Message: "no leader", Subject: subject{Cluster: "strong"}, Detail: partitionNames(leaderless), Tables: []string{"orders"}})
-	all, shown := string(must.Get(json.Marshal(s.Problems))), string(must.Get(json.Marshal(restrict(s, func(string) bool { return true }))))
+	all, shown := string(must.Get(json.Marshal(s.Problems))), string(must.Get(json.Marshal(regionstatus.Restrict(s, func(string) bool { return true }))))
 	for text, want := range map[string]bool{"layoffs": false, "witnessed": false, "orders": true, "partition_limit": true} {
 		if !strings.Contains(all, text) || strings.Contains(shown, text) != want {
 			t.Errorf("%q should be shown: %v\nall: %s\nshown: %s", text, want, all, shown)

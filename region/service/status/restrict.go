@@ -1,7 +1,6 @@
-package process
+package status
 
 import (
-	"context"
 	"maps"
 	"slices"
 	"strings"
@@ -10,41 +9,36 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/membership/status"
 	"github.com/roundtabledb/roundtable/region/service/objstore"
 	"github.com/roundtabledb/roundtable/region/service/problem"
-	regionstatus "github.com/roundtabledb/roundtable/region/service/status"
 )
 
 const withheld = "the details are shown only to operators"
 
-func (p *Process) restrictedStatus(ctx context.Context, mayDescribe func(table string) bool) any {
-	return restrict(p.Status(ctx), mayDescribe)
-}
-
-// restrict returns the status for a caller who is not an operator. It copies what may be shown, so a
+// Restrict returns the status for a caller who is not an operator. It copies what may be shown, so a
 // new field stays hidden until it is added here. Free text may quote anything, so it is shown only if it belongs to
 // tables that the caller may describe. Every problem remains, so a degraded region never looks healthy.
-func restrict(s regionstatus.Status, mayDescribe func(table string) bool) regionstatus.Status {
+func Restrict(s Status, mayDescribe func(table string) bool) Status {
 	v := view{}
 	for _, t := range s.Tables {
 		v[t.Name] = mayDescribe(t.Name)
 	}
-	out := regionstatus.Status{
+	out := Status{
 		Restricted: true, Region: s.Region, Cluster: s.Cluster, ClusterVersion: s.ClusterVersion, VersionHeld: s.VersionHeld, Node: s.Node,
 		Plain: s.Plain, Waiting: withhold(s.Waiting), Exhausted: s.Exhausted, System: s.System, Jobs: s.Jobs,
 		Problems: v.problems(s.Problems), Nodes: v.nodes(s.Nodes), Redundancy: v.redundancy(s.Redundancy), Replication: v.remotes(s.Replication),
 		Clocks: status.ClockReport{Remotes: s.Clocks.Remotes, TTLSuspended: visibleKeys(v, s.Clocks.TTLSuspended), VersionsAhead: visibleKeys(v, s.Clocks.VersionsAhead)},
 
-		Tables:             visible(v, s.Tables, func(t regionstatus.TableStatus) string { return t.Name }),
-		PartitionedIndexes: visible(v, s.PartitionedIndexes, func(x regionstatus.IndexStatus) string { return x.Table }),
+		Tables:             visible(v, s.Tables, func(t TableStatus) string { return t.Name }),
+		PartitionedIndexes: visible(v, s.PartitionedIndexes, func(x IndexStatus) string { return x.Table }),
 		FanOutTables:       v.names(s.FanOutTables),
 		BlockedIndexTables: v.names(s.BlockedIndexTables),
-		Splits:             visible(v, s.Splits, func(x regionstatus.SplitStatus) string { return x.Table }),
+		Splits:             visible(v, s.Splits, func(x SplitStatus) string { return x.Table }),
 		HotKeys:            visible(v, s.HotKeys, func(k status.HotKey) string { return k.Table }),
 		Oversized:          visible(v, s.Oversized, func(o status.Oversized) string { return o.Table }),
-		PITR:               visible(v, s.PITR, func(t regionstatus.PITRStatus) string { return t.Table }),
-		Destinations:       visible(v, s.Destinations, func(d regionstatus.Destination) string { return d.Table }),
-		Watermarks:         visible(v, s.Watermarks, func(w regionstatus.Watermark) string { return w.Table }),
-		VectorIndexes:      visible(v, s.VectorIndexes, func(x regionstatus.VectorIndexStatus) string { return x.Table }),
-		Evacuations:        slices.DeleteFunc(slices.Clone(s.Evacuations), func(e regionstatus.Evacuation) bool { return v.hides(e.Table) }),
+		PITR:               visible(v, s.PITR, func(t PITRStatus) string { return t.Table }),
+		Destinations:       visible(v, s.Destinations, func(d Destination) string { return d.Table }),
+		Watermarks:         visible(v, s.Watermarks, func(w Watermark) string { return w.Table }),
+		VectorIndexes:      visible(v, s.VectorIndexes, func(x VectorIndexStatus) string { return x.Table }),
+		Evacuations:        slices.DeleteFunc(slices.Clone(s.Evacuations), func(e Evacuation) bool { return v.hides(e.Table) }),
 
 		NotReady: map[cluster.NodeID]string{}, ObjectStore: map[cluster.NodeID]objstore.Health{},
 	}
@@ -103,7 +97,7 @@ func (v view) problems(all []problem.Problem) []problem.Problem {
 		if len(p.Tables) > 0 && p.Subject.Cluster == "" && !slices.ContainsFunc(p.Tables, func(t string) bool { return !v[t] }) {
 			out.Subject, out.Message, out.Detail, out.Remedy = p.Subject, p.Message, p.Detail, p.Remedy
 		} else {
-			out.Subject = subject{Node: p.Subject.Node, RemoteNode: p.Subject.RemoteNode, RemoteRegion: p.Subject.RemoteRegion, Cluster: p.Subject.Cluster}
+			out.Subject = problem.Subject{Node: p.Subject.Node, RemoteNode: p.Subject.RemoteNode, RemoteRegion: p.Subject.RemoteRegion, Cluster: p.Subject.Cluster}
 			if len(p.Tables) == 0 {
 				out.Subject.Kind = p.Subject.Kind
 			}
@@ -115,7 +109,7 @@ func (v view) problems(all []problem.Problem) []problem.Problem {
 }
 
 // summarize words a problem from its code and subject, as in "node unreachable (eu-2)".
-func summarize(code string, s subject) string {
+func summarize(code string, s problem.Subject) string {
 	text := strings.ReplaceAll(code, "_", " ")
 	if names := slices.DeleteFunc([]string{string(s.Node), string(s.RemoteNode), s.RemoteRegion, s.Kind}, func(name string) bool { return name == "" }); len(names) > 0 {
 		text += " (" + strings.Join(names, ", ") + ")"
@@ -164,10 +158,10 @@ func (v view) redundancy(r status.Redundancy) status.Redundancy {
 	return r
 }
 
-func (v view) remotes(all []regionstatus.RemoteStatus) []regionstatus.RemoteStatus {
-	shown := make([]regionstatus.RemoteStatus, len(all))
+func (v view) remotes(all []RemoteStatus) []RemoteStatus {
+	shown := make([]RemoteStatus, len(all))
 	for i, r := range all {
-		shown[i] = regionstatus.RemoteStatus{
+		shown[i] = RemoteStatus{
 			Region: r.Region, Linked: r.Linked, Unlinked: r.Unlinked, LinkProblem: withhold(r.LinkProblem), Pending: r.Pending, Lag: r.Lag,
 			Rebootstrapped: r.Rebootstrapped, Backfilling: r.Backfilling, Bandwidth: r.Bandwidth, Repaired: r.Repaired,
 			Uncounted: v.names(r.Uncounted), Copied: visibleKeys(v, r.Copied), Paused: v.names(r.Paused),
