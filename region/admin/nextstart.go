@@ -30,7 +30,7 @@ var method = rpc.Method[rpc.None, response]{Number: transport.NextStart, Lane: t
 // NextStartChecker asks a node whether it could start again with its current settings and files.
 type NextStartChecker struct {
 	env   *service.Env
-	check func() error
+	check func(encryption string) error
 
 	// Each check has a goroutine, because Service.Run does not start until the node has joined its region.
 	mu      sync.Mutex
@@ -38,8 +38,9 @@ type NextStartChecker struct {
 	closed  bool
 }
 
-// NextStartFeature exports a *NextStartChecker. check returns the error with which this node would fail to start. It may be nil.
-func NextStartFeature(check func() error) service.Feature {
+// NextStartFeature exports a *NextStartChecker. check takes the encryption of the node's disk, and returns
+// the error with which the node would fail to start. It may be nil.
+func NextStartFeature(check func(encryption string) error) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
 		c := &NextStartChecker{env: env, check: check}
 		c.running.SetLimit(maxRunning)
@@ -67,7 +68,7 @@ func (c *NextStartChecker) fails() bool {
 	if c.check == nil {
 		return false
 	}
-	err := c.check()
+	err := c.check(c.env.Node().Encryption())
 	if err != nil {
 		c.env.Logger.Error("the node could not start again with its current settings and files", "error", err)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/repair/integrity"
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/region/admin"
+	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
@@ -73,4 +74,18 @@ func (o operator) VerifyKeeping(keep string) admin.VerifyFunc {
 	return func(ctx context.Context, table string, progress func(integrity.Verification)) (integrity.Verification, error) {
 		return o.process.Clusters().Verify(ctx, table, integrity.VerifyOptions{Keep: cluster.NodeID(keep)}, progress)
 	}
+}
+
+// RemovePolicy is an admin.RemovePolicyFunc. The region's own catalog has the policies of all
+// kinds of table, so it needs no other region.
+func (o operator) RemovePolicy(ctx context.Context, table, stream string) error {
+	return o.process.node.Catalog().Update(ctx, func(t *catalog.Txn) error {
+		switch {
+		case t.RemovePolicy(table, stream):
+			return nil
+		case stream != "":
+			return storage.Errorf(storage.ResourceNotFound, "no resource policy found for stream %q of table %q", stream, table)
+		}
+		return storage.Errorf(storage.ResourceNotFound, "no resource policy found for table %q", table)
+	})
 }

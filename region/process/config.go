@@ -14,6 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/transport/certs"
+	"github.com/roundtabledb/roundtable/region/admin/bugreport"
 	"github.com/roundtabledb/roundtable/region/dynamodb/items"
 	"github.com/roundtabledb/roundtable/region/protocol/policy"
 	"github.com/roundtabledb/roundtable/region/service/objstore"
@@ -179,4 +180,11 @@ func tuned[T any](tune func(*T), options T) T {
 		tune(&options)
 	}
 	return options
+}
+
+// RecordLog returns a logger for Config.Logger. Bug reports then also have the lines that the
+// caller writes to it, and not only those of the process.
+func RecordLog(logger *slog.Logger) *slog.Logger {
+	logger, _ = bugreport.Record(logger)
+	return logger
 }

@@ -1,8 +1,11 @@
 package process
 
 import (
+	"context"
+
 	"github.com/roundtabledb/roundtable/cluster/gsi"
 	"github.com/roundtabledb/roundtable/region/admin"
+	"github.com/roundtabledb/roundtable/region/admin/bugreport"
 	"github.com/roundtabledb/roundtable/region/admin/certificates"
 	"github.com/roundtabledb/roundtable/region/admin/checklist"
 	"github.com/roundtabledb/roundtable/region/admin/recovery"
@@ -23,10 +26,12 @@ import (
 	"github.com/roundtabledb/roundtable/region/dynamodb/insights"
 	"github.com/roundtabledb/roundtable/region/dynamodb/tables"
 	"github.com/roundtabledb/roundtable/region/dynamodb/throttle"
+	"github.com/roundtabledb/roundtable/region/iam"
 	"github.com/roundtabledb/roundtable/region/iam/principals"
 	"github.com/roundtabledb/roundtable/region/monitoring/cloudwatch"
 	"github.com/roundtabledb/roundtable/region/monitoring/history"
 	"github.com/roundtabledb/roundtable/region/monitoring/nodemetrics"
+	"github.com/roundtabledb/roundtable/region/monitoring/nodestats"
 	"github.com/roundtabledb/roundtable/region/monitoring/telemetry"
 	"github.com/roundtabledb/roundtable/region/multiregion"
 	"github.com/roundtabledb/roundtable/region/multiregion/failover"
@@ -77,7 +82,7 @@ func (p *Process) features() []service.Feature {
 		admin.UpgradeFeature,
 		admin.BackgroundFeature,
 		checklist.Feature(p.productionSettings()),
-		p.nextStartFeature,
+		admin.NextStartFeature(c.CheckNextStart),
 		principals.AccountFeature(p.verifier),
 		p.store.feature,
 
@@ -96,7 +101,7 @@ func (p *Process) features() []service.Feature {
 		autoscaling.Feature,
 		autoscaling.ReplicaFeature(c.MetricHistory),
 		insights.Feature,
-		kmsFeature,
+		tables.KMSFeature,
 
 		backup.Feature,
 		backup.HealthFeature,
@@ -110,16 +115,11 @@ func (p *Process) features() []service.Feature {
 	return append(all,
 		checklist.TagFeature,
 		recovery.Feature,
-		p.identitiesFeature,
+		iam.Feature(iam.Options{StoreName: c.IdentityStore, Verifier: p.verifier, FilesAgree: p.credentialsAgree}),
 		p.principals.Feature,
 		backup.DrillFeature,
-		p.bugReportFeature,
+		bugreport.Feature(p.bugReportSources()),
 	)
-}
-
-// kmsFeature cannot be in package kms, which service imports through control.
-func kmsFeature(env *service.Env) (service.Service, error) {
-	return service.Service{Operations: tables.NewKMS(service.Use[*tables.Control](env).Keys()).Operations()}, nil
 }
 
 // Env returns what the process gives to its features.
@@ -155,4 +155,33 @@ func (p *Process) Kinesis() *kinesis.Service { return service.Use[*kinesis.Servi
 // Watermarks returns how complete this node knows the region's replicas to be.
 func (p *Process) Watermarks() []status.Watermark {
 	return service.Use[*failover.Service](&p.env).AllWatermarks()
+}
+
+func (p *Process) productionSettings() checklist.Settings {
+	c := &p.config
+	s := checklist.Settings{
+		Credentials: p.verifier, IsRefused: c.IsExampleSecret, SecretFiles: c.SecretFiles, CAFile: c.CAFile, Warnings: c.Warnings,
+		PeerTLS: c.Node.Peers != nil, PeerTLSOnly: c.Node.Peers.Secure(),
+		APITLS: c.Certificate != nil, PlainOperations: c.Operations != nil && !c.OperationsTLS,
+		ObjectStore: c.ObjectStore.URL != "" || c.ObjectStore.Backend != nil, AuditLog: c.AuditLog != "",
+	}
+	if p.audit != nil {
+		s.AuditFailure = p.audit.Failure
+	}
+	if c.Node.Gossip != nil {
+		s.GossipKey, s.SecondaryGossipKey = string(c.Node.Gossip.Key), string(c.Node.Gossip.SecondaryKey)
+		s.PlaintextGossip = c.Node.Gossip.AcceptPlaintext
+	}
+	return s
+}
+
+func (p *Process) bugReportSources() bugreport.Sources {
+	c := &p.config
+	_, log := bugreport.Record(c.Logger)
+	return bugreport.Sources{
+		Version: c.Node.Version, Settings: c.Settings, SecretSettings: c.SecretSettings, Log: log,
+		Status:  func(ctx context.Context) any { return p.Status(ctx) },
+		Events:  func() any { return p.events.List() },
+		Samples: func() any { return service.Use[*nodestats.History](&p.env).All() },
+	}
 }

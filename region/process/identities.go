@@ -3,14 +3,7 @@ package process
 import (
 	"context"
 	"fmt"
-
-	"github.com/roundtabledb/roundtable/region/iam"
-	"github.com/roundtabledb/roundtable/region/service"
 )
-
-func (p *Process) identitiesFeature(env *service.Env) (service.Service, error) {
-	return iam.Feature(iam.Options{StoreName: p.config.IdentityStore, Verifier: p.verifier, FilesAgree: p.credentialsAgree})(env)
-}
 
 // IdentityDigest returns a hash of the node's copy of the identity store. It is 0 for an empty one.
 func (p *Process) IdentityDigest() uint64 {

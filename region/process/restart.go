@@ -48,14 +48,6 @@ func (c *Config) Check() error {
 	return nil
 }
 
-func (p *Process) nextStartFeature(env *service.Env) (service.Service, error) {
-	var check func() error
-	if c := p.config.CheckNextStart; c != nil {
-		check = func() error { return c(p.node.Encryption()) }
-	}
-	return admin.NextStartFeature(check)(env)
-}
-
 // checkRestart makes a report unsafe if its node could not start again, or could not rejoin.
 func (p *Process) checkRestart(ctx context.Context, report *hosted.StopReport) {
 	s := p.Status(ctx)

@@ -7,6 +7,9 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/metric/noop"
 
+	"fmt"
+	"net"
+
 	"github.com/roundtabledb/roundtable/region/multiregion/routing"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 	"github.com/roundtabledb/roundtable/region/protocol/policy"
@@ -85,4 +88,15 @@ func warnOfMisdirectedChanges(o ServerOptions, wire *awsjson.Options, controlPla
 		}
 		return caller, err
 	}
+}
+
+// listenRouting opens the routing endpoint's listener, if the configuration has only its address.
+func (p *Process) listenRouting() (err error) {
+	if p.config.Routing != nil || p.config.RoutingListen == "" {
+		return nil
+	}
+	if p.config.Routing, err = net.Listen("tcp", p.config.RoutingListen); err != nil {
+		return fmt.Errorf("routing endpoint: %w", err)
+	}
+	return nil
 }

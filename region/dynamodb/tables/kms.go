@@ -6,6 +6,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/region/auth/access"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
+	"github.com/roundtabledb/roundtable/region/service"
 	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
@@ -15,6 +16,11 @@ type KMS struct{ keys KMSKeys }
 
 // NewKMS returns the KMS API of a region.
 func NewKMS(keys KMSKeys) *KMS { return &KMS{keys: keys} }
+
+// KMSFeature serves the KMS API.
+func KMSFeature(env *service.Env) (service.Service, error) {
+	return service.Service{Operations: NewKMS(service.Use[*Control](env).Keys()).Operations()}, nil
+}
 
 // Operations returns the operations with their permissions.
 func (a *KMS) Operations() access.Operations {
