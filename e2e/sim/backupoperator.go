@@ -15,6 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/job"
 	"github.com/roundtabledb/roundtable/region/backup/archiver"
 	"github.com/roundtabledb/roundtable/region/backup/restore"
+	"github.com/roundtabledb/roundtable/region/service"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
@@ -109,7 +110,7 @@ func (o *backupOperator) restoreToTime(ctx context.Context, r *Restore) error {
 	r.name = "to " + stamp(r.Time)
 	for _, s := range o.from {
 		resolve := func(ctx context.Context, p *Process) (archiver.Point, error) {
-			point, err := p.server.Backups().ResolveTime(ctx, regionNames[s.region], s.table, r.Time)
+			point, err := p.backups().ResolveTime(ctx, regionNames[s.region], s.table, r.Time)
 			if refusal, ok := errors.AsType[*archiver.TimeError](err); ok && !r.Time.After(refusal.Latest) {
 				return point, fmt.Errorf("%w: %w", errGap, err)
 			}
@@ -131,7 +132,7 @@ func (b *backupRun) restoreLatest(ctx context.Context) error {
 			continue
 		}
 		if err := o.restore(ctx, r, s.table, func(ctx context.Context, p *Process) (archiver.Point, error) {
-			return p.server.Backups().ResolveTime(ctx, regionNames[0], s.table, time.Time{})
+			return p.backups().ResolveTime(ctx, regionNames[0], s.table, time.Time{})
 		}); err != nil {
 			return err
 		}
@@ -155,7 +156,7 @@ func (o *backupOperator) backUpAndRestore(ctx context.Context, r *Restore) error
 	var b *archiver.Backup
 	if err := o.at(ctx, s.region, func(ctx context.Context, p *Process) (err error) {
 		r.began = time.Now()
-		b, err = p.server.Backups().Create(ctx, s.table, fmt.Sprint("backup-", o.id))
+		b, err = p.backups().Create(ctx, s.table, fmt.Sprint("backup-", o.id))
 		r.ended = time.Now()
 		return err
 	}); err != nil {
@@ -164,7 +165,7 @@ func (o *backupOperator) backUpAndRestore(ctx context.Context, r *Restore) error
 	r.name = fmt.Sprintf("from backup %s of %s, requested from %s to %s", b.ID, stamp(b.Created), stamp(r.began), stamp(r.ended))
 	ref := archiver.Ref{Region: regionNames[s.region], Table: s.table, ID: b.ID}
 	if err := o.at(ctx, s.region, func(ctx context.Context, p *Process) (err error) {
-		if b, err = p.server.Backups().Describe(ctx, ref); err == nil && b.Status == archiver.Creating {
+		if b, err = p.backups().Describe(ctx, ref); err == nil && b.Status == archiver.Creating {
 			return archiver.ErrCreating
 		}
 		return err
@@ -175,7 +176,7 @@ func (o *backupOperator) backUpAndRestore(ctx context.Context, r *Restore) error
 		return fmt.Errorf("%w: the backup is %s", errGap, b.Status)
 	}
 	return o.restore(ctx, r, s.table, func(ctx context.Context, p *Process) (archiver.Point, error) {
-		return p.server.Backups().ResolveBackup(ctx, ref)
+		return p.backups().ResolveBackup(ctx, ref)
 	})
 }
 
@@ -195,7 +196,7 @@ func (o *backupOperator) restore(ctx context.Context, r *Restore, table string, 
 		}
 		attempts++
 		t := point.Table
-		target, err = p.server.Restores().Start(ctx, restore.Request{Point: point, Table: schema.Table{
+		target, err = service.Use[*restore.Service](p.server.Env()).Start(ctx, restore.Request{Point: point, Table: schema.Table{
 			Name: fmt.Sprint(table, "-", o.id, "-", attempts), Partition: t.Partition, Sort: t.Sort, Attributes: t.Attributes, BillingMode: t.BillingMode,
 		}})
 		return err
@@ -219,3 +220,5 @@ func (o *backupOperator) restore(ctx context.Context, r *Restore, table string, 
 		return err
 	})
 }
+
+func (p *Process) backups() *archiver.Service { return service.Use[*archiver.Service](p.server.Env()) }

@@ -22,6 +22,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/transport/errcode"
 	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/service"
 	"github.com/roundtabledb/roundtable/region/service/objstore"
 	"github.com/roundtabledb/roundtable/replication"
 	"github.com/roundtabledb/roundtable/storage"
@@ -380,7 +381,7 @@ func (p *Process) close() error {
 	p.joining.Wait()
 	p.client.CloseIdleConnections()
 	err := p.server.Close()
-	p.node.region.rebuilds.Add(p.server.Indexes().Rebuilds())
+	p.node.region.rebuilds.Add(service.Use[*gsi.Service](p.server.Env()).Rebuilds())
 	return err
 }
 

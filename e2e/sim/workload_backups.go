@@ -40,7 +40,7 @@ var backups = &workloadKind{
 func (b *backupRun) enablePITR(ctx context.Context) error {
 	for _, s := range b.plan.sources() {
 		if err := b.at(ctx, s.region, func(ctx context.Context, p *Process) error {
-			_, err := p.server.Backups().EnablePITR(ctx, s.table, 1)
+			_, err := p.backups().EnablePITR(ctx, s.table, 1)
 			return err
 		}); err != nil {
 			return fmt.Errorf("enable PITR for %v: %w", s, err)
@@ -56,7 +56,7 @@ func (b *backupRun) checkEnd(ctx context.Context) error {
 	for _, s := range b.rec.plan.sources() {
 		var window archiver.Window
 		if err := b.at(ctx, s.region, func(ctx context.Context, p *Process) (err error) {
-			if window, err = p.server.Backups().Window(ctx, s.table); err != nil {
+			if window, err = p.backups().Window(ctx, s.table); err != nil {
 				return err
 			}
 			return checkCaughtUp(window, p.Node.Now())

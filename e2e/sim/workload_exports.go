@@ -66,7 +66,7 @@ func (x *exportRun) exportAt(ctx context.Context, s source, id int, at time.Time
 	r.Time, r.name = at, "as an export at "+stamp(at)
 	// Once the archive has passed the time, only a gap is a reason to refuse it.
 	if err := x.at(ctx, s.region, func(ctx context.Context, p *Process) error {
-		_, err := p.server.Backups().ResolveTime(ctx, regionNames[s.region], s.table, at)
+		_, err := p.backups().ResolveTime(ctx, regionNames[s.region], s.table, at)
 		if refusal, ok := errors.AsType[*archiver.TimeError](err); ok && !at.After(refusal.Latest) {
 			return nil
 		}

@@ -15,6 +15,8 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
 	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic"
+	"github.com/roundtabledb/roundtable/region/multiregion/failover"
+	"github.com/roundtabledb/roundtable/region/service"
 	"github.com/roundtabledb/roundtable/region/service/status"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/hlc"
@@ -254,7 +256,7 @@ func (p *Process) has(ctx context.Context, t *catalog.Table, a ack) (bool, error
 // claims returns the process's watermarks of the orders, converted from region time to true time.
 // A stored one may be too new by as much as the clocks have been wrong.
 func (p *Process) claims(clockError time.Duration) (all []claim) {
-	for _, w := range p.server.Watermarks() {
+	for _, w := range p.watermarks() {
 		if w.Stored {
 			w.Staleness += clockError
 		}
@@ -288,7 +290,7 @@ func (f *watermarkRun) checkWatermarks(ctx context.Context, n *Node) {
 	}
 	for range loop.Ticks(ctx, every) {
 		if p, ok := n.Up(); ok {
-			if err := checkStoredAreStale(p.server.Watermarks()); err != nil {
+			if err := checkStoredAreStale(p.watermarks()); err != nil {
 				f.violated(WatermarksHold, "%s: %v", n.host, err)
 			}
 			for _, c := range p.claims(f.clockError(n.region)) {
@@ -314,7 +316,7 @@ func watermarksPassed(regions []*Region, t time.Time) error {
 	for _, r := range regions {
 		for _, p := range r.processes() {
 			if all := p.claims(Year); len(all) < len(regions)-1 || slices.ContainsFunc(all, func(c claim) bool { return c.before.Before(t) }) {
-				return fmt.Errorf("the watermarks of %s do not advance: %+v", p.node.host, p.server.Watermarks())
+				return fmt.Errorf("the watermarks of %s do not advance: %+v", p.node.host, p.watermarks())
 			}
 		}
 	}
@@ -348,4 +350,8 @@ func (f *watermarkRun) checkWaits(ctx context.Context, r *Region) {
 			f.waits.Add(1)
 		}
 	}
+}
+
+func (p *Process) watermarks() []status.Watermark {
+	return service.Use[*failover.Service](p.server.Env()).AllWatermarks()
 }

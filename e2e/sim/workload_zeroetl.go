@@ -14,6 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/destination/zeroetl"
 	"github.com/roundtabledb/roundtable/region/destination/zeroetl/sqldb"
 	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/service"
 )
 
 // zeroETL loads each source into a warehouse, and keeps it current.
@@ -47,9 +48,9 @@ func (s *simulation) createIntegrations() {
 		operators.Go(func() {
 			loop.Sleep(ctx, time.Duration((int(s.plan.Seed)+i)%4)*s.plan.Storm/15)
 			if err := s.at(ctx, to.region, func(ctx context.Context, p *Process) error {
-				_, err := p.server.Warehouses().Describe(ctx, to.name) // an earlier attempt may have succeeded
+				_, err := service.Use[*zeroetl.Service](p.server.Env()).Describe(ctx, to.name) // an earlier attempt may have succeeded
 				if err != nil {
-					_, err = p.server.Warehouses().Create(ctx, zeroetl.Request{Name: to.name, Table: to.table, Warehouse: to.name}, func(*catalog.Table) error { return nil })
+					_, err = service.Use[*zeroetl.Service](p.server.Env()).Create(ctx, zeroetl.Request{Name: to.name, Table: to.table, Warehouse: to.name}, func(*catalog.Table) error { return nil })
 				}
 				return err
 			}); err != nil && s.life.Err() == nil {

@@ -6,10 +6,12 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/gsi"
 	"github.com/roundtabledb/roundtable/cluster/node/hosted"
 	"github.com/roundtabledb/roundtable/cluster/repair/integrity"
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/region/admin"
+	"github.com/roundtabledb/roundtable/region/service"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
@@ -53,7 +55,7 @@ func (o operator) CheckStop(ctx context.Context, id cluster.NodeID) (hosted.Stop
 }
 
 func (o operator) VerifyIndexes(ctx context.Context, table string, from []byte) (router.Verified, error) {
-	return o.process.Indexes().Verify(ctx, table, from, o.process.Clusters().VerifyIndexes)
+	return service.Use[*gsi.Service](&o.process.env).Verify(ctx, table, from, o.process.Clusters().VerifyIndexes)
 }
 
 func (o operator) Purge(ctx context.Context, table string, deleted bool, req command.TrimRequest, deadline time.Time) (uint64, bool, error) {

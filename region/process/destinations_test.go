@@ -15,6 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/destination/zeroetl"
 	"github.com/roundtabledb/roundtable/region/destination/zeroetl/sqldb"
 	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/service"
 )
 
 var errDestinationDown = errors.New("the destination is down")
@@ -45,14 +46,14 @@ func downDestinations() process.Destinations {
 func useDestinations(t *testing.T, r *region, withPITR, withStream string) {
 	t.Helper()
 	request := zeroetl.Request{Name: "copy", Table: withPITR, Warehouse: "reports"}
-	if _, err := r.process.Warehouses().Create(t.Context(), request, func(*catalog.Table) error { return nil }); err != nil {
+	if _, err := service.Use[*zeroetl.Service](r.process.Env()).Create(t.Context(), request, func(*catalog.Table) error { return nil }); err != nil {
 		t.Fatal(err)
 	}
 	out, err := r.client.DescribeTable(t.Context(), &dynamodb.DescribeTableInput{TableName: &withStream})
 	if err != nil {
 		t.Fatal(err)
 	}
-	m, err := r.process.Triggers().Create(t.Context(), trigger.CreateRequest{
+	m, err := service.Use[*trigger.Service](r.process.Env()).Create(t.Context(), trigger.CreateRequest{
 		EventSourceARN: *out.Table.LatestStreamArn, StartingPosition: trigger.Latest, Change: trigger.Change{Function: aws.String("notify")},
 	})
 	if err != nil {

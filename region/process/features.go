@@ -3,7 +3,6 @@ package process
 import (
 	"context"
 
-	"github.com/roundtabledb/roundtable/cluster/gsi"
 	"github.com/roundtabledb/roundtable/region/admin"
 	"github.com/roundtabledb/roundtable/region/admin/bugreport"
 	"github.com/roundtabledb/roundtable/region/admin/certificates"
@@ -11,9 +10,6 @@ import (
 	"github.com/roundtabledb/roundtable/region/admin/recovery"
 	"github.com/roundtabledb/roundtable/region/admin/traffic"
 	"github.com/roundtabledb/roundtable/region/backup"
-	"github.com/roundtabledb/roundtable/region/backup/archiver"
-	"github.com/roundtabledb/roundtable/region/backup/regionrestore"
-	"github.com/roundtabledb/roundtable/region/backup/restore"
 	"github.com/roundtabledb/roundtable/region/destination"
 	"github.com/roundtabledb/roundtable/region/destination/kafka"
 	"github.com/roundtabledb/roundtable/region/destination/kinesis"
@@ -29,7 +25,6 @@ import (
 	"github.com/roundtabledb/roundtable/region/iam"
 	"github.com/roundtabledb/roundtable/region/iam/principals"
 	"github.com/roundtabledb/roundtable/region/monitoring/cloudwatch"
-	"github.com/roundtabledb/roundtable/region/monitoring/history"
 	"github.com/roundtabledb/roundtable/region/monitoring/nodemetrics"
 	"github.com/roundtabledb/roundtable/region/monitoring/nodestats"
 	"github.com/roundtabledb/roundtable/region/monitoring/telemetry"
@@ -37,7 +32,6 @@ import (
 	"github.com/roundtabledb/roundtable/region/multiregion/failover"
 	"github.com/roundtabledb/roundtable/region/service"
 	"github.com/roundtabledb/roundtable/region/service/jobs"
-	"github.com/roundtabledb/roundtable/region/service/status"
 	"github.com/roundtabledb/roundtable/region/transfer/bulkput"
 	"github.com/roundtabledb/roundtable/region/transfer/exports"
 	"github.com/roundtabledb/roundtable/region/transfer/imports"
@@ -124,38 +118,6 @@ func (p *Process) features() []service.Feature {
 
 // Env returns what the process gives to its features.
 func (p *Process) Env() *service.Env { return &p.env }
-
-// Indexes returns the service of partitioned indexes.
-func (p *Process) Indexes() *gsi.Service { return service.Use[*gsi.Service](&p.env) }
-
-// History returns the region's metric history. Without Config.MetricHistory, its methods return
-// history.ErrDisabled.
-func (p *Process) History() history.Reader { return service.Use[*history.Recorder](&p.env) }
-
-// Backups returns the backup service.
-func (p *Process) Backups() *archiver.Service { return service.Use[*archiver.Service](&p.env) }
-
-// Restores returns the restore service.
-func (p *Process) Restores() *restore.Service { return service.Use[*restore.Service](&p.env) }
-
-// RegionRestore returns the service that restores a lost region.
-func (p *Process) RegionRestore() *regionrestore.Service {
-	return service.Use[*regionrestore.Service](&p.env)
-}
-
-// Warehouses returns the service of zero-ETL integrations.
-func (p *Process) Warehouses() *zeroetl.Service { return service.Use[*zeroetl.Service](&p.env) }
-
-// Triggers returns the service of event source mappings.
-func (p *Process) Triggers() *trigger.Service { return service.Use[*trigger.Service](&p.env) }
-
-// Kinesis returns the service of Kinesis streaming destinations.
-func (p *Process) Kinesis() *kinesis.Service { return service.Use[*kinesis.Service](&p.env) }
-
-// Watermarks returns how complete this node knows the region's replicas to be.
-func (p *Process) Watermarks() []status.Watermark {
-	return service.Use[*failover.Service](&p.env).AllWatermarks()
-}
 
 func (p *Process) productionSettings() checklist.Settings {
 	c := &p.config

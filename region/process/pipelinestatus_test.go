@@ -12,14 +12,16 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 
 	"github.com/roundtabledb/roundtable/e2e/processtest"
+	"github.com/roundtabledb/roundtable/region/backup/archiver"
 	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/service"
 	"github.com/roundtabledb/roundtable/region/service/objstore"
 	"github.com/roundtabledb/roundtable/region/service/status"
 )
 
 func enablePITR(t *testing.T, p *process.Process, table string) {
 	t.Helper()
-	if _, err := p.Backups().EnablePITR(t.Context(), table, 7); err != nil {
+	if _, err := service.Use[*archiver.Service](p.Env()).EnablePITR(t.Context(), table, 7); err != nil {
 		t.Fatal(err)
 	}
 }

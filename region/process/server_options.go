@@ -5,6 +5,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/admin"
+	"github.com/roundtabledb/roundtable/region/backup/regionrestore"
 	"github.com/roundtabledb/roundtable/region/dynamodb/insights"
 	"github.com/roundtabledb/roundtable/region/dynamodb/throttle"
 	"github.com/roundtabledb/roundtable/region/service"
@@ -89,7 +90,7 @@ func (p *Process) adminOptions() admin.Options {
 		VerifyKeeping:   operator{p}.VerifyKeeping,
 		Jobs:            p.env.Jobs,
 		Routes:          p.services.Routes,
-		Restore:         p.RegionRestore(),
+		Restore:         service.Use[*regionrestore.Service](&p.env),
 		HotKeys:         service.Use[*insights.Service](&p.env).HotKeys,
 		Purge:           operator{p}.Purge,
 		ResetVersions:   p.resetVersions,
