@@ -35,13 +35,13 @@ func status(e *Export) types.ExportStatus {
 	return types.ExportStatusCompleted
 }
 
-func (a *API) describe(e *Export) *response {
+func (s *Service) describe(e *Export) *response {
 	r := &e.Request
 	d := description{DestinationType: "S3", ExportDescription: types.ExportDescription{
 		ExportArn: new(e.ARN()), ExportStatus: status(e), StartTime: &e.Started, ClientToken: tables.Optional(r.ClientToken),
 		TableArn: &r.TableARN, TableId: &e.TableID, ExportFormat: types.ExportFormat(r.Format), ExportType: types.ExportType(r.Type),
 		S3Bucket: &r.Bucket, S3BucketOwner: tables.Optional(r.BucketOwner), S3Prefix: tables.Optional(r.Prefix),
-		S3SseAlgorithm: types.S3SseAlgorithm(a.service.SSEAlgorithm(r)), S3SseKmsKeyId: tables.Optional(r.KMSKeyID),
+		S3SseAlgorithm: types.S3SseAlgorithm(s.SSEAlgorithm(r)), S3SseKmsKeyId: tables.Optional(r.KMSKeyID),
 	}}
 	if r.Incremental == nil {
 		d.ExportTime = &e.Time

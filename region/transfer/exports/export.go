@@ -4,8 +4,8 @@ import (
 	"errors"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/job"
 	"github.com/roundtabledb/roundtable/region/backup/archiver"
+	"github.com/roundtabledb/roundtable/region/dynamodb/tables"
 	"github.com/roundtabledb/roundtable/region/service"
 	"github.com/roundtabledb/roundtable/region/transfer/format"
 )
@@ -14,8 +14,8 @@ import (
 const (
 	// MaxActive limits a region's unfinished exports.
 	MaxActive = 300
-	// MinPeriod and MaxPeriod bound the period of an incremental export.
-	MinPeriod, MaxPeriod = 15 * time.Minute, 24 * time.Hour
+	// minPeriod and maxPeriod bound the period of an incremental export.
+	minPeriod, maxPeriod = 15 * time.Minute, 24 * time.Hour
 
 	tokenLifetime = 8 * time.Hour
 	retention     = 90 * 24 * time.Hour
@@ -23,16 +23,7 @@ const (
 
 const jobKind = "export"
 
-// Errors that callers match with errors.Is.
-var (
-	ErrNotFound = errors.New("export not found")
-	ErrConflict = errors.New("the client token was used with other parameters")
-)
-
-// TimeError reports a time or period that cannot be exported.
-type TimeError string
-
-func (e TimeError) Error() string { return string(e) }
+var errNotFound = errors.New("export not found")
 
 // Request is what a client asks for. Requests are equal if their JSON is.
 type Request struct {
@@ -100,8 +91,8 @@ func (e *Export) ARN() string { return e.Request.TableARN + "/export/" + e.ID }
 // ManifestKey returns the key of the summary manifest.
 func (e *Export) ManifestKey() string { return e.key(format.SummaryName) }
 
-// KeyPrefix returns the start of all keys that an export with the S3Prefix writes.
-func KeyPrefix(prefix string) string { return format.ExportDir(prefix, "") + "/" }
+// keyPrefix returns the start of all keys that an export with the S3Prefix writes.
+func keyPrefix(prefix string) string { return format.ExportDir(prefix, "") + "/" }
 
 func (e *Export) key(name string) string {
 	return format.ExportDir(e.Request.Prefix, e.ID) + "/" + name
@@ -112,14 +103,8 @@ func (e *Export) jobID() string { return jobKind + "-" + e.ID }
 // Service runs a region's exports. Its methods work on every node.
 type Service struct {
 	env     service.Env
+	tables  *tables.Control
 	backups *archiver.Service
-}
-
-// NewService registers the export job. Call it before env.Jobs runs.
-func NewService(env service.Env, backups *archiver.Service) *Service {
-	s := &Service{env: env, backups: backups}
-	env.Jobs.Register(job.Kind{Name: jobKind, Plan: s.plan, Step: s.step, Finish: s.finish, Cleanup: s.cleanUp, MaxActive: MaxActive})
-	return s
 }
 
 func (s *Service) now() time.Time { return s.env.Node().Now() }

@@ -28,44 +28,34 @@ const defaultPageSize, maxPageSize = 10, 25
 
 var exportID = regexp.MustCompile(`^[0-9]{14}-[0-9a-f]{8}$`)
 
-// API serves the operations.
-type API struct {
-	tables  *tables.Control
-	service *Service
-}
-
-// NewAPI returns the API of a region's exports.
-func NewAPI(tables *tables.Control, service *Service) *API {
-	return &API{tables: tables, service: service}
-}
-
-// Feature is exports.
+// Feature serves the operations, and registers the export job.
 func Feature(env *service.Env) (service.Service, error) {
-	api := NewAPI(service.Use[*tables.Control](env), NewService(*env, service.Use[*archiver.Service](env)))
-	return service.Service{Operations: api.Operations()}, nil
+	s := &Service{env: *env, tables: service.Use[*tables.Control](env), backups: service.Use[*archiver.Service](env)}
+	env.Jobs.Register(job.Kind{Name: jobKind, Plan: s.plan, Step: s.step, Finish: s.finish, Cleanup: s.cleanUp, MaxActive: MaxActive})
+	return service.Service{Operations: s.operations()}, nil
 }
 
-// Operations returns the operations with their permissions.
-func (a *API) Operations() access.Operations {
+// operations returns the operations with their permissions.
+func (s *Service) operations() access.Operations {
 	return access.Operations{
-		access.DynamoDB("ExportTableToPointInTime", access.Decoded(exportNeeds), a.exportTable),
-		access.DynamoDB("DescribeExport", access.Decoded(describeNeeds), awsjson.Shaped(a.describeExport)),
-		access.DynamoDB("ListExports", access.Decoded(listNeeds), awsjson.Shaped(a.listExports)),
+		access.DynamoDB("ExportTableToPointInTime", access.Decoded(exportNeeds), s.exportTable),
+		access.DynamoDB("DescribeExport", access.Decoded(describeNeeds), awsjson.Shaped(s.describeExport)),
+		access.DynamoDB("ListExports", access.Decoded(listNeeds), awsjson.Shaped(s.listExports)),
 	}
 }
 
-func (a *API) exportTable(ctx context.Context, r *awsjson.Request, dst []byte) ([]byte, error) {
-	request, err := a.parseRequest(r.Body)
+func (s *Service) exportTable(ctx context.Context, r *awsjson.Request, dst []byte) ([]byte, error) {
+	request, err := s.parseRequest(r.Body)
 	if err != nil {
 		return dst, err
 	}
-	e, err := a.service.Start(ctx, request, func(p *archiver.Point) error {
+	e, err := s.Start(ctx, request, func(p *archiver.Point) error {
 		return access.CheckCopy(ctx, access.Source{Table: p.Table.Name, Policy: p.Policy, Definition: &p.Table})
 	})
 	if err != nil {
 		return dst, startError(&request, err)
 	}
-	return awsjson.AppendShape(dst, a.describe(e)), nil
+	return awsjson.AppendShape(dst, s.describe(e)), nil
 }
 
 func startError(r *Request, err error) error {
@@ -74,10 +64,6 @@ func startError(r *Request, err error) error {
 		return awsjson.NewException("TableNotFoundException", "Table not found: %s", r.TableARN)
 	case errors.Is(err, archiver.ErrPITRDisabled):
 		return awsjson.NewException("PointInTimeRecoveryUnavailableException", "Point in time recovery is not enabled for table '%s'", r.Table)
-	case errors.As(err, new(TimeError)):
-		return awsjson.NewException("InvalidExportTimeException", "%v", err)
-	case errors.Is(err, ErrConflict):
-		return awsjson.NewException("ExportConflictException", "Export conflict: Duplicate request detected with conflicting parameters")
 	case errors.Is(err, job.ErrTooMany):
 		return awsjson.NewException("LimitExceededException", "Subscriber limit exceeded: %v", err)
 	case errors.Is(err, objstore.ErrDenied):
@@ -88,29 +74,29 @@ func startError(r *Request, err error) error {
 	return err
 }
 
-func (a *API) describeExport(ctx context.Context, in *dynamodb.DescribeExportInput) (*response, error) {
+func (s *Service) describeExport(ctx context.Context, in *dynamodb.DescribeExportInput) (*response, error) {
 	var c validate.Set
 	c.Present(in.ExportArn != nil, "exportArn")
 	c.Length(tables.Text(in.ExportArn), "exportArn", 37, 1024)
 	if err := c.Err(); err != nil {
 		return nil, err
 	}
-	arn, err := a.tables.ParseChildARN(*in.ExportArn, "export")
+	arn, err := s.tables.ParseChildARN(*in.ExportArn, "export")
 	if err != nil {
 		return nil, err
 	}
-	e, err := a.service.Describe(ctx, arn.ID)
-	if err != nil && !errors.Is(err, ErrNotFound) {
+	e, err := s.Describe(ctx, arn.ID)
+	if err != nil && !errors.Is(err, errNotFound) {
 		return nil, err
 	}
 	// The caller was authorized for the table that the ARN names.
-	if err != nil || e.Request.Table != arn.Table || cmp.Or(a.tables.Home().Region, arn.Region) != arn.Region {
+	if err != nil || e.Request.Table != arn.Table || cmp.Or(s.tables.Home().Region, arn.Region) != arn.Region {
 		return nil, awsjson.NewException("ExportNotFoundException", "Export not found: %s", *in.ExportArn)
 	}
-	return a.describe(e), nil
+	return s.describe(e), nil
 }
 
-func (a *API) listExports(ctx context.Context, in *dynamodb.ListExportsInput) (*dynamodb.ListExportsOutput, error) {
+func (s *Service) listExports(ctx context.Context, in *dynamodb.ListExportsInput) (*dynamodb.ListExportsOutput, error) {
 	var c validate.Set
 	c.Length(tables.Text(in.TableArn), "tableArn", 1, 1024)
 	c.AtLeast(tables.Int(in.MaxResults), "maxResults", 1)
@@ -124,11 +110,11 @@ func (a *API) listExports(ctx context.Context, in *dynamodb.ListExportsInput) (*
 	out := &dynamodb.ListExportsOutput{ExportSummaries: []types.ExportSummary{}}
 	var tableID string
 	if in.TableArn != nil {
-		name, err := a.tableName(*in.TableArn)
+		name, err := s.tableName(*in.TableArn)
 		if err != nil {
 			return nil, err
 		}
-		t, err := a.tables.Lookup(name, archiver.ErrTableNotFound)
+		t, err := s.tables.Lookup(name, archiver.ErrTableNotFound)
 		if errors.Is(err, archiver.ErrTableNotFound) {
 			return out, nil
 		} else if err != nil {
@@ -136,7 +122,7 @@ func (a *API) listExports(ctx context.Context, in *dynamodb.ListExportsInput) (*
 		}
 		tableID = t.ID
 	}
-	page, more, err := a.service.List(ctx, tableID, aws.ToString(in.NextToken), int(cmp.Or(aws.ToInt32(in.MaxResults), defaultPageSize)))
+	page, more, err := s.List(ctx, tableID, aws.ToString(in.NextToken), int(cmp.Or(aws.ToInt32(in.MaxResults), defaultPageSize)))
 	if err != nil {
 		return nil, err
 	}

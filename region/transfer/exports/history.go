@@ -64,11 +64,11 @@ func (s *Service) remove(ctx context.Context, e *Export) error {
 
 func (s *Service) read(ctx context.Context, space, key string) ([]byte, error) {
 	if len(key) > systable.MaxKeyBytes {
-		return nil, ErrNotFound
+		return nil, errNotFound
 	}
 	r, err := s.env.System.Get(ctx, space, key)
 	if errors.Is(err, systable.ErrNotFound) {
-		return nil, ErrNotFound
+		return nil, errNotFound
 	}
 	return r.Value, err
 }
@@ -83,7 +83,7 @@ func (s *Service) stored(ctx context.Context, id string) (*spec, error) {
 
 func (s *Service) byToken(ctx context.Context, token string) (*spec, error) {
 	if token == "" {
-		return nil, ErrNotFound
+		return nil, errNotFound
 	}
 	id, err := s.read(ctx, tokenSpace, tokenKey(token))
 	if err != nil {
@@ -92,7 +92,7 @@ func (s *Service) byToken(ctx context.Context, token string) (*spec, error) {
 	return s.stored(ctx, string(id))
 }
 
-// Describe returns an export of the last 90 days, or ErrNotFound.
+// Describe returns an export of the last 90 days, or errNotFound.
 func (s *Service) Describe(ctx context.Context, id string) (*Export, error) {
 	sp, err := s.stored(ctx, id)
 	if err != nil {
@@ -131,7 +131,7 @@ func (s *Service) List(ctx context.Context, tableID, before string, limit int) (
 	}
 	for _, record := range records[:min(limit, len(records))] {
 		e, err := s.Describe(ctx, strings.TrimPrefix(record.Key, r.Prefix))
-		if errors.Is(err, ErrNotFound) {
+		if errors.Is(err, errNotFound) {
 			continue // it has just expired
 		} else if err != nil {
 			return nil, false, err

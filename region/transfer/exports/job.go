@@ -127,7 +127,7 @@ func (s *Service) recordOutcome(ctx context.Context, j *job.Job, e Export) error
 	stored, err := s.stored(ctx, e.ID)
 	if err == nil && stored.Outcome != nil {
 		return nil
-	} else if err != nil && !errors.Is(err, ErrNotFound) {
+	} else if err != nil && !errors.Is(err, errNotFound) {
 		return err
 	}
 	switch j.State {

@@ -12,7 +12,7 @@ import (
 // exportNeeds tolerates missing members, which the operation refuses.
 func exportNeeds(in *exportInput) ([]access.Need, error) {
 	table := access.Need{Resource: "table/" + validate.TableName(aws.ToString(in.TableArn))}
-	objects := access.WriteObjects(aws.ToString(in.S3Bucket), KeyPrefix(aws.ToString(in.S3Prefix)))
+	objects := access.WriteObjects(aws.ToString(in.S3Bucket), keyPrefix(aws.ToString(in.S3Prefix)))
 	return append([]access.Need{table}, objects...), nil
 }
 

@@ -26,7 +26,7 @@ type exportInput struct {
 
 func invalidRequest(text string) error { return awsjson.Validationf("Invalid Request: %s", text) }
 
-func (a *API) parseRequest(body []byte) (r Request, err error) {
+func (s *Service) parseRequest(body []byte) (r Request, err error) {
 	var in exportInput
 	if err := awsjson.Unmarshal(body, &in); err != nil {
 		return r, err
@@ -34,7 +34,7 @@ func (a *API) parseRequest(body []byte) (r Request, err error) {
 	if err := in.checkModel(); err != nil {
 		return r, err
 	}
-	table, err := a.tableName(*in.TableArn)
+	table, err := s.tableName(*in.TableArn)
 	if err != nil {
 		return r, err
 	}
@@ -42,7 +42,7 @@ func (a *API) parseRequest(body []byte) (r Request, err error) {
 		return r, err
 	}
 	r = Request{
-		Table: table, TableARN: a.tables.TableARN(table), ClientToken: aws.ToString(in.ClientToken),
+		Table: table, TableARN: s.tables.TableARN(table), ClientToken: aws.ToString(in.ClientToken),
 		Bucket: *in.S3Bucket, BucketOwner: aws.ToString(in.S3BucketOwner), Prefix: aws.ToString(in.S3Prefix),
 		SSEAlgorithm: string(in.S3SseAlgorithm), KMSKeyID: aws.ToString(in.S3SseKmsKeyId),
 		Format: cmp.Or(format.Format(in.ExportFormat), format.JSON), Type: string(in.ExportType), Time: normalize(in.ExportTime),
@@ -68,11 +68,11 @@ func normalize(t *time.Time) *time.Time {
 }
 
 // tableName returns the name in a TableArn parameter, which must be an ARN.
-func (a *API) tableName(text string) (string, error) {
+func (s *Service) tableName(text string) (string, error) {
 	if _, ok := arn.Parse(text); !ok {
 		return "", awsjson.Validationf("One or more parameter values were invalid: tableArn is not a valid ARN")
 	}
-	return a.tables.Home().Table(tables.Text(&text), "tableArn")
+	return s.tables.Home().Table(tables.Text(&text), "tableArn")
 }
 
 func (in *exportInput) checkModel() error {

@@ -13,6 +13,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/job"
 	"github.com/roundtabledb/roundtable/cluster/systable"
 	"github.com/roundtabledb/roundtable/region/backup/archiver"
+	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 	"github.com/roundtabledb/roundtable/region/service/objstore"
 	"github.com/roundtabledb/roundtable/region/transfer/format"
 	"github.com/roundtabledb/roundtable/storage"
@@ -28,14 +29,14 @@ const (
 // Start starts an export, or returns the one that the request's client token has started.
 // authorize may refuse the data that a new export would read.
 //
-// Besides this package's errors, it returns archiver.ErrTableNotFound, archiver.ErrPITRDisabled,
+// Besides DynamoDB's exceptions, it returns archiver.ErrTableNotFound, archiver.ErrPITRDisabled,
 // job.ErrTooMany, and those of objstore.Stores.Bucket.
 func (s *Service) Start(ctx context.Context, r Request, authorize func(*archiver.Point) error) (*Export, error) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	for {
 		sp, err := s.byToken(ctx, r.ClientToken)
-		if errors.Is(err, ErrNotFound) {
+		if errors.Is(err, errNotFound) {
 			sp, err = s.create(ctx, r, authorize)
 		} else if err == nil {
 			err = s.repeat(ctx, sp, r)
@@ -52,7 +53,7 @@ func (s *Service) Start(ctx context.Context, r Request, authorize func(*archiver
 // repeat answers a request whose token has started sp.
 func (s *Service) repeat(ctx context.Context, sp *spec, r Request) error {
 	if !bytes.Equal(encode(sp.Request), encode(r)) {
-		return ErrConflict
+		return awsjson.NewException("ExportConflictException", "Export conflict: Duplicate request detected with conflicting parameters")
 	}
 	if sp.Outcome != nil || s.now().Sub(sp.Started) > startTimeout {
 		return s.failIfAbandoned(ctx, &sp.Export)
@@ -119,16 +120,16 @@ func (s *Service) resolve(ctx context.Context, sp *spec) (err error) {
 	case r.Time == nil:
 		sp.Point, sp.Time, sp.Started = latest, latest.Time, latest.Time
 	case r.Time.UnixMilli() < latest.Table.CreatedMillis:
-		return TimeError("Export Time is invalid")
+		return invalidTime("Export Time is invalid")
 	default:
 		sp.Time = *r.Time
 		sp.Point, err = s.backups.ResolveRange(ctx, r.Table, time.Time{}, sp.Time)
 	}
 	if outside, ok := errors.AsType[*archiver.TimeError](err); ok {
 		if r.Incremental == nil && outside.Gap == nil {
-			return TimeError("Export Time is invalid")
+			return invalidTime("Export Time is invalid")
 		}
-		return TimeError("Export Time is invalid: " + outside.Error())
+		return invalidTime("Export Time is invalid: " + outside.Error())
 	}
 	return err
 }
@@ -146,13 +147,13 @@ func (s *Service) resolvePeriod(ctx context.Context, sp *spec, latest archiver.P
 	created := time.UnixMilli(latest.Table.CreatedMillis)
 	switch {
 	case from.Before(created):
-		return TimeError("Incremental export period from time cannot be less than the table creation time : " + format.Timestamp(created))
+		return invalidTime("Incremental export period from time cannot be less than the table creation time : " + format.Timestamp(created))
 	case to.After(now):
-		return TimeError("Incremental export period to time cannot be greater than the current time : " + format.Timestamp(now))
-	case to.Sub(from) < MinPeriod:
-		return TimeError("Difference between export period from time and export period to time is less than 15 minutes")
-	case to.Sub(from) > MaxPeriod:
-		return TimeError("Difference between export period from time and export period to time is more than 24 hours")
+		return invalidTime("Incremental export period to time cannot be greater than the current time : " + format.Timestamp(now))
+	case to.Sub(from) < minPeriod:
+		return invalidTime("Difference between export period from time and export period to time is less than 15 minutes")
+	case to.Sub(from) > maxPeriod:
+		return invalidTime("Difference between export period from time and export period to time is more than 24 hours")
 	}
 	// The archive's periods exclude their start and include their end.
 	last := to.Add(-time.Millisecond)
@@ -163,6 +164,10 @@ func (s *Service) resolvePeriod(ctx context.Context, sp *spec, latest archiver.P
 		sp.Point, err = s.backups.ResolveRange(ctx, r.Table, from, last)
 	}
 	return err
+}
+
+func invalidTime(message string) error {
+	return awsjson.NewException("InvalidExportTimeException", "%s", message)
 }
 
 func encode(v any) []byte {

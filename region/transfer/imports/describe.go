@@ -20,10 +20,10 @@ type description struct {
 	ProcessedItemCount, ImportedItemCount, ErrorCount *int64
 }
 
-func (a *API) summarize(m *Import) types.ImportSummary {
-	table := a.tables.TableARN(m.Table.Name)
+func (s *Service) summarize(m *Import) types.ImportSummary {
+	table := s.tables.TableARN(m.Table.Name)
 	parsed, _ := arn.Parse(table)
-	s := types.ImportSummary{
+	summary := types.ImportSummary{
 		ImportArn:    aws.String(table + "/import/" + m.ID),
 		ImportStatus: types.ImportStatus(m.Status),
 		InputFormat:  types.InputFormat(m.Format),
@@ -36,17 +36,17 @@ func (a *API) summarize(m *Import) types.ImportSummary {
 		},
 	}
 	if !m.Ended.IsZero() {
-		s.EndTime = &m.Ended
+		summary.EndTime = &m.Ended
 	}
-	return s
+	return summary
 }
 
-func (a *API) describe(m *Import) (*output, error) {
-	s := a.summarize(m)
+func (s *Service) describe(m *Import) (*output, error) {
+	summary := s.summarize(m)
 	d := types.ImportTableDescription{
-		ImportArn: s.ImportArn, ImportStatus: s.ImportStatus, StartTime: s.StartTime, EndTime: s.EndTime,
-		TableArn: s.TableArn, TableId: &m.Table.ID, ClientToken: tables.Optional(m.ClientToken),
-		S3BucketSource: s.S3BucketSource, InputFormat: s.InputFormat, InputCompressionType: types.InputCompressionType(m.Compression),
+		ImportArn: summary.ImportArn, ImportStatus: summary.ImportStatus, StartTime: summary.StartTime, EndTime: summary.EndTime,
+		TableArn: summary.TableArn, TableId: &m.Table.ID, ClientToken: tables.Optional(m.ClientToken),
+		S3BucketSource: summary.S3BucketSource, InputFormat: summary.InputFormat, InputCompressionType: types.InputCompressionType(m.Compression),
 		ProcessedSizeBytes: &m.Bytes, FailureCode: tables.Optional(m.FailureCode), FailureMessage: tables.Optional(m.FailureMessage),
 
 		TableCreationParameters: new(types.TableCreationParameters),

@@ -65,11 +65,11 @@ func describe(j *job.Job) (*Import, error) {
 	return m, nil
 }
 
-// Get returns an import or ErrNotFound. If it has ended, this node's catalog shows the outcome too.
+// Get returns an import or errNotFound. If it has ended, this node's catalog shows the outcome too.
 func (s *Service) Get(ctx context.Context, id string) (*Import, error) {
 	j, err := s.jobs.Get(ctx, id)
 	if errors.Is(err, job.ErrNotFound) {
-		return nil, ErrNotFound
+		return nil, errNotFound
 	} else if err != nil {
 		return nil, err
 	}

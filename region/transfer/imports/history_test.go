@@ -19,13 +19,13 @@ func TestStatusOfJob(t *testing.T) {
 		{job.Job{State: job.Planning}, InProgress, ""},
 		{job.Job{State: job.Running, Progress: job.Progress{Skipped: 1}}, InProgress, ""},
 		{job.Job{State: job.Succeeded}, InProgress, ""},
-		{job.Job{State: job.Failed, Code: CodeTableExists}, InProgress, ""},
+		{job.Job{State: job.Failed, Code: codeTableExists}, InProgress, ""},
 		{job.Job{State: job.Canceled}, Canceling, ""},
 		{job.Job{State: job.Canceled, Ended: ended}, Canceled, ""},
 		{job.Job{State: job.Succeeded, Ended: ended}, Completed, ""},
 		{job.Job{State: job.Succeeded, Ended: ended, Progress: job.Progress{Skipped: 1}}, Failed, ingest.CodeInvalidItems},
-		{job.Job{State: job.Failed, Ended: ended, Code: CodeTableExists}, Failed, CodeTableExists},
-		{job.Job{State: job.Failed, Ended: ended}, Failed, CodeInternal},
+		{job.Job{State: job.Failed, Ended: ended, Code: codeTableExists}, Failed, codeTableExists},
+		{job.Job{State: job.Failed, Ended: ended}, Failed, codeInternal},
 	} {
 		m, err := describe(&c.job)
 		if err != nil || m.Status != c.status || m.FailureCode != c.code {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/job"
 	"github.com/roundtabledb/roundtable/region/backup/restore"
+	"github.com/roundtabledb/roundtable/region/dynamodb/tables"
 	"github.com/roundtabledb/roundtable/region/service"
 	"github.com/roundtabledb/roundtable/region/service/objstore"
 	"github.com/roundtabledb/roundtable/region/transfer/format"
@@ -20,14 +21,12 @@ import (
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
-// MaxActive is DynamoDB's limit of imports in progress.
-const MaxActive = 50
+// maxActive is DynamoDB's limit of imports in progress.
+const maxActive = 50
 
 const jobKind = "import"
 
-// Errors of a Service.
-// ErrNotFound means that there is no such import.
-var ErrNotFound = errors.New("import not found")
+var errNotFound = errors.New("import not found")
 
 // Source is the objects to import. Prefix is plain text, not a folder.
 type Source struct {
@@ -87,21 +86,12 @@ func (sp spec) encode() ([]byte, error) {
 
 // Service runs a region's imports. It is safe for concurrent use.
 type Service struct {
-	env  service.Env
-	jobs ingest.Jobs
+	env    service.Env
+	tables *tables.Control
+	jobs   ingest.Jobs
 }
 
-// NewService returns a Service and registers its kind of job.
-func NewService(env service.Env) *Service {
-	s := &Service{env: env, jobs: ingest.Jobs{Env: env, Kind: jobKind, Space: historySpace}}
-	env.Jobs.Register(job.Kind{
-		Name: jobKind, Plan: s.plan, Step: s.step, Finish: s.finish, Cleanup: s.cleanup,
-		MaxActive: MaxActive, Retention: ingest.Retention,
-	})
-	return s
-}
-
-// Start begins an import, or returns the one that has the same client token. Besides ErrConflict,
+// Start begins an import, or returns the one that has the same client token. Besides ingest.ErrConflict,
 // it fails with ResourceInUse if the name is taken, with job.ErrTooMany, and with an
 // objstore.Permanent error if the source is not allowed. What the store answers fails the import.
 func (s *Service) Start(ctx context.Context, r Request) (*Import, error) {
@@ -161,8 +151,8 @@ func (s *Service) loader() restore.Loader {
 
 // The values of Import.FailureCode. Others come from package ingest.
 const (
-	CodeTableExists = "TableAlreadyExists"
-	CodeInternal    = "InternalServerError"
+	codeTableExists = "TableAlreadyExists"
+	codeInternal    = "InternalServerError"
 )
 
 // classify marks the errors that a retry cannot fix.
@@ -173,4 +163,4 @@ func classify(err error) error {
 	return ingest.BucketError(err)
 }
 
-func failureCode(j *job.Job) string { return cmp.Or(j.Code, CodeInternal) }
+func failureCode(j *job.Job) string { return cmp.Or(j.Code, codeInternal) }

@@ -28,76 +28,71 @@ const (
 	minARN, maxARN               = 37, 1024
 )
 
-// API serves the operations. It is safe for concurrent use.
-type API struct {
-	tables  *tables.Control
-	service *Service
-}
-
-// NewAPI returns an API.
-func NewAPI(tables *tables.Control, service *Service) *API {
-	return &API{tables: tables, service: service}
-}
-
-// Feature is imports. It also deletes the tables that failed imports and restores have left.
+// Feature serves the operations, and registers the import job. It also deletes the tables that failed imports
+// and restores have left.
 func Feature(env *service.Env) (service.Service, error) {
+	s := &Service{env: *env, tables: service.Use[*tables.Control](env), jobs: ingest.Jobs{Env: *env, Kind: jobKind, Space: historySpace}}
+	env.Jobs.Register(job.Kind{
+		Name: jobKind, Plan: s.plan, Step: s.step, Finish: s.finish, Cleanup: s.cleanup,
+		MaxActive: maxActive, Retention: ingest.Retention,
+	})
 	return service.Service{
-		Operations: NewAPI(service.Use[*tables.Control](env), NewService(*env)).Operations(),
+		Operations: s.operations(),
 		Run:        func(ctx context.Context) { restore.NewLoader(env.Node()).DeleteOrphans(ctx, env.Jobs, env.Logger) },
 	}, nil
 }
 
-// Operations returns the operations with their permissions.
-func (a *API) Operations() access.Operations {
+// operations returns the operations with their permissions.
+func (s *Service) operations() access.Operations {
 	return access.Operations{
-		access.DynamoDB("ImportTable", access.Decoded(importNeeds), awsjson.Shaped(a.importTable)),
-		access.DynamoDB("DescribeImport", access.Decoded(describeNeeds), awsjson.Shaped(a.describeImport)),
-		access.DynamoDB("ListImports", access.Decoded(listNeeds), awsjson.Shaped(a.listImports)),
+		access.DynamoDB("ImportTable", access.Decoded(importNeeds), awsjson.Shaped(s.importTable)),
+		access.DynamoDB("DescribeImport", access.Decoded(describeNeeds), awsjson.Shaped(s.describeImport)),
+		access.DynamoDB("ListImports", access.Decoded(listNeeds), awsjson.Shaped(s.listImports)),
 	}
 }
 
-func (a *API) importTable(ctx context.Context, in *dynamodb.ImportTableInput) (*output, error) {
-	request, err := a.parse(in)
+func (s *Service) importTable(ctx context.Context, in *dynamodb.ImportTableInput) (*output, error) {
+	request, err := s.parse(in)
 	if err != nil {
 		return nil, err
 	}
-	started, err := a.service.Start(ctx, request)
+	started, err := s.Start(ctx, request)
 	switch {
 	case errors.Is(err, ingest.ErrConflict):
 		return nil, awsjson.NewException("ImportConflictException", "Import conflict: Duplicate request detected with conflicting parameters")
 	case errors.Is(err, job.ErrTooMany):
-		return nil, awsjson.NewException("LimitExceededException", "Subscriber limit exceeded: Only %d imports can run simultaneously", MaxActive)
+		return nil, awsjson.NewException("LimitExceededException", "Subscriber limit exceeded: Only %d imports can run simultaneously", maxActive)
 	case err != nil:
 		return nil, ingest.BucketException(err)
 	}
-	return a.describe(started)
+	return s.describe(started)
 }
 
-func (a *API) describeImport(ctx context.Context, in *dynamodb.DescribeImportInput) (*output, error) {
+func (s *Service) describeImport(ctx context.Context, in *dynamodb.DescribeImportInput) (*output, error) {
 	var c validate.Set
 	c.Present(in.ImportArn != nil, "importArn")
 	c.Length(tables.Text(in.ImportArn), "importArn", minARN, maxARN)
 	if err := c.Err(); err != nil {
 		return nil, err
 	}
-	arn, err := a.tables.ParseChildARN(*in.ImportArn, "import")
+	arn, err := s.tables.ParseChildARN(*in.ImportArn, "import")
 	if err != nil {
 		return nil, err
 	}
-	found, err := a.service.Get(ctx, arn.ID)
+	found, err := s.Get(ctx, arn.ID)
 	// Policies were evaluated for the ARN, so all of it must match.
-	if errors.Is(err, ErrNotFound) || err == nil && (found.Table.Name != arn.Table || arn.Region != a.tables.Region()) {
+	if errors.Is(err, errNotFound) || err == nil && (found.Table.Name != arn.Table || arn.Region != s.tables.Region()) {
 		return nil, awsjson.NewException("ImportNotFoundException", "The specified import was not found.")
 	} else if err != nil {
 		return nil, err
 	}
 	if found.FailureCode == ingest.CodeInvalidItems && access.Require(ctx, access.ReadObjects(found.Source.Bucket, found.Source.Prefix)...) != nil {
-		found.FailureMessage = InvalidItemsMessage + " The causes quote the source, so they need s3:ListBucket and s3:GetObject on it."
+		found.FailureMessage = invalidItemsMessage + " The causes quote the source, so they need s3:ListBucket and s3:GetObject on it."
 	}
-	return a.describe(found)
+	return s.describe(found)
 }
 
-func (a *API) listImports(ctx context.Context, in *dynamodb.ListImportsInput) (*dynamodb.ListImportsOutput, error) {
+func (s *Service) listImports(ctx context.Context, in *dynamodb.ListImportsInput) (*dynamodb.ListImportsOutput, error) {
 	var c validate.Set
 	c.Length(tables.Text(in.TableArn), "tableArn", 1, maxARN)
 	c.AtLeast(tables.Int(in.PageSize), "pageSize", 1)
@@ -105,7 +100,7 @@ func (a *API) listImports(ctx context.Context, in *dynamodb.ListImportsInput) (*
 	err := c.Err()
 	var table, after string
 	if err == nil && in.TableArn != nil {
-		table, err = a.tables.TableName(in.TableArn)
+		table, err = s.tables.TableName(in.TableArn)
 	}
 	if err == nil && in.NextToken != nil {
 		after, err = ingest.ParsePageToken(*in.NextToken)
@@ -117,13 +112,13 @@ func (a *API) listImports(ctx context.Context, in *dynamodb.ListImportsInput) (*
 	if in.PageSize != nil {
 		limit = int(*in.PageSize)
 	}
-	page, more, err := a.service.List(ctx, table, after, limit)
+	page, more, err := s.List(ctx, table, after, limit)
 	if err != nil {
 		return nil, err
 	}
 	out := &dynamodb.ListImportsOutput{ImportSummaryList: []types.ImportSummary{}}
 	for _, m := range page {
-		out.ImportSummaryList = append(out.ImportSummaryList, a.summarize(m))
+		out.ImportSummaryList = append(out.ImportSummaryList, s.summarize(m))
 	}
 	if more {
 		out.NextToken = aws.String(ingest.PageToken(page[len(page)-1].ID))

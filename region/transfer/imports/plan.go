@@ -58,7 +58,7 @@ func (s *Service) createTable(ctx context.Context, j *job.Job, sp *spec, bytes i
 	if _, ours := tables.State().TableByID(sp.Table.ID); ours {
 		return nil
 	}
-	return job.Fail(CodeTableExists, errors.New("Table already exists: "+sp.Table.Name))
+	return job.Fail(codeTableExists, errors.New("Table already exists: "+sp.Table.Name))
 }
 
 // finish activates the table. If items or lines were skipped, the job's Result explains the first of them.
@@ -106,12 +106,12 @@ func (s *Service) finish(ctx context.Context, j *job.Job, tasks []job.Task) erro
 	return unread.Err()
 }
 
-// InvalidItemsMessage begins the FailureMessage of CodeInvalidItems. The lines after it may quote the source.
-const InvalidItemsMessage = "Some of the items failed validation checks and were not imported."
+// invalidItemsMessage begins the FailureMessage of CodeInvalidItems. The lines after it may quote the source.
+const invalidItemsMessage = "Some of the items failed validation checks and were not imported."
 
 // explain begins like DynamoDB's message, which then refers to CloudWatch Logs.
 func explain(causes []string, total int64) string {
-	lines := append([]string{InvalidItemsMessage}, causes...)
+	lines := append([]string{invalidItemsMessage}, causes...)
 	if rest := total - int64(len(causes)); rest > 0 {
 		lines = append(lines, fmt.Sprintf("%d more errors are not shown.", rest))
 	}

@@ -35,7 +35,7 @@ var (
 	compressionTypes = []string{"ZSTD", "GZIP", "NONE"}
 )
 
-func (a *API) parse(in *dynamodb.ImportTableInput) (Request, error) {
+func (s *Service) parse(in *dynamodb.ImportTableInput) (Request, error) {
 	if err := check(in); err != nil {
 		return Request{}, err
 	}
@@ -53,7 +53,7 @@ func (a *API) parse(in *dynamodb.ImportTableInput) (Request, error) {
 		}
 		r.Delimiter, r.Header = aws.ToString(csv.Delimiter), csv.HeaderList
 	}
-	table, err := a.define(in.TableCreationParameters)
+	table, err := s.define(in.TableCreationParameters)
 	if err != nil {
 		return r, err
 	}
@@ -68,8 +68,8 @@ func csvOptions(in *dynamodb.ImportTableInput) *types.CsvOptions {
 	return in.InputFormatOptions.Csv
 }
 
-func (a *API) define(p *types.TableCreationParameters) (*schema.Table, error) {
-	return a.tables.Define(&tables.CreateTableInput{CreateTableInput: dynamodb.CreateTableInput{
+func (s *Service) define(p *types.TableCreationParameters) (*schema.Table, error) {
+	return s.tables.Define(&tables.CreateTableInput{CreateTableInput: dynamodb.CreateTableInput{
 		TableName: p.TableName, KeySchema: p.KeySchema, AttributeDefinitions: p.AttributeDefinitions,
 		BillingMode: p.BillingMode, ProvisionedThroughput: p.ProvisionedThroughput, OnDemandThroughput: p.OnDemandThroughput,
 		GlobalSecondaryIndexes: p.GlobalSecondaryIndexes, VectorIndexes: p.VectorIndexes, SSESpecification: p.SSESpecification,
