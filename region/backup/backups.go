@@ -28,29 +28,15 @@ const (
 
 const pitrUnavailable = "PointInTimeRecoveryUnavailableException"
 
-// Options are the dependencies of an API.
-type Options struct {
-	Tables   *tables.Control
-	Backups  *archiver.Service
-	Restores *restore.Service
-	// HasStore reports whether the node has an object store.
-	HasStore bool
-	// ExistsIn reports whether another region has a table. It is false if that region cannot be asked.
-	ExistsIn func(ctx context.Context, table, region string) bool
-}
-
 // API serves the operations. It is safe for concurrent use.
 type API struct {
 	tables   *tables.Control
 	backups  *archiver.Service
 	restores *restore.Service
+	// hasStore reports whether the node has an object store.
 	hasStore bool
+	// existsIn reports whether another region has a table. It is false if that region cannot be asked.
 	existsIn func(ctx context.Context, table, region string) bool
-}
-
-// New returns an API.
-func New(o Options) *API {
-	return &API{tables: o.Tables, backups: o.Backups, restores: o.Restores, hasStore: o.HasStore, existsIn: o.ExistsIn}
 }
 
 // Operations returns the operations with their permissions. A restore also calls access.CheckCopy

@@ -19,9 +19,9 @@ func Feature(env *service.Env) (service.Service, error) {
 	backups := archiver.New(*env, service.Use[*archive.Archive](env))
 	backups.SetRemoteLookup(env.Replicator.Tables().PresenceIn)
 	restores := restore.New(*env, backups)
-	api := New(Options{
-		Tables: service.Use[*tables.Control](env), Backups: backups, Restores: restores, HasStore: backups.Archive() != nil, ExistsIn: env.Replicator.Tables().ExistsIn,
-	})
+	api := &API{
+		tables: service.Use[*tables.Control](env), backups: backups, restores: restores, hasStore: backups.Archive() != nil, existsIn: env.Replicator.Tables().ExistsIn,
+	}
 	return service.Service{
 		Operations: api.Operations(),
 		Run:        backups.Run,

@@ -82,7 +82,7 @@ var operations = map[string]struct {
 }
 
 func TestEveryOperationIsAuthorizedAndAudited(t *testing.T) {
-	if n := len(backup.New(backup.Options{}).Operations().Targets()); n != len(operations) {
+	if n := len(new(backup.API).Operations().Targets()); n != len(operations) {
 		t.Fatalf("%d operations are registered, and %d tested", n, len(operations))
 	}
 	u, onTarget := users{}, statement("Allow", "*", tableARN("eu", "copy-*"))

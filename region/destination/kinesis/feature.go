@@ -30,7 +30,8 @@ func feature(c Config) service.Feature {
 			return service.Service{}, err
 		}
 		hooks := s.Hooks()
-		hooks.Operations, hooks.Metrics, hooks.Close = NewAPI(s, service.Use[*tables.Control](env)).Operations(), s.Observe(), s.Close
+		a := &api{service: s, tables: service.Use[*tables.Control](env)}
+		hooks.Operations, hooks.Metrics, hooks.Close = a.Operations(), s.Observe(), s.Close
 		hooks.Exports = []any{s, restoreKind(env)}
 		return hooks, nil
 	}

@@ -20,19 +20,14 @@ import (
 // invalidState starts DynamoDB's message for every operation, not only for Enable.
 const invalidState = "Table is not in a valid state to enable Kinesis Streaming Destination: "
 
-// API serves the operations.
-type API struct {
+// api serves DynamoDB's operations on Kinesis streaming destinations.
+type api struct {
 	service *Service
 	tables  *tables.Control
 }
 
-// NewAPI returns an API.
-func NewAPI(s *Service, tables *tables.Control) *API {
-	return &API{service: s, tables: tables}
-}
-
 // Operations returns the operations with their permissions. Enable also calls access.CheckCopy.
-func (a *API) Operations() access.Operations {
+func (a *api) Operations() access.Operations {
 	onTable := access.Decoded(a.onTable)
 	return access.Operations{
 		access.DynamoDB("EnableKinesisStreamingDestination", access.Decoded(a.enableNeeds), awsjson.Shaped(a.enable)),
@@ -42,7 +37,7 @@ func (a *API) Operations() access.Operations {
 	}
 }
 
-func (a *API) enable(ctx context.Context, in *dynamodb.EnableKinesisStreamingDestinationInput) (*dynamodb.EnableKinesisStreamingDestinationOutput, error) {
+func (a *api) enable(ctx context.Context, in *dynamodb.EnableKinesisStreamingDestinationInput) (*dynamodb.EnableKinesisStreamingDestinationOutput, error) {
 	settings := cmp.Or(in.EnableKinesisStreamingConfiguration, &types.EnableKinesisStreamingConfiguration{})
 	table, err := a.validate(in.TableName, in.StreamArn, "enableKinesisStreamingConfiguration", settings.ApproximateCreationDateTimePrecision)
 	if err != nil {
@@ -59,7 +54,7 @@ func (a *API) enable(ctx context.Context, in *dynamodb.EnableKinesisStreamingDes
 	}, nil
 }
 
-func (a *API) disable(ctx context.Context, in *dynamodb.DisableKinesisStreamingDestinationInput) (*dynamodb.DisableKinesisStreamingDestinationOutput, error) {
+func (a *api) disable(ctx context.Context, in *dynamodb.DisableKinesisStreamingDestinationInput) (*dynamodb.DisableKinesisStreamingDestinationOutput, error) {
 	settings := cmp.Or(in.EnableKinesisStreamingConfiguration, &types.EnableKinesisStreamingConfiguration{})
 	table, err := a.validate(in.TableName, in.StreamArn, "enableKinesisStreamingConfiguration", settings.ApproximateCreationDateTimePrecision)
 	if err != nil {
@@ -73,7 +68,7 @@ func (a *API) disable(ctx context.Context, in *dynamodb.DisableKinesisStreamingD
 	}, nil
 }
 
-func (a *API) update(ctx context.Context, in *dynamodb.UpdateKinesisStreamingDestinationInput) (*dynamodb.UpdateKinesisStreamingDestinationOutput, error) {
+func (a *api) update(ctx context.Context, in *dynamodb.UpdateKinesisStreamingDestinationInput) (*dynamodb.UpdateKinesisStreamingDestinationOutput, error) {
 	settings := cmp.Or(in.UpdateKinesisStreamingConfiguration, &types.UpdateKinesisStreamingConfiguration{})
 	precision := settings.ApproximateCreationDateTimePrecision
 	table, err := a.validate(in.TableName, in.StreamArn, "updateKinesisStreamingConfiguration", precision)
@@ -99,7 +94,7 @@ func (a *API) update(ctx context.Context, in *dynamodb.UpdateKinesisStreamingDes
 	}, nil
 }
 
-func (a *API) describe(ctx context.Context, in *dynamodb.DescribeKinesisStreamingDestinationInput) (*dynamodb.DescribeKinesisStreamingDestinationOutput, error) {
+func (a *api) describe(ctx context.Context, in *dynamodb.DescribeKinesisStreamingDestinationInput) (*dynamodb.DescribeKinesisStreamingDestinationOutput, error) {
 	table, err := a.tables.TableName(in.TableName)
 	if err != nil {
 		return nil, err
@@ -124,7 +119,7 @@ func description(d catalog.KinesisDestination) string {
 }
 
 // validate checks the parameters that the three changing operations share, and returns the table's name.
-func (a *API) validate(tableName, streamARN *string, settings string, precision types.ApproximateCreationDateTimePrecision) (string, error) {
+func (a *api) validate(tableName, streamARN *string, settings string, precision types.ApproximateCreationDateTimePrecision) (string, error) {
 	var c validate.Set
 	c.Present(streamARN != nil, "streamArn")
 	c.Length(tables.Text(streamARN), "streamArn", 37, 1024)
@@ -133,7 +128,7 @@ func (a *API) validate(tableName, streamARN *string, settings string, precision 
 	return table, cmp.Or(err, c.Err())
 }
 
-func (a *API) lookup(table string) (*catalog.Table, error) {
+func (a *api) lookup(table string) (*catalog.Table, error) {
 	return a.tables.Lookup(table, storage.Errorf(storage.ResourceNotFound, "Requested resource not found: Table: %s not found", table))
 }
 

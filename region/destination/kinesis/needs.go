@@ -9,14 +9,14 @@ import (
 // resources is the members of a request that name resources.
 type resources struct{ TableName, StreamArn *string }
 
-func (a *API) onTable(in *resources) ([]access.Need, error) {
+func (a *api) onTable(in *resources) ([]access.Need, error) {
 	table, err := a.tables.TableName(in.TableName)
 	return []access.Need{{Resource: "table/" + table}}, err
 }
 
 // enableNeeds checks the caller's Kinesis permissions once, since nodes send with their own
 // credentials. Unlike DynamoDB, it also requires that the caller may read the whole table.
-func (a *API) enableNeeds(in *resources) ([]access.Need, error) {
+func (a *api) enableNeeds(in *resources) ([]access.Need, error) {
 	table, err := a.tables.TableName(in.TableName)
 	needs := []access.Need{
 		{Resource: "table/" + table},

@@ -40,7 +40,7 @@ func feature(c Config) service.Feature {
 			return service.Service{}, err
 		}
 		return service.Service{
-			Routes: Routes(s, env.Region, env.Account),
+			Routes: s.routes(),
 			Run:    s.Run,
 			Destinations: func() (all []status.Destination) {
 				for _, i := range s.Stats() {
@@ -58,10 +58,10 @@ func feature(c Config) service.Feature {
 	}
 }
 
-// Routes returns the routes of a region's integrations. Their arguments are query parameters, which
+// routes returns the routes of a region's integrations. Their arguments are query parameters, which
 // the audit log records.
-func Routes(s *Service, region, account string) []opsguard.Route {
-	prefix := arn.Format(opsguard.Service, region, account, "")
+func (s *Service) routes() []opsguard.Route {
+	prefix := arn.Format(opsguard.Service, s.env.Region, s.env.Account, "")
 	all := func(*http.Request) string { return prefix + "cluster" }
 	one := func(r *http.Request) string { return prefix + "integration/" + r.PathValue("name") }
 	declare := func(pattern, action string, resource func(*http.Request) string, serve opsguard.Func) opsguard.Route {

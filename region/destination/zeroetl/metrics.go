@@ -19,8 +19,7 @@ func (s *Service) observe() (metric.Registration, error) {
 	rows := m.IntCounter("roundtable.integration.rows", "{row}", "Rows written to or deleted from the warehouse, by integration.")
 	altered := m.IntCounter("roundtable.integration.altered_rows", "{row}", "Rows written with a value that the warehouse cannot hold exactly, by integration.")
 	m.OnScrape(func(_ context.Context, o metric.Observer) {
-		for _, i := range *s.observed.Load() {
-			d := i.describe(s.now())
+		for _, d := range s.Stats() {
 			labels := metric.WithAttributes(attribute.String("integration", d.Name), attribute.String("table", d.Table))
 			o.ObserveFloat64(lag, d.LagSeconds, labels)
 			o.ObserveFloat64(overdue, d.OverdueSeconds, labels)
@@ -31,4 +30,12 @@ func (s *Service) observe() (metric.Registration, error) {
 		}
 	})
 	return m, m.Err()
+}
+
+// Stats describes the integrations that this node or no node runs. It reads only memory.
+func (s *Service) Stats() (all []Description) {
+	for _, i := range *s.observed.Load() {
+		all = append(all, i.describe(s.now()))
+	}
+	return all
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // describeTable lists all replicas. Unlike DescribeTable, it includes this region's.
-func (a *ReplicaAPI) describeTable(t *catalog.Table) *types.TableAutoScalingDescription {
+func (a *replicaAPI) describeTable(t *catalog.Table) *types.TableAutoScalingDescription {
 	table := a.tables.Describe(t)
 	d := &types.TableAutoScalingDescription{TableName: table.TableName, TableStatus: table.TableStatus}
 	for _, region := range a.tables.ReplicaRegions(t) {
@@ -45,7 +45,7 @@ func replicaStatus(table *types.TableDescription, region string) types.ReplicaSt
 	return types.ReplicaStatus(table.TableStatus)
 }
 
-func (a *ReplicaAPI) describeSettings(replica *catalog.Table, d catalog.ScalingDimension) *types.AutoScalingSettingsDescription {
+func (a *replicaAPI) describeSettings(replica *catalog.Table, d catalog.ScalingDimension) *types.AutoScalingSettingsDescription {
 	settings := &types.AutoScalingSettingsDescription{ScalingPolicies: []types.AutoScalingPolicyDescription{}}
 	target, registered := replica.ScalingTarget(d)
 	if registered {

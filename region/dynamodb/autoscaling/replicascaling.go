@@ -19,37 +19,25 @@ import (
 
 const updateAction = "UpdateTableReplicaAutoScaling"
 
-// ReplicaOptions configures an API.
-type ReplicaOptions struct {
-	Tables *tables.Control
-	// NoHistory says that the metric history is off, so that no policy could take effect here.
-	NoHistory bool
-	Now       func() time.Time
-}
-
-// ReplicaAPI serves the operations.
-type ReplicaAPI struct {
-	tables    *tables.Control
+// replicaAPI serves the operations.
+type replicaAPI struct {
+	tables *tables.Control
+	// noHistory says that the metric history is off, so that no policy could take effect here.
 	noHistory bool
 	now       func() time.Time
-}
-
-// NewReplicaAPI returns the API of a region.
-func NewReplicaAPI(o ReplicaOptions) *ReplicaAPI {
-	return &ReplicaAPI{tables: o.Tables, noHistory: o.NoHistory, now: o.Now}
 }
 
 // ReplicaFeature serves DescribeTableReplicaAutoScaling and UpdateTableReplicaAutoScaling. They show and
 // change the scalable targets of all replicas of a table through one region.
 func ReplicaFeature(metricHistory bool) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
-		api := NewReplicaAPI(ReplicaOptions{Tables: service.Use[*tables.Control](env), NoHistory: !metricHistory, Now: env.Node().Now})
+		api := &replicaAPI{tables: service.Use[*tables.Control](env), noHistory: !metricHistory, now: env.Node().Now}
 		return service.Service{Operations: api.Operations()}, nil
 	}
 }
 
 // Operations returns the operations with their permissions.
-func (a *ReplicaAPI) Operations() access.Operations {
+func (a *replicaAPI) Operations() access.Operations {
 	return access.Operations{
 		access.DynamoDB("DescribeTableReplicaAutoScaling", access.Decoded(describeNeeds), awsjson.Shaped(a.describe)),
 		access.DynamoDB(updateAction, a.updateNeeds, awsjson.Shaped(a.update)),
@@ -61,7 +49,7 @@ func describeNeeds(in *dynamodb.DescribeTableReplicaAutoScalingInput) ([]access.
 }
 
 // updateNeeds requires the action in this region and in each region whose settings change.
-func (a *ReplicaAPI) updateNeeds(body []byte) ([]access.Need, error) {
+func (a *replicaAPI) updateNeeds(body []byte) ([]access.Need, error) {
 	var in dynamodb.UpdateTableReplicaAutoScalingInput
 	if err := awsjson.Unmarshal(body, &in); err != nil {
 		return nil, err
@@ -93,7 +81,7 @@ func (a *ReplicaAPI) updateNeeds(body []byte) ([]access.Need, error) {
 	return needs, nil
 }
 
-func (a *ReplicaAPI) describe(ctx context.Context, in *dynamodb.DescribeTableReplicaAutoScalingInput) (*dynamodb.DescribeTableReplicaAutoScalingOutput, error) {
+func (a *replicaAPI) describe(ctx context.Context, in *dynamodb.DescribeTableReplicaAutoScalingInput) (*dynamodb.DescribeTableReplicaAutoScalingOutput, error) {
 	name, err := a.tables.TableName(in.TableName)
 	if err != nil {
 		return nil, err
@@ -106,7 +94,7 @@ func (a *ReplicaAPI) describe(ctx context.Context, in *dynamodb.DescribeTableRep
 }
 
 // lookup returns the latest record of a table that has replicas.
-func (a *ReplicaAPI) lookup(ctx context.Context, name string) (*catalog.Table, error) {
+func (a *replicaAPI) lookup(ctx context.Context, name string) (*catalog.Table, error) {
 	a.tables.CatchUp(ctx)
 	t, err := a.tables.Lookup(name, noGlobalTable(name))
 	if err != nil {

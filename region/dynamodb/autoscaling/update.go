@@ -15,7 +15,7 @@ import (
 )
 
 // update applies all changes of a request or none. As in DynamoDB, it returns the earlier settings.
-func (a *ReplicaAPI) update(ctx context.Context, in *dynamodb.UpdateTableReplicaAutoScalingInput) (*dynamodb.UpdateTableReplicaAutoScalingOutput, error) {
+func (a *replicaAPI) update(ctx context.Context, in *dynamodb.UpdateTableReplicaAutoScalingInput) (*dynamodb.UpdateTableReplicaAutoScalingOutput, error) {
 	name, err := a.tables.TableName(in.TableName)
 	if err != nil {
 		return nil, err
@@ -50,7 +50,7 @@ func (a *ReplicaAPI) update(ctx context.Context, in *dynamodb.UpdateTableReplica
 	return &dynamodb.UpdateTableReplicaAutoScalingOutput{TableAutoScalingDescription: a.describeTable(before)}, nil
 }
 
-func (a *ReplicaAPI) apply(t *catalog.Table, c change) error {
+func (a *replicaAPI) apply(t *catalog.Table, c change) error {
 	region := cmp.Or(c.region, a.tables.Region())
 	if !slices.Contains(a.tables.ReplicaRegions(t), region) {
 		return tables.NoReplica(region)
@@ -73,7 +73,7 @@ func (a *ReplicaAPI) apply(t *catalog.Table, c change) error {
 
 // updatedTarget keeps what only Application Auto Scaling sets, and the creation times, which are
 // part of the ARNs.
-func (a *ReplicaAPI) updatedTarget(t *catalog.Table, region string, c change) *catalog.ScalingTarget {
+func (a *replicaAPI) updatedTarget(t *catalog.Table, region string, c change) *catalog.ScalingTarget {
 	s, now := c.settings, a.now().UnixMilli()
 	replica := catalog.Table{Scaling: a.tables.ScalingIn(t, region)}
 	target, registered := replica.ScalingTarget(c.ScalingDimension)

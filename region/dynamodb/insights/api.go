@@ -17,13 +17,11 @@ type API struct {
 	tables  *tables.Control
 }
 
-// NewAPI returns an API.
-func NewAPI(s *Service, tables *tables.Control) *API { return &API{service: s, tables: tables} }
-
 // Feature is Contributor Insights. It exports the *Service.
 func Feature(env *service.Env) (service.Service, error) {
 	s := New(env.Node(), env.Logger)
-	return service.Service{Operations: NewAPI(s, service.Use[*tables.Control](env)).Operations(), Observer: s.Observer(), Run: s.Run, Exports: []any{s}}, nil
+	api := &API{service: s, tables: service.Use[*tables.Control](env)}
+	return service.Service{Operations: api.Operations(), Observer: s.Observer(), Run: s.Run, Exports: []any{s}}, nil
 }
 
 // Operations returns the operations with their permissions. GetInsightRuleReport also calls
