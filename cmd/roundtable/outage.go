@@ -18,6 +18,7 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/cli/operations"
 	"github.com/roundtabledb/roundtable/cmd/internal/days"
 	"github.com/roundtabledb/roundtable/region/admin"
+	"github.com/roundtabledb/roundtable/region/multiregion"
 )
 
 const outageCaveat = "Not listed: a region's earlier writes of the same item, TTL deletions of older items, " +
@@ -77,16 +78,16 @@ type outagePeriod struct {
 
 // covers reports whether the source took part in a conflict of which either write falls within the period.
 func (p outagePeriod) covers(c admin.Conflict) bool {
-	within := func(w admin.Write) bool { return !w.At.Before(p.Since) && !w.At.After(p.Until) }
+	within := func(w multiregion.Write) bool { return !w.At.Before(p.Since) && !w.At.After(p.Until) }
 	return (c.Lost.Region == p.Source || c.Won.Region == p.Source) && (within(c.Lost) || within(c.Won))
 }
 
 type lateWrite struct {
-	Key           json.RawMessage `json:"key"`
-	Written       admin.Write     `json:"written"`
-	OverwrittenBy *admin.Write    `json:"overwrittenBy,omitempty"`
-	Merged        []string        `json:"merged,omitempty"`
-	Current       json.RawMessage `json:"current"`
+	Key           json.RawMessage    `json:"key"`
+	Written       multiregion.Write  `json:"written"`
+	OverwrittenBy *multiregion.Write `json:"overwrittenBy,omitempty"`
+	Merged        []string           `json:"merged,omitempty"`
+	Current       json.RawMessage    `json:"current"`
 }
 
 func (r *outageReport) run(ctx context.Context, query url.Values) (err error) {

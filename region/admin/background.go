@@ -15,7 +15,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/region/auth/opsguard"
-	"github.com/roundtabledb/roundtable/region/protocol/arn"
 	"github.com/roundtabledb/roundtable/region/service"
 	"github.com/roundtabledb/roundtable/region/service/metrics"
 	"github.com/roundtabledb/roundtable/storage"
@@ -29,8 +28,7 @@ func BackgroundFeature(env *service.Env) (service.Service, error) {
 	n := env.Node()
 	after := func(pattern, action string, change func(*catalog.Txn, *http.Request) error) opsguard.Route {
 		return opsguard.Route{
-			Pattern: pattern, Class: opsguard.Operator, Action: action,
-			Resource: func(*http.Request) string { return arn.Format(opsguard.Service, env.Region, env.Account, "cluster") },
+			Pattern: pattern, Class: opsguard.Operator, Action: action, Resource: env.ClusterResource,
 			Handler: opsguard.JSON(backgroundTimeout, http.StatusBadRequest, func(ctx context.Context, r *http.Request) (any, error) {
 				if err := n.Catalog().Refresh(ctx); err != nil {
 					return nil, fmt.Errorf("node %s cannot reach a quorum of its region; see roundtable status (%w)", n.ID(), err)

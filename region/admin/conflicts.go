@@ -11,9 +11,9 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/auth/access"
 	"github.com/roundtabledb/roundtable/region/auth/opsguard"
+	"github.com/roundtabledb/roundtable/region/multiregion"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 	"github.com/roundtabledb/roundtable/replication/link"
-	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
 // Conflicts is a page of a table's conflict log, the response to GET /conflicts/{table}?region=…&from=….
@@ -43,9 +43,9 @@ type Conflict struct {
 	// Key is the item's key, in DynamoDB JSON.
 	Key json.RawMessage `json:"key"`
 	// Detected is when the reporting region detected the conflict.
-	Detected time.Time `json:"met"`
-	Won      Write     `json:"won"`
-	Lost     Write     `json:"lost"`
+	Detected time.Time         `json:"met"`
+	Won      multiregion.Write `json:"won"`
+	Lost     multiregion.Write `json:"lost"`
 	// Item is the losing item, or nil for a deletion.
 	Item json.RawMessage `json:"item"`
 	// Equal says that the winning write left the same item, as two equal increments do.
@@ -58,21 +58,10 @@ type Conflict struct {
 	Counters []string `json:"counters,omitempty"`
 }
 
-// Write says where and when an item was written. The last digits of Version distinguish writes with the same time.
-type Write struct {
-	Region  string    `json:"region"`
-	At      time.Time `json:"at"`
-	Version string    `json:"version"`
-}
-
-func writeOf(v hlc.Version) Write {
-	return Write{Region: v.Region, At: time.UnixMilli(v.Time.Millis()).UTC(), Version: v.Time.String()}
-}
-
 func conflictOf(t *catalog.Table, c *link.Conflict) Conflict {
 	shown := Conflict{
 		Table: t.Name, Key: awsjson.AppendItem(nil, c.Key), Detected: time.UnixMilli(c.DetectedMillis).UTC(),
-		Won: writeOf(c.Won), Lost: writeOf(c.Lost), Item: json.RawMessage("null"), Equal: c.Equal, Attributes: c.Attributes,
+		Won: multiregion.WriteOf(c.Won), Lost: multiregion.WriteOf(c.Lost), Item: json.RawMessage("null"), Equal: c.Equal, Attributes: c.Attributes,
 	}
 	if c.Item != nil {
 		shown.Item = awsjson.AppendItem(nil, c.Item)

@@ -10,7 +10,6 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/region/auth/opsguard"
-	"github.com/roundtabledb/roundtable/region/protocol/arn"
 	"github.com/roundtabledb/roundtable/region/service"
 	"github.com/roundtabledb/roundtable/region/service/metrics"
 )
@@ -22,8 +21,7 @@ const upgradeTimeout = 20 * time.Second
 func UpgradeFeature(env *service.Env) (service.Service, error) {
 	after := func(pattern, action string, change func(*node.Node, context.Context) error) opsguard.Route {
 		return opsguard.Route{
-			Pattern: pattern, Class: opsguard.Operator, Action: action,
-			Resource: func(*http.Request) string { return arn.Format(opsguard.Service, env.Region, env.Account, "cluster") },
+			Pattern: pattern, Class: opsguard.Operator, Action: action, Resource: env.ClusterResource,
 			Handler: opsguard.JSON(upgradeTimeout, http.StatusConflict, func(ctx context.Context, _ *http.Request) (any, error) {
 				if err := env.Node().Catalog().Refresh(ctx); err != nil {
 					return nil, fmt.Errorf("node %s cannot reach a quorum of its region, so nothing was changed; see roundtable status (%w)", env.Node().ID(), err)

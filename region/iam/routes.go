@@ -13,7 +13,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/region/auth/identity"
 	"github.com/roundtabledb/roundtable/region/auth/opsguard"
-	"github.com/roundtabledb/roundtable/region/protocol/arn"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -42,10 +41,7 @@ type regionState struct {
 func (s *Service) routes() []opsguard.Route {
 	serve := func(pattern, action string, f opsguard.Func) opsguard.Route {
 		return opsguard.Route{
-			Pattern: pattern, Class: opsguard.Operator, Action: action, Sets: []string{"keep", "name"},
-			Resource: func(*http.Request) string {
-				return arn.Format(opsguard.Service, s.env.Region, s.env.Account, "cluster")
-			},
+			Pattern: pattern, Class: opsguard.Operator, Action: action, Sets: []string{"keep", "name"}, Resource: s.env.ClusterResource,
 			Handler: opsguard.JSON(routeTimeout, http.StatusBadRequest, func(ctx context.Context, r *http.Request) (any, error) {
 				refresh, cancel := context.WithTimeout(ctx, 2*startTimeout)
 				defer cancel()

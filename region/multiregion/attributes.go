@@ -15,7 +15,6 @@ import (
 	"github.com/roundtabledb/roundtable/region/service"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/crdt"
-	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
@@ -39,7 +38,7 @@ type sources struct {
 type attributeReport struct {
 	Name string `json:"name"`
 	// Written is absent for a counter that has only increments.
-	Written *write `json:"written,omitempty"`
+	Written *Write `json:"written,omitempty"`
 	Removed bool   `json:"removed,omitempty"`
 	// Base and the sums of Increments add up to a counter's value.
 	Base       string       `json:"base,omitempty"`
@@ -48,19 +47,8 @@ type attributeReport struct {
 
 // increments is one region's sum, with its latest increment.
 type increments struct {
-	write
+	Write
 	Sum string `json:"sum"`
-}
-
-// write has the form of admin.Write.
-type write struct {
-	Region  string    `json:"region"`
-	At      time.Time `json:"at"`
-	Version string    `json:"version"`
-}
-
-func writeOf(v hlc.Version) write {
-	return write{v.Region, time.UnixMilli(v.Time.Millis()).UTC(), v.Time.String()}
 }
 
 // AttributesFeature shows operators which writes the attributes of an item come from.
@@ -123,10 +111,10 @@ func readKey(t *catalog.Table, body io.Reader) ([]byte, error) {
 func attributeOf(s crdt.Source) attributeReport {
 	a := attributeReport{Name: s.Name, Removed: s.Removed}
 	if !s.Version.IsZero() {
-		a.Written = new(writeOf(s.Version))
+		a.Written = new(WriteOf(s.Version))
 	}
 	for _, added := range s.Increments {
-		a.Base, a.Increments = s.Base.String(), append(a.Increments, increments{writeOf(added.Last), added.Sum.String()})
+		a.Base, a.Increments = s.Base.String(), append(a.Increments, increments{WriteOf(added.Last), added.Sum.String()})
 	}
 	return a
 }

@@ -7,12 +7,16 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
+	"net/http"
+
 	"github.com/roundtabledb/roundtable/cluster/feed"
 	"github.com/roundtabledb/roundtable/cluster/job"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/node/hosted"
 	"github.com/roundtabledb/roundtable/cluster/systable"
 	"github.com/roundtabledb/roundtable/cluster/transport/trace"
+	"github.com/roundtabledb/roundtable/region/auth/opsguard"
+	"github.com/roundtabledb/roundtable/region/protocol/arn"
 	"github.com/roundtabledb/roundtable/region/service/objstore"
 	"github.com/roundtabledb/roundtable/replication"
 	"github.com/roundtabledb/roundtable/replication/strong"
@@ -77,6 +81,11 @@ func (e *Env) RegionID() string { return e.Node().Catalog().State().Region.ID }
 // NewID returns an ID as in DynamoDB's backup, export and import ARNs. IDs sort by time.
 func (e *Env) NewID() string {
 	return fmt.Sprintf("%014d-%08x", e.Node().Now().UnixMilli(), rand.Uint32())
+}
+
+// ClusterResource is the Resource of an operator route that concerns the whole region.
+func (e *Env) ClusterResource(*http.Request) string {
+	return arn.Format(opsguard.Service, e.Region, e.Account, "cluster")
 }
 
 // Export makes values available to Use. The process calls it for what is not a feature.

@@ -9,7 +9,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 	"github.com/roundtabledb/roundtable/region/auth/opsguard"
-	"github.com/roundtabledb/roundtable/region/protocol/arn"
 )
 
 // gatherTimeout bounds the wait for a node that does not respond.
@@ -21,8 +20,7 @@ const gatherTimeout = 2 * time.Second
 func GatherRoute[R any](env *Env, pattern, action string, m rpc.Method[rpc.None, R], local func() R, merge func(reports []rpc.Result[R], unreachable []cluster.NodeID) any) opsguard.Route {
 	n := env.Node()
 	return opsguard.Route{
-		Pattern: pattern, Class: opsguard.Operator, Action: action,
-		Resource: func(*http.Request) string { return arn.Format(opsguard.Service, env.Region, env.Account, "cluster") },
+		Pattern: pattern, Class: opsguard.Operator, Action: action, Resource: env.ClusterResource,
 		Handler: opsguard.JSON(gatherTimeout, http.StatusBadRequest, func(ctx context.Context, _ *http.Request) (any, error) {
 			// A node that is joining is not in the catalog yet.
 			nodes := slices.Compact(slices.Sorted(slices.Values(append(n.Catalog().State().NodeIDs(), n.ID()))))

@@ -6,13 +6,11 @@ package bugreport
 
 import (
 	"context"
-	"net/http"
 
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 	"github.com/roundtabledb/roundtable/region/auth/opsguard"
 	"github.com/roundtabledb/roundtable/region/monitoring/telemetry"
-	"github.com/roundtabledb/roundtable/region/protocol/arn"
 	"github.com/roundtabledb/roundtable/region/service"
 )
 
@@ -37,7 +35,7 @@ func Feature(s Sources) service.Feature {
 		method.Handle(env.Node().Transport(), c.handle)
 		route := opsguard.Route{
 			Pattern: "POST /bug-report", Class: opsguard.Operator, Action: "CreateBugReport", Handler: &handler{node: env.Node()},
-			Resource: func(*http.Request) string { return arn.Format(opsguard.Service, env.Region, env.Account, "cluster") },
+			Resource: env.ClusterResource,
 		}
 		return service.Service{Routes: []opsguard.Route{route}, Close: c.close}, nil
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/roundtabledb/roundtable/region/backup/archiver"
 	"github.com/roundtabledb/roundtable/region/backup/regionrestore"
 	"github.com/roundtabledb/roundtable/region/backup/restore"
-	"github.com/roundtabledb/roundtable/region/protocol/arn"
 	"github.com/roundtabledb/roundtable/region/service"
 	"github.com/roundtabledb/roundtable/region/service/metrics"
 	"github.com/roundtabledb/roundtable/region/service/problem"
@@ -27,23 +26,21 @@ func Feature(env *service.Env) (service.Service, error) {
 	s := regionrestore.New(*env, backups, service.Use[*restore.Service](env))
 	s.Handle(service.UseAll[regionrestore.Kind](env)...)
 	s.Handle(scalingTargets(env), contributorInsights(env), throttlingModes())
-	cluster := func(*http.Request) string { return arn.Format(opsguard.Service, env.Region, env.Account, "cluster") }
 	confirm := opsguard.JSON(45*time.Second, http.StatusBadRequest, func(ctx context.Context, r *http.Request) (any, error) {
 		return backups.ConfirmMove(ctx, r.Method != http.MethodPost)
 	})
 	return service.Service{
 		Run: s.Record,
 		Routes: []opsguard.Route{{
-			Pattern: "POST " + regionrestore.ResourcesPath, Class: opsguard.Operator, Action: "RestoreRegion",
-			Resource: cluster,
+			Pattern: "POST " + regionrestore.ResourcesPath, Class: opsguard.Operator, Action: "RestoreRegion", Resource: env.ClusterResource,
 			Handler: opsguard.JSON(5*time.Minute, http.StatusBadRequest, func(ctx context.Context, r *http.Request) (any, error) {
 				q := r.URL.Query()
 				return s.RestoreResources(ctx, archive.Dir{Region: q.Get("source-region"), RegionID: q.Get("source-region-id")}, q["table-id"])
 			}),
 		}, {
-			Pattern: "GET /backups/move", Class: opsguard.Operator, Action: "DescribeMove", Resource: cluster, Handler: confirm,
+			Pattern: "GET /backups/move", Class: opsguard.Operator, Action: "DescribeMove", Resource: env.ClusterResource, Handler: confirm,
 		}, {
-			Pattern: "POST /backups/move/confirm", Class: opsguard.Operator, Action: "ConfirmMove", Resource: cluster, Handler: confirm,
+			Pattern: "POST /backups/move/confirm", Class: opsguard.Operator, Action: "ConfirmMove", Resource: env.ClusterResource, Handler: confirm,
 		}},
 		Problems: func(l *problem.List) {
 			if s.RecordFailing() {

@@ -45,7 +45,7 @@ func (c Config) Check() error {
 
 // Names lists the clusters of a valid configuration, in no order.
 func (c Config) Names() []string {
-	urls, _ := parsePairs(c.URLs)
+	urls, _ := destination.ParsePairs(c.URLs, namePattern)
 	return slices.Collect(maps.Keys(urls))
 }
 
@@ -62,11 +62,11 @@ func (c Config) SecretFiles() map[string]string {
 
 // parse checks the configuration without connecting. Its errors quote no part of a URL but a path.
 func (c Config) parse() (map[string]*brokers, error) {
-	urls, err := parsePairs(c.URLs)
+	urls, err := destination.ParsePairs(c.URLs, namePattern)
 	if err != nil {
 		return nil, fmt.Errorf("--kafka-cluster: %w; expected NAME=URL", err)
 	}
-	files, err := parsePairs(c.PasswordFiles)
+	files, err := destination.ParsePairs(c.PasswordFiles, namePattern)
 	if err != nil {
 		return nil, fmt.Errorf("--kafka-password-file: %w; expected NAME=PATH", err)
 	}
@@ -89,21 +89,6 @@ func (c Config) parse() (map[string]*brokers, error) {
 		return nil, errors.New("--kafka-password-file names a cluster that --kafka-cluster does not")
 	}
 	return all, nil
-}
-
-func parsePairs(entries []string) (map[string]string, error) {
-	pairs := map[string]string{}
-	for entry := range strings.FieldsSeq(strings.ReplaceAll(strings.Join(entries, " "), ",", " ")) {
-		name, value, _ := strings.Cut(entry, "=")
-		switch {
-		case !namePattern.MatchString(name) || value == "":
-			return nil, errors.New("an entry lacks a valid name or a value")
-		case pairs[name] != "":
-			return nil, fmt.Errorf("%s is given twice", name)
-		}
-		pairs[name] = value
-	}
-	return pairs, nil
 }
 
 // brokers is how to reach one Kafka cluster.

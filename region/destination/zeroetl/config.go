@@ -8,8 +8,8 @@ import (
 	"maps"
 	"regexp"
 	"slices"
-	"strings"
 
+	"github.com/roundtabledb/roundtable/region/destination"
 	"github.com/roundtabledb/roundtable/region/destination/zeroetl/sqldb"
 )
 
@@ -50,17 +50,17 @@ func (c Config) Check() error {
 
 // Names lists the warehouses of a valid configuration that have a URL, in no order.
 func (c Config) Names() []string {
-	urls, _ := parsePairs(c.URLs)
+	urls, _ := destination.ParsePairs(c.URLs, namePattern)
 	return slices.Collect(maps.Keys(urls))
 }
 
 // endpoints checks the configuration without connecting. Its errors quote only valid names.
 func (c Config) endpoints() (map[string]*sqldb.Endpoint, error) {
-	urls, err := parsePairs(c.URLs)
+	urls, err := destination.ParsePairs(c.URLs, namePattern)
 	if err != nil {
 		return nil, fmt.Errorf("--warehouse: %w; expected NAME=URL", err)
 	}
-	files, err := parsePairs(c.PasswordFiles)
+	files, err := destination.ParsePairs(c.PasswordFiles, namePattern)
 	if err != nil {
 		return nil, fmt.Errorf("--warehouse-password-file: %w; expected NAME=PATH", err)
 	}
@@ -97,19 +97,4 @@ func (c Config) warehouses(endpoints map[string]*sqldb.Endpoint) map[string]Ware
 	}
 	maps.Copy(all, c.Custom)
 	return all
-}
-
-func parsePairs(entries []string) (map[string]string, error) {
-	pairs := map[string]string{}
-	for entry := range strings.FieldsSeq(strings.ReplaceAll(strings.Join(entries, " "), ",", " ")) {
-		name, value, _ := strings.Cut(entry, "=")
-		switch {
-		case !namePattern.MatchString(name) || value == "":
-			return nil, errors.New("an entry lacks a valid name or a value")
-		case pairs[name] != "":
-			return nil, fmt.Errorf("%s is given twice", name)
-		}
-		pairs[name] = value
-	}
-	return pairs, nil
 }

@@ -28,7 +28,7 @@ func (s *Service) routes() []opsguard.Route {
 		resource := func(r *http.Request) string {
 			table := cmp.Or(r.PathValue("table"), r.URL.Query().Get("table"))
 			if table == "" && action != "ReadWatermarks" {
-				return arn.Format(opsguard.Service, s.env.Region, s.env.Account, "cluster")
+				return s.env.ClusterResource(r)
 			}
 			return arn.Table(s.env.Region, s.env.Account, table)
 		}

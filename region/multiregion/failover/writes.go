@@ -8,9 +8,9 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/region/multiregion"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/codec"
@@ -37,24 +37,13 @@ type page struct {
 
 // lateWrite is the source's last write of an item.
 type lateWrite struct {
-	Key           json.RawMessage `json:"key"`
-	Written       write           `json:"written"`
-	OverwrittenBy *write          `json:"overwrittenBy,omitempty"`
+	Key           json.RawMessage    `json:"key"`
+	Written       multiregion.Write  `json:"written"`
+	OverwrittenBy *multiregion.Write `json:"overwrittenBy,omitempty"`
 	// Merged names the attributes that still hold the write, if a newer one was merged with it.
 	Merged []string `json:"merged,omitempty"`
 	// Current is the item as it is now, or null if it is deleted.
 	Current json.RawMessage `json:"current"`
-}
-
-// write has the form of admin.Write.
-type write struct {
-	Region  string    `json:"region"`
-	At      time.Time `json:"at"`
-	Version string    `json:"version"`
-}
-
-func writeOf(v hlc.Version) write {
-	return write{v.Region, time.UnixMilli(v.Time.Millis()).UTC(), v.Time.String()}
 }
 
 func (s *reporter) writes(ctx context.Context, t *catalog.Table, query url.Values) (any, error) {
@@ -103,13 +92,13 @@ func (out *page) add(t *catalog.Table, p period, state *layout.Record) error {
 	if err != nil {
 		return fmt.Errorf("key of a late write: %w", err)
 	}
-	late := lateWrite{Key: awsjson.AppendItem(nil, item.Encode(key)), Written: writeOf(v)}
+	late := lateWrite{Key: awsjson.AppendItem(nil, item.Encode(key)), Written: multiregion.WriteOf(v)}
 	if v != state.Version {
 		if late.Merged, err = attributesOf(v, state, key); err != nil {
 			return err
 		}
 		if late.Merged == nil {
-			late.OverwrittenBy = new(writeOf(state.Version))
+			late.OverwrittenBy = new(multiregion.WriteOf(state.Version))
 		}
 	}
 	if state.Exists {
