@@ -298,6 +298,7 @@ func (d *Deployment) logger() *slog.Logger {
 
 func (n *Node) configure(c *process.Config) (err error) {
 	d := n.d
+	c.Node.Region = n.Region // a test may rename it
 	c.ObjectStore, c.Logger = objstore.Config{Backend: d.Store, Buckets: []string{"*"}}, d.logger()
 	c.Node.MemoryBudget, c.Node.LogSegmentBytes, c.Node.Partitions = 64<<20, 1<<20, cmp.Or(d.opts.Partitions, 2)
 	c.Node.Fatal = func(err error) { d.t.Errorf("node %s failed: %v", n.Name, err) }
