@@ -116,7 +116,7 @@ func (r *Replicator) collectMarks(q MarkQuery) (checkpoint.Replica, int) {
 	return nil, len(all)
 }
 
-// ServeMarks answers Cluster.AskMarks for the partitions that this node leads. It does not block.
+// ServeMarks serves Cluster.AskMarks for the partitions that this node leads. It does not block.
 func (r *Replicator) ServeMarks(q MarkQuery, reply func([]checkpoint.Partition, error)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

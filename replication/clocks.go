@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// timeTimeout is how long another region may take to tell its time.
+	// timeTimeout is how long another region may take to report its time.
 	timeTimeout = 2 * time.Second
-	// A region that has not told its time is asked again after retryTime, or after retryFirstTime
+	// A region that has not reported its time is queried again after retryTime, or after retryFirstTime
 	// while this node waits for its own first time.
 	retryTime      = time.Second
 	retryFirstTime = 50 * time.Millisecond
@@ -73,7 +73,7 @@ func (r *Replicator) compareClocks(ctx context.Context, c *clock.Clock) {
 	}
 }
 
-// readRemoteClocks asks all linked regions at once, and returns their number. One that does not answer keeps
+// readRemoteClocks queries all linked regions at once, and returns their number. One that does not respond keeps
 // its last reading.
 func (r *Replicator) readRemoteClocks(ctx context.Context, c *clock.Clock) int {
 	ctx, cancel := context.WithTimeout(ctx, timeTimeout)

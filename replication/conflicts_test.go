@@ -68,7 +68,7 @@ func TestConflictsAreKept(t *testing.T) {
 				all[value] = true
 			}
 		}
-		// This write also lost if the sender shipped it before amber replaced it, which is a race.
+		// This write also lost if the sender sent it before amber replaced it, which is a race.
 		delete(all, "first of amber")
 		if len(all) != 2 || !all["of amber"] || !all["a deletion"] {
 			t.Errorf("lost are %v", all)

@@ -14,7 +14,7 @@ import (
 )
 
 // fenceName names the write fence of one membership of this region. Names sort by age, so a
-// leader with a stale catalog never removes a fence that it has not heard of.
+// leader with a stale catalog never removes a fence that it has not learned of.
 func fenceName(self catalog.Member) string {
 	return fmt.Sprintf("%s%016x", machine.FencePrefix, uint64(self.Version.Time))
 }

@@ -122,7 +122,7 @@ func (w *modelWorld) behind(i int, rules modelRules) bool {
 	return i == rules.back && (w.stage == restored || w.stage == backfilling)
 }
 
-// inFlight reports whether a region waits for another one's answer.
+// inFlight reports whether a region waits for another one's response.
 func (w *modelWorld) inFlight(from, to int) bool {
 	return slices.ContainsFunc(w.flights[:], func(f modelFlight) bool {
 		return f.version != 0 && !f.lost && int(f.from) == from && int(f.to) == to

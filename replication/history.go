@@ -15,7 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/layout"
 )
 
-// History answers a rolled-back region that looks for the deletions it has missed: see missed_deletions.go.
+// History serves a rolled-back region that looks for the deletions it has missed: see missed_deletions.go.
 func (h handler) History(ctx context.Context, from string, keys *link.Shipment) (history link.History, err error) {
 	t, err := h.r.receiver.Admit(from, keys)
 	if err != nil || h.r.config.Cluster.State().Region.Level < command.VersionMissedDeletions {

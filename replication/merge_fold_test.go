@@ -51,7 +51,7 @@ func (w *world) countUnderNewWriters(name string, n int) (folded bool) {
 
 func TestGCRoundsFoldSumsAndThenStop(t *testing.T) {
 	inWorld(t, three[:2], func(t *testing.T, w *world) {
-		w.foundMerging(three[:2]...)
+		w.createMerging(three[:2]...)
 		w.tagCounters()
 		for i := range 40 { // with long metadata, a fold does not wait for a week
 			w.update("birch", merged, fmt.Sprint("ADD n :one REMOVE ", strings.Repeat("x", 240), i))

@@ -12,7 +12,7 @@ func TestRepairRestoresAHiddenWrite(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var m repairCounter
 			inWorld(t, three, func(t *testing.T, w *world) {
-				w.foundMerging(three...)
+				w.createMerging(three...)
 				w.count("cedar", merged)
 				w.await("everything is shipped", w.quiet)
 				w.update("amber", merged, expression)
@@ -67,7 +67,7 @@ func TestRollbackOfAHiddenWriteIsDetected(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, three[:2], func(t *testing.T, w *world) {
-				w.foundMerging(three[:2]...)
+				w.createMerging(three[:2]...)
 				w.pass(5 * time.Second) // the end of the backfill is stored
 				delay(w, true)
 				w.pass(time.Second)
@@ -94,7 +94,7 @@ func TestRolledBackRegionRegainsItsIncrements(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, three[:2], func(t *testing.T, w *world) {
-				w.foundMerging(three[:2]...)
+				w.createMerging(three[:2]...)
 				w.count("birch", merged)
 				w.count("amber", merged)
 				w.expectItem(merged, counted(merged, 2, "amber", "birch"))
@@ -121,7 +121,7 @@ func TestMergedItemsRaiseNoRollbackAlarm(t *testing.T) {
 	for _, deleter := range three {
 		t.Run("deleted in "+deleter, func(t *testing.T) {
 			inWorld(t, three, func(t *testing.T, w *world) {
-				w.foundMerging(three...)
+				w.createMerging(three...)
 				before, _ := w.regions["amber"].table()
 				reconnect := func(write func()) {
 					w.await("everything is shipped", w.quiet)

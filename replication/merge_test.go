@@ -26,8 +26,8 @@ var merged = key("merged", 0)
 // noRepair keeps anti-entropy from making up for what a sender has missed.
 var noRepair = tuned(func(c *config) { c.CompareEvery = -1 })
 
-// foundMerging creates a table with attribute-level merge and the counter n.
-func (w *world) foundMerging(names ...string) {
+// createMerging creates a table with attribute-level merge and the counter n.
+func (w *world) createMerging(names ...string) {
 	w.found(names...)
 	for _, name := range names {
 		w.configureMerge(name)
@@ -97,7 +97,7 @@ func (w *world) expectItem(k item.Item, want string) {
 
 func TestBackfillOfMergedItems(t *testing.T) {
 	inWorld(t, three, func(t *testing.T, w *world) {
-		w.foundMerging("amber", "birch")
+		w.createMerging("amber", "birch")
 		// Only amber has its first write, and the version is birch's.
 		w.regions["birch"].setRefuse(true)
 		w.count("amber", merged)
@@ -137,7 +137,7 @@ func TestHiddenWriteOfADepartedRegionIsPassedOn(t *testing.T) {
 	for _, newer := range three[:2] {
 		t.Run("hidden by "+newer, func(t *testing.T) {
 			inWorld(t, three, func(t *testing.T, w *world) {
-				w.foundMerging(three...)
+				w.createMerging(three...)
 				w.isolate("cedar", true)
 				w.count("cedar", merged)
 				w.count(newer, merged)
@@ -166,7 +166,7 @@ func TestIncrementsAfterPartialTombstoneGC(t *testing.T) {
 		t.Run(strings.Join(collected, " and "), func(t *testing.T) {
 			var m repairCounter
 			inWorld(t, three, func(t *testing.T, w *world) {
-				w.foundMerging(three...)
+				w.createMerging(three...)
 				for _, name := range three {
 					w.update(name, merged, "ADD n :one SET stale = :region")
 				}
@@ -192,7 +192,7 @@ func TestIncrementsAfterPartialTombstoneGC(t *testing.T) {
 
 func TestSplitDuringABacklogOfMergedItems(t *testing.T) {
 	inWorld(t, three[:2], func(t *testing.T, w *world) {
-		w.foundMerging(three[:2]...)
+		w.createMerging(three[:2]...)
 		amber, birch := w.regions["amber"], w.regions["birch"]
 		w.pass(5 * time.Second) // the cursors are stored
 		const items = 40
@@ -242,7 +242,7 @@ func (n *node) AskWatermarks(_ context.Context, q link.WatermarkQuery) iter.Seq[
 
 func TestWatermarkWaitsForAHiddenWrite(t *testing.T) {
 	inWorld(t, three[:2], func(t *testing.T, w *world) {
-		w.foundMerging(three[:2]...)
+		w.createMerging(three[:2]...)
 		birch := w.regions["birch"]
 		passed := func(at time.Time) bool {
 			table, _ := birch.table()
@@ -271,7 +271,7 @@ func TestWatermarkWaitsForAHiddenWrite(t *testing.T) {
 
 func TestConflictLogNamesTheAttribute(t *testing.T) {
 	inWorld(t, three, func(t *testing.T, w *world) {
-		w.foundMerging(three...)
+		w.createMerging(three...)
 		w.update("amber", merged, "ADD n :one SET amber = :region, title = :region")
 		w.update("birch", merged, "ADD n :one SET birch = :region, title = :region")
 		w.expectItem(merged, counted(merged.With("title", item.String("birch")), 2, "amber", "birch"))

@@ -188,7 +188,7 @@ func TestRestoredRegionKeepsWhatAnySourceHas(t *testing.T) {
 
 func TestRestoredRegionAddsNothingToARecreatedItem(t *testing.T) {
 	inWorld(t, three[:2], func(t *testing.T, w *world) {
-		w.foundMerging(three[:2]...)
+		w.createMerging(three[:2]...)
 		recreated, kept, deleted := key("recreated", 0), key("kept", 0), key("deleted", 0)
 		for _, k := range []item.Item{recreated, kept, deleted} {
 			w.count("birch", k)

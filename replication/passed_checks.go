@@ -17,7 +17,7 @@ type passedChecks struct {
 	all map[checkID]passedCheck
 }
 
-// passedCheck has the processesOf this region at a check, and when this node first heard of it.
+// passedCheck has the processesOf this region at a check, and when this node first learned of it.
 type passedCheck struct {
 	processes uint64
 	at        time.Time

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// A successor passes on the writes of a region even if it has heard of a later departure first.
+// A successor passes on the writes of a region even if it has learned of a later removal first.
 func TestRemovalsLearnedOutOfOrder(t *testing.T) {
 	names := []string{"amber", "birch", "cedar", "dune"}
 	inWorld(t, names, func(t *testing.T, w *world) {

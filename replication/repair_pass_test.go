@@ -60,7 +60,7 @@ func (l *observedLink) Lack(ctx context.Context, s *link.Shipment) ([]int, error
 
 const passItems = 2000
 
-// passRig compares amber with birch. A read covers 50 items and takes two seconds, so a pass takes many turns.
+// passRig compares amber with birch. A read covers 50 items and takes two seconds, so a pass takes many time slices.
 type passRig struct {
 	*world
 	amber, birch *region

@@ -63,7 +63,7 @@ Run it with sudo on any node's machine, or with authorized AWS credentials.`,
 
 const writeTimeLayout = "2006-01-02 15:04:05.000"
 
-// followEvery is how often regions are asked again.
+// followEvery is how often regions are polled.
 const followEvery = time.Second
 
 // listing lists the conflicts of a table, each once.
@@ -80,7 +80,7 @@ type listing struct {
 	seen      map[loss]bool
 	rows      []admin.Conflict
 	hasHeader bool
-	// notices is what each region last said about dropped records, and shownNotices what was printed of that.
+	// notices is what each region last reported about dropped records, and shownNotices what was printed of that.
 	notices, shownNotices map[string]string
 }
 
@@ -94,7 +94,7 @@ type loss struct {
 	whole            bool
 }
 
-// remember reports whether a record tells of a new loss. Several regions may record the same one,
+// remember reports whether a record describes a new loss. Several regions may record the same one,
 // and one write may lose different attributes to different regions.
 func (l *listing) remember(c admin.Conflict) (isNew bool) {
 	write := fmt.Sprint(string(c.Key), c.Lost.Region, c.Lost.Version)
@@ -114,13 +114,13 @@ func (l *listing) remember(c admin.Conflict) (isNew bool) {
 	return isNew
 }
 
-// source is a node, and the region that it is asked about: "" for its own.
+// source is a node, and the region that it is queried about: "" for its own.
 type source struct{ endpoint, region string }
 
 // journal is the read position in a source's conflict log.
 type journal struct {
 	from string
-	// silent says that the region did not answer last time.
+	// silent says that the region did not respond last time.
 	silent bool
 }
 
@@ -157,7 +157,7 @@ func (l *listing) collect(ctx context.Context) error {
 	return nil
 }
 
-// read reads the conflicts of a source to their end, and returns the last answer.
+// read reads the conflicts of a source to their end, and returns the last response.
 func (l *listing) read(ctx context.Context, s source) (admin.Conflicts, error) {
 	if l.journals[s] == nil {
 		l.journals[s] = new(journal)

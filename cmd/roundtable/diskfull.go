@@ -68,7 +68,7 @@ func likeNodeListener(l net.Listener, c process.Config, isAPI bool) net.Listener
 	return l
 }
 
-// spaceWait waits for disk space, and tells HTTP clients so.
+// spaceWait waits for disk space, and reports that to HTTP clients.
 type spaceWait struct {
 	dir     string
 	need    uint64

@@ -55,7 +55,7 @@ func execSelf() error {
 	return syscall.Exec(binary, os.Args, os.Environ())
 }
 
-// endAfter exits the process if it is still running patience after ctx has ended. The shutdown is then blocked, for
+// endAfter exits the process if it is still running timeout after ctx has ended. The shutdown is then blocked, for
 // example by a hung disk.
 func endAfter(ctx context.Context, timeout time.Duration, logger *slog.Logger) {
 	context.AfterFunc(ctx, func() {

@@ -18,7 +18,7 @@ import (
 )
 
 // chooseSchemes changes the endpoints that were given as HOST:PORT from http to https where that is
-// right. It waits until deadline for a port that does not answer yet.
+// right. It waits until deadline for a port that does not respond yet.
 func chooseSchemes(cmd *cobra.Command, deadline time.Time) {
 	for _, name := range []string{"endpoint", "endpoint-url"} {
 		f := cmd.Flag(name)

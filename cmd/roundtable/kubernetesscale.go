@@ -116,7 +116,7 @@ func drained(n status.Node) bool {
 	return (why == catalog.Drained || why == catalog.Removed) && n.Assigned == 0 && len(n.Peers) == 0
 }
 
-// awaitRegionStatus retries until a node that has joined the region answers.
+// awaitRegionStatus retries until a node that has joined the region responds.
 func awaitRegionStatus(ctx context.Context, endpoint, keyFile string, wait time.Duration) (regionstatus.Status, error) {
 	for giveUp := time.Now().Add(wait); ; {
 		s, err := statusWithKeyFile(ctx, endpoint, keyFile)

@@ -128,7 +128,7 @@ func TestScenarioOfTheManual(t *testing.T) {
 	}
 }
 
-// Everything that no shipped scenario does. The last expectation is wrong.
+// Everything that no built-in scenario does. The last expectation is wrong.
 const threeRegions = `title: Three regions
 regions: [a, b, c]
 tables:

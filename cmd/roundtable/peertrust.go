@@ -38,7 +38,7 @@ func setGossipKeys(g *node.Gossip, primary, secondary string) (err error) {
 	return nil
 }
 
-// closedPorts are those on which a node admits nobody, because it could not tell members from strangers.
+// closedPorts are those on which a node admits nobody, because it could not authenticate members.
 type closedPorts struct{ peer, gossip bool }
 
 // closeOpenPorts keeps a node that checks credentials from admitting strangers as peers, which have full
@@ -74,8 +74,8 @@ func (s *serveSettings) closeOpenPorts(c *process.Config) (err error) {
 // to connect takes up to three.
 const callWithin = 4 * time.Second
 
-// listenFirst returns node.Gossip.ListenFirst. It is set for a node that bootstraps alone, if others can have
-// joined it. A node on a loopback address is taken for a trial, unless it has itself as a seed, as with roundtable init.
+// listenFirst returns node.Gossip.ListenFirst. It is set for a node that bootstraps alone, if others can have joined
+// it. A node on a loopback address is taken for a test setup, unless it has itself as a seed, as with roundtable init.
 func (s *serveSettings) listenFirst(c *node.Config) time.Duration {
 	seeded := len(c.Gossip.Seeds) > 0
 	alone := !c.Gossip.NoBootstrap && (c.Expect == 1 || c.Expect == 0 && !seeded)

@@ -45,7 +45,7 @@ func TestSafeToStop(t *testing.T) {
 	await(nodes[1].ID, exitUnsafe, "g1 of the catalog: voters ")
 	await(nodes[2].ID, 0, "is safe to stop")
 
-	// Only the leader of the catalog surveys the region for metrics.
+	// Only the leader of the catalog collects the nodes' reports for metrics.
 	critical := regexp.MustCompile(`kind="node",name="` + nodes[1].ID + `"\} [1-9]`)
 	for reporters := 0; reporters != 1; time.Sleep(100 * time.Millisecond) {
 		reporters = 0

@@ -202,7 +202,7 @@ func followVerification(ctx context.Context, endpoint, path string, show func(in
 }
 
 // awaitFindings returns the findings in the status that are new or not repaired. It waits for a
-// node that restarts, and stops at the first new finding or after the given number of answers.
+// node that restarts, and stops at the first new finding or after the given number of responses.
 func awaitFindings(ctx context.Context, endpoint string, before status.Status, attempts int) []finding.Finding {
 	ctx, cancel := context.WithTimeout(ctx, verifySilence)
 	defer cancel()

@@ -27,5 +27,5 @@ func (d *Deployment) InjectFault(f Fault) {
 	d.check("InjectFault", d.kit.InjectFault(context.Background(), rule))
 }
 
-// ClearFaults removes the faults that InjectFault has asked for and that are left. Reset does that too.
+// ClearFaults removes the faults that InjectFault has requested and that are still pending. Reset does that too.
 func (d *Deployment) ClearFaults() { d.kit.ClearFaults("") }

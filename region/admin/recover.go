@@ -16,7 +16,7 @@ import (
 // The response is a strong.RecoveryReport, as JSON.
 const recoverPath = "/recover/"
 
-// RecoverFunc is strong.Unions.Recover.
+// RecoverFunc is strong.Manager.Recover.
 type RecoverFunc func(context.Context, strong.RecoverRequest) (*strong.RecoveryReport, error)
 
 func recoverStrong(run RecoverFunc, verb string) http.Handler {

@@ -153,7 +153,7 @@ func (c *Config) account() policy.Account {
 
 // Tuning lets a simulation shorten intervals, shrink batches and replace disks.
 type Tuning struct {
-	// Replication and Unions, if set, may change the options of those components.
+	// Replication and Strong, if set, may change the options of those components.
 	Replication func(*replication.Config)
 	Strong      func(*strong.Options)
 	Indexes     gsi.Tuning

@@ -84,7 +84,7 @@ func (r *rules) checkReports() {
 	}
 }
 
-// scrapeProblems sends no requests of its own: it shares the surveys of the redundancy metrics.
+// scrapeProblems sends no requests of its own: it shares the cluster reports of the redundancy metrics.
 func (p *Process) scrapeProblems(ctx context.Context) problem.Scrape {
 	snapshots := service.Use[*nodemetrics.Snapshots](&p.env).Latest(ctx)
 	clusters := p.Clusters()

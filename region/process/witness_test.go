@@ -15,7 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/service/status"
 )
 
-// TestWitnessHandsOver: leaders are born spread over all nodes of a union, and those at a witness
+// TestWitnessHandsOver: leaders start out spread over all nodes of a multi-region cluster, and those at a witness
 // go to a replica, though no client draws them.
 func TestWitnessHandsOver(t *testing.T) {
 	regions := start(t, "ap", "eu", "us")

@@ -16,7 +16,7 @@ type Result struct {
 	Region string `json:"region"`
 	// Items counts this region's items, excluding those written in the last few seconds.
 	Items int `json:"items"`
-	// Local and There count the item states repaired in the local and the remote region.
+	// Local and Remote count the item states repaired in the local and the remote region.
 	Local  int `json:"here"`
 	Remote int `json:"there"`
 	// Failure is why the comparison did not finish, or empty.
@@ -26,7 +26,7 @@ type Result struct {
 const (
 	// minAge excludes recent versions, which are probably still in flight. Options.Every caps it.
 	minAge = 10 * time.Second
-	// timeSlice is how long one table is compared before the next has its turn.
+	// timeSlice is how long one table is compared before the next one is.
 	timeSlice = 10 * time.Second
 	// pageTimeout bounds one step.
 	pageTimeout = 2 * time.Minute
@@ -40,7 +40,7 @@ type comparison struct {
 	remote string
 }
 
-// compare continues a pass for about a turn, and calls stepped after each step. After an error, the pass
+// compare continues a pass for about timeSlice, and calls stepped after each step. After an error, the pass
 // is still at the step that failed.
 func (r *Repairer) compare(ctx context.Context, t *catalog.Table, p *pass, stepped func()) error {
 	c := comparison{r, p, t, p.Result.Region}

@@ -18,7 +18,7 @@
 // An evacuation uses the same steps to pass on the writes of third regions (relay.go).
 //
 // Replicas with the same hash seed do all this for one short key range at a time, so that few
-// writes fall between their scans (compare_range.go). Tables take turns (schedule.go), and a new
+// writes fall between their scans (compare_range.go). Tables are compared in time slices (schedule.go), and a new
 // catalog leader resumes long comparisons (store.go).
 package antientropy
 

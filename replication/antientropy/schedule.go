@@ -9,10 +9,10 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/loop"
 )
 
-// maxExactBalances bounds the memory of the passes that wait for their turn. Each takes up to 9 MB.
+// maxExactBalances bounds the memory of the passes that wait for their next time slice. Each takes up to 9 MB.
 const maxExactBalances = 2
 
-// scheduleEntry is the next turn of a Pair.
+// scheduleEntry is the next time slice of a Pair.
 type scheduleEntry struct {
 	at       time.Time
 	replicas string
@@ -21,7 +21,7 @@ type scheduleEntry struct {
 	again bool
 	// stored says that Tables.LoadPasses may return a record.
 	stored bool
-	// retry is the wait after the last turn, if that failed.
+	// retry is the wait after the last time slice, if that failed.
 	retry time.Duration
 }
 
@@ -34,7 +34,7 @@ func (r *Repairer) run() {
 	}
 }
 
-// runDue gives a turn to each comparison that is due, and reports whether any can continue at once.
+// runDue gives a time slice to each comparison that is due, and reports whether any can continue at once.
 func (r *Repairer) runDue(now time.Time) (more bool) {
 	back := r.reconnected(now)
 	s := r.options.Tables.State()
@@ -88,7 +88,7 @@ func (r *Repairer) plan(p Pair, t *catalog.Table, back bool, now time.Time) {
 	}
 }
 
-// runSlice advances a comparison, schedules its next turn, and reports whether that is due at once.
+// runSlice advances a comparison, schedules its next time slice, and reports whether that is due at once.
 func (r *Repairer) runSlice(p Pair, t *catalog.Table, e *scheduleEntry) (more bool) {
 	if e.pass == nil {
 		e.pass, e.again = newPass(t, p.Region), false

@@ -47,11 +47,10 @@ func (m *Manager) AcceptIncomplete(ctx context.Context, table, region string) er
 	return m.backfills.acceptIncomplete(ctx, table, region)
 }
 
-// Refill makes a region a new member of a global table, which is CREATING until
-// all others have shipped it everything: the one that joined then has lost what it
-// had. Until it is complete it serves nobody, as an update of an item that it does
-// not know any more would replace that everywhere. A backfill in progress starts
-// over, because the sources that have finished no longer count.
+// Refill restarts the backfill of a replica that has lost data. The region becomes a new member of the global table,
+// and is CREATING until all others have sent it everything. It serves no requests meanwhile, because an update of an
+// item that it has lost would replace the item everywhere. A backfill in progress starts over, because the sources that
+// have finished no longer count.
 func (m *Manager) Refill(ctx context.Context, globalID, region string, joined hlc.Version) error {
 	return m.backfills.refill(ctx, globalID, region, joined)
 }

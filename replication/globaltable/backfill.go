@@ -203,7 +203,7 @@ func (b *backfiller) activate(ctx context.Context, t *catalog.Table) error {
 	})
 }
 
-// confirmBackfill says that a new member has everything that this region can give it: its own writes, and
+// confirmBackfill records that a new member has everything that this region can give it: its own writes, and
 // those of the regions that have left.
 func (b *backfiller) confirmBackfill(ctx context.Context, t *catalog.Table, region string) error {
 	if b.mustRestart(t.Global, region) {

@@ -82,7 +82,7 @@ func TestCancelBackfill(t *testing.T) {
 				}
 				noError(t, tt.cancel(ps.byName[tt.by].manager))
 				if cedar.cut && tt.by == "cedar" {
-					// It deletes its table before anybody has heard, and must not create it again.
+					// It deletes its table before any other region knows, and must not create it again.
 					ps.now = ps.now.Add(2 * farewell)
 					cedar.manager.round(t.Context())
 					cedar.jobs()

@@ -19,7 +19,7 @@ import (
 //  2. Every complete replica that is not leaving enters itself as a successor: it promises not to
 //     leave first. Nobody makes that promise after starting to drain, so no waits form a cycle.
 //  3. The replica leaves once one successor has acknowledged everything up to the fences. That
-//     region passes it on to the rest, like all states of departed regions.
+//     region passes it on to the rest, like all states of removed regions.
 //
 // A drain has no timeout. Operators end one that cannot finish with ForceDelete or CancelDelete.
 
@@ -37,7 +37,7 @@ type drainer struct {
 	removals *removalTimer
 }
 
-// announceDrains tells the other regions that this one drains, and answers their drains.
+// announceDrains tells the other regions that this one drains, and acknowledges their drains.
 func (d *drainer) announceDrains(ctx context.Context, t *catalog.Table) error {
 	if t.Global.Members[d.local.self].CanDrain {
 		return nil
@@ -67,7 +67,7 @@ func (d *drainer) watchDrain(ctx context.Context, t *catalog.Table, region strin
 }
 
 // watchRequest removes a region that does not start the drain requested of it. It rejoins to drain when it
-// hears of that. A region that has never announced drains might not, so it is waited for.
+// learns of that. A region that has never announced drains might not, so it is waited for.
 func (d *drainer) watchRequest(ctx context.Context, t *catalog.Table, region string) error {
 	if member := t.Global.Members[region]; !member.CanDrain || !d.removals.overdue(member.Drain.Request) {
 		return nil

@@ -12,7 +12,7 @@ import (
 // handover is how far a draining replica is with sending its writes to one region.
 type handover struct {
 	unsent uint64
-	// partial says that some partitions did not answer, and are missing in unsent.
+	// partial says that some partitions did not respond, and are missing in unsent.
 	partial bool
 	// blocked says that nothing can be sent to the region now.
 	blocked bool
@@ -44,7 +44,7 @@ func (d *drainer) bestHandover(ctx context.Context, t *catalog.Table) (handover,
 		}
 	}
 	if everywhere && drain.Request.Region == d.local.self {
-		return handover{}, nil // nothing has to be passed on, so DeleteTable needs no answer
+		return handover{}, nil // nothing has to be passed on, so DeleteTable needs no response
 	}
 	return best, nil
 }

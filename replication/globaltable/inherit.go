@@ -7,7 +7,7 @@ import (
 
 // inheritSetting, followed by a region, names a setting with the inheritance of that region's new replica.
 // It is part of the invitation, because the replica is created from the record of whichever region is
-// heard first. 1.0.0 passes it on like any setting that it does not know.
+// received first. 1.0.0 passes it on like any setting that it does not know.
 const inheritSetting = "inherit/"
 
 // inheritance is the tags that protect a new replica and its stream. See schema.Table.InheritedTags.

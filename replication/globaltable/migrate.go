@@ -130,7 +130,7 @@ func nextMergeRevision(t *catalog.Table) mergeRevision {
 }
 
 // mergeRevisionDue reports whether a table can now take up its next revision. If only another region
-// prevents that, obstacle says which.
+// prevents that, blocker says which.
 func (ts *tagSync) mergeRevisionDue(t *catalog.Table) (due bool, blocker string) {
 	next := nextMergeRevision(t)
 	if next.setting == "" {

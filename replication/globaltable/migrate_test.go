@@ -10,7 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/item"
 )
 
-// restart makes a region forget what it has heard of the others, which have then confirmed nothing.
+// restart makes a region forget what it has learned of the others, which have then confirmed nothing.
 func (p *fakeRegion) restart() { p.manager = newManager(p.manager.options) }
 
 // work runs a region's jobs without any exchange.

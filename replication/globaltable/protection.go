@@ -20,7 +20,8 @@ var errProtectionTooLarge = errors.New("the table's replicated settings have rea
 // unpublishedProtection returns the protection of t that its replica set lacks, by setting. It returns none
 // if that does not fit, because the catalog would then refuse every change of the table.
 func (l *localRegion) unpublishedProtection(t *catalog.Table) (map[string]json.RawMessage, error) {
-	// Until its backfill is over, a rebuilt replica may not have heard from the region with the latest settings.
+	// Until its backfill is over, a rebuilt replica may not have exchanged metadata with the region with the latest
+	// settings.
 	if t.Partial || l.clusterVersion() < command.VersionReplicaProtection {
 		return nil, nil
 	}
@@ -79,7 +80,7 @@ func (l *localRegion) recordProtection(before, t *catalog.Table) {
 }
 
 // restoreProtection gives t the settings that this region has published since known, which may be nil. A region
-// hears of those only after it has lost them.
+// learns of those only after it has lost them.
 func restoreProtection(t *catalog.Table, self string, known map[string]catalog.Setting) (restored []string) {
 	if !t.Global.Members[self].Present {
 		return nil // they may be those of another cluster's table

@@ -167,7 +167,7 @@ func TestBothDismissed(t *testing.T) {
 	}
 }
 
-// TestRemoveUnresponsiveRegion removes a region that never answers.
+// TestRemoveUnresponsiveRegion removes a region that never responds.
 func TestRemoveUnresponsiveRegion(t *testing.T) {
 	ctx := context.Background()
 	ps := newFakeRegions("amber", "birch")
@@ -191,7 +191,7 @@ func TestRemoveUnresponsiveRegion(t *testing.T) {
 	if s := amber.table().Status; s != catalog.Active {
 		t.Errorf("when birch has not answered for long the table is %s", s)
 	}
-	ps.settle(t) // it answers after all
+	ps.settle(t) // it responds after all
 	if ps.byName["birch"].table() != nil {
 		t.Error("birch was removed and kept its table")
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/hlc"
 )
 
-// removalTimer tells when a removal has waited long enough for another region to answer. It is safe
+// removalTimer reports when a removal has waited long enough for another region to respond. It is safe
 // for concurrent use.
 type removalTimer struct {
 	now func() time.Time

@@ -11,8 +11,8 @@ import (
 )
 
 // Operators tell one region after another that a different cluster has become a region, so the sources of
-// one backfill may fill different clusters. Beside its name, a source therefore adds NAME@ID to the member's
-// Sources, with the ID of the cluster that it has filled.
+// one backfill may send to different clusters. Beside its name, a source therefore adds NAME@ID to the member's
+// Sources, with the ID of the cluster that it has backfilled.
 
 // withTarget adds that entry to the sources that this region reports to another.
 func (b *backfiller) withTarget(sources []string, region string) []string {

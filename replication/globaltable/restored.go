@@ -49,7 +49,7 @@ func BackfillCovers(g *catalog.Global, region, source string) bool {
 	return member.Status == catalog.ReplicaActive && slices.Contains(member.Sources, source) && (member.Again || len(AwaitedRefills(g, region)) == 0)
 }
 
-// noteRollback has this region backfilled again if it hears of its own activation, which it must have forgotten.
+// noteRollback has this region backfilled again if it learns of its own activation, which it must have lost.
 // As an ACTIVE member it would send its old items to all others at once.
 func (b *backfiller) noteRollback(before, merged *catalog.Global) {
 	was, is := before.Members[b.local.self], merged.Members[b.local.self]

@@ -69,7 +69,7 @@ func (u *updater) update(ctx context.Context, t *catalog.Table, change func(*cat
 		if current.ID != t.ID || current.Global == nil {
 			return errUnchanged
 		}
-		u.date(current) // or what others tell would hide it
+		u.date(current) // or the other regions' records would hide it
 		if err := change(current); err != nil {
 			return err
 		}

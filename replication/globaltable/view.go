@@ -25,7 +25,7 @@ type view struct {
 	// Want asks for records, by global ID, besides those in Tables.
 	Want []string `json:"want,omitempty"`
 
-	// Digests answers ListAfter, in order of ID. More says that another page follows.
+	// Digests is the response to ListAfter, in order of ID. More says that another page follows.
 	Digests []digest `json:"digests,omitempty"`
 	More    bool     `json:"more,omitempty"`
 	// Failed has the records that the callee could not merge.
@@ -83,7 +83,7 @@ func (m *Manager) listDigests(caller, after string) (page []digest, more bool) {
 	return page, false
 }
 
-// replyRecords returns the records that answer a request, as far as they fit a message. Those
+// replyRecords returns the records for the response to a request, as far as they fit a message. Those
 // left out still differ afterwards, so a later exchange carries them.
 func (m *Manager) replyRecords(caller string, request view, strangers []record) []record {
 	ids := slices.Clone(request.Want)

@@ -24,7 +24,7 @@ const (
 	recheckAfter = 250 * time.Millisecond
 	passedFor    = 2 * maxBackoff
 	// A claimant is reported once it has been refused for reportAfter, which a node that is starting is
-	// not, and until it has been silent for forgetAfter.
+	// not, and until it has been silent for refusalRetention.
 	reportAfter      = 2 * time.Second
 	refusalRetention = 30 * time.Second
 	// maxClaims bounds the checks and the claimants of a link, and maxConfirmed its confirmed nodes.
@@ -49,7 +49,7 @@ func claimOf(peer Identity) claim { return claim{peer.RegionID, peer.Node, peer.
 // it could not be checked.
 type claimResult struct {
 	claim
-	// inbound says that no address has answered, and that the operator allows that.
+	// inbound says that no address has responded, and that the operator allows that.
 	inbound bool
 	err     error
 	at      time.Time
@@ -76,7 +76,7 @@ type claims struct {
 	refusals map[claim]refusal
 	// streams counts the open ones from the known cluster.
 	streams map[claim]int
-	// copies has the processes that stay refused while no address answers.
+	// copies has the processes that stay refused while no address responds.
 	copies map[claim]bool
 }
 
@@ -93,7 +93,7 @@ func (l *Link) replacesKnownCluster(c claim) bool {
 	return known != "" && c.regionID != "" && c.regionID != known
 }
 
-// acceptDialed accepts the process that has answered at one of the link's addresses.
+// acceptDialed accepts the process that has responded at one of the link's addresses.
 func (l *Link) acceptDialed(ctx context.Context, peer Identity) error {
 	if c := claimOf(peer); l.options.Members != nil && l.replacesKnownCluster(c) {
 		if r := l.verify(ctx, c); r.err != nil {
@@ -187,8 +187,8 @@ func (l *Link) awaitCheckLocked(ctx context.Context, c claim) claimResult {
 	return k.last
 }
 
-// checkClaim asks the link's addresses. For a newcomer it asks all of them, because any may still be the
-// known cluster's.
+// checkClaim asks the link's addresses. For a process that would replace the known cluster, it asks all of them,
+// because any may still be the known cluster's.
 func (l *Link) checkClaim(c claim) claimResult {
 	known, newcomer := l.options.Registry.Known(l.options.Remote), l.replacesKnownCluster(c)
 	var confirmed, denied, incumbent bool

@@ -10,7 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 )
 
-// ExchangeIAM sends a message to the other region's identity store, and returns its answer.
+// ExchangeIAM sends a message to the other region's identity store, and returns its response.
 func (l *Link) ExchangeIAM(ctx context.Context, body []byte) ([]byte, error) {
 	s, err := l.session()
 	if err != nil {

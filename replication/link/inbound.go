@@ -7,7 +7,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 )
 
-// With Options.Inbound, a process is accepted although no address of its region answers. This file has the
+// With Options.Inbound, a process is accepted although no address of its region responds. This file has the
 // checks that remain.
 
 // checkInboundLocked refuses such a process if it is of another cluster, or if there is evidence of a copy.

@@ -22,7 +22,7 @@ import (
 const (
 	// hedgeAfter is how long one address may take before all others are asked too.
 	hedgeAfter = 250 * time.Millisecond
-	// lookupTimeout bounds the wait for the first answer, and stragglerTimeout that for the others.
+	// lookupTimeout bounds the wait for the first response, and stragglerTimeout that for the others.
 	lookupTimeout    = 2 * handshakeTimeout
 	stragglerTimeout = 2 * time.Second
 	// memberTimeout bounds a question to another node of this region.
@@ -36,7 +36,7 @@ type Members interface {
 	Member(ctx context.Context, node string) (Member, error)
 }
 
-// Member is what a node tells the others of its region.
+// Member is what a node reports to the others of its region.
 type Member struct {
 	Process string `json:"process"`
 	// Current lists the regions whose links are Current there.
@@ -51,7 +51,7 @@ type addressReply struct {
 	err     error
 }
 
-// queryAll calls ask with a new connection to each address, and yields the answers as they arrive.
+// queryAll calls query with a new connection to each address, and yields the replies as they arrive.
 func (l *Link) queryAll(ctx context.Context, query func(context.Context, *grpc.ClientConn) addressReply) iter.Seq[addressReply] {
 	return func(yield func(addressReply) bool) {
 		var callCtx sync.WaitGroup
@@ -103,7 +103,7 @@ func (l *Link) lookup(ctx context.Context, node string) iter.Seq[addressReply] {
 	})
 }
 
-// Clusters returns a node of each cluster that answers at the link's addresses, by region ID.
+// Clusters returns a node of each cluster that responds at the link's addresses, by region ID.
 func (l *Link) Clusters(ctx context.Context) (map[string]Identity, error) {
 	found := map[string]Identity{}
 	var failure error

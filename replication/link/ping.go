@@ -26,7 +26,7 @@ func (v livenessService) Ping(_ context.Context, req *pb.PingRequest) (*pb.PingR
 	return reply, nil
 }
 
-// ping waits for an answer of the peer. After an error the connection must be closed. That includes one
+// ping waits for a response from the peer. After an error the connection must be closed. That includes one
 // to an isolated node, unless it is the last: the next attempt may reach another node behind the same address.
 func (s *session) ping(ctx context.Context, large bool) error {
 	req := new(pb.PingRequest)
@@ -52,7 +52,7 @@ func (s *session) ping(ctx context.Context, large bool) error {
 	return nil
 }
 
-// Suspect has the connections send a large ping. Until its answer, they do not count as responsive.
+// Suspect has the connections send a large ping. Until its response, they do not count as responsive.
 func (l *Link) Suspect() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -69,14 +69,14 @@ func (l *Link) suspectLocked(except *session) {
 	}
 }
 
-// Responsive reports whether a connection is answering now. Up stays true until the last one has timed out.
+// Responsive reports whether a connection is responding now. Up stays true until the last one has timed out.
 func (l *Link) Responsive() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.ContainsFunc(l.mu.sessions, func(s *session) bool { return s.missed == 0 && !s.suspect })
 }
 
-// AddressOf returns the address at which a node of the other region answers. It reports false if there is
+// AddressOf returns the address at which a node of the other region responds. It reports false if there is
 // none, or if the region has one address for all its nodes.
 func (l *Link) AddressOf(node string) (string, bool) {
 	l.mu.Lock()

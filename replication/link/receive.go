@@ -43,7 +43,7 @@ func newAdmission(o *ServerOptions) admission {
 }
 
 // credit is each stream's part of the memory. A quarter is kept back, because a sender exceeds its
-// credit by one batch, and hears late of a lower one.
+// credit by one batch, and learns late of a lower one.
 func (s *Server) credit() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -89,7 +89,7 @@ func (s *Server) read(stream grpc.BidiStreamingServer[pb.ShipRequest, pb.ShipRep
 	}
 }
 
-// apply waits for the batch's turn and has it merged.
+// apply waits until the batch is admitted, and has it merged.
 func (s *Server) apply(ctx context.Context, from string, m *pb.Shipment) *pb.Verdict {
 	if err := s.requireVersion(ctx, from); err != nil {
 		return &pb.Verdict{Id: m.GetId(), RetryAfterMs: retryPausedMillis, Reason: err.Error()}

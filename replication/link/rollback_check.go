@@ -19,7 +19,7 @@ func (l *Link) Recall(ctx context.Context, states *Shipment) (missing int, err e
 	return int(reply.GetMissing()), err
 }
 
-// Checkpoint takes a checkpoint of the remote replica that an empty shipment names, and verifies the
+// Checkpoint takes a checkpoint of the remote replica that an empty batch names, and verifies the
 // previous one, if any.
 func (l *Link) Checkpoint(ctx context.Context, replica *Shipment, previous checkpoint.Checkpoint) (checkpoint.Checkpoint, checkpoint.Result, error) {
 	reply, err := l.recall(ctx, &pb.RecallRequest{States: l.codec.pack(replica), TakeCheckpoint: true, Checkpoint: []byte(previous)})

@@ -22,7 +22,7 @@ var (
 	backgroundBounds = flow.Bounds{Min: 32 << 10, Initial: 128 << 10, Queue: 150 * time.Millisecond}
 )
 
-// Window returns the window from which senders take room for batches of a priority.
+// Window returns the window from which senders take capacity for batches of a priority.
 func (l *Link) Window(p flow.Priority) *flow.Window {
 	if p == flow.Live {
 		return l.live
@@ -30,7 +30,7 @@ func (l *Link) Window(p flow.Priority) *flow.Window {
 	return l.background
 }
 
-// Room reports whether a source may ship now. If not, the channel is closed
+// Room reports whether a source may send now. If not, the channel is closed
 // when that may have changed.
 func (l *Link) Room(source uint64) (bool, <-chan struct{}) {
 	l.mu.Lock()
@@ -39,9 +39,8 @@ func (l *Link) Room(source uint64) (bool, <-chan struct{}) {
 	return s != nil && s.bytes < l.options.Window, l.mu.space
 }
 
-// Ship sends a shipment and later calls done with the verdict on it, or with
-// an error when it was lost with its connection. Without a connection done is
-// called before Ship returns. done must not block. The link reads s.Body until
+// Ship sends a batch and later calls done with the receiver's Verdict, or with an error if the batch was lost with its
+// connection. Without a connection done is called before Ship returns. done must not block. The link reads s.Body until
 // Ship returns.
 func (l *Link) Ship(s *Shipment, done func(Verdict, error)) {
 	m := l.codec.pack(s)
@@ -206,7 +205,7 @@ func (s *session) receive() error {
 	}
 }
 
-// completeFlight takes in a reply, and returns the flight that it answers, if any.
+// completeFlight takes in a reply, and returns the flight that it completes, if any.
 func (s *session) completeFlight(reply *pb.ShipReply) (flight, bool) {
 	l := s.lane.link
 	l.mu.Lock()

@@ -101,8 +101,8 @@ func (s *Server) errRefusing(region string, cause error) error {
 	return fmt.Errorf("%s refuses %s: %w", s.options.Self.Region, region, cause)
 }
 
-// currentElsewhere reports whether another node has heard that the other region has command.MinVersion. If this
-// region cannot connect to it, only the node that serves its metadata exchange hears that.
+// currentElsewhere reports whether another node has learned that the other region has command.MinVersion. If this
+// region cannot connect to it, only the node that serves its metadata exchange learns that.
 func (l *Link) currentElsewhere(ctx context.Context) bool {
 	if l.options.Members == nil {
 		return false
@@ -119,7 +119,7 @@ func (l *Link) currentElsewhere(ctx context.Context) bool {
 	}), true)
 }
 
-// Outdated reports whether the other region has answered a moment ago, and was below command.MinVersion.
+// Outdated reports whether the other region has responded a moment ago, and was below command.MinVersion.
 func (l *Link) Outdated() bool {
 	_, outdated := l.version()
 	return outdated

@@ -54,7 +54,7 @@ const (
 	CheckResending Check = 2
 	// CheckRescanning says that the target is being sent a full scan, although it is ACTIVE.
 	CheckRescanning Check = 3
-	// CheckRunning says that the regions are connected, and that the target has yet to answer.
+	// CheckRunning says that the regions are connected, and that the target has yet to respond.
 	CheckRunning Check = 4
 )
 

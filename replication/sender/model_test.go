@@ -26,7 +26,7 @@ type model struct {
 	f      *fixture
 	random *rand.Rand
 	items  int
-	// inFlight has the batches that are not answered yet, and changed each item's last change.
+	// inFlight has the batches that have no reply yet, and changed each item's last change.
 	inFlight []sent
 	changed  map[string]uint64
 
@@ -157,7 +157,7 @@ func (m *model) check() {
 	}
 }
 
-// settle merges everything, and requires the sender to end up idle, with no room left taken in the windows.
+// settle merges everything, and requires the sender to end up idle, with no capacity still reserved in the windows.
 func (m *model) settle() {
 	m.setDown(false)
 	for range 3 {

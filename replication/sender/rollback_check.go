@@ -22,7 +22,7 @@ import (
 
 const (
 	// rollbackCheckTimeout bounds the check, which blocks replication. A region that has just started
-	// cannot answer yet, so retries back off from minCheckBackoff to maxCheckBackoff.
+	// cannot respond yet, so retries back off from minCheckBackoff to maxCheckBackoff.
 	rollbackCheckTimeout = 2 * time.Second
 	minCheckBackoff      = 250 * time.Millisecond
 	maxCheckBackoff      = 10 * time.Second

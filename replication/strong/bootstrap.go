@@ -21,18 +21,18 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 )
 
-// Each region names one founder, which never changes, and only the founders may bootstrap. A
-// region uses the cluster only after it has recorded Founded: because its founder saw all three
+// Each region names one initial member, which never changes, and only the initial members may bootstrap. A
+// region uses the cluster only after it has recorded Bootstrapped: because its initial member saw all three
 // register, or because another region has recorded it.
 //
-// A stalled bootstrap is aborted, and the next generation gets new founders. Each region first
-// promises not to be the first to record Founded. With three promises, the cluster has never
+// A stalled bootstrap is aborted, and the next generation gets new initial members. Each region first
+// promises not to be the first to record Bootstrapped. With three promises, the cluster has never
 // stored a table and never will.
 
 const (
 	// joinTimeout bounds one Join call.
 	joinTimeout = 5 * time.Second
-	// bootstrapTimeout is how long the founders have while all regions are reachable.
+	// bootstrapTimeout is how long the initial members have while all regions are reachable.
 	bootstrapTimeout = 20 * time.Second
 )
 
@@ -108,7 +108,7 @@ func (m *membership) registerCluster(ctx context.Context, r *pb.JoinRequest) (*c
 			strongCluster = &catalog.StrongCluster{Name: name, Regions: r.Regions, Generation: r.GetGeneration(), InitialMembers: map[string]cluster.NodeID{self: m.chooseInitialMember(s)}}
 		}
 		if !strongCluster.Bootstrapped {
-			// A founder starts only when it knows the others, so this region has lost its earlier record.
+			// An initial member starts only when it knows the others, so this region has lost its earlier record.
 			strongCluster.Rejoining = r.Founded && len(strongCluster.InitialMembers) < generation.Regions
 			strongCluster.Aborting = !r.Founded && (strongCluster.Aborting || r.Abort)
 		}
@@ -140,7 +140,7 @@ func (m *membership) chooseInitialMember(s *catalog.State) cluster.NodeID {
 type joinReplies struct {
 	// These count regions.
 	replied, aborting, rejoining, unused int
-	// failure is why regions did not answer.
+	// failure is why regions did not respond.
 	failure error
 	// next is the current generation, if this one is retired.
 	next uint64

@@ -62,7 +62,7 @@ func (f fences) checkEmpty(ctx context.Context, t *catalog.Table) error {
 func (f fences) requireEmpty(ctx context.Context, t *catalog.Table) error {
 	page, err := f.firstItem(ctx, t, false)
 	if err == nil && page.Scanned == 0 {
-		// The conversion drops the partitions, so a peer that has lost its items must not answer.
+		// The conversion drops the partitions, so a peer that has lost its items must not respond.
 		page, err = f.firstItem(ctx, t, true)
 	}
 	if err == nil && page.Scanned > 0 {

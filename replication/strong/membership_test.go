@@ -12,7 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/replication/strong/internal/generation"
 )
 
-// The names have the maximum length, for founders and for the nodes that join later.
+// The names have the maximum length, for initial members and for the nodes that join later.
 func TestMembershipOutlivesInitialMembers(t *testing.T) {
 	long := strings.Repeat("x", 61)
 	f := &fleet{prefix: long, regions: []string{long + "ap", long + "eu", long + "us"}}

@@ -57,7 +57,7 @@ func (c *converter) prepareWithoutOrigin(ctx context.Context, t *catalog.Table, 
 }
 
 // abandonReplicas ends a conversion without an origin whose replicas do not
-// become ready. This region may have accepted writes, so it keeps the table, which then moves home.
+// become ready. This region may have accepted writes, so it keeps the table, which then moves into the region.
 func (r *replicas) abandonReplicas(ctx context.Context, t, shared *catalog.Table, l *embedded.Node, j *tableJob) error {
 	reason := r.replicasReady(shared)
 	if _, abort := errors.AsType[abortError](reason); reason == nil || !abort && time.Since(j.firstSeen) < conversionTimeout {

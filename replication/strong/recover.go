@@ -26,7 +26,7 @@ import (
 //  3. The plan is stored in the region's catalog. This is the commit point.
 //  4. Each node applies the plan to its directory and restarts its embedded node.
 //  5. The coordinator checks the transactions. See txnRecovery.
-//  6. The tables now have one replica, so they move home, and the cluster retires.
+//  6. The tables now have one replica, so they move into the region, and the cluster retires.
 
 // recoverTimeout bounds steps 1 to 3.
 const recoverTimeout = 45 * time.Second

@@ -14,7 +14,7 @@ import (
 
 // TransactionFindings lists the transactions that a forced recovery has kept only in part.
 type TransactionFindings struct {
-	// Partial is in order of time. Omitted counts those for which it has no room.
+	// Partial is in order of time. Omitted counts those that do not fit.
 	Partial []PartialTransaction `json:"partial,omitempty"`
 	Omitted int                  `json:"omitted,omitempty"`
 	// Unchecked says why there may be more.

@@ -42,7 +42,7 @@ type inventoryRequest struct {
 	Stop bool `json:"stop,omitempty"`
 }
 
-// inventory is one node's answer to an inventoryRequest.
+// inventory is one node's response to an inventoryRequest.
 type inventory struct {
 	noderecovery.Inventory
 	// Tables is listTables of the node's catalog peer.
@@ -94,7 +94,7 @@ func (in *inspector) serveInventory(_ cluster.NodeID, _ cluster.GroupID, req inv
 func (in *inspector) localInventory(ctx context.Context, req inventoryRequest) (*inventory, error) {
 	regional := in.regional.Catalog()
 	// A node that has just restarted may still be replaying the catalog's log. One that knows the
-	// cluster answers even if it cannot reach the catalog's leader.
+	// cluster responds even if it cannot reach the catalog's leader.
 	if regional.State().Unions[req.Cluster] == nil {
 		if err := regional.Refresh(ctx); err != nil {
 			return nil, err

@@ -140,7 +140,7 @@ type Stored struct {
 }
 
 // Inspect lists the multi-region clusters of a stopped node, and changes none of their data. c has
-// the node's Dir, Region and Keys. home is its copy of the region's catalog, which may be stale.
+// the node's Dir, Region and Keys. regional is its copy of the region's catalog, which may be stale.
 func Inspect(c node.Config, regional *catalog.State) ([]Stored, error) {
 	dir := filepath.Join(c.Dir, datadir.EmbeddedDir)
 	entries, err := os.ReadDir(dir)

@@ -90,7 +90,7 @@ func (r txnRecovery) finish(ctx context.Context, strongCluster *catalog.StrongCl
 	return removeRecoveryFences(ctx, l)
 }
 
-// checked returns errUnchecked while the transactions of a cluster have yet to be checked. union may be nil.
+// checked returns errUnchecked while the transactions of a cluster have yet to be checked. strongCluster may be nil.
 func (r txnRecovery) checked(ctx context.Context, strongCluster *catalog.StrongCluster) error {
 	if !needsCheck(strongCluster) {
 		return nil

@@ -107,7 +107,7 @@ func (m *membership) attempt(ctx context.Context, name string, job func(context.
 	}
 }
 
-// review takes the next step in the life of a cluster.
+// review takes the next step in the life cycle of a cluster.
 func (m *membership) review(ctx context.Context, strongCluster *catalog.StrongCluster, o *observation) error {
 	l := m.nodes.Running(strongCluster.Name)
 	if l != nil && l.Catalog().State().Region.Retired {

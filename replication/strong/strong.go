@@ -1,15 +1,15 @@
-// Package strong implements strong tables: multi-region strong consistency (MRSC).
+// Package strong implements strong tables, which have multi-region strong consistency (MRSC): converting a table,
+// routing its requests, deleting its replicas, and forced recovery after the loss of two regions.
 //
-// A strong table is stored in a multi-region cluster (a "union" in exported and stored
-// names) made of the nodes of three regions. Each process joins it with an embedded node
-// that has its own directory. The cluster has its own catalog and Raft groups. An embedded
-// node's zone is its region, so each group has a peer in every region. The ordinary
-// single-region protocol then ensures that a write is in two regions before it is
-// acknowledged, and that a strong read in any region sees it.
+// A strong table is stored in a multi-region cluster (a "union" in stored and gRPC names) made of the nodes of three
+// regions. Each process joins it with an embedded node that has its own directory. The cluster has its own catalog and
+// Raft groups. An embedded node's zone is its region, so each group has a peer in every region. The ordinary
+// single-region protocol then ensures that a write is in two regions before it is acknowledged, and that a strong read
+// in any region sees it.
 //
-// Each region's catalog also records the table, with its name and region-local tags and
-// deletion protection. The cluster's catalog is authoritative for shared settings, and each
-// region reconciles its record with it.
+// Each region's catalog also records the table, with its name and region-local tags and deletion protection. The
+// cluster's catalog is authoritative for shared settings, and each region reconciles its record with it. In this
+// package, "regional" is the region's own node or catalog, and "shared" is a table's record in the cluster's catalog.
 //
 // Start wires one type per responsibility. docs/design/strong-tables.md lists them.
 package strong
@@ -34,10 +34,10 @@ import (
 
 // Options configures a node's participation in multi-region clusters.
 type Options struct {
-	// Region is the local region, Cluster the name of the deployment, and Home the host node.
+	// Region is the local region, Cluster the name of the deployment, and Regional the process's node in the region.
 	Region, Cluster string
 	Regional        *node.Node
-	// RegionalConfig is Home's configuration, from which that of the embedded nodes is derived.
+	// RegionalConfig is the regional node's configuration, from which that of the embedded nodes is derived.
 	RegionalConfig node.Config
 	// Configure, if set, changes the configuration of each embedded node before it is opened.
 	// The simulator uses it to inject disk and network faults.

@@ -11,7 +11,7 @@ import (
 )
 
 // Choose returns the first of a region's endpoints whose node gets traffic, or else the first that
-// answers fallbackPath, or else the first. skipped is why it did not choose the first. It only reads.
+// serves fallbackPath, or else the first. skipped is why it did not choose the first. It only reads.
 func Choose(ctx context.Context, endpoints []string, fallbackPath string) (chosen string, skipped error) {
 	const trafficCheck = "/readyz?strong=ignore"
 	if skipped = try(ctx, endpoints[0], trafficCheck); skipped == nil {

@@ -26,7 +26,7 @@ const (
 	PreferDev
 )
 
-// Local is the host:port addresses where serve and dev answer operators.
+// Local is the host:port addresses on which serve and dev listen for operators.
 type Local struct{ Serve, Dev string }
 
 const probeTimeout = 2 * time.Second
@@ -54,7 +54,7 @@ func (l Local) Discover(ctx context.Context, prefer Preference) (string, error) 
 	return serve, nil
 }
 
-// probe tells an operations port from serve's API port and from other programs.
+// probe distinguishes an operations port from serve's API port and from other programs.
 func probe(ctx context.Context, endpoint string) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -68,7 +68,7 @@ func speaksTLS(ctx context.Context, address string) bool {
 }
 
 // DetectTLS reports whether the server at host:port uses TLS, trusted or not. It returns an error unless
-// the server has answered, with or without TLS.
+// the server has responded, with or without TLS.
 func DetectTLS(ctx context.Context, address string) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -93,7 +93,7 @@ func LacksAPI(ctx context.Context, endpoint string) bool {
 	if node, _ := get(ctx, endpoint+"/healthz"); node.region == "" {
 		return false
 	}
-	root, err := get(ctx, endpoint+"/") // 400 is the answer of dev in place of DynamoDB Local
+	root, err := get(ctx, endpoint+"/") // 400 is the response of dev in place of DynamoDB Local
 	return err == nil && root.code != http.StatusOK && root.code != http.StatusBadRequest
 }
 

@@ -1,5 +1,5 @@
-// Package operations asks a node's operations port. It finds the local node, verifies its
-// certificate, and signs requests with the caller's AWS credentials and the node's local key.
+// Package operations is the client of a node's operations port, for the operator commands. It finds the local node,
+// verifies its certificate, and signs requests with the caller's AWS credentials and the node's local key.
 package operations
 
 import (
@@ -36,7 +36,7 @@ const mostBytes = 64 << 20
 // maxMisdirected bounds the retries to reach, through a load balancer, the node that issued a cursor.
 const maxMisdirected = 50
 
-// Call returns what a node answers, or a Refusal. The endpoint may lack its http://.
+// Call sends a request to a node, and returns the response body or a Refusal. The endpoint may lack its http://.
 func Call(ctx context.Context, method, endpoint, path string) ([]byte, error) {
 	return exchange(ctx, method, endpoint, path, nil)
 }
@@ -50,7 +50,7 @@ func exchange(ctx context.Context, method, endpoint, path string, content []byte
 	return io.ReadAll(io.LimitReader(body, mostBytes))
 }
 
-// Stream is Ask for a response that is read while it is being sent. The caller closes it.
+// Stream is Call for a response that is read while it is being sent. The caller closes it.
 func Stream(ctx context.Context, method, endpoint, path string) (io.ReadCloser, error) {
 	return open(ctx, method, endpoint, path, nil)
 }
@@ -108,7 +108,7 @@ func open(ctx context.Context, method, endpoint, path string, content []byte) (i
 		return nil, err
 	}
 	text := strings.TrimSpace(string(body))
-	// An API port lacks the route, but answers a POST as DynamoDB does, with status 400.
+	// An API port lacks the route, but responds to a POST as DynamoDB does, with status 400.
 	if resp.Header.Get("X-Amzn-Requestid") != "" && strings.Contains(text, "#UnknownOperationException") {
 		return nil, &Refusal{http.StatusNotFound, text}
 	}
@@ -118,7 +118,7 @@ func open(ctx context.Context, method, endpoint, path string, content []byte) (i
 	return nil, errcode.Code(resp.Header.Get(errcode.Header)).Wrap(&Refusal{resp.StatusCode, text})
 }
 
-// Read asks for JSON.
+// Read gets a JSON response and decodes it.
 func Read(ctx context.Context, method, endpoint, path string, into any) error {
 	return Send(ctx, method, endpoint, path, nil, into)
 }

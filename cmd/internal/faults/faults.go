@@ -1,5 +1,6 @@
-// Package faults makes a development server behave as badly as DynamoDB may, so that the tests of an application
-// find the bugs that only AWS would show.
+// Package faults injects API faults into `roundtable dev` and the test kits: throttling, unprocessed items, short
+// pages, stale reads and others that DynamoDB may show. With them, an application's tests find bugs that would
+// otherwise appear only on AWS.
 //
 // An Injector wraps each operation on items, and the store below it. The outer wrapper numbers the request. The inner
 // one chooses the fault, because only valid requests get that far, with their tables and keys resolved. A request

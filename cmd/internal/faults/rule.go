@@ -61,7 +61,7 @@ const (
 	maxDelay = 15 * time.Second
 )
 
-// Rule asks for one kind of fault.
+// Rule requests one kind of fault.
 type Rule struct {
 	Kind Kind
 	// Operation and Table restrict it to some requests, unless they are empty.
@@ -70,7 +70,7 @@ type Rule struct {
 	Count int
 	// Delay is the duration of a Delay.
 	Delay time.Duration
-	// AccessKey, unless it is empty, identifies who has asked. Only the requests that are signed with it get the
+	// AccessKey, unless it is empty, identifies the rule's author. Only the requests that are signed with it get the
 	// fault, unless AnyAccessKey is set.
 	AccessKey    string
 	AnyAccessKey bool

@@ -43,7 +43,7 @@ type Client struct {
 	// accepted means that a request has succeeded, and awaitsKeys that the credentials have failed since.
 	accepted, awaitsKeys atomic.Bool
 
-	// open is the result of trustsEveryone, once the server has answered.
+	// open is the result of trustsEveryone, once the server has responded.
 	open atomic.Pointer[bool]
 
 	readLimit, writeLimit pace.Limit

@@ -1,4 +1,5 @@
-// Package migrate moves tables between DynamoDB endpoints and local files. It uses only the
+// Package migrate copies, compares, exports and imports tables from the command line, between DynamoDB endpoints and
+// local files. That includes a live migration, which follows the source's stream until a cutover. It uses only the
 // public API, so either side may be Roundtable, AWS or DynamoDB Local.
 package migrate
 
@@ -44,7 +45,7 @@ type Endpoint struct {
 	IgnoreDefaultKeys bool
 	// Reads and Writes limit the capacity that the client uses of each table.
 	Reads, Writes pace.Limit
-	// Console is told when requests wait for new credentials.
+	// Console reports when requests wait for new credentials.
 	Console Console
 }
 

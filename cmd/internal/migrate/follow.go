@@ -30,7 +30,7 @@ type follower struct {
 	// checking orders the comparisons of the settings, and guards announced, the differences that were printed.
 	checking  *semaphore.Weighted
 	announced differences
-	// verifyBlocker is the last failure of verifyItems, which stays the obstacle during the next attempt.
+	// verifyBlocker is the last failure of verifyItems, which stays the blocker during the next attempt.
 	verifyBlocker string
 
 	// The rest is guarded by state.mu.

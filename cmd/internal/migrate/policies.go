@@ -78,8 +78,8 @@ func (c *Client) trustsEveryone(ctx context.Context) bool {
 	return err == nil
 }
 
-// requirePolicies decides on an obstacle to the policies of a table in c, which may be nil. It is a warning if
-// they would have no effect.
+// requirePolicies handles an error that blocks a table's policies in c. blocker may be nil. It is only a warning if the
+// policies would have no effect.
 func (c *Client) requirePolicies(ctx context.Context, console Console, blocker error) error {
 	if blocker == nil {
 		return nil

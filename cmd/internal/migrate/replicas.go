@@ -16,7 +16,7 @@ import (
 // placement is a definition, fitted to the regions that are available.
 type placement struct {
 	origin *Client
-	// table has the settings of the replica at home, and only the other replicas that can be created.
+	// table has the settings of the replica at origin, and only the other replicas that can be created.
 	table *project.Table
 }
 

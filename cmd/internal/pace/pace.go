@@ -1,4 +1,4 @@
-// Package pace keeps a command's reads or writes of one table within a share of the table's capacity.
+// Package pace rate-limits a command's reads or writes of one table to a share of the table's capacity.
 //
 // The cost of a request is known only from its response. A request therefore reserves an estimate, and
 // the difference is settled afterwards, which can leave a debt that later requests wait for.

@@ -301,7 +301,7 @@ func (f *file) findSections(text []byte) (outline *node, _ error) {
 	}
 }
 
-// settle reports whether a file in doubt is a seed: it belongs to a table, and has that table's partition key.
+// settle reports whether a candidate file is a seed: it belongs to a table, and has that table's partition key.
 func (r *reader) settle(f file) (isSeed bool, _ error) {
 	t, _ := r.tableOf(f)
 	if f.candidate.err != nil && f.table == "" && !r.isNamedAfterTable(f) {

@@ -12,7 +12,7 @@ const (
 	deployed = "load what `aws dynamodb describe-table` prints for each deployed table"
 )
 
-// sourceKind is a kind of file in which a tool other than CloudFormation is told of tables.
+// sourceKind is a kind of file in which a tool other than CloudFormation defines tables.
 type sourceKind struct {
 	// A file in a folder is reported only if content matches.
 	name, content *regexp.Regexp

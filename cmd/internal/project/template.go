@@ -13,7 +13,7 @@ import (
 type template struct {
 	*reader
 	root *node
-	// stack is AWS::StackName, or nil unless the files decide it. home is AWS::Region.
+	// stack is AWS::StackName, or nil unless the files decide it. awsRegion is AWS::Region.
 	stack, awsRegion *node
 	// passed has the parameters that the parent stack or serverless.yml sets.
 	passed *node

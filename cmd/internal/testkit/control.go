@@ -183,14 +183,14 @@ func (k *Kit) resetIDs(accessKey string) (ids []string, err error) {
 	return slices.Compact(slices.Sorted(slices.Values(ids))), err
 }
 
-// State is the answer of the control routes.
+// State is the response of the control routes.
 type State struct {
 	Endpoints
 	Links []LinkState `json:"links"`
 	// Time is that of the regions, and TimeOffset how far it has been advanced.
 	Time       time.Time `json:"time"`
 	TimeOffset string    `json:"timeOffset"`
-	// Faults are those that have been asked for and are left.
+	// Faults are those that have been requested and are still pending.
 	Faults []PendingFault `json:"faults"`
 }
 

@@ -255,7 +255,7 @@ func (r *Regions) unexpiredPeers(at time.Time, start map[strongPartition]map[str
 	return pending
 }
 
-// reachesLeader reports whether a region is sure to hear from the leader of a group in three regions. Any two
+// reachesLeader reports whether a region is sure to reach the leader of a group in three regions. Any two
 // that are linked can elect one.
 func (r *Regions) reachesLeader(region string, regions []string) bool {
 	linked := func(a, b string) bool {

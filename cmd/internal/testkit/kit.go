@@ -239,7 +239,7 @@ func (k *Kit) serveRegion(region string, w http.ResponseWriter, r *http.Request)
 	}
 }
 
-// refuse answers an API request with an error that SDKs show, and retry only if that may help.
+// refuse responds to an API request with an error that SDKs show, and retry only if that may help.
 func refuse(w http.ResponseWriter, r *http.Request, err error) {
 	x := &awsjson.Exception{Status: http.StatusServiceUnavailable, Name: "ServiceUnavailable", Message: strings.ReplaceAll(err.Error(), "\n", "; ")}
 	if statusOf(err) == http.StatusBadRequest {

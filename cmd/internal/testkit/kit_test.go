@@ -66,7 +66,7 @@ func (f fixture) post(route, body string) State {
 	return f.send("POST /dev/"+route, body, http.StatusOK, "")
 }
 
-// call calls the API on the main endpoint, and checks a part of the answer.
+// call calls the API on the main endpoint, and checks a part of the response.
 func (f fixture) call(key, region, operation, body, want string) {
 	f.t.Helper()
 	e := dynamo.Endpoint{

@@ -82,7 +82,7 @@ type controller struct {
 	routes map[string]route
 	// kit is passed to the routes. It is nil for a node without one.
 	kit *Kit
-	// state returns the answer to a request that has succeeded.
+	// state returns the response to a request that has succeeded.
 	state           func(accessKey string) any
 	remoteOperators bool
 }

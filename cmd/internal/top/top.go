@@ -1,4 +1,4 @@
-// Package top shows a table's hot keys as they change.
+// Package top is the terminal view of `roundtable top`, which shows a table's hot keys as they change.
 package top
 
 import (

@@ -56,7 +56,7 @@ type state struct {
 }
 
 const (
-	// poll is the interval at which regions are polled, and patience is the timeout.
+	// poll is the interval at which regions are polled, for at most replayTimeout.
 	poll          = 5 * time.Millisecond
 	replayTimeout = time.Minute
 )

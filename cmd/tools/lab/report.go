@@ -22,7 +22,7 @@ type Report struct {
 	Regions []string `json:"regions,omitempty"`
 
 	Comment string `json:"say,omitempty"`
-	// Do describes the step's actions, and Answers the regions' responses.
+	// Do describes the step's actions, and Responses what the regions returned.
 	Do        []string `json:"do,omitempty"`
 	Responses []string `json:"answers,omitempty"`
 	// Isolated is what the regions held before replication, if the step isolated them, and Holds is what they held

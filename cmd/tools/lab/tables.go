@@ -17,7 +17,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/item"
 )
 
-// exception is a region's answer to a request that it refuses.
+// exception is a region's response to a request that it refuses.
 type exception struct{ name, message string }
 
 func (x *exception) Error() string { return x.name + ": " + x.message }

@@ -33,8 +33,8 @@ type Options struct {
 	NodesIn map[string]int
 	// Delay is how long bytes take from region to region, one way.
 	Delay time.Duration
-	// FaultInjection puts each node to a trial: see Node.Try. The ways between the nodes of a
-	// region can be cut then, too.
+	// FaultInjection starts each node with an Injector: see Node.Try. The links between the nodes of a region can then
+	// be cut, too.
 	FaultInjection bool
 	// Credentials is a file of access keys. Without one everybody may call.
 	Credentials string
@@ -150,41 +150,41 @@ func (n *Node) arguments(r *Region, i int, o Options) []string {
 	return append(args, o.Args...)
 }
 
-// connect lays the ways from a node to those of other regions, and says where they
-// begin. If it is tried, so are those to the others of its region, for gossip too.
+// connect starts proxies from a node to the nodes of other regions, and adds their addresses to its arguments. With
+// faultInjection, it also proxies the connections and the gossip within the node's region.
 func (d *Deployment) connect(from *Node, faultInjection bool) error {
-	ways := map[string]string{}
+	routes := map[string]string{}
 	for _, to := range d.all {
-		abroad := to.Region != from.Region
-		if to == from || !abroad && !faultInjection {
+		remote := to.Region != from.Region
+		if to == from || !remote && !faultInjection {
 			continue
 		}
 		at, err := d.proxy(from, to, to.Peer)
 		if err != nil {
 			return err
 		}
-		if abroad {
+		if remote {
 			from.Args = append(from.Args, "--remotes", to.Region+"="+at)
 			continue
 		}
-		ways[to.Peer] = at
+		routes[to.Peer] = at
 		if at, err = d.proxy(from, to, to.Gossip); err != nil {
 			return err
 		}
-		if ways[to.Gossip], err = d.WAN.ProxyPackets(from.Name(), to.Name(), at, to.Gossip); err != nil {
+		if routes[to.Gossip], err = d.WAN.ProxyPackets(from.Name(), to.Name(), at, to.Gossip); err != nil {
 			return err
 		}
 	}
 	if !faultInjection {
 		return nil
 	}
-	from.conditions = Conditions{Routes: ways}
+	from.conditions = Conditions{Routes: routes}
 	from.trial = filepath.Join(from.logs, from.Region+"-"+from.ID+".trial")
 	from.Args = append(from.Args, "--trial", from.trial)
 	return from.conditions.Write(from.trial)
 }
 
-// proxy lays a way from a node to an address of another, and says where it begins.
+// proxy starts a proxy from a node to an address of another, and returns its listen address.
 func (d *Deployment) proxy(from, to *Node, address string) (string, error) {
 	at, err := d.ports.Address()
 	if err != nil {

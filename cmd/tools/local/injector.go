@@ -1,8 +1,3 @@
-// Package local injects faults into a node: clock skew, a slow disk, and routes to other nodes through proxies that
-// a test can cut.
-//
-// The test writes the conditions to a file, which the node polls while it runs. Without that file, no fault
-// injection is active.
 package local
 
 import (
@@ -58,7 +53,9 @@ func readConditions(file string) (*Conditions, error) {
 	return c, nil
 }
 
-// Injector holds a node's current conditions.
+// Injector injects faults into the node that runs it: clock skew, a slow disk, and routes to other nodes through
+// proxies that a test can cut. The test writes the Conditions to a file, which the node polls while it runs. Without
+// that file, no fault injection is active.
 type Injector struct{ now atomic.Pointer[Conditions] }
 
 // ConditionsInterval is the interval at which a node reads its conditions.

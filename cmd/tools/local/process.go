@@ -58,7 +58,7 @@ func Run(name, program string, args ...string) (*Process, error) {
 	return p, err
 }
 
-// Start starts a program that goes on until it is told to end. What it prints is added to
+// Start starts a program that runs until it is stopped. What it prints is added to
 // a file named log, or stays in memory without one.
 func Start(name, log, program string, args ...string) (*Process, error) {
 	p := &Process{name: name, log: log, cmd: exec.Command(program, args...), done: make(chan struct{})}

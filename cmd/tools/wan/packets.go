@@ -5,7 +5,7 @@ import (
 	"net"
 )
 
-// ProxyPackets is like Lay for UDP between the nodes of one region. Packets are not delayed, and flow in one
+// ProxyPackets is like Proxy for UDP between the nodes of one region. Packets are not delayed, and flow in one
 // direction only. They are dropped while the link is cut.
 func (w *Network) ProxyPackets(from, to, at, node string) (string, error) {
 	far, err := net.ResolveUDPAddr("udp", node)

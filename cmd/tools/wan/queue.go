@@ -16,7 +16,7 @@ type queue struct {
 
 func newQueue() *queue { return &queue{changed: sync.NewCond(new(sync.Mutex))} }
 
-// push waits for room. It returns false if the queue is closed.
+// push waits for free space. It returns false if the queue is closed.
 func (q *queue) push(c chunk) bool {
 	q.changed.L.Lock()
 	defer q.changed.L.Unlock()

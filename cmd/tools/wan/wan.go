@@ -1,5 +1,5 @@
-// Package wan simulates the network between regions, and between the nodes of a region, for processes on this
-// machine.
+// Package wan simulates delays and cuts of the network between regions, and between the nodes of a region, for
+// processes on this machine.
 //
 // A place is a region, or a node written as region/node. A setting for a region applies to all its nodes.
 package wan
@@ -27,7 +27,7 @@ type Network struct {
 		sync.Mutex
 		delay   time.Duration
 		cut     map[direction]bool // has an entry for every link
-		changed chan struct{}      // closed and replaced when a way is healed or its extra delay changes
+		changed chan struct{}      // closed and replaced when a link is healed or its extra delay changes
 		moved   map[direction]int64
 		extra   map[direction]time.Duration
 		mtu     map[direction]int
@@ -135,7 +135,7 @@ func (w *Network) Delay(d time.Duration) {
 	w.mu.delay = d
 }
 
-// DelayWay sets a delay from one region to another, on top of that of all ways. Unlike Delay, it
+// DelayWay sets a delay from one region to another, on top of that of all links. Unlike Delay, it
 // also applies to the bytes in flight.
 func (w *Network) DelayWay(from, to string, d time.Duration) {
 	w.mu.Lock()
@@ -184,7 +184,7 @@ func (w *Network) due(on direction) time.Time {
 	return time.Now().Add(w.mu.delay)
 }
 
-// try lets bytes pass unless a way is cut or they exceed its MTU. changed is closed when it is worth trying again.
+// try lets bytes pass unless a link is cut or they exceed its MTU. changed is closed when it is worth trying again.
 func (w *Network) try(on direction, bytes int) (passed bool, changed <-chan struct{}) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -195,7 +195,7 @@ func (w *Network) try(on direction, bytes int) (passed bool, changed <-chan stru
 	return true, nil
 }
 
-// pass waits until a way is open, and counts the bytes that pass. It returns
+// pass waits until a link is open, and counts the bytes that pass. It returns
 // false when ctx ends first.
 func (w *Network) pass(ctx context.Context, on direction, bytes int) bool {
 	for {

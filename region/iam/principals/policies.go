@@ -46,7 +46,7 @@ type policyLister struct {
 	state  *catalog.State
 	stored *identity.Directory
 	all    []attached
-	// known has what the last survey parsed, by a resource policy's text or by a role's *identity.Entity.
+	// known has what the last call of list parsed, by a resource policy's text or by a role's *identity.Entity.
 	known map[any]*parsed
 }
 

@@ -22,7 +22,7 @@ import (
 )
 
 // Feature takes the version of the binary, the ports without TLS, and the earliest expiry of a certificate.
-// It exports the *Surveys.
+// It exports the *ClusterReports.
 func Feature(version string, plain func() []string, expires func() time.Time) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
 		m := observeNode(env.Meters, func() nodeFacts {

@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	// snapshotTTL is how long scrapes share a survey.
+	// snapshotTTL is how long scrapes share a ClusterReport.
 	snapshotTTL = 10 * time.Second
-	// A scrape waits for a new survey for snapshotWait. Then it uses the previous one, up to maxSnapshotAge.
+	// A scrape waits for a new report for snapshotWait. Then it uses the previous one, up to maxSnapshotAge.
 	snapshotWait   = 250 * time.Millisecond
 	maxSnapshotAge = 5 * time.Minute
 )
@@ -23,8 +23,8 @@ type Snapshot struct {
 	Redundancy status.Redundancy
 }
 
-// Snapshots asks the nodes of the clusters whose catalog this process leads, so that each cluster is surveyed
-// by one node, however many are scraped. It does nothing between scrapes, and is safe for concurrent use.
+// Snapshots asks the nodes of the clusters whose catalog this process leads, so that each cluster's reports are
+// collected by one node, however many are scraped. It does nothing between scrapes, and is safe for concurrent use.
 type Snapshots struct {
 	clusters func() hosted.List
 	ctx      context.Context
@@ -55,7 +55,7 @@ func newSnapshots(clusters func() hosted.List) *Snapshots {
 	return &Snapshots{clusters: clusters, ctx: ctx, cancel: cancel}
 }
 
-// Latest returns the surveys by the name of their cluster.
+// Latest returns the reports by the name of their cluster.
 func (s *Snapshots) Latest(ctx context.Context) map[string]Snapshot {
 	all := map[string]Snapshot{}
 	newest, previous := s.refresh()
@@ -75,7 +75,7 @@ func (s *Snapshots) Latest(ctx context.Context) map[string]Snapshot {
 	return all
 }
 
-// refresh starts the surveys that are due.
+// refresh starts the collections that are due.
 func (s *Snapshots) refresh() (newest, previous map[string]*snapshotRun) {
 	clusters := s.clusters()
 	s.mu.Lock()

@@ -1,4 +1,4 @@
-// Package bandwidth caps what all nodes of a region together send to another region.
+// Package bandwidth caps the replication bandwidth: what all nodes of a region together send to another region.
 //
 // Each cap is one of the region's token buckets, with a token for each byte, so a single busy node
 // can use all of it. A batch is sent while the balance is positive, whatever its size, and later

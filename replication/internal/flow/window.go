@@ -78,7 +78,7 @@ type Ticket struct {
 	granted, released bool
 }
 
-// Request asks for room. If the ticket is not granted at once, wake is called when it is. wake must
+// Request queues a ticket. If the ticket is not granted at once, wake is called when it is. wake must
 // not block or use the window.
 func (w *Window) Request(of Class, size int, wake func()) *Ticket {
 	w.mu.Lock()
@@ -101,7 +101,7 @@ func (w *Window) Request(of Class, size int, wake func()) *Ticket {
 	return t
 }
 
-// Acquire waits for room.
+// Acquire waits for capacity.
 func (w *Window) Acquire(ctx context.Context, of Class, size int) (*Ticket, error) {
 	granted := make(chan struct{}, 1)
 	t := w.Request(of, size, func() { granted <- struct{}{} })
@@ -126,7 +126,7 @@ func (w *Window) admitsLocked(c *class) bool {
 	return c.used == 0 || c.used < share*(w.limit-w.used)
 }
 
-// grantLocked grants as many tickets as there is room for, by priority and then in turn.
+// grantLocked grants as many tickets as fit, by priority and then round-robin.
 func (w *Window) grantLocked() {
 	for {
 		next := -1
@@ -198,7 +198,7 @@ func (t *Ticket) Resize(size int) {
 	w.grantLocked()
 }
 
-// Release returns the room, or stops waiting for it. It may be called again, and on nil.
+// Release returns the capacity, or stops waiting for it. It may be called again, and on nil.
 func (t *Ticket) Release() {
 	if t == nil {
 		return

@@ -48,8 +48,7 @@ func (r *Region) supervise(ctx context.Context) error {
 	return r.unblock(ctx)
 }
 
-// awaitHealthy waits until all nodes are ready and no repair is in progress. If this is the first
-// sight of a finding, it credits the cause.
+// awaitHealthy waits until all nodes are ready and no repair is in progress. It attributes a new finding to cause.
 func (r *Region) awaitHealthy(ctx context.Context, cause string) error {
 	return until(ctx, "a healthy region after "+cause, func(ctx context.Context) error {
 		if err := r.supervise(ctx); err != nil {

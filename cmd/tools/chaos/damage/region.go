@@ -148,7 +148,7 @@ func (r *Region) stopLoad(err error) error {
 	defer r.cancel()
 	close(r.stop)
 	if err != nil {
-		r.cancel() // the region may never answer again
+		r.cancel() // the region may never respond again
 	}
 	return errors.Join(err, r.load.Wait())
 }

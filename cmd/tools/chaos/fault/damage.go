@@ -28,7 +28,7 @@ func DamageRunner(r *local.Region, tables int) func(ctx context.Context, node in
 // DamagedDisks returns a function that makes faults for the nodes of a region. They must not overlap.
 //
 // Each damages one file, while clients of its own check every response against a model. It ends when
-// the node has repaired itself and `roundtable verify` finds nothing. tell then gets a summary.
+// the node has repaired itself and `roundtable verify` finds nothing. log then gets a summary.
 func DamagedDisks(r *local.Region, log func(string)) func(d Damage, node int) Fault {
 	region := damage.NewRegion(r, 1)
 	return func(d Damage, node int) Fault {

@@ -105,7 +105,7 @@ func (h *history) judge() (r Recovery, err error) {
 	return r, found.err()
 }
 
-// judgeOutages returns a client's recovery time. Each flap may interrupt replication and the affected nodes anew.
+// judgeOutages returns a client's recovery time. Each flap may interrupt replication and the affected nodes again.
 func (h *history) judgeOutages(s *series, guarantee string, found findings) (recovery time.Duration) {
 	flapping := h.fault.Mode == Flap
 	mayRecur := flapping && (s.node == nil || h.fault.affects(s.node))

@@ -1,4 +1,5 @@
-// Package relocate copies a table's partitions to another cluster while clients use them.
+// Package relocate moves a strong table's data into its last region: it copies the table's partitions to another
+// cluster while clients use them.
 //
 // Each target partition has the key range of one source partition. It receives the source's
 // items, changes and stream records in batches, and stores the cursor with each batch. When all

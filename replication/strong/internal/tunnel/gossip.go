@@ -36,7 +36,7 @@ func (r *Pool) Attach(c *node.Config, strongCluster *catalog.StrongCluster) *End
 // anyNode is a gossip seed that a region resolves to one of its current nodes.
 const anyNode cluster.NodeID = "*"
 
-// seeds lists the gossip seeds of an embedded node. The founders are for the bootstrap, and for
+// seeds lists the gossip seeds of an embedded node. The initial members are for the bootstrap, and for
 // regions whose version does not resolve anyNode.
 func (r *Pool) seeds(strongCluster *catalog.StrongCluster, gossip *gossip.Carried) []string {
 	var regions, initialMembers []string

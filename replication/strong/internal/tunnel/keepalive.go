@@ -91,7 +91,7 @@ func (r *Pool) watch(ctx context.Context, rt *route, k keepalive, usable, progre
 		if !loop.Sleep(ctx, k.interval) || !usable() {
 			return
 		}
-		// A node that cannot forward to the target still answers. The next connection tries another one.
+		// A node that cannot forward to the target still responds. The next connection tries another one.
 		idle := rt.tunnels.Load() == 0
 		if failures++; !idle || !rt.failed.Load() {
 			failures = 0

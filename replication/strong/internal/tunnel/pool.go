@@ -136,7 +136,8 @@ func (r *Pool) dialNode(ctx context.Context, rt *route) (net.Conn, error) {
 	return r.connect(ctx, rt, direct, func() bool { return true }, func(ctx context.Context) (net.Conn, error) { return r.options.DialNode(ctx, address) })
 }
 
-// dialRegion connects to a node of another region if its address is known, or else to the first there that answers.
+// dialRegion connects to a node of another region if its address is known, or else to the first of its nodes that
+// responds.
 func (r *Pool) dialRegion(ctx context.Context, rt *route) (net.Conn, error) {
 	region := rt.to.Region
 	addresses := r.options.Addresses(region)

@@ -65,7 +65,7 @@ func (c *MixedWorkload) Progress(ctx context.Context, more int, regions ...*loca
 	return nil
 }
 
-// Outcome is the result of a Crowd's workloads.
+// Outcome is the result of a MixedWorkload.
 type Outcome struct {
 	check.WriteCounts
 	// Divergent counts the items that did not converge.
