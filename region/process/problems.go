@@ -86,7 +86,7 @@ func (r *rules) checkReports() {
 
 // scrapeProblems sends no requests of its own: it shares the cluster reports of the redundancy metrics.
 func (p *Process) scrapeProblems(ctx context.Context) problem.Scrape {
-	snapshots := service.Use[*nodemetrics.Snapshots](&p.env).Latest(ctx)
+	reports := service.Use[*nodemetrics.ClusterReports](&p.env).Latest(ctx)
 	clusters := p.Clusters()
 	statuses := make([]status.Cluster, len(clusters))
 	for i, c := range clusters {
@@ -99,8 +99,8 @@ func (p *Process) scrapeProblems(ctx context.Context) problem.Scrape {
 	statuses[0].Nodes[0].PeerLimit.Reached = p.node.BlockedByPeerLimit() // a node's own report lacks its limit
 	scrape := problem.Scrape{Region: p.node.Region(), Own: p.assembleStatus(clusters, statuses).Problems}
 	for i := range statuses {
-		if snapshot, ok := snapshots[statuses[i].Name]; ok {
-			statuses[i].Nodes, statuses[i].Redundancy = snapshot.Nodes, snapshot.Redundancy
+		if report, ok := reports[statuses[i].Name]; ok {
+			statuses[i].Nodes, statuses[i].Redundancy = report.Nodes, report.Redundancy
 			scrape.Clusters = append(scrape.Clusters, statuses[i].Name)
 		}
 	}

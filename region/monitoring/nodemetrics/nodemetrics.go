@@ -32,13 +32,13 @@ func Feature(version string, plain func() []string, expires func() time.Time) se
 		})
 		observeAutoSplit(m, env)
 		observeSplits(m, env)
-		snapshots := newSnapshots(env.Clusters)
-		observeRedundancy(m, snapshots)
+		reports := newClusterReports(env.Clusters)
+		observeRedundancy(m, reports)
 		observeRetained(m, env)
 		observeCapacity(m, env)
 		observeClocks(m, env)
 		observeBackground(m, env)
-		return service.Service{Metrics: m, Problems: conflictProblems(env), Close: snapshots.close, Exports: []any{snapshots}}, nil
+		return service.Service{Metrics: m, Problems: conflictProblems(env), Close: reports.close, Exports: []any{reports}}, nil
 	}
 }
 

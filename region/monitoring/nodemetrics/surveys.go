@@ -10,38 +10,38 @@ import (
 )
 
 const (
-	// snapshotTTL is how long scrapes share a ClusterReport.
-	snapshotTTL = 10 * time.Second
-	// A scrape waits for a new report for snapshotWait. Then it uses the previous one, up to maxSnapshotAge.
-	snapshotWait   = 250 * time.Millisecond
-	maxSnapshotAge = 5 * time.Minute
+	// reportTTL is how long scrapes share a ClusterReport.
+	reportTTL = 10 * time.Second
+	// A scrape waits for a new report for reportWait. Then it uses the previous one, up to maxReportAge.
+	reportWait   = 250 * time.Millisecond
+	maxReportAge = 5 * time.Minute
 )
 
-// Snapshot is the reports of a cluster's nodes. It must not be changed.
-type Snapshot struct {
+// ClusterReport is the reports of a cluster's nodes. It must not be changed.
+type ClusterReport struct {
 	Nodes      []status.Node
 	Redundancy status.Redundancy
 }
 
-// Snapshots asks the nodes of the clusters whose catalog this process leads, so that each cluster's reports are
+// ClusterReports asks the nodes of the clusters whose catalog this process leads, so that each cluster's reports are
 // collected by one node, however many are scraped. It does nothing between scrapes, and is safe for concurrent use.
-type Snapshots struct {
+type ClusterReports struct {
 	clusters func() hosted.List
 	ctx      context.Context
 	cancel   context.CancelFunc
 	running  sync.WaitGroup
 
 	mu               sync.Mutex
-	newest, previous map[string]*snapshotRun // by cluster; the maps are replaced, never changed
+	newest, previous map[string]*reportRun // by cluster; the maps are replaced, never changed
 }
 
-type snapshotRun struct {
+type reportRun struct {
 	began  time.Time
 	done   chan struct{}
-	result Snapshot
+	result ClusterReport
 }
 
-func (r *snapshotRun) finished() bool {
+func (r *reportRun) finished() bool {
 	select {
 	case <-r.done:
 		return true
@@ -50,25 +50,25 @@ func (r *snapshotRun) finished() bool {
 	}
 }
 
-func newSnapshots(clusters func() hosted.List) *Snapshots {
+func newClusterReports(clusters func() hosted.List) *ClusterReports {
 	ctx, cancel := context.WithCancel(context.Background())
-	return &Snapshots{clusters: clusters, ctx: ctx, cancel: cancel}
+	return &ClusterReports{clusters: clusters, ctx: ctx, cancel: cancel}
 }
 
 // Latest returns the reports by the name of their cluster.
-func (s *Snapshots) Latest(ctx context.Context) map[string]Snapshot {
-	all := map[string]Snapshot{}
+func (s *ClusterReports) Latest(ctx context.Context) map[string]ClusterReport {
+	all := map[string]ClusterReport{}
 	newest, previous := s.refresh()
 	for name, run := range newest {
 		select {
 		case <-run.done:
-		case <-time.After(time.Until(run.began.Add(snapshotWait))):
+		case <-time.After(time.Until(run.began.Add(reportWait))):
 		case <-ctx.Done():
 		}
 		if !run.finished() {
 			run = previous[name]
 		}
-		if run != nil && time.Since(run.began) < maxSnapshotAge {
+		if run != nil && time.Since(run.began) < maxReportAge {
 			all[name] = run.result
 		}
 	}
@@ -76,11 +76,11 @@ func (s *Snapshots) Latest(ctx context.Context) map[string]Snapshot {
 }
 
 // refresh starts the collections that are due.
-func (s *Snapshots) refresh() (newest, previous map[string]*snapshotRun) {
+func (s *ClusterReports) refresh() (newest, previous map[string]*reportRun) {
 	clusters := s.clusters()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	newest, previous = map[string]*snapshotRun{}, map[string]*snapshotRun{}
+	newest, previous = map[string]*reportRun{}, map[string]*reportRun{}
 	for _, c := range clusters {
 		n, name := c.Node(), c.Name()
 		if n == nil || s.ctx.Err() != nil {
@@ -90,13 +90,13 @@ func (s *Snapshots) refresh() (newest, previous map[string]*snapshotRun) {
 			continue
 		}
 		newest[name], previous[name] = s.newest[name], s.previous[name]
-		if last := newest[name]; last == nil || last.finished() && time.Since(last.began) >= snapshotTTL {
-			run := &snapshotRun{began: time.Now(), done: make(chan struct{})}
+		if last := newest[name]; last == nil || last.finished() && time.Since(last.began) >= reportTTL {
+			run := &reportRun{began: time.Now(), done: make(chan struct{})}
 			newest[name], previous[name] = run, last
 			s.running.Go(func() {
 				defer close(run.done)
 				nodes := n.StatusCollector.RegionWithUsage(s.ctx) // it has its own timeout
-				run.result = Snapshot{nodes, n.StatusCollector.Redundancy(nodes)}
+				run.result = ClusterReport{nodes, n.StatusCollector.Redundancy(nodes)}
 			})
 		}
 	}
@@ -104,7 +104,7 @@ func (s *Snapshots) refresh() (newest, previous map[string]*snapshotRun) {
 	return newest, previous
 }
 
-func (s *Snapshots) close() error {
+func (s *ClusterReports) close() error {
 	s.mu.Lock()
 	s.cancel()
 	s.mu.Unlock()
