@@ -11,7 +11,8 @@
 // cluster's catalog is authoritative for shared settings, and each region reconciles its record with it. In this
 // package, "regional" is the region's own node or catalog, and "shared" is a table's record in the cluster's catalog.
 //
-// Start wires one type per responsibility. docs/design/strong-tables.md lists them.
+// Start wires one type per responsibility, and none of them refers to Manager. docs/design/strong-tables.md
+// describes the protocols.
 package strong
 
 import (

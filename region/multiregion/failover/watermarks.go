@@ -20,7 +20,8 @@ import (
 // An outage begins when a watermark is outageIntervals polling intervals old, and ends at half that age.
 const outageIntervals = 10
 
-// The states of a Watermark. Only the first two have a time.
+// The states of a Watermark. Only the first two have a time. It is Stale if it is older than outageIntervals or
+// only stored, Unknown until the source has reported, and Backfilling while either replica is CREATING.
 const (
 	Current     = "CURRENT"
 	Stale       = "STALE"
