@@ -47,7 +47,7 @@ func BackgroundFeature(env *service.Env) (service.Service, error) {
 	return service.Service{
 		Routes: []opsguard.Route{
 			after("GET /background", "DescribeBackgroundShare", nil),
-			after("POST /background/set", "UpdateBackgroundShare", set),
+			after("POST /background/set", "UpdateBackgroundShare", setBackgroundShare),
 			after("POST /background/reset", "UpdateBackgroundShare", func(t *catalog.Txn, _ *http.Request) error { return t.SetBackgroundShare(nil) }),
 		},
 		Metrics: m.OnScrape(func(_ context.Context, o metric.Observer) {
@@ -58,7 +58,7 @@ func BackgroundFeature(env *service.Env) (service.Service, error) {
 	}, nil
 }
 
-func set(t *catalog.Txn, r *http.Request) error {
+func setBackgroundShare(t *catalog.Txn, r *http.Request) error {
 	s, err := parseShare(r.URL.Query())
 	if err != nil {
 		return err

@@ -15,17 +15,17 @@ import (
 )
 
 const (
-	// maxRunning bounds the checks that wait for a slow file system, and timeout the wait for an answer.
-	maxRunning = 4
-	timeout    = 5 * time.Second
+	// maxNextStartChecks bounds the checks that wait for a slow file system, and timeout the wait for an answer.
+	maxNextStartChecks = 4
+	nextStartTimeout   = 5 * time.Second
 )
 
-// response is a wire format. It lacks the error, which may quote a secret.
-type response struct {
+// nextStartResponse is a wire format. It lacks the error, which may quote a secret.
+type nextStartResponse struct {
 	Fails bool `json:"fails,omitempty"`
 }
 
-var method = rpc.Method[rpc.None, response]{Number: transport.NextStart, Lane: transport.Client}
+var nextStartMethod = rpc.Method[rpc.None, nextStartResponse]{Number: transport.NextStart, Lane: transport.Client}
 
 // NextStartChecker asks a node whether it could start again with its current settings and files.
 type NextStartChecker struct {
@@ -43,8 +43,8 @@ type NextStartChecker struct {
 func NextStartFeature(check func(encryption string) error) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
 		c := &NextStartChecker{env: env, check: check}
-		c.running.SetLimit(maxRunning)
-		method.Handle(env.Node().Transport(), func(_ cluster.NodeID, _ cluster.GroupID, _ rpc.None, reply rpc.Reply[response]) {
+		c.running.SetLimit(maxNextStartChecks)
+		nextStartMethod.Handle(env.Node().Transport(), func(_ cluster.NodeID, _ cluster.GroupID, _ rpc.None, reply rpc.Reply[nextStartResponse]) {
 			c.serve(reply)
 		})
 		return service.Service{Close: c.close, Exports: []any{c}}, nil
@@ -52,15 +52,15 @@ func NextStartFeature(check func(encryption string) error) service.Feature {
 }
 
 // serve does not block.
-func (c *NextStartChecker) serve(reply rpc.Reply[response]) {
+func (c *NextStartChecker) serve(reply rpc.Reply[nextStartResponse]) {
 	c.mu.Lock()
 	started := !c.closed && c.running.TryGo(func() error {
-		reply(response{Fails: c.fails()}, nil)
+		reply(nextStartResponse{Fails: c.fails()}, nil)
 		return nil
 	})
 	c.mu.Unlock()
 	if !started {
-		reply(response{}, errors.New("the node is stopping, or still busy with earlier checks"))
+		reply(nextStartResponse{}, errors.New("the node is stopping, or still busy with earlier checks"))
 	}
 }
 
@@ -84,14 +84,14 @@ func (c *NextStartChecker) close() error {
 
 // Fails reports whether a running node would fail to start again.
 func (c *NextStartChecker) Fails(ctx context.Context, id cluster.NodeID) (bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeout(ctx, nextStartTimeout)
 	defer cancel()
 	if n := c.env.Node(); id != n.ID() {
-		r, err := method.Call(ctx, n.Transport(), id, rpc.None{})
+		r, err := nextStartMethod.Call(ctx, n.Transport(), id, rpc.None{})
 		return r.Fails, err
 	}
-	done := make(chan rpc.Result[response], 1)
-	c.serve(func(r response, err error) { done <- rpc.Result[response]{Value: r, Err: err} })
+	done := make(chan rpc.Result[nextStartResponse], 1)
+	c.serve(func(r nextStartResponse, err error) { done <- rpc.Result[nextStartResponse]{Value: r, Err: err} })
 	select {
 	case r := <-done:
 		return r.Value.Fails, r.Err

@@ -25,22 +25,22 @@ import (
 )
 
 const (
-	// space has a record for each drill, by the name of its temporary table.
-	space         = "drills"
-	stepTimeout   = 3 * time.Minute
-	sweepInterval = 30 * time.Second
+	// drillSpace has a record for each drill, by the name of its temporary table.
+	drillSpace         = "drills"
+	drillStepTimeout   = 3 * time.Minute
+	drillSweepInterval = 30 * time.Second
 )
 
-var idPattern = regexp.MustCompile(`^[a-z0-9]{8,32}$`)
+var drillIDPattern = regexp.MustCompile(`^[a-z0-9]{8,32}$`)
 
-type record struct {
+type drillRecord struct {
 	Table   string    `json:"table"`
 	TableID string    `json:"tableId"`
 	Time    time.Time `json:"time"`
 	Job     string    `json:"job,omitempty"`
 }
 
-type server struct {
+type drillServer struct {
 	env      *service.Env
 	backups  *archiver.Service
 	restores *restore.Service
@@ -50,11 +50,11 @@ type server struct {
 // of the live table's at the same time, and deletes the temporary tables that no client uses any more. The
 // client compares the digests. See docs/design/archive.md.
 func DrillFeature(env *service.Env) (service.Service, error) {
-	s := &server{env, service.Use[*archiver.Service](env), service.Use[*restore.Service](env)}
+	s := &drillServer{env, service.Use[*archiver.Service](env), service.Use[*restore.Service](env)}
 	return service.Service{Run: s.sweep, Routes: []opsguard.Route{{
 		Pattern: "POST /drills/{table}/{id}/{step}", Class: opsguard.Operator, Action: "DrillRestore",
 		Resource: func(r *http.Request) string { return arn.Table(env.Region, env.Account, r.PathValue("table")) },
-		Handler: opsguard.JSON(stepTimeout, http.StatusBadRequest, func(ctx context.Context, r *http.Request) (any, error) {
+		Handler: opsguard.JSON(drillStepTimeout, http.StatusBadRequest, func(ctx context.Context, r *http.Request) (any, error) {
 			reply, err := s.serve(ctx, r)
 			if _, outside := errors.AsType[*archiver.TimeError](err); outside || archiver.Permanent(err) {
 				err = opsguard.WithStatus(http.StatusBadRequest, err)
@@ -64,11 +64,11 @@ func DrillFeature(env *service.Env) (service.Service, error) {
 	}}}, nil
 }
 
-func (s *server) catalog() *catalog.Catalog { return s.env.Node().Catalog() }
+func (s *drillServer) catalog() *catalog.Catalog { return s.env.Node().Catalog() }
 
-func (s *server) serve(ctx context.Context, r *http.Request) (*restore.DrillReply, error) {
+func (s *drillServer) serve(ctx context.Context, r *http.Request) (*restore.DrillReply, error) {
 	var cursor restore.DrillCursor
-	if err := json.NewDecoder(io.LimitReader(r.Body, 64<<10)).Decode(&cursor); err != nil || !idPattern.MatchString(r.PathValue("id")) {
+	if err := json.NewDecoder(io.LimitReader(r.Body, 64<<10)).Decode(&cursor); err != nil || !drillIDPattern.MatchString(r.PathValue("id")) {
 		return nil, storage.Validationf("a drill needs an ID of 8 to 32 lower-case letters and digits, and a JSON body")
 	}
 	if err := s.catalog().Refresh(ctx); err != nil {
@@ -94,7 +94,7 @@ func (s *server) serve(ctx context.Context, r *http.Request) (*restore.DrillRepl
 		return nil, storage.Validationf("the drill has ended: it made no request for %v", restore.DrillLease)
 	case t.ID != d.TableID:
 		return nil, storage.Validationf("table %s was deleted during the drill", table)
-	case d.expires.Sub(s.env.Node().Now()) < restore.DrillLease-sweepInterval:
+	case d.expires.Sub(s.env.Node().Now()) < restore.DrillLease-drillSweepInterval:
 		if err := d.save(ctx); err != nil {
 			return nil, err
 		}
@@ -114,7 +114,7 @@ func (s *server) serve(ctx context.Context, r *http.Request) (*restore.DrillRepl
 }
 
 // source returns a table if it can be drilled and the caller may read all of it.
-func (s *server) source(ctx context.Context, name string) (*catalog.Table, error) {
+func (s *drillServer) source(ctx context.Context, name string) (*catalog.Table, error) {
 	if err := access.Require(ctx, access.FullScan(name, " (a drill reads all items of the table)")); err != nil {
 		return nil, err
 	}
@@ -130,18 +130,18 @@ func (s *server) source(ctx context.Context, name string) (*catalog.Table, error
 }
 
 // load returns a drill, which is not active if it has no record.
-func (s *server) load(ctx context.Context, name string) (*drill, error) {
-	stored, err := s.env.System.Get(ctx, space, name)
-	d := &drill{server: s, name: name, expires: stored.Expires}
+func (s *drillServer) load(ctx context.Context, name string) (*drill, error) {
+	stored, err := s.env.System.Get(ctx, drillSpace, name)
+	d := &drill{drillServer: s, name: name, expires: stored.Expires}
 	if errors.Is(err, systable.ErrNotFound) {
 		return d, nil
 	} else if err != nil {
 		return nil, err
 	}
-	return d, json.Unmarshal(stored.Value, &d.record)
+	return d, json.Unmarshal(stored.Value, &d.drillRecord)
 }
 
-func (s *server) temporaryTables() (names []string) {
+func (s *drillServer) temporaryTables() (names []string) {
 	for name, t := range s.catalog().State().Tables {
 		if restore.IsDrill(t) && t.Status != catalog.Deleting {
 			names = append(names, name)
@@ -152,8 +152,8 @@ func (s *server) temporaryTables() (names []string) {
 }
 
 // sweep cleans up after clients that were killed.
-func (s *server) sweep(ctx context.Context) {
-	leader.Loop{Leads: s.env.LeadsCatalog, Schedule: loop.Sleeps(ctx, sweepInterval)}.Run(ctx, func(ctx context.Context) {
+func (s *drillServer) sweep(ctx context.Context) {
+	leader.Loop{Leads: s.env.LeadsCatalog, Schedule: loop.Sleeps(ctx, drillSweepInterval)}.Run(ctx, func(ctx context.Context) {
 		for _, name := range s.temporaryTables() {
 			if err := s.endIfAbandoned(ctx, name); err != nil && ctx.Err() == nil {
 				s.env.Logger.Warn("failed to clean up after a restore drill; will retry", "table", name, "error", err)
@@ -162,8 +162,8 @@ func (s *server) sweep(ctx context.Context) {
 	})
 }
 
-func (s *server) endIfAbandoned(ctx context.Context, name string) error {
-	ctx, cancel := context.WithTimeout(ctx, sweepInterval)
+func (s *drillServer) endIfAbandoned(ctx context.Context, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, drillSweepInterval)
 	defer cancel()
 	d, err := s.load(ctx, name)
 	if err == nil && !d.active() {

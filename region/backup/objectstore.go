@@ -24,7 +24,7 @@ func ObjectStoreFeature(c objstore.Config) service.Feature {
 		c.Encrypted = len(env.Keys) > 0
 		stores, err := objstore.Open(c)
 		if stores == nil { // other nodes may have one
-			return service.Service{Status: section(func() objstore.Health { return objstore.Health{} }), Exports: []any{(*archive.Archive)(nil)}}, err
+			return service.Service{Status: objectStoreSection(func() objstore.Health { return objstore.Health{} }), Exports: []any{(*archive.Archive)(nil)}}, err
 		}
 		if env.Stores = stores; env.Dir != "" {
 			env.ScratchDir = filepath.Join(env.Dir, "roundtable-scratch")
@@ -36,12 +36,12 @@ func ObjectStoreFeature(c objstore.Config) service.Feature {
 			Account: env.Account, Store: stores.Archive(), Keys: env.Keys, AcceptUnencrypted: c.AcceptUnencrypted,
 			ScratchDir: env.ScratchDir, MemoryBytes: env.MemoryBudget / 2, Pace: job.Pace,
 		})
-		return service.Service{Run: stores.Run, Status: section(stores.Health), Close: stores.Close, Exports: []any{stored}}, nil
+		return service.Service{Run: stores.Run, Status: objectStoreSection(stores.Health), Close: stores.Close, Exports: []any{stored}}, nil
 	}
 }
 
-// section lists the health at each node that has an object store.
-func section(health func() objstore.Health) service.Section {
+// objectStoreSection lists the health at each node that has an object store.
+func objectStoreSection(health func() objstore.Health) service.Section {
 	return service.NewSection("objectStore", health, func(all map[cluster.NodeID]objstore.Health) map[cluster.NodeID]objstore.Health {
 		maps.DeleteFunc(all, func(_ cluster.NodeID, h objstore.Health) bool { return h.State == "" })
 		return all

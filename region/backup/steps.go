@@ -34,8 +34,8 @@ const (
 
 // drill is one request's view of a drill.
 type drill struct {
-	*server
-	record
+	*drillServer
+	drillRecord
 	// name is that of the temporary table.
 	name    string
 	expires time.Time
@@ -45,7 +45,7 @@ func (d *drill) active() bool { return d.expires.After(d.env.Node().Now()) }
 
 // save renews the lease. Old images slow down writes, so they are held only until the restore starts.
 func (d *drill) save(ctx context.Context) error {
-	value, err := json.Marshal(d.record)
+	value, err := json.Marshal(d.drillRecord)
 	if err != nil {
 		return err
 	}
@@ -53,14 +53,14 @@ func (d *drill) save(ctx context.Context) error {
 	if d.expires = hold.Add(restore.DrillLease); d.Job == "" {
 		hold = d.expires
 	}
-	return cmp.Or(d.backups.HoldUndo(ctx, d.TableID, d.name, hold), d.env.System.Put(ctx, space, systable.Record{Key: d.name, Value: value, Expires: d.expires}))
+	return cmp.Or(d.backups.HoldUndo(ctx, d.TableID, d.name, hold), d.env.System.Put(ctx, drillSpace, systable.Record{Key: d.name, Value: value, Expires: d.expires}))
 }
 
 func (d *drill) begin(ctx context.Context, t *catalog.Table) (_ *restore.DrillReply, err error) {
 	if d.catalog().State().Tables[d.name] != nil {
 		return nil, storage.Validationf("table %s already exists", d.name)
 	}
-	d.record = record{Table: t.Name, TableID: t.ID}
+	d.drillRecord = drillRecord{Table: t.Name, TableID: t.ID}
 	if err := d.save(ctx); err != nil {
 		return nil, err
 	}
@@ -176,7 +176,7 @@ func (d *drill) start(ctx context.Context) (*catalog.Table, error) {
 // end removes the record first, so that sweep finishes what it leaves undone.
 func (d *drill) end(ctx context.Context) (*restore.DrillReply, error) {
 	if d.active() {
-		if err := cmp.Or(d.backups.HoldUndo(ctx, d.TableID, d.name, d.env.Node().Now()), d.env.System.Delete(ctx, space, d.name)); err != nil {
+		if err := cmp.Or(d.backups.HoldUndo(ctx, d.TableID, d.name, d.env.Node().Now()), d.env.System.Delete(ctx, drillSpace, d.name)); err != nil {
 			return nil, err
 		}
 	}

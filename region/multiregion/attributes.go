@@ -24,9 +24,9 @@ const (
 	maxBodyBytes = 32 << 10
 )
 
-// sources is the response of POST /attributes/{table}. The request is {"key": …} in DynamoDB JSON.
+// attributeSources is the response of POST /attributes/{table}. The request is {"key": …} in DynamoDB JSON.
 // The key is in the body because URLs are logged.
-type sources struct {
+type attributeSources struct {
 	Region string `json:"region"`
 	Exists bool   `json:"exists"`
 	// Merged is false if the item has no merge metadata, so that all of it counts as its last write.
@@ -57,12 +57,12 @@ func AttributesFeature(env *service.Env) (service.Service, error) {
 		Pattern: "POST /attributes/{table}", Class: opsguard.Operator, Action: "ReadConflicts",
 		Resource: func(r *http.Request) string { return arn.Table(env.Region, env.Account, r.PathValue("table")) },
 		Handler: opsguard.JSON(attributesTimeout, http.StatusBadRequest, func(ctx context.Context, r *http.Request) (any, error) {
-			return read(ctx, env, r)
+			return readAttributeSources(ctx, env, r)
 		}),
 	}}}, nil
 }
 
-func read(ctx context.Context, env *service.Env, r *http.Request) (any, error) {
+func readAttributeSources(ctx context.Context, env *service.Env, r *http.Request) (any, error) {
 	name := r.PathValue("table")
 	if err := access.CheckKeys(ctx, name, ""); err != nil {
 		return nil, err
@@ -89,7 +89,7 @@ func read(ctx context.Context, env *service.Env, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := sources{Region: env.Region, Exists: stored.Exists, Merged: stored.Metadata != nil, Attributes: []attributeReport{}}
+	out := attributeSources{Region: env.Region, Exists: stored.Exists, Merged: stored.Metadata != nil, Attributes: []attributeReport{}}
 	for _, s := range all {
 		if s.Name != t.Partition.Name && (t.Sort == nil || s.Name != t.Sort.Name) {
 			out.Attributes = append(out.Attributes, attributeOf(s))

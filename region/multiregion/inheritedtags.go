@@ -14,12 +14,12 @@ import (
 
 const tagsTimeout = 20 * time.Second
 
-// list is the response of GET /policies/{table}/inherited-tags, in order of resource and key.
-type list struct {
-	Tags []tag `json:"tags"`
+// inheritedTagList is the response of GET /policies/{table}/inherited-tags, in order of resource and key.
+type inheritedTagList struct {
+	Tags []inheritedTag `json:"tags"`
 }
 
-type tag struct {
+type inheritedTag struct {
 	// Resource is the ARN of the table, or of one of its streams.
 	Resource string `json:"resource"`
 	Key      string `json:"key"`
@@ -37,14 +37,14 @@ func InheritedTagsFeature(env *service.Env) (service.Service, error) {
 			if err != nil {
 				return nil, err
 			}
-			out := list{Tags: []tag{}}
+			out := inheritedTagList{Tags: []inheritedTag{}}
 			for _, label := range slices.Sorted(maps.Keys(t.InheritedTags)) {
 				resource, tags := tableARN(r), t.InheritedTags[label]
 				if label != "" {
 					resource += "/stream/" + label
 				}
 				for _, key := range slices.Sorted(maps.Keys(tags)) {
-					out.Tags = append(out.Tags, tag{resource, key, tags[key]})
+					out.Tags = append(out.Tags, inheritedTag{resource, key, tags[key]})
 				}
 			}
 			return out, nil

@@ -19,7 +19,7 @@ import (
 func TagFeature(env *service.Env) (service.Service, error) {
 	triggers := service.Use[*trigger.Service](env)
 	return service.Service{Problems: func(l *problem.List) {
-		c := checker{list: l, regions: append([]string{env.Region}, env.LinkedRegions()...), keys: map[resourceKey]error{}}
+		c := tagChecker{list: l, regions: append([]string{env.Region}, env.LinkedRegions()...), keys: map[resourceKey]error{}}
 		state := env.Node().Catalog().State()
 		for _, name := range state.TableNames() {
 			c.checkTable(state.Tables[name])
@@ -38,7 +38,7 @@ type resourceKey struct {
 	key      string
 }
 
-type checker struct {
+type tagChecker struct {
 	list *problem.List
 	// regions is this region and the linked ones.
 	regions []string
@@ -46,7 +46,7 @@ type checker struct {
 	keys map[resourceKey]error
 }
 
-func (c checker) checkKey(r validate.TaggedResource, key string) error {
+func (c tagChecker) checkKey(r validate.TaggedResource, key string) error {
 	err, known := c.keys[resourceKey{r, key}]
 	if !known {
 		err = validate.SettingTagKey(r, key)
@@ -55,7 +55,7 @@ func (c checker) checkKey(r validate.TaggedResource, key string) error {
 	return err
 }
 
-func (c checker) checkTable(t *catalog.Table) {
+func (c tagChecker) checkTable(t *catalog.Table) {
 	for _, key := range slices.Sorted(maps.Keys(t.Tags)) {
 		value := t.Tags[key]
 		err := cmp.Or(c.checkKey(validate.TaggedTable, key), validate.SettingTagValue(key, value), catalog.CheckMergeTag(&t.Table, key, value))
@@ -72,7 +72,7 @@ func (c checker) checkTable(t *catalog.Table) {
 }
 
 // checkWriteRegions accepts a write region that has yet to get its replica.
-func (c checker) checkWriteRegions(t *catalog.Table) error {
+func (c tagChecker) checkWriteRegions(t *catalog.Table) error {
 	known := func(region string) bool { return slices.Contains(c.regions, region) }
 	if t.Global == nil || !t.Global.HasSeveralReplicas() || t.WriteRegions() != nil || slices.ContainsFunc(strings.Fields(t.Tags[catalog.WriteRegionsTag]), known) {
 		return nil
@@ -81,7 +81,7 @@ func (c checker) checkWriteRegions(t *catalog.Table) error {
 }
 
 // report leaves out the value, which the status must not reveal.
-func (c checker) report(subject problem.Subject, owner, table, key string, err error) {
+func (c tagChecker) report(subject problem.Subject, owner, table, key string, err error) {
 	if err != nil {
 		c.list.Add(problem.TagInvalid, subject, "the tag %q of %s has no effect", key, owner).Tables(table).Detail(err.Error())
 	}

@@ -26,7 +26,6 @@ type mover struct {
 	*rig
 	dir  string
 	keys []seal.Key
-	// level is the highest cluster version of the next start.
 }
 
 // runMover leaves the region "other" stopped. A day lasts 40 s.

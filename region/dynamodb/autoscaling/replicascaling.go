@@ -17,7 +17,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 )
 
-const updateAction = "UpdateTableReplicaAutoScaling"
+const updateReplicasAction = "UpdateTableReplicaAutoScaling"
 
 // replicaAPI serves the operations.
 type replicaAPI struct {
@@ -39,12 +39,12 @@ func ReplicaFeature(metricHistory bool) service.Feature {
 // Operations returns the operations with their permissions.
 func (a *replicaAPI) Operations() access.Operations {
 	return access.Operations{
-		access.DynamoDB("DescribeTableReplicaAutoScaling", access.Decoded(describeNeeds), awsjson.Shaped(a.describe)),
-		access.DynamoDB(updateAction, a.updateNeeds, awsjson.Shaped(a.update)),
+		access.DynamoDB("DescribeTableReplicaAutoScaling", access.Decoded(describeReplicasNeeds), awsjson.Shaped(a.describe)),
+		access.DynamoDB(updateReplicasAction, a.updateNeeds, awsjson.Shaped(a.update)),
 	}
 }
 
-func describeNeeds(in *dynamodb.DescribeTableReplicaAutoScalingInput) ([]access.Need, error) {
+func describeReplicasNeeds(in *dynamodb.DescribeTableReplicaAutoScalingInput) ([]access.Need, error) {
 	return []access.Need{{Resource: "table/" + validate.TableName(aws.ToString(in.TableName))}}, nil
 }
 
@@ -54,7 +54,7 @@ func (a *replicaAPI) updateNeeds(body []byte) ([]access.Need, error) {
 	if err := awsjson.Unmarshal(body, &in); err != nil {
 		return nil, err
 	}
-	if err := checkSize(&in); err != nil {
+	if err := checkReplicaUpdateSize(&in); err != nil {
 		return nil, err
 	}
 	name := validate.TableName(aws.ToString(in.TableName))
@@ -72,10 +72,10 @@ func (a *replicaAPI) updateNeeds(body []byte) ([]access.Need, error) {
 		}
 	}
 	slices.Sort(regions)
-	needs := []access.Need{{Action: updateAction, Resource: "table/" + name}}
+	needs := []access.Need{{Action: updateReplicasAction, Resource: "table/" + name}}
 	for _, region := range slices.Compact(regions) {
 		if region != a.tables.Region() {
-			needs = append(needs, access.Need{Action: updateAction, Resource: "table/" + name, Region: region})
+			needs = append(needs, access.Need{Action: updateReplicasAction, Resource: "table/" + name, Region: region})
 		}
 	}
 	return needs, nil

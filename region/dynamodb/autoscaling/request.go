@@ -31,15 +31,15 @@ type replicaSubject struct {
 	region string
 }
 
-// change is the new settings of a subject.
-type change struct {
+// replicaChange is the new settings of a subject.
+type replicaChange struct {
 	replicaSubject
 	settings *types.AutoScalingSettingsUpdate
 }
 
-func (c change) disables() bool { return aws.ToBool(c.settings.AutoScalingDisabled) }
+func (c replicaChange) disables() bool { return aws.ToBool(c.settings.AutoScalingDisabled) }
 
-func checkSize(in *dynamodb.UpdateTableReplicaAutoScalingInput) error {
+func checkReplicaUpdateSize(in *dynamodb.UpdateTableReplicaAutoScalingInput) error {
 	longest := max(len(in.ReplicaUpdates), len(in.GlobalSecondaryIndexUpdates))
 	for _, u := range in.ReplicaUpdates {
 		longest = max(longest, len(u.ReplicaGlobalSecondaryIndexUpdates))
@@ -50,18 +50,18 @@ func checkSize(in *dynamodb.UpdateTableReplicaAutoScalingInput) error {
 	return nil
 }
 
-// parser collects the changes of a request, and its violations of the API model.
-type parser struct {
+// replicaParser collects the changes of a request, and its violations of the API model.
+type replicaParser struct {
 	constraints validate.Set
-	changes     []change
+	changes     []replicaChange
 }
 
 // parseChanges validates a request as far as that is possible without the table.
-func parseChanges(table string, in *dynamodb.UpdateTableReplicaAutoScalingInput) ([]change, error) {
-	if err := checkSize(in); err != nil {
+func parseChanges(table string, in *dynamodb.UpdateTableReplicaAutoScalingInput) ([]replicaChange, error) {
+	if err := checkReplicaUpdateSize(in); err != nil {
 		return nil, err
 	}
-	var p parser
+	var p replicaParser
 	p.add("provisionedWriteCapacityAutoScalingUpdate", "", nil, in.ProvisionedWriteCapacityAutoScalingUpdate)
 	p.requireNotEmpty("globalSecondaryIndexUpdates", in.GlobalSecondaryIndexUpdates != nil, len(in.GlobalSecondaryIndexUpdates))
 	for i, x := range in.GlobalSecondaryIndexUpdates {
@@ -84,12 +84,12 @@ func parseChanges(table string, in *dynamodb.UpdateTableReplicaAutoScalingInput)
 		return nil, err
 	}
 	if len(p.changes) == 0 {
-		return nil, invalid(table, "At least one auto scaling setting of the table, an index or a replica is required.")
+		return nil, invalidReplicaUpdate(table, "At least one auto scaling setting of the table, an index or a replica is required.")
 	}
 	seen := map[replicaSubject]bool{}
 	for _, c := range p.changes {
 		if seen[c.replicaSubject] {
-			return nil, invalid(table, "A request can update each auto scaling setting only once.")
+			return nil, invalidReplicaUpdate(table, "A request can update each auto scaling setting only once.")
 		}
 		seen[c.replicaSubject] = true
 		if err := c.check(table); err != nil {
@@ -99,21 +99,21 @@ func parseChanges(table string, in *dynamodb.UpdateTableReplicaAutoScalingInput)
 	return p.changes, nil
 }
 
-func (p *parser) requireNotEmpty(member string, given bool, length int) {
+func (p *replicaParser) requireNotEmpty(member string, given bool, length int) {
 	p.constraints.Require(!given || length > 0, member, "'[]'", "Member must have length greater than or equal to 1")
 }
 
-func (p *parser) requireIndex(at string, name *string) {
+func (p *replicaParser) requireIndex(at string, name *string) {
 	p.constraints.Present(name != nil, at+"indexName")
 	p.constraints.Name(tables.Text(name), at+"indexName")
 }
 
-func (p *parser) add(member, region string, index *string, s *types.AutoScalingSettingsUpdate) {
+func (p *replicaParser) add(member, region string, index *string, s *types.AutoScalingSettingsUpdate) {
 	if s == nil {
 		return
 	}
 	d := catalog.ScalingDimension{Index: aws.ToString(index), Write: region == ""}
-	p.changes = append(p.changes, change{replicaSubject{d, region}, s})
+	p.changes = append(p.changes, replicaChange{replicaSubject{d, region}, s})
 	c := &p.constraints
 	c.AtLeast(tables.Int(s.MinimumUnits), member+".minimumUnits", 1)
 	c.AtLeast(tables.Int(s.MaximumUnits), member+".maximumUnits", 1)
@@ -136,7 +136,7 @@ func (p *parser) add(member, region string, index *string, s *types.AutoScalingS
 }
 
 // check validates how the members of a change fit together.
-func (c change) check(table string) error {
+func (c replicaChange) check(table string) error {
 	s := c.settings
 	var given, missing []string
 	for _, member := range []struct {
@@ -158,23 +158,23 @@ func (c change) check(table string) error {
 	}
 	switch {
 	case c.disables() && len(given) > 0:
-		return invalid(table, "Parameters %s must be left blank when auto scaling is being disabled.", strings.Join(given, ", "))
+		return invalidReplicaUpdate(table, "Parameters %s must be left blank when auto scaling is being disabled.", strings.Join(given, ", "))
 	case c.disables():
 		return nil
 	case len(missing) > 0:
-		return invalid(table, "Parameters %s are required unless auto scaling is being disabled.", strings.Join(missing, ", "))
+		return invalidReplicaUpdate(table, "Parameters %s are required unless auto scaling is being disabled.", strings.Join(missing, ", "))
 	case *s.MaximumUnits < *s.MinimumUnits:
 		return awsjson.Validationf("Maximum capacity cannot be less than minimum capacity")
 	case s.AutoScalingRoleArn != nil && !tables.IsRoleARN(*s.AutoScalingRoleArn):
-		return invalid(table, "AutoScalingRoleArn must be the ARN of an IAM role.")
+		return invalidReplicaUpdate(table, "AutoScalingRoleArn must be the ARN of an IAM role.")
 	}
 	percent := *s.ScalingPolicyUpdate.TargetTrackingScalingPolicyConfiguration.TargetValue
 	if percent >= tables.MinTargetPercent && percent <= tables.MaxTargetPercent {
 		return nil
 	}
-	return invalid(table, "TargetValue must be between %d and %d.", tables.MinTargetPercent, tables.MaxTargetPercent)
+	return invalidReplicaUpdate(table, "TargetValue must be between %d and %d.", tables.MinTargetPercent, tables.MaxTargetPercent)
 }
 
-func invalid(table, format string, args ...any) error {
+func invalidReplicaUpdate(table, format string, args ...any) error {
 	return awsjson.Validationf("Failed to update settings for global table with name: ‘%s’: %s", table, fmt.Sprintf(format, args...))
 }

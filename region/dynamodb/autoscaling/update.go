@@ -50,7 +50,7 @@ func (a *replicaAPI) update(ctx context.Context, in *dynamodb.UpdateTableReplica
 	return &dynamodb.UpdateTableReplicaAutoScalingOutput{TableAutoScalingDescription: a.describeTable(before)}, nil
 }
 
-func (a *replicaAPI) apply(t *catalog.Table, c change) error {
+func (a *replicaAPI) apply(t *catalog.Table, c replicaChange) error {
 	region := cmp.Or(c.region, a.tables.Region())
 	if !slices.Contains(a.tables.ReplicaRegions(t), region) {
 		return tables.NoReplica(region)
@@ -62,9 +62,9 @@ func (a *replicaAPI) apply(t *catalog.Table, c change) error {
 	case c.disables():
 		a.tables.SetScalingIn(t, region, c.ScalingDimension, nil)
 	case t.BillingMode == schema.PayPerRequest:
-		return invalid(t.Name, "Auto scaling cannot be enabled when BillingMode is PAY_PER_REQUEST.")
+		return invalidReplicaUpdate(t.Name, "Auto scaling cannot be enabled when BillingMode is PAY_PER_REQUEST.")
 	case a.noHistory && region == a.tables.Region():
-		return invalid(t.Name, "Target tracking needs the metric history, which is turned off in region %s.", region)
+		return invalidReplicaUpdate(t.Name, "Target tracking needs the metric history, which is turned off in region %s.", region)
 	default:
 		a.tables.SetScalingIn(t, region, c.ScalingDimension, a.updatedTarget(t, region, c))
 	}
@@ -73,7 +73,7 @@ func (a *replicaAPI) apply(t *catalog.Table, c change) error {
 
 // updatedTarget keeps what only Application Auto Scaling sets, and the creation times, which are
 // part of the ARNs.
-func (a *replicaAPI) updatedTarget(t *catalog.Table, region string, c change) *catalog.ScalingTarget {
+func (a *replicaAPI) updatedTarget(t *catalog.Table, region string, c replicaChange) *catalog.ScalingTarget {
 	s, now := c.settings, a.now().UnixMilli()
 	replica := catalog.Table{Scaling: a.tables.ScalingIn(t, region)}
 	target, registered := replica.ScalingTarget(c.ScalingDimension)

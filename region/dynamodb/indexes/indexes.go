@@ -33,7 +33,7 @@ func PartitionedFeature(byDefault bool, tuning gsi.Tuning) service.Feature {
 			Delivered: func(lag time.Duration) { delay.Record(context.Background(), lag.Seconds()) },
 		})
 		return service.Service{
-			Run: s.Run, Status: service.NewSection("indexLags", s.Lags, worstLags), Metrics: observe(env.Meters, s), Exports: []any{s},
+			Run: s.Run, Status: service.NewSection("indexLags", s.Lags, worstLags), Metrics: observePartitioned(env.Meters, s), Exports: []any{s},
 		}, nil
 	}
 }
@@ -48,7 +48,7 @@ func worstLags(reports map[cluster.NodeID]map[string]time.Duration) map[string]t
 	return worst
 }
 
-func observe(meters metric.MeterProvider, s *gsi.Service) *metrics.Set {
+func observePartitioned(meters metric.MeterProvider, s *gsi.Service) *metrics.Set {
 	m := metrics.NewSet(meters, "gsi")
 	lag := m.FloatGauge("roundtable.index.lag", "s", "How far a partitioned index is behind the table partitions that this node leads.")
 	rebuilds := m.IntCounter("roundtable.index.rebuilds", "{index}", "Partitioned indexes that this node found damaged, after a journal gap, a rollback or a verification. Normally 0.")

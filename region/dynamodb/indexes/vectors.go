@@ -17,12 +17,12 @@ import (
 
 // VectorFeature reports the state of vector indexes in the status and in metrics.
 func VectorFeature(env *service.Env) (service.Service, error) {
-	indexes := func() []status.VectorIndexStatus { all, _, _ := read(env); return all }
-	return service.Service{Status: service.NewSection("vectorIndexes", indexes, merge), Metrics: observeVectors(env)}, nil
+	indexes := func() []status.VectorIndexStatus { all, _, _ := readVectorStatus(env); return all }
+	return service.Service{Status: service.NewSection("vectorIndexes", indexes, mergeVectorStatus), Metrics: observeVectors(env)}, nil
 }
 
-// read returns this process's share of each index, and the size and limit of its caches.
-func read(env *service.Env) (all []status.VectorIndexStatus, cached, limit int64) {
+// readVectorStatus returns this process's share of each index, and the size and limit of its caches.
+func readVectorStatus(env *service.Env) (all []status.VectorIndexStatus, cached, limit int64) {
 	for _, n := range env.Clusters().Nodes() {
 		stats := n.VectorStats()
 		cached, limit = cached+stats.CacheBytes, limit+stats.CacheLimit
@@ -38,11 +38,11 @@ func read(env *service.Env) (all []status.VectorIndexStatus, cached, limit int64
 		}
 	}
 	// A table that is moving is in two clusters.
-	return merge(map[cluster.NodeID][]status.VectorIndexStatus{"": all}), cached, limit
+	return mergeVectorStatus(map[cluster.NodeID][]status.VectorIndexStatus{"": all}), cached, limit
 }
 
-// merge adds up the shares of each index, and keeps the greatest lag.
-func merge(reports map[cluster.NodeID][]status.VectorIndexStatus) []status.VectorIndexStatus {
+// mergeVectorStatus adds up the shares of each index, and keeps the greatest lag.
+func mergeVectorStatus(reports map[cluster.NodeID][]status.VectorIndexStatus) []status.VectorIndexStatus {
 	sums := map[[2]string]status.VectorIndexStatus{}
 	for _, shares := range reports {
 		for _, s := range shares {
@@ -71,24 +71,24 @@ func observeVectors(env *service.Env) *metrics.Set {
 	cache := m.IntGauge("roundtable.vector_index.cache", "By", "Memory that the vector indexes of this node use.")
 	cacheLimit := m.IntGauge("roundtable.vector_index.cache.limit", "By", "Memory that the vector indexes of this node may use.")
 	return m.OnScrape(func(_ context.Context, o metric.Observer) {
-		all, cached, limit := read(env)
+		all, cached, limit := readVectorStatus(env)
 		o.ObserveInt64(cache, cached)
 		o.ObserveInt64(cacheLimit, limit)
 		for _, s := range all {
-			o.ObserveInt64(entries, s.Entries, labels(s))
-			o.ObserveInt64(stored, s.StoredBytes, labels(s))
-			o.ObserveInt64(queued, int64(s.Queued), labels(s))
-			o.ObserveFloat64(lag, s.Lag.Seconds(), labels(s))
-			o.ObserveInt64(rebuilding, int64(s.Rebuilding), labels(s))
+			o.ObserveInt64(entries, s.Entries, vectorLabels(s))
+			o.ObserveInt64(stored, s.StoredBytes, vectorLabels(s))
+			o.ObserveInt64(queued, int64(s.Queued), vectorLabels(s))
+			o.ObserveFloat64(lag, s.Lag.Seconds(), vectorLabels(s))
+			o.ObserveInt64(rebuilding, int64(s.Rebuilding), vectorLabels(s))
 			var slow int64
 			if s.Undercached {
 				slow = 1
 			}
-			o.ObserveInt64(undercached, slow, labels(s))
+			o.ObserveInt64(undercached, slow, vectorLabels(s))
 		}
 	})
 }
 
-func labels(s status.VectorIndexStatus) metric.MeasurementOption {
+func vectorLabels(s status.VectorIndexStatus) metric.MeasurementOption {
 	return metric.WithAttributes(attribute.String("table", s.Table), attribute.String("index", s.Index))
 }

@@ -21,10 +21,10 @@ type IndexDelay struct {
 	delay time.Duration
 
 	mu      sync.Mutex
-	changes map[string]change // by table ID
+	changes map[string]delayedChange // by table ID
 }
 
-type change struct {
+type delayedChange struct {
 	until time.Time
 	epoch uint64
 	// deleted is the index that the table's record has lost, or nil for a creation.
@@ -33,7 +33,7 @@ type change struct {
 
 // NewIndexDelay returns an IndexDelay that delays each change by at least delay.
 func NewIndexDelay(delay time.Duration) *IndexDelay {
-	return &IndexDelay{delay: delay, changes: map[string]change{}}
+	return &IndexDelay{delay: delay, changes: map[string]delayedChange{}}
 }
 
 // Observe starts the delay if an update creates or deletes a GSI. Call it before the update commits,
@@ -43,7 +43,7 @@ func (d *IndexDelay) Observe(before *schema.Table, after *catalog.Table) {
 	if d == nil || after.Strong != nil || len(before.Indexes) == len(after.Indexes) {
 		return
 	}
-	c := change{until: time.Now().Add(d.delay), epoch: after.Epoch}
+	c := delayedChange{until: time.Now().Add(d.delay), epoch: after.Epoch}
 	for _, x := range before.Indexes {
 		if after.Index(x.Name) == nil {
 			c.deleted = &x
@@ -51,7 +51,7 @@ func (d *IndexDelay) Observe(before *schema.Table, after *catalog.Table) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	maps.DeleteFunc(d.changes, func(_ string, old change) bool { return time.Since(old.until) > activationTime })
+	maps.DeleteFunc(d.changes, func(_ string, old delayedChange) bool { return time.Since(old.until) > activationTime })
 	d.changes[after.ID] = c
 }
 

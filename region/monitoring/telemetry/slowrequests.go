@@ -10,7 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/service"
 )
 
-var method = rpc.Method[rpc.None, report]{Number: transport.SlowRequests, Lane: transport.Client}
+var slowRequestsMethod = rpc.Method[rpc.None, slowRequestsReport]{Number: transport.SlowRequests, Lane: transport.Client}
 
 const maxListed = 500
 
@@ -29,7 +29,7 @@ type SlowRequestsResponse struct {
 	Unreachable []cluster.NodeID `json:"unreachable"`
 }
 
-type report struct {
+type slowRequestsReport struct {
 	Enabled  bool          `json:"enabled"`
 	Requests []SlowRequest `json:"requests"`
 }
@@ -37,13 +37,13 @@ type report struct {
 // SlowRequestsFeature serves the recent slow requests of the region at GET /slow-requests.
 func SlowRequestsFeature(env *service.Env) (service.Service, error) {
 	t := service.Use[*Telemetry](env)
-	local := func() report { return report{t.LogsSlowRequests(), t.SlowRequests()} }
-	method.HandleFunc(env.Node().Transport(), func(rpc.None) (report, error) { return local(), nil })
-	route := service.GatherRoute(env, "GET /slow-requests", "ListSlowRequests", method, local, merge)
+	local := func() slowRequestsReport { return slowRequestsReport{t.LogsSlowRequests(), t.SlowRequests()} }
+	slowRequestsMethod.HandleFunc(env.Node().Transport(), func(rpc.None) (slowRequestsReport, error) { return local(), nil })
+	route := service.GatherRoute(env, "GET /slow-requests", "ListSlowRequests", slowRequestsMethod, local, mergeSlowRequests)
 	return service.Service{Routes: []opsguard.Route{route}}, nil
 }
 
-func merge(reports []rpc.Result[report], unreachable []cluster.NodeID) any {
+func mergeSlowRequests(reports []rpc.Result[slowRequestsReport], unreachable []cluster.NodeID) any {
 	all, disabled := []NodeSlowRequest{}, []cluster.NodeID{}
 	for _, r := range reports {
 		if !r.Value.Enabled {

@@ -25,7 +25,7 @@ const awayTimeout = 100 * time.Millisecond
 func TableMetricsFeature(collector *history.Collector, keepHistory bool) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
 		n := env.Node()
-		r := &recorder{env: env, node: n}
+		r := &historyRecorder{env: env, node: n}
 		o := history.Options{
 			Collector: collector, Node: n.ID(), Catalog: n.Catalog().State, Now: n.Now, Size: env.Store.IndexSize,
 			Replication: env.Replicator.Metrics, Leads: env.LeadsCatalog, DiskFull: r.systemDiskFull, Transport: r, Logger: env.Logger,
@@ -46,22 +46,22 @@ func TableMetricsFeature(collector *history.Collector, keepHistory bool) service
 	}
 }
 
-// recorder connects a history.Recorder to its node.
-type recorder struct {
+// historyRecorder connects a history.Recorder to its node.
+type historyRecorder struct {
 	*history.Recorder
 	env         *service.Env
 	node        *node.Node
 	flushFailed bool
 }
 
-func (r *recorder) problems(l *problem.List) {
+func (r *historyRecorder) problems(l *problem.List) {
 	if minutes, _ := r.Backlog(); minutes > 10 {
 		l.Add(problem.MetricHistoryBehind, problem.Subject{Node: r.node.ID()}, "node %s cannot store its metric history", r.node.ID())
 	}
 }
 
 // CallWait implements rpc.Caller, with awayTimeout.
-func (r *recorder) CallWait(ctx context.Context, to cluster.NodeID, lane transport.Lane, m transport.Method, g cluster.GroupID, body []byte) ([]byte, error) {
+func (r *historyRecorder) CallWait(ctx context.Context, to cluster.NodeID, lane transport.Lane, m transport.Method, g cluster.GroupID, body []byte) ([]byte, error) {
 	if r.node.Transport().Away(to) {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, awayTimeout)
@@ -72,7 +72,7 @@ func (r *recorder) CallWait(ctx context.Context, to cluster.NodeID, lane transpo
 
 // systemDiskFull reports whether a node that stores the system table, or may be chosen to, is
 // known to be short of space.
-func (r *recorder) systemDiskFull() bool {
+func (r *historyRecorder) systemDiskFull() bool {
 	state := r.node.Catalog().State()
 	for id := range state.Nodes {
 		if state.System != nil {
@@ -89,7 +89,7 @@ func (r *recorder) systemDiskFull() bool {
 
 // flush stores the open minute. A drained node may be unable to create or reach the system table,
 // so the first call stores most of it.
-func (r *recorder) flush(ctx context.Context, final bool) {
+func (r *historyRecorder) flush(ctx context.Context, final bool) {
 	endsWithProcess := r.env.Dir == "" && len(r.node.Catalog().State().Nodes) == 1
 	if endsWithProcess || final && r.flushFailed {
 		return

@@ -14,9 +14,9 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 )
 
-const requestTimeout = 30 * time.Second
+const outageTimeout = 30 * time.Second
 
-type reporter struct {
+type outageReporter struct {
 	env      *service.Env
 	failover *Service
 	guard    *access.Guard
@@ -26,7 +26,7 @@ type reporter struct {
 // this replica's items another region wrote in them. It stores nothing.
 func OutageFeature(env *service.Env) (service.Service, error) {
 	guard := &access.Guard{Region: env.Region, Account: env.Account, AccountAliases: env.AccountAliases, Tables: env.Node(), Now: env.Node().Now}
-	s := &reporter{env, service.Use[*Service](env), guard}
+	s := &outageReporter{env, service.Use[*Service](env), guard}
 	return service.Service{Routes: []opsguard.Route{
 		s.route("GET /outage/{table}", s.plan),
 		s.route("GET /outage/{table}/writes", s.writes),
@@ -34,11 +34,11 @@ func OutageFeature(env *service.Env) (service.Service, error) {
 }
 
 // route requires the permissions of the conflict log, because a late write may also be of any item.
-func (s *reporter) route(pattern string, serve func(context.Context, *catalog.Table, url.Values) (any, error)) opsguard.Route {
+func (s *outageReporter) route(pattern string, serve func(context.Context, *catalog.Table, url.Values) (any, error)) opsguard.Route {
 	return opsguard.Route{
 		Pattern: pattern, Class: opsguard.Operator, Action: "ReadConflicts",
 		Resource: func(r *http.Request) string { return arn.Table(s.env.Region, s.env.Account, r.PathValue("table")) },
-		Handler: opsguard.JSON(requestTimeout, http.StatusBadRequest, func(ctx context.Context, r *http.Request) (any, error) {
+		Handler: opsguard.JSON(outageTimeout, http.StatusBadRequest, func(ctx context.Context, r *http.Request) (any, error) {
 			if err := access.CheckKeys(s.guard.WithCaller(ctx, opsguard.Caller(r)), r.PathValue("table"), ""); err != nil {
 				return nil, err
 			}

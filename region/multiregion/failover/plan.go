@@ -36,10 +36,10 @@ type period struct {
 	Until  time.Time `json:"until"`
 }
 
-func (s *reporter) now() time.Time { return s.env.Node().Now().UTC().Truncate(time.Millisecond) }
+func (s *outageReporter) now() time.Time { return s.env.Node().Now().UTC().Truncate(time.Millisecond) }
 
 // parsePeriod leaves the fields of absent parameters zero.
-func (s *reporter) parsePeriod(t *catalog.Table, query url.Values) (p period, err error) {
+func (s *outageReporter) parsePeriod(t *catalog.Table, query url.Values) (p period, err error) {
 	p.Source = query.Get("source")
 	if _, known := t.Global.Members[p.Source]; p.Source != "" && !known || p.Source == s.env.Region {
 		return p, storage.Validationf("the source must be another region of table %s, such as %v", t.Name, t.Global.Others(s.env.Region))
@@ -66,7 +66,7 @@ func parseTime(text string, now time.Time) (time.Time, error) {
 	return at.UTC().Truncate(time.Millisecond), nil
 }
 
-func (s *reporter) plan(ctx context.Context, t *catalog.Table, query url.Values) (any, error) {
+func (s *outageReporter) plan(ctx context.Context, t *catalog.Table, query url.Values) (any, error) {
 	requested, err := s.parsePeriod(t, query)
 	if err != nil {
 		return nil, err
@@ -93,7 +93,7 @@ func (s *reporter) plan(ctx context.Context, t *catalog.Table, query url.Values)
 }
 
 // periods fills in what a request leaves open, for each source.
-func (s *reporter) periods(ctx context.Context, t *catalog.Table, requested period) (periods []period, _ error) {
+func (s *outageReporter) periods(ctx context.Context, t *catalog.Table, requested period) (periods []period, _ error) {
 	now := s.now()
 	if requested.Since.IsZero() {
 		marks, err := s.failover.Watermarks(ctx, t.Name)
@@ -140,7 +140,7 @@ func latestOutages(marks []status.Watermark, requested period, now time.Time) (p
 }
 
 // awaitArrival returns nil once this replica has all the writes of a period, or else why it may not.
-func (s *reporter) awaitArrival(ctx context.Context, t *catalog.Table, p period, deadline time.Time) error {
+func (s *outageReporter) awaitArrival(ctx context.Context, t *catalog.Table, p period, deadline time.Time) error {
 	for {
 		marks := s.failover.AllWatermarks()
 		i := slices.IndexFunc(marks, func(w status.Watermark) bool { return w.Table == t.Name && w.Source == p.Source })

@@ -46,7 +46,7 @@ type lateWrite struct {
 	Current json.RawMessage `json:"current"`
 }
 
-func (s *reporter) writes(ctx context.Context, t *catalog.Table, query url.Values) (any, error) {
+func (s *outageReporter) writes(ctx context.Context, t *catalog.Table, query url.Values) (any, error) {
 	p, err := s.parsePeriod(t, query)
 	if err != nil {
 		return nil, err

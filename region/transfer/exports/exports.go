@@ -85,7 +85,7 @@ func (s *Service) describeExport(ctx context.Context, in *dynamodb.DescribeExpor
 	if err != nil {
 		return nil, err
 	}
-	e, err := s.Describe(ctx, arn.ID)
+	e, err := s.Get(ctx, arn.ID)
 	if err != nil && !errors.Is(err, errNotFound) {
 		return nil, err
 	}

@@ -92,8 +92,8 @@ func (s *Service) byToken(ctx context.Context, token string) (*spec, error) {
 	return s.stored(ctx, string(id))
 }
 
-// Describe returns an export of the last 90 days, or errNotFound.
-func (s *Service) Describe(ctx context.Context, id string) (*Export, error) {
+// Get returns an export of the last 90 days, or errNotFound.
+func (s *Service) Get(ctx context.Context, id string) (*Export, error) {
 	sp, err := s.stored(ctx, id)
 	if err != nil {
 		return nil, err
@@ -130,7 +130,7 @@ func (s *Service) List(ctx context.Context, tableID, before string, limit int) (
 		return nil, false, err
 	}
 	for _, record := range records[:min(limit, len(records))] {
-		e, err := s.Describe(ctx, strings.TrimPrefix(record.Key, r.Prefix))
+		e, err := s.Get(ctx, strings.TrimPrefix(record.Key, r.Prefix))
 		if errors.Is(err, errNotFound) {
 			continue // it has just expired
 		} else if err != nil {

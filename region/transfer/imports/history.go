@@ -39,7 +39,7 @@ type Import struct {
 	FailureCode, FailureMessage string
 }
 
-func describe(j *job.Job) (*Import, error) {
+func importOf(j *job.Job) (*Import, error) {
 	sp, err := ingest.Decode[spec](j.Spec)
 	if err != nil {
 		return nil, err
@@ -73,7 +73,7 @@ func (s *Service) Get(ctx context.Context, id string) (*Import, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	m, err := describe(j)
+	m, err := importOf(j)
 	if err != nil || m.Ended.IsZero() {
 		return m, err
 	}
@@ -88,7 +88,7 @@ func (s *Service) List(ctx context.Context, table, after string, limit int) (pag
 		return nil, false, err
 	}
 	for _, j := range jobs {
-		m, err := describe(j)
+		m, err := importOf(j)
 		if err != nil {
 			return nil, false, err
 		}

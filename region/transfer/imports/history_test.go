@@ -27,7 +27,7 @@ func TestStatusOfJob(t *testing.T) {
 		{job.Job{State: job.Failed, Ended: ended, Code: codeTableExists}, Failed, codeTableExists},
 		{job.Job{State: job.Failed, Ended: ended}, Failed, codeInternal},
 	} {
-		m, err := describe(&c.job)
+		m, err := importOf(&c.job)
 		if err != nil || m.Status != c.status || m.FailureCode != c.code {
 			t.Errorf("%+v: got %+v, %v", c.job, m, err)
 		}

@@ -112,7 +112,7 @@ func (s *Service) Start(ctx context.Context, r Request) (*Import, error) {
 	case repeated:
 		return s.repeat(ctx, ingest.ID(j))
 	}
-	return describe(j)
+	return importOf(j)
 }
 
 // identity covers what a repeated request must not change. DynamoDB ignores a different prefix.
