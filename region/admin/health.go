@@ -8,7 +8,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/auth/opsguard"
 )
 
-// WithHealthChecks answers health checks on the API port, which is the only one that many load
+// WithHealthChecks serves health checks on the API port, which is the only one that many load
 // balancers and container definitions know. /ping and /shell are what setups written for
 // DynamoDB Local poll before they send requests, so they report readiness.
 func (s *Server) WithHealthChecks(api http.Handler) http.Handler {
@@ -19,7 +19,7 @@ func (s *Server) WithHealthChecks(api http.Handler) http.Handler {
 				serveLiveness(w, r)
 				return
 			case trafficPath:
-				if r.URL.Query().Has("table") { // it would tell anybody which tables exist
+				if r.URL.Query().Has("table") { // it would reveal to any caller which tables exist
 					http.Error(w, "table is accepted only on the operations port", http.StatusBadRequest)
 				} else {
 					s.serveTrafficReadiness(w, r)
@@ -38,7 +38,7 @@ func serveLiveness(w http.ResponseWriter, _ *http.Request) {
 	_, _ = io.WriteString(w, "ok\n")
 }
 
-// serveReadiness answers /readyz. Load balancers are configured with ?strong=ignore, so that selects
+// serveReadiness serves /readyz. Load balancers are configured with ?strong=ignore, so that selects
 // the traffic check unless ?check names another.
 func (s *Server) serveReadiness(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Query().Get("strong") == "ignore" {

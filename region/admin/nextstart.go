@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// maxNextStartChecks bounds the checks that wait for a slow file system, and timeout the wait for an answer.
+	// maxNextStartChecks bounds the checks that wait for a slow file system, and nextStartTimeout the wait for a response.
 	maxNextStartChecks = 4
 	nextStartTimeout   = 5 * time.Second
 )

@@ -22,7 +22,7 @@ type ResetVersionsFunc func(ctx context.Context, table string, from []byte, dead
 //	POST /replication/{table}/reset-versions?from=…
 //
 // The response is a versionreset.Progress, as JSON. Its next is the from of the following request. It is
-// encrypted, and other nodes answer it with 421 Misdirected Request.
+// encrypted, and other nodes respond with 421 Misdirected Request.
 func (s *Server) resetVersions(reset ResetVersionsFunc) http.Handler {
 	return opsguard.JSON(changeTimeout, http.StatusConflict, func(ctx context.Context, r *http.Request) (any, error) {
 		table := r.PathValue("table")

@@ -77,7 +77,7 @@ func (s *Server) healthRoutes(o Options) (routes []opsguard.Route) {
 	}
 	add("GET /healthz", serveLiveness)
 	add("GET /readyz", s.serveReadiness)
-	// The answer for a table tells whether it exists, as the metrics do.
+	// The response for a table reveals whether it exists, as the metrics do.
 	return append(routes, opsguard.Route{
 		Pattern: "GET " + trafficPath, Class: opsguard.Metrics, Action: "GetMetrics", Handler: http.HandlerFunc(s.serveTrafficReadiness),
 		Resource: func(*http.Request) string { return arn.Format(opsguard.Service, o.Region, o.Account, "cluster") },

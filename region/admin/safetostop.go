@@ -12,7 +12,7 @@ import (
 // CheckStopFunc finds out whether a node of the region can stop without the loss of a quorum.
 type CheckStopFunc func(ctx context.Context, id cluster.NodeID) (hosted.StopReport, error)
 
-// checkStop answers with 200 whatever the verdict is.
+// checkStop responds with 200 whatever the verdict is.
 func checkStop(check CheckStopFunc) http.HandlerFunc {
 	return opsguard.JSON(changeTimeout, http.StatusConflict, func(ctx context.Context, r *http.Request) (any, error) {
 		return check(ctx, cluster.NodeID(r.PathValue("id")))

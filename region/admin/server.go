@@ -25,7 +25,7 @@ import (
 // ResponseTimeout is how long writing a response may take, on any port. A route that streams extends it.
 const ResponseTimeout = 2 * time.Minute
 
-// Options say what a Server serves.
+// Options configure a Server.
 type Options struct {
 	// Region is this region's name, Node this node's.
 	Region, Node string
@@ -40,7 +40,7 @@ type Options struct {
 	LocalKey     *opsguard.LocalKey
 	MetricsToken *opsguard.Token
 
-	// Tables is the tables.
+	// Tables reads and changes the records of tables.
 	Tables interface {
 		tables.Tables
 		access.Tables
@@ -51,8 +51,7 @@ type Options struct {
 	}
 	// InProcess is the result of NewInProcessHandler.
 	InProcess http.Handler
-	// PastTables are those that were deleted, by id, whose streams are still there. nil means
-	// none.
+	// PastTables returns the deleted tables that still have a stream, by ID. It may be nil.
 	PastTables func() map[string]*catalog.Table
 	// Partitions lists and splits partitions for operators. nil does neither.
 	Partitions Partitions
@@ -60,19 +59,19 @@ type Options struct {
 	Drains Drains
 	// Links manages the links to other regions for operators. It is optional.
 	Links Links
-	// RemoteRefusal tells a resume whether the other region still pauses. It may be nil.
+	// RemoteRefusal reports, after a resume, whether the other region still pauses. It may be nil.
 	RemoteRefusal RefusalFunc
 	// AcceptIncomplete activates a replica whose backfill has lost all its sources. It may be nil.
 	AcceptIncomplete func(ctx context.Context, table, region string) error
 	// AwaitAccess, if set, delays a request until the users and policies that authorize it are current. An error refuses it.
 	AwaitAccess func(context.Context) error
-	// Sessions has users take on roles, and verifies operators' signatures. nil does neither.
+	// Sessions lets users assume roles, and verifies operators' signatures. nil disables both.
 	Sessions *auth.Verifier
-	// Audit hears who changes tables, and who is refused. nil is nobody.
+	// Audit records control-plane calls and denied requests. nil disables the audit log.
 	Audit *audit.Log
 	// Now is the region's time. process.Prepare supplies defaults for it and for Logger.
 	Now func() time.Time
-	// Telemetry is the node's measurements. nil measures nothing.
+	// Telemetry has the node's metrics and traces. nil disables them.
 	Telemetry *telemetry.Telemetry
 
 	// Profile serves Go's profiles to operators, below /debug/pprof/.
@@ -92,12 +91,12 @@ type Options struct {
 	Status func(ctx context.Context) any
 	// RestrictedStatus replaces Status for a caller who is not an operator. nil refuses such callers.
 	RestrictedStatus func(ctx context.Context, mayDescribe func(table string) bool) any
-	// VerifyIndexes compares a part of a table's indexes with its items. nil is refused.
+	// VerifyIndexes compares a part of a table's indexes with its items. If it is nil, the request is refused.
 	VerifyIndexes func(ctx context.Context, table string, from []byte) (router.Verified, error)
-	// Conflicts is a part of those that a region keeps of a table, this one or another. nil is refused.
+	// Conflicts reads a page of a table's conflict log in this region or another. If it is nil, the request is refused.
 	Conflicts func(ctx context.Context, t *catalog.Table, region, from string) (link.Journal, error)
-	// VerifyReplicas compares a table with other regions, and tells how far a run is that is
-	// named, as JSON. nil is refused.
+	// VerifyReplicas compares a table with other regions, or reports the progress of the named run.
+	// If it is nil, the request is refused.
 	VerifyReplicas func(ctx context.Context, table, run string) (antientropy.Verified, error)
 	// Verify runs the integrity checks for operators. nil disables the routes.
 	Verify VerifyFunc
@@ -121,15 +120,15 @@ type Options struct {
 	RemovePolicy RemovePolicyFunc
 	// Recover recovers strong tables for operators. nil disables the route.
 	Recover RecoverFunc
-	// Nodes lets operators move its region's peers. nil lets nobody.
+	// Nodes lets operators decommission the region's nodes. nil disables the routes.
 	Nodes Nodes
-	// CheckStop tells operators whether a node is safe to stop. nil disables the route.
+	// CheckStop reports whether a node is safe to stop. nil disables the route.
 	CheckStop CheckStopFunc
-	// Logger is where trouble is told.
+	// Logger receives warnings and errors.
 	Logger *slog.Logger
 }
 
-// Server answers operators and health checks. It knows whether the node is starting, open, draining or failed.
+// Server serves the operator routes and the health checks. It knows whether the node is starting, open, draining or failed.
 type Server struct {
 	guard *opsguard.Guard
 	// inProcess is the API for operator routes.
@@ -183,15 +182,15 @@ func (s *Server) WithRoutes(api http.Handler) http.Handler {
 // Open ends the start, and releases the requests that wait in UntilOpen. It is called once.
 func (s *Server) Open() { close(s.opened) }
 
-// Drain makes the node look not ready, so that load balancers send no more
-// requests. It goes on answering.
+// Drain reports the node as not ready, so that load balancers send no more
+// requests. The node keeps serving.
 func (s *Server) Drain() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.draining = true
 }
 
-// Fail makes the node look not ready for good, because a listener has stopped.
+// Fail reports the node as permanently not ready, because a listener has stopped.
 func (s *Server) Fail(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -13,7 +13,7 @@ import (
 //	POST /indexes/verify?table=orders&from=…
 //
 // The response is a router.Verified, as JSON. Its next is the from parameter for the next range. That cursor is
-// encrypted, and other nodes answer it with 421 Misdirected Request.
+// encrypted, and other nodes respond with 421 Misdirected Request.
 const verifyPath = "/indexes/verify"
 
 func (s *Server) verifyIndexes(o Options) http.HandlerFunc {

@@ -30,7 +30,7 @@ type contents struct {
 	findings []finding
 	// findingsWithStore are those that remain if any user or role may be stored.
 	findingsWithStore []finding
-	// weakened has an error for each policy that another account's ID or a misspelt action makes weaker than it reads.
+	// weakened has an error for each policy that another account's ID or a misspelled action makes weaker than it reads.
 	weakened []error
 	// sessionKeys are the secrets behind seals.
 	sessionKeys []string

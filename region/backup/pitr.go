@@ -86,7 +86,7 @@ func (a *API) continuousBackups(ctx context.Context, table string) (*types.Conti
 	case t.Loading != nil:
 		return nil, tableNotFound(table)
 	case t.PITR == nil:
-		// Unlike Window, this answers while the catalog has no leader.
+		// Unlike Window, this works while the catalog has no leader.
 		return describeWindow(archiver.Window{}, a.hasStore && t.Status != catalog.Creating), nil
 	}
 	window, err := a.backups.Window(ctx, table)

@@ -146,7 +146,7 @@ func (s *Service) prepare(ctx context.Context) {
 	}
 }
 
-// CatchUp fetches the changes of the regions that share the store, as far as they answer within catchUpTimeout.
+// CatchUp fetches the changes of the regions that share the store, as far as they respond within catchUpTimeout.
 func (s *Service) CatchUp(ctx context.Context) {
 	r := s.record()
 	if r == nil {

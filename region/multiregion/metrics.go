@@ -102,7 +102,7 @@ type latencies struct {
 	latency *prometheus.Desc
 }
 
-// Describe tells Prometheus of the latency: OpenTelemetry has no histogram that
+// Describe declares the latency to Prometheus: OpenTelemetry has no histogram that
 // is read rather than recorded.
 func (m *latencies) Describe(descs chan<- *prometheus.Desc) { descs <- m.latency }
 

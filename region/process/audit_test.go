@@ -13,7 +13,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
-// A process writes its audit log where it is told, also when that was moved away, and shows
+// A process writes its audit log to the configured path, also when the file was moved away, and shows
 // whether it can.
 func TestAuditLog(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "audit.json")

@@ -33,7 +33,7 @@ func (r *region) resetVersions(t *testing.T, table string) (result versionreset.
 	return result, ""
 }
 
-// A new region has met nobody who could veto its fast clock.
+// A new region has met no other region that could veto its fast clock.
 func TestRegionWithAFastClock(t *testing.T) {
 	var ahead atomic.Int64
 	ahead.Store(int64(5 * time.Hour))

@@ -22,7 +22,7 @@ import (
 	"github.com/roundtabledb/roundtable/replication/strong"
 )
 
-// Config says what a process runs.
+// Config configures a process.
 type Config struct {
 	// Node is the node of the region.
 	Node node.Config
@@ -34,7 +34,7 @@ type Config struct {
 	Account string
 	// AccountAliases are other IDs that policies and requests may use for the account.
 	AccountAliases []string
-	// Remotes is addresses of nodes in each other region. The links in the catalog override it.
+	// Remotes has addresses of nodes in each other region. The links in the catalog override it.
 	Remotes map[string][]string
 	// InboundRemotes names the linked regions that may send although this node cannot reach them.
 	InboundRemotes []string
@@ -65,7 +65,7 @@ type Config struct {
 	// RoutingListen, unless that is empty.
 	Routing       net.Listener
 	RoutingListen string
-	// Certificate has clients connect by TLS, and operators if OperationsTLS says so. nil
+	// Certificate enables TLS for clients, and for operators if OperationsTLS is set. nil
 	// serves plain text.
 	Certificate   *certs.Reloader
 	OperationsTLS bool
@@ -82,13 +82,13 @@ type Config struct {
 	// Origins are the web pages that may call the API, and Proxies the load balancers in front of it.
 	Origins Origins
 	Proxies Proxies
-	// InPlaceOfLocal has the API answer as DynamoDB Local does where programs that
-	// start that one look whether it is there.
+	// InPlaceOfLocal makes the API respond like DynamoDB Local to the probes of programs that
+	// wait for it to start.
 	InPlaceOfLocal bool
 	// Profile serves Go's profiles to operators.
 	Profile bool
-	// Credentials is the file of access keys or users. Empty lets everybody in, and takes
-	// requests and ARNs of any region for this one's.
+	// Credentials is the file of access keys or users. If it is empty, the node accepts any
+	// credentials, and treats requests and ARNs of any region as this region's.
 	Credentials string
 	// EnforceIAM makes a node without Credentials authenticate and authorize the keys and sessions that it has issued.
 	EnforceIAM bool
@@ -100,8 +100,8 @@ type Config struct {
 	// IdentityStore, if set, enables the IAM API with a store of this name, unless an operator has enabled or
 	// disabled it before. Linked regions share their stores if the names are the same.
 	IdentityStore string
-	// AuditLog is the file that hears who changes tables and who is refused, "-" for standard
-	// error. Empty is none.
+	// AuditLog is the file that records control-plane calls and denied requests, or "-" for standard
+	// error. Empty disables the audit log.
 	AuditLog string
 	// AuditLogBytes limits the disk space of that file and of its predecessor. 0 is no limit.
 	AuditLogBytes int64
@@ -117,7 +117,7 @@ type Config struct {
 	// Settings and SecretSettings are the values of the settings by name, only for bug reports. A report
 	// shows the former, and removes the latter wherever they occur.
 	Settings, SecretSettings map[string][]string
-	// Prompt has operations on tables answer when what they ask for is done, as tests
+	// Prompt makes operations on tables respond only when their change is complete, as tests
 	// written for DynamoDB Local expect.
 	Prompt bool
 	// IndexDelay is the least time for which a GSI that UpdateTable creates or deletes stays CREATING
@@ -127,12 +127,10 @@ type Config struct {
 	// development server inject faults, and no setting of a production server reaches them.
 	Interceptor items.Interceptor
 	WrapAPI     func(http.Handler) http.Handler
-	// PretendKeys takes tables that are to be encrypted with a key of the key
-	// management service, as many templates ask for, and shows the key. Nothing is
-	// encrypted with it.
+	// PretendKeys accepts tables that specify a KMS key, as many templates do, and shows the key.
+	// Nothing is encrypted with it.
 	PretendKeys bool
-	// RequestMemory is how many bytes the requests under way may take. 0 is without
-	// a limit.
+	// RequestMemory is how many bytes the requests in progress may use. 0 is no limit.
 	RequestMemory int64
 	// MaxConns bounds the clients' connections; 0 is no bound. IdleTimeout is how
 	// long they may be idle; 0 means the default.

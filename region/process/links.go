@@ -17,7 +17,7 @@ import (
 // linkRefreshTimeout bounds the wait for the newest catalog. Links are listed without a quorum too.
 const linkRefreshTimeout = 2 * time.Second
 
-// linkReport is what a node tells the others of its links, besides which of them are up.
+// linkReport is what a node reports about its links, besides which of them are up.
 type linkReport struct {
 	// Remotes is the node's configuration.
 	Remotes map[string][]string `json:"remotes,omitempty"`
@@ -51,7 +51,7 @@ func claimantsOf(region string, reports map[cluster.NodeID]report) (all []link.C
 // linkSnapshot is what the catalog and the nodes of the region say about links.
 type linkSnapshot struct {
 	state *catalog.State
-	// reports lacks the nodes that do not answer.
+	// reports lacks the nodes that do not respond.
 	reports map[cluster.NodeID]report
 }
 
@@ -83,7 +83,7 @@ func (o operator) LinkRegion(ctx context.Context, region string, change replicat
 	return o.process.replicator.LinkRegion(ctx, region, change)
 }
 
-// UnlinkRegion implements admin.Links. A node that does not answer may have the region in --remotes.
+// UnlinkRegion implements admin.Links. A node that does not respond may have the region in --remotes.
 func (o operator) UnlinkRegion(ctx context.Context, region string, force bool) error {
 	snapshot, err := o.collectLinks(ctx)
 	if err != nil {

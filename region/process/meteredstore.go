@@ -98,7 +98,7 @@ func (s *meteredStore) Execute(ctx context.Context, t *catalog.Table, cmd *comma
 	return res, err
 }
 
-// ExecuteAll carries out commands side by side, in no promised order.
+// ExecuteAll carries out commands concurrently, in any order.
 func (s *meteredStore) ExecuteAll(ctx context.Context, cmds []router.TableCommand) []router.Outcome {
 	defer s.clients.add(time.Now())
 	return s.executeAll(ctx, cmds, s.count)

@@ -225,7 +225,7 @@ func TestTraceOverNodes(t *testing.T) {
 }
 
 // TestTraceOverRegions: the trace of a write ends where other regions have it. One that
-// is shipped before its request has ended may miss that, so there are a few.
+// is exported before its request has ended may miss that, so there are a few.
 func TestTraceOverRegions(t *testing.T) {
 	c := collect(t)
 	regions := start(t, "eu", "us")

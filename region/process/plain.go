@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Plain is where others reach the process without TLS: api, routing, peers, gossip.
+// Plain lists the ports that other machines can reach without TLS: api, routing, peers, gossip.
 func (p *Process) Plain() []string {
 	var ports []string
 	if p.config.Certificate == nil && reachable(p.config.API) {
@@ -34,7 +34,7 @@ func reachable(l net.Listener) bool {
 	return ok && !at.IP.IsLoopback()
 }
 
-// certificateExpires is when the first of the certificates does, zero without any.
+// certificateExpires returns the earliest expiry of the certificates, or zero without any.
 func (p *Process) certificateExpires() time.Time {
 	var first time.Time
 	for _, at := range []time.Time{p.config.Certificate.Expires(), p.config.Node.Peers.Expires()} {

@@ -26,7 +26,7 @@ type rules struct {
 	s       *regionstatus.Status
 	reports map[cluster.NodeID]report
 	now     time.Time
-	// silent has the problem that explains why a node did not answer, and lost that of each unreachable region.
+	// silent has the problem that explains why a node did not respond, and lost that of each unreachable region.
 	silent map[cluster.NodeID]*problem.Entry
 	lost   map[string]*problem.Entry
 	// links has the problem that names or explains each broken link.

@@ -112,7 +112,7 @@ func (r *rules) addLinks(links []reach.BrokenLink) *problem.Entry {
 		Detail(problem.Abridge(names, len(names)))
 }
 
-// checkReachability finds one cause for each node that did not answer.
+// checkReachability finds one cause for each node that did not respond.
 func (r *rules) checkReachability(c status.Cluster, joining *problem.Entry) {
 	for _, n := range c.Nodes {
 		if n.Reachable {

@@ -23,7 +23,7 @@ func (r *rules) titleOf(c status.Cluster) string {
 	return "the strong tables of " + strings.Join(c.Regions, ", ")
 }
 
-// checkLeaders reports the groups in which no peer that has answered knows a leader, and those whose
+// checkLeaders reports the groups in which no peer that has responded knows a leader, and those whose
 // nodes are all silent.
 func (r *rules) checkLeaders(c status.Cluster, joining *problem.Entry) {
 	led, members := map[cluster.GroupID]bool{}, map[cluster.NodeID]bool{}
@@ -114,7 +114,7 @@ func (r *rules) checkCritical(c status.Cluster, kind string, all []status.Critic
 	}
 }
 
-// silentVoter returns the problem of a node that did not answer, if each partition has a voter on such a node.
+// silentVoter returns the problem of a node that did not respond, if each partition has a voter on such a node.
 func (r *rules) silentVoter(partitions []status.Partition) (cause *problem.Entry) {
 	for _, p := range partitions {
 		i := slices.IndexFunc(p.Voters, func(id cluster.NodeID) bool { return r.silent[id] != nil })

@@ -15,16 +15,15 @@ import (
 )
 
 const (
-	// A node that still waits for its region after reportWaitAfter says so, and again every
+	// A node that still waits for its region after reportWaitAfter reports that, and again every
 	// reportWaitEvery.
 	reportWaitAfter = 2 * time.Second
 	reportWaitEvery = 5 * time.Second
-	// responseTimeout is how long another node may take to show that it is there.
+	// responseTimeout is how long another node may take to respond.
 	responseTimeout = time.Second
 )
 
-// reportWaiting tells the log, operators and clients what the node waits for, until ctx
-// ends.
+// reportWaiting logs what the node waits for, and shows it to operators and clients, until ctx ends.
 func (p *Process) reportWaiting(ctx context.Context) {
 	defer p.missing.Store(nil)
 	for next := reportWaitAfter; loop.Sleep(ctx, next); next = reportWaitEvery {
@@ -45,7 +44,7 @@ func (p *Process) reportWaiting(ctx context.Context) {
 	}
 }
 
-// lookForOthers says what the node needs to join its region and does not have.
+// lookForOthers describes what keeps the node from joining its region.
 func (p *Process) lookForOthers(ctx context.Context) string {
 	if err := p.node.Damage(); err != nil {
 		return err.Error()
@@ -78,7 +77,7 @@ func (p *Process) lookForOthers(ctx context.Context) string {
 		region, len(members.Members)/2+1, len(members.Members), strings.Join(away, ", "))
 }
 
-// responds reports whether another node is there.
+// responds reports whether another node is reachable.
 func (p *Process) responds(ctx context.Context, id cluster.NodeID) bool {
 	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
@@ -86,7 +85,7 @@ func (p *Process) responds(ctx context.Context, id cluster.NodeID) bool {
 	return err == nil
 }
 
-// ready says why the node should not be counted on, nil when it can be.
+// ready returns why the node is not ready, or nil.
 func (p *Process) ready() error { return p.readyIn(p.Clusters()) }
 
 // regionReady is ready without regard to strong tables.

@@ -15,7 +15,7 @@ import (
 )
 
 // TestRegionIsRolledBack restores the disk of a region from a copy. An item that it
-// had forgotten is whole when it is updated there again.
+// had lost is complete when it is updated there again.
 func TestRegionIsRolledBack(t *testing.T) {
 	disks, copied := map[string]string{"eu": t.TempDir(), "us": t.TempDir()}, t.TempDir()+"/copy"
 	d := onLoopback(t, func(c *process.Config) {

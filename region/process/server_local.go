@@ -5,7 +5,7 @@ import (
 	"net/http"
 )
 
-// inPlaceOfLocal answers GET / and HEAD / with 400, as DynamoDB Local does. Test libraries and
+// inPlaceOfLocal responds to GET / and HEAD / with 400, as DynamoDB Local does. Test libraries and
 // health checks written for it wait for that status.
 func inPlaceOfLocal(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

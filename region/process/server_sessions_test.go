@@ -168,7 +168,7 @@ func TestWhoMayTakeOnARole(t *testing.T) {
 	refusedWith(t, err, "InvalidAction", "GetSessionToken")
 }
 
-// Large and unsigned forms are answered in XML, too.
+// Large and unsigned forms get a response in XML, too.
 func TestFormsOfStrangers(t *testing.T) {
 	url := lockedDoor(t, staff)
 	for body, want := range map[string]string{

@@ -30,7 +30,7 @@ func (c slowClient) say(text string) {
 	}
 }
 
-// hear reads an answer, which must be there within a time.
+// hear reads a response, which must arrive within a time.
 func (c slowClient) hear(within time.Duration) (status int, body string) {
 	c.Helper()
 	start := time.Now()

@@ -30,7 +30,7 @@ type virtualRegion struct {
 	p       *process.Process
 	client  *dynamodb.Client
 
-	credentials string // file; empty lets everybody in
+	credentials string // file; empty accepts any credentials
 }
 
 var virtualNames = []string{"ap", "eu", "us"}

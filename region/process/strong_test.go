@@ -325,8 +325,8 @@ func records(t *testing.T, r *region, table string, want int) (told []string) {
 	return told
 }
 
-// TestStrongTableThatIsNotEmpty: a node that had not heard of it yet wrote to the table. It stays
-// what it was, with the item, and no other region gets to know of it.
+// TestStrongTableThatIsNotEmpty: a node with a stale catalog wrote to the table. The table stays
+// regional, keeps the item, and appears in no other region.
 func TestStrongTableThatIsNotEmpty(t *testing.T) {
 	regions := start(t, "ap", "eu", "us")
 	ap := regions[0]

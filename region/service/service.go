@@ -26,7 +26,7 @@ type Service struct {
 	// and audited, except for public routes.
 	Operations access.Operations
 	Routes     []opsguard.Route
-	// Observer is told what item operations consume.
+	// Observer is notified of what item operations consume.
 	Observer usage.Observer
 
 	// AdmitWrite returns an error to refuse a client's write to a table. It is called for every

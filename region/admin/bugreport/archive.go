@@ -33,7 +33,7 @@ type Manifest struct {
 	Region      string         `json:"region"`
 	Time        time.Time      `json:"time"`
 	CollectedBy cluster.NodeID `json:"collectedBy"`
-	// Nodes lists those that have answered.
+	// Nodes lists those that have responded.
 	Nodes   []cluster.NodeID `json:"nodes"`
 	Missing []Missing        `json:"missing"`
 }

@@ -1,5 +1,5 @@
 // Package bugreport serves POST /bug-report: a zip archive with the status, settings, recent log
-// lines, metrics and profiles of every node of the region that answers.
+// lines, metrics and profiles of every node of the region that responds.
 //
 // Each node redacts its own files. Nothing here needs a leader, or a node that has joined its region.
 package bugreport
@@ -28,7 +28,7 @@ type Sources struct {
 	Events, Samples func() any
 }
 
-// Feature adds the route, and answers the other nodes.
+// Feature adds the route, and serves the requests of the other nodes.
 func Feature(s Sources) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
 		c := newCollector(files{s, service.Use[*telemetry.Telemetry](env)}.write)

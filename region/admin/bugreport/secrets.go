@@ -22,7 +22,7 @@ var (
 )
 
 // knownSecrets returns the secrets of the settings and the environment, longest first. They are
-// removed wherever they occur, as in the answer of a server that repeats a header.
+// removed wherever they occur, as in the response of a server that repeats a header.
 func knownSecrets(settings, secretSettings map[string][]string, environment []string) (all []string) {
 	for _, values := range settings {
 		all = append(all, passwords(values...)...)

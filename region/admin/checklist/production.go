@@ -30,7 +30,7 @@ type Finding struct {
 // Report is the result for a region.
 type Report struct {
 	Findings []Finding `json:"findings"`
-	// Checked are the nodes that have answered. Unchecked are those that are down, or run a release
+	// Checked are the nodes that have responded. Unchecked are those that are down, or run a release
 	// without this check.
 	Checked   []cluster.NodeID `json:"checked"`
 	Unchecked []cluster.NodeID `json:"unchecked"`

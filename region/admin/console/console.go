@@ -24,7 +24,7 @@ const (
 const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"frame-ancestors 'none'; base-uri 'none'; require-trusted-types-for 'script'; trusted-types 'none'; form-action "
 
-// Config is what the browser is told about the node before anyone signs in.
+// Config is what the browser learns about the node before anyone signs in.
 type Config struct {
 	Region  string `json:"region"`
 	Node    string `json:"node"`

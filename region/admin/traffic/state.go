@@ -29,7 +29,7 @@ type counts struct {
 	Strong   int `json:"strong,omitempty"`
 }
 
-// report is what a node tells the others.
+// report is what a node sends to the others.
 type report struct {
 	node cluster.NodeID
 	// leftOwnFile is the File.Left that this node reports to that one.
@@ -59,7 +59,7 @@ type observation struct {
 	storeUnread       bool
 	// brokenLink names a running node of the region that this one cannot reach.
 	brokenLink error
-	// others are the reports of the nodes that answer, and absent are the rest.
+	// others are the reports of the nodes that respond, and absent are the rest.
 	others []report
 	absent []cluster.NodeID
 }

@@ -176,7 +176,7 @@ func (m *Monitor) run(ctx context.Context) {
 	}
 }
 
-// round judges the answers so far and asks again. It returns the lasting fault that fails the check, if any.
+// round evaluates the responses so far and sends new requests. It returns the lasting fault that fails the check, if any.
 func (m *Monitor) round() error {
 	s := m.node.Catalog().State()
 	o := m.observe(s)
@@ -278,7 +278,7 @@ func (m *Monitor) requestReport(id cluster.NodeID) <-chan struct{} {
 	return done
 }
 
-// serve answers method.
+// serve handles method.
 func (m *Monitor) serve(from cluster.NodeID, _ cluster.GroupID, body []byte, reply rpc.Reply[report]) {
 	m.mu.Lock()
 	digest, keys := m.credentials.Digest(), []string(nil)

@@ -112,7 +112,7 @@ type Guard struct {
 	PastTables func() map[string]*catalog.Table
 	// Now is the region's time.
 	Now func() time.Time
-	// Unparsed, if set, is told about a request that does not reach its operation because it is invalid.
+	// Unparsed, if set, is called for a request that does not reach its operation because it is invalid.
 	Unparsed func(ctx context.Context, r *awsjson.Request, err error)
 
 	parsed parsed

@@ -8,7 +8,7 @@ import (
 )
 
 // Assume returns an error unless the caller of r may assume a role. The role's trust policy must name the caller.
-// If it names only the account, the caller's own policies must allow the action too. said holds the request's
+// If it names only the account, the caller's own policies must allow the action too. values holds the request's
 // values of condition keys, which are in lower case. Only a tag of the role can have an empty value.
 func (g *Guard) Assume(r *awsjson.Request, role string, trust *policy.Document, values map[string]string) error {
 	if r.Caller == nil {

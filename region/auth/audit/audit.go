@@ -1,8 +1,8 @@
 // Package audit writes an audit log of control-plane calls and denied requests: one line of JSON per event, in a
 // file that has no other writer.
 //
-// An event is written before its request is answered, and never contains item data. If it cannot be written, it is
-// lost and the request is still answered. Lost events are counted, and the node logs the failure once until a write
+// An event is written before the response to its request, and never contains item data. If it cannot be written, it is
+// lost and the request is still served. Lost events are counted, and the node logs the failure once until a write
 // succeeds again. Failed requests that repeat are counted instead of written, and the counts follow within a minute.
 // If the log has a size limit, a second file keeps a copy of the changes, where other events cannot displace them.
 package audit
@@ -41,7 +41,7 @@ type Event struct {
 	Resource string `json:"resource,omitempty"`
 	// RelatedResource is the ARN of a restore's target table, or of an export's or import's objects.
 	RelatedResource string `json:"relatedResource,omitempty"`
-	// Request is the x-amzn-RequestId of the answer.
+	// Request is the x-amzn-RequestId of the response.
 	Request string `json:"request,omitempty"`
 	// Outcome is "success", or the name of the exception.
 	Outcome string `json:"outcome"`

@@ -78,7 +78,7 @@ func (e *Entity) trustBindings() (b policy.Bindings, _ error) {
 	return b, nil
 }
 
-// BoundMark returns the entity by which a region tells the others that it has bound its policies. It is a
+// BoundMark returns the entity by which a region announces that it has bound its policies. It is a
 // deleted one, which no release lists.
 func BoundMark(region string) *Entity {
 	return newEntity(state{ID: derivedID(Policy, "bound:"+region), Deleted: true})

@@ -79,7 +79,7 @@ const (
 	lifted
 )
 
-// compare tells how statements differ from those of a source. changed are the condition keys whose values differ.
+// compare describes how statements differ from those of a source. changed are the condition keys whose values differ.
 func compare(merged, source []statement, changed ...string) widening {
 	alike := func(s statement) bool { return len(changed) == 0 || !mentions(s.text(), changed...) }
 	for _, old := range source {

@@ -60,7 +60,7 @@ func IsFor(r *http.Request) bool {
 	return err == nil && r.Method == http.MethodPost && kind == "application/x-www-form-urlencoded"
 }
 
-// ServeHTTP answers one request.
+// ServeHTTP serves one request.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	request := &awsjson.Request{ID: uuid.NewString(), Host: r.Host, Remote: r.RemoteAddr, Secure: r.TLS != nil, HTTP: r}
 	response, err := h.call(w, r, request)

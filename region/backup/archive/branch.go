@@ -59,7 +59,7 @@ func (d Dir) inBranch(area string) string {
 	return d.Branch("").in(area)
 }
 
-// SetRegion tells the archive about the region that uses it. moveOf returns the move whose branch has that region's
+// SetRegion sets the region that uses the archive. moveOf returns the move whose branch has that region's
 // manifest of a directory, or "". confirmed reports whether it is known not to be a copy. Call it before any other method.
 func (a *Archive) SetRegion(moveOf func(context.Context, Dir) (string, error), confirmed func(context.Context) bool) {
 	a.moveOf, a.objects.keys.confirmed = moveOf, confirmed

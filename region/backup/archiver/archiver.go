@@ -37,7 +37,7 @@ type archiver struct {
 	// writer belongs to the epoch of line, and wroteAt is when it last wrote.
 	writer  *archive.ManifestWriter
 	wroteAt time.Time
-	// awaited is a predecessor's last write, after which the archiver may take over at turn.
+	// awaited is a predecessor's last write, after which the archiver may take over at takeoverAt.
 	awaited    position
 	takeoverAt time.Time
 	// steady says that the rounds follow the interval. unshared is the time that one has left to shareHeartbeat.

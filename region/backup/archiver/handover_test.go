@@ -26,7 +26,7 @@ import (
 func (r *rig) holdConversion() hosted.Located {
 	r.Helper()
 	r.node.CreateTable("first")
-	r.node.MakeStrong("first", "us", "ap") // founding the cluster needs all regions
+	r.node.MakeStrong("first", "us", "ap") // bootstrapping the cluster needs all regions
 	for _, other := range []string{"eu-1", "us-1"} {
 		r.d.Net.SetDelay(other, "ap-1", 100*time.Millisecond, 0)
 	}

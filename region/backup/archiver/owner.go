@@ -152,7 +152,7 @@ func (g *ownerGuard) mayUpload(ctx context.Context, dir archive.Dir) error {
 	return nil
 }
 
-// watch is the first sight of a write that the region has no record of.
+// watch is the first observation of a write that the region has no record of.
 type watch struct {
 	seen     position
 	since    time.Time

@@ -396,7 +396,7 @@ func (r *rig) checkCounters(got contents, writes []write, from, to time.Time) {
 		}
 	}
 	if most == len(writes) {
-		most++ // the last attempt may have taken effect without an answer
+		most++ // the last attempt may have taken effect without a response
 	}
 	_, _ = fmt.Sscan(got["c0"], &value) // absent before the first write
 	for i := range counters {

@@ -78,7 +78,7 @@ func (v *verifier) run(ctx context.Context) {
 	}
 }
 
-// round answers readers' reports, takes the step that is most overdue, and returns the time to wait.
+// round handles readers' reports, takes the step that is most overdue, and returns the time to wait.
 func (v *verifierTerm) round(ctx context.Context, woken bool) time.Duration {
 	if age := time.Since(v.discovered); age >= verifyDelay || len(v.targets) == 0 && age >= sweepInterval {
 		v.served = map[[2]string]bool{}

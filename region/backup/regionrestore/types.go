@@ -32,7 +32,7 @@ type Region interface {
 // Request selects what to restore.
 type Request struct {
 	// Region and RegionID name the lost region. They are optional only if it had this region's
-	// name and the archive leaves no doubt.
+	// name and the archive is unambiguous.
 	Region, RegionID string
 	// Time is the time to restore. The default is the newest that the tables have in common.
 	Time time.Time

@@ -148,7 +148,7 @@ func isAddress(text string) bool {
 	return err == nil && host != "" && number > 0 && number < 1<<16
 }
 
-// options reads the files anew, so a renewed password or certificate needs no restart. onLogin is
+// options reads the files again, so a renewed password or certificate needs no restart. onLogin is
 // called when a login begins.
 func (b *brokers) options(onLogin func()) ([]kgo.Opt, error) {
 	config, err := b.tlsConfig()

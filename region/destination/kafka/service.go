@@ -324,7 +324,7 @@ type Description struct {
 	Loading       bool `json:"loading"`
 	// Gap describes the latest period whose changes may be missing.
 	Gap string `json:"gap,omitempty"`
-	// Backlog is nil in a list, for a destination that has ended, and if a partition did not answer.
+	// Backlog is nil in a list, for a destination that has ended, and if a partition did not respond.
 	Backlog *Backlog `json:"backlog,omitempty"`
 }
 

@@ -120,7 +120,7 @@ func (s *session) metadata(ctx context.Context, broker kmsg.Requestor) (*kmsg.Me
 	return response, explain(err)
 }
 
-// bootstrap leaves the client with the first address that answers. By itself, the client would try only a few, one
+// bootstrap leaves the client with the first address that responds. By itself, the client would try only a few, one
 // after the other. Here each is tried once the previous one has failed or is slow.
 func (s *session) bootstrap(ctx context.Context, addresses []string) error {
 	if len(addresses) == 1 {

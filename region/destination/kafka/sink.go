@@ -97,7 +97,7 @@ func (k *sink) connect(ctx context.Context, d catalog.KafkaDestination) error {
 	return k.openErr
 }
 
-// Prepare implements feed.Sink, so that a broker that does not answer ties up no memory.
+// Prepare implements feed.Sink, so that a broker that does not respond ties up no memory.
 func (k *sink) Prepare(ctx context.Context) {
 	k.Sink.Prepare(ctx)
 	k.opened, k.openErr = false, nil

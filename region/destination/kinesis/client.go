@@ -77,7 +77,7 @@ func (c *lazyClient) close() {
 	}
 }
 
-// errorCode returns the name of the exception that Kinesis answered with, or "".
+// errorCode returns the name of the exception that Kinesis returned, or "".
 func errorCode(err error) string {
 	if api, ok := errors.AsType[smithy.APIError](err); ok {
 		return api.ErrorCode()

@@ -211,7 +211,7 @@ func (s *Service) Update(ctx context.Context, uuid string, change Change) (Mappi
 
 var errCreating = errorf(ErrInUse, "The event source mapping is still being created")
 
-// change edits an existing mapping, and tells the nodes.
+// change edits an existing mapping, and notifies the nodes.
 func (s *Service) change(ctx context.Context, uuid string, edit func(*record) error) (*record, error) {
 	r, err := s.commit(ctx, uuid, func(r *record) (*record, error) {
 		if r == nil {

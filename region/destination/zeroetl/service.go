@@ -100,7 +100,7 @@ func (s *Service) Create(ctx context.Context, r Request, authorize func(*catalog
 	} else if err != nil {
 		return nil, err
 	}
-	// The outcome must not depend on the caller's patience.
+	// The outcome must not depend on the caller's timeout.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*requestTimeout)
 	defer cancel()
 	err = s.withTarget(ctx, i, requestTimeout, func(ctx context.Context, t Target) error {

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// A node with load asks the others every pollEvery, and uses an answer for signalLifetime.
+	// A node with load asks the others every pollEvery, and uses a response for signalLifetime.
 	pollEvery      = 300 * time.Millisecond
 	signalLifetime = time.Second
 )
@@ -32,7 +32,7 @@ type signal struct {
 	at time.Time
 }
 
-// signals collects the load of the region's nodes. A node that does not answer counts as unloaded.
+// signals collects the load of the region's nodes. A node that does not respond counts as unloaded.
 type signals struct {
 	env     *service.Env
 	machine Machine

@@ -104,7 +104,7 @@ func (s *Service) sample(ctx context.Context, ids []ruleID, duration time.Durati
 	return results, nil
 }
 
-// gather asks all nodes of the region, and concatenates their windows. It fails only if none answers.
+// gather asks all nodes of the region, and concatenates their windows. It fails only if none responds.
 func (s *Service) gather(ctx context.Context, req request) (map[ruleID]result, []MissingNode, error) {
 	state := s.state()
 	req.Revision = state.Revision

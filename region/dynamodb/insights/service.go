@@ -38,10 +38,10 @@ func New(n *node.Node, log *slog.Logger) *Service {
 	return s
 }
 
-// Observer must be told about the node's requests.
+// Observer must be notified of the node's requests.
 func (s *Service) Observer() usage.Observer { return &s.tracker }
 
-// Run follows the catalog's settings and answers other nodes until ctx ends.
+// Run follows the catalog's settings and serves other nodes until ctx ends.
 func (s *Service) Run(ctx context.Context) {
 	s.mu.Lock()
 	s.mu.running = ctx

@@ -13,7 +13,7 @@ type Interceptor interface {
 	Operation(name string, next awsjson.Operation) awsjson.Operation
 	// Store wraps the reads and writes of valid requests. arnPrefix and a table's name make its ARN.
 	Store(next Store, arnPrefix string) Store
-	// BatchGet is told the keys of a BatchGetItem, before they are read concurrently.
+	// BatchGet receives the keys of a BatchGetItem, before they are read concurrently.
 	BatchGet(ctx context.Context, keys []router.TableKey)
 }
 

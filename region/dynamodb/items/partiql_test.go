@@ -126,7 +126,7 @@ func (w *twins) fill() {
 	}
 }
 
-// sorted is the items of an answer, as texts in order.
+// sorted is the items of a response, as texts in order.
 func sorted(items any) []string {
 	texts := []string{}
 	for _, it := range items.([]any) {

@@ -98,7 +98,7 @@ func checkSortSize(terms ...expr.KeyTerm) error {
 	return nil
 }
 
-// footprint is what an item of a size counts towards the memory of an answer. For most items
+// footprint is what an item of a size counts towards the memory of a response. For most items
 // that is the size. One with many small elements takes up to twelve times as much as JSON,
 // which is about twice the overhead of its encoding.
 func footprint(it item.Encoded, size int) int { return max(size, 2*(len(it)-size)) }

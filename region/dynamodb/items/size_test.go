@@ -38,7 +38,7 @@ func numbered(n int, text string) string {
 	return strings.Join(all, ",")
 }
 
-// sized is a request with the status and a part of its answer.
+// sized is a request with the status and a part of its response.
 type sized struct {
 	operation, body string
 	status          int

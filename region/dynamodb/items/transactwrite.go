@@ -181,7 +181,7 @@ func (a *apiCall) transact(ctx context.Context, in *transactWriteRequest, cmds [
 	return in.uses(&res, counts, repeated)
 }
 
-// replayOrReject answers a transaction that was not admitted. If an earlier attempt has committed,
+// replayOrReject responds to a transaction that was not admitted. If an earlier attempt has committed,
 // and perhaps used up the capacity itself, a cancellation would tell the client that it had not.
 func (a *apiCall) replayOrReject(ctx context.Context, cmds []router.TableCommand, token *command.Txn, xs []throttle.Access) (command.Result, error) {
 	if token == nil {
@@ -243,7 +243,7 @@ func (in *transactWriteRequest) uses(res *command.Result, counts []*counted, bef
 	return uses, nil
 }
 
-// transacted writes the answer.
+// transacted writes the response.
 func (a *API) transacted(in *transactWriteRequest, uses []tableUse, dst []byte) ([]byte, error) {
 	w := writer{b: dst}
 	w.begin()

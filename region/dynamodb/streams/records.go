@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	// maxRecords and maxBytes bound an answer.
+	// maxRecords and maxBytes bound a response.
 	maxRecords = 1000
 	maxBytes   = limits.MaxPageSize
 	// recordOverhead is about the size of a record without its key and images.

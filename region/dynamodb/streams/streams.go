@@ -53,7 +53,7 @@ type Options struct {
 	Refresh func(ctx context.Context, tableID string) error
 	// Observe, if set, receives the age of the newest record in each response, or 0 at the end of a shard.
 	Observe func(table string, behind time.Duration)
-	// Report, if set, is told about each successful GetRecords. Neither hears of the web console's reads, which
+	// Report, if set, is called for each successful GetRecords. Neither is called for the web console's reads, which
 	// would pass for a reader that is alive, or for one that is behind.
 	Report func(usage.StreamRead)
 	// Now is the clock for the timestamps of shard iterators. The default is time.Now.

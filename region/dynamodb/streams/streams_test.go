@@ -90,7 +90,7 @@ func (w *world) put(ids ...string) {
 	}
 }
 
-// call calls an operation that succeeds, and reads the answer into out.
+// call calls an operation that succeeds, and reads the response into out.
 func (w *world) call(operation, body string, out any) {
 	w.Helper()
 	if text := w.answer(operation, body, http.StatusOK); json.Unmarshal([]byte(text), out) != nil {

@@ -37,7 +37,7 @@ func (a *Control) Lookup(name string, missing error) (*catalog.Table, error) {
 }
 
 // CatchUp waits briefly until Lookup reflects the changes made through other nodes. Without a
-// catalog leader, the node answers from the records it has.
+// catalog leader, the node responds from the records it has.
 func (a *Control) CatchUp(ctx context.Context) {
 	if a.refresh == nil {
 		return
@@ -59,7 +59,7 @@ func (a *Control) DescribeSchema(t *schema.Table) *types.TableDescription {
 	return offline.Describe(&catalog.Table{Table: *t, Status: catalog.Active})
 }
 
-// Text converts an SDK string parameter for package constraint.
+// Text converts an SDK string parameter for package validate.
 func Text(s *string) awsjson.Text { return text(s) }
 
 // Optional converts a string for a response of the SDK, which omits it if it is empty.
@@ -70,10 +70,10 @@ func Optional(s string) *string {
 	return &s
 }
 
-// EnumText converts an SDK enumeration for package constraint.
+// EnumText converts an SDK enumeration for package validate.
 func EnumText[E ~string](e E) awsjson.Text { return enumText(e) }
 
-// Int converts an SDK integer parameter for package constraint.
+// Int converts an SDK integer parameter for package validate.
 func Int[N int32 | int64](n *N) awsjson.Int {
 	if n == nil {
 		return awsjson.Int{}

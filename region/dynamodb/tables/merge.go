@@ -35,7 +35,7 @@ func checkMergeTags(t *schema.Table, strong bool, old, tags map[string]string) e
 }
 
 // mergeTagsChanged returns once this region's writes follow t's merge tags. The change is committed
-// either way, so it only logs a partition that does not answer.
+// either way, so it only logs a partition that does not respond.
 func (a *Control) mergeTagsChanged(ctx context.Context, t *catalog.Table) {
 	a.warnOfIdleCounters(t)
 	if err := a.awaitSettings(ctx, t, mergeWait); err != nil {

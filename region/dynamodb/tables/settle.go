@@ -19,7 +19,7 @@ const (
 )
 
 // settled waits until a table has no change in progress, and returns its record, or nil if it has been deleted.
-// After patience, or when ctx ends, it returns the current record.
+// After timeout, or when ctx ends, it returns the current record.
 func (a *Control) settled(ctx context.Context, t *catalog.Table, timeout time.Duration) *catalog.Table {
 	if a.changed == nil || a.settledNow(t) {
 		return t

@@ -29,7 +29,7 @@ type Rejection struct {
 type Partitions interface {
 	// Stored returns the record that has a strong table's partitions, or nil.
 	Stored(t *catalog.Table) *catalog.Table
-	// Rejected is told of rejections that a split could prevent. It must not block.
+	// Rejected is called for rejections that a split could prevent. It must not block.
 	Rejected(r Rejection)
 }
 

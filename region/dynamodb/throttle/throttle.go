@@ -1,6 +1,6 @@
 // Package throttle applies DynamoDB's throughput limits, provisioned and on-demand, to clients' reads and writes.
 //
-// It decides which token buckets an access takes from, and what the client is told when one is
+// It decides which token buckets an access takes from, and which error the client gets when one is
 // empty. The buckets are those of package quota, so the limits hold for the whole region. Only
 // the API calls it: replication, TTL, backfill, restores and lock resolution are never throttled.
 package throttle

@@ -54,7 +54,7 @@ func (a *API) getMetricStatistics(ctx context.Context, in *cloudwatch.GetMetricS
 }
 
 // statistics checks the statistics of a request, and returns its percentiles by name. CloudWatch
-// documents that a request has only one kind. Answering both does no harm, so it is allowed.
+// documents that a request has only one kind. Returning both does no harm, so it is allowed.
 func (c *checker) statistics(in *cloudwatch.GetMetricStatisticsInput) map[string]statistic {
 	if len(in.Statistics)+len(in.ExtendedStatistics) == 0 {
 		c.fail(invalidCombination("At least one of the parameters Statistics and ExtendedStatistics must be specified."))

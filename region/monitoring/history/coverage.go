@@ -82,7 +82,7 @@ func (t *timeline) wasRunning(m minute) bool {
 }
 func (t *timeline) complete(m minute) bool { return t.wasRunning(m) && !t.missing[m-t.From] }
 
-// timeline combines the stored coverage with that of the nodes that have answered.
+// timeline combines the stored coverage with that of the nodes that have responded.
 func (r *Recorder) timeline(ctx context.Context, live map[cluster.NodeID]*recentReply) (*timeline, error) {
 	stored, err := r.storedCoverage(ctx)
 	if err != nil {
@@ -159,7 +159,7 @@ func (r *Recorder) storedCoverage(ctx context.Context) (map[uint64]coverage, err
 	return all, nil
 }
 
-// unreachable returns since when each node of the region has not answered.
+// unreachable returns since when each node of the region has not responded.
 func (r *Recorder) unreachable(live map[cluster.NodeID]*recentReply, now minute) map[cluster.NodeID]minute {
 	nodes := r.opts.Catalog().Nodes
 	r.mu.Lock()

@@ -34,7 +34,7 @@ type recentReply struct {
 // Method asks a node for its recent metrics.
 var Method = rpc.Method[recentRequest, *recentReply]{Number: transport.RecentMetrics, Lane: transport.Client, Timeout: callTimeout}
 
-// Serve answers Method.
+// Serve handles Method.
 func (r *Recorder) Serve(_ cluster.NodeID, _ cluster.GroupID, req recentRequest, reply rpc.Reply[*recentReply]) {
 	if resp := r.unstored(req); resp.Coverage.From == 0 {
 		reply(nil, errors.New("the node is starting"))
@@ -79,7 +79,7 @@ func (r *Recorder) unstored(req recentRequest) *recentReply {
 	return reply
 }
 
-// recent asks all nodes, and returns the replies of those that answer. A reader calls it before it
+// recent asks all nodes, and returns the replies of those that respond. A reader calls it before it
 // reads the store: a batch that is stored in between is then seen twice rather than never.
 func (r *Recorder) recent(ctx context.Context, req recentRequest) (map[cluster.NodeID]*recentReply, error) {
 	if r.opts.Store == nil {

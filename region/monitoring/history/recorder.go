@@ -72,7 +72,7 @@ type Recorder struct {
 		pending     []*batch
 		dropped     int64
 		replication replicationSampler
-		// unreachable is when each node that does not answer was first missed.
+		// unreachable is when each node that does not respond was first missed.
 		unreachable map[cluster.NodeID]minute
 	}
 

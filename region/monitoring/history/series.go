@@ -52,7 +52,7 @@ type Query struct {
 	Percentiles bool
 }
 
-// Result is the answer to a Query.
+// Result is what a Query returns.
 type Result struct {
 	// Unit is CloudWatch's name of the metric's unit.
 	Unit string

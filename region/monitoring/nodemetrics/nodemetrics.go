@@ -42,18 +42,18 @@ func Feature(version string, plain func() []string, expires func() time.Time) se
 	}
 }
 
-// nodeFacts is what a node says of itself when somebody looks.
+// nodeFacts is a node's state at a scrape.
 type nodeFacts struct {
 	ready bool
 	clock clock.Status
-	// version names the binary, and clusterVersion is the feature level in effect.
+	// version names the binary, and clusterVersion is the cluster version in effect.
 	version        string
 	clusterVersion command.ClusterVersion
 	// freeBytes and totalBytes are of the disk; both are 0 for a node in memory.
 	freeBytes, totalBytes uint64
 	// leaderless is how many partitions the node has a peer of and knows no leader, and
 	// short how many it leads that lack a peer: one that was never there, or whose node
-	// does not answer.
+	// does not respond.
 	leaderless, short int64
 	// misplaced is how many groups of strong tables have a quorum in one region.
 	misplaced int64
@@ -165,7 +165,7 @@ func (f *nodeFacts) addIndexes(table string, t *catalog.Table, counts *layout.Co
 	}
 }
 
-// reachablePeers is how many peers of a partition that n leads are on nodes that answer.
+// reachablePeers is how many peers of a partition that n leads are on nodes that respond.
 func reachablePeers(n *node.Node, p *catalog.Partition) int {
 	reachable := 0
 	for _, peer := range p.Peers {

@@ -21,7 +21,7 @@ const (
 	watermarkPoll = 250 * time.Millisecond
 )
 
-// plan is the answer of GET /outage/{table}?source=…&since=…&until=…, whose parameters are optional.
+// plan is the response of GET /outage/{table}?source=…&since=…&until=…, whose parameters are optional.
 type plan struct {
 	Region  string   `json:"region"`
 	Periods []period `json:"periods"`

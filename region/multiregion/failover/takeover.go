@@ -16,7 +16,7 @@ import (
 // resumeDelay is how long a refusal waits, because another region may just have been resumed.
 const resumeDelay = time.Second
 
-// checkTakeover refuses to evacuate the last region that accepts writes to a table. A region that does not answer
+// checkTakeover refuses to evacuate the last region that accepts writes to a table. A region that does not respond
 // is assumed to accept them: an isolated region must be able to stop its writes, and that evacuation cannot finish.
 func (s *Service) checkTakeover(ctx context.Context, sc scope) error {
 	err := await(ctx, time.Now().Add(resumeDelay), func() ([]string, error) { return s.lastWritable(ctx, sc), nil })

@@ -29,7 +29,7 @@ const (
 	Backfilling = "BACKFILLING"
 )
 
-// sourceID names the writes of one region to one table. A region that rejoins starts anew.
+// sourceID names the writes of one region to one table. A region that rejoins starts over.
 type sourceID struct {
 	tableID, region      string
 	joined, sourceJoined hlc.Version
@@ -129,7 +129,7 @@ func (s *Service) sourceIDs() iter.Seq2[sourceID, *catalog.Table] {
 	}
 }
 
-// reply is the answer to a query.
+// reply is the response to a query.
 type reply struct {
 	sent, received time.Time
 	tables         map[uint64]link.Watermark

@@ -24,7 +24,7 @@ import (
 // pageStates bounds the work of a request, together with machine.MaxPageBytes.
 const pageStates = 1000
 
-// page is the answer of GET /outage/{table}/writes?source=…&since=…&until=…&from=….
+// page is the response of GET /outage/{table}/writes?source=…&since=…&until=…&from=….
 type page struct {
 	Writes  []lateWrite `json:"writes"`
 	Scanned int         `json:"scanned"`

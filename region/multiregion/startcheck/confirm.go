@@ -204,7 +204,7 @@ func (s *Service) confirm(ctx context.Context, source string) {
 	}
 }
 
-// confirmOnce makes one attempt. The exchange comes first, because it tells this region of replicas and rollbacks.
+// confirmOnce makes one attempt. The exchange comes first, because it informs this region of replicas and rollbacks.
 func (s *Service) confirmOnce(ctx context.Context, source string, p pending) error {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()

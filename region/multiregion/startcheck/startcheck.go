@@ -32,12 +32,12 @@ type Service struct {
 	state atomic.Pointer[state]
 	// since is the time of the first batch that this node has proposed.
 	since atomic.Uint64
-	// start is command.Batch.Start, or 0 until this node has heard or chosen one.
+	// start is command.Batch.Start, or 0 until this node has received or chosen one.
 	start atomic.Uint64
 	// progress wakes run.
 	progress chan struct{}
 
-	mu            sync.Mutex // serializes the changes of state, and guards answers
+	mu            sync.Mutex // serializes the changes of state, and guards confirmations
 	confirmations map[string]*confirmations
 }
 

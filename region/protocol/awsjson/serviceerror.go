@@ -32,7 +32,7 @@ var cloudWatchErrors = map[string]queryError{
 	"ValidationException":                  {code: "ValidationError"},
 }
 
-// WriteException answers a request that does not reach a Handler, in the protocol of its service.
+// WriteException responds to a request that does not reach a Handler, in the protocol of its service.
 func WriteException(w http.ResponseWriter, r *http.Request, x *Exception) {
 	service := ServiceOf(targetOf(r))
 	contentType, _ := contentTypeOf(r, service)

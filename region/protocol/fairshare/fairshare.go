@@ -44,7 +44,7 @@ type Shares struct {
 	slots *semaphore.Weighted
 }
 
-// New divides bytes of memory among the pools. turns is the number of concurrency slots for long-running work: one
+// New divides bytes of memory among the pools. slots is the number of concurrency slots for long-running work: one
 // for each CPU that such work may use.
 func New(bytes int64, slots int) *Shares {
 	s := &Shares{slots: semaphore.NewWeighted(int64(max(1, slots)))}
@@ -170,7 +170,7 @@ func (u *Use) AcquireSlot(ctx context.Context) error {
 	return nil
 }
 
-// TryAcquireSlot is like Turn, but reports false instead of waiting.
+// TryAcquireSlot is like AcquireSlot, but reports false instead of waiting.
 func (u *Use) TryAcquireSlot() bool {
 	if u == nil || u.shares == nil {
 		return true

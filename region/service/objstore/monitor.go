@@ -209,7 +209,7 @@ func (s monitored) do(ctx context.Context, op Op, key string, run func() error) 
 	defer s.monitor.timeSince(ctx, c, time.Now())
 	timer := trace.Begin(ctx, trace.ObjectStore)
 	err := s.shared.guard(ctx, op, run)
-	if errors.Is(err, ErrNotFound) { // an answer, not a failure
+	if errors.Is(err, ErrNotFound) { // a response, not a failure
 		timer.End(nil)
 	} else {
 		timer.End(err)

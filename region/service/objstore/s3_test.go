@@ -64,7 +64,7 @@ func TestRequestsArePortable(t *testing.T) {
 		if got := r.Header.Get("Accept-Encoding"); got != "identity" {
 			t.Errorf("%s %s accepts %q", r.Method, r.URL, got)
 		}
-		if requests.Add(1) == 1 { // the SDK signs its retry anew
+		if requests.Add(1) == 1 { // the SDK signs its retry again
 			http.Error(w, "<Error><Code>SlowDown</Code></Error>", http.StatusServiceUnavailable)
 		} else if r.Method == http.MethodGet {
 			fmt.Fprint(w, "<Result></Result>")

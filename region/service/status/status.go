@@ -18,7 +18,7 @@ import (
 type Status struct {
 	Region  string `json:"region"`
 	Cluster string `json:"cluster"`
-	// ClusterVersion is the feature level in effect. It rises once all nodes support a higher one.
+	// ClusterVersion is the cluster version in effect. It rises once all nodes support a higher one.
 	ClusterVersion command.ClusterVersion `json:"clusterVersion,omitempty"`
 	// VersionHeld says that it does not rise until the upgrade is finalized.
 	VersionHeld bool `json:"versionHeld,omitempty"`
@@ -36,7 +36,7 @@ type Status struct {
 	// the rest then.
 	Waiting string        `json:"waiting,omitempty"`
 	Nodes   []status.Node `json:"nodes"`
-	// NotReady is why nodes that answer should not be counted on.
+	// NotReady has the reason of each reachable node that is not ready.
 	NotReady map[cluster.NodeID]string `json:"notReady,omitempty"`
 	// Exhausted names what overloaded nodes are short of: cpu, storage, memory, connections, wal or partition.
 	Exhausted map[cluster.NodeID][]string `json:"exhausted,omitempty"`
@@ -106,7 +106,7 @@ type TableStatus struct {
 // PartitionStatus is one partition of a table.
 type PartitionStatus struct {
 	Group cluster.GroupID `json:"group"`
-	// Leader is empty while nobody leads.
+	// Leader is empty while the partition has no leader.
 	Leader cluster.NodeID   `json:"leader,omitempty"`
 	Peers  []cluster.NodeID `json:"peers"`
 	Items  int64            `json:"items"`
@@ -125,7 +125,7 @@ type RemoteStatus struct {
 	Region string `json:"region"`
 	// Linked is how many nodes of this region have a working link to it.
 	Linked int `json:"linked"`
-	// Unlinked lists the nodes that have answered and have none.
+	// Unlinked lists the nodes that have responded and have none.
 	Unlinked []cluster.NodeID `json:"unlinked,omitempty"`
 	// LinkProblem is why the reporting node has none.
 	LinkProblem string `json:"linkProblem,omitempty"`
@@ -137,11 +137,11 @@ type RemoteStatus struct {
 	Lag     time.Duration `json:"lagNanos"`
 	// Uncounted lists the tables with a partition that has no leader, and so is missing in Pending and Lag.
 	Uncounted []string `json:"uncounted,omitempty"`
-	// Rebootstrapped is when this region met it after it had lost its disks, and Filling
-	// how many of its replicas are not complete.
+	// Rebootstrapped is when this region learned that it was bootstrapped again after losing its disks.
+	// Backfilling is how many of its replicas are not complete.
 	Rebootstrapped time.Time `json:"foundedAnew,omitzero"`
 	Backfilling    int       `json:"filling,omitempty"`
-	// Copied is how much of each of these it has been shipped from here, from 0 to 1.
+	// Copied is how much of each of these replicas this region has sent, from 0 to 1.
 	Copied map[string]float64 `json:"copied,omitempty"`
 	// Paused is the tables whose changes are not exchanged with it for now.
 	Paused []string `json:"paused,omitempty"`

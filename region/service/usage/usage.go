@@ -99,7 +99,7 @@ type Vector struct {
 // of its attributes, concatenated.
 type Key struct{ Partition, Sort []byte }
 
-// Observer is told about requests. Its methods are called concurrently on the request path, so
+// Observer is notified of requests. Its methods are called concurrently on the request path, so
 // they must be cheap and never block.
 type Observer interface {
 	// WantsKeys reports whether accesses to t and its indexes need their Key.
@@ -108,7 +108,7 @@ type Observer interface {
 	Observe(r *Request)
 }
 
-// Observers is an Observer that tells each of its elements.
+// Observers is an Observer that notifies each of its elements.
 type Observers []Observer
 
 // WantsKeys reports whether any observer wants the keys of t.

@@ -78,7 +78,7 @@ func (o *operations) lockTable(ctx context.Context, sp *spec, id string) error {
 func (o *operations) writableTable(ctx context.Context, sp *spec) (*catalog.Table, error) {
 	tables := o.env.Node().Catalog()
 	t, ok := tables.State().TableByID(sp.TableID)
-	if !ok { // this node may not have heard of it yet
+	if !ok { // this node may not know of it yet
 		if err := tables.Refresh(ctx); err != nil {
 			return nil, err
 		}

@@ -50,7 +50,7 @@ func (s *Service) Start(ctx context.Context, r Request, authorize func(*archiver
 	}
 }
 
-// repeat answers a request whose token has started sp.
+// repeat responds to a request whose token has started sp.
 func (s *Service) repeat(ctx context.Context, sp *spec, r Request) error {
 	if !bytes.Equal(encode(sp.Request), encode(r)) {
 		return awsjson.NewException("ExportConflictException", "Export conflict: Duplicate request detected with conflicting parameters")

@@ -93,7 +93,7 @@ type Service struct {
 
 // Start begins an import, or returns the one that has the same client token. Besides ingest.ErrConflict,
 // it fails with ResourceInUse if the name is taken, with job.ErrTooMany, and with an
-// objstore.Permanent error if the source is not allowed. What the store answers fails the import.
+// objstore.Permanent error if the source is not allowed. An error of the store fails the import.
 func (s *Service) Start(ctx context.Context, r Request) (*Import, error) {
 	if _, err := s.bucket(r.Source); err != nil {
 		return nil, err
@@ -120,7 +120,7 @@ func (r Request) identity() []byte {
 	return fmt.Appendf(nil, "%q %q %q %q %q %q %q", r.Table.Name, []byte(r.Parameters), r.Source.Bucket, r.Format, r.Compression, r.Delimiter, r.Header)
 }
 
-// repeat answers a request whose token is known. Like DynamoDB, it reports the name as taken once
+// repeat responds to a request whose token is known. Like DynamoDB, it reports the name as taken once
 // the import has finished, until the table is deleted.
 func (s *Service) repeat(ctx context.Context, id string) (*Import, error) {
 	earlier, err := s.Get(ctx, id)

@@ -13,7 +13,7 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
-// askForPassword acts as a server without TLS, and returns the client's answer.
+// askForPassword acts as a server without TLS, and returns the client's response.
 func askForPassword(conn net.Conn) []byte {
 	defer conn.Close()
 	const sslRequest = 80877103

@@ -83,7 +83,7 @@ type Controller struct {
 type observed struct {
 	// applied caches store.Record.Applied.
 	applied store.Bounds
-	// since is when the capacity was first seen to be units. A new leader starts anew, which only delays a scale-in.
+	// since is when the capacity was first seen to be units. A new leader starts over, which only delays a scale-in.
 	units int64
 	since time.Time
 }
