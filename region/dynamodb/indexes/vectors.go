@@ -75,20 +75,20 @@ func observeVectors(env *service.Env) *metrics.Set {
 		o.ObserveInt64(cache, cached)
 		o.ObserveInt64(cacheLimit, limit)
 		for _, s := range all {
-			o.ObserveInt64(entries, s.Entries, vectorLabels(s))
-			o.ObserveInt64(stored, s.StoredBytes, vectorLabels(s))
-			o.ObserveInt64(queued, int64(s.Queued), vectorLabels(s))
-			o.ObserveFloat64(lag, s.Lag.Seconds(), vectorLabels(s))
-			o.ObserveInt64(rebuilding, int64(s.Rebuilding), vectorLabels(s))
+			o.ObserveInt64(entries, s.Entries, labels(s))
+			o.ObserveInt64(stored, s.StoredBytes, labels(s))
+			o.ObserveInt64(queued, int64(s.Queued), labels(s))
+			o.ObserveFloat64(lag, s.Lag.Seconds(), labels(s))
+			o.ObserveInt64(rebuilding, int64(s.Rebuilding), labels(s))
 			var slow int64
 			if s.Undercached {
 				slow = 1
 			}
-			o.ObserveInt64(undercached, slow, vectorLabels(s))
+			o.ObserveInt64(undercached, slow, labels(s))
 		}
 	})
 }
 
-func vectorLabels(s status.VectorIndexStatus) metric.MeasurementOption {
+func labels(s status.VectorIndexStatus) metric.MeasurementOption {
 	return metric.WithAttributes(attribute.String("table", s.Table), attribute.String("index", s.Index))
 }
