@@ -51,7 +51,7 @@ func TestEveryTagInTheCodeIsASetting(t *testing.T) {
 	declaration, root, declared := regexp.MustCompile(`Tag += "(roundtable:[^"]+)"`), os.DirFS("../../.."), map[string]bool{}
 	for _, layer := range []string{"storage", "cluster", "replication", "region"} {
 		must.Succeed(t, fs.WalkDir(root, layer, func(path string, _ fs.DirEntry, err error) error {
-			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || strings.Contains(path, "settingtag/") {
+			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || strings.HasSuffix(path, "/settingtag.go") {
 				return err
 			}
 			text, err := fs.ReadFile(root, path)
