@@ -1,6 +1,6 @@
-// Package cluster is the vocabulary of one region's machine: many Raft groups
-// that look like tables. The packages below it build that machine. Nothing
-// here or below knows of HTTP or of another region.
+// Package cluster is the vocabulary of one region's machine: many Raft groups that
+// look like tables. The packages below it build that machine. Nothing here or
+// below knows of HTTP, or replicates global tables to other regions.
 package cluster
 
 import (

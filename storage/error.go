@@ -1,8 +1,8 @@
-// Package storage is the vocabulary that every layer of Roundtable shares:
-// the one error type of the system. The packages below it hold what one peer
-// of a partition stores and how a command changes it. Nothing under storage
-// knows of a network, a wall clock, Raft or randomness: the same commands give
-// the same bytes on every peer.
+// Package storage is the vocabulary that every layer of Roundtable shares: the
+// error types of the system. The packages below it hold what one peer of a
+// partition stores and how a command changes it. Nothing under storage knows of a
+// network, a wall clock, Raft or randomness: the same commands give the same bytes
+// on every peer.
 package storage
 
 import (

@@ -1,9 +1,10 @@
-// Package router makes many Raft groups look like tables: it finds the
-// partition that a key belongs to and follows partitions in key order.
+// Package router makes many Raft groups look like tables: it finds the partition
+// that a key belongs to and follows partitions in key order. It also coordinates
+// the two-phase commit of transactions across partitions.
 //
-// It routes by the revision of the catalog that this node holds. When a group
-// says that a key is not its own, it has split, and the router follows it to its
-// children. What a command or a read means is not its business.
+// It routes by the revision of the catalog that this node holds. When a group says
+// that a key is not its own, it has split, and the router follows it to its
+// children. It evaluates no conditions or updates: the partitions do.
 package router
 
 import (
