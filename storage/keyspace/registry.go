@@ -1,5 +1,6 @@
-// Package keyspace tracks the peers on a node and the keyspace that holds each. It creates and
-// destroys peers, sends and installs snapshots, hashes a peer's state, and deletes unused keys.
+// Package keyspace tracks a node's peers (its copies of partitions) and the range of the store's keys that holds
+// each. It creates and destroys peers, sends and installs snapshots, hashes a peer's state, and deletes unused
+// keys.
 //
 // It treats a partition as metadata plus opaque keys and values, as package layout arranges them.
 // It does not depend on Raft or on how commands are applied.

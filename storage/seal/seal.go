@@ -1,4 +1,5 @@
-// Package seal encrypts a node's data at rest.
+// Package seal encrypts a node's data at rest. Package datadir stores the disk's secret and rotates the key that
+// wraps it.
 //
 // Each disk has its own random secret, generated when its directory is created. The secret is stored there wrapped
 // with the operator's key, so that key can be rotated without rewriting any data. The secret is not used for

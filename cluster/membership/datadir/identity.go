@@ -1,6 +1,6 @@
-// Package datadir manages a node's data directory: its lock and permissions, the identity file
-// node.json, the encryption key and the record of repairs. It also measures the directory's disk
-// usage by kind of data. The WAL and the store in the directory belong to packages wal and engine.
+// Package datadir manages a node's data directory: its lock and permissions, the identity file node.json, the
+// encryption key and its rotation, and the record of repairs. It also measures the directory's disk usage by
+// kind of data. The WAL and the store in the directory belong to packages wal and engine.
 package datadir
 
 import (

@@ -1,4 +1,5 @@
-// Package hosted lets a process operate all the clusters that it is a member of as one.
+// Package hosted lists the clusters that a process belongs to, its region's and those of strong tables, and
+// finds the one that stores a table.
 //
 // A process has a node in its region's cluster, and an embedded node in each multi-region cluster
 // that stores strong tables. Code that concerns all data of a process ranges over a List, and code

@@ -1,6 +1,7 @@
-// Package maintenance runs TTL expiry, index backfill and the other background work of the partitions
-// that a node leads: applying table settings, removing and counting index entries, trimming old
-// records, emptying deleted tables, and resolving the locks of abandoned transactions.
+// Package maintenance runs TTL expiry, index backfill and the other background work of the partitions that a
+// node leads: applying table settings, removing and counting index entries, trimming stream and other records
+// past their retention, emptying deleted tables, and resolving the locks of abandoned transactions. The
+// tombstones of global tables are collected by package replication.
 //
 // A partition has a worker goroutine only while it has work. The worker gives each task one bounded
 // step in turn and applies the catalog's current settings before every step, so no task delays a

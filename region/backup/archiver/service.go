@@ -1,5 +1,5 @@
-// Package archiver implements on-demand backups, point-in-time recovery (PITR) and the system
-// backups of deleted tables. See docs/design/backups.md.
+// Package archiver uploads the snapshots and changes of tables to the archive, for on-demand backups,
+// point-in-time recovery (PITR) and the system backups of deleted tables. See docs/design/backups.md.
 package archiver
 
 import (

@@ -1,6 +1,6 @@
-// Package admission protects a node from overload: it decides when a client's request starts, and whether it
-// is rejected. It also exchanges load signals with the other nodes, and reports exhausted resources in the
-// status and the metrics.
+// Package admission protects a node from a shortage of CPU or disk throughput: it decides when a client's
+// request starts, and whether it is rejected. A table's capacity is enforced by package throttle. It also
+// exchanges load signals with the other nodes, and reports exhausted resources in the status and the metrics.
 //
 // Each table has its own limits and queues, so a table that waits for the network or a disk takes
 // nothing from the others. The limits apply only while CPU or storage is short. The Controller knows

@@ -1,5 +1,5 @@
 // Package principals binds the users and roles in resource and trust policies to their IDs, and finds the
-// policies that another account's ID or a misspelled action makes weaker than they read.
+// policies that are weaker than intended because of another account's ID or a misspelled action.
 //
 // It binds new policies as they are saved, and others in the background. Until then, it refuses the changes of
 // users that would get around one. See docs/design/identities.md.

@@ -1,6 +1,6 @@
-// Package failover lets clients leave a region without losing writes. It reports the watermarks that tell how
-// complete the region's replicas are, evacuates the region, and lists the writes of an outage.
-// See docs/design/watermarks.md.
+// Package failover evacuates a region: it fences client writes, so that clients can move to another region
+// without losing any. It also lists the writes of an outage, and reports watermarks: the times through which the
+// region's replicas are complete. Package replication computes those. See docs/design/watermarks.md.
 package failover
 
 import (

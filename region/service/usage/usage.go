@@ -1,5 +1,5 @@
-// Package usage describes what requests consume. The API reports it, and the metric history and
-// Contributor Insights observe it.
+// Package usage defines the record of the capacity that a request consumed. Package items computes it, and the
+// metric history and Contributor Insights observe it.
 package usage
 
 import (

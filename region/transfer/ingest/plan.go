@@ -1,6 +1,6 @@
-// Package ingest is what imports and bulk puts share. It divides the objects of a bucket among the
-// tasks of a job, reads their records from a stored position, and keeps the jobs' client tokens and
-// history. It does not know where the items go.
+// Package ingest reads the objects of a bucket for imports and bulk puts. It divides them among the tasks of a
+// job, reads their records from a stored position, and keeps the jobs' client tokens and history. It does not
+// know where the items go.
 package ingest
 
 import (

@@ -1,6 +1,6 @@
-// Package checkpoint supports the detection of a region's rollback. It describes the state of a replica by log
-// positions, so that another region can later ask whether the replica still has it. It knows neither items nor clocks,
-// and does no I/O. docs/design/replica-lifecycle.md has the protocol.
+// Package checkpoint helps to detect that a region was restored from older disks. It describes the state of a
+// replica by log positions, so that another region can later ask whether the replica still has it. It knows
+// neither items nor clocks, and does no I/O. docs/design/replica-lifecycle.md has the protocol.
 package checkpoint
 
 import (
