@@ -106,7 +106,7 @@ func TestFolderRefusesLinksAndBadNames(t *testing.T) {
 	s := open(t, objstore.Config{URL: "file://" + dir, Buckets: []string{"*"}})
 	b := bucket(t, s, "data", "")
 	is(t, errors.Join(put(s.Archive(), "x"), put(b, "dir/x"), os.WriteFile(outside+"/x", nil, 0o600)), nil)
-	for i, target := range []string{outside, "../../pipeline/" + objstore.ArchivePrefix, "dir"} {
+	for i, target := range []string{outside, "../" + objstore.ArchivePrefix, "dir"} {
 		link := fmt.Sprint("link", i)
 		is(t, os.Symlink(target, filepath.Join(dir, "data", link)), nil)
 		is(t, get(b, link+"/x"), objstore.ErrDenied)

@@ -22,7 +22,7 @@ func read(t *testing.T, name string) string {
 func TestEveryCodeIsInTheManual(t *testing.T) {
 	page := read(t, "docs/reference/problems.md")
 	for _, c := range codes {
-		row := fmt.Sprintf("\n| [`%s`](%s)%s | %s | ", c.name, strings.TrimPrefix("../../internal/"+c.manual, "../reference/"), map[scope]string{clusterWide: " *"}[c.scope], c.severity)
+		row := fmt.Sprintf("\n| [`%s`](%s)%s | %s | ", c.name, strings.TrimPrefix("../"+c.manual, "../reference/"), map[scope]string{clusterWide: " *"}[c.scope], c.severity)
 		if !strings.Contains(page, row) {
 			t.Errorf("docs/reference/problems.md lacks the row:%s", row)
 		}

@@ -133,7 +133,7 @@ func TestExportStaysInsideFolder(t *testing.T) {
 				t.Errorf("the export to %s is %s", prefix, e.ExportStatus)
 			}
 		}
-		_, err = f.try(f.Client, input{S3Prefix: new("../../../" + filepath.Base(outside))})
+		_, err = f.try(f.Client, input{S3Prefix: new("../../" + filepath.Base(outside))})
 		f.expectError(err, "ValidationException")
 		if entries, err := os.ReadDir(outside); err != nil || len(entries) > 0 {
 			t.Errorf("outside the folder: %v, %v", entries, err)
