@@ -57,7 +57,7 @@ deb() {
 # sbom BINARY
 sbom() {
   tool cyclonedx-gomod bin -json -std -noserial -short-purls -version "$VERSION" "$1" |
-    pack sbom "$root/region/console/static/vendor" "$1"
+    pack sbom "$root/region/admin/console/static/vendor" "$1"
 }
 
 # wheel FOLDER, which has the binary and its licenses. It does not use the backend that

@@ -17,8 +17,8 @@ node_modules/.bin/tsc || status=1
 
 vendor=$(mktemp -d)
 trap 'rm -rf "$vendor"' EXIT
-"$root/region/console/vendor.sh" "$vendor"
-if ! diff -rq "$vendor" "$root/region/console/static/vendor"; then
+"$root/region/admin/console/vendor.sh" "$vendor"
+if ! diff -rq "$vendor" "$root/region/admin/console/static/vendor"; then
   echo "the vendored libraries differ from the pinned packages: run region/admin/console/vendor.sh"
   status=1
 fi

@@ -4,7 +4,7 @@
 set -eu
 
 here=$(cd "$(dirname "$0")" && pwd)
-modules=$(cd "$here/../../e2e/console/node_modules" && pwd)
+modules=$(cd "$here/../../../e2e/console/node_modules" && pwd)
 [ $# != 0 ] || rm -rf "$here/static/vendor"
 vendor=${1:-$here/static/vendor}
 mkdir -p "$vendor"
