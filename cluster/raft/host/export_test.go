@@ -15,3 +15,9 @@ func (h *Host) StallCheckpoints() (resume func()) {
 	}
 	return func() { close(stalled) }
 }
+
+// StallVerifications makes the reads of whole copies wait until resume is called.
+func (h *Host) StallVerifications() (resume func()) {
+	h.verifier.slot <- struct{}{}
+	return func() { <-h.verifier.slot }
+}

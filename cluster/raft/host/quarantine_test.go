@@ -386,6 +386,30 @@ func TestEarlierReadProvesNoHealthyCopy(t *testing.T) {
 	})
 }
 
+// A file may hold keys of more partitions than another node can read within the lifetime of one read.
+func TestSlowReadsConfirmAllCopiesAtOnce(t *testing.T) {
+	withRepairs(t, 2, func(r *region) {
+		const beyondLifetime = 11 * time.Minute
+		r.same(hurt, r.nodes...)
+		r.leader(spared)
+		r.same(spared, r.nodes...)
+		since := time.Now().Add(-time.Second)
+		healthy := func(id cluster.GroupID) bool { return r.nodes[0].host.HealthyElsewhere(r.t.Context(), id, since) }
+		r.eventually("the first copy is read", func() bool { return healthy(hurt) })
+		resume := r.nodes[1].host.StallVerifications()
+		healthy(spared)
+		time.Sleep(beyondLifetime)
+		resume()
+		r.eventually("the second copy is read", func() bool { return healthy(spared) })
+		if !healthy(hurt) {
+			r.t.Error("the first read has expired during the second")
+		}
+		if time.Sleep(beyondLifetime); healthy(hurt) {
+			r.t.Error("the reads never expire")
+		}
+	})
+}
+
 func TestPeerThatLacksItemsIsNoHealthyCopy(t *testing.T) {
 	withRepairs(t, 2, func(r *region) {
 		r.same(hurt, r.nodes...)

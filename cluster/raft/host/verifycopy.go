@@ -2,7 +2,6 @@ package host
 
 import (
 	"context"
-	"maps"
 	"sync"
 	"time"
 
@@ -11,7 +10,8 @@ import (
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
-// verificationLifetime is how long a successful read of a copy counts after its end.
+// verificationLifetime is how long successful reads count after the last one has ended. They expire together,
+// because a repair needs all partitions of a file confirmed at once, however long it takes to read them.
 const verificationLifetime = 10 * time.Minute
 
 // copyVerifier reads whole local copies for nodes that are about to discard theirs. That no damage is
@@ -23,12 +23,15 @@ type copyVerifier struct {
 
 	mu     sync.Mutex
 	latest map[cluster.GroupID]verification
+	// reading counts the reads that wait or run, and succeeded is when the last successful one ended.
+	reading   int
+	succeeded time.Time
 }
 
-// verification is a read that has succeeded, or is under way if ended is zero.
+// verification is a read that has succeeded, or is under way if began is zero.
 type verification struct {
-	keyspace     layout.Keyspace
-	began, ended time.Time
+	keyspace layout.Keyspace
+	began    time.Time
 }
 
 func newCopyVerifier() *copyVerifier {
@@ -49,23 +52,25 @@ func (v *copyVerifier) close() {
 func (v *copyVerifier) verified(id cluster.GroupID, p *machine.Partition, since time.Time) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	maps.DeleteFunc(v.latest, func(_ cluster.GroupID, old verification) bool {
-		return !old.ended.IsZero() && time.Since(old.ended) > verificationLifetime
-	})
+	if v.reading == 0 && time.Since(v.succeeded) > verificationLifetime {
+		clear(v.latest)
+	}
 	switch last, ok := v.latest[id]; {
-	case ok && last.ended.IsZero(), v.tasks.ctx.Err() != nil:
+	case ok && last.began.IsZero(), v.tasks.ctx.Err() != nil:
 		return false
 	case ok && last.keyspace == p.Keyspace() && !last.began.Before(since):
 		return true
 	}
 	began := time.Now()
 	v.latest[id] = verification{}
+	v.reading++
 	v.tasks.wg.Go(func() {
 		err := v.read(v.tasks.ctx, p)
 		v.mu.Lock()
 		defer v.mu.Unlock()
+		v.reading--
 		if delete(v.latest, id); err == nil {
-			v.latest[id] = verification{p.Keyspace(), began, time.Now()}
+			v.latest[id], v.succeeded = verification{p.Keyspace(), began}, time.Now()
 		}
 	})
 	return false
