@@ -35,6 +35,7 @@ const (
 	outcomeReinstated = "a recovery returned damaged peers to service, so items may be missing or outdated"
 
 	remedyUnreadable = "No other node confirms a healthy copy, so this node keeps the file and retries. Check the disk, and start any stopped nodes. " +
+		"The others first read their copies in full, which takes a while for large partitions, and which release 1.0.0 cannot do. " +
 		"If the file stays unreadable, delete the affected tables and restore them from a backup."
 	remedyFailing  = "The node keeps retrying. Check its disk and free space. The last error was: %v"
 	remedyLastCopy = "This region has no other copy. For a global table, call DeleteTable here, then run roundtable replication force-delete, " +
