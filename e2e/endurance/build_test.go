@@ -36,10 +36,16 @@ var shortened = map[string][]string{
 	"replication/globaltable/gc_rounds.go": {"defaultRoundInterval = 5 * time.Minute", "defaultRoundInterval = time.Minute"},
 }
 
+// previousFolders turns the names in shortened into those of the previous release.
+var previousFolders = strings.NewReplacer("region/backup/archiver/", "region/pipeline/backup/")
+
 // writeOverlay returns a file for `go build -overlay` that shortens the periods of the module in root.
 func writeOverlay(t *testing.T, root string) string {
 	dir, replace := t.TempDir(), map[string]string{}
 	for name, pairs := range shortened {
+		if root != repository() {
+			name = previousFolders.Replace(name)
+		}
 		original, changed := filepath.Join(root, name), filepath.Join(dir, filepath.Base(name))
 		text := string(must.Get(os.ReadFile(original)))
 		for i := 0; i < len(pairs); i += 2 {
