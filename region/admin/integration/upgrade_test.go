@@ -2,7 +2,6 @@ package integration
 
 import (
 	"encoding/json"
-	"io"
 	"net/http"
 	"strings"
 	"testing"
@@ -58,22 +57,7 @@ func (d *deployment) roll(upgraded bool, names ...string) {
 
 func (d *deployment) call(at, request string, status int, want string) []byte {
 	d.t.Helper()
-	method, path, _ := strings.Cut(request, " ")
-	req, err := http.NewRequestWithContext(d.t.Context(), method, d.At(at).OperationsURL+path, nil)
-	if err != nil {
-		d.t.Fatal(err)
-	}
-	req.Host = "localhost"
-	res, err := d.HTTP.Do(req)
-	if err != nil {
-		d.t.Fatal(err)
-	}
-	defer res.Body.Close()
-	body, err := io.ReadAll(res.Body)
-	if err != nil || res.StatusCode != status || !strings.Contains(string(body), want) {
-		d.t.Fatalf("%s at %s: got %d %s (%v), want %d with %q", request, at, res.StatusCode, body, err, status, want)
-	}
-	return body
+	return callOperations(d.t, d.Deployment, at, request, status, want)
 }
 
 func (d *deployment) expect(at, request string, version command.ClusterVersion, held bool) (u hosted.Upgrade) {
