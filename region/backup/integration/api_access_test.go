@@ -13,6 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/backup"
 	"github.com/roundtabledb/roundtable/region/process"
@@ -36,7 +37,7 @@ func (u users) options(t *testing.T, auditLog string) processtest.Options {
 			name, strings.Join(statements, ",")))
 	}
 	file := filepath.Join(t.TempDir(), "credentials.json")
-	check(t, os.WriteFile(file, []byte(`{"Users": {`+strings.Join(entries, ",")+`}}`), 0o600))
+	must.Succeed(t, os.WriteFile(file, []byte(`{"Users": {`+strings.Join(entries, ",")+`}}`), 0o600))
 	return processtest.Options{Configure: func(c *process.Config) { c.Credentials, c.AuditLog = file, auditLog }}
 }
 
@@ -52,7 +53,7 @@ func (r region) putPolicy(table, statement string) {
 	_, err := r.Client.PutResourcePolicy(r.t.Context(), &dynamodb.PutResourcePolicyInput{
 		ResourceArn: aws.String(tableARN(r.Region, table)), Policy: aws.String(`{"Statement": ` + statement + `}`),
 	})
-	check(r.t, err)
+	must.Succeed(r.t, err)
 }
 
 // operations has a valid call of each operation, and the resource on which it needs its action.
@@ -100,7 +101,7 @@ func TestEveryOperationIsAuthorizedAndAudited(t *testing.T) {
 			for _, user := range []string{"elsewhere-", "except-"} {
 				wantError(t, o.call(eu.as(user+name), arn), "AccessDenied", "allows the dynamodb:"+name+" action")
 			}
-			check(t, o.call(eu.as("only-"+name), arn))
+			must.Succeed(t, o.call(eu.as("only-"+name), arn))
 
 			resource := tableARN("eu", o.resource)
 			if o.resource == "orders/backup/*" {
@@ -118,9 +119,9 @@ func TestEveryOperationIsAuthorizedAndAudited(t *testing.T) {
 
 func lastEvent(t *testing.T, file string) (event struct{ Operation, Resource, Outcome string }) {
 	text, err := os.ReadFile(file)
-	check(t, err)
+	must.Succeed(t, err)
 	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
-	check(t, json.Unmarshal([]byte(lines[len(lines)-1]), &event))
+	must.Succeed(t, json.Unmarshal([]byte(lines[len(lines)-1]), &event))
 	return event
 }
 
@@ -156,10 +157,10 @@ func wantDenied(r region, arn, why string) {
 func (r region) wantRestores(arn string) {
 	r.t.Helper()
 	admin := r.as("key")
-	check(r.t, r.startRestore(arn, "copy", fromBackup{}))
+	must.Succeed(r.t, r.startRestore(arn, "copy", fromBackup{}))
 	admin.AwaitActive("copy")
 	admin.deleteTable("copy")
-	check(r.t, r.startRecovery("copy", latestOf("orders")))
+	must.Succeed(r.t, r.startRecovery("copy", latestOf("orders")))
 	admin.AwaitActive("copy")
 	admin.deleteTable("copy")
 }
@@ -244,7 +245,7 @@ func TestTablePolicyGrantsNothingOnBackups(t *testing.T) {
 		eu.CreateTable("orders")
 		arn := eu.backUp("orders")
 		eu.putPolicy("orders", `{"Effect": "Allow", "Principal": "*", "Action": "dynamodb:*", "Resource": "*"}`)
-		check(t, operations["CreateBackup"].call(eu.as("guest"), ""))
+		must.Succeed(t, operations["CreateBackup"].call(eu.as("guest"), ""))
 		for _, name := range []string{"DescribeBackup", "DeleteBackup", "RestoreTableFromBackup"} {
 			wantError(t, operations[name].call(eu.as("guest"), arn), "AccessDenied", name)
 		}
@@ -283,7 +284,7 @@ func TestDenyByTagsBlocksRestore(t *testing.T) {
 		eu.enablePITR("orders")
 		untagged := eu.backUp("orders")
 		eu.as("intern").wantRestores(untagged)
-		check(t, errorOf(eu.Client.TagResource(t.Context(), &dynamodb.TagResourceInput{
+		must.Succeed(t, errorOf(eu.Client.TagResource(t.Context(), &dynamodb.TagResourceInput{
 			ResourceArn: aws.String(tableARN("eu", "orders")), Tags: []types.Tag{{Key: aws.String("class"), Value: aws.String("secret")}},
 		})))
 		wantDenied(eu.as("intern"), untagged, why)
@@ -294,7 +295,7 @@ func TestDenyByTagsBlocksRestore(t *testing.T) {
 		// A backup has no tags, unlike the source of a point-in-time restore. Neither has the new table.
 		tagged := eu.backUp("orders")
 		wantError(t, eu.as("tagged").startRestore(tagged, "copy", in), "AccessDenied", "allows the dynamodb:RestoreTableFromBackup action")
-		check(t, eu.as("tagged").startRecovery("copy-1", latestOf("orders")))
+		must.Succeed(t, eu.as("tagged").startRecovery("copy-1", latestOf("orders")))
 		if tags := eu.Record("copy-1").Tags; len(tags) > 0 {
 			t.Errorf("the restored table has the tags %v", tags)
 		}
@@ -304,8 +305,8 @@ func TestDenyByTagsBlocksRestore(t *testing.T) {
 		for _, r := range []region{eu, us} {
 			wantError(t, r.as("intern").startRestore(tagged, "copy", in), "AccessDenied", why)
 		}
-		check(t, eu.as("owner").startRestore(tagged, "copy", in))
+		must.Succeed(t, eu.as("owner").startRestore(tagged, "copy", in))
 		wantError(t, us.as("owner").startRestore(tagged, "copy", in), "AccessDenied", unknown)
-		check(t, us.startRestore(tagged, "copy", in))
+		must.Succeed(t, us.startRestore(tagged, "copy", in))
 	})
 }

@@ -13,10 +13,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 	"github.com/aws/smithy-go"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 )
-
-type apiItem = processtest.Item
 
 // region calls the API of one node, and fails the test on unexpected errors.
 type region struct {
@@ -35,13 +34,6 @@ func run(t *testing.T, o processtest.Options, test func(*testing.T, region)) {
 	processtest.Run(t, o, func(t *testing.T, d *processtest.Deployment) { test(t, at(t, d, "eu")) })
 }
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // wantError checks an exception's name, without "Exception", and a part of its message.
 func wantError(t *testing.T, err error, name, text string) {
 	t.Helper()
@@ -56,17 +48,17 @@ func tableARN(region, table string) string {
 }
 
 // numbered returns the items from and up to but excluding to.
-func numbered(from, to int) (items []apiItem) {
+func numbered(from, to int) (items []processtest.Item) {
 	for i := from; i < to; i++ {
-		items = append(items, apiItem{"pk": processtest.S(fmt.Sprintf("item-%04d", i))})
+		items = append(items, processtest.Item{"pk": processtest.S(fmt.Sprintf("item-%04d", i))})
 	}
 	return items
 }
 
-func (r region) wantItems(table string, want []apiItem) {
+func (r region) wantItems(table string, want []processtest.Item) {
 	r.t.Helper()
-	key := func(it apiItem) string { return fmt.Sprint(it["pk"], it["sk"]) }
-	byKey := func(a, b apiItem) int { return strings.Compare(key(a), key(b)) }
+	key := func(it processtest.Item) string { return fmt.Sprint(it["pk"], it["sk"]) }
+	byKey := func(a, b processtest.Item) int { return strings.Compare(key(a), key(b)) }
 	got := slices.SortedFunc(slices.Values(r.Scan(table)), byKey)
 	if !reflect.DeepEqual(got, slices.SortedFunc(slices.Values(want), byKey)) {
 		r.t.Errorf("table %s has %d items that differ from the %d expected", table, len(got), len(want))
@@ -76,28 +68,28 @@ func (r region) wantItems(table string, want []apiItem) {
 func (r region) describe(table string) *types.TableDescription {
 	r.t.Helper()
 	out, err := r.Client.DescribeTable(r.t.Context(), &dynamodb.DescribeTableInput{TableName: &table})
-	check(r.t, err)
+	must.Succeed(r.t, err)
 	return out.Table
 }
 
 func (r region) deleteTable(table string) {
 	r.t.Helper()
 	_, err := r.Client.DeleteTable(r.t.Context(), &dynamodb.DeleteTableInput{TableName: &table})
-	check(r.t, err)
+	must.Succeed(r.t, err)
 	r.d.Await("the deletion of "+table, func() bool { return r.Record(table) == nil })
 }
 
 func (r region) describeBackup(arn string) *types.BackupDescription {
 	r.t.Helper()
 	out, err := r.Client.DescribeBackup(r.t.Context(), &dynamodb.DescribeBackupInput{BackupArn: &arn})
-	check(r.t, err)
+	must.Succeed(r.t, err)
 	return out.BackupDescription
 }
 
 func (r region) startBackup(table string) *types.BackupDetails {
 	r.t.Helper()
 	out, err := r.Client.CreateBackup(r.t.Context(), &dynamodb.CreateBackupInput{TableName: &table, BackupName: aws.String("nightly")})
-	check(r.t, err)
+	must.Succeed(r.t, err)
 	return out.BackupDetails
 }
 
@@ -117,7 +109,7 @@ func (r region) awaitBackup(arn string) {
 func (r region) list(in dynamodb.ListBackupsInput) *dynamodb.ListBackupsOutput {
 	r.t.Helper()
 	out, err := r.Client.ListBackups(r.t.Context(), &in)
-	check(r.t, err)
+	must.Succeed(r.t, err)
 	return out
 }
 
@@ -133,13 +125,13 @@ func (r region) setPITR(table string, enabled bool, days int32) (*dynamodb.Updat
 func (r region) enablePITR(table string) {
 	r.t.Helper()
 	_, err := r.setPITR(table, true, 0)
-	check(r.t, err)
+	must.Succeed(r.t, err)
 }
 
 func (r region) continuousBackups(table string) *types.ContinuousBackupsDescription {
 	r.t.Helper()
 	out, err := r.Client.DescribeContinuousBackups(r.t.Context(), &dynamodb.DescribeContinuousBackupsInput{TableName: &table})
-	check(r.t, err)
+	must.Succeed(r.t, err)
 	return out.ContinuousBackupsDescription
 }
 
@@ -156,7 +148,7 @@ func (r region) startRestore(arn, target string, in fromBackup) error {
 
 func (r region) restore(arn, target string, in fromBackup) *types.TableDescription {
 	r.t.Helper()
-	check(r.t, r.startRestore(arn, target, in))
+	must.Succeed(r.t, r.startRestore(arn, target, in))
 	r.AwaitActive(target)
 	return r.describe(target)
 }
@@ -169,7 +161,7 @@ func (r region) startRecovery(target string, in toPointInTime) error {
 
 func (r region) recover(target string, in toPointInTime) *types.TableDescription {
 	r.t.Helper()
-	check(r.t, r.startRecovery(target, in))
+	must.Succeed(r.t, r.startRecovery(target, in))
 	r.AwaitActive(target)
 	return r.describe(target)
 }

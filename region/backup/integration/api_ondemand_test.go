@@ -10,6 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/region/service/objstore"
@@ -39,7 +40,7 @@ func TestBackupLifeCycle(t *testing.T) {
 		}
 
 		out, err := eu.Client.DeleteBackup(t.Context(), &dynamodb.DeleteBackupInput{BackupArn: &arn})
-		check(t, err)
+		must.Succeed(t, err)
 		if d := out.BackupDescription; d.BackupDetails.BackupStatus != types.BackupStatusDeleted || *d.SourceTableDetails.TableId != tableID {
 			t.Errorf("deleted: %+v of %+v", d.BackupDetails, d.SourceTableDetails)
 		}
@@ -99,7 +100,7 @@ func TestSmallBackupIsUsableAtOnce(t *testing.T) {
 		}
 		eu.restore(*eu.startBackup("orders").BackupArn, "copy", fromBackup{})
 		_, err := eu.Client.DeleteBackup(t.Context(), &dynamodb.DeleteBackupInput{BackupArn: eu.startBackup("orders").BackupArn})
-		check(t, err)
+		must.Succeed(t, err)
 	})
 }
 
@@ -112,14 +113,14 @@ func TestDevelopmentNodeAnswersWhenDone(t *testing.T) {
 		if b.BackupStatus != types.BackupStatusAvailable {
 			t.Errorf("the backup is %s", b.BackupStatus)
 		}
-		check(t, eu.startRestore(*b.BackupArn, "copy", fromBackup{}))
+		must.Succeed(t, eu.startRestore(*b.BackupArn, "copy", fromBackup{}))
 		eu.wantItems("copy", numbered(0, 3))
 
 		// An ARN of any region and account names this node's table.
 		eu.enablePITR("orders")
 		eu.Put("orders", numbered(3, 5)...)
 		arn := "arn:aws:dynamodb:us-east-1:123456789012:table/orders"
-		check(t, eu.startRecovery("latest", toPointInTime{SourceTableArn: &arn, UseLatestRestorableTime: aws.Bool(true)}))
+		must.Succeed(t, eu.startRecovery("latest", toPointInTime{SourceTableArn: &arn, UseLatestRestorableTime: aws.Bool(true)}))
 		eu.wantItems("latest", numbered(0, 5))
 	})
 }
@@ -129,7 +130,7 @@ func TestWithoutObjectStore(t *testing.T) {
 	run(t, processtest.Options{Configure: noStore}, func(t *testing.T, eu region) {
 		eu.CreateTable("orders")
 		out, err := eu.setPITR("orders", false, 0)
-		check(t, err)
+		must.Succeed(t, err)
 		for _, d := range []*types.ContinuousBackupsDescription{out.ContinuousBackupsDescription, eu.continuousBackups("orders")} {
 			if d.ContinuousBackupsStatus != types.ContinuousBackupsStatusDisabled ||
 				*d.PointInTimeRecoveryDescription != (types.PointInTimeRecoveryDescription{PointInTimeRecoveryStatus: types.PointInTimeRecoveryStatusDisabled}) {

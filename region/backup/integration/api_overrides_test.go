@@ -9,6 +9,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/process"
 )
@@ -133,7 +134,7 @@ func TestOverrides(t *testing.T) {
 					}
 					continue
 				}
-				check(t, err)
+				must.Succeed(t, err)
 				eu.AwaitActive(target)
 				d := eu.describe(target)
 				if got := settingsOf(d); got != c.want {

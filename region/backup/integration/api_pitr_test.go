@@ -8,6 +8,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 )
 
@@ -23,7 +24,7 @@ func TestRecoveryPeriod(t *testing.T) {
 		}{{true, 0, 35, true}, {true, 7, 7, false}, {true, 0, 7, false}, {false, 0, 0, false}, {false, 0, 0, false}, {true, 0, 35, true}} {
 			time.Sleep(2 * time.Second)
 			out, err := eu.setPITR("orders", step.enabled, step.days)
-			check(t, err)
+			must.Succeed(t, err)
 			for _, d := range []*types.ContinuousBackupsDescription{out.ContinuousBackupsDescription, other.continuousBackups("orders")} {
 				p := d.PointInTimeRecoveryDescription
 				if d.ContinuousBackupsStatus != types.ContinuousBackupsStatusEnabled || aws.ToInt32(p.RecoveryPeriodInDays) != step.want ||
@@ -46,7 +47,7 @@ func TestPITROfNewReplica(t *testing.T) {
 		eu.CreateTable("orders")
 		eu.AddReplicas("orders", "us")
 		eu.d.Stop("us-1") // a backfill needs all replicas
-		check(t, errorOf(eu.Client.UpdateTable(t.Context(), &dynamodb.UpdateTableInput{
+		must.Succeed(t, errorOf(eu.Client.UpdateTable(t.Context(), &dynamodb.UpdateTableInput{
 			TableName:      aws.String("orders"),
 			ReplicaUpdates: []types.ReplicationGroupUpdate{{Create: &types.CreateReplicationGroupMemberAction{RegionName: aws.String("ap")}}},
 		})))
@@ -57,7 +58,7 @@ func TestPITROfNewReplica(t *testing.T) {
 		}
 		eu.d.Start("us-1")
 		ap.AwaitActive("orders")
-		check(t, errorOf(ap.setPITR("orders", false, 0)))
+		must.Succeed(t, errorOf(ap.setPITR("orders", false, 0)))
 	})
 }
 
@@ -72,7 +73,7 @@ func TestRestoreToPointInTime(t *testing.T) {
 		time.Sleep(time.Second)
 		beforeMistake := time.Now()
 		time.Sleep(time.Second)
-		check(t, errorOf(eu.Client.DeleteItem(t.Context(), &dynamodb.DeleteItemInput{TableName: &table, Key: numbered(0, 1)[0]})))
+		must.Succeed(t, errorOf(eu.Client.DeleteItem(t.Context(), &dynamodb.DeleteItemInput{TableName: &table, Key: numbered(0, 1)[0]})))
 		time.Sleep(time.Minute)
 
 		window := eu.continuousBackups(table).PointInTimeRecoveryDescription
@@ -81,7 +82,7 @@ func TestRestoreToPointInTime(t *testing.T) {
 		}
 		for target, c := range map[string]struct {
 			at   *time.Time
-			want []apiItem
+			want []processtest.Item
 		}{
 			"earliest": {window.EarliestRestorableDateTime, numbered(0, 5)},
 			"between":  {&beforeMistake, numbered(0, 10)},

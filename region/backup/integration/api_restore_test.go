@@ -12,6 +12,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/service/objstore"
 )
@@ -51,9 +52,9 @@ func withIndexes(in *dynamodb.CreateTableInput) {
 }
 
 // order returns an item for withIndexes. Every third one is anna's.
-func order(i int) apiItem {
+func order(i int) processtest.Item {
 	s := processtest.S
-	return apiItem{"pk": s(fmt.Sprint("p", i%5)), "sk": s(fmt.Sprint(i)), "owner": s([]string{"anna", "ben", "cleo"}[i%3]), "date": s(fmt.Sprint(1000 - i))}
+	return processtest.Item{"pk": s(fmt.Sprint("p", i%5)), "sk": s(fmt.Sprint(i)), "owner": s([]string{"anna", "ben", "cleo"}[i%3]), "date": s(fmt.Sprint(1000 - i))}
 }
 
 // count queries an index for a value of its partition key.
@@ -61,11 +62,11 @@ func (r region) count(table, index, key, value string) (n int32) {
 	r.t.Helper()
 	pages := dynamodb.NewQueryPaginator(r.Client, &dynamodb.QueryInput{
 		TableName: &table, IndexName: &index, Select: types.SelectCount, KeyConditionExpression: aws.String("#k = :v"),
-		ExpressionAttributeNames: map[string]string{"#k": key}, ExpressionAttributeValues: apiItem{":v": processtest.S(value)},
+		ExpressionAttributeNames: map[string]string{"#k": key}, ExpressionAttributeValues: processtest.Item{":v": processtest.S(value)},
 	})
 	for pages.HasMorePages() {
 		page, err := pages.NextPage(r.t.Context())
-		check(r.t, err)
+		must.Succeed(r.t, err)
 		n += page.Count
 	}
 	return n
@@ -89,7 +90,7 @@ func stall(d *processtest.Deployment) (resume func()) {
 func TestRestoreKeepsItemsAndIndexes(t *testing.T) {
 	run(t, processtest.Options{Partitions: 4}, func(t *testing.T, eu region) {
 		eu.CreateTable("orders", withIndexes)
-		var items []apiItem
+		var items []processtest.Item
 		for i := range 60 {
 			it := order(i)
 			if i < 6 { // exactly 400 KiB
@@ -132,11 +133,11 @@ func TestRestoreLeavesInvalidKeysOutOfIndex(t *testing.T) {
 				Create: &types.CreateGlobalSecondaryIndexAction{IndexName: x.IndexName, KeySchema: x.KeySchema, Projection: x.Projection},
 			}},
 		})
-		check(t, err)
+		must.Succeed(t, err)
 		d := eu.restore(eu.backUp("orders"), "copy", fromBackup{})
 		eu.wantItems("copy", items)
 		out, err := eu.Client.Scan(t.Context(), &dynamodb.ScanInput{TableName: aws.String("copy"), IndexName: x.IndexName})
-		check(t, err)
+		must.Succeed(t, err)
 		if status := d.GlobalSecondaryIndexes[0].IndexStatus; status != types.IndexStatusActive || out.Count != 1 {
 			t.Errorf("the index is %s with %d items, want ACTIVE with 1", status, out.Count)
 		}
@@ -154,7 +155,7 @@ func TestRestoreDropsOtherSettings(t *testing.T) {
 		_, err := eu.Client.UpdateTimeToLive(t.Context(), &dynamodb.UpdateTimeToLiveInput{
 			TableName: aws.String("orders"), TimeToLiveSpecification: &types.TimeToLiveSpecification{Enabled: aws.Bool(true), AttributeName: aws.String("expires")},
 		})
-		check(t, err)
+		must.Succeed(t, err)
 		eu.enablePITR("orders")
 		arn := eu.backUp("orders")
 		features := eu.describeBackup(arn).SourceTableFeatureDetails
@@ -181,7 +182,7 @@ func TestTableWhileRestoring(t *testing.T) {
 
 		resume := stall(eu.d)
 		out, err := eu.Client.RestoreTableFromBackup(t.Context(), &fromBackup{BackupArn: &arn, TargetTableName: aws.String("copy")})
-		check(t, err)
+		must.Succeed(t, err)
 		for _, d := range []*types.TableDescription{out.TableDescription, eu.describe("copy")} {
 			s := d.RestoreSummary
 			if d.TableStatus != types.TableStatusCreating || d.GlobalSecondaryIndexes[0].IndexStatus != "" || !*s.RestoreInProgress ||
@@ -206,7 +207,7 @@ func TestTableWhileRestoring(t *testing.T) {
 
 		resume()
 		eu.AwaitActive("copy")
-		eu.wantItems("copy", []apiItem{order(1)})
+		eu.wantItems("copy", []processtest.Item{order(1)})
 		wantError(t, eu.startRestore(arn, "copy", fromBackup{}), "TableAlreadyExists", "Table already exists: copy")
 	})
 }
@@ -270,7 +271,7 @@ func TestConcurrentRestoresToOneName(t *testing.T) {
 			}
 			wantError(t, err, "TableInUse", "copy is already being restored")
 			// The refused request has released its backup.
-			check(t, errorOf(eu.Client.DeleteBackup(t.Context(), &dynamodb.DeleteBackupInput{BackupArn: &arns[i]})))
+			must.Succeed(t, errorOf(eu.Client.DeleteBackup(t.Context(), &dynamodb.DeleteBackupInput{BackupArn: &arns[i]})))
 		}
 		if started != 1 {
 			t.Errorf("%d restores started", started)

@@ -48,7 +48,7 @@ type disaster struct {
 func regionrestoreRun(t *testing.T, test func(*testing.T, *disaster)) {
 	d := &disaster{region: "eu", keys: []seal.Key{{1}}}
 	credentials := filepath.Join(t.TempDir(), "credentials") // policies apply only to authenticated users
-	must.Get(0, os.WriteFile(credentials, []byte(regionrestoreUsers), 0o600))
+	must.Succeed(t, os.WriteFile(credentials, []byte(regionrestoreUsers), 0o600))
 	configure := func(c *process.Config) {
 		c.Node.Region, c.Node.Keys, c.Credentials = d.region, d.keys, credentials
 		c.ObjectStore.AcceptUnencrypted = d.acceptUnencrypted

@@ -1,0 +1,2 @@
+// Package integration tests on-demand backups, point-in-time recovery, and the restore of tables and regions on whole deployments.
+package integration
