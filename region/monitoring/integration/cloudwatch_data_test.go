@@ -10,6 +10,8 @@ import (
 	sdk "github.com/aws/aws-sdk-go-v2/service/cloudwatch"
 	"github.com/aws/aws-sdk-go-v2/service/cloudwatch/types"
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 type dataInput = sdk.GetMetricDataInput
@@ -36,7 +38,7 @@ func lastMinutes(n int, queries ...types.MetricDataQuery) *dataInput {
 func (f *fixture) readAll(in *dataInput) (lines []string, pages int) {
 	f.t.Helper()
 	for request := *in; ; pages++ {
-		out, points := cloudwatchMust(f.client.GetMetricData(f.t.Context(), &request))(f.t), 0
+		out, points := must.Get(f.client.GetMetricData(f.t.Context(), &request)), 0
 		for i, r := range out.MetricDataResults {
 			if pages == 0 {
 				lines = append(lines, *r.Id+" '"+*r.Label+"'")
@@ -214,7 +216,7 @@ func TestMetricDataValidation(t *testing.T) {
 
 	in := lastMinutes(5, expression("e1", "TIME_SERIES(1)"))
 	in.MaxDatapoints = new(int32(1))
-	for _, token := range []*string{new("?"), new("abcd"), cloudwatchMust(f.client.GetMetricData(t.Context(), in))(t).NextToken} {
+	for _, token := range []*string{new("?"), new("abcd"), must.Get(f.client.GetMetricData(t.Context(), in)).NextToken} {
 		other := lastMinutes(5, m1)
 		other.NextToken = token
 		_, err := f.client.GetMetricData(t.Context(), other)

@@ -9,6 +9,7 @@ import (
 	sdk "github.com/aws/aws-sdk-go-v2/service/cloudwatch"
 	"github.com/aws/aws-sdk-go-v2/service/cloudwatch/types"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/monitoring/history"
 	"github.com/roundtabledb/roundtable/region/process"
@@ -30,11 +31,11 @@ func TestMetricsOfADeployment(t *testing.T) {
 		start, end := time.Now().Add(-400*24*time.Hour+7*time.Minute), time.Now().Add(time.Hour)
 		var sums [3]float64
 		d.Await("three write units", func() bool {
-			out := cloudwatchMust(client.GetMetricData(t.Context(), &dataInput{StartTime: &start, EndTime: &end, MetricDataQueries: []types.MetricDataQuery{
+			out := must.Get(client.GetMetricData(t.Context(), &dataInput{StartTime: &start, EndTime: &end, MetricDataQueries: []types.MetricDataQuery{
 				metricQuery("minutes", writes, "orders", "Sum", 60),
 				metricQuery("decades", writes, "orders", "Sum", 2147483640),
 				expression("filled", "FILL(minutes, 0)"),
-			}}))(t)
+			}}))
 			sums = [3]float64{}
 			for i, r := range out.MetricDataResults {
 				for _, v := range r.Values {
@@ -43,17 +44,17 @@ func TestMetricsOfADeployment(t *testing.T) {
 			}
 			return sums == [3]float64{3, 3, 3}
 		})
-		listed := cloudwatchMust(client.ListMetrics(t.Context(), &sdk.ListMetricsInput{MetricName: new(latency), Dimensions: []types.DimensionFilter{
+		listed := must.Get(client.ListMetrics(t.Context(), &sdk.ListMetricsInput{MetricName: new(latency), Dimensions: []types.DimensionFilter{
 			{Name: new(history.TableName), Value: new("orders")}, {Name: new(history.Operation)},
-		}}))(t)
+		}}))
 		if len(listed.Metrics) != 1 {
 			t.Fatalf("%d latencies are listed", len(listed.Metrics))
 		}
 		m := listed.Metrics[0]
-		out := cloudwatchMust(client.GetMetricStatistics(t.Context(), &statisticsInput{
+		out := must.Get(client.GetMetricStatistics(t.Context(), &statisticsInput{
 			Namespace: m.Namespace, MetricName: m.MetricName, Dimensions: m.Dimensions,
 			StartTime: &start, EndTime: &end, Period: new(int32(2147483640)), ExtendedStatistics: []string{"p99"},
-		}))(t)
+		}))
 		if len(out.Datapoints) != 1 || out.Datapoints[0].Unit != types.StandardUnitMilliseconds || len(out.Datapoints[0].ExtendedStatistics) != 1 {
 			t.Errorf("the latency is %+v", out.Datapoints)
 		}

@@ -6,11 +6,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/monitoring/history"
 )
 
 func TestManualListsEveryMetric(t *testing.T) {
-	page := string(cloudwatchMust(os.ReadFile("../../../docs/operate/cloudwatch.md"))(t))
+	page := string(must.Get(os.ReadFile("../../../docs/operate/cloudwatch.md")))
 	for _, m := range history.Metrics() {
 		_, section, _ := strings.Cut(page, "\n### "+m.Namespace+"\n")
 		section, _, _ = strings.Cut(section, "\n#")

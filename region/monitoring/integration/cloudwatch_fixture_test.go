@@ -23,6 +23,7 @@ import (
 	"github.com/aws/smithy-go"
 
 	"github.com/roundtabledb/roundtable/cmd/cli/dynamo"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/admin"
 	"github.com/roundtabledb/roundtable/region/auth"
@@ -147,16 +148,6 @@ type fixture struct {
 	client       *sdk.Client
 }
 
-func cloudwatchMust[T any](value T, err error) func(*testing.T) T {
-	return func(t *testing.T) T {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return value
-	}
-}
-
 func newFixture(t *testing.T) *fixture {
 	var users []string
 	for name, statements := range policies {
@@ -166,22 +157,22 @@ func newFixture(t *testing.T) *fixture {
 	if err := os.WriteFile(file, []byte(`{"Users": {`+strings.Join(users, ",")+`}}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	listener := cloudwatchMust(net.Listen("tcp", "127.0.0.1:0"))(t)
+	listener := must.Get(net.Listen("tcp", "127.0.0.1:0"))
 	f := &fixture{
 		fakeHistory: &fakeHistory{samples: map[string][]sample{}}, t: t, url: "http://" + listener.Addr().String(),
 		logFile: filepath.Join(t.TempDir(), "audit"), http: &http.Client{Transport: &http.Transport{}},
 	}
 	logger := slog.New(slog.DiscardHandler)
-	verifier := cloudwatchMust(auth.New(auth.Options{File: file, Region: apitest.Region}))(t)
-	log := cloudwatchMust(audit.Open(f.logFile, logger))(t)
+	verifier := must.Get(auth.New(auth.Options{File: file, Region: apitest.Region}))
+	log := must.Get(audit.Open(f.logFile, logger))
 	store := apitest.New(t)
 	api := cloudwatch.New(cloudwatch.Options{History: f.fakeHistory, Region: apitest.Region, Now: func() time.Time { return now }})
-	s := cloudwatchMust(processtest.PrepareServer(process.ServerOptions{
+	s := must.Get(processtest.PrepareServer(process.ServerOptions{
 		Options: admin.Options{Region: apitest.Region, Tables: store, Audit: log, Logger: logger, Sessions: verifier},
 		API:     listener, Store: store,
 		Authenticate: verifier.Verify, Plausible: verifier.Plausible,
 		Features: api.Operations(),
-	}))(t)
+	}))
 	s.Open()
 	t.Cleanup(func() {
 		f.http.CloseIdleConnections()
@@ -213,7 +204,7 @@ func (f *fixture) callJSON(user, operation, body string) (int, string) {
 }
 
 func (f *fixture) events() (events []audit.Event) {
-	for line := range strings.Lines(string(cloudwatchMust(os.ReadFile(f.logFile))(f.t))) {
+	for line := range strings.Lines(string(must.Get(os.ReadFile(f.logFile)))) {
 		var e audit.Event
 		if err := json.Unmarshal([]byte(line), &e); err != nil {
 			f.t.Fatal(err)

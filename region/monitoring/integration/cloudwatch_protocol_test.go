@@ -19,6 +19,7 @@ import (
 	sdk "github.com/aws/aws-sdk-go-v2/service/cloudwatch"
 	"github.com/aws/aws-sdk-go-v2/service/cloudwatch/types"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/dynamodb/items/apitest"
 	"github.com/roundtabledb/roundtable/region/monitoring/history"
 )
@@ -54,7 +55,7 @@ func TestJSON(t *testing.T) {
 
 // post sends a request, signed for a service unless that is empty.
 func (f *fixture) post(path string, header http.Header, body []byte, service string) (*http.Response, string) {
-	r := cloudwatchMust(http.NewRequestWithContext(f.t.Context(), http.MethodPost, f.url+path, bytes.NewReader(body)))(f.t)
+	r := must.Get(http.NewRequestWithContext(f.t.Context(), http.MethodPost, f.url+path, bytes.NewReader(body)))
 	r.Header = header
 	if service != "" {
 		sum, key := sha256.Sum256(body), aws.Credentials{AccessKeyID: "admin", SecretAccessKey: "secret"}
@@ -62,16 +63,16 @@ func (f *fixture) post(path string, header http.Header, body []byte, service str
 			f.t.Fatal(err)
 		}
 	}
-	response := cloudwatchMust(f.http.Do(r))(f.t)
+	response := must.Get(f.http.Do(r))
 	defer response.Body.Close()
-	return response, string(cloudwatchMust(io.ReadAll(response.Body))(f.t))
+	return response, string(must.Get(io.ReadAll(response.Body)))
 }
 
 func TestCBOR(t *testing.T) {
 	f := newFixture(t)
 	var compressed bytes.Buffer
 	w := gzip.NewWriter(&compressed)
-	cloudwatchMust(w.Write([]byte{0xa0}))(t)
+	must.Get(w.Write([]byte{0xa0}))
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/monitoring/history"
 )
 
@@ -35,9 +36,9 @@ func (f *fixture) statistics(change func(*statisticsInput)) (*sdk.GetMetricStati
 func TestStatisticsAndPercentiles(t *testing.T) {
 	f := newFixture(t)
 	f.add(tableSeries(latency, "orders"), 2, 0, 1, 2, 3, 14)
-	out := cloudwatchMust(f.statistics(func(in *statisticsInput) {
+	out := must.Get(f.statistics(func(in *statisticsInput) {
 		in.MetricName, in.Statistics, in.ExtendedStatistics = new(latency), types.Statistic("").Values(), []string{"p0", "p50", "p99.9", "p100"}
-	}))(t)
+	}))
 	want := []types.Datapoint{{
 		Timestamp: ago(2), Unit: types.StandardUnitMilliseconds,
 		SampleCount: new(5.0), Sum: new(20.0), Average: new(4.0), Minimum: new(0.0), Maximum: new(14.0),
@@ -78,7 +79,7 @@ func TestStatisticsPeriods(t *testing.T) {
 		"no percentiles": {func(in *statisticsInput) { in.Statistics, in.ExtendedStatistics = nil, []string{"p99"} }, ""},
 	} {
 		got := ""
-		for _, d := range cloudwatchMust(f.statistics(c.change))(t).Datapoints {
+		for _, d := range must.Get(f.statistics(c.change)).Datapoints {
 			got += fmt.Sprintf("%s=%v ", d.Timestamp.UTC().Format("15:04"), *d.Sum)
 		}
 		if got != c.want {
@@ -110,7 +111,7 @@ func TestStatisticsValidation(t *testing.T) {
 		_, err := f.statistics(c.change)
 		expectError(t, err, c.code, c.text)
 	}
-	cloudwatchMust(f.statistics(func(in *statisticsInput) { in.StartTime, in.EndTime = ago(1440), ago(0) }))(t)
+	must.Get(f.statistics(func(in *statisticsInput) { in.StartTime, in.EndTime = ago(1440), ago(0) }))
 	_, err := f.statistics(func(in *statisticsInput) { in.Period = new(int32(61)) })
 	if _, typed := errors.AsType[*types.InvalidParameterValueException](err); !typed {
 		t.Errorf("the SDK does not recognize %v", err)
@@ -135,7 +136,7 @@ func TestListMetrics(t *testing.T) {
 		"[] 000000000000":                     {MetricName: new("Plain"), IncludeLinkedAccounts: new(true)},
 		"":                                    {IncludeLinkedAccounts: new(true), OwningAccount: new("111111111111")},
 	} {
-		out, got := cloudwatchMust(f.client.ListMetrics(t.Context(), &in))(t), ""
+		out, got := must.Get(f.client.ListMetrics(t.Context(), &in)), ""
 		for _, m := range out.Metrics {
 			var values []string
 			for _, d := range m.Dimensions {
@@ -170,7 +171,7 @@ func TestListPagesSurviveNewSeries(t *testing.T) {
 	}
 	pages := 0
 	for p := sdk.NewListMetricsPaginator(f.client, &sdk.ListMetricsInput{}); p.HasMorePages(); pages++ {
-		for _, m := range cloudwatchMust(p.NextPage(t.Context()))(t).Metrics {
+		for _, m := range must.Get(p.NextPage(t.Context())).Metrics {
 			got = append(got, *m.Dimensions[0].Value)
 		}
 		f.add(tableSeries(reads, "earlier"), 1, 1)

@@ -67,7 +67,7 @@ func TestLinkEvents(t *testing.T) {
 }
 
 func TestBurstDisplacesOnlyItsOwnClass(t *testing.T) {
-	processtest.Run(t, processtest.Options{Regions: nodestatsThreeNodes}, func(t *testing.T, d *processtest.Deployment) {
+	processtest.Run(t, processtest.Options{Regions: regionOfThree}, func(t *testing.T, d *processtest.Deployment) {
 		emit := d.At("eu-2").Node().Events().Emit
 		emit(cluster.Event{Kind: cluster.SplitEvent}, "A split.")
 		emit(cluster.Event{Kind: cluster.ElectionEvent}, "A failover.")

@@ -23,7 +23,7 @@ import (
 )
 
 func TestFailedNodeHasEventsAndKeepsItsSamples(t *testing.T) {
-	processtest.Run(t, processtest.Options{Regions: nodestatsThreeNodes, Durable: true}, func(t *testing.T, d *processtest.Deployment) {
+	processtest.Run(t, processtest.Options{Regions: regionOfThree, Durable: true}, func(t *testing.T, d *processtest.Deployment) {
 		time.Sleep(35 * time.Second)
 		all := d.NodesOf("eu")
 		leader := slices.IndexFunc(all, func(name string) bool {

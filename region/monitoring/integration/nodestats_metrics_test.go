@@ -1,4 +1,3 @@
-// Package integration tests the write-path metrics and the event log of whole regions.
 package integration
 
 import (
@@ -22,7 +21,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
-var nodestatsThreeNodes = map[string]int{"eu": 3}
+var regionOfThree = map[string]int{"eu": 3}
 
 func get(t *testing.T, d *processtest.Deployment, node, path string) []byte {
 	t.Helper()
@@ -181,7 +180,7 @@ func TestBlockedFlushShowsAsWriteStall(t *testing.T) {
 }
 
 func TestElectionsAreCountedByCause(t *testing.T) {
-	o := processtest.Options{Regions: nodestatsThreeNodes, Partitions: 6, Configure: func(c *process.Config) { c.Node.Group.HibernateAfter = 10 * time.Second }}
+	o := processtest.Options{Regions: regionOfThree, Partitions: 6, Configure: func(c *process.Config) { c.Node.Group.HibernateAfter = 10 * time.Second }}
 	processtest.Run(t, o, func(t *testing.T, d *processtest.Deployment) {
 		all := d.NodesOf("eu")
 		d.At("eu-1").CreateTable("orders")
@@ -256,7 +255,7 @@ func TestStrongTablesAreMeasuredApart(t *testing.T) {
 }
 
 func TestSilentAndFailingNodesAreListed(t *testing.T) {
-	processtest.Run(t, processtest.Options{Regions: nodestatsThreeNodes}, func(t *testing.T, d *processtest.Deployment) {
+	processtest.Run(t, processtest.Options{Regions: regionOfThree}, func(t *testing.T, d *processtest.Deployment) {
 		if got := getJSON[nodestats.Response](t, d, "eu-1", "/nodes/metrics"); len(got.Nodes) != 3 || got.Unreachable == nil || len(got.Unreachable) > 0 {
 			t.Errorf("a healthy region: %+v", got)
 		}

@@ -1,4 +1,3 @@
-// Package integration tests traces and the slow-request log of whole deployments, on virtual time.
 package integration
 
 import (
@@ -93,13 +92,6 @@ func (r *rig) newDisk() disk {
 		return nil
 	})
 	return disk{fs, r}
-}
-
-func (r *rig) must(_ any, err error) {
-	r.Helper()
-	if err != nil {
-		r.Fatal(err)
-	}
 }
 
 // newTrace returns a trace ID, and the option that makes a request a part of that trace.

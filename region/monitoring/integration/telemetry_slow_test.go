@@ -20,6 +20,7 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/monitoring/telemetry"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
@@ -36,7 +37,7 @@ func (r *rig) slowPuts() (lines map[string]line, leader string) {
 	group := r.At("eu").Record(orders).Partitions[0].Group
 	for i, name := range r.NodesOf("eu") {
 		id, traced := r.newTrace()
-		r.must(r.At(name).Client.PutItem(r.Context(), put(orders, i), traced))
+		must.Get(r.At(name).Client.PutItem(r.Context(), put(orders, i), traced))
 		l := r.slowLine(id)
 		if l.Operation != "PutItem" || l.Table != orders || l.Status != http.StatusOK || len(l.Request) != 52 || l.Attempts != 1 ||
 			l.Duration < slowSync || l.Slowest.Duration < slowSync || l.Slowest.Group != uint64(group) {
@@ -71,7 +72,7 @@ func TestLostLeaderIsLogged(t *testing.T) {
 			r.Net.Cut(leader, name)
 		}
 		id, traced := r.newTrace()
-		r.must(r.At(others[0]).Client.PutItem(r.Context(), put(orders, 0), traced))
+		must.Get(r.At(others[0]).Client.PutItem(r.Context(), put(orders, 0), traced))
 		if l := r.slowLine(id); l.Attempts < 2 || l.Slowest.Node != leader || l.Slowest.Error == "" || l.Stages["backoff"] == 0 {
 			r.Errorf("%s was cut off, and the log has %s", leader, l.text)
 		}
@@ -86,7 +87,7 @@ func TestSlowLogIsLimited(t *testing.T) {
 		r.At("eu").CreateTable(orders)
 		time.Sleep(slowWindow)
 		before := len(r.log.lines("slow request"))
-		r.must(r.At("eu").Client.PutItem(r.Context(), put(orders, 0))) // not slow
+		must.Get(r.At("eu").Client.PutItem(r.Context(), put(orders, 0))) // not slow
 		r.syncTime.Store(int64(slowSync))
 		for round := 1; round <= 2; round++ {
 			var wg sync.WaitGroup
@@ -114,16 +115,16 @@ func TestLongPollIsNotSlow(t *testing.T) {
 			in.StreamSpecification = &types.StreamSpecification{StreamEnabled: aws.Bool(true), StreamViewType: types.StreamViewTypeNewImage}
 		})
 		table, err := n.Client.DescribeTable(r.Context(), &dynamodb.DescribeTableInput{TableName: aws.String(orders)})
-		r.must(table, err)
+		must.Succeed(r.T, err)
 		streams := dynamodbstreams.New(dynamodbstreams.Options{Region: n.Region, BaseEndpoint: &n.URL, HTTPClient: r.HTTP, Credentials: n.Client.Options().Credentials})
 		stream, err := streams.DescribeStream(r.Context(), &dynamodbstreams.DescribeStreamInput{StreamArn: table.Table.LatestStreamArn})
-		r.must(stream, err)
+		must.Succeed(r.T, err)
 		at, err := streams.GetShardIterator(r.Context(), &dynamodbstreams.GetShardIteratorInput{
 			StreamArn: table.Table.LatestStreamArn, ShardId: stream.StreamDescription.Shards[0].ShardId, ShardIteratorType: "LATEST",
 		})
-		r.must(at, err)
+		must.Succeed(r.T, err)
 		began := time.Now()
-		r.must(streams.GetRecords(r.Context(), &dynamodbstreams.GetRecordsInput{ShardIterator: at.ShardIterator}))
+		must.Get(streams.GetRecords(r.Context(), &dynamodbstreams.GetRecordsInput{ShardIterator: at.ShardIterator}))
 		if took := time.Since(began); took < 100*time.Millisecond {
 			r.Fatalf("the poll took only %v", took)
 		}
@@ -185,7 +186,7 @@ func TestDescribeTableWithoutAQuorum(t *testing.T) {
 			r.Net.Cut(names[0], other)
 		}
 		id, traced := r.newTrace()
-		r.must(n.Client.DescribeTable(r.Context(), &dynamodb.DescribeTableInput{TableName: new(orders)}, traced))
+		must.Get(n.Client.DescribeTable(r.Context(), &dynamodb.DescribeTableInput{TableName: new(orders)}, traced))
 		if l := r.slowLine(id); l.Duration > 500*time.Millisecond || l.Slowest.Group != 1 || l.Slowest.Error == "" {
 			r.Errorf("want a failed wait for the catalog of at most 500 ms, got %s", l.text)
 		}

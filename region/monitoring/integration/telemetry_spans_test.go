@@ -18,6 +18,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	stages "github.com/roundtabledb/roundtable/cluster/transport/trace"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/destination/kinesis/kinesistest"
 	"github.com/roundtabledb/roundtable/region/destination/trigger"
@@ -52,7 +53,7 @@ func TestWritesAndReadsAtEveryNode(t *testing.T) {
 			client := r.At(name).Client
 			id, traced := r.newTrace()
 			out, err := client.PutItem(r.Context(), put(orders, i), traced)
-			r.must(out, err)
+			must.Succeed(r.T, err)
 			requestID, _ := middleware.GetRequestIDMetadata(out.ResultMetadata)
 			write := r.trace(id)
 			r.want(write, "DynamoDB.PutItem", inOrders, "db.system.name=aws.dynamodb", "db.operation.name=PutItem",
@@ -63,12 +64,12 @@ func TestWritesAndReadsAtEveryNode(t *testing.T) {
 
 			time.Sleep(time.Second) // for the followers to apply the write
 			id, traced = r.newTrace()
-			r.must(client.GetItem(r.Context(), consistentGet(orders, i), traced))
+			must.Get(client.GetItem(r.Context(), consistentGet(orders, i), traced))
 			r.want(r.trace(id), "read_index", inOrders, group)
 			r.want(r.trace(id), "store_read", inOrders, group)
 
 			id, traced = r.newTrace()
-			r.must(client.Scan(r.Context(), &dynamodb.ScanInput{TableName: aws.String(orders)}, traced))
+			must.Get(client.Scan(r.Context(), &dynamodb.ScanInput{TableName: aws.String(orders)}, traced))
 			r.want(r.trace(id), "DynamoDB.Scan/store_read", inOrders, group)
 		}
 		if remote != 2 {
@@ -90,8 +91,8 @@ func TestNodeWithoutAPeerReadsAndSearchesRemotely(t *testing.T) {
 		for _, name := range r.NodesOf("eu") {
 			n := r.At(name)
 			id, traced := r.newTrace()
-			r.must(n.Client.GetItem(r.Context(), consistentGet(orders, 0), traced))
-			r.must(n.Client.SearchVectors(r.Context(), &dynamodb.SearchVectorsInput{
+			must.Get(n.Client.GetItem(r.Context(), consistentGet(orders, 0), traced))
+			must.Get(n.Client.SearchVectors(r.Context(), &dynamodb.SearchVectorsInput{
 				TableName: aws.String(orders), IndexName: aws.String("near"), TopK: aws.Int32(1),
 				SearchVector: []types.AttributeValue{&types.AttributeValueMemberN{Value: "1"}},
 			}, traced))
@@ -126,8 +127,8 @@ func TestStrongTable(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		for i, region := range regions {
 			id, traced := r.newTrace()
-			r.must(r.At(region).Client.PutItem(r.Context(), put(orders, i), traced))
-			r.must(r.At(region).Client.GetItem(r.Context(), consistentGet(orders, i), traced))
+			must.Get(r.At(region).Client.PutItem(r.Context(), put(orders, i), traced))
+			must.Get(r.At(region).Client.GetItem(r.Context(), consistentGet(orders, i), traced))
 			both := r.trace(id)
 			r.wantCommit(both, inOrders)
 			if quorum, sync := durationOf(both.find("quorum")), durationOf(both.find("wal_sync")); quorum < delay || sync >= delay {
@@ -155,9 +156,9 @@ func TestTransactions(t *testing.T) {
 		n.CreateTable(orders)
 		n.CreateTable("stock")
 		const isNew, exists = "attribute_not_exists(" + secret + ")", "attribute_exists(" + secret + ")"
-		r.must(n.Client.TransactWriteItems(r.Context(), transaction(200, 201, isNew))) // creates the system table
+		must.Get(n.Client.TransactWriteItems(r.Context(), transaction(200, 201, isNew))) // creates the system table
 		id, traced := r.newTrace()
-		r.must(n.Client.TransactWriteItems(r.Context(), transaction(0, 100, isNew), traced))
+		must.Get(n.Client.TransactWriteItems(r.Context(), transaction(0, 100, isNew), traced))
 		committed := r.trace(id)
 		request := r.want(committed, "DynamoDB.TransactWriteItems", "aws.dynamodb.table_names=[orders stock]", "roundtable.stage_count.wal_sync=102")
 		if slices.Contains(attributesOf(request), inOrders) {
@@ -191,7 +192,7 @@ func TestTransactions(t *testing.T) {
 		id, traced = r.newTrace()
 		wg.Go(func() { _, _ = n.Client.PutItem(r.Context(), put(orders, 0), traced) })
 		for range 30 {
-			r.must(n.Client.GetItem(r.Context(), consistentGet(orders, 0), traced))
+			must.Get(n.Client.GetItem(r.Context(), consistentGet(orders, 0), traced))
 			time.Sleep(10 * time.Millisecond)
 		}
 		wg.Wait()
@@ -276,7 +277,7 @@ func TestRefusedReplicationFails(t *testing.T) {
 		r.At("eu").AddReplicas(orders, "us")
 		id, traced := r.newTrace()
 		for n := range 10 { // a write that is sent before its span is known is not traced
-			r.must(r.At("eu").Client.PutItem(r.Context(), put(orders, n), traced))
+			must.Get(r.At("eu").Client.PutItem(r.Context(), put(orders, n), traced))
 			time.Sleep(2 * time.Second)
 		}
 		for _, path := range []string{"DynamoDB.PutItem/commit/ship", "DynamoDB.PutItem/commit/ship/merge"} {
@@ -296,14 +297,14 @@ func TestForwardedRequestIsOneTrace(t *testing.T) {
 	run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Routing: true}, true, func(r *rig) {
 		r.At("us").CreateTable(orders)
 		viaEU := func(o *dynamodb.Options) { o.BaseEndpoint = aws.String("http://" + r.At("eu").RoutingAddress()) }
-		r.must(r.At("us").Client.PutItem(r.Context(), put(orders, 0), viaEU))
+		must.Get(r.At("us").Client.PutItem(r.Context(), put(orders, 0), viaEU))
 		forwarded := r.trace(r.awaitSpan("forward").SpanContext().TraceID().String())
 		r.want(forwarded, "forward", "roundtable.remote_region=us")
 		r.want(forwarded, "forward/DynamoDB.PutItem/commit")
 
 		// The SDK signs this traceparent, so it must arrive unchanged.
 		id, traced := r.newTrace()
-		r.must(r.At("us").Client.PutItem(r.Context(), put(orders, 0), viaEU, traced))
+		must.Get(r.At("us").Client.PutItem(r.Context(), put(orders, 0), viaEU, traced))
 		if siblings := r.trace(id); siblings["forward"] == nil || siblings["DynamoDB.PutItem"] == nil {
 			r.Errorf("got %v", siblings)
 		}
@@ -331,11 +332,11 @@ func TestJobsAndDeliveries(t *testing.T) {
 			in.StreamSpecification = &types.StreamSpecification{StreamEnabled: aws.Bool(true), StreamViewType: types.StreamViewTypeNewImage}
 		})
 		table, err := n.Client.DescribeTable(r.Context(), &dynamodb.DescribeTableInput{TableName: aws.String(orders)})
-		r.must(table, err)
-		r.must(n.Triggers().Create(r.Context(), trigger.CreateRequest{
+		must.Succeed(r.T, err)
+		must.Get(n.Triggers().Create(r.Context(), trigger.CreateRequest{
 			EventSourceARN: *table.Table.LatestStreamArn, StartingPosition: trigger.Latest, Change: trigger.Change{Function: aws.String("notify")},
 		}))
-		r.must(nil, n.Kinesis().Enable(r.Context(), orders, kinesistest.ARNPrefix+"changes", "MILLISECOND"))
+		must.Succeed(r.T, n.Kinesis().Enable(r.Context(), orders, kinesistest.ARNPrefix+"changes", "MILLISECOND"))
 		time.Sleep(time.Minute)
 		before := len(r.spans.Ended())
 		time.Sleep(time.Minute)
@@ -347,7 +348,7 @@ func TestJobsAndDeliveries(t *testing.T) {
 		r.wantAttributes(r.awaitSpan("deliver.kinesis"), inOrders, "roundtable.destination=changes", "messaging.batch.message_count=1")
 		r.wantAttributes(r.awaitSpan("deliver.trigger"), inOrders, "messaging.batch.message_count=1", "error.type=function_error")
 
-		r.must(n.Backups().Create(r.Context(), orders, "nightly"))
+		must.Get(n.Backups().Create(r.Context(), orders, "nightly"))
 		for _, name := range []string{"job.plan", "job.step", "job.finish"} {
 			r.wantAttributes(r.awaitSpan(name), "roundtable.job.subject="+orders)
 		}
