@@ -1,3 +1,5 @@
+// Package integration tests evacuation, replication watermarks, outage reports, the routing endpoint and inherited tags
+// on deployments of several regions.
 package integration
 
 import (

@@ -51,10 +51,8 @@ func get(d *processtest.Deployment, node, path string) (a answer) {
 
 func (a answer) hasGap(text string) bool { return strings.Contains(fmt.Sprint(a.Gaps), text) }
 
-func outageKey(pk string) processtest.Item { return processtest.Item{"pk": processtest.S(pk)} }
-
 func remove(t *testing.T, n *processtest.Node, pk string) {
-	must.Get(n.Client.DeleteItem(t.Context(), &dynamodb.DeleteItemInput{TableName: aws.String("orders"), Key: outageKey(pk)}))
+	must.Get(n.Client.DeleteItem(t.Context(), &dynamodb.DeleteItemInput{TableName: aws.String("orders"), Key: key(pk)}))
 }
 
 // With four nodes, each partition is remote for one of them.
@@ -63,29 +61,29 @@ func TestLateWrites(t *testing.T) {
 		eu, us := d.At("eu"), d.At("us")
 		eu.CreateTable("orders")
 		eu.AddReplicas("orders", "us")
-		us.Put("orders", outageKey("early"), outageKey("deleted"))
+		us.Put("orders", key("early"), key("deleted"))
 		time.Sleep(5 * time.Second)
 		for _, node := range d.NodesOf("eu") {
 			d.Net.Cut(node, us.Name)
 		}
 		want := map[string]string{"deleted": " 0", "overwritten": "eu 1", "removed": "eu 0"}
-		items := []processtest.Item{outageKey("overwritten"), outageKey("removed"), outageKey("rewritten"), outageKey("loser")}
+		items := []processtest.Item{key("overwritten"), key("removed"), key("rewritten"), key("loser")}
 		for i := range 1100 {
-			items, want[fmt.Sprint(i)] = append(items, outageKey(fmt.Sprint(i))), " 1"
+			items, want[fmt.Sprint(i)] = append(items, key(fmt.Sprint(i))), " 1"
 		}
 		us.Put("orders", items...)
 		remove(t, us, "deleted")
 		us.Split("orders")
 		time.Sleep(20 * time.Second)
-		eu.Put("orders", outageKey("loser"), outageKey("local"))
+		eu.Put("orders", key("loser"), key("local"))
 		d.Await("the plan reports the ongoing outage", func() bool { return get(d, "eu", "orders").hasGap("may still arrive") })
 
 		d.Net.HealAll()
 		d.Await("the backlog has arrived", func() bool { a := get(d, "eu", "orders"); return len(a.Periods) == 1 && len(a.Gaps) == 0 })
 		time.Sleep(15 * time.Second)
-		eu.Put("orders", outageKey("overwritten"))
+		eu.Put("orders", key("overwritten"))
 		remove(t, eu, "removed")
-		us.Put("orders", outageKey("rewritten"))
+		us.Put("orders", key("rewritten"))
 		time.Sleep(5 * time.Second)
 
 		p := get(d, "eu", "orders").Periods[0]
@@ -125,7 +123,7 @@ func TestMergedWrites(t *testing.T) {
 		eu.AddReplicas("orders", "us")
 		update := func(n *processtest.Node, pk, expression string) {
 			must.Get(n.Client.UpdateItem(t.Context(), &dynamodb.UpdateItemInput{
-				TableName: aws.String("orders"), Key: outageKey(pk), UpdateExpression: &expression,
+				TableName: aws.String("orders"), Key: key(pk), UpdateExpression: &expression,
 				ExpressionAttributeValues: processtest.Item{":v": &types.AttributeValueMemberN{Value: "1"}},
 			}))
 		}
@@ -181,7 +179,7 @@ func TestPeriodsAndGaps(t *testing.T) {
 			}
 		}
 
-		us.Put("orders", outageKey("deleted"))
+		us.Put("orders", key("deleted"))
 		d.Await("the item arrives", func() bool { return len(get(d, "eu", scan).Writes) == 1 })
 		remove(t, us, "deleted")
 		d.Await("the tombstone is collected", func() bool { return len(get(d, "eu", scan).Writes) == 0 })

@@ -22,6 +22,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 
 	"github.com/roundtabledb/roundtable/cluster/transport/certs"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/process"
 )
@@ -48,13 +49,6 @@ type scenario struct {
 	tls *tls.Config
 }
 
-func (s *scenario) must(err error) {
-	s.Helper()
-	if err != nil {
-		s.Fatal(err)
-	}
-}
-
 func (s *scenario) fails(err error, texts ...string) {
 	s.Helper()
 	for _, text := range texts {
@@ -73,11 +67,11 @@ func (s *scenario) configure(c *process.Config, log io.Writer) {
 		c.Logger = slog.New(slog.NewTextHandler(log, nil))
 	case "ap":
 		authority, err := certs.OpenCA(s.dir, "roundtable")
-		s.must(err)
+		must.Succeed(s.T, err)
 		certificate, key, err := authority.Issue(s.dir, "ap", "roundtable", []string{"ap-1"}, 365*24*time.Hour)
-		s.must(err)
+		must.Succeed(s.T, err)
 		c.Certificate, err = certs.Open(certs.Files{Certificate: certificate, Key: key}, c.Logger)
-		s.must(err)
+		must.Succeed(s.T, err)
 		s.tls = &tls.Config{RootCAs: authority.Roots()}
 	}
 }
@@ -99,19 +93,19 @@ func (s *scenario) admin() aws.Config { return s.config(s.routed(), officeIP, "k
 
 func (s *scenario) file(name string) string {
 	text, err := os.ReadFile(filepath.Join(s.dir, name))
-	s.must(err)
+	must.Succeed(s.T, err)
 	return string(text)
 }
 
 func (s *scenario) get(url, authorization string) (status int, body string) {
 	r, err := http.NewRequestWithContext(s.Context(), http.MethodGet, url, nil)
-	s.must(err)
+	must.Succeed(s.T, err)
 	r.Header.Set("Authorization", authorization)
 	response, err := s.d.HTTP.Do(r)
-	s.must(err)
+	must.Succeed(s.T, err)
 	defer response.Body.Close()
 	text, err := io.ReadAll(response.Body)
-	s.must(err)
+	must.Succeed(s.T, err)
 	return response.StatusCode, string(text)
 }
 
@@ -124,7 +118,7 @@ func (s *scenario) expectProtection(us, eu bool) {
 	s.Helper()
 	for region, want := range map[string]bool{"us": us, "eu": eu} {
 		out, err := s.d.At(region).Client.DescribeTable(s.Context(), &dynamodb.DescribeTableInput{TableName: aws.String("orders")})
-		s.must(err)
+		must.Succeed(s.T, err)
 		if got := aws.ToBool(out.Table.DeletionProtectionEnabled); got != want {
 			s.Errorf("deletion protection in %s is %v", region, got)
 		}
@@ -133,9 +127,9 @@ func (s *scenario) expectProtection(us, eu bool) {
 
 func TestRoutingEndpoint(t *testing.T) {
 	s := &scenario{T: t, dir: t.TempDir()}
-	s.must(os.WriteFile(filepath.Join(s.dir, "users"), []byte(routingUsers), 0o600))
+	must.Succeed(s.T, os.WriteFile(filepath.Join(s.dir, "users"), []byte(routingUsers), 0o600))
 	log, err := os.Create(filepath.Join(s.dir, "log"))
-	s.must(err)
+	must.Succeed(s.T, err)
 	defer log.Close()
 	options := processtest.Options{
 		Regions: map[string]int{"us": 1, "eu": 1, "ap": 1}, Partitions: 1, Routing: true,
@@ -146,8 +140,8 @@ func TestRoutingEndpoint(t *testing.T) {
 		d.At("eu").CreateTable("large")
 		d.At("us").CreateTable("orders")
 		d.At("us").AddReplicas("orders", "eu")
-		s.must(d.At("us").Replicator().Pause("eu"))
-		s.must(d.At("eu").Replicator().Pause("us"))
+		must.Succeed(s.T, d.At("us").Replicator().Pause("eu"))
+		must.Succeed(s.T, d.At("eu").Replicator().Pause("us"))
 		s.tableChanges()
 		s.authorization()
 		s.otherServices()
@@ -159,11 +153,11 @@ func TestRoutingEndpoint(t *testing.T) {
 func (s *scenario) tableChanges() {
 	forUS := s.admin()
 	forUS.Region = "us"
-	s.must(s.protect(forUS, true))
+	must.Succeed(s.T, s.protect(forUS, true))
 	s.expectProtection(true, false)
-	s.must(s.protect(s.admin(), true))
+	must.Succeed(s.T, s.protect(s.admin(), true))
 	s.expectProtection(true, true)
-	s.must(s.protect(s.admin(), false))
+	must.Succeed(s.T, s.protect(s.admin(), false))
 	s.expectProtection(true, false)
 	if want := `"source":"` + officeIP + `","operation":"UpdateTable"`; strings.Count(s.file("audit"), want) != 2 {
 		s.Errorf("the audit log should have %s twice:\n%s", want, s.file("audit"))
@@ -172,13 +166,13 @@ func (s *scenario) tableChanges() {
 	// The ordinary port changes its own table, and warns of changes only.
 	ordinary := s.config(s.d.At("us").URL, officeIP, "key", "secret")
 	_, err := dynamodb.NewFromConfig(ordinary).ListTables(s.Context(), &dynamodb.ListTablesInput{})
-	s.must(err)
+	must.Succeed(s.T, err)
 	if strings.Contains(s.file("log"), "--routing-listen") {
 		s.Errorf("unexpected warning:\n%s", s.file("log"))
 	}
-	s.must(s.protect(ordinary, false))
+	must.Succeed(s.T, s.protect(ordinary, false))
 	s.expectProtection(false, false)
-	s.must(s.protect(ordinary, true))
+	must.Succeed(s.T, s.protect(ordinary, true))
 	if log := s.file("log"); strings.Count(log, "--routing-listen") != 1 || !strings.Contains(log, "operation=UpdateTable signed_region=eu") {
 		s.Errorf("want one warning:\n%s", log)
 	}
@@ -216,13 +210,13 @@ func (s *scenario) authorization() {
 // otherServices covers the Query and REST protocols. Only "eu" knows the user and checks signatures.
 func (s *scenario) otherServices() {
 	identity, err := sts.NewFromConfig(s.admin()).GetCallerIdentity(s.Context(), &sts.GetCallerIdentityInput{})
-	s.must(err)
+	must.Succeed(s.T, err)
 	if !strings.HasSuffix(*identity.Arn, "user/admin") {
 		s.Errorf("caller: %s", *identity.Arn)
 	}
 	list := &lambda.ListEventSourceMappingsInput{MaxItems: aws.Int32(5)}
 	_, err = lambda.NewFromConfig(s.admin()).ListEventSourceMappings(s.Context(), list)
-	s.must(err)
+	must.Succeed(s.T, err)
 	_, err = lambda.NewFromConfig(s.config(s.routed(), officeIP, "key", "wrong")).ListEventSourceMappings(s.Context(), list)
 	s.fails(err, "InvalidSignatureException")
 }
@@ -239,11 +233,11 @@ func (s *scenario) largeBodies() {
 	s.fails(err, "UnrecognizedClientException")
 	client := dynamodb.NewFromConfig(s.admin())
 	written, err := client.BatchWriteItem(s.Context(), batch)
-	s.must(err)
+	must.Succeed(s.T, err)
 	out, err := client.GetItem(s.Context(), &dynamodb.GetItemInput{
 		TableName: aws.String("large"), Key: processtest.Item{"pk": processtest.S("2")}, ConsistentRead: aws.Bool(true),
 	})
-	s.must(err)
+	must.Succeed(s.T, err)
 	if got, _ := out.Item["value"].(*types.AttributeValueMemberS); len(written.UnprocessedItems) > 0 || got == nil || got.Value != value {
 		s.Error("the large item was not stored")
 	}
