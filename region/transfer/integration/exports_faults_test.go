@@ -14,6 +14,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/service/objstore"
 	"github.com/roundtabledb/roundtable/region/transfer/exports"
@@ -97,10 +98,10 @@ func TestLateAttemptsChangeNothing(t *testing.T) {
 		abandoned := f.keys(dir)[1]
 		data := f.object(abandoned)
 		// This is how an attempt by a release that compresses differently would look.
-		f.must(objstore.PutBytes(t.Context(), f.d.Store, dir+path.Base(*e.ExportArn)+"-other.json.gz", data))
+		must.Succeed(f.t, objstore.PutBytes(t.Context(), f.d.Store, dir+path.Base(*e.ExportArn)+"-other.json.gz", data))
 		f.d.Store.SetFault(nil)
 		f.expectItems(e, items)
-		f.must(objstore.PutBytes(t.Context(), f.d.Store, abandoned, data))
+		must.Succeed(f.t, objstore.PutBytes(t.Context(), f.d.Store, abandoned, data))
 		f.expectItems(e, items)
 	})
 }
@@ -119,9 +120,9 @@ func TestExportOutlivesOutageAndSource(t *testing.T) {
 
 		f.failRequests(errDown, func(_ objstore.Op, key string) bool { return strings.HasPrefix(key, "exports/") })
 		disabled := f.start(input{TableArn: f.arn("other")})
-		f.must(f.Backups().DisablePITR(t.Context(), "other"))
+		must.Succeed(f.t, f.Backups().DisablePITR(t.Context(), "other"))
 		_, err := f.Client.DeleteTable(t.Context(), &dynamodb.DeleteTableInput{TableName: new("orders")})
-		f.must(err)
+		must.Succeed(f.t, err)
 		f.d.Await("the deletion", func() bool { return f.Record("orders") == nil })
 		time.Sleep(5 * time.Minute)
 		if status := f.describe(deleted).ExportStatus; status != types.ExportStatusInProgress {
@@ -137,7 +138,7 @@ func TestCancel(t *testing.T) {
 	run(t, processtest.Options{}, func(t *testing.T, f *fixture) {
 		f.putLarge("orders", 14)
 		e := f.startStalled()
-		f.must(f.Env().Jobs.Cancel(t.Context(), jobID(e)))
+		must.Succeed(f.t, f.Env().Jobs.Cancel(t.Context(), jobID(e)))
 		f.expectFailure(e, "Canceled", "canceled by an operator")
 	})
 }
@@ -182,15 +183,15 @@ func exportUnusableObject(t *testing.T, fault string) {
 		time.Sleep(time.Minute)
 		var key string
 		for o, err := range objstore.All(t.Context(), f.d.Store, objstore.ArchivePrefix+"data/") {
-			if f.must(err); o.Size > 300<<10 {
+			if must.Succeed(f.t, err); o.Size > 300<<10 {
 				key = o.Key
 			}
 		}
 		name, data := strings.TrimPrefix(key, objstore.ArchivePrefix), f.object(key)
 		data[len(data)/2]++
-		f.must(objstore.PutBytes(t.Context(), f.d.Store, key, data))
+		must.Succeed(f.t, objstore.PutBytes(t.Context(), f.d.Store, key, data))
 		if fault == "missing" {
-			f.must(f.d.Store.Delete(t.Context(), key))
+			must.Succeed(f.t, f.d.Store.Delete(t.Context(), key))
 		}
 		f.expectFailure(f.start(input{}), "ArchiveUnreadable", name+" is "+fault)
 		time.Sleep(30 * time.Second)

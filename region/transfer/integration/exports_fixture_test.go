@@ -19,6 +19,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 	"github.com/roundtabledb/roundtable/region/service/objstore"
@@ -51,17 +52,10 @@ func run(t *testing.T, o processtest.Options, test func(*testing.T, *fixture)) {
 
 func (f *fixture) at(name string) *fixture { return &fixture{f.d.At(name), f.t, f.d} }
 
-func (f *fixture) must(err error) {
-	f.t.Helper()
-	if err != nil {
-		f.t.Fatal(err)
-	}
-}
-
 func (f *fixture) enablePITR(table string) {
 	f.t.Helper()
 	_, err := f.Backups().EnablePITR(f.t.Context(), table, 35)
-	f.must(err)
+	must.Succeed(f.t, err)
 }
 
 func (f *fixture) arn(table string) *string {
@@ -72,15 +66,15 @@ func (f *fixture) arn(table string) *string {
 func (f *fixture) call(operation, body string) string {
 	f.t.Helper()
 	r, err := http.NewRequestWithContext(f.t.Context(), http.MethodPost, f.URL, strings.NewReader(body))
-	f.must(err)
+	must.Succeed(f.t, err)
 	r.Header.Set("Content-Type", "application/x-amz-json-1.0")
 	r.Header.Set("X-Amz-Target", awsjson.TargetPrefix+operation)
 	r.Header.Set("Authorization", "AWS4-HMAC-SHA256 Credential=key/20000101/"+f.Region+"/dynamodb/aws4_request, SignedHeaders=host, Signature=0")
 	response, err := f.d.HTTP.Do(r)
-	f.must(err)
+	must.Succeed(f.t, err)
 	defer response.Body.Close()
 	text, err := io.ReadAll(response.Body)
-	f.must(err)
+	must.Succeed(f.t, err)
 	return string(text)
 }
 
@@ -88,7 +82,7 @@ func (f *fixture) call(operation, body string) string {
 func (f *fixture) canonical(text string) string {
 	f.t.Helper()
 	it, err := awsjson.EncodeItem([]byte(text))
-	f.must(err)
+	must.Succeed(f.t, err)
 	return string(awsjson.AppendItem(nil, it))
 }
 
@@ -120,7 +114,7 @@ func (f *fixture) putLarge(table string, count int) (written []string) {
 func (f *fixture) delete(table, key string) {
 	f.t.Helper()
 	_, err := f.Client.DeleteItem(f.t.Context(), &dynamodb.DeleteItemInput{TableName: &table, Key: processtest.Item{"pk": processtest.S(key)}})
-	f.must(err)
+	must.Succeed(f.t, err)
 }
 
 // try starts an export, by default of "orders" to the bucket "exports".
@@ -141,14 +135,14 @@ func (f *fixture) try(client *dynamodb.Client, in input) (*description, error) {
 func (f *fixture) start(in input) *description {
 	f.t.Helper()
 	e, err := f.try(f.Client, in)
-	f.must(err)
+	must.Succeed(f.t, err)
 	return e
 }
 
 func (f *fixture) describe(e *description) *description {
 	f.t.Helper()
 	out, err := f.Client.DescribeExport(f.t.Context(), &dynamodb.DescribeExportInput{ExportArn: e.ExportArn})
-	f.must(err)
+	must.Succeed(f.t, err)
 	return out.ExportDescription
 }
 
@@ -174,14 +168,14 @@ func (f *fixture) expectError(err error, want string) {
 func (f *fixture) object(key string) []byte {
 	f.t.Helper()
 	data, err := objstore.GetBytes(f.t.Context(), f.d.Store, key, 1<<30)
-	f.must(err)
+	must.Succeed(f.t, err)
 	return data
 }
 
 func (f *fixture) keys(prefix string) (keys []string) {
 	f.t.Helper()
 	for o, err := range objstore.All(f.t.Context(), f.d.Store, prefix) {
-		f.must(err)
+		must.Succeed(f.t, err)
 		keys = append(keys, o.Key)
 	}
 	return keys
@@ -216,9 +210,9 @@ func (f *fixture) read(e *description) output {
 	}
 	var err error
 	out.summary, err = format.ParseSummary(manifest(*out.ExportManifest))
-	f.must(err)
+	must.Succeed(f.t, err)
 	out.files, err = format.ParseFiles(manifest(out.summary.ManifestFilesS3Key))
-	f.must(err)
+	must.Succeed(f.t, err)
 	var named []string
 	for _, file := range out.files {
 		named = append(named, bucket+file.DataFileS3Key)
@@ -237,9 +231,9 @@ func (f *fixture) readFile(bucket string, file format.DataFile) []string {
 	f.t.Helper()
 	data := f.object(bucket + file.DataFileS3Key)
 	r, err := gzip.NewReader(bytes.NewReader(data))
-	f.must(err)
+	must.Succeed(f.t, err)
 	text, err := io.ReadAll(r)
-	f.must(err)
+	must.Succeed(f.t, err)
 	lines := strings.Split(string(text), "\n")
 	lines = lines[:len(lines)-1]
 	sum := md5.Sum(data)
@@ -254,13 +248,13 @@ func (f *fixture) expectItems(e *description, want []string) output {
 	f.t.Helper()
 	out := f.read(e)
 	r, err := format.NewReader(strings.NewReader(strings.Join(out.lines, "\n")), format.Options{Format: format.Format(out.ExportFormat)})
-	f.must(err)
+	must.Succeed(f.t, err)
 	defer r.Close()
 	var got []string
 	for range out.lines {
 		var it item.Encoded
 		it, err = r.Next()
-		f.must(err)
+		must.Succeed(f.t, err)
 		got = append(got, string(awsjson.AppendItem(nil, it)))
 	}
 	f.expectLines(got, want)

@@ -15,6 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cluster/systable"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/region/service/objstore"
@@ -27,7 +28,7 @@ func (f *fixture) list(in dynamodb.ListExportsInput) (arns []string, sizes []int
 	f.t.Helper()
 	for pages := dynamodb.NewListExportsPaginator(f.Client, &in); pages.HasMorePages(); {
 		page, err := pages.NextPage(f.t.Context())
-		f.must(err)
+		must.Succeed(f.t, err)
 		for _, summary := range page.ExportSummaries {
 			arns = append(arns, *summary.ExportArn)
 		}
@@ -125,8 +126,8 @@ func TestExportStaysInsideFolder(t *testing.T) {
 	run(t, processtest.Options{Configure: folder}, func(t *testing.T, f *fixture) {
 		e := f.await(f.start(input{}))
 		_, err := os.Stat(filepath.Join(root, "exports", *e.ExportManifest))
-		f.must(err)
-		f.must(os.Symlink(outside, filepath.Join(root, "exports", "link")))
+		must.Succeed(f.t, err)
+		must.Succeed(f.t, os.Symlink(outside, filepath.Join(root, "exports", "link")))
 		// None of these can ever succeed, so they must not be retried.
 		for _, prefix := range []string{"link", *e.ExportManifest, strings.Repeat("x", 300)} {
 			if e := f.await(f.start(input{S3Prefix: &prefix})); e.ExportStatus != types.ExportStatusFailed {
@@ -146,8 +147,8 @@ func TestExportWithoutJobFails(t *testing.T) {
 		// This is the record of a request whose node crashed before it submitted the job.
 		e := exports.Export{ID: f.Env().NewID(), Started: time.Now(), Request: exports.Request{Table: "orders", TableARN: *f.arn("orders")}}
 		record, err := json.Marshal(e)
-		f.must(err)
-		f.must(f.Env().System.Put(t.Context(), "exports", systable.Record{Key: e.ID, Value: record}))
+		must.Succeed(f.t, err)
+		must.Succeed(f.t, f.Env().System.Put(t.Context(), "exports", systable.Record{Key: e.ID, Value: record}))
 		for _, want := range []types.ExportStatus{"IN_PROGRESS", "FAILED"} {
 			if got := f.describe(&description{ExportArn: new(e.ARN())}).ExportStatus; got != want {
 				t.Errorf("got %s, want %s", got, want)
@@ -192,7 +193,7 @@ func TestTokensAndHistory(t *testing.T) {
 		expect(dynamodb.ListExportsInput{TableArn: f.arn("orders"), MaxResults: new(int32(5))}, all[1:], 5, 5)
 
 		_, err = f.Client.DeleteTable(t.Context(), &dynamodb.DeleteTableInput{TableName: new("orders")})
-		f.must(err)
+		must.Succeed(f.t, err)
 		f.d.Await("the deletion", func() bool { return f.Record("orders") == nil })
 		expect(dynamodb.ListExportsInput{TableArn: f.arn("orders")}, nil, 0)
 		f.CreateTable("orders")
@@ -210,7 +211,7 @@ func TestTokensAndHistory(t *testing.T) {
 // expectLifetime checks the expiry of recent records, since waiting for it would take too long.
 func (f *fixture) expectLifetime(space string, want time.Duration) {
 	records, err := f.Env().System.List(f.t.Context(), space, systable.Range{})
-	f.must(err)
+	must.Succeed(f.t, err)
 	if len(records) == 0 {
 		f.t.Errorf("%s has no records", space)
 	}

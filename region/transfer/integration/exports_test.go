@@ -15,6 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/region/transfer/format"
@@ -52,7 +53,7 @@ func TestImportOfAnExportWithSeveralTasks(t *testing.T) {
 		items := slices.Concat(f.putLarge("orders", 40), f.put("orders", allTypes))
 		out := f.expectItems(f.start(input{}), items)
 		j, err := f.Env().Jobs.Get(t.Context(), jobID(out.description))
-		f.must(err)
+		must.Succeed(f.t, err)
 		if j.Tasks < 2 {
 			t.Errorf("the export had %d tasks", j.Tasks)
 		}
@@ -70,11 +71,11 @@ func TestImportOfAnExportWithSeveralTasks(t *testing.T) {
 				KeySchema:            []types.KeySchemaElement{{AttributeName: new("pk"), KeyType: "HASH"}},
 			},
 		})
-		f.must(err)
+		must.Succeed(f.t, err)
 		imported := started.ImportTableDescription
 		f.d.Await("the import", func() bool {
 			described, err := f.Client.DescribeImport(t.Context(), &dynamodb.DescribeImportInput{ImportArn: imported.ImportArn})
-			f.must(err)
+			must.Succeed(f.t, err)
 			imported = described.ImportTableDescription
 			return imported.ImportStatus != types.ImportStatusInProgress
 		})
@@ -120,7 +121,7 @@ func TestLayoutAndDescription(t *testing.T) {
 		f.expectLines(f.keys("exports/"), keys)
 		f.expectLines(out.lines, []string{`{"Item":{"pk":{"S":"a"},"v":{"N":"1"}}}`})
 		var summary map[string]any
-		f.must(json.Unmarshal(f.object("exports/"+*out.ExportManifest), &summary))
+		must.Succeed(f.t, json.Unmarshal(f.object("exports/"+*out.ExportManifest), &summary))
 		started := format.Timestamp(*e.StartTime)
 		if !reflect.DeepEqual(summary, map[string]any{
 			"version": "2020-06-30", "exportArn": *e.ExportArn, "startTime": started, "endTime": format.Timestamp(*out.EndTime), "exportTime": started,
@@ -140,7 +141,7 @@ func (f *fixture) changes(e *description) (lines []string, times map[string]time
 	times = map[string]time.Time{}
 	for _, line := range f.read(e).lines {
 		micros, err := strconv.ParseInt(writeTime.FindStringSubmatch(line)[2], 10, 64)
-		f.must(err)
+		must.Succeed(f.t, err)
 		line = writeTime.ReplaceAllString(line, "${1}T")
 		lines, times[line] = append(lines, line), time.UnixMicro(micros)
 	}
@@ -190,7 +191,7 @@ func TestIncrementalExport(t *testing.T) {
 		expect(incremental(inserted.Add(time.Millisecond), new(late.Add(time.Millisecond)), ""), change("late", 0, 1))
 
 		window, err := f.Backups().Window(t.Context(), "orders")
-		f.must(err)
+		must.Succeed(f.t, err)
 		expect(incremental(window.Earliest, &to, ""), change("kept", 0, 1), change("updated", 0, 3), change("reverted", 0, 1), change("inserted", 0, 1))
 
 		// A deleted item is filtered by its old image, and others by their new one.

@@ -15,6 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/region/service/objstore"
@@ -23,7 +24,7 @@ import (
 func (f *importsFixture) deleteTable(name string) {
 	f.t.Helper()
 	_, err := f.node.Client.DeleteTable(f.t.Context(), &dynamodb.DeleteTableInput{TableName: &name})
-	f.must(err)
+	must.Succeed(f.t, err)
 	f.Await("the deletion of "+name, func() bool { return f.node.Record(name) == nil })
 }
 
@@ -38,7 +39,7 @@ func (f *importsFixture) list(in *dynamodb.ListImportsInput) (pages [][]string) 
 	f.t.Helper()
 	for p := dynamodb.NewListImportsPaginator(f.node.Client, in); p.HasMorePages(); {
 		out, err := p.NextPage(f.t.Context())
-		f.must(err)
+		must.Succeed(f.t, err)
 		var arns []string
 		for _, s := range out.ImportSummaryList {
 			arns = append(arns, *s.ImportArn)
@@ -62,7 +63,7 @@ func TestDescription(t *testing.T) {
 			t.Errorf("described as %+v", d)
 		}
 		out, err := f.node.Client.DescribeTable(t.Context(), &dynamodb.DescribeTableInput{TableName: aws.String("orders")})
-		f.must(err)
+		must.Succeed(f.t, err)
 		if table := out.Table; *table.TableId != *started.TableId || table.TableStatus != types.TableStatusActive || table.GlobalSecondaryIndexes[0].IndexStatus != types.IndexStatusActive {
 			t.Errorf("the table is %+v", table)
 		}
@@ -249,7 +250,7 @@ func TestImportsPermissions(t *testing.T) {
 		for action, quoted := range map[string]bool{"nothing": true, "s3:GetObject": false} {
 			lack(action)
 			out, err := f.node.Client.DescribeImport(t.Context(), &dynamodb.DescribeImportInput{ImportArn: d.ImportArn})
-			f.must(err)
+			must.Succeed(f.t, err)
 			if message := *out.ImportTableDescription.FailureMessage; strings.Contains(message, "confidential") != quoted {
 				t.Errorf("a caller who lacks %s sees %q", action, message)
 			}
@@ -273,7 +274,7 @@ func TestTargetIsNotJudgedByItsPredecessor(t *testing.T) {
 			TableName: p.TableName, KeySchema: p.KeySchema, AttributeDefinitions: p.AttributeDefinitions, BillingMode: types.BillingModePayPerRequest,
 			Tags: []types.Tag{{Key: aws.String("team"), Value: aws.String("shop")}},
 		})
-		f.must(err)
+		must.Succeed(f.t, err)
 		f.refuse(in, "AccessDeniedException", "dynamodb:ImportTable")
 	})
 }

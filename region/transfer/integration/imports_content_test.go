@@ -13,6 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cluster/job"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 )
 
@@ -110,7 +111,7 @@ func TestVectorsAreValidatedAndIndexed(t *testing.T) {
 		out, err := f.node.Client.SearchVectors(t.Context(), &dynamodb.SearchVectorsInput{
 			TableName: aws.String("vectors"), IndexName: aws.String("near"), TopK: aws.Int32(5), SearchVector: []types.AttributeValue{&types.AttributeValueMemberN{Value: "1"}},
 		})
-		if f.must(err); len(out.SearchResults) != 1 || out.SearchResults[0].Score != 2 {
+		if must.Succeed(f.t, err); len(out.SearchResults) != 1 || out.SearchResults[0].Score != 2 {
 			t.Errorf("got %+v", out.SearchResults)
 		}
 	})
@@ -145,7 +146,7 @@ func TestItemsAreValidatedLikePutItem(t *testing.T) {
 		d := f.expect(f.start(withIndex(request("imported"), types.ScalarAttributeTypeS)), "ItemValidationError", accepted, refused)
 		for _, want := range f.node.Scan("put") {
 			got, err := f.node.Client.GetItem(t.Context(), &dynamodb.GetItemInput{TableName: aws.String("imported"), Key: processtest.Item{"pk": want["pk"]}})
-			if f.must(err); !reflect.DeepEqual(got.Item, want) {
+			if must.Succeed(f.t, err); !reflect.DeepEqual(got.Item, want) {
 				t.Errorf("%.80v differs", want["pk"])
 			}
 		}
@@ -193,7 +194,7 @@ func TestUnreadObjectIsNamedFirstAndFailsTheJob(t *testing.T) {
 		}
 		f.expectCount("orders", nil, 3)
 		j, err := f.node.Env().Jobs.Get(t.Context(), "import-"+path.Base(*d.ImportArn))
-		if f.must(err); j.State != job.Failed || j.Fraction() > 0.5 || !strings.Contains(j.Error, "orders/b stopped after 1 records") || strings.Contains(j.Error, "secret") {
+		if must.Succeed(f.t, err); j.State != job.Failed || j.Fraction() > 0.5 || !strings.Contains(j.Error, "orders/b stopped after 1 records") || strings.Contains(j.Error, "secret") {
 			t.Errorf("the job is %s at %.2f: %s", j.State, j.Fraction(), j.Error)
 		}
 	})
@@ -221,14 +222,14 @@ func TestExportIsImportedAgain(t *testing.T) {
 		_, err := f.node.Client.UpdateContinuousBackups(t.Context(), &dynamodb.UpdateContinuousBackupsInput{
 			TableName: aws.String("orders"), PointInTimeRecoverySpecification: &types.PointInTimeRecoverySpecification{PointInTimeRecoveryEnabled: aws.Bool(true)},
 		})
-		f.must(err)
+		must.Succeed(f.t, err)
 		for _, format := range types.ExportFormatIon.Values() {
 			out, err := f.node.Client.ExportTableToPointInTime(t.Context(), &dynamodb.ExportTableToPointInTimeInput{TableArn: source.TableArn, S3Bucket: aws.String(bucket), ExportFormat: format})
-			f.must(err)
+			must.Succeed(f.t, err)
 			export := out.ExportDescription
 			f.Await("the export", func() bool {
 				out, err := f.node.Client.DescribeExport(t.Context(), &dynamodb.DescribeExportInput{ExportArn: export.ExportArn})
-				f.must(err)
+				must.Succeed(f.t, err)
 				export = out.ExportDescription
 				return export.ExportStatus == types.ExportStatusCompleted
 			})

@@ -18,6 +18,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/region/service/objstore"
@@ -93,7 +94,7 @@ func (f *importsFixture) setOutage(ops ...objstore.Op) {
 
 func (f *importsFixture) cancel(d *importsDescription) {
 	f.t.Helper()
-	f.must(f.node.Env().Jobs.Cancel(f.t.Context(), "import-"+path.Base(*d.ImportArn)))
+	must.Succeed(f.t, f.node.Env().Jobs.Cancel(f.t.Context(), "import-"+path.Base(*d.ImportArn)))
 }
 
 // large has more records than one step takes, and 30 of them are invalid. Even compressed, it is
@@ -193,7 +194,7 @@ func TestChangedObject(t *testing.T) {
 		"before the checkpoint": func(f *importsFixture) { f.put("orders/1", strings.Replace(text, "k1", "x1", 1)) },
 		"after the checkpoint":  func(f *importsFixture) { f.put("orders/1", strings.Replace(text, "k29999", "x29999", 1)) },
 		"truncated":             func(f *importsFixture) { f.put("orders/1", lines(0, 1)) },
-		"deleted":               func(f *importsFixture) { f.must(f.Store.Delete(f.t.Context(), bucket+"/orders/1")) },
+		"deleted":               func(f *importsFixture) { must.Succeed(f.t, f.Store.Delete(f.t.Context(), bucket+"/orders/1")) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			runGated(t, processtest.Options{}, func(t *testing.T, f *importsFixture, g *gate) {

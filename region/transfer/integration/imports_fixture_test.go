@@ -15,6 +15,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/roundtabledb/roundtable/cmd/cli/dynamo"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 	"github.com/roundtabledb/roundtable/region/service/objstore"
@@ -35,16 +36,9 @@ func importsRun(t *testing.T, o processtest.Options, test func(*testing.T, *impo
 	processtest.Run(t, o, func(t *testing.T, d *processtest.Deployment) { test(t, &importsFixture{d, t, d.At("eu")}) })
 }
 
-func (f *importsFixture) must(err error) {
-	f.t.Helper()
-	if err != nil {
-		f.t.Fatal(err)
-	}
-}
-
 func (f *importsFixture) put(key, content string) {
 	f.t.Helper()
-	f.must(objstore.PutBytes(f.t.Context(), f.Store, bucket+"/"+key, []byte(content)))
+	must.Succeed(f.t, objstore.PutBytes(f.t.Context(), f.Store, bucket+"/"+key, []byte(content)))
 }
 
 func compress(c types.InputCompressionType, text string) string {
@@ -101,7 +95,7 @@ func withIndex(in *dynamodb.ImportTableInput, kind types.ScalarAttributeType) *d
 func (f *importsFixture) start(in *dynamodb.ImportTableInput) *importsDescription {
 	f.t.Helper()
 	out, err := f.node.Client.ImportTable(f.t.Context(), in)
-	f.must(err)
+	must.Succeed(f.t, err)
 	return out.ImportTableDescription
 }
 
@@ -165,7 +159,7 @@ func (f *importsFixture) expectCount(table string, index *string, want int) {
 	count := 0
 	for pages := dynamodb.NewScanPaginator(f.node.Client, in); pages.HasMorePages(); {
 		page, err := pages.NextPage(f.t.Context())
-		f.must(err)
+		must.Succeed(f.t, err)
 		count += int(page.Count)
 	}
 	if count != want {
@@ -178,6 +172,6 @@ func (f *importsFixture) call(operation, body string) (status int, response stri
 	f.t.Helper()
 	endpoint := dynamo.Endpoint{URL: f.node.URL, Region: f.node.Region, Client: f.HTTP, Credentials: aws.Credentials{AccessKeyID: "key", SecretAccessKey: "secret"}}
 	status, reply, err := endpoint.Call(f.t.Context(), awsjson.TargetPrefix+operation, body)
-	f.must(err)
+	must.Succeed(f.t, err)
 	return status, string(reply)
 }
