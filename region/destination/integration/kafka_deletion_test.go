@@ -51,7 +51,7 @@ func TestDeleteWaitsForTheBacklog(t *testing.T) {
 		}
 		must.Succeed(r.t, topic.CheckLast(r.records(), r.values()))
 		r.awaitReleased()
-		r.awaitNoConsumer()
+		awaitNoConsumer(r.t, r.d, r.n)
 	})
 }
 
@@ -219,7 +219,7 @@ func TestDiscardBacklog(t *testing.T) {
 					r.t.Errorf("the result is %+v", d)
 				}
 				r.awaitReleased()
-				r.awaitNoConsumer()
+				awaitNoConsumer(r.t, r.d, r.n)
 			})
 		})
 	}

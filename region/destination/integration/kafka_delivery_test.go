@@ -62,7 +62,7 @@ func TestDeliveryAcrossOutageSplitAndFailover(t *testing.T) {
 			r.t.Error(d.Gap)
 		}
 		must.Succeed(r.t, topic.CheckLast(r.records(), r.values()))
-		r.awaitNoConsumer()
+		awaitNoConsumer(r.t, r.d, r.n)
 		if all := r.n.Record(table).Kafka; len(all) != 0 {
 			r.t.Errorf("the table still has %+v", all)
 		}

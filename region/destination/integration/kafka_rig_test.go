@@ -31,9 +31,9 @@ import (
 )
 
 const (
-	table, topicName = "orders", "changes"
-	address          = "127.0.0.1:9092" // of a listener in memory
-	createPath       = "/kafka/events/create?source=orders&to=main&topic=changes"
+	topicName  = "changes"
+	address    = "127.0.0.1:9092" // of a listener in memory
+	createPath = "/kafka/events/create?source=orders&to=main&topic=changes"
 )
 
 type listener struct {
@@ -284,19 +284,5 @@ func (r *rig) awaitProblem(code string, listed bool) {
 	r.d.Await(fmt.Sprintf("%s to be listed: %v", code, listed), func() bool {
 		time.Sleep(time.Second)
 		return strings.Contains(r.problems(), `"`+code+`"`) == listed
-	})
-}
-
-func (r *rig) awaitNoConsumer() {
-	r.t.Helper()
-	r.d.Await("the consumers to be removed", func() bool {
-		for _, n := range r.n.Clusters().Nodes() {
-			for _, g := range n.Host().Groups() {
-				if len(g.Machine().Journal().Consumers) > 0 {
-					return false
-				}
-			}
-		}
-		return true
 	})
 }

@@ -65,13 +65,13 @@ func (r *kinesisRig) awaitRecord(match func(*catalog.Table) bool) {
 	r.t.Helper()
 	ctx, cancel := context.WithTimeout(r.t.Context(), 5*time.Minute)
 	defer cancel()
-	r.must(r.n.Node().Catalog().Await(ctx, func(s *catalog.State) bool { return match(s.Tables[kinesisTable]) }))
+	must.Get(r.n.Node().Catalog().Await(ctx, func(s *catalog.State) bool { return match(s.Tables[table]) }))
 }
 
 func (r *kinesisRig) beginConversion() {
 	r.t.Helper()
-	r.must(r.n.Client.UpdateTable(r.t.Context(), &dynamodb.UpdateTableInput{
-		TableName: aws.String(kinesisTable), MultiRegionConsistency: types.MultiRegionConsistencyStrong, ReplicaUpdates: []types.ReplicationGroupUpdate{
+	must.Get(r.n.Client.UpdateTable(r.t.Context(), &dynamodb.UpdateTableInput{
+		TableName: aws.String(table), MultiRegionConsistency: types.MultiRegionConsistencyStrong, ReplicaUpdates: []types.ReplicationGroupUpdate{
 			{Create: &types.CreateReplicationGroupMemberAction{RegionName: aws.String("us")}},
 			{Create: &types.CreateReplicationGroupMemberAction{RegionName: aws.String("ap")}},
 		}}))
@@ -79,7 +79,7 @@ func (r *kinesisRig) beginConversion() {
 
 func (r *kinesisRig) beginMove() {
 	r.t.Helper()
-	r.must(r.n.Client.UpdateTable(r.t.Context(), &dynamodb.UpdateTableInput{TableName: aws.String(kinesisTable), ReplicaUpdates: []types.ReplicationGroupUpdate{
+	must.Get(r.n.Client.UpdateTable(r.t.Context(), &dynamodb.UpdateTableInput{TableName: aws.String(table), ReplicaUpdates: []types.ReplicationGroupUpdate{
 		{Delete: &types.DeleteReplicationGroupMemberAction{RegionName: aws.String("us")}},
 		{Delete: &types.DeleteReplicationGroupMemberAction{RegionName: aws.String("ap")}},
 	}}))
@@ -98,14 +98,14 @@ func (r *kinesisRig) expectComplete() {
 
 func (r *kinesisRig) enablePITR() {
 	r.t.Helper()
-	r.must(r.n.Backups().EnablePITR(r.t.Context(), kinesisTable, 0))
+	must.Get(r.n.Backups().EnablePITR(r.t.Context(), table, 0))
 	r.expectArchived()
 }
 
 func (r *kinesisRig) expectArchived() {
 	r.t.Helper()
 	time.Sleep(30 * time.Second)
-	if w := must.Get(r.n.Backups().Window(r.t.Context(), kinesisTable)); len(w.Gaps) > 0 || time.Since(w.Latest) > 30*time.Second {
+	if w := must.Get(r.n.Backups().Window(r.t.Context(), table)); len(w.Gaps) > 0 || time.Since(w.Latest) > 30*time.Second {
 		r.t.Errorf("the recovery window is %+v", w)
 	}
 }
@@ -120,7 +120,7 @@ func (r *kinesisRig) keepWriting() (stop func() time.Duration) {
 			r.count++
 			began, key, value := time.Now(), fmt.Sprint("k", r.count%16), fmt.Sprint(r.count)
 			if _, err := r.n.Client.PutItem(r.t.Context(), &dynamodb.PutItemInput{
-				TableName: aws.String(kinesisTable), Item: processtest.Item{"pk": processtest.S(key), "v": processtest.S(value)},
+				TableName: aws.String(table), Item: processtest.Item{"pk": processtest.S(key), "v": processtest.S(value)},
 			}); err != nil {
 				r.t.Errorf("a write failed after %v: %v", time.Since(began), err)
 				return
@@ -140,7 +140,7 @@ func (r *kinesisRig) keepWriting() (stop func() time.Duration) {
 
 func (r *kinesisRig) expectStalled() {
 	r.t.Helper()
-	if m := r.n.Record(kinesisTable).Moving(); m == nil || m.Switched || !strings.Contains(m.Stalled, "let the Kinesis destination catch up, or disable it") {
+	if m := r.n.Record(table).Moving(); m == nil || m.Switched || !strings.Contains(m.Stalled, "let the Kinesis destination catch up, or disable it") {
 		r.t.Fatalf("the move is %+v", m)
 	}
 }
@@ -148,7 +148,7 @@ func (r *kinesisRig) expectStalled() {
 // closeAtCutOver begins a move whose hand-over finds a change that cannot be sent.
 func (r *kinesisRig) closeAtCutOver(g *gate) (stop func() time.Duration) {
 	r.t.Helper()
-	r.n.MakeStrong(kinesisTable, "us", "ap")
+	r.n.MakeStrong(table, "us", "ap")
 	g.delay.Store(int64(300 * time.Millisecond)) // so that some change is always on its way
 	stop = r.keepWriting()
 	r.beginMove()
@@ -175,9 +175,9 @@ func TestKinesisOutageAtTheCutOverOfAMove(t *testing.T) {
 
 func TestRequestsOutlastAnAbandonedCutOver(t *testing.T) {
 	runConversion(t, processtest.Options{}, func(r *kinesisRig, g *gate) {
-		ctx, name := r.t.Context(), aws.String(kinesisTable)
+		ctx, name := r.t.Context(), aws.String(table)
 		arn := must.Get(r.n.Client.DescribeTable(ctx, &dynamodb.DescribeTableInput{TableName: name})).Table.TableArn
-		r.must(r.n.Client.TagResource(ctx, &dynamodb.TagResourceInput{
+		must.Get(r.n.Client.TagResource(ctx, &dynamodb.TagResourceInput{
 			ResourceArn: arn, Tags: []types.Tag{{Key: aws.String("roundtable:strong-extensions"), Value: aws.String("enabled")}},
 		}))
 		stop := r.closeAtCutOver(g)
@@ -191,7 +191,7 @@ func TestRequestsOutlastAnAbandonedCutOver(t *testing.T) {
 			},
 			"batch": func() (any, error) {
 				return r.n.Client.BatchWriteItem(ctx, &dynamodb.BatchWriteItemInput{RequestItems: map[string][]types.WriteRequest{
-					kinesisTable: {{PutRequest: &types.PutRequest{Item: key("a")}}, {PutRequest: &types.PutRequest{Item: key("b")}}},
+					table: {{PutRequest: &types.PutRequest{Item: key("a")}}, {PutRequest: &types.PutRequest{Item: key("b")}}},
 				}}, once)
 			},
 			"transaction": func() (any, error) {
@@ -211,7 +211,7 @@ func TestRequestsOutlastAnAbandonedCutOver(t *testing.T) {
 		stop()
 		time.Sleep(5 * time.Second)
 		r.expectStalled()
-		if items := r.n.Scan(kinesisTable); len(items) != len(r.current)+4 {
+		if items := r.n.Scan(table); len(items) != len(r.current)+4 {
 			r.t.Errorf("the table has %d items", len(items))
 		}
 
@@ -251,7 +251,7 @@ func TestMoveUnderLoad(t *testing.T) {
 	for name, delay := range map[string]time.Duration{"healthy": 100 * time.Millisecond, "slow": 2200 * time.Millisecond} {
 		t.Run(name, func(t *testing.T) {
 			runConversion(t, processtest.Options{}, func(r *kinesisRig, g *gate) {
-				r.n.MakeStrong(kinesisTable, "us", "ap")
+				r.n.MakeStrong(table, "us", "ap")
 				r.beginMove()
 				r.awaitRecord(func(t *catalog.Table) bool { return t.Moving() != nil && t.Moving().Attempt > 0 })
 				g.delay.Store(int64(delay))
@@ -263,7 +263,7 @@ func TestMoveUnderLoad(t *testing.T) {
 				if name == "slow" {
 					r.expectStalled()
 					g.delay.Store(0)
-				} else if now := r.n.Record(kinesisTable); !regional(now) {
+				} else if now := r.n.Record(table); !regional(now) {
 					r.t.Errorf("the move is %+v", now.Moving())
 				}
 				r.awaitRecord(regional)
@@ -276,7 +276,7 @@ func TestMoveUnderLoad(t *testing.T) {
 func (r *kinesisRig) expectRollback(reason string) {
 	r.t.Helper()
 	r.awaitRecord(func(t *catalog.Table) bool { return t.Status == catalog.Active })
-	if now := r.n.Record(kinesisTable); now.Strong != nil || !strings.Contains(now.ConversionError, reason) {
+	if now := r.n.Record(table); now.Strong != nil || !strings.Contains(now.ConversionError, reason) {
 		r.t.Fatalf("the table is strong: %v, and the conversion's error is %q", now.Strong != nil, now.ConversionError)
 	}
 }
@@ -308,10 +308,10 @@ func TestOutageAtAConversionRollsItBack(t *testing.T) {
 
 		r.deleteAll()
 		r.d.Await("the replicas to go", func() bool {
-			return r.d.At("us").Record(kinesisTable) == nil && r.d.At("ap").Record(kinesisTable) == nil
+			return r.d.At("us").Record(table) == nil && r.d.At("ap").Record(table) == nil
 		})
-		r.n.MakeStrong(kinesisTable, "us", "ap")
-		if now := r.n.Record(kinesisTable); now.Strong == nil {
+		r.n.MakeStrong(table, "us", "ap")
+		if now := r.n.Record(table); now.Strong == nil {
 			r.t.Errorf("the second conversion failed: %s", now.ConversionError)
 		}
 		r.expectComplete()
@@ -327,7 +327,7 @@ func (r *kinesisRig) holdConversion() {
 	r.d.Net.Cut("eu-1", "ap-1")
 	r.d.Net.Cut("us-1", "ap-1")
 	r.d.Await("the vote of us", func() bool {
-		t := r.d.At("us").Record(kinesisTable)
+		t := r.d.At("us").Record(table)
 		return t != nil && t.Strong.Serves("us")
 	})
 }
@@ -336,10 +336,10 @@ func TestFailedRegistrationRollsAConversionBack(t *testing.T) {
 	runConversion(t, processtest.Options{}, func(r *kinesisRig, _ *gate) {
 		r.holdConversion()
 		shared := r.n.Clusters()[1].Node()
-		r.must(nil, shared.Catalog().Refresh(r.t.Context()))
-		to := hosted.Located{Table: shared.Catalog().State().Tables[kinesisTable], Node: shared}
+		must.Succeed(r.t, shared.Catalog().Refresh(r.t.Context()))
+		to := hosted.Located{Table: shared.Catalog().State().Tables[table], Node: shared}
 		for i := range limits.MaxJournalConsumers {
-			r.must(r.n.Env().Feed.At(to).Register(r.t.Context(), to.Table, feed.Registration{Name: fmt.Sprint("filler/", i)}))
+			must.Get(r.n.Env().Feed.At(to).Register(r.t.Context(), to.Table, feed.Registration{Name: fmt.Sprint("filler/", i)}))
 		}
 		r.d.Net.HealAll()
 		r.expectRollback("hand over the Kinesis destination")
@@ -354,7 +354,7 @@ func TestRollbackAfterTheHandOver(t *testing.T) {
 		r.awaitRecord((*catalog.Table).HandedOver)
 		r.d.Net.Cut("eu-1", "us-1")
 		r.d.Net.Cut("eu-1", "ap-1")
-		r.d.Await("the other regions to give up", func() bool { return r.d.At("us").Record(kinesisTable) == nil })
+		r.d.Await("the other regions to give up", func() bool { return r.d.At("us").Record(table) == nil })
 		r.d.Net.HealAll()
 		r.expectRollback("timed out")
 		r.expectComplete()

@@ -20,14 +20,13 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/feed"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/destination/kinesis"
 	"github.com/roundtabledb/roundtable/region/destination/kinesis/kinesistest"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/region/service/status"
 )
-
-const kinesisTable = "orders"
 
 // kinesisRig writes numbered changes to a table, and compares them with a stream.
 type kinesisRig struct {
@@ -51,41 +50,34 @@ func kinesisRun(t *testing.T, o processtest.Options, test func(*kinesisRig)) {
 	}
 	processtest.Run(t, o, func(t *testing.T, d *processtest.Deployment) {
 		r := &kinesisRig{t: t, d: d, n: d.At("eu"), service: service, want: map[string][]string{}, current: map[string]string{}}
-		r.n.CreateTable(kinesisTable)
+		r.n.CreateTable(table)
 		test(r)
 	})
-}
-
-func (r *kinesisRig) must(_ any, err error) {
-	r.t.Helper()
-	if err != nil {
-		r.t.Fatal(err)
-	}
 }
 
 func (r *kinesisRig) arn() *string { return aws.String(kinesistest.ARNPrefix + r.stream) }
 
 func (r *kinesisRig) requestEnable(c *dynamodb.Client) (any, error) {
-	return c.EnableKinesisStreamingDestination(r.t.Context(), &dynamodb.EnableKinesisStreamingDestinationInput{TableName: aws.String(kinesisTable), StreamArn: r.arn()})
+	return c.EnableKinesisStreamingDestination(r.t.Context(), &dynamodb.EnableKinesisStreamingDestinationInput{TableName: aws.String(table), StreamArn: r.arn()})
 }
 
 func (r *kinesisRig) enable(stream string) {
 	r.t.Helper()
 	r.stream, r.want = stream, map[string][]string{}
-	r.must(r.requestEnable(r.n.Client))
+	must.Get(r.requestEnable(r.n.Client))
 	r.await(types.DestinationStatusActive)
 }
 
 func (r *kinesisRig) disable() (description string) {
 	r.t.Helper()
-	r.must(r.n.Client.DisableKinesisStreamingDestination(r.t.Context(), &dynamodb.DisableKinesisStreamingDestinationInput{TableName: aws.String(kinesisTable), StreamArn: r.arn()}))
+	must.Get(r.n.Client.DisableKinesisStreamingDestination(r.t.Context(), &dynamodb.DisableKinesisStreamingDestinationInput{TableName: aws.String(table), StreamArn: r.arn()}))
 	return r.await(types.DestinationStatusDisabled)
 }
 
 func (r *kinesisRig) destinations(n *processtest.Node) []types.KinesisDataStreamDestination {
 	r.t.Helper()
-	out, err := n.Client.DescribeKinesisStreamingDestination(r.t.Context(), &dynamodb.DescribeKinesisStreamingDestinationInput{TableName: aws.String(kinesisTable)})
-	r.must(out, err)
+	out, err := n.Client.DescribeKinesisStreamingDestination(r.t.Context(), &dynamodb.DescribeKinesisStreamingDestinationInput{TableName: aws.String(table)})
+	must.Succeed(r.t, err)
 	return out.KinesisDataStreamDestinations
 }
 
@@ -117,7 +109,7 @@ func (r *kinesisRig) write() {
 		key, value := fmt.Sprint("k", i%8), fmt.Sprint(r.count)
 		r.d.Await("a write", func() bool {
 			_, err := r.n.Client.PutItem(r.t.Context(), &dynamodb.PutItemInput{
-				TableName: aws.String(kinesisTable), Item: processtest.Item{"pk": processtest.S(key), "v": processtest.S(value)},
+				TableName: aws.String(table), Item: processtest.Item{"pk": processtest.S(key), "v": processtest.S(value)},
 			})
 			return err == nil
 		})
@@ -127,7 +119,7 @@ func (r *kinesisRig) write() {
 
 func (r *kinesisRig) deleteAll() {
 	for key := range r.current {
-		r.must(r.n.Client.DeleteItem(r.t.Context(), &dynamodb.DeleteItemInput{TableName: aws.String(kinesisTable), Key: processtest.Item{"pk": processtest.S(key)}}))
+		must.Get(r.n.Client.DeleteItem(r.t.Context(), &dynamodb.DeleteItemInput{TableName: aws.String(table), Key: processtest.Item{"pk": processtest.S(key)}}))
 		r.expectChange(key, "")
 	}
 }
@@ -141,7 +133,7 @@ func (r *kinesisRig) received() map[string][]string {
 			UserIdentity       *struct{ Type string }
 			Dynamodb           struct{ Keys, OldImage, NewImage map[string]struct{ S string } }
 		}
-		r.must(nil, json.Unmarshal(entry.Data, &record))
+		must.Succeed(r.t, json.Unmarshal(entry.Data, &record))
 		if record.UserIdentity != nil {
 			record.EventName += " by " + record.UserIdentity.Type
 		}
@@ -175,22 +167,8 @@ func (r *kinesisRig) expectDescription(part string) {
 }
 
 func (r *kinesisRig) consumer() string {
-	d, _ := r.n.Record(kinesisTable).LiveKinesis()
+	d, _ := r.n.Record(table).LiveKinesis()
 	return "kinesis/" + d.ID
-}
-
-func (r *kinesisRig) awaitNoConsumer() {
-	r.t.Helper()
-	r.d.Await("the consumers to be removed", func() bool {
-		for _, n := range r.n.Clusters().Nodes() {
-			for _, g := range n.Host().Groups() {
-				if len(g.Machine().Journal().Consumers) > 0 {
-					return false
-				}
-			}
-		}
-		return true
-	})
 }
 
 func TestDeliveryAcrossOutageSplitAndNodeStop(t *testing.T) {
@@ -203,10 +181,10 @@ func TestDeliveryAcrossOutageSplitAndNodeStop(t *testing.T) {
 
 		r.service.SetFault(kinesistest.Hanging)
 		r.write()
-		r.n.Split(kinesisTable)
+		r.n.Split(table)
 		r.write()
-		backup, err := r.n.Client.CreateBackup(r.t.Context(), &dynamodb.CreateBackupInput{TableName: aws.String(kinesisTable), BackupName: aws.String("meanwhile")})
-		r.must(backup, err)
+		backup, err := r.n.Client.CreateBackup(r.t.Context(), &dynamodb.CreateBackupInput{TableName: aws.String(table), BackupName: aws.String("meanwhile")})
+		must.Succeed(r.t, err)
 		r.d.Await("a backup during the outage", func() bool {
 			out, err := r.n.Client.DescribeBackup(r.t.Context(), &dynamodb.DescribeBackupInput{BackupArn: backup.BackupDetails.BackupArn})
 			return err == nil && out.BackupDescription.BackupDetails.BackupStatus == types.BackupStatusAvailable
@@ -231,7 +209,7 @@ func TestDeliveryAcrossOutageSplitAndNodeStop(t *testing.T) {
 		if description := r.disable(); description != "" || !r.delivered() {
 			r.t.Errorf("disabled before the backlog was delivered: %q", description)
 		}
-		r.awaitNoConsumer()
+		awaitNoConsumer(r.t, r.d, r.n)
 	})
 }
 
@@ -239,11 +217,11 @@ func TestGapsTTLAndTableDeletion(t *testing.T) {
 	kinesisRun(t, processtest.Options{Partitions: 1}, func(r *kinesisRig) {
 		ctx, journal := r.t.Context(), r.n.Env().Feed
 		r.enable("ttl")
-		r.must(r.n.Client.UpdateTimeToLive(ctx, &dynamodb.UpdateTimeToLiveInput{
-			TableName: aws.String(kinesisTable), TimeToLiveSpecification: &types.TimeToLiveSpecification{AttributeName: aws.String("at"), Enabled: aws.Bool(true)},
+		must.Get(r.n.Client.UpdateTimeToLive(ctx, &dynamodb.UpdateTimeToLiveInput{
+			TableName: aws.String(table), TimeToLiveSpecification: &types.TimeToLiveSpecification{AttributeName: aws.String("at"), Enabled: aws.Bool(true)},
 		}))
-		r.n.Put(kinesisTable, processtest.Item{"pk": processtest.S("oversized"), "v": processtest.S(strings.Repeat("\x01", 200_000))})
-		r.n.Put(kinesisTable, processtest.Item{"pk": processtest.S("brief"), "at": &types.AttributeValueMemberN{Value: fmt.Sprint(time.Now().Unix() + 1)}})
+		r.n.Put(table, processtest.Item{"pk": processtest.S("oversized"), "v": processtest.S(strings.Repeat("\x01", 200_000))})
+		r.n.Put(table, processtest.Item{"pk": processtest.S("brief"), "at": &types.AttributeValueMemberN{Value: fmt.Sprint(time.Now().Unix() + 1)}})
 		r.want["brief"] = []string{"INSERT >", "REMOVE by Service >"}
 		r.awaitDelivery("of an expired item")
 		r.expectDescription("too large")
@@ -255,18 +233,18 @@ func TestGapsTTLAndTableDeletion(t *testing.T) {
 
 		r.service.SetFault(kinesistest.Healthy)
 		r.enable("overflow")
-		r.must(nil, journal.Remove(ctx, r.n.Record(kinesisTable), r.consumer()))
-		r.must(journal.Register(ctx, r.n.Record(kinesisTable), feed.Registration{Name: r.consumer(), OldImages: true, MaxBacklogBytes: 10_000}))
-		r.n.Put(kinesisTable, processtest.Item{"pk": processtest.S("lost"), "v": processtest.S(strings.Repeat("x", 20_000))})
+		must.Succeed(r.t, journal.Remove(ctx, r.n.Record(table), r.consumer()))
+		must.Get(journal.Register(ctx, r.n.Record(table), feed.Registration{Name: r.consumer(), OldImages: true, MaxBacklogBytes: 10_000}))
+		r.n.Put(table, processtest.Item{"pk": processtest.S("lost"), "v": processtest.S(strings.Repeat("x", 20_000))})
 		r.d.Await("the gap to be counted", func() bool { return r.n.Kinesis().Gaps() == 3 })
 		r.expectDescription("backlog limit exceeded")
 		r.write()
 		r.awaitDelivery("after a gap")
 
 		// A failed handover leaves the new partitions without the consumer.
-		r.must(nil, journal.Remove(ctx, r.n.Record(kinesisTable), r.consumer()))
-		r.must(nil, r.n.Node().Catalog().Update(ctx, func(txn *catalog.Txn) error {
-			t, _ := txn.Table(kinesisTable)
+		must.Succeed(r.t, journal.Remove(ctx, r.n.Record(table), r.consumer()))
+		must.Succeed(r.t, r.n.Node().Catalog().Update(ctx, func(txn *catalog.Txn) error {
+			t, _ := txn.Table(table)
 			t.Kinesis = slices.Clone(t.Kinesis)
 			d := &t.Kinesis[len(t.Kinesis)-1]
 			d.Placement, d.Gap = "strong/earlier", catalog.KinesisGap{}
@@ -274,7 +252,7 @@ func TestGapsTTLAndTableDeletion(t *testing.T) {
 			return nil
 		}))
 		r.d.Await("the consumer to be registered again", func() bool {
-			d, _ := r.n.Record(kinesisTable).LiveKinesis()
+			d, _ := r.n.Record(table).LiveKinesis()
 			return d.Placement == "local" && strings.Contains(d.Gap.Reason, "moved to other partitions")
 		})
 		r.write()
@@ -282,25 +260,25 @@ func TestGapsTTLAndTableDeletion(t *testing.T) {
 
 		r.service.SetFault(kinesistest.Hanging)
 		r.write()
-		r.must(r.n.Client.DeleteTable(ctx, &dynamodb.DeleteTableInput{TableName: aws.String(kinesisTable)}))
-		r.d.Await("the table to be deleted", func() bool { return r.n.Record(kinesisTable) == nil })
+		must.Get(r.n.Client.DeleteTable(ctx, &dynamodb.DeleteTableInput{TableName: aws.String(table)}))
+		r.d.Await("the table to be deleted", func() bool { return r.n.Record(table) == nil })
 		time.Sleep(14 * time.Minute)
 		if all := r.n.Kinesis().Deliveries(); len(all) != 1 || !all[0].Failing {
 			r.t.Errorf("before it gives up, the deleted table has the deliveries %+v", all)
 		}
-		r.awaitNoConsumer()
-		r.n.CreateTable(kinesisTable)
+		awaitNoConsumer(r.t, r.d, r.n)
+		r.n.CreateTable(table)
 		if all := r.destinations(r.n); len(all) != 0 {
 			r.t.Errorf("the new table has %d destinations", len(all))
 		}
 		r.d.Await("the lag to be zero", func() bool { return r.n.Kinesis().Lag() == 0 })
 
 		r.stream = "unreachable"
-		r.must(r.requestEnable(r.n.Client))
+		must.Get(r.requestEnable(r.n.Client))
 		r.await(types.DestinationStatusEnableFailed)
 		for i := range 12 {
 			r.stream = fmt.Sprint("no/stream/", i)
-			r.must(r.requestEnable(r.n.Client))
+			must.Get(r.requestEnable(r.n.Client))
 			r.await(types.DestinationStatusEnableFailed)
 		}
 		if all := r.destinations(r.n); len(all) != 10 {
@@ -314,8 +292,8 @@ func TestKinesisDeletedTableSendsItsBacklog(t *testing.T) {
 		r.enable("changes")
 		r.service.SetFault(kinesistest.Hanging)
 		r.write()
-		r.must(r.n.Client.DeleteTable(r.t.Context(), &dynamodb.DeleteTableInput{TableName: aws.String(kinesisTable)}))
-		r.d.Await("the table to be deleted", func() bool { return r.n.Record(kinesisTable) == nil })
+		must.Get(r.n.Client.DeleteTable(r.t.Context(), &dynamodb.DeleteTableInput{TableName: aws.String(table)}))
+		r.d.Await("the table to be deleted", func() bool { return r.n.Record(table) == nil })
 		r.service.SetFault(kinesistest.Healthy)
 		r.awaitDelivery("after the deletion")
 		r.d.Await("the partitions to be released", func() bool { return len(r.n.Node().Catalog().State().Past) == 0 })
@@ -330,7 +308,7 @@ func TestDisablingWaitsWhileTheBacklogShrinks(t *testing.T) {
 		r.enable("changes")
 		const items = 10
 		for i := range items {
-			r.n.Put(kinesisTable, processtest.Item{"pk": processtest.S(fmt.Sprint(i)), "v": processtest.S(strings.Repeat("x", 380_000))})
+			r.n.Put(table, processtest.Item{"pk": processtest.S(fmt.Sprint(i)), "v": processtest.S(strings.Repeat("x", 380_000))})
 		}
 		began := time.Now()
 		if description := r.disable(); description != "" || len(r.received()) != items || time.Since(began) < 40*time.Second {
@@ -357,19 +335,19 @@ func TestConversionToAndFromStrong(t *testing.T) {
 					finish()
 					r.write()
 					r.awaitDelivery("after a conversion")
-					r.d.Await("the new partitions to be confirmed", func() bool { return r.n.Record(kinesisTable).Kinesis[0].NextPlacement == "" })
+					r.d.Await("the new partitions to be confirmed", func() bool { return r.n.Record(table).Kinesis[0].NextPlacement == "" })
 					r.expectDescription("")
 				}
 				convert(func() {
 					_, err := r.n.Client.UpdateTable(r.t.Context(), &dynamodb.UpdateTableInput{
-						TableName: aws.String(kinesisTable), MultiRegionConsistency: types.MultiRegionConsistencyStrong, ReplicaUpdates: []types.ReplicationGroupUpdate{
+						TableName: aws.String(table), MultiRegionConsistency: types.MultiRegionConsistencyStrong, ReplicaUpdates: []types.ReplicationGroupUpdate{
 							{Create: &types.CreateReplicationGroupMemberAction{RegionName: aws.String("us")}},
 							{Create: &types.CreateReplicationGroupMemberAction{RegionName: aws.String("ap")}},
 						}})
 					if err == nil || !strings.Contains(err.Error(), "let the Kinesis destination catch up") {
 						r.t.Fatalf("a conversion with a backlog returned %v", err)
 					}
-				}, func() { r.n.MakeStrong(kinesisTable, "us", "ap") })
+				}, func() { r.n.MakeStrong(table, "us", "ap") })
 
 				eu := r.n
 				r.n = r.d.At("us")
@@ -381,7 +359,7 @@ func TestConversionToAndFromStrong(t *testing.T) {
 				r.n = eu
 
 				deleteReplicas := sync.OnceFunc(func() {
-					r.must(r.n.Client.UpdateTable(r.t.Context(), &dynamodb.UpdateTableInput{TableName: aws.String(kinesisTable), ReplicaUpdates: []types.ReplicationGroupUpdate{
+					must.Get(r.n.Client.UpdateTable(r.t.Context(), &dynamodb.UpdateTableInput{TableName: aws.String(table), ReplicaUpdates: []types.ReplicationGroupUpdate{
 						{Delete: &types.DeleteReplicationGroupMemberAction{RegionName: aws.String("us")}},
 						{Delete: &types.DeleteReplicationGroupMemberAction{RegionName: aws.String("ap")}},
 					}}))
@@ -389,12 +367,12 @@ func TestConversionToAndFromStrong(t *testing.T) {
 				convert(func() {
 					deleteReplicas()
 					r.d.Await("the move to wait", func() bool {
-						m := r.n.Record(kinesisTable).Moving()
+						m := r.n.Record(table).Moving()
 						return m != nil && strings.Contains(m.Stalled, "disable it")
 					})
 				}, func() {
 					deleteReplicas()
-					r.d.Await("the table to be regional", func() bool { return r.n.Record(kinesisTable).Strong == nil })
+					r.d.Await("the table to be regional", func() bool { return r.n.Record(table).Strong == nil })
 				})
 			})
 		})
@@ -404,9 +382,9 @@ func TestConversionToAndFromStrong(t *testing.T) {
 func TestDestinationOfOneReplica(t *testing.T) {
 	kinesisRun(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Partitions: 1}, func(r *kinesisRig) {
 		r.enable("changes")
-		r.n.AddReplicas(kinesisTable, "us")
+		r.n.AddReplicas(table, "us")
 		us := r.d.At("us")
-		us.Put(kinesisTable, processtest.Item{"pk": processtest.S("remote"), "v": processtest.S("1")})
+		us.Put(table, processtest.Item{"pk": processtest.S("remote"), "v": processtest.S("1")})
 		r.expectChange("remote", "1")
 		r.write()
 		r.awaitDelivery("of both regions' writes")
@@ -438,7 +416,7 @@ func TestUnorderedDeliveryOfAHotItem(t *testing.T) {
 		// The time is virtual.
 		deliver := func() time.Duration {
 			for i := range changes {
-				r.n.Put(kinesisTable, processtest.Item{"pk": processtest.S("hot"), "v": processtest.S(fmt.Sprintf("%4000d", i))})
+				r.n.Put(table, processtest.Item{"pk": processtest.S("hot"), "v": processtest.S(fmt.Sprintf("%4000d", i))})
 			}
 			written := time.Now()
 			for len(r.service.Records(r.stream)) < changes && time.Since(written) < time.Minute {
@@ -510,7 +488,7 @@ func TestWhoMayEnable(t *testing.T) {
 		if all := r.destinations(r.n); len(all) != 0 {
 			r.t.Fatalf("refused requests left %d destinations", len(all))
 		}
-		r.must(r.requestEnable(r.d.At("eu-2").ClientAs("owner", "secret")))
+		must.Get(r.requestEnable(r.d.At("eu-2").ClientAs("owner", "secret")))
 		r.await(types.DestinationStatusActive)
 	})
 }
@@ -527,7 +505,7 @@ func TestStatusShowsAFailingDestination(t *testing.T) {
 			}
 		}
 		r.service.SetFault(kinesistest.Healthy)
-		healthy := []status.Destination{{Kind: "kinesis", Name: "changes", Table: kinesisTable}}
+		healthy := []status.Destination{{Kind: "kinesis", Name: "changes", Table: table}}
 		r.d.Await("the recovery", func() bool { return slices.Equal(r.n.Status(r.t.Context()).Destinations, healthy) })
 		r.disable()
 		r.d.Await("the end of the destination", func() bool { return len(r.n.Status(r.t.Context()).Destinations) == 0 })
@@ -555,7 +533,7 @@ func TestKinesisLagIncludesTheWaitForMemory(t *testing.T) {
 			name := fmt.Sprint("stuck", i)
 			others = append(others, name)
 			r.n.CreateTable(name)
-			r.must(r.n.Client.EnableKinesisStreamingDestination(r.t.Context(), &dynamodb.EnableKinesisStreamingDestinationInput{
+			must.Get(r.n.Client.EnableKinesisStreamingDestination(r.t.Context(), &dynamodb.EnableKinesisStreamingDestinationInput{
 				TableName: &name, StreamArn: aws.String(kinesistest.ARNPrefix + name),
 			}))
 		}
@@ -578,7 +556,7 @@ func TestKinesisLagIncludesTheWaitForMemory(t *testing.T) {
 
 		// These sinks end while they wait or send.
 		for _, name := range others {
-			r.must(r.n.Client.DisableKinesisStreamingDestination(r.t.Context(), &dynamodb.DisableKinesisStreamingDestinationInput{
+			must.Get(r.n.Client.DisableKinesisStreamingDestination(r.t.Context(), &dynamodb.DisableKinesisStreamingDestinationInput{
 				TableName: &name, StreamArn: aws.String(kinesistest.ARNPrefix + name),
 			}))
 		}
@@ -594,7 +572,7 @@ func TestKinesisEndedSinkReportsNoFailure(t *testing.T) {
 		r.write()
 		time.Sleep(3 * time.Minute)
 		// This ends the sink, as the loss of leadership does.
-		r.must(nil, r.n.Env().Feed.Remove(r.t.Context(), r.n.Record(kinesisTable), r.consumer()))
+		must.Succeed(r.t, r.n.Env().Feed.Remove(r.t.Context(), r.n.Record(table), r.consumer()))
 		time.Sleep(12 * time.Second)
 		if d := r.n.Status(r.t.Context()).Destinations[0]; d.Failing || d.Lag > 0 {
 			r.t.Errorf("the status is %+v", d)

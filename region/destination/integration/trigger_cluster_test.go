@@ -12,6 +12,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/destination/trigger"
 	"github.com/roundtabledb/roundtable/region/process"
@@ -73,7 +74,7 @@ func TestTriggerGlobalAndStrongTables(t *testing.T) {
 		us.Put("Global", processtest.Item{"pk": processtest.S("remote")})
 		r.d.Await("the replicated write", func() bool { return r.history("g") == "remote" })
 		_, err := eu.Triggers().Delete(r.Context(), global)
-		r.must(err)
+		must.Succeed(r.T, err)
 
 		// The conversion drops the old partitions, so it must not run while they have a backlog.
 		eu.CreateTable(orders, withStream)
@@ -82,7 +83,7 @@ func TestTriggerGlobalAndStrongTables(t *testing.T) {
 		gone := processtest.Item{"pk": processtest.S("gone")}
 		eu.Put(orders, gone)
 		_, err = eu.Client.DeleteItem(r.Context(), &dynamodb.DeleteItemInput{TableName: new(orders), Key: gone})
-		r.must(err)
+		must.Succeed(r.T, err)
 		r.setStream(orders, false)
 		_, err = eu.Client.UpdateTable(r.Context(), &dynamodb.UpdateTableInput{
 			TableName: new(orders), MultiRegionConsistency: types.MultiRegionConsistencyStrong,
@@ -116,7 +117,7 @@ func TestTriggerGlobalAndStrongTables(t *testing.T) {
 		_, err = eu.Client.UpdateTable(r.Context(), &dynamodb.UpdateTableInput{TableName: new(orders), ReplicaUpdates: []types.ReplicationGroupUpdate{
 			{Delete: &types.DeleteReplicationGroupMemberAction{RegionName: new("ap")}}, {Delete: &types.DeleteReplicationGroupMemberAction{RegionName: new("us")}},
 		}})
-		r.must(err)
+		must.Succeed(r.T, err)
 		r.d.Await("the move", func() bool { return eu.Record(orders).Strong == nil })
 		r.write(orders, keys)
 		failures := r.stats(id).Failures
@@ -173,7 +174,7 @@ func TestRecordsOutliveTheRetention(t *testing.T) {
 			return len(r.getRecords(arn)) == 0 && r.stats(id).HeldBytes > 0 && r.stats(large).HeldBytes > 0 && r.stats(deleted).HeldBytes > 0
 		})
 		_, err := r.node.Client.DeleteTable(r.Context(), &dynamodb.DeleteTableInput{TableName: new("Deleted")})
-		r.must(err)
+		must.Succeed(r.T, err)
 		past := func() int { return len(r.node.Node().Catalog().State().Past) }
 		r.d.Await("the deletion", func() bool { return r.node.Record("Deleted") == nil })
 		time.Sleep(5 * time.Second)
@@ -192,7 +193,7 @@ func TestRecordsOutliveTheRetention(t *testing.T) {
 
 		for _, id := range []string{id, late, deleted} {
 			_, err := r.node.Triggers().Delete(r.Context(), id)
-			r.must(err)
+			must.Succeed(r.T, err)
 		}
 		// A longer retention does not protect what has already expired. Records within a minute of the
 		// newest held one are spared.
@@ -201,8 +202,8 @@ func TestRecordsOutliveTheRetention(t *testing.T) {
 		_, err = r.node.Client.TagResource(r.Context(), &dynamodb.TagResourceInput{
 			ResourceArn: &table, Tags: []types.Tag{{Key: new(schema.StreamRetentionTag), Value: new("7d")}},
 		})
-		r.must(err)
-		r.must(r.node.Node().Maintenance.ApplySettings(r.Context(), r.node.Record("Large")))
+		must.Succeed(r.T, err)
+		must.Succeed(r.T, r.node.Node().Maintenance.ApplySettings(r.Context(), r.node.Record("Large")))
 		// A second service on this node finds the disk low. Only its disk guard has work.
 		ctx, cancel := context.WithCancel(r.Context())
 		var running sync.WaitGroup

@@ -16,6 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/destination/trigger"
 	"github.com/roundtabledb/roundtable/region/process"
@@ -32,10 +33,10 @@ func scenarios(t *testing.T, tests ...func(r *triggerRig, table string)) {
 			r.node.CreateTable(table, withStream)
 			test(r, table)
 			all, _, err := r.node.Triggers().List(r.Context(), trigger.ListRequest{})
-			r.must(err)
+			must.Succeed(r.T, err)
 			for _, m := range all {
 				_, err := r.node.Triggers().Delete(r.Context(), m.UUID)
-				r.must(err)
+				must.Succeed(r.T, err)
 			}
 			r.d.Await("the workers to stop", func() bool { return len(r.node.Triggers().Stats()) == 0 })
 			r.mu.Lock()
@@ -64,7 +65,7 @@ func eventShape(r *triggerRig, table string) {
 	_, err := r.node.Client.UpdateTimeToLive(r.Context(), &dynamodb.UpdateTimeToLiveInput{
 		TableName: &table, TimeToLiveSpecification: &types.TimeToLiveSpecification{AttributeName: new("ttl"), Enabled: new(true)},
 	})
-	r.must(err)
+	must.Succeed(r.T, err)
 	r.write(table, "x")
 	r.node.Put(table, processtest.Item{"pk": processtest.S("x"), "ttl": &types.AttributeValueMemberN{Value: strconv.FormatInt(time.Now().Unix(), 10)}})
 	r.d.Await("the expiry", func() bool { return len(r.node.Scan(table)) == 0 })
@@ -73,7 +74,7 @@ func eventShape(r *triggerRig, table string) {
 	var got []events.DynamoDBEventRecord
 	for _, call := range r.invocations("a") {
 		var e events.DynamoDBEvent
-		r.must(json.Unmarshal(call.payload, &e))
+		must.Succeed(r.T, json.Unmarshal(call.payload, &e))
 		got = append(got, e.Records...)
 	}
 	arn := r.streamARN(table)
@@ -267,11 +268,11 @@ type failure struct {
 
 func (r *triggerRig) failures(prefix string) (all []failure) {
 	for o, err := range objstore.All(r.Context(), r.d.Store, prefix) {
-		r.must(err)
+		must.Succeed(r.T, err)
 		body, err := objstore.GetBytes(r.Context(), r.d.Store, o.Key, 1<<20)
-		r.must(err)
+		must.Succeed(r.T, err)
 		f := failure{key: o.Key}
-		r.must(json.Unmarshal(body, &f))
+		must.Succeed(r.T, json.Unmarshal(body, &f))
 		all = append(all, f)
 	}
 	return all
@@ -358,7 +359,7 @@ func purgeWhileRetrying(r *triggerRig, table string) {
 	disabled := r.create(table, "b", trigger.TrimHorizon, trigger.Change{Enabled: new(false)})
 	r.awaitResult(id, "PROBLEM")
 	_, _, err := r.node.Clusters().Purge(r.Context(), table, false, command.TrimRequest{Target: command.PurgeStream}, time.Now().Add(time.Minute))
-	r.must(err)
+	must.Succeed(r.T, err)
 	for _, id := range []string{id, disabled} {
 		r.awaitStatus(id, "the loss", func(s trigger.Status) bool { return s.LostRecords == 2 })
 	}
@@ -375,7 +376,7 @@ func purgeWhilePaused(r *triggerRig, table string) {
 	r.setStream(table, false)
 	r.awaitResult(id, "PROBLEM: the stream has been disabled")
 	_, _, err := r.node.Clusters().Purge(r.Context(), table, false, command.TrimRequest{Target: command.PurgeStream}, time.Now().Add(time.Minute))
-	r.must(err)
+	must.Succeed(r.T, err)
 	r.d.Await("the cursor to be removed", func() bool { return cursors(r.node) == 0 })
 	r.awaitStatus(id, "the loss", func(s trigger.Status) bool { return s.LostRecords == 2 })
 }
@@ -386,7 +387,7 @@ func lostCursor(r *triggerRig, table string) {
 	r.write(table, "x")
 	req := &command.CursorRequest{Op: command.RemoveCursor, StreamCursor: command.StreamCursor{Region: "eu", Name: id}}
 	res, err := r.node.Node().GroupClient(r.node.Record(table).Partitions[0].Group).Execute(r.Context(), &command.Command{Kind: command.Cursor, Cursor: req})
-	if r.must(err); !res.Applied {
+	if must.Succeed(r.T, err); !res.Applied {
 		r.Fatal("there was no cursor")
 	}
 	r.write(table, "x")

@@ -13,6 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodbstreams"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/destination/trigger"
 	"github.com/roundtabledb/roundtable/region/process"
@@ -48,7 +49,7 @@ func TestLocalWritesOnly(t *testing.T) {
 		_, err := r.node.Client.UpdateTimeToLive(r.Context(), &dynamodb.UpdateTimeToLiveInput{
 			TableName: new(orders), TimeToLiveSpecification: &types.TimeToLiveSpecification{AttributeName: new("ttl"), Enabled: new(true)},
 		})
-		r.must(err)
+		must.Succeed(r.T, err)
 		r.write(orders, "x") // reaches the other region by backfill
 		r.node.AddReplicas(orders, "us")
 		ttl := &types.AttributeValueMemberN{Value: fmt.Sprint(time.Now().Unix() + 10)}
@@ -102,7 +103,7 @@ func TestRedeliveryAfterUpgrade(t *testing.T) {
 // streamState describes the shards and the records of a stream.
 func (r *triggerRig) streamState(arn string) (state string) {
 	out, err := r.streams().DescribeStream(r.Context(), &dynamodbstreams.DescribeStreamInput{StreamArn: &arn})
-	r.must(err)
+	must.Succeed(r.T, err)
 	for _, s := range out.StreamDescription.Shards {
 		numbers := s.SequenceNumberRange
 		state += fmt.Sprintln(*s.ShardId, aws.ToString(s.ParentShardId), *numbers.StartingSequenceNumber, aws.ToString(numbers.EndingSequenceNumber))
@@ -117,7 +118,7 @@ func TestConversionsKeepStreamsAndTriggers(t *testing.T) {
 			r.write(orders, "abcd")
 			for key := range r.versions {
 				_, err := r.node.Client.DeleteItem(r.Context(), &dynamodb.DeleteItemInput{TableName: new(orders), Key: processtest.Item{"pk": processtest.S(key)}})
-				r.must(err)
+				must.Succeed(r.T, err)
 			}
 		}
 		eu.CreateTable(orders, withStream)
@@ -156,7 +157,7 @@ func TestConversionsKeepStreamsAndTriggers(t *testing.T) {
 			_, err := eu.Client.UpdateTable(r.Context(), &dynamodb.UpdateTableInput{TableName: new(orders), ReplicaUpdates: []types.ReplicationGroupUpdate{
 				{Delete: &types.DeleteReplicationGroupMemberAction{RegionName: new("ap")}}, {Delete: &types.DeleteReplicationGroupMemberAction{RegionName: new("us")}},
 			}})
-			r.must(err)
+			must.Succeed(r.T, err)
 			r.d.Await("the move", func() bool {
 				return eu.Record(orders).Strong == nil && len(us.Node().TableNames())+len(r.d.At("ap").Node().TableNames()) == 0
 			})

@@ -19,6 +19,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodbstreams"
 	streamtypes "github.com/aws/aws-sdk-go-v2/service/dynamodbstreams/types"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/destination/trigger"
 	"github.com/roundtabledb/roundtable/region/destination/trigger/function"
@@ -141,13 +142,6 @@ func triggerRun(t *testing.T, o processtest.Options, test func(*triggerRig)) {
 	})
 }
 
-func (r *triggerRig) must(err error) {
-	r.Helper()
-	if err != nil {
-		r.Fatal(err)
-	}
-}
-
 func withStream(in *dynamodb.CreateTableInput) {
 	in.StreamSpecification = &types.StreamSpecification{StreamEnabled: aws.Bool(true), StreamViewType: types.StreamViewTypeNewAndOldImages}
 }
@@ -159,17 +153,17 @@ func (r *triggerRig) setStream(table string, enabled bool) {
 		spec.StreamViewType = types.StreamViewTypeNewImage
 	}
 	_, err := r.node.Client.UpdateTable(r.Context(), &dynamodb.UpdateTableInput{TableName: &table, StreamSpecification: spec})
-	r.must(err)
+	must.Succeed(r.T, err)
 	r.node.AwaitActive(table)
 	at, err := r.node.Clusters().LocateByName(r.Context(), table)
-	r.must(err)
-	r.must(at.Node.Maintenance.ApplySettings(r.Context(), at.Table))
+	must.Succeed(r.T, err)
+	must.Succeed(r.T, at.Node.Maintenance.ApplySettings(r.Context(), at.Table))
 }
 
 func (r *triggerRig) streamARN(table string) string {
 	r.Helper()
 	out, err := r.node.Client.DescribeTable(r.Context(), &dynamodb.DescribeTableInput{TableName: &table})
-	r.must(err)
+	must.Succeed(r.T, err)
 	return *out.Table.LatestStreamArn
 }
 
@@ -177,7 +171,7 @@ func (r *triggerRig) create(table, name string, from trigger.StartingPosition, c
 	r.Helper()
 	c.Function = &name
 	m, err := r.node.Triggers().Create(r.Context(), trigger.CreateRequest{EventSourceARN: r.streamARN(table), StartingPosition: from, Change: c})
-	r.must(err)
+	must.Succeed(r.T, err)
 	return m.UUID
 }
 
@@ -185,7 +179,7 @@ func (r *triggerRig) create(table, name string, from trigger.StartingPosition, c
 func (r *triggerRig) update(uuid string, c trigger.Change) {
 	r.Helper()
 	_, err := r.node.Triggers().Update(r.Context(), uuid, c)
-	r.must(err)
+	must.Succeed(r.T, err)
 	if c.Enabled != nil {
 		r.d.Await("the update", func() bool { return r.stats(uuid).Enabled == *c.Enabled })
 	}
@@ -275,14 +269,14 @@ func (r *triggerRig) getRecords(arn string) (all []streamtypes.Record) {
 	r.Helper()
 	client := r.streams()
 	described, err := client.DescribeStream(r.Context(), &dynamodbstreams.DescribeStreamInput{StreamArn: &arn})
-	r.must(err)
+	must.Succeed(r.T, err)
 	for _, shard := range described.StreamDescription.Shards {
 		it, err := client.GetShardIterator(r.Context(), &dynamodbstreams.GetShardIteratorInput{
 			StreamArn: &arn, ShardId: shard.ShardId, ShardIteratorType: streamtypes.ShardIteratorTypeTrimHorizon,
 		})
-		r.must(err)
+		must.Succeed(r.T, err)
 		page, err := client.GetRecords(r.Context(), &dynamodbstreams.GetRecordsInput{ShardIterator: it.ShardIterator})
-		r.must(err)
+		must.Succeed(r.T, err)
 		all = append(all, page.Records...)
 	}
 	return all

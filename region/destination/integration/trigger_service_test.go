@@ -8,6 +8,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/destination/trigger"
 	"github.com/roundtabledb/roundtable/region/process"
@@ -58,7 +59,7 @@ func TestManagement(t *testing.T) {
 		}
 
 		first, err := s.Create(ctx, request(trigger.Change{SetTags: map[string]string{"x": "1", "y": "2"}}))
-		r.must(err)
+		must.Succeed(r.T, err)
 		if first.State != trigger.Enabled || first.BatchSize != 100 || first.MaximumRetryAttempts != -1 || first.LastProcessingResult != "No records processed" {
 			r.Errorf("created %+v", first)
 		}
@@ -77,22 +78,22 @@ func TestManagement(t *testing.T) {
 		}
 
 		page, next, err := s.List(ctx, trigger.ListRequest{EventSourceARN: arn, Limit: 10})
-		r.must(err)
+		must.Succeed(r.T, err)
 		rest, next, err := s.List(ctx, trigger.ListRequest{After: next, Limit: 10})
-		if r.must(err); len(page) != 10 || len(rest) != 6 || next != "" {
+		if must.Succeed(r.T, err); len(page) != 10 || len(rest) != 6 || next != "" {
 			r.Fatalf("pages of %d and %d, then %q", len(page), len(rest), next)
 		}
 		for _, m := range append(page, rest...) {
 			if m.UUID != first.UUID {
 				_, err := s.Delete(ctx, m.UUID)
-				r.must(err)
+				must.Succeed(r.T, err)
 			}
 		}
 
 		// A deleted table's stream is still delivered, and a new table of that name is another source.
 		r.write("Orders", "x")
 		_, err = r.node.Client.DeleteTable(ctx, &dynamodb.DeleteTableInput{TableName: new("Orders")})
-		r.must(err)
+		must.Succeed(r.T, err)
 		r.d.Await("the deletion", func() bool { return r.node.Record("Orders") == nil })
 		r.node.CreateTable("Orders", withStream)
 		r.write("Orders", "y")
@@ -101,7 +102,7 @@ func TestManagement(t *testing.T) {
 
 		// This is what a crash during Delete leaves.
 		orphan := r.create("Orders", "b", trigger.Latest, trigger.Change{})
-		r.must(r.node.Env().System.Delete(ctx, "triggers", orphan, first.UUID))
+		must.Succeed(r.T, r.node.Env().System.Delete(ctx, "triggers", orphan, first.UUID))
 		r.d.Await("the cleanup", func() bool { return cursors(r.node) == 0 && r.node.Node().Catalog().State().Region.Triggers == 0 })
 		_, err = s.Get(ctx, orphan)
 		refused(err, trigger.ErrNotFound, orphan)
@@ -116,7 +117,7 @@ func TestEncryptingNodeKeepsFailuresInAFolderOnlyIfAllowed(t *testing.T) {
 			change := trigger.Change{Function: new("a"), OnFailure: new("arn:aws:s3:::failed")}
 			_, err := r.node.Triggers().Create(r.Context(), trigger.CreateRequest{EventSourceARN: r.streamARN("Orders"), StartingPosition: trigger.Latest, Change: change})
 			if allowed {
-				r.must(err)
+				must.Succeed(r.T, err)
 			} else if !errors.Is(err, trigger.ErrInvalid) || !strings.Contains(err.Error(), "--plaintext-exports") {
 				r.Errorf("got %v", err)
 			}

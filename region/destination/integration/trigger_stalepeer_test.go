@@ -8,6 +8,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/destination/trigger"
 	"github.com/roundtabledb/roundtable/region/process"
@@ -43,7 +44,7 @@ func TestStalePeerDoesNotRestartAFinishedShard(t *testing.T) {
 		r.setStream(orders, false)
 		finished := &command.CursorRequest{Op: command.RemoveCursor, StreamCursor: command.StreamCursor{Region: "eu", Name: id}}
 		res, err := us.Clusters()[1].Node().GroupClient(group).Execute(r.Context(), &command.Command{Kind: command.Cursor, Cursor: finished})
-		if r.must(err); !res.Applied || len(peer.Machine().Meta().Cursors) > 0 {
+		if must.Succeed(r.T, err); !res.Applied || len(peer.Machine().Meta().Cursors) > 0 {
 			r.Fatal("the leader had no cursor, or the peer is not stale")
 		}
 		time.Sleep(10 * time.Second)

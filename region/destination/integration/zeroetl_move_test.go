@@ -7,6 +7,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/destination/zeroetl"
 	"github.com/roundtabledb/roundtable/region/process"
@@ -17,10 +18,10 @@ func TestPossibleCopyDoesNotWriteToTheTarget(t *testing.T) {
 	configure := func(c *process.Config) { c.Node.Host, c.Node.Dir = "host", dir }
 	zeroetlRun(t, processtest.Options{Durable: true, Configure: configure}, func(r *zeroetlRig) {
 		r.enablePITR()
-		r.must(r.create("copy"))
+		must.Succeed(r.T, r.create("copy"))
 		r.sync()
 		r.d.Stop("eu")
-		r.must(os.CopyFS(moved, os.DirFS(dir)))
+		must.Succeed(r.T, os.CopyFS(moved, os.DirFS(dir)))
 		dir = moved
 		r.d.Start("eu")
 		r.put("moved", "a")
@@ -29,7 +30,7 @@ func TestPossibleCopyDoesNotWriteToTheTarget(t *testing.T) {
 			r.Errorf("%d rows were written", d.Rows)
 		}
 		_, err := r.node.Backups().ConfirmMove(r.Context(), false)
-		r.must(err)
+		must.Succeed(r.T, err)
 		if d := r.sync(); d.ReloadReason != "" {
 			r.Errorf("the target was reloaded: %s", d.ReloadReason)
 		}
@@ -47,10 +48,10 @@ func TestTargetIsReloadedIfOldDisksHaveWrittenToIt(t *testing.T) {
 			r.d.Start("eu")
 		}
 		r.enablePITR()
-		r.must(r.create("copy"))
+		must.Succeed(r.T, r.create("copy"))
 		r.sync()
 		r.d.Stop("eu")
-		r.must(os.CopyFS(moved, os.DirFS(old)))
+		must.Succeed(r.T, os.CopyFS(moved, os.DirFS(old)))
 		switchTo(moved)
 		r.put("moved", "a")
 		r.awaitError("confirm-move")
@@ -60,7 +61,7 @@ func TestTargetIsReloadedIfOldDisksHaveWrittenToIt(t *testing.T) {
 		switchTo(moved)
 		time.Sleep(time.Minute)
 		_, err := r.node.Backups().ConfirmMove(r.Context(), false)
-		r.must(err)
+		must.Succeed(r.T, err)
 		r.syncAfterReload("other disks")
 	})
 }
@@ -69,18 +70,18 @@ func TestTargetIsReloadedIfOldDisksHaveWrittenToIt(t *testing.T) {
 func TestIdleTargetIsReloadedIfOldDisksHaveWrittenToIt(t *testing.T) {
 	afterOldDisksHaveWritten(t, func(r *zeroetlRig) {
 		_, err := r.node.Backups().ConfirmMove(r.Context(), false)
-		r.must(err)
+		must.Succeed(r.T, err)
 		r.syncAfterReload("other disks")
 	})
 }
 
 func TestDeletedTableStopsWithoutTheWritesOfOldDisks(t *testing.T) {
 	afterOldDisksHaveWritten(t, func(r *zeroetlRig) {
-		_, err := r.node.Client.DeleteTable(r.Context(), &dynamodb.DeleteTableInput{TableName: new(zeroetlOrders)})
-		r.must(err)
+		_, err := r.node.Client.DeleteTable(r.Context(), &dynamodb.DeleteTableInput{TableName: new(table)})
+		must.Succeed(r.T, err)
 		time.Sleep(time.Minute)
 		_, err = r.node.Backups().ConfirmMove(r.Context(), false)
-		r.must(err)
+		must.Succeed(r.T, err)
 		r.awaitStatus("the integration to stop", func(d *zeroetl.Description) bool { return d.State == zeroetl.Stopped })
 		r.fake.with(func() {
 			if _, stale := r.fake.rows["stale"]; stale {
@@ -102,10 +103,10 @@ func afterOldDisksHaveWritten(t *testing.T, test func(*zeroetlRig)) {
 			r.d.Start("eu")
 		}
 		r.enablePITR()
-		r.must(r.createRefreshed("copy", time.Minute))
+		must.Succeed(r.T, r.createRefreshed("copy", time.Minute))
 		r.sync()
 		r.d.Stop("eu")
-		r.must(os.CopyFS(moved, os.DirFS(old)))
+		must.Succeed(r.T, os.CopyFS(moved, os.DirFS(old)))
 		switchTo(moved)
 		r.awaitError("confirm-move")
 		switchTo(old)

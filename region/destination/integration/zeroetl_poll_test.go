@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/destination/zeroetl"
 	"github.com/roundtabledb/roundtable/region/process"
@@ -46,7 +47,7 @@ func TestArchiveIsReadOnlyWhenUseful(t *testing.T) {
 			configure := func(c *process.Config) { c.ObjectStore.PITRInterval = tt.upload }
 			zeroetlRun(t, processtest.Options{Partitions: 1, Configure: configure}, func(r *zeroetlRig) {
 				r.enablePITR()
-				r.must(r.createRefreshed("copy", tt.refresh))
+				must.Succeed(r.T, r.createRefreshed("copy", tt.refresh))
 				r.awaitStatus("the load", func(d *zeroetl.Description) bool { return d.State == zeroetl.Active })
 				time.Sleep(2 * time.Minute)
 				var lag float64
@@ -70,16 +71,16 @@ func TestDiskRollbackBetweenRefreshes(t *testing.T) {
 	var dir string
 	zeroetlRun(t, processtest.Options{Durable: true, Partitions: 1, Configure: func(c *process.Config) { dir = c.Node.Dir }}, func(r *zeroetlRig) {
 		r.enablePITR()
-		r.must(r.createRefreshed("copy", time.Minute))
+		must.Succeed(r.T, r.createRefreshed("copy", time.Minute))
 		r.sync()
 		disk := dir + "-copy"
 		r.d.Stop("eu")
-		r.must(os.CopyFS(disk, os.DirFS(dir)))
+		must.Succeed(r.T, os.CopyFS(disk, os.DirFS(dir)))
 		r.d.Start("eu")
 		r.put("undone", "a")
 		r.sync()
 		r.d.Wipe("eu")
-		r.must(os.Rename(disk, dir))
+		must.Succeed(r.T, os.Rename(disk, dir))
 		r.d.Start("eu")
 		r.syncAfterReload("rolled back")
 	})

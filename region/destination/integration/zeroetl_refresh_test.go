@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/destination/zeroetl"
 	"github.com/roundtabledb/roundtable/region/destination/zeroetl/sqldb"
@@ -82,7 +83,7 @@ func (m metered) StageAll(ctx context.Context, b sqldb.Batch, items iter.Seq2[sq
 }
 
 func (r *zeroetlRig) createRefreshed(name string, every time.Duration) error {
-	request := zeroetl.Request{Name: name, Table: zeroetlOrders, Warehouse: "reports", TargetTable: name, RefreshInterval: &every}
+	request := zeroetl.Request{Name: name, Table: table, Warehouse: "reports", TargetTable: name, RefreshInterval: &every}
 	_, err := r.node.Warehouses().Create(r.Context(), request, func(*catalog.Table) error { return nil })
 	return err
 }
@@ -115,9 +116,9 @@ func TestRefreshesAreSharedAndSkippedWhileIdle(t *testing.T) {
 		for _, bad := range []time.Duration{-time.Minute, 90 * time.Second, 13 * time.Hour} {
 			r.refused(r.createRefreshed("copy", bad), "whole minutes")
 		}
-		r.must(r.createRefreshed("copy", interval))
+		must.Succeed(r.T, r.createRefreshed("copy", interval))
 		time.Sleep(25 * time.Second)
-		r.must(r.createRefreshed("second", interval))
+		must.Succeed(r.T, r.createRefreshed("second", interval))
 		time.Sleep(30 * time.Second)
 		r.sync()
 
@@ -149,7 +150,7 @@ func TestRefreshesAreSharedAndSkippedWhileIdle(t *testing.T) {
 		r.put("at once", "a")
 		began := time.Now()
 		_, err := r.node.Warehouses().SetRefreshInterval(r.Context(), "copy", 0)
-		r.must(err)
+		must.Succeed(r.T, err)
 		if r.sync(); time.Since(began) > time.Minute {
 			r.Errorf("without an interval, a change took %v", time.Since(began))
 		}
@@ -174,7 +175,7 @@ func TestFailuresAreRetriedAtRefreshes(t *testing.T) {
 		r.put("loaded", "a")
 		r.enablePITR()
 		m.brokenStage.Store(true)
-		r.must(r.createRefreshed("copy", interval))
+		must.Succeed(r.T, r.createRefreshed("copy", interval))
 		staysPaused("cannot read the bucket")
 		m.brokenStage.Store(false)
 		r.sync()
@@ -191,7 +192,7 @@ func TestTrailingArchiveIsNoStall(t *testing.T) {
 	slow := func(c *process.Config) { c.ObjectStore.PITRInterval = objstore.MaxPITRInterval }
 	zeroetlRun(t, processtest.Options{Partitions: 1, Configure: slow}, func(r *zeroetlRig) {
 		r.enablePITR()
-		r.must(r.create("copy"))
+		must.Succeed(r.T, r.create("copy"))
 		r.awaitStatus("the load", func(d *zeroetl.Description) bool { return d.State == zeroetl.Active && !d.NextRefresh.IsZero() })
 		r.staysHealthy(6 * time.Minute)
 		r.put("new", "a")

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/backup/regionrestore"
 	"github.com/roundtabledb/roundtable/region/destination/zeroetl"
@@ -15,7 +16,7 @@ func TestLostRegionsIntegrationWaitsForEnable(t *testing.T) {
 	zeroetlRun(t, processtest.Options{Durable: true}, func(r *zeroetlRig) {
 		r.put("old", "a")
 		r.enablePITR()
-		r.must(r.createRefreshed("copy", time.Minute))
+		must.Succeed(r.T, r.createRefreshed("copy", time.Minute))
 		r.sync()
 		time.Sleep(11 * time.Second)
 		lost := r.node.Env().RegionID()
@@ -24,13 +25,13 @@ func TestLostRegionsIntegrationWaitsForEnable(t *testing.T) {
 			r.fake.with(func() { r.fake.connections = 0 })
 			r.d.Start("eu")
 			p, err := r.node.RegionRestore().Plan(r.Context(), regionrestore.Request{RegionID: lost})
-			r.must(err)
-			r.must(regionrestore.Run(r.Context(), r.node.RegionRestore(), p, func() {}))
+			must.Succeed(r.T, err)
+			must.Succeed(r.T, regionrestore.Run(r.Context(), r.node.RegionRestore(), p, func() {}))
 			time.Sleep(11 * time.Second)
 			r.awaitStatus("DISABLED", func(d *zeroetl.Description) bool { return d.State == zeroetl.Disabled && !d.Failing })
 		}
 		replaceRegion()
-		r.must(r.node.Warehouses().Delete(r.Context(), "copy", zeroetl.DeleteOptions{}))
+		must.Succeed(r.T, r.node.Warehouses().Delete(r.Context(), "copy", zeroetl.DeleteOptions{}))
 		r.fake.with(func() {
 			if r.fake.connections > 0 {
 				r.Error("a disabled integration used the warehouse")
@@ -42,7 +43,7 @@ func TestLostRegionsIntegrationWaitsForEnable(t *testing.T) {
 		_, err := r.node.Warehouses().Enable(r.Context(), "copy", func(*catalog.Table) error { return errors.New("denied") })
 		r.refused(err, "denied")
 		_, err = r.node.Warehouses().Enable(r.Context(), "copy", func(*catalog.Table) error { return nil })
-		r.must(err)
+		must.Succeed(r.T, err)
 		if d := r.sync(); d.RefreshInterval() != time.Minute {
 			r.Errorf("the restored refresh interval is %v", d.RefreshInterval())
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/destination/zeroetl"
 	"github.com/roundtabledb/roundtable/region/destination/zeroetl/sqldb"
@@ -54,8 +55,8 @@ func TestHangingRoundsAreReportedAndBlockNoOthers(t *testing.T) {
 		}
 		r.enablePITR()
 		for name := range hung {
-			_, err := r.node.Warehouses().Create(r.Context(), zeroetl.Request{Name: name, Table: zeroetlOrders, Warehouse: "reports", TargetTable: name}, func(*catalog.Table) error { return nil })
-			r.must(err)
+			_, err := r.node.Warehouses().Create(r.Context(), zeroetl.Request{Name: name, Table: table, Warehouse: "reports", TargetTable: name}, func(*catalog.Table) error { return nil })
+			must.Succeed(r.T, err)
 		}
 		awaitHung("the load", func(d *zeroetl.Description) bool { return d.State == zeroetl.Active })
 		r.put("old", "a")
@@ -63,7 +64,7 @@ func TestHangingRoundsAreReportedAndBlockNoOthers(t *testing.T) {
 		awaitHung("the stall", func(d *zeroetl.Description) bool {
 			return d.Failing && strings.Contains(d.LastError, "waiting for the warehouse")
 		})
-		r.must(r.create("copy"))
+		must.Succeed(r.T, r.create("copy"))
 		r.sync()
 		r.put("new", "a")
 		if r.sync(); time.Since(began) > 3*time.Minute {
@@ -83,7 +84,7 @@ func TestStatusShowsAnIntegrationWithoutItsWarehouse(t *testing.T) {
 	}
 	zeroetlRun(t, processtest.Options{Durable: true, Partitions: 1, Configure: configure}, func(r *zeroetlRig) {
 		r.enablePITR()
-		r.must(r.create("copy"))
+		must.Succeed(r.T, r.create("copy"))
 		r.d.Stop("eu")
 		removed.Store(true)
 		time.Sleep(2 * time.Minute) // virtual time, in which the lease expires

@@ -10,6 +10,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
 	"github.com/roundtabledb/roundtable/cluster/transport/trace"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/process"
 )
@@ -22,7 +23,7 @@ func TestOnlyRoundsWithChangesAreTraced(t *testing.T) {
 		}
 		r.put("1", "a")
 		r.sync()
-		if got := rounds(); len(got) != 1 || !slices.Contains(got[0].Attributes(), trace.Table(zeroetlOrders)) {
+		if got := rounds(); len(got) != 1 || !slices.Contains(got[0].Attributes(), trace.Table(table)) {
 			r.Fatalf("got %v", got)
 		}
 	})
@@ -36,7 +37,7 @@ func runTraced(t *testing.T, test func(r *zeroetlRig, rounds func() []sdktrace.R
 	}
 	zeroetlRun(t, processtest.Options{Configure: traced}, func(r *zeroetlRig) {
 		r.enablePITR()
-		r.must(r.create("copy"))
+		must.Succeed(r.T, r.create("copy"))
 		r.sync()
 		test(r, func() []sdktrace.ReadOnlySpan {
 			return slices.DeleteFunc(spans.Ended(), func(s sdktrace.ReadOnlySpan) bool { return s.Name() != "deliver.warehouse" })
@@ -59,7 +60,7 @@ func TestUnreachableWarehouseIsTraced(t *testing.T) {
 			r.Error("no span shows the outage")
 		}
 		for _, s := range rounds() {
-			if s.Status().Description != "connection_failed" || !slices.Contains(s.Attributes(), trace.Table(zeroetlOrders)) || lagOf(s) > 3*time.Minute {
+			if s.Status().Description != "connection_failed" || !slices.Contains(s.Attributes(), trace.Table(table)) || lagOf(s) > 3*time.Minute {
 				r.Errorf("got %v with %v", s.Status(), s.Attributes())
 			}
 		}

@@ -21,6 +21,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/destination/zeroetl"
 	"github.com/roundtabledb/roundtable/region/destination/zeroetl/sqldb"
@@ -28,8 +29,6 @@ import (
 	"github.com/roundtabledb/roundtable/region/service/objstore"
 	"github.com/roundtabledb/roundtable/storage/item"
 )
-
-const zeroetlOrders = "orders"
 
 // zeroetlRig is a deployment with a table and a fake warehouse named "reports".
 type zeroetlRig struct {
@@ -50,16 +49,9 @@ func zeroetlRun(t *testing.T, o processtest.Options, test func(*zeroetlRig)) {
 	}
 	processtest.Run(t, o, func(t *testing.T, d *processtest.Deployment) {
 		r := &zeroetlRig{t, d, d.At("eu"), f}
-		r.node.CreateTable(zeroetlOrders)
+		r.node.CreateTable(table)
 		test(r)
 	})
-}
-
-func (r *zeroetlRig) must(err error) {
-	r.Helper()
-	if err != nil {
-		r.Fatal(err)
-	}
 }
 
 func (r *zeroetlRig) refused(err error, text string) {
@@ -70,18 +62,18 @@ func (r *zeroetlRig) refused(err error, text string) {
 }
 
 func (r *zeroetlRig) enablePITR() {
-	_, err := r.node.Backups().EnablePITR(r.Context(), zeroetlOrders, 0)
-	r.must(err)
+	_, err := r.node.Backups().EnablePITR(r.Context(), table, 0)
+	must.Succeed(r.T, err)
 }
 
 func (r *zeroetlRig) create(name string) error {
-	_, err := r.node.Warehouses().Create(r.Context(), zeroetl.Request{Name: name, Table: zeroetlOrders, Warehouse: "reports"}, func(*catalog.Table) error { return nil })
+	_, err := r.node.Warehouses().Create(r.Context(), zeroetl.Request{Name: name, Table: table, Warehouse: "reports"}, func(*catalog.Table) error { return nil })
 	return err
 }
 
 func (r *zeroetlRig) put(value string, keys ...string) {
 	for _, key := range keys {
-		r.node.Put(zeroetlOrders, processtest.Item{"pk": processtest.S(key), "v": processtest.S(value)})
+		r.node.Put(table, processtest.Item{"pk": processtest.S(key), "v": processtest.S(value)})
 	}
 }
 
@@ -108,7 +100,7 @@ func (r *zeroetlRig) sync() *zeroetl.Description {
 		return d.State == zeroetl.Active && !d.Failing && d.Watermark.After(now)
 	})
 	want, got := map[string]string{}, map[string]string{}
-	for _, it := range r.node.Scan(zeroetlOrders) {
+	for _, it := range r.node.Scan(table) {
 		want[it["pk"].(*types.AttributeValueMemberS).Value] = it["v"].(*types.AttributeValueMemberS).Value
 	}
 	r.fake.with(func() {
@@ -131,10 +123,10 @@ func (r *zeroetlRig) syncAfterReload(reason string) {
 
 func (r *zeroetlRig) metrics(n *processtest.Node) string {
 	resp, err := r.d.HTTP.Get(n.OperationsURL + "/metrics")
-	r.must(err)
+	must.Succeed(r.T, err)
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
-	r.must(err)
+	must.Succeed(r.T, err)
 	return string(text)
 }
 
@@ -158,7 +150,7 @@ func TestExactlyOnceThroughFailures(t *testing.T) {
 				}
 			}
 		})
-		r.must(r.create("copy"))
+		must.Succeed(r.T, r.create("copy"))
 		r.refused(r.create("copy"), "already exists")
 		r.refused(r.create("second"), "in use")
 		if d := r.sync(); d.Rows != 14 || d.ReloadReason != "" {
@@ -169,15 +161,15 @@ func TestExactlyOnceThroughFailures(t *testing.T) {
 			var writes []types.TransactWriteItem
 			for _, key := range accounts {
 				writes = append(writes, types.TransactWriteItem{Put: &types.Put{
-					TableName: aws.String(zeroetlOrders), Item: processtest.Item{"pk": processtest.S(key), "v": processtest.S(value)},
+					TableName: aws.String(table), Item: processtest.Item{"pk": processtest.S(key), "v": processtest.S(value)},
 				}})
 			}
 			_, err := r.node.Client.TransactWriteItems(r.Context(), &dynamodb.TransactWriteItemsInput{TransactItems: writes})
-			r.must(err)
+			must.Succeed(r.T, err)
 		}
 		transact("1")
-		_, err := r.node.Client.DeleteItem(r.Context(), &dynamodb.DeleteItemInput{TableName: aws.String(zeroetlOrders), Key: processtest.Item{"pk": processtest.S("1")}})
-		r.must(err)
+		_, err := r.node.Client.DeleteItem(r.Context(), &dynamodb.DeleteItemInput{TableName: aws.String(table), Key: processtest.Item{"pk": processtest.S("1")}})
+		must.Succeed(r.T, err)
 		if d := r.sync(); d.Rows != 14+7 {
 			r.Fatalf("%d rows were written for 14 items and 7 changes", d.Rows)
 		}
@@ -185,7 +177,7 @@ func TestExactlyOnceThroughFailures(t *testing.T) {
 		// The runner dies during an outage of the warehouse, and the table splits.
 		r.fake.with(func() { r.fake.down, r.fake.loseReplies = true, false })
 		transact("2")
-		r.node.Split(zeroetlOrders)
+		r.node.Split(table)
 		transact("3")
 		runner := string(r.awaitError("connection refused").Node)
 		r.d.Await("the metrics", func() bool {
@@ -222,7 +214,7 @@ func TestNodeThatCannotConnectGivesWay(t *testing.T) {
 	}
 	zeroetlRun(t, processtest.Options{Regions: map[string]int{"eu": 2}, Partitions: 1, Configure: configure}, func(r *zeroetlRig) {
 		r.enablePITR()
-		r.must(r.create("copy"))
+		must.Succeed(r.T, r.create("copy"))
 		broken.Store(r.sync().Node)
 		r.put("new", "a")
 		time.Sleep(4 * time.Minute) // virtual time, and less than it takes
@@ -234,7 +226,7 @@ func TestCostAndLag(t *testing.T) {
 	zeroetlRun(t, processtest.Options{}, func(r *zeroetlRig) {
 		r.put("loaded", "a", "b")
 		r.enablePITR()
-		r.must(r.create("copy"))
+		must.Succeed(r.T, r.create("copy"))
 		r.put("old", "c")
 		r.sync()
 		r.sync() // the archive has settled
@@ -281,7 +273,7 @@ func TestCostAndLag(t *testing.T) {
 func TestBacklogTooLargeForOneTransaction(t *testing.T) {
 	zeroetlRun(t, processtest.Options{Partitions: 1}, func(r *zeroetlRig) {
 		r.enablePITR()
-		r.must(r.create("copy"))
+		must.Succeed(r.T, r.create("copy"))
 		r.sync()
 		r.fake.with(func() { r.fake.down, r.fake.maxChanges = true, 5 })
 		for i := range 8 {
@@ -308,14 +300,14 @@ func TestReloads(t *testing.T) {
 				}
 			}
 		})
-		r.must(r.create("copy"))
+		must.Succeed(r.T, r.create("copy"))
 		r.sync()
 
 		var backup contents
 		r.fake.with(func() { backup = r.fake.contents })
 		disk := dir + "-copy"
 		r.d.Stop("eu")
-		r.must(os.CopyFS(disk, os.DirFS(dir)))
+		must.Succeed(r.T, os.CopyFS(disk, os.DirFS(dir)))
 		r.d.Start("eu")
 		r.put("undone", "changed", "added")
 		r.sync()
@@ -329,7 +321,7 @@ func TestReloads(t *testing.T) {
 
 		r.Log("a disk rollback undoes writes that the warehouse has")
 		r.d.Wipe("eu")
-		r.must(os.Rename(disk, dir))
+		must.Succeed(r.T, os.Rename(disk, dir))
 		r.d.Start("eu")
 		r.syncAfterReload("rolled back")
 
@@ -357,7 +349,7 @@ func TestReloads(t *testing.T) {
 		r.d.Store.SetFault(nil)
 		r.syncAfterReload("missing")
 
-		r.must(r.node.Backups().DisablePITR(r.Context(), zeroetlOrders))
+		must.Succeed(r.T, r.node.Backups().DisablePITR(r.Context(), table))
 		r.awaitError("update-continuous-backups")
 		r.put("not archived", "changed")
 		r.enablePITR()
@@ -366,10 +358,10 @@ func TestReloads(t *testing.T) {
 		r.Log("a deleted table's last writes arrive, and a new table of the same name is not followed")
 		r.fake.with(func() { r.fake.down = true })
 		r.put("last", "changed")
-		_, err := r.node.Client.DeleteTable(r.Context(), &dynamodb.DeleteTableInput{TableName: aws.String(zeroetlOrders)})
-		r.must(err)
-		r.d.Await("the deletion", func() bool { return r.node.Record(zeroetlOrders) == nil })
-		r.node.CreateTable(zeroetlOrders)
+		_, err := r.node.Client.DeleteTable(r.Context(), &dynamodb.DeleteTableInput{TableName: aws.String(table)})
+		must.Succeed(r.T, err)
+		r.d.Await("the deletion", func() bool { return r.node.Record(table) == nil })
+		r.node.CreateTable(table)
 		r.enablePITR()
 		r.put("of the new table", "changed")
 		r.d.Stop("eu")
@@ -388,9 +380,9 @@ func TestReloads(t *testing.T) {
 		r.fake.with(func() { r.fake.down = true })
 		r.refused(r.node.Warehouses().Delete(r.Context(), "copy", zeroetl.DeleteOptions{}), "--force")
 		r.fake.with(func() { r.fake.down = false })
-		r.must(r.node.Warehouses().Delete(r.Context(), "copy", zeroetl.DeleteOptions{}))
+		must.Succeed(r.T, r.node.Warehouses().Delete(r.Context(), "copy", zeroetl.DeleteOptions{}))
 		all, err := r.node.Warehouses().List(r.Context())
-		r.must(err)
+		must.Succeed(r.T, err)
 		r.fake.with(func() {
 			if len(all) != 0 || r.fake.owner != "" || r.fake.state != (sqldb.State{}) || len(r.fake.rows) != 2 {
 				r.Errorf("after the deletion: %v, %+v", all, r.fake.contents)
@@ -402,10 +394,10 @@ func TestReloads(t *testing.T) {
 func TestStrongTable(t *testing.T) {
 	zeroetlRun(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}, Partitions: 1}, func(r *zeroetlRig) {
 		r.enablePITR()
-		r.must(r.create("copy"))
+		must.Succeed(r.T, r.create("copy"))
 		r.sync()
-		r.node.MakeStrong(zeroetlOrders, "us", "ap")
-		r.d.At("us").Put(zeroetlOrders, processtest.Item{"pk": processtest.S("a"), "v": processtest.S("from us")})
+		r.node.MakeStrong(table, "us", "ap")
+		r.d.At("us").Put(table, processtest.Item{"pk": processtest.S("a"), "v": processtest.S("from us")})
 		if d := r.sync(); d.Rows != 1 {
 			r.Errorf("%d rows were written", d.Rows)
 		}
@@ -444,13 +436,13 @@ func TestAccess(t *testing.T) {
 			{"analyst", "LOADING", http.StatusOK},
 		} {
 			req, err := http.NewRequest(http.MethodPost, r.node.OperationsURL+path, nil)
-			r.must(err)
+			must.Succeed(r.T, err)
 			const emptyHash = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
-			r.must(v4.NewSigner().SignHTTP(r.Context(), aws.Credentials{AccessKeyID: tt.user, SecretAccessKey: "secret"}, req, emptyHash, "roundtable", "eu", time.Now()))
+			must.Succeed(r.T, v4.NewSigner().SignHTTP(r.Context(), aws.Credentials{AccessKeyID: tt.user, SecretAccessKey: "secret"}, req, emptyHash, "roundtable", "eu", time.Now()))
 			resp, err := r.d.HTTP.Do(req)
-			r.must(err)
+			must.Succeed(r.T, err)
 			body, err := io.ReadAll(resp.Body)
-			r.must(err)
+			must.Succeed(r.T, err)
 			if resp.Body.Close(); resp.StatusCode != tt.status || !strings.Contains(string(body), tt.want) {
 				r.Errorf("%s: %s: %s", tt.user, resp.Status, body)
 			}
