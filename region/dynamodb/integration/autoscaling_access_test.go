@@ -22,8 +22,6 @@ import (
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 )
 
-const autoscalingOrdersARN = "arn:aws:dynamodb:eu:000000000000:table/orders"
-
 // The operations by their resource. The last removes the target.
 var (
 	onNothing = strings.Fields("DescribeScalableTargets DescribeScalingPolicies DescribeScheduledActions DescribeScalingActivities GetPredictiveScalingForecast")
@@ -42,8 +40,8 @@ func autoscalingUsers() []byte {
 	}
 	update := allow("dynamodb:UpdateTable", "arn:aws:dynamodb:*:*:table/orders")
 	add("key", allow("*", "*"))
-	add("no-update", allow("application-autoscaling:*", "*"), allow("dynamodb:UpdateTable", autoscalingOrdersARN+"-2"))
-	add("local", allow("application-autoscaling:*", "*"), allow("dynamodb:UpdateTable", autoscalingOrdersARN))
+	add("no-update", allow("application-autoscaling:*", "*"), allow("dynamodb:UpdateTable", ordersARN+"-2"))
+	add("local", allow("application-autoscaling:*", "*"), allow("dynamodb:UpdateTable", ordersARN))
 	add("reads", update, `{"Effect": "Allow", "Action": "application-autoscaling:*", "Resource": "*",
 		"Condition": {"StringEquals": {"application-autoscaling:scalable-dimension": "dynamodb:table:ReadCapacityUnits"}}}`)
 	add("shop", update,
@@ -100,7 +98,7 @@ func TestAuthorizationAndAuditOnAGlobalTable(t *testing.T) {
 	}
 	processtest.Run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Configure: configure}, func(t *testing.T, d *processtest.Deployment) {
 		a, n := auditedNode{t, d, filepath.Join(dir, "eu")}, d.At("eu")
-		n.CreateTable("orders", provisioned)
+		n.CreateTable("orders", provisioned(1))
 		arn, _ := scaleWrites(t, client(d, n))
 		a.want("local", "RegisterScalableTarget", writes, false)
 		n.AddReplicas("orders", "us")
@@ -118,7 +116,7 @@ func TestAuthorizationAndAuditOnAGlobalTable(t *testing.T) {
 			resource, related, outcome := *arn, "", "success"
 			switch {
 			case slices.Contains(onTarget, name):
-				related = autoscalingOrdersARN
+				related = ordersARN
 				a.want("no-update", name, members, true)
 			case name == "GetPredictiveScalingForecast":
 				resource, outcome = "*", "ValidationException"
@@ -141,7 +139,7 @@ func TestAuthorizationByTags(t *testing.T) {
 	configure := func(c *process.Config) { c.Credentials, c.AuditLog, c.MetricHistory = keys, log, true }
 	processtest.Run(t, processtest.Options{Configure: configure}, func(t *testing.T, d *processtest.Deployment) {
 		a := auditedNode{t, d, log}
-		d.At("eu").CreateTable("orders", provisioned)
+		d.At("eu").CreateTable("orders", provisioned(1))
 		a.want("shop", "RegisterScalableTarget", writes+bounds(1, 5), true)
 		a.want("shop", "RegisterScalableTarget", writes+bounds(1, 5)+`, "Tags": {"team": "shop"}`, false)
 		target := `"ResourceARN": "` + a.call("key", "RegisterScalableTarget", writes).Resource + `"`

@@ -11,7 +11,6 @@ import (
 	aas "github.com/aws/aws-sdk-go-v2/service/applicationautoscaling"
 	"github.com/aws/aws-sdk-go-v2/service/applicationautoscaling/types"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
-	ddb "github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/e2e/must"
@@ -31,11 +30,6 @@ func client(d *processtest.Deployment, n *processtest.Node) *aas.Client {
 		Region: n.Region, BaseEndpoint: &n.URL, HTTPClient: d.HTTP, RetryMaxAttempts: 1,
 		Credentials: credentials.NewStaticCredentialsProvider("key", "secret", ""),
 	})
-}
-
-func provisioned(in *dynamodb.CreateTableInput) {
-	in.BillingMode = ddb.BillingModeProvisioned
-	in.ProvisionedThroughput = &ddb.ProvisionedThroughput{ReadCapacityUnits: new(int64(1)), WriteCapacityUnits: new(int64(1))}
 }
 
 // scaleWrites returns the ARNs of the target and the policy.
@@ -66,7 +60,7 @@ func TestSDKScalesATableAcrossAFailover(t *testing.T) {
 	options := processtest.Options{Regions: map[string]int{"eu": 3}, Partitions: 1, Configure: func(c *process.Config) { c.MetricHistory = true }}
 	processtest.Run(t, options, func(t *testing.T, d *processtest.Deployment) {
 		ctx, n := t.Context(), d.At("eu-1")
-		n.CreateTable("orders", provisioned)
+		n.CreateTable("orders", provisioned(1))
 		targetARN, policyARN := scaleWrites(t, client(d, n))
 		c := client(d, d.At("eu-2"))
 		target := must.Get(c.DescribeScalableTargets(ctx, &aas.DescribeScalableTargetsInput{ServiceNamespace: namespace})).ScalableTargets[0]
@@ -118,7 +112,7 @@ func TestSDKScalesAStrongTable(t *testing.T) {
 	}
 	processtest.Run(t, options, func(t *testing.T, d *processtest.Deployment) {
 		eu, us := d.At("eu"), d.At("us")
-		eu.CreateTable("orders", provisioned)
+		eu.CreateTable("orders", provisioned(1))
 		scaleWrites(t, client(d, eu))
 		eu.MakeStrong("orders", "us", "ap")
 		d.Await("the target", func() bool { return len(us.Record("orders").Scaling) == 1 })

@@ -19,6 +19,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/gsi"
 	"github.com/roundtabledb/roundtable/cluster/router"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 )
 
@@ -34,13 +35,6 @@ type rig struct {
 	*processtest.Node
 	t *testing.T
 	d *processtest.Deployment
-}
-
-func (r rig) must(err error) {
-	r.t.Helper()
-	if err != nil {
-		r.t.Fatal(err)
-	}
 }
 
 func gsiKey(name string, role types.KeyType) types.KeySchemaElement {
@@ -161,10 +155,10 @@ func (r rig) verify() (sum router.Verified) {
 	for {
 		query := url.Values{"table": {table}, "from": {base64.StdEncoding.EncodeToString(sum.Next)}}
 		response, err := r.d.HTTP.Post(r.OperationsURL+"/indexes/verify?"+query.Encode(), "", nil)
-		r.must(err)
+		must.Succeed(r.t, err)
 		var part router.Verified
 		err = json.NewDecoder(response.Body).Decode(&part)
-		r.must(response.Body.Close())
+		must.Succeed(r.t, response.Body.Close())
 		if err != nil || response.StatusCode != http.StatusOK {
 			r.t.Fatalf("verify: %s, %v", response.Status, err)
 		}

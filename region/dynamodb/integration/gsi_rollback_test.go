@@ -11,6 +11,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/raft/group"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -29,7 +30,7 @@ func TestRestoredWritesLeaveNoStaleEntry(t *testing.T) {
 		r.awaitPartitioned()
 		d.Stop(majority...)
 		for _, name := range majority {
-			r.must(os.CopyFS(filepath.Join(copies, name), os.DirFS(filepath.Join(root, name))))
+			must.Succeed(r.t, os.CopyFS(filepath.Join(copies, name), os.DirFS(filepath.Join(root, name))))
 		}
 		d.Start(majority...)
 		r.Put(table, order("lost", 1, 0), order("moved", 1, 0))
@@ -37,8 +38,8 @@ func TestRestoredWritesLeaveNoStaleEntry(t *testing.T) {
 
 		d.Stop(d.NodesOf("eu")...)
 		for _, name := range majority {
-			r.must(os.RemoveAll(filepath.Join(root, name)))
-			r.must(os.Rename(filepath.Join(copies, name), filepath.Join(root, name)))
+			must.Succeed(r.t, os.RemoveAll(filepath.Join(root, name)))
+			must.Succeed(r.t, os.Rename(filepath.Join(copies, name), filepath.Join(root, name)))
 		}
 		d.Start(majority...)
 		r.Put(table, order("moved", 1, 1))
@@ -81,7 +82,7 @@ func TestIdleChildrenGetReceiptsFromTheWholeIndex(t *testing.T) {
 		d.Await("an update from each child", func() bool {
 			return !slices.ContainsFunc(r.hidden().Partitions, func(p *catalog.Partition) bool {
 				state, err := r.Node.Node().GroupClient(p.Group).IndexState(t.Context())
-				r.must(err)
+				must.Succeed(r.t, err)
 				children := slices.DeleteFunc(slices.Clone(state.Sources), func(s command.IndexSource) bool {
 					return r.Record(table).Find(s.Lo).Parent == 0 || uint64(r.Record(table).Find(s.Lo).Group) != s.Group
 				})

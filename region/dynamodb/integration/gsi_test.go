@@ -13,6 +13,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -47,7 +48,7 @@ func (r rig) answers() (pages []string) {
 			edit(in)
 			for p := dynamodb.NewQueryPaginator(r.Client, in); p.HasMorePages(); {
 				out, err := p.NextPage(r.t.Context())
-				r.must(err)
+				must.Succeed(r.t, err)
 				pages = append(pages, encode(out))
 			}
 		}
@@ -55,15 +56,15 @@ func (r rig) answers() (pages []string) {
 			in := &dynamodb.ScanInput{TableName: aws.String(table), IndexName: &index, Limit: aws.Int32(25), Segment: &segment, TotalSegments: aws.Int32(3)}
 			for p := dynamodb.NewScanPaginator(r.Client, in); p.HasMorePages(); {
 				out, err := p.NextPage(r.t.Context())
-				r.must(err)
+				must.Succeed(r.t, err)
 				pages = append(pages, encode(out))
 			}
 		}
 	}
 	described, err := r.Client.DescribeTable(r.t.Context(), &dynamodb.DescribeTableInput{TableName: aws.String(table)})
-	r.must(err)
+	must.Succeed(r.t, err)
 	listed, err := r.Client.ListTables(r.t.Context(), nil)
-	r.must(err)
+	must.Succeed(r.t, err)
 	return append(pages, encode(described), encode(listed))
 }
 
@@ -83,7 +84,7 @@ func TestClientsSeeTheSameIndexInBothPlaces(t *testing.T) {
 			t.Errorf("an invalid tag: %v", err)
 		}
 
-		r.must(r.tag("on"))
+		must.Succeed(r.t, r.tag("on"))
 		r.awaitPartitioned()
 		if !slices.Equal(r.answers(), want) {
 			t.Error("the partitioned indexes answer differently")
@@ -95,7 +96,7 @@ func TestClientsSeeTheSameIndexInBothPlaces(t *testing.T) {
 			t.Errorf("status suggests %v and lists %v", got.FanOutTables, got.PartitionedIndexes)
 		}
 
-		r.must(r.tag("off"))
+		must.Succeed(r.t, r.tag("off"))
 		d.Await("the hidden tables to go", func() bool { return len(r.Node.Node().Catalog().State().IndexTables) == 0 })
 		if !slices.Equal(r.answers(), want) {
 			t.Error("the co-located indexes answer differently after their return")
@@ -115,7 +116,7 @@ func TestIndexFollowsEveryKindOfChange(t *testing.T) {
 				Projection: &types.Projection{ProjectionType: types.ProjectionTypeKeysOnly},
 			}}},
 		})
-		r.must(err)
+		must.Succeed(r.t, err)
 		r.awaitPartitioned()
 
 		expired := order("expired", 5, 0)
@@ -125,12 +126,12 @@ func TestIndexFollowsEveryKindOfChange(t *testing.T) {
 			writes = append(writes, types.TransactWriteItem{Put: &types.Put{TableName: aws.String(table), Item: it}})
 		}
 		_, err = r.Client.TransactWriteItems(ctx, &dynamodb.TransactWriteItemsInput{TransactItems: writes})
-		r.must(err)
+		must.Succeed(r.t, err)
 		r.awaitMatch()
 		_, err = r.Client.UpdateTimeToLive(ctx, &dynamodb.UpdateTimeToLiveInput{
 			TableName: aws.String(table), TimeToLiveSpecification: &types.TimeToLiveSpecification{AttributeName: aws.String("ttl"), Enabled: aws.Bool(true)},
 		})
-		r.must(err)
+		must.Succeed(r.t, err)
 		d.Await("the item to expire", func() bool { return len(r.Scan(table)) == 31 })
 		r.awaitMatch()
 		_, err = r.Client.UpdateItem(ctx, &dynamodb.UpdateItemInput{
@@ -145,12 +146,12 @@ func TestIndexFollowsEveryKindOfChange(t *testing.T) {
 			TableName:                   aws.String(table),
 			GlobalSecondaryIndexUpdates: []types.GlobalSecondaryIndexUpdate{{Delete: &types.DeleteGlobalSecondaryIndexAction{IndexName: aws.String("byV")}}},
 		})
-		r.must(err)
+		must.Succeed(r.t, err)
 		d.Await("one hidden table to go", func() bool { return len(r.Record(table).IndexTables) == 1 })
 		r.AwaitActive(table)
 		groups := r.hidden().Partitions
 		_, err = r.Client.DeleteTable(ctx, &dynamodb.DeleteTableInput{TableName: aws.String(table)})
-		r.must(err)
+		must.Succeed(r.t, err)
 		d.Await("the other to go with its table", func() bool {
 			_, hosted := r.Node.Node().Host().Group(groups[0].Group)
 			return !hosted && len(r.Node.Node().Catalog().State().IndexTables) == 0
@@ -172,11 +173,11 @@ func TestMigrationSurvivesRestartsInEachPhase(t *testing.T) {
 				d.Start("eu")
 			}
 		}
-		r.must(r.tag("on"))
+		must.Succeed(r.t, r.tag("on"))
 		restartIn(catalog.IndexCreating, catalog.IndexBackfilling, catalog.IndexVerifying, catalog.IndexSwitching, catalog.IndexActive)
 		r.awaitPartitioned()
 		first := r.hidden().ID
-		r.must(r.tag("off"))
+		must.Succeed(r.t, r.tag("off"))
 		if r.awaitPhase(catalog.IndexReverting); r.hidden().ID != first || r.hidden().IndexOf.Damage != "" {
 			t.Errorf("the restarts damaged the index: %+v", r.hidden().IndexOf)
 		}
@@ -195,11 +196,11 @@ func TestIndexPassesThroughSplitsAndFailover(t *testing.T) {
 		r.fill(30)
 		stop := r.traffic(30, 50*time.Millisecond, false)
 		defer stop()
-		r.must(r.tag("on"))
+		must.Succeed(r.t, r.tag("on"))
 		r.awaitPhase(catalog.IndexSwitching)
-		r.must(r.tag("off")) // halfway
+		must.Succeed(r.t, r.tag("off")) // halfway
 		r.awaitPhase("")
-		r.must(r.tag("on"))
+		must.Succeed(r.t, r.tag("on"))
 		r.awaitPhase(catalog.IndexBackfilling)
 		first := r.hidden().ID
 		r.SplitAt(table, []byte{0x10})
@@ -242,7 +243,7 @@ func TestDamagedIndexIsRebuilt(t *testing.T) {
 		for name, damage := range map[string]func(hidden *catalog.Table, source cluster.GroupID, req command.JournalRequest){
 			"a gap": func(_ *catalog.Table, source cluster.GroupID, req command.JournalRequest) {
 				s, err := r.Node.Node().GroupClient(source).Journal(ctx)
-				r.must(err)
+				must.Succeed(r.t, err)
 				req.Op, req.Gap, req.Revision = command.JournalDrop, command.GapDiskSpace, s.Consumers[0].Revision
 				execute(source, command.Command{Kind: command.Journal, Journal: &req})
 			},
@@ -254,7 +255,7 @@ func TestDamagedIndexIsRebuilt(t *testing.T) {
 			},
 			"wrong entries": func(hidden *catalog.Table, _ cluster.GroupID, _ command.JournalRequest) {
 				page, err := r.Node.Node().Router().Page(ctx, hidden, machine.PageRequest{WithTombstones: true}, true)
-				r.must(err)
+				must.Succeed(r.t, err)
 				a, b := page.Stored[0], page.Stored[1]
 				execute(hidden.Find(a.Key).Group, command.Command{Kind: command.Put, Key: a.Key, Item: b.Item})
 				if got := r.verify(); got.Stale != 1 || got.Rebuilding != 1 || got.Missing+got.LeftOver > 0 {
@@ -263,7 +264,7 @@ func TestDamagedIndexIsRebuilt(t *testing.T) {
 			},
 			"a missing entry": func(hidden *catalog.Table, _ cluster.GroupID, _ command.JournalRequest) {
 				page, err := r.Node.Node().Router().Page(ctx, hidden, machine.PageRequest{WithTombstones: true}, true)
-				r.must(err)
+				must.Succeed(r.t, err)
 				execute(hidden.Find(page.Last).Group, command.Command{Kind: command.Delete, Key: page.Last})
 				if got := r.verify(); got.Missing != 1 || got.Rebuilding != 1 || got.Stale+got.LeftOver > 0 {
 					t.Errorf("verify: %+v", got)

@@ -21,8 +21,7 @@ import (
 )
 
 const (
-	insightsOrdersARN = "arn:aws:dynamodb:eu:000000000000:table/orders"
-	indexARN          = insightsOrdersARN + "/index/by-status"
+	indexARN = ordersARN + "/index/by-status"
 
 	ownKeys        = `{"ForAllValues:StringEquals": {"dynamodb:LeadingKeys": ["mine"]}}`
 	someAttributes = `{"ForAllValues:StringEquals": {"dynamodb:Attributes": ["a"]}, "StringEquals": {"dynamodb:Select": "SPECIFIC_ATTRIBUTES"}}`
@@ -44,21 +43,21 @@ var users = map[string]struct {
 	"key":               {true, true, []string{`{"Effect": "Allow", "Action": "*", "Resource": "*"}`}},
 	"monitor":           {true, true, []string{monitor}},
 	"reader":            {false, false, []string{statement("Allow", "*", "*", "")}},
-	"denied":            {false, false, []string{monitor, statement("Deny", "GetItem", insightsOrdersARN, "")}},
+	"denied":            {false, false, []string{monitor, statement("Deny", "GetItem", ordersARN, "")}},
 	"denied-index":      {true, false, []string{monitor, statement("Deny", "Query", indexARN, "")}},
-	"denied-keys":       {false, false, []string{monitor, statement("Allow", "*", "*", ""), statement("Deny", "Query", insightsOrdersARN, ownKeys)}},
+	"denied-keys":       {false, false, []string{monitor, statement("Allow", "*", "*", ""), statement("Deny", "Query", ordersARN, ownKeys)}},
 	"denied-by-table":   {false, false, []string{monitor}},
-	"tenant":            {false, false, []string{monitor, statement("Allow", "*", insightsOrdersARN, ownKeys)}},
+	"tenant":            {false, false, []string{monitor, statement("Allow", "*", ordersARN, ownKeys)}},
 	"tenant-by-table":   {false, false, []string{monitor}},
 	"tenant-of-index":   {false, false, []string{monitor, statement("Allow", "Query", indexARN, ownKeys)}},
-	"tenant-elsewhere":  {true, true, []string{monitor, statement("Allow", "*", insightsOrdersARN+"2", ownKeys)}},
-	"tenant-and-reader": {true, true, []string{monitor, statement("Allow", "*", insightsOrdersARN, ownKeys), statement("Allow", "Scan", insightsOrdersARN, "")}},
-	"attributes":        {false, false, []string{monitor, statement("Allow", "GetItem", insightsOrdersARN, someAttributes)}},
+	"tenant-elsewhere":  {true, true, []string{monitor, statement("Allow", "*", ordersARN+"2", ownKeys)}},
+	"tenant-and-reader": {true, true, []string{monitor, statement("Allow", "*", ordersARN, ownKeys), statement("Allow", "Scan", ordersARN, "")}},
+	"attributes":        {false, false, []string{monitor, statement("Allow", "GetItem", ordersARN, someAttributes)}},
 }
 
 const tablePolicy = `{"Version": "2012-10-17", "Statement": [
-	{"Effect": "Deny", "Principal": {"AWS": "arn:aws:iam::000000000000:user/denied-by-table"}, "Action": "dynamodb:Scan", "Resource": "` + insightsOrdersARN + `"},
-	{"Effect": "Allow", "Principal": {"AWS": "arn:aws:iam::000000000000:user/tenant-by-table"}, "Action": "dynamodb:Query", "Resource": "` + insightsOrdersARN + `",
+	{"Effect": "Deny", "Principal": {"AWS": "arn:aws:iam::000000000000:user/denied-by-table"}, "Action": "dynamodb:Scan", "Resource": "` + ordersARN + `"},
+	{"Effect": "Allow", "Principal": {"AWS": "arn:aws:iam::000000000000:user/tenant-by-table"}, "Action": "dynamodb:Query", "Resource": "` + ordersARN + `",
 		"Condition": ` + ownKeys + `}]}`
 
 func writeUsers(t *testing.T) string {

@@ -32,10 +32,10 @@ func TestStaleCatalogDoesNotDenyIndex(t *testing.T) {
 			t.Fatal("the catalog is not stale")
 		}
 		_, err := search(t, behind.Client, "docs", "near")
-		wantError(t, err, "InternalServerError")
+		expectError(t, err, "InternalServerError")
 		stale.Store(false)
 		awaitScores(t, d, "eu-3", "docs", "near", 1)
 		_, err = search(t, behind.Client, "docs", "other")
-		wantError(t, err, "does not have the specified index")
+		expectError(t, err, "does not have the specified index")
 	})
 }

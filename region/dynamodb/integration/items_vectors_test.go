@@ -1,4 +1,3 @@
-// Package integration tests item operations on whole deployments.
 package integration
 
 import (
@@ -22,13 +21,6 @@ import (
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/storage/seal"
 )
-
-func wantError(t *testing.T, err error, text string) {
-	t.Helper()
-	if err == nil || !strings.Contains(err.Error(), text) {
-		t.Fatalf("got %v, want an error with %q", err, text)
-	}
-}
 
 func vectorIndex(name string) types.VectorIndex {
 	return types.VectorIndex{
@@ -299,7 +291,7 @@ func TestAuthorization(t *testing.T) {
 			if _, err := search(t, eu.ClientAs(u.name, "secret"), "docs", "near"); u.allowed {
 				must.Succeed(t, err)
 			} else {
-				wantError(t, err, u.name+" is not authorized to perform: dynamodb:SearchVectors on resource: "+table+"/index/near")
+				expectError(t, err, u.name+" is not authorized to perform: dynamodb:SearchVectors on resource: "+table+"/index/near")
 			}
 		}
 	})

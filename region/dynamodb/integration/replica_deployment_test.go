@@ -14,11 +14,10 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 	"github.com/aws/smithy-go"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/process"
 )
-
-const orders = "orders"
 
 // deployment has regions of one node, and in "eu" the table orders with the index ages.
 type deployment struct {
@@ -55,10 +54,6 @@ var (
 	keysOnly = &types.Projection{ProjectionType: types.ProjectionTypeKeysOnly}
 )
 
-func throughput(reads, writes int64) *types.ProvisionedThroughput {
-	return &types.ProvisionedThroughput{ReadCapacityUnits: &reads, WriteCapacityUnits: &writes}
-}
-
 func replicaBounds(least, most int64) *types.AutoScalingSettingsUpdate {
 	return &types.AutoScalingSettingsUpdate{MinimumUnits: &least, MaximumUnits: &most, ScalingPolicyUpdate: &types.AutoScalingPolicyUpdate{
 		TargetTrackingScalingPolicyConfiguration: &types.AutoScalingTargetTrackingScalingPolicyConfigurationUpdate{TargetValue: new(50.0)},
@@ -67,13 +62,6 @@ func replicaBounds(least, most int64) *types.AutoScalingSettingsUpdate {
 
 func readsOf(region string, s *types.AutoScalingSettingsUpdate) []types.ReplicaAutoScalingUpdate {
 	return []types.ReplicaAutoScalingUpdate{{RegionName: &region, ReplicaProvisionedReadCapacityAutoScalingUpdate: s}}
-}
-
-func (d deployment) must(err error) {
-	d.t.Helper()
-	if err != nil {
-		d.t.Fatal(err)
-	}
 }
 
 // refused checks that "code: message" of an error contains want.
@@ -103,7 +91,7 @@ func (d deployment) scaleWrites(index string) {
 		ServiceNamespace: aastypes.ServiceNamespaceDynamodb, ResourceId: &resource, ScalableDimension: dimension,
 		MinCapacity: new(int32(1)), MaxCapacity: new(int32(100)),
 	})
-	d.must(err)
+	must.Succeed(d.t, err)
 	_, err = client.PutScalingPolicy(d.t.Context(), &aas.PutScalingPolicyInput{
 		ServiceNamespace: aastypes.ServiceNamespaceDynamodb, ResourceId: &resource, ScalableDimension: dimension,
 		PolicyName: new("writes"), PolicyType: aastypes.PolicyTypeTargetTrackingScaling,
@@ -112,7 +100,7 @@ func (d deployment) scaleWrites(index string) {
 			PredefinedMetricSpecification: &aastypes.PredefinedMetricSpecification{PredefinedMetricType: aastypes.MetricTypeDynamoDBWriteCapacityUtilization},
 		},
 	})
-	d.must(err)
+	must.Succeed(d.t, err)
 }
 
 func (d deployment) updateTable(region string, in dynamodb.UpdateTableInput) error {
@@ -183,7 +171,7 @@ func (d deployment) scaling(region string) string {
 	if e, ok := errors.AsType[smithy.APIError](err); ok {
 		return e.ErrorCode()
 	}
-	d.must(err)
+	must.Succeed(d.t, err)
 	return formatScaling(out.TableAutoScalingDescription)
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/systable"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/dynamodb/autoscaling/store"
 	"github.com/roundtabledb/roundtable/region/process"
@@ -55,7 +56,7 @@ func replicate(d deployment, in tableUpdate) {
 	d.scaleWrites("ages")
 	d.refused(d.updateScaling("eu", scalingUpdate{ProvisionedWriteCapacityAutoScalingUpdate: replicaBounds(1, 5)}),
 		"ResourceNotFoundException: Global table with name: 'orders' does not exist.")
-	d.must(d.updateTable("eu", in))
+	must.Succeed(d.t, d.updateTable("eu", in))
 	d.At("us").AwaitActive(orders)
 	d.At("eu").AwaitActive(orders)
 	d.await(d.capacity, "10/10, ages 5/5, us/ages 8", "eu")
@@ -67,7 +68,7 @@ func changeCapacity(d deployment) {
 	out, err := d.At("us").Client.UpdateTableReplicaAutoScaling(d.t.Context(), &scalingUpdate{
 		TableName: new(orders), ProvisionedWriteCapacityAutoScalingUpdate: replicaBounds(20, 200), ReplicaUpdates: readsOf("eu", replicaBounds(30, 60)),
 	})
-	d.must(err)
+	must.Succeed(d.t, err)
 	if got := formatScaling(out.TableAutoScalingDescription); got != "eu off/1-100@70 ages off/1-100@70, us off/1-100@70 ages off/1-100@70" {
 		d.t.Errorf("the response shows %s, want the earlier settings", got)
 	}
@@ -78,11 +79,11 @@ func changeCapacity(d deployment) {
 		d.t.Errorf("the policy is named %q", target.Policy.Name)
 	}
 
-	d.must(d.updateScaling("eu", scalingUpdate{ReplicaUpdates: readsOf("eu", disabled)}))
+	must.Succeed(d.t, d.updateScaling("eu", scalingUpdate{ReplicaUpdates: readsOf("eu", disabled)}))
 	d.await(d.scaling, "eu off/20-200@50 ages off/1-100@70, us off/20-200@50 ages off/1-100@70", "us")
-	d.must(d.updateTable("us", tableUpdate{ProvisionedThroughput: throughput(40, 45)}))
+	must.Succeed(d.t, d.updateTable("us", tableUpdate{ProvisionedThroughput: throughput(40, 45)}))
 	d.await(d.capacity, "40/45, ages 5/5, us/ages 8", "eu")
-	d.must(d.updateTable("eu", tableUpdate{ReplicaUpdates: []types.ReplicationGroupUpdate{{Update: &types.UpdateReplicationGroupMemberAction{
+	must.Succeed(d.t, d.updateTable("eu", tableUpdate{ReplicaUpdates: []types.ReplicationGroupUpdate{{Update: &types.UpdateReplicationGroupMemberAction{
 		RegionName: new("us"), ProvisionedThroughputOverride: &types.ProvisionedThroughputOverride{ReadCapacityUnits: new(int64(7))},
 		GlobalSecondaryIndexes: []types.ReplicaGlobalSecondaryIndex{{
 			IndexName: new("ages"), ProvisionedThroughputOverride: &types.ProvisionedThroughputOverride{ReadCapacityUnits: new(int64(5))},
@@ -92,12 +93,12 @@ func changeCapacity(d deployment) {
 }
 
 func switchBilling(d deployment) {
-	d.must(d.updateTable("us", tableUpdate{BillingMode: types.BillingModePayPerRequest}))
+	must.Succeed(d.t, d.updateTable("us", tableUpdate{BillingMode: types.BillingModePayPerRequest}))
 	d.await(d.capacity, "0/0, ages 0/0", "eu", "us")
 	d.await(d.scaling, "eu off/20-200off ages off/1-100off, us off/20-200off ages off/1-100off", "eu")
 	d.refused(d.updateScaling("eu", scalingUpdate{ReplicaUpdates: readsOf("us", replicaBounds(1, 5))}), "PAY_PER_REQUEST")
 	most := &types.OnDemandThroughputOverride{MaxReadRequestUnits: new(int64(90))}
-	d.must(d.updateTable("eu", tableUpdate{ReplicaUpdates: []types.ReplicationGroupUpdate{{Update: &types.UpdateReplicationGroupMemberAction{
+	must.Succeed(d.t, d.updateTable("eu", tableUpdate{ReplicaUpdates: []types.ReplicationGroupUpdate{{Update: &types.UpdateReplicationGroupMemberAction{
 		RegionName: new("us"), OnDemandThroughputOverride: most,
 		GlobalSecondaryIndexes: []types.ReplicaGlobalSecondaryIndex{{IndexName: new("ages"), OnDemandThroughputOverride: most}},
 	}}}}))
@@ -108,7 +109,7 @@ func switchBilling(d deployment) {
 	provision.GlobalSecondaryIndexUpdates = []types.GlobalSecondaryIndexUpdate{{
 		Update: &types.UpdateGlobalSecondaryIndexAction{IndexName: new("ages"), ProvisionedThroughput: throughput(3, 4)},
 	}}
-	d.must(d.updateTable("eu", provision))
+	must.Succeed(d.t, d.updateTable("eu", provision))
 	d.await(d.capacity, "25/25, ages 3/4", "eu", "us")
 }
 
@@ -116,11 +117,11 @@ func addIndex(d deployment) {
 	ages := func(s *types.AutoScalingSettingsUpdate) scalingUpdate {
 		return scalingUpdate{GlobalSecondaryIndexUpdates: []types.GlobalSecondaryIndexAutoScalingUpdate{{IndexName: new("ages"), ProvisionedWriteCapacityAutoScalingUpdate: s}}}
 	}
-	d.must(d.updateScaling("us", ages(disabled)))
+	must.Succeed(d.t, d.updateScaling("us", ages(disabled)))
 	d.await(d.scaling, "eu off/20-200@50 ages off/off, us off/20-200@50 ages off/off", "us")
 	d.refused(d.updateTable("us", newIndex("more")), "GSI write capacity should either be Pay-Per-Request or AutoScaled.")
-	d.must(d.updateScaling("us", ages(replicaBounds(1, 9))))
-	d.must(d.updateTable("us", newIndex("more")))
+	must.Succeed(d.t, d.updateScaling("us", ages(replicaBounds(1, 9))))
+	must.Succeed(d.t, d.updateTable("us", newIndex("more")))
 	d.await(d.scaling, "eu off/20-200@50 ages off/1-9@50 more off/2-200@50, us off/20-200@50 ages off/1-9@50 more off/2-200@50", "eu")
 }
 
@@ -132,18 +133,18 @@ func testLifeCycle(t *testing.T, regions []string, add, weaken tableUpdate) {
 			t.Throttling, t.Insights = catalog.ThrottlingObserve, []catalog.Insights{{Enabled: true}}
 			return nil
 		})
-		d.must(err)
+		must.Succeed(d.t, err)
 		changeCapacity(d)
 		switchBilling(d)
 		addIndex(d)
-		d.must(d.updateScaling("eu", scalingUpdate{ReplicaUpdates: readsOf("us", replicaBounds(33, 44))}))
+		must.Succeed(d.t, d.updateScaling("eu", scalingUpdate{ReplicaUpdates: readsOf("us", replicaBounds(33, 44))}))
 		d.await(d.capacity, "33/25, ages 3/4, more 2/2, eu 25", "us")
 		if eu := d.At("eu").Record(orders); eu.Throttling != "" || len(eu.Insights) != 0 {
 			d.t.Errorf("eu has the throttling mode or the insights of us: %+v", eu)
 		}
 
 		d.At("eu").AwaitActive(orders)
-		d.must(d.updateTable("us", weaken))
+		must.Succeed(d.t, d.updateTable("us", weaken))
 		d.Await("the table to be regional", func() bool { return d.At("eu").Record(orders) == nil && d.At("us").Record(orders).Strong == nil })
 		d.await(d.capacity, "33/25, ages 3/4, more 2/2", "us")
 		d.await(d.scaling, "ResourceNotFoundException", "us")
@@ -175,7 +176,7 @@ func TestTargetsCannotChangeDuringConversion(t *testing.T) {
 	replicaRun(t, []string{"ap", "eu", "us"}, nil, func(d deployment) {
 		d.scaleWrites("")
 		d.scaleWrites("ages")
-		d.must(d.updateTable("eu", strongWithWitness()))
+		must.Succeed(d.t, d.updateTable("eu", strongWithWitness()))
 		d.Net.Cut("eu-1", "us-1")
 		d.Net.Cut("eu-1", "ap-1")
 		_, err := d.autoScaling("eu").DeregisterScalableTarget(d.t.Context(), &aas.DeregisterScalableTargetInput{
@@ -190,8 +191,8 @@ func TestChangesDuringPartitionConverge(t *testing.T) {
 	replicaRun(t, []string{"eu", "us"}, nil, func(d deployment) {
 		replicate(d, tableUpdate{ReplicaUpdates: create("us")})
 		d.Net.Cut("eu-1", "us-1")
-		d.must(d.updateScaling("eu", scalingUpdate{ProvisionedWriteCapacityAutoScalingUpdate: replicaBounds(70, 100)}))
-		d.must(d.updateScaling("us", scalingUpdate{ReplicaUpdates: readsOf("us", replicaBounds(1, 2))}))
+		must.Succeed(d.t, d.updateScaling("eu", scalingUpdate{ProvisionedWriteCapacityAutoScalingUpdate: replicaBounds(70, 100)}))
+		must.Succeed(d.t, d.updateScaling("us", scalingUpdate{ReplicaUpdates: readsOf("us", replicaBounds(1, 2))}))
 		d.await(d.capacity, "2/10, ages 8/5, eu 10, eu/ages 5", "us")
 		d.Net.HealAll()
 		d.await(d.scaling, "eu off/70-100@50 ages off/1-100@70, us 1-2@50/70-100@50 ages off/1-100@70", "eu", "us")
@@ -227,7 +228,7 @@ func TestRefusedUpdatesChangeNothing(t *testing.T) {
 		} {
 			d.refused(asLocal(in), "arn:aws:dynamodb:us:000000000000:table/orders")
 		}
-		d.must(asLocal(scalingUpdate{ReplicaUpdates: readsOf("eu", replicaBounds(1, 20))}))
+		must.Succeed(d.t, asLocal(scalingUpdate{ReplicaUpdates: readsOf("eu", replicaBounds(1, 20))}))
 		d.await(d.scaling, "eu 1-20@50/1-100@70 ages off/1-100@70, us off/1-100@70 ages off/1-100@70", "eu", "us")
 	})
 }
@@ -275,7 +276,7 @@ func raiseIndexAboveMaximum(d deployment) {
 		}
 		return true
 	})
-	d.must(d.updateTable("eu", tableUpdate{GlobalSecondaryIndexUpdates: []types.GlobalSecondaryIndexUpdate{{
+	must.Succeed(d.t, d.updateTable("eu", tableUpdate{GlobalSecondaryIndexUpdates: []types.GlobalSecondaryIndexUpdate{{
 		Update: &types.UpdateGlobalSecondaryIndexAction{IndexName: new("ages"), ProvisionedThroughput: throughput(5, 300)},
 	}}}))
 	d.await(d.capacity, "10/10, ages 8/300, eu/ages 5", "us")

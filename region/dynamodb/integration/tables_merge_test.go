@@ -25,14 +25,14 @@ func counters(names string) []types.Tag {
 
 func removeTag(t *testing.T, n *processtest.Node, key string) {
 	t.Helper()
-	_, err := n.Client.UntagResource(t.Context(), &dynamodb.UntagResourceInput{ResourceArn: ordersARN(n), TagKeys: []string{key}})
-	expect(t, err, "")
+	_, err := n.Client.UntagResource(t.Context(), &dynamodb.UntagResourceInput{ResourceArn: ordersARNAt(n), TagKeys: []string{key}})
+	expectError(t, err, "")
 }
 
 func listTags(t *testing.T, n *processtest.Node) map[string]string {
 	t.Helper()
-	out, err := n.Client.ListTagsOfResource(t.Context(), &dynamodb.ListTagsOfResourceInput{ResourceArn: ordersARN(n)})
-	expect(t, err, "")
+	out, err := n.Client.ListTagsOfResource(t.Context(), &dynamodb.ListTagsOfResourceInput{ResourceArn: ordersARNAt(n)})
+	expectError(t, err, "")
 	tags := map[string]string{}
 	for _, tag := range out.Tags {
 		tags[*tag.Key] = *tag.Value
@@ -137,7 +137,7 @@ func TestMergeTagsAreValidated(t *testing.T) {
 				invalid := *in
 				invalid.Tags = tags
 				_, err := eu.Client.CreateTable(t.Context(), &invalid)
-				expect(t, err, refusal)
+				expectError(t, err, refusal)
 			}
 		})
 		for refusal, tags := range refused {
@@ -153,7 +153,7 @@ func TestMergeTagsAreValidated(t *testing.T) {
 			t.Tags = map[string]string{catalog.ConflictResolutionTag: "attribute", catalog.CountersTag: "a.b"}
 			return nil
 		})
-		expect(t, stored, "")
+		expectError(t, stored, "")
 		tag(t, eu, counters("a.b c"), "")
 		expectMerge(t, "attribute a.b c", eu)
 
@@ -165,7 +165,7 @@ func TestMergeTagsAreValidated(t *testing.T) {
 				{Create: &types.CreateReplicationGroupMemberAction{RegionName: aws.String("us")}},
 			},
 		})
-		expect(t, err, catalog.ConflictResolutionTag+strong)
+		expectError(t, err, catalog.ConflictResolutionTag+strong)
 		removeTag(t, eu, catalog.ConflictResolutionTag)
 		eu.MakeStrong("orders", "ap", "us")
 		tag(t, eu, resolution("attribute"), catalog.ConflictResolutionTag+strong)

@@ -1,4 +1,3 @@
-// Package integration tests the table operations on whole deployments.
 package integration
 
 import (
@@ -20,28 +19,16 @@ func writers(regions string) []types.Tag {
 	return []types.Tag{{Key: aws.String(catalog.WriteRegionsTag), Value: &regions}}
 }
 
-func ordersARN(n *processtest.Node) *string {
-	return aws.String("arn:aws:dynamodb:" + n.Region + ":000000000000:table/orders")
-}
-
-// expect requires an error that contains refusal, or none if that is empty.
-func expect(t *testing.T, err error, refusal string) {
-	t.Helper()
-	if (err == nil) != (refusal == "") || err != nil && !strings.Contains(err.Error(), refusal) {
-		t.Fatalf("got %v, want %q", err, refusal)
-	}
-}
-
 func tag(t *testing.T, n *processtest.Node, tags []types.Tag, refusal string) {
 	t.Helper()
-	_, err := n.Client.TagResource(t.Context(), &dynamodb.TagResourceInput{ResourceArn: ordersARN(n), Tags: tags})
-	expect(t, err, refusal)
+	_, err := n.Client.TagResource(t.Context(), &dynamodb.TagResourceInput{ResourceArn: ordersARNAt(n), Tags: tags})
+	expectError(t, err, refusal)
 }
 
 func untag(t *testing.T, n *processtest.Node) {
 	t.Helper()
-	_, err := n.Client.UntagResource(t.Context(), &dynamodb.UntagResourceInput{ResourceArn: ordersARN(n), TagKeys: []string{catalog.WriteRegionsTag}})
-	expect(t, err, "")
+	_, err := n.Client.UntagResource(t.Context(), &dynamodb.UntagResourceInput{ResourceArn: ordersARNAt(n), TagKeys: []string{catalog.WriteRegionsTag}})
+	expectError(t, err, "")
 }
 
 func TestWriteRegionsAreShared(t *testing.T) {
@@ -91,7 +78,7 @@ func TestWriteRegionsAreValidated(t *testing.T) {
 			mistyped := *in
 			mistyped.Tags = writers("ue")
 			_, err := eu.Client.CreateTable(t.Context(), &mistyped)
-			expect(t, err, "ue is neither")
+			expectError(t, err, "ue is neither")
 		})
 		tag(t, eu, writers(""), "expected region names")
 		tag(t, eu, writers(" "), "expected region names")
@@ -107,7 +94,7 @@ func TestWriteRegionsAreValidated(t *testing.T) {
 				{Create: &types.CreateReplicationGroupMemberAction{RegionName: aws.String("us")}},
 			},
 		})
-		expect(t, err, strong)
+		expectError(t, err, strong)
 		untag(t, eu)
 		eu.MakeStrong("orders", "ap", "us")
 		tag(t, eu, writers("eu"), strong)

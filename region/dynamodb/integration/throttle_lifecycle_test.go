@@ -17,7 +17,7 @@ const writeExceeded = "ProvisionedThroughputExceededException TableWriteProvisio
 func TestBackgroundWorkIsNotThrottled(t *testing.T) {
 	processtest.Run(t, enforcing(nil), func(t *testing.T, d *processtest.Deployment) {
 		n, ctx, name := d.At("eu"), t.Context(), aws.String("source")
-		n.CreateTable("source", throttleProvisioned(1))
+		n.CreateTable("source", provisioned(1))
 		expiring := large("large")
 		expiring["ttl"] = &types.AttributeValueMemberN{Value: fmt.Sprint(n.Node().Now().Unix() - 1)}
 		throttleExpect(t, "the first write", put(n, "source", expiring), served)
@@ -48,7 +48,7 @@ func TestBackgroundWorkIsNotThrottled(t *testing.T) {
 
 		throttleExpect(t, "DeleteTable", errOf(n.Client.DeleteTable(ctx, &dynamodb.DeleteTableInput{TableName: name})), served)
 		d.Await("the deletion", func() bool { return n.Record("source") == nil })
-		n.CreateTable("source", throttleProvisioned(1))
+		n.CreateTable("source", provisioned(1))
 		throttleExpect(t, "a write to the recreated table", put(n, "source", key("a")), served)
 	})
 }
@@ -56,7 +56,7 @@ func TestBackgroundWorkIsNotThrottled(t *testing.T) {
 func TestBackfillIsNotCharged(t *testing.T) {
 	processtest.Run(t, enforcing(nil), func(t *testing.T, d *processtest.Deployment) {
 		n := d.At("eu")
-		n.CreateTable("source", throttleProvisioned(10_000))
+		n.CreateTable("source", provisioned(10_000))
 		throttleExpect(t, "the first write", put(n, "source", large("old")), served)
 		var with dynamodb.CreateTableInput
 		throttleWithIndex(1)(&with)

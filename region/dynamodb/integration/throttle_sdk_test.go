@@ -18,20 +18,8 @@ import (
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
-const arnPrefix = "arn:aws:dynamodb:eu:000000000000:table/"
-
 func enforcing(regions map[string]int) processtest.Options {
 	return processtest.Options{Regions: regions, Configure: func(c *process.Config) { c.Node.Throttling = catalog.ThrottlingEnforce }}
-}
-
-func capacity(units int64) *types.ProvisionedThroughput {
-	return &types.ProvisionedThroughput{ReadCapacityUnits: &units, WriteCapacityUnits: &units}
-}
-
-func throttleProvisioned(units int64) func(*dynamodb.CreateTableInput) {
-	return func(in *dynamodb.CreateTableInput) {
-		in.BillingMode, in.ProvisionedThroughput = types.BillingModeProvisioned, capacity(units)
-	}
 }
 
 func atMost(units int64) func(*dynamodb.CreateTableInput) {
@@ -45,7 +33,7 @@ func throttleWithIndex(units int64) func(*dynamodb.CreateTableInput) {
 		in.AttributeDefinitions = append(in.AttributeDefinitions, types.AttributeDefinition{AttributeName: aws.String("g"), AttributeType: "S"})
 		in.GlobalSecondaryIndexes = []types.GlobalSecondaryIndex{{
 			IndexName: aws.String("by-g"), KeySchema: []types.KeySchemaElement{{AttributeName: aws.String("g"), KeyType: "HASH"}},
-			Projection: &types.Projection{ProjectionType: "ALL"}, ProvisionedThroughput: capacity(units),
+			Projection: &types.Projection{ProjectionType: "ALL"}, ProvisionedThroughput: throughput(units, units),
 		}}
 	}
 }
@@ -123,7 +111,7 @@ func exhaust(t *testing.T, n *processtest.Node, table string) {
 func TestOperations(t *testing.T) {
 	processtest.Run(t, enforcing(nil), func(t *testing.T, d *processtest.Deployment) {
 		n := d.At("eu")
-		n.CreateTable("empty", throttleProvisioned(1))
+		n.CreateTable("empty", provisioned(1))
 		n.CreateTable("free")
 		exhaust(t, n, "empty")
 		checkRejections(t, n)
@@ -217,7 +205,7 @@ func checkPartialBatches(t *testing.T, n *processtest.Node) {
 func TestIndexesAndOnDemandTables(t *testing.T) {
 	processtest.Run(t, enforcing(nil), func(t *testing.T, d *processtest.Deployment) {
 		n, ctx := d.At("eu"), t.Context()
-		n.CreateTable("indexed", throttleProvisioned(10_000), throttleWithIndex(1))
+		n.CreateTable("indexed", provisioned(10_000), throttleWithIndex(1))
 		n.CreateTable("capped", atMost(1))
 		n.CreateTable("hot")
 		transact := func(tables ...string) error {
@@ -256,7 +244,7 @@ func TestIndexesAndOnDemandTables(t *testing.T) {
 
 func TestLimitHoldsAcrossNodes(t *testing.T) {
 	processtest.Run(t, enforcing(map[string]int{"eu": 3}), func(t *testing.T, d *processtest.Deployment) {
-		d.At("eu-1").CreateTable("shared", throttleProvisioned(1))
+		d.At("eu-1").CreateTable("shared", provisioned(1))
 		throttleExpect(t, "the first write", put(d.At("eu-1"), "shared", large("large")), served)
 		// A bucket per node would admit 10 of these, five at each of the other nodes.
 		admitted := 0
@@ -293,7 +281,7 @@ func TestRepeatedTransactionIsNotCanceled(t *testing.T) {
 		}
 		for _, tables := range [][]string{{"single"}, {"left", "right"}} {
 			for _, table := range tables {
-				n.CreateTable(table, throttleProvisioned(1))
+				n.CreateTable(table, provisioned(1))
 			}
 			token := "token-" + tables[0]
 			throttleExpect(t, "the first attempt", transact(n, token, "a", tables), served)
