@@ -36,8 +36,8 @@ type refusal struct {
 func (r refusal) Error() string { return fmt.Sprintf("%d: %s", r.code, r.text) }
 func (r refusal) Denied() bool  { return r.code == http.StatusForbidden }
 
-// options reaches the region eu over the simulated network.
-func options(d *processtest.Deployment, key string) gather.Options {
+// gatherOptions reaches the region eu over the simulated network.
+func gatherOptions(d *processtest.Deployment, key string) gather.Options {
 	n := d.At("eu")
 	hotKeys := func(ctx context.Context, table string, q insights.Query) (*insights.Report, error) {
 		request, err := http.NewRequestWithContext(ctx, http.MethodGet, n.OperationsURL+"/hot-keys/"+table+"?"+q.Encode(), nil)
@@ -123,7 +123,7 @@ func misuse(t *testing.T, d *processtest.Deployment) {
 func readStream(t *testing.T, d *processtest.Deployment) {
 	table, err := d.At("eu").Client.DescribeTable(t.Context(), &dynamodb.DescribeTableInput{TableName: aws.String("orders")})
 	must.Succeed(t, err)
-	client, arn := dynamodbstreams.NewFromConfig(options(d, "key").API), table.Table.LatestStreamArn
+	client, arn := dynamodbstreams.NewFromConfig(gatherOptions(d, "key").API), table.Table.LatestStreamArn
 	stream, err := client.DescribeStream(t.Context(), &dynamodbstreams.DescribeStreamInput{StreamArn: arn})
 	must.Succeed(t, err)
 	for _, shard := range stream.StreamDescription.Shards {
@@ -134,10 +134,10 @@ func readStream(t *testing.T, d *processtest.Deployment) {
 	}
 }
 
-func TestGlobalTableWithProblems(t *testing.T) {
+func TestAdviceForAGlobalTableWithProblems(t *testing.T) {
 	setup := processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Partitions: 1, Configure: func(c *process.Config) { c.MetricHistory = true }}
 	processtest.Run(t, setup, func(t *testing.T, d *processtest.Deployment) {
-		eu, opts := d.At("eu"), options(d, "key")
+		eu, opts := d.At("eu"), gatherOptions(d, "key")
 		eu.CreateTable("orders", withIndexAndStream)
 		eu.AddReplicas("orders", "us")
 		for _, index := range []*string{nil, aws.String("byState")} {
@@ -184,7 +184,7 @@ func TestGlobalTableWithProblems(t *testing.T) {
 	})
 }
 
-func TestMissingPermissionsAndHistory(t *testing.T) {
+func TestAdviceWithoutPermissionsOrHistory(t *testing.T) {
 	users := filepath.Join(t.TempDir(), "users.json")
 	must.Succeed(t, os.WriteFile(users, []byte(`{"Users": {
 		"admin": {"AccessKeys": [{"AccessKeyId": "key", "SecretAccessKey": "secret"}],
@@ -192,12 +192,12 @@ func TestMissingPermissionsAndHistory(t *testing.T) {
 		"viewer": {"AccessKeys": [{"AccessKeyId": "viewer", "SecretAccessKey": "secret"}],
 			"Policies": [{"Statement": {"Effect": "Allow", "Action": "dynamodb:DescribeTable", "Resource": "*"}}]}}}`), 0o600))
 	processtest.Run(t, processtest.Options{Configure: func(c *process.Config) { c.Credentials = users }}, func(t *testing.T, d *processtest.Deployment) {
-		if _, err := gather.Table(t.Context(), "orders", options(d, "key")); err == nil || !strings.Contains(err.Error(), "ResourceNotFoundException") {
+		if _, err := gather.Table(t.Context(), "orders", gatherOptions(d, "key")); err == nil || !strings.Contains(err.Error(), "ResourceNotFoundException") {
 			t.Errorf("without a table: %v", err)
 		}
 		d.At("eu").CreateTable("orders", withIndexAndStream)
 
-		viewer := options(d, "viewer")
+		viewer := gatherOptions(d, "viewer")
 		viewer.HotKeys = func(context.Context, string, insights.Query) (*insights.Report, error) {
 			return nil, refusal{code: http.StatusForbidden}
 		}
@@ -215,7 +215,7 @@ func TestMissingPermissionsAndHistory(t *testing.T) {
 
 		// The history is off, and the keys are incomplete or those of another region.
 		for _, keys := range []insights.Report{{Region: "us"}, {Region: "eu", Missing: []insights.MissingNode{{Node: "eu-2"}}}} {
-			admin := options(d, "key")
+			admin := gatherOptions(d, "key")
 			admin.HotKeys = func(context.Context, string, insights.Query) (*insights.Report, error) { return &keys, nil }
 			_, results = analyze(t, admin)
 			expectStatuses(t, results, map[string]advise.Status{"key-skew": advise.Unavailable, "item-size": advise.Unavailable, "pitr": advise.Finding})

@@ -11,7 +11,7 @@ import (
 
 const defaultShare = `{"minPercent":6.25,"maxPercent":100}`
 
-func TestShareReachesAllNodesAndSurvivesRestarts(t *testing.T) {
+func TestBackgroundShareReachesAllNodesAndSurvivesRestarts(t *testing.T) {
 	processtest.Run(t, processtest.Options{Regions: map[string]int{"eu": 3}, Durable: true}, func(t *testing.T, d *processtest.Deployment) {
 		nodes := d.NodesOf("eu")
 		expect := func(share string, paced bool) {

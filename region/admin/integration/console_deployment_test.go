@@ -23,7 +23,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
-const users = `{"Users": {
+const consoleUsers = `{"Users": {
 	"admin": {"AccessKeys": [{"AccessKeyId": "key", "SecretAccessKey": "secret"}],
 		"Policies": [{"Statement": {"Effect": "Allow", "Action": "*", "Resource": "*"}}]},
 	"viewer": {"AccessKeys": [{"AccessKeyId": "viewer", "SecretAccessKey": "secret"}],
@@ -38,8 +38,8 @@ const users = `{"Users": {
 	"operator": {"AccessKeys": [{"AccessKeyId": "operator", "SecretAccessKey": "secret"}],
 		"Policies": [{"Statement": {"Effect": "Allow", "Action": "roundtable:*", "Resource": "*"}}]}}}`
 
-// call is a request of a browser on the node's machine, and what it expects.
-type call struct {
+// consoleCall is a request of a browser on the node's machine, and what it expects.
+type consoleCall struct {
 	// node is "eu" by default, and region, for which the request is signed, the node's.
 	node, region, key string
 	// path is for an operator route: GET, or POST with a body. Otherwise body is sent to the API, with an operation unless it is for STS.
@@ -50,7 +50,7 @@ type call struct {
 	text    string
 }
 
-func (c call) run(t *testing.T, d *processtest.Deployment) []byte {
+func (c consoleCall) run(t *testing.T, d *processtest.Deployment) []byte {
 	t.Helper()
 	n := d.At(cmp.Or(c.node, "eu"))
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, n.OperationsURL+cmp.Or(c.path, "/console/api"), strings.NewReader(c.body))
@@ -89,9 +89,9 @@ func (c call) run(t *testing.T, d *processtest.Deployment) []byte {
 	return body
 }
 
-func TestSignedInUsers(t *testing.T) {
+func TestConsoleWithSignedInUsers(t *testing.T) {
 	credentials, auditLog := filepath.Join(t.TempDir(), "users.json"), filepath.Join(t.TempDir(), "audit.json")
-	must.Succeed(t, os.WriteFile(credentials, []byte(users), 0o600))
+	must.Succeed(t, os.WriteFile(credentials, []byte(consoleUsers), 0o600))
 	options := processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Configure: func(c *process.Config) {
 		c.Credentials, c.Console, c.MetricHistory = credentials, true, true
 		if c.Node.Region == "eu" {
@@ -105,7 +105,7 @@ func TestSignedInUsers(t *testing.T) {
 		d.At("eu").AddReplicas("orders", "us")
 		const orders = `{"TableName": "orders"}`
 		const item = `{"key": {"pk": {"S": "private-key"}}}`
-		for _, c := range []call{
+		for _, c := range []consoleCall{
 			{path: "/console/config", status: 200, text: `"signIn":true,"regions":["eu","us"],"routing":false,"apiRefusal":""`},
 			{key: "viewer", body: "Action=GetCallerIdentity&Version=2011-06-15", status: 200, text: "user/viewer"},
 			{key: "viewer", operation: "DescribeTable", body: orders, status: 200, text: "ACTIVE"},
@@ -163,7 +163,7 @@ func TestSignedInUsers(t *testing.T) {
 
 func checkAdvice(t *testing.T, d *processtest.Deployment) {
 	allowed := map[string]advise.Status{"key-skew": advise.InsufficientData, "scan-filter": advise.NotApplicable, "pitr": advise.Finding}
-	for c, want := range map[call]map[string]advise.Status{
+	for c, want := range map[consoleCall]map[string]advise.Status{
 		{key: "key"}:    allowed,
 		{command: true}: allowed,
 		{key: "viewer"}: {"key-skew": advise.Denied, "scan-filter": advise.Denied, "pitr": advise.Denied},
@@ -184,10 +184,10 @@ func checkAdvice(t *testing.T, d *processtest.Deployment) {
 	}
 }
 
-func TestAnyCredentials(t *testing.T) {
+func TestConsoleWithAnyCredentials(t *testing.T) {
 	options := processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Configure: func(c *process.Config) { c.Console = c.Node.Region == "eu" }}
 	processtest.Run(t, options, func(t *testing.T, d *processtest.Deployment) {
-		for _, c := range []call{
+		for _, c := range []consoleCall{
 			{path: "/console/config", status: 200, text: `"signIn":false`},
 			{path: "/jobs", status: 200},
 			{key: "any", operation: "ListTables", body: "{}", status: 200},

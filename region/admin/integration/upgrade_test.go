@@ -20,16 +20,16 @@ const (
 	after  = command.NewestVersion
 )
 
-// deployment starts every node with the release and the flag that were last set for it.
-type deployment struct {
+// upgradeRig starts every node with the release and the flag that were last set for it.
+type upgradeRig struct {
 	*processtest.Deployment
 	t        *testing.T
 	upgraded map[string]bool
 	holdFlag bool
 }
 
-func run(t *testing.T, regions map[string]int, test func(*deployment)) {
-	d := &deployment{upgraded: map[string]bool{}}
+func runUpgrade(t *testing.T, regions map[string]int, test func(*upgradeRig)) {
+	d := &upgradeRig{upgraded: map[string]bool{}}
 	o := processtest.Options{Regions: regions, Durable: true, Configure: func(c *process.Config) {
 		c.Node.Level = before
 		if d.upgraded[string(c.Node.ID)] {
@@ -46,7 +46,7 @@ func run(t *testing.T, regions map[string]int, test func(*deployment)) {
 }
 
 // roll restarts nodes in turn with the newer or the older release, and leaves the version time to rise.
-func (d *deployment) roll(upgraded bool, names ...string) {
+func (d *upgradeRig) roll(upgraded bool, names ...string) {
 	for _, name := range names {
 		d.Stop(name)
 		d.upgraded[name] = upgraded
@@ -55,12 +55,12 @@ func (d *deployment) roll(upgraded bool, names ...string) {
 	time.Sleep(time.Minute)
 }
 
-func (d *deployment) call(at, request string, status int, want string) []byte {
+func (d *upgradeRig) call(at, request string, status int, want string) []byte {
 	d.t.Helper()
 	return callOperations(d.t, d.Deployment, at, request, status, want)
 }
 
-func (d *deployment) expect(at, request string, version command.ClusterVersion, held bool) (u hosted.Upgrade) {
+func (d *upgradeRig) expect(at, request string, version command.ClusterVersion, held bool) (u hosted.Upgrade) {
 	d.t.Helper()
 	if err := json.Unmarshal(d.call(at, request, http.StatusOK, ""), &u); err != nil || u.ClusterVersion != version || u.Held != held {
 		d.t.Fatalf("%s at %s: got %+v (%v), want version %d, held %v", request, at, u, err, version, held)
@@ -69,7 +69,7 @@ func (d *deployment) expect(at, request string, version command.ClusterVersion, 
 }
 
 func TestHoldRollBackAndFinalize(t *testing.T) {
-	run(t, map[string]int{"eu": 3}, func(d *deployment) {
+	runUpgrade(t, map[string]int{"eu": 3}, func(d *upgradeRig) {
 		nodes := d.NodesOf("eu")
 		d.At("eu").CreateTable("orders")
 		d.expect(nodes[0], "POST /upgrade/hold", before, true)
@@ -112,7 +112,7 @@ func TestHoldRollBackAndFinalize(t *testing.T) {
 }
 
 func TestNoAnswerWithoutAQuorum(t *testing.T) {
-	run(t, map[string]int{"eu": 3}, func(d *deployment) {
+	runUpgrade(t, map[string]int{"eu": 3}, func(d *upgradeRig) {
 		d.Stop("eu-2", "eu-3")
 		for _, request := range []string{"GET /upgrade", "POST /upgrade/hold", "POST /upgrade/finalize"} {
 			d.call("eu-1", request, http.StatusServiceUnavailable, "cannot reach a quorum of its region")
@@ -121,7 +121,7 @@ func TestNoAnswerWithoutAQuorum(t *testing.T) {
 }
 
 func TestFinalizeWithoutAnUpgradeEndsTheHold(t *testing.T) {
-	run(t, map[string]int{"eu": 1}, func(d *deployment) {
+	runUpgrade(t, map[string]int{"eu": 1}, func(d *upgradeRig) {
 		d.expect("eu", "POST /upgrade/hold", before, true)
 		d.expect("eu", "POST /upgrade/finalize", before, false)
 		d.roll(true, d.NodesOf("eu")...)
@@ -133,7 +133,7 @@ func TestFinalizeWithoutAnUpgradeEndsTheHold(t *testing.T) {
 func TestFlagHoldsAFullRestart(t *testing.T) {
 	for name, count := range map[string]int{"one node": 1, "three nodes": 3} {
 		t.Run(name, func(t *testing.T) {
-			run(t, map[string]int{"eu": count}, func(d *deployment) {
+			runUpgrade(t, map[string]int{"eu": count}, func(d *upgradeRig) {
 				nodes := d.NodesOf("eu")
 				d.holdFlag = true
 				d.Stop(nodes...)
@@ -155,14 +155,14 @@ func TestFlagDoesNotHoldANewRegion(t *testing.T) {
 	o := processtest.Options{Regions: map[string]int{"eu": 3}, Configure: func(c *process.Config) { c.Node.HoldVersion = true }}
 	processtest.Run(t, o, func(t *testing.T, started *processtest.Deployment) {
 		time.Sleep(time.Minute)
-		(&deployment{Deployment: started, t: t}).expect("eu", "GET /upgrade", after, false)
+		(&upgradeRig{Deployment: started, t: t}).expect("eu", "GET /upgrade", after, false)
 	})
 }
 
 func TestStrongTablesWaitForEveryRegion(t *testing.T) {
 	for _, created := range []string{"before the upgrade", "under the hold"} {
 		t.Run(created, func(t *testing.T) {
-			run(t, map[string]int{"eu": 1, "us": 1, "ap": 1}, func(d *deployment) {
+			runUpgrade(t, map[string]int{"eu": 1, "us": 1, "ap": 1}, func(d *upgradeRig) {
 				create := func(when string) {
 					if when == created {
 						d.At("eu").CreateTable("strong")
