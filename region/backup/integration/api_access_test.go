@@ -63,20 +63,20 @@ var operations = map[string]struct {
 }{
 	"CreateBackup": {"orders", func(r region, _ string) error {
 		// The table's ARN is authorized like its name.
-		return errorOf(r.Client.CreateBackup(r.t.Context(), &dynamodb.CreateBackupInput{TableName: aws.String(tableARN("eu", "orders")), BackupName: aws.String("nightly")}))
+		return errOf(r.Client.CreateBackup(r.t.Context(), &dynamodb.CreateBackupInput{TableName: aws.String(tableARN("eu", "orders")), BackupName: aws.String("nightly")}))
 	}},
 	"DescribeBackup": {"orders/backup/*", func(r region, arn string) error {
-		return errorOf(r.Client.DescribeBackup(r.t.Context(), &dynamodb.DescribeBackupInput{BackupArn: &arn}))
+		return errOf(r.Client.DescribeBackup(r.t.Context(), &dynamodb.DescribeBackupInput{BackupArn: &arn}))
 	}},
 	"DeleteBackup": {"orders/backup/*", func(r region, arn string) error {
-		return errorOf(r.Client.DeleteBackup(r.t.Context(), &dynamodb.DeleteBackupInput{BackupArn: &arn}))
+		return errOf(r.Client.DeleteBackup(r.t.Context(), &dynamodb.DeleteBackupInput{BackupArn: &arn}))
 	}},
 	"ListBackups": {"*/backup/*", func(r region, _ string) error {
-		return errorOf(r.Client.ListBackups(r.t.Context(), &dynamodb.ListBackupsInput{}))
+		return errOf(r.Client.ListBackups(r.t.Context(), &dynamodb.ListBackupsInput{}))
 	}},
-	"UpdateContinuousBackups": {"orders", func(r region, _ string) error { return errorOf(r.setPITR("orders", true, 7)) }},
+	"UpdateContinuousBackups": {"orders", func(r region, _ string) error { return errOf(r.setPITR("orders", true, 7)) }},
 	"DescribeContinuousBackups": {"orders", func(r region, _ string) error {
-		return errorOf(r.Client.DescribeContinuousBackups(r.t.Context(), &dynamodb.DescribeContinuousBackupsInput{TableName: aws.String("orders")}))
+		return errOf(r.Client.DescribeContinuousBackups(r.t.Context(), &dynamodb.DescribeContinuousBackupsInput{TableName: aws.String("orders")}))
 	}},
 	"RestoreTableFromBackup":    {"orders/backup/*", func(r region, arn string) error { return r.startRestore(arn, "copy-1", fromBackup{}) }},
 	"RestoreTableToPointInTime": {"orders", func(r region, _ string) error { return r.startRecovery("copy-2", latestOf("orders")) }},
@@ -93,7 +93,7 @@ func TestEveryOperationIsAuthorizedAndAudited(t *testing.T) {
 		u["except-"+name] = []string{`{"Effect": "Allow", "NotAction": "dynamodb:` + name + `", "Resource": "*"}`}
 	}
 	auditLog := filepath.Join(t.TempDir(), "audit.json")
-	run(t, u.options(t, auditLog), func(t *testing.T, eu region) {
+	runAPI(t, u.options(t, auditLog), func(t *testing.T, eu region) {
 		eu.CreateTable("orders")
 		eu.enablePITR("orders")
 		for name, o := range operations {
@@ -132,7 +132,7 @@ func TestRestoreNeedsItemActionsOnTarget(t *testing.T) {
 		u["minimal"] = append(u["minimal"], statement("Allow", action, tableARN("eu", "copy")))
 		u[action] = []string{`{"Effect": "Allow", "NotAction": "dynamodb:` + action + `", "Resource": "*"}`}
 	}
-	run(t, u.options(t, ""), func(t *testing.T, eu region) {
+	runAPI(t, u.options(t, ""), func(t *testing.T, eu region) {
 		eu.CreateTable("orders")
 		eu.enablePITR("orders")
 		arn := eu.backUp("orders")
@@ -190,7 +190,7 @@ func TestDenyOnSourceBlocksRestore(t *testing.T) {
 			u[user] = []string{allowAll, deny + "}"}
 		}
 	}
-	run(t, u.options(t, ""), func(t *testing.T, eu region) {
+	runAPI(t, u.options(t, ""), func(t *testing.T, eu region) {
 		eu.CreateTable("orders")
 		eu.enablePITR("orders")
 		arn := eu.backUp("orders") // older than the resource policies
@@ -213,7 +213,7 @@ func TestDenyOnSourceBlocksRestore(t *testing.T) {
 func TestStoredPolicyBlocksRestore(t *testing.T) {
 	o := users{"intern": {allowAll}}.options(t, "")
 	o.Regions = map[string]int{"eu": 1, "us": 1}
-	run(t, o, func(t *testing.T, eu region) {
+	runAPI(t, o, func(t *testing.T, eu region) {
 		const why = "explicit deny in a resource-based policy"
 		us, sse := at(t, eu.d, "us"), &types.SSESpecification{Enabled: aws.Bool(false)}
 		eu.CreateTable("orders")
@@ -241,7 +241,7 @@ func TestStoredPolicyBlocksRestore(t *testing.T) {
 
 // The backups may be those of an earlier table of the same name.
 func TestTablePolicyGrantsNothingOnBackups(t *testing.T) {
-	run(t, users{"guest": {statement("Allow", "*", tableARN("eu", "copy-*"))}}.options(t, ""), func(t *testing.T, eu region) {
+	runAPI(t, users{"guest": {statement("Allow", "*", tableARN("eu", "copy-*"))}}.options(t, ""), func(t *testing.T, eu region) {
 		eu.CreateTable("orders")
 		arn := eu.backUp("orders")
 		eu.putPolicy("orders", `{"Effect": "Allow", "Principal": "*", "Action": "dynamodb:*", "Resource": "*"}`)
@@ -255,7 +255,7 @@ func TestTablePolicyGrantsNothingOnBackups(t *testing.T) {
 func TestDenyOnLocalReplicaBlocksRestoreOfAnother(t *testing.T) {
 	o := users{"intern": {allowAll}}.options(t, "")
 	o.Regions = map[string]int{"eu": 1, "us": 1}
-	run(t, o, func(t *testing.T, eu region) {
+	runAPI(t, o, func(t *testing.T, eu region) {
 		in := fromBackup{SSESpecificationOverride: &types.SSESpecification{Enabled: aws.Bool(false)}}
 		eu.CreateTable("orders")
 		eu.AddReplicas("orders", "us")
@@ -278,13 +278,13 @@ func TestDenyByTagsBlocksRestore(t *testing.T) {
 		"tagged": {statement("Allow", "*", tableARN("eu", "copy*")), `{"Effect": "Allow", "Action": "dynamodb:*", "Resource": "*", "Condition": {` + secret + `}}`},
 	}.options(t, "")
 	o.Regions = map[string]int{"eu": 1, "us": 1}
-	run(t, o, func(t *testing.T, eu region) {
+	runAPI(t, o, func(t *testing.T, eu region) {
 		us, in := at(t, eu.d, "us"), fromBackup{SSESpecificationOverride: &types.SSESpecification{Enabled: aws.Bool(false)}}
 		eu.CreateTable("orders")
 		eu.enablePITR("orders")
 		untagged := eu.backUp("orders")
 		eu.as("intern").wantRestores(untagged)
-		must.Succeed(t, errorOf(eu.Client.TagResource(t.Context(), &dynamodb.TagResourceInput{
+		must.Succeed(t, errOf(eu.Client.TagResource(t.Context(), &dynamodb.TagResourceInput{
 			ResourceArn: aws.String(tableARN("eu", "orders")), Tags: []types.Tag{{Key: aws.String("class"), Value: aws.String("secret")}},
 		})))
 		wantDenied(eu.as("intern"), untagged, why)

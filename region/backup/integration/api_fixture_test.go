@@ -28,8 +28,8 @@ func at(t *testing.T, d *processtest.Deployment, name string) region {
 	return region{d.At(name), t, d}
 }
 
-// run runs a test against the first node of "eu".
-func run(t *testing.T, o processtest.Options, test func(*testing.T, region)) {
+// runAPI runs a test against the first node of "eu".
+func runAPI(t *testing.T, o processtest.Options, test func(*testing.T, region)) {
 	t.Helper()
 	processtest.Run(t, o, func(t *testing.T, d *processtest.Deployment) { test(t, at(t, d, "eu")) })
 }

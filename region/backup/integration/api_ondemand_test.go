@@ -17,7 +17,7 @@ import (
 )
 
 func TestBackupLifeCycle(t *testing.T) {
-	run(t, processtest.Options{Regions: map[string]int{"eu": 3}}, func(t *testing.T, eu region) {
+	runAPI(t, processtest.Options{Regions: map[string]int{"eu": 3}}, func(t *testing.T, eu region) {
 		other := at(t, eu.d, "eu-2")
 		eu.CreateTable("orders")
 		eu.Put("orders", numbered(0, 60)...)
@@ -51,7 +51,7 @@ func TestBackupLifeCycle(t *testing.T) {
 }
 
 func TestListBackups(t *testing.T) {
-	run(t, processtest.Options{}, func(t *testing.T, eu region) {
+	runAPI(t, processtest.Options{}, func(t *testing.T, eu region) {
 		eu.CreateTable("orders")
 		eu.CreateTable("users")
 		var all []string
@@ -92,7 +92,7 @@ func TestListBackups(t *testing.T) {
 
 // Scripts use a small backup without waiting for it.
 func TestSmallBackupIsUsableAtOnce(t *testing.T) {
-	run(t, processtest.Options{}, func(t *testing.T, eu region) {
+	runAPI(t, processtest.Options{}, func(t *testing.T, eu region) {
 		eu.CreateTable("orders")
 		eu.Put("orders", numbered(0, 3)...)
 		if b := eu.describeBackup(*eu.startBackup("orders").BackupArn).BackupDetails; b.BackupStatus != types.BackupStatusAvailable {
@@ -106,7 +106,7 @@ func TestSmallBackupIsUsableAtOnce(t *testing.T) {
 
 func TestDevelopmentNodeAnswersWhenDone(t *testing.T) {
 	development := func(c *process.Config) { c.Prompt = true }
-	run(t, processtest.Options{Configure: development}, func(t *testing.T, eu region) {
+	runAPI(t, processtest.Options{Configure: development}, func(t *testing.T, eu region) {
 		eu.CreateTable("orders")
 		eu.Put("orders", numbered(0, 3)...)
 		b := eu.startBackup("orders")
@@ -127,7 +127,7 @@ func TestDevelopmentNodeAnswersWhenDone(t *testing.T) {
 
 func TestWithoutObjectStore(t *testing.T) {
 	noStore := func(c *process.Config) { c.ObjectStore = objstore.Config{} }
-	run(t, processtest.Options{Configure: noStore}, func(t *testing.T, eu region) {
+	runAPI(t, processtest.Options{Configure: noStore}, func(t *testing.T, eu region) {
 		eu.CreateTable("orders")
 		out, err := eu.setPITR("orders", false, 0)
 		must.Succeed(t, err)
@@ -159,7 +159,7 @@ func TestRestartWithWrongObjectStore(t *testing.T) {
 			c.ObjectStore = *replacement
 		}
 	}
-	run(t, processtest.Options{Durable: true, Configure: configure}, func(t *testing.T, eu region) {
+	runAPI(t, processtest.Options{Durable: true, Configure: configure}, func(t *testing.T, eu region) {
 		restart := func(store *objstore.Config) {
 			eu.d.Stop("eu")
 			replacement = store

@@ -105,9 +105,9 @@ var overrideCases = []struct {
 	})}},
 }
 
-func TestOverrides(t *testing.T) {
+func TestRestoreOverrides(t *testing.T) {
 	pretendKeys := func(c *process.Config) { c.PretendKeys = true }
-	run(t, processtest.Options{Configure: pretendKeys}, func(t *testing.T, eu region) {
+	runAPI(t, processtest.Options{Configure: pretendKeys}, func(t *testing.T, eu region) {
 		eu.CreateTable(string(provisioned), withIndexes, func(in *dynamodb.CreateTableInput) {
 			in.BillingMode, in.ProvisionedThroughput, in.GlobalSecondaryIndexes[0].ProvisionedThroughput = provisioned, units(5, 6), units(7, 8)
 		})

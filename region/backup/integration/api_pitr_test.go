@@ -13,7 +13,7 @@ import (
 )
 
 func TestRecoveryPeriod(t *testing.T) {
-	run(t, processtest.Options{Regions: map[string]int{"eu": 3}}, func(t *testing.T, eu region) {
+	runAPI(t, processtest.Options{Regions: map[string]int{"eu": 3}}, func(t *testing.T, eu region) {
 		eu.CreateTable("orders")
 		other := at(t, eu.d, "eu-3")
 		var earliest time.Time
@@ -43,27 +43,27 @@ func TestRecoveryPeriod(t *testing.T) {
 }
 
 func TestPITROfNewReplica(t *testing.T) {
-	run(t, processtest.Options{Regions: map[string]int{"ap": 1, "eu": 1, "us": 1}}, func(t *testing.T, eu region) {
+	runAPI(t, processtest.Options{Regions: map[string]int{"ap": 1, "eu": 1, "us": 1}}, func(t *testing.T, eu region) {
 		eu.CreateTable("orders")
 		eu.AddReplicas("orders", "us")
 		eu.d.Stop("us-1") // a backfill needs all replicas
-		must.Succeed(t, errorOf(eu.Client.UpdateTable(t.Context(), &dynamodb.UpdateTableInput{
+		must.Succeed(t, errOf(eu.Client.UpdateTable(t.Context(), &dynamodb.UpdateTableInput{
 			TableName:      aws.String("orders"),
 			ReplicaUpdates: []types.ReplicationGroupUpdate{{Create: &types.CreateReplicationGroupMemberAction{RegionName: aws.String("ap")}}},
 		})))
 		ap := at(t, eu.d, "ap")
 		eu.d.Await("the new replica", func() bool { return ap.Record("orders") != nil })
 		for _, enabled := range []bool{false, true} {
-			wantError(t, errorOf(ap.setPITR("orders", enabled, 0)), "ContinuousBackupsUnavailable", "Backups are being enabled for the table: orders")
+			wantError(t, errOf(ap.setPITR("orders", enabled, 0)), "ContinuousBackupsUnavailable", "Backups are being enabled for the table: orders")
 		}
 		eu.d.Start("us-1")
 		ap.AwaitActive("orders")
-		must.Succeed(t, errorOf(ap.setPITR("orders", false, 0)))
+		must.Succeed(t, errOf(ap.setPITR("orders", false, 0)))
 	})
 }
 
 func TestRestoreToPointInTime(t *testing.T) {
-	run(t, processtest.Options{}, func(t *testing.T, eu region) {
+	runAPI(t, processtest.Options{}, func(t *testing.T, eu region) {
 		table := "orders"
 		eu.CreateTable(table)
 		eu.Put(table, numbered(0, 5)...)
@@ -73,7 +73,7 @@ func TestRestoreToPointInTime(t *testing.T) {
 		time.Sleep(time.Second)
 		beforeMistake := time.Now()
 		time.Sleep(time.Second)
-		must.Succeed(t, errorOf(eu.Client.DeleteItem(t.Context(), &dynamodb.DeleteItemInput{TableName: &table, Key: numbered(0, 1)[0]})))
+		must.Succeed(t, errOf(eu.Client.DeleteItem(t.Context(), &dynamodb.DeleteItemInput{TableName: &table, Key: numbered(0, 1)[0]})))
 		time.Sleep(time.Minute)
 
 		window := eu.continuousBackups(table).PointInTimeRecoveryDescription
@@ -99,7 +99,7 @@ func TestRestoreToPointInTime(t *testing.T) {
 }
 
 func TestSystemBackup(t *testing.T) {
-	run(t, processtest.Options{}, func(t *testing.T, eu region) {
+	runAPI(t, processtest.Options{}, func(t *testing.T, eu region) {
 		eu.CreateTable("orders")
 		eu.enablePITR("orders")
 		eu.Put("orders", numbered(0, 10)...)

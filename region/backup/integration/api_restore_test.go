@@ -88,7 +88,7 @@ func stall(d *processtest.Deployment) (resume func()) {
 }
 
 func TestRestoreKeepsItemsAndIndexes(t *testing.T) {
-	run(t, processtest.Options{Partitions: 4}, func(t *testing.T, eu region) {
+	runAPI(t, processtest.Options{Partitions: 4}, func(t *testing.T, eu region) {
 		eu.CreateTable("orders", withIndexes)
 		var items []processtest.Item
 		for i := range 60 {
@@ -118,7 +118,7 @@ func TestRestoreKeepsItemsAndIndexes(t *testing.T) {
 
 // Items that are older than an index may have keys that are invalid for it.
 func TestRestoreLeavesInvalidKeysOutOfIndex(t *testing.T) {
-	run(t, processtest.Options{}, func(t *testing.T, eu region) {
+	runAPI(t, processtest.Options{}, func(t *testing.T, eu region) {
 		eu.CreateTable("orders")
 		items := numbered(0, 4)
 		items[0]["owner"] = processtest.S("anna")
@@ -145,7 +145,7 @@ func TestRestoreLeavesInvalidKeysOutOfIndex(t *testing.T) {
 }
 
 func TestRestoreDropsOtherSettings(t *testing.T) {
-	run(t, processtest.Options{}, func(t *testing.T, eu region) {
+	runAPI(t, processtest.Options{}, func(t *testing.T, eu region) {
 		eu.CreateTable("orders", func(in *dynamodb.CreateTableInput) {
 			in.StreamSpecification = &types.StreamSpecification{StreamEnabled: aws.Bool(true), StreamViewType: types.StreamViewTypeKeysOnly}
 			in.Tags = []types.Tag{{Key: aws.String("team"), Value: aws.String("shop")}}
@@ -174,7 +174,7 @@ func TestRestoreDropsOtherSettings(t *testing.T) {
 }
 
 func TestTableWhileRestoring(t *testing.T) {
-	run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}}, func(t *testing.T, eu region) {
+	runAPI(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}}, func(t *testing.T, eu region) {
 		eu.CreateTable("orders", withIndexes)
 		eu.Put("orders", order(1))
 		arn := eu.backUp("orders")
@@ -218,34 +218,34 @@ func addReplica(table, region string) *dynamodb.UpdateTableInput {
 	}
 }
 
-func errorOf[T any](_ T, err error) error { return err }
+func errOf[T any](_ T, err error) error { return err }
 
 // checkRefusals tries the operations on a table that is being restored.
 func checkRefusals(r region, table string) {
 	t, ctx, c, arn := r.t, r.t.Context(), r.Client, tableARN(r.Region, table)
 	for _, err := range []error{
-		errorOf(c.UpdateTable(ctx, &dynamodb.UpdateTableInput{TableName: &table, DeletionProtectionEnabled: aws.Bool(true)})),
-		errorOf(c.UpdateTable(ctx, addReplica(table, "us"))),
-		errorOf(c.TagResource(ctx, &dynamodb.TagResourceInput{ResourceArn: &arn, Tags: []types.Tag{{Key: aws.String("k"), Value: aws.String("v")}}})),
-		errorOf(c.ListTagsOfResource(ctx, &dynamodb.ListTagsOfResourceInput{ResourceArn: &arn})),
-		errorOf(c.UpdateTimeToLive(ctx, &dynamodb.UpdateTimeToLiveInput{
+		errOf(c.UpdateTable(ctx, &dynamodb.UpdateTableInput{TableName: &table, DeletionProtectionEnabled: aws.Bool(true)})),
+		errOf(c.UpdateTable(ctx, addReplica(table, "us"))),
+		errOf(c.TagResource(ctx, &dynamodb.TagResourceInput{ResourceArn: &arn, Tags: []types.Tag{{Key: aws.String("k"), Value: aws.String("v")}}})),
+		errOf(c.ListTagsOfResource(ctx, &dynamodb.ListTagsOfResourceInput{ResourceArn: &arn})),
+		errOf(c.UpdateTimeToLive(ctx, &dynamodb.UpdateTimeToLiveInput{
 			TableName: &table, TimeToLiveSpecification: &types.TimeToLiveSpecification{Enabled: aws.Bool(true), AttributeName: aws.String("expires")},
 		})),
-		errorOf(c.PutResourcePolicy(ctx, &dynamodb.PutResourcePolicyInput{ResourceArn: &arn, Policy: aws.String(readPolicy)})),
-		errorOf(c.PutItem(ctx, &dynamodb.PutItemInput{TableName: &table, Item: order(2)})),
-		errorOf(c.Scan(ctx, &dynamodb.ScanInput{TableName: &table})),
+		errOf(c.PutResourcePolicy(ctx, &dynamodb.PutResourcePolicyInput{ResourceArn: &arn, Policy: aws.String(readPolicy)})),
+		errOf(c.PutItem(ctx, &dynamodb.PutItemInput{TableName: &table, Item: order(2)})),
+		errOf(c.Scan(ctx, &dynamodb.ScanInput{TableName: &table})),
 	} {
 		wantError(t, err, "ResourceNotFound", "")
 	}
 	for _, err := range []error{
-		errorOf(c.CreateBackup(ctx, &dynamodb.CreateBackupInput{TableName: &table, BackupName: aws.String("nightly")})),
-		errorOf(c.DescribeContinuousBackups(ctx, &dynamodb.DescribeContinuousBackupsInput{TableName: &table})),
-		errorOf(r.setPITR(table, true, 0)),
+		errOf(c.CreateBackup(ctx, &dynamodb.CreateBackupInput{TableName: &table, BackupName: aws.String("nightly")})),
+		errOf(c.DescribeContinuousBackups(ctx, &dynamodb.DescribeContinuousBackupsInput{TableName: &table})),
+		errOf(r.setPITR(table, true, 0)),
 		r.startRecovery("other", latestOf(table)),
 	} {
 		wantError(t, err, "TableNotFound", "Table not found: "+table)
 	}
-	wantError(t, errorOf(c.DeleteTable(ctx, &dynamodb.DeleteTableInput{TableName: &table})), "ResourceInUse", "")
+	wantError(t, errOf(c.DeleteTable(ctx, &dynamodb.DeleteTableInput{TableName: &table})), "ResourceInUse", "")
 	_, err := c.CreateTable(ctx, &dynamodb.CreateTableInput{
 		TableName: &table, BillingMode: types.BillingModePayPerRequest, KeySchema: keys("pk"), AttributeDefinitions: stringAttributes("pk"),
 	})
@@ -253,7 +253,7 @@ func checkRefusals(r region, table string) {
 }
 
 func TestConcurrentRestoresToOneName(t *testing.T) {
-	run(t, processtest.Options{Regions: map[string]int{"eu": 3}}, func(t *testing.T, eu region) {
+	runAPI(t, processtest.Options{Regions: map[string]int{"eu": 3}}, func(t *testing.T, eu region) {
 		eu.CreateTable("orders")
 		eu.Put("orders", numbered(0, 5)...)
 		arns := []string{eu.backUp("orders"), eu.backUp("orders"), eu.backUp("orders")}
@@ -271,7 +271,7 @@ func TestConcurrentRestoresToOneName(t *testing.T) {
 			}
 			wantError(t, err, "TableInUse", "copy is already being restored")
 			// The refused request has released its backup.
-			must.Succeed(t, errorOf(eu.Client.DeleteBackup(t.Context(), &dynamodb.DeleteBackupInput{BackupArn: &arns[i]})))
+			must.Succeed(t, errOf(eu.Client.DeleteBackup(t.Context(), &dynamodb.DeleteBackupInput{BackupArn: &arns[i]})))
 		}
 		if started != 1 {
 			t.Errorf("%d restores started", started)
@@ -283,7 +283,7 @@ func TestConcurrentRestoresToOneName(t *testing.T) {
 }
 
 func TestReplicatedTables(t *testing.T) {
-	run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}}, func(t *testing.T, eu region) {
+	runAPI(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}}, func(t *testing.T, eu region) {
 		us := at(t, eu.d, "us")
 		eu.CreateTable("global")
 		eu.AddReplicas("global", "us")
@@ -310,7 +310,7 @@ func TestReplicatedTables(t *testing.T) {
 }
 
 func TestCrossRegionRestore(t *testing.T) {
-	run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}}, func(t *testing.T, eu region) {
+	runAPI(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}}, func(t *testing.T, eu region) {
 		us, source := at(t, eu.d, "us"), tableARN("eu", "orders")
 		us.CreateTable("orders") // not to be mistaken for the source
 		us.enablePITR("orders")
@@ -327,7 +327,7 @@ func TestCrossRegionRestore(t *testing.T) {
 		const missing = "Invalid Request: sseSpecificationOverride must be provided for cross-region restores"
 		wantError(t, us.startRestore(arn, "copy", fromBackup{}), "Validation", missing)
 		wantError(t, us.startRecovery("copy", toPointInTime{SourceTableArn: &source, RestoreDateTime: &before}), "Validation", missing)
-		wantError(t, errorOf(us.Client.DeleteBackup(t.Context(), &dynamodb.DeleteBackupInput{BackupArn: &arn})), "BackupNotFound", arn)
+		wantError(t, errOf(us.Client.DeleteBackup(t.Context(), &dynamodb.DeleteBackupInput{BackupArn: &arn})), "BackupNotFound", arn)
 
 		eu.d.Stop("eu") // only the object store is needed
 		sse := &types.SSESpecification{Enabled: aws.Bool(false)}
@@ -345,7 +345,7 @@ func TestCrossRegionRestore(t *testing.T) {
 }
 
 func TestCrossRegionRestoreWithoutPITR(t *testing.T) {
-	run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}}, func(t *testing.T, eu region) {
+	runAPI(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}}, func(t *testing.T, eu region) {
 		eu.CreateTable("orders")
 		for table, want := range map[string]string{"orders": "PointInTimeRecoveryUnavailable", "unknown": "TableNotFound"} {
 			err := at(t, eu.d, "us").startRecovery("copy", toPointInTime{
@@ -359,7 +359,7 @@ func TestCrossRegionRestoreWithoutPITR(t *testing.T) {
 
 // Regions and IDs from ARNs become parts of object keys.
 func TestUnusualARNsAreClientErrors(t *testing.T) {
-	run(t, processtest.Options{}, func(t *testing.T, eu region) {
+	runAPI(t, processtest.Options{}, func(t *testing.T, eu region) {
 		eu.CreateTable("orders")
 		eu.enablePITR("orders")
 		arn, sse := eu.backUp("orders"), &types.SSESpecification{Enabled: aws.Bool(false)}

@@ -21,8 +21,8 @@ import (
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
-// begin creates the loading table "copy", and returns items that fit it.
-func begin(t *testing.T, n *processtest.Node, items int) (*catalog.Table, []layout.Record) {
+// beginLoad creates the loading table "copy", and returns items that fit it.
+func beginLoad(t *testing.T, n *processtest.Node, items int) (*catalog.Table, []layout.Record) {
 	n.CreateTable("source")
 	all := make([]processtest.Item, items)
 	for i := range all {
@@ -43,7 +43,7 @@ func begin(t *testing.T, n *processtest.Node, items int) (*catalog.Table, []layo
 	return table, stored
 }
 
-func write(t *testing.T, w *restore.LoadWriter, items []layout.Record) error {
+func loadItems(t *testing.T, w *restore.LoadWriter, items []layout.Record) error {
 	for _, s := range items {
 		if err := w.Put(t.Context(), s.Key, s.Item); err != nil {
 			return err
@@ -57,11 +57,11 @@ func TestLateWriterIsFenced(t *testing.T) {
 	processtest.Run(t, processtest.Options{Partitions: 5}, func(t *testing.T, d *processtest.Deployment) {
 		n := d.At("eu")
 		loader := restore.NewLoader(n.Node())
-		table, stored := begin(t, n, items)
+		table, stored := beginLoad(t, n, items)
 		w, err := loader.NewWriter(t.Context(), table.ID)
 		must.Succeed(t, err)
 		defer w.Close()
-		must.Succeed(t, write(t, w, append(stored, stored[:10]...)))
+		must.Succeed(t, loadItems(t, w, append(stored, stored[:10]...)))
 		if _, err := n.Client.Scan(t.Context(), &dynamodb.ScanInput{TableName: aws.String("copy")}); err == nil {
 			t.Error("a client has read a loading table")
 		}
@@ -74,7 +74,7 @@ func TestLateWriterIsFenced(t *testing.T) {
 
 		_, err = n.Client.DeleteItem(t.Context(), &dynamodb.DeleteItemInput{TableName: aws.String("copy"), Key: processtest.Item{"pk": processtest.S("0")}})
 		must.Succeed(t, err)
-		if err := write(t, w, stored); !errors.Is(err, restore.ErrLoadEnded) {
+		if err := loadItems(t, w, stored); !errors.Is(err, restore.ErrLoadEnded) {
 			t.Errorf("write after Finish: %v", err)
 		}
 		if got := len(n.Scan("copy")); got != items-1 {
@@ -86,7 +86,7 @@ func TestLateWriterIsFenced(t *testing.T) {
 func TestTableWithoutJobIsDeleted(t *testing.T) {
 	processtest.Run(t, processtest.Options{}, func(t *testing.T, d *processtest.Deployment) {
 		n := d.At("eu")
-		table, _ := begin(t, n, 1)
+		table, _ := beginLoad(t, n, 1)
 		d.Await("the orphan's deletion", func() bool { return n.Record("copy") == nil })
 		if err := restore.NewLoader(n.Node()).Finish(t.Context(), table.ID); !errors.Is(err, restore.ErrLoadEnded) {
 			t.Errorf("Finish of a deleted table: %v", err)
@@ -126,12 +126,12 @@ func TestFullDiskIsNamed(t *testing.T) {
 func TestWriterSlowsDownWithDebt(t *testing.T) {
 	processtest.Run(t, processtest.Options{}, func(t *testing.T, d *processtest.Deployment) {
 		n := d.At("eu")
-		table, stored := begin(t, n, 1)
+		table, stored := beginLoad(t, n, 1)
 		for debt, want := range map[float64]time.Duration{0: 0, 0.96: 230 * time.Millisecond, 1: time.Second} {
 			w, err := restore.NewLoader(n.Node()).PacedBy(func(string) float64 { return debt }).NewWriter(t.Context(), table.ID)
 			must.Succeed(t, err)
 			began := time.Now()
-			must.Succeed(t, write(t, w, stored))
+			must.Succeed(t, loadItems(t, w, stored))
 			if took := time.Since(began); took < want || took > want+100*time.Millisecond {
 				t.Errorf("a write took %v at a debt of %v, want %v", took, debt, want)
 			}

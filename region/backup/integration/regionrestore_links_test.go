@@ -13,7 +13,7 @@ import (
 )
 
 func TestLinksAreReportedAndLeftToTheOperator(t *testing.T) {
-	regionrestoreRun(t, func(t *testing.T, d *disaster) {
+	runDisaster(t, func(t *testing.T, d *disaster) {
 		d.fill("orders", 1)
 		d.backUp("orders")
 		time.Sleep(15 * time.Second)

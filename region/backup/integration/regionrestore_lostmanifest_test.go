@@ -13,7 +13,7 @@ import (
 )
 
 func TestReplacedArchiveDoesNotFailTheRestore(t *testing.T) {
-	regionrestoreRun(t, func(t *testing.T, d *disaster) {
+	runDisaster(t, func(t *testing.T, d *disaster) {
 		d.fill("orders", 3)
 		d.enablePITR("orders")
 		time.Sleep(25 * time.Second)
@@ -31,7 +31,7 @@ func TestReplacedArchiveDoesNotFailTheRestore(t *testing.T) {
 }
 
 func TestOlderStateDoesNotSilentlyReplaceLostPITR(t *testing.T) {
-	regionrestoreRun(t, func(t *testing.T, d *disaster) {
+	runDisaster(t, func(t *testing.T, d *disaster) {
 		for _, table := range []string{"backed", "disabled", "renewed"} {
 			d.fill(table, 1)
 		}
@@ -89,7 +89,7 @@ func TestOlderStateDoesNotSilentlyReplaceLostPITR(t *testing.T) {
 }
 
 func TestPredecessorsOfLostArchives(t *testing.T) {
-	regionrestoreRun(t, func(t *testing.T, d *disaster) {
+	runDisaster(t, func(t *testing.T, d *disaster) {
 		for _, table := range []string{"healthy", "recreated", "renewed"} {
 			d.fill(table, 1)
 		}
@@ -121,7 +121,7 @@ func TestPredecessorsOfLostArchives(t *testing.T) {
 }
 
 func TestPredecessorDoesNotReplaceARegionWithoutManifests(t *testing.T) {
-	regionrestoreRun(t, func(t *testing.T, d *disaster) {
+	runDisaster(t, func(t *testing.T, d *disaster) {
 		var ids []string
 		for _, table := range []string{"old", "new"} {
 			d.fill(table, 1)
@@ -146,7 +146,7 @@ func TestPredecessorDoesNotReplaceARegionWithoutManifests(t *testing.T) {
 func TestNextLeaderDeletesTheListAfterTheLastArchive(t *testing.T) {
 	for name, area := range map[string]string{"nothing is left": "", "a later history has a manifest": "/manifests/", "a later history has only data": "/data/"} {
 		t.Run(name, func(t *testing.T) {
-			regionrestoreRun(t, func(t *testing.T, d *disaster) {
+			runDisaster(t, func(t *testing.T, d *disaster) {
 				d.fill("orders", 1)
 				d.enablePITR("orders")
 				key, id := d.objects("/resources/eu/")[0], d.Record("orders").PITR.ID

@@ -162,7 +162,7 @@ func TestRecreatedReplicasGetTheirTriggers(t *testing.T) {
 }
 
 func TestDeletedTableAndLostManifest(t *testing.T) {
-	regionrestoreRun(t, func(t *testing.T, d *disaster) {
+	runDisaster(t, func(t *testing.T, d *disaster) {
 		d.fill("dropped", 2)
 		d.fill("vanished", 1)
 		d.enablePITR("dropped", "vanished")

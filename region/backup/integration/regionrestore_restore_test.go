@@ -31,7 +31,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/seal"
 )
 
-const regionrestoreUsers = `{"Users": {"admin": {"AccessKeys": [{"AccessKeyId": "key", "SecretAccessKey": "secret"}],
+const disasterUsers = `{"Users": {"admin": {"AccessKeys": [{"AccessKeyId": "key", "SecretAccessKey": "secret"}],
 	"Policies": [{"Version": "2012-10-17", "Statement": {"Effect": "Allow", "Action": "dynamodb:*", "Resource": "*"}}]}}}`
 
 // disaster is a deployment of one encrypted node, whose region can be replaced.
@@ -45,10 +45,10 @@ type disaster struct {
 	acceptUnencrypted bool
 }
 
-func regionrestoreRun(t *testing.T, test func(*testing.T, *disaster)) {
+func runDisaster(t *testing.T, test func(*testing.T, *disaster)) {
 	d := &disaster{region: "eu", keys: []seal.Key{{1}}}
 	credentials := filepath.Join(t.TempDir(), "credentials") // policies apply only to authenticated users
-	must.Succeed(t, os.WriteFile(credentials, []byte(regionrestoreUsers), 0o600))
+	must.Succeed(t, os.WriteFile(credentials, []byte(disasterUsers), 0o600))
 	configure := func(c *process.Config) {
 		c.Node.Region, c.Node.Keys, c.Credentials = d.region, d.keys, credentials
 		c.ObjectStore.AcceptUnencrypted = d.acceptUnencrypted
@@ -141,7 +141,7 @@ func deny(action, resource string) *string {
 }
 
 func TestTransactionsStayWholeAndDeletedTablesStayDeleted(t *testing.T) {
-	regionrestoreRun(t, func(t *testing.T, d *disaster) {
+	runDisaster(t, func(t *testing.T, d *disaster) {
 		for _, table := range []string{"credits", "debits", "dropped", "static", "trashed"} {
 			d.fill(table, 3)
 		}
@@ -212,7 +212,7 @@ func withEverything(in *dynamodb.CreateTableInput) {
 }
 
 func TestSettingsMoveToARegionOfAnotherName(t *testing.T) {
-	regionrestoreRun(t, func(t *testing.T, d *disaster) {
+	runDisaster(t, func(t *testing.T, d *disaster) {
 		ctx := t.Context()
 		d.fill("orders", 5, withEverything)
 		d.fill("wildcard", 1)
@@ -262,7 +262,7 @@ func TestSettingsMoveToARegionOfAnotherName(t *testing.T) {
 }
 
 func TestEncryptedRegionReportsUnencryptedBackups(t *testing.T) {
-	regionrestoreRun(t, func(t *testing.T, d *disaster) {
+	runDisaster(t, func(t *testing.T, d *disaster) {
 		keys := d.keys
 		for _, lostKeys := range [][]seal.Key{keys, nil} {
 			d.keys = lostKeys
@@ -289,7 +289,7 @@ func TestEncryptedRegionReportsUnencryptedBackups(t *testing.T) {
 }
 
 func TestInterruptedRestoreGetsItsPITR(t *testing.T) {
-	regionrestoreRun(t, func(t *testing.T, d *disaster) {
+	runDisaster(t, func(t *testing.T, d *disaster) {
 		d.fill("orders", 1)
 		d.fill("plain", 1)
 		d.backUp("plain")
@@ -315,7 +315,7 @@ func TestInterruptedRestoreGetsItsPITR(t *testing.T) {
 }
 
 func TestRestoreOfAPastStateLeavesTTLOff(t *testing.T) {
-	regionrestoreRun(t, func(t *testing.T, d *disaster) {
+	runDisaster(t, func(t *testing.T, d *disaster) {
 		d.CreateTable("orders")
 		d.Put("orders", processtest.Item{"pk": processtest.S("old"), "created": &types.AttributeValueMemberN{Value: fmt.Sprint(time.Now().Unix() - 60)}})
 		d.enablePITR("orders")
@@ -364,29 +364,29 @@ func TestTTLWaitsForTheLoad(t *testing.T) {
 	})
 }
 
-// flaky loses the response of every other call.
-type flaky struct {
+// flakyRegion loses the response of every other call.
+type flakyRegion struct {
 	regionrestore.Region
 	calls int
 }
 
-func (f *flaky) lose(s regionrestore.Status, err error) (regionrestore.Status, error) {
+func (f *flakyRegion) lose(s regionrestore.Status, err error) (regionrestore.Status, error) {
 	if f.calls++; f.calls%2 == 1 {
 		return regionrestore.Status{}, errors.New("connection reset")
 	}
 	return s, err
 }
 
-func (f *flaky) Start(ctx context.Context, s regionrestore.Source) (regionrestore.Status, error) {
+func (f *flakyRegion) Start(ctx context.Context, s regionrestore.Source) (regionrestore.Status, error) {
 	return f.lose(f.Region.Start(ctx, s))
 }
 
-func (f *flaky) Poll(ctx context.Context, table string) (regionrestore.Status, error) {
+func (f *flakyRegion) Poll(ctx context.Context, table string) (regionrestore.Status, error) {
 	return f.lose(f.Region.Poll(ctx, table))
 }
 
 func TestInterruptionDamageAndExistingTables(t *testing.T) {
-	regionrestoreRun(t, func(t *testing.T, d *disaster) {
+	runDisaster(t, func(t *testing.T, d *disaster) {
 		for _, table := range []string{"damaged", "intact", "taken"} {
 			d.fill(table, 4)
 		}
@@ -424,7 +424,7 @@ func TestInterruptionDamageAndExistingTables(t *testing.T) {
 
 		must.Get(0, objstore.PutBytes(t.Context(), d.Store, chunks[0], content))
 		p = must.Get(d.service().Plan(t.Context(), regionrestore.Request{Tables: []string{"damaged"}}))
-		must.Get(0, regionrestore.Run(t.Context(), &flaky{Region: d.service()}, p, func() {}))
+		must.Get(0, regionrestore.Run(t.Context(), &flakyRegion{Region: d.service()}, p, func() {}))
 		if p.Tables[0].State != regionrestore.Restored || len(d.Scan("damaged")) != 4 {
 			t.Errorf("after the repair: %+v", p.Tables[0])
 		}

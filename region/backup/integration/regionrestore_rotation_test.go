@@ -10,7 +10,7 @@ import (
 )
 
 func TestRotationAfterALossWaitsOnlyForTheLostRegion(t *testing.T) {
-	regionrestoreRun(t, func(t *testing.T, d *disaster) {
+	runDisaster(t, func(t *testing.T, d *disaster) {
 		backUp := func() archive.Dir {
 			d.fill("orders", 1)
 			d.backUp("orders")

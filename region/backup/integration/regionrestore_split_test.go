@@ -9,8 +9,8 @@ import (
 	"github.com/roundtabledb/roundtable/region/backup/regionrestore"
 )
 
-func TestTableThatHasSplit(t *testing.T) {
-	regionrestoreRun(t, func(t *testing.T, d *disaster) {
+func TestRegionRestoreOfATableThatHasSplit(t *testing.T) {
+	runDisaster(t, func(t *testing.T, d *disaster) {
 		d.fill("orders", 10)
 		d.enablePITR("orders")
 		for round := range 3 {

@@ -19,7 +19,7 @@ func TestFlakyStoreIsReadOnce(t *testing.T) {
 	configure := func(c *process.Config) { flaky.Store, c.ObjectStore.Backend = c.ObjectStore.Backend, flaky }
 	processtest.Run(t, processtest.Options{Partitions: 1, Configure: configure}, func(t *testing.T, d *processtest.Deployment) {
 		p, n := backUp(t, d, 12, 350<<10), d.At("eu")
-		if j := wait(t, n, must.Get(start(t, n, p, "restored"))); j.State != job.Succeeded {
+		if j := awaitRestoreJob(t, n, must.Get(startRestoreJob(t, n, p, "restored"))); j.State != job.Succeeded {
 			t.Fatalf("job: %+v", j)
 		}
 		flaky.CheckReadOnce(t, 4)

@@ -46,13 +46,13 @@ func backUp(t *testing.T, d *processtest.Deployment, items, size int) archiver.P
 	return p
 }
 
-func start(t *testing.T, n *processtest.Node, p archiver.Point, name string) (*catalog.Table, error) {
+func startRestoreJob(t *testing.T, n *processtest.Node, p archiver.Point, name string) (*catalog.Table, error) {
 	table := p.Table
 	table.Name = name
 	return n.Restores().Start(t.Context(), restore.Request{Point: p, Table: table})
 }
 
-func wait(t *testing.T, n *processtest.Node, table *catalog.Table) *job.Job {
+func awaitRestoreJob(t *testing.T, n *processtest.Node, table *catalog.Table) *job.Job {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
@@ -83,7 +83,7 @@ func TestResumesAfterEveryNodeRestarts(t *testing.T) {
 			}
 			return nil
 		})
-		table, err := start(t, d.At("eu"), p, "restored")
+		table, err := startRestoreJob(t, d.At("eu"), p, "restored")
 		must.Succeed(t, err)
 		d.Await("a checkpoint", func() bool {
 			j, err := d.At("eu").Env().Jobs.Get(t.Context(), table.Loading.Job)
@@ -95,7 +95,7 @@ func TestResumesAfterEveryNodeRestarts(t *testing.T) {
 		d.Stop(d.NodesOf("eu")...)
 		d.Store.SetFault(nil)
 		d.Start(d.NodesOf("eu")...)
-		if j := wait(t, d.At("eu"), table); j.State != job.Succeeded || j.Progress.Items != items {
+		if j := awaitRestoreJob(t, d.At("eu"), table); j.State != job.Succeeded || j.Progress.Items != items {
 			t.Fatalf("job: %+v", j)
 		}
 		d.At("eu").AwaitActive("restored")
@@ -110,9 +110,9 @@ func TestMissingObjectLeavesNoTable(t *testing.T) {
 		p, n := backUp(t, d, 100, 100), d.At("eu")
 		lost := largestObject(t, d)
 		must.Succeed(t, d.Store.Delete(t.Context(), lost))
-		table, err := start(t, n, p, "restored")
+		table, err := startRestoreJob(t, n, p, "restored")
 		must.Succeed(t, err)
-		if j := wait(t, n, table); j.State != job.Failed || !strings.Contains(j.Error, strings.TrimPrefix(lost, objstore.ArchivePrefix)) {
+		if j := awaitRestoreJob(t, n, table); j.State != job.Failed || !strings.Contains(j.Error, strings.TrimPrefix(lost, objstore.ArchivePrefix)) {
 			t.Errorf("the job does not name %s: %+v", lost, j)
 		}
 		d.Await("the table's deletion", func() bool { return n.Record("restored") == nil })
@@ -122,7 +122,7 @@ func TestMissingObjectLeavesNoTable(t *testing.T) {
 func TestCancelAndRefusals(t *testing.T) {
 	processtest.Run(t, processtest.Options{}, func(t *testing.T, d *processtest.Deployment) {
 		p, n := backUp(t, d, 10, 10), d.At("eu")
-		if _, err := start(t, n, p, "orders"); storage.KindOf(err) != storage.ResourceInUse {
+		if _, err := startRestoreJob(t, n, p, "orders"); storage.KindOf(err) != storage.ResourceInUse {
 			t.Errorf("restore over an existing table: %v", err)
 		}
 		var down atomic.Bool
@@ -133,19 +133,19 @@ func TestCancelAndRefusals(t *testing.T) {
 			}
 			return nil
 		})
-		first, err := start(t, n, p, "first")
+		first, err := startRestoreJob(t, n, p, "first")
 		must.Succeed(t, err)
-		if _, err := start(t, n, p, "second"); !errors.Is(err, archiver.ErrInUse) || n.Record("second") != nil {
+		if _, err := startRestoreJob(t, n, p, "second"); !errors.Is(err, archiver.ErrInUse) || n.Record("second") != nil {
 			t.Errorf("concurrent restore of a backup: %v, table %v", err, n.Record("second"))
 		}
 		must.Succeed(t, n.Env().Jobs.Cancel(t.Context(), first.Loading.Job))
 		d.Await("the table's deletion", func() bool { return n.Record("first") == nil })
 
-		second, err := start(t, n, p, "second")
+		second, err := startRestoreJob(t, n, p, "second")
 		must.Succeed(t, err)
 		time.Sleep(3 * time.Minute) // a table with a job is no orphan
 		down.Store(false)
-		if j := wait(t, n, second); j.State != job.Succeeded || len(n.Scan("second")) != 10 {
+		if j := awaitRestoreJob(t, n, second); j.State != job.Succeeded || len(n.Scan("second")) != 10 {
 			t.Errorf("restore after the outage: %+v", j)
 		}
 	})
@@ -177,9 +177,9 @@ func TestResumesInsideATask(t *testing.T) {
 			}
 			return nil
 		})
-		table, err := start(t, n, p, "restored")
+		table, err := startRestoreJob(t, n, p, "restored")
 		must.Succeed(t, err)
-		j := wait(t, n, table)
+		j := awaitRestoreJob(t, n, table)
 		if j.State != job.Succeeded || j.Tasks != 1 || j.Progress.Items != items {
 			t.Fatalf("job: %+v", j)
 		}
@@ -217,12 +217,12 @@ func TestSortLongerThanTheWatchdogAllows(t *testing.T) {
 		// One job waits for a slot, so the others are interrupted after 30 s of silence.
 		var tables []*catalog.Table
 		for i := range n.Env().Jobs.Concurrency() + 1 {
-			table, err := start(t, n, p, fmt.Sprint("restored", i))
+			table, err := startRestoreJob(t, n, p, fmt.Sprint("restored", i))
 			must.Succeed(t, err)
 			tables = append(tables, table)
 		}
 		for _, table := range tables {
-			if j := wait(t, n, table); j.State != job.Succeeded || j.Progress.Items != segments {
+			if j := awaitRestoreJob(t, n, table); j.State != job.Succeeded || j.Progress.Items != segments {
 				t.Errorf("job: %+v", j)
 			}
 		}
@@ -252,7 +252,7 @@ func TestWaitsForTheFirstSnapshot(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		p, err := n.Backups().ResolveTime(t.Context(), "eu", "orders", time.Time{})
 		must.Succeed(t, err)
-		table, err := start(t, n, p, "restored")
+		table, err := startRestoreJob(t, n, p, "restored")
 		must.Succeed(t, err)
 		time.Sleep(10 * time.Second)
 		j, err := n.Env().Jobs.Get(t.Context(), table.Loading.Job)
@@ -261,7 +261,7 @@ func TestWaitsForTheFirstSnapshot(t *testing.T) {
 			t.Errorf("job: %+v", j)
 		}
 		close(uploads)
-		if j := wait(t, n, table); j.State != job.Succeeded || j.Progress.Items != 1 {
+		if j := awaitRestoreJob(t, n, table); j.State != job.Succeeded || j.Progress.Items != 1 {
 			t.Errorf("job: %+v", j)
 		}
 	})
