@@ -44,7 +44,7 @@ func certify(t *testing.T) (certFile, keyFile string) {
 		writeFile(t, "key", encode("PRIVATE KEY", must.Get(x509.MarshalPKCS8PrivateKey(private))))
 }
 
-func TestTLSAndSASL(t *testing.T) {
+func TestKafkaTLSAndSASL(t *testing.T) {
 	cert, key := certify(t)
 	pair, roots := must.Get(tls.LoadX509KeyPair(cert, key)), x509.NewCertPool()
 	roots.AddCert(pair.Leaf)
@@ -66,7 +66,7 @@ func TestTLSAndSASL(t *testing.T) {
 	configure := func(c *process.Config) {
 		c.Destinations.Kafka.URLs, c.Destinations.Kafka.PasswordFiles = urls, passwords
 	}
-	run(t, processtest.Options{Partitions: 1, Configure: configure}, func(r *rig) {
+	runKafka(t, processtest.Options{Partitions: 1, Configure: configure}, func(r *kafkaRig) {
 		path := func(cluster string) string { return "/kafka/events/create?source=orders&topic=changes&to=" + cluster }
 		var shown string
 		for cluster, want := range map[string]string{"no-ca": "untrusted", "no-cert": "refused the login", "no-tls": "cannot send"} {
@@ -98,7 +98,7 @@ func TestTLSAndSASL(t *testing.T) {
 	}, broker...)
 }
 
-func TestConfig(t *testing.T) {
+func TestKafkaConfig(t *testing.T) {
 	password := []string{"a=" + writeFile(t, "password", "hunter2")}
 	for want, c := range map[string]kafka.Config{
 		"expected NAME=URL":  {URLs: []string{"kafka://u:hunter2@h:1"}},
@@ -121,7 +121,7 @@ func TestConfig(t *testing.T) {
 	}
 }
 
-func TestLoginNeedsTLS(t *testing.T) {
+func TestKafkaLoginNeedsTLS(t *testing.T) {
 	password := []string{"a=" + writeFile(t, "password", "hunter2")}
 	for url, refused := range map[string]bool{
 		"kafka://u@h:1?sasl=plain": true, "kafka://u@h:1?sasl=scram-sha-512": true, "kafka://u@localhost:1?sasl=plain&broker=h:1": true,
@@ -141,7 +141,7 @@ func TestLoginIsNotSentToAnAdvertisedRemoteBroker(t *testing.T) {
 		c.Destinations.Kafka.URLs = []string{"main=kafka://alice@" + address + "?sasl=plain", "open=kafka+plaintext://alice@" + address + "?sasl=plain"}
 		c.Destinations.Kafka.PasswordFiles = []string{"main=" + password, "open=" + password}
 	}
-	run(t, processtest.Options{Partitions: 1, Configure: configure}, func(r *rig) {
+	runKafka(t, processtest.Options{Partitions: 1, Configure: configure}, func(r *kafkaRig) {
 		r.net.listener.remote.Store(true)
 		r.expectRefusal(createPath, "kafka+plaintext://")
 		r.request(http.MethodPost, "/kafka/other/create?source=orders&topic=changes&to=open")
@@ -151,7 +151,7 @@ func TestLoginIsNotSentToAnAdvertisedRemoteBroker(t *testing.T) {
 	}, kfake.EnableSASL(), kfake.Superuser("PLAIN", "alice", "hunter2"))
 }
 
-func TestWhatMayBeCreated(t *testing.T) {
+func TestWhichKafkaDestinationsMayBeCreated(t *testing.T) {
 	const (
 		create = `{"Effect": "Allow", "Action": "roundtable:CreateKafkaDestination", "Resource": "arn:aws:roundtable:eu:*:kafka-destination/events"}`
 		scan   = `{"Effect": "Allow", "Action": "dynamodb:Scan", "Resource": "*"}`
@@ -165,7 +165,7 @@ func TestWhatMayBeCreated(t *testing.T) {
 			name, strings.Join(statements, ",")))
 	}
 	credentials := writeFile(t, "credentials", `{"Users": {`+strings.Join(users, ",")+`}}`)
-	run(t, processtest.Options{Configure: func(c *process.Config) { c.Credentials = credentials }}, func(r *rig) {
+	runKafka(t, processtest.Options{Configure: func(c *process.Config) { c.Credentials = credentials }}, func(r *kafkaRig) {
 		for user, want := range map[string]string{"reader": "roundtable:CreateKafkaDestination", "operator": "dynamodb:Scan", "denied": "dynamodb:GetItem"} {
 			if status, body := r.requestAs(user, http.MethodPost, createPath); status != http.StatusForbidden || !strings.Contains(body, want) {
 				r.t.Errorf("%s: %d %s", user, status, body)

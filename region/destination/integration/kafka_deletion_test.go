@@ -20,13 +20,13 @@ import (
 
 const deletePath = "/kafka/events/delete"
 
-func (r *rig) deleteTable() {
+func (r *kafkaRig) deleteTable() {
 	must.Get(r.n.Client.DeleteTable(r.t.Context(), &dynamodb.DeleteTableInput{TableName: aws.String(table)}))
 	r.d.Await("the table's name to be free", func() bool { return r.n.Record(table) == nil })
 }
 
 // awaitReleased waits until no destination is listed, and no deleted table is kept.
-func (r *rig) awaitReleased() {
+func (r *kafkaRig) awaitReleased() {
 	r.t.Helper()
 	r.d.Await("the deleted table to be released", func() bool {
 		_, body := r.requestAs("key", http.MethodGet, "/kafka")
@@ -35,8 +35,8 @@ func (r *rig) awaitReleased() {
 	r.awaitProblem("kafka_deletion_waiting", false)
 }
 
-func TestDeleteWaitsForTheBacklog(t *testing.T) {
-	run(t, processtest.Options{Partitions: 2}, func(r *rig) {
+func TestKafkaDeleteWaitsForTheBacklog(t *testing.T) {
+	runKafka(t, processtest.Options{Partitions: 2}, func(r *kafkaRig) {
 		r.write()
 		r.create("&existing-items=true")
 		r.net.cut()
@@ -55,8 +55,8 @@ func TestDeleteWaitsForTheBacklog(t *testing.T) {
 	})
 }
 
-func TestDeletedTableSendsItsBacklog(t *testing.T) {
-	run(t, processtest.Options{Regions: map[string]int{"eu": 3}, Partitions: 1}, func(r *rig) {
+func TestKafkaDeletedTableSendsItsBacklog(t *testing.T) {
+	runKafka(t, processtest.Options{Regions: map[string]int{"eu": 3}, Partitions: 1}, func(r *kafkaRig) {
 		r.create("")
 		r.net.cut()
 		r.write()
@@ -87,7 +87,7 @@ func TestDeletedTableSendsItsBacklog(t *testing.T) {
 }
 
 func TestDeletedReplicaOfAStrongTableSendsItsBacklog(t *testing.T) {
-	run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}, Partitions: 1}, func(r *rig) {
+	runKafka(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}, Partitions: 1}, func(r *kafkaRig) {
 		r.n.MakeStrong(table, "us", "ap")
 		r.create("")
 		r.net.cut()
@@ -110,10 +110,10 @@ func TestDeletedReplicaOfAStrongTableSendsItsBacklog(t *testing.T) {
 }
 
 // A strong table cannot be deleted before it has moved into its last region.
-func TestMoveWaitsForTheBacklog(t *testing.T) {
+func TestKafkaMoveWaitsForTheBacklog(t *testing.T) {
 	for name, c := range map[string]struct{ duringCopy, discard bool }{"sent": {duringCopy: true}, "discarded": {discard: true}} {
 		t.Run(name, func(t *testing.T) {
-			run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}, Partitions: 1}, func(r *rig) {
+			runKafka(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}, Partitions: 1}, func(r *kafkaRig) {
 				r.n.MakeStrong(table, "us", "ap")
 				r.create("")
 				if c.duringCopy {
@@ -145,10 +145,10 @@ func TestMoveWaitsForTheBacklog(t *testing.T) {
 	}
 }
 
-func TestOutageAtTheCutOverOfAMove(t *testing.T) {
+func TestKafkaOutageAtTheCutOverOfAMove(t *testing.T) {
 	for name, discard := range map[string]bool{"sent": false, "discarded": true} {
 		t.Run(name, func(t *testing.T) {
-			run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}, Partitions: 1}, func(r *rig) {
+			runKafka(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}, Partitions: 1}, func(r *kafkaRig) {
 				r.n.MakeStrong(table, "us", "ap")
 				r.create("")
 				r.write()
@@ -184,7 +184,7 @@ func TestOutageAtTheCutOverOfAMove(t *testing.T) {
 }
 
 func TestBacklogOfADeletedReplicaOutlastsTheMove(t *testing.T) {
-	run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}, Partitions: 1}, func(r *rig) {
+	runKafka(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}, Partitions: 1}, func(r *kafkaRig) {
 		us := r.d.At("us")
 		r.n.MakeStrong(table, "us", "ap")
 		r.create("")
@@ -205,10 +205,10 @@ func TestBacklogOfADeletedReplicaOutlastsTheMove(t *testing.T) {
 	})
 }
 
-func TestDiscardBacklog(t *testing.T) {
+func TestKafkaDiscardBacklog(t *testing.T) {
 	for name, deleted := range map[string]bool{"table": false, "deleted table": true} {
 		t.Run(name, func(t *testing.T) {
-			run(t, processtest.Options{Partitions: 1}, func(r *rig) {
+			runKafka(t, processtest.Options{Partitions: 1}, func(r *kafkaRig) {
 				r.create("")
 				r.net.cut()
 				if r.write(); deleted {

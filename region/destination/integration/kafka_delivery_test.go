@@ -25,7 +25,7 @@ import (
 )
 
 // stopLeader stops the node that leads the table's first partition.
-func (r *rig) stopLeader() {
+func (r *kafkaRig) stopLeader() {
 	r.d.Await("a leader", func() bool {
 		nodes := r.d.NodesOf("eu")
 		for i, name := range nodes {
@@ -39,8 +39,8 @@ func (r *rig) stopLeader() {
 	})
 }
 
-func TestDeliveryAcrossOutageSplitAndFailover(t *testing.T) {
-	run(t, processtest.Options{Regions: map[string]int{"eu": 3}}, func(r *rig) {
+func TestKafkaDeliveryAcrossOutageSplitAndFailover(t *testing.T) {
+	runKafka(t, processtest.Options{Regions: map[string]int{"eu": 3}}, func(r *kafkaRig) {
 		r.create("")
 		r.write()
 		r.expectDelivery()
@@ -70,7 +70,7 @@ func TestDeliveryAcrossOutageSplitAndFailover(t *testing.T) {
 }
 
 // onProduce calls f with each produce request that reaches the broker.
-func (r *rig) onProduce(f func(*kmsg.ProduceRequest)) {
+func (r *kafkaRig) onProduce(f func(*kmsg.ProduceRequest)) {
 	r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		r.broker.KeepControl()
 		f(req.(*kmsg.ProduceRequest))
@@ -79,11 +79,11 @@ func (r *rig) onProduce(f func(*kmsg.ProduceRequest)) {
 }
 
 func TestRequestThatLandsLate(t *testing.T) {
-	for name, meanwhile := range map[string]func(*rig){
-		"after a timeout": func(*rig) {}, "after a split": func(r *rig) { r.n.Split(table) }, "after a failover": (*rig).stopLeader,
+	for name, meanwhile := range map[string]func(*kafkaRig){
+		"after a timeout": func(*kafkaRig) {}, "after a split": func(r *kafkaRig) { r.n.Split(table) }, "after a failover": (*kafkaRig).stopLeader,
 	} {
 		t.Run(name, func(t *testing.T) {
-			run(t, processtest.Options{Regions: map[string]int{"eu": 3}, Partitions: 1}, func(r *rig) {
+			runKafka(t, processtest.Options{Regions: map[string]int{"eu": 3}, Partitions: 1}, func(r *kafkaRig) {
 				r.create("")
 				r.write()
 				r.awaitIdle()
@@ -114,7 +114,7 @@ func TestRequestThatLandsLate(t *testing.T) {
 // A deposed leader can open a session at any time. The leader must then open another, and claim the
 // partition before it sends.
 func TestLeaderThatIsFenced(t *testing.T) {
-	run(t, processtest.Options{Partitions: 1}, func(r *rig) {
+	runKafka(t, processtest.Options{Partitions: 1}, func(r *kafkaRig) {
 		var id atomic.Pointer[string]
 		var lastState atomic.Pointer[[]byte]
 		g, _ := r.n.Node().Host().Group(r.n.Stored(table).Partitions[0].Group)
@@ -144,7 +144,7 @@ func TestLeaderThatIsFenced(t *testing.T) {
 
 func TestExistingItemsUnderWrites(t *testing.T) {
 	const items = 160 // of 50 KB, in eight pages
-	run(t, processtest.Options{Regions: map[string]int{"eu": 3}, Partitions: 1}, func(r *rig) {
+	runKafka(t, processtest.Options{Regions: map[string]int{"eu": 3}, Partitions: 1}, func(r *kafkaRig) {
 		for i := range items {
 			r.put(fmt.Sprint("k", i), 50_000)
 		}
@@ -185,15 +185,15 @@ func TestExistingItemsUnderWrites(t *testing.T) {
 	})
 }
 
-func (r *rig) awaitBacklog() {
+func (r *kafkaRig) awaitBacklog() {
 	r.d.Await("the changes to be sent", func() bool {
 		d := r.describe()
 		return d.Backlog != nil && d.Backlog.Bytes == 0
 	})
 }
 
-func TestGlobalAndStrongTables(t *testing.T) {
-	run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}, Partitions: 1}, func(r *rig) {
+func TestKafkaGlobalAndStrongTables(t *testing.T) {
+	runKafka(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}, Partitions: 1}, func(r *kafkaRig) {
 		eu, us := r.n, r.d.At("us")
 		writeInUS := func() {
 			r.n = us
@@ -234,12 +234,12 @@ func TestGlobalAndStrongTables(t *testing.T) {
 }
 
 // makeRegional moves a strong table to new partitions, while it is written.
-func (r *rig) makeRegional() {
+func (r *kafkaRig) makeRegional() {
 	r.deleteOtherReplicas()
 	r.awaitRegional()
 }
 
-func (r *rig) deleteOtherReplicas() {
+func (r *kafkaRig) deleteOtherReplicas() {
 	must.Get(r.n.Client.UpdateTable(r.t.Context(), &dynamodb.UpdateTableInput{TableName: aws.String(table), ReplicaUpdates: []types.ReplicationGroupUpdate{
 		{Delete: &types.DeleteReplicationGroupMemberAction{RegionName: aws.String("us")}},
 		{Delete: &types.DeleteReplicationGroupMemberAction{RegionName: aws.String("ap")}},
@@ -247,13 +247,13 @@ func (r *rig) deleteOtherReplicas() {
 }
 
 // awaitRecord returns before virtual time passes, so that the test can act at a certain step of a move.
-func (r *rig) awaitRecord(match func(*catalog.Table) bool) {
+func (r *kafkaRig) awaitRecord(match func(*catalog.Table) bool) {
 	ctx, cancel := context.WithTimeout(r.t.Context(), time.Minute)
 	defer cancel()
 	must.Get(r.n.Node().Catalog().Await(ctx, func(s *catalog.State) bool { return match(s.Tables[table]) }))
 }
 
-func (r *rig) awaitRegional() {
+func (r *kafkaRig) awaitRegional() {
 	r.d.Await("the table to be regional", func() bool {
 		r.put("k0", 0)
 		time.Sleep(100 * time.Millisecond)
@@ -264,7 +264,7 @@ func (r *rig) awaitRegional() {
 func TestMoveDuringExistingItems(t *testing.T) {
 	for name, outage := range map[string]bool{"slow broker": false, "outage": true} {
 		t.Run(name, func(t *testing.T) {
-			run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}, Partitions: 1}, func(r *rig) {
+			runKafka(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}, Partitions: 1}, func(r *kafkaRig) {
 				r.n.MakeStrong(table, "us", "ap")
 				for i := range 20 { // five pages
 					r.put(fmt.Sprint("large", i), 300_000)
@@ -293,7 +293,7 @@ func TestMoveDuringExistingItems(t *testing.T) {
 }
 
 func TestMissingTopicOversizedRecordAndGaps(t *testing.T) {
-	run(t, processtest.Options{Partitions: 1}, func(r *rig) {
+	runKafka(t, processtest.Options{Partitions: 1}, func(r *kafkaRig) {
 		r.create("")
 		r.put("before", 0)
 		r.delete("before")
@@ -334,7 +334,7 @@ func TestMissingTopicOversizedRecordAndGaps(t *testing.T) {
 }
 
 func TestEqualKeysHaveOneForm(t *testing.T) {
-	run(t, processtest.Options{Partitions: 1}, func(r *rig) {
+	runKafka(t, processtest.Options{Partitions: 1}, func(r *kafkaRig) {
 		r.n.CreateTable("numbers", func(in *dynamodb.CreateTableInput) {
 			in.AttributeDefinitions = []types.AttributeDefinition{{AttributeName: aws.String("pk"), AttributeType: "N"}, {AttributeName: aws.String("at"), AttributeType: "B"}}
 			in.KeySchema = append(in.KeySchema, types.KeySchemaElement{AttributeName: aws.String("at"), KeyType: "RANGE"})

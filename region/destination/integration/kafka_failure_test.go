@@ -23,7 +23,7 @@ import (
 )
 
 // ignore leaves the requests of a type unanswered if they match.
-func (r *rig) ignore(key kmsg.Key, match func(kmsg.Request) bool) {
+func (r *kafkaRig) ignore(key kmsg.Key, match func(kmsg.Request) bool) {
 	r.broker.ControlKey(int16(key), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		r.broker.KeepControl()
 		return nil, nil, match(req)
@@ -32,7 +32,7 @@ func (r *rig) ignore(key kmsg.Key, match func(kmsg.Request) bool) {
 
 // Each attempt then begins with a claim that succeeds.
 func TestBrokerThatAcceptsOnlySessions(t *testing.T) {
-	run(t, processtest.Options{Partitions: 1}, func(r *rig) {
+	runKafka(t, processtest.Options{Partitions: 1}, func(r *kafkaRig) {
 		var healthy atomic.Bool
 		r.ignore(kmsg.Produce, func(kmsg.Request) bool { return !healthy.Load() })
 		r.create("")
@@ -52,7 +52,7 @@ func TestBrokerThatAcceptsOnlySessions(t *testing.T) {
 }
 
 // withFullBudget gives seven more destinations a backlog that exceeds the node's memory for batches.
-func (r *rig) withFullBudget(fault func()) {
+func (r *kafkaRig) withFullBudget(fault func()) {
 	r.n.CreateTable("other")
 	for i := range 7 {
 		must.Succeed(r.t, r.broker.CreateTopic(fmt.Sprint("stuck", i), 1, nil))
@@ -66,7 +66,7 @@ func (r *rig) withFullBudget(fault func()) {
 }
 
 func TestBrokerThatHangsDelaysNoOtherDestination(t *testing.T) {
-	run(t, processtest.Options{}, func(r *rig) {
+	runKafka(t, processtest.Options{}, func(r *kafkaRig) {
 		r.withFullBudget(func() {
 			stuck := func(id *string) bool { return id != nil && strings.Contains(*id, "stuck") }
 			r.ignore(kmsg.InitProducerID, func(req kmsg.Request) bool { return stuck(req.(*kmsg.InitProducerIDRequest).TransactionalID) })
@@ -83,8 +83,8 @@ func TestBrokerThatHangsDelaysNoOtherDestination(t *testing.T) {
 	})
 }
 
-func TestLagIncludesTheWaitForMemory(t *testing.T) {
-	run(t, processtest.Options{}, func(r *rig) {
+func TestKafkaLagIncludesTheWaitForMemory(t *testing.T) {
+	runKafka(t, processtest.Options{}, func(r *kafkaRig) {
 		r.withFullBudget(func() {
 			r.ignore(kmsg.Produce, func(req kmsg.Request) bool {
 				return strings.Contains(*req.(*kmsg.ProduceRequest).TransactionID, "stuck")
@@ -108,7 +108,7 @@ func TestLagIncludesTheWaitForMemory(t *testing.T) {
 // A session that claimed the partition back would not fence the other claimant, whose records could
 // then land after a final batch that sends nothing.
 func TestOnlyANewSessionClaims(t *testing.T) {
-	run(t, processtest.Options{Partitions: 1}, func(r *rig) {
+	runKafka(t, processtest.Options{Partitions: 1}, func(r *kafkaRig) {
 		var id atomic.Pointer[string]
 		r.onProduce(func(req *kmsg.ProduceRequest) { id.Store(req.TransactionID) })
 		r.create("")
@@ -135,7 +135,7 @@ func TestOnlyANewSessionClaims(t *testing.T) {
 
 // The problem is listed for a day from the end of the gap, however old the record is.
 func TestOversizedRecordAfterAnOutage(t *testing.T) {
-	run(t, processtest.Options{Partitions: 1}, func(r *rig) {
+	runKafka(t, processtest.Options{Partitions: 1}, func(r *kafkaRig) {
 		must.Succeed(r.t, r.broker.CreateTopic("small", 1, map[string]string{"max.message.bytes": "20000"}))
 		r.request(http.MethodPost, strings.Replace(createPath, topicName, "small", 1))
 		r.net.cut()
@@ -151,8 +151,8 @@ func TestOversizedRecordAfterAnOutage(t *testing.T) {
 	})
 }
 
-func TestEndedSinkReportsNoFailure(t *testing.T) {
-	run(t, processtest.Options{Partitions: 1}, func(r *rig) {
+func TestKafkaEndedSinkReportsNoFailure(t *testing.T) {
+	runKafka(t, processtest.Options{Partitions: 1}, func(r *kafkaRig) {
 		r.create("")
 		r.net.cut()
 		r.put("k", 0)
@@ -179,7 +179,7 @@ func (l *lastFailure) Write(line []byte) (int, error) {
 func TestRetriedErrorIsNamed(t *testing.T) {
 	var logged lastFailure
 	configure := func(c *process.Config) { c.Logger = slog.New(slog.NewTextHandler(&logged, nil)) }
-	run(t, processtest.Options{Partitions: 1, Configure: configure}, func(r *rig) {
+	runKafka(t, processtest.Options{Partitions: 1, Configure: configure}, func(r *kafkaRig) {
 		var reply atomic.Pointer[kerr.Error]
 		r.broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 			r.broker.KeepControl()
@@ -234,7 +234,7 @@ func TestEveryBootstrapAddressIsTried(t *testing.T) {
 			return nil, ctx.Err()
 		}
 	}
-	run(t, processtest.Options{Partitions: 2, Configure: configure}, func(r *rig) {
+	runKafka(t, processtest.Options{Partitions: 2, Configure: configure}, func(r *kafkaRig) {
 		r.expectRefusal(strings.Replace(createPath, "main", "dead", 1), "cannot send")
 		r.create("")
 		r.write()

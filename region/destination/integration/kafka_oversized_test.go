@@ -22,7 +22,7 @@ const skipPath = "/kafka/events/skip?"
 
 var remedy = regexp.MustCompile(`max.message.bytes to at least (\d+),.*?roundtable kafka skip events --record ([0-9a-f-]{36})`)
 
-func (r *rig) setLimit(bytes string) {
+func (r *kafkaRig) setLimit(bytes string) {
 	client := must.Get(kgo.NewClient(r.direct()...))
 	defer client.Close()
 	request := kmsg.NewPtrIncrementalAlterConfigsRequest()
@@ -34,7 +34,7 @@ func (r *rig) setLimit(bytes string) {
 }
 
 // awaitStop returns the remedies for a record other than the previous one.
-func (r *rig) awaitStop(previous string) (limit, record string) {
+func (r *kafkaRig) awaitStop(previous string) (limit, record string) {
 	r.t.Helper()
 	r.d.Await("an oversized record", func() bool {
 		time.Sleep(time.Second)
@@ -49,7 +49,7 @@ func (r *rig) awaitStop(previous string) (limit, record string) {
 func TestOversizedRecordWaitsForAHigherLimit(t *testing.T) {
 	for name, existing := range map[string]bool{"change": false, "existing item": true} {
 		t.Run(name, func(t *testing.T) {
-			run(t, processtest.Options{Partitions: 1}, func(r *rig) {
+			runKafka(t, processtest.Options{Partitions: 1}, func(r *kafkaRig) {
 				r.setLimit("20000")
 				if existing {
 					r.put("secret", 30_000)
@@ -77,7 +77,7 @@ func TestOversizedRecordWaitsForAHigherLimit(t *testing.T) {
 }
 
 func TestSkipLeavesOutOnlyWhatItNames(t *testing.T) {
-	run(t, processtest.Options{Partitions: 1}, func(r *rig) {
+	runKafka(t, processtest.Options{Partitions: 1}, func(r *kafkaRig) {
 		r.setLimit("20000")
 		r.create("")
 		for _, key := range []string{"first", "second", "third"} {
@@ -107,7 +107,7 @@ func TestSkipLeavesOutOnlyWhatItNames(t *testing.T) {
 }
 
 func TestSkipNeedsClusterVersion13(t *testing.T) {
-	run(t, processtest.Options{Partitions: 1, Configure: func(c *process.Config) { c.Node.Level = command.VersionKafkaSkips - 1 }}, func(r *rig) {
+	runKafka(t, processtest.Options{Partitions: 1, Configure: func(c *process.Config) { c.Node.Level = command.VersionKafkaSkips - 1 }}, func(r *kafkaRig) {
 		r.create("")
 		r.expectRefusal(skipPath+"all=true", "requires cluster version 13")
 	})

@@ -132,8 +132,8 @@ func (c *conn) release() {
 	c.Conn.Close()
 }
 
-// rig writes numbered values to a table, and compares it with a topic.
-type rig struct {
+// kafkaRig writes numbered values to a table, and compares it with a topic.
+type kafkaRig struct {
 	t      *testing.T
 	d      *processtest.Deployment
 	n      *processtest.Node
@@ -144,7 +144,7 @@ type rig struct {
 	count   int
 }
 
-func run(t *testing.T, o processtest.Options, test func(*rig), brokerOptions ...kfake.Opt) {
+func runKafka(t *testing.T, o processtest.Options, test func(*kafkaRig), brokerOptions ...kfake.Opt) {
 	way, configure := &network{}, o.Configure
 	credentials := writeFile(t, "credentials", "[default]\naws_access_key_id = key\naws_secret_access_key = secret\n")
 	o.Configure = func(c *process.Config) {
@@ -160,14 +160,14 @@ func run(t *testing.T, o processtest.Options, test func(*rig), brokerOptions ...
 			kfake.ListenFn(func(_, _ string) (net.Listener, error) { return way.listener, nil }))...))
 		defer broker.Close()
 		defer way.cut()
-		r := &rig{t: t, d: d, n: d.At("eu"), net: way, broker: broker}
+		r := &kafkaRig{t: t, d: d, n: d.At("eu"), net: way, broker: broker}
 		r.n.CreateTable(table)
 		test(r)
 	})
 }
 
 // requestAs returns the status and the body of a response of the operations port.
-func (r *rig) requestAs(user, method, path string) (int, string) {
+func (r *kafkaRig) requestAs(user, method, path string) (int, string) {
 	const emptyHash = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
 	req := must.Get(http.NewRequestWithContext(r.t.Context(), method, r.n.OperationsURL+path, nil))
 	must.Succeed(r.t, v4.NewSigner().SignHTTP(r.t.Context(), aws.Credentials{AccessKeyID: user, SecretAccessKey: "secret"}, req, emptyHash, "roundtable", "eu", time.Now()))
@@ -176,7 +176,7 @@ func (r *rig) requestAs(user, method, path string) (int, string) {
 	return resp.StatusCode, string(must.Get(io.ReadAll(resp.Body)))
 }
 
-func (r *rig) request(method, path string) (d kafka.Description) {
+func (r *kafkaRig) request(method, path string) (d kafka.Description) {
 	r.t.Helper()
 	status, body := r.requestAs("key", method, path)
 	if status != http.StatusOK {
@@ -186,7 +186,7 @@ func (r *rig) request(method, path string) (d kafka.Description) {
 	return d
 }
 
-func (r *rig) expectRefusal(path, part string) string {
+func (r *kafkaRig) expectRefusal(path, part string) string {
 	r.t.Helper()
 	status, body := r.requestAs("key", http.MethodPost, path)
 	if status != http.StatusBadRequest || !strings.Contains(body, part) {
@@ -195,20 +195,20 @@ func (r *rig) expectRefusal(path, part string) string {
 	return body
 }
 
-func (r *rig) create(parameters string) {
+func (r *kafkaRig) create(parameters string) {
 	r.t.Helper()
 	r.initial = r.values()
 	r.request(http.MethodPost, createPath+parameters)
 }
 
-func (r *rig) describe() kafka.Description { return r.request(http.MethodGet, "/kafka/events") }
+func (r *kafkaRig) describe() kafka.Description { return r.request(http.MethodGet, "/kafka/events") }
 
-func (r *rig) item(key string, padding int) processtest.Item {
+func (r *kafkaRig) item(key string, padding int) processtest.Item {
 	r.count++
 	return processtest.Item{"pk": processtest.S(key), "v": processtest.S(fmt.Sprint(r.count)), "padding": processtest.S(strings.Repeat("x", padding))}
 }
 
-func (r *rig) put(key string, padding int) {
+func (r *kafkaRig) put(key string, padding int) {
 	item := r.item(key, padding)
 	r.d.Await("a write", func() bool {
 		_, err := r.n.Client.PutItem(r.t.Context(), &dynamodb.PutItemInput{TableName: aws.String(table), Item: item})
@@ -216,7 +216,7 @@ func (r *rig) put(key string, padding int) {
 	})
 }
 
-func (r *rig) delete(key string) {
+func (r *kafkaRig) delete(key string) {
 	r.d.Await("a deletion", func() bool {
 		_, err := r.n.Client.DeleteItem(r.t.Context(), &dynamodb.DeleteItemInput{TableName: aws.String(table), Key: processtest.Item{"pk": processtest.S(key)}})
 		return err == nil
@@ -224,14 +224,14 @@ func (r *rig) delete(key string) {
 }
 
 // write changes eight items twice, and deletes one.
-func (r *rig) write() {
+func (r *kafkaRig) write() {
 	for i := range 16 {
 		r.put(fmt.Sprint("k", i%8), 0)
 	}
 	r.delete(fmt.Sprint("k", r.count/16%8))
 }
 
-func (r *rig) values() map[string]string {
+func (r *kafkaRig) values() map[string]string {
 	all := map[string]string{}
 	for _, item := range r.n.Scan(table) {
 		all[item["pk"].(*types.AttributeValueMemberS).Value] = item["v"].(*types.AttributeValueMemberS).Value
@@ -240,13 +240,13 @@ func (r *rig) values() map[string]string {
 }
 
 // direct lets a client of the test bypass the faults of the network.
-func (r *rig) direct(options ...kgo.Opt) []kgo.Opt {
+func (r *kafkaRig) direct(options ...kgo.Opt) []kgo.Opt {
 	return append(options, kgo.SeedBrokers(address), kgo.Dialer(func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return r.net.listener.DialContext(ctx)
 	}))
 }
 
-func (r *rig) awaitIdle() {
+func (r *kafkaRig) awaitIdle() {
 	r.t.Helper()
 	r.d.Await("an empty backlog", func() bool {
 		d := r.describe()
@@ -254,7 +254,7 @@ func (r *rig) awaitIdle() {
 	})
 }
 
-func (r *rig) records(options ...kgo.Opt) []topic.Record {
+func (r *kafkaRig) records(options ...kgo.Opt) []topic.Record {
 	reader := must.Get(topic.NewReader(topicName, r.direct(options...)...))
 	defer reader.Close()
 	must.Succeed(r.t, reader.Poll(r.t.Context(), time.Second))
@@ -262,7 +262,7 @@ func (r *rig) records(options ...kgo.Opt) []topic.Record {
 }
 
 // expectDelivery also reads the records of aborted transactions, which must not be the last either.
-func (r *rig) expectDelivery() []topic.Record {
+func (r *kafkaRig) expectDelivery() []topic.Record {
 	r.t.Helper()
 	r.awaitIdle()
 	committed, values := r.records(), r.values()
@@ -275,11 +275,11 @@ func (r *rig) expectDelivery() []topic.Record {
 	return committed
 }
 
-func (r *rig) problems() string {
+func (r *kafkaRig) problems() string {
 	return string(must.Get(json.Marshal(r.n.Status(r.t.Context()).Problems)))
 }
 
-func (r *rig) awaitProblem(code string, listed bool) {
+func (r *kafkaRig) awaitProblem(code string, listed bool) {
 	r.t.Helper()
 	r.d.Await(fmt.Sprintf("%s to be listed: %v", code, listed), func() bool {
 		time.Sleep(time.Second)

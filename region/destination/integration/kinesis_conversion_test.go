@@ -51,7 +51,7 @@ func runConversion(t *testing.T, o processtest.Options, test func(*kinesisRig, *
 		}
 		c.Destinations.Kinesis.Client = g
 	}
-	kinesisRun(t, o, func(r *kinesisRig) {
+	runKinesis(t, o, func(r *kinesisRig) {
 		for _, other := range []string{"us-1", "ap-1"} {
 			r.d.Net.SetDelay("eu-1", other, 10*time.Millisecond, 0)
 		}
@@ -247,7 +247,7 @@ func TestCoordinatorRestartsAtTheCutOverOfAMove(t *testing.T) {
 	}
 }
 
-func TestMoveUnderLoad(t *testing.T) {
+func TestKinesisMoveUnderLoad(t *testing.T) {
 	for name, delay := range map[string]time.Duration{"healthy": 100 * time.Millisecond, "slow": 2200 * time.Millisecond} {
 		t.Run(name, func(t *testing.T) {
 			runConversion(t, processtest.Options{}, func(r *kinesisRig, g *gate) {

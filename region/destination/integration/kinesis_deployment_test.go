@@ -41,7 +41,7 @@ type kinesisRig struct {
 	count   int
 }
 
-func kinesisRun(t *testing.T, o processtest.Options, test func(*kinesisRig)) {
+func runKinesis(t *testing.T, o processtest.Options, test func(*kinesisRig)) {
 	service, configure := &kinesistest.Service{}, o.Configure
 	o.Configure = func(c *process.Config) {
 		if c.Destinations.Kinesis = (kinesis.Config{Client: service}); configure != nil {
@@ -171,8 +171,8 @@ func (r *kinesisRig) consumer() string {
 	return "kinesis/" + d.ID
 }
 
-func TestDeliveryAcrossOutageSplitAndNodeStop(t *testing.T) {
-	kinesisRun(t, processtest.Options{Regions: map[string]int{"eu": 3}}, func(r *kinesisRig) {
+func TestKinesisDeliveryAcrossOutageSplitAndNodeStop(t *testing.T) {
+	runKinesis(t, processtest.Options{Regions: map[string]int{"eu": 3}}, func(r *kinesisRig) {
 		r.write()
 		r.enable("changes")
 		r.service.SetFault(kinesistest.Throttling)
@@ -214,7 +214,7 @@ func TestDeliveryAcrossOutageSplitAndNodeStop(t *testing.T) {
 }
 
 func TestGapsTTLAndTableDeletion(t *testing.T) {
-	kinesisRun(t, processtest.Options{Partitions: 1}, func(r *kinesisRig) {
+	runKinesis(t, processtest.Options{Partitions: 1}, func(r *kinesisRig) {
 		ctx, journal := r.t.Context(), r.n.Env().Feed
 		r.enable("ttl")
 		must.Get(r.n.Client.UpdateTimeToLive(ctx, &dynamodb.UpdateTimeToLiveInput{
@@ -288,7 +288,7 @@ func TestGapsTTLAndTableDeletion(t *testing.T) {
 }
 
 func TestKinesisDeletedTableSendsItsBacklog(t *testing.T) {
-	kinesisRun(t, processtest.Options{}, func(r *kinesisRig) {
+	runKinesis(t, processtest.Options{}, func(r *kinesisRig) {
 		r.enable("changes")
 		r.service.SetFault(kinesistest.Hanging)
 		r.write()
@@ -304,7 +304,7 @@ func TestDisablingWaitsWhileTheBacklogShrinks(t *testing.T) {
 	configure := func(c *process.Config) {
 		c.Destinations.Kinesis.Client = distant{c.Destinations.Kinesis.Client.(*kinesistest.Service), 10 * time.Second}
 	}
-	kinesisRun(t, processtest.Options{Partitions: 1, Configure: configure}, func(r *kinesisRig) {
+	runKinesis(t, processtest.Options{Partitions: 1, Configure: configure}, func(r *kinesisRig) {
 		r.enable("changes")
 		const items = 10
 		for i := range items {
@@ -317,10 +317,10 @@ func TestDisablingWaitsWhileTheBacklogShrinks(t *testing.T) {
 	})
 }
 
-func TestConversionToAndFromStrong(t *testing.T) {
+func TestKinesisConversionToAndFromStrong(t *testing.T) {
 	for name, fault := range map[string]kinesistest.Fault{"healthy": kinesistest.Healthy, "hanging": kinesistest.Hanging} {
 		t.Run(name, func(t *testing.T) {
-			kinesisRun(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}, Partitions: 1}, func(r *kinesisRig) {
+			runKinesis(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}, Partitions: 1}, func(r *kinesisRig) {
 				r.enable("changes")
 				// convert calls held if Kinesis hangs, and finish once it works again.
 				convert := func(held, finish func()) {
@@ -379,8 +379,8 @@ func TestConversionToAndFromStrong(t *testing.T) {
 	}
 }
 
-func TestDestinationOfOneReplica(t *testing.T) {
-	kinesisRun(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Partitions: 1}, func(r *kinesisRig) {
+func TestKinesisDestinationOfOneReplica(t *testing.T) {
+	runKinesis(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Partitions: 1}, func(r *kinesisRig) {
 		r.enable("changes")
 		r.n.AddReplicas(table, "us")
 		us := r.d.At("us")
@@ -412,7 +412,7 @@ func TestUnorderedDeliveryOfAHotItem(t *testing.T) {
 		k := &c.Destinations.Kinesis
 		k.Client, k.Unordered = distant{k.Client.(*kinesistest.Service), 50 * time.Millisecond}, unordered
 	}
-	kinesisRun(t, processtest.Options{Partitions: 1, Durable: true, Configure: configure}, func(r *kinesisRig) {
+	runKinesis(t, processtest.Options{Partitions: 1, Durable: true, Configure: configure}, func(r *kinesisRig) {
 		// The time is virtual.
 		deliver := func() time.Duration {
 			for i := range changes {
@@ -440,7 +440,7 @@ func TestUnorderedDeliveryOfAHotItem(t *testing.T) {
 	})
 }
 
-func TestWhoMayEnable(t *testing.T) {
+func TestWhoMayEnableKinesis(t *testing.T) {
 	const (
 		enable = `{"Effect": "Allow", "Action": "dynamodb:EnableKinesisStreamingDestination", "Resource": "*"}`
 		scan   = `{"Effect": "Allow", "Action": "dynamodb:Scan", "Resource": "*"}`
@@ -469,7 +469,7 @@ func TestWhoMayEnable(t *testing.T) {
 			c.Destinations.Kinesis = kinesis.Config{}
 		}
 	}
-	kinesisRun(t, processtest.Options{Regions: map[string]int{"eu": 3}, Configure: configure}, func(r *kinesisRig) {
+	runKinesis(t, processtest.Options{Regions: map[string]int{"eu": 3}, Configure: configure}, func(r *kinesisRig) {
 		for _, c := range [][4]string{
 			{"eu-1", "key", "team-a", "without --kinesis-endpoint"},
 			{"eu-2", "key", "team-b", "--kinesis-streams"},
@@ -494,7 +494,7 @@ func TestWhoMayEnable(t *testing.T) {
 }
 
 func TestStatusShowsAFailingDestination(t *testing.T) {
-	kinesisRun(t, processtest.Options{Regions: map[string]int{"eu": 3}}, func(r *kinesisRig) {
+	runKinesis(t, processtest.Options{Regions: map[string]int{"eu": 3}}, func(r *kinesisRig) {
 		r.enable("changes")
 		r.service.SetFault(kinesistest.Hanging)
 		r.write()
@@ -526,7 +526,7 @@ func TestKinesisLagIncludesTheWaitForMemory(t *testing.T) {
 	configure := func(c *process.Config) {
 		c.Destinations.Kinesis.Client = stuck{c.Destinations.Kinesis.Client.(*kinesistest.Service)}
 	}
-	kinesisRun(t, processtest.Options{Partitions: 1, Configure: configure}, func(r *kinesisRig) {
+	runKinesis(t, processtest.Options{Partitions: 1, Configure: configure}, func(r *kinesisRig) {
 		// The batches of these tables exceed the node's memory for them.
 		var others []string
 		for i := range 24 {
@@ -566,7 +566,7 @@ func TestKinesisLagIncludesTheWaitForMemory(t *testing.T) {
 }
 
 func TestKinesisEndedSinkReportsNoFailure(t *testing.T) {
-	kinesisRun(t, processtest.Options{Partitions: 1}, func(r *kinesisRig) {
+	runKinesis(t, processtest.Options{Partitions: 1}, func(r *kinesisRig) {
 		r.enable("changes")
 		r.service.SetFault(kinesistest.Hanging)
 		r.write()

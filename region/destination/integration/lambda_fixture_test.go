@@ -27,8 +27,8 @@ import (
 
 const functionPrefix = "arn:aws:lambda:eu:000000000000:function:"
 
-// region is one node with the functions "notify", "index" and "other", and the user "admin".
-type region struct {
+// lambdaRig is one node with the functions "notify", "index" and "other", and the user "admin".
+type lambdaRig struct {
 	*processtest.Deployment
 	t        *testing.T
 	node     *processtest.Node
@@ -41,8 +41,8 @@ func (succeed) RoundTrip(*http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader("null"))}, nil
 }
 
-// lambdaRun starts a region. users maps names, which are also access keys, to policy statements.
-func lambdaRun(t *testing.T, users map[string][]string, test func(*testing.T, *region)) {
+// runLambdaAPI starts a region. users maps names, which are also access keys, to policy statements.
+func runLambdaAPI(t *testing.T, users map[string][]string, test func(*testing.T, *lambdaRig)) {
 	entries := []string{userEntry("admin", allow("*", "*"))}
 	for name, statements := range users {
 		entries = append(entries, userEntry(name, statements...))
@@ -53,7 +53,7 @@ func lambdaRun(t *testing.T, users map[string][]string, test func(*testing.T, *r
 		c.Credentials, c.AuditLog, c.OperationsOnAPI = keys, auditLog, true
 		c.Destinations.Functions = function.Config{URLs: []string{"notify=http://a.test,index=http://b.test,other=http://c.test"}, Transport: succeed{}}
 	}}, func(t *testing.T, d *processtest.Deployment) {
-		r := &region{Deployment: d, t: t, node: d.At("eu"), auditLog: auditLog}
+		r := &lambdaRig{Deployment: d, t: t, node: d.At("eu"), auditLog: auditLog}
 		r.node.Client = r.node.ClientAs("admin", "secret")
 		test(t, r)
 	})
@@ -75,7 +75,7 @@ func deny(action, resource string, condition ...string) string {
 	return strings.Replace(allow(action, resource, condition...), "Allow", "Deny", 1)
 }
 
-func (r *region) as(user string) *sdk.Client {
+func (r *lambdaRig) as(user string) *sdk.Client {
 	return sdk.New(sdk.Options{
 		Region: "eu", BaseEndpoint: &r.node.URL, HTTPClient: r.HTTP, RetryMaxAttempts: 1,
 		Credentials: credentials.NewStaticCredentialsProvider(user, "secret", ""),
@@ -83,7 +83,7 @@ func (r *region) as(user string) *sdk.Client {
 }
 
 // stream creates a table, and returns the ARN of its stream.
-func (r *region) stream(table string, view ddbtypes.StreamViewType) string {
+func (r *lambdaRig) stream(table string, view ddbtypes.StreamViewType) string {
 	r.node.CreateTable(table, func(in *dynamodb.CreateTableInput) {
 		in.StreamSpecification = &ddbtypes.StreamSpecification{StreamEnabled: aws.Bool(true), StreamViewType: view}
 	})
@@ -94,7 +94,7 @@ func (r *region) stream(table string, view ddbtypes.StreamViewType) string {
 
 type createInput = sdk.CreateEventSourceMappingInput
 
-func (r *region) create(user, stream, function string, changes ...func(*createInput)) (*sdk.CreateEventSourceMappingOutput, error) {
+func (r *lambdaRig) create(user, stream, function string, changes ...func(*createInput)) (*sdk.CreateEventSourceMappingOutput, error) {
 	in := &createInput{EventSourceArn: &stream, FunctionName: &function, StartingPosition: types.EventSourcePositionLatest}
 	for _, change := range changes {
 		change(in)
@@ -103,7 +103,7 @@ func (r *region) create(user, stream, function string, changes ...func(*createIn
 }
 
 // remove deletes a mapping, and waits until the user can see that it is gone.
-func (r *region) remove(user string, uuid *string) {
+func (r *lambdaRig) remove(user string, uuid *string) {
 	r.t.Helper()
 	out, err := r.as(user).DeleteEventSourceMapping(r.t.Context(), &sdk.DeleteEventSourceMappingInput{UUID: uuid})
 	if must.Succeed(r.t, err); *out.State != "Deleting" {

@@ -20,7 +20,7 @@ import (
 const invalidValue = "400 InvalidParameterValueException"
 
 func TestEventSourceMappings(t *testing.T) {
-	lambdaRun(t, nil, func(t *testing.T, r *region) {
+	runLambdaAPI(t, nil, func(t *testing.T, r *lambdaRig) {
 		orders, users := r.stream("orders", "NEW_IMAGE"), r.stream("users", "KEYS_ONLY")
 		testInvalidCreate(t, r, orders)
 		m, err := r.create("admin", orders, "notify", func(in *createInput) { in.Tags = map[string]string{"team": "shop", "a b": ""} })
@@ -72,7 +72,7 @@ func filters(patterns ...string) *types.FilterCriteria {
 	return c
 }
 
-func testInvalidCreate(t *testing.T, r *region, stream string) {
+func testInvalidCreate(t *testing.T, r *lambdaRig, stream string) {
 	for text, change := range map[string]func(*createInput){
 		"BatchSize":               func(in *createInput) { in.BatchSize = aws.Int32(0) },
 		"TumblingWindowInSeconds": func(in *createInput) { in.TumblingWindowInSeconds = aws.Int32(10) },
@@ -106,7 +106,7 @@ func testInvalidCreate(t *testing.T, r *region, stream string) {
 	}
 }
 
-func testList(t *testing.T, r *region, orders, users string) {
+func testList(t *testing.T, r *lambdaRig, orders, users string) {
 	_, err := r.create("admin", orders, "index")
 	must.Succeed(t, err)
 	_, err = r.create("admin", users, "notify")
@@ -139,7 +139,7 @@ func testList(t *testing.T, r *region, orders, users string) {
 	refused(t, err, "400 ValidationException", "MaxItems")
 }
 
-func testUpdate(t *testing.T, r *region, uuid *string) {
+func testUpdate(t *testing.T, r *lambdaRig, uuid *string) {
 	update := func(in sdk.UpdateEventSourceMappingInput, want string) {
 		t.Helper()
 		in.UUID = uuid
@@ -174,7 +174,7 @@ func testUpdate(t *testing.T, r *region, uuid *string) {
 	}, "Enabled other 7 2 3 0 60 true []\n")
 }
 
-func testTags(t *testing.T, r *region, arn *string) {
+func testTags(t *testing.T, r *lambdaRig, arn *string) {
 	client := r.as("admin")
 	_, err := client.TagResource(t.Context(), &sdk.TagResourceInput{Resource: arn, Tags: map[string]string{"env": "test", "x/y": "z"}})
 	must.Succeed(t, err)

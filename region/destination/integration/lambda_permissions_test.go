@@ -19,7 +19,7 @@ import (
 
 const denied = "403 AccessDeniedException"
 
-func TestPermissions(t *testing.T) {
+func TestMappingPermissions(t *testing.T) {
 	everything, mappings := allow("*", "*"), allow("lambda:*", "*")
 	users := map[string][]string{
 		"nolambda": {allow("dynamodb:*", "*")},
@@ -37,7 +37,7 @@ func TestPermissions(t *testing.T) {
 			allow("s3:PutObject", "arn:aws:s3:::failed/mine/*"),
 		},
 	}
-	lambdaRun(t, users, func(t *testing.T, r *region) {
+	runLambdaAPI(t, users, func(t *testing.T, r *lambdaRig) {
 		orders, keys := r.stream("orders", "NEW_IMAGE"), r.stream("keys", "KEYS_ONLY")
 		_, err := r.node.Client.PutResourcePolicy(t.Context(), &dynamodb.PutResourcePolicyInput{ResourceArn: &keys, Policy: aws.String(`{"Version":"2012-10-17","Statement":[
 			{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::000000000000:user/nostream"},"Action":"dynamodb:*","Resource":"` + keys + `"},
@@ -67,7 +67,7 @@ func TestPermissions(t *testing.T) {
 	})
 }
 
-func testExistingMapping(t *testing.T, r *region, orders string) {
+func testExistingMapping(t *testing.T, r *lambdaRig, orders string) {
 	ctx := t.Context()
 	_, err := r.create("notifier", orders, "notify", func(in *createInput) { in.Tags = map[string]string{"a": "b"} })
 	refused(t, err, denied, "lambda:TagResource")
@@ -100,7 +100,7 @@ func testExistingMapping(t *testing.T, r *region, orders string) {
 	}
 
 	tag := func(user, key, value string) error {
-		return second(r.as(user).TagResource(ctx, &sdk.TagResourceInput{Resource: m.EventSourceMappingArn, Tags: map[string]string{key: value}}))
+		return errOf(r.as(user).TagResource(ctx, &sdk.TagResourceInput{Resource: m.EventSourceMappingArn, Tags: map[string]string{key: value}}))
 	}
 	const local = "roundtable:local-writes-only"
 	must.Succeed(t, tag("tagger", "team", "a"))
@@ -112,12 +112,12 @@ func testExistingMapping(t *testing.T, r *region, orders string) {
 
 	c := r.as("notifier")
 	for action, err := range map[string]error{
-		"GetEventSourceMapping":    second(c.GetEventSourceMapping(ctx, &sdk.GetEventSourceMappingInput{UUID: foreign.UUID})),
-		"DeleteEventSourceMapping": second(c.DeleteEventSourceMapping(ctx, &sdk.DeleteEventSourceMappingInput{UUID: foreign.UUID})),
-		"ListEventSourceMappings":  second(c.ListEventSourceMappings(ctx, nil)),
-		"ListTags":                 second(c.ListTags(ctx, &sdk.ListTagsInput{Resource: m.EventSourceMappingArn})),
-		"TagResource":              second(c.TagResource(ctx, &sdk.TagResourceInput{Resource: m.EventSourceMappingArn, Tags: map[string]string{"a": "b"}})),
-		"UntagResource":            second(c.UntagResource(ctx, &sdk.UntagResourceInput{Resource: m.EventSourceMappingArn, TagKeys: []string{"a"}})),
+		"GetEventSourceMapping":    errOf(c.GetEventSourceMapping(ctx, &sdk.GetEventSourceMappingInput{UUID: foreign.UUID})),
+		"DeleteEventSourceMapping": errOf(c.DeleteEventSourceMapping(ctx, &sdk.DeleteEventSourceMappingInput{UUID: foreign.UUID})),
+		"ListEventSourceMappings":  errOf(c.ListEventSourceMappings(ctx, nil)),
+		"ListTags":                 errOf(c.ListTags(ctx, &sdk.ListTagsInput{Resource: m.EventSourceMappingArn})),
+		"TagResource":              errOf(c.TagResource(ctx, &sdk.TagResourceInput{Resource: m.EventSourceMappingArn, Tags: map[string]string{"a": "b"}})),
+		"UntagResource":            errOf(c.UntagResource(ctx, &sdk.UntagResourceInput{Resource: m.EventSourceMappingArn, TagKeys: []string{"a"}})),
 	} {
 		refused(t, err, denied, "lambda:"+action)
 	}
@@ -126,7 +126,7 @@ func testExistingMapping(t *testing.T, r *region, orders string) {
 	refused(t, err, denied, "lambda:GetEventSourceMapping")
 }
 
-func TestPermissionsByTags(t *testing.T) {
+func TestMappingPermissionsByTags(t *testing.T) {
 	users := map[string][]string{"shop": {
 		allow("dynamodb:*", "*"), allow("lambda:InvokeFunction", "*"), allow("roundtable:*", "*"),
 		allow("lambda:*", "*", `{"StringEquals":{"aws:ResourceTag/team":"shop"}}`),
@@ -134,24 +134,24 @@ func TestPermissionsByTags(t *testing.T) {
 		deny("*:TagResource", "*", `{"ForAnyValue:StringLike":{"aws:TagKeys":"roundtable:*"}}`),
 		deny("*:UntagResource", "*", `{"ForAnyValue:StringLike":{"aws:TagKeys":"roundtable:*"}}`),
 	}, "untagging": {allow("*", "*"), deny("lambda:TagResource", "*"), deny("lambda:UntagResource", "*")}}
-	lambdaRun(t, users, func(t *testing.T, r *region) {
+	runLambdaAPI(t, users, func(t *testing.T, r *lambdaRig) {
 		const local = "roundtable:local-writes-only"
 		ctx, c, orders := t.Context(), r.as("shop"), r.stream("orders", "NEW_IMAGE")
 		team := func(name string) func(*createInput) {
 			return func(in *createInput) { in.Tags = map[string]string{"team": name} }
 		}
-		refused(t, second(r.create("shop", orders, "notify", team("staff"))), denied, "lambda:CreateEventSourceMapping")
+		refused(t, errOf(r.create("shop", orders, "notify", team("staff"))), denied, "lambda:CreateEventSourceMapping")
 		own, err := r.create("shop", orders, "notify", team("shop"))
 		must.Succeed(t, err)
 		foreign, err := r.create("admin", orders, "index", team("staff"))
 		must.Succeed(t, err)
-		must.Succeed(t, second(c.UpdateEventSourceMapping(ctx, &sdk.UpdateEventSourceMappingInput{UUID: own.UUID, FunctionName: aws.String("other")})))
-		refused(t, second(c.GetEventSourceMapping(ctx, &sdk.GetEventSourceMappingInput{UUID: foreign.UUID})), denied, "lambda:GetEventSourceMapping")
+		must.Succeed(t, errOf(c.UpdateEventSourceMapping(ctx, &sdk.UpdateEventSourceMappingInput{UUID: own.UUID, FunctionName: aws.String("other")})))
+		refused(t, errOf(c.GetEventSourceMapping(ctx, &sdk.GetEventSourceMappingInput{UUID: foreign.UUID})), denied, "lambda:GetEventSourceMapping")
 
 		arn := own.EventSourceMappingArn
-		must.Succeed(t, second(c.TagResource(ctx, &sdk.TagResourceInput{Resource: arn, Tags: map[string]string{"a": "b"}})))
-		refused(t, second(c.TagResource(ctx, &sdk.TagResourceInput{Resource: arn, Tags: map[string]string{local: "true"}})), denied, "explicit deny")
-		refused(t, second(c.UntagResource(ctx, &sdk.UntagResourceInput{Resource: arn, TagKeys: []string{local}})), denied, "explicit deny")
+		must.Succeed(t, errOf(c.TagResource(ctx, &sdk.TagResourceInput{Resource: arn, Tags: map[string]string{"a": "b"}})))
+		refused(t, errOf(c.TagResource(ctx, &sdk.TagResourceInput{Resource: arn, Tags: map[string]string{local: "true"}})), denied, "explicit deny")
+		refused(t, errOf(c.UntagResource(ctx, &sdk.UntagResourceInput{Resource: arn, TagKeys: []string{local}})), denied, "explicit deny")
 		setLocal := func(user string, uuid *string, only bool) {
 			t.Helper()
 			if got := r.send(user, "roundtable", "POST", "/triggers/"+*uuid+"/update", fmt.Sprintf(`{"LocalWritesOnly":%t}`, only)); !strings.HasPrefix(got, "200") {
@@ -177,10 +177,10 @@ func TestPermissionsByTags(t *testing.T) {
 	})
 }
 
-func second[T any](_ T, err error) error { return err }
+func errOf[T any](_ T, err error) error { return err }
 
 // send signs a request for a service, and returns the status and the body of the response.
-func (r *region) send(user, service, method, path, body string) string {
+func (r *lambdaRig) send(user, service, method, path, body string) string {
 	request, err := http.NewRequestWithContext(r.t.Context(), method, r.node.URL+path, strings.NewReader(body))
 	must.Succeed(r.t, err)
 	key := aws.Credentials{AccessKeyID: user, SecretAccessKey: "secret"}
@@ -194,7 +194,7 @@ func (r *region) send(user, service, method, path, body string) string {
 }
 
 // testOperators checks the routes of the operations port, and the requests that no SDK sends.
-func testOperators(t *testing.T, r *region) {
+func testOperators(t *testing.T, r *lambdaRig) {
 	r.node.CreateTable("plain")
 	const mappings, create = "/2015-03-31/event-source-mappings/", `{"Table":"orders","FunctionName":"notify","StartingPosition":"LATEST"}`
 	for _, test := range []struct{ user, service, method, path, body, status, text string }{

@@ -20,7 +20,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
-const orders, keys = "Orders", "abcdefgh"
+const triggerTable, keys = "Orders", "abcdefgh"
 
 // refusesVersion keeps the shards with a version of the items from finishing, and lets their children through.
 func refusesVersion(v string) handler {
@@ -32,20 +32,20 @@ func refusesVersion(v string) handler {
 	}
 }
 
-func TestSplitsAndLeaderChanges(t *testing.T) {
-	triggerRun(t, processtest.Options{Regions: map[string]int{"eu": 3}, Partitions: 1}, func(r *triggerRig) {
-		r.node.CreateTable(orders, withStream)
+func TestTriggerSplitsAndLeaderChanges(t *testing.T) {
+	runTriggers(t, processtest.Options{Regions: map[string]int{"eu": 3}, Partitions: 1}, func(r *triggerRig) {
+		r.node.CreateTable(triggerTable, withStream)
 		r.handle("a", refusesVersion("2"))
-		id := r.create(orders, "a", trigger.Latest, trigger.Change{BatchSize: new(3), ParallelizationFactor: new(2)})
-		r.write(orders, keys+keys)
-		r.node.Split(orders)
-		r.node.Split(orders) // the middle generation has no records
-		r.write(orders, keys)
-		late := r.create(orders, "b", trigger.TrimHorizon, trigger.Change{})
+		id := r.create(triggerTable, "a", trigger.Latest, trigger.Change{BatchSize: new(3), ParallelizationFactor: new(2)})
+		r.write(triggerTable, keys+keys)
+		r.node.Split(triggerTable)
+		r.node.Split(triggerTable) // the middle generation has no records
+		r.write(triggerTable, keys)
+		late := r.create(triggerTable, "b", trigger.TrimHorizon, trigger.Change{})
 		r.expectAllInOrder("b")
 		r.awaitResult(id, "PROBLEM")
 
-		root, nodes := r.node.Record(orders).Retired[0].Group, r.d.NodesOf("eu")
+		root, nodes := r.node.Record(triggerTable).Retired[0].Group, r.d.NodesOf("eu")
 		leader := -1
 		r.d.Await("a leader", func() bool {
 			leader = slices.IndexFunc(nodes, func(name string) bool {
@@ -56,7 +56,7 @@ func TestSplitsAndLeaderChanges(t *testing.T) {
 		})
 		r.d.Stop(nodes[leader])
 		r.node = r.d.At(nodes[(leader+1)%3])
-		r.write(orders, keys)
+		r.write(triggerTable, keys)
 		r.handle("a", nil)
 		for name, id := range map[string]string{"a": id, "b": late} {
 			r.expectAllInOrder(name)
@@ -65,8 +65,8 @@ func TestSplitsAndLeaderChanges(t *testing.T) {
 	})
 }
 
-func TestTriggerGlobalAndStrongTables(t *testing.T) {
-	triggerRun(t, processtest.Options{Regions: map[string]int{"ap": 1, "eu": 1, "us": 1}, Partitions: 1}, func(r *triggerRig) {
+func TestTriggersOnGlobalAndStrongTables(t *testing.T) {
+	runTriggers(t, processtest.Options{Regions: map[string]int{"ap": 1, "eu": 1, "us": 1}, Partitions: 1}, func(r *triggerRig) {
 		eu, us := r.d.At("eu"), r.d.At("us")
 		eu.CreateTable("Global")
 		eu.AddReplicas("Global", "us")
@@ -77,16 +77,16 @@ func TestTriggerGlobalAndStrongTables(t *testing.T) {
 		must.Succeed(r.T, err)
 
 		// The conversion drops the old partitions, so it must not run while they have a backlog.
-		eu.CreateTable(orders, withStream)
+		eu.CreateTable(triggerTable, withStream)
 		r.handle("c", unreachable)
-		before := r.create(orders, "c", trigger.Latest, trigger.Change{})
+		before := r.create(triggerTable, "c", trigger.Latest, trigger.Change{})
 		gone := processtest.Item{"pk": processtest.S("gone")}
-		eu.Put(orders, gone)
-		_, err = eu.Client.DeleteItem(r.Context(), &dynamodb.DeleteItemInput{TableName: new(orders), Key: gone})
+		eu.Put(triggerTable, gone)
+		_, err = eu.Client.DeleteItem(r.Context(), &dynamodb.DeleteItemInput{TableName: new(triggerTable), Key: gone})
 		must.Succeed(r.T, err)
-		r.setStream(orders, false)
+		r.setStream(triggerTable, false)
 		_, err = eu.Client.UpdateTable(r.Context(), &dynamodb.UpdateTableInput{
-			TableName: new(orders), MultiRegionConsistency: types.MultiRegionConsistencyStrong,
+			TableName: new(triggerTable), MultiRegionConsistency: types.MultiRegionConsistencyStrong,
 			ReplicaUpdates: []types.ReplicationGroupUpdate{
 				{Create: &types.CreateReplicationGroupMemberAction{RegionName: new("ap")}}, {Create: &types.CreateReplicationGroupMemberAction{RegionName: new("us")}},
 			},
@@ -96,39 +96,39 @@ func TestTriggerGlobalAndStrongTables(t *testing.T) {
 		}
 		r.handle("c", nil)
 		r.expect(before, "c", "gone,gone")
-		eu.MakeStrong(orders, "ap", "us")
-		r.setStream(orders, true)
-		us.AwaitActive(orders)
+		eu.MakeStrong(triggerTable, "ap", "us")
+		r.setStream(triggerTable, true)
+		us.AwaitActive(triggerTable)
 		r.handle("a", refusesVersion("3"))
-		id := r.create(orders, "a", trigger.Latest, trigger.Change{BatchSize: new(3)})
+		id := r.create(triggerTable, "a", trigger.Latest, trigger.Change{BatchSize: new(3)})
 
 		r.node = us
-		r.write(orders, keys)
+		r.write(triggerTable, keys)
 		r.expectAllInOrder("a")
-		r.create(orders, "b", trigger.TrimHorizon, trigger.Change{})
+		r.create(triggerTable, "b", trigger.TrimHorizon, trigger.Change{})
 		for range 2 {
-			r.write(orders, keys+keys)
-			eu.Split(orders)
+			r.write(triggerTable, keys+keys)
+			eu.Split(triggerTable)
 		}
-		r.write(orders, keys)
+		r.write(triggerTable, keys)
 		r.expectAllInOrder("b")
 
 		r.node = eu
-		_, err = eu.Client.UpdateTable(r.Context(), &dynamodb.UpdateTableInput{TableName: new(orders), ReplicaUpdates: []types.ReplicationGroupUpdate{
+		_, err = eu.Client.UpdateTable(r.Context(), &dynamodb.UpdateTableInput{TableName: new(triggerTable), ReplicaUpdates: []types.ReplicationGroupUpdate{
 			{Delete: &types.DeleteReplicationGroupMemberAction{RegionName: new("ap")}}, {Delete: &types.DeleteReplicationGroupMemberAction{RegionName: new("us")}},
 		}})
 		must.Succeed(r.T, err)
-		r.d.Await("the move", func() bool { return eu.Record(orders).Strong == nil })
-		r.write(orders, keys)
+		r.d.Await("the move", func() bool { return eu.Record(triggerTable).Strong == nil })
+		r.write(triggerTable, keys)
 		failures := r.stats(id).Failures
 		r.d.Await("retries after the move", func() bool { return r.stats(id).Failures > failures+3 })
 		r.handle("a", nil)
 		r.expectAllInOrder("a")
 		r.awaitStatus(id, "the checkpoint", func(s trigger.Status) bool { return s.BacklogRecords == 0 && s.LostRecords == 0 })
-		r.create(orders, "d", trigger.TrimHorizon, trigger.Change{})
+		r.create(triggerTable, "d", trigger.TrimHorizon, trigger.Change{})
 		r.expectAllInOrder("d")
 		var numbers []string
-		for _, record := range r.getRecords(r.streamARN(orders)) {
+		for _, record := range r.getRecords(r.streamARN(triggerTable)) {
 			numbers = append(numbers, *record.EventID)
 		}
 		for _, call := range r.invocations("a") {
@@ -138,7 +138,7 @@ func TestTriggerGlobalAndStrongTables(t *testing.T) {
 				}
 			}
 		}
-		r.d.Await("the old cursors to be removed", func() bool { return cursors(us) == 0 && cursors(eu) == 2*len(eu.Record(orders).Partitions) })
+		r.d.Await("the old cursors to be removed", func() bool { return cursors(us) == 0 && cursors(eu) == 2*len(eu.Record(triggerTable).Partitions) })
 	})
 }
 
@@ -147,19 +147,19 @@ func TestRecordsOutliveTheRetention(t *testing.T) {
 	o := processtest.Options{Partitions: 1, Durable: true, Configure: func(c *process.Config) {
 		c.Node.Now = func() time.Time { return time.Now().Add(time.Duration(skipped.Load())) }
 	}}
-	triggerRun(t, o, func(r *triggerRig) {
-		r.node.CreateTable(orders, withStream)
+	runTriggers(t, o, func(r *triggerRig) {
+		r.node.CreateTable(triggerTable, withStream)
 		r.node.CreateTable("Large", withStream)
 		r.handle("a", unreachable)
-		id := r.create(orders, "a", trigger.Latest, trigger.Change{})
+		id := r.create(triggerTable, "a", trigger.Latest, trigger.Change{})
 		large := r.create("Large", "c", trigger.Latest, trigger.Change{Enabled: new(false)})
 		r.node.CreateTable("Deleted", withStream)
 		deleted := r.create("Deleted", "d", trigger.Latest, trigger.Change{Enabled: new(false)})
 		r.node.Put("Deleted", processtest.Item{"pk": processtest.S("x")}, processtest.Item{"pk": processtest.S("y")})
 		r.setStream("Deleted", false)
-		r.write(orders, keys)
-		r.node.Split(orders)
-		r.write(orders, keys)
+		r.write(triggerTable, keys)
+		r.node.Split(triggerTable)
+		r.write(triggerTable, keys)
 		for _, key := range strings.Split("abcdefghijkl", "") {
 			r.node.Put("Large", processtest.Item{"pk": processtest.S(key), "text": processtest.S(strings.Repeat(key, 400_000))})
 		}
@@ -169,7 +169,7 @@ func TestRecordsOutliveTheRetention(t *testing.T) {
 		skipped.Add(int64(25 * time.Hour))
 		r.d.Start("eu")
 
-		arn := r.streamARN(orders)
+		arn := r.streamARN(triggerTable)
 		r.d.Await("the records to expire", func() bool {
 			return len(r.getRecords(arn)) == 0 && r.stats(id).HeldBytes > 0 && r.stats(large).HeldBytes > 0 && r.stats(deleted).HeldBytes > 0
 		})
@@ -184,12 +184,12 @@ func TestRecordsOutliveTheRetention(t *testing.T) {
 		if got := r.history("d"); !strings.Contains(got, "x") || !strings.Contains(got, "y") {
 			r.Errorf("the trigger of the deleted table has delivered %q, want x and y", got)
 		}
-		late := r.create(orders, "b", trigger.TrimHorizon, trigger.Change{})
+		late := r.create(triggerTable, "b", trigger.TrimHorizon, trigger.Change{})
 		r.expect(late, "b", "")
 		r.awaitStatus(id, "the backlog", func(s trigger.Status) bool { return s.BacklogRecords == 16 && s.Lag > 24*time.Hour })
 		r.handle("a", nil)
 		r.expectAllInOrder("a")
-		r.d.Await("the parent to be deleted", func() bool { return len(r.node.Record(orders).Retired) == 0 })
+		r.d.Await("the parent to be deleted", func() bool { return len(r.node.Record(triggerTable).Retired) == 0 })
 
 		for _, id := range []string{id, late, deleted} {
 			_, err := r.node.Triggers().Delete(r.Context(), id)

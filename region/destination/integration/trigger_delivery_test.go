@@ -27,7 +27,7 @@ import (
 // scenarios runs tests in one deployment. Each gets a table with one shard, and no history.
 func scenarios(t *testing.T, tests ...func(r *triggerRig, table string)) {
 	o := processtest.Options{Partitions: 1, Configure: func(c *process.Config) { c.Node.Group.HibernateAfter = 2 * time.Second }}
-	triggerRun(t, o, func(r *triggerRig) {
+	runTriggers(t, o, func(r *triggerRig) {
 		for i, test := range tests {
 			table := fmt.Sprint("Table", i)
 			r.node.CreateTable(table, withStream)
@@ -48,17 +48,19 @@ func scenarios(t *testing.T, tests ...func(r *triggerRig, table string)) {
 	})
 }
 
-func TestDelivery(t *testing.T) {
+func TestTriggerDelivery(t *testing.T) {
 	scenarios(t, eventShape, positionsFiltersAndUpdates, batchingWindow, latencyAndIdleCost, orderWithLanes)
 }
 
-func TestFailures(t *testing.T) {
+func TestTriggerFailures(t *testing.T) {
 	scenarios(t, retriesAndBisection, partialResponses, failureDestination, maximumAge, ageWhileWaiting, purgeWhileRetrying, purgeWhilePaused, lostCursor)
 }
 
-func TestAgeAcrossUpdates(t *testing.T) { scenarios(t, updateWhileWaiting, resumeAfterTheMaximumAge) }
+func TestTriggerAgeAcrossUpdates(t *testing.T) {
+	scenarios(t, updateWhileWaiting, resumeAfterTheMaximumAge)
+}
 
-func TestLargeRecords(t *testing.T) { scenarios(t, payloadLimit) }
+func TestTriggerLargeRecords(t *testing.T) { scenarios(t, payloadLimit) }
 
 func eventShape(r *triggerRig, table string) {
 	id := r.create(table, "a", trigger.Latest, trigger.Change{})

@@ -37,32 +37,32 @@ func (r *triggerRig) eventIDs(arn string) (ids []string) {
 func (r *triggerRig) expectRefusal(c trigger.Change, text string) {
 	r.Helper()
 	c.Function = new("q")
-	_, err := r.node.Triggers().Create(r.Context(), trigger.CreateRequest{EventSourceARN: r.streamARN(orders), StartingPosition: trigger.Latest, Change: c})
+	_, err := r.node.Triggers().Create(r.Context(), trigger.CreateRequest{EventSourceARN: r.streamARN(triggerTable), StartingPosition: trigger.Latest, Change: c})
 	if !errors.Is(err, trigger.ErrInvalid) || !strings.Contains(err.Error(), text) {
 		r.Errorf("got %v, want %q", err, text)
 	}
 }
 
 func TestLocalWritesOnly(t *testing.T) {
-	triggerRun(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Partitions: 1}, func(r *triggerRig) {
-		r.node.CreateTable(orders, withStream)
+	runTriggers(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Partitions: 1}, func(r *triggerRig) {
+		r.node.CreateTable(triggerTable, withStream)
 		_, err := r.node.Client.UpdateTimeToLive(r.Context(), &dynamodb.UpdateTimeToLiveInput{
-			TableName: new(orders), TimeToLiveSpecification: &types.TimeToLiveSpecification{AttributeName: new("ttl"), Enabled: new(true)},
+			TableName: new(triggerTable), TimeToLiveSpecification: &types.TimeToLiveSpecification{AttributeName: new("ttl"), Enabled: new(true)},
 		})
 		must.Succeed(r.T, err)
-		r.write(orders, "x") // reaches the other region by backfill
-		r.node.AddReplicas(orders, "us")
+		r.write(triggerTable, "x") // reaches the other region by backfill
+		r.node.AddReplicas(triggerTable, "us")
 		ttl := &types.AttributeValueMemberN{Value: fmt.Sprint(time.Now().Unix() + 10)}
 		regions := []struct{ name, function, want, id string }{{"eu", "a", "a1 eu eu x1", ""}, {"us", "b", "b1 us us", ""}}
 		for i, region := range regions {
 			r.node = r.d.At(region.name)
-			regions[i].id = r.create(orders, region.function, trigger.TrimHorizon, localWrites)
-			r.write(orders, region.function)
-			r.node.Put(orders, processtest.Item{"pk": processtest.S(region.name), "ttl": ttl})
+			regions[i].id = r.create(triggerTable, region.function, trigger.TrimHorizon, localWrites)
+			r.write(triggerTable, region.function)
+			r.node.Put(triggerTable, processtest.Item{"pk": processtest.S(region.name), "ttl": ttl})
 		}
 		for _, region := range regions {
 			r.node = r.d.At(region.name)
-			r.d.Await("all records", func() bool { return len(r.getRecords(r.streamARN(orders))) == 7 })
+			r.d.Await("all records", func() bool { return len(r.getRecords(r.streamARN(triggerTable))) == 7 })
 			if r.awaitCheckpoint(region.id); r.handled(region.function) != region.want {
 				r.Fatalf("%s got %q, want %q", region.name, r.handled(region.function), region.want)
 			}
@@ -76,13 +76,13 @@ func TestLocalWritesOnly(t *testing.T) {
 // The node is down for longer than the maximum age, and returns upgraded.
 func TestRedeliveryAfterUpgrade(t *testing.T) {
 	clusterVersion := command.MinVersion
-	triggerRun(t, processtest.Options{Partitions: 1, Durable: true, Configure: func(c *process.Config) { c.Node.Level = clusterVersion }}, func(r *triggerRig) {
-		r.node.CreateTable(orders, withStream)
+	runTriggers(t, processtest.Options{Partitions: 1, Durable: true, Configure: func(c *process.Config) { c.Node.Level = clusterVersion }}, func(r *triggerRig) {
+		r.node.CreateTable(triggerTable, withStream)
 		r.handle("a", throwsOn("x1"))
-		id := r.create(orders, "a", trigger.Latest, trigger.Change{BatchSize: new(1), MaximumRecordAgeInSeconds: new(60)})
-		r.write(orders, "xyz")
+		id := r.create(triggerTable, "a", trigger.Latest, trigger.Change{BatchSize: new(1), MaximumRecordAgeInSeconds: new(60)})
+		r.write(triggerTable, "xyz")
 		r.awaitResult(id, "PROBLEM")
-		arn := r.streamARN(orders)
+		arn := r.streamARN(triggerTable)
 		before := r.eventIDs(arn)
 		r.d.Stop("eu")
 		time.Sleep(2 * time.Minute)
@@ -90,12 +90,12 @@ func TestRedeliveryAfterUpgrade(t *testing.T) {
 		clusterVersion = command.NewestVersion
 		r.d.Start("eu")
 		r.d.Await("the upgrade", func() bool { return r.node.Node().Level() == clusterVersion })
-		r.write(orders, "x")
+		r.write(triggerTable, "x")
 		r.expectAllInOrder("a")
 		if after := r.eventIDs(arn); !slices.Equal(after[:3], before) || len(after[3]) != 32 {
 			r.Errorf("the IDs %v have become %v", before, after)
 		}
-		r.create(orders, "b", trigger.TrimHorizon, localWrites)
+		r.create(triggerTable, "b", trigger.TrimHorizon, localWrites)
 		r.expectAllInOrder("b")
 	})
 }
@@ -112,54 +112,54 @@ func (r *triggerRig) streamState(arn string) (state string) {
 }
 
 func TestConversionsKeepStreamsAndTriggers(t *testing.T) {
-	triggerRun(t, processtest.Options{Regions: map[string]int{"ap": 1, "eu": 1, "us": 1}, Partitions: 1}, func(r *triggerRig) {
+	runTriggers(t, processtest.Options{Regions: map[string]int{"ap": 1, "eu": 1, "us": 1}, Partitions: 1}, func(r *triggerRig) {
 		eu, us := r.node, r.d.At("us")
 		churn := func() {
-			r.write(orders, "abcd")
+			r.write(triggerTable, "abcd")
 			for key := range r.versions {
-				_, err := r.node.Client.DeleteItem(r.Context(), &dynamodb.DeleteItemInput{TableName: new(orders), Key: processtest.Item{"pk": processtest.S(key)}})
+				_, err := r.node.Client.DeleteItem(r.Context(), &dynamodb.DeleteItemInput{TableName: new(triggerTable), Key: processtest.Item{"pk": processtest.S(key)}})
 				must.Succeed(r.T, err)
 			}
 		}
-		eu.CreateTable(orders, withStream)
+		eu.CreateTable(triggerTable, withStream)
 		churn()
-		disabled := r.streamARN(orders)
-		r.setStream(orders, false)
-		r.setStream(orders, true)
-		arn := r.streamARN(orders)
+		disabled := r.streamARN(triggerTable)
+		r.setStream(triggerTable, false)
+		r.setStream(triggerTable, true)
+		arn := r.streamARN(triggerTable)
 		churn()
-		id := r.create(orders, "a", trigger.Latest, localWrites)
+		id := r.create(triggerTable, "a", trigger.Latest, localWrites)
 		convert := func(change func()) {
 			r.Helper()
 			r.awaitCheckpoint(id)
 			before := r.streamState(disabled) + r.streamState(arn)
 			change()
-			if after := r.streamState(disabled) + r.streamState(arn); after != before || r.streamARN(orders) != arn {
+			if after := r.streamState(disabled) + r.streamState(arn); after != before || r.streamARN(triggerTable) != arn {
 				r.Fatalf("the streams were\n%s\nand are\n%s", before, after)
 			}
 		}
 		strengthen := func() {
-			convert(func() { eu.MakeStrong(orders, "ap", "us") })
+			convert(func() { eu.MakeStrong(triggerTable, "ap", "us") })
 			r.node = us
 			churn()
 			r.expectRefusal(localWrites, "STRONG")
-			there := r.streamState(r.streamARN(orders))
+			there := r.streamState(r.streamARN(triggerTable))
 			if r.node = eu; r.streamState(arn) != there {
 				r.Fatalf("the regions have the streams\n%s\nand\n%s", r.streamState(arn), there)
 			}
 		}
-		eu.Split(orders)
+		eu.Split(triggerTable)
 		churn()
 		strengthen()
-		eu.Split(orders)
+		eu.Split(triggerTable)
 		churn()
 		convert(func() {
-			_, err := eu.Client.UpdateTable(r.Context(), &dynamodb.UpdateTableInput{TableName: new(orders), ReplicaUpdates: []types.ReplicationGroupUpdate{
+			_, err := eu.Client.UpdateTable(r.Context(), &dynamodb.UpdateTableInput{TableName: new(triggerTable), ReplicaUpdates: []types.ReplicationGroupUpdate{
 				{Delete: &types.DeleteReplicationGroupMemberAction{RegionName: new("ap")}}, {Delete: &types.DeleteReplicationGroupMemberAction{RegionName: new("us")}},
 			}})
 			must.Succeed(r.T, err)
 			r.d.Await("the move", func() bool {
-				return eu.Record(orders).Strong == nil && len(us.Node().TableNames())+len(r.d.At("ap").Node().TableNames()) == 0
+				return eu.Record(triggerTable).Strong == nil && len(us.Node().TableNames())+len(r.d.At("ap").Node().TableNames()) == 0
 			})
 		})
 		strengthen()

@@ -125,7 +125,7 @@ type triggerRig struct {
 	versions map[string]int
 }
 
-func triggerRun(t *testing.T, o processtest.Options, test func(*triggerRig)) {
+func runTriggers(t *testing.T, o processtest.Options, test func(*triggerRig)) {
 	f := &functions{handlers: map[string]handler{}, calls: map[string][]invocation{}}
 	configure := o.Configure
 	o.Configure = func(c *process.Config) {

@@ -16,9 +16,9 @@ import (
 	"github.com/roundtabledb/roundtable/storage/seal"
 )
 
-func TestManagement(t *testing.T) {
+func TestTriggerManagement(t *testing.T) {
 	o := processtest.Options{Configure: func(c *process.Config) { c.ObjectStore.Buckets = []string{"failed"} }}
-	triggerRun(t, o, func(r *triggerRig) {
+	runTriggers(t, o, func(r *triggerRig) {
 		s, ctx := r.node.Triggers(), r.Context()
 		r.node.CreateTable("Orders", withStream)
 		arn := r.streamARN("Orders")
@@ -112,7 +112,7 @@ func TestManagement(t *testing.T) {
 func TestEncryptingNodeKeepsFailuresInAFolderOnlyIfAllowed(t *testing.T) {
 	for _, allowed := range []bool{false, true} {
 		store := objstore.Config{URL: "file://" + t.TempDir(), Buckets: []string{"failed"}, PlaintextExports: allowed}
-		triggerRun(t, processtest.Options{Configure: func(c *process.Config) { c.Node.Keys, c.ObjectStore = []seal.Key{{1}}, store }}, func(r *triggerRig) {
+		runTriggers(t, processtest.Options{Configure: func(c *process.Config) { c.Node.Keys, c.ObjectStore = []seal.Key{{1}}, store }}, func(r *triggerRig) {
 			r.node.CreateTable("Orders", withStream)
 			change := trigger.Change{Function: new("a"), OnFailure: new("arn:aws:s3:::failed")}
 			_, err := r.node.Triggers().Create(r.Context(), trigger.CreateRequest{EventSourceARN: r.streamARN("Orders"), StartingPosition: trigger.Latest, Change: change})

@@ -25,23 +25,23 @@ func TestStalePeerDoesNotRestartAFinishedShard(t *testing.T) {
 	o := processtest.Options{Regions: map[string]int{"ap": 1, "eu": 1, "us": 1}, Partitions: 1, Configure: func(c *process.Config) {
 		c.Tuning.Strong = func(o *strong.Options) { o.Configure = func(c *node.Config) { c.Tap = tap } }
 	}}
-	triggerRun(t, o, func(r *triggerRig) {
+	runTriggers(t, o, func(r *triggerRig) {
 		eu, us := r.d.At("eu"), r.d.At("us")
-		eu.CreateTable(orders, withStream)
-		eu.MakeStrong(orders, "ap", "us")
-		r.write(orders, keys)
-		group := eu.Stored(orders).Partitions[0].Group
+		eu.CreateTable(triggerTable, withStream)
+		eu.MakeStrong(triggerTable, "ap", "us")
+		r.write(triggerTable, keys)
+		group := eu.Stored(triggerTable).Partitions[0].Group
 		peer, _ := eu.Clusters()[1].Node().Host().Group(group)
 		stale.Store(true)
 		r.d.Await("another region to lead, and eu to fall behind", func() bool {
 			if peer.IsLeader() {
 				_ = peer.TransferLeadership(r.Context(), cluster.PeerID{})
 			}
-			us.Put(orders, processtest.Item{"pk": processtest.S("earlier")})
+			us.Put(triggerTable, processtest.Item{"pk": processtest.S("earlier")})
 			return !peer.IsLeader()
 		})
-		id := r.create(orders, "a", trigger.Latest, trigger.Change{})
-		r.setStream(orders, false)
+		id := r.create(triggerTable, "a", trigger.Latest, trigger.Change{})
+		r.setStream(triggerTable, false)
 		finished := &command.CursorRequest{Op: command.RemoveCursor, StreamCursor: command.StreamCursor{Region: "eu", Name: id}}
 		res, err := us.Clusters()[1].Node().GroupClient(group).Execute(r.Context(), &command.Command{Kind: command.Cursor, Cursor: finished})
 		if must.Succeed(r.T, err); !res.Applied || len(peer.Machine().Meta().Cursors) > 0 {

@@ -23,8 +23,8 @@ type contents struct {
 	staged map[sqldb.Batch][]sqldb.Change
 }
 
-// fake is a warehouse with room for one target.
-type fake struct {
+// fakeWarehouse is a warehouse with room for one target.
+type fakeWarehouse struct {
 	mu sync.Mutex
 	contents
 	down bool
@@ -40,13 +40,13 @@ type fake struct {
 	committed func(rows)
 }
 
-func (f *fake) with(change func()) {
+func (f *fakeWarehouse) with(change func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	change()
 }
 
-func (f *fake) connect(_ context.Context, t sqldb.Table) (c zeroetl.Target, err error) {
+func (f *fakeWarehouse) connect(_ context.Context, t sqldb.Table) (c zeroetl.Target, err error) {
 	f.with(func() {
 		if f.connections++; f.down {
 			err = errors.New("connection refused")
@@ -56,7 +56,7 @@ func (f *fake) connect(_ context.Context, t sqldb.Table) (c zeroetl.Target, err 
 }
 
 type connection struct {
-	*fake
+	*fakeWarehouse
 	id string
 }
 

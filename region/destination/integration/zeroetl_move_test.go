@@ -16,7 +16,7 @@ import (
 func TestPossibleCopyDoesNotWriteToTheTarget(t *testing.T) {
 	dir, moved := t.TempDir(), t.TempDir()
 	configure := func(c *process.Config) { c.Node.Host, c.Node.Dir = "host", dir }
-	zeroetlRun(t, processtest.Options{Durable: true, Configure: configure}, func(r *zeroetlRig) {
+	runZeroETL(t, processtest.Options{Durable: true, Configure: configure}, func(r *zeroETLRig) {
 		r.enablePITR()
 		must.Succeed(r.T, r.create("copy"))
 		r.sync()
@@ -41,7 +41,7 @@ func TestTargetIsReloadedIfOldDisksHaveWrittenToIt(t *testing.T) {
 	old, moved := t.TempDir(), t.TempDir()
 	dir := old
 	configure := func(c *process.Config) { c.Node.Host, c.Node.Dir = "host", dir }
-	zeroetlRun(t, processtest.Options{Durable: true, Configure: configure}, func(r *zeroetlRig) {
+	runZeroETL(t, processtest.Options{Durable: true, Configure: configure}, func(r *zeroETLRig) {
 		switchTo := func(next string) {
 			r.d.Stop("eu")
 			dir = next
@@ -68,7 +68,7 @@ func TestTargetIsReloadedIfOldDisksHaveWrittenToIt(t *testing.T) {
 
 // The moved table has no changes, so only the archive can show that the warehouse needs a look.
 func TestIdleTargetIsReloadedIfOldDisksHaveWrittenToIt(t *testing.T) {
-	afterOldDisksHaveWritten(t, func(r *zeroetlRig) {
+	afterOldDisksHaveWritten(t, func(r *zeroETLRig) {
 		_, err := r.node.Backups().ConfirmMove(r.Context(), false)
 		must.Succeed(r.T, err)
 		r.syncAfterReload("other disks")
@@ -76,7 +76,7 @@ func TestIdleTargetIsReloadedIfOldDisksHaveWrittenToIt(t *testing.T) {
 }
 
 func TestDeletedTableStopsWithoutTheWritesOfOldDisks(t *testing.T) {
-	afterOldDisksHaveWritten(t, func(r *zeroetlRig) {
+	afterOldDisksHaveWritten(t, func(r *zeroETLRig) {
 		_, err := r.node.Client.DeleteTable(r.Context(), &dynamodb.DeleteTableInput{TableName: new(table)})
 		must.Succeed(r.T, err)
 		time.Sleep(time.Minute)
@@ -92,11 +92,11 @@ func TestDeletedTableStopsWithoutTheWritesOfOldDisks(t *testing.T) {
 }
 
 // afterOldDisksHaveWritten runs a test in a region whose move is unconfirmed.
-func afterOldDisksHaveWritten(t *testing.T, test func(*zeroetlRig)) {
+func afterOldDisksHaveWritten(t *testing.T, test func(*zeroETLRig)) {
 	old, moved := t.TempDir(), t.TempDir()
 	dir := old
 	configure := func(c *process.Config) { c.Node.Host, c.Node.Dir = "host", dir }
-	zeroetlRun(t, processtest.Options{Durable: true, Partitions: 1, Configure: configure}, func(r *zeroetlRig) {
+	runZeroETL(t, processtest.Options{Durable: true, Partitions: 1, Configure: configure}, func(r *zeroETLRig) {
 		switchTo := func(next string) {
 			r.d.Stop("eu")
 			dir = next

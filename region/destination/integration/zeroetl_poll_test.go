@@ -17,7 +17,7 @@ import (
 )
 
 // manifestReads returns how often a manifest is read during f.
-func (r *zeroetlRig) manifestReads(f func()) int64 {
+func (r *zeroETLRig) manifestReads(f func()) int64 {
 	var reads atomic.Int64
 	r.d.Store.SetFault(func(_ context.Context, op objstore.Op, key string) error {
 		if op == objstore.OpGet && strings.Contains(key, "manifests/") {
@@ -45,7 +45,7 @@ func TestArchiveIsReadOnlyWhenUseful(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			configure := func(c *process.Config) { c.ObjectStore.PITRInterval = tt.upload }
-			zeroetlRun(t, processtest.Options{Partitions: 1, Configure: configure}, func(r *zeroetlRig) {
+			runZeroETL(t, processtest.Options{Partitions: 1, Configure: configure}, func(r *zeroETLRig) {
 				r.enablePITR()
 				must.Succeed(r.T, r.createRefreshed("copy", tt.refresh))
 				r.awaitStatus("the load", func(d *zeroetl.Description) bool { return d.State == zeroetl.Active })
@@ -69,7 +69,7 @@ func TestArchiveIsReadOnlyWhenUseful(t *testing.T) {
 
 func TestDiskRollbackBetweenRefreshes(t *testing.T) {
 	var dir string
-	zeroetlRun(t, processtest.Options{Durable: true, Partitions: 1, Configure: func(c *process.Config) { dir = c.Node.Dir }}, func(r *zeroetlRig) {
+	runZeroETL(t, processtest.Options{Durable: true, Partitions: 1, Configure: func(c *process.Config) { dir = c.Node.Dir }}, func(r *zeroETLRig) {
 		r.enablePITR()
 		must.Succeed(r.T, r.createRefreshed("copy", time.Minute))
 		r.sync()

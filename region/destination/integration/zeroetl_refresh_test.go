@@ -32,7 +32,7 @@ type meter struct {
 }
 
 func (m *meter) configure() func(*process.Config) {
-	second := &fake{commits: map[string]int{}}
+	second := &fakeWarehouse{commits: map[string]int{}}
 	return func(c *process.Config) {
 		first := c.Destinations.Warehouses.Custom["reports"]
 		c.Destinations.Warehouses.Custom["reports"] = func(ctx context.Context, table sqldb.Table) (zeroetl.Target, error) {
@@ -82,7 +82,7 @@ func (m metered) StageAll(ctx context.Context, b sqldb.Batch, items iter.Seq2[sq
 	return m.Target.StageAll(ctx, b, items)
 }
 
-func (r *zeroetlRig) createRefreshed(name string, every time.Duration) error {
+func (r *zeroETLRig) createRefreshed(name string, every time.Duration) error {
 	request := zeroetl.Request{Name: name, Table: table, Warehouse: "reports", TargetTable: name, RefreshInterval: &every}
 	_, err := r.node.Warehouses().Create(r.Context(), request, func(*catalog.Table) error { return nil })
 	return err
@@ -97,7 +97,7 @@ func sleepUntil(offset time.Duration) {
 }
 
 // staysHealthy checks for a time that the integration is neither failing nor reported as behind.
-func (r *zeroetlRig) staysHealthy(d time.Duration) (last *zeroetl.Description) {
+func (r *zeroETLRig) staysHealthy(d time.Duration) (last *zeroetl.Description) {
 	r.Helper()
 	for until := time.Now().Add(d); time.Now().Before(until); time.Sleep(10 * time.Second) {
 		last = r.awaitStatus("a description", func(*zeroetl.Description) bool { return true })
@@ -110,7 +110,7 @@ func (r *zeroetlRig) staysHealthy(d time.Duration) (last *zeroetl.Description) {
 
 func TestRefreshesAreSharedAndSkippedWhileIdle(t *testing.T) {
 	var m meter
-	zeroetlRun(t, processtest.Options{Durable: true, Partitions: 1, Configure: m.configure()}, func(r *zeroetlRig) {
+	runZeroETL(t, processtest.Options{Durable: true, Partitions: 1, Configure: m.configure()}, func(r *zeroETLRig) {
 		r.put("loaded", "a")
 		r.enablePITR()
 		for _, bad := range []time.Duration{-time.Minute, 90 * time.Second, 13 * time.Hour} {
@@ -159,7 +159,7 @@ func TestRefreshesAreSharedAndSkippedWhileIdle(t *testing.T) {
 
 func TestFailuresAreRetriedAtRefreshes(t *testing.T) {
 	var m meter
-	zeroetlRun(t, processtest.Options{Partitions: 1, Configure: m.configure()}, func(r *zeroetlRig) {
+	runZeroETL(t, processtest.Options{Partitions: 1, Configure: m.configure()}, func(r *zeroETLRig) {
 		// staysPaused ends shortly before the next refresh.
 		staysPaused := func(reason string) {
 			r.Helper()
@@ -190,7 +190,7 @@ func TestFailuresAreRetriedAtRefreshes(t *testing.T) {
 
 func TestTrailingArchiveIsNoStall(t *testing.T) {
 	slow := func(c *process.Config) { c.ObjectStore.PITRInterval = objstore.MaxPITRInterval }
-	zeroetlRun(t, processtest.Options{Partitions: 1, Configure: slow}, func(r *zeroetlRig) {
+	runZeroETL(t, processtest.Options{Partitions: 1, Configure: slow}, func(r *zeroETLRig) {
 		r.enablePITR()
 		must.Succeed(r.T, r.create("copy"))
 		r.awaitStatus("the load", func(d *zeroetl.Description) bool { return d.State == zeroetl.Active && !d.NextRefresh.IsZero() })

@@ -8,7 +8,7 @@ import (
 )
 
 func TestRegionStatusShowsIntegrations(t *testing.T) {
-	zeroetlRun(t, processtest.Options{}, func(r *zeroetlRig) {
+	runZeroETL(t, processtest.Options{}, func(r *zeroETLRig) {
 		shows := func(failing bool) func() bool {
 			return func() bool {
 				all := r.node.Status(r.Context()).Destinations

@@ -13,7 +13,7 @@ import (
 )
 
 func TestLostRegionsIntegrationWaitsForEnable(t *testing.T) {
-	zeroetlRun(t, processtest.Options{Durable: true}, func(r *zeroetlRig) {
+	runZeroETL(t, processtest.Options{Durable: true}, func(r *zeroETLRig) {
 		r.put("old", "a")
 		r.enablePITR()
 		must.Succeed(r.T, r.createRefreshed("copy", time.Minute))

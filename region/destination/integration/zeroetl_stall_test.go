@@ -32,7 +32,7 @@ func (h hanging) Apply(ctx context.Context, from sqldb.State, watermark int64, c
 }
 
 func TestHangingRoundsAreReportedAndBlockNoOthers(t *testing.T) {
-	hung := map[string]*fake{"first": {commits: map[string]int{}}, "second": {commits: map[string]int{}}}
+	hung := map[string]*fakeWarehouse{"first": {commits: map[string]int{}}, "second": {commits: map[string]int{}}}
 	var resume chan struct{}
 	configure := func(c *process.Config) {
 		connect := c.Destinations.Warehouses.Custom["reports"]
@@ -43,7 +43,7 @@ func TestHangingRoundsAreReportedAndBlockNoOthers(t *testing.T) {
 			return connect(ctx, table)
 		}
 	}
-	zeroetlRun(t, processtest.Options{Partitions: 1, Configure: configure}, func(r *zeroetlRig) {
+	runZeroETL(t, processtest.Options{Partitions: 1, Configure: configure}, func(r *zeroETLRig) {
 		resume = make(chan struct{})
 		awaitHung := func(what string, ok func(*zeroetl.Description) bool) {
 			for name := range hung {
@@ -82,7 +82,7 @@ func TestStatusShowsAnIntegrationWithoutItsWarehouse(t *testing.T) {
 			c.Destinations.Warehouses.Custom = nil
 		}
 	}
-	zeroetlRun(t, processtest.Options{Durable: true, Partitions: 1, Configure: configure}, func(r *zeroetlRig) {
+	runZeroETL(t, processtest.Options{Durable: true, Partitions: 1, Configure: configure}, func(r *zeroETLRig) {
 		r.enablePITR()
 		must.Succeed(r.T, r.create("copy"))
 		r.d.Stop("eu")

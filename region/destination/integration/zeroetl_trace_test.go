@@ -16,7 +16,7 @@ import (
 )
 
 func TestOnlyRoundsWithChangesAreTraced(t *testing.T) {
-	runTraced(t, func(r *zeroetlRig, rounds func() []sdktrace.ReadOnlySpan) {
+	runTraced(t, func(r *zeroETLRig, rounds func() []sdktrace.ReadOnlySpan) {
 		time.Sleep(2 * time.Minute)
 		if n := len(rounds()); n > 0 {
 			r.Fatalf("%d idle rounds have a span", n)
@@ -30,12 +30,12 @@ func TestOnlyRoundsWithChangesAreTraced(t *testing.T) {
 }
 
 // runTraced starts an integration, and gives the test a function that returns the spans of its deliveries.
-func runTraced(t *testing.T, test func(r *zeroetlRig, rounds func() []sdktrace.ReadOnlySpan)) {
+func runTraced(t *testing.T, test func(r *zeroETLRig, rounds func() []sdktrace.ReadOnlySpan)) {
 	spans := tracetest.NewSpanRecorder()
 	traced := func(c *process.Config) {
 		c.Tuning.Tracers = sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans))
 	}
-	zeroetlRun(t, processtest.Options{Configure: traced}, func(r *zeroetlRig) {
+	runZeroETL(t, processtest.Options{Configure: traced}, func(r *zeroETLRig) {
 		r.enablePITR()
 		must.Succeed(r.T, r.create("copy"))
 		r.sync()
@@ -52,7 +52,7 @@ func lagOf(s sdktrace.ReadOnlySpan) time.Duration {
 }
 
 func TestUnreachableWarehouseIsTraced(t *testing.T) {
-	runTraced(t, func(r *zeroetlRig, rounds func() []sdktrace.ReadOnlySpan) {
+	runTraced(t, func(r *zeroETLRig, rounds func() []sdktrace.ReadOnlySpan) {
 		r.fake.with(func() { r.fake.down = true })
 		r.put("1", "a")
 		time.Sleep(2 * time.Minute)
@@ -68,7 +68,7 @@ func TestUnreachableWarehouseIsTraced(t *testing.T) {
 }
 
 func TestIdleTimeIsNotLag(t *testing.T) {
-	runTraced(t, func(r *zeroetlRig, rounds func() []sdktrace.ReadOnlySpan) {
+	runTraced(t, func(r *zeroETLRig, rounds func() []sdktrace.ReadOnlySpan) {
 		time.Sleep(40 * time.Second)
 		r.put("1", "a")
 		r.sync()

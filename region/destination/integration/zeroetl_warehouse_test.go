@@ -30,17 +30,17 @@ import (
 	"github.com/roundtabledb/roundtable/storage/item"
 )
 
-// zeroetlRig is a deployment with a table and a fake warehouse named "reports".
-type zeroetlRig struct {
+// zeroETLRig is a deployment with a table and a fake warehouse named "reports".
+type zeroETLRig struct {
 	*testing.T
 	d    *processtest.Deployment
 	node *processtest.Node
-	fake *fake
+	fake *fakeWarehouse
 }
 
-func zeroetlRun(t *testing.T, o processtest.Options, test func(*zeroetlRig)) {
+func runZeroETL(t *testing.T, o processtest.Options, test func(*zeroETLRig)) {
 	t.Parallel()
-	f, configure := &fake{commits: map[string]int{}}, o.Configure
+	f, configure := &fakeWarehouse{commits: map[string]int{}}, o.Configure
 	o.Configure = func(c *process.Config) {
 		c.Destinations.Warehouses.Custom = map[string]zeroetl.Warehouse{"reports": f.connect}
 		if configure != nil {
@@ -48,36 +48,36 @@ func zeroetlRun(t *testing.T, o processtest.Options, test func(*zeroetlRig)) {
 		}
 	}
 	processtest.Run(t, o, func(t *testing.T, d *processtest.Deployment) {
-		r := &zeroetlRig{t, d, d.At("eu"), f}
+		r := &zeroETLRig{t, d, d.At("eu"), f}
 		r.node.CreateTable(table)
 		test(r)
 	})
 }
 
-func (r *zeroetlRig) refused(err error, text string) {
+func (r *zeroETLRig) refused(err error, text string) {
 	r.Helper()
 	if err == nil || !strings.Contains(err.Error(), text) {
 		r.Fatalf("got %v, want an error with %q", err, text)
 	}
 }
 
-func (r *zeroetlRig) enablePITR() {
+func (r *zeroETLRig) enablePITR() {
 	_, err := r.node.Backups().EnablePITR(r.Context(), table, 0)
 	must.Succeed(r.T, err)
 }
 
-func (r *zeroetlRig) create(name string) error {
+func (r *zeroETLRig) create(name string) error {
 	_, err := r.node.Warehouses().Create(r.Context(), zeroetl.Request{Name: name, Table: table, Warehouse: "reports"}, func(*catalog.Table) error { return nil })
 	return err
 }
 
-func (r *zeroetlRig) put(value string, keys ...string) {
+func (r *zeroETLRig) put(value string, keys ...string) {
 	for _, key := range keys {
 		r.node.Put(table, processtest.Item{"pk": processtest.S(key), "v": processtest.S(value)})
 	}
 }
 
-func (r *zeroetlRig) awaitStatus(what string, ok func(*zeroetl.Description) bool) (d *zeroetl.Description) {
+func (r *zeroETLRig) awaitStatus(what string, ok func(*zeroetl.Description) bool) (d *zeroetl.Description) {
 	r.Helper()
 	r.d.Await(what, func() bool {
 		var err error
@@ -87,13 +87,13 @@ func (r *zeroetlRig) awaitStatus(what string, ok func(*zeroetl.Description) bool
 	return d
 }
 
-func (r *zeroetlRig) awaitError(text string) *zeroetl.Description {
+func (r *zeroETLRig) awaitError(text string) *zeroetl.Description {
 	r.Helper()
 	return r.awaitStatus("the error "+text, func(d *zeroetl.Description) bool { return d.Failing && strings.Contains(d.LastError, text) })
 }
 
 // sync waits until the watermark passes the present, and compares the target with a Scan.
-func (r *zeroetlRig) sync() *zeroetl.Description {
+func (r *zeroETLRig) sync() *zeroetl.Description {
 	r.Helper()
 	now := time.Now()
 	d := r.awaitStatus("the watermark", func(d *zeroetl.Description) bool {
@@ -114,14 +114,14 @@ func (r *zeroetlRig) sync() *zeroetl.Description {
 	return d
 }
 
-func (r *zeroetlRig) syncAfterReload(reason string) {
+func (r *zeroETLRig) syncAfterReload(reason string) {
 	r.Helper()
 	if d := r.sync(); !strings.Contains(d.ReloadReason, reason) {
 		r.Fatalf("the last reload was because %q, want %q", d.ReloadReason, reason)
 	}
 }
 
-func (r *zeroetlRig) metrics(n *processtest.Node) string {
+func (r *zeroETLRig) metrics(n *processtest.Node) string {
 	resp, err := r.d.HTTP.Get(n.OperationsURL + "/metrics")
 	must.Succeed(r.T, err)
 	defer resp.Body.Close()
@@ -130,13 +130,13 @@ func (r *zeroetlRig) metrics(n *processtest.Node) string {
 	return string(text)
 }
 
-func TestExactlyOnceThroughFailures(t *testing.T) {
+func TestZeroETLExactlyOnceThroughFailures(t *testing.T) {
 	unconfigured := func(c *process.Config) {
 		if c.Node.ID == "eu-3" {
 			c.Destinations.Warehouses.Custom = nil
 		}
 	}
-	zeroetlRun(t, processtest.Options{Regions: map[string]int{"eu": 3}, Configure: unconfigured}, func(r *zeroetlRig) {
+	runZeroETL(t, processtest.Options{Regions: map[string]int{"eu": 3}, Configure: unconfigured}, func(r *zeroETLRig) {
 		r.refused(r.create("copy"), "update-continuous-backups")
 		accounts := strings.Split("a b c d e f", " ")
 		r.put("0", accounts...)
@@ -212,7 +212,7 @@ func TestNodeThatCannotConnectGivesWay(t *testing.T) {
 			return connect(ctx, table)
 		}
 	}
-	zeroetlRun(t, processtest.Options{Regions: map[string]int{"eu": 2}, Partitions: 1, Configure: configure}, func(r *zeroetlRig) {
+	runZeroETL(t, processtest.Options{Regions: map[string]int{"eu": 2}, Partitions: 1, Configure: configure}, func(r *zeroETLRig) {
 		r.enablePITR()
 		must.Succeed(r.T, r.create("copy"))
 		broken.Store(r.sync().Node)
@@ -222,8 +222,8 @@ func TestNodeThatCannotConnectGivesWay(t *testing.T) {
 	})
 }
 
-func TestCostAndLag(t *testing.T) {
-	zeroetlRun(t, processtest.Options{}, func(r *zeroetlRig) {
+func TestZeroETLCostAndLag(t *testing.T) {
+	runZeroETL(t, processtest.Options{}, func(r *zeroETLRig) {
 		r.put("loaded", "a", "b")
 		r.enablePITR()
 		must.Succeed(r.T, r.create("copy"))
@@ -271,7 +271,7 @@ func TestCostAndLag(t *testing.T) {
 }
 
 func TestBacklogTooLargeForOneTransaction(t *testing.T) {
-	zeroetlRun(t, processtest.Options{Partitions: 1}, func(r *zeroetlRig) {
+	runZeroETL(t, processtest.Options{Partitions: 1}, func(r *zeroETLRig) {
 		r.enablePITR()
 		must.Succeed(r.T, r.create("copy"))
 		r.sync()
@@ -288,9 +288,9 @@ func TestBacklogTooLargeForOneTransaction(t *testing.T) {
 	})
 }
 
-func TestReloads(t *testing.T) {
+func TestZeroETLReloads(t *testing.T) {
 	var dir string
-	zeroetlRun(t, processtest.Options{Durable: true, Configure: func(c *process.Config) { dir = c.Node.Dir }}, func(r *zeroetlRig) {
+	runZeroETL(t, processtest.Options{Durable: true, Configure: func(c *process.Config) { dir = c.Node.Dir }}, func(r *zeroETLRig) {
 		r.put("first", "kept", "changed")
 		r.enablePITR()
 		r.fake.with(func() {
@@ -391,8 +391,8 @@ func TestReloads(t *testing.T) {
 	})
 }
 
-func TestStrongTable(t *testing.T) {
-	zeroetlRun(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}, Partitions: 1}, func(r *zeroetlRig) {
+func TestZeroETLStrongTable(t *testing.T) {
+	runZeroETL(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}, Partitions: 1}, func(r *zeroETLRig) {
 		r.enablePITR()
 		must.Succeed(r.T, r.create("copy"))
 		r.sync()
@@ -404,7 +404,7 @@ func TestStrongTable(t *testing.T) {
 	})
 }
 
-func TestAccess(t *testing.T) {
+func TestZeroETLAccess(t *testing.T) {
 	const create = `{"Effect":"Allow","Action":"roundtable:CreateIntegration","Resource":"arn:aws:roundtable:eu:*:integration/copy"}`
 	const scan = `{"Effect":"Allow","Action":"dynamodb:Scan","Resource":"*"`
 	users := map[string]string{
@@ -422,7 +422,7 @@ func TestAccess(t *testing.T) {
 	if err := os.WriteFile(credentials, []byte(`{"Users":{`+strings.Join(entries, ",")+`}}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	zeroetlRun(t, processtest.Options{Configure: func(c *process.Config) { c.Credentials, c.AuditLog = credentials, audit }}, func(r *zeroetlRig) {
+	runZeroETL(t, processtest.Options{Configure: func(c *process.Config) { c.Credentials, c.AuditLog = credentials, audit }}, func(r *zeroETLRig) {
 		r.enablePITR()
 		const path = "/integrations/copy/create?source=orders&warehouse=reports"
 		for _, tt := range []struct {
