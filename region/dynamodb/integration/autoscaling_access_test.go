@@ -29,7 +29,7 @@ var (
 	onTarget  = strings.Fields("RegisterScalableTarget PutScheduledAction DeleteScheduledAction PutScalingPolicy DeleteScalingPolicy DeregisterScalableTarget")
 )
 
-func autoscalingUsers() []byte {
+func scalingUsers() []byte {
 	var all []string
 	add := func(name string, statements ...string) {
 		all = append(all, fmt.Sprintf(`%q: {"AccessKeys": [{"AccessKeyId": %[1]q, "SecretAccessKey": "secret"}], "Policies": [{"Statement": [%s]}]}`,
@@ -84,9 +84,9 @@ func (a auditedNode) want(user, operation, members string, denied bool) {
 	}
 }
 
-func TestAuthorizationAndAuditOnAGlobalTable(t *testing.T) {
+func TestScalingAuthorizationAndAuditOnAGlobalTable(t *testing.T) {
 	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, "users"), autoscalingUsers(), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "users"), scalingUsers(), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	operations := slices.Concat(onNothing, onTags, onTarget)
@@ -99,7 +99,7 @@ func TestAuthorizationAndAuditOnAGlobalTable(t *testing.T) {
 	processtest.Run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Configure: configure}, func(t *testing.T, d *processtest.Deployment) {
 		a, n := auditedNode{t, d, filepath.Join(dir, "eu")}, d.At("eu")
 		n.CreateTable("orders", provisioned(1))
-		arn, _ := scaleWrites(t, client(d, n))
+		arn, _ := scaleWrites(t, scalingClient(d, n))
 		a.want("local", "RegisterScalableTarget", writes, false)
 		n.AddReplicas("orders", "us")
 		a.want("local", "RegisterScalableTarget", writes, true)
@@ -108,7 +108,7 @@ func TestAuthorizationAndAuditOnAGlobalTable(t *testing.T) {
 		a.want("local", "RegisterScalableTarget", reads+bounds(1, 5), false)
 		a.want("reads", "RegisterScalableTarget", reads, false)
 
-		scheduleBounds(t, client(d, n), time.Second, 30, 40)
+		scheduleBounds(t, scalingClient(d, n), time.Second, 30, 40)
 		d.Await("the scheduled capacity in the other region", func() bool { return d.At("us").Record("orders").WriteUnits == 30 })
 
 		members := writes + policy("Write", "") + action("a", "at(2100-01-01T00:00:00)", 1, 5) + `, "Tags": {}, "TagKeys": [], "ResourceARN": "` + *arn + `"`
@@ -131,9 +131,9 @@ func TestAuthorizationAndAuditOnAGlobalTable(t *testing.T) {
 	})
 }
 
-func TestAuthorizationByTags(t *testing.T) {
+func TestScalingAuthorizationByTags(t *testing.T) {
 	keys, log := filepath.Join(t.TempDir(), "users"), filepath.Join(t.TempDir(), "audit")
-	if err := os.WriteFile(keys, autoscalingUsers(), 0o600); err != nil {
+	if err := os.WriteFile(keys, scalingUsers(), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	configure := func(c *process.Config) { c.Credentials, c.AuditLog, c.MetricHistory = keys, log, true }

@@ -18,7 +18,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
-func (f *fixture) refuses(operation, members, want string) {
+func (f *scalingFixture) refuses(operation, members, want string) {
 	f.t.Helper()
 	state, revision := f.tables.State(), f.system.revision
 	_, err := f.try(operation, members)
@@ -35,7 +35,7 @@ func (f *fixture) refuses(operation, members, want string) {
 	}
 }
 
-func (f *fixture) register(members string) (resourceARN string) {
+func (f *scalingFixture) register(members string) (resourceARN string) {
 	f.t.Helper()
 	return fmt.Sprintf(`"ResourceARN": %q`, *call[aas.RegisterScalableTargetOutput](f, "RegisterScalableTarget", members).ScalableTargetARN)
 }
@@ -48,8 +48,8 @@ func manyTags(n int) string {
 	return `, "Tags": {` + strings.Join(tags, ",") + `}`
 }
 
-func TestInvalidTargets(t *testing.T) {
-	run(t, func(t *testing.T, f *fixture) {
+func TestInvalidScalableTargets(t *testing.T) {
+	runScaling(t, func(t *testing.T, f *scalingFixture) {
 		f.register(writes + bounds(5, 50))
 		valid := reads + bounds(1, 5) + manyTags(1)
 		for members, want := range map[string]string{
@@ -87,8 +87,8 @@ func TestInvalidTargets(t *testing.T) {
 	})
 }
 
-func TestInvalidPolicies(t *testing.T) {
-	run(t, func(t *testing.T, f *fixture) {
+func TestInvalidScalingPolicies(t *testing.T) {
+	runScaling(t, func(t *testing.T, f *scalingFixture) {
 		valid := writes + policy("Write", "")
 		f.refuses("PutScalingPolicy", valid, "ObjectNotFound")
 		f.register(writes + bounds(5, 50))
@@ -117,8 +117,8 @@ func TestInvalidPolicies(t *testing.T) {
 	})
 }
 
-func TestInvalidActions(t *testing.T) {
-	run(t, func(t *testing.T, f *fixture) {
+func TestInvalidScheduledActions(t *testing.T) {
+	runScaling(t, func(t *testing.T, f *scalingFixture) {
 		valid := writes + action("a", "rate(1 day)", 1, 5)
 		f.refuses("PutScheduledAction", valid, "ObjectNotFound")
 		f.register(writes + bounds(5, 50))
@@ -144,7 +144,7 @@ func TestInvalidActions(t *testing.T) {
 }
 
 func TestUpdatesKeepWhatTheyOmit(t *testing.T) {
-	run(t, func(t *testing.T, f *fixture) {
+	runScaling(t, func(t *testing.T, f *scalingFixture) {
 		const role = "arn:aws:iam::123456789012:role/scaling"
 		arn := f.register(writes + bounds(5, 50) + `, "RoleARN": "` + role + `", "SuspendedState": {"DynamicScalingInSuspended": true}`)
 		f.do("PutScalingPolicy", writes+policy("Write", ""))
@@ -163,8 +163,8 @@ func TestUpdatesKeepWhatTheyOmit(t *testing.T) {
 	})
 }
 
-func TestTags(t *testing.T) {
-	run(t, func(t *testing.T, f *fixture) {
+func TestScalingTags(t *testing.T) {
+	runScaling(t, func(t *testing.T, f *scalingFixture) {
 		registration := writes + bounds(20, 50) + `, "Tags": {"a": "1", "b": "2"}`
 		f.register(registration)
 		arn := f.register(registration)
@@ -191,8 +191,8 @@ type listing struct {
 
 type entry struct{ ResourceId, ScalableDimension, ScheduledActionName string }
 
-func TestFiltersAndPagination(t *testing.T) {
-	run(t, func(t *testing.T, f *fixture) {
+func TestScalingFiltersAndPagination(t *testing.T) {
+	runScaling(t, func(t *testing.T, f *scalingFixture) {
 		for _, table := range []string{"orders", "orders-2", "users"} {
 			f.create(table)
 			for target, kind := range map[string]string{reads: "Read", writes: "Write", indexReads: "Read"} {
@@ -246,7 +246,7 @@ func TestFiltersAndPagination(t *testing.T) {
 }
 
 func TestActivitiesAreBounded(t *testing.T) {
-	run(t, func(t *testing.T, f *fixture) {
+	runScaling(t, func(t *testing.T, f *scalingFixture) {
 		const total = store.MaxActivities + 5
 		for i := range total {
 			f.register(writes + bounds(100+i, 5000))

@@ -20,7 +20,7 @@ import (
 type load struct{ tokens, offered, throttled, provisioned float64 }
 
 // minute must begin on a whole minute.
-func (l *load) minute(f *fixture, perSecond float64) {
+func (l *load) minute(f *scalingFixture, perSecond float64) {
 	start := time.Now()
 	var consumed, throttled float64
 	for range 6 {
@@ -36,14 +36,14 @@ func (l *load) minute(f *fixture, perSecond float64) {
 	f.history.record(history.WriteProvisionedThroughputThrottleEvents, "", start, throttled/2, throttled/2)
 }
 
-func (l *load) hold(f *fixture, minutes int, perSecond float64) {
+func (l *load) hold(f *scalingFixture, minutes int, perSecond float64) {
 	for range minutes {
 		l.minute(f, perSecond)
 	}
 }
 
 func TestDayOfTraffic(t *testing.T) {
-	run(t, func(t *testing.T, f *fixture) {
+	runScaling(t, func(t *testing.T, f *scalingFixture) {
 		f.do("RegisterScalableTarget", writes+bounds(5, 10000))
 		f.do("PutScalingPolicy", writes+policy("Write", ""))
 		stop := f.start(f.env)
@@ -77,7 +77,7 @@ func TestDayOfTraffic(t *testing.T) {
 }
 
 func TestThrottledTableGrowsQuickly(t *testing.T) {
-	run(t, func(t *testing.T, f *fixture) {
+	runScaling(t, func(t *testing.T, f *scalingFixture) {
 		f.do("RegisterScalableTarget", writes+bounds(1, 1200))
 		f.do("PutScalingPolicy", writes+policy("Write", ""))
 		f.start(f.env)
@@ -95,7 +95,7 @@ func TestThrottledTableGrowsQuickly(t *testing.T) {
 }
 
 func TestMissingDataAndCooldownDelayScaleIn(t *testing.T) {
-	run(t, func(t *testing.T, f *fixture) {
+	runScaling(t, func(t *testing.T, f *scalingFixture) {
 		f.change(func(t *catalog.Table) { t.WriteUnits = 1000 })
 		f.do("RegisterScalableTarget", writes+bounds(1, 1000))
 		f.do("PutScalingPolicy", writes+policy("Write", `, "ScaleInCooldown": 3600`))
@@ -116,7 +116,7 @@ func TestMissingDataAndCooldownDelayScaleIn(t *testing.T) {
 }
 
 func TestIndexScalesOnItsOwnMetrics(t *testing.T) {
-	run(t, func(t *testing.T, f *fixture) {
+	runScaling(t, func(t *testing.T, f *scalingFixture) {
 		for _, target := range []string{reads, indexReads} {
 			f.do("RegisterScalableTarget", target+bounds(1, 1000))
 			f.do("PutScalingPolicy", target+policy("Read", ""))
@@ -133,7 +133,7 @@ func TestIndexScalesOnItsOwnMetrics(t *testing.T) {
 }
 
 func TestBoundsApplyOnce(t *testing.T) {
-	run(t, func(t *testing.T, f *fixture) {
+	runScaling(t, func(t *testing.T, f *scalingFixture) {
 		f.do("RegisterScalableTarget", writes+bounds(20, 50))
 		f.wantWrites("after registering", 20)
 		f.change(func(t *catalog.Table) { t.WriteUnits = 70 })
@@ -151,7 +151,7 @@ func TestBoundsApplyOnce(t *testing.T) {
 }
 
 func TestTargetsOutliveIndexAndBillingMode(t *testing.T) {
-	run(t, func(t *testing.T, f *fixture) {
+	runScaling(t, func(t *testing.T, f *scalingFixture) {
 		f.start(f.env)
 		f.do("RegisterScalableTarget", indexReads+bounds(1, 50))
 		f.do("RegisterScalableTarget", writes+bounds(1, 50))
@@ -172,7 +172,7 @@ func TestTargetsOutliveIndexAndBillingMode(t *testing.T) {
 }
 
 // runs returns when a scheduled action ran, as days and times.
-func (f *fixture) runs(name string) string {
+func (f *scalingFixture) runs(name string) string {
 	var times []string
 	for _, a := range f.activities(writes) {
 		if *a.Cause == "scheduled action name "+name+" was triggered" {
@@ -182,7 +182,7 @@ func (f *fixture) runs(name string) string {
 	return strings.Join(times, " ")
 }
 
-func (f *fixture) wantRuns(name, want string) {
+func (f *scalingFixture) wantRuns(name, want string) {
 	f.t.Helper()
 	if got := f.runs(name); got != want {
 		f.t.Errorf("%s ran at %q, want %q", name, got, want)
@@ -190,7 +190,7 @@ func (f *fixture) wantRuns(name, want string) {
 }
 
 func TestScheduledActions(t *testing.T) {
-	run(t, func(t *testing.T, f *fixture) {
+	runScaling(t, func(t *testing.T, f *scalingFixture) {
 		// Two controllers stand for a failover that never ends.
 		f.start(f.env)
 		f.start(f.env)
@@ -224,7 +224,7 @@ func TestScheduledActions(t *testing.T) {
 }
 
 func TestMissedActionsRunInOrder(t *testing.T) {
-	run(t, func(t *testing.T, f *fixture) {
+	runScaling(t, func(t *testing.T, f *scalingFixture) {
 		f.do("RegisterScalableTarget", writes+bounds(1, 100))
 		f.do("PutScheduledAction", writes+action("morning", "cron(0 8 * * ? *)", 50, 100))
 		f.do("PutScheduledAction", writes+action("night", "cron(0 20 * * ? *)", 1, 5))
@@ -238,7 +238,7 @@ func TestMissedActionsRunInOrder(t *testing.T) {
 }
 
 func TestInterruptedRunIsNotRepeated(t *testing.T) {
-	run(t, func(t *testing.T, f *fixture) {
+	runScaling(t, func(t *testing.T, f *scalingFixture) {
 		f.do("RegisterScalableTarget", writes+bounds(1, 100))
 		f.do("PutScheduledAction", writes+action("up", "at(2000-01-01T00:01:00)", 50, 100))
 		f.system.setReadOnly(true)
@@ -264,7 +264,7 @@ func (s stalledTables) UpdateScaling(ctx context.Context, name string, change fu
 }
 
 func TestDeposedControllerCannotRepeatARun(t *testing.T) {
-	run(t, func(t *testing.T, f *fixture) {
+	runScaling(t, func(t *testing.T, f *scalingFixture) {
 		f.do("RegisterScalableTarget", writes+bounds(1, 100))
 		f.do("PutScheduledAction", writes+action("up", "at(2000-01-01T00:01:00)", 50, 100))
 		f.do("PutScheduledAction", writes+action("down", "at(2000-01-01T00:02:00)", 1, 5))
@@ -279,7 +279,7 @@ func TestDeposedControllerCannotRepeatARun(t *testing.T) {
 }
 
 func TestRecordsGoWithTheirTableAndIdleControllerIsFree(t *testing.T) {
-	run(t, func(t *testing.T, f *fixture) {
+	runScaling(t, func(t *testing.T, f *scalingFixture) {
 		stop := f.start(f.env)
 		for _, failover := range []bool{false, true} {
 			f.do("RegisterScalableTarget", writes+bounds(20, 100)+`, "Tags": {"a": "b"}`)
@@ -304,7 +304,7 @@ func TestRecordsGoWithTheirTableAndIdleControllerIsFree(t *testing.T) {
 
 func TestRetriesDoNotInflateCapacity(t *testing.T) {
 	for _, offered := range []float64{12, 25, 60, 300} {
-		run(t, func(t *testing.T, f *fixture) {
+		runScaling(t, func(t *testing.T, f *scalingFixture) {
 			f.do("RegisterScalableTarget", writes+bounds(1, 10000))
 			f.do("PutScalingPolicy", writes+policy("Write", ""))
 			f.start(f.env)

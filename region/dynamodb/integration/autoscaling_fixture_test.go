@@ -45,9 +45,9 @@ func action(name, schedule string, minimum, maximum int) string {
 	return fmt.Sprintf(`, "ScheduledActionName": %q, "Schedule": %q, "ScalableTargetAction": {%s}`, name, schedule, bounds(minimum, maximum)[1:])
 }
 
-// fixture is the real API and controller on fakes, with the table "orders" and its index "by-day".
+// scalingFixture is the real API and controller on fakes, with the table "orders" and its index "by-day".
 // Virtual time begins at midnight on Saturday, 1 January 2000.
-type fixture struct {
+type scalingFixture struct {
 	t       *testing.T
 	tables  *fakeTables
 	system  *fakeSystem
@@ -56,9 +56,9 @@ type fixture struct {
 	api     *autoscaling.API
 }
 
-func run(t *testing.T, test func(*testing.T, *fixture)) {
+func runScaling(t *testing.T, test func(*testing.T, *scalingFixture)) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fixture{
+		f := &scalingFixture{
 			t:       t,
 			tables:  &fakeTables{state: &catalog.State{Tables: map[string]*catalog.Table{}, System: new(catalog.Table)}, changed: make(chan struct{})},
 			system:  &fakeSystem{spaces: map[string]map[string]systable.Record{}},
@@ -74,7 +74,7 @@ func run(t *testing.T, test func(*testing.T, *fixture)) {
 }
 
 // create replaces any table of that name.
-func (f *fixture) create(name string) {
+func (f *scalingFixture) create(name string) {
 	_ = f.tables.edit(func(tables map[string]*catalog.Table) error {
 		tables[name] = &catalog.Table{Status: catalog.Active, Table: schema.Table{
 			Name: name, ID: uuid.NewString(), BillingMode: schema.Provisioned, ReadUnits: 10, WriteUnits: 10,
@@ -84,9 +84,9 @@ func (f *fixture) create(name string) {
 	})
 }
 
-func (f *fixture) orders() *catalog.Table { return f.tables.State().Tables["orders"] }
+func (f *scalingFixture) orders() *catalog.Table { return f.tables.State().Tables["orders"] }
 
-func (f *fixture) change(change func(*catalog.Table)) {
+func (f *scalingFixture) change(change func(*catalog.Table)) {
 	_, _ = f.tables.UpdateScaling(f.t.Context(), "orders", func(t *catalog.Table) error {
 		change(t)
 		return nil
@@ -94,7 +94,7 @@ func (f *fixture) change(change func(*catalog.Table)) {
 }
 
 // start runs a controller that considers itself the leader, until stop or the end of the test.
-func (f *fixture) start(env controller.Env) (stop func()) {
+func (f *scalingFixture) start(env controller.Env) (stop func()) {
 	ctx, cancel := context.WithCancel(f.t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { controller.New(env, func() bool { return true }).Run(ctx) })
@@ -112,16 +112,16 @@ func pass(d time.Duration) {
 	synctest.Wait()
 }
 
-func (f *fixture) try(operation, members string) ([]byte, error) {
+func (f *scalingFixture) try(operation, members string) ([]byte, error) {
 	return f.api.Operations().Targets()[awsjson.AutoScalingPrefix+operation](f.t.Context(), &awsjson.Request{Body: []byte("{" + members + "}")}, nil)
 }
 
-func (f *fixture) do(operation, members string) {
+func (f *scalingFixture) do(operation, members string) {
 	f.t.Helper()
 	call[struct{}](f, operation, members)
 }
 
-func call[Out any](f *fixture, operation, members string) (out Out) {
+func call[Out any](f *scalingFixture, operation, members string) (out Out) {
 	f.t.Helper()
 	body, err := f.try(operation, members)
 	if err == nil {
@@ -141,7 +141,7 @@ func nextToken(token *string) string {
 }
 
 // activities reads all pages.
-func (f *fixture) activities(members string) (all []types.ScalingActivity) {
+func (f *scalingFixture) activities(members string) (all []types.ScalingActivity) {
 	f.t.Helper()
 	for token := ""; ; {
 		out := call[aas.DescribeScalingActivitiesOutput](f, "DescribeScalingActivities", members+token)
@@ -152,7 +152,7 @@ func (f *fixture) activities(members string) (all []types.ScalingActivity) {
 	}
 }
 
-func (f *fixture) wantWrites(when string, want int64) {
+func (f *scalingFixture) wantWrites(when string, want int64) {
 	f.t.Helper()
 	if got := f.orders().WriteUnits; got != want {
 		f.t.Fatalf("%s: %d write units, want %d", when, got, want)

@@ -25,7 +25,7 @@ const (
 
 var ordersID = new("table/orders")
 
-func client(d *processtest.Deployment, n *processtest.Node) *aas.Client {
+func scalingClient(d *processtest.Deployment, n *processtest.Node) *aas.Client {
 	return aas.New(aas.Options{
 		Region: n.Region, BaseEndpoint: &n.URL, HTTPClient: d.HTTP, RetryMaxAttempts: 1,
 		Credentials: credentials.NewStaticCredentialsProvider("key", "secret", ""),
@@ -61,8 +61,8 @@ func TestSDKScalesATableAcrossAFailover(t *testing.T) {
 	processtest.Run(t, options, func(t *testing.T, d *processtest.Deployment) {
 		ctx, n := t.Context(), d.At("eu-1")
 		n.CreateTable("orders", provisioned(1))
-		targetARN, policyARN := scaleWrites(t, client(d, n))
-		c := client(d, d.At("eu-2"))
+		targetARN, policyARN := scaleWrites(t, scalingClient(d, n))
+		c := scalingClient(d, d.At("eu-2"))
 		target := must.Get(c.DescribeScalableTargets(ctx, &aas.DescribeScalableTargetsInput{ServiceNamespace: namespace})).ScalableTargets[0]
 		policy := must.Get(c.DescribeScalingPolicies(ctx, &aas.DescribeScalingPoliciesInput{ServiceNamespace: namespace})).ScalingPolicies[0]
 		tags := must.Get(c.ListTagsForResource(ctx, &aas.ListTagsForResourceInput{ResourceARN: targetARN})).Tags
@@ -91,7 +91,7 @@ func TestSDKScalesATableAcrossAFailover(t *testing.T) {
 			return leader != ""
 		})
 		d.Stop(leader)
-		c = client(d, n)
+		c = scalingClient(d, n)
 		d.Await("the scheduled action", func() bool {
 			out, err := c.DescribeScalingActivities(ctx, &aas.DescribeScalingActivitiesInput{ServiceNamespace: namespace})
 			return err == nil && *out.ScalingActivities[0].Description == "Setting write capacity units to 40." && n.Record("orders").WriteUnits == 40
@@ -113,12 +113,12 @@ func TestSDKScalesAStrongTable(t *testing.T) {
 	processtest.Run(t, options, func(t *testing.T, d *processtest.Deployment) {
 		eu, us := d.At("eu"), d.At("us")
 		eu.CreateTable("orders", provisioned(1))
-		scaleWrites(t, client(d, eu))
+		scaleWrites(t, scalingClient(d, eu))
 		eu.MakeStrong("orders", "us", "ap")
 		d.Await("the target", func() bool { return len(us.Record("orders").Scaling) == 1 })
-		scheduleBounds(t, client(d, us), time.Second, 30, 40)
+		scheduleBounds(t, scalingClient(d, us), time.Second, 30, 40)
 		d.Await("the scheduled capacity", func() bool { return eu.Record("orders").WriteUnits == 30 })
-		must.Get(client(d, eu).RegisterScalableTarget(t.Context(), &aas.RegisterScalableTargetInput{
+		must.Get(scalingClient(d, eu).RegisterScalableTarget(t.Context(), &aas.RegisterScalableTargetInput{
 			ServiceNamespace: namespace, ResourceId: ordersID, ScalableDimension: writeDimension, MinCapacity: new(int32(1)), MaxCapacity: new(int32(7)),
 		}))
 		d.Await("the lower maximum", func() bool { return us.Record("orders").WriteUnits == 7 })

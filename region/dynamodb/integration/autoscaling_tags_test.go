@@ -17,7 +17,7 @@ import (
 func TestTagChangeIsAuthorizedAgainstTheEditedRecord(t *testing.T) {
 	d := must.Get(iam.Parse([]byte(`{"Statement": {"Effect": "Allow", "Action": "*", "Resource": "*", "Condition": {"Null": {"aws:ResourceTag/team": true}}}}`)))
 	for operation, change := range map[string]string{"TagResource": `"Tags": {"team": "staff"}`, "UntagResource": `"TagKeys": ["team"]`} {
-		run(t, func(t *testing.T, f *fixture) {
+		runScaling(t, func(t *testing.T, f *scalingFixture) {
 			arn := *call[aas.RegisterScalableTargetOutput](f, "RegisterScalableTarget", writes+bounds(1, 5)).ScalableTargetARN
 			target, resource, operations := awsjson.AutoScalingPrefix+operation, `"ResourceARN": "`+arn+`", `, f.api.Operations()
 			guard, raced := &access.Guard{Region: "eu", Account: "000000000000", Needs: operations.Needs()}, false

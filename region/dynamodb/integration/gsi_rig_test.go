@@ -23,21 +23,18 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 )
 
-const (
-	table      = "orders"
-	partitions = gsi.MaxColocated + 1
-)
+const partitions = gsi.MaxColocated + 1
 
 var text = processtest.S
 
-// rig addresses the table through one node. Its index "byG" projects "v", and has the key "g", "s".
-type rig struct {
+// indexRig addresses the table through one node. Its index "byG" projects "v", and has the key "g", "s".
+type indexRig struct {
 	*processtest.Node
 	t *testing.T
 	d *processtest.Deployment
 }
 
-func gsiKey(name string, role types.KeyType) types.KeySchemaElement {
+func keyElement(name string, role types.KeyType) types.KeySchemaElement {
 	return types.KeySchemaElement{AttributeName: &name, KeyType: role}
 }
 
@@ -48,10 +45,10 @@ func stringAttributes(names ...string) (all []types.AttributeDefinition) {
 	return all
 }
 
-func gsiWithIndex(in *dynamodb.CreateTableInput) {
+func withIndexByG(in *dynamodb.CreateTableInput) {
 	in.AttributeDefinitions = stringAttributes("pk", "g", "s")
 	in.GlobalSecondaryIndexes = []types.GlobalSecondaryIndex{{
-		IndexName: aws.String("byG"), KeySchema: []types.KeySchemaElement{gsiKey("g", types.KeyTypeHash), gsiKey("s", types.KeyTypeRange)},
+		IndexName: aws.String("byG"), KeySchema: []types.KeySchemaElement{keyElement("g", types.KeyTypeHash), keyElement("s", types.KeyTypeRange)},
 		Projection: &types.Projection{ProjectionType: types.ProjectionTypeInclude, NonKeyAttributes: []string{"v"}},
 	}}
 }
@@ -61,26 +58,26 @@ func order(pk string, g, v int) processtest.Item {
 }
 
 // fill writes items that no test changes. Their index keys are "0" to "2".
-func (r rig) fill(count int) {
+func (r indexRig) fill(count int) {
 	var items []processtest.Item
 	for i := range count {
 		items = append(items, order(fmt.Sprint("fixed", i), i%3, i))
 	}
-	r.Put(table, items...)
+	r.Put(orders, items...)
 }
 
-func (r rig) tag(value string) error {
+func (r indexRig) tag(value string) error {
 	_, err := r.Client.TagResource(r.t.Context(), &dynamodb.TagResourceInput{
-		ResourceArn: aws.String("arn:aws:dynamodb:" + r.Region + ":000000000000:table/" + table),
+		ResourceArn: aws.String("arn:aws:dynamodb:" + r.Region + ":000000000000:table/" + orders),
 		Tags:        []types.Tag{{Key: aws.String(catalog.PartitionedIndexesTag), Value: &value}},
 	})
 	return err
 }
 
-func (r rig) hidden() *catalog.Table { return r.Record(table).IndexTable(1) }
+func (r indexRig) hidden() *catalog.Table { return r.Record(orders).IndexTable(1) }
 
 // awaitPhase returns as soon as "byG" is in a phase, or beyond it. The empty phase is no hidden table.
-func (r rig) awaitPhase(phase catalog.IndexPhase) {
+func (r indexRig) awaitPhase(phase catalog.IndexPhase) {
 	r.t.Helper()
 	phases := []catalog.IndexPhase{
 		catalog.IndexCreating, catalog.IndexBackfilling, catalog.IndexVerifying, catalog.IndexSwitching,
@@ -102,10 +99,10 @@ func (r rig) awaitPhase(phase catalog.IndexPhase) {
 }
 
 // awaitPartitioned waits until all GSIs are partitioned, and this node has no co-located entries.
-func (r rig) awaitPartitioned() {
+func (r indexRig) awaitPartitioned() {
 	r.t.Helper()
 	r.d.Await("the indexes to be partitioned", func() bool {
-		t := r.Record(table)
+		t := r.Record(orders)
 		for _, x := range t.Indexes {
 			if !t.IndexPartitioned(x.ID) || t.IndexTable(x.ID).IndexOf.Damage != "" {
 				return false
@@ -134,26 +131,26 @@ func encode(v any) string {
 }
 
 // awaitMatch waits until "byG" has exactly the items of the table.
-func (r rig) awaitMatch() {
+func (r indexRig) awaitMatch() {
 	r.t.Helper()
 	r.d.Await("the index to match the table", func() bool {
-		out, err := r.Client.Scan(r.t.Context(), &dynamodb.ScanInput{TableName: aws.String(table), IndexName: aws.String("byG")})
-		return err == nil && slices.Equal(projected(out.Items), projected(r.Scan(table)))
+		out, err := r.Client.Scan(r.t.Context(), &dynamodb.ScanInput{TableName: aws.String(orders), IndexName: aws.String("byG")})
+		return err == nil && slices.Equal(projected(out.Items), projected(r.Scan(orders)))
 	})
 }
 
 func queryOf(index, g string) *dynamodb.QueryInput {
 	return &dynamodb.QueryInput{
-		TableName: aws.String(table), IndexName: &index, ReturnConsumedCapacity: types.ReturnConsumedCapacityIndexes,
+		TableName: aws.String(orders), IndexName: &index, ReturnConsumedCapacity: types.ReturnConsumedCapacityIndexes,
 		KeyConditionExpression: aws.String("g = :g"), ExpressionAttributeValues: processtest.Item{":g": text(g)},
 	}
 }
 
 // verify runs what "roundtable index verify" does.
-func (r rig) verify() (sum router.Verified) {
+func (r indexRig) verify() (sum router.Verified) {
 	r.t.Helper()
 	for {
-		query := url.Values{"table": {table}, "from": {base64.StdEncoding.EncodeToString(sum.Next)}}
+		query := url.Values{"table": {orders}, "from": {base64.StdEncoding.EncodeToString(sum.Next)}}
 		response, err := r.d.HTTP.Post(r.OperationsURL+"/indexes/verify?"+query.Encode(), "", nil)
 		must.Succeed(r.t, err)
 		var part router.Verified
@@ -175,7 +172,7 @@ func (r rig) verify() (sum router.Verified) {
 
 // traffic writes other items, and checks that a query finds all fixed ones, until stop is called.
 // Requests may fail only if lossy is set.
-func (r rig) traffic(fixed int, every time.Duration, lossy bool) (stop func()) {
+func (r indexRig) traffic(fixed int, every time.Duration, lossy bool) (stop func()) {
 	done := make(chan struct{})
 	var running sync.WaitGroup
 	running.Go(func() {
@@ -195,9 +192,9 @@ func (r rig) traffic(fixed int, every time.Duration, lossy bool) (stop func()) {
 					r.t.Errorf("a query found %d of %d items", out.Count, fixed/3)
 				}
 			case 1:
-				_, err = r.Client.DeleteItem(ctx, &dynamodb.DeleteItemInput{TableName: aws.String(table), Key: processtest.Item{"pk": text(pk)}})
+				_, err = r.Client.DeleteItem(ctx, &dynamodb.DeleteItemInput{TableName: aws.String(orders), Key: processtest.Item{"pk": text(pk)}})
 			default:
-				_, err = r.Client.PutItem(ctx, &dynamodb.PutItemInput{TableName: aws.String(table), Item: order(pk, 3+random.IntN(9), i)})
+				_, err = r.Client.PutItem(ctx, &dynamodb.PutItemInput{TableName: aws.String(orders), Item: order(pk, 3+random.IntN(9), i)})
 			}
 			if err != nil && !lossy {
 				r.t.Errorf("request %d: %v", i, err)

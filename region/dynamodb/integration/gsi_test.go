@@ -27,13 +27,13 @@ func withWideIndex(in *dynamodb.CreateTableInput) {
 	in.AttributeDefinitions = stringAttributes("pk", "g", "s", "v")
 	in.GlobalSecondaryIndexes = append(in.GlobalSecondaryIndexes, types.GlobalSecondaryIndex{
 		IndexName: aws.String("wide"), Projection: &types.Projection{ProjectionType: types.ProjectionTypeAll},
-		KeySchema: []types.KeySchemaElement{gsiKey("g", types.KeyTypeHash), gsiKey("s", types.KeyTypeRange), gsiKey("v", types.KeyTypeRange)},
+		KeySchema: []types.KeySchemaElement{keyElement("g", types.KeyTypeHash), keyElement("s", types.KeyTypeRange), keyElement("v", types.KeyTypeRange)},
 	})
 }
 
 // answers returns every page of some index reads. Equal pages have equal pagination tokens, so a
 // token from one place resumes in the other.
-func (r rig) answers() (pages []string) {
+func (r indexRig) answers() (pages []string) {
 	for _, index := range []string{"byG", "wide"} {
 		for _, edit := range []func(*dynamodb.QueryInput){
 			func(in *dynamodb.QueryInput) { in.Limit = aws.Int32(7) },
@@ -53,7 +53,7 @@ func (r rig) answers() (pages []string) {
 			}
 		}
 		for segment := range int32(3) {
-			in := &dynamodb.ScanInput{TableName: aws.String(table), IndexName: &index, Limit: aws.Int32(25), Segment: &segment, TotalSegments: aws.Int32(3)}
+			in := &dynamodb.ScanInput{TableName: aws.String(orders), IndexName: &index, Limit: aws.Int32(25), Segment: &segment, TotalSegments: aws.Int32(3)}
 			for p := dynamodb.NewScanPaginator(r.Client, in); p.HasMorePages(); {
 				out, err := p.NextPage(r.t.Context())
 				must.Succeed(r.t, err)
@@ -61,7 +61,7 @@ func (r rig) answers() (pages []string) {
 			}
 		}
 	}
-	described, err := r.Client.DescribeTable(r.t.Context(), &dynamodb.DescribeTableInput{TableName: aws.String(table)})
+	described, err := r.Client.DescribeTable(r.t.Context(), &dynamodb.DescribeTableInput{TableName: aws.String(orders)})
 	must.Succeed(r.t, err)
 	listed, err := r.Client.ListTables(r.t.Context(), nil)
 	must.Succeed(r.t, err)
@@ -70,14 +70,14 @@ func (r rig) answers() (pages []string) {
 
 func TestClientsSeeTheSameIndexInBothPlaces(t *testing.T) {
 	processtest.Run(t, processtest.Options{Partitions: partitions}, func(t *testing.T, d *processtest.Deployment) {
-		r := rig{d.At("eu"), t, d}
-		r.CreateTable(table, gsiWithIndex, withWideIndex)
+		r := indexRig{d.At("eu"), t, d}
+		r.CreateTable(orders, withIndexByG, withWideIndex)
 		r.fill(60)
 		large := order("large", 7, 0)
 		large["other"] = text(strings.Repeat("x", 399<<10))
-		r.Put(table, large, processtest.Item{"pk": text("sparse")})
+		r.Put(orders, large, processtest.Item{"pk": text("sparse")})
 		want := r.answers()
-		if got := r.Status(t.Context()); !slices.Equal(got.FanOutTables, []string{table}) || got.PartitionedIndexes != nil {
+		if got := r.Status(t.Context()); !slices.Equal(got.FanOutTables, []string{orders}) || got.PartitionedIndexes != nil {
 			t.Errorf("status suggests %v and lists %v", got.FanOutTables, got.PartitionedIndexes)
 		}
 		if err := r.tag("yes"); err == nil || !strings.Contains(err.Error(), "expected on or off") {
@@ -106,13 +106,13 @@ func TestClientsSeeTheSameIndexInBothPlaces(t *testing.T) {
 
 func TestIndexFollowsEveryKindOfChange(t *testing.T) {
 	processtest.Run(t, processtest.Options{Partitions: partitions, Configure: byDefault}, func(t *testing.T, d *processtest.Deployment) {
-		r, ctx := rig{d.At("eu"), t, d}, t.Context()
-		r.CreateTable(table, gsiWithIndex)
+		r, ctx := indexRig{d.At("eu"), t, d}, t.Context()
+		r.CreateTable(orders, withIndexByG)
 		r.fill(30)
 		_, err := r.Client.UpdateTable(ctx, &dynamodb.UpdateTableInput{
-			TableName: aws.String(table), AttributeDefinitions: stringAttributes("v"),
+			TableName: aws.String(orders), AttributeDefinitions: stringAttributes("v"),
 			GlobalSecondaryIndexUpdates: []types.GlobalSecondaryIndexUpdate{{Create: &types.CreateGlobalSecondaryIndexAction{
-				IndexName: aws.String("byV"), KeySchema: []types.KeySchemaElement{gsiKey("v", types.KeyTypeHash)},
+				IndexName: aws.String("byV"), KeySchema: []types.KeySchemaElement{keyElement("v", types.KeyTypeHash)},
 				Projection: &types.Projection{ProjectionType: types.ProjectionTypeKeysOnly},
 			}}},
 		})
@@ -123,19 +123,19 @@ func TestIndexFollowsEveryKindOfChange(t *testing.T) {
 		expired["ttl"] = &types.AttributeValueMemberN{Value: fmt.Sprint(time.Now().Unix())}
 		var writes []types.TransactWriteItem
 		for _, it := range []processtest.Item{expired, order("fixed1", 8, 1), order("fixed2", 9, 2), order("new", 9, 3)} {
-			writes = append(writes, types.TransactWriteItem{Put: &types.Put{TableName: aws.String(table), Item: it}})
+			writes = append(writes, types.TransactWriteItem{Put: &types.Put{TableName: aws.String(orders), Item: it}})
 		}
 		_, err = r.Client.TransactWriteItems(ctx, &dynamodb.TransactWriteItemsInput{TransactItems: writes})
 		must.Succeed(r.t, err)
 		r.awaitMatch()
 		_, err = r.Client.UpdateTimeToLive(ctx, &dynamodb.UpdateTimeToLiveInput{
-			TableName: aws.String(table), TimeToLiveSpecification: &types.TimeToLiveSpecification{AttributeName: aws.String("ttl"), Enabled: aws.Bool(true)},
+			TableName: aws.String(orders), TimeToLiveSpecification: &types.TimeToLiveSpecification{AttributeName: aws.String("ttl"), Enabled: aws.Bool(true)},
 		})
 		must.Succeed(r.t, err)
-		d.Await("the item to expire", func() bool { return len(r.Scan(table)) == 31 })
+		d.Await("the item to expire", func() bool { return len(r.Scan(orders)) == 31 })
 		r.awaitMatch()
 		_, err = r.Client.UpdateItem(ctx, &dynamodb.UpdateItemInput{
-			TableName: aws.String(table), Key: processtest.Item{"pk": text("new")}, UpdateExpression: aws.String("SET g = :n"),
+			TableName: aws.String(orders), Key: processtest.Item{"pk": text("new")}, UpdateExpression: aws.String("SET g = :n"),
 			ExpressionAttributeValues: processtest.Item{":n": expired["ttl"]},
 		})
 		if err == nil || !strings.Contains(err.Error(), "Type mismatch for Index Key") {
@@ -143,14 +143,14 @@ func TestIndexFollowsEveryKindOfChange(t *testing.T) {
 		}
 
 		_, err = r.Client.UpdateTable(ctx, &dynamodb.UpdateTableInput{
-			TableName:                   aws.String(table),
+			TableName:                   aws.String(orders),
 			GlobalSecondaryIndexUpdates: []types.GlobalSecondaryIndexUpdate{{Delete: &types.DeleteGlobalSecondaryIndexAction{IndexName: aws.String("byV")}}},
 		})
 		must.Succeed(r.t, err)
-		d.Await("one hidden table to go", func() bool { return len(r.Record(table).IndexTables) == 1 })
-		r.AwaitActive(table)
+		d.Await("one hidden table to go", func() bool { return len(r.Record(orders).IndexTables) == 1 })
+		r.AwaitActive(orders)
 		groups := r.hidden().Partitions
-		_, err = r.Client.DeleteTable(ctx, &dynamodb.DeleteTableInput{TableName: aws.String(table)})
+		_, err = r.Client.DeleteTable(ctx, &dynamodb.DeleteTableInput{TableName: aws.String(orders)})
 		must.Succeed(r.t, err)
 		d.Await("the other to go with its table", func() bool {
 			_, hosted := r.Node.Node().Host().Group(groups[0].Group)
@@ -161,8 +161,8 @@ func TestIndexFollowsEveryKindOfChange(t *testing.T) {
 
 func TestMigrationSurvivesRestartsInEachPhase(t *testing.T) {
 	processtest.Run(t, processtest.Options{Partitions: partitions, Durable: true}, func(t *testing.T, d *processtest.Deployment) {
-		r := rig{d.At("eu"), t, d}
-		r.CreateTable(table, gsiWithIndex)
+		r := indexRig{d.At("eu"), t, d}
+		r.CreateTable(orders, withIndexByG)
 		r.fill(30)
 		stop := r.traffic(30, 100*time.Millisecond, true)
 		defer stop()
@@ -191,8 +191,8 @@ func TestMigrationSurvivesRestartsInEachPhase(t *testing.T) {
 func TestIndexPassesThroughSplitsAndFailover(t *testing.T) {
 	options := processtest.Options{Regions: map[string]int{"eu": 3}, Partitions: partitions}
 	processtest.Run(t, options, func(t *testing.T, d *processtest.Deployment) {
-		r := rig{d.At("eu"), t, d}
-		r.CreateTable(table, gsiWithIndex)
+		r := indexRig{d.At("eu"), t, d}
+		r.CreateTable(orders, withIndexByG)
 		r.fill(30)
 		stop := r.traffic(30, 50*time.Millisecond, false)
 		defer stop()
@@ -203,11 +203,11 @@ func TestIndexPassesThroughSplitsAndFailover(t *testing.T) {
 		must.Succeed(r.t, r.tag("on"))
 		r.awaitPhase(catalog.IndexBackfilling)
 		first := r.hidden().ID
-		r.SplitAt(table, []byte{0x10})
+		r.SplitAt(orders, []byte{0x10})
 		r.awaitPartitioned()
-		r.Split(catalog.IndexTableName(table, "byG"))
-		r.SplitAt(table, []byte{0x08})
-		r.SplitAt(table, []byte{0x80})
+		r.Split(catalog.IndexTableName(orders, "byG"))
+		r.SplitAt(orders, []byte{0x08})
+		r.SplitAt(orders, []byte{0x80})
 		stop()
 
 		stop = r.traffic(30, 3*time.Millisecond, false)
@@ -232,8 +232,8 @@ func TestIndexPassesThroughSplitsAndFailover(t *testing.T) {
 
 func TestDamagedIndexIsRebuilt(t *testing.T) {
 	processtest.Run(t, processtest.Options{Partitions: partitions, Durable: true, Configure: byDefault}, func(t *testing.T, d *processtest.Deployment) {
-		r, ctx := rig{d.At("eu"), t, d}, t.Context()
-		r.CreateTable(table, gsiWithIndex)
+		r, ctx := indexRig{d.At("eu"), t, d}, t.Context()
+		r.CreateTable(orders, withIndexByG)
 		r.fill(30)
 		execute := func(id cluster.GroupID, c command.Command) {
 			if res, err := r.Node.Node().GroupClient(id).Execute(ctx, &c); err != nil || !res.Applied {
@@ -273,7 +273,7 @@ func TestDamagedIndexIsRebuilt(t *testing.T) {
 		} {
 			r.awaitPartitioned()
 			damaged := r.hidden()
-			damage(damaged, r.Record(table).Partitions[0].Group, command.JournalRequest{Region: "eu", Name: command.IndexConsumerPrefix + damaged.ID})
+			damage(damaged, r.Record(orders).Partitions[0].Group, command.JournalRequest{Region: "eu", Name: command.IndexConsumerPrefix + damaged.ID})
 			d.Await("a rebuild after "+name, func() bool { return r.hidden() != nil && r.hidden().ID != damaged.ID })
 			r.awaitMatch()
 		}
@@ -283,16 +283,16 @@ func TestDamagedIndexIsRebuilt(t *testing.T) {
 func TestEachRegionHasItsOwnIndexAndStrongTablesNone(t *testing.T) {
 	options := processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}, Partitions: partitions, Configure: byDefault}
 	processtest.Run(t, options, func(t *testing.T, d *processtest.Deployment) {
-		eu, us := rig{d.At("eu"), t, d}, rig{d.At("us"), t, d}
-		eu.CreateTable(table, gsiWithIndex)
-		eu.AddReplicas(table, "us")
+		eu, us := indexRig{d.At("eu"), t, d}, indexRig{d.At("us"), t, d}
+		eu.CreateTable(orders, withIndexByG)
+		eu.AddReplicas(orders, "us")
 		us.awaitPartitioned()
 		eu.fill(30)
-		d.Await("replication", func() bool { return len(us.Scan(table)) == 30 })
+		d.Await("replication", func() bool { return len(us.Scan(orders)) == 30 })
 		us.awaitMatch()
 
 		ap := d.At("ap")
-		ap.CreateTable("strong", gsiWithIndex)
+		ap.CreateTable("strong", withIndexByG)
 		d.Await("a partitioned index", func() bool { return ap.Record("strong").IndexPartitioned(1) })
 		ap.MakeStrong("strong", "eu", "us")
 		ap.Put("strong", order("a", 1, 1))

@@ -35,8 +35,8 @@ func statement(effect, action, resource, condition string) string {
 	return fmt.Sprintf(`{"Effect": %q, "Action": "dynamodb:%s", "Resource": %q%s}`, effect, action, resource, condition)
 }
 
-// users says who may see the keys of the table and of its index.
-var users = map[string]struct {
+// insightsUsers says who may see the keys of the table and of its index.
+var insightsUsers = map[string]struct {
 	table, index bool
 	statements   []string
 }{
@@ -60,9 +60,9 @@ const tablePolicy = `{"Version": "2012-10-17", "Statement": [
 	{"Effect": "Allow", "Principal": {"AWS": "arn:aws:iam::000000000000:user/tenant-by-table"}, "Action": "dynamodb:Query", "Resource": "` + ordersARN + `",
 		"Condition": ` + ownKeys + `}]}`
 
-func writeUsers(t *testing.T) string {
+func writeInsightsUsers(t *testing.T) string {
 	var entries []string
-	for name, user := range users {
+	for name, user := range insightsUsers {
 		entries = append(entries, fmt.Sprintf(`%q: {"AccessKeys": [{"AccessKeyId": %[1]q, "SecretAccessKey": "secret"}], "Policies": [{"Statement": [%s]}]}`,
 			name, strings.Join(user.statements, ",")))
 	}
@@ -73,15 +73,15 @@ func writeUsers(t *testing.T) string {
 	return path
 }
 
-func TestKeysNeedAuthorization(t *testing.T) {
-	credentials, log := writeUsers(t), filepath.Join(t.TempDir(), "audit")
+func TestInsightsKeysNeedAuthorization(t *testing.T) {
+	credentials, log := writeInsightsUsers(t), filepath.Join(t.TempDir(), "audit")
 	configure := func(c *process.Config) { c.Credentials, c.AuditLog = credentials, log }
 	processtest.Run(t, processtest.Options{Configure: configure}, func(t *testing.T, d *processtest.Deployment) {
 		n := d.At("eu")
 		n.CreateTable("orders", withSortKeyAndIndex, func(in *dynamodb.CreateTableInput) { in.ResourcePolicy = aws.String(tablePolicy) })
-		tableRule, indexRule := enable(t, n, "orders", nil)[0], enable(t, n, "orders", aws.String("by-status"))[0]
+		tableRule, indexRule := enableInsights(t, n, "orders", nil)[0], enableInsights(t, n, "orders", aws.String("by-status"))[0]
 		putOrder(n, "confidential", 1)
-		for name, user := range users {
+		for name, user := range insightsUsers {
 			client := cloudWatchAs(d, n, name)
 			for rule, want := range map[string]bool{tableRule: user.table, indexRule: user.index} {
 				_, err := client.GetInsightRuleReport(t.Context(), lastHour(rule))

@@ -53,8 +53,8 @@ func putOrder(n *processtest.Node, pk string, sk int) {
 	n.Put("orders", order)
 }
 
-// enable returns the names of the rules.
-func enable(t *testing.T, n *processtest.Node, table string, index *string) []string {
+// enableInsights returns the names of the rules.
+func enableInsights(t *testing.T, n *processtest.Node, table string, index *string) []string {
 	t.Helper()
 	must.Get(n.Client.UpdateContributorInsights(t.Context(), &dynamodb.UpdateContributorInsightsInput{
 		TableName: &table, IndexName: index, ContributorInsightsAction: types.ContributorInsightsActionEnable,
@@ -105,13 +105,13 @@ func send(d *processtest.Deployment, req *http.Request) (*insights.Report, error
 	return report, json.Unmarshal(body, report)
 }
 
-func TestThreeNodes(t *testing.T) {
+func TestInsightsOnThreeNodes(t *testing.T) {
 	processtest.Run(t, processtest.Options{Regions: map[string]int{"eu": 3}}, func(t *testing.T, d *processtest.Deployment) {
 		nodes := []*processtest.Node{d.At("eu-1"), d.At("eu-2"), d.At("eu-3")}
 		nodes[0].CreateTable("orders", withSortKeyAndIndex)
 		checkSampling(t, d, nodes)
 
-		rules := append(enable(t, nodes[0], "orders", nil), enable(t, nodes[1], "orders", aws.String("by-status"))...)
+		rules := append(enableInsights(t, nodes[0], "orders", nil), enableInsights(t, nodes[1], "orders", aws.String("by-status"))...)
 		checkLists(t, d, nodes[2], rules)
 		time.Sleep(time.Until(time.Now().Truncate(time.Minute).Add(time.Minute + time.Second)))
 		for i, n := range nodes {
@@ -154,7 +154,7 @@ func TestThreeNodes(t *testing.T) {
 			_, gone := errors.AsType[*cwtypes.ResourceNotFoundException](err)
 			return gone
 		})
-		again := enable(t, nodes[1], "orders", nil)
+		again := enableInsights(t, nodes[1], "orders", nil)
 		if got := contributors(must.Get(client.GetInsightRuleReport(t.Context(), lastHour(again[0])))); got != "" {
 			t.Errorf("keys survived disabling: %s", got)
 		}
@@ -259,7 +259,7 @@ func checkDatapoints(t *testing.T, client *cloudwatch.Client, rule string) {
 	}
 }
 
-func TestSettingsArePerReplica(t *testing.T) {
+func TestInsightsSettingsArePerReplica(t *testing.T) {
 	processtest.Run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}, Partitions: 1}, func(t *testing.T, d *processtest.Deployment) {
 		eu, us := d.At("eu"), d.At("us")
 		for table, spread := range map[string]func(){
@@ -267,13 +267,13 @@ func TestSettingsArePerReplica(t *testing.T) {
 			"strong": func() { eu.MakeStrong("strong", "us", "ap") },
 		} {
 			eu.CreateTable(table)
-			rules := map[*processtest.Node]string{eu: enable(t, eu, table, nil)[0]}
+			rules := map[*processtest.Node]string{eu: enableInsights(t, eu, table, nil)[0]}
 			spread()
 			described := must.Get(us.Client.DescribeContributorInsights(t.Context(), &dynamodb.DescribeContributorInsightsInput{TableName: &table}))
 			if described.ContributorInsightsStatus != types.ContributorInsightsStatusDisabled {
 				t.Errorf("the new replica of %s is %s", table, described.ContributorInsightsStatus)
 			}
-			rules[us] = enable(t, us, table, nil)[0]
+			rules[us] = enableInsights(t, us, table, nil)[0]
 			for n := range rules {
 				n.Put(table, processtest.Item{"pk": processtest.S(n.Region)})
 			}
@@ -319,14 +319,14 @@ func TestThrottledKeys(t *testing.T) {
 	})
 }
 
-func TestQuotaOfRules(t *testing.T) {
+func TestQuotaOfInsightRules(t *testing.T) {
 	processtest.Run(t, processtest.Options{Partitions: 1}, func(t *testing.T, d *processtest.Deployment) {
 		n := d.At("eu")
 		for i := range 17 {
 			n.CreateTable(fmt.Sprint("table", i), withSortKeyAndIndex)
-			enable(t, n, fmt.Sprint("table", i), nil)
+			enableInsights(t, n, fmt.Sprint("table", i), nil)
 			if i < 16 {
-				enable(t, n, fmt.Sprint("table", i), aws.String("by-status"))
+				enableInsights(t, n, fmt.Sprint("table", i), aws.String("by-status"))
 			}
 		}
 		table, index := aws.String("table16"), aws.String("by-status")
@@ -338,6 +338,6 @@ func TestQuotaOfRules(t *testing.T) {
 			t.Fatalf("beyond the quota: %+v", got)
 		}
 		must.Get(n.Client.DeleteTable(t.Context(), &dynamodb.DeleteTableInput{TableName: aws.String("table0")}))
-		enable(t, n, *table, index)
+		enableInsights(t, n, *table, index)
 	})
 }

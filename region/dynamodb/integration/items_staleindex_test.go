@@ -27,7 +27,7 @@ func TestStaleCatalogDoesNotDenyIndex(t *testing.T) {
 		first.Put("docs", points(1)...)
 		stale.Store(true)
 		time.Sleep(10 * time.Second) // for an election
-		must.Succeed(t, createIndex(t, first, "near"))
+		must.Succeed(t, createVectorIndex(t, first, "near"))
 		if behind.Record("docs").VectorIndex("near") != nil {
 			t.Fatal("the catalog is not stale")
 		}

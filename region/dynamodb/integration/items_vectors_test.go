@@ -29,18 +29,18 @@ func vectorIndex(name string) types.VectorIndex {
 	}
 }
 
-func withIndex(in *dynamodb.CreateTableInput) {
+func withVectorIndex(in *dynamodb.CreateTableInput) {
 	in.VectorIndexes = []types.VectorIndex{vectorIndex("near")}
 }
 
-func createIndex(t *testing.T, n *processtest.Node, name string) error {
+func createVectorIndex(t *testing.T, n *processtest.Node, name string) error {
 	_, err := n.Client.UpdateTable(t.Context(), &dynamodb.UpdateTableInput{
 		TableName: aws.String("docs"), VectorIndexUpdates: []types.VectorIndexUpdate{{Create: new(types.CreateVectorIndexAction(vectorIndex(name)))}},
 	})
 	return err
 }
 
-func deleteIndex(t *testing.T, n *processtest.Node, name string) error {
+func deleteVectorIndex(t *testing.T, n *processtest.Node, name string) error {
 	_, err := n.Client.UpdateTable(t.Context(), &dynamodb.UpdateTableInput{
 		TableName: aws.String("docs"), VectorIndexUpdates: []types.VectorIndexUpdate{{Delete: &types.DeleteVectorIndexAction{IndexName: &name}}},
 	})
@@ -84,10 +84,10 @@ func awaitScores(t *testing.T, d *processtest.Deployment, region, table, index s
 	})
 }
 
-func TestGlobalTable(t *testing.T) {
+func TestVectorIndexOfAGlobalTable(t *testing.T) {
 	processtest.Run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}}, func(t *testing.T, d *processtest.Deployment) {
 		eu, us := d.At("eu"), d.At("us")
-		eu.CreateTable("docs", withIndex)
+		eu.CreateTable("docs", withVectorIndex)
 		eu.Put("docs", points(4, 2, 9)...)
 		eu.AddReplicas("docs", "us")
 		awaitScores(t, d, "us", "docs", "near", 2, 4, 9)
@@ -97,23 +97,23 @@ func TestGlobalTable(t *testing.T) {
 		us.Put("docs", points(1)...)
 		awaitScores(t, d, "eu", "docs", "near", 1, 2, 4)
 
-		must.Succeed(t, createIndex(t, us, "second"))
+		must.Succeed(t, createVectorIndex(t, us, "second"))
 		awaitScores(t, d, "eu", "docs", "second", 1, 2, 4)
 		eu.AwaitActive("docs")
-		must.Succeed(t, deleteIndex(t, eu, "near"))
+		must.Succeed(t, deleteVectorIndex(t, eu, "near"))
 		d.Await("the deletion in us", func() bool { return us.Record("docs").VectorIndex("near") == nil })
 		awaitScores(t, d, "us", "docs", "second", 1, 2, 4)
 	})
 }
 
-func TestStrongTable(t *testing.T) {
+func TestVectorIndexOfAStrongTable(t *testing.T) {
 	processtest.Run(t, processtest.Options{Regions: map[string]int{"ap": 1, "eu": 1, "us": 1}}, func(t *testing.T, d *processtest.Deployment) {
 		eu, us := d.At("eu"), d.At("us")
-		eu.CreateTable("docs", withIndex)
+		eu.CreateTable("docs", withVectorIndex)
 		eu.MakeStrong("docs", "ap", "us")
 		us.Put("docs", points(4, 2, 9, 7)...)
 		awaitScores(t, d, "ap", "docs", "near", 2, 4, 7)
-		must.Succeed(t, createIndex(t, us, "second"))
+		must.Succeed(t, createVectorIndex(t, us, "second"))
 		awaitScores(t, d, "eu", "docs", "second", 2, 4, 7)
 		d.Await("the item count", func() bool {
 			out, err := eu.Client.DescribeTable(t.Context(), &dynamodb.DescribeTableInput{TableName: aws.String("docs")})
@@ -145,7 +145,7 @@ func TestRestoreHasTheIndexesOfItsTime(t *testing.T) {
 		must.Succeed(t, err)
 		time.Sleep(30 * time.Second)
 		eu.Put("docs", points(3, 5)...)
-		must.Succeed(t, createIndex(t, eu, "near"))
+		must.Succeed(t, createVectorIndex(t, eu, "near"))
 		awaitScores(t, d, "eu", "docs", "near", 3, 5)
 		time.Sleep(30 * time.Second)
 		_, err = eu.Client.RestoreTableToPointInTime(t.Context(), &dynamodb.RestoreTableToPointInTimeInput{
@@ -161,7 +161,7 @@ func TestEncryptedIndexSurvivesARestart(t *testing.T) {
 	encrypt := func(c *process.Config) { c.Node.Keys = []seal.Key{{1}} }
 	processtest.Run(t, processtest.Options{Durable: true, Configure: encrypt}, func(t *testing.T, d *processtest.Deployment) {
 		eu := d.At("eu")
-		eu.CreateTable("docs", withIndex)
+		eu.CreateTable("docs", withVectorIndex)
 		items := points(1, 2)
 		items[0]["pk"] = processtest.S(secret)
 		eu.Put("docs", items...)
@@ -235,10 +235,10 @@ func TestEmbeddingCostsAGlobalIndexAsMuchAsTheTable(t *testing.T) {
 	})
 }
 
-func TestMetrics(t *testing.T) {
+func TestVectorMetrics(t *testing.T) {
 	processtest.Run(t, processtest.Options{}, func(t *testing.T, d *processtest.Deployment) {
 		eu := d.At("eu")
-		eu.CreateTable("docs", withIndex)
+		eu.CreateTable("docs", withVectorIndex)
 		eu.Put("docs", points(1, 2, 3)...)
 		time.Sleep(15 * time.Second)
 		_, err := search(t, eu.Client, "docs", "near")
@@ -258,7 +258,7 @@ func TestMetrics(t *testing.T) {
 	})
 }
 
-func TestAuthorization(t *testing.T) {
+func TestVectorAuthorization(t *testing.T) {
 	const table = "arn:aws:dynamodb:eu:000000000000:table/docs"
 	const everything = `{"Effect": "Allow", "Action": "dynamodb:*", "Resource": "*"`
 	users := []struct {
@@ -283,7 +283,7 @@ func TestAuthorization(t *testing.T) {
 	configure := func(c *process.Config) { c.Credentials, c.AuditLog = credentials, audit }
 	processtest.Run(t, processtest.Options{Configure: configure}, func(t *testing.T, d *processtest.Deployment) {
 		eu := d.At("eu")
-		eu.CreateTable("docs", withIndex, func(in *dynamodb.CreateTableInput) {
+		eu.CreateTable("docs", withVectorIndex, func(in *dynamodb.CreateTableInput) {
 			in.ResourcePolicy = aws.String(`{"Statement": {"Effect": "Allow", "Principal": {"AWS": "arn:aws:iam::000000000000:user/granted"},
 				"Action": "dynamodb:SearchVectors", "Resource": "` + table + `/index/near"}}`)
 		})

@@ -19,13 +19,13 @@ import (
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
-// deployment has regions of one node, and in "eu" the table orders with the index ages.
-type deployment struct {
+// replicaRig has regions of one node, and in "eu" the table orders with the index ages.
+type replicaRig struct {
 	*processtest.Deployment
 	t *testing.T
 }
 
-func replicaRun(t *testing.T, regions []string, configure func(*process.Config), test func(deployment)) {
+func runReplicaScaling(t *testing.T, regions []string, configure func(*process.Config), test func(replicaRig)) {
 	o := processtest.Options{Regions: map[string]int{}, Partitions: 1}
 	for _, region := range regions {
 		o.Regions[region] = 1
@@ -44,7 +44,7 @@ func replicaRun(t *testing.T, regions []string, configure func(*process.Config),
 				IndexName: new("ages"), KeySchema: byAge, Projection: keysOnly, ProvisionedThroughput: throughput(5, 5),
 			}}
 		})
-		test(deployment{d, t})
+		test(replicaRig{d, t})
 	})
 }
 
@@ -54,7 +54,7 @@ var (
 	keysOnly = &types.Projection{ProjectionType: types.ProjectionTypeKeysOnly}
 )
 
-func replicaBounds(least, most int64) *types.AutoScalingSettingsUpdate {
+func scalingSettings(least, most int64) *types.AutoScalingSettingsUpdate {
 	return &types.AutoScalingSettingsUpdate{MinimumUnits: &least, MaximumUnits: &most, ScalingPolicyUpdate: &types.AutoScalingPolicyUpdate{
 		TargetTrackingScalingPolicyConfiguration: &types.AutoScalingTargetTrackingScalingPolicyConfigurationUpdate{TargetValue: new(50.0)},
 	}}
@@ -65,7 +65,7 @@ func readsOf(region string, s *types.AutoScalingSettingsUpdate) []types.ReplicaA
 }
 
 // refused checks that "code: message" of an error contains want.
-func (d deployment) refused(err error, want string) {
+func (d replicaRig) refused(err error, want string) {
 	d.t.Helper()
 	e, ok := errors.AsType[smithy.APIError](err)
 	if !ok || !strings.Contains(e.ErrorCode()+": "+e.ErrorMessage(), want) {
@@ -73,14 +73,14 @@ func (d deployment) refused(err error, want string) {
 	}
 }
 
-func (d deployment) autoScaling(region string) *aas.Client {
+func (d replicaRig) autoScaling(region string) *aas.Client {
 	return aas.New(aas.Options{
 		Region: region, BaseEndpoint: &d.At(region).URL, HTTPClient: d.HTTP, Credentials: credentials.NewStaticCredentialsProvider("key", "secret", ""),
 	})
 }
 
 // scaleWrites sets up write scaling in "eu", from 1 to 100 units, with Application Auto Scaling.
-func (d deployment) scaleWrites(index string) {
+func (d replicaRig) scaleWrites(index string) {
 	d.t.Helper()
 	client := d.autoScaling("eu")
 	resource, dimension := "table/"+orders, aastypes.ScalableDimensionDynamoDBTableWriteCapacityUnits
@@ -103,21 +103,21 @@ func (d deployment) scaleWrites(index string) {
 	must.Succeed(d.t, err)
 }
 
-func (d deployment) updateTable(region string, in dynamodb.UpdateTableInput) error {
+func (d replicaRig) updateTable(region string, in dynamodb.UpdateTableInput) error {
 	d.At(region).AwaitActive(orders)
 	in.TableName = new(orders)
 	_, err := d.At(region).Client.UpdateTable(d.t.Context(), &in)
 	return err
 }
 
-func (d deployment) updateScaling(region string, in dynamodb.UpdateTableReplicaAutoScalingInput) error {
+func (d replicaRig) updateScaling(region string, in dynamodb.UpdateTableReplicaAutoScalingInput) error {
 	in.TableName = new(orders)
 	_, err := d.At(region).Client.UpdateTableReplicaAutoScaling(d.t.Context(), &in)
 	return err
 }
 
 // await waits until a region's summary is want.
-func (d deployment) await(summary func(string) string, want string, regions ...string) {
+func (d replicaRig) await(summary func(string) string, want string, regions ...string) {
 	d.t.Helper()
 	for _, region := range regions {
 		var last string
@@ -133,7 +133,7 @@ func (d deployment) await(summary func(string) string, want string, regions ...s
 
 // capacity summarizes DescribeTable: the read/write units of the table and its indexes, then the
 // overrides of the other replicas.
-func (d deployment) capacity(region string) string {
+func (d replicaRig) capacity(region string) string {
 	out, err := d.At(region).Client.DescribeTable(d.t.Context(), &dynamodb.DescribeTableInput{TableName: new(orders)})
 	if err != nil {
 		return err.Error()
@@ -166,7 +166,7 @@ func (d deployment) capacity(region string) string {
 }
 
 // scaling summarizes DescribeTableReplicaAutoScaling: the read/write settings of each replica and its indexes.
-func (d deployment) scaling(region string) string {
+func (d replicaRig) scaling(region string) string {
 	out, err := d.At(region).Client.DescribeTableReplicaAutoScaling(d.t.Context(), &dynamodb.DescribeTableReplicaAutoScalingInput{TableName: new(orders)})
 	if e, ok := errors.AsType[smithy.APIError](err); ok {
 		return e.ErrorCode()

@@ -28,14 +28,14 @@ type (
 
 var disabled = &types.AutoScalingSettingsUpdate{AutoScalingDisabled: new(true)}
 
-func create(regions ...string) (updates []types.ReplicationGroupUpdate) {
+func createReplicas(regions ...string) (updates []types.ReplicationGroupUpdate) {
 	for _, region := range regions {
 		updates = append(updates, types.ReplicationGroupUpdate{Create: &types.CreateReplicationGroupMemberAction{RegionName: &region}})
 	}
 	return updates
 }
 
-func remove(region string) types.ReplicationGroupUpdate {
+func deleteReplica(region string) types.ReplicationGroupUpdate {
 	return types.ReplicationGroupUpdate{Delete: &types.DeleteReplicationGroupMemberAction{RegionName: &region}}
 }
 
@@ -46,7 +46,7 @@ func newIndex(name string) tableUpdate {
 }
 
 // replicate requires write scaling for the request, which gives "us" a replica with its own index capacity.
-func replicate(d deployment, in tableUpdate) {
+func replicate(d replicaRig, in tableUpdate) {
 	in.ReplicaUpdates[0].Create.GlobalSecondaryIndexes = []types.ReplicaGlobalSecondaryIndex{{
 		IndexName: new("ages"), ProvisionedThroughputOverride: &types.ProvisionedThroughputOverride{ReadCapacityUnits: new(int64(8))},
 	}}
@@ -54,7 +54,7 @@ func replicate(d deployment, in tableUpdate) {
 	d.scaleWrites("")
 	d.refused(d.updateTable("eu", in), "GSI write capacity should either be Pay-Per-Request or AutoScaled.")
 	d.scaleWrites("ages")
-	d.refused(d.updateScaling("eu", scalingUpdate{ProvisionedWriteCapacityAutoScalingUpdate: replicaBounds(1, 5)}),
+	d.refused(d.updateScaling("eu", scalingUpdate{ProvisionedWriteCapacityAutoScalingUpdate: scalingSettings(1, 5)}),
 		"ResourceNotFoundException: Global table with name: 'orders' does not exist.")
 	must.Succeed(d.t, d.updateTable("eu", in))
 	d.At("us").AwaitActive(orders)
@@ -64,9 +64,9 @@ func replicate(d deployment, in tableUpdate) {
 	d.await(d.scaling, "eu off/1-100@70 ages off/1-100@70, us off/1-100@70 ages off/1-100@70", "eu", "us")
 }
 
-func changeCapacity(d deployment) {
+func changeCapacity(d replicaRig) {
 	out, err := d.At("us").Client.UpdateTableReplicaAutoScaling(d.t.Context(), &scalingUpdate{
-		TableName: new(orders), ProvisionedWriteCapacityAutoScalingUpdate: replicaBounds(20, 200), ReplicaUpdates: readsOf("eu", replicaBounds(30, 60)),
+		TableName: new(orders), ProvisionedWriteCapacityAutoScalingUpdate: scalingSettings(20, 200), ReplicaUpdates: readsOf("eu", scalingSettings(30, 60)),
 	})
 	must.Succeed(d.t, err)
 	if got := formatScaling(out.TableAutoScalingDescription); got != "eu off/1-100@70 ages off/1-100@70, us off/1-100@70 ages off/1-100@70" {
@@ -92,11 +92,11 @@ func changeCapacity(d deployment) {
 	d.await(d.capacity, "7/45, ages 5/5, eu 40", "us")
 }
 
-func switchBilling(d deployment) {
+func switchBilling(d replicaRig) {
 	must.Succeed(d.t, d.updateTable("us", tableUpdate{BillingMode: types.BillingModePayPerRequest}))
 	d.await(d.capacity, "0/0, ages 0/0", "eu", "us")
 	d.await(d.scaling, "eu off/20-200off ages off/1-100off, us off/20-200off ages off/1-100off", "eu")
-	d.refused(d.updateScaling("eu", scalingUpdate{ReplicaUpdates: readsOf("us", replicaBounds(1, 5))}), "PAY_PER_REQUEST")
+	d.refused(d.updateScaling("eu", scalingUpdate{ReplicaUpdates: readsOf("us", scalingSettings(1, 5))}), "PAY_PER_REQUEST")
 	most := &types.OnDemandThroughputOverride{MaxReadRequestUnits: new(int64(90))}
 	must.Succeed(d.t, d.updateTable("eu", tableUpdate{ReplicaUpdates: []types.ReplicationGroupUpdate{{Update: &types.UpdateReplicationGroupMemberAction{
 		RegionName: new("us"), OnDemandThroughputOverride: most,
@@ -113,21 +113,21 @@ func switchBilling(d deployment) {
 	d.await(d.capacity, "25/25, ages 3/4", "eu", "us")
 }
 
-func addIndex(d deployment) {
+func addIndex(d replicaRig) {
 	ages := func(s *types.AutoScalingSettingsUpdate) scalingUpdate {
 		return scalingUpdate{GlobalSecondaryIndexUpdates: []types.GlobalSecondaryIndexAutoScalingUpdate{{IndexName: new("ages"), ProvisionedWriteCapacityAutoScalingUpdate: s}}}
 	}
 	must.Succeed(d.t, d.updateScaling("us", ages(disabled)))
 	d.await(d.scaling, "eu off/20-200@50 ages off/off, us off/20-200@50 ages off/off", "us")
 	d.refused(d.updateTable("us", newIndex("more")), "GSI write capacity should either be Pay-Per-Request or AutoScaled.")
-	must.Succeed(d.t, d.updateScaling("us", ages(replicaBounds(1, 9))))
+	must.Succeed(d.t, d.updateScaling("us", ages(scalingSettings(1, 9))))
 	must.Succeed(d.t, d.updateTable("us", newIndex("more")))
 	d.await(d.scaling, "eu off/20-200@50 ages off/1-9@50 more off/2-200@50, us off/20-200@50 ages off/1-9@50 more off/2-200@50", "eu")
 }
 
 // testLifeCycle takes a provisioned table from one region to "eu" and "us", and back to "us".
 func testLifeCycle(t *testing.T, regions []string, add, weaken tableUpdate) {
-	replicaRun(t, regions, nil, func(d deployment) {
+	runReplicaScaling(t, regions, nil, func(d replicaRig) {
 		replicate(d, add)
 		_, err := d.At("us").Node().UpdateTable(d.t.Context(), orders, func(t *catalog.Table) error {
 			t.Throttling, t.Insights = catalog.ThrottlingObserve, []catalog.Insights{{Enabled: true}}
@@ -137,7 +137,7 @@ func testLifeCycle(t *testing.T, regions []string, add, weaken tableUpdate) {
 		changeCapacity(d)
 		switchBilling(d)
 		addIndex(d)
-		must.Succeed(d.t, d.updateScaling("eu", scalingUpdate{ReplicaUpdates: readsOf("us", replicaBounds(33, 44))}))
+		must.Succeed(d.t, d.updateScaling("eu", scalingUpdate{ReplicaUpdates: readsOf("us", scalingSettings(33, 44))}))
 		d.await(d.capacity, "33/25, ages 3/4, more 2/2, eu 25", "us")
 		if eu := d.At("eu").Record(orders); eu.Throttling != "" || len(eu.Insights) != 0 {
 			d.t.Errorf("eu has the throttling mode or the insights of us: %+v", eu)
@@ -154,26 +154,26 @@ func testLifeCycle(t *testing.T, regions []string, add, weaken tableUpdate) {
 	})
 }
 
-func TestReplicaGlobalTable(t *testing.T) {
-	testLifeCycle(t, []string{"eu", "us"}, tableUpdate{ReplicaUpdates: create("us")}, tableUpdate{ReplicaUpdates: []types.ReplicationGroupUpdate{remove("eu")}})
+func TestReplicaScalingOfAGlobalTable(t *testing.T) {
+	testLifeCycle(t, []string{"eu", "us"}, tableUpdate{ReplicaUpdates: createReplicas("us")}, tableUpdate{ReplicaUpdates: []types.ReplicationGroupUpdate{deleteReplica("eu")}})
 }
 
 func strongWithWitness() tableUpdate {
 	return tableUpdate{
-		MultiRegionConsistency: types.MultiRegionConsistencyStrong, ReplicaUpdates: create("us"),
+		MultiRegionConsistency: types.MultiRegionConsistencyStrong, ReplicaUpdates: createReplicas("us"),
 		GlobalTableWitnessUpdates: []types.GlobalTableWitnessGroupUpdate{{Create: &types.CreateGlobalTableWitnessGroupMemberAction{RegionName: new("ap")}}},
 	}
 }
 
-func TestReplicaStrongTable(t *testing.T) {
+func TestReplicaScalingOfAStrongTable(t *testing.T) {
 	testLifeCycle(t, []string{"ap", "eu", "us"}, strongWithWitness(), tableUpdate{
-		ReplicaUpdates:            []types.ReplicationGroupUpdate{remove("eu")},
+		ReplicaUpdates:            []types.ReplicationGroupUpdate{deleteReplica("eu")},
 		GlobalTableWitnessUpdates: []types.GlobalTableWitnessGroupUpdate{{Delete: &types.DeleteGlobalTableWitnessGroupMemberAction{RegionName: new("ap")}}},
 	})
 }
 
 func TestTargetsCannotChangeDuringConversion(t *testing.T) {
-	replicaRun(t, []string{"ap", "eu", "us"}, nil, func(d deployment) {
+	runReplicaScaling(t, []string{"ap", "eu", "us"}, nil, func(d replicaRig) {
 		d.scaleWrites("")
 		d.scaleWrites("ages")
 		must.Succeed(d.t, d.updateTable("eu", strongWithWitness()))
@@ -188,11 +188,11 @@ func TestTargetsCannotChangeDuringConversion(t *testing.T) {
 }
 
 func TestChangesDuringPartitionConverge(t *testing.T) {
-	replicaRun(t, []string{"eu", "us"}, nil, func(d deployment) {
-		replicate(d, tableUpdate{ReplicaUpdates: create("us")})
+	runReplicaScaling(t, []string{"eu", "us"}, nil, func(d replicaRig) {
+		replicate(d, tableUpdate{ReplicaUpdates: createReplicas("us")})
 		d.Net.Cut("eu-1", "us-1")
-		must.Succeed(d.t, d.updateScaling("eu", scalingUpdate{ProvisionedWriteCapacityAutoScalingUpdate: replicaBounds(70, 100)}))
-		must.Succeed(d.t, d.updateScaling("us", scalingUpdate{ReplicaUpdates: readsOf("us", replicaBounds(1, 2))}))
+		must.Succeed(d.t, d.updateScaling("eu", scalingUpdate{ProvisionedWriteCapacityAutoScalingUpdate: scalingSettings(70, 100)}))
+		must.Succeed(d.t, d.updateScaling("us", scalingUpdate{ReplicaUpdates: readsOf("us", scalingSettings(1, 2))}))
 		d.await(d.capacity, "2/10, ages 8/5, eu 10, eu/ages 5", "us")
 		d.Net.HealAll()
 		d.await(d.scaling, "eu off/70-100@50 ages off/1-100@70, us 1-2@50/70-100@50 ages off/1-100@70", "eu", "us")
@@ -201,18 +201,18 @@ func TestChangesDuringPartitionConverge(t *testing.T) {
 	})
 }
 
-const replicaUsers = `{"Users": {
+const replicaScalingUsers = `{"Users": {
 	"admin": {"AccessKeys": [{"AccessKeyId": "key", "SecretAccessKey": "secret"}], "Policies": [{"Statement": [{"Effect": "Allow", "Action": "*", "Resource": "*"}]}]},
 	"local": {"AccessKeys": [{"AccessKeyId": "local", "SecretAccessKey": "secret"}], "Policies": [{"Statement": [
 		{"Effect": "Allow", "Action": "dynamodb:*", "Resource": "arn:aws:dynamodb:eu:*:table/orders"}]}]}}}`
 
 func TestRefusedUpdatesChangeNothing(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "credentials")
-	if err := os.WriteFile(file, []byte(replicaUsers), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte(replicaScalingUsers), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	replicaRun(t, []string{"eu", "us"}, func(c *process.Config) { c.Credentials = file }, func(d deployment) {
-		replicate(d, tableUpdate{ReplicaUpdates: create("us")})
+	runReplicaScaling(t, []string{"eu", "us"}, func(c *process.Config) { c.Credentials = file }, func(d replicaRig) {
+		replicate(d, tableUpdate{ReplicaUpdates: createReplicas("us")})
 		for want, in := range invalidUpdates() {
 			d.refused(d.updateScaling("eu", in), want)
 		}
@@ -224,11 +224,11 @@ func TestRefusedUpdatesChangeNothing(t *testing.T) {
 		for _, in := range []scalingUpdate{
 			{ProvisionedWriteCapacityAutoScalingUpdate: disabled},
 			{GlobalSecondaryIndexUpdates: []types.GlobalSecondaryIndexAutoScalingUpdate{{IndexName: new("ages"), ProvisionedWriteCapacityAutoScalingUpdate: disabled}}},
-			{ReplicaUpdates: readsOf("us", replicaBounds(1, 20))},
+			{ReplicaUpdates: readsOf("us", scalingSettings(1, 20))},
 		} {
 			d.refused(asLocal(in), "arn:aws:dynamodb:us:000000000000:table/orders")
 		}
-		must.Succeed(d.t, asLocal(scalingUpdate{ReplicaUpdates: readsOf("eu", replicaBounds(1, 20))}))
+		must.Succeed(d.t, asLocal(scalingUpdate{ReplicaUpdates: readsOf("eu", scalingSettings(1, 20))}))
 		d.await(d.scaling, "eu 1-20@50/1-100@70 ages off/1-100@70, us off/1-100@70 ages off/1-100@70", "eu", "us")
 	})
 }
@@ -236,7 +236,7 @@ func TestRefusedUpdatesChangeNothing(t *testing.T) {
 // invalidUpdates returns requests by a part of their error.
 func invalidUpdates() map[string]scalingUpdate {
 	edited := func(edit func(*types.AutoScalingSettingsUpdate)) scalingUpdate {
-		s := replicaBounds(1, 5)
+		s := scalingSettings(1, 5)
 		edit(s)
 		return scalingUpdate{ProvisionedWriteCapacityAutoScalingUpdate: s}
 	}
@@ -253,7 +253,7 @@ func invalidUpdates() map[string]scalingUpdate {
 		"between 10 and 90": edited(func(s *settings) {
 			s.ScalingPolicyUpdate.TargetTrackingScalingPolicyConfiguration.TargetValue = new(91.0)
 		}),
-		"only once":                    {ReplicaUpdates: append(readsOf("us", disabled), readsOf("us", replicaBounds(1, 5))...)},
+		"only once":                    {ReplicaUpdates: append(readsOf("us", disabled), readsOf("us", scalingSettings(1, 5))...)},
 		"without these replicas: [ap]": {ProvisionedWriteCapacityAutoScalingUpdate: disabled, ReplicaUpdates: readsOf("ap", disabled)},
 		"ResourceNotFoundException: Requested resource not found: Index: none": {
 			ProvisionedWriteCapacityAutoScalingUpdate: disabled,
@@ -263,7 +263,7 @@ func invalidUpdates() map[string]scalingUpdate {
 }
 
 // raiseIndexAboveMaximum sets 300 write units, once both regions have applied the maximum of 100.
-func raiseIndexAboveMaximum(d deployment) {
+func raiseIndexAboveMaximum(d replicaRig) {
 	d.Await("both controllers to apply the index's bounds", func() bool {
 		for _, region := range []string{"eu", "us"} {
 			n := d.At(region)
@@ -284,8 +284,8 @@ func raiseIndexAboveMaximum(d deployment) {
 
 // The controller of a region that is cut off sees no traffic, and scales in.
 func TestIdleRegionDoesNotScaleInTheBusyOne(t *testing.T) {
-	replicaRun(t, []string{"eu", "us"}, nil, func(d deployment) {
-		replicate(d, tableUpdate{ReplicaUpdates: create("us")})
+	runReplicaScaling(t, []string{"eu", "us"}, nil, func(d replicaRig) {
+		replicate(d, tableUpdate{ReplicaUpdates: createReplicas("us")})
 		eu, us := d.At("eu"), d.At("us")
 		raiseIndexAboveMaximum(d)
 		d.Net.Cut("eu-1", "us-1")

@@ -20,7 +20,7 @@ func TestBackgroundWorkIsNotThrottled(t *testing.T) {
 		n.CreateTable("source", provisioned(1))
 		expiring := large("large")
 		expiring["ttl"] = &types.AttributeValueMemberN{Value: fmt.Sprint(n.Node().Now().Unix() - 1)}
-		throttleExpect(t, "the first write", put(n, "source", expiring), served)
+		expectOutcome(t, "the first write", put(n, "source", expiring), served)
 
 		backup, err := n.Client.CreateBackup(ctx, &dynamodb.CreateBackupInput{TableName: name, BackupName: name})
 		if err != nil {
@@ -29,10 +29,10 @@ func TestBackgroundWorkIsNotThrottled(t *testing.T) {
 		restore := &dynamodb.RestoreTableFromBackupInput{BackupArn: backup.BackupDetails.BackupArn, TargetTableName: aws.String("restored")}
 		d.Await("the restore to start", func() bool { return errOf(n.Client.RestoreTableFromBackup(ctx, restore)) == nil })
 		n.AwaitActive("restored")
-		throttleExpect(t, "the first write after the restore", put(n, "restored", large("other")), served)
-		throttleExpect(t, "the second", put(n, "restored", key("a")), writeExceeded+"restored")
+		expectOutcome(t, "the first write after the restore", put(n, "restored", large("other")), served)
+		expectOutcome(t, "the second", put(n, "restored", key("a")), writeExceeded+"restored")
 
-		throttleExpect(t, "enabling TTL", errOf(n.Client.UpdateTimeToLive(ctx, &dynamodb.UpdateTimeToLiveInput{
+		expectOutcome(t, "enabling TTL", errOf(n.Client.UpdateTimeToLive(ctx, &dynamodb.UpdateTimeToLiveInput{
 			TableName: name, TimeToLiveSpecification: &types.TimeToLiveSpecification{AttributeName: aws.String("ttl"), Enabled: aws.Bool(true)},
 		})), served)
 		record := n.Record("source")
@@ -44,12 +44,12 @@ func TestBackgroundWorkIsNotThrottled(t *testing.T) {
 			found, err := n.Node().Router().Get(ctx, record, stored, true)
 			return err == nil && found == nil
 		})
-		throttleExpect(t, "a write after that", put(n, "source", key("a")), writeExceeded+"source")
+		expectOutcome(t, "a write after that", put(n, "source", key("a")), writeExceeded+"source")
 
-		throttleExpect(t, "DeleteTable", errOf(n.Client.DeleteTable(ctx, &dynamodb.DeleteTableInput{TableName: name})), served)
+		expectOutcome(t, "DeleteTable", errOf(n.Client.DeleteTable(ctx, &dynamodb.DeleteTableInput{TableName: name})), served)
 		d.Await("the deletion", func() bool { return n.Record("source") == nil })
 		n.CreateTable("source", provisioned(1))
-		throttleExpect(t, "a write to the recreated table", put(n, "source", key("a")), served)
+		expectOutcome(t, "a write to the recreated table", put(n, "source", key("a")), served)
 	})
 }
 
@@ -57,11 +57,11 @@ func TestBackfillIsNotCharged(t *testing.T) {
 	processtest.Run(t, enforcing(nil), func(t *testing.T, d *processtest.Deployment) {
 		n := d.At("eu")
 		n.CreateTable("source", provisioned(10_000))
-		throttleExpect(t, "the first write", put(n, "source", large("old")), served)
+		expectOutcome(t, "the first write", put(n, "source", large("old")), served)
 		var with dynamodb.CreateTableInput
-		throttleWithIndex(1)(&with)
+		withProvisionedIndex(1)(&with)
 		x := with.GlobalSecondaryIndexes[0]
-		throttleExpect(t, "adding an index", errOf(n.Client.UpdateTable(t.Context(), &dynamodb.UpdateTableInput{
+		expectOutcome(t, "adding an index", errOf(n.Client.UpdateTable(t.Context(), &dynamodb.UpdateTableInput{
 			TableName: aws.String("source"), AttributeDefinitions: with.AttributeDefinitions,
 			GlobalSecondaryIndexUpdates: []types.GlobalSecondaryIndexUpdate{{Create: &types.CreateGlobalSecondaryIndexAction{
 				IndexName: x.IndexName, KeySchema: x.KeySchema, Projection: x.Projection, ProvisionedThroughput: x.ProvisionedThroughput,
@@ -71,8 +71,8 @@ func TestBackfillIsNotCharged(t *testing.T) {
 			out, err := n.Client.Scan(t.Context(), &dynamodb.ScanInput{TableName: aws.String("source"), IndexName: x.IndexName})
 			return err == nil && out.Count == 1
 		})
-		throttleExpect(t, "the first write to the index", put(n, "source", large("new")), served)
-		throttleExpect(t, "the second", put(n, "source", key("a")),
+		expectOutcome(t, "the first write to the index", put(n, "source", large("new")), served)
+		expectOutcome(t, "the second", put(n, "source", key("a")),
 			"ProvisionedThroughputExceededException IndexWriteProvisionedThroughputExceeded source/index/by-g")
 	})
 }

@@ -28,7 +28,7 @@ func atMost(units int64) func(*dynamodb.CreateTableInput) {
 	}
 }
 
-func throttleWithIndex(units int64) func(*dynamodb.CreateTableInput) {
+func withProvisionedIndex(units int64) func(*dynamodb.CreateTableInput) {
 	return func(in *dynamodb.CreateTableInput) {
 		in.AttributeDefinitions = append(in.AttributeDefinitions, types.AttributeDefinition{AttributeName: aws.String("g"), AttributeType: "S"})
 		in.GlobalSecondaryIndexes = []types.GlobalSecondaryIndex{{
@@ -63,8 +63,8 @@ func setMode(n *processtest.Node, table, mode string) error {
 	}))
 }
 
-// describe is an error's code, and its throttling or cancellation reasons.
-func describe(err error) string {
+// describeError is an error's code, and its throttling or cancellation reasons.
+func describeError(err error) string {
 	var (
 		api      smithy.APIError
 		exceeded *types.ProvisionedThroughputExceededException
@@ -94,9 +94,9 @@ func describe(err error) string {
 
 const served = "<nil>"
 
-func throttleExpect(t *testing.T, what string, err error, want string) {
+func expectOutcome(t *testing.T, what string, err error, want string) {
 	t.Helper()
-	if got := describe(err); got != want {
+	if got := describeError(err); got != want {
 		t.Errorf("%s: got %s, want %s", what, got, want)
 	}
 }
@@ -104,11 +104,11 @@ func throttleExpect(t *testing.T, what string, err error, want string) {
 // exhaust uses up a table's read and write capacity of one unit a second.
 func exhaust(t *testing.T, n *processtest.Node, table string) {
 	t.Helper()
-	throttleExpect(t, "the first write", put(n, table, large("large")), served)
-	throttleExpect(t, "the first read", get(n, table, "large"), served)
+	expectOutcome(t, "the first write", put(n, table, large("large")), served)
+	expectOutcome(t, "the first read", get(n, table, "large"), served)
 }
 
-func TestOperations(t *testing.T) {
+func TestThrottlingOfOperations(t *testing.T) {
 	processtest.Run(t, enforcing(nil), func(t *testing.T, d *processtest.Deployment) {
 		n := d.At("eu")
 		n.CreateTable("empty", provisioned(1))
@@ -117,9 +117,9 @@ func TestOperations(t *testing.T) {
 		checkRejections(t, n)
 		checkPartialBatches(t, n)
 
-		throttleExpect(t, "an unknown mode", setMode(n, "empty", "on"), "ValidationException")
+		expectOutcome(t, "an unknown mode", setMode(n, "empty", "on"), "ValidationException")
 		for _, mode := range []string{"observe", "off"} {
-			throttleExpect(t, "tagging", setMode(n, "empty", mode), served)
+			expectOutcome(t, "tagging", setMode(n, "empty", mode), served)
 			if items := n.Scan("empty"); len(items) != 1 {
 				t.Errorf("in mode %s the table has %d items, but only one write was admitted", mode, len(items))
 			}
@@ -127,10 +127,10 @@ func TestOperations(t *testing.T) {
 		if items := n.Scan("free"); len(items) != 1 {
 			t.Errorf("the other table has %d items, want only that of the batch", len(items))
 		}
-		throttleExpect(t, "untagging", errOf(n.Client.UntagResource(t.Context(), &dynamodb.UntagResourceInput{
+		expectOutcome(t, "untagging", errOf(n.Client.UntagResource(t.Context(), &dynamodb.UntagResourceInput{
 			ResourceArn: aws.String(arnPrefix + "empty"), TagKeys: []string{catalog.ThrottlingTag},
 		})), served)
-		throttleExpect(t, "without the tag", put(n, "empty", key("a")), "ProvisionedThroughputExceededException TableWriteProvisionedThroughputExceeded empty")
+		expectOutcome(t, "without the tag", put(n, "empty", key("a")), "ProvisionedThroughputExceededException TableWriteProvisionedThroughputExceeded empty")
 	})
 }
 
@@ -145,31 +145,31 @@ func checkRejections(t *testing.T, n *processtest.Node) {
 		canceled = "TransactionCanceledException None ProvisionedThroughputExceeded"
 	)
 	ctx, c, empty, free := t.Context(), n.Client, aws.String("empty"), aws.String("free")
-	throttleExpect(t, "PutItem", put(n, "empty", key("a")), write)
-	throttleExpect(t, "GetItem", get(n, "empty", "a"), read)
-	throttleExpect(t, "an invalid PutItem", put(n, "empty", processtest.Item{"other": processtest.S("a")}), "ValidationException")
-	throttleExpect(t, "UpdateItem", errOf(c.UpdateItem(ctx, &dynamodb.UpdateItemInput{TableName: empty, Key: key("a")})), write)
-	throttleExpect(t, "DeleteItem", errOf(c.DeleteItem(ctx, &dynamodb.DeleteItemInput{TableName: empty, Key: key("large")})), write)
-	throttleExpect(t, "Scan", errOf(c.Scan(ctx, &dynamodb.ScanInput{TableName: empty})), read)
-	throttleExpect(t, "Query", errOf(c.Query(ctx, &dynamodb.QueryInput{
+	expectOutcome(t, "PutItem", put(n, "empty", key("a")), write)
+	expectOutcome(t, "GetItem", get(n, "empty", "a"), read)
+	expectOutcome(t, "an invalid PutItem", put(n, "empty", processtest.Item{"other": processtest.S("a")}), "ValidationException")
+	expectOutcome(t, "UpdateItem", errOf(c.UpdateItem(ctx, &dynamodb.UpdateItemInput{TableName: empty, Key: key("a")})), write)
+	expectOutcome(t, "DeleteItem", errOf(c.DeleteItem(ctx, &dynamodb.DeleteItemInput{TableName: empty, Key: key("large")})), write)
+	expectOutcome(t, "Scan", errOf(c.Scan(ctx, &dynamodb.ScanInput{TableName: empty})), read)
+	expectOutcome(t, "Query", errOf(c.Query(ctx, &dynamodb.QueryInput{
 		TableName: empty, KeyConditionExpression: aws.String("pk = :a"), ExpressionAttributeValues: processtest.Item{":a": processtest.S("a")},
 	})), read)
-	throttleExpect(t, "BatchWriteItem", errOf(c.BatchWriteItem(ctx, &dynamodb.BatchWriteItemInput{
+	expectOutcome(t, "BatchWriteItem", errOf(c.BatchWriteItem(ctx, &dynamodb.BatchWriteItemInput{
 		RequestItems: map[string][]types.WriteRequest{"empty": putRequest("a")},
 	})), write)
-	throttleExpect(t, "BatchGetItem", errOf(c.BatchGetItem(ctx, &dynamodb.BatchGetItemInput{
+	expectOutcome(t, "BatchGetItem", errOf(c.BatchGetItem(ctx, &dynamodb.BatchGetItemInput{
 		RequestItems: map[string]types.KeysAndAttributes{"empty": {Keys: []processtest.Item{key("a"), key("b")}}},
 	})), read)
-	throttleExpect(t, "TransactWriteItems", errOf(c.TransactWriteItems(ctx, &dynamodb.TransactWriteItemsInput{TransactItems: []types.TransactWriteItem{
+	expectOutcome(t, "TransactWriteItems", errOf(c.TransactWriteItems(ctx, &dynamodb.TransactWriteItemsInput{TransactItems: []types.TransactWriteItem{
 		{Put: &types.Put{TableName: free, Item: key("t")}}, {Put: &types.Put{TableName: empty, Item: key("t")}},
 	}})), canceled)
-	throttleExpect(t, "TransactGetItems", errOf(c.TransactGetItems(ctx, &dynamodb.TransactGetItemsInput{TransactItems: []types.TransactGetItem{
+	expectOutcome(t, "TransactGetItems", errOf(c.TransactGetItems(ctx, &dynamodb.TransactGetItemsInput{TransactItems: []types.TransactGetItem{
 		{Get: &types.Get{TableName: free, Key: key("t")}}, {Get: &types.Get{TableName: empty, Key: key("t")}},
 	}})), canceled)
 	for _, s := range [][2]string{{`SELECT * FROM "%s" WHERE pk = 's'`, read}, {`INSERT INTO "%s" VALUE {'pk':'s'}`, write}} {
 		ofFree, ofEmpty := aws.String(fmt.Sprintf(s[0], "free")), aws.String(fmt.Sprintf(s[0], "empty"))
-		throttleExpect(t, *ofEmpty, errOf(c.ExecuteStatement(ctx, &dynamodb.ExecuteStatementInput{Statement: ofEmpty})), s[1])
-		throttleExpect(t, "ExecuteTransaction", errOf(c.ExecuteTransaction(ctx, &dynamodb.ExecuteTransactionInput{
+		expectOutcome(t, *ofEmpty, errOf(c.ExecuteStatement(ctx, &dynamodb.ExecuteStatementInput{Statement: ofEmpty})), s[1])
+		expectOutcome(t, "ExecuteTransaction", errOf(c.ExecuteTransaction(ctx, &dynamodb.ExecuteTransactionInput{
 			TransactStatements: []types.ParameterizedStatement{{Statement: ofFree}, {Statement: ofEmpty}},
 		})), canceled)
 	}
@@ -202,10 +202,10 @@ func checkPartialBatches(t *testing.T, n *processtest.Node) {
 	}
 }
 
-func TestIndexesAndOnDemandTables(t *testing.T) {
+func TestThrottlingOfIndexesAndOnDemandTables(t *testing.T) {
 	processtest.Run(t, enforcing(nil), func(t *testing.T, d *processtest.Deployment) {
 		n, ctx := d.At("eu"), t.Context()
-		n.CreateTable("indexed", provisioned(10_000), throttleWithIndex(1))
+		n.CreateTable("indexed", provisioned(10_000), withProvisionedIndex(1))
 		n.CreateTable("capped", atMost(1))
 		n.CreateTable("hot")
 		transact := func(tables ...string) error {
@@ -216,36 +216,36 @@ func TestIndexesAndOnDemandTables(t *testing.T) {
 			return errOf(n.Client.TransactWriteItems(ctx, in))
 		}
 		// Two tables take a two-phase commit, whose index units are known when it locks.
-		throttleExpect(t, "the first writes", transact("indexed", "capped"), served)
-		throttleExpect(t, "a write beside an exhausted index", put(n, "indexed", key("a")),
+		expectOutcome(t, "the first writes", transact("indexed", "capped"), served)
+		expectOutcome(t, "a write beside an exhausted index", put(n, "indexed", key("a")),
 			"ProvisionedThroughputExceededException IndexWriteProvisionedThroughputExceeded indexed/index/by-g")
 		d.Await("the transaction's last write", func() bool {
 			out, err := n.Client.Scan(ctx, &dynamodb.ScanInput{TableName: aws.String("indexed")})
 			return err == nil && out.Count == 1
 		})
 		scan := &dynamodb.ScanInput{TableName: aws.String("indexed"), IndexName: aws.String("by-g")}
-		throttleExpect(t, "the first scan", errOf(n.Client.Scan(ctx, scan)), served)
-		throttleExpect(t, "the second scan", errOf(n.Client.Scan(ctx, scan)),
+		expectOutcome(t, "the first scan", errOf(n.Client.Scan(ctx, scan)), served)
+		expectOutcome(t, "the second scan", errOf(n.Client.Scan(ctx, scan)),
 			"ProvisionedThroughputExceededException IndexReadProvisionedThroughputExceeded indexed/index/by-g")
-		throttleExpect(t, "a read of the table", get(n, "indexed", "large"), served)
+		expectOutcome(t, "a read of the table", get(n, "indexed", "large"), served)
 
-		throttleExpect(t, "a write beyond the maximum", put(n, "capped", key("a")), "ThrottlingException TableWriteMaxOnDemandThroughputExceeded capped")
-		throttleExpect(t, "a transaction beyond it", transact("hot", "capped"), "TransactionCanceledException None ThrottlingError")
+		expectOutcome(t, "a write beyond the maximum", put(n, "capped", key("a")), "ThrottlingException TableWriteMaxOnDemandThroughputExceeded capped")
+		expectOutcome(t, "a transaction beyond it", transact("hot", "capped"), "TransactionCanceledException None ThrottlingError")
 
 		var err error
 		for i := 0; i < 20 && err == nil; i++ {
 			err = put(n, "hot", large("hot"))
 		}
-		throttleExpect(t, "a hot key", err, "ThrottlingException TableWriteKeyRangeThroughputExceeded hot")
+		expectOutcome(t, "a hot key", err, "ThrottlingException TableWriteKeyRangeThroughputExceeded hot")
 		time.Sleep(time.Second)
-		throttleExpect(t, "the key a second later", put(n, "hot", key("hot")), served)
+		expectOutcome(t, "the key a second later", put(n, "hot", key("hot")), served)
 	})
 }
 
 func TestLimitHoldsAcrossNodes(t *testing.T) {
 	processtest.Run(t, enforcing(map[string]int{"eu": 3}), func(t *testing.T, d *processtest.Deployment) {
 		d.At("eu-1").CreateTable("shared", provisioned(1))
-		throttleExpect(t, "the first write", put(d.At("eu-1"), "shared", large("large")), served)
+		expectOutcome(t, "the first write", put(d.At("eu-1"), "shared", large("large")), served)
 		// A bucket per node would admit 10 of these, five at each of the other nodes.
 		admitted := 0
 		for range 5 {
@@ -254,7 +254,7 @@ func TestLimitHoldsAcrossNodes(t *testing.T) {
 				if err := put(d.At(name), "shared", key("a")); err == nil {
 					admitted++
 				} else {
-					throttleExpect(t, name, err, "ProvisionedThroughputExceededException TableWriteProvisionedThroughputExceeded shared")
+					expectOutcome(t, name, err, "ProvisionedThroughputExceededException TableWriteProvisionedThroughputExceeded shared")
 				}
 			}
 		}
@@ -284,41 +284,41 @@ func TestRepeatedTransactionIsNotCanceled(t *testing.T) {
 				n.CreateTable(table, provisioned(1))
 			}
 			token := "token-" + tables[0]
-			throttleExpect(t, "the first attempt", transact(n, token, "a", tables), served)
+			expectOutcome(t, "the first attempt", transact(n, token, "a", tables), served)
 			for _, name := range d.NodesOf("eu") {
 				n := d.At(name)
-				d.Await("throttling at "+name, func() bool { return describe(put(n, tables[0], key("b"))) == writeExceeded+tables[0] })
-				throttleExpect(t, "the repeat at "+name, transact(n, token, "a", tables), served)
-				if got := describe(transact(n, "other", "a", tables)); !strings.HasPrefix(got, "TransactionCanceledException ProvisionedThroughputExceeded") {
+				d.Await("throttling at "+name, func() bool { return describeError(put(n, tables[0], key("b"))) == writeExceeded+tables[0] })
+				expectOutcome(t, "the repeat at "+name, transact(n, token, "a", tables), served)
+				if got := describeError(transact(n, "other", "a", tables)); !strings.HasPrefix(got, "TransactionCanceledException ProvisionedThroughputExceeded") {
 					t.Errorf("another token at %s: %s", name, got)
 				}
-				throttleExpect(t, "other values at "+name, transact(n, token, "changed", tables), "IdempotentParameterMismatchException")
+				expectOutcome(t, "other values at "+name, transact(n, token, "changed", tables), "IdempotentParameterMismatchException")
 			}
 		}
 	})
 }
 
-func TestReplicaOverride(t *testing.T) {
+func TestThrottlingWithAReplicaOverride(t *testing.T) {
 	processtest.Run(t, enforcing(map[string]int{"eu": 1, "us": 1}), func(t *testing.T, d *processtest.Deployment) {
 		eu, us := d.At("eu"), d.At("us")
 		eu.CreateTable("global")
 		eu.AddReplicas("global", "us")
-		throttleExpect(t, "the override", errOf(eu.Client.UpdateTable(t.Context(), &dynamodb.UpdateTableInput{
+		expectOutcome(t, "the override", errOf(eu.Client.UpdateTable(t.Context(), &dynamodb.UpdateTableInput{
 			TableName: aws.String("global"), ReplicaUpdates: []types.ReplicationGroupUpdate{{Update: &types.UpdateReplicationGroupMemberAction{
 				RegionName: aws.String("us"), OnDemandThroughputOverride: &types.OnDemandThroughputOverride{MaxReadRequestUnits: aws.Int64(1)},
 			}}},
 		})), served)
-		throttleExpect(t, "a write", put(eu, "global", large("large")), served)
+		expectOutcome(t, "a write", put(eu, "global", large("large")), served)
 		d.Await("the replica to throttle reads", func() bool {
-			return strings.HasPrefix(describe(get(us, "global", "large")), "ThrottlingException TableReadMaxOnDemandThroughputExceeded")
+			return strings.HasPrefix(describeError(get(us, "global", "large")), "ThrottlingException TableReadMaxOnDemandThroughputExceeded")
 		})
 		for range 3 {
-			throttleExpect(t, "a read in the other region", get(eu, "global", "large"), served)
+			expectOutcome(t, "a read in the other region", get(eu, "global", "large"), served)
 		}
 	})
 }
 
-func TestReplicas(t *testing.T) {
+func TestThrottlingOfReplicas(t *testing.T) {
 	processtest.Run(t, enforcing(map[string]int{"eu": 1, "us": 1, "ap": 1}), func(t *testing.T, d *processtest.Deployment) {
 		eu, us := d.At("eu"), d.At("us")
 		eu.CreateTable("global", atMost(1))
@@ -326,10 +326,10 @@ func TestReplicas(t *testing.T) {
 		eu.CreateTable("strong", atMost(1))
 		eu.MakeStrong("strong", "us", "ap")
 		for _, table := range []string{"global", "strong"} {
-			throttleExpect(t, "the first write in eu", put(eu, table, large("eu")), served)
-			throttleExpect(t, "the second write in eu", put(eu, table, key("a")), "ThrottlingException TableWriteMaxOnDemandThroughputExceeded "+table)
-			throttleExpect(t, "the first write in us", put(us, table, large("us")), served)
-			if got := describe(put(us, table, key("a"))); !strings.HasPrefix(got, "ThrottlingException") {
+			expectOutcome(t, "the first write in eu", put(eu, table, large("eu")), served)
+			expectOutcome(t, "the second write in eu", put(eu, table, key("a")), "ThrottlingException TableWriteMaxOnDemandThroughputExceeded "+table)
+			expectOutcome(t, "the first write in us", put(us, table, large("us")), served)
+			if got := describeError(put(us, table, key("a"))); !strings.HasPrefix(got, "ThrottlingException") {
 				t.Errorf("the second write to the replica of %s: %s", table, got)
 			}
 			d.Await("replication into an exhausted table", func() bool {
@@ -337,10 +337,10 @@ func TestReplicas(t *testing.T) {
 				return err == nil && out.Item != nil
 			})
 		}
-		throttleExpect(t, "a transaction on a strong table", errOf(eu.Client.TransactWriteItems(t.Context(), &dynamodb.TransactWriteItemsInput{
+		expectOutcome(t, "a transaction on a strong table", errOf(eu.Client.TransactWriteItems(t.Context(), &dynamodb.TransactWriteItemsInput{
 			TransactItems: []types.TransactWriteItem{{Put: &types.Put{TableName: aws.String("strong"), Item: key("t")}}},
 		})), "ValidationException")
-		throttleExpect(t, "tagging the strong table", setMode(eu, "strong", "off"), served)
-		throttleExpect(t, "a write in mode off", put(eu, "strong", key("a")), served)
+		expectOutcome(t, "tagging the strong table", setMode(eu, "strong", "off"), served)
+		expectOutcome(t, "a write in mode off", put(eu, "strong", key("a")), served)
 	})
 }

@@ -32,8 +32,8 @@ func halves(split bool) []*catalog.Partition {
 }
 
 // withOneRange gives the table one key range, and enough saved capacity that only its limit applies.
-func withOneRange(t *testing.T, test func(*throttleFixture, *fakePartitions)) {
-	throttleRun(t, schema.Provisioned, func(f *throttleFixture) {
+func withOneRange(t *testing.T, test func(*limiterFixture, *fakePartitions)) {
+	runLimiter(t, schema.Provisioned, func(f *limiterFixture) {
 		p := new(fakePartitions)
 		f.limiter.UsePartitions(p)
 		f.table.WriteUnits, f.table.Indexes[0].WriteUnits = 1000, 100_000
@@ -44,7 +44,7 @@ func withOneRange(t *testing.T, test func(*throttleFixture, *fakePartitions)) {
 
 func TestASplitLiftsThePartitionLimit(t *testing.T) {
 	for _, strong := range []bool{false, true} {
-		withOneRange(t, func(f *throttleFixture, p *fakePartitions) {
+		withOneRange(t, func(f *limiterFixture, p *fakePartitions) {
 			if p.stored = f.table; strong {
 				p.stored, f.table.Strong = new(catalog.Table), new(catalog.Strong)
 			}
@@ -65,7 +65,7 @@ func TestASplitLiftsThePartitionLimit(t *testing.T) {
 }
 
 func TestRejectionsThatNoSplitPreventsAreNotReported(t *testing.T) {
-	withOneRange(t, func(f *throttleFixture, p *fakePartitions) {
+	withOneRange(t, func(f *limiterFixture, p *fakePartitions) {
 		f.table.Partitions = halves(true)
 		f.expect("scans", f.offer(4000, func(int) throttle.Access { return throttle.Access{Table: f.table, Scan: true, MinUnits: 1} }), 3000)
 		f.expect("one key of a co-located index", f.offer(1500, func(i int) throttle.Access { return f.put(string(rune('a'+i)), "hot") }), 1000)
@@ -80,7 +80,7 @@ func TestRejectionsThatNoSplitPreventsAreNotReported(t *testing.T) {
 }
 
 func TestAPartitionedIndexSplitsByItsOwnKeys(t *testing.T) {
-	withOneRange(t, func(f *throttleFixture, p *fakePartitions) {
+	withOneRange(t, func(f *limiterFixture, p *fakePartitions) {
 		x := &f.table.Indexes[0]
 		f.table.WriteUnits, x.WriteUnits = 100_000, 1000
 		hidden := &catalog.Table{IndexOf: &catalog.IndexOf{IndexID: x.ID, Phase: catalog.IndexActive}, Partitions: halves(false)}

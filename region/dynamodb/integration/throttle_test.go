@@ -17,8 +17,8 @@ import (
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
-// throttleFixture is one node's limiter and an enforced table with a global and a local index.
-type throttleFixture struct {
+// limiterFixture is one node's limiter and an enforced table with a global and a local index.
+type limiterFixture struct {
 	t       *testing.T
 	limiter *throttle.Limiter
 	buffer  throttle.Buffer
@@ -27,7 +27,7 @@ type throttleFixture struct {
 	last throttle.Access
 }
 
-func throttleRun(t *testing.T, billing string, test func(*throttleFixture)) {
+func runLimiter(t *testing.T, billing string, test func(*limiterFixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		buckets := quota.New(quota.Options{})
 		defer buckets.Close()
@@ -37,12 +37,12 @@ func throttleRun(t *testing.T, billing string, test func(*throttleFixture)) {
 		}}
 		table.AddIndex(schema.Index{Name: "global", Partition: key("g")})
 		table.AddIndex(schema.Index{Name: "local", Local: true, Partition: key("pk"), Sort: key("l")})
-		test(&throttleFixture{t: t, limiter: throttle.New(buckets, time.Now), table: table})
+		test(&limiterFixture{t: t, limiter: throttle.New(buckets, time.Now), table: table})
 	})
 }
 
 // put is the write of a small item. Its key in the global index is g.
-func (f *throttleFixture) put(pk, g string) throttle.Access {
+func (f *limiterFixture) put(pk, g string) throttle.Access {
 	it := item.NewItem(item.Attribute{Name: "pk", Value: item.String(pk)}, item.Attribute{Name: "g", Value: item.String(g)})
 	key, err := f.table.EncodeKey(it)
 	if err != nil {
@@ -51,16 +51,16 @@ func (f *throttleFixture) put(pk, g string) throttle.Access {
 	return throttle.Access{Table: f.table, Key: key, MinUnits: 1, Command: &command.Command{Kind: command.Put, Key: key, Item: item.Encode(it)}}
 }
 
-func (f *throttleFixture) spread(i int) throttle.Access {
+func (f *limiterFixture) spread(i int) throttle.Access {
 	return f.put(strconv.Itoa(i), strconv.Itoa(i))
 }
 
-func (f *throttleFixture) get(pk string) throttle.Access {
+func (f *limiterFixture) get(pk string) throttle.Access {
 	return throttle.Access{Table: f.table, Key: f.put(pk, pk).Key, MinUnits: 1}
 }
 
 // offer makes n accesses at one instant, and returns how many exceeded no limit.
-func (f *throttleFixture) offer(n int, access func(i int) throttle.Access) (within int) {
+func (f *limiterFixture) offer(n int, access func(i int) throttle.Access) (within int) {
 	for i := range n {
 		f.buffer.Reset()
 		one := []throttle.Access{access(i)}
@@ -80,14 +80,14 @@ func (f *throttleFixture) offer(n int, access func(i int) throttle.Access) (with
 	return within
 }
 
-func (f *throttleFixture) expect(what string, got, want int) {
+func (f *limiterFixture) expect(what string, got, want int) {
 	f.t.Helper()
 	if math.Abs(float64(got-want)) > 1 { // the last access may overdraw a bucket
 		f.t.Errorf("%s: %d accesses were within the limits, want %d", what, got, want)
 	}
 }
 
-func (f *throttleFixture) expectReason(want string) {
+func (f *limiterFixture) expectReason(want string) {
 	f.t.Helper()
 	if got := f.last.Exception("").Throttling; len(got) != 1 || got[0].Reason != want {
 		f.t.Errorf("the reasons are %v, want %s", got, want)
@@ -95,7 +95,7 @@ func (f *throttleFixture) expectReason(want string) {
 }
 
 func TestBurstGrowsWithTheTableUpToFiveMinutes(t *testing.T) {
-	throttleRun(t, schema.Provisioned, func(f *throttleFixture) {
+	runLimiter(t, schema.Provisioned, func(f *limiterFixture) {
 		f.table.WriteUnits = 2
 		f.expect("a new table", f.offer(100, f.spread), 2)
 		time.Sleep(20 * time.Second)
@@ -111,7 +111,7 @@ func TestBurstGrowsWithTheTableUpToFiveMinutes(t *testing.T) {
 }
 
 func TestObserveLeavesNoDebt(t *testing.T) {
-	throttleRun(t, schema.Provisioned, func(f *throttleFixture) {
+	runLimiter(t, schema.Provisioned, func(f *limiterFixture) {
 		f.table.WriteUnits, f.table.Throttling = 10, catalog.ThrottlingObserve
 		for range 3 {
 			f.expect("a second", f.offer(100, f.spread), 10)
@@ -124,7 +124,7 @@ func TestObserveLeavesNoDebt(t *testing.T) {
 }
 
 func TestPartitionLimits(t *testing.T) {
-	throttleRun(t, schema.PayPerRequest, func(f *throttleFixture) {
+	runLimiter(t, schema.PayPerRequest, func(f *limiterFixture) {
 		f.expect("writes of one key", f.offer(1500, func(i int) throttle.Access { return f.put("hot", strconv.Itoa(i)) }), 1000)
 		f.expectReason("TableWriteKeyRangeThroughputExceeded")
 		f.expect("reads of one key", f.offer(3500, func(int) throttle.Access { return f.get("hot") }), 3000)
@@ -150,7 +150,7 @@ func TestPartitionLimits(t *testing.T) {
 }
 
 func TestWarmThroughputOfAnIndexAddsKeyRanges(t *testing.T) {
-	throttleRun(t, schema.PayPerRequest, func(f *throttleFixture) {
+	runLimiter(t, schema.PayPerRequest, func(f *limiterFixture) {
 		global := f.table.Index("global")
 		definition := index.Of(global)
 		query := func(i int) throttle.Access {
@@ -164,7 +164,7 @@ func TestWarmThroughputOfAnIndexAddsKeyRanges(t *testing.T) {
 }
 
 func TestEvenTrafficReachesTheProvisionedCapacity(t *testing.T) {
-	throttleRun(t, schema.Provisioned, func(f *throttleFixture) {
+	runLimiter(t, schema.Provisioned, func(f *limiterFixture) {
 		f.table.ReadUnits, f.table.WriteUnits = 1, 5000
 		f.table.Indexes[0].ReadUnits, f.table.Indexes[0].WriteUnits = 1, 5000
 		f.expect("even writes", f.offer(5500, f.spread), 5000)
@@ -172,7 +172,7 @@ func TestEvenTrafficReachesTheProvisionedCapacity(t *testing.T) {
 }
 
 func TestAdmissionDoesNotAllocate(t *testing.T) {
-	throttleRun(t, schema.Provisioned, func(f *throttleFixture) {
+	runLimiter(t, schema.Provisioned, func(f *limiterFixture) {
 		f.table.ReadUnits = 1000
 		get := f.get("a")
 		for _, mode := range []catalog.ThrottlingMode{catalog.ThrottlingOff, catalog.ThrottlingObserve, catalog.ThrottlingEnforce} {
