@@ -72,7 +72,7 @@ func scan(t *testing.T, n *processtest.Node, table string) error {
 	return err
 }
 
-func problems(t *testing.T, n *processtest.Node) (found []string) {
+func accountProblems(t *testing.T, n *processtest.Node) (found []string) {
 	for _, p := range n.Status(t.Context()).Problems {
 		if p.Code == "policy_weakened" || p.Code == "settings_differ" {
 			found = append(found, p.Subject.Kind+strings.Join(p.Tables, ""))
@@ -123,7 +123,7 @@ func TestPoliciesFromAWSApply(t *testing.T) {
 						t.Errorf("%s is not in account %s", aws.ToString(arn), account)
 					}
 				}
-				if got := problems(t, n); got != nil {
+				if got := accountProblems(t, n); got != nil {
 					t.Errorf("problems = %v", got)
 				}
 			})
@@ -173,7 +173,7 @@ func TestExistingWeakenedPoliciesAreListed(t *testing.T) {
 	configure := func(c *process.Config) { c.Credentials, c.AccountAliases = file, aliases }
 	processtest.Run(t, processtest.Options{Regions: map[string]int{"eu": 3}, Durable: true, Configure: configure}, func(t *testing.T, d *processtest.Deployment) {
 		await := func(want ...string) {
-			d.Await(fmt.Sprint("the problems ", want), func() bool { return slices.Equal(problems(t, d.At("eu-2")), want) })
+			d.Await(fmt.Sprint("the problems ", want), func() bool { return slices.Equal(accountProblems(t, d.At("eu-2")), want) })
 		}
 		d.At("eu").CreateTable("orders", func(in *dynamodb.CreateTableInput) { in.ResourcePolicy = tablePolicy("orders") })
 		await()

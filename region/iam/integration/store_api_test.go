@@ -31,7 +31,7 @@ func showTags(all []types.Tag) (text string) {
 }
 
 func TestLifeOfAUser(t *testing.T) {
-	run(t, processtest.Options{}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{}, onlyAdmin, func(w *world) {
 		c, ctx, name := w.iam("eu"), w.t.Context(), new("app")
 		user := must.Get(c.CreateUser(ctx, &iam.CreateUserInput{UserName: name, Path: new("/shop/"), Tags: tags("Team", "a b", "x", "")})).User
 		w.want(*user.Arn+" "+showTags(user.Tags), arnPrefix+"user/shop/app Team=a b;x=;")
@@ -83,7 +83,7 @@ func TestLifeOfAUser(t *testing.T) {
 }
 
 func TestVersionsOfAManagedPolicy(t *testing.T) {
-	run(t, processtest.Options{}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{}, onlyAdmin, func(w *world) {
 		c, ctx := w.iam("eu"), w.t.Context()
 		key := w.addUser("eu", "app", allow("sts:AssumeRole"))
 		for document, want := range map[*string]string{
@@ -133,7 +133,7 @@ func TestVersionsOfAManagedPolicy(t *testing.T) {
 }
 
 func TestLimitedKeys(t *testing.T) {
-	run(t, processtest.Options{}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{}, onlyAdmin, func(w *world) {
 		ctx := w.t.Context()
 		const team = arnPrefix + "user/team/*"
 		c := w.iamAs("eu", w.addUser("eu", "lead", policyOf(
@@ -165,7 +165,7 @@ func TestLimitedKeys(t *testing.T) {
 }
 
 func TestPathDoesNotHideTheAccount(t *testing.T) {
-	run(t, processtest.Options{}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{}, onlyAdmin, func(w *world) {
 		w.addRole("eu", "/", "ops") // it trusts the account
 		key := w.addUser("eu", "app", allow("*"))
 		must.Get(w.iam("eu").UpdateUser(w.t.Context(), &iam.UpdateUserInput{UserName: new("app"), NewPath: new("/x:oidc-provider/")}))
@@ -174,7 +174,7 @@ func TestPathDoesNotHideTheAccount(t *testing.T) {
 }
 
 func TestRoleForAnAWSService(t *testing.T) {
-	run(t, processtest.Options{}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{}, onlyAdmin, func(w *world) {
 		c, ctx, name := w.iam("eu"), w.t.Context(), new("function")
 		must.Get(c.CreateRole(ctx, &iam.CreateRoleInput{RoleName: name, AssumeRolePolicyDocument: trusting(`{"Service":"lambda.amazonaws.com"}`)}))
 		w.want(outcome(w.assume("eu", admin, "role/function")), "AccessDenied")
@@ -189,7 +189,7 @@ func TestRoleForAnAWSService(t *testing.T) {
 
 func TestFilePoliciesMayNameStoredUsers(t *testing.T) {
 	file := fileWith(0, `"Roles": {"ops": {"AssumeRolePolicyDocument": `+*trusting(`{"AWS":"` + arnPrefix + `user/app"}`)+`}}, `)
-	run(t, processtest.Options{}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{}, onlyAdmin, func(w *world) {
 		app := w.addUser("eu", "app", allow("dynamodb:Scan"))
 		w.replaceFile(file, "eu-1")
 		w.want(outcome(w.assume("eu", app, "role/ops")), ok)
@@ -201,7 +201,7 @@ func TestFilePoliciesMayNameStoredUsers(t *testing.T) {
 }
 
 func TestSignaturesForTheGlobalRegion(t *testing.T) {
-	run(t, processtest.Options{}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{}, onlyAdmin, func(w *world) {
 		for region, want := range map[string]string{"us-east-1": ok, "eu": ok, "ap-south-1": "SignatureDoesNotMatch"} {
 			config := w.config("eu", admin)
 			config.Region = region

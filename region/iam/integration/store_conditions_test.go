@@ -14,7 +14,7 @@ import (
 )
 
 func TestDenyByIssueTimeEndsOnlyOlderSessions(t *testing.T) {
-	run(t, processtest.Options{}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{}, onlyAdmin, func(w *world) {
 		w.addRole("eu", "/", "worker")
 		older := must.Get(w.assume("eu", admin, "role/worker"))
 		w.wantAt(older, ok, "eu")
@@ -32,7 +32,7 @@ func TestImportStoresNoPolicyThatVersion12CannotRead(t *testing.T) {
 	file := `{"Users": {` + adminEntry + `, "app": {"AccessKeys": [{"AccessKeyId": "APP", "SecretAccessKey": "other"}],
 		"Policies": [` + *allow("dynamodb:TransactWriteItems") + `]}}}`
 	for version, want := range map[command.ClusterVersion]string{command.V12: "cluster version 13", command.V13: "200 "} {
-		run(t, processtest.Options{Configure: func(c *process.Config) { c.Node.Level = version }}, file, func(w *world) {
+		runIdentityStore(t, processtest.Options{Configure: func(c *process.Config) { c.Node.Level = version }}, file, func(w *world) {
 			w.Await("the cluster version", func() bool { return w.At("eu").Node().Level() == version })
 			w.wantText(w.operate("eu", http.MethodPost, "/iam/import?keep=admin"), want)
 		})
@@ -46,7 +46,7 @@ func TestNewerPoliciesWaitForAllRegionsThatShareTheUsers(t *testing.T) {
 				c.Node.Level = version
 			}
 		}
-		run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Configure: configure}, onlyAdmin, func(w *world) {
+		runIdentityStore(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Configure: configure}, onlyAdmin, func(w *world) {
 			w.addRole("eu", "/", "worker")
 			time.Sleep(time.Minute) // for the regions to report their versions
 			c, ctx := w.iam("eu"), w.t.Context()

@@ -19,7 +19,7 @@ func TestImportedExampleSecretIsRefusedAndReported(t *testing.T) {
 	entry := strings.NewReplacer(`"admin"`, `"app"`, `"key"`, `"`+example.AccessKeyID+`"`, `"secret"`, `"`+example.SecretAccessKey+`"`).Replace(adminEntry)
 	var isExample func(string) bool
 	o := processtest.Options{Durable: true, Configure: func(c *process.Config) { c.IsExampleSecret = isExample }}
-	run(t, o, `{"Users": {`+adminEntry+`,`+entry+`}}`, func(w *world) {
+	runIdentityStore(t, o, `{"Users": {`+adminEntry+`,`+entry+`}}`, func(w *world) {
 		reported := func() string {
 			return fmt.Sprint(strings.Contains(w.operate("eu", http.MethodGet, "/production"), example.AccessKeyID+" of user app"),
 				strings.Contains(fmt.Sprint(w.At("eu").Status(w.t.Context()).Problems), "stored_key_refused"))

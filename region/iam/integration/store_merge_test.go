@@ -26,7 +26,7 @@ func (w *world) deletePolicy(node, user, name string) {
 }
 
 func TestMergeAfterACutLink(t *testing.T) {
-	run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}}, onlyAdmin, func(w *world) {
 		mixed, repeated, deleted := w.addUser("eu", "mixed", denyListing), w.addUser("eu", "repeated", denyListing), w.addUser("eu", "deleted", allow("*"))
 		time.Sleep(2 * time.Second)
 		w.separate("eu", "us")
@@ -56,7 +56,7 @@ func TestMergeAfterACutLink(t *testing.T) {
 }
 
 func TestOnlyTagsThatAPolicyTestsConflict(t *testing.T) {
-	run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}}, onlyAdmin, func(w *world) {
 		tag := func(node, user, key string) {
 			must.Get(w.iam(node).TagUser(w.t.Context(), &iam.TagUserInput{UserName: &user, Tags: tags(key, "yes")}))
 		}
@@ -79,7 +79,7 @@ func TestOnlyTagsThatAPolicyTestsConflict(t *testing.T) {
 // One of the changes in us falls between eu's reading its state and sending it the merged one.
 func TestChangeDuringAnExchangeIsChecked(t *testing.T) {
 	const delay = 200 * time.Millisecond
-	run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}}, onlyAdmin, func(w *world) {
 		w.Net.SetDelay("eu-1", "us-1", delay, 0)
 		w.Net.SetDelay("us-1", "eu-1", delay, 0)
 		for i := range 4 {
@@ -102,7 +102,7 @@ func TestRegionAtVersion12ConvergesWithANewerOne(t *testing.T) {
 			c.Node.Level = command.V12
 		}
 	}
-	run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Configure: configure}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Configure: configure}, onlyAdmin, func(w *world) {
 		key := w.addUser("us", "app", allow("*"))
 		time.Sleep(2 * time.Second)
 		w.separate("eu", "us")
@@ -118,7 +118,7 @@ func TestRegionAtVersion12ConvergesWithANewerOne(t *testing.T) {
 }
 
 func TestRebuiltRegionStaysDisabled(t *testing.T) {
-	run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Durable: true}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Durable: true}, onlyAdmin, func(w *world) {
 		rebuild := func() {
 			w.Wipe("eu")
 			w.Start("eu-1")

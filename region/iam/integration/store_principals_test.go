@@ -102,7 +102,7 @@ func (w *world) missing(node string) (found string) {
 }
 
 func TestTablePolicyFollowsItsUsers(t *testing.T) {
-	run(t, processtest.Options{}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{}, onlyAdmin, func(w *world) {
 		w.At("eu").CreateTable("orders")
 		bob, sam := w.addUser("eu", "bob", allow("*")), w.addPlainUser("eu", "sam")
 		statements := []string{scans("Deny", "user/bob"), scans("Allow", "user/sam")}
@@ -129,7 +129,7 @@ func TestTablePolicyFollowsItsUsers(t *testing.T) {
 }
 
 func TestPoliciesFollowARole(t *testing.T) {
-	run(t, processtest.Options{}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{}, onlyAdmin, func(w *world) {
 		c, ctx, name := w.iam("eu"), w.t.Context(), new("ops")
 		w.At("eu").CreateTable("orders")
 		ann := w.addPlainUser("eu", "ann")
@@ -152,7 +152,7 @@ func TestPoliciesFollowARole(t *testing.T) {
 }
 
 func TestPolicyThatNamesNobodyIsRefused(t *testing.T) {
-	run(t, processtest.Options{Regions: map[string]int{"eu": 3}}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{Regions: map[string]int{"eu": 3}}, onlyAdmin, func(w *world) {
 		c, ctx := w.iam("eu-1"), w.t.Context()
 		w.At("eu-2").CreateTable("orders")
 		must.Get(c.CreateUser(ctx, &iam.CreateUserInput{UserName: new("bob"), Path: new("/sales/")}))
@@ -173,7 +173,7 @@ func TestPolicyThatNamesNobodyIsRefused(t *testing.T) {
 }
 
 func TestPolicyNamesAUserThatAnotherRegionHasJustCreated(t *testing.T) {
-	run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}}, onlyAdmin, func(w *world) {
 		w.Net.SetDelay("eu-1", "us-1", 100*time.Millisecond, 0)
 		w.Net.SetDelay("us-1", "eu-1", 100*time.Millisecond, 0)
 		w.At("eu").CreateTable("orders")
@@ -193,7 +193,7 @@ func TestPolicyNamesAUserThatAnotherRegionHasJustCreated(t *testing.T) {
 }
 
 func TestAnyCredentialsAcceptUnknownPrincipals(t *testing.T) {
-	run(t, processtest.Options{Configure: func(c *process.Config) { c.Credentials = "" }}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{Configure: func(c *process.Config) { c.Credentials = "" }}, onlyAdmin, func(w *world) {
 		w.At("eu").CreateTable("orders")
 		w.want(w.putTablePolicy("eu", scans("Allow", "user/bob"))+w.createRole("eu", "ops", "user/bob"), "okok")
 		w.addPlainUser("eu", "bob")
@@ -205,7 +205,7 @@ func TestAnyCredentialsAcceptUnknownPrincipals(t *testing.T) {
 }
 
 func TestDenySurvivesImportAndHiding(t *testing.T) {
-	run(t, processtest.Options{}, fileWith(2, ""), func(w *world) {
+	runIdentityStore(t, processtest.Options{}, fileWith(2, ""), func(w *world) {
 		w.At("eu").CreateTable("orders")
 		bob := w.addUser("eu", "bob", allow("*"))
 		w.want(w.putTablePolicy("eu", scans("Deny", "user/app0"), scans("Deny", "user/bob")), ok)
@@ -231,7 +231,7 @@ func TestFileRoleKeepsItsPrincipals(t *testing.T) {
 		return fileWith(0, `"Roles": {"ops": {"AssumeRolePolicyDocument": `+*trusting(`{"AWS":[` + principals + `]}`)+`}}, `)
 	}
 	const ann, anna = `"` + arnPrefix + `user/ann"`, `"` + arnPrefix + `user/anna"`
-	run(t, processtest.Options{}, withRole(ann), func(w *world) {
+	runIdentityStore(t, processtest.Options{}, withRole(ann), func(w *world) {
 		c, ctx := w.iam("eu"), w.t.Context()
 		create := func(name string) string { return outcome(c.CreateUser(ctx, &iam.CreateUserInput{UserName: &name})) }
 		w.want(create("ann")+" "+create("bob")+" "+w.rename("eu", "bob", "/", "ann")+" "+w.missing("eu"), refused+" ok "+refused+" credentials[]")
@@ -267,7 +267,7 @@ func (v versions) upgrade(w *world, region string) {
 
 func TestUpgradeBindsStoredPolicies(t *testing.T) {
 	v := versions{}
-	run(t, processtest.Options{Durable: true, Configure: v.configure}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{Durable: true, Configure: v.configure}, onlyAdmin, func(w *world) {
 		ctx := w.t.Context()
 		w.At("eu").CreateTable("orders")
 		bob, ann, sam := w.addUser("eu", "bob", allow("*")), w.addPlainUser("eu", "ann"), w.addPlainUser("eu", "sam")
@@ -299,7 +299,7 @@ func TestUpgradeBindsStoredPolicies(t *testing.T) {
 
 func TestRenameWaitsForRegionsThatShareTheUsers(t *testing.T) {
 	v := versions{"eu": true}
-	run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Durable: true, Configure: v.configure}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Durable: true, Configure: v.configure}, onlyAdmin, func(w *world) {
 		w.At("us").CreateTable("orders")
 		bob := w.addUser("us", "bob", allow("*"))
 		w.want(w.putTablePolicy("us", scans("Deny", "user/bob"))+w.createRole("us", "ops", "user/bob"), "okok")
@@ -317,7 +317,7 @@ func TestRenameWaitsForRegionsThatShareTheUsers(t *testing.T) {
 func TestRestoredPoliciesFindTheirUsers(t *testing.T) {
 	for _, bound := range []bool{false, true} {
 		v := versions{"eu": bound}
-		run(t, processtest.Options{Durable: true, Configure: v.configure}, onlyAdmin, func(w *world) {
+		runIdentityStore(t, processtest.Options{Durable: true, Configure: v.configure}, onlyAdmin, func(w *world) {
 			w.At("eu").CreateTable("orders")
 			bob, ann := w.addUser("eu", "bob", allow("*")), w.addPlainUser("eu", "ann")
 			w.want(w.putTablePolicy("eu", scans("Deny", "user/bob"), scans("Allow", "user/ann")), ok)
@@ -344,7 +344,7 @@ func TestRestoredPoliciesFindTheirUsers(t *testing.T) {
 func TestBackupFromBeforeARenameDeniesTheUser(t *testing.T) {
 	for _, bound := range []bool{false, true} {
 		v := versions{"eu": bound}
-		run(t, processtest.Options{Durable: true, Configure: v.configure}, onlyAdmin, func(w *world) {
+		runIdentityStore(t, processtest.Options{Durable: true, Configure: v.configure}, onlyAdmin, func(w *world) {
 			w.At("eu").CreateTable("orders")
 			bob, ann := w.addUser("eu", "bob", allow("*")), w.addUser("eu", "ann", allow("*"))
 			w.want(w.putTablePolicy("eu", scans("Deny", "user/bob")), ok)
@@ -371,7 +371,7 @@ func TestBackupFromBeforeARenameDeniesTheUser(t *testing.T) {
 }
 
 func TestRestoredPolicyAllowsNoNamesake(t *testing.T) {
-	run(t, processtest.Options{Durable: true}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{Durable: true}, onlyAdmin, func(w *world) {
 		w.At("eu").CreateTable("orders")
 		sam, ann := w.addPlainUser("eu", "sam"), w.addPlainUser("eu", "ann")
 		w.want(w.putTablePolicy("eu", scans("Allow", "user/sam"), scans("Allow", "user/ann")), ok)
@@ -394,7 +394,7 @@ func TestRestoredPolicyAllowsNoNamesake(t *testing.T) {
 
 func TestDenyOfARenamedUserSurvivesARestoreWithoutUsers(t *testing.T) {
 	store := "shop"
-	run(t, processtest.Options{Durable: true, Configure: func(c *process.Config) { c.IdentityStore = store }}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{Durable: true, Configure: func(c *process.Config) { c.IdentityStore = store }}, onlyAdmin, func(w *world) {
 		w.At("eu").CreateTable("orders")
 		w.addUser("eu", "bob", allow("*"))
 		w.want(w.putTablePolicy("eu", scans("Deny", "user/bob")), ok)
@@ -420,7 +420,7 @@ func TestDenyOfARenamedUserSurvivesARestoreWithoutUsers(t *testing.T) {
 }
 
 func TestStreamPolicyFollowsItsUsers(t *testing.T) {
-	run(t, processtest.Options{}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{}, onlyAdmin, func(w *world) {
 		w.At("eu").CreateTable("orders", func(in *dynamodb.CreateTableInput) {
 			in.StreamSpecification = &types.StreamSpecification{StreamEnabled: new(true), StreamViewType: types.StreamViewTypeNewImage}
 		})
@@ -443,7 +443,7 @@ func TestStreamPolicyFollowsItsUsers(t *testing.T) {
 }
 
 func TestStrongTablePolicyFollowsItsUsers(t *testing.T) {
-	run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}}, onlyAdmin, func(w *world) {
 		w.At("eu").CreateTable("orders")
 		w.At("eu").MakeStrong("orders", "us", "ap")
 		bob, sam := w.addUser("eu", "bob", allow("*")), w.addPlainUser("eu", "sam")

@@ -21,7 +21,7 @@ import (
 
 func TestRevocationReachesAllNodesAndEndsSessions(t *testing.T) {
 	nodes := []string{"eu-1", "eu-2", "eu-3", "us-1", "us-2", "us-3"}
-	run(t, processtest.Options{Regions: map[string]int{"eu": 3, "us": 3}}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{Regions: map[string]int{"eu": 3, "us": 3}}, onlyAdmin, func(w *world) {
 		for _, eu := range nodes[:3] {
 			for _, us := range nodes[3:] {
 				w.Net.SetDelay(eu, us, 150*time.Millisecond, 0)
@@ -58,7 +58,7 @@ func TestRevocationReachesAllNodesAndEndsSessions(t *testing.T) {
 }
 
 func TestSessionsDoNotPassToANewRoleOfTheSameName(t *testing.T) {
-	run(t, processtest.Options{}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{}, onlyAdmin, func(w *world) {
 		w.addRole("eu", "/", "ops")
 		session := must.Get(w.assume("eu", admin, "role/ops"))
 		w.wantAt(session, ok, "eu")
@@ -71,7 +71,7 @@ func TestSessionsDoNotPassToANewRoleOfTheSameName(t *testing.T) {
 }
 
 func TestRevokedKeyCannotCreateAnotherBeforeItsNodeKnows(t *testing.T) {
-	run(t, processtest.Options{Regions: map[string]int{"eu": 3}}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{Regions: map[string]int{"eu": 3}}, onlyAdmin, func(w *world) {
 		key := w.addUser("eu-2", "app", allow("*"))
 		w.want(w.deleteKey("eu-1", "app", key), ok)
 		w.want(outcome(w.iamAs("eu-2", key).CreateAccessKey(w.t.Context(), &iam.CreateAccessKeyInput{})), "InvalidClientTokenId")
@@ -79,7 +79,7 @@ func TestRevokedKeyCannotCreateAnotherBeforeItsNodeKnows(t *testing.T) {
 }
 
 func TestNodesAndRegionsLearnOfRevocationsBeforeTheyServe(t *testing.T) {
-	run(t, processtest.Options{Regions: map[string]int{"eu": 3, "us": 1}, Durable: true}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{Regions: map[string]int{"eu": 3, "us": 1}, Durable: true}, onlyAdmin, func(w *world) {
 		key, kept := w.addUser("eu-1", "app", allow("*")), w.addKey("eu-1", "app")
 		time.Sleep(2 * time.Second)
 		w.Stop("eu-3", "us-1")
@@ -98,7 +98,7 @@ func TestNodesAndRegionsLearnOfRevocationsBeforeTheyServe(t *testing.T) {
 }
 
 func TestKeysWorkWithoutAQuorum(t *testing.T) {
-	run(t, processtest.Options{Regions: map[string]int{"eu": 3}, Durable: true}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{Regions: map[string]int{"eu": 3}, Durable: true}, onlyAdmin, func(w *world) {
 		key, revoked := w.addUser("eu-1", "app", allow("*")), w.addKey("eu-1", "app")
 		w.want(w.deleteKey("eu-1", "app", revoked), ok)
 		time.Sleep(10 * time.Second)
@@ -120,7 +120,7 @@ func TestKeysWorkWithoutAQuorum(t *testing.T) {
 }
 
 func TestConcurrentChangesNeverReviveAKey(t *testing.T) {
-	run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}}, onlyAdmin, func(w *world) {
 		ctx := w.t.Context()
 		deleted, deactivated := w.addUser("eu", "app", allow("*")), w.addKey("eu", "app")
 		must.Get(w.iam("eu").CreateUser(ctx, &iam.CreateUserInput{UserName: new("gone")}))
@@ -149,7 +149,7 @@ func TestConcurrentChangesNeverReviveAKey(t *testing.T) {
 }
 
 func TestTwoUsersOfOneName(t *testing.T) {
-	run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}}, onlyAdmin, func(w *world) {
 		w.separate("eu", "us")
 		first := w.addUser("eu", "app", allow("*"))
 		time.Sleep(time.Second)
@@ -175,7 +175,7 @@ func TestTwoUsersOfOneName(t *testing.T) {
 func TestOnlyStoresOfOneNameAreShared(t *testing.T) {
 	names := map[string]string{"eu": "shop", "us": "staging", "ap": ""}
 	configure := func(c *process.Config) { c.IdentityStore = names[c.Node.Region] }
-	run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}, Configure: configure, Durable: true}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}, Configure: configure, Durable: true}, onlyAdmin, func(w *world) {
 		key, staging := w.addUser("eu", "app", allow("*")), w.addUser("us", "tester", allow("*"))
 		time.Sleep(15 * time.Second)
 		w.wantAt(key, unknown, "us", "ap")
@@ -213,7 +213,7 @@ func TestOnlyStoresOfOneNameAreShared(t *testing.T) {
 }
 
 func TestDefaultNameIsNotKnownToOtherRegions(t *testing.T) {
-	run(t, processtest.Options{Configure: func(c *process.Config) { c.IdentityStore = "" }}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{Configure: func(c *process.Config) { c.IdentityStore = "" }}, onlyAdmin, func(w *world) {
 		got := w.operate("eu", http.MethodPost, "/iam/enable")
 		if !strings.Contains(got, `"store":"store-`) || strings.Contains(got, w.At("eu").Env().RegionID()) {
 			w.t.Error(got)
@@ -222,7 +222,7 @@ func TestDefaultNameIsNotKnownToOtherRegions(t *testing.T) {
 }
 
 func TestOtherChangesDoNotDelayARevocation(t *testing.T) {
-	run(t, processtest.Options{Regions: map[string]int{"eu": 3}}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{Regions: map[string]int{"eu": 3}}, onlyAdmin, func(w *world) {
 		key := w.addUser("eu-1", "app", allow("*"))
 		for _, a := range w.NodesOf("eu") {
 			for _, b := range w.NodesOf("eu") {
@@ -247,7 +247,7 @@ func TestOtherChangesDoNotDelayARevocation(t *testing.T) {
 }
 
 func TestConcurrentWritesAtAllNodes(t *testing.T) {
-	run(t, processtest.Options{Regions: map[string]int{"eu": 3}}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{Regions: map[string]int{"eu": 3}}, onlyAdmin, func(w *world) {
 		outcomes := make([]string, 30)
 		var writing sync.WaitGroup
 		for i := range outcomes {
@@ -282,7 +282,7 @@ func TestImportMovesUsersOutOfTheFile(t *testing.T) {
 	const importIt = "/iam/import?keep=admin"
 	file := fileWith(2, `"Roles": {"ops": {"AssumeRolePolicyDocument": `+*trusting(`{"AWS":"000000000000"}`)+`, "Policies": [`+*allow("*")+`]}}, `)
 	nodes := []string{"eu-1", "eu-2", "eu-3"}
-	run(t, processtest.Options{Regions: map[string]int{"eu": 3}, Durable: true}, file, func(w *world) {
+	runIdentityStore(t, processtest.Options{Regions: map[string]int{"eu": 3}, Durable: true}, file, func(w *world) {
 		session := must.Get(w.assume("eu-1", keyOf(0), "role/ops"))
 		w.wantText(w.operate("eu-1", http.MethodPost, "/iam/import?keep=nobody"), "400 ", "no user")
 		w.replaceFile(onlyAdmin, "eu-2")
@@ -330,7 +330,7 @@ func TestImportMovesUsersOutOfTheFile(t *testing.T) {
 
 func TestManyUsersReachARegionThatLostItsDisks(t *testing.T) {
 	const users = 2500 // several messages
-	run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Durable: true}, fileWith(users, ""), func(w *world) {
+	runIdentityStore(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Durable: true}, fileWith(users, ""), func(w *world) {
 		w.separate("eu", "us")
 		w.wantText(w.operate("eu", http.MethodPost, "/iam/import?keep=admin"), "400 ", "the users of region us are not known")
 		w.heal()

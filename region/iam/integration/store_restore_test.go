@@ -28,7 +28,7 @@ func (w *world) restore(r regionrestore.Request) string {
 func TestRestoreOfARegionRestoresItsUsers(t *testing.T) {
 	store, key := "shop", must.Get(seal.ParseKeys(bytes.Repeat([]byte("ab"), 32)))
 	configure := func(c *process.Config) { c.IdentityStore, c.Node.Keys = store, key }
-	run(t, processtest.Options{Durable: true, Configure: configure}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{Durable: true, Configure: configure}, onlyAdmin, func(w *world) {
 		w.At("eu").CreateTable("orders")
 		must.Get(w.At("eu").Backups().EnablePITR(w.t.Context(), "orders", 7))
 		kept, revoked := w.addUser("eu", "app", allow("*")), w.addKey("eu", "app")

@@ -29,7 +29,7 @@ func (w *world) serving() string {
 
 func TestNodeWithAStaleCredentialsFile(t *testing.T) {
 	nodes := []string{"eu-1", "eu-2", "eu-3"}
-	run(t, processtest.Options{Regions: map[string]int{"eu": 3}, Durable: true}, fileWith(1, ""), func(w *world) {
+	runIdentityStore(t, processtest.Options{Regions: map[string]int{"eu": 3}, Durable: true}, fileWith(1, ""), func(w *world) {
 		time.Sleep(10 * time.Second)
 		// A rotation adds a key, one node at a time.
 		for i, want := range []string{"eu-1 eu-2 eu-3", "eu-1 eu-2", "eu-1 eu-2 eu-3"} {
@@ -72,7 +72,7 @@ func TestStaleNodeRefusesChangedUsersAndRoles(t *testing.T) {
 	const first, second, unavailable = `"the first of all keys, long enough"`, `"the second of all keys, long enough"`, "ServiceUnavailable"
 	app := admin
 	app.AccessKeyID = "app"
-	run(t, processtest.Options{Regions: map[string]int{"eu": 3}}, file("*", first), func(w *world) {
+	runIdentityStore(t, processtest.Options{Regions: map[string]int{"eu": 3}}, file("*", first), func(w *world) {
 		time.Sleep(10 * time.Second)
 		changed, same := must.Get(w.assume("eu-3", admin, "role/changed")), must.Get(w.assume("eu-3", admin, "role/same"))
 		w.replaceFile(file("dynamodb:Scan", second+","+first), "eu-1", "eu-2")
@@ -106,7 +106,7 @@ func TestUndoingAChangeOfTheFileByRestarts(t *testing.T) {
 		}
 		time.Sleep(5 * time.Second)
 	}
-	run(t, processtest.Options{Regions: map[string]int{"eu": 3}, Durable: true}, fileWith(1, ""), func(w *world) {
+	runIdentityStore(t, processtest.Options{Regions: map[string]int{"eu": 3}, Durable: true}, fileWith(1, ""), func(w *world) {
 		for _, node := range w.NodesOf("eu") { // the files must not be newer than the test's clock
 			restart(w, node, fileWith(1, ""))
 		}
@@ -121,7 +121,7 @@ func TestUndoingAChangeOfTheFileByRestarts(t *testing.T) {
 }
 
 func TestStaleFileInARegionOfTwoNodes(t *testing.T) {
-	run(t, processtest.Options{Regions: map[string]int{"eu": 2}, Durable: true}, fileWith(1, ""), func(w *world) {
+	runIdentityStore(t, processtest.Options{Regions: map[string]int{"eu": 2}, Durable: true}, fileWith(1, ""), func(w *world) {
 		time.Sleep(10 * time.Second)
 		for _, node := range w.NodesOf("eu") { // a new key leaves the existing ones alone
 			w.replaceFile(fileWith(2, ""), node)
@@ -148,7 +148,7 @@ func TestStaleFileInARegionOfTwoNodes(t *testing.T) {
 }
 
 func TestUnreadableStoreCallsNoKeyInvalid(t *testing.T) {
-	run(t, processtest.Options{Durable: true}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{Durable: true}, onlyAdmin, func(w *world) {
 		const space, unavailable = "identities/entities", "ServiceUnavailable"
 		key := w.addUser("eu", "app", allow("*"))
 		w.addRole("eu", "/", "ops")
@@ -168,7 +168,7 @@ func TestUnreadableStoreCallsNoKeyInvalid(t *testing.T) {
 }
 
 func TestCutOffNodeCallsNoNewKeyInvalid(t *testing.T) {
-	run(t, processtest.Options{Regions: map[string]int{"eu": 3}}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{Regions: map[string]int{"eu": 3}}, onlyAdmin, func(w *world) {
 		known := w.addUser("eu-1", "app", allow("*"))
 		time.Sleep(time.Second)
 		w.Net.Cut("eu-3", "eu-1")

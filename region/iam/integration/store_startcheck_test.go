@@ -47,7 +47,7 @@ func (w *world) reconnectSoon(region string, start func(), others ...string) {
 }
 
 func TestRestoredRegionWaitsForItsUsersAndPolicies(t *testing.T) {
-	run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Durable: true, Partitions: 1}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Durable: true, Partitions: 1}, onlyAdmin, func(w *world) {
 		w.At("eu").CreateTable("orders")
 		w.At("eu").AddReplicas("orders", "us")
 		revoked, kept := w.addUser("eu", "app", allow("*")), w.addKey("eu", "app")
@@ -72,7 +72,7 @@ func TestRestoredRegionWaitsForItsUsersAndPolicies(t *testing.T) {
 }
 
 func TestRestoredRegionWaitsForThePolicyOfAStrongTable(t *testing.T) {
-	run(t, processtest.Options{Regions: map[string]int{"ap": 1, "eu": 1, "us": 1}, Durable: true, Partitions: 1}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{Regions: map[string]int{"ap": 1, "eu": 1, "us": 1}, Durable: true, Partitions: 1}, onlyAdmin, func(w *world) {
 		w.At("eu").CreateTable("orders")
 		w.At("eu").MakeStrong("orders", "ap", "us")
 		restore := w.Snapshot("eu")
@@ -86,7 +86,7 @@ func TestRestoredRegionWaitsForThePolicyOfAStrongTable(t *testing.T) {
 
 // The first node has stopped waiting long before the region can store what it learns.
 func TestRestoredRegionWaitsAgainOnceItHasAQuorum(t *testing.T) {
-	run(t, processtest.Options{Regions: map[string]int{"eu": 3, "us": 1}, Durable: true}, onlyAdmin, func(w *world) {
+	runIdentityStore(t, processtest.Options{Regions: map[string]int{"eu": 3, "us": 1}, Durable: true}, onlyAdmin, func(w *world) {
 		revoked := w.addUser("eu-1", "app", allow("*"))
 		restore := w.Snapshot("eu")
 		w.want(w.deleteKey("eu-1", "app", revoked), ok)

@@ -63,8 +63,8 @@ type world struct {
 	dir string
 }
 
-// run gives each node the file, and the store "shop" unless o.Configure changes that.
-func run(t *testing.T, o processtest.Options, file string, test func(*world)) {
+// runIdentityStore gives each node the file, and the store "shop" unless o.Configure changes that.
+func runIdentityStore(t *testing.T, o processtest.Options, file string, test func(*world)) {
 	w, configure := &world{dir: t.TempDir()}, o.Configure
 	o.Configure = func(c *process.Config) {
 		c.Credentials, c.AuditLog, c.IdentityStore = w.path(string(c.Node.ID), "json"), w.path(string(c.Node.ID), "audit"), "shop"
