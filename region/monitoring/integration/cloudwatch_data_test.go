@@ -35,7 +35,7 @@ func lastMinutes(n int, queries ...types.MetricDataQuery) *dataInput {
 }
 
 // readAll follows the pages of a request, and returns a line for each series and the number of pages.
-func (f *fixture) readAll(in *dataInput) (lines []string, pages int) {
+func (f *cloudWatchFixture) readAll(in *dataInput) (lines []string, pages int) {
 	f.t.Helper()
 	for request := *in; ; pages++ {
 		out, points := must.Get(f.client.GetMetricData(f.t.Context(), &request)), 0
@@ -62,7 +62,7 @@ func (f *fixture) readAll(in *dataInput) (lines []string, pages int) {
 }
 
 func TestMetricData(t *testing.T) {
-	f := newFixture(t)
+	f := newCloudWatchFixture(t)
 	f.add(tableSeries(reads, "orders"), 3, 100, 20)
 	f.add(tableSeries(reads, "orders"), 1, 0)
 	f.add(tableSeries(reads, "users"), 2, 30)
@@ -103,7 +103,7 @@ func TestMetricData(t *testing.T) {
 }
 
 func TestPagesAddUpToTheWhole(t *testing.T) {
-	f := newFixture(t)
+	f := newCloudWatchFixture(t)
 	for minutes := 1; minutes <= 12; minutes++ {
 		f.add(tableSeries(reads, "orders"), minutes, float64(minutes))
 		f.add(tableSeries(writes, "orders"), minutes*2, float64(minutes))
@@ -130,7 +130,7 @@ func TestPagesAddUpToTheWhole(t *testing.T) {
 
 // Twelve metrics by the minute have more periods in two weeks than one page reads.
 func TestLongRangesAreReadInPieces(t *testing.T) {
-	f := newFixture(t)
+	f := newCloudWatchFixture(t)
 	const weeks, edge = 14 * 24 * 60, 100_800 / 12
 	minutes := []int{1, weeks - 2*edge, weeks - 2*edge + 1, edge, edge + 1, weeks - edge, weeks - edge + 1, 2 * edge, 2*edge + 1, weeks}
 	var points []string
@@ -163,7 +163,7 @@ func TestLongRangesAreReadInPieces(t *testing.T) {
 }
 
 func TestPercentilesAreReadInSmallerPieces(t *testing.T) {
-	f := newFixture(t)
+	f := newCloudWatchFixture(t)
 	queries := []types.MetricDataQuery{metricQuery("a", reads, "orders", "p99", 60), metricQuery("b", reads, "orders", "Sum", 60)}
 	f.readAll(&dataInput{StartTime: new(time.Unix(0, 0)), EndTime: ago(0), MetricDataQueries: queries})
 	f.mu.Lock()
@@ -174,7 +174,7 @@ func TestPercentilesAreReadInSmallerPieces(t *testing.T) {
 }
 
 func TestMetricDataValidation(t *testing.T) {
-	f := newFixture(t)
+	f := newCloudWatchFixture(t)
 	m1 := metricQuery("m1", reads, "orders", "Sum", 60)
 	many := func(n int, others ...types.MetricDataQuery) []types.MetricDataQuery {
 		for i := range n {

@@ -139,8 +139,8 @@ var policies = map[string]string{
 	"denied":   `{"Effect": "Allow", "Action": "*", "Resource": "*"}, {"Effect": "Deny", "Action": "cloudwatch:*", "Resource": "*"}`,
 }
 
-// fixture is a server with the API on a fake history, with users and an audit log.
-type fixture struct {
+// cloudWatchFixture is a server with the API on a fake history, with users and an audit log.
+type cloudWatchFixture struct {
 	*fakeHistory
 	t            *testing.T
 	url, logFile string
@@ -148,7 +148,7 @@ type fixture struct {
 	client       *sdk.Client
 }
 
-func newFixture(t *testing.T) *fixture {
+func newCloudWatchFixture(t *testing.T) *cloudWatchFixture {
 	var users []string
 	for name, statements := range policies {
 		users = append(users, fmt.Sprintf(`%q: {"AccessKeys": [{"AccessKeyId": %[1]q, "SecretAccessKey": "secret"}], "Policies": [{"Statement": [%s]}]}`, name, statements))
@@ -158,7 +158,7 @@ func newFixture(t *testing.T) *fixture {
 		t.Fatal(err)
 	}
 	listener := must.Get(net.Listen("tcp", "127.0.0.1:0"))
-	f := &fixture{
+	f := &cloudWatchFixture{
 		fakeHistory: &fakeHistory{samples: map[string][]sample{}}, t: t, url: "http://" + listener.Addr().String(),
 		logFile: filepath.Join(t.TempDir(), "audit"), http: &http.Client{Transport: &http.Transport{}},
 	}
@@ -185,7 +185,7 @@ func newFixture(t *testing.T) *fixture {
 }
 
 // clientAs returns a client of the Go SDK, which speaks CBOR.
-func (f *fixture) clientAs(user, secret string) *sdk.Client {
+func (f *cloudWatchFixture) clientAs(user, secret string) *sdk.Client {
 	return sdk.New(sdk.Options{
 		Region: apitest.Region, BaseEndpoint: &f.url, HTTPClient: f.http, Retryer: aws.NopRetryer{},
 		Credentials: credentials.NewStaticCredentialsProvider(user, secret, ""),
@@ -193,7 +193,7 @@ func (f *fixture) clientAs(user, secret string) *sdk.Client {
 }
 
 // callJSON calls an operation in JSON, and returns the status and the body.
-func (f *fixture) callJSON(user, operation, body string) (int, string) {
+func (f *cloudWatchFixture) callJSON(user, operation, body string) (int, string) {
 	f.t.Helper()
 	endpoint := dynamo.Endpoint{URL: f.url, Region: apitest.Region, Client: f.http, Credentials: aws.Credentials{AccessKeyID: user, SecretAccessKey: "secret"}}
 	status, response, err := endpoint.Call(f.t.Context(), awsjson.CloudWatchPrefix+operation, body)
@@ -203,7 +203,7 @@ func (f *fixture) callJSON(user, operation, body string) (int, string) {
 	return status, string(response)
 }
 
-func (f *fixture) events() (events []audit.Event) {
+func (f *cloudWatchFixture) events() (events []audit.Event) {
 	for line := range strings.Lines(string(must.Get(os.ReadFile(f.logFile)))) {
 		var e audit.Event
 		if err := json.Unmarshal([]byte(line), &e); err != nil {

@@ -24,8 +24,8 @@ import (
 	"github.com/roundtabledb/roundtable/region/monitoring/history"
 )
 
-func TestJSON(t *testing.T) {
-	f := newFixture(t)
+func TestCloudWatchJSON(t *testing.T) {
+	f := newCloudWatchFixture(t)
 	f.add(tableSeries(reads, "orders"), 1, 2.5)
 	const metric = `"Namespace":"AWS/DynamoDB"`
 	const series = metric + `,"MetricName":"ConsumedReadCapacityUnits","Dimensions":[{"Name":"TableName","Value":"orders"}]`
@@ -54,7 +54,7 @@ func TestJSON(t *testing.T) {
 }
 
 // post sends a request, signed for a service unless that is empty.
-func (f *fixture) post(path string, header http.Header, body []byte, service string) (*http.Response, string) {
+func (f *cloudWatchFixture) post(path string, header http.Header, body []byte, service string) (*http.Response, string) {
 	r := must.Get(http.NewRequestWithContext(f.t.Context(), http.MethodPost, f.url+path, bytes.NewReader(body)))
 	r.Header = header
 	if service != "" {
@@ -68,8 +68,8 @@ func (f *fixture) post(path string, header http.Header, body []byte, service str
 	return response, string(must.Get(io.ReadAll(response.Body)))
 }
 
-func TestCBOR(t *testing.T) {
-	f := newFixture(t)
+func TestCloudWatchCBOR(t *testing.T) {
+	f := newCloudWatchFixture(t)
 	var compressed bytes.Buffer
 	w := gzip.NewWriter(&compressed)
 	must.Get(w.Write([]byte{0xa0}))
@@ -103,7 +103,7 @@ func TestCBOR(t *testing.T) {
 }
 
 func TestQueryProtocolIsRefused(t *testing.T) {
-	f := newFixture(t)
+	f := newCloudWatchFixture(t)
 	for _, c := range []struct{ service, form, want string }{
 		{"monitoring", "Action=ListMetrics&Version=2010-08-01", "Query (XML) protocol"},
 		{"", "Action=ListMetrics&Version=2010-08-01", "Query (XML) protocol"},
@@ -116,8 +116,8 @@ func TestQueryProtocolIsRefused(t *testing.T) {
 	}
 }
 
-func TestOtherOperations(t *testing.T) {
-	f := newFixture(t)
+func TestCloudWatchOtherOperations(t *testing.T) {
+	f := newCloudWatchFixture(t)
 	_, err := f.client.DescribeAlarms(t.Context(), &sdk.DescribeAlarmsInput{})
 	expectError(t, err, "UnknownOperationException", `does not support the CloudWatch operation "DescribeAlarms"`)
 	// The SDK compresses this one.
@@ -137,8 +137,8 @@ func callAll(t *testing.T, c *sdk.Client) map[string]error {
 	return errs
 }
 
-func TestHistoryErrors(t *testing.T) {
-	f := newFixture(t)
+func TestCloudWatchHistoryErrors(t *testing.T) {
+	f := newCloudWatchFixture(t)
 	for cause, want := range map[error][2]string{
 		history.ErrDisabled:  {"ValidationError", "--metric-history"},
 		history.ErrTooLarge:  {"InvalidParameterCombination", "shorter time range"},
@@ -151,8 +151,8 @@ func TestHistoryErrors(t *testing.T) {
 	}
 }
 
-func TestAuthorizationAndAudit(t *testing.T) {
-	f := newFixture(t)
+func TestCloudWatchAuthorizationAndAudit(t *testing.T) {
+	f := newCloudWatchFixture(t)
 	allowed := map[string]string{"admin": "ListMetrics GetMetricData GetMetricStatistics", "lister": "ListMetrics", "getter": "GetMetricData GetMetricStatistics"}
 	denials := 0
 	for user := range policies {

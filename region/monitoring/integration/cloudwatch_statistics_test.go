@@ -24,7 +24,7 @@ const (
 
 type statisticsInput = sdk.GetMetricStatisticsInput
 
-func (f *fixture) statistics(change func(*statisticsInput)) (*sdk.GetMetricStatisticsOutput, error) {
+func (f *cloudWatchFixture) statistics(change func(*statisticsInput)) (*sdk.GetMetricStatisticsOutput, error) {
 	in := &statisticsInput{
 		Namespace: new(history.DynamoDB), MetricName: new(reads), Dimensions: tableDimension("orders"),
 		StartTime: ago(10), EndTime: &now, Period: new(int32(60)), Statistics: []types.Statistic{types.StatisticSum},
@@ -34,7 +34,7 @@ func (f *fixture) statistics(change func(*statisticsInput)) (*sdk.GetMetricStati
 }
 
 func TestStatisticsAndPercentiles(t *testing.T) {
-	f := newFixture(t)
+	f := newCloudWatchFixture(t)
 	f.add(tableSeries(latency, "orders"), 2, 0, 1, 2, 3, 14)
 	out := must.Get(f.statistics(func(in *statisticsInput) {
 		in.MetricName, in.Statistics, in.ExtendedStatistics = new(latency), types.Statistic("").Values(), []string{"p0", "p50", "p99.9", "p100"}
@@ -50,7 +50,7 @@ func TestStatisticsAndPercentiles(t *testing.T) {
 }
 
 func TestStatisticsPeriods(t *testing.T) {
-	f := newFixture(t)
+	f := newCloudWatchFixture(t)
 	for _, minutes := range []int{0, 1, 4, 7, 11} {
 		f.add(tableSeries(reads, "orders"), minutes, float64(100+minutes))
 	}
@@ -89,7 +89,7 @@ func TestStatisticsPeriods(t *testing.T) {
 }
 
 func TestStatisticsValidation(t *testing.T) {
-	f := newFixture(t)
+	f := newCloudWatchFixture(t)
 	const value, combination = "InvalidParameterValue", "InvalidParameterCombination"
 	for _, c := range []struct {
 		change     func(*statisticsInput)
@@ -119,7 +119,7 @@ func TestStatisticsValidation(t *testing.T) {
 }
 
 func TestListMetrics(t *testing.T) {
-	f := newFixture(t)
+	f := newCloudWatchFixture(t)
 	index := tableSeries(reads, "orders")
 	index.Dimensions = append(index.Dimensions, history.Dimension{Name: history.GlobalSecondaryIndexName, Value: "byDay"})
 	f.add(tableSeries(writes, "orders"), 200, 1)
@@ -163,7 +163,7 @@ func TestListMetrics(t *testing.T) {
 }
 
 func TestListPagesSurviveNewSeries(t *testing.T) {
-	f := newFixture(t)
+	f := newCloudWatchFixture(t)
 	var want, got []string
 	for i := range 1000 {
 		want = append(want, fmt.Sprintf("table%04d", i))

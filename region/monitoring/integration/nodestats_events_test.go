@@ -83,7 +83,7 @@ func TestBurstDisplacesOnlyItsOwnClass(t *testing.T) {
 	})
 }
 
-func TestRoutesAreForOperators(t *testing.T) {
+func TestNodeStatsRoutesAreForOperators(t *testing.T) {
 	processtest.Run(t, processtest.Options{}, func(t *testing.T, d *processtest.Deployment) {
 		for _, path := range []string{"/events", "/nodes/metrics", "/slow-requests"} {
 			response, err := d.HTTP.Get(d.At("eu-1").OperationsURL + path) // unsigned, and not to localhost

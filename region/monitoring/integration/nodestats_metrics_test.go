@@ -76,7 +76,7 @@ func samples(t *testing.T, d *processtest.Deployment, node string) (all []nodest
 	return all
 }
 
-func nodestatsItem(key int, value string) processtest.Item {
+func itemWithValue(key int, value string) processtest.Item {
 	return processtest.Item{"pk": processtest.S(strconv.Itoa(key)), "value": processtest.S(value)}
 }
 
@@ -107,7 +107,7 @@ func TestSlowDiskShowsInLatencies(t *testing.T) {
 			t.Error("there is no sample soon after the start")
 		}
 		n.CreateTable("orders")
-		n.Put("orders", nodestatsItem(0, "fast"))
+		n.Put("orders", itemWithValue(0, "fast"))
 		slowerThan32ms := func() (syncs, proposals float64) {
 			const wal, raft = "roundtable_wal_fsync_duration_seconds", "roundtable_raft_proposal_duration_seconds"
 			return sum(t, d, wal+"_count", n.Name) - sum(t, d, wal+`_bucket{le="0.032"}`, n.Name),
@@ -119,7 +119,7 @@ func TestSlowDiskShowsInLatencies(t *testing.T) {
 
 		delay.Store(int64(50 * time.Millisecond))
 		for i := range 10 {
-			n.Put("orders", nodestatsItem(i, "slow"))
+			n.Put("orders", itemWithValue(i, "slow"))
 		}
 		if syncs, proposals := slowerThan32ms(); syncs < 10 || proposals < 10 {
 			t.Errorf("10 writes to a slow disk made %v slow fsyncs and %v slow proposals", syncs, proposals)
@@ -160,7 +160,7 @@ func TestBlockedFlushShowsAsWriteStall(t *testing.T) {
 		var writer sync.WaitGroup
 		writer.Go(func() {
 			for i := range 30 { // more than the engine's two deltas hold
-				n.Put("orders", nodestatsItem(i, strings.Repeat("x", 350<<10)))
+				n.Put("orders", itemWithValue(i, strings.Repeat("x", 350<<10)))
 			}
 		})
 		time.Sleep(2 * time.Second)
@@ -201,7 +201,7 @@ func TestElectionsAreCountedByCause(t *testing.T) {
 			t.Errorf("sampling woke %v groups", got-wakeups)
 		}
 		for i := range 30 {
-			d.At("eu-1").Put("orders", nodestatsItem(i, "wake"))
+			d.At("eu-1").Put("orders", itemWithValue(i, "wake"))
 		}
 		// The catalog, six partitions and two children.
 		if starts, failures := sum(t, d, elections("start"), all...), sum(t, d, elections("failure"), all...); starts < 9 || failures != 0 {
@@ -238,7 +238,7 @@ func TestStrongTablesAreMeasuredApart(t *testing.T) {
 		d.At("eu-1").CreateTable("orders")
 		d.At("eu-1").MakeStrong("orders", "us", "ap")
 		before := sum(t, d, series, all...)
-		d.At("eu-1").Put("orders", nodestatsItem(0, "strong"))
+		d.At("eu-1").Put("orders", itemWithValue(0, "strong"))
 		if after := sum(t, d, series, all...); after <= before {
 			t.Errorf("a write took the count from %v to %v", before, after)
 		}

@@ -34,8 +34,8 @@ const (
 
 type span = sdktrace.ReadOnlySpan
 
-// rig is a deployment whose spans and logs are collected.
-type rig struct {
+// telemetryRig is a deployment whose spans and logs are collected.
+type telemetryRig struct {
 	*testing.T
 	*processtest.Deployment
 	spans *tracetest.SpanRecorder
@@ -45,10 +45,10 @@ type rig struct {
 	traces   int
 }
 
-// run logs the requests that take 100 ms. Whatever the test does, it then looks for the secret.
-func run(t *testing.T, o processtest.Options, traced bool, test func(*rig)) {
+// runTelemetry logs the requests that take 100 ms. Whatever the test does, it then looks for the secret.
+func runTelemetry(t *testing.T, o processtest.Options, traced bool, test func(*telemetryRig)) {
 	t.Parallel()
-	r, configure := &rig{spans: tracetest.NewSpanRecorder()}, o.Configure
+	r, configure := &telemetryRig{spans: tracetest.NewSpanRecorder()}, o.Configure
 	r.syncTime.Store(int64(usualSync))
 	o.Configure = func(c *process.Config) {
 		c.Logger, c.SlowRequestThreshold = slog.New(slog.NewJSONHandler(&r.log, nil)), 100*time.Millisecond
@@ -78,12 +78,12 @@ func run(t *testing.T, o processtest.Options, traced bool, test func(*rig)) {
 // disk also gives embedded nodes a WAL that takes time.
 type disk struct {
 	*memfs.FS
-	rig *rig
+	rig *telemetryRig
 }
 
 func (d disk) For(string) wal.FS { return d.rig.newDisk() }
 
-func (r *rig) newDisk() disk {
+func (r *telemetryRig) newDisk() disk {
 	fs := memfs.New()
 	fs.Intercept(func(op memfs.Op) error {
 		if op.Kind == memfs.Sync {
@@ -95,7 +95,7 @@ func (r *rig) newDisk() disk {
 }
 
 // newTrace returns a trace ID, and the option that makes a request a part of that trace.
-func (r *rig) newTrace() (id string, option func(*dynamodb.Options)) {
+func (r *telemetryRig) newTrace() (id string, option func(*dynamodb.Options)) {
 	r.traces++
 	id = fmt.Sprintf("%032x", r.traces)
 	return id, func(o *dynamodb.Options) {
@@ -106,7 +106,7 @@ func (r *rig) newTrace() (id string, option func(*dynamodb.Options)) {
 // trace holds spans by their path from the root, such as "DynamoDB.PutItem/ask/commit".
 type trace map[string][]span
 
-func (r *rig) trace(id string) trace {
+func (r *telemetryRig) trace(id string) trace {
 	time.Sleep(10 * time.Millisecond) // a client can have its response before the request's span ends
 	byID := map[[8]byte]span{}
 	for _, s := range r.spans.Ended() {
@@ -136,7 +136,7 @@ func (t trace) find(suffix string) span {
 }
 
 // want returns the span whose path ends in a suffix, and checks that it has attributes of the form "key=value".
-func (r *rig) want(t trace, suffix string, attributes ...string) span {
+func (r *telemetryRig) want(t trace, suffix string, attributes ...string) span {
 	r.Helper()
 	s := t.find(suffix)
 	if s == nil {
@@ -146,7 +146,7 @@ func (r *rig) want(t trace, suffix string, attributes ...string) span {
 	return s
 }
 
-func (r *rig) wantAttributes(s span, attributes ...string) {
+func (r *telemetryRig) wantAttributes(s span, attributes ...string) {
 	r.Helper()
 	for _, want := range attributes {
 		if got := attributesOf(s); !slices.Contains(got, want) {
@@ -165,12 +165,12 @@ func attributesOf(s span) (all []string) {
 func durationOf(s span) time.Duration { return s.EndTime().Sub(s.StartTime()) }
 
 // named returns the spans of all traces that have a name.
-func (r *rig) named(name string) []span {
+func (r *telemetryRig) named(name string) []span {
 	return slices.DeleteFunc(r.spans.Ended(), func(s span) bool { return s.Name() != name })
 }
 
 // awaitSpan waits for the first span with a name.
-func (r *rig) awaitSpan(name string) span {
+func (r *telemetryRig) awaitSpan(name string) span {
 	r.Helper()
 	r.Await("the span "+name, func() bool { return len(r.named(name)) > 0 })
 	return r.named(name)[0]
@@ -215,7 +215,7 @@ func (b *logBuffer) lines(message string) (all []line) {
 }
 
 // slowLine returns the line of a trace in the slow-request log.
-func (r *rig) slowLine(traceID string) line {
+func (r *telemetryRig) slowLine(traceID string) line {
 	r.Helper()
 	time.Sleep(10 * time.Millisecond)
 	lines := r.log.lines("slow request")

@@ -29,7 +29,7 @@ import (
 const slowSync = 150 * time.Millisecond
 
 // slowPuts returns the line of a put at each node, and the partition's leader.
-func (r *rig) slowPuts() (lines map[string]line, leader string) {
+func (r *telemetryRig) slowPuts() (lines map[string]line, leader string) {
 	r.At("eu").CreateTable(orders)
 	time.Sleep(slowWindow)
 	r.syncTime.Store(int64(slowSync))
@@ -52,7 +52,7 @@ func (r *rig) slowPuts() (lines map[string]line, leader string) {
 }
 
 func TestSlowDiskIsLoggedWithoutTracing(t *testing.T) {
-	run(t, threeNodes(), false, func(r *rig) {
+	runTelemetry(t, threeNodes(), false, func(r *telemetryRig) {
 		lines, leader := r.slowPuts()
 		for name, l := range lines {
 			if l.Stages["wal_sync"] < slowSync || l.Slowest.Node != leader || (l.Slowest.Stage == "commit") != (name == leader) {
@@ -63,7 +63,7 @@ func TestSlowDiskIsLoggedWithoutTracing(t *testing.T) {
 }
 
 func TestLostLeaderIsLogged(t *testing.T) {
-	run(t, threeNodes(), false, func(r *rig) {
+	runTelemetry(t, threeNodes(), false, func(r *telemetryRig) {
 		_, leader := r.slowPuts()
 		r.syncTime.Store(int64(usualSync))
 		time.Sleep(time.Second)
@@ -83,7 +83,7 @@ func TestLostLeaderIsLogged(t *testing.T) {
 const slowWindow = 10 * time.Second
 
 func TestSlowLogIsLimited(t *testing.T) {
-	run(t, processtest.Options{Partitions: 1}, false, func(r *rig) {
+	runTelemetry(t, processtest.Options{Partitions: 1}, false, func(r *telemetryRig) {
 		r.At("eu").CreateTable(orders)
 		time.Sleep(slowWindow)
 		before := len(r.log.lines("slow request"))
@@ -109,7 +109,7 @@ func TestSlowLogIsLimited(t *testing.T) {
 }
 
 func TestLongPollIsNotSlow(t *testing.T) {
-	run(t, processtest.Options{}, false, func(r *rig) {
+	runTelemetry(t, processtest.Options{}, false, func(r *telemetryRig) {
 		n := r.At("eu")
 		n.CreateTable(orders, func(in *dynamodb.CreateTableInput) {
 			in.StreamSpecification = &types.StreamSpecification{StreamEnabled: aws.Bool(true), StreamViewType: types.StreamViewTypeNewImage}
@@ -178,7 +178,7 @@ func TestUnknownMethodDoesNotNameASpan(t *testing.T) {
 }
 
 func TestDescribeTableWithoutAQuorum(t *testing.T) {
-	run(t, threeNodes(), false, func(r *rig) {
+	runTelemetry(t, threeNodes(), false, func(r *telemetryRig) {
 		names := r.NodesOf("eu")
 		n := r.At(names[0])
 		n.CreateTable(orders)

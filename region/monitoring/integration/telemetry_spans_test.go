@@ -33,7 +33,7 @@ func threeNodes() processtest.Options {
 }
 
 // wantCommit checks the parts of a write's commit, and reports whether another node led.
-func (r *rig) wantCommit(t trace, attributes ...string) (remote bool) {
+func (r *telemetryRig) wantCommit(t trace, attributes ...string) (remote bool) {
 	r.Helper()
 	for _, part := range []string{"commit", "commit/queue", "commit/quorum", "commit/apply"} {
 		r.want(t, part, attributes...)
@@ -44,8 +44,8 @@ func (r *rig) wantCommit(t trace, attributes ...string) (remote bool) {
 	return t.find("DynamoDB.PutItem/ask/commit") != nil
 }
 
-func TestWritesAndReadsAtEveryNode(t *testing.T) {
-	run(t, threeNodes(), true, func(r *rig) {
+func TestSpansOfWritesAndReadsAtEveryNode(t *testing.T) {
+	runTelemetry(t, threeNodes(), true, func(r *telemetryRig) {
 		r.At("eu").CreateTable(orders)
 		group := fmt.Sprint("roundtable.group=", uint64(r.At("eu").Record(orders).Partitions[0].Group))
 		remote := 0
@@ -79,7 +79,7 @@ func TestWritesAndReadsAtEveryNode(t *testing.T) {
 }
 
 func TestNodeWithoutAPeerReadsAndSearchesRemotely(t *testing.T) {
-	run(t, processtest.Options{Regions: map[string]int{"eu": 4}, Partitions: 1}, true, func(r *rig) {
+	runTelemetry(t, processtest.Options{Regions: map[string]int{"eu": 4}, Partitions: 1}, true, func(r *telemetryRig) {
 		r.At("eu").CreateTable(orders, func(in *dynamodb.CreateTableInput) {
 			in.VectorIndexes = []types.VectorIndex{{
 				IndexName: aws.String("near"), VectorAttribute: &types.VectorAttributeDefinition{AttributeName: aws.String("v")}, Dimensions: aws.Int64(1),
@@ -113,8 +113,8 @@ func TestNodeWithoutAPeerReadsAndSearchesRemotely(t *testing.T) {
 	})
 }
 
-func TestStrongTable(t *testing.T) {
-	run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}, Partitions: 1}, true, func(r *rig) {
+func TestSpansOfAStrongTable(t *testing.T) {
+	runTelemetry(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}, Partitions: 1}, true, func(r *telemetryRig) {
 		const delay = 20 * time.Millisecond
 		r.At("eu").CreateTable(orders)
 		r.At("eu").MakeStrong(orders, "us", "ap")
@@ -150,8 +150,8 @@ func transaction(from, to int, condition string) *dynamodb.TransactWriteItemsInp
 	return in
 }
 
-func TestTransactions(t *testing.T) {
-	run(t, threeNodes(), true, func(r *rig) {
+func TestSpansOfTransactions(t *testing.T) {
+	runTelemetry(t, threeNodes(), true, func(r *telemetryRig) {
 		n := r.At("eu")
 		n.CreateTable(orders)
 		n.CreateTable("stock")
@@ -205,7 +205,7 @@ func TestTransactions(t *testing.T) {
 func TestFailuresRevealNoData(t *testing.T) {
 	o := threeNodes()
 	o.Configure = func(c *process.Config) { c.SlowRequestThreshold = 1 }
-	run(t, o, true, func(r *rig) {
+	runTelemetry(t, o, true, func(r *telemetryRig) {
 		r.At("eu").CreateTable(orders)
 		r.At("eu").Put(orders, item(1))
 		statement := func(text string) func(*dynamodb.Client, func(*dynamodb.Options)) error {
@@ -248,9 +248,9 @@ func TestFailuresRevealNoData(t *testing.T) {
 	})
 }
 
-func TestThrottling(t *testing.T) {
+func TestSpansOfThrottling(t *testing.T) {
 	enforce := func(c *process.Config) { c.Node.Throttling = catalog.ThrottlingEnforce }
-	run(t, processtest.Options{Configure: enforce}, true, func(r *rig) {
+	runTelemetry(t, processtest.Options{Configure: enforce}, true, func(r *telemetryRig) {
 		r.At("eu").CreateTable(orders, func(in *dynamodb.CreateTableInput) {
 			in.BillingMode = types.BillingModeProvisioned
 			in.ProvisionedThroughput = &types.ProvisionedThroughput{ReadCapacityUnits: aws.Int64(1), WriteCapacityUnits: aws.Int64(1)}
@@ -272,7 +272,7 @@ func TestRefusedReplicationFails(t *testing.T) {
 			c.Node.Now = func() time.Time { return time.Now().Add(300 * time.Millisecond) }
 		}
 	}
-	run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Configure: skewed}, true, func(r *rig) {
+	runTelemetry(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Configure: skewed}, true, func(r *telemetryRig) {
 		r.At("eu").CreateTable(orders)
 		r.At("eu").AddReplicas(orders, "us")
 		id, traced := r.newTrace()
@@ -294,7 +294,7 @@ func TestRefusedReplicationFails(t *testing.T) {
 }
 
 func TestForwardedRequestIsOneTrace(t *testing.T) {
-	run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Routing: true}, true, func(r *rig) {
+	runTelemetry(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Routing: true}, true, func(r *telemetryRig) {
 		r.At("us").CreateTable(orders)
 		viaEU := func(o *dynamodb.Options) { o.BaseEndpoint = aws.String("http://" + r.At("eu").RoutingAddress()) }
 		must.Get(r.At("us").Client.PutItem(r.Context(), put(orders, 0), viaEU))
@@ -321,12 +321,12 @@ func (failingFunction) RoundTrip(*http.Request) (*http.Response, error) {
 	}, nil
 }
 
-func TestJobsAndDeliveries(t *testing.T) {
+func TestSpansOfJobsAndDeliveries(t *testing.T) {
 	destinations := func(c *process.Config) {
 		c.Destinations.Functions = function.Config{URLs: []string{"notify=http://127.0.0.1/"}, Transport: failingFunction{}}
 		c.Destinations.Kinesis.Client = new(kinesistest.Service)
 	}
-	run(t, processtest.Options{Configure: destinations}, true, func(r *rig) {
+	runTelemetry(t, processtest.Options{Configure: destinations}, true, func(r *telemetryRig) {
 		n := r.At("eu")
 		n.CreateTable(orders, func(in *dynamodb.CreateTableInput) {
 			in.StreamSpecification = &types.StreamSpecification{StreamEnabled: aws.Bool(true), StreamViewType: types.StreamViewTypeNewImage}
