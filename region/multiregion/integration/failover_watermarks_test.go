@@ -40,7 +40,7 @@ func TestIdleWatermarkWakesNothing(t *testing.T) {
 	})
 }
 
-func TestOutage(t *testing.T) {
+func TestWatermarkDuringAnOutage(t *testing.T) {
 	o := processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Durable: true, Configure: func(c *process.Config) {
 		if c.Node.Region == "eu" {
 			c.Node.Now = func() time.Time { return time.Now().Add(4 * time.Second) }

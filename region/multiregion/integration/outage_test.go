@@ -21,8 +21,8 @@ import (
 	"github.com/roundtabledb/roundtable/replication"
 )
 
-// answer is that of either route.
-type answer struct {
+// outageAnswer is that of either route.
+type outageAnswer struct {
 	refusal string
 	Periods []struct{ Source, Since, Until string }
 	Writes  []struct {
@@ -36,27 +36,27 @@ type answer struct {
 	Next      string
 }
 
-func get(d *processtest.Deployment, node, path string) (a answer) {
+func getOutage(d *processtest.Deployment, node, path string) (a outageAnswer) {
 	req := must.Get(http.NewRequest(http.MethodGet, d.At(node).OperationsURL+"/outage/"+path, nil))
 	req.Host = "localhost"
 	res := must.Get(d.HTTP.Do(req))
 	defer res.Body.Close()
 	body := must.Get(io.ReadAll(res.Body))
 	if res.StatusCode != http.StatusOK {
-		return answer{refusal: fmt.Sprint(res.StatusCode, " ", string(body))}
+		return outageAnswer{refusal: fmt.Sprint(res.StatusCode, " ", string(body))}
 	}
 	must.Get(0, json.Unmarshal(body, &a))
 	return a
 }
 
-func (a answer) hasGap(text string) bool { return strings.Contains(fmt.Sprint(a.Gaps), text) }
+func (a outageAnswer) hasGap(text string) bool { return strings.Contains(fmt.Sprint(a.Gaps), text) }
 
 func remove(t *testing.T, n *processtest.Node, pk string) {
 	must.Get(n.Client.DeleteItem(t.Context(), &dynamodb.DeleteItemInput{TableName: aws.String("orders"), Key: key(pk)}))
 }
 
 // With four nodes, each partition is remote for one of them.
-func TestLateWrites(t *testing.T) {
+func TestOutageReportOfLateWrites(t *testing.T) {
 	processtest.Run(t, processtest.Options{Regions: map[string]int{"eu": 4, "us": 1}, Partitions: 1}, func(t *testing.T, d *processtest.Deployment) {
 		eu, us := d.At("eu"), d.At("us")
 		eu.CreateTable("orders")
@@ -76,21 +76,21 @@ func TestLateWrites(t *testing.T) {
 		us.Split("orders")
 		time.Sleep(20 * time.Second)
 		eu.Put("orders", key("loser"), key("local"))
-		d.Await("the plan reports the ongoing outage", func() bool { return get(d, "eu", "orders").hasGap("may still arrive") })
+		d.Await("the plan reports the ongoing outage", func() bool { return getOutage(d, "eu", "orders").hasGap("may still arrive") })
 
 		d.Net.HealAll()
-		d.Await("the backlog has arrived", func() bool { a := get(d, "eu", "orders"); return len(a.Periods) == 1 && len(a.Gaps) == 0 })
+		d.Await("the backlog has arrived", func() bool { a := getOutage(d, "eu", "orders"); return len(a.Periods) == 1 && len(a.Gaps) == 0 })
 		time.Sleep(15 * time.Second)
 		eu.Put("orders", key("overwritten"))
 		remove(t, eu, "removed")
 		us.Put("orders", key("rewritten"))
 		time.Sleep(5 * time.Second)
 
-		p := get(d, "eu", "orders").Periods[0]
+		p := getOutage(d, "eu", "orders").Periods[0]
 		for i, node := range d.NodesOf("eu") {
 			got, rewritten := map[string]string{}, 0
 			for from := ""; ; {
-				page := get(d, node, fmt.Sprintf("orders/writes?source=%s&since=%s&until=%s&from=%s", p.Source, p.Since, p.Until, from))
+				page := getOutage(d, node, fmt.Sprintf("orders/writes?source=%s&since=%s&until=%s&from=%s", p.Source, p.Since, p.Until, from))
 				if page.refusal != "" || len(page.Gaps) > 0 || len(page.Writes) > 1000 {
 					t.Fatalf("%s: %d writes, gaps %q, refusal %q", node, len(page.Writes), page.Gaps, page.refusal)
 				}
@@ -111,7 +111,7 @@ func TestLateWrites(t *testing.T) {
 	})
 }
 
-func TestMergedWrites(t *testing.T) {
+func TestOutageReportOfMergedWrites(t *testing.T) {
 	processtest.Run(t, processtest.Options{Regions: map[string]int{"eu": 4, "us": 1}, Partitions: 1}, func(t *testing.T, d *processtest.Deployment) {
 		eu, us := d.At("eu"), d.At("us")
 		eu.CreateTable("orders", func(in *dynamodb.CreateTableInput) {
@@ -135,7 +135,7 @@ func TestMergedWrites(t *testing.T) {
 		time.Sleep(time.Second)
 		for _, node := range d.NodesOf("eu") {
 			got := map[string]string{}
-			for _, w := range get(d, node, "orders/writes?source=us&since=1h&until=0s").Writes {
+			for _, w := range getOutage(d, node, "orders/writes?source=us&since=1h&until=0s").Writes {
 				got[w.Key.PK.S] = fmt.Sprint(w.OverwrittenBy.Region, w.Merged)
 			}
 			if want := map[string]string{"merged": "[a n]", "overwritten": "eu[]"}; !maps.Equal(got, want) {
@@ -145,7 +145,7 @@ func TestMergedWrites(t *testing.T) {
 	})
 }
 
-func TestPeriodsAndGaps(t *testing.T) {
+func TestOutageReportOfPeriodsAndGaps(t *testing.T) {
 	options := processtest.Options{Regions: map[string]int{"ap": 1, "eu": 1, "us": 1}, Partitions: 1, Configure: func(c *process.Config) {
 		c.Tuning.Replication = func(c *replication.Config) { c.TurnEvery = 2 * time.Second }
 	}}
@@ -160,11 +160,11 @@ func TestPeriodsAndGaps(t *testing.T) {
 			"orders?source=eu": "another region", "orders?source=su": "another region", "orders?since=noon": "neither",
 			"orders?since=1h&until=2h": "after its end", scan + "&from=AAAA": "not a position",
 		} {
-			if got := get(d, "eu", path).refusal; !strings.HasPrefix(got, "400") || !strings.Contains(got, want) {
+			if got := getOutage(d, "eu", path).refusal; !strings.HasPrefix(got, "400") || !strings.Contains(got, want) {
 				t.Errorf("%s: got %q, want %q", path, got, want)
 			}
 		}
-		if a := get(d, "eu", "orders?since=25h"); len(a.Periods) != 2 || len(a.Gaps) != 1 || !a.hasGap("expired") {
+		if a := getOutage(d, "eu", "orders?since=25h"); len(a.Periods) != 2 || len(a.Gaps) != 1 || !a.hasGap("expired") {
 			t.Errorf("beyond the retention: %+v", a)
 		}
 		for _, cut := range [][]string{{"ap", "us"}, {"us"}} {
@@ -174,19 +174,19 @@ func TestPeriodsAndGaps(t *testing.T) {
 			time.Sleep(30 * time.Second)
 			d.Net.HealAll()
 			time.Sleep(30 * time.Second)
-			if a := get(d, "eu", "orders"); len(a.Periods) != len(cut) || a.Periods[0].Source != cut[0] || len(a.Gaps) > 0 {
+			if a := getOutage(d, "eu", "orders"); len(a.Periods) != len(cut) || a.Periods[0].Source != cut[0] || len(a.Gaps) > 0 {
 				t.Errorf("after an outage of %v: %+v", cut, a)
 			}
 		}
 
 		us.Put("orders", key("deleted"))
-		d.Await("the item arrives", func() bool { return len(get(d, "eu", scan).Writes) == 1 })
+		d.Await("the item arrives", func() bool { return len(getOutage(d, "eu", scan).Writes) == 1 })
 		remove(t, us, "deleted")
-		d.Await("the tombstone is collected", func() bool { return len(get(d, "eu", scan).Writes) == 0 })
-		if a := get(d, "eu", scan); !a.hasGap("tombstone") {
+		d.Await("the tombstone is collected", func() bool { return len(getOutage(d, "eu", scan).Writes) == 0 })
+		if a := getOutage(d, "eu", scan); !a.hasGap("tombstone") {
 			t.Errorf("after tombstone collection: %+v", a)
 		}
 		must.Get(us.Client.DeleteTable(t.Context(), &dynamodb.DeleteTableInput{TableName: aws.String("orders")}))
-		d.Await("the plan reports the removed replica", func() bool { return get(d, "eu", "orders?since=1h").hasGap("us no longer") })
+		d.Await("the plan reports the removed replica", func() bool { return getOutage(d, "eu", "orders?since=1h").hasGap("us no longer") })
 	})
 }

@@ -40,16 +40,16 @@ const routingUsers = `{"Users": {
 // officeIP is a host on the simulated network.
 const officeIP = "192.0.2.7"
 
-// scenario has three regions. "eu" has users and an audit log. "us" and "ap" accept any
+// routingScenario has three regions. "eu" has users and an audit log. "us" and "ap" accept any
 // credentials, and "ap" serves TLS.
-type scenario struct {
+type routingScenario struct {
 	*testing.T
 	d   *processtest.Deployment
 	dir string
 	tls *tls.Config
 }
 
-func (s *scenario) fails(err error, texts ...string) {
+func (s *routingScenario) fails(err error, texts ...string) {
 	s.Helper()
 	for _, text := range texts {
 		if err == nil || !strings.Contains(err.Error(), text) {
@@ -58,7 +58,7 @@ func (s *scenario) fails(err error, texts ...string) {
 	}
 }
 
-func (s *scenario) configure(c *process.Config, log io.Writer) {
+func (s *routingScenario) configure(c *process.Config, log io.Writer) {
 	switch c.Node.Region {
 	case "eu":
 		c.Credentials, c.AuditLog = filepath.Join(s.dir, "users"), filepath.Join(s.dir, "audit")
@@ -77,7 +77,7 @@ func (s *scenario) configure(c *process.Config, log io.Writer) {
 }
 
 // config is that of a client on the host from, which signs for "eu".
-func (s *scenario) config(endpoint, from, key, secret string) aws.Config {
+func (s *routingScenario) config(endpoint, from, key, secret string) aws.Config {
 	dial := func(ctx context.Context, _, address string) (net.Conn, error) {
 		return s.d.Net.Dial(ctx, from, address)
 	}
@@ -87,17 +87,17 @@ func (s *scenario) config(endpoint, from, key, secret string) aws.Config {
 	}
 }
 
-func (s *scenario) routed() string { return "http://" + s.d.At("us").RoutingAddress() }
+func (s *routingScenario) routed() string { return "http://" + s.d.At("us").RoutingAddress() }
 
-func (s *scenario) admin() aws.Config { return s.config(s.routed(), officeIP, "key", "secret") }
+func (s *routingScenario) admin() aws.Config { return s.config(s.routed(), officeIP, "key", "secret") }
 
-func (s *scenario) file(name string) string {
+func (s *routingScenario) file(name string) string {
 	text, err := os.ReadFile(filepath.Join(s.dir, name))
 	must.Succeed(s.T, err)
 	return string(text)
 }
 
-func (s *scenario) get(url, authorization string) (status int, body string) {
+func (s *routingScenario) get(url, authorization string) (status int, body string) {
 	r, err := http.NewRequestWithContext(s.Context(), http.MethodGet, url, nil)
 	must.Succeed(s.T, err)
 	r.Header.Set("Authorization", authorization)
@@ -109,12 +109,12 @@ func (s *scenario) get(url, authorization string) (status int, body string) {
 	return response.StatusCode, string(text)
 }
 
-func (s *scenario) protect(c aws.Config, on bool) error {
+func (s *routingScenario) protect(c aws.Config, on bool) error {
 	_, err := dynamodb.NewFromConfig(c).UpdateTable(s.Context(), &dynamodb.UpdateTableInput{TableName: aws.String("orders"), DeletionProtectionEnabled: &on})
 	return err
 }
 
-func (s *scenario) expectProtection(us, eu bool) {
+func (s *routingScenario) expectProtection(us, eu bool) {
 	s.Helper()
 	for region, want := range map[string]bool{"us": us, "eu": eu} {
 		out, err := s.d.At(region).Client.DescribeTable(s.Context(), &dynamodb.DescribeTableInput{TableName: aws.String("orders")})
@@ -126,7 +126,7 @@ func (s *scenario) expectProtection(us, eu bool) {
 }
 
 func TestRoutingEndpoint(t *testing.T) {
-	s := &scenario{T: t, dir: t.TempDir()}
+	s := &routingScenario{T: t, dir: t.TempDir()}
 	must.Succeed(s.T, os.WriteFile(filepath.Join(s.dir, "users"), []byte(routingUsers), 0o600))
 	log, err := os.Create(filepath.Join(s.dir, "log"))
 	must.Succeed(s.T, err)
@@ -150,7 +150,7 @@ func TestRoutingEndpoint(t *testing.T) {
 	})
 }
 
-func (s *scenario) tableChanges() {
+func (s *routingScenario) tableChanges() {
 	forUS := s.admin()
 	forUS.Region = "us"
 	must.Succeed(s.T, s.protect(forUS, true))
@@ -178,7 +178,7 @@ func (s *scenario) tableChanges() {
 	}
 }
 
-func (s *scenario) authorization() {
+func (s *routingScenario) authorization() {
 	secure := "https://" + s.d.At("ap").RoutingAddress()
 	for _, c := range []struct{ endpoint, from, key, secret, want string }{
 		{s.routed(), officeIP, "key", "wrong", "InvalidSignatureException"},
@@ -208,7 +208,7 @@ func (s *scenario) authorization() {
 }
 
 // otherServices covers the Query and REST protocols. Only "eu" knows the user and checks signatures.
-func (s *scenario) otherServices() {
+func (s *routingScenario) otherServices() {
 	identity, err := sts.NewFromConfig(s.admin()).GetCallerIdentity(s.Context(), &sts.GetCallerIdentityInput{})
 	must.Succeed(s.T, err)
 	if !strings.HasSuffix(*identity.Arn, "user/admin") {
@@ -221,7 +221,7 @@ func (s *scenario) otherServices() {
 	s.fails(err, "InvalidSignatureException")
 }
 
-func (s *scenario) largeBodies() {
+func (s *routingScenario) largeBodies() {
 	value := strings.Repeat("x", 390<<10)
 	var writes []types.WriteRequest
 	for i := range 3 {
@@ -243,7 +243,7 @@ func (s *scenario) largeBodies() {
 	}
 }
 
-func (s *scenario) regionDown() {
+func (s *routingScenario) regionDown() {
 	s.d.Net.Cut("us-1", "eu-1")
 	s.fails(s.protect(s.admin(), true), "StatusCode: 503", "Region eu is unavailable")
 	s.d.Net.HealAll()

@@ -22,8 +22,8 @@ import (
 
 const denied, inherited = "AccessDeniedException", "this replica has inherited"
 
-// users have these statements. "key" is the administrator.
-var users = map[string]string{
+// tagUsers have these statements. "key" is the administrator.
+var tagUsers = map[string]string{
 	"key":      `{"Effect": "Allow", "Action": "*", "Resource": "*"}`,
 	"denied":   `{"Effect": "Allow", "Action": "*", "Resource": "*"}, ` + statement("Deny", "StringEquals", "frozen", "true"),
 	"unfrozen": statement("Allow", "StringNotEquals", "frozen", "true"),
@@ -34,15 +34,15 @@ func statement(effect, operator, key, value string) string {
 	return fmt.Sprintf(`{"Effect": %q, "Action": "*", "Resource": "*", "Condition": {%q: {"aws:ResourceTag/%s": %q}}}`, effect, operator, key, value)
 }
 
-type world struct {
+type tagsRig struct {
 	*processtest.Deployment
 	t *testing.T
 }
 
-// inWorld creates the table orders in eu. It has frozen=true and team=shop, and its stream has frozen=true.
-func inWorld(t *testing.T, test func(w world), configure ...func(*process.Config)) {
+// runInheritedTags creates the table orders in eu. It has frozen=true and team=shop, and its stream has frozen=true.
+func runInheritedTags(t *testing.T, test func(w tagsRig), configure ...func(*process.Config)) {
 	var entries []string
-	for name, statements := range users {
+	for name, statements := range tagUsers {
 		entries = append(entries, fmt.Sprintf(`%q: {"AccessKeys": [{"AccessKeyId": %[1]q, "SecretAccessKey": "secret"}], "Policies": [{"Statement": [%s]}]}`, name, statements))
 	}
 	file := filepath.Join(t.TempDir(), "credentials.json")
@@ -54,7 +54,7 @@ func inWorld(t *testing.T, test func(w world), configure ...func(*process.Config
 		}
 	}}
 	processtest.Run(t, o, func(t *testing.T, d *processtest.Deployment) {
-		w := world{d, t}
+		w := tagsRig{d, t}
 		w.At("eu").CreateTable("orders", func(in *dynamodb.CreateTableInput) {
 			in.StreamSpecification = &types.StreamSpecification{StreamEnabled: new(true), StreamViewType: types.StreamViewTypeNewAndOldImages}
 			in.Tags = []types.Tag{
@@ -66,27 +66,29 @@ func inWorld(t *testing.T, test func(w world), configure ...func(*process.Config
 	})
 }
 
-func table(region string) string { return "arn:aws:dynamodb:" + region + ":000000000000:table/orders" }
-
-func (w world) stream(region string) string {
-	return table(region) + "/stream/" + w.At(region).Record("orders").LatestStream().Label()
+func ordersARN(region string) string {
+	return "arn:aws:dynamodb:" + region + ":000000000000:table/orders"
 }
 
-func (w world) tag(region, arn, key, value string) {
+func (w tagsRig) stream(region string) string {
+	return ordersARN(region) + "/stream/" + w.At(region).Record("orders").LatestStream().Label()
+}
+
+func (w tagsRig) tag(region, arn, key, value string) {
 	must.Get(w.At(region).Client.TagResource(w.t.Context(), &dynamodb.TagResourceInput{ResourceArn: &arn, Tags: []types.Tag{{Key: &key, Value: &value}}}))
 }
 
-func (w world) untag(region, user, arn string, keys ...string) error {
+func (w tagsRig) untag(region, user, arn string, keys ...string) error {
 	_, err := w.At(region).ClientAs(user, "secret").UntagResource(w.t.Context(), &dynamodb.UntagResourceInput{ResourceArn: &arn, TagKeys: keys})
 	return err
 }
 
-func (w world) put(region, user string) error {
+func (w tagsRig) put(region, user string) error {
 	_, err := w.At(region).ClientAs(user, "secret").PutItem(w.t.Context(), &dynamodb.PutItemInput{TableName: new("orders"), Item: processtest.Item{"pk": processtest.S(user)}})
 	return err
 }
 
-func (w world) describeStream(region, user, arn string) error {
+func (w tagsRig) describeStream(region, user, arn string) error {
 	o := w.At(region).ClientAs(user, "secret").Options()
 	c := dynamodbstreams.New(dynamodbstreams.Options{Region: o.Region, BaseEndpoint: o.BaseEndpoint, Credentials: o.Credentials, HTTPClient: o.HTTPClient, RetryMaxAttempts: 1})
 	_, err := c.DescribeStream(w.t.Context(), &dynamodbstreams.DescribeStreamInput{StreamArn: &arn})
@@ -94,14 +96,14 @@ func (w world) describeStream(region, user, arn string) error {
 }
 
 // expect checks that an error contains a text, or that there is none if the text is empty.
-func (w world) expect(err error, text string) {
+func (w tagsRig) expect(err error, text string) {
 	w.t.Helper()
 	if (err == nil) != (text == "") || !strings.Contains(fmt.Sprint(err), text) {
 		w.t.Errorf("got %v, want %q", err, text)
 	}
 }
 
-func (w world) expectInherited(region, want string) {
+func (w tagsRig) expectInherited(region, want string) {
 	w.t.Helper()
 	req := must.Get(http.NewRequestWithContext(w.t.Context(), http.MethodGet, w.At(region).OperationsURL+"/policies/orders/inherited-tags", nil))
 	req.Host = "localhost"
@@ -113,7 +115,7 @@ func (w world) expectInherited(region, want string) {
 	must.Succeed(w.t, json.NewDecoder(res.Body).Decode(&list))
 	var got []string
 	for _, tag := range list.Tags {
-		got = append(got, map[string]string{table(region): "table", w.stream(region): "stream"}[tag.Resource]+":"+tag.Key+"="+tag.Value)
+		got = append(got, map[string]string{ordersARN(region): "table", w.stream(region): "stream"}[tag.Resource]+":"+tag.Key+"="+tag.Value)
 	}
 	if res.StatusCode != http.StatusOK || strings.Join(got, " ") != want {
 		w.t.Errorf("%s has inherited %q (%s), want %q", region, got, res.Status, want)
@@ -122,10 +124,10 @@ func (w world) expectInherited(region, want string) {
 
 const everything = "table:frozen=true table:team=shop stream:frozen=true"
 
-func (w world) expectProtected(region string) {
+func (w tagsRig) expectProtected(region string) {
 	w.t.Helper()
 	w.expectInherited(region, everything)
-	for _, arn := range []string{table(region), w.stream(region)} {
+	for _, arn := range []string{ordersARN(region), w.stream(region)} {
 		if out := must.Get(w.At(region).Client.ListTagsOfResource(w.t.Context(), &dynamodb.ListTagsOfResourceInput{ResourceArn: &arn})); len(out.Tags) > 0 {
 			w.t.Errorf("%s lists %d tags", arn, len(out.Tags))
 		}
@@ -138,14 +140,14 @@ func (w world) expectProtected(region string) {
 	w.expect(w.describeStream(region, "denied", w.stream(region)), inherited)
 }
 
-func (w world) liftProtection(region string) {
+func (w tagsRig) liftProtection(region string) {
 	w.t.Helper()
-	w.tag(region, table(region), "team", "shop")
+	w.tag(region, ordersARN(region), "team", "shop")
 	w.expect(w.put(region, "shop"), "")
 	w.expect(w.put(region, "denied"), inherited)
 	// The retention is a shared setting of a strong table, so this change goes through two catalogs.
-	w.tag(region, table(region), "roundtable:stream-retention", "2d")
-	w.expect(w.untag(region, "key", table(region), "frozen", "roundtable:stream-retention"), "")
+	w.tag(region, ordersARN(region), "roundtable:stream-retention", "2d")
+	w.expect(w.untag(region, "key", ordersARN(region), "frozen", "roundtable:stream-retention"), "")
 	w.expect(w.put(region, "denied"), "")
 	w.expect(w.put(region, "unfrozen"), "")
 	w.expectInherited(region, "stream:frozen=true")
@@ -156,12 +158,12 @@ func (w world) liftProtection(region string) {
 }
 
 func TestNewReplicasInheritTags(t *testing.T) {
-	for name, replicate := range map[string]func(w world){
-		"global": func(w world) { w.At("eu").AddReplicas("orders", "us"); w.At("us").AddReplicas("orders", "ap") },
-		"strong": func(w world) { w.At("eu").MakeStrong("orders", "us", "ap") },
+	for name, replicate := range map[string]func(w tagsRig){
+		"global": func(w tagsRig) { w.At("eu").AddReplicas("orders", "us"); w.At("us").AddReplicas("orders", "ap") },
+		"strong": func(w tagsRig) { w.At("eu").MakeStrong("orders", "us", "ap") },
 	} {
 		t.Run(name, func(t *testing.T) {
-			inWorld(t, func(w world) {
+			runInheritedTags(t, func(w tagsRig) {
 				replicate(w)
 				w.expectProtected("us")
 				w.liftProtection("us")
@@ -176,7 +178,7 @@ func TestNewReplicasInheritTags(t *testing.T) {
 
 // The record from which a replica is created may come from any region.
 func TestReplicaInheritsFromTheInvitingRegion(t *testing.T) {
-	inWorld(t, func(w world) {
+	runInheritedTags(t, func(w tagsRig) {
 		w.At("eu").AddReplicas("orders", "us")
 		w.liftProtection("us")
 		must.Get(w.At("eu").Client.UpdateTable(w.t.Context(), &dynamodb.UpdateTableInput{
@@ -191,7 +193,7 @@ func TestReplicaInheritsFromTheInvitingRegion(t *testing.T) {
 
 // Below cluster version 13, a region does not publish its own tags.
 func TestReplicaOfALostRegionInheritsTags(t *testing.T) {
-	inWorld(t, func(w world) {
+	runInheritedTags(t, func(w tagsRig) {
 		w.At("eu").AddReplicas("orders", "us")
 		w.Stop("eu-1")
 		w.Wipe("eu-1")
@@ -202,7 +204,7 @@ func TestReplicaOfALostRegionInheritsTags(t *testing.T) {
 }
 
 func TestStreamKeepsItsTagsAfterItsTableIsDeleted(t *testing.T) {
-	inWorld(t, func(w world) {
+	runInheritedTags(t, func(w tagsRig) {
 		eu, arn := w.At("eu"), w.stream("eu")
 		must.Get(eu.Client.DeleteTable(w.t.Context(), &dynamodb.DeleteTableInput{TableName: new("orders")}))
 		w.Await("the deletion", func() bool { return eu.Record("orders") == nil })

@@ -14,7 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/service/objstore"
 )
 
-func (w world) rebuild(region string) {
+func (w tagsRig) rebuild(region string) {
 	time.Sleep(10 * time.Second) // until the other regions have its settings
 	w.Stop(region + "-1")
 	w.Wipe(region + "-1")
@@ -22,7 +22,7 @@ func (w world) rebuild(region string) {
 	w.Await("the replica", func() bool { return w.At(region).Record("orders") != nil })
 }
 
-func (w world) setPITR(region string, on bool) {
+func (w tagsRig) setPITR(region string, on bool) {
 	spec := &types.PointInTimeRecoverySpecification{PointInTimeRecoveryEnabled: &on}
 	if on {
 		spec.RecoveryPeriodInDays = new(int32(9))
@@ -31,15 +31,15 @@ func (w world) setPITR(region string, on bool) {
 }
 
 func TestRebuiltReplicaKeepsItsProtection(t *testing.T) {
-	for name, replicate := range map[string]func(w world){
-		"global": func(w world) { w.At("eu").AddReplicas("orders", "us") },
-		"strong": func(w world) { w.At("eu").MakeStrong("orders", "us", "ap") },
+	for name, replicate := range map[string]func(w tagsRig){
+		"global": func(w tagsRig) { w.At("eu").AddReplicas("orders", "us") },
+		"strong": func(w tagsRig) { w.At("eu").MakeStrong("orders", "us", "ap") },
 	} {
 		t.Run(name, func(t *testing.T) {
-			inWorld(t, func(w world) {
+			runInheritedTags(t, func(w tagsRig) {
 				replicate(w)
 				w.tag("eu", w.stream("eu"), "team", "shop")
-				for arn, action := range map[string]string{table("eu"): "PutItem", w.stream("eu"): "DescribeStream"} {
+				for arn, action := range map[string]string{ordersARN("eu"): "PutItem", w.stream("eu"): "DescribeStream"} {
 					text := fmt.Sprintf(`{"Statement": {"Effect": "Deny", "Principal": {"AWS": "arn:aws:iam::000000000000:user/shop"}, "Action": "dynamodb:%s", "Resource": %q}}`, action, arn)
 					must.Get(w.At("eu").Client.PutResourcePolicy(w.t.Context(), &dynamodb.PutResourcePolicyInput{ResourceArn: &arn, Policy: &text}))
 				}
@@ -68,7 +68,7 @@ func TestRebuiltReplicaKeepsItsProtection(t *testing.T) {
 
 func TestStatusReportsPITRThatCannotBeRestored(t *testing.T) {
 	hasStore := true
-	inWorld(t, func(w world) {
+	runInheritedTags(t, func(w tagsRig) {
 		w.At("eu").AddReplicas("orders", "us")
 		w.setPITR("eu", true)
 		hasStore = false
