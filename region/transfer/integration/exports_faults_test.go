@@ -23,7 +23,7 @@ import (
 var errDown = errors.New("the store is down")
 
 // failRequests makes the store fail the operations that match, until the fault is replaced.
-func (f *fixture) failRequests(err error, matches func(op objstore.Op, key string) bool) (count *atomic.Int64) {
+func (f *exportFixture) failRequests(err error, matches func(op objstore.Op, key string) bool) (count *atomic.Int64) {
 	count = new(atomic.Int64)
 	f.d.Store.SetFault(func(_ context.Context, op objstore.Op, key string) error {
 		if !matches(op, key) {
@@ -36,7 +36,7 @@ func (f *fixture) failRequests(err error, matches func(op objstore.Op, key strin
 }
 
 // hang blocks requests for keys that contain text.
-func (f *fixture) hang(text string) {
+func (f *exportFixture) hang(text string) {
 	f.d.Store.SetFault(func(ctx context.Context, _ objstore.Op, key string) error {
 		if strings.Contains(key, text) {
 			<-ctx.Done()
@@ -46,17 +46,17 @@ func (f *fixture) hang(text string) {
 }
 
 // startStalled starts an export whose second file is stored, but never acknowledged.
-func (f *fixture) startStalled() *description {
+func (f *exportFixture) startStalled() *exportDescription {
 	f.t.Helper()
 	failures := f.failRequests(errDown, func(op objstore.Op, key string) bool {
 		return op == objstore.OpPutDone && strings.Contains(key, "-00000-00001-")
 	})
-	e := f.start(input{})
+	e := f.start(exportInput{})
 	f.d.Await("a retry of the second file", func() bool { return failures.Load() >= 2 })
 	return e
 }
 
-func (f *fixture) expectFailure(e *description, code, message string) {
+func (f *exportFixture) expectFailure(e *exportDescription, code, message string) {
 	f.t.Helper()
 	e = f.await(e)
 	if e.ExportStatus != types.ExportStatusFailed || aws.ToString(e.FailureCode) != code || !strings.Contains(aws.ToString(e.FailureMessage), message) || e.ExportManifest != nil {
@@ -66,8 +66,8 @@ func (f *fixture) expectFailure(e *description, code, message string) {
 	f.expectLines(f.keys("exports/"), nil)
 }
 
-func TestRestartsAndLostResponses(t *testing.T) {
-	run(t, processtest.Options{Regions: map[string]int{"eu": 3}, Durable: true}, func(t *testing.T, f *fixture) {
+func TestExportRestartsAndLostResponses(t *testing.T) {
+	runExport(t, processtest.Options{Regions: map[string]int{"eu": 3}, Durable: true}, func(t *testing.T, f *exportFixture) {
 		items := f.putLarge("orders", 14)
 		e := f.startStalled()
 		f.put("orders", version("later", 1))
@@ -91,7 +91,7 @@ func TestRestartsAndLostResponses(t *testing.T) {
 }
 
 func TestLateAttemptsChangeNothing(t *testing.T) {
-	run(t, processtest.Options{}, func(t *testing.T, f *fixture) {
+	runExport(t, processtest.Options{}, func(t *testing.T, f *exportFixture) {
 		items := f.putLarge("orders", 14)
 		e := f.startStalled()
 		dir := "exports/AWSDynamoDB/" + path.Base(*e.ExportArn) + "/data/"
@@ -107,7 +107,7 @@ func TestLateAttemptsChangeNothing(t *testing.T) {
 }
 
 func TestExportOutlivesOutageAndSource(t *testing.T) {
-	run(t, processtest.Options{}, func(t *testing.T, f *fixture) {
+	runExport(t, processtest.Options{}, func(t *testing.T, f *exportFixture) {
 		f.CreateTable("other")
 		f.enablePITR("other")
 		items := f.put("orders", versions(20, 1)...)
@@ -115,11 +115,11 @@ func TestExportOutlivesOutageAndSource(t *testing.T) {
 		time.Sleep(time.Minute)
 		f.failRequests(errDown, func(objstore.Op, string) bool { return true })
 		items = append(items, f.put("orders", version("unarchived", 1))...)
-		deleted := f.start(input{})
+		deleted := f.start(exportInput{})
 		time.Sleep(time.Minute)
 
 		f.failRequests(errDown, func(_ objstore.Op, key string) bool { return strings.HasPrefix(key, "exports/") })
-		disabled := f.start(input{TableArn: f.arn("other")})
+		disabled := f.start(exportInput{TableArn: f.arn("other")})
 		must.Succeed(f.t, f.Backups().DisablePITR(t.Context(), "other"))
 		_, err := f.Client.DeleteTable(t.Context(), &dynamodb.DeleteTableInput{TableName: new("orders")})
 		must.Succeed(f.t, err)
@@ -134,8 +134,8 @@ func TestExportOutlivesOutageAndSource(t *testing.T) {
 	})
 }
 
-func TestCancel(t *testing.T) {
-	run(t, processtest.Options{}, func(t *testing.T, f *fixture) {
+func TestExportCancel(t *testing.T) {
+	runExport(t, processtest.Options{}, func(t *testing.T, f *exportFixture) {
 		f.putLarge("orders", 14)
 		e := f.startStalled()
 		must.Succeed(f.t, f.Env().Jobs.Cancel(t.Context(), jobID(e)))
@@ -143,27 +143,27 @@ func TestCancel(t *testing.T) {
 	})
 }
 
-func TestBucketRefusals(t *testing.T) {
-	run(t, processtest.Options{}, func(t *testing.T, f *fixture) {
+func TestExportBucketRefusals(t *testing.T) {
+	runExport(t, processtest.Options{}, func(t *testing.T, f *exportFixture) {
 		items := f.put("orders", version("a", 1))
 		for code, refusal := range map[string]error{"S3NoSuchBucket": objstore.ErrNoBucket, "S3AccessDenied": objstore.ErrDenied} {
 			f.failRequests(refusal, func(_ objstore.Op, key string) bool { return strings.HasPrefix(key, "exports/") })
-			e := f.start(input{ClientToken: &code})
+			e := f.start(exportInput{ClientToken: &code})
 			f.expectFailure(e, code, refusal.Error())
-			if again := f.start(input{ClientToken: &code}); *again.ExportArn != *e.ExportArn || again.ExportStatus != types.ExportStatusFailed {
+			if again := f.start(exportInput{ClientToken: &code}); *again.ExportArn != *e.ExportArn || again.ExportStatus != types.ExportStatusFailed {
 				t.Errorf("the token of a failed export gives %+v", *again)
 			}
 		}
 		f.failRequests(objstore.ErrDenied, func(op objstore.Op, key string) bool {
 			return op == objstore.OpPut && path.Base(key) == "manifest-summary.json"
 		})
-		f.expectFailure(f.start(input{}), "S3AccessDenied", "")
+		f.expectFailure(f.start(exportInput{}), "S3AccessDenied", "")
 
 		// A bucket that permits only writes is enough.
 		f.failRequests(objstore.ErrDenied, func(op objstore.Op, key string) bool {
 			return strings.HasPrefix(key, "exports/") && op != objstore.OpPut && op != objstore.OpPutDone
 		})
-		e := f.await(f.start(input{}))
+		e := f.await(f.start(exportInput{}))
 		f.d.Store.SetFault(nil)
 		f.expectItems(e, items)
 	})
@@ -177,7 +177,7 @@ func TestUnusableArchiveObjectIsNamed(t *testing.T) {
 }
 
 func exportUnusableObject(t *testing.T, fault string) {
-	run(t, processtest.Options{}, func(t *testing.T, f *fixture) {
+	runExport(t, processtest.Options{}, func(t *testing.T, f *exportFixture) {
 		time.Sleep(time.Minute)
 		items := f.putLarge("orders", 1)
 		time.Sleep(time.Minute)
@@ -193,20 +193,20 @@ func exportUnusableObject(t *testing.T, fault string) {
 		if fault == "missing" {
 			must.Succeed(f.t, f.d.Store.Delete(t.Context(), key))
 		}
-		f.expectFailure(f.start(input{}), "ArchiveUnreadable", name+" is "+fault)
+		f.expectFailure(f.start(exportInput{}), "ArchiveUnreadable", name+" is "+fault)
 		time.Sleep(30 * time.Second)
-		f.expectItems(f.await(f.start(input{})), items)
+		f.expectItems(f.await(f.start(exportInput{})), items)
 	})
 }
 
 func TestLimitOfConcurrentExports(t *testing.T) {
-	run(t, processtest.Options{}, func(t *testing.T, f *fixture) {
+	runExport(t, processtest.Options{}, func(t *testing.T, f *exportFixture) {
 		f.hang("exports/")
 		for range exports.MaxActive {
-			f.start(input{})
+			f.start(exportInput{})
 		}
 		for range 2 { // the refusal must not keep the token
-			_, err := f.try(f.Client, input{ClientToken: new("token")})
+			_, err := f.try(f.Client, exportInput{ClientToken: new("token")})
 			f.expectError(err, "LimitExceededException")
 		}
 		if arns, _ := f.list(dynamodb.ListExportsInput{}); len(arns) != exports.MaxActive {

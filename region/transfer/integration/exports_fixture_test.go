@@ -28,42 +28,42 @@ import (
 )
 
 type (
-	input       = dynamodb.ExportTableToPointInTimeInput
-	description = types.ExportDescription
+	exportInput       = dynamodb.ExportTableToPointInTimeInput
+	exportDescription = types.ExportDescription
 )
 
-// fixture is a deployment, seen from one of its nodes.
-type fixture struct {
+// exportFixture is a deployment, seen from one of its nodes.
+type exportFixture struct {
 	*processtest.Node
 	t *testing.T
 	d *processtest.Deployment
 }
 
-// run starts a deployment whose region "eu" has the table "orders", with PITR enabled.
-func run(t *testing.T, o processtest.Options, test func(*testing.T, *fixture)) {
+// runExport starts a deployment whose region "eu" has the table "orders", with PITR enabled.
+func runExport(t *testing.T, o processtest.Options, test func(*testing.T, *exportFixture)) {
 	t.Parallel()
 	processtest.Run(t, o, func(t *testing.T, d *processtest.Deployment) {
-		f := &fixture{d.At("eu"), t, d}
+		f := &exportFixture{d.At("eu"), t, d}
 		f.CreateTable("orders")
 		f.enablePITR("orders")
 		test(t, f)
 	})
 }
 
-func (f *fixture) at(name string) *fixture { return &fixture{f.d.At(name), f.t, f.d} }
+func (f *exportFixture) at(name string) *exportFixture { return &exportFixture{f.d.At(name), f.t, f.d} }
 
-func (f *fixture) enablePITR(table string) {
+func (f *exportFixture) enablePITR(table string) {
 	f.t.Helper()
 	_, err := f.Backups().EnablePITR(f.t.Context(), table, 35)
 	must.Succeed(f.t, err)
 }
 
-func (f *fixture) arn(table string) *string {
+func (f *exportFixture) arn(table string) *string {
 	return new("arn:aws:dynamodb:" + f.Region + ":000000000000:table/" + table)
 }
 
 // call sends a request as JSON, and returns the response's body.
-func (f *fixture) call(operation, body string) string {
+func (f *exportFixture) call(operation, body string) string {
 	f.t.Helper()
 	r, err := http.NewRequestWithContext(f.t.Context(), http.MethodPost, f.URL, strings.NewReader(body))
 	must.Succeed(f.t, err)
@@ -79,7 +79,7 @@ func (f *fixture) call(operation, body string) string {
 }
 
 // canonical returns an item's JSON as an export has it.
-func (f *fixture) canonical(text string) string {
+func (f *exportFixture) canonical(text string) string {
 	f.t.Helper()
 	it, err := awsjson.EncodeItem([]byte(text))
 	must.Succeed(f.t, err)
@@ -87,7 +87,7 @@ func (f *fixture) canonical(text string) string {
 }
 
 // put writes items that are given as JSON, and returns them in canonical form.
-func (f *fixture) put(table string, items ...string) (written []string) {
+func (f *exportFixture) put(table string, items ...string) (written []string) {
 	f.t.Helper()
 	for _, text := range items {
 		if response := f.call("PutItem", fmt.Sprintf(`{"TableName": %q, "Item": %s}`, table, text)); response != "{}" {
@@ -99,7 +99,7 @@ func (f *fixture) put(table string, items ...string) (written []string) {
 }
 
 // putLarge writes incompressible items of exactly 400 KB.
-func (f *fixture) putLarge(table string, count int) (written []string) {
+func (f *exportFixture) putLarge(table string, count int) (written []string) {
 	f.t.Helper()
 	// If the first snapshot overlapped these writes, a plan would count them twice and make more tasks.
 	time.Sleep(5 * time.Second)
@@ -111,14 +111,14 @@ func (f *fixture) putLarge(table string, count int) (written []string) {
 	return written
 }
 
-func (f *fixture) delete(table, key string) {
+func (f *exportFixture) delete(table, key string) {
 	f.t.Helper()
 	_, err := f.Client.DeleteItem(f.t.Context(), &dynamodb.DeleteItemInput{TableName: &table, Key: processtest.Item{"pk": processtest.S(key)}})
 	must.Succeed(f.t, err)
 }
 
 // try starts an export, by default of "orders" to the bucket "exports".
-func (f *fixture) try(client *dynamodb.Client, in input) (*description, error) {
+func (f *exportFixture) try(client *dynamodb.Client, in exportInput) (*exportDescription, error) {
 	if in.TableArn == nil {
 		in.TableArn = f.arn("orders")
 	}
@@ -132,24 +132,24 @@ func (f *fixture) try(client *dynamodb.Client, in input) (*description, error) {
 	return out.ExportDescription, nil
 }
 
-func (f *fixture) start(in input) *description {
+func (f *exportFixture) start(in exportInput) *exportDescription {
 	f.t.Helper()
 	e, err := f.try(f.Client, in)
 	must.Succeed(f.t, err)
 	return e
 }
 
-func (f *fixture) describe(e *description) *description {
+func (f *exportFixture) describe(e *exportDescription) *exportDescription {
 	f.t.Helper()
 	out, err := f.Client.DescribeExport(f.t.Context(), &dynamodb.DescribeExportInput{ExportArn: e.ExportArn})
 	must.Succeed(f.t, err)
 	return out.ExportDescription
 }
 
-func jobID(e *description) string { return "export-" + path.Base(*e.ExportArn) }
+func jobID(e *exportDescription) string { return "export-" + path.Base(*e.ExportArn) }
 
 // await returns an export's description once its job has ended.
-func (f *fixture) await(e *description) *description {
+func (f *exportFixture) await(e *exportDescription) *exportDescription {
 	f.t.Helper()
 	f.d.Await("the export", func() bool {
 		j, err := f.Env().Jobs.Get(f.t.Context(), jobID(e))
@@ -158,21 +158,21 @@ func (f *fixture) await(e *description) *description {
 	return f.describe(e)
 }
 
-func (f *fixture) expectError(err error, want string) {
+func (f *exportFixture) expectError(err error, want string) {
 	f.t.Helper()
 	if (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {
 		f.t.Errorf("got the error %v, want %q", err, want)
 	}
 }
 
-func (f *fixture) object(key string) []byte {
+func (f *exportFixture) object(key string) []byte {
 	f.t.Helper()
 	data, err := objstore.GetBytes(f.t.Context(), f.d.Store, key, 1<<30)
 	must.Succeed(f.t, err)
 	return data
 }
 
-func (f *fixture) keys(prefix string) (keys []string) {
+func (f *exportFixture) keys(prefix string) (keys []string) {
 	f.t.Helper()
 	for o, err := range objstore.All(f.t.Context(), f.d.Store, prefix) {
 		must.Succeed(f.t, err)
@@ -183,7 +183,7 @@ func (f *fixture) keys(prefix string) (keys []string) {
 
 // output is a completed export.
 type output struct {
-	*description
+	*exportDescription
 	summary format.Summary
 	files   []format.DataFile
 	// lines are the records of all files.
@@ -191,9 +191,9 @@ type output struct {
 }
 
 // read waits for an export, and checks its files against its manifests and description.
-func (f *fixture) read(e *description) output {
+func (f *exportFixture) read(e *exportDescription) output {
 	f.t.Helper()
-	out := output{description: f.await(e)}
+	out := output{exportDescription: f.await(e)}
 	if out.ExportStatus != types.ExportStatusCompleted {
 		f.t.Fatalf("the export is %s: %s", out.ExportStatus, aws.ToString(out.FailureMessage))
 	}
@@ -227,7 +227,7 @@ func (f *fixture) read(e *description) output {
 	return out
 }
 
-func (f *fixture) readFile(bucket string, file format.DataFile) []string {
+func (f *exportFixture) readFile(bucket string, file format.DataFile) []string {
 	f.t.Helper()
 	data := f.object(bucket + file.DataFileS3Key)
 	r, err := gzip.NewReader(bytes.NewReader(data))
@@ -244,7 +244,7 @@ func (f *fixture) readFile(bucket string, file format.DataFile) []string {
 }
 
 // expectItems checks that a full export has exactly the given items.
-func (f *fixture) expectItems(e *description, want []string) output {
+func (f *exportFixture) expectItems(e *exportDescription, want []string) output {
 	f.t.Helper()
 	out := f.read(e)
 	r, err := format.NewReader(strings.NewReader(strings.Join(out.lines, "\n")), format.Options{Format: format.Format(out.ExportFormat)})
@@ -261,7 +261,7 @@ func (f *fixture) expectItems(e *description, want []string) output {
 	return out
 }
 
-func (f *fixture) expectLines(got, want []string) {
+func (f *exportFixture) expectLines(got, want []string) {
 	f.t.Helper()
 	got, want = slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(want))
 	if !slices.Equal(got, want) {
@@ -285,8 +285,8 @@ func versions(count, v int) (items []string) {
 	return items
 }
 
-func incremental(from time.Time, to *time.Time, view types.ExportViewType) input {
-	return input{
+func incremental(from time.Time, to *time.Time, view types.ExportViewType) exportInput {
+	return exportInput{
 		ExportType:                     types.ExportTypeIncrementalExport,
 		IncrementalExportSpecification: &types.IncrementalExportSpecification{ExportFromTime: &from, ExportToTime: to, ExportViewType: view},
 	}

@@ -24,7 +24,7 @@ import (
 )
 
 // list returns the ARNs of all pages, and the size of each page.
-func (f *fixture) list(in dynamodb.ListExportsInput) (arns []string, sizes []int) {
+func (f *exportFixture) list(in dynamodb.ListExportsInput) (arns []string, sizes []int) {
 	f.t.Helper()
 	for pages := dynamodb.NewListExportsPaginator(f.Client, &in); pages.HasMorePages(); {
 		page, err := pages.NextPage(f.t.Context())
@@ -39,7 +39,7 @@ func (f *fixture) list(in dynamodb.ListExportsInput) (arns []string, sizes []int
 
 func TestRefusedRequestsChangeNothing(t *testing.T) {
 	allow := func(c *process.Config) { c.ObjectStore.Buckets = []string{"exports", "shared/team"} }
-	run(t, processtest.Options{Configure: allow}, func(t *testing.T, f *fixture) {
+	runExport(t, processtest.Options{Configure: allow}, func(t *testing.T, f *exportFixture) {
 		f.CreateTable("plain")
 		f.CreateTable("late")
 		beforePITR := tick()
@@ -49,40 +49,40 @@ func TestRefusedRequestsChangeNothing(t *testing.T) {
 		withTime.ExportTime = &now
 		const invalidTime, denied, invalid = "InvalidExportTimeException: ", "AccessDeniedException", "ValidationException"
 		for _, tc := range []struct {
-			in   input
+			in   exportInput
 			want string
 		}{
-			{input{TableArn: new("orders")}, "tableArn is not a valid ARN"},
-			{input{TableArn: f.arn("none")}, "TableNotFoundException: Table not found: " + *f.arn("none")},
-			{input{TableArn: f.arn("plain")}, "Point in time recovery is not enabled for table 'plain'"},
-			{input{ExportTime: new(now.Add(time.Hour))}, invalidTime + "Export Time is invalid"},
-			{input{ExportTime: new(time.Time{})}, invalidTime},
-			{input{ExportTime: new(now.AddDate(200_000, 0, 0))}, invalidTime},
-			{input{TableArn: f.arn("late"), ExportTime: &beforePITR}, invalidTime},
+			{exportInput{TableArn: new("orders")}, "tableArn is not a valid ARN"},
+			{exportInput{TableArn: f.arn("none")}, "TableNotFoundException: Table not found: " + *f.arn("none")},
+			{exportInput{TableArn: f.arn("plain")}, "Point in time recovery is not enabled for table 'plain'"},
+			{exportInput{ExportTime: new(now.Add(time.Hour))}, invalidTime + "Export Time is invalid"},
+			{exportInput{ExportTime: new(time.Time{})}, invalidTime},
+			{exportInput{ExportTime: new(now.AddDate(200_000, 0, 0))}, invalidTime},
+			{exportInput{TableArn: f.arn("late"), ExportTime: &beforePITR}, invalidTime},
 			{incremental(now.Add(-time.Hour), new(now.Add(time.Hour)), ""), "cannot be less than the table creation time"},
 			{incremental(now, new(now.Add(time.Hour)), ""), "cannot be greater than the current time"},
 			{incremental(now, nil, ""), "is less than 15 minutes"},
 			{incremental(now, &beforePITR, ""), "is less than 15 minutes"},
 			{incremental(now, nil, "OLD_IMAGE"), "exportViewType"},
 			{withTime, "ExportTime cannot be used"},
-			{input{ExportType: "INCREMENTAL_EXPORT"}, "Incremental Export Specification expected"},
-			{input{IncrementalExportSpecification: &types.IncrementalExportSpecification{}}, "Export Type expected"},
-			{input{ExportType: "INCREMENTAL_EXPORT", IncrementalExportSpecification: &types.IncrementalExportSpecification{}}, "ExportFromTime must be provided"},
-			{input{ExportFormat: "CSV"}, "exportFormat"},
-			{input{S3SseKmsKeyId: new("key")}, "KMS Key Id is not supported for this encryption type"},
-			{input{S3SseAlgorithm: "KMS"}, "cannot encrypt with a KMS key"},
-			{input{S3BucketOwner: new("me")}, "s3BucketOwner"},
+			{exportInput{ExportType: "INCREMENTAL_EXPORT"}, "Incremental Export Specification expected"},
+			{exportInput{IncrementalExportSpecification: &types.IncrementalExportSpecification{}}, "Export Type expected"},
+			{exportInput{ExportType: "INCREMENTAL_EXPORT", IncrementalExportSpecification: &types.IncrementalExportSpecification{}}, "ExportFromTime must be provided"},
+			{exportInput{ExportFormat: "CSV"}, "exportFormat"},
+			{exportInput{S3SseKmsKeyId: new("key")}, "KMS Key Id is not supported for this encryption type"},
+			{exportInput{S3SseAlgorithm: "KMS"}, "cannot encrypt with a KMS key"},
+			{exportInput{S3BucketOwner: new("me")}, "s3BucketOwner"},
 
-			{input{S3Bucket: new("other")}, "not allowed by --object-store-buckets"},
-			{input{S3Bucket: new("shared")}, denied},
-			{input{S3Bucket: new("shared"), S3Prefix: new("team2")}, denied},
-			{input{S3Bucket: new("shared"), S3Prefix: new("team/..")}, invalid},
-			{input{S3Bucket: new("_roundtable"), S3Prefix: new("archive")}, invalid},
-			{input{S3Bucket: new("exports/x")}, invalid},
-			{input{S3Prefix: new("../_roundtable/archive")}, invalid},
-			{input{S3Prefix: new("_roundtable")}, "reserved for the backup archive"},
-			{input{S3Prefix: new("/absolute")}, invalid},
-			{input{S3Prefix: new(strings.Repeat("x", 1000))}, "S3Prefix cannot be used"},
+			{exportInput{S3Bucket: new("other")}, "not allowed by --object-store-buckets"},
+			{exportInput{S3Bucket: new("shared")}, denied},
+			{exportInput{S3Bucket: new("shared"), S3Prefix: new("team2")}, denied},
+			{exportInput{S3Bucket: new("shared"), S3Prefix: new("team/..")}, invalid},
+			{exportInput{S3Bucket: new("_roundtable"), S3Prefix: new("archive")}, invalid},
+			{exportInput{S3Bucket: new("exports/x")}, invalid},
+			{exportInput{S3Prefix: new("../_roundtable/archive")}, invalid},
+			{exportInput{S3Prefix: new("_roundtable")}, "reserved for the backup archive"},
+			{exportInput{S3Prefix: new("/absolute")}, invalid},
+			{exportInput{S3Prefix: new(strings.Repeat("x", 1000))}, "S3Prefix cannot be used"},
 		} {
 			_, err := f.try(f.Client, tc.in)
 			f.expectError(err, tc.want)
@@ -91,7 +91,7 @@ func TestRefusedRequestsChangeNothing(t *testing.T) {
 		arns, _ := f.list(dynamodb.ListExportsInput{})
 		f.expectLines(arns, nil)
 		f.expectLines(slices.DeleteFunc(f.keys(""), func(key string) bool { return strings.HasPrefix(key, "_roundtable/") }), nil)
-		f.read(f.start(input{S3Bucket: new("shared"), S3Prefix: new("team")}))
+		f.read(f.start(exportInput{S3Bucket: new("shared"), S3Prefix: new("team")}))
 	})
 }
 
@@ -101,8 +101,8 @@ func encryptingWithFolder(t *testing.T, plaintextExports bool) processtest.Optio
 }
 
 func TestEncryptingNodeRefusesAFolder(t *testing.T) {
-	run(t, encryptingWithFolder(t, false), func(t *testing.T, f *fixture) {
-		_, err := f.try(f.Client, input{})
+	runExport(t, encryptingWithFolder(t, false), func(t *testing.T, f *exportFixture) {
+		_, err := f.try(f.Client, exportInput{})
 		f.expectError(err, "ValidationException")
 		f.expectError(err, "--plaintext-exports")
 		arns, _ := f.list(dynamodb.ListExportsInput{})
@@ -111,8 +111,8 @@ func TestEncryptingNodeRefusesAFolder(t *testing.T) {
 }
 
 func TestEncryptingNodeExportsPlaintextIfAllowed(t *testing.T) {
-	run(t, encryptingWithFolder(t, true), func(t *testing.T, f *fixture) {
-		if e := f.await(f.start(input{})); e.ExportStatus != types.ExportStatusCompleted {
+	runExport(t, encryptingWithFolder(t, true), func(t *testing.T, f *exportFixture) {
+		if e := f.await(f.start(exportInput{})); e.ExportStatus != types.ExportStatusCompleted {
 			t.Errorf("the export is %s", e.ExportStatus)
 		}
 	})
@@ -123,18 +123,18 @@ func TestExportStaysInsideFolder(t *testing.T) {
 	folder := func(c *process.Config) {
 		c.ObjectStore = objstore.Config{URL: "file://" + root, Buckets: []string{"*"}}
 	}
-	run(t, processtest.Options{Configure: folder}, func(t *testing.T, f *fixture) {
-		e := f.await(f.start(input{}))
+	runExport(t, processtest.Options{Configure: folder}, func(t *testing.T, f *exportFixture) {
+		e := f.await(f.start(exportInput{}))
 		_, err := os.Stat(filepath.Join(root, "exports", *e.ExportManifest))
 		must.Succeed(f.t, err)
 		must.Succeed(f.t, os.Symlink(outside, filepath.Join(root, "exports", "link")))
 		// None of these can ever succeed, so they must not be retried.
 		for _, prefix := range []string{"link", *e.ExportManifest, strings.Repeat("x", 300)} {
-			if e := f.await(f.start(input{S3Prefix: &prefix})); e.ExportStatus != types.ExportStatusFailed {
+			if e := f.await(f.start(exportInput{S3Prefix: &prefix})); e.ExportStatus != types.ExportStatusFailed {
 				t.Errorf("the export to %s is %s", prefix, e.ExportStatus)
 			}
 		}
-		_, err = f.try(f.Client, input{S3Prefix: new("../../" + filepath.Base(outside))})
+		_, err = f.try(f.Client, exportInput{S3Prefix: new("../../" + filepath.Base(outside))})
 		f.expectError(err, "ValidationException")
 		if entries, err := os.ReadDir(outside); err != nil || len(entries) > 0 {
 			t.Errorf("outside the folder: %v, %v", entries, err)
@@ -143,14 +143,14 @@ func TestExportStaysInsideFolder(t *testing.T) {
 }
 
 func TestExportWithoutJobFails(t *testing.T) {
-	run(t, processtest.Options{}, func(t *testing.T, f *fixture) {
+	runExport(t, processtest.Options{}, func(t *testing.T, f *exportFixture) {
 		// This is the record of a request whose node crashed before it submitted the job.
 		e := exports.Export{ID: f.Env().NewID(), Started: time.Now(), Request: exports.Request{Table: "orders", TableARN: *f.arn("orders")}}
 		record, err := json.Marshal(e)
 		must.Succeed(f.t, err)
 		must.Succeed(f.t, f.Env().System.Put(t.Context(), "exports", systable.Record{Key: e.ID, Value: record}))
 		for _, want := range []types.ExportStatus{"IN_PROGRESS", "FAILED"} {
-			if got := f.describe(&description{ExportArn: new(e.ARN())}).ExportStatus; got != want {
+			if got := f.describe(&exportDescription{ExportArn: new(e.ARN())}).ExportStatus; got != want {
 				t.Errorf("got %s, want %s", got, want)
 			}
 			time.Sleep(4 * time.Minute)
@@ -158,10 +158,10 @@ func TestExportWithoutJobFails(t *testing.T) {
 	})
 }
 
-func TestTokensAndHistory(t *testing.T) {
-	run(t, processtest.Options{}, func(t *testing.T, f *fixture) {
-		in := input{ClientToken: new("token")}
-		racing := make([]*description, 4)
+func TestExportTokensAndHistory(t *testing.T) {
+	runExport(t, processtest.Options{}, func(t *testing.T, f *exportFixture) {
+		in := exportInput{ClientToken: new("token")}
+		racing := make([]*exportDescription, 4)
 		var wg sync.WaitGroup
 		for i := range racing {
 			wg.Go(func() { racing[i] = f.start(in) })
@@ -173,7 +173,7 @@ func TestTokensAndHistory(t *testing.T) {
 				t.Errorf("one token started %s and %s", *e.ExportArn, *first.ExportArn)
 			}
 		}
-		_, err := f.try(f.Client, input{ClientToken: in.ClientToken, S3Prefix: new("other")})
+		_, err := f.try(f.Client, exportInput{ClientToken: in.ClientToken, S3Prefix: new("other")})
 		f.expectError(err, "ExportConflictException")
 
 		f.CreateTable("other")
@@ -181,7 +181,7 @@ func TestTokensAndHistory(t *testing.T) {
 		all := []string{*first.ExportArn}
 		for _, table := range append(slices.Repeat([]string{"orders"}, 9), "other") {
 			tick()
-			all = slices.Insert(all, 0, *f.start(input{TableArn: f.arn(table)}).ExportArn)
+			all = slices.Insert(all, 0, *f.start(exportInput{TableArn: f.arn(table)}).ExportArn)
 		}
 		expect := func(in dynamodb.ListExportsInput, want []string, wantSizes ...int) {
 			t.Helper()
@@ -209,7 +209,7 @@ func TestTokensAndHistory(t *testing.T) {
 }
 
 // expectLifetime checks the expiry of recent records, since waiting for it would take too long.
-func (f *fixture) expectLifetime(space string, want time.Duration) {
+func (f *exportFixture) expectLifetime(space string, want time.Duration) {
 	records, err := f.Env().System.List(f.t.Context(), space, systable.Range{})
 	must.Succeed(f.t, err)
 	if len(records) == 0 {
@@ -222,7 +222,7 @@ func (f *fixture) expectLifetime(space string, want time.Duration) {
 	}
 }
 
-func TestPermissions(t *testing.T) {
+func TestExportPermissions(t *testing.T) {
 	const (
 		actions = `{"Effect": "Allow", "Action": ["dynamodb:ExportTableToPointInTime", "dynamodb:*Export*"], "Resource": ["arn:aws:dynamodb:*:*:table/orders", "arn:aws:dynamodb:*:*:table/orders/export/*"]}`
 		team    = `{"Effect": "Allow", "Action": "s3:PutObject", "Resource": "arn:aws:s3:::exports/team/*"}`
@@ -242,7 +242,7 @@ func TestPermissions(t *testing.T) {
 	if err := os.WriteFile(file, []byte(`{"Users": {`+strings.Join(users, ",")+`}}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	run(t, processtest.Options{Configure: func(c *process.Config) { c.Credentials = file }}, func(t *testing.T, f *fixture) {
+	runExport(t, processtest.Options{Configure: func(c *process.Config) { c.Credentials = file }}, func(t *testing.T, f *exportFixture) {
 		for _, tc := range []struct{ user, prefix, want string }{
 			{"team", "team", ""},
 			{"team", "team/public", ""},
@@ -256,12 +256,12 @@ func TestPermissions(t *testing.T) {
 			{"no-read", "team", "dynamodb:Scan"},
 			{"untagged", "team", "dynamodb:Scan"},
 		} {
-			_, err := f.try(f.ClientAs(tc.user, "secret"), input{S3Prefix: &tc.prefix})
+			_, err := f.try(f.ClientAs(tc.user, "secret"), exportInput{S3Prefix: &tc.prefix})
 			f.expectError(err, tc.want)
 		}
 		f.CreateTable("secret")
 		f.enablePITR("secret")
-		own, foreign := *f.start(input{}).ExportArn, *f.start(input{TableArn: f.arn("secret")}).ExportArn
+		own, foreign := *f.start(exportInput{}).ExportArn, *f.start(exportInput{TableArn: f.arn("secret")}).ExportArn
 		client := f.ClientAs("team", "secret")
 		for arn, want := range map[string]string{
 			own: "", foreign: "dynamodb:DescribeExport",

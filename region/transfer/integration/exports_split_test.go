@@ -9,7 +9,7 @@ import (
 )
 
 func TestExportsAcrossSplits(t *testing.T) {
-	run(t, processtest.Options{Partitions: 1}, func(t *testing.T, f *fixture) {
+	runExport(t, processtest.Options{Partitions: 1}, func(t *testing.T, f *exportFixture) {
 		tick()
 		first := f.put("orders", versions(12, 1)...)
 		before := tick()
@@ -20,9 +20,9 @@ func TestExportsAcrossSplits(t *testing.T) {
 		f.put("orders", version("added", 1))
 		f.delete("orders", "added")
 		third := f.put("orders", versions(12, 3)...)
-		f.expectItems(f.start(input{ExportTime: &before}), first)
-		f.expectItems(f.start(input{ExportTime: &between}), second)
-		f.expectItems(f.start(input{}), third)
+		f.expectItems(f.start(exportInput{ExportTime: &before}), first)
+		f.expectItems(f.start(exportInput{ExportTime: &between}), second)
+		f.expectItems(f.start(exportInput{}), third)
 
 		time.Sleep(15 * time.Minute) // the shortest period of an incremental export
 		var want []string

@@ -26,8 +26,8 @@ const allTypes = `{"pk": {"S": "all 'types\"\n😀"}, "n": {"N": "-1.5e-100"}, "
 	"m": {"M": {"l": {"L": [{"S": ""}, {"M": {}}]}}}, "ss": {"SS": ["b", "a"]}, "ns": {"NS": ["600", "1"]}, "bs": {"BS": ["AQ==", ""]}}`
 
 func TestFullExport(t *testing.T) {
-	run(t, processtest.Options{Partitions: 8}, func(t *testing.T, f *fixture) {
-		empty := f.start(input{})
+	runExport(t, processtest.Options{Partitions: 8}, func(t *testing.T, f *exportFixture) {
+		empty := f.start(exportInput{})
 		tick()
 		first := slices.Concat(f.put("orders", allTypes), f.put("orders", versions(50, 1)...))
 		past := tick()
@@ -39,8 +39,8 @@ func TestFullExport(t *testing.T) {
 			t.Errorf("an empty table gave %d files", len(out.files))
 		}
 		for _, kind := range []types.ExportFormat{types.ExportFormatDynamodbJson, types.ExportFormatIon} {
-			f.expectItems(f.start(input{ExportFormat: kind, ExportTime: &past}), first)
-			out := f.expectItems(f.start(input{ExportFormat: kind}), second)
+			f.expectItems(f.start(exportInput{ExportFormat: kind, ExportTime: &past}), first)
+			out := f.expectItems(f.start(exportInput{ExportFormat: kind}), second)
 			if suffix := format.Format(kind).Extension() + ".gz"; len(out.files) < 3 || !strings.HasSuffix(out.files[0].DataFileS3Key, suffix) {
 				t.Errorf("%s: the files are %v", kind, out.files)
 			}
@@ -49,10 +49,10 @@ func TestFullExport(t *testing.T) {
 }
 
 func TestImportOfAnExportWithSeveralTasks(t *testing.T) {
-	run(t, processtest.Options{Partitions: 8}, func(t *testing.T, f *fixture) {
+	runExport(t, processtest.Options{Partitions: 8}, func(t *testing.T, f *exportFixture) {
 		items := slices.Concat(f.putLarge("orders", 40), f.put("orders", allTypes))
-		out := f.expectItems(f.start(input{}), items)
-		j, err := f.Env().Jobs.Get(t.Context(), jobID(out.description))
+		out := f.expectItems(f.start(exportInput{}), items)
+		j, err := f.Env().Jobs.Get(t.Context(), jobID(out.exportDescription))
 		must.Succeed(f.t, err)
 		if j.Tasks < 2 {
 			t.Errorf("the export had %d tasks", j.Tasks)
@@ -83,23 +83,23 @@ func TestImportOfAnExportWithSeveralTasks(t *testing.T) {
 			t.Fatalf("the import is %s after %d items", imported.ImportStatus, imported.ProcessedItemCount)
 		}
 		f.enablePITR("copy")
-		f.expectItems(f.start(input{TableArn: f.arn("copy")}), items)
+		f.expectItems(f.start(exportInput{TableArn: f.arn("copy")}), items)
 	})
 }
 
-func TestEncryptedArchive(t *testing.T) {
+func TestExportFromAnEncryptedArchive(t *testing.T) {
 	encrypt := func(c *process.Config) { c.Node.Keys = []seal.Key{{1}} }
-	run(t, processtest.Options{Durable: true, Configure: encrypt}, func(t *testing.T, f *fixture) {
+	runExport(t, processtest.Options{Durable: true, Configure: encrypt}, func(t *testing.T, f *exportFixture) {
 		items := f.put("orders", allTypes)
-		f.expectItems(f.start(input{}), items)
+		f.expectItems(f.start(exportInput{}), items)
 	})
 }
 
-func TestLayoutAndDescription(t *testing.T) {
-	run(t, processtest.Options{}, func(t *testing.T, f *fixture) {
+func TestExportLayoutAndDescription(t *testing.T) {
+	runExport(t, processtest.Options{}, func(t *testing.T, f *exportFixture) {
 		items := f.put("orders", version("a", 1))
-		e := f.start(input{S3Prefix: new("nightly/"), S3BucketOwner: new("000000000000"), ClientToken: new("token")})
-		want := description{
+		e := f.start(exportInput{S3Prefix: new("nightly/"), S3BucketOwner: new("000000000000"), ClientToken: new("token")})
+		want := exportDescription{
 			ExportArn: e.ExportArn, ExportStatus: "IN_PROGRESS", StartTime: e.StartTime, ExportTime: e.StartTime, ClientToken: new("token"),
 			TableArn: f.arn("orders"), TableId: &f.Record("orders").ID, ExportFormat: "DYNAMODB_JSON",
 			S3Bucket: new("exports"), S3BucketOwner: new("000000000000"), S3Prefix: new("nightly/"), S3SseAlgorithm: "AES256",
@@ -110,8 +110,8 @@ func TestLayoutAndDescription(t *testing.T) {
 		out, dir := f.expectItems(e, items), "nightly/AWSDynamoDB/"+path.Base(*e.ExportArn)+"/"
 		want.ExportStatus, want.EndTime, want.ExportManifest = "COMPLETED", out.EndTime, new(dir+"manifest-summary.json")
 		want.ItemCount, want.BilledSizeBytes = new(int64(1)), new(int64(6))
-		if !reflect.DeepEqual(*out.description, want) {
-			t.Errorf("got %+v, want %+v", *out.description, want)
+		if !reflect.DeepEqual(*out.exportDescription, want) {
+			t.Errorf("got %+v, want %+v", *out.exportDescription, want)
 		}
 		var keys []string
 		for _, name := range []string{"_started", "data/" + path.Base(out.files[0].DataFileS3Key), "manifest-files.checksum", "manifest-files.json", "manifest-files.md5",
@@ -136,7 +136,7 @@ func TestLayoutAndDescription(t *testing.T) {
 var writeTime = regexp.MustCompile(`(WriteTimestampMicros\D+)(\d+)`)
 
 // changes returns an incremental export's records with T for their times, and the times by record.
-func (f *fixture) changes(e *description) (lines []string, times map[string]time.Time) {
+func (f *exportFixture) changes(e *exportDescription) (lines []string, times map[string]time.Time) {
 	f.t.Helper()
 	times = map[string]time.Time{}
 	for _, line := range f.read(e).lines {
@@ -161,8 +161,8 @@ func change(key string, before, after int) string {
 }
 
 func TestIncrementalExport(t *testing.T) {
-	run(t, processtest.Options{}, func(t *testing.T, f *fixture) {
-		expect := func(in input, want ...string) map[string]time.Time {
+	runExport(t, processtest.Options{}, func(t *testing.T, f *exportFixture) {
+		expect := func(in exportInput, want ...string) map[string]time.Time {
 			t.Helper()
 			got, times := f.changes(f.start(in))
 			f.expectLines(got, want)
@@ -211,15 +211,15 @@ func TestIncrementalExport(t *testing.T) {
 			t.Errorf("the summary is %+v, and the files are %v", s, out.files)
 		}
 		if out.ExportTime != nil || !spec.ExportFromTime.Equal(from) || !spec.ExportToTime.Equal(to) || spec.ExportViewType != "NEW_AND_OLD_IMAGES" {
-			t.Errorf("the description is %+v with %+v", *out.description, *spec)
+			t.Errorf("the description is %+v with %+v", *out.exportDescription, *spec)
 		}
 	})
 }
 
 func number(n int) types.AttributeValue { return &types.AttributeValueMemberN{Value: strconv.Itoa(n)} }
 
-func TestFilterSpecification(t *testing.T) {
-	run(t, processtest.Options{}, func(t *testing.T, f *fixture) {
+func TestExportFilterSpecification(t *testing.T) {
+	runExport(t, processtest.Options{}, func(t *testing.T, f *exportFixture) {
 		f.CreateTable("events", func(in *dynamodb.CreateTableInput) {
 			in.AttributeDefinitions = append(in.AttributeDefinitions, types.AttributeDefinition{AttributeName: new("sk"), AttributeType: "N"})
 			in.KeySchema = append(in.KeySchema, types.KeySchemaElement{AttributeName: new("sk"), KeyType: "RANGE"})
@@ -258,7 +258,7 @@ func TestFilterSpecification(t *testing.T) {
 					*field = &text
 				}
 			}
-			e, err := f.try(f.Client, input{TableArn: f.arn("events"), FilterSpecification: spec})
+			e, err := f.try(f.Client, exportInput{TableArn: f.arn("events"), FilterSpecification: spec})
 			if f.expectError(err, tc.err); err != nil {
 				continue
 			}
@@ -269,20 +269,20 @@ func TestFilterSpecification(t *testing.T) {
 	})
 }
 
-func TestGlobalAndStrongTables(t *testing.T) {
-	run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}}, func(t *testing.T, eu *fixture) {
+func TestExportOfGlobalAndStrongTables(t *testing.T) {
+	runExport(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}}, func(t *testing.T, eu *exportFixture) {
 		us := eu.at("us")
 		eu.AddReplicas("orders", "us")
 		eu.CreateTable("strong")
 		eu.MakeStrong("strong", "us", "ap")
 		for _, table := range []string{"orders", "strong"} {
 			items := eu.put(table, versions(10, 1)...)
-			_, err := us.try(us.Client, input{TableArn: us.arn(table)})
+			_, err := us.try(us.Client, exportInput{TableArn: us.arn(table)})
 			us.expectError(err, "PointInTimeRecoveryUnavailableException")
 			us.enablePITR(table)
 			items = slices.Concat(items, eu.put(table, version("eu", 1)), us.put(table, version("us", 1)))
 			us.d.Await("replication", func() bool { return len(us.Scan(table)) == len(items) })
-			us.expectItems(us.start(input{TableArn: us.arn(table)}), items)
+			us.expectItems(us.start(exportInput{TableArn: us.arn(table)}), items)
 		}
 	})
 }

@@ -21,21 +21,21 @@ import (
 	"github.com/roundtabledb/roundtable/region/service/objstore"
 )
 
-func (f *importsFixture) deleteTable(name string) {
+func (f *importFixture) deleteTable(name string) {
 	f.t.Helper()
 	_, err := f.node.Client.DeleteTable(f.t.Context(), &dynamodb.DeleteTableInput{TableName: &name})
 	must.Succeed(f.t, err)
 	f.Await("the deletion of "+name, func() bool { return f.node.Record(name) == nil })
 }
 
-func (f *importsFixture) refuse(in *dynamodb.ImportTableInput, exception, message string) {
+func (f *importFixture) refuse(in *dynamodb.ImportTableInput, exception, message string) {
 	f.t.Helper()
 	_, err := f.node.Client.ImportTable(f.t.Context(), in)
 	f.expectError(err, exception, message)
 }
 
 // list returns the ARNs of each page.
-func (f *importsFixture) list(in *dynamodb.ListImportsInput) (pages [][]string) {
+func (f *importFixture) list(in *dynamodb.ListImportsInput) (pages [][]string) {
 	f.t.Helper()
 	for p := dynamodb.NewListImportsPaginator(f.node.Client, in); p.HasMorePages(); {
 		out, err := p.NextPage(f.t.Context())
@@ -49,9 +49,9 @@ func (f *importsFixture) list(in *dynamodb.ListImportsInput) (pages [][]string) 
 	return pages
 }
 
-func TestDescription(t *testing.T) {
-	importsRun(t, processtest.Options{}, func(t *testing.T, f *importsFixture) {
-		in := withIndex(request("orders"), types.ScalarAttributeTypeB)
+func TestImportDescription(t *testing.T) {
+	runImport(t, processtest.Options{}, func(t *testing.T, f *importFixture) {
+		in := withIndex(importRequest("orders"), types.ScalarAttributeTypeB)
 		in.ClientToken = aws.String("token")
 		started := f.start(in)
 		if started.ImportStatus != types.ImportStatusInProgress || started.EndTime != nil || !strings.HasPrefix(*started.ImportArn, *started.TableArn+"/import/") {
@@ -74,13 +74,13 @@ func TestDescription(t *testing.T) {
 	})
 }
 
-func TestClientToken(t *testing.T) {
+func TestImportClientToken(t *testing.T) {
 	withToken := func(table string) *dynamodb.ImportTableInput {
-		in := request(table)
+		in := importRequest(table)
 		in.ClientToken = aws.String("token")
 		return in
 	}
-	runGated(t, threeNodes, func(t *testing.T, f *importsFixture, g *gate) {
+	runGated(t, threeNodes, func(t *testing.T, f *importFixture, g *gate) {
 		f.put("orders/1", lines(0, 1))
 		g.closeAt(0)
 		var wg sync.WaitGroup
@@ -113,14 +113,14 @@ func TestClientToken(t *testing.T) {
 }
 
 func TestListImports(t *testing.T) {
-	importsRun(t, processtest.Options{}, func(t *testing.T, f *importsFixture) {
+	runImport(t, processtest.Options{}, func(t *testing.T, f *importFixture) {
 		if got := f.list(&dynamodb.ListImportsInput{}); len(got) != 1 || got[0] != nil {
 			t.Errorf("a new region has %v", got)
 		}
 		var arns []string
-		var last *importsDescription
+		var last *importDescription
 		for i := range 12 {
-			last = f.expect(f.start(request(fmt.Sprint("table", i%6))), "", 0, 0)
+			last = f.expect(f.start(importRequest(fmt.Sprint("table", i%6))), "", 0, 0)
 			f.deleteTable(*last.TableCreationParameters.TableName)
 			arns = slices.Insert(arns, 0, *last.ImportArn)
 			time.Sleep(time.Millisecond)
@@ -140,14 +140,14 @@ func TestListImports(t *testing.T) {
 	})
 }
 
-func TestConcurrencyLimit(t *testing.T) {
-	importsRun(t, processtest.Options{}, func(t *testing.T, f *importsFixture) {
+func TestImportConcurrencyLimit(t *testing.T) {
+	runImport(t, processtest.Options{}, func(t *testing.T, f *importFixture) {
 		f.setOutage(objstore.OpList)
-		var last *importsDescription
+		var last *importDescription
 		for i := range 50 {
-			last = f.start(request(fmt.Sprint("table", i)))
+			last = f.start(importRequest(fmt.Sprint("table", i)))
 		}
-		refused := request("refused")
+		refused := importRequest("refused")
 		refused.ClientToken = aws.String("token")
 		f.refuse(refused, "LimitExceededException", "50")
 		if got := f.list(&dynamodb.ListImportsInput{PageSize: aws.Int32(25)}); len(got) != 2 {
@@ -160,39 +160,39 @@ func TestConcurrencyLimit(t *testing.T) {
 	})
 }
 
-func TestObjectLimit(t *testing.T) {
-	importsRun(t, processtest.Options{}, func(t *testing.T, f *importsFixture) {
+func TestImportObjectLimit(t *testing.T) {
+	runImport(t, processtest.Options{}, func(t *testing.T, f *importFixture) {
 		for i := range 50_000 {
 			f.put(fmt.Sprint("orders/", i), lines(i, i+1))
 		}
-		f.expect(f.start(request("orders")), "", 50_000, 0)
+		f.expect(f.start(importRequest("orders")), "", 50_000, 0)
 		f.put("orders/one-more", "")
-		in := request("orders")
+		in := importRequest("orders")
 		in.TableCreationParameters.TableName = aws.String("refused")
 		f.expectAborted(f.start(in), "LimitExceeded", "more than 50000 objects")
 	})
 }
 
-func TestSourceIsConfined(t *testing.T) {
+func TestImportSourceIsConfined(t *testing.T) {
 	configure := func(c *process.Config) { c.ObjectStore.Buckets = []string{bucket + "/orders"} }
-	importsRun(t, processtest.Options{Configure: configure}, func(t *testing.T, f *importsFixture) {
+	runImport(t, processtest.Options{Configure: configure}, func(t *testing.T, f *importFixture) {
 		f.put("orders/1", lines(0, 1))
 		f.put("secret/1", lines(0, 1))
-		f.refuse(request("secret"), "AccessDeniedException", "--object-store-buckets")
-		in := request("orders")
+		f.refuse(importRequest("secret"), "AccessDeniedException", "--object-store-buckets")
+		in := importRequest("orders")
 		in.S3BucketSource.S3KeyPrefix = aws.String("orders/../secret/")
 		f.refuse(in, "ValidationException", `".."`)
-		f.expect(f.start(request("orders")), "", 1, 0)
+		f.expect(f.start(importRequest("orders")), "", 1, 0)
 	})
 }
 
-func TestWithoutObjectStore(t *testing.T) {
-	importsRun(t, processtest.Options{Configure: func(c *process.Config) { c.ObjectStore = objstore.Config{} }}, func(t *testing.T, f *importsFixture) {
-		f.refuse(request("orders"), "ValidationException", "--object-store")
+func TestImportWithoutObjectStore(t *testing.T) {
+	runImport(t, processtest.Options{Configure: func(c *process.Config) { c.ObjectStore = objstore.Config{} }}, func(t *testing.T, f *importFixture) {
+		f.refuse(importRequest("orders"), "ValidationException", "--object-store")
 	})
 }
 
-func TestImportsPermissions(t *testing.T) {
+func TestImportPermissions(t *testing.T) {
 	const (
 		table   = "arn:aws:dynamodb:*:*:table/orders"
 		objects = "arn:aws:s3:::data/orders/*"
@@ -217,20 +217,20 @@ func TestImportsPermissions(t *testing.T) {
 	if err := os.WriteFile(file, []byte(`{"Users":{`+strings.Join(users, ",")+`}}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	importsRun(t, processtest.Options{Configure: func(c *process.Config) { c.Credentials = file }}, func(t *testing.T, f *importsFixture) {
+	runImport(t, processtest.Options{Configure: func(c *process.Config) { c.Credentials = file }}, func(t *testing.T, f *importFixture) {
 		const denied = "AccessDeniedException"
 		lack := func(action string) { f.node.Client = f.node.ClientAs(user(action), "something-long-and-random") }
 		f.put("orders/1", lines(0, 1))
 		for _, action := range []string{"dynamodb:ImportTable", "s3:ListBucket", "s3:GetObject"} {
 			lack(action)
-			f.refuse(request("orders"), denied, action)
+			f.refuse(importRequest("orders"), denied, action)
 		}
 		lack("nothing")
-		f.refuse(request("others"), denied, "dynamodb:ImportTable")
-		wider := request("orders")
+		f.refuse(importRequest("others"), denied, "dynamodb:ImportTable")
+		wider := importRequest("orders")
 		wider.S3BucketSource.S3KeyPrefix = aws.String("orders")
 		f.refuse(wider, denied, "s3:GetObject")
-		d := f.expect(f.start(request("orders")), "", 1, 0)
+		d := f.expect(f.start(importRequest("orders")), "", 1, 0)
 		f.list(&dynamodb.ListImportsInput{TableArn: d.TableArn})
 		_, err := f.node.Client.ListImports(t.Context(), &dynamodb.ListImportsInput{})
 		f.expectError(err, denied, "dynamodb:ListImports")
@@ -244,7 +244,7 @@ func TestImportsPermissions(t *testing.T) {
 
 		lack("nothing")
 		f.put("orders/1", "confidential")
-		invalid := request("orders")
+		invalid := importRequest("orders")
 		invalid.TableCreationParameters.TableName = aws.String("orders2")
 		d = f.expect(f.start(invalid), "ItemValidationError", 0, 1)
 		for action, quoted := range map[string]bool{"nothing": true, "s3:GetObject": false} {
@@ -266,9 +266,9 @@ func TestTargetIsNotJudgedByItsPredecessor(t *testing.T) {
 	if err := os.WriteFile(file, []byte(users), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	importsRun(t, processtest.Options{Configure: func(c *process.Config) { c.Credentials = file }}, func(t *testing.T, f *importsFixture) {
+	runImport(t, processtest.Options{Configure: func(c *process.Config) { c.Credentials = file }}, func(t *testing.T, f *importFixture) {
 		f.node.Client = f.node.ClientAs("anna", "something-long-and-random")
-		in := request("orders")
+		in := importRequest("orders")
 		p := in.TableCreationParameters
 		_, err := f.node.Client.CreateTable(t.Context(), &dynamodb.CreateTableInput{
 			TableName: p.TableName, KeySchema: p.KeySchema, AttributeDefinitions: p.AttributeDefinitions, BillingMode: types.BillingModePayPerRequest,

@@ -17,14 +17,14 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 )
 
-func TestFormatsAndCompression(t *testing.T) {
+func TestImportFormatsAndCompression(t *testing.T) {
 	files := map[types.InputFormat]string{
 		types.InputFormatCsv:          "pk,g,note\na,1.50,\"x,y\"\n",
 		types.InputFormatDynamodbJson: `{"Item":{"pk":{"S":"a"},"g":{"N":"1.50"},"note":{"S":"x,y"}}}`,
 		types.InputFormatIon:          `$ion_1_0 {Item:{pk:"a",g:1.50,note:"x,y"}}`,
 	}
 	want := []processtest.Item{{"pk": processtest.S("a"), "g": &types.AttributeValueMemberN{Value: "1.5"}, "note": processtest.S("x,y")}}
-	importsRun(t, processtest.Options{}, func(t *testing.T, f *importsFixture) {
+	runImport(t, processtest.Options{}, func(t *testing.T, f *importFixture) {
 		for format, text := range files {
 			for _, compression := range types.InputCompressionTypeNone.Values() {
 				table := fmt.Sprint(format, "-", compression)
@@ -32,7 +32,7 @@ func TestFormatsAndCompression(t *testing.T) {
 				f.put(table+"/1", compress(compression, text))
 				f.put(table+"/2", compress(compression, text))
 				f.put(table+"/empty", "")
-				in := withIndex(request(table), types.ScalarAttributeTypeN)
+				in := withIndex(importRequest(table), types.ScalarAttributeTypeN)
 				in.InputFormat, in.InputCompressionType = format, compression
 				d := f.expect(f.start(in), "", 2, 0)
 				if *d.ProcessedSizeBytes != int64(2*len(text)) {
@@ -47,8 +47,8 @@ func TestFormatsAndCompression(t *testing.T) {
 	})
 }
 
-func TestCSV(t *testing.T) {
-	importsRun(t, processtest.Options{}, func(t *testing.T, f *importsFixture) {
+func TestImportCSV(t *testing.T) {
+	runImport(t, processtest.Options{}, func(t *testing.T, f *importFixture) {
 		want := []processtest.Item{{"pk": processtest.S("a"), "note": processtest.S("x,y")}}
 		for table, c := range map[string]struct {
 			text    string
@@ -62,7 +62,7 @@ func TestCSV(t *testing.T) {
 			"last-wins":   {"pk,note\na,first\na,\"x,y\"\n", nil},
 		} {
 			f.put(table+"/file.csv", c.text)
-			in := request(table)
+			in := importRequest(table)
 			in.InputFormat, in.InputFormatOptions = types.InputFormatCsv, &types.InputFormatOptions{Csv: c.options}
 			d := f.end(f.start(in))
 			if got := f.node.Scan(table); d.ImportStatus != types.ImportStatusCompleted || !reflect.DeepEqual(got, want) {
@@ -78,13 +78,13 @@ func TestCSV(t *testing.T) {
 		for message, header := range map[string][]string{
 			"lacks the key column": {"note"}, "are both named": {"pk", "a", "a"}, "the limit is 65536": {"pk", strings.Repeat("x", 65535)},
 		} {
-			in := request("refused")
+			in := importRequest("refused")
 			in.InputFormat, in.InputFormatOptions = types.InputFormatCsv, &types.InputFormatOptions{Csv: &types.CsvOptions{HeaderList: header}}
 			f.refuse(in, "ValidationException", message)
 		}
 
 		// JSON takes two bytes for a backslash, and six for a control character.
-		in := withIndex(request("refused"), types.ScalarAttributeTypeS)
+		in := withIndex(importRequest("refused"), types.ScalarAttributeTypeS)
 		header := []string{"pk", strings.Repeat(`\`, 65000)}
 		in.InputFormat, in.InputFormatOptions = types.InputFormatCsv, &types.InputFormatOptions{Csv: &types.CsvOptions{HeaderList: header}}
 		projection := &types.Projection{ProjectionType: types.ProjectionTypeInclude}
@@ -97,9 +97,9 @@ func TestCSV(t *testing.T) {
 }
 
 func TestVectorsAreValidatedAndIndexed(t *testing.T) {
-	importsRun(t, processtest.Options{}, func(t *testing.T, f *importsFixture) {
+	runImport(t, processtest.Options{}, func(t *testing.T, f *importFixture) {
 		f.put("vectors/items", `{"Item":{"pk":{"S":"a"},"v":{"L":[{"N":"3"}]}}}`+"\n"+`{"Item":{"pk":{"S":"b"},"v":{"L":[]}}}`)
-		in := request("vectors")
+		in := importRequest("vectors")
 		in.TableCreationParameters.VectorIndexes = []types.VectorIndex{{
 			IndexName: aws.String("near"), VectorAttribute: &types.VectorAttributeDefinition{AttributeName: aws.String("v")}, Dimensions: aws.Int64(1),
 			DistanceFunction: types.VectorDistanceFunctionEuclidean, Projection: &types.Projection{ProjectionType: types.ProjectionTypeAll},
@@ -131,8 +131,8 @@ func TestItemsAreValidatedLikePutItem(t *testing.T) {
 		`"pk":{"S":"m"},"v":{"N":"1e126"}`, `"pk":{"S":"n"},"v":{"N":"1e-130"}`, `"pk":{"S":"o"},"v":{"N":"` + strings.Repeat("1", 39) + `"}`,
 		`"pk":{"S":"p"},"v":{"NULL":false}`, `"pk":{"S":"q"},"v":{}`,
 	}
-	importsRun(t, processtest.Options{}, func(t *testing.T, f *importsFixture) {
-		f.expect(f.start(withIndex(request("put"), types.ScalarAttributeTypeS)), "", 0, 0)
+	runImport(t, processtest.Options{}, func(t *testing.T, f *importFixture) {
+		f.expect(f.start(withIndex(importRequest("put"), types.ScalarAttributeTypeS)), "", 0, 0)
 		var file string
 		var accepted int64
 		for _, a := range attributes {
@@ -143,7 +143,7 @@ func TestItemsAreValidatedLikePutItem(t *testing.T) {
 		}
 		f.put("imported/items", file)
 		refused := int64(len(attributes)) - accepted
-		d := f.expect(f.start(withIndex(request("imported"), types.ScalarAttributeTypeS)), "ItemValidationError", accepted, refused)
+		d := f.expect(f.start(withIndex(importRequest("imported"), types.ScalarAttributeTypeS)), "ItemValidationError", accepted, refused)
 		for _, want := range f.node.Scan("put") {
 			got, err := f.node.Client.GetItem(t.Context(), &dynamodb.GetItemInput{TableName: aws.String("imported"), Key: processtest.Item{"pk": want["pk"]}})
 			if must.Succeed(f.t, err); !reflect.DeepEqual(got.Item, want) {
@@ -163,13 +163,13 @@ func TestItemsAreValidatedLikePutItem(t *testing.T) {
 
 func TestDamagedObjectsCostOnlyThemselves(t *testing.T) {
 	const gzip = types.InputCompressionTypeGzip
-	importsRun(t, processtest.Options{}, func(t *testing.T, f *importsFixture) {
+	runImport(t, processtest.Options{}, func(t *testing.T, f *importFixture) {
 		f.put("mixed/a", compress(gzip, lines(0, 2)+`{"Item":{"pk":`))
 		f.put("mixed/b", lines(2, 3))
 		f.put("mixed/c", compress(gzip, strings.Repeat(" ", 33<<20)))
 		f.put("mixed/d", compress(gzip, `{"Item":{"v":{"S":"`+strings.Repeat("x", 7<<20)+"\"}}}\n"+lines(3, 4)))
 		f.put("mixed/manifest-summary.json", "{}")
-		in := request("mixed")
+		in := importRequest("mixed")
 		in.InputCompressionType = gzip
 		d := f.expect(f.start(in), "ItemValidationError", 3, 5)
 		for _, want := range []string{
@@ -185,10 +185,10 @@ func TestDamagedObjectsCostOnlyThemselves(t *testing.T) {
 }
 
 func TestUnreadObjectIsNamedFirstAndFailsTheJob(t *testing.T) {
-	importsRun(t, processtest.Options{}, func(t *testing.T, f *importsFixture) {
+	runImport(t, processtest.Options{}, func(t *testing.T, f *importFixture) {
 		f.put("orders/a", strings.Repeat("{\"Item\":{\"pk\":{\"S\":\"th\xe9\"}}}\n", 12)+lines(0, 2))
 		f.put("orders/b", lines(2, 3)+`{"Items":[secret]}`+"\n"+lines(3, 200))
-		d := f.expect(f.start(request("orders")), "ItemValidationError", 3, 13)
+		d := f.expect(f.start(importRequest("orders")), "ItemValidationError", 3, 13)
 		if causes := strings.Split(*d.FailureMessage, "\n"); !strings.HasPrefix(causes[1], "orders/b: line 2: expected an item") {
 			t.Errorf("the message is:\n%s", *d.FailureMessage)
 		}
@@ -202,12 +202,12 @@ func TestUnreadObjectIsNamedFirstAndFailsTheJob(t *testing.T) {
 
 func TestManyObjectsAndPartitions(t *testing.T) {
 	const objects, each = 1500, 3
-	importsRun(t, processtest.Options{Regions: map[string]int{"eu": 3}, Partitions: 16}, func(t *testing.T, f *importsFixture) {
+	runImport(t, processtest.Options{Regions: map[string]int{"eu": 3}, Partitions: 16}, func(t *testing.T, f *importFixture) {
 		for i := range objects {
 			f.put(fmt.Sprintf("many/%d", i), strings.ReplaceAll(lines(i*each, (i+1)*each), `"pk"`, `"g":{"S":"x"},"pk"`))
 		}
 		f.put("many.bak", lines(0, 1))
-		f.expect(f.start(withIndex(request("many"), types.ScalarAttributeTypeS)), "", objects*each, 0)
+		f.expect(f.start(withIndex(importRequest("many"), types.ScalarAttributeTypeS)), "", objects*each, 0)
 		f.expectCount("many", nil, objects*each)
 		f.expectCount("many", aws.String("index"), objects*each)
 		f.node.Put("many", processtest.Item{"pk": processtest.S("new")})
@@ -215,10 +215,10 @@ func TestManyObjectsAndPartitions(t *testing.T) {
 }
 
 func TestExportIsImportedAgain(t *testing.T) {
-	importsRun(t, processtest.Options{}, func(t *testing.T, f *importsFixture) {
+	runImport(t, processtest.Options{}, func(t *testing.T, f *importFixture) {
 		f.put("orders/1", `{"Item":{"pk":{"S":"'\"\n😀"},"n":{"N":"-1.5e-100"},"b":{"B":"AP8="},"bool":{"BOOL":true},"null":{"NULL":true},
 			"m":{"M":{"l":{"L":[{"S":""},{"M":{}}]}}},"ss":{"SS":["b","a"]},"ns":{"NS":["600","1"]},"bs":{"BS":["AQ==",""]}}}`)
-		source := f.expect(f.start(request("orders")), "", 1, 0)
+		source := f.expect(f.start(importRequest("orders")), "", 1, 0)
 		_, err := f.node.Client.UpdateContinuousBackups(t.Context(), &dynamodb.UpdateContinuousBackupsInput{
 			TableName: aws.String("orders"), PointInTimeRecoverySpecification: &types.PointInTimeRecoverySpecification{PointInTimeRecoveryEnabled: aws.Bool(true)},
 		})
@@ -233,7 +233,7 @@ func TestExportIsImportedAgain(t *testing.T) {
 				export = out.ExportDescription
 				return export.ExportStatus == types.ExportStatusCompleted
 			})
-			in := request(string(format))
+			in := importRequest(string(format))
 			in.InputFormat, in.InputCompressionType = types.InputFormat(format), types.InputCompressionTypeGzip
 			in.S3BucketSource.S3KeyPrefix = aws.String(path.Dir(*export.ExportManifest) + "/data/")
 			f.expect(f.start(in), "", 1, 0)
@@ -245,9 +245,9 @@ func TestExportIsImportedAgain(t *testing.T) {
 }
 
 func TestImportedTableBecomesGlobal(t *testing.T) {
-	importsRun(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}}, func(t *testing.T, f *importsFixture) {
+	runImport(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}}, func(t *testing.T, f *importFixture) {
 		f.put("orders/1", lines(0, 100))
-		f.expect(f.start(request("orders")), "", 100, 0)
+		f.expect(f.start(importRequest("orders")), "", 100, 0)
 		f.node.AddReplicas("orders", "us")
 		f.node = f.At("us")
 		f.expectCount("orders", nil, 100)

@@ -41,7 +41,7 @@ func (g *gate) closeAt(offset int) {
 	g.refused.Store(false)
 }
 
-func (g *gate) awaitReader(f *importsFixture) {
+func (g *gate) awaitReader(f *importFixture) {
 	f.Await("a download to reach the gate", g.refused.Load)
 }
 
@@ -75,15 +75,15 @@ func (b *gatedBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func runGated(t *testing.T, o processtest.Options, test func(*testing.T, *importsFixture, *gate)) {
+func runGated(t *testing.T, o processtest.Options, test func(*testing.T, *importFixture, *gate)) {
 	g := new(gate)
 	g.open()
 	o.Configure = func(c *process.Config) { c.ObjectStore.Backend = gatedStore{c.ObjectStore.Backend, g} }
-	importsRun(t, o, func(t *testing.T, f *importsFixture) { test(t, f, g) })
+	runImport(t, o, func(t *testing.T, f *importFixture) { test(t, f, g) })
 }
 
 // setOutage fails the given operations of the store, and no others.
-func (f *importsFixture) setOutage(ops ...objstore.Op) {
+func (f *importFixture) setOutage(ops ...objstore.Op) {
 	f.Store.SetFault(func(_ context.Context, op objstore.Op, _ string) error {
 		if slices.Contains(ops, op) {
 			return errors.New("the store is down")
@@ -92,7 +92,7 @@ func (f *importsFixture) setOutage(ops ...objstore.Op) {
 	})
 }
 
-func (f *importsFixture) cancel(d *importsDescription) {
+func (f *importFixture) cancel(d *importDescription) {
 	f.t.Helper()
 	must.Succeed(f.t, f.node.Env().Jobs.Cancel(f.t.Context(), "import-"+path.Base(*d.ImportArn)))
 }
@@ -111,17 +111,17 @@ func large() (text string, valid int64) {
 }
 
 // interrupt starts an import that stores a checkpoint inside its object and then fails to read on.
-func (f *importsFixture) interrupt(g *gate, in *dynamodb.ImportTableInput, content string) *importsDescription {
+func (f *importFixture) interrupt(g *gate, in *dynamodb.ImportTableInput, content string) *importDescription {
 	f.t.Helper()
 	f.put(*in.S3BucketSource.S3KeyPrefix+"1", content)
 	g.closeAt(len(content) - 100)
-	return f.await(f.start(in), "a checkpoint", func(d *importsDescription) bool { return d.ImportedItemCount > 0 })
+	return f.await(f.start(in), "a checkpoint", func(d *importDescription) bool { return d.ImportedItemCount > 0 })
 }
 
 func TestCountsSurviveRestart(t *testing.T) {
 	text, valid := large()
-	runGated(t, processtest.Options{Regions: threeNodes.Regions, Durable: true}, func(t *testing.T, f *importsFixture, g *gate) {
-		in := request("orders")
+	runGated(t, processtest.Options{Regions: threeNodes.Regions, Durable: true}, func(t *testing.T, f *importFixture, g *gate) {
+		in := importRequest("orders")
 		in.InputCompressionType = types.InputCompressionTypeGzip
 		d := f.interrupt(g, in, compress(in.InputCompressionType, text))
 		f.Stop(f.NodesOf("eu")...)
@@ -136,7 +136,7 @@ func TestCountsSurviveRestart(t *testing.T) {
 }
 
 func TestImportOutlivesItsNode(t *testing.T) {
-	importsRun(t, threeNodes, func(t *testing.T, f *importsFixture) {
+	runImport(t, threeNodes, func(t *testing.T, f *importFixture) {
 		for i := range 200 {
 			f.put(fmt.Sprint("orders/", i), lines(i*10, (i+1)*10)+"invalid\n")
 		}
@@ -144,7 +144,7 @@ func TestImportOutlivesItsNode(t *testing.T) {
 			time.Sleep(3 * time.Second)
 			return nil
 		})
-		d := f.await(f.start(request("orders")), "a checkpoint", func(d *importsDescription) bool { return d.ImportedItemCount > 0 })
+		d := f.await(f.start(importRequest("orders")), "a checkpoint", func(d *importDescription) bool { return d.ImportedItemCount > 0 })
 		if d.ImportedItemCount == 2000 {
 			t.Fatal("the import was not interrupted")
 		}
@@ -156,23 +156,23 @@ func TestImportOutlivesItsNode(t *testing.T) {
 }
 
 func TestBrokenDownloadsContinue(t *testing.T) {
-	runGated(t, processtest.Options{}, func(t *testing.T, f *importsFixture, g *gate) {
+	runGated(t, processtest.Options{}, func(t *testing.T, f *importFixture, g *gate) {
 		f.put("orders/1", lines(0, 1000))
 		g.chunk.Store(333)
-		f.expect(f.start(request("orders")), "", 1000, 0)
+		f.expect(f.start(importRequest("orders")), "", 1000, 0)
 		f.expectCount("orders", nil, 1000)
 	})
 }
 
-func TestStoreOutage(t *testing.T) {
-	importsRun(t, processtest.Options{}, func(t *testing.T, f *importsFixture) {
+func TestImportStoreOutage(t *testing.T) {
+	runImport(t, processtest.Options{}, func(t *testing.T, f *importFixture) {
 		f.put("orders/1", lines(0, 10))
 		f.setOutage(objstore.OpList)
-		d := f.start(request("orders"))
+		d := f.start(importRequest("orders"))
 		time.Sleep(15 * time.Second)
 		f.setOutage(objstore.OpGet)
 		time.Sleep(30 * time.Second)
-		if d = f.await(d, "a description", func(*importsDescription) bool { return true }); d.ImportStatus != types.ImportStatusInProgress {
+		if d = f.await(d, "a description", func(*importDescription) bool { return true }); d.ImportStatus != types.ImportStatusInProgress {
 			t.Fatalf("the import is %s", d.ImportStatus)
 		}
 
@@ -181,24 +181,24 @@ func TestStoreOutage(t *testing.T) {
 		f.expectError(err, "ResourceNotFoundException", "")
 		_, err = f.node.Client.DeleteTable(t.Context(), &dynamodb.DeleteTableInput{TableName: table})
 		f.expectError(err, "ResourceInUseException", "")
-		f.refuse(request("orders"), "ResourceInUseException", "Table already exists: orders")
+		f.refuse(importRequest("orders"), "ResourceInUseException", "Table already exists: orders")
 
 		f.setOutage()
 		f.expect(d, "", 10, 0)
 	})
 }
 
-func TestChangedObject(t *testing.T) {
+func TestImportOfAChangedObject(t *testing.T) {
 	text, _ := large()
-	for name, change := range map[string]func(*importsFixture){
-		"before the checkpoint": func(f *importsFixture) { f.put("orders/1", strings.Replace(text, "k1", "x1", 1)) },
-		"after the checkpoint":  func(f *importsFixture) { f.put("orders/1", strings.Replace(text, "k29999", "x29999", 1)) },
-		"truncated":             func(f *importsFixture) { f.put("orders/1", lines(0, 1)) },
-		"deleted":               func(f *importsFixture) { must.Succeed(f.t, f.Store.Delete(f.t.Context(), bucket+"/orders/1")) },
+	for name, change := range map[string]func(*importFixture){
+		"before the checkpoint": func(f *importFixture) { f.put("orders/1", strings.Replace(text, "k1", "x1", 1)) },
+		"after the checkpoint":  func(f *importFixture) { f.put("orders/1", strings.Replace(text, "k29999", "x29999", 1)) },
+		"truncated":             func(f *importFixture) { f.put("orders/1", lines(0, 1)) },
+		"deleted":               func(f *importFixture) { must.Succeed(f.t, f.Store.Delete(f.t.Context(), bucket+"/orders/1")) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			runGated(t, processtest.Options{}, func(t *testing.T, f *importsFixture, g *gate) {
-				d := f.interrupt(g, request("orders"), text)
+			runGated(t, processtest.Options{}, func(t *testing.T, f *importFixture, g *gate) {
+				d := f.interrupt(g, importRequest("orders"), text)
 				change(f)
 				g.open()
 				f.expectAborted(d, "S3ObjectChanged", "orders/1")
@@ -208,10 +208,10 @@ func TestChangedObject(t *testing.T) {
 }
 
 func TestAddedObjectsAreIgnored(t *testing.T) {
-	runGated(t, processtest.Options{}, func(t *testing.T, f *importsFixture, g *gate) {
+	runGated(t, processtest.Options{}, func(t *testing.T, f *importFixture, g *gate) {
 		f.put("orders/z", lines(0, 1))
 		g.closeAt(0)
-		d := f.start(request("orders"))
+		d := f.start(importRequest("orders"))
 		g.awaitReader(f)
 		for i := range 300 {
 			f.put(fmt.Sprint("orders/", i), lines(1, 2))
@@ -221,13 +221,13 @@ func TestAddedObjectsAreIgnored(t *testing.T) {
 	})
 }
 
-func TestImportsCancel(t *testing.T) {
+func TestImportCancel(t *testing.T) {
 	text, valid := large()
-	runGated(t, threeNodes, func(t *testing.T, f *importsFixture, g *gate) {
-		d := f.interrupt(g, request("orders"), text)
+	runGated(t, threeNodes, func(t *testing.T, f *importFixture, g *gate) {
+		d := f.interrupt(g, importRequest("orders"), text)
 		f.cancel(d)
 		seen := map[types.ImportStatus]bool{}
-		d = f.await(d, "the cancellation", func(d *importsDescription) bool {
+		d = f.await(d, "the cancellation", func(d *importDescription) bool {
 			seen[d.ImportStatus] = true
 			return d.EndTime != nil
 		})
@@ -235,16 +235,16 @@ func TestImportsCancel(t *testing.T) {
 			t.Fatalf("saw %v; the table is %v", seen, f.node.Record("orders"))
 		}
 		g.open()
-		f.expect(f.start(request("orders")), "ItemValidationError", valid, 30)
+		f.expect(f.start(importRequest("orders")), "ItemValidationError", valid, 30)
 	})
 }
 
-func TestNameRaces(t *testing.T) {
-	importsRun(t, processtest.Options{}, func(t *testing.T, f *importsFixture) {
+func TestImportNameRaces(t *testing.T) {
+	runImport(t, processtest.Options{}, func(t *testing.T, f *importFixture) {
 		f.put("orders/1", lines(0, 10))
 		f.setOutage(objstore.OpList)
-		racing := []*importsDescription{f.start(request("orders")), f.start(request("orders"))}
-		late := f.start(request("created"))
+		racing := []*importDescription{f.start(importRequest("orders")), f.start(importRequest("orders"))}
+		late := f.start(importRequest("created"))
 		f.node.CreateTable("created")
 		f.node.Put("created", processtest.Item{"pk": processtest.S("a")})
 		f.setOutage()
@@ -261,7 +261,7 @@ func TestNameRaces(t *testing.T) {
 }
 
 func TestStoreRefusesTheNode(t *testing.T) {
-	importsRun(t, processtest.Options{}, func(t *testing.T, f *importsFixture) {
+	runImport(t, processtest.Options{}, func(t *testing.T, f *importFixture) {
 		f.put("orders/1", lines(0, 1))
 		f.Store.SetFault(func(_ context.Context, op objstore.Op, _ string) error {
 			if op == objstore.OpGet {
@@ -269,24 +269,24 @@ func TestStoreRefusesTheNode(t *testing.T) {
 			}
 			return nil
 		})
-		f.expectAborted(f.start(request("orders")), "S3AccessDenied", "orders/1")
+		f.expectAborted(f.start(importRequest("orders")), "S3AccessDenied", "orders/1")
 	})
 }
 
-func TestMissingBucket(t *testing.T) {
+func TestImportFromAMissingBucket(t *testing.T) {
 	configure := func(c *process.Config) {
 		c.ObjectStore = objstore.Config{URL: "file://" + t.TempDir(), Buckets: []string{"*"}}
 	}
-	importsRun(t, processtest.Options{Configure: configure}, func(t *testing.T, f *importsFixture) {
-		f.expectAborted(f.start(request("orders")), "S3NoSuchBucket", bucket)
+	runImport(t, processtest.Options{Configure: configure}, func(t *testing.T, f *importFixture) {
+		f.expectAborted(f.start(importRequest("orders")), "S3NoSuchBucket", bucket)
 	})
 }
 
 func TestUnusableKeyFailsBeforeLoading(t *testing.T) {
-	importsRun(t, processtest.Options{}, func(t *testing.T, f *importsFixture) {
+	runImport(t, processtest.Options{}, func(t *testing.T, f *importFixture) {
 		f.put("orders/a", lines(0, 1))
 		f.put("orders/caf\xe9", lines(1, 2))
-		f.expectAborted(f.start(request("orders")), "S3InvalidRequest", `"orders/caf\xe9" must be UTF-8`)
+		f.expectAborted(f.start(importRequest("orders")), "S3InvalidRequest", `"orders/caf\xe9" must be UTF-8`)
 	})
 }
 
@@ -298,12 +298,12 @@ func TestImportWaitsForNodesWithoutStore(t *testing.T) {
 			c.ObjectStore = objstore.Config{}
 		}
 	}}
-	importsRun(t, o, func(t *testing.T, f *importsFixture) {
+	runImport(t, o, func(t *testing.T, f *importFixture) {
 		for i := range 200 {
 			f.put(fmt.Sprint("orders/", i), lines(i, i+1))
 		}
 		f.node = f.At("eu-1")
-		d := f.start(request("orders"))
+		d := f.start(importRequest("orders"))
 		time.Sleep(10 * time.Second)
 		for _, name := range []string{"eu-2", "eu-3"} {
 			configured[name] = true

@@ -23,20 +23,20 @@ import (
 
 const bucket = "data"
 
-type importsDescription = types.ImportTableDescription
+type importDescription = types.ImportTableDescription
 
-// importsFixture is a deployment, seen by a client of one node.
-type importsFixture struct {
+// importFixture is a deployment, seen by a client of one node.
+type importFixture struct {
 	*processtest.Deployment
 	t    *testing.T
 	node *processtest.Node
 }
 
-func importsRun(t *testing.T, o processtest.Options, test func(*testing.T, *importsFixture)) {
-	processtest.Run(t, o, func(t *testing.T, d *processtest.Deployment) { test(t, &importsFixture{d, t, d.At("eu")}) })
+func runImport(t *testing.T, o processtest.Options, test func(*testing.T, *importFixture)) {
+	processtest.Run(t, o, func(t *testing.T, d *processtest.Deployment) { test(t, &importFixture{d, t, d.At("eu")}) })
 }
 
-func (f *importsFixture) put(key, content string) {
+func (f *importFixture) put(key, content string) {
 	f.t.Helper()
 	must.Succeed(f.t, objstore.PutBytes(f.t.Context(), f.Store, bucket+"/"+key, []byte(content)))
 }
@@ -67,8 +67,8 @@ func lines(first, end int) string {
 	return b.String()
 }
 
-// request imports the DynamoDB JSON under "<table>/" into a table with the string key "pk".
-func request(table string) *dynamodb.ImportTableInput {
+// importRequest imports the DynamoDB JSON under "<table>/" into a table with the string key "pk".
+func importRequest(table string) *dynamodb.ImportTableInput {
 	return &dynamodb.ImportTableInput{
 		InputFormat:    types.InputFormatDynamodbJson,
 		S3BucketSource: &types.S3BucketSource{S3Bucket: aws.String(bucket), S3KeyPrefix: aws.String(table + "/")},
@@ -92,7 +92,7 @@ func withIndex(in *dynamodb.ImportTableInput, kind types.ScalarAttributeType) *d
 	return in
 }
 
-func (f *importsFixture) start(in *dynamodb.ImportTableInput) *importsDescription {
+func (f *importFixture) start(in *dynamodb.ImportTableInput) *importDescription {
 	f.t.Helper()
 	out, err := f.node.Client.ImportTable(f.t.Context(), in)
 	must.Succeed(f.t, err)
@@ -100,7 +100,7 @@ func (f *importsFixture) start(in *dynamodb.ImportTableInput) *importsDescriptio
 }
 
 // await polls an import until ok. It tolerates errors, since nodes may be restarting.
-func (f *importsFixture) await(d *importsDescription, what string, ok func(*importsDescription) bool) *importsDescription {
+func (f *importFixture) await(d *importDescription, what string, ok func(*importDescription) bool) *importDescription {
 	f.t.Helper()
 	f.Await(what, func() bool {
 		out, err := f.node.Client.DescribeImport(f.t.Context(), &dynamodb.DescribeImportInput{ImportArn: d.ImportArn})
@@ -112,13 +112,13 @@ func (f *importsFixture) await(d *importsDescription, what string, ok func(*impo
 	return d
 }
 
-func (f *importsFixture) end(d *importsDescription) *importsDescription {
+func (f *importFixture) end(d *importDescription) *importDescription {
 	f.t.Helper()
-	return f.await(d, "the import to end", func(d *importsDescription) bool { return d.EndTime != nil })
+	return f.await(d, "the import to end", func(d *importDescription) bool { return d.EndTime != nil })
 }
 
 // expect waits for an import and checks its outcome. An empty code means COMPLETED.
-func (f *importsFixture) expect(d *importsDescription, code string, imported, invalid int64) *importsDescription {
+func (f *importFixture) expect(d *importDescription, code string, imported, invalid int64) *importDescription {
 	f.t.Helper()
 	d = f.end(d)
 	status := types.ImportStatusFailed
@@ -133,7 +133,7 @@ func (f *importsFixture) expect(d *importsDescription, code string, imported, in
 }
 
 // expectAborted checks that an import fails and leaves no table.
-func (f *importsFixture) expectAborted(d *importsDescription, code, message string) {
+func (f *importFixture) expectAborted(d *importDescription, code, message string) {
 	f.t.Helper()
 	d = f.end(d)
 	if d.ImportStatus != types.ImportStatusFailed || aws.ToString(d.FailureCode) != code || !strings.Contains(aws.ToString(d.FailureMessage), message) {
@@ -144,7 +144,7 @@ func (f *importsFixture) expectAborted(d *importsDescription, code, message stri
 	}
 }
 
-func (f *importsFixture) expectError(err error, exception, message string) {
+func (f *importFixture) expectError(err error, exception, message string) {
 	f.t.Helper()
 	e, ok := errors.AsType[smithy.APIError](err)
 	if !ok || e.ErrorCode() != exception || !strings.Contains(e.ErrorMessage(), message) {
@@ -153,7 +153,7 @@ func (f *importsFixture) expectError(err error, exception, message string) {
 }
 
 // expectCount counts the items of a table or, if index is not nil, of its index.
-func (f *importsFixture) expectCount(table string, index *string, want int) {
+func (f *importFixture) expectCount(table string, index *string, want int) {
 	f.t.Helper()
 	in := &dynamodb.ScanInput{TableName: &table, IndexName: index, Select: types.SelectCount, ConsistentRead: aws.Bool(index == nil)}
 	count := 0
@@ -168,7 +168,7 @@ func (f *importsFixture) expectCount(table string, index *string, want int) {
 }
 
 // call sends a request that the SDK would refuse or could not express.
-func (f *importsFixture) call(operation, body string) (status int, response string) {
+func (f *importFixture) call(operation, body string) (status int, response string) {
 	f.t.Helper()
 	endpoint := dynamo.Endpoint{URL: f.node.URL, Region: f.node.Region, Client: f.HTTP, Credentials: aws.Credentials{AccessKeyID: "key", SecretAccessKey: "secret"}}
 	status, reply, err := endpoint.Call(f.t.Context(), awsjson.TargetPrefix+operation, body)
