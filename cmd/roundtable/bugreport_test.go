@@ -128,7 +128,7 @@ func TestOnlySecretSettingsAreHidden(t *testing.T) {
 	reportSettings(&c, flags)
 	const want = "[encryption-key-command function gossip-key gossip-secondary-key identity-store kafka-cluster warehouse]"
 	if got := fmt.Sprint(slices.Sorted(maps.Keys(c.SecretSettings))); got != want {
-		t.Errorf("secret settings: %s, want %s; add the others to reportedText", got, want)
+		t.Errorf("secret settings: %s, want %s; add the others to reportedText, or to their destination's Flags.Reported", got, want)
 	}
 }
 

@@ -11,14 +11,13 @@ import (
 )
 
 // reportedText lists the settings of free text that a bug report shows, without the credentials
-// of any URL. All others count as secrets, so a new one cannot leak.
+// of any URL. Destinations list their own. All others count as secrets, so a new one cannot leak.
 var reportedText = strings.Fields(`
 	config node-id region regions zone kubernetes-node cluster account-id account-id-aliases data data-dir log-level log-format trial throttling
 	listen api-listen routing-listen peer-listen peer-advertise gossip-listen gossip-advertise ops-listen console-url seeds remotes inbound-remotes
 	credentials audit-log encryption-key-file tls-ca tls-cert tls-key api-tls-cert api-tls-key partition-bytes snapshot-bandwidth
 	object-store object-store-endpoint object-store-region object-store-buckets object-store-verify-bandwidth
-	load metrics-token-file warehouse-password-file function-headers lambda-endpoint lambda-region kinesis-endpoint kinesis-region kinesis-streams
-	kafka-password-file cors proxy-protocol-from`)
+	load metrics-token-file cors proxy-protocol-from`)
 
 var reportedTypes = []string{"bool", "int", "int64", "uint64", "float64", "duration"}
 
@@ -28,10 +27,14 @@ func reportSettings(c *process.Config, flags *pflag.FlagSet) {
 	if flags == nil {
 		return
 	}
+	reported := slices.Clone(reportedText)
+	for _, d := range destinationDrivers {
+		reported = append(reported, strings.Fields(d.Flags.Reported)...)
+	}
 	flags.VisitAll(func(f *pflag.Flag) {
 		switch values := flagValues(f); {
 		case f.Name == "help":
-		case !f.Changed, slices.Contains(reportedTypes, f.Value.Type()), slices.Contains(reportedText, f.Name):
+		case !f.Changed, slices.Contains(reportedTypes, f.Value.Type()), slices.Contains(reported, f.Name):
 			c.Settings[f.Name] = values
 		default:
 			c.SecretSettings[f.Name] = values

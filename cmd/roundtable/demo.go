@@ -59,7 +59,7 @@ instead, with status 0 only if every check passed.`,
 	f.StringVar(&d.data.dir, "data", filepath.Join(stateDir, "demo"), "data directory, deleted on exit")
 	f.StringVar(&d.logLevel, "log-level", "error", "log level: debug, info, warn or error")
 	localStoreFlags(f, &d.store)
-	destinationFlags(f, &d.destinations)
+	destinationFlags(f, d.destinations.Drivers())
 	return cmd
 }
 

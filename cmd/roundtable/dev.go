@@ -149,7 +149,7 @@ func devCommand() *cobra.Command {
 	s.faultFlags(f)
 	f.BoolVar(&s.metricHistory, "metric-history", true, metricHistoryUsage)
 	localStoreFlags(f, &s.store)
-	destinationFlags(f, &s.destinations)
+	destinationFlags(f, s.destinations.Drivers())
 	f.BoolVar(&s.local, "local", false, "return 400 for GET / and HEAD /, which launchers of DynamoDB Local wait for")
 	f.Lookup("local").Hidden = true
 	return cmd

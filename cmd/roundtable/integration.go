@@ -10,17 +10,11 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/cli/operations"
 	"github.com/roundtabledb/roundtable/region/destination/zeroetl"
 )
-
-func warehouseFlags(f *pflag.FlagSet, c *zeroetl.Config) {
-	f.StringArrayVar(&c.URLs, "warehouse", nil, "database that integrations may write to: NAME=postgres://USER@HOST/DATABASE or NAME=redshift://...; repeat it for several")
-	f.StringArrayVar(&c.PasswordFiles, "warehouse-password-file", nil, "NAME=PATH of a file with a warehouse's password (default: PGPASSWORD or ~/.pgpass)")
-}
 
 func integrationCommand() *cobra.Command {
 	cmd := &cobra.Command{
@@ -82,7 +76,7 @@ that a deleted integration has left.`,
 				return "", fmt.Errorf("integration %s was created, but the node is too old for a refresh interval: upgrade, and run roundtable integration update", d.Name)
 			}
 			return fmt.Sprintf("Created integration %s. Loading table %s into %s of warehouse %s. Changes are applied %s.",
-				d.Name, d.Table, d.Target, d.Warehouse, refreshSchedule(d.RefreshInterval())), nil
+				d.Name, d.Table, d.Target, d.Warehouse, zeroetl.RefreshSchedule(d.RefreshInterval())), nil
 		},
 	})
 }
@@ -108,7 +102,7 @@ only if the table has changed. Changes that are waiting are applied when the int
 			return url.Values{"refresh-interval": {interval.String()}}, nil, nil
 		},
 		outcome: func(d *zeroetl.Description) (string, error) {
-			return fmt.Sprintf("Updated integration %s. Changes are applied %s.", d.Name, refreshSchedule(d.RefreshInterval())), nil
+			return fmt.Sprintf("Updated integration %s. Changes are applied %s.", d.Name, zeroetl.RefreshSchedule(d.RefreshInterval())), nil
 		},
 	})
 }
@@ -126,13 +120,6 @@ rows until the load is complete. Do not use it while the original region still w
 			return fmt.Sprintf("Enabled integration %s. Loading table %s into %s of warehouse %s.", d.Name, d.Table, d.Target, d.Warehouse), nil
 		},
 	})
-}
-
-func refreshSchedule(interval time.Duration) string {
-	if interval == 0 {
-		return "continuously"
-	}
-	return fmt.Sprintf("every %d min", interval/time.Minute)
 }
 
 func listIntegrationsCommand() *cobra.Command {
@@ -217,7 +204,7 @@ func showIntegration(out io.Writer, d zeroetl.Description) error {
 	if d.LastError != "" {
 		lastError = d.LastErrorTime.Format(time.RFC3339) + " " + oneLine(d.LastError)
 	}
-	refresh := refreshSchedule(d.RefreshInterval())
+	refresh := zeroetl.RefreshSchedule(d.RefreshInterval())
 	if d.RefreshSeconds > 0 && d.State == zeroetl.Active && !d.NextRefresh.IsZero() {
 		refresh += ", next due at " + d.NextRefresh.Format(time.RFC3339)
 	}

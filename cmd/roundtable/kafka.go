@@ -9,16 +9,10 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/region/destination/kafka"
 )
-
-func kafkaFlags(f *pflag.FlagSet, c *kafka.Config) {
-	f.StringArrayVar(&c.URLs, "kafka-cluster", nil, "Kafka cluster that destinations may send to: NAME=kafka://HOST:PORT or NAME=kafka+tls://[USER@]HOST:PORT, with the parameters broker, sasl, ca, cert and key; repeat it for several")
-	f.StringArrayVar(&c.PasswordFiles, "kafka-password-file", nil, "NAME=PATH of a file with the SASL password for a Kafka cluster")
-}
 
 func kafkaCommand() *cobra.Command {
 	cmd := &cobra.Command{

@@ -6,7 +6,6 @@ import (
 	"os"
 	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"gopkg.in/yaml.v3"
@@ -50,15 +49,11 @@ func (s *serveSettings) secretFiles(cmd *cobra.Command) (map[string]string, erro
 	if s.tls.api.Key != s.tls.nodes.Key {
 		files["api-tls-key"] = s.tls.api.Key
 	}
-	for _, setting := range s.destinations.Warehouses.PasswordFiles {
-		name, path, _ := strings.Cut(setting, "=")
-		files["warehouse-password-file "+name] = path
+	for _, d := range s.destinations.Drivers() {
+		if d.Flags.SecretFiles != nil {
+			maps.Copy(files, d.Flags.SecretFiles())
+		}
 	}
-	for _, setting := range s.destinations.Functions.HeaderFiles {
-		name, path, _ := strings.Cut(setting, "=")
-		files["function-headers "+name] = path
-	}
-	maps.Copy(files, s.destinations.Kafka.SecretFiles())
 	path := configPath(cmd)
 	// A pipe, such as that of a process substitution, cannot be read again.
 	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {

@@ -221,7 +221,7 @@ func (s *serveSettings) flags(cmd *cobra.Command) {
 	nodeStoreFlags(f, &s.objectStore)
 	acceptUnencryptedFlag(f, &s.objectStore)
 	f.BoolVar(&s.objectStore.PlaintextExports, "plaintext-exports", false, "despite an encryption key, let exports and triggers write items to a folder, which cannot encrypt them")
-	destinationFlags(f, &s.destinations)
+	destinationFlags(f, s.destinations.Drivers())
 	f.IntVar(&s.partitions, "partitions", 0, "number of partitions of a new table (default: one per three nodes)")
 	s.splits.flags(f)
 	f.BoolVar(&s.partitionedIndexes, "partitioned-indexes", false, "give the GSIs of tables with more than 8 partitions their own partitions: queries are cheaper, and the indexes lag as on AWS")

@@ -16,7 +16,7 @@ type flagGroup struct{ title, flags string }
 // ungroupedTitle heads the flags that are in no group.
 const ungroupedTitle = "Other flags"
 
-var serveFlagGroups = []flagGroup{
+var serveFlagGroups = slices.Concat([]flagGroup{
 	{"General", "config help"},
 	{"Identity", "node-id region zone kubernetes-node cluster account-id account-id-aliases"},
 	{"Memory and disk", "data-dir memory-mb wal-mb"},
@@ -30,12 +30,10 @@ var serveFlagGroups = []flagGroup{
 	{"Integrity checks", "scrub-every compare-peers-every compare-every"},
 	{"Backups, exports and imports", `object-store object-store-endpoint object-store-region object-store-path-style
 		object-store-timeout object-store-buckets object-store-verify-bandwidth pitr-interval`},
-	{"Triggers", "function function-headers function-timeout lambda-endpoint lambda-region"},
-	{"Zero-ETL, Kinesis and Kafka", `warehouse warehouse-password-file kinesis-endpoint kinesis-region kinesis-streams
-		kinesis-instance-role kinesis-unordered kafka-cluster kafka-password-file`},
+}, destinationFlagGroups(destinationDrivers), []flagGroup{
 	{"Monitoring", "log-level log-format slow-request-threshold metrics-token-file metric-history console console-url pprof"},
 	{"Connections and shutdown", "idle-timeout shutdown-delay drain-timeout"},
-}
+})
 
 // groupFlags makes the help of a command without subcommands list its flags under headings.
 // It uses no template, which would keep the linker from dropping unused methods.

@@ -9,6 +9,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/roundtabledb/roundtable/region/destination"
 	"github.com/roundtabledb/roundtable/region/protocol/printable"
 	"github.com/roundtabledb/roundtable/region/service/status"
 )
@@ -77,27 +78,13 @@ func oneLine(text string) string {
 	return strings.Join(strings.FieldsFunc(text, unicode.IsControl), " ")
 }
 
-// showDestinations prints the lag of each integration, Kafka or Kinesis destination and enabled trigger.
+// showDestinations prints the lag of each destination.
 func showDestinations(w io.Writer, s status.Status) {
 	if len(s.Destinations) == 0 {
 		return
 	}
 	fmt.Fprintln(w, "\nDESTINATION\tTABLE\tLAG\tSTATE")
 	for _, d := range s.Destinations {
-		printable.Fprintf(w, "%s %s\t%s\t%s\t%s\n", d.Kind, d.Name, d.Table, d.Lag.Round(time.Second), destinationState(d))
+		printable.Fprintf(w, "%s %s\t%s\t%s\t%s\n", d.Kind, d.Name, d.Table, d.Lag.Round(time.Second), destination.State(d, destinationDrivers))
 	}
-}
-
-func destinationState(d status.Destination) string {
-	switch {
-	case !d.Failing && d.Kind == "kafka" && d.Loading:
-		return fmt.Sprintf("sending existing items: %d%%", int(100*d.Progress))
-	case !d.Failing && d.RefreshInterval > 0:
-		return "ok, refreshed " + refreshSchedule(d.RefreshInterval)
-	case !d.Failing:
-		return "ok"
-	case d.Kind == "kinesis", d.Kind == "kafka":
-		return "failing: see the logs of the nodes"
-	}
-	return fmt.Sprintf("failing: run roundtable %s describe %s", d.Kind, d.Name)
 }

@@ -29,6 +29,12 @@ func TestStatusShowsBackups(t *testing.T) {
 		Destinations: []regionstatus.Destination{
 			{Kind: "integration", Name: "sales", Table: "fine", Lag: 20 * time.Second},
 			{Kind: "trigger", Name: "id", Table: "late", Lag: time.Minute, Failing: true},
+			{Kind: "integration", Name: "hourly", Table: "fine", RefreshInterval: time.Hour},
+			{Kind: "integration", Name: "down", Table: "fine", RefreshInterval: time.Hour, Failing: true},
+			{Kind: "kafka", Name: "loading", Table: "fine", Loading: true, Progress: 0.25},
+			{Kind: "kafka", Name: "down", Table: "fine", Loading: true, Failing: true},
+			{Kind: "kinesis", Name: "down", Table: "fine", Failing: true},
+			{Kind: "unknown", Name: "up", Table: "fine"},
 		},
 	})
 	if err != nil {
@@ -49,6 +55,12 @@ func TestStatusShowsBackups(t *testing.T) {
 		"backup 2 1",
 		"integration sales fine 20s ok",
 		"trigger id late 1m0s failing: run roundtable trigger describe id",
+		"integration hourly fine 0s ok, refreshed every 60 min",
+		"integration down fine 0s failing: run roundtable integration describe down",
+		"kafka loading fine 0s sending existing items: 25%",
+		"kafka down fine 0s failing: see the logs of the nodes",
+		"kinesis down fine 0s failing: see the logs of the nodes",
+		"unknown up fine 0s ok",
 	} {
 		if !lines[want] {
 			t.Errorf("no line %q in:\n%s", want, &out)

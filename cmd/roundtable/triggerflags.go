@@ -10,17 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/roundtabledb/roundtable/region/destination/trigger"
-	"github.com/roundtabledb/roundtable/region/destination/trigger/function"
 )
-
-// functionFlags adds the flags that say where a node invokes functions.
-func functionFlags(f *pflag.FlagSet, c *function.Config) {
-	f.StringVar(&c.Endpoint, "lambda-endpoint", "", "URL of the Lambda API through which triggers invoke functions that have no --function")
-	f.StringVar(&c.Region, "lambda-region", "", "region to sign for at --lambda-endpoint (default: from its host name or the AWS configuration, or us-east-1)")
-	f.StringArrayVar(&c.URLs, "function", nil, "function that triggers invoke with a POST, as name=URL (repeatable)")
-	f.StringArrayVar(&c.HeaderFiles, "function-headers", nil, "file of \"Name: value\" lines to send to a --function, as name=path (repeatable)")
-	f.DurationVar(&c.Timeout, "function-timeout", function.DefaultTimeout, "how long to wait for a function's response before invoking it again")
-}
 
 // triggerFlags adds the flags that create and update share. The returned function reads those that
 // were set, so that an update changes nothing else.

@@ -25,6 +25,16 @@ func ParsePairs(entries []string, namePattern *regexp.Regexp) (map[string]string
 	return pairs, nil
 }
 
+// NamedFiles returns the paths in a flag's entries of the form NAME=PATH, as Flags.SecretFiles does.
+func NamedFiles(flag string, entries []string) map[string]string {
+	files := map[string]string{}
+	for _, entry := range entries {
+		name, path, _ := strings.Cut(entry, "=")
+		files[flag+" "+name] = path
+	}
+	return files
+}
+
 // IsLoopback reports whether a host name or IP address, without a port, always means this machine.
 func IsLoopback(host string) bool {
 	return strings.EqualFold(host, "localhost") || net.ParseIP(host).IsLoopback()

@@ -3,7 +3,10 @@ package destination
 import (
 	"context"
 	"fmt"
+	"reflect"
 	"time"
+
+	"github.com/spf13/pflag"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/systable"
@@ -13,12 +16,25 @@ import (
 	"github.com/roundtabledb/roundtable/region/service/status"
 )
 
-// Driver is all that a process needs of one kind of destination, given the node's settings for it.
+// Config is a node's settings for one kind of destination. Its zero value is valid.
+type Config interface{ Driver() Driver }
+
+// Drivers returns a driver for each field of a struct, in order. A pointer to each field must be a Config.
+func Drivers[Struct any](configs *Struct) (all []Driver) {
+	for _, field := range reflect.ValueOf(configs).Elem().Fields() {
+		all = append(all, field.Addr().Interface().(Config).Driver())
+	}
+	return all
+}
+
+// Driver is all that a process and the command line need of one kind of destination. It is valid until its Config changes.
 type Driver struct {
 	// Name is the kind in the status.
 	Name string
 	// Feature also exports a regionrestore.Kind, so that the destinations survive the loss of their region.
 	Feature service.Feature
+	// Flags set the Config.
+	Flags Flags
 	// Check returns the error with which Feature would refuse the settings. It connects to nothing.
 	Check func() error
 	// Settings returns the values that must agree between nodes, by flag and in any order. They
@@ -26,11 +42,47 @@ type Driver struct {
 	Settings func() map[string][]string
 	// Alert adapts the default Alert of a row of the status, which may come from another node.
 	Alert func(status.Destination, *Alert)
+	// State, if set, returns the text of a row's state in roundtable status, or "" for the default.
+	State func(status.Destination) string
 
 	// Space and Detach are for a kind whose records are in that space of the system table. Detach
 	// disables the destinations in a copy of a region, and describes them. No service may be running.
 	Space  string
 	Detach func(context.Context, *systable.Table) (disabled []string, _ error)
+}
+
+// Flags declares the flags of a kind, which are also its variables and configuration keys.
+// Lists of names are separated by spaces.
+type Flags struct {
+	// Add defines the flags, in the order of the reference.
+	Add func(*pflag.FlagSet)
+	// First puts the flags before those of the other kinds.
+	First bool
+	// Help lists all flags in the order of serve --help, which shows them under Heading. The kinds
+	// without a Heading share one.
+	Heading, Help string
+	// Reported lists the flags of free text that a bug report shows. The others count as secrets.
+	Reported string
+	// SecretFiles, if set, returns the paths of the files with secrets, by setting.
+	SecretFiles func() map[string]string
+}
+
+// FailingSeeLogs is the State of a failing destination whose cause no command shows.
+const FailingSeeLogs = "failing: see the logs of the nodes"
+
+// State returns the text of a row's state in roundtable status. The row's kind may be unknown to this release.
+func State(d status.Destination, drivers []Driver) string {
+	for _, driver := range drivers {
+		if driver.Name == d.Kind && driver.State != nil {
+			if state := driver.State(d); state != "" {
+				return state
+			}
+		}
+	}
+	if d.Failing {
+		return fmt.Sprintf("failing: run roundtable %s describe %s", d.Kind, d.Name)
+	}
+	return "ok"
 }
 
 // Alert says how a destination's failure and lag are reported as problems.

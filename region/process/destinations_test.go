@@ -11,7 +11,6 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/destination/trigger"
-	"github.com/roundtabledb/roundtable/region/destination/trigger/function"
 	"github.com/roundtabledb/roundtable/region/destination/zeroetl"
 	"github.com/roundtabledb/roundtable/region/destination/zeroetl/sqldb"
 	"github.com/roundtabledb/roundtable/region/process"
@@ -38,7 +37,7 @@ func downDestinations() process.Destinations {
 	connect := func(context.Context, sqldb.Table) (zeroetl.Target, error) { return downDestination{}, nil }
 	return process.Destinations{
 		Warehouses: zeroetl.Config{Custom: map[string]zeroetl.Warehouse{"reports": connect}},
-		Functions:  function.Config{URLs: []string{"notify=http://127.0.0.1/"}, Transport: downDestination{}},
+		Functions:  trigger.Config{URLs: []string{"notify=http://127.0.0.1/"}, Transport: downDestination{}},
 	}
 }
 

@@ -12,9 +12,9 @@ import (
 
 func TestEveryKindOfDestinationIsCompleteAndBackedUp(t *testing.T) {
 	var names []string
-	for _, d := range (process.Destinations{}).Drivers() {
+	for _, d := range new(process.Destinations).Drivers() {
 		names = append(names, d.Name)
-		if d.Check() != nil || len(d.Settings()) == 0 || d.Alert == nil || (d.Space == "") != (d.Detach == nil) {
+		if d.Check() != nil || len(d.Settings()) == 0 || d.Flags.Add == nil || d.Alert == nil || (d.Space == "") != (d.Detach == nil) {
 			t.Errorf("driver %s is incomplete, or refuses empty settings", d.Name)
 		}
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/roundtabledb/roundtable/region/destination/kafka"
 	"github.com/roundtabledb/roundtable/region/destination/kinesis"
 	"github.com/roundtabledb/roundtable/region/destination/trigger"
-	"github.com/roundtabledb/roundtable/region/destination/trigger/function"
 	"github.com/roundtabledb/roundtable/region/destination/zeroetl"
 	"github.com/roundtabledb/roundtable/region/dynamodb/admission"
 	"github.com/roundtabledb/roundtable/region/dynamodb/autoscaling"
@@ -39,22 +38,17 @@ import (
 
 // Destinations are the external systems that may receive the changes of tables. API callers select
 // them by name, and never supply an address.
+//
+// This is the only list of the kinds of destination. Its order is that of the resources in a region's backup.
 type Destinations struct {
-	Warehouses zeroetl.Config
-	Functions  function.Config
+	Functions  trigger.Config
 	Kinesis    kinesis.Config
 	Kafka      kafka.Config
+	Warehouses zeroetl.Config
 }
 
-// Drivers lists the kinds of destination. Their order is that of the resources in a region's backup.
-func (d Destinations) Drivers() []destination.Driver {
-	return []destination.Driver{
-		trigger.Driver(d.Functions),
-		kinesis.Driver(d.Kinesis),
-		kafka.Driver(d.Kafka),
-		zeroetl.Driver(d.Warehouses),
-	}
-}
+// Drivers returns the driver of each field.
+func (d *Destinations) Drivers() []destination.Driver { return destination.Drivers(d) }
 
 // features lists the features in start order. Each may use those before it.
 func (p *Process) features() []service.Feature {

@@ -65,7 +65,7 @@ func findProblems(s *regionstatus.Status, reports map[cluster.NodeID]report, now
 	r.checkSplits()
 	indexes.FindProblems(&r.List, s)
 	backup.FindProblems(&r.List, s)
-	destination.FindProblems(&r.List, s, Destinations{}.Drivers())
+	destination.FindProblems(&r.List, s, new(Destinations).Drivers())
 	jobs.FindProblems(&r.List, s)
 	r.checkReports()
 	return r.Problems()

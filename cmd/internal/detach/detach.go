@@ -120,7 +120,7 @@ func rewrite(ctx context.Context, c node.Config, n *node.Node, report *Report) e
 	if err := clearSystem(ctx, system); err != nil {
 		return fmt.Errorf("forget backups and jobs: %w", err)
 	}
-	for _, d := range (process.Destinations{}).Drivers() {
+	for _, d := range new(process.Destinations).Drivers() {
 		if d.Detach == nil {
 			continue
 		}
@@ -236,7 +236,7 @@ func removeFences(ctx context.Context, n *node.Node, t *catalog.Table) error {
 // record only deletes its temporary table.
 func keptSpaces() []string {
 	kept := []string{"autoscaling", "drills", "identities", "metrics"}
-	for _, d := range (process.Destinations{}).Drivers() {
+	for _, d := range new(process.Destinations).Drivers() {
 		if d.Detach != nil {
 			kept = append(kept, d.Space)
 		}

@@ -26,7 +26,6 @@ import (
 	"github.com/roundtabledb/roundtable/region/backup/archiver"
 	"github.com/roundtabledb/roundtable/region/destination/kinesis/kinesistest"
 	"github.com/roundtabledb/roundtable/region/destination/trigger"
-	"github.com/roundtabledb/roundtable/region/destination/trigger/function"
 	"github.com/roundtabledb/roundtable/region/destination/zeroetl"
 	"github.com/roundtabledb/roundtable/region/destination/zeroetl/sqldb"
 	"github.com/roundtabledb/roundtable/region/process"
@@ -70,7 +69,7 @@ func inWorld(t *testing.T, regions map[string]int, test func(*testing.T, *world)
 	configure := func(c *process.Config) {
 		c.Node.Keys, c.Destinations.Kinesis.Client = keys, &w.kinesis
 		c.Destinations.Warehouses.Custom = map[string]zeroetl.Warehouse{"reports": connect}
-		c.Destinations.Functions = function.Config{URLs: []string{"notify=http://127.0.0.1/"}, Transport: &w.down}
+		c.Destinations.Functions = trigger.Config{URLs: []string{"notify=http://127.0.0.1/"}, Transport: &w.down}
 		c.IdentityStore = "production"
 		if string(c.Node.ID) == w.renamed {
 			c.Cluster = "staging"

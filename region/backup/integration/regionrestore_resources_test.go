@@ -17,7 +17,6 @@ import (
 	"github.com/roundtabledb/roundtable/region/backup/regionrestore"
 	"github.com/roundtabledb/roundtable/region/destination/kinesis/kinesistest"
 	"github.com/roundtabledb/roundtable/region/destination/trigger"
-	"github.com/roundtabledb/roundtable/region/destination/trigger/function"
 	"github.com/roundtabledb/roundtable/region/dynamodb/autoscaling/store"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/region/service/objstore"
@@ -59,7 +58,7 @@ func TestResourcesReturnDisabled(t *testing.T) {
 	d, invoked, streams := &disaster{region: "eu"}, new(functions), new(kinesistest.Service)
 	configure := func(c *process.Config) {
 		c.Node.Region, c.Destinations.Kinesis.Client = d.region, streams
-		c.Destinations.Functions = function.Config{URLs: []string{"ship=http://127.0.0.1/secret"}, Transport: invoked}
+		c.Destinations.Functions = trigger.Config{URLs: []string{"ship=http://127.0.0.1/secret"}, Transport: invoked}
 	}
 	processtest.Run(t, processtest.Options{Durable: true, Configure: configure}, func(t *testing.T, deployment *processtest.Deployment) {
 		d.Deployment, d.t, d.Node = deployment, t, deployment.At("eu")
@@ -127,7 +126,7 @@ func TestResourcesReturnDisabled(t *testing.T) {
 func TestRecreatedReplicasGetTheirTriggers(t *testing.T) {
 	invoked := new(functions)
 	options := processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}, Durable: true, Configure: func(c *process.Config) {
-		c.Destinations.Functions = function.Config{URLs: []string{"ship=http://127.0.0.1/"}, Transport: invoked}
+		c.Destinations.Functions = trigger.Config{URLs: []string{"ship=http://127.0.0.1/"}, Transport: invoked}
 	}}
 	processtest.Run(t, options, func(t *testing.T, deployment *processtest.Deployment) {
 		d := &disaster{Deployment: deployment, t: t, Node: deployment.At("eu"), region: "eu"}

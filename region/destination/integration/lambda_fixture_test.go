@@ -21,7 +21,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
-	"github.com/roundtabledb/roundtable/region/destination/trigger/function"
+	"github.com/roundtabledb/roundtable/region/destination/trigger"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -51,7 +51,7 @@ func runLambdaAPI(t *testing.T, users map[string][]string, test func(*testing.T,
 	must.Succeed(t, os.WriteFile(keys, []byte(`{"Users":{`+strings.Join(entries, ",")+`}}`), 0o600))
 	processtest.Run(t, processtest.Options{Partitions: 1, Configure: func(c *process.Config) {
 		c.Credentials, c.AuditLog, c.OperationsOnAPI = keys, auditLog, true
-		c.Destinations.Functions = function.Config{URLs: []string{"notify=http://a.test,index=http://b.test,other=http://c.test"}, Transport: succeed{}}
+		c.Destinations.Functions = trigger.Config{URLs: []string{"notify=http://a.test,index=http://b.test,other=http://c.test"}, Transport: succeed{}}
 	}}, func(t *testing.T, d *processtest.Deployment) {
 		r := &lambdaRig{Deployment: d, t: t, node: d.At("eu"), auditLog: auditLog}
 		r.node.Client = r.node.ClientAs("admin", "secret")

@@ -22,7 +22,6 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/destination/trigger"
-	"github.com/roundtabledb/roundtable/region/destination/trigger/function"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -129,7 +128,7 @@ func runTriggers(t *testing.T, o processtest.Options, test func(*triggerRig)) {
 	f := &functions{handlers: map[string]handler{}, calls: map[string][]invocation{}}
 	configure := o.Configure
 	o.Configure = func(c *process.Config) {
-		c.Destinations.Functions = function.Config{Transport: f}
+		c.Destinations.Functions = trigger.Config{Transport: f}
 		for _, name := range strings.Fields("a b c d e f g h i j k l m n o p q") {
 			c.Destinations.Functions.URLs = append(c.Destinations.Functions.URLs, name+"=http://127.0.0.1/2015-03-31/functions/"+name+"/invocations")
 		}

@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"sync"
 	"time"
@@ -26,13 +27,22 @@ const (
 	slowDeletion = 30 * time.Second
 )
 
-// Driver is Kafka destinations.
-func Driver(c Config) destination.Driver {
+// Driver returns the driver of Kafka destinations.
+func (c *Config) Driver() destination.Driver {
 	return destination.Driver{
-		Name: consumerKind, Feature: feature(c), Check: c.Check,
+		Name: consumerKind, Feature: feature(*c), Flags: c.flags(), Check: c.Check,
 		Settings: func() map[string][]string { return map[string][]string{"kafka-cluster": c.Names()} },
 		Alert: func(d status.Destination, a *destination.Alert) {
 			a.Subject.Resource, a.MaxLag, a.Remedy = d.Name, 5*time.Minute, ""
+		},
+		State: func(d status.Destination) string {
+			switch {
+			case d.Failing:
+				return destination.FailingSeeLogs
+			case d.Loading:
+				return fmt.Sprintf("sending existing items: %d%%", int(100*d.Progress))
+			}
+			return ""
 		},
 	}
 }

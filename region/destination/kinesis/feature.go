@@ -10,16 +10,22 @@ import (
 	"github.com/roundtabledb/roundtable/region/service/status"
 )
 
-// Driver is Kinesis streaming destinations. Its feature exports the *Service.
-func Driver(c Config) destination.Driver {
+// Driver returns the driver of Kinesis streaming destinations. Its feature exports the *Service.
+func (c *Config) Driver() destination.Driver {
 	return destination.Driver{
-		Name: "kinesis", Feature: feature(c), Check: c.Check,
+		Name: "kinesis", Feature: feature(*c), Flags: c.flags(), Check: c.Check,
 		Settings: func() map[string][]string {
 			return map[string][]string{
 				"kinesis-endpoint": {fmt.Sprint(c.Endpoint != "")}, "kinesis-unordered": {fmt.Sprint(c.Unordered)}, "kinesis-streams": c.Streams,
 			}
 		},
 		Alert: func(_ status.Destination, a *destination.Alert) { a.MaxLag, a.Remedy = 5*time.Minute, "" },
+		State: func(d status.Destination) string {
+			if d.Failing {
+				return destination.FailingSeeLogs
+			}
+			return ""
+		},
 	}
 }
 

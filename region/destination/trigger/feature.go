@@ -18,16 +18,17 @@ import (
 // minTriggerMemory leaves room for batches of the largest size on the smallest nodes.
 const minTriggerMemory = 16 << 20
 
-// Driver is triggers. Its feature exports the *Service.
-func Driver(c function.Config) destination.Driver {
+// Driver returns the driver of triggers. Its feature exports the *Service.
+func (c *Config) Driver() destination.Driver {
+	functions := function.Config(*c)
 	return destination.Driver{
-		Name: "trigger", Feature: feature(c), Space: space, Detach: Detach,
+		Name: "trigger", Feature: feature(functions), Flags: c.flags(), Space: space, Detach: Detach,
 		Check: func() error {
-			_, err := function.NewClient(c)
+			_, err := function.NewClient(functions)
 			return err
 		},
 		Settings: func() map[string][]string {
-			return map[string][]string{"function": c.Names(), "lambda-endpoint": {fmt.Sprint(c.Endpoint != "")}}
+			return map[string][]string{"function": functions.Names(), "lambda-endpoint": {fmt.Sprint(functions.Endpoint != "")}}
 		},
 		Alert: func(d status.Destination, a *destination.Alert) { a.Subject.Mapping = d.Name },
 	}

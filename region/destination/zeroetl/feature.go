@@ -3,6 +3,7 @@ package zeroetl
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net/http"
 	"net/url"
 	"time"
@@ -18,10 +19,10 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 )
 
-// Driver is zero-ETL integrations. Its feature exports the *Service.
-func Driver(c Config) destination.Driver {
+// Driver returns the driver of zero-ETL integrations. Its feature exports the *Service.
+func (c *Config) Driver() destination.Driver {
 	return destination.Driver{
-		Name: "integration", Feature: feature(c), Check: c.Check, Space: space, Detach: Detach,
+		Name: "integration", Feature: feature(*c), Flags: c.flags(), Check: c.Check, Space: space, Detach: Detach,
 		Settings: func() map[string][]string { return map[string][]string{"warehouse": c.Names()} },
 		Alert: func(d status.Destination, a *destination.Alert) {
 			if a.Subject.Integration = d.Name; d.Loading {
@@ -30,7 +31,21 @@ func Driver(c Config) destination.Driver {
 				a.MaxLag = d.ExpectedLag + 2*time.Minute
 			}
 		},
+		State: func(d status.Destination) string {
+			if !d.Failing && d.RefreshInterval > 0 {
+				return "ok, refreshed " + RefreshSchedule(d.RefreshInterval)
+			}
+			return ""
+		},
 	}
+}
+
+// RefreshSchedule says how often an integration with a refresh interval applies changes.
+func RefreshSchedule(interval time.Duration) string {
+	if interval == 0 {
+		return "continuously"
+	}
+	return fmt.Sprintf("every %d min", interval/time.Minute)
 }
 
 func feature(c Config) service.Feature {

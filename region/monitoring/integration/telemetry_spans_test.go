@@ -22,7 +22,6 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/destination/kinesis/kinesistest"
 	"github.com/roundtabledb/roundtable/region/destination/trigger"
-	"github.com/roundtabledb/roundtable/region/destination/trigger/function"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -323,7 +322,7 @@ func (failingFunction) RoundTrip(*http.Request) (*http.Response, error) {
 
 func TestSpansOfJobsAndDeliveries(t *testing.T) {
 	destinations := func(c *process.Config) {
-		c.Destinations.Functions = function.Config{URLs: []string{"notify=http://127.0.0.1/"}, Transport: failingFunction{}}
+		c.Destinations.Functions = trigger.Config{URLs: []string{"notify=http://127.0.0.1/"}, Transport: failingFunction{}}
 		c.Destinations.Kinesis.Client = new(kinesistest.Service)
 	}
 	runTelemetry(t, processtest.Options{Configure: destinations}, true, func(r *telemetryRig) {

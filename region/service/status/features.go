@@ -12,7 +12,7 @@ import (
 // Destination is the progress of a delivery to an external system. It has no error text, because
 // the status is public and an error may quote an item.
 type Destination struct {
-	// Kind is "integration", "kafka", "kinesis" or "trigger".
+	// Kind is the name of a destination.Driver, such as "kafka".
 	Kind    string        `json:"kind"`
 	Name    string        `json:"name"`
 	Table   string        `json:"table"`
