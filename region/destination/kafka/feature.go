@@ -27,6 +27,14 @@ const (
 	slowDeletion = 30 * time.Second
 )
 
+var (
+	codeTopicMissing    = problem.Define("kafka_topic_missing", "develop/kafka.md#failures", "Create the topic. Changes are kept until the backlog overflows.")
+	codeLoginRefused    = problem.Define("kafka_login_refused", "develop/kafka.md#failures", "Correct the password, the certificate or the ACLs. Changes are kept until the backlog overflows.")
+	codeRecordTooLarge  = problem.Define("kafka_record_too_large", "develop/kafka.md#oversized-records", "Raise the topic's max.message.bytes, or run roundtable kafka skip. Changes are kept until the backlog overflows.")
+	codeDeletionWaiting = problem.Define("kafka_deletion_waiting", "develop/kafka.md#delete", "Repair the destination if it is failing, or run roundtable kafka delete --discard-backlog.")
+	codeGap             = problem.Define("kafka_gap", "develop/kafka.md#failures", "Create the destination again with --existing-items and an empty topic.")
+)
+
 // Driver returns the driver of Kafka destinations.
 func (c *Config) Driver() destination.Driver {
 	return destination.Driver{
@@ -134,19 +142,19 @@ func (s *Service) problems(l *problem.List) {
 		at := problem.Subject{Kind: consumerKind, Resource: d.Name}
 		switch record, oversized := errors.AsType[oversizedError](err); {
 		case oversized:
-			l.Add(problem.KafkaRecordTooLarge, at, "Kafka destination %s has stopped: %v", d.Name, record).Remedy(record.remedy(d.Name)).Tables(t.Name)
+			l.Add(codeRecordTooLarge, at, "Kafka destination %s has stopped: %v", d.Name, record).Remedy(record.remedy(d.Name)).Tables(t.Name)
 		case errors.Is(err, errTopicMissing):
-			l.Add(problem.KafkaTopicMissing, at, "topic %s of Kafka destination %s does not exist", d.Topic, d.Name).Tables(t.Name)
+			l.Add(codeTopicMissing, at, "topic %s of Kafka destination %s does not exist", d.Topic, d.Name).Tables(t.Name)
 		case errors.Is(err, errRefused):
-			l.Add(problem.KafkaLoginRefused, at, "Kafka cluster %s refuses destination %s", d.Cluster, d.Name).Detail(err.Error()).Tables(t.Name)
+			l.Add(codeLoginRefused, at, "Kafka cluster %s refuses destination %s", d.Cluster, d.Name).Detail(err.Error()).Tables(t.Name)
 		}
 		if s.env.Node().Catalog().State().Past[t.ID] != nil {
-			l.Add(problem.KafkaDeletionWaiting, at, "deleted table %s keeps its disk space until Kafka destination %s has sent its backlog", t.Name, d.Name)
+			l.Add(codeDeletionWaiting, at, "deleted table %s keeps its disk space until Kafka destination %s has sent its backlog", t.Name, d.Name)
 		} else if d.Status == catalog.KinesisDisabling && now.Sub(time.UnixMilli(d.RequestedMillis)) > slowDeletion {
-			l.Add(problem.KafkaDeletionWaiting, at, "the deletion of Kafka destination %s waits for its backlog", d.Name).Tables(t.Name)
+			l.Add(codeDeletionWaiting, at, "the deletion of Kafka destination %s waits for its backlog", d.Name).Tables(t.Name)
 		}
 		if d.Gap.Reason != "" && now.Sub(time.UnixMilli(d.Gap.UntilMillis)) <= destination.GapReported {
-			l.Add(problem.KafkaGap, at, "Kafka destination %s may have missed changes", d.Name).Detail(destination.DescribeGap(d.Gap)).Tables(t.Name)
+			l.Add(codeGap, at, "Kafka destination %s may have missed changes", d.Name).Detail(destination.DescribeGap(d.Gap)).Tables(t.Name)
 		}
 	}
 }

@@ -18,6 +18,8 @@ import (
 // minTriggerMemory leaves room for batches of the largest size on the smallest nodes.
 const minTriggerMemory = 16 << 20
 
+var codeNearLimit = problem.Define("trigger_near_limit", "troubleshooting.md#roundtabletriggernearlimit", "Fix, enable or delete the trigger. Records are dropped at 1 GiB.")
+
 // Driver returns the driver of triggers. Its feature exports the *Service.
 func (c *Config) Driver() destination.Driver {
 	functions := function.Config(*c)
@@ -60,7 +62,7 @@ func feature(c function.Config) service.Feature {
 			Problems: func(l *problem.List) {
 				for _, m := range s.Stats() {
 					if m.HeldBytes > 256<<20 {
-						l.Add(problem.TriggerNearLimit, problem.Subject{Mapping: m.UUID}, "a partition keeps over 256 MiB of expired records for trigger %s", m.UUID).Tables(m.Table)
+						l.Add(codeNearLimit, problem.Subject{Mapping: m.UUID}, "a partition keeps over 256 MiB of expired records for trigger %s", m.UUID).Tables(m.Table)
 					}
 				}
 			},

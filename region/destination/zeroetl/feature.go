@@ -19,6 +19,8 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 )
 
+var codeLoading = problem.Define("integration_loading", "develop/zero-etl.md#failures", "Wait for the load.")
+
 // Driver returns the driver of zero-ETL integrations. Its feature exports the *Service.
 func (c *Config) Driver() destination.Driver {
 	return destination.Driver{
@@ -26,7 +28,7 @@ func (c *Config) Driver() destination.Driver {
 		Settings: func() map[string][]string { return map[string][]string{"warehouse": c.Names()} },
 		Alert: func(d status.Destination, a *destination.Alert) {
 			if a.Subject.Integration = d.Name; d.Loading {
-				a.Behind = problem.IntegrationLoading
+				a.Behind = codeLoading
 			} else {
 				a.MaxLag = d.ExpectedLag + 2*time.Minute
 			}

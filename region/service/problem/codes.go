@@ -29,6 +29,24 @@ func define(name, severity string, scope scope, manual, remedy string) *Code {
 	return c
 }
 
+// Define adds the code of a warning that each node exports from its own report. manual is a page below docs.
+// A destination's package calls it in the declaration of a variable, because the list of codes has no lock.
+func Define(name, manual, remedy string) *Code { return define(name, warning, local, manual, remedy) }
+
+// Definition is what the manual and the alerts must know of a code.
+type Definition struct {
+	Name, Severity, Manual string
+	ClusterWide            bool
+}
+
+// Definitions lists the codes of this package, and those that the program's other packages define.
+func Definitions() (all []Definition) {
+	for _, c := range codes {
+		all = append(all, Definition{c.name, c.severity, c.manual, c.scope == clusterWide})
+	}
+	return all
+}
+
 // RemedyOf returns the fixed remedy of a code, which is empty if this release does not know it.
 func RemedyOf(code string) string {
 	for _, c := range codes {
@@ -136,13 +154,6 @@ var (
 	JobFailed                = define("job_failed", notice, local, "troubleshooting.md#roundtablejobfailed", "Run roundtable jobs for the error, fix its cause and repeat the request.")
 	DestinationFailing       = define("destination_failing", warning, local, "troubleshooting.md#streams-and-destinations", "Read the nodes' logs for the error.")
 	DestinationBehind        = define("destination_behind", warning, local, "troubleshooting.md#streams-and-destinations", "Check the destination's capacity, and the nodes' logs.")
-	IntegrationLoading       = define("integration_loading", warning, local, "develop/zero-etl.md#failures", "Wait for the load.")
-	KafkaTopicMissing        = define("kafka_topic_missing", warning, local, "develop/kafka.md#failures", "Create the topic. Changes are kept until the backlog overflows.")
-	KafkaLoginRefused        = define("kafka_login_refused", warning, local, "develop/kafka.md#failures", "Correct the password, the certificate or the ACLs. Changes are kept until the backlog overflows.")
-	KafkaRecordTooLarge      = define("kafka_record_too_large", warning, local, "develop/kafka.md#oversized-records", "Raise the topic's max.message.bytes, or run roundtable kafka skip. Changes are kept until the backlog overflows.")
-	KafkaDeletionWaiting     = define("kafka_deletion_waiting", warning, local, "develop/kafka.md#delete", "Repair the destination if it is failing, or run roundtable kafka delete --discard-backlog.")
-	KafkaGap                 = define("kafka_gap", warning, local, "develop/kafka.md#failures", "Create the destination again with --existing-items and an empty topic.")
-	TriggerNearLimit         = define("trigger_near_limit", warning, local, "troubleshooting.md#roundtabletriggernearlimit", "Fix, enable or delete the trigger. Records are dropped at 1 GiB.")
 )
 
 // MaxLag is the lag beyond which a replica or a partitioned index is a problem.

@@ -2,53 +2,10 @@ package problem
 
 import (
 	"fmt"
-	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
 )
-
-func read(t *testing.T, name string) string {
-	t.Helper()
-	text, err := os.ReadFile("../../../" + name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
-}
-
-// The manual's own tests check that its links resolve.
-func TestEveryCodeIsInTheManual(t *testing.T) {
-	page := read(t, "docs/reference/problems.md")
-	for _, c := range codes {
-		row := fmt.Sprintf("\n| [`%s`](%s)%s | %s | ", c.name, strings.TrimPrefix("../"+c.manual, "../reference/"), map[scope]string{clusterWide: " *"}[c.scope], c.severity)
-		if !strings.Contains(page, row) {
-			t.Errorf("docs/reference/problems.md lacks the row:%s", row)
-		}
-	}
-	if rows := strings.Count(page, "\n| [`"); rows != len(codes) {
-		t.Errorf("docs/reference/problems.md has %d codes, want %d", rows, len(codes))
-	}
-}
-
-func TestAlertsAndCodesAgree(t *testing.T) {
-	selected := map[string]bool{}
-	for _, m := range regexp.MustCompile(`\bcode=~?"(.*?)"`).FindAllStringSubmatch(read(t, "deploy/prometheus/alerts.yaml"), -1) {
-		for name := range strings.SplitSeq(m[1], "|") {
-			selected[name] = true
-		}
-	}
-	for _, c := range codes {
-		if !selected[c.name] && c.severity != notice {
-			t.Errorf("no alert selects %s: add it to RoundtableProblem", c.name)
-		}
-		delete(selected, c.name)
-	}
-	if len(selected) > 0 {
-		t.Errorf("alerts select unknown codes: %v", selected)
-	}
-}
 
 func TestListMergesAndOrders(t *testing.T) {
 	var l List
