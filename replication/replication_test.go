@@ -46,7 +46,11 @@ func TestConverges(t *testing.T) {
 // have no leader. Regions are compared all the while, and nothing is found to be lost.
 func TestConvergesUnderFaults(t *testing.T) {
 	var seen replication.Incoming
-	for seed := range *storms {
+	seeds := *storms
+	if testing.Short() {
+		seeds = 2 // the second has tombstone GC
+	}
+	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			var m repairCounter
 			inWorld(t, three, func(t *testing.T, w *world) {

@@ -29,7 +29,7 @@ func TestTombstonesGoWithTheLastReplica(t *testing.T) {
 		w.write("amber", key("stays", 1), "v")
 		w.converged()
 		w.remove("amber", "cedar")
-		w.pass(time.Hour)
+		w.passLong(time.Hour)
 		if n := w.regions["amber"].tombstones(); n != items {
 			t.Errorf("%d of %d tombstones are left beside another replica", n, items)
 		}

@@ -43,7 +43,7 @@ func TestReplicationPausesWithAnOutdatedRegion(t *testing.T) {
 		for _, name := range w.names {
 			w.write(name, key(name, 0), "v")
 		}
-		w.pass(10 * time.Minute)
+		w.passLong(10 * time.Minute)
 		for name, other := range map[string]string{"amber": "birch", "birch": "amber"} {
 			if _, ok := w.regions[name].held()[string(item.Encode(key(other, 0)))]; ok {
 				t.Errorf("%s has the write of %s", name, other)

@@ -110,6 +110,15 @@ func (w *world) await(what string, ok func() bool) {
 
 func (w *world) pass(d time.Duration) { <-time.After(d) }
 
+// passLong waits for something not to happen. The gate waits a tenth of d, which must still
+// be several periods of the task that could cause it.
+func (w *world) passLong(d time.Duration) {
+	if testing.Short() {
+		d /= 10
+	}
+	w.pass(d)
+}
+
 func (w *world) describe() string {
 	var out string
 	for _, name := range w.names {

@@ -109,8 +109,8 @@ type targets struct {
 
 var fuzzTarget = regexp.MustCompile(`(?m)^func (Fuzz\w*)\(`)
 
-// soakOnly matches the call that leaves a test out of the gate.
-var soakOnly = regexp.MustCompile(`(?m)^\s*harness\.SoakOnly\(t\)$`)
+// soakOnly matches the calls that leave a test, or some of its cases, out of the gate.
+var soakOnly = regexp.MustCompile(`(?m)^\s*(harness\.SoakOnly\(t\)$|if .*testing\.Short\(\))`)
 
 // virtualTime matches the imports through which a test runs under testing/synctest.
 var virtualTime = regexp.MustCompile(`(testing/synctest|e2e/processtest|internal/clustertest)"`)

@@ -114,7 +114,8 @@ func TestPackagesWithTestsOutsideTheGateAreFound(t *testing.T) {
 	var found targets
 	found.add("./e2e/partly", []byte("func TestSlow(t *testing.T) {\n\tharness.SoakOnly(t)\n}\n"))
 	found.add("./e2e/wholly", []byte("func TestQuick(t *testing.T) {\n\tt.Parallel()\n}\n"))
-	if !slices.Equal(found.integration, []string{"./e2e/partly"}) {
+	found.add("./e2e/fewer", []byte("func TestSeeds(t *testing.T) {\n\tif testing.Short() {\n\t\tseeds = 1\n\t}\n}\n"))
+	if !slices.Equal(found.integration, []string{"./e2e/partly", "./e2e/fewer"}) {
 		t.Errorf("got %q", found.integration)
 	}
 }
