@@ -9,10 +9,17 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/tools/local"
 )
 
+// smallWAL gives the gate's nodes WAL segments of 8 MiB instead of 64, because a node fills two with zeros
+// when it starts. Nodes keep the default if the test provides their directory, such as a fixture or a small disk.
+const smallWAL = "--wal-mb=128"
+
 // New prepares a deployment that belongs to a test, and in which nothing runs yet.
 func New(t testing.TB, o local.Options) *local.Deployment {
 	t.Helper()
 	o.Binary, o.Folder = binary(t), Dir(t)
+	if testing.Short() && o.Dir == nil {
+		o.Args = append([]string{smallWAL}, o.Args...)
+	}
 	d, err := local.New(o)
 	if err != nil {
 		t.Fatal(err)
