@@ -211,6 +211,7 @@ func regionDamaged(t *testing.T, p *place) {
 }
 
 func TestDamagedDevelopmentNode(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	dir := harness.Dir(t)

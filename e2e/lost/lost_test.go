@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -22,7 +23,10 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
-func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // for the regions on virtual time
+	os.Exit(harness.Main(m))
+}
 
 const table = "orders"
 
@@ -51,6 +55,7 @@ var walks = map[string]func(*testing.T, *place){
 }
 
 func TestEachRow(t *testing.T) {
+	t.Parallel()
 	text, err := os.ReadFile("../../docs/recover/README.md")
 	must.Succeed(t, err)
 	_, section, ok := strings.Cut(string(text), "## Failure scenarios\n")
@@ -67,6 +72,7 @@ func TestEachRow(t *testing.T) {
 		rows++
 		row := strings.TrimSpace(cells[1])
 		t.Run(row, func(t *testing.T) {
+			t.Parallel()
 			walk := walks[row]
 			if walk == nil {
 				t.Fatal("nobody has walked through this row")

@@ -40,6 +40,7 @@ func recovered(t *testing.T) (p *place, here, there *local.Node) {
 // TestOthersFillWhatWasRecovered checks that the items which the disk lacks are backfilled from the other region
 // before the table is served.
 func TestOthersFillWhatWasRecovered(t *testing.T) {
+	t.Parallel()
 	p, _, there := recovered(t)
 	p.start(there)
 	must.Succeed(t, sdk.AwaitActive(p.ctx, p.client(1), table, 1))
@@ -51,6 +52,7 @@ func TestOthersFillWhatWasRecovered(t *testing.T) {
 // TestRecoveredAlone: the other region is lost, too. The table is served once that one's
 // replica is deleted, with what the disk has.
 func TestRecoveredAlone(t *testing.T) {
+	t.Parallel()
 	p, here, there := recovered(t)
 	must.Succeed(t, here.Process().Kill())
 	at := slices.Index(there.Args, "--remotes")
