@@ -307,7 +307,11 @@ func each(ctx context.Context, r *sim.Region, do command.Kind, from, to int) err
 // clients have given them up. That is no divergence, whenever they come.
 func TestLateWritesConverge(t *testing.T) {
 	const roundTrip = 100 * time.Millisecond
-	for seed := range uint64(10) {
+	seeds := uint64(10)
+	if testing.Short() {
+		seeds = 2
+	}
+	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			plan := calm(time.Second)
