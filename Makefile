@@ -53,23 +53,25 @@ build-optimized: ## build .roundtable/optimized/roundtable with profile-guided o
 	CGO_ENABLED=0 $(GO) build $(OPTIMIZE) -ldflags "$(LDFLAGS)" -o $(OPTIMIZED) ./cmd/roundtable
 
 # Each package with tests is in one of three tiers. The slowest start first, so that they do not run alone at the end.
-INTEGRATION := $(addprefix e2e/,sim released process terraform clients testkit console manual model iofault lost compose destinations backup failover kubernetes alerts)
+INTEGRATION := $(addprefix e2e/,sim released process terraform clients testkit console manual model iofault lost) replication \
+  $(addprefix e2e/,compose destinations backup failover kubernetes alerts)
 # A test binary that links gRPC takes seconds to build, so `make test` has only those that CORE_NAMED lists.
-CORE          = $(CORE_NAMED) $(filter-out $(CORE_NAMED) $(SLOW) $(INTEGRATION) $(call tested,google.golang.org/grpc/status),$(call tested,))
-FEATURES      = $(SLOW) $(filter-out $(SLOW) $(CORE) $(INTEGRATION),$(call tested,))
+CORE          = $(CORE_NAMED) $(filter-out $(CORE_NAMED) $(SLOW) $(INTEGRATION) %:grpc,$(TESTED))
+FEATURES      = $(SLOW) $(filter-out $(SLOW) $(CORE) $(INTEGRATION),$(TESTED:%:grpc=%))
 CORE_NAMED   := e2e/conformance region/dynamodb/items
-SLOW         := cluster/node region/process cmd/roundtable region/backup/archiver storage/engine replication replication/strong \
+SLOW         := cluster/node region/process cmd/roundtable region/backup/archiver storage/engine replication/strong \
   storage/machine cluster/raft/host cluster/raft/wal region/transfer/format region/backup/archive e2e/tidy/formats
-# tested lists the packages that have tests. With an argument, their tests must depend on it.
-tested = $(or $(shell $(GO) list -test -f '{{.ImportPath}} {{if eq .Name "main"}}{{.Deps}}{{end}}' ./... | \
-  sed -n 's|^[^ ]*db/roundtable/\([^ ]*\)\.test .*$(1).*|\1|p'),$(error go list found no packages))
+# TESTED lists the packages that have tests, with the suffix :grpc if the tests link it. That takes seconds, so the first use stores the result.
+TESTED = $(eval TESTED := $(or $(shell $(GO) list -test -f '{{.ImportPath}}{{range .Deps}}{{if eq . "google.golang.org/grpc/status"}}:grpc{{end}}{{end}}' ./... | \
+  sed -n 's|^[^ ]*db/roundtable/\([^ ]*\)\.test\(:grpc\)\{0,1\}$$|\1\2|p'),$(error go list found no packages)))$(TESTED)
 
 # e2e/clients/setup.sh installs the AWS CLI and boto3 here if the machine's are missing or old.
 test-integration clients-test stress: export PATH := $(CURDIR)/$(STATE)/clients/aws/bin:$(PATH)
 
-# Each real node fills its log files with zeros, so the integration tests keep their data in memory
-# if /dev/shm has 8 GB free and allows programs. `make test`, the containers and `make soak` use the disk.
+# Nodes fill their log files with zeros and sync them, so the feature and integration tests keep their data in memory
+# if /dev/shm has 8 GB free and allows programs. `make test`, `make test-race`, the containers and `make soak` use the disk.
 SHM = $(shell grep ' /dev/shm ' /proc/mounts 2>/dev/null | grep -q noexec || df -Pk /dev/shm 2>/dev/null | awk 'NR == 2 && $$4 > 8e6 { print "/dev/shm" }')
+IN_MEMORY = TMPDIR="$(or $(TMPDIR),$(SHM),/tmp)"
 
 test: ## the quick package tests, conformance and a short simulation; needs only Go
 	@echo "== 1/3 download and compile"
@@ -80,23 +82,36 @@ test: ## the quick package tests, conformance and a short simulation; needs only
 	@echo "== 3/3 a short simulation"
 	@SIM_SEEDS=1 $(TEST) -run '^TestSeeds$$' ./e2e/sim
 
+# It does not use -short, with which property tests would run a fifth of their checks.
 test-features: ## the other package tests, among them features and recovery on whole regions; needs only Go
-	@GOGC=400 $(TEST) -p $(TESTP) -timeout 20m $(addprefix ./,$(FEATURES))
+	@$(if $(FULL),,$(IN_MEMORY)) GOGC=400 $(TEST) -p $(TESTP) -timeout 20m $(addprefix ./,$(FEATURES))
 	@cd $(GO_KIT) && $(TEST) -count 1 .
 
-# Without FULL, slow external tools get a smoke test, and no faults are planted: see harness.SoakOnly.
+# Without FULL, slow external tools get a smoke test, some tests are repeated less, and no faults are planted: see harness.SoakOnly.
+# GOGC is not set here, because real nodes would inherit it and stop tuning their garbage collector.
 test-integration: ## long simulations, real processes, SDKs, a browser and containers; installs what they need: make test-integration [FULL=1] [PACKAGES=e2e/sim]
 	@$(MAKE) --no-print-directory -j 3 setup-apt setup-conda build
 	@if [ -d e2e/console/node_modules ]; then $(MAKE) --no-print-directory lint-console; fi
 	e2e/tidy/scripts.sh
-	TMPDIR="$(or $(TMPDIR),$(SHM),/tmp)" ROUNDTABLE_BINARY=$(CURDIR)/$(BINARY) $(TEST) $(if $(FULL),,-short) -count 1 -p $(TESTP) -timeout 45m $(addprefix ./,$(or $(PACKAGES),$(INTEGRATION)))
+	$(IN_MEMORY) ROUNDTABLE_BINARY=$(CURDIR)/$(BINARY) $(TEST) $(if $(FULL),,-short) -count 1 -p $(TESTP) -timeout 45m $(addprefix ./,$(or $(PACKAGES),$(INTEGRATION)))
 
 # With one thread the detector still sees unsynchronized accesses, but cannot crash: see CONTRIBUTING.md.
-# The skipped tests repeat crash recovery, which takes minutes under the detector. `make soak` runs them.
-RACE      := cluster/raft/host cluster/vector storage/engine cluster/raft/wal cluster/transport cluster/raft/group cluster/raft/dispatch replication/link region/protocol/httpserve
-RACE_SKIP := ^Test(PowerLossAtAnyWrite|FlippedBits.*|HoleBetweenMemtables|DamageTo.*Store)$$
-test-race: ## the most concurrent packages under the race detector
-	CGO_ENABLED=1 GOMAXPROCS=1 $(TEST) -race -short -skip '$(RACE_SKIP)' -p $(TESTP) -timeout 20m $(addprefix ./,$(RACE))
+# RACE_SKIP repeats crash recovery, which takes minutes under the detector. `make soak` runs those tests.
+# Without FULL, the engine runs only its tests with concurrent callers, and the host skips those of RACE_LARGE.
+RACE        := cluster/raft/host cluster/vector cluster/raft/wal cluster/transport cluster/raft/group cluster/raft/dispatch replication/link region/protocol/httpserve
+RACE_SKIP   := PowerLossAtAnyWrite|FlippedBits.*|HoleBetweenMemtables|DamageTo.*Store
+RACE_LARGE  := ManyGroups|ManyGroupsRestartAndHibernate|GroupsBeatTogether|LogIsKeptForAnAbsentPeer|MoveSurvivesZoneLossAtEveryStep
+RACE_ENGINE := Concurrent|Beside|While|During|Waits|View|Prefetch|VirtualTime
+RACE_TEST    = CGO_ENABLED=1 GOMAXPROCS=1 GOGC=400 $(TEST) -race -short -skip '^Test($(RACE_SKIP)$(if $(FULL),,|$(RACE_LARGE)))$$' -p $(TESTP) -timeout 20m
+test-race: ## the most concurrent packages under the race detector: make test-race [FULL=1]
+	@$(MAKE) --no-print-directory -j 2 race-engine race-others
+
+.PHONY: race-engine race-others
+race-engine:
+	$(RACE_TEST) $(if $(FULL),,-run '$(RACE_ENGINE)') ./storage/engine
+
+race-others:
+	$(RACE_TEST) $(addprefix ./,$(RACE))
 
 stress: build ## repeat new and changed tests under CPU load: make stress [SINCE=origin/main] [COUNT=5]
 	ROUNDTABLE_BINARY=$(CURDIR)/$(BINARY) $(GO) run ./e2e/internal/stress -count $(or $(COUNT),5) \
