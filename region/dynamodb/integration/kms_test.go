@@ -1,4 +1,4 @@
-package tables_test
+package integration
 
 import (
 	"context"
@@ -29,19 +29,19 @@ import (
 
 // The ID is spelled out because it must be the same in every release.
 const (
-	prefix = "arn:aws:kms:eu-test-1:000000000000:"
-	keyID  = "7965ce68-d722-58d4-b801-85b35e9fea79"
-	keyARN = prefix + "key/" + keyID
+	kmsPrefix = "arn:aws:kms:eu-test-1:000000000000:"
+	keyID     = "7965ce68-d722-58d4-b801-85b35e9fea79"
+	keyARN    = kmsPrefix + "key/" + keyID
 )
 
-const users = `{"Users": {
+const kmsUsers = `{"Users": {
 	"admin": {"AccessKeys": [{"AccessKeyId": "admin", "SecretAccessKey": "secret"}], "Policies": [{"Statement": {"Effect": "Allow", "Action": "*", "Resource": "*"}}]},
 	"dba": {"AccessKeys": [{"AccessKeyId": "dba", "SecretAccessKey": "secret"}], "Policies": [{"Statement": {"Effect": "Allow", "Action": "dynamodb:*", "Resource": "*"}}]},
 	"reader": {"AccessKeys": [{"AccessKeyId": "reader", "SecretAccessKey": "secret"}],
 		"Policies": [{"Statement": {"Effect": "Allow", "Action": "kms:DescribeKey", "Resource": "` + keyARN + `"}}]}}}`
 
-// serve starts an encrypted node's API, and returns a function that sends it a signed request.
-func serve(t *testing.T) func(user, signingName, target, body string) string {
+// serveKMS starts an encrypted node's API, and returns a function that sends it a signed request.
+func serveKMS(t *testing.T) func(user, signingName, target, body string) string {
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -49,7 +49,7 @@ func serve(t *testing.T) func(user, signingName, target, body string) string {
 		}
 	}
 	file := filepath.Join(t.TempDir(), "credentials")
-	must(os.WriteFile(file, []byte(users), 0o600))
+	must(os.WriteFile(file, []byte(kmsUsers), 0o600))
 	verifier, err := auth.New(auth.Options{File: file, Region: apitest.Region})
 	must(err)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -84,14 +84,14 @@ func serve(t *testing.T) func(user, signingName, target, body string) string {
 }
 
 func TestDescribeKey(t *testing.T) {
-	call := serve(t)
+	call := serveKMS(t)
 	const (
 		found    = `"Arn":"` + keyARN + `","KeyId":"` + keyID + `","Description":"Default key for DynamoDB tables","KeyManager":"AWS","KeyState":"Enabled"`
 		notFound = `{"__type":"NotFoundException","message":`
 	)
 	for _, tc := range []struct{ user, signingName, operation, key, want string }{
 		{"reader", "kms", "DescribeKey", "alias/aws/dynamodb", found},
-		{"reader", "kms", "DescribeKey", prefix + "alias/aws/dynamodb", found},
+		{"reader", "kms", "DescribeKey", kmsPrefix + "alias/aws/dynamodb", found},
 		{"reader", "kms", "DescribeKey", keyID, found},
 		{"reader", "kms", "DescribeKey", keyARN, found},
 		{"admin", "kms", "DescribeKey", "alias/aws/s3", notFound},
