@@ -28,7 +28,7 @@ func TestReproducible(t *testing.T) {
 	const vendor = "region/admin/console/static/vendor"
 	run(t, root, nil, "sh", "-ec", `umask 077; mkdir -p "$1/$2"; cp -R *.md LICENSE go.mod go.sum deploy docs "$1"; cp -R "$2/." "$1/$2"
 		[ "$(id -u)" != 0 ] || chown -R 12345:12345 "$1"`, "sh", checkout, vendor)
-	second := packaging(t.Context(), checkout, "077", out)
+	second := packaging(t.Context(), checkout, "077", out, binary())
 	second.Env = append(second.Env, "TZ=Pacific/Kiritimati", "LC_ALL=C.UTF-8", "USER=another", "TMPDIR="+t.TempDir())
 	if output, err := second.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, output)
@@ -42,7 +42,7 @@ func TestReproducible(t *testing.T) {
 func TestVersionThatIsNotSemantic(t *testing.T) {
 	t.Parallel()
 	out := filepath.Join(t.TempDir(), "release")
-	cmd := packaging(t.Context(), root, "022", out)
+	cmd := packaging(t.Context(), root, "022", out, smallProgram(t))
 	cmd.Env = append(cmd.Env, "VERSION=v1.2+acme")
 	if output, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, output)

@@ -49,10 +49,18 @@ func TestMain(m *testing.M) {
 
 func binary() string { return os.Getenv("ROUNDTABLE_BINARY") }
 
-// packaging returns a command that packages the binary under test with the scripts of a checkout.
-func packaging(ctx context.Context, checkout, umask, out string) *exec.Cmd {
+// smallProgram builds a Go program that stands in for the binary where its contents do not matter, and returns its path.
+func smallProgram(t *testing.T) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "roundtable")
+	run(t, root, nil, "go", "build", "-o", path, "./deploy/release/pack")
+	return path
+}
+
+// packaging returns a command that packages a program with the scripts of a checkout.
+func packaging(ctx context.Context, checkout, umask, out, program string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "sh", "-c", "umask "+umask+` && exec "$@"`, "sh",
-		filepath.Join(checkout, "deploy/release/package.sh"), out, binary(), runtime.GOOS+"/"+runtime.GOARCH+"="+binary())
+		filepath.Join(checkout, "deploy/release/package.sh"), out, binary(), runtime.GOOS+"/"+runtime.GOARCH+"="+program)
 	cmd.Env = append(os.Environ(), "VERSION="+version, fmt.Sprint("SOURCE_DATE_EPOCH=", commitTime), "COMPRESSION_LEVEL=1")
 	return cmd
 }
@@ -60,7 +68,7 @@ func packaging(ctx context.Context, checkout, umask, out string) *exec.Cmd {
 var packageOnce = sync.OnceValue(func() error {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	if out, err := packaging(ctx, root, "022", filepath.Join(scratch, "release")).CombinedOutput(); err != nil {
+	if out, err := packaging(ctx, root, "022", filepath.Join(scratch, "release"), binary()).CombinedOutput(); err != nil {
 		return fmt.Errorf("package.sh: %w\n%s", err, out)
 	}
 	return nil
