@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"unicode/utf8"
 )
 
 // The limits on writes through the API. Changes from other regions, and any that only take access away, are exempt.
@@ -16,15 +17,19 @@ const (
 	maxOtherBytes = 64 << 10
 )
 
-var (
-	isTagKey = regexp.MustCompile(`^[\p{L}\p{Z}\p{N}_.:/=+\-@]{1,128}$`).MatchString
-	// IsTagValue applies IAM's rule.
-	IsTagValue = regexp.MustCompile(`^[\p{L}\p{Z}\p{N}_.:/=+\-@]{0,256}$`).MatchString
-)
+// hasTagCharacters leaves the length to its callers: compiling a counted repetition of these classes would delay every start.
+var hasTagCharacters = regexp.MustCompile(`^[\p{L}\p{Z}\p{N}_.:/=+\-@]*$`).MatchString
+
+// IsTagValue applies IAM's rule.
+func IsTagValue(value string) bool {
+	return utf8.RuneCountInString(value) <= 256 && hasTagCharacters(value)
+}
 
 // IsTagKey applies IAM's rule. It also refuses a letter such as U+0130, whose lower case is not the same to a
 // condition that ignores case: the tag could replace one that a Deny protects.
-func IsTagKey(key string) bool { return isTagKey(key) && strings.EqualFold(key, strings.ToLower(key)) }
+func IsTagKey(key string) bool {
+	return key != "" && utf8.RuneCountInString(key) <= 128 && hasTagCharacters(key) && strings.EqualFold(key, strings.ToLower(key))
+}
 
 // usage estimates the bytes of an entity's tags and of its other attributes. A removal never increases them.
 func (e *Entity) usage() (tags, others int) {
