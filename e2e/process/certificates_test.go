@@ -154,8 +154,8 @@ func TestCAIsRotatedUnderLoad(t *testing.T) {
 	must(t, d.Start(ctx))
 	must(t, sdk.GlobalTable(ctx, d.Regions, "global"))
 	must(t, sdk.StrongTable(ctx, d.Regions, "strong"))
-	global := sdk.StartCounters(ctx, sdk.Client(home), "global", "k", 2)
-	strong := sdk.StartCounters(ctx, sdk.Client(d.Regions[1]), "strong", "k", 2)
+	global := sdk.StartCounters(ctx, harness.Paced(sdk.Client(home)), "global", "k", 2)
+	strong := sdk.StartCounters(ctx, harness.Paced(sdk.Client(d.Regions[1])), "strong", "k", 2)
 	settle := func() {
 		t.Helper()
 		awaitProblems(ctx, t, all)
@@ -268,7 +268,7 @@ func TestGossipKeyIsRotatedUnderLoadAndExpiryIsReported(t *testing.T) {
 	ctx := within(t, 5*time.Minute)
 	must(t, d.Start(ctx))
 	must(t, sdk.CreateTable(ctx, sdk.Client(r), "counts"))
-	counters := sdk.StartCounters(ctx, sdk.Client(r), "counts", "k", 2)
+	counters := sdk.StartCounters(ctx, harness.Paced(sdk.Client(r)), "counts", "k", 2)
 	for _, keys := range [][2]string{{old, next}, {next, old}, {next, ""}} {
 		for _, n := range r.Nodes {
 			n.Args = append(n.Args, "--gossip-key="+keys[0], "--gossip-secondary-key="+keys[1])
@@ -330,7 +330,7 @@ func TestAPICertificateIsRotatedUnderLoad(t *testing.T) {
 	ctx := within(t, 2*time.Minute)
 	client := sdk.Client(r, byTLS(&tls.Config{RootCAs: roots}, r.Nodes))
 	must(t, sdk.CreateTable(ctx, client, "counts"))
-	counters := sdk.StartCounters(ctx, client, "counts", "k", 2)
+	counters := sdk.StartCounters(ctx, harness.Paced(client), "counts", "k", 2)
 	must(t, counters.Progress(ctx, 3))
 
 	mount(versions[1])

@@ -63,10 +63,10 @@ func TestKeysAreRotatedUnderLoad(t *testing.T) {
 	}
 	must(t, sdk.CreateTable(ctx, client("OLD", r.Nodes...), "counts"))
 
-	before := sdk.StartCounters(ctx, client("OLD", r.Nodes...), "counts", "before", 3)
+	before := sdk.StartCounters(ctx, harness.Paced(client("OLD", r.Nodes...)), "counts", "before", 3)
 	write(access, profile("OLD"), profile("NEW"))
 	reload("NEW", "")
-	after := sdk.StartCounters(ctx, client("NEW", r.Nodes...), "counts", "after", 3)
+	after := sdk.StartCounters(ctx, harness.Paced(client("NEW", r.Nodes...)), "counts", "after", 3)
 	finish(before)
 	write(access, profile("NEW"))
 	reload("OLD", "UnrecognizedClientException")

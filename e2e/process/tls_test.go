@@ -45,7 +45,7 @@ func TestCertificatesForARegionInUse(t *testing.T) {
 	for _, n := range r.Nodes {
 		open[n] = n.Args
 	}
-	counters := sdk.StartCounters(ctx, client, "counts", "tls", 3)
+	counters := sdk.StartCounters(ctx, harness.Paced(client), "counts", "tls", 3)
 	certificates := certify(t, r.Name)[r.Name]
 	for _, step := range [][]string{
 		{"--tls-mixed", "--gossip-secondary-key", testGossipKey},

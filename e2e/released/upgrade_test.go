@@ -73,7 +73,7 @@ func startPrevious(t *testing.T, o local.Options) *upgrade {
 // no write fails, and that all regions get them all.
 func (u *upgrade) underLoad(f func()) {
 	u.loads++
-	c, prefix := sdk.Client(u.Regions[0]), fmt.Sprint("load-", u.loads)
+	c, prefix := harness.Paced(sdk.Client(u.Regions[0])), fmt.Sprint("load-", u.loads)
 	writers := []*sdk.Counters{sdk.StartCounters(u.ctx, c, "shared", prefix, 1), sdk.StartCounters(u.ctx, c, "strong", prefix, 1)}
 	u.eachStep = func() {
 		for _, w := range writers {
