@@ -21,8 +21,12 @@ func TestNineNodes(t *testing.T) {
 	t.Run("each killed in turn", func(t *testing.T) {
 		ctx := within(t, 4*time.Minute)
 		c := sdk.StartMixedWorkload(ctx, d.Regions, "nine", "turn")
-		for _, r := range d.Regions {
-			for _, n := range r.Nodes {
+		for i, r := range d.Regions {
+			nodes := r.Nodes
+			if testing.Short() {
+				nodes = nodes[i : i+1]
+			}
+			for _, n := range nodes {
 				must(t, fault.Kill(n).During(ctx, func() error { return c.Progress(ctx, 10, r) }))
 				must(t, c.Progress(ctx, 3, r))
 			}
