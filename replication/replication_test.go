@@ -46,11 +46,11 @@ func TestConverges(t *testing.T) {
 // have no leader. Regions are compared all the while, and nothing is found to be lost.
 func TestConvergesUnderFaults(t *testing.T) {
 	var seen replication.Incoming
-	seeds := *storms
-	if testing.Short() {
-		seeds = 2 // the second has tombstone GC
-	}
-	for seed := range seeds {
+	calm := func() bool { return seen.Accepted == 0 || seen.Behind == 0 || seen.Identical == 0 }
+	for seed := range *storms {
+		if testing.Short() && seed >= 2 && !calm() { // the second has tombstone GC
+			break
+		}
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			var m repairCounter
 			inWorld(t, three, func(t *testing.T, w *world) {
@@ -88,7 +88,7 @@ func TestConvergesUnderFaults(t *testing.T) {
 	}
 	// Storms in which regions never met on an item, and nothing was shipped
 	// twice, would prove nothing.
-	if seen.Accepted == 0 || seen.Behind == 0 || seen.Identical == 0 {
+	if calm() {
 		t.Errorf("the storms were calm: %+v", seen)
 	}
 }
