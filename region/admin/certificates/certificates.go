@@ -38,7 +38,7 @@ func Feature(peers *certs.Peers, api *certs.Reloader, targets func() []certs.Tar
 func merge(reports map[cluster.NodeID][]certs.Problem) (all []status.CertificateProblem) {
 	for _, id := range slices.Sorted(maps.Keys(reports)) {
 		for _, p := range reports[id] {
-			all = append(all, status.CertificateProblem{id, p})
+			all = append(all, status.CertificateProblem{Node: id, Problem: p})
 		}
 	}
 	return all

@@ -42,7 +42,7 @@ func countJobs(stats job.Stats) map[string]status.JobCount {
 	counts := map[string]status.JobCount{}
 	for kind, s := range stats.Kinds {
 		if s.Active > 0 {
-			counts[kind] = status.JobCount{s.Active, s.Retrying}
+			counts[kind] = status.JobCount{Active: s.Active, Retrying: s.Retrying}
 		}
 	}
 	return counts
@@ -62,7 +62,7 @@ func activeJobs(reports map[cluster.NodeID]map[string]status.JobCount) map[strin
 	all := map[string]status.JobCount{}
 	for _, r := range reports {
 		for kind, count := range r {
-			all[kind] = status.JobCount{max(all[kind].Active, count.Active), max(all[kind].Retrying, count.Retrying)}
+			all[kind] = status.JobCount{Active: max(all[kind].Active, count.Active), Retrying: max(all[kind].Retrying, count.Retrying)}
 		}
 	}
 	return all
