@@ -120,9 +120,9 @@ func (ps *peerSet) closeSlots() {
 	slots := maps.Clone(ps.mu.slots)
 	ps.mu.Unlock()
 	for _, s := range slots {
-		// Whoever is at work on a peer goes on to the end; nobody begins.
 		s.lifecycle.Lock()
-		s.lifecycle.Unlock() //nolint:staticcheck // only to have waited
+		//lint:ignore SA2001 the lock is taken only to wait for its holder
+		s.lifecycle.Unlock()
 	}
 }
 
