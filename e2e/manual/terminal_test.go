@@ -136,6 +136,9 @@ func (term *terminal) stay(script string, setting ...string) (try string, end fu
 		if err := local.CheckLog(script, said()); err != nil {
 			term.t.Error(err)
 		}
+		if term.t.Failed() {
+			term.t.Logf("%s%s", script, said())
+		}
 	}
 	waiting, stop := context.WithTimeout(term.t.Context(), 3*time.Minute)
 	defer stop()
