@@ -87,8 +87,6 @@ test-features: ## the other package tests, among them features and recovery on w
 	@$(if $(FULL),,$(IN_MEMORY)) GOGC=400 $(TEST) -p $(TESTP) -timeout 20m $(addprefix ./,$(FEATURES))
 	@cd $(GO_KIT) && $(TEST) -count 1 .
 
-# Real processes spend half of their time waiting, so one more package runs at once.
-test-integration: TESTP = 4
 # Without FULL, slow external tools get a smoke test, some tests are repeated less, and no faults are planted: see harness.SoakOnly.
 # GOGC is not set here, because real nodes would inherit it and stop tuning their garbage collector.
 test-integration: ## long simulations, real processes, SDKs, a browser and containers; installs what they need: make test-integration [FULL=1] [PACKAGES=e2e/sim]
