@@ -13,7 +13,9 @@ if [ "$status" -gt 1 ] || { [ "$status" = 1 ] && ! grep -qE "$finding" <<<"$foun
   echo "$found" >&2
   exit 1
 fi
-if grep -E "$finding" <<<"$found" | awk -F : 'NR == FNR { exempt[$0]; next } !($1 in exempt)' e2e/tidy/first-release.txt - | grep .; then
+# A cached finding has the absolute path of the checkout in which it was found.
+exempt=$(sed 's,.*,^([^:]*/)?&:,' e2e/tidy/first-release.txt)
+if grep -E "$finding" <<<"$found" | grep -Ev "$exempt"; then
   exit 1
 fi
 
