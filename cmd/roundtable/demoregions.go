@@ -61,7 +61,7 @@ func (d *demo) start(ctx context.Context) error {
 	if err := d.secure(); err != nil {
 		return err
 	}
-	d.wan = wan.NewNetwork(d.wanDelay)
+	d.wan = wan.New(d.wanDelay)
 	d.failed = make(chan error, 1)
 	for i := range demoRegions {
 		f, err := newFront(d.endpoint(i))

@@ -54,7 +54,7 @@ type Regions struct {
 // StartRegions returns once global and strong tables can be created. Each region's data is in a
 // folder of dir, or in memory if dir is empty. configure follows ConfigureNode before each start.
 func StartRegions(ctx context.Context, names []string, dir string, configure func(*process.Config) error) (_ *Regions, err error) {
-	r := &Regions{names: names, dir: dir, configure: configure, wan: wan.NewNetwork(0)}
+	r := &Regions{names: names, dir: dir, configure: configure, wan: wan.New(0)}
 	if len(names) > 1 {
 		// A free port may just have been another deployment's, with regions of the same names.
 		r.cluster = "dev-" + rand.Text()[:8]

@@ -84,7 +84,7 @@ func New(o Options) (*Deployment, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &Deployment{WAN: wan.NewNetwork(o.Delay), ports: ports}
+	d := &Deployment{WAN: wan.New(o.Delay), ports: ports}
 	if err := d.prepare(o); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}

@@ -13,7 +13,7 @@ func TestRemovingADelayReleasesBytesInFlight(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	w := NewNetwork(0)
+	w := New(0)
 	defer w.Close()
 	w.DelayWay("a", "b", time.Hour)
 	near := w.Dial("a/1", "b/1", l.Addr().String())
@@ -41,7 +41,7 @@ func TestRemovingADelayReleasesBytesInFlight(t *testing.T) {
 }
 
 func TestAbandonedDialEndsDuringACut(t *testing.T) {
-	w := NewNetwork(0)
+	w := New(0)
 	defer w.Close()
 	w.open("a", "b")
 	w.Cut("a")

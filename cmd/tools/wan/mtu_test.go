@@ -13,7 +13,7 @@ import (
 func TestMTUStallsOnlyLargeWrites(t *testing.T) {
 	l := must.Get(net.Listen("tcp", "127.0.0.1:0"))
 	defer l.Close()
-	w := wan.NewNetwork(0)
+	w := wan.New(0)
 	defer w.Close()
 	send := func(bytes int) net.Conn {
 		near := w.Dial("a", "b", l.Addr().String())

@@ -12,7 +12,7 @@ import (
 func TestBytesInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const delay, writes, size = 100 * time.Millisecond, 4096, 12 << 10
-		w := NewNetwork(delay)
+		w := New(delay)
 		defer w.Close()
 		sender, in := net.Pipe()
 		out, receiver := net.Pipe()

@@ -55,8 +55,8 @@ func (w direction) regions() direction {
 	return direction{from, to}
 }
 
-// NewNetwork returns a network with the given one-way delay between regions.
-func NewNetwork(delay time.Duration) *Network {
+// New returns a network with the given one-way delay between regions.
+func New(delay time.Duration) *Network {
 	w := new(Network)
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	w.mu.delay, w.mu.cut, w.mu.changed, w.mu.moved = delay, map[direction]bool{}, make(chan struct{}), map[direction]int64{}

@@ -18,7 +18,7 @@ func TestWAN(t *testing.T) {
 	}
 	defer l.Close()
 	const delay = 20 * time.Millisecond
-	w := wan.NewNetwork(delay)
+	w := wan.New(delay)
 	defer w.Close()
 	at, err := w.Proxy("a", "b", "127.0.0.1:0", l.Addr().String())
 	if err != nil {
@@ -72,7 +72,7 @@ func TestPackets(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer far.Close()
-	w := wan.NewNetwork(0)
+	w := wan.New(0)
 	defer w.Close()
 	at, err := w.ProxyPackets("r/a", "r/b", "127.0.0.1:0", far.LocalAddr().String())
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 type WAN struct{ *wan.Network }
 
 // NewWAN returns a network on which bytes take so long, one way.
-func NewWAN(delay time.Duration) *WAN { return &WAN{wan.NewNetwork(delay)} }
+func NewWAN(delay time.Duration) *WAN { return &WAN{wan.New(delay)} }
 
 // Close ends all connections. It never fails.
 func (w *WAN) Close() error {
