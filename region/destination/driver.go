@@ -56,8 +56,6 @@ type Driver struct {
 type Flags struct {
 	// Add defines the flags, in the order of the reference.
 	Add func(*pflag.FlagSet)
-	// First puts the flags before those of the other kinds.
-	First bool
 	// Help lists all flags in the order of serve --help, which shows them under Heading. The kinds
 	// without a Heading share one.
 	Heading, Help string

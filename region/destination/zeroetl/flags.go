@@ -12,7 +12,6 @@ func (c *Config) flags() destination.Flags {
 			f.StringArrayVar(&c.URLs, "warehouse", nil, "database that integrations may write to: NAME=postgres://USER@HOST/DATABASE or NAME=redshift://...; repeat it for several")
 			f.StringArrayVar(&c.PasswordFiles, "warehouse-password-file", nil, "NAME=PATH of a file with a warehouse's password (default: PGPASSWORD or ~/.pgpass)")
 		},
-		First:       true,
 		Help:        "warehouse warehouse-password-file",
 		Reported:    "warehouse-password-file",
 		SecretFiles: func() map[string]string { return destination.NamedFiles("warehouse-password-file", c.PasswordFiles) },
