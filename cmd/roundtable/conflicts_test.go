@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/roundtabledb/roundtable/region/multiregion"
 )
 
 func TestConflictsReportsDroppedRecords(t *testing.T) {
@@ -102,7 +104,7 @@ func TestCommandsEscapeUsersText(t *testing.T) {
 }
 
 func TestUsersTextStartsNoRow(t *testing.T) {
-	var tags inheritedTags
+	var tags multiregion.InheritedTagList
 	if err := json.Unmarshal([]byte(`{"tags": [{"resource": "orders", "key": "a\tb", "value": "c\nusers\tteam\tadmin"}]}`), &tags); err != nil {
 		t.Fatal(err)
 	}

@@ -7,17 +7,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/cli/operations"
+	"github.com/roundtabledb/roundtable/region/multiregion"
 )
-
-type inheritedTags struct {
-	Tags []inheritedTag `json:"tags"`
-}
-
-type inheritedTag struct {
-	Resource string `json:"resource"`
-	Key      string `json:"key"`
-	Value    string `json:"value"`
-}
 
 func inheritedTagsCommand() *cobra.Command {
 	return requestCommand(&cobra.Command{
@@ -30,11 +21,13 @@ TagResource or UntagResource with the same key removes an inherited tag.
 It needs sudo on a node, or the roundtable:ListInheritedTags action.`,
 		Example: `  roundtable policy inherited-tags orders`,
 		Args:    cobra.ExactArgs(1),
-	}, showInheritedTags, func(args []string) operations.Request[inheritedTags] {
-		return operations.Get[inheritedTags]("/policies/%s/inherited-tags", args[0])
+	}, showInheritedTags, func(args []string) operations.Request[multiregion.InheritedTagList] {
+		return operations.Get[multiregion.InheritedTagList]("/policies/%s/inherited-tags", args[0])
 	})
 }
 
-func showInheritedTags(out io.Writer, list inheritedTags) error {
-	return cli.PrintList(out, list.Tags, "no inherited tags", "RESOURCE\tKEY\tVALUE", func(t inheritedTag) []any { return []any{t.Resource, t.Key, t.Value} })
+func showInheritedTags(out io.Writer, list multiregion.InheritedTagList) error {
+	return cli.PrintList(out, list.Tags, "no inherited tags", "RESOURCE\tKEY\tVALUE", func(t multiregion.InheritedTag) []any {
+		return []any{t.Resource, t.Key, t.Value}
+	})
 }

@@ -14,12 +14,13 @@ import (
 
 const tagsTimeout = 20 * time.Second
 
-// inheritedTagList is the response of GET /policies/{table}/inherited-tags, in order of resource and key.
-type inheritedTagList struct {
-	Tags []inheritedTag `json:"tags"`
+// InheritedTagList is the response of GET /policies/{table}/inherited-tags, in order of resource and key.
+type InheritedTagList struct {
+	Tags []InheritedTag `json:"tags"`
 }
 
-type inheritedTag struct {
+// InheritedTag is one tag of a replica or of its streams.
+type InheritedTag struct {
 	// Resource is the ARN of the table, or of one of its streams.
 	Resource string `json:"resource"`
 	Key      string `json:"key"`
@@ -37,14 +38,14 @@ func InheritedTagsFeature(env *service.Env) (service.Service, error) {
 			if err != nil {
 				return nil, err
 			}
-			out := inheritedTagList{Tags: []inheritedTag{}}
+			out := InheritedTagList{Tags: []InheritedTag{}}
 			for _, label := range slices.Sorted(maps.Keys(t.InheritedTags)) {
 				resource, tags := tableARN(r), t.InheritedTags[label]
 				if label != "" {
 					resource += "/stream/" + label
 				}
 				for _, key := range slices.Sorted(maps.Keys(tags)) {
-					out.Tags = append(out.Tags, inheritedTag{resource, key, tags[key]})
+					out.Tags = append(out.Tags, InheritedTag{resource, key, tags[key]})
 				}
 			}
 			return out, nil
