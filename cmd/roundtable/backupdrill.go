@@ -11,6 +11,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/cli"
 	"github.com/roundtabledb/roundtable/cmd/internal/drill"
+	"github.com/roundtabledb/roundtable/region/backup/restore"
 	"github.com/roundtabledb/roundtable/region/protocol/printable"
 )
 
@@ -32,7 +33,10 @@ It exits with status 1 if an item differs, or if the restore or the cleanup fail
 	return operatorCommand(cmd, func(endpoint string, args []string) error {
 		ctx, cancel := context.WithTimeoutCause(cmd.Context(), timeout, fmt.Errorf("not finished within --timeout %v", timeout))
 		defer cancel()
-		r, err := drill.Drill{Table: args[0], Post: remoteRegion(endpoint).post, Progress: cmd.ErrOrStderr()}.Run(ctx)
+		post := func(ctx context.Context, path string, cursor restore.DrillCursor) (restore.DrillReply, error) {
+			return postStep[restore.DrillReply](ctx, endpoint, path, cursor)
+		}
+		r, err := drill.Drill{Table: args[0], Post: post, Progress: cmd.ErrOrStderr()}.Run(ctx)
 		if r == nil {
 			return err
 		}

@@ -213,39 +213,38 @@ func showRestore(out io.Writer, p *regionrestore.Plan) error {
 type remoteRegion string
 
 func (r remoteRegion) Plan(ctx context.Context, request regionrestore.Request) (*regionrestore.Plan, error) {
-	p := new(regionrestore.Plan)
-	return p, r.call(ctx, 5*time.Minute, regionrestore.PlanPath+"?"+request.Query(), p)
-}
-
-func (r remoteRegion) Start(ctx context.Context, source regionrestore.Source) (s regionrestore.Status, err error) {
-	err = r.call(ctx, time.Minute, regionrestore.StartPath+"?"+source.Query(), &s)
-	return s, err
-}
-
-func (r remoteRegion) Poll(ctx context.Context, table string) (s regionrestore.Status, err error) {
-	err = r.call(ctx, time.Minute, regionrestore.PollPath+url.PathEscape(table), &s)
-	return s, err
-}
-
-func (r remoteRegion) RestoreResources(ctx context.Context, lost archive.Dir, tableIDs []string) (all []regionrestore.Resource, err error) {
-	query := url.Values{"source-region": {lost.Region}, "source-region-id": {lost.RegionID}, "table-id": tableIDs}
-	err = r.call(ctx, 5*time.Minute, regionrestore.ResourcesPath+"?"+query.Encode(), &all)
-	return all, err
-}
-
-func (r remoteRegion) call(ctx context.Context, timeout time.Duration, path string, into any) error {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
 	defer cancel()
-	return r.post(ctx, path, nil, into)
+	p, err := postStep[regionrestore.Plan](ctx, string(r), regionrestore.PlanPath+"?"+request.Query(), nil)
+	return &p, err
 }
 
-// post returns an error of kind storage.Validation if a retry cannot help.
-func (r remoteRegion) post(ctx context.Context, path string, body, into any) error {
-	err := operations.Send(ctx, http.MethodPost, string(r), path, body, into)
+func (r remoteRegion) Start(ctx context.Context, source regionrestore.Source) (regionrestore.Status, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	return postStep[regionrestore.Status](ctx, string(r), regionrestore.StartPath+"?"+source.Query(), nil)
+}
+
+func (r remoteRegion) Poll(ctx context.Context, table string) (regionrestore.Status, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	return postStep[regionrestore.Status](ctx, string(r), regionrestore.PollPath+url.PathEscape(table), nil)
+}
+
+func (r remoteRegion) RestoreResources(ctx context.Context, lost archive.Dir, tableIDs []string) ([]regionrestore.Resource, error) {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
+	defer cancel()
+	query := url.Values{"source-region": {lost.Region}, "source-region-id": {lost.RegionID}, "table-id": tableIDs}
+	return postStep[[]regionrestore.Resource](ctx, string(r), regionrestore.ResourcesPath+"?"+query.Encode(), nil)
+}
+
+// postStep requests one step of a restore or a drill. Its error is of kind storage.Validation if a retry cannot help.
+func postStep[T any](ctx context.Context, endpoint, path string, body any) (T, error) {
+	response, err := operations.Request[T]{Method: http.MethodPost, Path: path, Body: body}.Send(ctx, endpoint)
 	if refused, ok := errors.AsType[*operations.Refusal](err); ok && refused.Code == http.StatusBadRequest {
-		return storage.Validationf("%s", refused.Text)
+		return response, storage.Validationf("%s", refused.Text)
 	} else if err != nil {
-		return fmt.Errorf("%s: %w", r, operations.Explain(err))
+		return response, fmt.Errorf("%s: %w", endpoint, operations.Explain(err))
 	}
-	return nil
+	return response, nil
 }

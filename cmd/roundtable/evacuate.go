@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -39,18 +38,17 @@ nodes restart. Run the command again to go on waiting.`,
   roundtable region evacuate eu-west-1 --table orders --to us-east-1`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			var report struct {
+			type response struct {
 				Tables []failover.EvacuatedTable `json:"tables"`
 			}
-			path := operations.Path("/regions/%s", args[0])
-			err := w.wait(cmd, &report, func(query url.Values, first bool) (string, string) {
+			report, err := waitFor(cmd, w, func(query url.Values, first bool) operations.Request[response] {
 				if query.Del("force"); first {
 					if force {
 						query.Set("force", "true")
 					}
-					return http.MethodPost, path + "/evacuate"
+					return operations.Post[response]("/regions/%s/evacuate", args[0])
 				}
-				return http.MethodGet, path + "/evacuation" // which cannot undo a resume
+				return operations.Get[response]("/regions/%s/evacuation", args[0]) // which cannot undo a resume
 			})
 			if errors.Is(err, errStillWaiting) || errors.Is(err, errOutcomeUnknown) {
 				scope, refuses := args[0], "still refuses"
@@ -143,14 +141,14 @@ was evacuated with --table is resumed with --table. The endpoint must be a node 
 		Example: "  roundtable region resume eu-west-1",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			var left struct {
+			type response struct {
 				Evacuations []status.Evacuation `json:"evacuations"`
 				Unchanged   bool                `json:"unchanged,omitempty"`
 			}
 			repeated := false // an earlier request may have made the change
-			err := w.wait(cmd, &left, func(_ url.Values, first bool) (string, string) {
+			left, err := waitFor(cmd, w, func(_ url.Values, first bool) operations.Request[response] {
 				repeated = !first
-				return http.MethodPost, operations.Path("/regions/%s/resume", args[0])
+				return operations.Post[response]("/regions/%s/resume", args[0])
 			})
 			if err != nil || cli.WantsJSON(cmd) {
 				return err

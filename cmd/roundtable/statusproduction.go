@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -72,8 +71,7 @@ func productionResultOf(ctx context.Context, endpoint string, s status.Status) p
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	var report checklist.Report
-	err := operations.Read(ctx, http.MethodGet, endpoint, "/production", &report)
+	report, err := operations.Get[checklist.Report]("/production").Send(ctx, endpoint)
 	const skipped = "the settings and the tables were not checked"
 	switch refusal, refused := errors.AsType[*operations.Refusal](err); {
 	case refused && refusal.Denied():

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -169,12 +169,11 @@ func (s *tableSplit) split(ctx context.Context, group cluster.GroupID) error {
 
 // splitOnce begins a split and waits for its children.
 func (s *tableSplit) splitOnce(ctx context.Context, group cluster.GroupID) error {
-	path := operations.Path("/partitions/%s/%s/split", s.table, strconv.FormatUint(uint64(group), 10))
-	start, query := time.Now(), ""
+	split := operations.Post[admin.SplitProgress]("/partitions/%s/%s/split", s.table, strconv.FormatUint(uint64(group), 10))
+	start, query := time.Now(), url.Values{}
 	for {
-		var p admin.SplitProgress
 		request, cancel := context.WithTimeout(ctx, time.Minute)
-		err := operations.Read(request, http.MethodPost, s.endpoint, path+query, &p)
+		p, err := split.WithQuery(query).Send(request, s.endpoint)
 		cancel()
 		if err != nil {
 			return fmt.Errorf("%s: split %v: %w", s.endpoint, group, errcode.Of(err).Wrap(operations.Explain(err)))
@@ -187,7 +186,7 @@ func (s *tableSplit) splitOnce(ctx context.Context, group cluster.GroupID) error
 			return nil
 		}
 		s.print(s.progress, "still splitting %v after %v", group, time.Since(start).Round(time.Second))
-		query = fmt.Sprintf("?left=%d", uint64(p.Left))
+		query.Set("left", strconv.FormatUint(uint64(p.Left), 10))
 	}
 }
 

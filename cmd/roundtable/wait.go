@@ -41,7 +41,7 @@ strong table it returns at once.`,
   roundtable replication wait orders --from eu-west-1 --to us-east-1 --timeout 10s`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			var done struct {
+			type response struct {
 				Replicas  []string `json:"replicas"`
 				Unchecked []struct {
 					Source string `json:"source"`
@@ -49,11 +49,11 @@ strong table it returns at once.`,
 				} `json:"unchecked,omitempty"`
 			}
 			began := time.Now()
-			err := w.wait(cmd, &done, func(query url.Values, first bool) (string, string) {
+			done, err := waitFor(cmd, w, func(query url.Values, first bool) operations.Request[response] {
 				if elapsed := time.Since(began); !first {
 					query.Set("elapsed", (elapsed - elapsed/1000).String()) // less what clock rates may differ
 				}
-				return http.MethodPost, operations.Path("/replication/%s/wait", args[0])
+				return operations.Post[response]("/replication/%s/wait", args[0])
 			})
 			if err == nil && !cli.WantsJSON(cmd) {
 				scope, note := scopeQuery(cmd), ""
@@ -104,32 +104,32 @@ func (w *waiter) flags(cmd *cobra.Command, timeout time.Duration) {
 	cli.JSONFlag(cmd)
 }
 
-// wait repeats the request that next returns, and prints what it waits for. Once a node has accepted
+// waitFor repeats the request that next returns, and prints what it waits for. Once a node has accepted
 // the first, it also waits for a node that restarts or has no quorum.
-func (w *waiter) wait(cmd *cobra.Command, result any, next func(query url.Values, first bool) (method, path string)) error {
+func waitFor[T any](cmd *cobra.Command, w waiter, next func(query url.Values, first bool) operations.Request[T]) (result T, err error) {
 	if w.timeout <= 0 {
-		return errors.New("--timeout must be positive")
+		return result, errors.New("--timeout must be positive")
 	}
 	query, deadline := scopeQuery(cmd), time.Now().Add(w.timeout)
 	ctx, cancel := context.WithDeadline(cmd.Context(), deadline.Add(2*waitStep))
 	defer cancel()
 	for reported, step := "", waitStep; ; step = min(2*step, maxWaitStep) {
 		query.Set("timeout", max(0, min(step, time.Until(deadline))).String())
-		method, path := next(query, reported == "")
-		err := operations.Read(ctx, method, w.endpoint, path+"?"+query.Encode(), result)
+		request := next(query, reported == "")
+		result, err = request.WithQuery(query).Send(ctx, w.endpoint)
 		refusal, answered := errors.AsType[*operations.Refusal](err)
 		pending := answered && refusal.Code == http.StatusGatewayTimeout
 		switch {
 		case err == nil && cli.WantsJSON(cmd):
-			return cli.PrintJSON(cmd.OutOrStdout(), result)
+			return result, cli.PrintJSON(cmd.OutOrStdout(), result)
 		case err == nil, reported == "" && errors.Is(err, syscall.ECONNREFUSED), answered && refusal.Code < http.StatusInternalServerError:
-			return operations.Explain(err)
+			return result, operations.Explain(err)
 		case reported == "" && !pending:
-			return fmt.Errorf("%w: %w", errOutcomeUnknown, operations.Explain(err))
+			return result, fmt.Errorf("%w: %w", errOutcomeUnknown, operations.Explain(err))
 		}
 		causes := "\n  " + strings.ReplaceAll(operations.Explain(err).Error(), "\n", "\n  ")
 		if !time.Now().Before(deadline) || !loop.Sleep(ctx, connectPoll) {
-			return fmt.Errorf("%w for:%s", errStillWaiting, causes)
+			return result, fmt.Errorf("%w for:%s", errStillWaiting, causes)
 		}
 		if causes != reported {
 			fmt.Fprintf(cmd.ErrOrStderr(), "waiting for:%s\n", causes)

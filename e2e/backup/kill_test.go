@@ -3,7 +3,6 @@ package backup
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"slices"
 	"testing"
 
@@ -140,8 +139,8 @@ func awaitSuccess(t *testing.T, n *local.Node, kind string) {
 
 // findJob returns the newest job of a kind.
 func findJob(ctx context.Context, n *local.Node, kind string) (job.Job, error) {
-	var jobs []job.Job
-	if err := operations.Read(ctx, http.MethodGet, n.Operations, "/jobs", &jobs); err != nil {
+	jobs, err := operations.Get[[]job.Job]("/jobs").Send(ctx, n.Operations)
+	if err != nil {
 		return job.Job{}, err
 	}
 	i := slices.IndexFunc(jobs, func(j job.Job) bool { return j.Kind == kind })

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net"
-	"net/http"
 	"sync"
 	"time"
 
@@ -110,13 +109,13 @@ func measureKafka(ctx context.Context, l *lab) error {
 	if err != nil {
 		return err
 	}
-	node, path := e.nodes.Nodes[0].Operations, "/kafka/"+table
+	node := e.nodes.Nodes[0].Operations
 	rate, err := l.halfPutRate(ctx, e)
 	if err != nil {
 		return err
 	}
-	var d kafka.Description
-	if err := operations.Read(ctx, http.MethodPost, node, path+"/create?to=distant&source="+table+"&topic="+table, &d); err != nil {
+	d, err := operations.Post[kafka.Description]("/kafka/%[1]s/create?to=distant&source=%[1]s&topic=%[1]s", table).Send(ctx, node)
+	if err != nil {
 		return err
 	}
 	var delivered, drains []float64
@@ -130,9 +129,8 @@ func measureKafka(ctx context.Context, l *lab) error {
 		// The window leaves out the items that the clients write before they begin.
 		ended := time.Now()
 		perSecond := float64(broker.recordsSince(ended.Add(-l.kafkaRound()))) / l.kafkaRound().Seconds()
-		err = poll(ctx, func() (bool, error) {
-			d = kafka.Description{}
-			err := operations.Read(ctx, http.MethodGet, node, path, &d)
+		err = poll(ctx, func() (_ bool, err error) {
+			d, err = operations.Get[kafka.Description]("/kafka/%s", table).Send(ctx, node)
 			return d.Backlog != nil && d.Backlog.Bytes == 0, err
 		})
 		if err != nil {

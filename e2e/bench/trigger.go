@@ -97,7 +97,8 @@ func createTrigger(ctx context.Context, e endpoints) error {
 	}
 	in := trigger.OperatorCreate{Table: table, StartingPosition: "LATEST", Parameters: trigger.Parameters{FunctionName: aws.String("probed")}}
 	return retry(ctx, func() error {
-		return operations.Send(ctx, http.MethodPost, e.nodes.Nodes[0].Operations, "/triggers", in, &trigger.Description{})
+		_, err := operations.Request[trigger.Description]{Method: http.MethodPost, Path: "/triggers", Body: in}.Send(ctx, e.nodes.Nodes[0].Operations)
+		return err
 	})
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -80,16 +79,20 @@ func (l *lab) startWarehouseRun(ctx context.Context) (*warehouseRun, error) {
 // integrate creates an integration, and waits for its initial load.
 func (r *warehouseRun) integrate(ctx context.Context) error {
 	var d zeroetl.Description
-	node, path := r.nodes.Nodes[0].Operations, "/integrations/"+table
-	err := retry(ctx, func() error {
-		return operations.Read(ctx, http.MethodPost, node, path+"/create?warehouse=reports&source="+table, &d)
+	node := r.nodes.Nodes[0].Operations
+	err := retry(ctx, func() (err error) {
+		d, err = operations.Post[zeroetl.Description]("/integrations/%[1]s/create?warehouse=reports&source=%[1]s", table).Send(ctx, node)
+		return err
 	})
 	if err != nil {
 		return err
 	}
 	err = poll(ctx, func() (bool, error) {
 		loop.Sleep(ctx, clockInterval)
-		err := operations.Read(ctx, http.MethodGet, node, path, &d)
+		latest, err := operations.Get[zeroetl.Description]("/integrations/%s", table).Send(ctx, node)
+		if err == nil {
+			d = latest
+		}
 		return d.State == zeroetl.Active, err
 	})
 	if err != nil {

@@ -128,8 +128,7 @@ func integrationRunner(t *testing.T, r *local.Region) *local.Node {
 	t.Helper()
 	i := -1
 	await(t, "a node to run the integration", func(ctx context.Context) (bool, error) {
-		var d zeroetl.Description
-		err := operations.Read(ctx, http.MethodGet, r.Nodes[0].Operations, "/integrations/"+ledgerTable, &d)
+		d, err := operations.Get[zeroetl.Description]("/integrations/%s", ledgerTable).Send(ctx, r.Nodes[0].Operations)
 		i = slices.IndexFunc(r.Nodes, func(n *local.Node) bool { return string(n.ID) == string(d.Node) })
 		return i >= 0, err
 	})

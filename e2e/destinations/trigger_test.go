@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -56,8 +55,8 @@ func TestTriggerWithEmulator(t *testing.T) {
 	awaitFailure := func(handled string, lastError string) {
 		t.Helper()
 		await(t, "the function has handled "+handled, func(ctx context.Context) (bool, error) {
-			var d trigger.Description
-			if err := operations.Read(ctx, http.MethodGet, region.Nodes[0].Operations, "/triggers/"+id, &d); err != nil {
+			d, err := operations.Get[trigger.Description]("/triggers/%s", id).Send(ctx, region.Nodes[0].Operations)
+			if err != nil {
 				return false, err
 			}
 			keys, err := handledKeys(emulator)

@@ -2,8 +2,6 @@ package operations
 
 import (
 	"context"
-	"net/http"
-	"net/url"
 	"time"
 
 	"github.com/roundtabledb/roundtable/region/dynamodb/insights"
@@ -14,9 +12,11 @@ import (
 func HotKeys(ctx context.Context, endpoint, table string, q insights.Query) (*insights.Report, error) {
 	ctx, cancel := context.WithTimeout(ctx, q.Sample+30*time.Second)
 	defer cancel()
-	report := new(insights.Report)
-	if err := Read(ctx, http.MethodGet, endpoint, "/hot-keys/"+url.PathEscape(table)+"?"+q.Encode(), report); err != nil {
+	request := Get[insights.Report]("/hot-keys/%s", table)
+	request.Path += "?" + q.Encode()
+	report, err := request.Send(ctx, endpoint)
+	if err != nil {
 		return nil, err
 	}
-	return report, nil
+	return &report, nil
 }

@@ -29,7 +29,8 @@ func TestLocalKey(t *testing.T) {
 	defer node.Close()
 	ctx := WithCredentials(t.Context(), credentials.NewStaticCredentialsProvider("", "", ""))
 	change := func(endpoint string) error {
-		return Send(ctx, http.MethodPost, endpoint, "/nodes/a%2Cb/drain?to=b+c&fewer-peers&from=%2B%2F", "body", new(any))
+		_, err := Request[any]{Method: http.MethodPost, Path: "/nodes/a%2Cb/drain?to=b+c&fewer-peers&from=%2B%2F", Body: "body"}.Send(ctx, endpoint)
+		return err
 	}
 	must.Succeed(t, change(node.URL))
 	must.Succeed(t, change(strings.Replace(node.URL, "127.0.0.1", "localhost", 1)))

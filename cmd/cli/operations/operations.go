@@ -37,6 +37,7 @@ const mostBytes = 64 << 20
 const maxMisdirected = 50
 
 // Call sends a request to a node, and returns the response body or a Refusal. The endpoint may lack its http://.
+// For a response in JSON, use a Request.
 func Call(ctx context.Context, method, endpoint, path string) ([]byte, error) {
 	return exchange(ctx, method, endpoint, path, nil)
 }
@@ -116,29 +117,6 @@ func open(ctx context.Context, method, endpoint, path string, content []byte) (i
 		text += "\n" + unsigned.Error()
 	}
 	return nil, errcode.Code(resp.Header.Get(errcode.Header)).Wrap(&Refusal{resp.StatusCode, text})
-}
-
-// Read gets a JSON response and decodes it.
-func Read(ctx context.Context, method, endpoint, path string, into any) error {
-	return Send(ctx, method, endpoint, path, nil, into)
-}
-
-// Send is Read with a request body in JSON, unless request is nil.
-func Send(ctx context.Context, method, endpoint, path string, request, into any) (err error) {
-	var content []byte
-	if request != nil {
-		if content, err = json.Marshal(request); err != nil {
-			return err
-		}
-	}
-	body, err := exchange(ctx, method, endpoint, path, content)
-	if err != nil {
-		return err
-	}
-	if err := json.Unmarshal(body, into); err != nil {
-		return fmt.Errorf("unexpected response: %w", err)
-	}
-	return nil
 }
 
 // Status returns a node's status report for its region.

@@ -2,6 +2,7 @@ package operations
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -14,7 +15,7 @@ type Request[T any] struct {
 	Method, Path string
 	// Body is sent as JSON, unless it is nil.
 	Body any
-	// OmitEndpoint keeps the endpoint out of the text of errors.
+	// OmitEndpoint keeps the endpoint out of the text of the errors of Do.
 	OmitEndpoint bool
 }
 
@@ -51,12 +52,30 @@ func (r Request[T]) WithoutEndpoint() Request[T] {
 	return r
 }
 
-// Do sends the request to a node, and waits up to a minute for the response. Errors are those of Explain,
-// after the endpoint.
-func (r Request[T]) Do(ctx context.Context, endpoint string) (response T, err error) {
+// Send sends the request to a node, and decodes the response. It sets no timeout, and its errors are those of Call.
+func (r Request[T]) Send(ctx context.Context, endpoint string) (response T, err error) {
+	var content []byte
+	if r.Body != nil {
+		if content, err = json.Marshal(r.Body); err != nil {
+			return response, err
+		}
+	}
+	body, err := exchange(ctx, r.Method, endpoint, r.Path, content)
+	if err != nil {
+		return response, err
+	}
+	if err := json.Unmarshal(body, &response); err != nil {
+		return response, fmt.Errorf("unexpected response: %w", err)
+	}
+	return response, nil
+}
+
+// Do is Send with a timeout of a minute. Errors are those of Explain, after the endpoint.
+func (r Request[T]) Do(ctx context.Context, endpoint string) (T, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	if err = Explain(Send(ctx, r.Method, endpoint, r.Path, r.Body, &response)); err != nil && !r.OmitEndpoint {
+	response, err := r.Send(ctx, endpoint)
+	if err = Explain(err); err != nil && !r.OmitEndpoint {
 		err = fmt.Errorf("%s: %w", endpoint, err)
 	}
 	return response, err

@@ -36,7 +36,7 @@ const (
 type Drill struct {
 	Table string
 	// Post sends JSON to the operations port. Errors of kind storage.Validation are final.
-	Post     func(ctx context.Context, path string, body, into any) error
+	Post     func(ctx context.Context, path string, cursor restore.DrillCursor) (restore.DrillReply, error)
 	Progress io.Writer
 
 	id string
@@ -177,7 +177,7 @@ func (d Drill) step(ctx context.Context, step restore.DrillStep, title string, v
 	return count, fmt.Errorf("%s%s: %w", title, status, context.Cause(ctx))
 }
 
-func (d Drill) post(ctx context.Context, step restore.DrillStep, cursor restore.DrillCursor) (reply restore.DrillReply, err error) {
+func (d Drill) post(ctx context.Context, step restore.DrillStep, cursor restore.DrillCursor) (restore.DrillReply, error) {
 	timeout := restore.DrillLease
 	if step == restore.DrillRestore {
 		// The cleanup must not overtake the request that creates the table.
@@ -185,6 +185,5 @@ func (d Drill) post(ctx context.Context, step restore.DrillStep, cursor restore.
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	err = d.Post(ctx, fmt.Sprintf("/drills/%s/%s/%s", url.PathEscape(d.Table), d.id, step), cursor, &reply)
-	return reply, err
+	return d.Post(ctx, fmt.Sprintf("/drills/%s/%s/%s", url.PathEscape(d.Table), d.id, step), cursor)
 }

@@ -88,26 +88,27 @@ func (r *rig) recordsOldImages() bool {
 
 // drill calls before ahead of each request, which fails if that does.
 func (r *rig) drill(ctx context.Context, table string, before func(restore.DrillStep) error) (*Report, error) {
-	return Drill{Table: table, Progress: &r.progress, Post: func(ctx context.Context, route string, body, into any) error {
+	return Drill{Table: table, Progress: &r.progress, Post: func(ctx context.Context, route string, cursor restore.DrillCursor) (reply restore.DrillReply, _ error) {
 		if err := before(restore.DrillStep(path.Base(route))); err != nil {
-			return err
+			return reply, err
 		}
-		content := must.Get(json.Marshal(body))
+		content := must.Get(json.Marshal(cursor))
 		req := must.Get(http.NewRequestWithContext(ctx, http.MethodPost, r.OperationsURL+route, bytes.NewReader(content)))
 		keys := aws.Credentials{AccessKeyID: r.accessKey, SecretAccessKey: "secret"}
 		must.Get(0, v4.NewSigner().SignHTTP(ctx, keys, req, fmt.Sprintf("%x", sha256.Sum256(content)), "roundtable", r.Region, time.Now()))
 		resp, err := r.d.HTTP.Do(req)
 		if err != nil {
-			return err
+			return reply, err
 		}
 		defer resp.Body.Close()
 		switch resp.StatusCode {
 		case http.StatusOK:
-			return json.NewDecoder(resp.Body).Decode(into)
+			err = json.NewDecoder(resp.Body).Decode(&reply)
+			return reply, err
 		case http.StatusBadRequest:
-			return storage.Validationf("%s", must.Get(io.ReadAll(resp.Body)))
+			return reply, storage.Validationf("%s", must.Get(io.ReadAll(resp.Body)))
 		}
-		return fmt.Errorf("%s", must.Get(io.ReadAll(resp.Body)))
+		return reply, fmt.Errorf("%s", must.Get(io.ReadAll(resp.Body)))
 	}}.Run(ctx)
 }
 
