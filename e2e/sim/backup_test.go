@@ -15,6 +15,9 @@ func quietBackups() sim.Plan {
 	p := calm(20 * time.Second)
 	p.Regions, p.Shared, p.Partitions = 2, 2, 3
 	p.Backups = &sim.BackupPlan{During: 4, After: 6}
+	if testing.Short() {
+		p.Backups.During, p.Backups.After = 2, 3
+	}
 	return p
 }
 
@@ -26,7 +29,8 @@ func TestQuietRunRestoresEveryTime(t *testing.T) {
 	for _, r := range b.Restores {
 		transfers += r.Transfers
 	}
-	if len(b.Restores) != 11 || transfers < 100 {
+	// One more restore is to the latest time.
+	if planned := rec.Plan.Backups.During + rec.Plan.Backups.After; len(b.Restores) != planned+1 || transfers < 10*planned {
 		t.Errorf("%d restores held %d transactions", len(b.Restores), transfers)
 	}
 

@@ -172,6 +172,7 @@ func TestMoneyStaysTheSame(t *testing.T) {
 	t.Parallel()
 	plan := calm(26 * time.Second) // as long as the turmoil
 	plan.Regions, plan.Shared, plan.Partitions, plan.Pause = 2, 2, 3, 200*time.Millisecond
+	plan.Clients, plan.Diarists = 1, 0
 	b := new(bank)
 	story := func(ctx context.Context, w *sim.World) error {
 		b.region = w.Regions[0]

@@ -9,6 +9,9 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/sim"
 )
 
+// untilStored is long enough for every item to be shipped, and for the cursors to be stored.
+const untilStored = 15 * time.Second
+
 // A region loses all its disks, and gets all its items back when it returns, including those that it wrote itself.
 func TestRegionIsBootstrappedAgain(t *testing.T) {
 	t.Parallel()
@@ -17,7 +20,7 @@ func TestRegionIsBootstrappedAgain(t *testing.T) {
 		if err := errors.Join(fill(ctx, w.Regions[0], 0, items), fill(ctx, w.Regions[1], items, 2*items)); err != nil {
 			return err
 		}
-		time.Sleep(time.Minute) // everything is shipped, and cursors are stored
+		time.Sleep(untilStored)
 		if err := w.Regions[1].Rebootstrap(ctx); err != nil {
 			return err
 		}
@@ -37,7 +40,7 @@ func TestRegionIsRolledBack(t *testing.T) {
 		if err := errors.Join(fill(ctx, w.Regions[0], items, 2*items), fill(ctx, w.Regions[1], 2*items, 3*items)); err != nil {
 			return err
 		}
-		time.Sleep(time.Minute)
+		time.Sleep(untilStored)
 		if err := w.Regions[1].RollBack(ctx); err != nil {
 			return err
 		}

@@ -309,7 +309,7 @@ func TestLateWritesConverge(t *testing.T) {
 	const roundTrip = 100 * time.Millisecond
 	seeds := uint64(10)
 	if testing.Short() {
-		seeds = 2
+		seeds = 1
 	}
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -30,6 +30,20 @@ var defaultSeeds = map[string][]uint64{
 	"TestPhaseSeeds":    {3, 4, 7, 73},
 }
 
+// shortSeeds are the cheapest of a test's defaultSeeds, and replace them with -short. The combined seeds
+// all run, so that the gate has every workload and every class of faults.
+var shortSeeds = map[string][]uint64{
+	"TestSeeds":         {153},
+	"TestStrongSeeds":   {8},
+	"TestSplitSeeds":    {36},
+	"TestBackupSeeds":   {73},
+	"TestDamageSeeds":   {54},
+	"TestReplicaSeeds":  {9},
+	"TestMistakeSeeds":  {85},
+	"TestSnapshotSeeds": {3},
+	"TestPhaseSeeds":    {4, 73},
+}
+
 // eachSeed runs a test's seeds in parallel. See chosenSeeds for the variables that select them. SIM_STORM
 // says how many seconds each storm lasts.
 func eachSeed(t *testing.T, variable string, otherwise uint64, test func(t *testing.T, seed uint64, storm time.Duration)) {

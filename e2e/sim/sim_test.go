@@ -65,6 +65,9 @@ func chosenSeeds(t *testing.T, variable string, otherwise uint64) (seeds []uint6
 	}
 	if os.Getenv("SIM_FROM") == "" {
 		if fixed, ok := defaultSeeds[t.Name()]; ok && os.Getenv(variable) == "" {
+			if few, ok := shortSeeds[t.Name()]; ok && testing.Short() {
+				fixed = few
+			}
 			seeds = slices.Clone(fixed)
 		}
 		seeds = append(seeds, regressionSeeds[t.Name()]...)
