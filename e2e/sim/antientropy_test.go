@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/catalog/placement"
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
 	"github.com/roundtabledb/roundtable/e2e/sim"
@@ -20,6 +21,8 @@ func TestAntiEntropyRepair(t *testing.T) {
 	const rule = "kept"
 	plan := calm(time.Second)
 	plan.Clients, plan.Diarists, plan.Regions, plan.Shared, plan.Compare = 0, 0, 2, 2, true
+	// A new leader would send the items again, and leave nothing to repair.
+	plan.Leaders = placement.LeadTuning{Stay: time.Hour, Home: time.Hour}
 	n := notesOf([]string{rule})
 	story := func(ctx context.Context, w *sim.World) error {
 		err := n.write(ctx, w.Regions[0], command.Put, rule)

@@ -14,6 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/router"
+	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/sim"
 	"github.com/roundtabledb/roundtable/replication"
 	"github.com/roundtabledb/roundtable/replication/sender"
@@ -42,6 +43,9 @@ const (
 func TestMergeRules(t *testing.T) {
 	for _, broken := range []bool{false, true} {
 		t.Run(fmt.Sprintf("broken %t", broken), func(t *testing.T) {
+			if broken {
+				harness.SoakOnly(t)
+			}
 			plan := calm(time.Second)
 			plan.Clients, plan.Diarists, plan.Shared = 0, 0, 2
 			plan.Network.Near, plan.Network.NearJitter = 0, 1 // or regions hardly write at one moment

@@ -13,6 +13,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/raft/group"
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
+	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/sim"
 	"github.com/roundtabledb/roundtable/replication"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -32,6 +33,9 @@ const (
 func TestVersions(t *testing.T) {
 	for _, broken := range []bool{false, true} {
 		t.Run(fmt.Sprintf("broken %t", broken), func(t *testing.T) {
+			if broken {
+				harness.SoakOnly(t)
+			}
 			plan := calm(time.Second)
 			plan.Clients, plan.Diarists, plan.Regions, plan.Shared = 0, 0, 2, 2
 			plan.Network.Far, plan.Network.FarJitter = 10*time.Millisecond, 0

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/router"
+	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/sim"
 	"github.com/roundtabledb/roundtable/replication"
 	"github.com/roundtabledb/roundtable/replication/globaltable"
@@ -29,6 +30,9 @@ const (
 func TestTombstoneGCRules(t *testing.T) {
 	for _, broken := range []bool{false, true} {
 		t.Run(fmt.Sprintf("broken %t", broken), func(t *testing.T) {
+			if broken {
+				harness.SoakOnly(t)
+			}
 			plan := calm(time.Second)
 			plan.Clients, plan.Diarists, plan.Regions, plan.Shared, plan.Forget = 0, 0, 2, 2, true
 			f := gcScenario{notes: notesOf([]string{tooSoon, tooLate}), broken: broken}
