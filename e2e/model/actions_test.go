@@ -1,5 +1,7 @@
 package model
 
+import "strings"
+
 // An action is one step of a run.
 type action struct {
 	name  string
@@ -7,6 +9,9 @@ type action struct {
 	flags flag
 	do    func(*run)
 }
+
+// isHazard reports whether TestHazardsUnderLoad runs the action.
+func (a action) isHazard() bool { return strings.HasPrefix(a.name, "hazard/") }
 
 type flag int
 

@@ -21,6 +21,7 @@
 // # Environment
 //
 // Without MODEL_SEED and MODEL_DURATION, a few fixed seeds run without slow actions.
+// With -short, most actions run on only one of their tables.
 //
 //	MODEL_SEED      run this seed, or start a long run with it
 //	MODEL_DURATION  start successive seeds for this long, such as 30m

@@ -3,7 +3,6 @@ package model
 import (
 	"fmt"
 	"os"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -28,7 +27,7 @@ func TestHazardsUnderLoad(t *testing.T) {
 	r.table.loaded = true
 	clients := each(r.Nodes(), r.startClient)
 	for _, a := range selected(t, global, skipped) {
-		if !strings.HasPrefix(a.name, "hazard/") {
+		if !a.isHazard() {
 			continue
 		}
 		r.step(a.name, func() {
@@ -67,9 +66,13 @@ type client struct {
 func (r *run) startClient(n *local.Node) *client {
 	c := &client{node: n, stop: make(chan struct{}), done: make(chan struct{})}
 	d, t := r.deployment, r.table
+	period := 40 * time.Millisecond
+	if testing.Short() {
+		period *= 5
+	}
 	d.routines.Go(func() {
 		defer close(c.done)
-		tick := time.NewTicker(40 * time.Millisecond)
+		tick := time.NewTicker(period)
 		defer tick.Stop()
 		for {
 			select {

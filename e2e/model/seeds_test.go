@@ -3,6 +3,7 @@ package model
 import (
 	"cmp"
 	"fmt"
+	"hash/crc32"
 	"os"
 	"regexp"
 	"slices"
@@ -17,6 +18,11 @@ func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
 // defaultSeeds have one table of each kind.
 var defaultSeeds = []uint64{1, 2, 3}
+
+// tableKinds are taken in turn by successive seeds.
+var tableKinds = []kind{regional, global, strong}
+
+func kindOf(seed uint64) kind { return tableKinds[seed%uint64(len(tableKinds))] }
 
 // regressionSeeds have found bugs. They run as they do with MODEL_SEED, slow actions included.
 var regressionSeeds []uint64
@@ -42,12 +48,29 @@ func selected(t *testing.T, k kind, skipped flag) []action {
 	})
 }
 
+// defaultActions returns the actions of a default seed. With -short, the seeds share them: only the frequent
+// ones run on every kind of table, and the hazards are left to TestHazardsUnderLoad.
+func defaultActions(t *testing.T, k kind) []action {
+	all := selected(t, k, slow|rare)
+	if !testing.Short() || os.Getenv("MODEL_ACTIONS") != "" {
+		return all
+	}
+	return slices.DeleteFunc(all, func(a action) bool { return a.isHazard() || a.flags&frequent == 0 && shortKind(a) != k })
+}
+
+// shortKind picks one of the kinds that an action applies to. It depends only on the action, so a new
+// action moves no other.
+func shortKind(a action) kind {
+	candidates := slices.DeleteFunc(slices.Clone(tableKinds), func(k kind) bool { return a.kinds&k == 0 })
+	return candidates[crc32.ChecksumIEEE([]byte(a.name))%uint32(len(candidates))]
+}
+
 // command is the shell command that repeats a test.
 func command(t *testing.T, variables string) string {
 	if filter := os.Getenv("MODEL_ACTIONS"); filter != "" {
 		variables += "MODEL_ACTIONS='" + filter + "' "
 	}
-	return fmt.Sprintf("%sgo test -count=1 -timeout=30m -run '%s$' ./e2e/model", variables, t.Name())
+	return fmt.Sprintf("%sgo test -count=1 -timeout=30m -short=%t -run '%s$' ./e2e/model", variables, testing.Short(), t.Name())
 }
 
 func TestSeeds(t *testing.T) {
@@ -57,27 +80,28 @@ func TestSeeds(t *testing.T) {
 		for _, seed := range defaultSeeds {
 			t.Run(fmt.Sprint(seed), func(t *testing.T) {
 				t.Parallel()
-				runSeed(t, seed, slow|rare, command(t, ""))
+				runSeed(t, seed, defaultActions(t, kindOf(seed)), command(t, ""))
 			})
 		}
 		for _, seed := range regressionSeeds {
-			t.Run(fmt.Sprint(seed), func(t *testing.T) { runSeed(t, seed, rare, command(t, "")) })
+			t.Run(fmt.Sprint(seed), func(t *testing.T) { runSeed(t, seed, selected(t, kindOf(seed), rare), command(t, "")) })
 		}
 		return
 	}
 	seed := setting(t, "MODEL_SEED", fmt.Sprint(time.Now().Unix()), func(s string) (uint64, error) { return strconv.ParseUint(s, 10, 64) })
 	for end := time.Now().Add(duration); ; seed++ {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { runSeed(t, seed, rare, command(t, fmt.Sprintf("MODEL_SEED=%d ", seed))) })
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			runSeed(t, seed, selected(t, kindOf(seed), rare), command(t, fmt.Sprintf("MODEL_SEED=%d ", seed)))
+		})
 		if !time.Now().Before(end) {
 			return
 		}
 	}
 }
 
-// runSeed runs every action that applies to the seed's table, in a random order.
-func runSeed(t *testing.T, seed uint64, skipped flag, rerun string) {
-	k := []kind{regional, global, strong}[seed%3]
-	steps := selected(t, k, skipped)
+// runSeed runs actions on the seed's table, in a random order.
+func runSeed(t *testing.T, seed uint64, steps []action, rerun string) {
+	k := kindOf(seed)
 	for _, a := range steps {
 		if a.flags&frequent != 0 {
 			steps = append(steps, a, a, a)
