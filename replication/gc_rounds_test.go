@@ -164,6 +164,10 @@ func (r *region) restoreLostWrites(had map[cluster.GroupID]*partition) {
 // restores the lost writes. None is mistaken for a deleted item, even if tombstones were
 // collected in between.
 func TestDiskRollbackDuringGCLosesNothing(t *testing.T) {
+	rollbacks := 3
+	if testing.Short() {
+		rollbacks = 1
+	}
 	for _, late := range []bool{false, true} {
 		t.Run(fmt.Sprintf("late %v", late), func(t *testing.T) {
 			inWorld(t, three, func(t *testing.T, w *world) {
@@ -183,7 +187,7 @@ func TestDiskRollbackDuringGCLosesNothing(t *testing.T) {
 					w.wan.cut("birch", "amber", cut)
 					w.wan.cut("birch", "cedar", cut)
 				}
-				for range 3 {
+				for range rollbacks {
 					write(three...)
 					birch.divided.Store(true)
 					copied := birch.backup()

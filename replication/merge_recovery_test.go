@@ -10,6 +10,10 @@ func TestRepairRestoresAHiddenWrite(t *testing.T) {
 		"an increment": "ADD n :one", "an attribute": "SET amber = :region", "a removal": "REMOVE cedar",
 	} {
 		t.Run(name, func(t *testing.T) {
+			victims := three
+			if testing.Short() && name != "an increment" {
+				victims = three[:1]
+			}
 			var m repairCounter
 			inWorld(t, three, func(t *testing.T, w *world) {
 				w.createMerging(three...)
@@ -21,7 +25,7 @@ func TestRepairRestoresAHiddenWrite(t *testing.T) {
 				w.pass(time.Minute)
 				w.compared(three...)
 				want := w.regions["amber"].state(merged)
-				for repaired, victim := range three {
+				for repaired, victim := range victims {
 					if n := m.n.Load(); n != int64(repaired) {
 						t.Fatalf("%d items were repaired, want %d", n, repaired)
 					}

@@ -188,6 +188,10 @@ func TestComparisonResumes(t *testing.T) {
 }
 
 func TestVerificationResumesOnlyByName(t *testing.T) {
+	modes := []string{"ranges", "different seeds"}
+	if testing.Short() {
+		modes = modes[:1] // TestComparisonResumes has both
+	}
 	inPassRig(t, func(t *testing.T, r *passRig) {
 		r.verify()
 		all := r.reads.Load()
@@ -211,7 +215,7 @@ func TestVerificationResumesOnlyByName(t *testing.T) {
 				t.Errorf("run %q took the position of another: %d of %d reads", other, reads, all)
 			}
 		}
-	}, "ranges", "different seeds")
+	}, modes...)
 }
 
 func resumeRunOfAge(age time.Duration) string {

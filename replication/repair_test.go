@@ -118,7 +118,11 @@ func (r *region) damage(k item.Item, record []byte) {
 
 // Repair restores lost items, updates and deletes, whichever region wrote them.
 func TestDamageIsRepaired(t *testing.T) {
-	for _, origin := range three {
+	origins := three
+	if testing.Short() {
+		origins = []string{"birch"} // it starts the comparisons with one region, and answers the other's
+	}
+	for _, origin := range origins {
 		for _, victim := range three {
 			t.Run(origin+"'s in "+victim, func(t *testing.T) {
 				var m repairCounter
@@ -232,7 +236,7 @@ func TestComparedWhenItMatters(t *testing.T) {
 		w.found(three...)
 		w.pass(time.Minute)
 		w.wan.cut("amber", "birch", true)
-		w.pass(time.Hour)
+		w.pass(15 * time.Minute) // an outage is long after 10
 		w.write("amber", key("1", 0), "apart")
 		w.write("birch", key("1", 0), "apart, too")
 		w.wan.cut("amber", "birch", false)

@@ -14,6 +14,8 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/replication"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/machine"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
@@ -46,10 +48,9 @@ func TestConverges(t *testing.T) {
 // have no leader. Regions are compared all the while, and nothing is found to be lost.
 func TestConvergesUnderFaults(t *testing.T) {
 	var seen replication.Incoming
-	calm := func() bool { return seen.Accepted == 0 || seen.Behind == 0 || seen.Identical == 0 }
 	for seed := range *storms {
-		if testing.Short() && seed >= 2 && !calm() { // the second has tombstone GC
-			break
+		if testing.Short() && seed != 1 { // odd seeds have tombstone GC
+			continue
 		}
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			var m repairCounter
@@ -88,7 +89,7 @@ func TestConvergesUnderFaults(t *testing.T) {
 	}
 	// Storms in which regions never met on an item, and nothing was shipped
 	// twice, would prove nothing.
-	if calm() {
+	if !testing.Short() && (seen.Accepted == 0 || seen.Behind == 0 || seen.Identical == 0) {
 		t.Errorf("the storms were calm: %+v", seen)
 	}
 }
@@ -104,23 +105,24 @@ func skewed(w *world) {
 // the other has lost something.
 func TestBlindMergeDiverges(t *testing.T) {
 	blind := func(w *world) { w.regions["birch"].faults = machine.Faults{MergeBlindly: true} }
-	inWorld(t, three, func(t *testing.T, w *world) {
-		w.found(three...)
-		w.work(1, 30*time.Second, func(ctx context.Context) {
-			for _, n := range w.regions["amber"].nodes {
-				r := n.replicator.Load()
-				if err := r.Pause("birch"); err != nil {
-					t.Error(err)
-				}
-				defer func() { _ = r.Resume("birch") }()
-			}
-			<-ctx.Done()
-		})
+	inWorld(t, three[:2], func(t *testing.T, w *world) {
+		w.found(three[:2]...)
+		amber, birch, k := w.regions["amber"], w.regions["birch"], key("both", 0)
+		w.write("amber", k, "first")
+		w.stored()
+		birch.setRefuse(true)
+		older := w.write("amber", k, "older than the deletion").Version
+		amber.setRefuse(true)
+		w.pass(time.Second)
+		w.note(k, state{version: w.execute("birch", k, command.Command{Kind: command.Delete}).Version, tombstone: true})
+		birch.setRefuse(false)
+		w.await("the older write arrives", func() bool { return birch.held()[string(item.Encode(k))].version == older })
+		amber.setRefuse(false)
 		w.await("everything is shipped", w.quiet)
 		if w.difference() == "" {
 			t.Error("a region that merges blindly holds what the others hold")
 		}
-	}, skewed, blind)
+	}, noRepair, blind)
 }
 
 // storm writes for a while under faults, and heals all of them at the end.
