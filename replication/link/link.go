@@ -188,7 +188,7 @@ type Link struct {
 		// it may not.
 		resumed, paused chan struct{}
 		reached         chan struct{} // closed and replaced by every new connection
-		met             chan struct{} // closed and replaced by every Met
+		met             chan struct{} // closed and replaced by wakeLanesLocked
 		space           chan struct{} // closed and replaced when there may be room again
 		// sessions is the lanes that are connected, and failure why the last attempt of one failed.
 		sessions []*session
@@ -343,10 +343,18 @@ func (l *Link) Reached() <-chan struct{} {
 }
 
 // Met says that the other region has just connected to this one, so that it can
-// probably be reached: a link that waits to try again does so now.
+// probably be reached: a link that waits to try again does so now. A link to
+// an outdated region keeps waiting: its attempt would fail, and wake that region's
+// link in turn.
 func (l *Link) Met() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if !l.outdatedLocked() {
+		l.wakeLanesLocked()
+	}
+}
+
+func (l *Link) wakeLanesLocked() {
 	close(l.mu.met)
 	l.mu.met = make(chan struct{})
 }

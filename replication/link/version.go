@@ -64,6 +64,9 @@ func (l *Link) recordVersion(clusterVersion command.ClusterVersion) error {
 		l.mu.outdatedAt = time.Now()
 		return errOutdated
 	}
+	if l.outdatedLocked() { // the region has been upgraded
+		l.wakeLanesLocked()
+	}
 	l.mu.outdatedAt = time.Time{}
 	return nil
 }

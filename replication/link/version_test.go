@@ -71,6 +71,68 @@ func TestLinkIsDownUntilItsRegionIsUpgraded(t *testing.T) {
 	}
 }
 
+// versioned is one of two regions that are linked to each other.
+type versioned struct {
+	*far
+	version, dials atomic.Int32
+}
+
+func (v *versioned) level() command.ClusterVersion { return command.ClusterVersion(v.version.Load()) }
+
+func (v *versioned) Exchange(context.Context, string, []byte) ([]byte, error) {
+	return report(v.level()), nil
+}
+
+// linkTo opens the region's link, and starts its server.
+func (v *versioned) linkTo(t *testing.T, other *versioned) *Link {
+	remote := other.server.options.Self.Region
+	l, err := Open(Options{
+		Self: v.server.options.Self, Remote: remote, Addresses: []string{remote}, Lanes: 1, Level: v.level,
+		Dial: func(ctx context.Context, _ string) (net.Conn, error) {
+			if v.dials.Add(1) > 200 { // attempts without a wait would keep the test's clock from advancing
+				return nil, errors.New("too many attempts")
+			}
+			return other.listener.DialContext(ctx)
+		},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	o := &v.server.options
+	o.Handler, o.Known = v, func(string) bool { return true }
+	o.Link, o.Met = func(string) *Link { return l }, func(string) { l.Met() }
+	v.serve()
+	return l
+}
+
+// Both handshakes fail after they have opened a stream, which tells the other side that it may try again.
+func TestLinksBackOffWhileARegionIsOutdated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		current, old := &versioned{far: newIdleFar(t, here)}, &versioned{far: newIdleFar(t, there)}
+		defer current.close()
+		defer old.close()
+		current.version.Store(int32(command.MinVersion))
+		old.version.Store(int32(command.MinVersion - 1))
+		toOld, toCurrent := current.linkTo(t, old), old.linkTo(t, current)
+		defer toOld.Close()
+		defer toCurrent.Close()
+
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		// The backoff allows 22 attempts, and each also wakes the old region's link.
+		if a, b := current.dials.Load(), old.dials.Load(); a > 30 || b > 60 || !toOld.Outdated() {
+			t.Fatalf("%d and %d attempts in a minute, and the link has %v", a, b, toOld.Err())
+		}
+
+		old.version.Store(int32(command.MinVersion))
+		toCurrent.Met() // like a node that has restarted, it tries at once
+		time.Sleep(firstBackoff)
+		if err := errors.Join(toOld.Err(), toCurrent.Err()); err != nil {
+			t.Errorf("after the upgrade: %v", err)
+		}
+	})
+}
+
 // The server's own link never connects, as with an inbound-only region. The caller reports its version only in
 // the metadata exchange, as 1.0.0 does.
 func TestServerRefusesARegionUntilItReportsItsVersion(t *testing.T) {
