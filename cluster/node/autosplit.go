@@ -10,7 +10,7 @@ import (
 )
 
 // wireAutoSplit needs the leader balancer, and precedes the rebalancer.
-func (n wiring) wireAutoSplit() {
+func (n assembler) wireAutoSplit() {
 	n.LoadReporter = load.NewReporter(load.ReporterOptions{
 		CPU:        n.config.CPU,
 		Catalog:    n.catalog,

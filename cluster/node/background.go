@@ -37,7 +37,7 @@ func (n *Node) PaceTombstoneGC(ctx context.Context) (pause func() error) {
 }
 
 // wireBackground has the nodes of a region tell each other when they have clients, and when those queue.
-func (n wiring) wireBackground() {
+func (n assembler) wireBackground() {
 	budget := n.BackgroundBudget()
 	n.router.UsePacing(n.PaceRepair)
 	if !n.config.Lent {

@@ -8,7 +8,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/transport"
 )
 
-func (n wiring) wireClock() {
+func (n assembler) wireClock() {
 	n.time = &timekeeper{
 		id: n.config.ID, region: n.config.Region, multiRegion: n.config.Lent, trustWall: n.config.Faults.TrustClock,
 		wall: n.config.Now, catalogPeers: n.discovery.CatalogPeers, catalog: n.catalog, passedElsewhere: n.config.Passed,

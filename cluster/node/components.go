@@ -86,7 +86,7 @@ type lateSource struct{ catalog.Source }
 
 // wireTransport creates the transport and what its callbacks need. It precedes the groups, which
 // send messages as soon as they open.
-func (n wiring) wireTransport() {
+func (n assembler) wireTransport() {
 	n.transport = transport.New(transport.Options{
 		Self:   n.config.ID,
 		Dial:   n.config.Dial,
@@ -112,7 +112,7 @@ func (n wiring) wireTransport() {
 	n.wireReach()
 }
 
-func (n wiring) wireHandshake() {
+func (n assembler) wireHandshake() {
 	n.discovery = bootstrap.NewDirectory(bootstrap.DirectoryOptions{
 		ID:        n.config.ID,
 		Address:   n.config.Address,
@@ -167,14 +167,14 @@ func (n wiring) wireHandshake() {
 	})
 }
 
-func (n wiring) gossipPool() bootstrap.Gossip {
+func (n assembler) gossipPool() bootstrap.Gossip {
 	if members := n.members.Load(); members != nil {
 		return members
 	}
 	return nil
 }
 
-func (n wiring) wireStatus() {
+func (n assembler) wireStatus() {
 	n.Topology = placement.NewPlanner(placement.PlannerOptions{
 		MultiRegion:   n.config.Lent,
 		IgnoreRegions: n.config.Faults.IgnoreRegions,
@@ -197,9 +197,7 @@ func (n wiring) wireStatus() {
 		Clock:         n.clock,
 		Maintenance:   n.Maintenance,
 		Topology:      n.Topology,
-		Requests:      n.requests,
 		AutoSplit:     func() status.AutoSplit { return n.AutoSplit.Status() },
-		MoveWaits:     n.moveWaits,
 		Usable:        func() (uint64, bool) { return n.engine.Usable() },
 		Integrity:     func() status.Integrity { return n.Checker.Status() },
 		BrokenLinks:   func() []reach.BrokenLink { return n.Reach.View().BrokenLinks() },
@@ -207,6 +205,17 @@ func (n wiring) wireStatus() {
 		DiskMeter:     n.DiskMeter,
 		Go:            n.task,
 		Logger:        n.logger,
+
+		Requests: func(id cluster.GroupID) uint64 {
+			requests, _ := n.leaderBalancer.Demand(id)
+			return requests
+		},
+		MoveWaits: func() []status.MoveWait {
+			if !n.LeadsCatalog() {
+				return nil
+			}
+			return n.Rebalancer.Waits()
+		},
 	})
 	n.LeaderProbe = &readiness.Leaders{Catalog: n.catalog, Host: n.host, Transport: n.transport}
 	n.sizes = status.NewSizes(status.SizesOptions{
@@ -215,7 +224,7 @@ func (n wiring) wireStatus() {
 	})
 }
 
-func (n wiring) wireCatalog() {
+func (n assembler) wireCatalog() {
 	n.catalogClient = catalogrpc.NewClient(catalogrpc.ClientOptions{
 		ID:         n.config.ID,
 		Recovering: n.config.survive != nil,
@@ -234,7 +243,7 @@ func (n wiring) wireCatalog() {
 	n.source.Source = n.catalogClient
 }
 
-func (n wiring) wireMembership() {
+func (n assembler) wireMembership() {
 	var home bootstrap.Catalog
 	if n.config.Home != nil {
 		home = n.config.Home
@@ -313,7 +322,7 @@ func (n wiring) wireMembership() {
 	})
 }
 
-func (n wiring) wireLeaderBalancer() {
+func (n assembler) wireLeaderBalancer() {
 	n.leaderBalancer = rebalance.NewLeaderBalancer(rebalance.LeaderBalancerOptions{
 		ID:         n.config.ID,
 		Region:     n.config.Region,
@@ -327,7 +336,7 @@ func (n wiring) wireLeaderBalancer() {
 	})
 }
 
-func (n wiring) wireJobs() {
+func (n assembler) wireJobs() {
 	n.Tables = lifecycle.New(lifecycle.Options{
 		HashSeed:    n.config.HashSeed,
 		MaxDeleted:  n.config.MaxDeletedTables,

@@ -6,14 +6,14 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/membership/datadir"
 )
 
-func (n wiring) startDiskMeter() {
+func (n assembler) startDiskMeter() {
 	if !n.config.InMemory && !n.config.Lent {
 		n.DiskMeter = datadir.NewUsageMeter()
 		n.task(func(ctx context.Context) { n.DiskMeter.Run(ctx, n.measureDisk) })
 	}
 }
 
-func (n wiring) measureDisk(ctx context.Context) *datadir.Usage {
+func (n *Node) measureDisk(ctx context.Context) *datadir.Usage {
 	stores := map[string]datadir.StoreUsage{}
 	for _, m := range n.processNodes() {
 		stores[m.config.Dir] = m.describeStore()

@@ -2,8 +2,10 @@ package node
 
 import (
 	"slices"
+	"strings"
 	"sync"
 
+	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog/placement"
 )
 
@@ -42,9 +44,9 @@ func (n *Node) processNodes() []*Node {
 }
 
 // otherPeers counts the peers that are assigned to the other nodes of this node's process.
-func (n wiring) otherPeers() (count int) {
+func (n *Node) otherPeers() (count int) {
 	for _, m := range n.processNodes() {
-		if m != n.Node {
+		if m != n {
 			count += placement.AssignedPeers(m.catalog.State(), m.ID())
 		}
 	}
@@ -73,4 +75,9 @@ func (s *sharing) divide() (excess int64) {
 		m.log.ScaleCache(fraction)
 	}
 	return max(0, fixed+int64(fraction*float64(elastic))-budget)
+}
+
+// neighbour reports whether another node of a multi-region cluster is in this node's region.
+func (c *Config) neighbour(id cluster.NodeID) bool {
+	return strings.HasSuffix(string(id), "@"+c.Zone)
 }

@@ -72,13 +72,7 @@ func (n *Node) emit(e cluster.Event) {
 	n.config.Hooks.Events(e)
 }
 
-func (n wiring) committed(took time.Duration) {
-	if f := n.config.Hooks.Committed; f != nil {
-		f(took, n.config.Group.CrossRegion)
-	}
-}
-
-func (n wiring) elected(id cluster.GroupID, won group.Election) {
+func (n *Node) elected(id cluster.GroupID, won group.Election) {
 	if f := n.config.Hooks.Elected; f != nil {
 		f(won.Cause)
 	}
@@ -92,5 +86,11 @@ func (n wiring) elected(id cluster.GroupID, won group.Election) {
 		n.Events().Emit(e, "Node %s was elected leader of partition %v again after it had lost its quorum.", n.ID(), id)
 	default:
 		n.Events().Emit(e, "Node %s was elected leader of partition %v after losing contact with %s.", n.ID(), id, won.Previous)
+	}
+}
+
+func (c *Config) committed(took time.Duration) {
+	if f := c.Hooks.Committed; f != nil {
+		f(took, c.Group.CrossRegion)
 	}
 }

@@ -3,8 +3,10 @@ package node
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/membership/finding"
 	"github.com/roundtabledb/roundtable/cluster/repair/diskrepair"
 	"github.com/roundtabledb/roundtable/cluster/repair/integrity"
 	"github.com/roundtabledb/roundtable/storage"
@@ -42,7 +44,7 @@ func (n *Node) AdmitBackfill(m *machine.Partition) error {
 	return n.Checker.AdmitCopy(m, 10*time.Millisecond)
 }
 
-func (n wiring) wireIntegrity() {
+func (n assembler) wireIntegrity() {
 	dir := n.config.Dir
 	if n.config.InMemory {
 		dir = ""
@@ -61,7 +63,7 @@ func (n wiring) wireIntegrity() {
 		Peer:         n.Peer,
 		Scrub:        n.scrubber.Scrub,
 		ScrubBytes:   n.scrubber.Bytes,
-		Damage:       n.damagedFiles,
+		Damage:       func() []finding.Finding { return slices.Concat(n.disk.Findings(), n.peerRepairs.Findings()) },
 		Now:          n.time.bestTime,
 		Budget:       n.BackgroundBudget(),
 		Go:           n.task,

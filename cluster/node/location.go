@@ -17,7 +17,7 @@ import (
 func (n *Node) Location() datadir.Location { return n.location }
 
 // openCopyGuard fails if the data directory is known to be a copy of another node's.
-func (n wiring) openCopyGuard() (err error) {
+func (n assembler) openCopyGuard() (err error) {
 	c := &n.config
 	if c.InMemory || c.Lent || c.survive != nil || n.disk.StandIn() {
 		return nil
@@ -62,7 +62,7 @@ func (n *Node) callOwnAddress(ctx context.Context) {
 }
 
 // admit checks this node first, because a copy must not judge others by its outdated catalog.
-func (n wiring) admit(g transport.Handshake) error {
+func (n *Node) admit(g transport.Handshake) error {
 	if err := n.copyGuard.Admit(g); err != nil {
 		return err
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/table/maintenance"
 )
 
-func (n wiring) newMaintenance() *maintenance.Scheduler {
+func (n assembler) newMaintenance() *maintenance.Scheduler {
 	s := maintenance.New(maintenance.Options{
 		Catalog:       n.catalog,
 		Group:         func(id cluster.GroupID) (maintenance.Group, bool) { return n.Peer(id) },
@@ -18,7 +18,7 @@ func (n wiring) newMaintenance() *maintenance.Scheduler {
 		Expired:       n.config.Expired,
 		Now:           n.clock.Now,
 		Passed:        n.expiryTime,
-		ExpiryLag:     n.expiryLag,
+		ExpiryLag:     n.config.expiryLag,
 		Budget:        n.BackgroundBudget(),
 		CrossRegion:   n.config.Group.CrossRegion,
 		Logger:        n.logger,
@@ -32,16 +32,16 @@ func (n wiring) newMaintenance() *maintenance.Scheduler {
 }
 
 // expiryTime is the time up to which a table's items may expire now.
-func (n wiring) expiryTime(t *catalog.Table) (_ time.Time, whyNot string) {
+func (n *Node) expiryTime(t *catalog.Table) (_ time.Time, whyNot string) {
 	if n.config.HoldExpiry != nil && n.config.HoldExpiry(t) {
 		return time.Time{}, "the replica may be outdated"
 	}
 	return n.time.passed(t)
 }
 
-func (n wiring) expiryLag(table string) time.Duration {
-	if n.config.ExpiryLag == nil || n.config.Lent {
+func (c *Config) expiryLag(table string) time.Duration {
+	if c.ExpiryLag == nil || c.Lent {
 		return 0
 	}
-	return n.config.ExpiryLag(table)
+	return c.ExpiryLag(table)
 }

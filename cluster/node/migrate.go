@@ -23,7 +23,7 @@ import (
 func (c *Config) migratesAtStart() bool { return !c.InMemory && !c.Lent && c.survive == nil }
 
 // checkMigration refuses a migration that the operator cannot have intended. It writes nothing.
-func (n wiring) checkMigration() error {
+func (n assembler) checkMigration() error {
 	c := &n.config
 	if !c.migratesAtStart() {
 		return nil
@@ -47,7 +47,7 @@ func (n wiring) checkMigration() error {
 
 // outdatedPeers lists the nodes that answer at their stored addresses with a binary below command.MinVersion.
 // The handshake refuses any that this misses.
-func (n wiring) outdatedPeers(f datadir.Record) []string {
+func (n assembler) outdatedPeers(f datadir.Record) []string {
 	t := transport.New(transport.Options{
 		Self: f.Node, Dial: n.config.Dial, Peers: n.config.Peers, Instance: n.process,
 		Greeting: func() transport.Handshake {
@@ -72,7 +72,7 @@ func (n wiring) outdatedPeers(f datadir.Record) []string {
 
 // migrate keeps older releases out of the directory, before anything is written that they cannot read. The
 // catalog and each partition follow with their next entries.
-func (n wiring) migrate() error {
+func (n assembler) migrate() error {
 	f := n.identity.Read()
 	if !n.config.migratesAtStart() || !f.Migrating() {
 		return nil

@@ -82,12 +82,12 @@ func New(c Config) (*Node, error) {
 		return nil, err
 	}
 	n := newNode(c, nil)
-	err := n.disk.Stopped(wiring{n}.open())
+	err := n.disk.Stopped(assembler{n}.open())
 	for errors.Is(err, ErrRestart) && !n.fatalCalled.Load() {
 		// The damage is on record now, so this opens a stand-in, or retries a few times after a read error.
 		_ = n.closeParts() // damaged parts fail to close
 		n = newNode(c, n.lock)
-		err = n.disk.Stopped(wiring{n}.open())
+		err = n.disk.Stopped(assembler{n}.open())
 	}
 	if IsDiskFull(err) {
 		freeSpareSegments(n.log)

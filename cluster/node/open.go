@@ -28,12 +28,13 @@ import (
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
-// wiring constructs the components of a node, and has the callbacks through which they reach each
-// other. Only New uses it, so a running Node has none of these methods.
-type wiring struct{ *Node }
+// assembler opens a node's disk, and creates and connects its components. Its methods run only during
+// New, once and in the order that open gives them, so they may set the fields of the Node without a
+// lock. Nothing that is called later belongs here.
+type assembler struct{ *Node }
 
 // open opens what is on disk, from the bottom up.
-func (n wiring) open() error {
+func (n assembler) open() error {
 	if err := n.checkMigration(); err != nil {
 		return err
 	}
@@ -98,7 +99,7 @@ func (n wiring) open() error {
 	return n.openGroups()
 }
 
-func (n wiring) openLog() error {
+func (n assembler) openLog() error {
 	budget, segment, err := n.config.walSize(n.identity.Read().Log)
 	if err != nil {
 		return err
@@ -129,12 +130,13 @@ func (n wiring) openLog() error {
 	return nil
 }
 
-func (n wiring) openGroups() error {
+func (n assembler) openGroups() error {
 	var err error
 	n.wireClock()
 	if err := n.openVectors(); err != nil {
 		return err
 	}
+	groups := catalogGroups{n.catalog}
 	var survive func([]host.Survivor) error
 	if n.config.survive != nil {
 		survive = func(s []host.Survivor) error { return n.config.survive(n.Node, s) }
@@ -154,14 +156,14 @@ func (n wiring) openGroups() error {
 		Survive:         survive,
 		Doubtful:        n.detector.Suspected,
 		IsSystem:        func(id cluster.GroupID) bool { return n.catalog.State().IsSystemGroup(id) },
-		IsRetired:       n.isRetired,
+		IsRetired:       groups.isRetired,
 		CutOff:          n.Reach.CutOff,
 		Suspect:         n.peerRepairs.Suspect,
-		Replaced:        n.replaced,
+		Replaced:        groups.replaced,
 		OnStart:         n.vectors.PeerStarted,
 		OnDestroy:       n.vectors.PeerDestroyed,
 		OnElected:       n.elected,
-		OnCommit:        n.committed,
+		OnCommit:        n.config.committed,
 		Events:          n.emit,
 		Tuning:          n.config.Group,
 		Logger:          n.logger,
@@ -201,22 +203,23 @@ func (n wiring) openGroups() error {
 }
 
 // openServices creates everything that needs the groups.
-func (n wiring) openServices() error {
+func (n assembler) openServices() error {
 	var err error
 	if n.Dispatcher, err = dispatch.New(n.config.ID, n.host, n.transport); err != nil {
 		return err
 	}
 	n.Dispatcher.UseMemory(n.config.ServingMemory)
 	n.Dispatcher.Trace(n.config.Tracer)
-	n.Dispatcher.NameTables(n.tableName)
+	groups := catalogGroups{n.catalog}
+	n.Dispatcher.NameTables(groups.tableName)
 	n.router = router.New(n.catalog, n.Dispatcher, n.clock.Now, router.Faults{ReadOnce: n.config.Faults.ReadOnce})
 	if n.config.Lent {
-		n.Dispatcher.Prefer(func(id cluster.NodeID) bool { return n.neighbour(id) && n.Reach.View().Reaches(id) })
+		n.Dispatcher.Prefer(func(id cluster.NodeID) bool { return n.config.neighbour(id) && n.Reach.View().Reaches(id) })
 		n.router.SpanRegions()
 	}
 	n.wireCatalog()
 	n.Dispatcher.UsePeers(n.Peer)
-	n.Dispatcher.ExemptSystemTable(n.isSystemGroup)
+	n.Dispatcher.ExemptSystemTable(groups.isSystem)
 	n.catalog.Follow()
 	n.task(func(ctx context.Context) { n.Dispatcher.Prune(ctx, n.router) })
 	n.Maintenance = n.newMaintenance()

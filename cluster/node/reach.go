@@ -6,7 +6,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/transport/reach"
 )
 
-func (n wiring) wireReach() {
+func (n assembler) wireReach() {
 	n.Reach = reach.New(reach.Options{
 		ID:        n.config.ID,
 		Nodes:     func() []cluster.NodeID { return n.catalog.State().NodeIDs() },

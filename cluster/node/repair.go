@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"slices"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/membership/datadir"
@@ -32,7 +31,7 @@ func VerifyDir(ctx context.Context, c Config, progress func(bytes int64)) ([]fin
 func (n *Node) Damage() error { return n.disk.Damage() }
 
 // openDir locks the data directory and loads the identity, which may be that of a stand-in.
-func (n wiring) openDir() (err error) {
+func (n assembler) openDir() (err error) {
 	c := &n.config
 	if !c.InMemory && n.lock == nil {
 		if err := datadir.MakePrivate(c.Dir, n.logger); err != nil {
@@ -52,7 +51,7 @@ func (n wiring) openDir() (err error) {
 // serveStatus answers another node's status request. A node that has just started may have connected
 // to a stand-in before it read its catalog. The stand-in then reports itself as unreachable, because the
 // replacement of its disk waits for all reachable nodes to have the latest catalog.
-func (n wiring) serveStatus(from cluster.NodeID, id cluster.GroupID, body []byte, reply rpc.Reply[status.Node]) {
+func (n *Node) serveStatus(from cluster.NodeID, id cluster.GroupID, body []byte, reply rpc.Reply[status.Node]) {
 	if !n.disk.StandIn() {
 		n.StatusCollector.Serve(from, id, body, reply)
 		return
@@ -63,7 +62,7 @@ func (n wiring) serveStatus(from cluster.NodeID, id cluster.GroupID, body []byte
 }
 
 // openPeerRepairs returns engine.Options.Damaged. All damage is fatal to a recovery, which repairs nothing.
-func (n wiring) openPeerRepairs() (damaged func()) {
+func (n assembler) openPeerRepairs() (damaged func()) {
 	n.peerRepairs = peerrepair.New(n.config.dirOptions())
 	if n.config.survive != nil {
 		return nil
@@ -76,8 +75,4 @@ func (n *Node) repairPeers(ctx context.Context) {
 		Engine: n.engine, Host: n.host, Catalog: n.catalog.State, LoseDerived: n.vectors.Lose,
 		KnownDamage: n.disk.StoreDamaged(), Fatal: n.config.Fatal, Events: n.emit, Now: n.time.bestTime, Budget: n.BackgroundBudget(),
 	})
-}
-
-func (n wiring) damagedFiles() []finding.Finding {
-	return slices.Concat(n.disk.Findings(), n.peerRepairs.Findings())
 }

@@ -5,7 +5,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/balance/split"
 )
 
-func (n wiring) wireSplitter() {
+func (n assembler) wireSplitter() {
 	n.Splitter = split.New(split.Options{
 		Catalog:   n.catalog,
 		Host:      n.host,

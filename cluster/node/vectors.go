@@ -16,7 +16,7 @@ import (
 const vectorEighths = 3
 
 // openVectors precedes the groups, so that it sees every entry that they apply.
-func (n wiring) openVectors() (err error) {
+func (n assembler) openVectors() (err error) {
 	needs := n.engine.Requirements()
 	n.vectors, err = vector.Open(vector.Options{
 		Region:      n.config.Region,
@@ -32,10 +32,10 @@ func (n wiring) openVectors() (err error) {
 	return err
 }
 
-func (n wiring) wireVectors() {
+func (n assembler) wireVectors() {
 	n.vectorClient = &vector.Client{Self: n.config.ID, Local: n.vectors, Transport: n.transport, Up: n.discovery.Up}
 	if n.config.Lent {
-		n.vectorClient.Near = n.neighbour
+		n.vectorClient.Near = n.config.neighbour
 	}
 	n.router.UseVectors(n.vectorClient)
 	n.vectors.UseResponder(n.Dispatcher.Responder())
