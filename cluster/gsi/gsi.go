@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/catalog/leader"
 	"github.com/roundtabledb/roundtable/cluster/feed"
 	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cluster/node"
@@ -83,24 +84,27 @@ func New(o Options) *Service {
 func (s *Service) Run(ctx context.Context) {
 	var migrations loop.Workers[string, struct{}]
 	defer migrations.Wait()
-	var planned *catalog.State
-	for range loop.Wakeups(ctx, pollInterval, s.node.Catalog().Changed) {
-		state := s.state()
-		s.lags.expire()
-		s.report(ctx, "failed to record this node's default for partitioned indexes; will retry", s.announce(ctx, state))
-		if s.node.LeadsCatalog() {
-			if state != planned {
-				err := s.createIndexTables(ctx, state)
-				s.report(ctx, "failed to create a partitioned index; will retry", err)
-				if err == nil {
-					planned = state
-				}
-			}
-			for id := range state.IndexTables {
-				migrations.Start(ctx, id, struct{}{}, (&migration{Service: s, id: id}).run)
+	var state, planned *catalog.State
+	leader.Loop{
+		Leads:    s.node.LeadsCatalog,
+		Schedule: loop.Wakeups(ctx, pollInterval, s.node.Catalog().Changed),
+		EveryNode: func() {
+			state = s.state()
+			s.lags.expire()
+			s.report(ctx, "failed to record this node's default for partitioned indexes; will retry", s.announce(ctx, state))
+		},
+	}.Run(ctx, func(ctx context.Context) {
+		if state != planned {
+			err := s.createIndexTables(ctx, state)
+			s.report(ctx, "failed to create a partitioned index; will retry", err)
+			if err == nil {
+				planned = state
 			}
 		}
-	}
+		for id := range state.IndexTables {
+			migrations.Start(ctx, id, struct{}{}, (&migration{Service: s, id: id}).run)
+		}
+	})
 }
 
 // Rebuilds counts the indexes that this node has found damaged since it started.

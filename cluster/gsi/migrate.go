@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/catalog/leader"
 	"github.com/roundtabledb/roundtable/cluster/feed"
 	"github.com/roundtabledb/roundtable/cluster/limits/background"
 	"github.com/roundtabledb/roundtable/cluster/loop"
@@ -54,14 +55,19 @@ type sample struct {
 	pages  int
 }
 
+// run returns when the index is gone, or this node no longer leads.
 func (m *migration) run(ctx context.Context) {
-	failing := false
-	for ctx.Err() == nil && m.node.LeadsCatalog() {
-		changed := m.node.Catalog().Changed()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	var x partitionedIndex
+	var wait time.Duration
+	schedule := loop.PacedWakeups(ctx, m.node.Catalog().Changed, func() (_, _ time.Duration) { return 0, wait })
+	leader.Loop{Leads: m.node.LeadsCatalog, Schedule: schedule, Reset: stop}.Retry(ctx, func(ctx context.Context) error {
 		state := m.state()
-		x, ok := lookup(state, m.id)
-		if !ok {
-			return
+		var ok bool
+		if x, ok = lookup(state, m.id); !ok {
+			stop()
+			return nil
 		}
 		if x.Phase != m.phase {
 			m.phase, m.since = x.Phase, time.Now()
@@ -72,13 +78,14 @@ func (m *migration) run(ctx context.Context) {
 		if d, ok := errors.AsType[damage](err); ok {
 			err = m.discard(ctx, m.id, d)
 		}
-		if err != nil && !failing && ctx.Err() == nil {
-			m.opts.Logger.Info("partitioned index is waiting; will retry", "table", x.hidden.Name, "state", x.Phase, "error", err)
+		wait = pollInterval
+		if err == nil && x.Phase == catalog.IndexVerifying && x.base.Strong == nil && x.base.Status != catalog.Deleting {
+			wait = 0
 		}
-		if failing = err != nil; failing || x.Phase != catalog.IndexVerifying || x.base.Strong != nil || x.base.Status == catalog.Deleting {
-			loop.Wait(ctx, pollInterval, changed)
-		}
-	}
+		return err
+	}, func(err error) {
+		m.opts.Logger.Info("partitioned index is waiting; will retry", "table", x.hidden.Name, "state", x.Phase, "error", err)
+	})
 }
 
 func (m *migration) step(ctx context.Context, state *catalog.State, x partitionedIndex) error {

@@ -2,10 +2,14 @@ package loop
 
 import (
 	"context"
+	"math"
 	"math/bits"
 	"math/rand/v2"
 	"time"
 )
+
+// Forever is a wait that never times out.
+const Forever time.Duration = math.MaxInt64
 
 // Sleep waits for d, and reports whether ctx is still live.
 func Sleep(ctx context.Context, d time.Duration) bool { return Wait(ctx, d, nil) }
@@ -37,6 +41,11 @@ func Sleeps(ctx context.Context, interval time.Duration) func(yield func() bool)
 	return Pauses(ctx, func() time.Duration { return interval })
 }
 
+// Repeats is Sleeps, but also yields at once.
+func Repeats(ctx context.Context, interval time.Duration) func(yield func() bool) {
+	return Wakeups(ctx, interval, func() <-chan struct{} { return nil })
+}
+
 // Pauses is Sleeps with an interval that varies.
 func Pauses(ctx context.Context, next func() time.Duration) func(yield func() bool) {
 	return func(yield func() bool) {
@@ -47,13 +56,25 @@ func Pauses(ctx context.Context, next func() time.Duration) func(yield func() bo
 
 // Wakeups is Changes, but also yields after an interval without a change.
 func Wakeups(ctx context.Context, interval time.Duration, changed func() <-chan struct{}) func(yield func() bool) {
+	return PacedWakeups(ctx, changed, func() (_, _ time.Duration) { return 0, interval })
+}
+
+// PacedWakeups is Wakeups with waits that vary. After the loop's body it sleeps for pause, whatever
+// changes, and then waits for a change for at most interval. Either may be 0.
+func PacedWakeups(ctx context.Context, changed func() <-chan struct{}, next func() (pause, interval time.Duration)) func(yield func() bool) {
 	return func(yield func() bool) {
 		for ctx.Err() == nil {
-			next := changed()
+			change := changed()
 			if !yield() {
 				return
 			}
-			Wait(ctx, interval, next)
+			pause, interval := next()
+			if pause > 0 {
+				Sleep(ctx, pause)
+			}
+			if interval > 0 {
+				Wait(ctx, interval, change)
+			}
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/catalog/leader"
 	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/region/auth"
 	"github.com/roundtabledb/roundtable/region/auth/identity"
@@ -197,34 +198,45 @@ func (s *Service) run(ctx context.Context) {
 func (s *Service) supervise(ctx context.Context) {
 	var workers loop.Workers[string, struct{}]
 	defer workers.Wait()
-	for ok := true; ok; ok = loop.Sleep(ctx, exchangeInterval) {
-		s.health.findConflicts(s.store.current.Load(), s.Verifier.File())
-		if s.env.LeadsCatalog() {
-			for _, region := range s.env.LinkedRegions() {
-				workers.Start(ctx, region, struct{}{}, func(ctx context.Context) { s.share(ctx, region) })
-			}
-			_ = s.storeDisabled(ctx) // the status reports a store that cannot be read or written
+	leader.Loop{
+		Leads:     s.env.LeadsCatalog,
+		Schedule:  loop.Repeats(ctx, exchangeInterval),
+		EveryNode: func() { s.health.findConflicts(s.store.current.Load(), s.Verifier.File()) },
+	}.Run(ctx, func(ctx context.Context) {
+		for _, region := range s.env.LinkedRegions() {
+			workers.Start(ctx, region, struct{}{}, func(ctx context.Context) { s.share(ctx, region) })
 		}
-	}
+		_ = s.storeDisabled(ctx) // the status reports a store that cannot be read or written
+	})
 }
 
+// share returns when the region is unlinked, or this node no longer leads.
 func (s *Service) share(ctx context.Context, region string) {
 	s.health.setExchanged(region, time.Now())
 	defer s.health.forget(region)
-	for failing := false; ctx.Err() == nil && s.env.LeadsCatalog() && s.env.Replicator.Link(region) != nil; {
-		changed, began := *s.changed.Load(), time.Now()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	var unshared bool
+	leader.Loop{
+		Leads: func() bool { return s.env.LeadsCatalog() && s.env.Replicator.Link(region) != nil },
+		Schedule: loop.PacedWakeups(ctx, func() <-chan struct{} { return *s.changed.Load() }, func() (_, _ time.Duration) {
+			if unshared { // changes do not concern that region
+				return exchangeInterval, 0
+			}
+			return 0, exchangeInterval
+		}),
+		Reset: stop,
+	}.Retry(ctx, func(ctx context.Context) error {
+		began := time.Now()
 		err := s.exchange(ctx, region)
-		if errors.Is(err, errNotShared) {
-			err, changed = nil, nil
+		if unshared = errors.Is(err, errNotShared); err != nil && !unshared {
+			return err
 		}
-		if err == nil {
-			s.health.setExchanged(region, began)
-		} else if !failing && ctx.Err() == nil {
-			s.env.Logger.Warn("failed to exchange users with another region; will retry", "remote_region", region, "error", err)
-		}
-		failing = err != nil
-		loop.Wait(ctx, exchangeInterval, changed)
-	}
+		s.health.setExchanged(region, began)
+		return nil
+	}, func(err error) {
+		s.env.Logger.Warn("failed to exchange users with another region; will retry", "remote_region", region, "error", err)
+	})
 }
 
 // exchange returns errNotShared only for a region that is not expected to share the store.

@@ -1,11 +1,13 @@
 package antientropy
 
 import (
+	"context"
 	"hash/fnv"
 	"log/slog"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/catalog/leader"
 	"github.com/roundtabledb/roundtable/cluster/loop"
 )
 
@@ -26,24 +28,39 @@ type scheduleEntry struct {
 }
 
 func (r *Repairer) run() {
-	for loop.Sleep(r.ctx, min(scheduleInterval, r.options.Every)) {
-		for more := true; more && r.ctx.Err() == nil; {
-			more = r.runDue(time.Now())
+	var (
+		now  time.Time
+		back map[string]bool
+		s    *catalog.State
+		more bool
+	)
+	leader.Loop{
+		Leads: r.options.Tables.Coordinator,
+		Schedule: loop.Pauses(r.ctx, func() time.Duration {
+			if more {
+				return 0
+			}
+			return min(scheduleInterval, r.options.Every)
+		}),
+		EveryNode: func() {
+			now = time.Now()
+			back, s = r.reconnected(now), r.options.Tables.State()
+			r.prune(s)
+		},
+		Reset: func() {
+			clear(r.schedule)
+			r.resumed, more = false, false
 			r.publishProgress()
-		}
-	}
+		},
+	}.Run(r.ctx, func(context.Context) {
+		more = r.runDue(s, back, now)
+		r.publishProgress()
+	})
 }
 
 // runDue gives a time slice to each comparison that is due, and reports whether any can continue at once.
-func (r *Repairer) runDue(now time.Time) (more bool) {
-	back := r.reconnected(now)
-	s := r.options.Tables.State()
-	r.prune(s)
-	if !r.options.Tables.Coordinator() {
-		clear(r.schedule)
-		r.resumed = false
-		return false
-	}
+// back has the regions that have reconnected.
+func (r *Repairer) runDue(s *catalog.State, back map[string]bool, now time.Time) (more bool) {
 	r.eachPair(s, func(p Pair, t *catalog.Table) { r.plan(p, t, back[p.Region], now) })
 	r.resume()
 	exact := 0

@@ -12,6 +12,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/catalog/leader"
 	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/cluster/systable"
@@ -56,8 +57,9 @@ func findingsKey(strongCluster *catalog.StrongCluster) string {
 // run works while this node is the coordinator, until ctx ends.
 func (r txnRecovery) run(ctx context.Context, coordinator func() bool) {
 	done := map[string]string{} // plan IDs by cluster
-	for range loop.Ticks(ctx, pollInterval) {
+	leader.Loop{Leads: coordinator, Schedule: loop.Ticks(ctx, pollInterval)}.Run(ctx, func(ctx context.Context) {
 		for name, strongCluster := range r.state().Unions {
+			// A check is long, so this node may have been deposed since the round began.
 			if !needsCheck(strongCluster) || done[name] == strongCluster.Recovery.ID || !coordinator() {
 				continue
 			}
@@ -71,7 +73,7 @@ func (r txnRecovery) run(ctx context.Context, coordinator func() bool) {
 				r.logger.Warn("failed to check the transactions of recovered strong tables, will retry", "cluster", name, "error", err)
 			}
 		}
-	}
+	})
 }
 
 func (r txnRecovery) finish(ctx context.Context, strongCluster *catalog.StrongCluster, l *embedded.Node) error {

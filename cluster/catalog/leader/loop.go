@@ -12,13 +12,15 @@ import (
 )
 
 // Schedule yields whenever a round is due, and ends with the loop's context. Package loop has the
-// schedules: Sleeps, Pauses, Ticks and Wakeups.
+// schedules, such as Sleeps, Ticks and Wakeups.
 type Schedule = func(yield func() bool)
 
 // Loop runs rounds of a task while this node leads the catalog.
 type Loop struct {
 	Leads    func() bool
 	Schedule Schedule
+	// EveryNode, if set, is called whenever a round is due and before Leads, whichever node leads.
+	EveryNode func()
 	// Timeout bounds a round, unless it is 0.
 	Timeout time.Duration
 	// Reset, if set, is called instead of each round while this node does not lead. It discards what
@@ -29,6 +31,9 @@ type Loop struct {
 // Run returns when the schedule ends. A loss of leadership does not interrupt a round.
 func (l Loop) Run(ctx context.Context, round func(context.Context)) {
 	for range l.Schedule {
+		if l.EveryNode != nil {
+			l.EveryNode()
+		}
 		switch {
 		case !l.Leads():
 			if l.Reset != nil {
@@ -42,6 +47,24 @@ func (l Loop) Run(ctx context.Context, round func(context.Context)) {
 			round(ctx)
 		}
 	}
+}
+
+// Retry is Run for a round that can fail. It reports only the first failure of a series, which a success
+// or a loss of leadership ends, and none once ctx has ended.
+func (l Loop) Retry(ctx context.Context, round func(context.Context) error, report func(error)) {
+	failing, reset := false, l.Reset
+	l.Reset = func() {
+		if failing = false; reset != nil {
+			reset()
+		}
+	}
+	l.Run(ctx, func(bounded context.Context) {
+		err := round(bounded)
+		if err != nil && !failing && ctx.Err() == nil {
+			report(err)
+		}
+		failing = err != nil
+	})
 }
 
 // Supervise keeps one goroutine of work for each key that due returns, while this node leads the catalog. It

@@ -33,6 +33,51 @@ func TestLoopRunsBoundedRoundsOnlyOnTheLeader(t *testing.T) {
 	})
 }
 
+func TestRetryReportsTheFirstFailureOfASeries(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	script, at, reported := []string{"fail", "fail", "ok", "fail", "follow", "fail", "fail", "ok", "stop"}, -1, ""
+	Loop{
+		Leads: func() bool { return script[at] != "follow" },
+		Schedule: func(yield func() bool) {
+			for ctx.Err() == nil && yield() {
+			}
+		},
+		EveryNode: func() { at++ },
+	}.Retry(ctx, func(context.Context) error {
+		switch script[at] {
+		case "ok":
+			return nil
+		case "stop":
+			cancel()
+		}
+		return fmt.Errorf("%d", at)
+	}, func(err error) { reported += err.Error() })
+	if reported != "035" {
+		t.Errorf("reported the rounds %q, want 0, 3 and 5", reported)
+	}
+}
+
+func TestPacedWakeupsPauseDespiteAChange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		changed := make(chan struct{}, 1)
+		changed <- struct{}{}
+		waits := [][2]time.Duration{{time.Second, time.Minute}, {time.Second, time.Minute}, {0, 0}, {0, loop.Forever}}
+		began, rounds := time.Now(), []time.Duration{}
+		Loop{
+			Leads: func() bool { return true },
+			Schedule: loop.PacedWakeups(ctx, func() <-chan struct{} { return changed }, func() (_, _ time.Duration) {
+				return waits[len(rounds)-1][0], waits[len(rounds)-1][1]
+			}),
+		}.Run(ctx, func(context.Context) { rounds = append(rounds, time.Since(began)) })
+		if got, want := fmt.Sprint(rounds), "[0s 1s 1m2s 1m2s]"; got != want {
+			t.Errorf("rounds at %s, want %s", got, want)
+		}
+	})
+}
+
 func TestSuperviseFollowsLeadership(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var leads atomic.Bool

@@ -56,15 +56,22 @@ func (run *Runner) Run(ctx context.Context) {
 
 // rebalance runs the rebalancer until ctx ends.
 func (run *Runner) rebalance(ctx context.Context) {
-	for ctx.Err() == nil {
-		s := run.opts.Catalog.State()
-		run.opts.Rebalancer.TrackNodes(s)
-		if run.opts.Leads() {
-			run.do(ctx, "rebalance peers", func(ctx context.Context) error { return run.opts.Rebalancer.Rebalance(ctx, s) })
-		}
-		loop.Sleep(ctx, rebalancePause)
-		run.awaitPlacementChange(ctx, s, interval-rebalancePause)
-	}
+	var s *catalog.State
+	Loop{
+		Leads: run.opts.Leads,
+		Schedule: func(yield func() bool) {
+			for ctx.Err() == nil && yield() {
+				loop.Sleep(ctx, rebalancePause)
+				run.awaitPlacementChange(ctx, s, interval-rebalancePause)
+			}
+		},
+		EveryNode: func() {
+			s = run.opts.Catalog.State()
+			run.opts.Rebalancer.TrackNodes(s)
+		},
+	}.Run(ctx, func(ctx context.Context) {
+		run.do(ctx, "rebalance peers", func(ctx context.Context) error { return run.opts.Rebalancer.Rebalance(ctx, s) })
+	})
 }
 
 // awaitPlacementChange waits at most d for a change since s of anything but the records of tables.

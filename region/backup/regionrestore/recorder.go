@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/catalog/leader"
 	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/region/backup/archive"
 	"github.com/roundtabledb/roundtable/region/backup/restore"
@@ -30,22 +31,32 @@ func (s *Service) Record(ctx context.Context) {
 	if s.archive == nil || s.env.System.Await(ctx) != nil {
 		return
 	}
-	for r := (recorder{Service: s}); ctx.Err() == nil; {
-		c, began := s.env.Node().Catalog(), time.Now()
-		changed := c.Changed()
-		var err error
-		if !s.env.LeadsCatalog() {
-			r.stored, r.tookOver, r.awaitsCleanup = nil, false, false
-		} else if err = r.update(ctx); err != nil {
-			r.stored, changed = nil, nil
+	r := recorder{Service: s}
+	var took time.Duration
+	leader.Loop{
+		Leads: s.env.LeadsCatalog,
+		Schedule: loop.PacedWakeups(ctx, s.env.Node().Catalog().Changed, func() (_, _ time.Duration) {
+			pause := min(100*time.Millisecond+4*took, recordInterval) // a busy catalog must not keep this loop busy
+			if s.RecordFailing() {
+				return pause + recordInterval, 0
+			}
+			return pause, recordInterval
+		}),
+		Reset: func() {
+			r.stored, r.tookOver, r.awaitsCleanup, took = nil, false, false, 0
+			s.recordFailing.Store(false)
+		},
+	}.Retry(ctx, func(ctx context.Context) error {
+		began := time.Now()
+		err := r.update(ctx)
+		if took = time.Since(began); err != nil {
+			r.stored = nil
 		}
-		if failed := s.recordFailing.Swap(err != nil); err != nil && !failed && ctx.Err() == nil {
-			s.env.Logger.Warn("failed to store the list of tables and their resources for disaster recovery; will retry", "error", err)
-		}
-		// A busy catalog must not keep this loop busy.
-		loop.Sleep(ctx, min(100*time.Millisecond+4*time.Since(began), recordInterval))
-		loop.Wait(ctx, recordInterval, changed)
-	}
+		s.recordFailing.Store(err != nil)
+		return err
+	}, func(err error) {
+		s.env.Logger.Warn("failed to store the list of tables and their resources for disaster recovery; will retry", "error", err)
+	})
 }
 
 // RecordFailing reports whether this node's last attempt to update the list failed.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/catalog/leader"
 	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/region/auth/identity"
 	"github.com/roundtabledb/roundtable/region/protocol/policy"
@@ -34,29 +35,32 @@ type inputs struct {
 // another region, by an import or a restore, or while the nodes accepted any credentials. It also records the renames
 // of denied users, and what the policies test of a caller.
 func (s *Service) run(ctx context.Context) {
-	var seen *identity.Directory
-	var seenAt time.Time
-	var done inputs
-	for failing := false; loop.Sleep(ctx, passInterval); {
-		in := inputs{state: s.state(), stored: s.cached(), file: s.file()}
-		if in.stored != seen {
-			seen, seenAt = in.stored, time.Now()
-		}
-		if in.stored == nil || in.state.Region.Level < command.VersionPrincipalIDs || !s.env.LeadsCatalog() {
-			continue
-		}
+	var in, done inputs
+	var seenAt time.Time // when in.stored last changed
+	leader.Loop{
+		Leads: func() bool {
+			return in.stored != nil && in.state.Region.Level >= command.VersionPrincipalIDs && s.env.LeadsCatalog()
+		},
+		Schedule: loop.Sleeps(ctx, passInterval),
+		EveryNode: func() {
+			seen := in.stored
+			if in = (inputs{state: s.state(), stored: s.cached(), file: s.file()}); in.stored != seen {
+				seenAt = time.Now()
+			}
+		},
+	}.Retry(ctx, func(ctx context.Context) error {
 		// An empty store may be that of a region whose restore has not reached the users yet.
 		if in.final = in.stored.Size() > 0 && time.Since(seenAt) >= settleTime; in == done {
-			continue
+			return nil
 		}
 		err := errors.Join(s.recordTested(ctx, in), s.pass(ctx, in))
 		if err == nil {
 			done = in
-		} else if !failing && ctx.Err() == nil {
-			s.env.Logger.Warn("failed to bind the principals of stored policies to their IDs; will retry", "error", err)
 		}
-		failing = err != nil
-	}
+		return err
+	}, func(err error) {
+		s.env.Logger.Warn("failed to bind the principals of stored policies to their IDs; will retry", "error", err)
+	})
 }
 
 func (s *Service) pass(ctx context.Context, in inputs) error {

@@ -16,6 +16,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/catalog/leader"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/region/dynamodb/autoscaling/store"
 	"github.com/roundtabledb/roundtable/region/monitoring/history"
 	"github.com/roundtabledb/roundtable/storage"
@@ -93,24 +95,22 @@ func New(env Env, leading func() bool) *Controller { return &Controller{Env: env
 
 // Run returns when ctx ends. While no table has a target, it only waits for the catalog to change.
 func (c *Controller) Run(ctx context.Context) {
-	for ctx.Err() == nil {
-		changed := c.Catalog.Changed()
-		if now := c.Now(); c.leading() && now.Unix() > 0 {
-			c.warn(ctx, c.step(ctx, now))
-		} else {
-			c.targets, c.nextSweep, c.orphans = nil, time.Time{}, false
-		}
-		var poll <-chan time.Time
-		if c.orphans || hasTargets(c.Catalog.State()) {
-			now := c.Now()
-			poll = time.After(now.Truncate(pollInterval).Add(pollInterval).Sub(now))
-		}
-		select {
-		case <-changed:
-		case <-poll:
-		case <-ctx.Done():
-		}
+	var now time.Time
+	leader.Loop{
+		Leads:     func() bool { return c.leading() && now.Unix() > 0 },
+		Schedule:  loop.PacedWakeups(ctx, c.Catalog.Changed, func() (_, _ time.Duration) { return 0, c.untilPoll() }),
+		EveryNode: func() { now = c.Now() },
+		Reset:     func() { c.targets, c.nextSweep, c.orphans = nil, time.Time{}, false },
+	}.Run(ctx, func(ctx context.Context) { c.warn(ctx, c.step(ctx, now)) })
+}
+
+// untilPoll returns the time until the next step, if the catalog does not change.
+func (c *Controller) untilPoll() time.Duration {
+	if !c.orphans && !hasTargets(c.Catalog.State()) {
+		return loop.Forever
 	}
+	now := c.Now()
+	return now.Truncate(pollInterval).Add(pollInterval).Sub(now)
 }
 
 func hasTargets(s *catalog.State) bool {
