@@ -167,7 +167,7 @@ func (n assembler) wireHandshake() {
 	})
 }
 
-func (n assembler) gossipPool() bootstrap.Gossip {
+func (n *Node) gossipPool() bootstrap.Gossip {
 	if members := n.members.Load(); members != nil {
 		return members
 	}
