@@ -1,9 +1,8 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
-	"net/http"
+	"net/url"
 
 	"github.com/spf13/cobra"
 
@@ -15,24 +14,18 @@ import (
 // setPause pauses or resumes replication, and prints what that did. A pause in the other region is
 // no error, because scripts resume both sides in either order.
 func setPause(cmd *cobra.Command, endpoint, table, region, verb string) error {
-	body, err := operations.Call(cmd.Context(), http.MethodPost, endpoint, replicationPath(table, region, verb)+"?report=true")
+	request := operations.Post[admin.PauseOutcome](replicationRoute, table, region, verb)
+	outcome, err := request.WithQuery(url.Values{"report": {"true"}}).Do(cmd.Context(), endpoint)
 	if err != nil {
-		return fmt.Errorf("%s: %w", endpoint, operations.Explain(err))
+		return err
 	}
 	result := struct {
 		Action string `json:"action"`
 		Region string `json:"region"`
 		Table  string `json:"table"`
 		admin.PauseOutcome
-	}{Action: verb, Region: region, Table: table}
-	if len(body) > 0 {
-		if err := json.Unmarshal(body, &result.PauseOutcome); err != nil {
-			return fmt.Errorf("%s: unexpected response: %w", endpoint, err)
-		}
-	} else if verb == "resume" {
-		result.Unconfirmed = "this node's release does not check it"
-	}
-	return cli.PrintOutcome(cmd, result, "%s", describePause(result.PauseOutcome, table, region, verb))
+	}{verb, region, table, outcome}
+	return cli.PrintOutcome(cmd, result, "%s", describePause(outcome, table, region, verb))
 }
 
 func describePause(o admin.PauseOutcome, table, region, verb string) string {

@@ -61,12 +61,11 @@ The verify command can be run from anywhere.`,
 
 // changeReplication asks a node to pause or resume a table's replication with another region.
 func changeReplication(ctx context.Context, endpoint, table, region, verb string) error {
-	return operations.Change(ctx, endpoint, replicationPath(table, region, verb))
+	return operations.Change(ctx, endpoint, operations.Path(replicationRoute, table, region, verb))
 }
 
-func replicationPath(table, region, verb string) string {
-	return operations.Path("/replication/%s/%s/%s", table, region, verb)
-}
+// replicationRoute takes a table, a region and a verb.
+const replicationRoute = "/replication/%s/%s/%s"
 
 func replicationVerifyCommand() *cobra.Command {
 	var resume string
