@@ -28,8 +28,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Clock is served by every node beside Replication. Earlier releases answer
-// Unimplemented.
+// Clock is served by every node beside Replication.
 type ClockClient interface {
 	// Time asks a node for its region's time.
 	Time(ctx context.Context, in *TimeRequest, opts ...grpc.CallOption) (*TimeReply, error)
@@ -57,8 +56,7 @@ func (c *clockClient) Time(ctx context.Context, in *TimeRequest, opts ...grpc.Ca
 // All implementations must embed UnimplementedClockServer
 // for forward compatibility.
 //
-// Clock is served by every node beside Replication. Earlier releases answer
-// Unimplemented.
+// Clock is served by every node beside Replication.
 type ClockServer interface {
 	// Time asks a node for its region's time.
 	Time(context.Context, *TimeRequest) (*TimeReply, error)

@@ -29,8 +29,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Identity is served by every node beside Replication. Earlier releases answer
-// Unimplemented.
+// Identity is served by every node beside Replication.
 type IdentityClient interface {
 	// Introduce asks a region whether it accepts the calling process.
 	Introduce(ctx context.Context, in *IntroduceRequest, opts ...grpc.CallOption) (*IntroduceReply, error)
@@ -71,8 +70,7 @@ func (c *identityClient) Lookup(ctx context.Context, in *LookupRequest, opts ...
 // All implementations must embed UnimplementedIdentityServer
 // for forward compatibility.
 //
-// Identity is served by every node beside Replication. Earlier releases answer
-// Unimplemented.
+// Identity is served by every node beside Replication.
 type IdentityServer interface {
 	// Introduce asks a region whether it accepts the calling process.
 	Introduce(context.Context, *IntroduceRequest) (*IntroduceReply, error)

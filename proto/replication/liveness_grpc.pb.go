@@ -28,8 +28,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Liveness is served by every node beside Replication. Earlier releases answer
-// Unimplemented.
+// Liveness is served by every node beside Replication.
 type LivenessClient interface {
 	// Ping answers at once.
 	Ping(ctx context.Context, in *PingRequest, opts ...grpc.CallOption) (*PingReply, error)
@@ -57,8 +56,7 @@ func (c *livenessClient) Ping(ctx context.Context, in *PingRequest, opts ...grpc
 // All implementations must embed UnimplementedLivenessServer
 // for forward compatibility.
 //
-// Liveness is served by every node beside Replication. Earlier releases answer
-// Unimplemented.
+// Liveness is served by every node beside Replication.
 type LivenessServer interface {
 	// Ping answers at once.
 	Ping(context.Context, *PingRequest) (*PingReply, error)

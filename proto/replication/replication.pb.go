@@ -150,7 +150,7 @@ type Hello struct {
 	// credit is set in the reply that opens a Ship stream: see ShipReply. It is 0
 	// where the node has neither credits nor heartbeats.
 	Credit uint64 `protobuf:"varint,8,opt,name=credit,proto3" json:"credit,omitempty"`
-	// process is a random ID of the running node: see Identity. Earlier releases omit it.
+	// process is a random ID of the running node: see Identity.
 	Process string `protobuf:"bytes,9,opt,name=process,proto3" json:"process,omitempty"`
 	// account is the deployment's account ID. Empty means 000000000000.
 	Account       string `protobuf:"bytes,10,opt,name=account,proto3" json:"account,omitempty"`
@@ -814,7 +814,7 @@ type InquireReply struct {
 	// global_id is the id of the global table that the table belongs to, empty
 	// when it belongs to none.
 	GlobalId string `protobuf:"bytes,3,opt,name=global_id,json=globalId,proto3" json:"global_id,omitempty"`
-	// table_id is empty from older releases, and if the callee's catalog may be stale.
+	// table_id is empty if the callee's catalog may be stale.
 	TableId string `protobuf:"bytes,4,opt,name=table_id,json=tableId,proto3" json:"table_id,omitempty"`
 	// archive and archive_region_id name the table's point-in-time archive, if any.
 	Archive         string `protobuf:"bytes,5,opt,name=archive,proto3" json:"archive,omitempty"`
@@ -1167,7 +1167,7 @@ type CompareRequest struct {
 	From []byte `protobuf:"bytes,6,opt,name=from,proto3" json:"from,omitempty"`
 	// wanted is a bit for each bucket to be looked at; empty asks for sums.
 	Wanted []byte `protobuf:"bytes,7,opt,name=wanted,proto3" json:"wanted,omitempty"`
-	// range limits the request to a range of encoded keys. Earlier releases ignore it.
+	// range limits the request to a range of encoded keys.
 	Range         *CompareRange `protobuf:"bytes,8,opt,name=range,proto3" json:"range,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1634,7 +1634,7 @@ type ConflictsReply struct {
 	Next string `protobuf:"bytes,3,opt,name=next,proto3" json:"next,omitempty"`
 	More bool   `protobuf:"varint,4,opt,name=more,proto3" json:"more,omitempty"`
 	// dropped is how many records the log lacks because it was full. It is only a lower bound
-	// unless dropped_exact is set, which earlier releases never do. Neither is set beside more.
+	// unless dropped_exact is set. Neither is set beside more.
 	Dropped       uint64 `protobuf:"varint,5,opt,name=dropped,proto3" json:"dropped,omitempty"`
 	DroppedExact  bool   `protobuf:"varint,6,opt,name=dropped_exact,json=droppedExact,proto3" json:"dropped_exact,omitempty"`
 	unknownFields protoimpl.UnknownFields

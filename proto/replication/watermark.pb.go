@@ -31,7 +31,7 @@ type WatermarksRequest struct {
 	// The global ID of one table, or empty for all.
 	Table string `protobuf:"bytes,3,opt,name=table,proto3" json:"table,omitempty"`
 	// If not 0, a connection to the target counts only if it was alive at most
-	// this long before the request arrived. Earlier releases ignore it.
+	// this long before the request arrived.
 	AliveWithinMicros uint64 `protobuf:"varint,4,opt,name=alive_within_micros,json=aliveWithinMicros,proto3" json:"alive_within_micros,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
