@@ -12,6 +12,7 @@ package manual
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -21,6 +22,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/manual/document"
@@ -52,6 +54,9 @@ func TestReadme(t *testing.T) {
 	ports := choosePorts(t, blocks)
 	ends := map[string]func(){} // by the port that the documents name
 	defer func() {
+		if t.Failed() {
+			second.logDemoStatus(ports.of("8001"))
+		}
 		for _, end := range ends {
 			end()
 		}
@@ -87,6 +92,16 @@ func TestReadme(t *testing.T) {
 		}
 	}
 	checkDemoRouting(t, ports.of("8001"))
+}
+
+// logDemoStatus shows each region's status, because the demo does not log why a request was unavailable.
+func (term *terminal) logDemoStatus(port int) {
+	ctx, cancel := context.WithTimeout(term.t.Context(), time.Minute)
+	defer cancel()
+	for region := range 3 {
+		out, err := term.command(ctx, fmt.Sprint(".roundtable/bin/roundtable status --endpoint http://127.0.0.1:", port+region)).CombinedOutput()
+		term.t.Logf("%s%v", out, err)
+	}
 }
 
 // freePorts are free ports in the place of those that a document names.

@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -63,17 +64,23 @@ func (d *userEnv) terminal() *terminal {
 // or an endpoint, they must not look for them elsewhere: the proxy does not exist.
 func (d *userEnv) environment() []string {
 	d.t.Helper()
-	names := []string{"GOMODCACHE", "GOCACHE", "GOPROXY", "GOFLAGS", "GOTOOLCHAIN"}
-	values, err := exec.Command("go", append([]string{"env"}, names...)...).Output()
+	settings, err := goSettings()
 	if err != nil {
 		d.t.Fatal(err)
 	}
 	env := []string{"HOME=" + d.home, "PATH=" + d.path, "AWS_EC2_METADATA_DISABLED=true", "HTTPS_PROXY=http://127.0.0.1:1", "NO_PROXY=127.0.0.1"}
+	return append(env, settings...)
+}
+
+// goSettings returns the machine's settings of the go command, as variables.
+var goSettings = sync.OnceValues(func() (env []string, _ error) {
+	names := []string{"GOMODCACHE", "GOCACHE", "GOPROXY", "GOFLAGS", "GOTOOLCHAIN"}
+	values, err := exec.Command("go", append([]string{"env"}, names...)...).Output()
 	for i, value := range strings.SplitN(string(values), "\n", len(names)) {
 		env = append(env, names[i]+"="+strings.TrimSpace(value))
 	}
-	return env
-}
+	return env, err
+})
 
 // command is a script for the terminal's shell, which ends with the first command
 // that fails.
