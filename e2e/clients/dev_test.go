@@ -104,7 +104,11 @@ func hasty(t *testing.T, endpoint string) {
 		Credentials: credentials.NewStaticCredentialsProvider("any", "any", ""),
 	})
 	name, key := aws.String("locks"), aws.String("key")
-	for range 100 {
+	rounds := 100
+	if testing.Short() {
+		rounds = 25
+	}
+	for range rounds {
 		_, err := c.CreateTable(ctx, &dynamodb.CreateTableInput{
 			TableName: name, BillingMode: types.BillingModePayPerRequest,
 			AttributeDefinitions: []types.AttributeDefinition{{AttributeName: key, AttributeType: types.ScalarAttributeTypeS}},

@@ -103,7 +103,11 @@ func writeOne(ctx, busy context.Context, c *dynamodb.Client, table, id string) (
 			return nil, err
 		}
 		wrote = append(wrote, fmt.Sprintf("MODIFY %d", n))
-		time.Sleep(5 * time.Millisecond) // or a reader that takes a second to start has thousands to read
+		pause := 5 * time.Millisecond
+		if n > 20 {
+			pause = 200 * time.Millisecond // or a reader that takes seconds to start has thousands to read
+		}
+		time.Sleep(pause)
 	}
 	_, err := c.DeleteItem(ctx, &dynamodb.DeleteItemInput{TableName: &table, Key: key})
 	return append(wrote, "REMOVE"), err
