@@ -40,7 +40,7 @@ func await(t *testing.T, what string, ok func(context.Context) (bool, error)) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	must.Succeed(t, local.Until(ctx, what, ok))
+	must.Succeed(t, harness.Until(ctx, what, ok))
 }
 
 // s3Flags points nodes at an S3 server.

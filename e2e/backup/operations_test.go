@@ -77,7 +77,6 @@ func (c client) startRestoreAt(table string, at time.Time, target string) {
 		if err != nil {
 			return false, err
 		}
-		time.Sleep(200 * time.Millisecond)
 		return !aws.ToTime(out.ContinuousBackupsDescription.PointInTimeRecoveryDescription.LatestRestorableDateTime).Before(at), nil
 	})
 	_, err := c.RestoreTableToPointInTime(c.t.Context(), &dynamodb.RestoreTableToPointInTimeInput{

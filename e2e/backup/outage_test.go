@@ -163,7 +163,6 @@ func checkStatusCommand(t *testing.T, n *local.Node, symptom string) {
 func awaitHealthy(t *testing.T, r *local.Region) {
 	t.Helper()
 	await(t, "a healthy store and archive", func(ctx context.Context) (bool, error) {
-		time.Sleep(200 * time.Millisecond)
 		s, err := r.Status(ctx)
 		if err != nil {
 			return false, err

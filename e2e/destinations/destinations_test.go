@@ -36,7 +36,7 @@ func await(t *testing.T, what string, ok func(context.Context) (bool, error)) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	must.Succeed(t, local.Until(ctx, what, ok))
+	must.Succeed(t, harness.Until(ctx, what, ok))
 }
 
 // startRegion starts three nodes with the given flags. The client retries for as long as a

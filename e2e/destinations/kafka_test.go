@@ -59,10 +59,13 @@ func TestKafkaSurvivesCrashes(t *testing.T) {
 	defer stop()
 
 	var d kafka.Description
-	await(t, "some of the existing items", func(context.Context) (bool, error) {
+	// await backs off, so it could miss the backfill.
+	backfill, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	must.Succeed(t, local.Until(backfill, "some of the existing items", func(context.Context) (bool, error) {
 		d = k.command("describe", "events")
 		return d.Backlog != nil && d.Backlog.Progress > 0, nil
-	})
+	}))
 	must.Succeed(t, local.Kill(k.region.Nodes...))
 	t.Logf("killed all nodes with %.0f%% of the existing items sent", 100*d.Backlog.Progress)
 	must.Succeed(t, local.Restart(ctx, k.region.Nodes...))

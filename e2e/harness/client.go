@@ -29,6 +29,6 @@ func Paced(c *dynamodb.Client) *dynamodb.Client {
 type pacedClient struct{ next dynamodb.HTTPClient }
 
 func (c pacedClient) Do(r *http.Request) (*http.Response, error) {
-	time.Sleep(10 * time.Millisecond)
+	time.Sleep(50 * time.Millisecond)
 	return c.next.Do(r)
 }

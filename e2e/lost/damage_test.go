@@ -62,7 +62,7 @@ func (p *place) notReady(n *local.Node, reason string) {
 // finding waits for a node's own finding about a file.
 func (p *place) finding(n *local.Node, file string, ok func(finding.Finding) bool) {
 	p.t.Helper()
-	must.Succeed(p.t, local.Until(p.ctx, n.Name()+" to report "+file, func(ctx context.Context) (bool, error) {
+	must.Succeed(p.t, harness.Until(p.ctx, n.Name()+" to report "+file, func(ctx context.Context) (bool, error) {
 		s, err := n.Status(ctx)
 		return slices.ContainsFunc(s.Nodes, func(s status.Node) bool {
 			return slices.ContainsFunc(s.Integrity.Findings, func(f finding.Finding) bool { return f.File == file && ok(f) })
@@ -119,7 +119,7 @@ func lastCopyDamaged(t *testing.T, p *place) {
 	p.stop(n)
 	p.start(n)
 	file := damage(t, n.Dir, "state/*.values")
-	must.Succeed(t, local.Until(p.ctx, "a scan to report the damage", func(ctx context.Context) (bool, error) {
+	must.Succeed(t, harness.Until(p.ctx, "a scan to report the damage", func(ctx context.Context) (bool, error) {
 		_, err := client.Scan(ctx, &dynamodb.ScanInput{TableName: name})
 		return err != nil && strings.Contains(err.Error(), "the table's data is damaged"), err
 	}))

@@ -139,7 +139,7 @@ func (p *place) holds(items int, nodes ...*local.Node) {
 // same waits until all regions have so many items.
 func (p *place) same(items int) {
 	p.t.Helper()
-	must.Succeed(p.t, local.Until(p.ctx, fmt.Sprint("all regions with ", items, " items"), func(ctx context.Context) (bool, error) {
+	must.Succeed(p.t, harness.Until(p.ctx, fmt.Sprint("all regions with ", items, " items"), func(ctx context.Context) (bool, error) {
 		n, err := sdk.Same(ctx, p.Regions, table)
 		return n == items, err
 	}))

@@ -79,7 +79,7 @@ func firstDiskBack(t *testing.T, p *place) {
 	putBack := p.copies(first)
 	p.start(first)
 	p.start(nodes[1:]...)
-	must.Succeed(t, local.Until(p.ctx, "the region to have three copies", func(ctx context.Context) (bool, error) {
+	must.Succeed(t, harness.Until(p.ctx, "the region to have three copies", func(ctx context.Context) (bool, error) {
 		list, err := harness.Partitions(ctx, first, table)
 		if err != nil || slices.ContainsFunc(list.Partitions, func(p admin.Partition) bool { return len(p.Nodes) < len(nodes) }) {
 			return false, err
@@ -108,7 +108,7 @@ func twoDisksLost(t *testing.T, p *place) {
 	p.stop(nodes...)
 	p.lose(nodes[:2]...)
 	must.Succeed(t, left.Start())
-	must.Succeed(t, local.Until(p.ctx, "eventual reads of the last disk", func(ctx context.Context) (bool, error) {
+	must.Succeed(t, harness.Until(p.ctx, "eventual reads of the last disk", func(ctx context.Context) (bool, error) {
 		page, err := sdk.NodeClient(left, sdk.Once).Scan(ctx, &dynamodb.ScanInput{TableName: aws.String(table)})
 		return err == nil && page.Count == 10, err
 	}))
@@ -137,7 +137,7 @@ func regionLost(t *testing.T, p *place) {
 	p.put(0, "third", 10)
 	p.lose(there)
 	p.start(there)
-	must.Succeed(t, local.Until(p.ctx, "the table in the region that was founded anew", func(ctx context.Context) (bool, error) {
+	must.Succeed(t, harness.Until(p.ctx, "the table in the region that was founded anew", func(ctx context.Context) (bool, error) {
 		out, err := sdk.NodeClient(there, sdk.Once).DescribeTable(ctx, &dynamodb.DescribeTableInput{TableName: aws.String(table)})
 		return err == nil && out.Table.TableStatus == types.TableStatusActive, err
 	}))
@@ -167,7 +167,7 @@ func regionBack(_ *testing.T, p *place) {
 func regionGone(t *testing.T, p *place) {
 	here, there := p.regions()
 	must.Succeed(t, there.Process().Kill())
-	must.Succeed(t, local.Until(p.ctx, "the region to be unlinked", func(context.Context) (bool, error) {
+	must.Succeed(t, harness.Until(p.ctx, "the region to be unlinked", func(context.Context) (bool, error) {
 		_, ok := p.run("region", "unlink", there.Region, "--force", "--endpoint", "http://"+here.Operations)
 		return ok, nil
 	}))
@@ -193,7 +193,7 @@ func sharingRegionLost(_ *testing.T, p *place) {
 	p.put(0, "second", 10)
 	p.holds(20, p.Regions[0].Nodes[0], p.Regions[1].Nodes[0])
 	p.start(gone)
-	must.Succeed(p.t, local.Until(p.ctx, "the region to have its table again", func(ctx context.Context) (bool, error) {
+	must.Succeed(p.t, harness.Until(p.ctx, "the region to have its table again", func(ctx context.Context) (bool, error) {
 		held, err := sdk.Scan(ctx, sdk.NodeClient(gone), table)
 		return len(held) == 20, err
 	}))

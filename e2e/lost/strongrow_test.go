@@ -72,7 +72,7 @@ func twoSharingRegionsLost(t *testing.T, p *place) {
 		must.Succeed(t, n.Start())
 	}
 	for _, n := range here {
-		must.Succeed(t, local.Until(p.ctx, "the region", func(ctx context.Context) (bool, error) {
+		must.Succeed(t, harness.Until(p.ctx, "the region", func(ctx context.Context) (bool, error) {
 			_, err := sdk.NodeClient(n, sdk.Once).ListTables(ctx, nil)
 			return err == nil, err
 		}))
@@ -80,7 +80,7 @@ func twoSharingRegionsLost(t *testing.T, p *place) {
 	p.recoverSays(false, online, table, "acknowledged are lost", "nothing was changed")
 	p.recoverSays(true, append(online, "--yes"), "has recovered")
 	p.holds(10, here...)
-	must.Succeed(t, local.Until(p.ctx, "a regional table", func(ctx context.Context) (bool, error) {
+	must.Succeed(t, harness.Until(p.ctx, "a regional table", func(ctx context.Context) (bool, error) {
 		out, err := p.client(home).DescribeTable(ctx, &dynamodb.DescribeTableInput{TableName: aws.String(table)})
 		return err == nil && out.Table.TableStatus == types.TableStatusActive && out.Table.MultiRegionConsistency == "", err
 	}))

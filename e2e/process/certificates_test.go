@@ -80,7 +80,7 @@ func (f certificateFiles) trust(cas []string, nodes ...*local.Node) {
 func awaitProblems(ctx context.Context, t *testing.T, nodes []*local.Node, want ...certs.Kind) {
 	t.Helper()
 	for _, n := range nodes {
-		must(t, local.Until(ctx, fmt.Sprintf("%s to report %v", n.Name(), want), func(ctx context.Context) (bool, error) {
+		must(t, harness.Until(ctx, fmt.Sprintf("%s to report %v", n.Name(), want), func(ctx context.Context) (bool, error) {
 			s, err := n.Status(ctx)
 			if err != nil {
 				return false, err
@@ -200,7 +200,7 @@ func giveOwnCA(ctx context.Context, t *testing.T, files certificateFiles, d *loc
 
 func awaitWrite(ctx context.Context, t *testing.T, n *local.Node, key string) {
 	t.Helper()
-	must(t, local.Until(ctx, n.Name()+" to write to the strong table", func(ctx context.Context) (bool, error) {
+	must(t, harness.Until(ctx, n.Name()+" to write to the strong table", func(ctx context.Context) (bool, error) {
 		err := put(ctx, sdk.NodeClient(n), "strong", key, 1)
 		return err == nil, err
 	}))
@@ -214,7 +214,7 @@ func withdrawFromRegion(ctx context.Context, t *testing.T, files certificateFile
 	expectDegraded(ctx, t, others[0], certs.Untrusted, "rejects the certificate of region "+region.Name)
 	awaitWrite(ctx, t, others[0], "secret")
 	// No connection to that region is left to lose, so it must not prevent restarts.
-	must(t, local.Until(ctx, "certificates to allow a restart", func(ctx context.Context) (bool, error) {
+	must(t, harness.Until(ctx, "certificates to allow a restart", func(ctx context.Context) (bool, error) {
 		page, err := others[0].Ask(ctx, "/nodes/"+others[0].ID+"/safe-to-stop")
 		if err != nil {
 			return false, err
@@ -237,7 +237,7 @@ func withdrawFromRegion(ctx context.Context, t *testing.T, files certificateFile
 	}
 	files.issue(shared, certificateValidity, region.Nodes...)
 	for _, table := range []string{"global", "strong"} {
-		must(t, local.Until(ctx, "the region to catch up", func(ctx context.Context) (bool, error) { return arrived(ctx, table) }))
+		must(t, harness.Until(ctx, "the region to catch up", func(ctx context.Context) (bool, error) { return arrived(ctx, table) }))
 	}
 }
 

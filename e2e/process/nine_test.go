@@ -36,7 +36,11 @@ func TestNineNodes(t *testing.T) {
 	t.Run("all killed at once", func(t *testing.T) {
 		ctx := within(t, 2*time.Minute)
 		c := sdk.StartMixedWorkload(ctx, d.Regions, "nine", "all")
-		for range 2 {
+		rounds := 2
+		if testing.Short() {
+			rounds = 1
+		}
+		for range rounds {
 			must(t, c.Progress(ctx, 10))
 			must(t, fault.Kill(d.Nodes()...).During(ctx, func() error { return nil }))
 		}

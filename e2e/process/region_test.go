@@ -119,9 +119,13 @@ func TestPausedLeader(t *testing.T) {
 	client := sdk.Client(r, sdk.Impatient(time.Second), func(o *dynamodb.Options) { o.RetryMaxAttempts = 10 })
 	must(t, sdk.CreateTable(ctx, sdk.Client(r), "paused"))
 	history := sdk.StartRegisters(ctx, r, "paused", "history", 1, 4)
-	counters := sdk.StartCounters(ctx, client, "paused", "count", 2)
+	counters := sdk.StartCounters(ctx, harness.Paced(client), "paused", "count", 2)
 	must(t, counters.Progress(ctx, 5))
-	for round := range 3 {
+	rounds := 3
+	if testing.Short() {
+		rounds = 1
+	}
+	for round := range rounds {
 		leader, err := r.Leader(ctx, "paused")
 		must(t, err)
 		must(t, put(ctx, client, "paused", "stale", 2*round))

@@ -197,7 +197,7 @@ func TestStatus(t *testing.T) {
 		endpoints = append(endpoints, "--endpoint", "http://"+n.Operations)
 	}
 
-	must(t, local.Until(ctx, "status to show links without a backlog", func(context.Context) (bool, error) {
+	must(t, harness.Until(ctx, "status to show links without a backlog", func(context.Context) (bool, error) {
 		p := harness.Run(t, "status", append(slices.Clone(endpoints), "--json")...)
 		if err := p.Wait(ctx); err != nil {
 			return false, err

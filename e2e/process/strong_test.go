@@ -35,13 +35,17 @@ func TestStrongTable(t *testing.T) {
 	d := harness.Start(t, local.Options{Regions: 3, Nodes: 2, Delay: 5 * time.Millisecond})
 	ctx := within(t, 3*time.Minute)
 	must(t, sdk.StrongTable(ctx, d.Regions, "strong"))
-	must(t, local.Until(ctx, "the peers to be spread", func(ctx context.Context) (bool, error) {
+	must(t, harness.Until(ctx, "the peers to be spread", func(ctx context.Context) (bool, error) {
 		status, err := d.Regions[0].Status(ctx)
 		return err == nil && len(status.StrongClusters) == 1 && spread(status.StrongClusters[0].Nodes, len(d.Nodes())), err
 	}))
 	// Clients of one region and those of another use the same items.
 	everywhere := &local.Region{Name: d.Regions[0].Name, Nodes: d.Nodes()}
-	registers := sdk.StartRegisters(ctx, everywhere, "strong", "r", 7, 9)
+	clients := 9
+	if testing.Short() {
+		clients = 4
+	}
+	registers := sdk.StartRegisters(ctx, everywhere, "strong", "r", 7, clients)
 	counters := sdk.StartCounters(ctx, sdk.Client(d.Regions[1]), "strong", "k", 3)
 	must(t, counters.Progress(ctx, 20))
 
@@ -57,7 +61,7 @@ func TestStrongTable(t *testing.T) {
 		return err == nil && out.Item != nil, err
 	}))
 	d.WAN.Heal(alone.Name)
-	must(t, local.Until(ctx, "the region to serve again", func(ctx context.Context) (bool, error) {
+	must(t, harness.Until(ctx, "the region to serve again", func(ctx context.Context) (bool, error) {
 		_, err := get(ctx, sdk.Client(alone), "strong", "k-0")
 		return err == nil, err
 	}))

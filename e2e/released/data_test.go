@@ -214,7 +214,7 @@ func writeTo(ctx context.Context, t *testing.T, regions []*local.Region, table s
 			t.Fatal(err)
 		}
 		for _, to := range regions {
-			err := local.Until(ctx, "a new item of "+from.Name+" in "+to.Name, func(ctx context.Context) (bool, error) {
+			err := harness.Until(ctx, "a new item of "+from.Name+" in "+to.Name, func(ctx context.Context) (bool, error) {
 				out, err := sdk.Client(to).GetItem(ctx, &dynamodb.GetItemInput{
 					TableName: &table, Key: key, ConsistentRead: aws.Bool(true),
 				})

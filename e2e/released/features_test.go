@@ -96,7 +96,7 @@ func startDev(t *testing.T, dir string) []*local.Region {
 func eventually(ctx context.Context, t *testing.T, what string, check func() error) {
 	t.Helper()
 	var last error
-	must.Succeed(t, local.Until(ctx, what, func(context.Context) (bool, error) {
+	must.Succeed(t, harness.Until(ctx, what, func(context.Context) (bool, error) {
 		// The deadline's own error would hide the reason.
 		if err := check(); err == nil || last == nil || ctx.Err() == nil {
 			last = err

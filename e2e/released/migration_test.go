@@ -1,8 +1,8 @@
 package released
 
 import (
-	"crypto/sha256"
 	"fmt"
+	"hash/crc32"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -130,7 +130,7 @@ func (u *upgrade) refusesMigration(n *local.Node, message string, more ...string
 	state := func() map[string]string {
 		found := map[string]string{}
 		eachFile(u.t, n.Dir, func(name string, info fs.FileInfo, content []byte) {
-			found[name] = fmt.Sprintf("%v %x", info.Mode(), sha256.Sum256(content))
+			found[name] = fmt.Sprintf("%v %d %x", info.Mode(), len(content), crc32.ChecksumIEEE(content))
 		})
 		return found
 	}

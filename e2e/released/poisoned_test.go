@@ -58,7 +58,9 @@ func TestPoisonedDirectories(t *testing.T) {
 			p.items[fmt.Sprint(i)] = map[string]types.AttributeValue{"g": repeatedString("short", 1)}
 		}
 		t.Run(p.name+"/start", func(t *testing.T) { p.run(t, false) })
-		t.Run(p.name+"/recover", func(t *testing.T) { p.run(t, true) })
+		if !testing.Short() || p.name == "index-key" || p.name == "lock" {
+			t.Run(p.name+"/recover", func(t *testing.T) { p.run(t, true) })
+		}
 	}
 }
 
@@ -83,7 +85,7 @@ func (p poisoned) run(t *testing.T, recoverFirst bool) {
 	// The long key is the one that the interrupted transaction has locked.
 	client := sdk.Client(d.Regions[0])
 	for _, key := range append(slices.Collect(maps.Keys(p.items)), strings.Repeat("k", 2048)) {
-		must.Succeed(t, local.Until(ctx, "a deletion", func(ctx context.Context) (bool, error) {
+		must.Succeed(t, harness.Until(ctx, "a deletion", func(ctx context.Context) (bool, error) {
 			_, err := client.DeleteItem(ctx, &dynamodb.DeleteItemInput{
 				TableName: aws.String("trial"), Key: map[string]types.AttributeValue{"p": repeatedString(key, 1)},
 			})
@@ -99,7 +101,7 @@ func (p poisoned) run(t *testing.T, recoverFirst bool) {
 func (p poisoned) await(ctx context.Context, t *testing.T, r *local.Region, want poisonedItems, indexed int32) {
 	t.Helper()
 	client := sdk.Client(r)
-	must.Succeed(t, local.Until(ctx, fmt.Sprint(len(want), " items in ", r.Name), func(ctx context.Context) (bool, error) {
+	must.Succeed(t, harness.Until(ctx, fmt.Sprint(len(want), " items in ", r.Name), func(ctx context.Context) (bool, error) {
 		got := poisonedItems{}
 		pages := dynamodb.NewScanPaginator(client, &dynamodb.ScanInput{TableName: aws.String("trial"), ConsistentRead: aws.Bool(true)})
 		for pages.HasMorePages() {
@@ -117,7 +119,7 @@ func (p poisoned) await(ctx context.Context, t *testing.T, r *local.Region, want
 	if p.indexed == 0 {
 		return
 	}
-	must.Succeed(t, local.Until(ctx, fmt.Sprint(indexed, " items in the index"), func(ctx context.Context) (bool, error) {
+	must.Succeed(t, harness.Until(ctx, fmt.Sprint(indexed, " items in the index"), func(ctx context.Context) (bool, error) {
 		out, err := client.Scan(ctx, &dynamodb.ScanInput{TableName: aws.String("trial"), IndexName: aws.String("by-g")})
 		return err == nil && out.Count == indexed, err
 	}))

@@ -11,7 +11,11 @@ import (
 // A region is recovered from the one remaining disk of a released version.
 func TestRecover(t *testing.T) {
 	t.Parallel()
-	for _, archive := range []string{"07ee965", "07ee965-killed"} {
+	archives := []string{"07ee965-killed", "07ee965"}
+	if testing.Short() {
+		archives = archives[:1]
+	}
+	for _, archive := range archives {
 		t.Run(archive, func(t *testing.T) {
 			t.Parallel()
 			dir := harness.Dir(t)

@@ -19,6 +19,7 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/cli/operations"
 	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/cmd/tools/local"
+	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/admin"
 )
@@ -80,7 +81,7 @@ func backfillUnderWrites(ctx context.Context, table string, from, to *local.Regi
 	if err != nil || w.Failed() > 0 {
 		return errors.Join(err, fmt.Errorf("the backfill of %s: %v", table, w))
 	}
-	return local.Until(ctx, "the writes to "+table, func(ctx context.Context) (bool, error) {
+	return harness.Until(ctx, "the writes to "+table, func(ctx context.Context) (bool, error) {
 		err := w.Check(ctx, sdk.Client(to))
 		return err == nil, err
 	})
@@ -100,7 +101,7 @@ func (u *upgrade) expiresAndListsConflicts(table string) {
 	}
 	for _, r := range regions {
 		client, key := sdk.Client(r), map[string]types.AttributeValue{sdk.PK: &types.AttributeValueMemberS{Value: r.Name}}
-		must.Succeed(t, local.Until(ctx, "an item to expire in "+r.Name, func(ctx context.Context) (bool, error) {
+		must.Succeed(t, harness.Until(ctx, "an item to expire in "+r.Name, func(ctx context.Context) (bool, error) {
 			out, err := client.GetItem(ctx, &dynamodb.GetItemInput{TableName: &table, Key: key, ConsistentRead: aws.Bool(true)})
 			return err == nil && out.Item == nil, err
 		}))

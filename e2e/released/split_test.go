@@ -27,7 +27,7 @@ func split(ctx context.Context, t *testing.T, r *local.Region, table string) {
 	n := r.Nodes[0]
 	list, err := harness.Partitions(ctx, n, table)
 	must.Succeed(t, err)
-	must.Succeed(t, local.Until(ctx, "the split of "+table+" in "+r.Name, func(ctx context.Context) (bool, error) {
+	must.Succeed(t, harness.Until(ctx, "the split of "+table+" in "+r.Name, func(ctx context.Context) (bool, error) {
 		err := harness.Split(ctx, n, table, len(list.Partitions)+2)
 		if err != nil && !strings.Contains(err.Error(), "cluster version") {
 			return false, &local.GiveUp{Reason: err.Error()}

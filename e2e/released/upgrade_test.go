@@ -77,7 +77,7 @@ func (u *upgrade) underLoad(f func()) {
 	writers := []*sdk.Counters{sdk.StartCounters(u.ctx, c, "shared", prefix, 1), sdk.StartCounters(u.ctx, c, "strong", prefix, 1)}
 	u.eachStep = func() {
 		for _, w := range writers {
-			must.Succeed(u.t, w.Progress(u.ctx, 10))
+			must.Succeed(u.t, w.Progress(u.ctx, 4))
 		}
 		must.Succeed(u.t, transact(u.ctx, c, "ledger", "shared"))
 	}

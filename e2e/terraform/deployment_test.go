@@ -70,7 +70,7 @@ func eventually(t *testing.T, what string, try func(ctx context.Context) error) 
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	check(t, local.Until(ctx, what, func(ctx context.Context) (bool, error) {
+	check(t, harness.Until(ctx, what, func(ctx context.Context) (bool, error) {
 		err := try(ctx)
 		return err == nil, err
 	}))
