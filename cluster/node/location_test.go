@@ -14,6 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/membership/datadir"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/e2e/sparse"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
@@ -39,7 +40,7 @@ func withOutdatedCopy(t *testing.T, test func(r *region, copied string)) {
 
 func (r *region) copyDirOf(id cluster.NodeID) string {
 	copied := r.t.TempDir()
-	if err := os.CopyFS(copied, os.DirFS(r.dirs[id])); err != nil {
+	if err := sparse.CopyDir(copied, r.dirs[id]); err != nil {
 		r.t.Fatal(err)
 	}
 	return copied

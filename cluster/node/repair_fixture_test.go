@@ -14,6 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/membership/clustertest"
 	"github.com/roundtabledb/roundtable/cluster/membership/finding"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/e2e/sparse"
 	"github.com/roundtabledb/roundtable/storage/seal"
 )
 
@@ -153,7 +154,7 @@ func withSingleNode(t *testing.T, keys []seal.Key, test func(*region)) {
 func (r *region) kill(id cluster.NodeID) {
 	image := r.t.TempDir()
 	synctest.Wait()
-	clustertest.Must(r.t, os.CopyFS(image, os.DirFS(r.dirs[id])))
+	clustertest.Must(r.t, sparse.CopyDir(image, r.dirs[id]))
 	r.stop(id)
 	r.dirs[id] = image
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/membership/datadir"
 	"github.com/roundtabledb/roundtable/cluster/membership/finding"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/e2e/sparse"
 	"github.com/roundtabledb/roundtable/storage/seal"
 )
 
@@ -37,7 +38,7 @@ func TestAnInterruptedVerificationIsNotRepeated(t *testing.T) {
 		r.logger = slog.New(slog.NewTextHandler(onLog(func(line string) {
 			if strings.Contains(line, "verifying all files") {
 				verifications++
-				clustertest.Must(r.t, os.CopyFS(killed, os.DirFS(r.dirs["a"])))
+				clustertest.Must(r.t, sparse.CopyDir(killed, r.dirs["a"]))
 			}
 		}), nil))
 		for _, dir := range []string{r.dirs["a"], r.dirs["a"], killed} {

@@ -15,6 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/membership/datadir"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/e2e/sparse"
 	"github.com/roundtabledb/roundtable/storage/engine"
 )
 
@@ -35,7 +36,7 @@ func (r *region) crash(id cluster.NodeID) {
 	state := filepath.Join(r.dirs[id], datadir.StateDir)
 	image := filepath.Join(r.t.TempDir(), "state")
 	synctest.Wait()
-	clustertest.Must(r.t, os.CopyFS(image, os.DirFS(state)))
+	clustertest.Must(r.t, sparse.CopyDir(image, state))
 	r.stop(id)
 	clustertest.Must(r.t, os.RemoveAll(state))
 	clustertest.Must(r.t, os.Rename(image, state))

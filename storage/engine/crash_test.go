@@ -17,6 +17,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
+	"github.com/roundtabledb/roundtable/e2e/sparse"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -115,7 +116,7 @@ func listing(t rapid.TB, dir string) string {
 // readSparse reads a file without the zeros at its end: a memtable's log is
 // mapped at its full size from the beginning.
 func readSparse(path string) ([]byte, error) {
-	b, err := os.ReadFile(path)
+	b, err := sparse.ReadFile(path)
 	for n := len(b) - len(zeros); n >= 0 && bytes.Equal(b[n:], zeros[:]); n -= len(zeros) {
 		b = b[:n]
 	}
@@ -276,7 +277,7 @@ func TestHoleBetweenMemtables(t *testing.T) {
 	if err := e.Checkpoint(); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.CopyFS(cut, os.DirFS(dir)); err != nil {
+	if err := sparse.CopyDir(cut, dir); err != nil {
 		t.Fatal(err)
 	}
 	const newer = "00002.mem"
@@ -325,7 +326,7 @@ func TestMissingFiles(t *testing.T) {
 	if err := e.Checkpoint(); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.CopyFS(filepath.Join(dir, "copy"), os.DirFS(filepath.Join(dir, "store"))); err != nil {
+	if err := sparse.CopyDir(filepath.Join(dir, "copy"), filepath.Join(dir, "store")); err != nil {
 		t.Fatal(err)
 	}
 	if err := e.Close(); err != nil {

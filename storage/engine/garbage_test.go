@@ -3,10 +3,11 @@ package engine
 import (
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/roundtabledb/roundtable/e2e/sparse"
 )
 
 func skipSync(string) error { return nil }
@@ -64,7 +65,7 @@ func TestIdleStoreReclaimsOverwrites(t *testing.T) {
 				}
 				if c.crash {
 					c.opts.Dir = t.TempDir()
-					if err := os.CopyFS(c.opts.Dir, os.DirFS(e.opts.Dir)); err != nil {
+					if err := sparse.CopyDir(c.opts.Dir, e.opts.Dir); err != nil {
 						t.Fatal(err)
 					}
 					mustClose(t, e)

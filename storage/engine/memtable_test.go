@@ -3,11 +3,11 @@ package engine
 import (
 	"fmt"
 	"math"
-	"os"
 	"strings"
 	"testing"
 
 	"github.com/roundtabledb/roundtable/e2e/must"
+	"github.com/roundtabledb/roundtable/e2e/sparse"
 )
 
 // crashWithFullMemtable writes nearly a memtable's worth, and returns a copy of the open store.
@@ -21,7 +21,7 @@ func crashWithFullMemtable(t *testing.T) (e *Engine, copied string) {
 		t.Fatalf("the memtable has %d bytes", size)
 	}
 	copied = t.TempDir()
-	must.Succeed(t, os.CopyFS(copied, os.DirFS(e.opts.Dir)))
+	must.Succeed(t, sparse.CopyDir(copied, e.opts.Dir))
 	return e, copied
 }
 

@@ -3,13 +3,13 @@ package engine
 import (
 	"bytes"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/roundtabledb/roundtable/e2e/sparse"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/seal"
 )
@@ -22,7 +22,7 @@ func onTheDisk(t *testing.T, dir, text string) bool {
 		t.Fatal(names, err)
 	}
 	for _, name := range names {
-		if b, err := os.ReadFile(name); err != nil {
+		if b, err := sparse.ReadFile(name); err != nil {
 			t.Fatal(err)
 		} else if bytes.Contains(b, []byte(text)) {
 			return true

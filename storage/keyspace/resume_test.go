@@ -3,11 +3,11 @@ package keyspace
 import (
 	"bytes"
 	"encoding/binary"
-	"os"
 	"slices"
 	"testing"
 	"testing/synctest"
 
+	"github.com/roundtabledb/roundtable/e2e/sparse"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/layout"
@@ -170,7 +170,7 @@ func TestLargeSnapshotResumesAfterACrash(t *testing.T) {
 		check(t, err)
 		keyspace := receive(r, loadAfter+5<<20).keyspace
 		synctest.Wait()
-		check(t, os.CopyFS(crashed, os.DirFS(dir)))
+		check(t, sparse.CopyDir(crashed, dir))
 		check(t, e.Close())
 
 		e, err = engine.Open(engine.Options{Dir: crashed})

@@ -1,10 +1,7 @@
 package machine
 
 import (
-	"bytes"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"pgregory.net/rapid"
 
+	"github.com/roundtabledb/roundtable/e2e/sparse"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/hlc"
@@ -244,7 +242,7 @@ func copyStore(t tester, from, to string) {
 		if err := os.RemoveAll(to); err != nil {
 			t.Fatal(err)
 		}
-		err := copyFiles(from, to)
+		err := sparse.CopyDir(to, from)
 		if listing(t, from) != before {
 			continue
 		}
@@ -270,29 +268,6 @@ func listing(t tester, dir string) string {
 	}
 	return b.String()
 }
-
-func copyFiles(from, to string) error {
-	return filepath.WalkDir(from, func(path string, d fs.DirEntry, err error) error {
-		target := filepath.Join(to, strings.TrimPrefix(path, from))
-		if err != nil || d.IsDir() {
-			return errors.Join(err, os.MkdirAll(target, 0o700))
-		}
-		b, err := os.ReadFile(path)
-		if err != nil {
-			return err
-		}
-		size := int64(len(b))
-		for n := len(b) - len(zeros); n >= 0 && bytes.Equal(b[n:], zeros[:]); n -= len(zeros) {
-			b = b[:n]
-		}
-		if err := os.WriteFile(target, b, 0o600); err != nil {
-			return err
-		}
-		return os.Truncate(target, size)
-	})
-}
-
-var zeros [4 << 10]byte
 
 // An entry whose writes exceed every limit of the engine's transactions is
 // still applied as a whole.

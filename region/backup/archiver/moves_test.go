@@ -12,6 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/raft/group"
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
+	"github.com/roundtabledb/roundtable/e2e/sparse"
 	"github.com/roundtabledb/roundtable/region/backup/archive"
 	"github.com/roundtabledb/roundtable/region/backup/archiver"
 	"github.com/roundtabledb/roundtable/region/backup/regionrestore"
@@ -249,7 +250,7 @@ func TestConfirmationIsRefusedAtTheCopyOfAnUnconfirmedRegion(t *testing.T) {
 		original.write(2, "moved")
 		synctest.Wait()
 		r.must(os.RemoveAll(c.source))
-		r.must(os.CopyFS(c.source, os.DirFS(c.dir)))
+		r.must(sparse.CopyDir(c.source, c.dir))
 		copied := r.start("eu")
 		copied.awaitConflict()
 		original.write(1, "later")

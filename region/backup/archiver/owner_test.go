@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -15,6 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/repair/recovery"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
+	"github.com/roundtabledb/roundtable/e2e/sparse"
 	"github.com/roundtabledb/roundtable/region/backup/archive"
 	"github.com/roundtabledb/roundtable/region/backup/archiver"
 	"github.com/roundtabledb/roundtable/region/process"
@@ -89,7 +89,7 @@ func (c *clone) run(t *testing.T, host string, test func(*rig, *clone)) {
 // copyDisk takes a snapshot of the running original.
 func (c *clone) copyDisk(r *rig) {
 	synctest.Wait()
-	r.must(os.CopyFS(c.dir, os.DirFS(c.source)))
+	r.must(sparse.CopyDir(c.dir, c.source))
 }
 
 // recoverDisk forces a recovery from a copy of the original's disk, which needs a checkpoint.
