@@ -17,8 +17,12 @@ func TestBuffersHaveTheLengthAskedFor(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var p buffers
 		var kept []*[]byte
-		for range 50 {
-			length := rapid.OneOf(rapid.IntRange(0, 600), rapid.IntRange(0, 1<<20), rapid.IntRange(1<<maxClass-1, 1<<maxClass+1)).Draw(t, "length")
+		lengths := rapid.OneOf(rapid.IntRange(0, 600), rapid.IntRange(0, 1<<20))
+		for i := range 50 {
+			if i == 47 { // only the last three have 16 MiB, which is slow to allocate
+				lengths = rapid.IntRange(1<<maxClass-1, 1<<maxClass+1)
+			}
+			length := lengths.Draw(t, "length")
 			b := p.Get(length)
 			if len(*b) != length {
 				t.Fatalf("%d bytes, not %d", len(*b), length)
