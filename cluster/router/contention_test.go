@@ -66,9 +66,10 @@ func (c contention) run(t *testing.T) (writes, reads *tally) {
 		}
 		var clients sync.WaitGroup
 		end := time.Now().Add(time.Minute)
-		repeat := func(outcomes *tally, request func() error) {
+		repeat := func(client int, outcomes *tally, request func() error) {
+			random := rand.New(rand.NewPCG(uint64(client), 0))
 			for time.Now().Before(end) {
-				time.Sleep(time.Millisecond + rand.N(time.Millisecond))
+				time.Sleep(time.Millisecond + time.Duration(random.Int64N(int64(time.Millisecond))))
 				if request() != nil {
 					outcomes.failed.Add(1)
 				} else if time.Now().Before(end) {
@@ -78,7 +79,7 @@ func (c contention) run(t *testing.T) (writes, reads *tally) {
 		}
 		for i := range c.writers {
 			clients.Go(func() {
-				repeat(writes, func() error {
+				repeat(i, writes, func() error {
 					cmds := b.move(0, 4, 1)
 					cmds[0].Command.Condition = nil
 					return failure(nodes[i%len(nodes)].Transact(t.Context(), cmds, nil))
@@ -87,7 +88,7 @@ func (c contention) run(t *testing.T) (writes, reads *tally) {
 		}
 		for i := range c.readers {
 			clients.Go(func() {
-				repeat(reads, func() error {
+				repeat(c.writers+i, reads, func() error {
 					_, err := b.balances(nodes[i%len(nodes)])
 					return err
 				})

@@ -32,6 +32,7 @@ type fakeAWS struct {
 	shards   []*fakeShard
 	calls    map[string]int
 	listings []time.Time
+	random   *rand.Rand
 
 	arn, replicaARN                     string
 	view, stream, ttl                   string
@@ -77,7 +78,10 @@ func itemOf(key int, value string) (it fakeItem) {
 func number(n int) string { return fmt.Sprintf(`{"N":"%d"}`, n) }
 
 func newFakeAWS(t *testing.T, name string) *fakeAWS {
-	return &fakeAWS{t: t, name: name, view: "NEW_IMAGE", stream: "1", items: map[int]string{}, calls: map[string]int{}, shards: []*fakeShard{{parent: -1, modulus: 1}}}
+	return &fakeAWS{
+		t: t, name: name, view: "NEW_IMAGE", stream: "1", items: map[int]string{}, calls: map[string]int{},
+		shards: []*fakeShard{{parent: -1, modulus: 1}}, random: rand.New(rand.NewPCG(1, 0)),
+	}
 }
 
 func (a *fakeAWS) client() *Client {
@@ -142,8 +146,11 @@ func (a *fakeAWS) RoundTrip(r *http.Request) (*http.Response, error) {
 		a.t.Errorf("%s.%s was sent to %s", api, operation, r.URL)
 	}
 	var out object
-	a.with(func() { out = a.answer(operation, in) })
-	if time.Sleep(rand.N(10 * time.Millisecond)); operation == "Scan" {
+	var latency time.Duration
+	a.with(func() {
+		out, latency = a.answer(operation, in), time.Duration(a.random.Int64N(int64(10*time.Millisecond)))
+	})
+	if time.Sleep(latency); operation == "Scan" {
 		time.Sleep(a.scanTime)
 	}
 	if err := r.Context().Err(); err != nil {
