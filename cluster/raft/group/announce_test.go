@@ -1,7 +1,6 @@
 package group
 
 import (
-	"fmt"
 	"sync"
 	"testing"
 	"time"
@@ -14,6 +13,22 @@ import (
 // patient makes Raft take its time to tell of commits.
 func patient(o *Options) { o.Tuning.CommitTimeout = 10 * time.Second }
 
+// withholding keeps Raft from reporting that a follower's last entry is committed, which
+// it otherwise does under some schedules. Announcements do not pass through it.
+type withholding struct{ *raft.InmemTransport }
+
+func (w withholding) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, reply *raft.AppendEntriesResponse) error {
+	request := *args
+	if last := args.PrevLogEntry + uint64(len(args.Entries)); last > 0 {
+		request.LeaderCommitIndex = min(args.LeaderCommitIndex, last-1)
+	}
+	return w.InmemTransport.AppendEntries(id, to, &request, reply)
+}
+
+func (withholding) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
+	return nil, raft.ErrPipelineReplicationNotSupported
+}
+
 // Followers apply the last commit before a pause soon, however long Raft would
 // wait to tell them, and the log is what it was.
 func TestFollowersHearOfTheLastCommit(t *testing.T) {
@@ -21,30 +36,24 @@ func TestFollowersHearOfTheLastCommit(t *testing.T) {
 		bubble(t, func(t *testing.T) {
 			n := newNet(t, 3, func(o *Options) {
 				patient(o)
+				o.Transport = withholding{o.Transport.(*raft.InmemTransport)}
 				if !announce {
 					o.Announce = nil
 				}
 			})
 			leader := n.leader()
 			time.Sleep(time.Minute)
-			// Raft sometimes sends one more request by chance, so one round proves nothing without Announce.
-			heard := true
-			var index uint64
-			for round := range 10 {
-				last := fmt.Sprint("last ", round)
-				leader.mustPropose("k", "first")
-				leader.mustPropose("k", last)
-				index = leader.group.LastIndex()
-				time.Sleep(2 * announceAfter)
-				for _, p := range n.followers(leader) {
-					heard = heard && p.get("k") == last
-					if p.group.LastIndex() != index {
-						t.Errorf("follower %v has entries up to %d, the leader to %d", p.id, p.group.LastIndex(), index)
-					}
+			leader.mustPropose("k", "first")
+			leader.mustPropose("k", "last")
+			index := leader.group.LastIndex()
+			time.Sleep(2 * announceAfter)
+			for _, p := range n.followers(leader) {
+				if heard := p.get("k") == "last"; heard != announce {
+					t.Errorf("announced %v, but follower %v has the last commit %v", announce, p.id, heard)
 				}
-			}
-			if heard != announce {
-				t.Errorf("announced %v, but all followers have the last commit %v", announce, heard)
+				if p.group.LastIndex() != index {
+					t.Errorf("follower %v has entries up to %d, the leader to %d", p.id, p.group.LastIndex(), index)
+				}
 			}
 			time.Sleep(time.Minute) // what was announced is not announced again
 			if leader.group.LastIndex() != index {
