@@ -41,6 +41,12 @@ type point struct {
 
 func (p point) String() string { return fmt.Sprintf("%v-%d", p.site, p.nth) }
 
+func (p point) caseName(v variant) string { return p.String() + "-" + v.name }
+
+func (p point) hasCase(name string) bool {
+	return slices.ContainsFunc(variantsOf(p.op), func(v variant) bool { return p.caseName(v) == name })
+}
+
 // A variant is a way to fail.
 type variant struct {
 	name       string

@@ -41,16 +41,13 @@ var phases = []phase{
 	{name: "send", has: []string{"read-values"}},
 }
 
-const (
-	// sampleEvery is the default of IOFAULT_EVERY.
-	sampleEvery = 300
-	// attempts is how often a case runs if it does not reach its operation.
-	attempts = 3
-)
+// attempts is how often a case of IOFAULT_EVERY runs if it does not reach its operation.
+const attempts = 3
 
-// TestSweep runs one in IOFAULT_EVERY cases, chosen by name, and the failed syncs of a compaction.
+// TestSweep runs fixedCases and the failed syncs of a compaction, each of which must reach its operation.
+// IOFAULT_EVERY adds one in that many of the other cases, chosen by name.
 func TestSweep(t *testing.T) {
-	s := &sweep{every: sampleEvery, counts: map[string][outcomes]int{}}
+	s := &sweep{counts: map[string][outcomes]int{}}
 	if text := os.Getenv("IOFAULT_EVERY"); text != "" {
 		var err error
 		if s.every, err = strconv.ParseUint(text, 10, 32); err != nil || s.every == 0 {
@@ -61,7 +58,7 @@ func TestSweep(t *testing.T) {
 	for _, p := range phases {
 		for _, disk := range []string{"plain", "encrypted"} {
 			t.Run(p.name+"-"+disk, func(t *testing.T) {
-				s.runPhase(t, p, &bench{binary: binary, phase: p.name, encrypted: disk == "encrypted"})
+				s.runPhase(t, p, &bench{binary: binary, phase: p.name, encrypted: disk == "encrypted"}, fixedCases[p.name+"-"+disk])
 			})
 		}
 	}
@@ -69,6 +66,7 @@ func TestSweep(t *testing.T) {
 }
 
 type sweep struct {
+	// every is IOFAULT_EVERY, or 0.
 	every uint64
 
 	mu sync.Mutex
@@ -76,9 +74,14 @@ type sweep struct {
 	counts map[string][outcomes]int
 }
 
-func (s *sweep) runPhase(t *testing.T, p phase, b *bench) {
+func (s *sweep) runPhase(t *testing.T, p phase, b *bench, fixed []string) {
 	b.setUp(t)
 	trace := p.trace(t, b)
+	for _, name := range fixed {
+		if !slices.ContainsFunc(trace, func(at point) bool { return at.hasCase(name) }) {
+			t.Errorf("the trace lacks the case %s: %v", name, trace)
+		}
+	}
 	var required []point
 	if p.name == "compaction" {
 		required = compactionSyncs(t, trace)
@@ -89,8 +92,9 @@ func (s *sweep) runPhase(t *testing.T, p phase, b *bench) {
 	defer cases.Wait()
 	for _, at := range trace {
 		for _, v := range variantsOf(at.op) {
-			name, isRequired := at.String()+"-"+v.name, slices.Contains(required, at)
-			if !isRequired && uint64(crc32.ChecksumIEEE([]byte(t.Name()+name)))%s.every != 0 {
+			name := at.caseName(v)
+			isRequired := slices.Contains(required, at) || slices.Contains(fixed, name)
+			if !isRequired && (s.every == 0 || uint64(crc32.ChecksumIEEE([]byte(t.Name()+name)))%s.every != 0) {
 				continue
 			}
 			slots <- struct{}{}
@@ -147,7 +151,7 @@ func compactionSyncs(t *testing.T, trace []point) []point {
 
 func (s *sweep) runCase(t *testing.T, b *bench, f fault, required bool) {
 	result, tr := b.try(t, f)
-	for i := 1; i < attempts && result == unreached; i++ {
+	for i := 1; i < attempts && result == unreached && !required; i++ {
 		result, tr = b.try(t, f)
 	}
 	s.count(result, "operation "+string(f.op), "phase "+b.phase, "total")
