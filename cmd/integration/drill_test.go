@@ -1,4 +1,4 @@
-package drill
+package integration
 
 import (
 	"bytes"
@@ -24,6 +24,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cmd/internal/compare"
+	"github.com/roundtabledb/roundtable/cmd/internal/drill"
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/backup/archive"
@@ -87,8 +88,8 @@ func (r *rig) recordsOldImages() bool {
 }
 
 // drill calls before ahead of each request, which fails if that does.
-func (r *rig) drill(ctx context.Context, table string, before func(restore.DrillStep) error) (*Report, error) {
-	return Drill{Table: table, Progress: &r.progress, Post: func(ctx context.Context, route string, cursor restore.DrillCursor) (reply restore.DrillReply, _ error) {
+func (r *rig) drill(ctx context.Context, table string, before func(restore.DrillStep) error) (*drill.Report, error) {
+	return drill.Drill{Table: table, Progress: &r.progress, Post: func(ctx context.Context, route string, cursor restore.DrillCursor) (reply restore.DrillReply, _ error) {
 		if err := before(restore.DrillStep(path.Base(route))); err != nil {
 			return reply, err
 		}
@@ -114,7 +115,7 @@ func (r *rig) drill(ctx context.Context, table string, before func(restore.Drill
 
 func undisturbed(restore.DrillStep) error { return nil }
 
-func (r *rig) fails(ctx context.Context, before func(restore.DrillStep) error, text string, leftovers int) *Report {
+func (r *rig) fails(ctx context.Context, before func(restore.DrillStep) error, text string, leftovers int) *drill.Report {
 	r.t.Helper()
 	report, err := r.drill(ctx, "orders", before)
 	if err == nil || !strings.Contains(err.Error(), text) || len(r.temporary()) != leftovers {

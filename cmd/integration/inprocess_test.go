@@ -1,4 +1,4 @@
-package inprocess
+package integration
 
 import (
 	"errors"
@@ -6,12 +6,13 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/roundtabledb/roundtable/cmd/tools/inprocess"
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
 // configOf returns what Open passes to configure, without assembling the node.
-func configOf(t *testing.T, d *Deployment, name string) (config process.Config) {
+func configOf(t *testing.T, d *inprocess.Deployment, name string) (config process.Config) {
 	t.Helper()
 	refused := errors.New("refused")
 	_, err := d.Open(name, func(c *process.Config) error {
@@ -25,7 +26,7 @@ func configOf(t *testing.T, d *Deployment, name string) (config process.Config) 
 }
 
 func TestTopology(t *testing.T) {
-	d := must.Get(New(Options{Nodes: []Node{
+	d := must.Get(inprocess.New(inprocess.Options{Nodes: []inprocess.Node{
 		{Name: "a", Region: "eu", Gossip: "10.0.0.1:7001"}, {Name: "b", Region: "eu", Gossip: "10.0.0.2:7001"}, {Name: "us", Region: "us"},
 	}}))
 	defer d.Close()
@@ -62,8 +63,8 @@ func (l *listener) Close() error {
 func TestPeerAddressesAreKeptAndReleased(t *testing.T) {
 	var requested []string
 	var opened []*listener
-	d := must.Get(New(Options{
-		Nodes: []Node{{Name: "a", Region: "eu"}, {Name: "b", Region: "us"}, {Name: "c", Region: "ap", Peer: "fixed"}},
+	d := must.Get(inprocess.New(inprocess.Options{
+		Nodes: []inprocess.Node{{Name: "a", Region: "eu"}, {Name: "b", Region: "us"}, {Name: "c", Region: "ap", Peer: "fixed"}},
 		Listen: func(address string) (net.Listener, error) {
 			requested = append(requested, address)
 			opened = append(opened, &listener{address: string(rune('0' + len(opened)))})
