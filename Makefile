@@ -30,7 +30,7 @@ TEST     = $(GO) test -vet=off $(if $(TIMES),-debug-actiongraph="$$(mktemp $(TIM
 # third less time without debug information and with rare garbage collection.
 # `make build` and `make demo` have the same settings, so that they and `make test` compile for each other.
 # So have `make sim` and `make replay`, which compile everything once more with their overlay.
-GATE         := build test test-core test-features test-integration test-race lint stress demo sim replay-run
+GATE         := build test test-features test-integration test-race lint stress demo sim replay-run
 GATE_GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -gcflags=all=-dwarf=false '-toolexec=env GOGC=off GOMEMLIMIT=1GiB'
 $(GATE): export GOFLAGS := $(GATE_GOFLAGS)
 $(GATE): export CGO_ENABLED := 0
@@ -38,7 +38,7 @@ $(GATE): export CGO_ENABLED := 0
 $(GATE): export RAPID_SEED := 1
 
 .DEFAULT_GOAL := help
-.PHONY: help build build-optimized setup test test-core test-features test-integration test-race stress soak lint race conformance sim model chaos bench pgo fuzz fuzz-short demo compose-demo image release install proto clean
+.PHONY: help build build-optimized setup test test-features test-integration test-race stress soak lint race conformance sim model chaos bench pgo fuzz fuzz-short demo compose-demo image release install proto clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -73,21 +73,14 @@ test-integration clients-test stress: export PATH := $(CURDIR)/$(STATE)/clients/
 SHM = $(shell grep ' /dev/shm ' /proc/mounts 2>/dev/null | grep -q noexec || df -Pk /dev/shm 2>/dev/null | awk 'NR == 2 && $$4 > 8e6 { print "/dev/shm" }')
 IN_MEMORY = TMPDIR="$(or $(TMPDIR),$(SHM),/tmp)"
 
-TEST_CORE = GOGC=400 $(TEST) -p $(TESTP) -timeout 20m $(addprefix ./,$(CORE))
-
 test: ## the quick package tests, conformance and a short simulation; needs only Go
 	@echo "== 1/3 download and compile"
 	@e2e/harness/retry.sh $(GO) mod download
 	@$(GO) build ./cmd/...
 	@echo "== 2/3 package tests and conformance"
-	@$(TEST_CORE)
+	@GOGC=400 $(TEST) -p $(TESTP) -timeout 20m $(addprefix ./,$(CORE))
 	@echo "== 3/3 a short simulation"
 	@SIM_SEEDS=1 $(TEST) -run '^TestSeeds$$' ./e2e/sim
-
-# .ci/run calls this instead of `make test`, whose other steps link the binary and the simulator as `make test-integration` does.
-test-core:
-	@e2e/harness/retry.sh $(GO) mod download
-	@$(TEST_CORE)
 
 # It does not use -short, with which property tests would run a fifth of their checks.
 test-features: ## the other package tests, among them features and recovery on whole regions; needs only Go
