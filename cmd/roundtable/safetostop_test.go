@@ -81,7 +81,7 @@ func TestShowRedundancy(t *testing.T) {
 	}}
 	unknown := status.Partitions{Count: 3, First: []status.Partition{{Group: 1, Reason: "none of its peers answered"}}}
 	for want, r := range map[string]status.Redundancy{
-		"unknown, because this node's release does not check it\n": {},
+		"unknown, 0 partitions checked\n": {},
 		"ok, 1 partition checked\nSurviving the loss of a node takes three nodes. Needed now: a\n": {
 			Partitions: 1, CriticalNodes: []status.Critical{{Name: "a", Unavoidable: true, Partitions: one}},
 		},

@@ -17,8 +17,6 @@ func showRedundancy(w io.Writer, r status.Redundancy, zone string) {
 	switch {
 	case r.Unchecked != "":
 		fmt.Fprintf(w, "\nRedundancy: unknown, because %s\n", r.Unchecked)
-	case r.Partitions == 0:
-		fmt.Fprintln(w, "\nRedundancy: unknown, because this node's release does not check it")
 	case r.Healthy():
 		fmt.Fprintf(w, "\nRedundancy: ok, %s checked\n", plural(r.Partitions, "partition"))
 	default:
