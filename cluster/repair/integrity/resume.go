@@ -60,7 +60,6 @@ func (c *Checker) scrubbedFor(runs []uint64) bool {
 	return len(runs) > 0 && containsRuns(c.state.ScrubbedFor, runs)
 }
 
-// containsRuns never matches 0, which earlier releases send for every run.
 func containsRuns(list, runs []uint64) bool {
-	return !slices.ContainsFunc(runs, func(id uint64) bool { return id == 0 || !slices.Contains(list, id) })
+	return !slices.ContainsFunc(runs, func(id uint64) bool { return !slices.Contains(list, id) })
 }

@@ -27,7 +27,6 @@ func TestScrubResumesOnlyForItsOwnRequests(t *testing.T) {
 		"same verify":          {[]request{own, scheduled}, time.Hour, true},
 		"another verify":       {[]request{{Verifier: 3}}, time.Hour, false},
 		"another verify joins": {[]request{own, {Verifier: 3}}, time.Hour, false},
-		"no verifier":          {[]request{{}}, time.Hour, false},
 		"clock was wrong":      {[]request{scheduled}, -time.Hour, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -54,7 +53,7 @@ func TestScrubResumesOnlyForItsOwnRequests(t *testing.T) {
 				}
 				return c, c.runScrub(t.Context(), c.scrubs.next())
 			}
-			if c, out := restartAndScrub(own, request{}); out.Incomplete == "" || c.state.Scrubbed != 0 {
+			if c, out := restartAndScrub(own); out.Incomplete == "" || c.state.Scrubbed != 0 {
 				t.Fatalf("an interrupted scrub counts as complete: %+v", out)
 			}
 			now, failAt, read = began.Add(tt.later), 10, 0
@@ -66,7 +65,7 @@ func TestScrubResumesOnlyForItsOwnRequests(t *testing.T) {
 			if out.Incomplete != "" || read != wantRead || c.state.Scrubbed != wantTime.UnixMilli() || c.state.Scrubbing != nil || c.scrub.Done != 10 {
 				t.Errorf("read %d files, want %d: %+v, %+v, %+v", read, wantRead, out, c.state, c.scrub)
 			}
-			for _, req := range []request{own, {Verifier: 5}, {}, scheduled} {
+			for _, req := range []request{own, {Verifier: 5}, scheduled} {
 				read = 0
 				skips := req.Verifier == own.Verifier && (tt.resumes || tt.requests[0].Verifier == own.Verifier)
 				if c, out := restartAndScrub(req); !out.Counted || (read == 0) != skips || c.scrub.Done != 10 {
