@@ -90,7 +90,7 @@ func (rb *Rebalancer) markBusy(r *placement.Region, snapshot status.GroupSnapsho
 	}
 }
 
-// usableBytes is the space that a node has for new peers. Older releases report only what is free.
+// usableBytes is the space that a node has for new peers. One that failed to measure it reports only what is free.
 func usableBytes(disk status.Disk) int64 {
 	return int64(min(*cmp.Or(disk.UsableBytes, &disk.FreeBytes), 1<<62))
 }

@@ -1,7 +1,7 @@
-// Package rebalance moves peers and leaders between nodes, and decommissions nodes.
+// Package rebalance starts the moves of peers and leaders that package placement plans, and decommissions nodes.
 //
 // Peers move when their node is down for long, is decommissioned, has lost its disk, shares a zone
-// with another peer, or has more writes, bytes or peers than others. Package placement decides. A move
+// with another peer, or has more writes, bytes or peers than others. A move
 // only changes the catalog; package reconcile carries it out.
 package rebalance
 
