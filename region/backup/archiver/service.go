@@ -1,5 +1,6 @@
 // Package archiver uploads the snapshots and changes of tables to the archive, for on-demand backups,
-// point-in-time recovery (PITR) and the system backups of deleted tables. See docs/design/backups.md.
+// point-in-time recovery (PITR) and the system backups of deleted tables. It also schedules the deletion
+// of expired objects. See docs/design/backups.md.
 package archiver
 
 import (
