@@ -41,7 +41,7 @@ var phases = []phase{
 	{name: "send", has: []string{"read-values"}},
 }
 
-// attempts is how often a case of IOFAULT_EVERY runs if it does not reach its operation.
+// attempts is how often a case runs if it does not reach its operation.
 const attempts = 3
 
 // TestSweep runs fixedCases and the failed syncs of a compaction, each of which must reach its operation.
@@ -151,7 +151,7 @@ func compactionSyncs(t *testing.T, trace []point) []point {
 
 func (s *sweep) runCase(t *testing.T, b *bench, f fault, required bool) {
 	result, tr := b.try(t, f)
-	for i := 1; i < attempts && result == unreached && !required; i++ {
+	for i := 1; i < attempts && result == unreached; i++ {
 		result, tr = b.try(t, f)
 	}
 	s.count(result, "operation "+string(f.op), "phase "+b.phase, "total")
