@@ -113,7 +113,7 @@ var fuzzTarget = regexp.MustCompile(`(?m)^func (Fuzz\w*)\(`)
 var soakOnly = regexp.MustCompile(`(?m)^\s*(harness\.SoakOnly\(t\)$|if .*testing\.Short\(\))`)
 
 // virtualTime matches the imports through which a test runs under testing/synctest.
-var virtualTime = regexp.MustCompile(`(testing/synctest|e2e/processtest|internal/clustertest)"`)
+var virtualTime = regexp.MustCompile(`(testing/synctest|e2e/processtest|membership/clustertest)"`)
 
 func findTargets(ctx context.Context) (targets, error) {
 	var t targets
