@@ -121,6 +121,23 @@ func TestDrainSurvivesPauseRescanAndRestart(t *testing.T) {
 	}, tuned(func(c *config) { c.MaxBacklog = 1 << 10 }))
 }
 
+// A replica that is removed before it learns of its deletion rejoins to deliver its unsent writes.
+func TestRemovedReplicaRejoinsToDrain(t *testing.T) {
+	inWorld(t, three[:2], func(t *testing.T, w *world) {
+		w.found("amber", "birch")
+		// amber's name sorts first, so birch only consents, and the request is lost with the connection.
+		w.must(w.deleteReplica("amber", "birch"))
+		w.isolate("birch", true)
+		w.await("amber has removed birch", func() bool { return !w.member("amber", "birch").Present })
+		w.fill("birch", 5)
+		w.isolate("birch", false)
+		w.expectNoLoss("birch")
+		if n := len(w.regions["amber"].held()); n != 5 {
+			t.Errorf("amber has %d of birch's 5 items", n)
+		}
+	})
+}
+
 func TestDrainWaitsForTransactions(t *testing.T) {
 	inWorld(t, three[:2], func(t *testing.T, w *world) {
 		w.found("amber", "birch")
