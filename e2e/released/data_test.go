@@ -60,6 +60,7 @@ func TestDataOpens(t *testing.T) {
 			want := recorded(t, archive.name)
 			for _, r := range d.Regions {
 				awaitItems(ctx, t, r, want)
+				awaitItemCounts(ctx, t, r, "types")
 			}
 			split(ctx, t, d.Regions[0], "types")
 			awaitItems(ctx, t, d.Regions[0], want)

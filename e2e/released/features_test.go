@@ -105,7 +105,7 @@ func eventually(ctx context.Context, t *testing.T, what string, check func() err
 	}))
 }
 
-// await waits until a region has the recorded items and descriptions.
+// await waits until a region has the recorded items and descriptions, and reports their counts.
 func (c *contents) await(ctx context.Context, t *testing.T, r *local.Region) {
 	t.Helper()
 	if len(c.Items["orders"]) == 0 || len(c.indexes("orders")) == 0 {
@@ -115,6 +115,7 @@ func (c *contents) await(ctx context.Context, t *testing.T, r *local.Region) {
 	eventually(ctx, t, "the items in "+r.Name, func() error { return c.checkItems(ctx, client) })
 	for table := range c.Items {
 		eventually(ctx, t, "the description of "+table, func() error { return c.checkDescription(ctx, r, table) })
+		awaitItemCounts(ctx, t, r, table)
 	}
 }
 
@@ -271,7 +272,7 @@ func (c describeCall) check(ctx context.Context, r *local.Region, want any, opti
 	if err != nil {
 		return err
 	}
-	// Sizes and shards vary, and the SDK that made the record does not know the last two.
+	// awaitItemCounts checks the counts. Sizes and shards vary, and the SDK that made the record does not know the last two.
 	unrecorded := ignore("ItemCount", "TableSizeBytes", "IndexSizeBytes", "Shards", "TableThroughputModeSummary", "DisassociationProtectionEnabled")
 	return compare(c.target+" in "+r.Name, want, got, append(options, unrecorded)...)
 }
