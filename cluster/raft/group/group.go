@@ -69,6 +69,9 @@ type Options struct {
 	// Transport reaches the other peers. Close closes it. It delivers no answer
 	// for entries that are not durable in Log.
 	Transport raft.Transport
+	// Pauser pauses this peer through Transport while it is an idle leader. Without
+	// it the group never hibernates.
+	Pauser Pauser
 	// Checkpoint returns when everything that the machine had applied at the
 	// time of the call is durable and SetDurable has been told. Log entries are
 	// kept until then. The default never lets the log be cut.
@@ -246,7 +249,6 @@ func Start(o Options) (*Group, error) {
 	}
 	g.leadership.Store(&leadership{changed: make(chan struct{})})
 	g.withheld.Store(o.LogOnly)
-	g.hibernation.pauser, _ = o.Transport.(Pauser)
 	g.queue.limits = o.Tuning.queueLimits()
 	g.snapshots = newSnapshotStore(o.Machine)
 	if o.Faults.ReplayLog {
@@ -294,7 +296,7 @@ func (g *Group) startRaft() error {
 		close(g.stopping)
 		cancel(ErrClosed)
 		g.applied.close()
-		g.hibernation.stop()
+		g.stopHibernation()
 		return r.Shutdown()
 	})
 	close(g.started)

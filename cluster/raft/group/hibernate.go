@@ -14,8 +14,7 @@ import (
 // paused, and the followers' election timers are suspended for as long as the host confirms that
 // the leader is there. Only timing changes, so a mistake here can cost an election but no data.
 
-// Pauser is a transport that can pause a leader: in production a transport.GroupTransport.
-// Groups with other transports never hibernate.
+// Pauser pauses a leader's Raft instance: in production the group's transport.GroupTransport.
 type Pauser interface {
 	Pause(followers []cluster.PeerID) bool
 	Paused() bool
@@ -30,8 +29,6 @@ const suspendedTimeout = 10 * 365 * 24 * time.Hour
 const inheritIdleFor = 10 * time.Second
 
 type hibernation struct {
-	pauser Pauser // nil if the transport is none
-
 	sync.Mutex
 	// written is when the leader last proposed commands.
 	written time.Time
@@ -95,7 +92,7 @@ func (g *Group) Idle() (End, bool) {
 func (g *Group) idleLocked() (End, bool) {
 	h, after := &g.hibernation, g.opts.Tuning.HibernateAfter
 	term, leads := g.Leading()
-	if !leads || h.pauser == nil || h.holds > 0 || after < 0 || time.Since(h.written) < after {
+	if !leads || g.opts.Pauser == nil || h.holds > 0 || after < 0 || time.Since(h.written) < after {
 		return End{}, false
 	}
 	last := g.raft.LastIndex()
@@ -109,12 +106,12 @@ func (g *Group) Hibernate(at End, followers []cluster.PeerID) bool {
 	h.Lock()
 	defer h.Unlock()
 	end, idle := g.idleLocked()
-	return idle && end == at && h.pauser.Pause(followers)
+	return idle && end == at && g.opts.Pauser.Pause(followers)
 }
 
 // Hibernating reports whether this peer is a paused leader.
 func (g *Group) Hibernating() bool {
-	return g.hibernation.pauser != nil && g.hibernation.pauser.Paused()
+	return g.opts.Pauser != nil && g.opts.Pauser.Paused()
 }
 
 // Wake resumes a hibernating leader. It does not block.
@@ -124,7 +121,7 @@ func (g *Group) Wake() { g.resume(true) }
 func (g *Group) WakeWithoutQuorum() { g.resume(false) }
 
 func (g *Group) resume(renewLease bool) {
-	if p := g.hibernation.pauser; p != nil {
+	if p := g.opts.Pauser; p != nil {
 		p.Resume(renewLease)
 	}
 }
@@ -214,11 +211,10 @@ func (h *hibernation) confirmedWithin(d time.Duration) bool {
 	return time.Since(h.confirmed) <= d
 }
 
-// stop releases a paused leader and a follower's timer when the group stops.
-func (h *hibernation) stop() {
-	if h.pauser != nil {
-		h.pauser.Resume(false)
-	}
+// stopHibernation releases a paused leader and a follower's timer when the group stops.
+func (g *Group) stopHibernation() {
+	g.resume(false)
+	h := &g.hibernation
 	h.Lock()
 	defer h.Unlock()
 	if h.expiry != nil {

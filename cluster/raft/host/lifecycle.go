@@ -206,7 +206,7 @@ func (h *Host) start(p prepared) error {
 	})
 	g, err := group.Start(group.Options{
 		ID: p.id, Peer: p.self,
-		Machine: p.partition, Log: p.log, Transport: facade,
+		Machine: p.partition, Log: p.log, Transport: facade, Pauser: facade,
 		LogOnly: withheld, Damage: p.damage(),
 		Checkpoint: h.checkpoints.next,
 		Progress:   h.progressOf(p.id),
