@@ -62,7 +62,9 @@ var visits = map[string]func(t *testing.T, endpoint string, c known.Client){
 	"AWS CLI": func(t *testing.T, endpoint string, c known.Client) {
 		needs(t, "the AWS CLI", "aws", "--version")
 		program(t, nil, "sh", "-e", c.Shown, endpoint)
-		program(t, nil, "sh", "-e", "testdata/cli_pages.sh", endpoint)
+		if !testing.Short() {
+			program(t, nil, "sh", "-e", "testdata/cli_pages.sh", endpoint)
+		}
 	},
 	"@aws-sdk/client-dynamodb":   javascript,
 	"@aws-sdk/lib-dynamodb":      javascript,

@@ -79,10 +79,12 @@ func TestDemo(t *testing.T) {
 	inside, outside := d.client("eu-west-1", 2), d.client("us-east-1", 1)
 	table := onlyTable(t, outside)
 	d.checkRouting(table)
-	d.runGuide()
 
-	// The tutorial's warehouse loads while the faults below run.
-	finishTutorial := d.startTutorial()
+	finishTutorial := func() {}
+	if !testing.Short() { // both call the AWS CLI many times
+		d.runGuide()
+		finishTutorial = d.startTutorial() // its warehouse loads while the faults below run
+	}
 
 	d.script(time.Minute, "region.sh", "cut", "eu-west-1")
 	if networks := d.networks("eu-west-1-b"); strings.Contains(networks, "wan") {

@@ -48,7 +48,11 @@ func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 func TestReadme(t *testing.T) {
 	t.Parallel()
 	needClients(t)
-	blocks := readPages(t, developerPages)
+	pages := developerPages
+	if testing.Short() {
+		pages = smokePages
+	}
+	blocks := readPages(t, pages)
 	d := developersDesk(t)
 	second := d.terminal()
 	ports := choosePorts(t, blocks)

@@ -17,6 +17,8 @@ var (
 		"docs/develop/export.md", "docs/operate/cloudwatch.md", "docs/operate/auto-scaling.md", "docs/operate/advise.md",
 		"docs/operate/hot-keys.md", "docs/operate/throttling.md", "docs/regions/attribute-merge.md", "docs/develop/vector-search.md", "docs/develop/bulk-put.md",
 	}
+	// The gate runs only these, because each call of the AWS CLI takes about a second of CPU time.
+	smokePages    = []string{"README.md", "docs/operate/backups.md"}
 	operatorPages = []string{
 		"docs/operate/machines.md", "docs/operate/production.md", "docs/operate/security.md", "docs/operate/encryption.md", "docs/operate/access-control.md", "docs/operate/monitoring.md",
 		"docs/develop/streams.md", "docs/operate/scaling.md", "docs/operate/kubernetes.md",

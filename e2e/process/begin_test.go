@@ -48,8 +48,9 @@ func TestInPlaceOfDynamoDBLocal(t *testing.T) {
 	}
 }
 
-// The demo leaves nothing behind.
+// The demo leaves nothing behind. In the gate, e2e/manual runs the same tour without --once.
 func TestDemo(t *testing.T) {
+	harness.SoakOnly(t)
 	port := harness.ClaimPorts(t).Next(t)
 	ctx := within(t, 3*time.Minute)
 	data := filepath.Join(harness.Dir(t), "demo")

@@ -24,7 +24,9 @@ import (
 )
 
 // The deployment that `roundtable chaos` starts recovers from its faults, loses no data, and is removed afterwards.
+// Its counts depend on when the faults strike, so the gate runs only TestChaosElsewhere.
 func TestChaos(t *testing.T) {
+	harness.SoakOnly(t)
 	dir := harness.Dir(t)
 	r := runChaos(t, true, "--duration", "4s", "--faults", "kill,cut,clock", "--seed", "2", "--dir", dir)
 	if r.Acknowledged == 0 || r.Operations == 0 || r.Transactions == 0 || r.Increments == 0 || r.MergedIncrements == 0 || r.Items == 0 || len(r.Faults) == 0 || r.Lag.Max == 0 {
