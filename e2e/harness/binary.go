@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime/debug"
 	"testing"
 )
 
@@ -16,6 +17,7 @@ const (
 // Main builds the binary unless there is one, runs a package's tests and
 // returns the code to exit with.
 func Main(m *testing.M) int {
+	debug.SetGCPercent(400) // not with GOGC, which nodes would inherit
 	if os.Getenv(binaryVariable) != "" {
 		return m.Run()
 	}
