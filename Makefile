@@ -27,11 +27,11 @@ TEST     = $(GO) test -vet=off $(if $(TIMES),-debug-actiongraph="$$(mktemp $(TIM
 
 # The steps of .ci/run share their build settings, so that each package is compiled once: for the
 # tests, the linters, the binary under test and earlier releases. The compiler and linker need a
-# third less time without debug information and with rare garbage collection.
+# third less time without debug information and with rare garbage collection. The tag is that of releases.
 # `make build` and `make demo` have the same settings, so that they and `make test` compile for each other.
 # So have `make sim` and `make replay`, which compile everything once more with their overlay.
 GATE         := build test test-features test-integration test-race lint stress demo sim replay-run
-GATE_GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -gcflags=all=-dwarf=false '-toolexec=env GOGC=off GOMEMLIMIT=1GiB'
+GATE_GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -tags=grpcnotrace -gcflags=all=-dwarf=false '-toolexec=env GOGC=off GOMEMLIMIT=1GiB'
 $(GATE): export GOFLAGS := $(GATE_GOFLAGS)
 $(GATE): export CGO_ENABLED := 0
 # Property tests get the same inputs in every run; `make soak` tries others. The test cache ignores this variable.
@@ -144,7 +144,7 @@ setup-conda:
 lint: ## vet, staticcheck on new files, and a check of the PGO profile
 	$(GO) vet ./...
 	$(GO) -C $(GO_KIT) vet .
-	$(GO) vet -tags bench ./e2e/bench/...
+	$(GO) vet -tags bench,grpcnotrace ./e2e/bench/...
 	e2e/tidy/staticcheck.sh
 	$(GO) tool preprofile -i $(PROFILE) >/dev/null
 

@@ -151,8 +151,8 @@ func TestGoKitHasNoDependencies(t *testing.T) {
 	}
 }
 
-// What is released or measured is built with the profile, and without gRPC's debug pages. The other
-// targets share the tests' build instead.
+// What is released or measured is built with the profile and the release's tag. The other targets share
+// the tests' build instead, whose settings are in GOFLAGS.
 func TestBuildTags(t *testing.T) {
 	t.Parallel()
 	const profile = "cmd/roundtable/release.pgo"

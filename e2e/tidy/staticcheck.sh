@@ -7,7 +7,7 @@ cd "$(dirname "$0")/../.."
 export GOGC=${GOGC:-400}
 
 status=0
-found=$(go tool -modfile=e2e/tidy/tools.mod staticcheck -tags bench ./... 2>&1) || status=$?
+found=$(go tool -modfile=e2e/tidy/tools.mod staticcheck -tags bench,grpcnotrace ./... 2>&1) || status=$?
 finding='^[^ :]+\.go:[0-9]+:'
 if [ "$status" -gt 1 ] || { [ "$status" = 1 ] && ! grep -qE "$finding" <<<"$found"; }; then
   echo "$found" >&2
