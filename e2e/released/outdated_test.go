@@ -27,6 +27,7 @@ func startOutdated(t *testing.T, o local.Options) *upgrade {
 	binary := outdated.binary(t)
 	o.Args = append(o.Args, "--shutdown-delay=0s")
 	u := newUpgrade(t, harness.New(t, o))
+	u.outdated = binary
 	must.Succeed(t, local.Restart(u.ctx, withBinary(binary, u.Nodes()...)...))
 	u.awaitVersion(outdated.clusterVersion)
 	return u

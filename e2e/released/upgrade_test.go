@@ -31,8 +31,8 @@ type upgrade struct {
 	*local.Deployment
 	t   *testing.T
 	ctx context.Context
-	// previous and current are the two binaries.
-	previous, current string
+	// These are the binaries. Only startOutdated sets the first, and only startPrevious the second.
+	outdated, previous, current string
 	// heldByFlag are the nodes that get holdFlag with this build.
 	heldByFlag []*local.Node
 	// eachStep is called whenever replace has stopped or started a node.
@@ -146,8 +146,12 @@ func (u *upgrade) awaitStrongVersion() {
 
 // awaitStatus waits until `roundtable status` prints a line.
 func (u *upgrade) awaitStatus(n *local.Node, line string) {
+	binary := u.current
+	if n.Binary == u.outdated { // this build does not read its status
+		binary = u.outdated
+	}
 	eventually(u.ctx, u.t, line, func() error {
-		out, err := exec.CommandContext(u.ctx, u.current, "status", "--endpoint", "http://"+n.Operations).CombinedOutput()
+		out, err := exec.CommandContext(u.ctx, binary, "status", "--endpoint", "http://"+n.Operations).CombinedOutput()
 		if err != nil || !strings.Contains(string(out), line) {
 			return fmt.Errorf("status of %s: %v\n%s", n.Name(), err, out)
 		}
