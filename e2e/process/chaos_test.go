@@ -13,7 +13,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -66,14 +65,13 @@ func TestChaosElsewhere(t *testing.T) {
 		t.Errorf("%v are left", tables.TableNames)
 	}
 
-	// A proxy occasionally acknowledges a write without forwarding it.
+	// A proxy acknowledges every PutItem without forwarding it.
 	behind, err := url.Parse(endpoint)
 	must(t, err)
-	var writes atomic.Int64
 	proxy := httputil.NewSingleHostReverseProxy(behind)
 	proxy.ErrorLog = log.New(io.Discard, "", 0) // clients leave in the end
 	forgetful := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if strings.HasSuffix(r.Header.Get("X-Amz-Target"), ".PutItem") && writes.Add(1)%50 == 0 {
+		if strings.HasSuffix(r.Header.Get("X-Amz-Target"), ".PutItem") {
 			w.Header().Set("Content-Type", "application/x-amz-json-1.0")
 			_, _ = w.Write([]byte("{}"))
 			return
