@@ -106,7 +106,7 @@ func (s *tableSplit) splitLargest(ctx context.Context) error {
 			s.partitions = count + 1
 		}
 		if count >= s.partitions {
-			s.print(s.out, "has %d partitions", count)
+			s.print(s.out, "has %s", plural(count, "partition"))
 			return nil
 		}
 		groups := nextSplits(list.Partitions, s.partitions-count)
