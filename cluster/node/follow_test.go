@@ -9,6 +9,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
 // counts is how many requests of each method went between nodes.
@@ -153,5 +154,40 @@ func TestAFollowerThatIsBehindAnswersNothing(t *testing.T) {
 			t.Errorf("%d questions", n)
 		}
 		behind.Clear()
+	})
+}
+
+// A peer that is moved or rebuilt can close between a read's choice of it and the read itself.
+func TestEventualReadsPassOverAClosedPeer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRegion(t)
+		defer r.stopAll()
+		r.start(3, abc...)
+		r.table("a", "orders")
+		const items = 30
+		for i := range items {
+			r.put("a", "orders", fmt.Sprint(i), "value")
+		}
+		time.Sleep(time.Second)
+		closed := 0
+		for id, leader := range r.leaders("orders") {
+			if g, _ := r.nodes["a"].Host().Group(id); leader != "a" {
+				g.Machine().Close()
+				closed++
+			}
+		}
+		if closed == 0 {
+			t.Fatal("node a leads every partition")
+		}
+		for i := range items {
+			if got := r.read("a", "orders", fmt.Sprint(i), false); got != "value" {
+				t.Errorf("item %d is %q", i, got)
+			}
+		}
+		router := r.nodes["a"].Router()
+		table, _ := router.Table("orders")
+		if page, err := router.Page(t.Context(), table, machine.PageRequest{}, false); err != nil || page.Count != items {
+			t.Errorf("the scan has %d items, and the error %v", page.Count, err)
+		}
 	})
 }

@@ -14,6 +14,9 @@ import (
 	"github.com/roundtabledb/roundtable/storage/layout"
 )
 
+// ErrClosed is the error of a partition after Close.
+var ErrClosed error = storage.Errorf(storage.Unavailable, "the partition is closed on this node")
+
 // Partition is an open partition. Apply has one caller at a time; everything
 // else is safe for concurrent use, with Apply too, and sees whole entries.
 type Partition struct {
@@ -215,8 +218,7 @@ func (p *Partition) announce() {
 // storage.Unavailable, a read that is under way either completes or does so too,
 // and whoever waits for changes is woken. Apply must not be running.
 func (p *Partition) Close() {
-	var err error = storage.Errorf(storage.Unavailable, "the partition is closed on this node")
-	p.stopped.CompareAndSwap(nil, &err)
+	p.stopped.CompareAndSwap(nil, &ErrClosed)
 	p.announce()
 }
 

@@ -22,7 +22,7 @@ import (
 // acknowledged before it began; another may come from any peer.
 func (d *Dispatcher) Get(ctx context.Context, t Target, key []byte, consistent bool) (layout.Record, error) {
 	if g, ok := d.readable(t, consistent); ok {
-		if stored, err := d.localGet(ctx, t.Group, g.Machine(), key); !errors.Is(err, engine.ErrDamagePending) {
+		if stored, err := d.localGet(ctx, t.Group, g.Machine(), key); !needsAnotherPeer(err) {
 			return stored, err
 		}
 	}
@@ -35,7 +35,7 @@ func (d *Dispatcher) Get(ctx context.Context, t Target, key []byte, consistent b
 func (d *Dispatcher) Page(ctx context.Context, t Target, req machine.PageRequest, consistent bool) (machine.Page, error) {
 	page := d.pageReader(ctx, req, consistent)
 	if g, ok := d.readable(t, consistent); ok {
-		if found, err := page(g.Machine()); !errors.Is(err, engine.ErrDamagePending) {
+		if found, err := page(g.Machine()); !needsAnotherPeer(err) {
 			return found, err
 		}
 	}
@@ -45,6 +45,11 @@ func (d *Dispatcher) Page(ctx context.Context, t Target, req machine.PageRequest
 	}
 	c := &call{target: t, method: transport.Page, body: body}
 	return read(ctx, d, c, consistent, page, decodePage)
+}
+
+// needsAnotherPeer reports whether a local read has failed because its peer is damaged, or has just closed.
+func needsAnotherPeer(err error) bool {
+	return errors.Is(err, engine.ErrDamagePending) || errors.Is(err, machine.ErrClosed)
 }
 
 // pageReader returns a function that reads a page at this node. The page includes the requested
