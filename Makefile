@@ -59,8 +59,9 @@ INTEGRATION := $(addprefix e2e/,sim released process terraform clients testkit c
 CORE          = $(CORE_NAMED) $(filter-out $(CORE_NAMED) $(SLOW) $(INTEGRATION) %:grpc,$(TESTED))
 FEATURES      = $(SLOW) $(filter-out $(SLOW) $(CORE) $(INTEGRATION),$(TESTED:%:grpc=%))
 CORE_NAMED   := e2e/conformance region/dynamodb/items
-SLOW         := cluster/node region/process cmd/roundtable region/backup/archiver storage/engine replication/strong \
-  storage/machine cluster/raft/host cluster/raft/wal region/transfer/format region/backup/archive e2e/tidy/formats
+# cluster/node, cmd/roundtable and region/process often wait, so busy packages stand between them.
+SLOW         := cluster/node region/destination/integration cmd/roundtable region/backup/archiver cmd/internal/migrate region/process \
+  storage/engine replication/strong storage/machine cluster/raft/host cluster/raft/wal region/transfer/format region/backup/archive e2e/tidy/formats
 # TESTED lists the packages that have tests, with the suffix :grpc if the tests link it. That takes seconds, so the first use stores the result.
 TESTED = $(eval TESTED := $(or $(shell $(GO) list -test -f '{{.ImportPath}}{{range .Deps}}{{if eq . "google.golang.org/grpc/status"}}:grpc{{end}}{{end}}' ./... | \
   sed -n 's|^[^ ]*db/roundtable/\([^ ]*\)\.test\(:grpc\)\{0,1\}$$|\1\2|p'),$(error go list found no packages)))$(TESTED)
