@@ -163,6 +163,7 @@ func TestEventualReadsPassOverAClosedPeer(t *testing.T) {
 		r := newRegion(t)
 		defer r.stopAll()
 		r.start(3, abc...)
+		defer r.stop("a") // first, so that no election gives its closed peers an entry to apply
 		r.table("a", "orders")
 		const items = 30
 		for i := range items {

@@ -96,7 +96,9 @@ func read[T any](ctx context.Context, d *Dispatcher, c *call, consistent bool, h
 		d.retry(ctx, []*call{c}, d.tryRead)
 	} else if c = d.search(ctx, c, d.tryRead); c.foundNoPeer() {
 		if g, ok := d.peer(c.target.Group); ok && hasState(g) {
-			return here(g.Machine())
+			if found, err := here(g.Machine()); !errors.Is(err, machine.ErrClosed) {
+				return found, err
+			}
 		}
 		c = c.again(flagAnyAge)
 		d.retry(ctx, []*call{c}, d.tryRead)
