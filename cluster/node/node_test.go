@@ -58,7 +58,7 @@ type region struct {
 	fatal func(cluster.NodeID, error)
 	// wall is the nodes' wall clocks, nil for right ones.
 	wall func(cluster.NodeID) time.Time
-	// logger is given to all nodes; nil discards.
+	// logger is given to all nodes. By default, a test that fails shows their logs.
 	logger *slog.Logger
 	// configure, if set, changes the configuration of each node.
 	configure func(*node.Config)
@@ -81,6 +81,7 @@ func newRegion(t *testing.T) *region {
 		t: t, net: net, gossip: memnet.New(net.Link),
 		dirs: map[cluster.NodeID]string{}, nodes: map[cluster.NodeID]*node.Node{},
 		places: map[cluster.NodeID]string{}, seed: gossipOn("a"), keys: map[cluster.NodeID][]seal.Key{},
+		logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 	}
 	return r
 }
