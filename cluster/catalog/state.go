@@ -48,6 +48,9 @@ type record struct {
 // head is the body of the head record. Every change of the catalog writes it,
 // which makes changes a total order.
 type head struct {
+	// ID is random. It tells this revision from one with the same number that a disk rollback has lost.
+	// Release 1.0.0 writes none.
+	ID string `json:"id,omitempty"`
 	// NextGroup is the next group id to give out.
 	NextGroup cluster.GroupID `json:"nextGroup"`
 	// Written lists the other items that the last change put or deleted, if it is not empty.

@@ -3,6 +3,7 @@ package catalog
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -216,9 +217,11 @@ func (c *Catalog) Update(ctx context.Context, change func(*Txn) error) error {
 			}
 			continue
 		}
-		// Whether this change or another's came first, a newer revision than
-		// the one it started from is on its way here.
-		if _, err := c.Await(ctx, func(s *State) bool { return s.Revision > t.state.Revision }); err != nil {
+		// Whether this change or another's came first, a newer revision than the one it started from
+		// is on its way here. Or that one belongs to a lost history, and the cache will be replaced.
+		if _, err := c.Await(ctx, func(s *State) bool {
+			return s.Revision > t.state.Revision || result.Err != nil && s != t.state && s.Revision > 0
+		}); err != nil {
 			return fmt.Errorf("catalog: update: wait for revision %d: %w", t.state.Revision+1, err)
 		}
 		if result.Err == nil {
@@ -253,12 +256,12 @@ func (t *Txn) command() (*command.Command, error) {
 		}
 		ops = append(ops, more...)
 	}
-	t.head.Written, t.head.Earlier = writtenBy(ops), t.state.earlierWrites()
+	t.head.ID, t.head.Written, t.head.Earlier = rand.Text(), writtenBy(ops), t.state.earlierWrites()
 	first, err := t.write(headKey, t.head)
 	if err != nil {
 		return nil, err
 	}
-	if first[0].Condition, err = unchangedSince(t.state.Revision); err != nil {
+	if first[0].Condition, err = unchangedSince(t.state); err != nil {
 		return nil, err
 	}
 	ops = append(first, ops...)
@@ -288,11 +291,14 @@ func (t *Txn) write(key string, body any) ([]command.Command, error) {
 	return t.state.replaceRecord(key, text)
 }
 
-func unchangedSince(revision uint64) (*expr.Condition, error) {
-	if revision == 0 {
+// unchangedSince is the condition that the stored head is that of s.
+func unchangedSince(s *State) (*expr.Condition, error) {
+	if s.Revision == 0 {
 		return expr.ParseCondition("attribute_not_exists("+revisionAttribute+")", &expr.Bindings{})
 	}
-	return expr.ParseCondition(revisionAttribute+" = :r", &expr.Bindings{
-		Values: map[string]item.Value{":r": item.Num(item.NumberFromInt(int64(revision)))},
-	})
+	condition, values := revisionAttribute+" = :r", map[string]item.Value{":r": item.Num(item.NumberFromInt(int64(s.Revision)))}
+	if s.head.ID != "" {
+		condition, values[":id"] = condition+" AND contains("+bodyAttribute+", :id)", item.Binary([]byte(s.head.ID))
+	}
+	return expr.ParseCondition(condition, &expr.Bindings{Values: values})
 }

@@ -1,7 +1,9 @@
 package catalog_test
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"strings"
 	"sync"
@@ -179,5 +181,49 @@ func TestPoliciesOfTables(t *testing.T) {
 		}
 		put("2", nil)
 		expect("")
+	})
+}
+
+// redirected executes commands at another source, once it has one.
+type redirected struct {
+	catalog.Source
+	region *catalog.Source
+}
+
+func (s redirected) Execute(ctx context.Context, cmd *command.Command) (command.Result, error) {
+	return cmp.Or(*s.region, s.Source).Execute(ctx, cmd)
+}
+
+// After a disk rollback of the others, a node may have cached a lost revision whose number the region has used again.
+func TestUpdateFromALostHistoryIsRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var regionSource, target catalog.Source
+		region, closeRegion := catalogtest.Open(t, func(s catalog.Source) catalog.Source { regionSource = s; return s })
+		defer closeRegion()
+		lost, closeLost := catalogtest.Open(t, func(s catalog.Source) catalog.Source { return redirected{s, &target} })
+		defer closeLost()
+		setZone := func(c *catalog.Catalog, zone string) error {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			return c.Update(ctx, func(x *catalog.Txn) error {
+				x.PutRegion(&catalog.Region{ID: "r", Level: command.NewestVersion})
+				x.PutNode(&catalog.Node{ID: "a", Zone: zone})
+				return nil
+			})
+		}
+		if err := errors.Join(setZone(region, "kept"), setZone(lost, "lost")); err != nil {
+			t.Fatal(err)
+		}
+
+		target = regionSource
+		if err := setZone(lost, "based on the lost one"); err == nil {
+			t.Error("the update has succeeded")
+		}
+		if s := region.State(); s.Revision != 1 || s.Nodes["a"].Zone != "kept" {
+			t.Errorf("the region is at revision %d, and has %+v", s.Revision, s.Nodes["a"])
+		}
+		if err := setZone(region, "next"); err != nil {
+			t.Errorf("an update from the region's own history: %v", err)
+		}
 	})
 }
