@@ -87,6 +87,10 @@ func TestCopyIsNoSecondWitness(t *testing.T) {
 
 		_, err := r.nodes[leader].Splitter.Split(r.t.Context(), r.parent, nil, catalog.SplitManual)
 		clustertest.Must(r.t, err)
+		for _, id := range abc {
+			r.intact(id, 2, "old")
+		}
+		time.Sleep(time.Second) // a peer that lacks the children's first entries would get a snapshot after the restart
 		r.stopAll()
 		r.start(3, abc...)
 		r.isReady(abc...)
