@@ -217,6 +217,11 @@ func (c *Catalog) Update(ctx context.Context, change func(*Txn) error) error {
 			}
 			continue
 		}
+		if result.Err != nil {
+			if err := c.reloadIfLost(ctx, t.state); err != nil {
+				return fmt.Errorf("catalog: update: replace a lost revision: %w", err)
+			}
+		}
 		// Whether this change or another's came first, a newer revision than the one it started from
 		// is on its way here. Or that one belongs to a lost history, and the cache will be replaced.
 		if _, err := c.Await(ctx, func(s *State) bool {
@@ -228,6 +233,18 @@ func (c *Catalog) Update(ctx context.Context, change func(*Txn) error) error {
 			return nil
 		}
 	}
+}
+
+// reloadIfLost replaces s if the region has refused a change of it, but is at the same revision number. A poll
+// would not notice that. A node with a peer reloads when that peer is replaced.
+func (c *Catalog) reloadIfLost(ctx context.Context, s *State) error {
+	if c.State() != s || c.source.Local() != nil {
+		return nil
+	}
+	if newest, err := c.newest(ctx); err != nil || newest != s.Revision {
+		return nil // the caller waits for a newer revision
+	}
+	return c.Reload(ctx)
 }
 
 // overtaken reports whether a change was refused because the catalog has moved on:

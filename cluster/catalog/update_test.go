@@ -3,10 +3,10 @@ package catalog_test
 import (
 	"cmp"
 	"context"
-	"errors"
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,6 +16,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/layout"
+	"github.com/roundtabledb/roundtable/storage/machine"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
@@ -184,46 +185,62 @@ func TestPoliciesOfTables(t *testing.T) {
 	})
 }
 
-// redirected executes commands at another source, once it has one.
-type redirected struct {
+// polling is the source of a node without a peer. It talks to whichever region is current.
+type polling struct{ current atomic.Pointer[servedRegion] }
+
+type servedRegion struct {
 	catalog.Source
-	region *catalog.Source
+	*catalog.Catalog
 }
 
-func (s redirected) Execute(ctx context.Context, cmd *command.Command) (command.Result, error) {
-	return cmp.Or(*s.region, s.Source).Execute(ctx, cmd)
+func (*polling) Local() *machine.Partition { return nil }
+
+func (s *polling) Watch(ctx context.Context, after uint64) (catalog.Delta, error) {
+	return s.current.Load().WatchLocal(ctx, after)
+}
+
+func (s *polling) Get(ctx context.Context, key []byte) (layout.Record, error) {
+	return s.current.Load().Get(ctx, key)
+}
+
+func (s *polling) Execute(ctx context.Context, cmd *command.Command) (command.Result, error) {
+	return s.current.Load().Execute(ctx, cmd)
 }
 
 // After a disk rollback of the others, a node may have cached a lost revision whose number the region has used again.
-func TestUpdateFromALostHistoryIsRefused(t *testing.T) {
+func TestUpdateIsNotBasedOnALostRevision(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var regionSource, target catalog.Source
-		region, closeRegion := catalogtest.Open(t, func(s catalog.Source) catalog.Source { regionSource = s; return s })
-		defer closeRegion()
-		lost, closeLost := catalogtest.Open(t, func(s catalog.Source) catalog.Source { return redirected{s, &target} })
-		defer closeLost()
-		setZone := func(c *catalog.Catalog, zone string) error {
+		appendToZone := func(c *catalog.Catalog, text string) {
+			t.Helper()
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			return c.Update(ctx, func(x *catalog.Txn) error {
+			if err := c.Update(ctx, func(x *catalog.Txn) error {
 				x.PutRegion(&catalog.Region{ID: "r", Level: command.NewestVersion})
-				x.PutNode(&catalog.Node{ID: "a", Zone: zone})
+				x.PutNode(&catalog.Node{ID: "a", Zone: cmp.Or(x.State().Nodes["a"], &catalog.Node{}).Zone + text})
 				return nil
-			})
+			}); err != nil {
+				t.Fatal(err)
+			}
 		}
-		if err := errors.Join(setZone(region, "kept"), setZone(lost, "lost")); err != nil {
-			t.Fatal(err)
+		var lost, kept servedRegion
+		for _, r := range []*servedRegion{&lost, &kept} {
+			var end func()
+			r.Catalog, end = catalogtest.Open(t, func(s catalog.Source) catalog.Source { r.Source = s; return s })
+			defer end()
 		}
+		var source polling
+		source.current.Store(&lost)
+		c := catalog.New(&source, slog.New(slog.DiscardHandler))
+		c.Follow()
+		defer c.Close()
+		appendToZone(c, "lost")
+		appendToZone(kept.Catalog, "kept")
 
-		target = regionSource
-		if err := setZone(lost, "based on the lost one"); err == nil {
-			t.Error("the update has succeeded")
-		}
-		if s := region.State(); s.Revision != 1 || s.Nodes["a"].Zone != "kept" {
+		source.current.Store(&kept)
+		appendToZone(c, ", then more")
+		synctest.Wait()
+		if s := kept.State(); s.Revision != 2 || s.Nodes["a"].Zone != "kept, then more" {
 			t.Errorf("the region is at revision %d, and has %+v", s.Revision, s.Nodes["a"])
-		}
-		if err := setZone(region, "next"); err != nil {
-			t.Errorf("an update from the region's own history: %v", err)
 		}
 	})
 }
