@@ -61,13 +61,11 @@ func TestLeadersFollowTheirClients(t *testing.T) {
 		r.leading.Few = few
 		r.start(3, "a", "b", "c")
 		r.table("b", "orders")
-		// A leader follows after five seconds, not counting those in which its partition has few requests.
-		const phaseLasts = 15 * time.Second
 		write := func(at cluster.NodeID) {
-			busy(phaseLasts, 100*time.Millisecond, func(id string) { r.put(at, "orders", id, string(at)) })
+			busy(10*time.Second, 100*time.Millisecond, func(id string) { r.put(at, "orders", id, string(at)) })
 		}
 		read := func(at cluster.NodeID) {
-			busy(phaseLasts, 100*time.Millisecond, func(id string) { r.get(at, "orders", id) })
+			busy(10*time.Second, 100*time.Millisecond, func(id string) { r.get(at, "orders", id) })
 		}
 		for _, phase := range []struct {
 			name   string

@@ -117,6 +117,8 @@ func (r *region) open(id cluster.NodeID, expect int) (*node.Node, error) {
 		Fatal: func(err error) { fatal(id, err) },
 		// With the default, a test spends most of its time filling two segments per node with zeros.
 		LogSegmentBytes: logSegmentBytes,
+		// With a random seed, a partition sometimes gets too few of a test's keys.
+		HashSeed: [16]byte{1},
 	}
 	if r.configure != nil {
 		r.configure(&config)
