@@ -30,7 +30,7 @@ var only = map[string]struct{ folder, reason string }{
 	"github.com/aws/aws-sdk-go-v2":    {"region", "the layers below speak of items and commands, never of AWS; the tour in cmd and the tests are clients"},
 	"github.com/jackc/pgx/v5":         {"region/destination/zeroetl/sqldb", "one package writes SQL"},
 	"net/http":                        {"region", "the layers below know nothing of HTTP; cmd and the tests are clients"},
-	"github.com/klauspost/compress":   {"replication", "only the links between regions compress; the HTTP rim may"},
+	"github.com/klauspost/compress":   {"replication", "the links between regions, the HTTP layer and one package of storage compress"},
 	"google.golang.org/protobuf":      {"proto", "protobuf stays at the rim: messages are converted where bytes meet the wire"},
 	"github.com/hashicorp/raft":       {"cluster", "storage is Raft's state machine and must not know it"},
 	"google.golang.org/grpc":          {"cluster", "storage has no network"},
@@ -42,7 +42,7 @@ var exempt = map[string][]string{
 	"net/http":                      {"cmd", "deploy/go"},
 	"google.golang.org/grpc":        {"replication", "region", "proto", "cmd"},
 	"google.golang.org/protobuf":    {"cluster/transport", "cluster/membership/gossip", "replication", "storage/engine/internal/lsm"},
-	"github.com/klauspost/compress": {"region"},
+	"github.com/klauspost/compress": {"region", "storage/internal/compress"},
 }
 
 // deterministic names what code under storage must not touch: every peer has

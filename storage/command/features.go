@@ -175,4 +175,6 @@ const (
 	VersionPositions = V13
 	// VersionMissedDeletions tells a rolled-back region which of its items have been deleted since.
 	VersionMissedDeletions = V13
+	// VersionCompression compresses log entries, SSTables and the value log.
+	VersionCompression = V13
 )

@@ -75,6 +75,9 @@ type Options struct {
 	// Sealer encrypts what is on the disk. It stays with the directory: nil is one that is
 	// not encrypted.
 	Sealer *seal.Sealer
+	// Compress reports whether new files and values may be compressed, which releases up to 1.0.0 cannot read.
+	// Once true, it must stay so. It must not block. The default never compresses.
+	Compress func() bool
 	// Sync makes a file or directory durable. The default opens it and calls
 	// fsync; tests inject faults.
 	Sync func(path string) error
@@ -150,6 +153,9 @@ func (o *Options) ensureDefaults() error {
 	}
 	if o.Throttle == nil {
 		o.Throttle = func() func(float64) { return func(float64) {} }
+	}
+	if o.Compress == nil {
+		o.Compress = func() bool { return false }
 	}
 	if o.Pause == nil {
 		o.Pause = func() {}
