@@ -15,8 +15,9 @@ import (
 const (
 	// cleanupCost is for the syncs and files of any cleanup, and flushedKeyCost for each key of the delta.
 	cleanupCost, flushedKeyCost = 100_000, 16
-	// bytesPerSkip is below the cost of merging a key, so that a single pass over a range never starts a cleanup.
-	bytesPerSkip = 128
+	// bytesPerSkip makes merging an entry cost twice as much as skipping it, so that a single pass over a range
+	// does not start a cleanup.
+	bytesPerSkip = skipBytes / 2
 	// sliceCost is for the work of a compaction between two pauses.
 	sliceCost = 512
 )

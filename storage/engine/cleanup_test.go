@@ -3,6 +3,7 @@ package engine
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -102,6 +103,44 @@ func TestCleanupThroughAllLevels(t *testing.T) {
 			mustClose(t, q.Engine)
 			q.Engine = openOn(t, q.disk, q.opts)
 			checkKeys(t, q.Engine, 8000)
+		})
+	}
+}
+
+// So few small items would take thousands of reads to start a cleanup.
+func TestCleanupCountsBytes(t *testing.T) {
+	const items, size = 400, 15_000
+	for name, leave := range map[string]func(b *Batch, key []byte){
+		"deleted": func(b *Batch, key []byte) { b.Delete(key) },
+		"shrunk":  func(b *Batch, key []byte) { b.Put(key, []byte("done")) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withQueue(t, Options{}, func(t *testing.T, q *queueStore) {
+				var b Batch
+				for i := range items {
+					commit(t, q.Engine, fmt.Sprintf("q%08d", i), noise(i, size))
+					leave(&b, fmt.Appendf(nil, "q%08d", i))
+				}
+				checkpoint(t, q.Engine)
+				if err := q.Commit(&b); err != nil {
+					t.Fatal(err)
+				}
+				scan := func(times int) (skipped int) {
+					for range times {
+						view := q.View()
+						skipped, _ = countSkips(t, view, false, math.MaxInt)
+						view.Close()
+						time.Sleep(time.Second)
+					}
+					return skipped
+				}
+				if skipped := scan(2); skipped < items*(size/skipBytes) {
+					t.Errorf("the second read has only %d skips", skipped)
+				}
+				if skipped := scan(15); skipped > 0 {
+					t.Errorf("a read still has %d skips", skipped)
+				}
+			})
 		})
 	}
 }

@@ -23,8 +23,8 @@ func (v *View) IterateBounded(lo, hi []byte, maxSkipped int) *Iterator {
 }
 
 // IteratePage is Iterate with a bound on its work. It ends with ErrSkipLimit once it has skipped more than
-// maxSkipped deletions and old versions. Key is then the last key that it has returned or found deleted. There
-// always is one, so a caller that resumes after it makes progress.
+// maxSkipped deletions and old versions, counted as in Skipped. Key is then the last key that it has
+// returned or found deleted. There always is one, so a caller that resumes after it makes progress.
 //
 // The number of skips depends on compactions, so peers reach the limit at different keys.
 func (v *View) IteratePage(lo, hi []byte, reverse bool, maxSkipped int) *Iterator {
@@ -70,7 +70,7 @@ type Iterator struct {
 	ts      uint64
 	lo, hi  []byte
 	reverse bool
-	// skipped counts the deletions and old versions.
+	// skipped is the weight of the deletions and old versions.
 	skipped, maxSkipped int
 	run                 skipRun
 	err                 error
@@ -99,18 +99,26 @@ func (i *Iterator) Next() bool {
 		case !i.step() || i.err != nil:
 			return false
 		case i.current == nil && i.stored.Deleted():
-			i.skipStored(1, i.stored.Version)
+			i.skipStored(weight(&i.stored), i.stored.Version)
 		case i.current == nil || !i.current.deleted:
+			if extra := weight(&i.stored) - 1; extra > 0 && i.hidesStored() {
+				i.skipStored(extra, i.ts) // only its size makes the replaced version a cost
+			}
 			i.noteLive()
 			return true
-		case i.inBase && string(i.stored.Key) == i.current.key:
-			i.skipStored(2, i.ts) // the deletion gets its version when it is flushed
+		case i.hidesStored():
+			i.skipStored(1+weight(&i.stored), i.ts) // the deletion gets its version when it is flushed
 		default:
 			i.skipUnflushed()
 		}
 	}
 	i.err = ErrSkipLimit
 	return false
+}
+
+// hidesStored reports whether the iterator stands at a write in a delta that replaces a flushed version.
+func (i *Iterator) hidesStored() bool {
+	return i.current != nil && i.inBase && string(i.stored.Key) == i.current.key
 }
 
 // step moves to the next key that any source has, as the newest of them has
@@ -178,7 +186,7 @@ func (i *Iterator) findForward() bool {
 			i.copyVersion()
 			return true
 		}
-		i.skipStored(1, i.stored.Version)
+		i.skipStored(weight(i.version), i.stored.Version)
 	}
 	return false
 }
@@ -189,7 +197,7 @@ func (i *Iterator) findBackward() bool {
 		if i.stepBase(); i.version == nil || !bytes.Equal(i.version.Key, i.stored.Key) {
 			return true
 		}
-		i.skipStored(1, i.version.Version)
+		i.skipStored(weight(&i.stored), i.version.Version)
 	}
 	return false
 }
@@ -226,7 +234,7 @@ func (i *Iterator) Value() ([]byte, error) {
 	return value, i.engine.observe(convert("engine.Iterate", err))
 }
 
-// Skipped is the number of deletions and old versions that the iterator has passed.
+// Skipped is the number of deletions and old versions that the iterator has passed. A large one counts as several.
 func (i *Iterator) Skipped() int { return i.skipped }
 
 // Err is what ended the iteration early, nil if nothing did.

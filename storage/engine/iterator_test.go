@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
+	"math/rand/v2"
 	"slices"
 	"testing"
 )
@@ -58,6 +60,74 @@ func TestIterateBounded(t *testing.T) {
 				it.Close()
 			}
 		})
+	}
+}
+
+// noise returns a value that does not compress.
+func noise(seed, size int) string {
+	b := make([]byte, size)
+	_, _ = rand.NewChaCha8([32]byte{byte(seed), byte(seed >> 8), byte(seed >> 16)}).Read(b)
+	return string(b)
+}
+
+// countSkips reads one page of all keys.
+func countSkips(t *testing.T, v *View, reverse bool, limit int) (skipped int, atLimit bool) {
+	t.Helper()
+	it := v.IteratePage(nil, nil, reverse, limit)
+	defer it.Close()
+	for it.Next() {
+	}
+	if atLimit = errors.Is(it.Err(), ErrSkipLimit); it.Err() != nil && !atLimit {
+		t.Error(it.Err())
+	}
+	return it.Skipped(), atLimit
+}
+
+func TestSkipsCountBytes(t *testing.T) {
+	const keys, medium = 10, 15_000
+	for _, c := range []struct {
+		size            int
+		delete, flushed bool
+		each            int
+	}{
+		{100, true, false, 2},
+		{100, true, true, 2},
+		{100, false, false, 0},
+		{100, false, true, 1},
+		{medium, true, false, 2 + medium/skipBytes},
+		{medium, true, true, 2 + medium/skipBytes},
+		{medium, false, false, medium / skipBytes},
+		{medium, false, true, 1 + medium/skipBytes},
+		{maxCached + 1, true, true, 2}, // in the value log
+	} {
+		e := open(t, Options{Dir: t.TempDir(), Sync: skipSync})
+		var b Batch
+		for i := range keys {
+			key := fmt.Sprint(i)
+			if commit(t, e, key, noise(i, c.size)); c.delete {
+				b.Delete([]byte(key))
+			} else {
+				b.Put([]byte(key))
+			}
+		}
+		checkpoint(t, e)
+		if err := e.Commit(&b); err != nil {
+			t.Fatal(err)
+		}
+		if c.flushed {
+			checkpoint(t, e)
+		}
+		v := e.View()
+		for _, reverse := range []bool{false, true} {
+			if skipped, _ := countSkips(t, v, reverse, math.MaxInt); skipped != keys*c.each {
+				t.Errorf("%+v, reverse %v: %d skips", c, reverse, skipped)
+			}
+			if skipped, atLimit := countSkips(t, v, reverse, 2*keys); atLimit != (c.size == medium) || skipped > 2*(keys+c.each) {
+				t.Errorf("%+v, reverse %v: a page has %d skips, and is at its limit: %v", c, reverse, skipped, atLimit)
+			}
+		}
+		v.Close()
+		mustClose(t, e)
 	}
 }
 

@@ -11,8 +11,10 @@ import (
 )
 
 const (
-	// A run of skips lasts while there are more than skipsPerLiveKey for each live key. Shorter runs than
-	// minRun cost less than opening the iterator.
+	// A skip is the work of passing a small entry. Each skipBytes of an entry count as another.
+	skipBytes = 256
+	// A run of skips lasts while there are more than skipsPerLiveKey for each live key of their size.
+	// Shorter runs than minRun cost less than opening the iterator.
 	skipsPerLiveKey, minRun = 4, 64
 	// untrackedSkips is how many skips of a run pass before it copies keys, so that most reads allocate nothing.
 	untrackedSkips = 8
@@ -37,6 +39,9 @@ type skipRun struct {
 	density int
 }
 
+// weight is the number of skips that passing an entry counts as. A value in the value log is not read.
+func weight(e *lsm.Entry) int { return 1 + (len(e.Key)+len(e.Value))/skipBytes }
+
 // skipStored counts skips at the key of i.stored.
 func (i *Iterator) skipStored(n int, hiddenAt uint64) {
 	r, key := &i.run, i.stored.Key
@@ -60,9 +65,17 @@ func (i *Iterator) skipUnflushed() {
 }
 
 func (i *Iterator) noteLive() {
-	if r := &i.run; r.density > skipsPerLiveKey {
-		r.density = min(r.density, minRun) - skipsPerLiveKey
-	} else if r.density > 0 {
+	r := &i.run
+	if r.density == 0 {
+		return
+	}
+	w := weight(&i.stored)
+	if i.current != nil {
+		w = 1 + (len(i.current.key)+len(i.current.value))/skipBytes
+	}
+	if r.density > w*skipsPerLiveKey {
+		r.density = min(r.density, w*minRun) - w*skipsPerLiveKey
+	} else {
 		i.endRun()
 	}
 }

@@ -8,8 +8,9 @@ import (
 	"github.com/roundtabledb/roundtable/storage/engine"
 )
 
-// MaxPageGarbage is how many deletions and old versions a page or a step of a background scan may pass. It
-// is high, 100 to 200 ms of work, because many applications read only the first page of a Query with a Limit.
+// MaxPageGarbage is how many deletions and old versions a page or a step of a background scan may pass.
+// A large one counts as several: see engine.Iterator.Skipped. It is high, 100 to 200 ms of work, because many
+// applications read only the first page of a Query with a Limit.
 const MaxPageGarbage = 500_000
 
 // SpendGarbage lowers MaxGarbage by what a part of the page has passed, and reports whether that exceeds it.
