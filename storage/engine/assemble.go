@@ -24,10 +24,10 @@ func (e *Engine) assemble() {
 		discarded: &e.discarded, valuesDebt: &e.debt.values, viewUrgency: &e.debt.views,
 	}
 	e.sweeper = sweeper{
-		collector: &e.collector, ctx: e.compactors.ctx, idle: e.reclaimer.idle,
+		collector: &e.collector, ctx: e.compactors.ctx, idle: e.reclaimer.idle, compress: e.opts.Compress,
 		valueFile: int64(e.opts.valueFile), sweepWait: e.opts.sweepWait, yield: e.opts.Pause, background: e.opts.Background,
 		maintenance: &e.maintenance, closing: &e.closing, fail: e.fail, observe: e.observe, failure: e.failure,
-		space: e.Space, requireSpace: e.requireSpace, liveValues: e.liveValues, pointsTo: e.pointsTo, writeCopies: e.writeCopies,
+		spaceAfter: e.SpaceAfter, requireSpace: e.requireSpace, liveValues: e.liveValues, pointsTo: e.pointsTo, writeCopies: e.writeCopies,
 		markUseless: func(file uint64) error { return e.moveValues(file, nil, nil) },
 		steps:       make(chan func()),
 	}

@@ -17,7 +17,7 @@ import (
 // those bytes count as garbage.
 //
 // The estimates only choose files: what is copied out of one is decided by looking up each of its keys.
-// Except for logBytes and garbageBytes, the collector belongs to the flusher's goroutine.
+// Except for its atomic fields, the collector belongs to the flusher's goroutine.
 type collector struct {
 	// log is set by init, and is nil for a store in memory.
 	log *valuelog.Log
@@ -51,6 +51,8 @@ type collector struct {
 	// logBytes is the length of the log at the last checkpoint, and garbageBytes the estimate then, with the
 	// useless files.
 	logBytes, garbageBytes atomic.Int64
+	// oldBytes and savedBytes are the sums of the files then. See compression.
+	oldBytes, savedBytes atomic.Int64
 }
 
 type valueFile struct {
@@ -59,6 +61,11 @@ type valueFile struct {
 	length, garbage, unsampled int64
 	// unknown says that the file has to be examined, because its samples are missing.
 	unknown bool
+	// old says that the file has values from before Options.Compress. They precede all others, so its
+	// first record shows that after a restart.
+	old bool
+	// saved estimates by how much compression has shortened the file.
+	saved int64
 	// retryAt is the checkpoint before which the file is left alone.
 	retryAt int
 }
@@ -88,9 +95,41 @@ func (c *collector) init(log *valuelog.Log, files []valuelog.File, fileSize int)
 	c.files, c.useless, c.samples = make(map[uint64]*valueFile), make(map[uint64]uint64), make(map[uint64]valueSample)
 	c.seed, c.random, c.stride = maphash.MakeSeed(), rand.New(rand.NewPCG(0, 0)), int64(fileSize/samplesPerFile)
 	for _, f := range files {
-		c.files[f.Number] = &valueFile{number: f.Number, length: int64(f.Length), unknown: true}
-		c.newest = max(c.newest, f.Number)
+		file := &valueFile{number: f.Number, length: int64(f.Length), unknown: true}
+		if first, ok := log.First(f.Number); ok {
+			file.estimateCompression([]liveValue{{at: first}})
+		}
+		c.files[f.Number], c.newest = file, max(c.newest, f.Number)
 	}
+	c.publishCompression()
+}
+
+// estimateCompression sets old and saved from some of the file's values.
+func (f *valueFile) estimateCompression(values []liveValue) {
+	var saved int64
+	for _, v := range values {
+		f.old, saved = f.old || v.at.Encoding == 0, saved+v.at.PlainSize()-v.at.Size()
+	}
+	if len(values) > 0 {
+		f.saved = int64(float64(saved) / float64(bytesOf(values)) * float64(f.length))
+	}
+}
+
+func (c *collector) publishCompression() {
+	var old, saved int64
+	for _, f := range c.files {
+		if saved += f.saved; f.old {
+			old += f.length
+		}
+	}
+	c.oldBytes.Store(old)
+	c.savedBytes.Store(saved)
+}
+
+// compression describes the log at the last checkpoint, and may be called by anybody. waiting is the length
+// of the files that are to be rewritten once Options.Compress allows it. plain estimates logBytes without compression.
+func (c *collector) compression() (waiting, plain int64) {
+	return c.oldBytes.Load(), c.logBytes.Load() + c.savedBytes.Load()
 }
 
 // forget has all files examined again, after keys have vanished without a write.
@@ -110,6 +149,7 @@ func (c *collector) add(key string, p valuelog.Pointer) {
 		c.files[p.File], c.newest = f, p.File
 	}
 	f.length += p.Size()
+	f.old, f.saved = f.old || p.Encoding == 0, f.saved+p.PlainSize()-p.Size()
 	c.appended += p.Size()
 	if bytes := c.advance(f, p.Size()); bytes > 0 {
 		c.samples[maphash.String(c.seed, key)] = valueSample{strings.Clone(key), f, bytes}
@@ -140,6 +180,7 @@ func (c *collector) retire(key string) {
 // length bytes. It checks the samples with isLive, because retire has missed those that have died since.
 func (c *collector) correct(f *valueFile, length int64, live []liveValue, isLive func([]byte, valuelog.Pointer) (bool, error)) error {
 	f.garbage, f.unsampled, f.unknown = length-bytesOf(live), 0, true
+	f.estimateCompression(live)
 	for i, v := range live {
 		if i == len(live)-1 {
 			c.gap = 0 // even a short file needs a sample
@@ -225,6 +266,7 @@ func (c *collector) publish(tight bool) {
 	length := int64(c.log.Length())
 	live, _ := c.totals()
 	c.garbageBytes.Store(length - live)
+	c.publishCompression()
 	// A short View delays the removal of files by one checkpoint.
 	tolerated := c.garbageLimit(live) + 2*max(c.appended, c.sweep)
 	c.overdue = clamp(c.overdue+length-c.logBytes.Swap(length), 0, length-live-tolerated)

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"iter"
 	"sync/atomic"
+
+	"github.com/roundtabledb/roundtable/storage/engine/valuelog"
 )
 
 // delta is what was committed since the state in Badger. The newest write of a key hides what Badger has of it.
@@ -51,6 +53,8 @@ type write struct {
 	key     string
 	value   []byte
 	deleted bool
+	// encoding is set if a sweep copies the value as the value log has it.
+	encoding valuelog.Encoding
 }
 
 // result is what the write left, which is not nil, or ErrNotFound.

@@ -125,7 +125,7 @@ func (e *Engine) fetch(f *prefetch) (value []byte, ok bool) {
 	size := int64(len(stored))
 	if isPointer && !e.opts.InMemory {
 		p, _ := decodePointer(stored) // resolve reports the error
-		size = p.Size()
+		size = p.PlainSize()
 	}
 	if err == nil && e.prefetches.grow(f, size) {
 		value, err = e.resolve(key, stored, isPointer)

@@ -19,15 +19,18 @@ const copyBytes = 2 << 20
 // goroutine, so flushes and checkpoints do not wait for those reads. It sends each change to the flusher
 // as a short step. A later checkpoint removes the files that it has emptied. It never waits for a View or
 // for space.
+//
+// Once values are compressed, a sweep that has budget left also empties one file of older values.
 type sweeper struct {
 	collector *collector
 	// ctx ends when the engine closes or fails.
 	ctx context.Context
-	// valueFile, sweepWait, yield and background are those of Options, where yield is Pause.
+	// valueFile, sweepWait, yield, background and compress are those of Options, where yield is Pause.
 	valueFile  int64
 	sweepWait  time.Duration
 	yield      func()
 	background func() (end func())
+	compress   func() bool
 	// idle reports whether the store is quiet. markUseless records that a file has no live values left.
 	idle        func() bool
 	markUseless func(file uint64) error
@@ -36,7 +39,7 @@ type sweeper struct {
 	closing       *atomic.Bool
 	fail, observe func(error) error
 	failure       func() error
-	space         func() (Space, SpaceState, error)
+	spaceAfter    func(bytes uint64) (Space, SpaceState, error)
 	requireSpace  func(bytes int64) error
 	liveValues    func(file, length uint64, pause func() error) ([]liveValue, error)
 	pointsTo      func(key []byte, p valuelog.Pointer) (bool, error)
@@ -92,7 +95,7 @@ func (s *sweeper) start() bool {
 	if s.tight || s.idle() || s.collector.log.Length() >= uint64(s.collector.sweep) {
 		unknown = s.collector.candidates(func(f *valueFile) bool { return f.unknown })
 	}
-	if len(unknown) == 0 && len(s.candidates()) == 0 {
+	if len(unknown) == 0 && len(s.candidates()) == 0 && s.nextOld() == nil {
 		return false
 	}
 	s.running = true
@@ -133,7 +136,7 @@ func (s *sweeper) pause() error {
 	return context.Cause(s.ctx)
 }
 
-// sweep examines some unknown files, and then empties those with the most garbage.
+// sweep examines some unknown files, empties those with the most garbage, and then rewrites an old one.
 func (s *sweeper) sweep(unknown []*valueFile) error {
 	for _, f := range unknown {
 		_, err := s.examine(f)
@@ -141,6 +144,13 @@ func (s *sweeper) sweep(unknown []*valueFile) error {
 			return err
 		}
 	}
+	if err := s.collect(); err != nil {
+		return err
+	}
+	return s.rewrite()
+}
+
+func (s *sweeper) collect() error {
 	var files []*valueFile
 	if err := s.step(func() error { files = s.candidates(); return nil }); err != nil {
 		return err
@@ -150,11 +160,48 @@ func (s *sweeper) sweep(unknown []*valueFile) error {
 		if err := s.step(func() (err error) { admitted, err = s.admit(f); return err }); err != nil || !admitted {
 			return err
 		}
-		if err := s.postpone(f, s.empty(f)); err != nil {
+		if err := s.postpone(f, s.empty(f, s.worthCollecting)); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// rewrite empties one old file. Its copies are marked even if they do not shrink, so that happens only once.
+func (s *sweeper) rewrite() error {
+	var f *valueFile
+	err := s.step(func() error {
+		if f = s.nextOld(); f == nil {
+			return nil
+		}
+		return s.collector.log.EndFile(f.number)
+	})
+	if err != nil || f == nil {
+		return err
+	}
+	return s.postpone(f, s.empty(f, s.mayRewrite))
+}
+
+// nextOld runs on the flusher. It returns the file to rewrite now, or nil.
+func (s *sweeper) nextOld() *valueFile {
+	if !s.compress() {
+		return nil
+	}
+	files := s.collector.candidates(func(f *valueFile) bool { return f.old })
+	if len(files) == 0 || !s.mayRewrite(files[0]) {
+		return nil
+	}
+	return files[0]
+}
+
+// mayRewrite runs on the flusher. A rewrite yields to garbage, and must not make the disk Tight. It waits while
+// a View keeps the files that were emptied before.
+func (s *sweeper) mayRewrite(f *valueFile) bool {
+	if c := s.collector; s.budget <= 0 || c.overdue > 0 || c.pinned {
+		return false
+	}
+	_, spaceState, err := s.spaceAfter(uint64(f.length))
+	return err == nil && spaceState < Tight // the next checkpoint reports the error
 }
 
 // candidates runs on the flusher. It returns none unless the first is worth collecting.
@@ -190,7 +237,7 @@ func (s *sweeper) admit(f *valueFile) (bool, error) {
 		return false, nil
 	}
 	if s.copied {
-		if _, spaceState, err := s.space(); err != nil || spaceState >= Tight {
+		if _, spaceState, err := s.spaceAfter(0); err != nil || spaceState >= Tight {
 			return false, err
 		}
 	}
@@ -249,15 +296,15 @@ func (s *sweeper) examine(f *valueFile) (fileScan, error) {
 	return scan, s.stepWith(scan, func() error { return s.collector.correct(f, length, scan.live, s.pointsTo) })
 }
 
-// empty appends the live values of a file anew, if it has as much garbage as was estimated.
-func (s *sweeper) empty(f *valueFile) error {
+// empty appends the live values of a file anew, if stillDue holds once its estimate is corrected.
+func (s *sweeper) empty(f *valueFile, stillDue func(*valueFile) bool) error {
 	scan, err := s.examine(f)
 	if err != nil {
 		return err
 	}
 	used, worth := bytesOf(scan.live), false
 	err = s.stepWith(scan, func() error {
-		if worth = s.worthCollecting(f); !worth || used == 0 {
+		if worth = stillDue(f); !worth || used == 0 {
 			return nil
 		}
 		s.budget -= used
@@ -283,7 +330,7 @@ func (s *sweeper) copyLive(scan fileScan) error {
 	var batch []readValue
 	size := 0
 	for i, v := range scan.live {
-		value, err := scanner.Read(v.at, []byte(v.key))
+		value, err := scanner.ReadEncoded(v.at, []byte(v.key))
 		if err != nil && storage.AsDamage(err) == nil {
 			return err
 		}
@@ -299,7 +346,7 @@ func (s *sweeper) copyLive(scan fileScan) error {
 	return nil
 }
 
-// readValue is the result of reading a value. Its damage matters only if it is still live.
+// readValue is the result of reading a value, which is still encoded. Its damage matters only if it is still live.
 type readValue struct {
 	liveValue
 	value  []byte
@@ -315,7 +362,7 @@ func (s *sweeper) write(batch []readValue) error {
 		case err != nil || current && v.damage != nil:
 			return cmp.Or(err, v.damage)
 		case current:
-			writes, size = append(writes, write{key: v.key, value: v.value}), size+v.at.Size()
+			writes, size = append(writes, write{key: v.key, value: v.value, encoding: v.at.Encoding}), size+v.at.Size()
 		}
 	}
 	if err := s.requireSpace(size); err != nil {

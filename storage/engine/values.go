@@ -12,19 +12,22 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/engine/internal/lsm"
 	"github.com/roundtabledb/roundtable/storage/engine/valuelog"
+	"github.com/roundtabledb/roundtable/storage/internal/compress"
 )
 
 // pointerMeta marks, in Badger, a value that is a pointer into the value log.
 const pointerMeta = 1
 
-// pointerSize is that of a stored pointer: file and offset, u64, and the lengths
-// of key and value, u32, all big-endian.
-const pointerSize = 8 + 8 + 4 + 4
+// pointerSize is that of a stored pointer: the file, u64, and the encoding, the offset and the lengths of
+// key and value, u32, all big-endian. Releases up to 1.0.0 read the encoding and the offset as one u64.
+// Files are far shorter than 4 GiB.
+const pointerSize = 8 + 4 + 4 + 4 + 4
 
 func encodePointer(p valuelog.Pointer) []byte {
 	b := make([]byte, 0, pointerSize)
 	b = binary.BigEndian.AppendUint64(b, p.File)
-	b = binary.BigEndian.AppendUint64(b, p.Offset)
+	b = binary.BigEndian.AppendUint32(b, uint32(p.Encoding))
+	b = binary.BigEndian.AppendUint32(b, uint32(p.Offset))
 	b = binary.BigEndian.AppendUint32(b, p.Key)
 	return binary.BigEndian.AppendUint32(b, p.Value)
 }
@@ -34,8 +37,8 @@ func decodePointer(b []byte) (valuelog.Pointer, error) {
 		return valuelog.Pointer{}, storage.Errorf(storage.Corrupt, "engine: invalid value pointer of %d bytes", len(b))
 	}
 	return valuelog.Pointer{
-		File: binary.BigEndian.Uint64(b), Offset: binary.BigEndian.Uint64(b[8:]),
-		Key: binary.BigEndian.Uint32(b[16:]), Value: binary.BigEndian.Uint32(b[20:]),
+		File: binary.BigEndian.Uint64(b), Encoding: valuelog.Encoding(binary.BigEndian.Uint32(b[8:])),
+		Offset: uint64(binary.BigEndian.Uint32(b[12:])), Key: binary.BigEndian.Uint32(b[16:]), Value: binary.BigEndian.Uint32(b[20:]),
 	}, nil
 }
 
@@ -63,13 +66,17 @@ func (e *Engine) openValues(durable valuelog.Position) (err error) {
 }
 
 // appendValue appends a value to the value log and returns the pointer to store.
-func (e *Engine) appendValue(key string, value []byte) ([]byte, error) {
+func (e *Engine) appendValue(w *write) ([]byte, error) {
 	if e.opts.InMemory {
-		return e.memValues.put(strings.Clone(key), value), nil
+		return e.memValues.put(strings.Clone(w.key), w.value), nil
 	}
-	p, err := e.values.Append(key, value)
+	value, encoding := w.value, w.encoding
+	if encoding == 0 && e.opts.Compress() {
+		value, encoding = e.values.Encode(compress.Snappy, value) // zstd would make reads too slow
+	}
+	p, err := e.values.Append(w.key, value, encoding)
 	if err == nil {
-		e.collector.add(key, p)
+		e.collector.add(w.key, p)
 	}
 	return encodePointer(p), err
 }

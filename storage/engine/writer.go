@@ -66,9 +66,9 @@ func (o *writer) write(w *write) error {
 func (o *writer) set(w *write) (err error) {
 	o.engine.memValues.retire(w.key, o.engine.next)
 	value, meta := w.value, byte(0)
-	if len(value) >= o.engine.opts.large && w.key[0] != reserved {
+	if w.encoding != 0 || len(value) >= o.engine.opts.large && w.key[0] != reserved {
 		meta = pointerMeta
-		if value, err = o.engine.appendValue(w.key, value); err != nil {
+		if value, err = o.engine.appendValue(w); err != nil {
 			return err
 		}
 	}

@@ -12,15 +12,16 @@
 //
 // A file is a sequence of records:
 //
-//	head    u32  CRC-32C of the ten bytes from sizes on, and of the key
-//	body    u32  CRC-32C of the value
-//	key     u16  length of the key    ┐ sizes
-//	value   u32  length of the value  │
-//	zero    u32                       ┘
+//	head      u32  CRC-32C of the ten bytes from sizes on, and of the key
+//	body      u32  CRC-32C of the value, as it is stored
+//	key       u16  length of the key    ┐ sizes
+//	value     u32  length of the value  │
+//	encoding  u32  see Encoding         ┘
 //	key and value
 //
 // all numbers big-endian. With a sealer, what stands there as the key and as the value is each
-// of them sealed (package seal), the value together with its key. Files are numbered from 1 and are NUMBER.values. The
+// of them sealed (package seal), the value together with its key and after any compression.
+// Files are numbered from 1 and are NUMBER.values. The
 // newest is appended to; no file is ever written to again after an Open.
 //
 // Nothing is durable before Sync. It returns the Position up to which everything
@@ -96,6 +97,8 @@ type Log struct {
 	next   uint64
 	// durable is what the last Sync returned.
 	durable Position
+	// encoded and sealed are the buffers of Encode and Append.
+	encoded, sealed []byte
 }
 
 type file struct {
@@ -172,15 +175,25 @@ type Pointer struct {
 	File, Offset uint64
 	// Key and Value are the lengths of the record's key and value, as they are stored.
 	Key, Value uint32
+	Encoding   Encoding
 }
 
 // Size is the length of the whole record.
 func (p Pointer) Size() int64 { return headerSize + int64(p.Key) + int64(p.Value) }
 
-// Append adds a value.
-func (l *Log) Append(key string, value []byte) (Pointer, error) {
+// PlainSize is about the length of the record without compression. It bounds the memory of Read's result.
+func (p Pointer) PlainSize() int64 {
+	if !p.Encoding.compressed() {
+		return p.Size()
+	}
+	return headerSize + int64(p.Key) + int64(p.Encoding.plainSize())
+}
+
+// Append adds a value that is in the given encoding already.
+func (l *Log) Append(key string, value []byte, encoding Encoding) (Pointer, error) {
 	if l.opts.Sealer != nil {
-		value = l.opts.Sealer.Seal(slices.Concat(value), 0, []byte(key))
+		l.sealed = l.opts.Sealer.Seal(append(l.sealed[:0], value...), 0, []byte(key))
+		value = l.sealed
 		key = string(l.opts.Sealer.Seal([]byte(key), 0, nil))
 	}
 	if len(key) > MaxKeySize || len(value) > MaxValueSize {
@@ -193,11 +206,11 @@ func (l *Log) Append(key string, value []byte) (Pointer, error) {
 	head := make([]byte, 8, headerSize+len(key))
 	head = binary.BigEndian.AppendUint16(head, uint16(len(key)))
 	head = binary.BigEndian.AppendUint32(head, uint32(len(value)))
-	head = binary.BigEndian.AppendUint32(head, 0)
+	head = binary.BigEndian.AppendUint32(head, uint32(encoding))
 	head = append(head, key...)
 	binary.BigEndian.PutUint32(head, crc32.Checksum(head[8:], castagnoli))
 	binary.BigEndian.PutUint32(head[4:], crc32.Checksum(value, castagnoli))
-	p := Pointer{File: v.number, Offset: v.length, Key: uint32(len(key)), Value: uint32(len(value))}
+	p := Pointer{File: v.number, Offset: v.length, Key: uint32(len(key)), Value: uint32(len(value)), Encoding: encoding}
 	v.synced = false
 	for _, part := range [...][]byte{head, value} {
 		if _, err := v.f.WriteAt(part, int64(v.length)); err != nil {
@@ -261,7 +274,10 @@ func (l *Log) Sync() (Position, error) {
 	return l.durable, nil
 }
 
-// Read returns the value of a key that lies at p, in memory of its own.
+// records has buffers for the records that Read only decodes.
+var records = sync.Pool{New: func() any { return new([]byte) }}
+
+// Read returns the plain value of a key that lies at p, in memory of its own.
 func (l *Log) Read(p Pointer, key []byte) ([]byte, error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -269,11 +285,25 @@ func (l *Log) Read(p Pointer, key []byte) ([]byte, error) {
 	if v == nil {
 		return nil, fmt.Errorf("%w: %d", ErrGone, p.File)
 	}
-	return l.readValue(v, l.opts.ReadAt, p, key)
+	if !p.Encoding.compressed() {
+		return l.readEncoded(v, l.opts.ReadAt, p, key, make([]byte, p.Size()))
+	}
+	record := records.Get().(*[]byte)
+	defer records.Put(record)
+	*record = slices.Grow((*record)[:0], int(p.Size()))[:p.Size()]
+	encoded, err := l.readEncoded(v, l.opts.ReadAt, p, key, *record)
+	if err != nil {
+		return nil, err
+	}
+	value, err := p.Encoding.decode(encoded)
+	if err != nil {
+		return nil, v.damaged(p.Offset, err)
+	}
+	return value, nil
 }
 
-func (l *Log) readValue(v *file, read func(*os.File, []byte, int64) error, p Pointer, key []byte) ([]byte, error) {
-	record := make([]byte, headerSize+uint64(p.Key)+uint64(p.Value))
+// readEncoded fills record, checks it, and returns its decrypted value, which may share its memory.
+func (l *Log) readEncoded(v *file, read func(*os.File, []byte, int64) error, p Pointer, key, record []byte) ([]byte, error) {
 	if err := v.readWith(read, record, p.Offset); err != nil {
 		return nil, err
 	}
@@ -281,7 +311,7 @@ func (l *Log) readValue(v *file, read func(*os.File, []byte, int64) error, p Poi
 	value := record[headerSize+p.Key:]
 	// A sealed value opens only with its key.
 	itsKey := l.opts.Sealer != nil || string(record[headerSize:headerSize+p.Key]) == string(key)
-	if h.key != p.Key || h.value != p.Value || !h.describes(record[8:headerSize+p.Key]) ||
+	if h.key != p.Key || h.value != p.Value || h.encoding != p.Encoding || !h.describes(record[8:headerSize+p.Key]) ||
 		!itsKey || crc32.Checksum(value, castagnoli) != h.body {
 		return nil, v.damaged(p.Offset, errors.New("checksum mismatch"))
 	}
@@ -313,12 +343,16 @@ func (v *file) damaged(offset uint64, err error) error {
 	return storage.Damaged(v.path, fmt.Errorf("the record at byte %d: %w", offset, err))
 }
 
-type header struct{ head, body, key, value uint32 }
+type header struct {
+	head, body, key, value uint32
+	encoding               Encoding
+}
 
 func parse(b []byte) header {
 	return header{
 		head: binary.BigEndian.Uint32(b), body: binary.BigEndian.Uint32(b[4:]),
 		key: uint32(binary.BigEndian.Uint16(b[8:])), value: binary.BigEndian.Uint32(b[10:]),
+		encoding: Encoding(binary.BigEndian.Uint32(b[14:])),
 	}
 }
 

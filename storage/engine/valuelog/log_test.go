@@ -28,7 +28,7 @@ func openSealed(t rapid.TB, dir string, durable Position, sealer *seal.Sealer) *
 
 func appendTo(t rapid.TB, l *Log, key, value string) Pointer {
 	t.Helper()
-	p, err := l.Append(key, []byte(value))
+	p, err := l.Append(key, []byte(value), 0)
 	if err != nil {
 		t.Fatal(err)
 	}

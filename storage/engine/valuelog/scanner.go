@@ -39,9 +39,21 @@ func (l *Log) NewScanner(number uint64) (*Scanner, error) {
 	return &Scanner{log: l, file: v}, nil
 }
 
-// Read is Log.Read for a pointer into the Scanner's file.
-func (s *Scanner) Read(p Pointer, key []byte) ([]byte, error) {
-	return s.log.readValue(s.file, s.readAt, p, key)
+// ReadEncoded is Log.Read for a pointer into the Scanner's file, but leaves the value in the pointer's Encoding.
+func (s *Scanner) ReadEncoded(p Pointer, key []byte) ([]byte, error) {
+	return s.log.readEncoded(s.file, s.readAt, p, key, make([]byte, p.Size()))
+}
+
+// First returns the first record of a file, or false if the file is empty or unreadable.
+func (l *Log) First(number uint64) (first Pointer, ok bool) {
+	if v := l.files[number]; v != nil {
+		s := Scanner{log: l, file: v, exact: true}
+		_ = s.Walk(v.length, func(p Pointer, _ []byte) error {
+			first, ok = p, true
+			return io.EOF
+		})
+	}
+	return first, ok
 }
 
 func (s *Scanner) readAt(f *os.File, b []byte, offset int64) error {
@@ -94,7 +106,7 @@ func (s *Scanner) Walk(length uint64, visit func(p Pointer, key []byte) error) e
 		if !h.describes(b[8:size]) {
 			return v.damaged(offset, errors.New("checksum mismatch"))
 		}
-		p := Pointer{File: v.number, Offset: offset, Key: h.key, Value: h.value}
+		p := Pointer{File: v.number, Offset: offset, Key: h.key, Value: h.value, Encoding: h.encoding}
 		key, err := s.log.opts.Sealer.Open(b[headerSize:size], nil)
 		if err != nil {
 			return v.damaged(offset, err)
