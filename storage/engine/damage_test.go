@@ -49,7 +49,7 @@ func newDamageFixture(t *testing.T, sealer *seal.Sealer) *damageFixture {
 			var b Batch
 			key, value := damageKey(i), strings.Repeat(fmt.Sprintf("%d-%d ", generation, i), 15)
 			if i%30 == 0 {
-				value = strings.Repeat(value, 20)
+				value = noise(3*i+generation, 16*len(value)) + strings.Repeat(value, 4) // it compresses a little
 			}
 			if f.want[key] = value; generation == 1 && i%4 == 1 {
 				b.Delete([]byte(key))

@@ -15,7 +15,7 @@ func skipSync(string) error { return nil }
 // putEvery writes every step-th of n keys.
 func putEvery(t *testing.T, e *Engine, n, step, size int) {
 	t.Helper()
-	value := string(make([]byte, size))
+	value := noise(0, size)
 	for i := 0; i < n; i += step {
 		commit(t, e, fmt.Sprintf("k%08d", i), value)
 	}
@@ -113,7 +113,7 @@ func TestCollectionKeepsUp(t *testing.T) {
 		defer mustClose(t, e)
 		e.plan.delta = file / 2
 		putEvery(t, e, keys, 1, size)
-		random, value := rand.New(rand.NewPCG(1, 1)), string(make([]byte, size))
+		random, value := rand.New(rand.NewPCG(1, 1)), noise(0, size)
 		overwrite := func(n int) (length uint64, debt float64) {
 			for range n {
 				commit(t, e, fmt.Sprintf("k%08d", random.IntN(keys)), value)

@@ -127,7 +127,7 @@ func TestDeletionsFreeSpace(t *testing.T) {
 			}
 			checkpoint(t, e)
 		}
-		each(func(b *Batch, key []byte, size int) { b.Put(key, make([]byte, size)) })
+		each(func(b *Batch, key []byte, size int) { b.Put(key, []byte(noise(0, size))) })
 		time.Sleep(time.Minute)
 		if tables, values := size(); tables < 8<<20 || values < 9<<20 {
 			t.Fatalf("%d bytes in tables and %d in values: the test proves nothing", tables, values)

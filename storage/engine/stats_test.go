@@ -2,7 +2,6 @@ package engine
 
 import (
 	"errors"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -44,7 +43,7 @@ func TestStuckCompactionShowsAsDebtAndStall(t *testing.T) {
 		const large, count = 256 << 10, 20 // more than a delta holds
 		writers.Go(func() {
 			for i := range count {
-				if err := e.Commit(batchOf(damageKey(100+i), strings.Repeat("x", large))); err != nil {
+				if err := e.Commit(batchOf(damageKey(100+i), noise(i, large))); err != nil {
 					t.Error(err)
 				}
 			}

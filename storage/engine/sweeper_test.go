@@ -3,7 +3,6 @@ package engine
 import (
 	"fmt"
 	"math/rand/v2"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -47,7 +46,7 @@ func TestSlowSweepsBesideWrites(t *testing.T) {
 		for round := range 150 {
 			for range 20 {
 				key := fmt.Sprint(random.IntN(keys))
-				want[key] = fmt.Sprint(round, strings.Repeat("v", size))
+				want[key] = noise(round, size)
 				commit(t, e, key, want[key])
 			}
 			checkpoint(t, e)

@@ -26,7 +26,7 @@ func valueFiles(t *testing.T, dir string) (files int, length int64) {
 // value log does not grow beyond its bound, and an open View keeps what it sees.
 func TestValueLogIsSwept(t *testing.T) {
 	e := open(t, Options{Dir: t.TempDir(), large: 1000, valueFile: 64 << 10, sweep: 128 << 10})
-	value := func(n int) string { return strings.Repeat(fmt.Sprintf("%03d|", n%1000), 2500) }
+	value := func(n int) string { return noise(n, 10_000) }
 	for i := range 10 {
 		commit(t, e, fmt.Sprintf("stays%d", i), value(i))
 		commit(t, e, "changes0", value(i))
@@ -72,7 +72,7 @@ func TestUselessValuesGo(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i := range 20 {
-		commit(t, e, fmt.Sprint("key", i), strings.Repeat("v", 10_000))
+		commit(t, e, fmt.Sprint("key", i), noise(0, 10_000))
 	}
 	if err := e.Close(); err != nil {
 		t.Fatal(err)
@@ -100,7 +100,7 @@ func TestDeletedValuesGo(t *testing.T) {
 	var puts, deletes Batch
 	for i := range 20 {
 		key := fmt.Appendf(nil, "key%02d", i)
-		puts.Put(key, bytes.Repeat([]byte("v"), 10_000))
+		puts.Put(key, []byte(noise(i, 10_000)))
 		deletes.Delete(key)
 	}
 	for _, b := range []*Batch{&puts, &deletes} {
@@ -127,9 +127,9 @@ func TestDamagedValue(t *testing.T) {
 		},
 		"sweep": func(t *testing.T, e *Engine) error {
 			// Less than half of the file is then of use, so that the value is to be copied.
-			commit(t, e, "z", strings.Repeat("w", 9000))
+			commit(t, e, "z", noise(1, 9000))
 			checkpoint(t, e)
-			commit(t, e, "c", strings.Repeat("x", 5000))
+			commit(t, e, "c", noise(2, 5000))
 			return e.Checkpoint()
 		},
 	} {
@@ -137,7 +137,7 @@ func TestDamagedValue(t *testing.T) {
 			var fatal error
 			opts := Options{Dir: t.TempDir(), large: 1000, valueFile: 10_000, sweep: 1, Fatal: func(err error) { fatal = err }}
 			e := open(t, opts)
-			commit(t, e, "a", strings.Repeat("v", 5000), "z", strings.Repeat("v", 9000))
+			commit(t, e, "a", noise(0, 5000), "z", noise(0, 9000))
 			checkpoint(t, e)
 			flipBit(t, filepath.Join(opts.Dir, "00000001.values"), 8*12)
 			if err := meet(t, e); storage.KindOf(err) != storage.Corrupt || storage.AsDamage(fatal) == nil {
@@ -154,7 +154,7 @@ func TestCheckpointSyncsValues(t *testing.T) {
 		synced = append(synced, filepath.Base(path))
 		return nil
 	}})
-	commit(t, e, "a", strings.Repeat("v", 5000), "b", strings.Repeat("v", 5000))
+	commit(t, e, "a", noise(0, 5000), "b", noise(0, 5000))
 	checkpoint(t, e)
 	for _, want := range []string{"00000001.values", "00000002.values"} {
 		at, recorded := slices.Index(synced, want), slices.Index(synced, checkpointName+".new")
@@ -213,10 +213,10 @@ func TestSweepOutlastsRemovedFiles(t *testing.T) {
 	e := open(t, Options{Dir: t.TempDir(), large: 1000, valueFile: 1000, sweep: 1})
 	view := e.View()
 	for range 8 * filesASweep {
-		commit(t, e, "key", strings.Repeat("v", 2000))
+		commit(t, e, "key", noise(0, 2000))
 		checkpoint(t, e)
 	}
-	commit(t, e, "key", strings.Repeat("v", 2000))
+	commit(t, e, "key", noise(0, 2000))
 	view.Close()
 	for range 8 {
 		checkpoint(t, e)
