@@ -5,8 +5,10 @@
 package compress
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"runtime"
 	"slices"
 
@@ -93,6 +95,71 @@ func (c Codec) PlainSize(encoded []byte, limit int) (int, error) {
 		return 0, fmt.Errorf("a compressed block claims %d bytes, above the limit of %d", size, limit)
 	}
 	return int(size), nil
+}
+
+// EncodedSize returns the length of the Snappy or Zstd encoding at the start of some bytes, or 0 if they end before it.
+// It follows only the lengths, so the encoding may still be invalid.
+func (c Codec) EncodedSize(b []byte) int {
+	end := zstdEnd
+	if c == Snappy {
+		end = snappyEnd
+	}
+	if n := end(b); n <= len(b) {
+		return n
+	}
+	return 0
+}
+
+// littleEndian reads up to n bytes from an offset.
+func littleEndian(b []byte, offset, n int) int {
+	var number [4]byte
+	copy(number[:n], b[min(offset, len(b)):])
+	return int(binary.LittleEndian.Uint32(number[:]) & math.MaxInt32)
+}
+
+func snappyEnd(b []byte) int {
+	missing, at := binary.Uvarint(b)
+	for missing > 0 && at > 0 && at < len(b) {
+		tag := int(b[at])
+		length, size := tag>>2+1, 0 // of the element's output, and of what follows its tag
+		switch tag & 3 {
+		case 0: // a literal
+			if length > 60 {
+				size = length - 60
+				length = littleEndian(b, at+1, size) + 1
+			}
+			size += length
+		case 1:
+			length, size = tag>>2&7+4, 1
+		case 2:
+			size = 2
+		case 3:
+			size = 4
+		}
+		missing, at = missing-uint64(length), at+1+size
+	}
+	if missing != 0 {
+		return 0
+	}
+	return max(at, 0)
+}
+
+func zstdEnd(b []byte) int {
+	var h zstd.Header
+	if h.Decode(b) != nil || h.HasCheckSum {
+		return 0
+	}
+	for at := h.HeaderSize; at < len(b); {
+		header := littleEndian(b, at, 3)
+		size := header >> 3
+		if header>>1&3 == 1 { // one repeated byte
+			size = 1
+		}
+		if at += 3 + size; header&1 != 0 {
+			return at
+		}
+	}
+	return 0
 }
 
 // zstdSlack is the spare capacity with which zstd uses its fast decoder.

@@ -19,11 +19,14 @@ func noise(n int) []byte {
 
 func TestRoundTrip(t *testing.T) {
 	for _, c := range codecs {
-		for _, plain := range [][]byte{nil, {7}, noise(200), noise(300 << 10), bytes.Repeat([]byte("roundtable "), 300_000)} {
+		for _, plain := range [][]byte{nil, {7}, noise(200), noise(300 << 10), bytes.Repeat([]byte("roundtable "), 300_000), make([]byte, 2<<20)} {
 			encoded, ok := bytes.CutPrefix(c.Append([]byte("head"), plain), []byte("head"))
 			got, err := c.Decode(nil, encoded, len(plain))
 			if !ok || err != nil || !bytes.Equal(got, plain) {
 				t.Errorf("codec %d, %d bytes: prefix kept %t, %d bytes decoded, error %v", c, len(plain), ok, len(got), err)
+			}
+			if c != None && (c.EncodedSize(slices.Concat(encoded, encoded)) != len(encoded) || c.EncodedSize(encoded[:len(encoded)-1]) != 0) {
+				t.Errorf("codec %d, %d bytes: the end of the encoding was not found", c, len(plain))
 			}
 			if _, err := c.Decode(nil, encoded, len(plain)-1); err == nil && len(plain) > 0 {
 				t.Errorf("codec %d decoded %d bytes beyond its limit", c, len(plain))
@@ -66,6 +69,9 @@ func FuzzDecode(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, codec uint8, encoded []byte) {
 		const limit = 64 << 10
+		if n := Codec(codec).EncodedSize(encoded); n < 0 || n > len(encoded) {
+			t.Fatalf("an encoding takes %d of %d bytes", n, len(encoded))
+		}
 		plain, err := Codec(codec).Decode(nil, encoded, limit)
 		if err != nil {
 			return
