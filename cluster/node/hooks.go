@@ -25,11 +25,12 @@ type Hooks struct {
 	Events  cluster.EventFunc
 }
 
-// StorageStats describes the node's store. Its Bytes include the write-ahead log.
+// StorageStats describes the node's store. Its sizes include the write-ahead log.
 func (n *Node) StorageStats() engine.Stats {
 	s := n.engine.Stats()
 	if !n.config.InMemory {
-		s.Bytes += n.log.Stats().Bytes
+		wal := n.log.Stats().Bytes
+		s.Bytes, s.PlainBytes = s.Bytes+wal, s.PlainBytes+wal
 	}
 	return s
 }

@@ -24,7 +24,9 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
@@ -73,6 +75,8 @@ func (n assembler) open() error {
 		Fatal:        n.config.Fatal,
 		Logger:       n.logger,
 		Sealer:       n.sealer,
+		Compress:     func() bool { return version.Stored(n.identity) >= command.VersionCompression },
+		Section:      layout.SectionOf,
 		Background:   n.config.Background,
 		Stalled:      n.config.Hooks.Stalled,
 		Damaged:      n.openPeerRepairs(),

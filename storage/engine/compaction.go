@@ -82,7 +82,7 @@ func (e *Engine) treeOptions() lsm.Options {
 			e.stall.compacted.Store(true)
 			return context.Cause(e.compactors.ctx)
 		},
-		Damage: e.damaged.errorOf, Reads: &e.reads,
+		Damage: e.damaged.errorOf, Compress: e.opts.Compress, Section: e.opts.Section, Reads: &e.reads,
 	}
 }
 
@@ -112,6 +112,9 @@ func (e *Engine) compactNext() error {
 	t := throttle{engine: e}
 	defer t.unthrottled.finish()
 	if compacted, err := e.tree.CompactNext(t.pause); compacted || err != nil {
+		return err
+	}
+	if compressed, err := e.compressNext(t.pause); compressed || err != nil {
 		return err
 	}
 	return lsm.ErrBusy

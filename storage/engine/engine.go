@@ -261,7 +261,9 @@ func (e *Engine) prepare() (c covered, report lsm.Report, err error) {
 			return c, report, err
 		}
 	}
-	return c, report, e.opts.store(c).Recover(report, e.plan.badger, syncPath)
+	store := e.opts.store(c)
+	store.Compress = e.opts.Compress()
+	return c, report, store.Recover(report, e.plan.badger, syncPath)
 }
 
 // openBadger opens Badger and takes over the SSTables.

@@ -8,7 +8,7 @@ import (
 // versionBytes is the length of the timestamp that Badger appends to the keys in an SSTable.
 const versionBytes = 8
 
-// Extent is an amount of data that starts at a key.
+// Extent is an amount of data, in plain bytes, that starts at a key.
 type Extent struct {
 	Key   []byte
 	Bytes int64
@@ -29,7 +29,7 @@ func (e *Engine) Extents(lo, hi []byte) ([]Extent, error) {
 	for _, t := range tables() {
 		first, last := t.Left[:len(t.Left)-versionBytes], t.Right[:len(t.Right)-versionBytes]
 		if bytes.Compare(first, lo) >= 0 && bytes.Compare(last, hi) < 0 {
-			found = append(found, Extent{Key: bytes.Clone(first), Bytes: int64(t.OnDiskSize)})
+			found = append(found, Extent{Key: bytes.Clone(first), Bytes: int64(t.UncompressedSize)})
 		}
 	}
 	slices.SortFunc(found, func(a, b Extent) int { return bytes.Compare(a.Key, b.Key) })

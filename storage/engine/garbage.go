@@ -11,7 +11,7 @@ import (
 )
 
 // estimator measures the garbage in the SSTables by sampling them. It thus needs no lookup for each
-// overwrite, and nothing that a crash could lose.
+// overwrite, and nothing that a crash could lose. It counts plain bytes.
 type estimator struct {
 	tree   *lsm.Tree
 	levels func() []badger.LevelInfo

@@ -12,8 +12,7 @@ import (
 
 const (
 	// manyTables is the number of SSTables in the last level from which small ingested ones are merged.
-	// That writes them twice, but each takes a file descriptor and a mapping.
-	manyTables = 4096
+	manyTables = lsm.ManyTables
 	// loadCommitBytes is how much of a load occupies the flusher at a time, if it is not ingested.
 	loadCommitBytes = 256 << 10
 )
@@ -103,7 +102,8 @@ func (e *Engine) ingest(b *Batch) error {
 	if e.reserved.starved.Load() > 0 || int64(b.Bytes()+b.Len()*writeOverhead) > e.spareBytes() {
 		return errNotIngested
 	}
-	table, err := e.tree.NewTable(lsm.IngestedVersion, b.Bytes())
+	keys := lsm.KeyRange{First: first, Last: last}
+	table, err := e.tree.NewIngestion(keys, b.Bytes())
 	if err != nil {
 		return err
 	}
@@ -118,7 +118,7 @@ func (e *Engine) ingest(b *Batch) error {
 		}
 	}
 	defer e.ingestions.Add(1)
-	return e.tree.Ingest(table, lsm.KeyRange{First: first, Last: last})
+	return e.tree.Ingest(table, keys)
 }
 
 // checkUnused returns errNotIngested if Badger has a version of a key from first to last. Even a deletion

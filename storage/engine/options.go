@@ -76,8 +76,11 @@ type Options struct {
 	// not encrypted.
 	Sealer *seal.Sealer
 	// Compress reports whether new files and values may be compressed, which releases up to 1.0.0 cannot read.
-	// Once true, it must stay so. It must not block. The default never compresses.
+	// Once true, it must stay so. It must not block. The default is true.
 	Compress func() bool
+	// Section says how a key is used. It affects only how SSTables are laid out, and must accept any key. The default
+	// returns the zero Section, which suits keys that are read one by one.
+	Section func(key []byte) Section
 	// Sync makes a file or directory durable. The default opens it and calls
 	// fsync; tests inject faults.
 	Sync func(path string) error
@@ -155,7 +158,10 @@ func (o *Options) ensureDefaults() error {
 		o.Throttle = func() func(float64) { return func(float64) {} }
 	}
 	if o.Compress == nil {
-		o.Compress = func() bool { return false }
+		o.Compress = func() bool { return true }
+	}
+	if o.Section == nil {
+		o.Section = func([]byte) Section { return Section{} }
 	}
 	if o.Pause == nil {
 		o.Pause = func() {}
@@ -203,7 +209,7 @@ type plan struct {
 // deltas, a quarter to the cache of values, and a sixteenth to the memtable. The rest is for
 // flushes, compactions and the sparse indexes of the SSTables.
 //
-// SSTables are not compressed, so the page cache is their only cache.
+// The page cache is the only cache of the SSTables' blocks.
 func (o *Options) plan() plan {
 	b := o.MemoryBudget
 	staggered := func(size int64) int64 { return size - size*int64(o.Stagger)/(4*(MaxStagger+1)) }

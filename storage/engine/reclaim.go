@@ -247,8 +247,8 @@ func (r *reclaimer) mergeTables() error {
 // mergeTable moves an SSTable one step towards the values that it hides. split
 // records the key ranges that were split before.
 func (r *reclaimer) mergeTable(t badger.TableInfo, split map[string]bool) (changed bool, err error) {
-	size, available := int64(t.OnDiskSize), r.spareBytes()
-	if t.MaxVersion > r.discarded.Load() || size > available {
+	size, available := int64(t.UncompressedSize), r.spareBytes()
+	if t.MaxVersion > r.discarded.Load() || int64(t.OnDiskSize) > available {
 		return false, errPostponed
 	}
 	levels := r.tree.Shape().Levels

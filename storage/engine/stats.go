@@ -4,10 +4,14 @@ package engine
 type Stats struct {
 	// Bytes is the size of the SSTables, and of the value log at the last checkpoint.
 	Bytes int64
+	// PlainBytes is what Bytes would be without compression.
+	PlainBytes int64
+	// UncompressedBytes is the part of Bytes that was written before compression was allowed, and is still to be rewritten.
+	UncompressedBytes int64
 	// GarbageBytes estimates the part of Bytes that is overwritten or deleted. Checkpoints update it, so it
 	// is too low for a while after Open.
 	GarbageBytes int64
-	// CompactionDebt is how many bytes wait to be merged into a lower level: all of level 0 once it
+	// CompactionDebt is how many plain bytes wait to be merged into a lower level: all of level 0 once it
 	// is due, and what the other levels hold beyond their targets.
 	CompactionDebt int64
 	// Level0Fill is the number of SSTables in level 0, relative to the number at which flushes wait.
@@ -17,7 +21,7 @@ type Stats struct {
 }
 
 // Stats returns the current figures without reading the disk. They are 0 for a closed store, and
-// Bytes is 0 for one in memory.
+// the sizes are 0 for one in memory.
 func (e *Engine) Stats() (s Stats) {
 	if e.acquire() != nil {
 		return s
@@ -27,7 +31,6 @@ func (e *Engine) Stats() (s Stats) {
 	shape := e.shape()
 	levels := shape.Levels
 	for i, l := range levels {
-		s.Bytes += l.Size
 		switch {
 		case i == 0 && l.NumTables >= shape.Level0Due:
 			s.CompactionDebt += l.Size
@@ -36,9 +39,18 @@ func (e *Engine) Stats() (s Stats) {
 		}
 	}
 	s.Level0Fill = float64(levels[0].NumTables) / float64(shape.Level0Limit)
-	s.GarbageBytes = e.estimator.garbage(s.Bytes) + e.collector.garbageBytes.Load()
-	if s.Bytes += e.collector.logBytes.Load(); e.opts.InMemory {
-		s.Bytes = 0
+	if e.tree == nil {
+		return s
 	}
+	tables := e.tree.Sizes()
+	s.Bytes, s.PlainBytes, s.UncompressedBytes = tables.Stored, tables.Plain, tables.Uncompressed
+	s.GarbageBytes = int64(float64(e.estimator.garbage(tables.Plain))/s.CompressionRatio()) + e.collector.garbageBytes.Load()
+	s.Bytes += e.collector.logBytes.Load()
+	s.PlainBytes += e.collector.logBytes.Load()
 	return s
+}
+
+// CompressionRatio is PlainBytes divided by Bytes, and at least 1.
+func (s Stats) CompressionRatio() float64 {
+	return max(1, float64(s.PlainBytes)/float64(max(s.Bytes, 1)))
 }

@@ -8,7 +8,8 @@ import (
 // SSTable describes one file of the store. Its keys are read-only.
 type SSTable struct {
 	First, Last []byte
-	Keys, Bytes int64
+	// Bytes is its size on the disk, and PlainBytes that without compression.
+	Keys, Bytes, PlainBytes int64
 }
 
 // SampleSSTables describes the SSTables that are not known to hold deletions, without reading them. It
@@ -25,7 +26,7 @@ func (e *Engine) SampleSSTables() (all []SSTable) {
 		if t.StaleDataSize == 0 {
 			all = append(all, SSTable{
 				First: t.Left[:len(t.Left)-versionBytes], Last: t.Right[:len(t.Right)-versionBytes],
-				Keys: int64(t.KeyCount), Bytes: int64(t.OnDiskSize),
+				Keys: int64(t.KeyCount), Bytes: int64(t.OnDiskSize), PlainBytes: int64(t.UncompressedSize),
 			})
 		}
 	}

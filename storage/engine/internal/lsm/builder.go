@@ -19,9 +19,10 @@ import (
 
 // TableBuilder builds an SSTable of ascending keys. It must be closed.
 //
-// It writes the same bytes as Badger's builder. That one needs three to five times the SSTable's size in memory,
+// It writes the format of Badger's builder. That one needs three to five times the SSTable's size in memory,
 // and cannot write a part early.
 type TableBuilder struct {
+	format
 	opts    *badger.Options
 	dataKey *pb.DataKey
 	cipher  cipher.Block
@@ -29,12 +30,12 @@ type TableBuilder struct {
 	version uint64
 	key     []byte
 
-	// buf has what follows the spilled bytes, which are in file. The open block begins at blockStart of buf.
-	buf                 []byte
-	spilled, blockStart int
-	file                *newFile
-	// The open block's first key, and the encoded offsets of its entries.
-	first, offsets []byte
+	// buf has the finished blocks that follow the spilled bytes, which are in file.
+	buf     []byte
+	spilled int
+	file    *newFile
+	// The open block's entries, its first key, and the encoded offsets of its entries.
+	entries, first, offsets []byte
 
 	index  indexBuilder
 	hashes []uint32
@@ -46,16 +47,16 @@ type TableBuilder struct {
 var ErrKeyRegistry = errors.New("write the key registry")
 
 // newBuilder begins an SSTable, with memory for about size bytes.
-func newBuilder(o *badger.Options, keys *badger.KeyRegistry, size int64) (*TableBuilder, error) {
+func newBuilder(o *badger.Options, keys *badger.KeyRegistry, f format, size int64) (*TableBuilder, error) {
 	key, err := keys.LatestDataKey()
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrKeyRegistry, err)
 	}
-	return newBuilderWithKey(o, key, size), nil
+	return newBuilderWithKey(o, key, f, size), nil
 }
 
-func newBuilderWithKey(o *badger.Options, key *pb.DataKey, size int64) *TableBuilder {
-	return &TableBuilder{opts: o, dataKey: key, cipher: newCipher(key.GetData()), buf: make([]byte, 0, size+size/16), index: newIndexBuilder()}
+func newBuilderWithKey(o *badger.Options, key *pb.DataKey, f format, size int64) *TableBuilder {
+	return &TableBuilder{format: f, opts: o, dataKey: key, cipher: newCipher(key.GetData()), buf: make([]byte, 0, size+size/16), index: newIndexBuilder()}
 }
 
 // builderMemory is the buffers of a TableBuilder that spills. They would be a quarter of all that a busy node allocates.
@@ -71,8 +72,8 @@ var builderPool sync.Pool
 const maxPooledBytes = 4 * spillBytes
 
 // newSpillingBuilder begins an SSTable whose blocks go to its file as it grows. size is about that of the SSTable.
-func (t *Tree) newSpillingBuilder(size int64) (*TableBuilder, error) {
-	b, err := newBuilder(&t.badger, t.keys, 0)
+func (t *Tree) newSpillingBuilder(f format, size int64) (*TableBuilder, error) {
+	b, err := newBuilder(&t.badger, t.keys, f, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -84,10 +85,14 @@ func (t *Tree) newSpillingBuilder(size int64) (*TableBuilder, error) {
 	return b, nil
 }
 
-// NewTable begins an SSTable whose keys have one version, and take about size bytes with their values.
+// NewTable begins an SSTable for AddToLevel0, whose keys have one version, and take about size bytes with their values.
 // The caller must Spill it whenever that is due.
 func (t *Tree) NewTable(version uint64, size int) (*TableBuilder, error) {
-	b, err := t.newSpillingBuilder(int64(size))
+	return t.newTable(t.format(Ordinary), version, size)
+}
+
+func (t *Tree) newTable(f format, version uint64, size int) (*TableBuilder, error) {
+	b, err := t.newSpillingBuilder(f, int64(size))
 	if err == nil {
 		b.version = version
 	}
@@ -129,11 +134,11 @@ func (b *TableBuilder) add(key []byte, v y.ValueStruct) {
 	if len(b.offsets) == 0 {
 		b.first = append(b.first, key...)
 	}
-	b.offsets = binary.NativeEndian.AppendUint32(b.offsets, uint32(len(b.buf)-b.blockStart))
-	buf := binary.NativeEndian.AppendUint16(b.buf, uint16(shared))
+	b.offsets = binary.NativeEndian.AppendUint32(b.offsets, uint32(len(b.entries)))
+	buf := binary.NativeEndian.AppendUint16(b.entries, uint16(shared))
 	buf = binary.NativeEndian.AppendUint16(buf, uint16(len(key)-shared))
 	buf = append(append(buf, key[shared:]...), v.Meta, v.UserMeta)
-	b.buf = append(binary.AppendUvarint(buf, v.ExpiresAt), v.Value...)
+	b.entries = append(binary.AppendUvarint(buf, v.ExpiresAt), v.Value...)
 }
 
 // fits reports whether the open block has room for a key and value of n bytes.
@@ -142,29 +147,30 @@ func (b *TableBuilder) fits(n int) bool {
 	if b.cipher != nil {
 		n += aes.BlockSize
 	}
-	return len(b.buf)-b.blockStart+len(b.offsets)+n+overhead <= b.opts.BlockSize
+	return len(b.entries)+len(b.offsets)+n+overhead <= b.blockSize
 }
 
 func (b *TableBuilder) endBlock() {
-	b.buf = binary.BigEndian.AppendUint32(append(b.buf, b.offsets...), uint32(len(b.offsets)/4))
-	b.buf = appendChecksum(b.buf, crc(b.buf[b.blockStart:]))
-	b.index.plainBytes += uint32(len(b.buf) - b.blockStart)
-	b.buf = encrypt(b.cipher, b.buf, b.blockStart)
-	b.index.add(indexEntry{first: b.first, offset: uint32(b.spilled + b.blockStart), length: uint32(len(b.buf) - b.blockStart)})
-	b.blockStart, b.first, b.offsets = len(b.buf), b.first[:0], b.offsets[:0]
+	plain := binary.BigEndian.AppendUint32(append(b.entries, b.offsets...), uint32(len(b.offsets)/4))
+	plain = appendChecksum(plain, crc(plain))
+	b.index.plainBytes += uint32(len(plain))
+	start := len(b.buf)
+	b.buf = encrypt(b.cipher, b.codec.Append(b.buf, plain), start)
+	b.index.add(indexEntry{first: b.first, offset: uint32(b.spilled + start), length: uint32(len(b.buf) - start)})
+	b.entries, b.first, b.offsets = plain[:0], b.first[:0], b.offsets[:0]
 }
 
 func (b *TableBuilder) empty() bool { return b.index.keys == 0 }
 
-// size returns the size of the finished blocks and their index entries.
+// size returns the plain size of the finished blocks and their index entries.
 func (b *TableBuilder) size() int64 {
-	return int64(b.index.storedBytes) + int64(b.index.buffer.Offset())
+	return int64(b.index.plainBytes) + int64(b.index.buffer.Offset())
 }
 
 // forget drops the first n bytes of buf, which are in the file.
 func (b *TableBuilder) forget(n int) {
 	b.buf = b.buf[:copy(b.buf, b.buf[n:])]
-	b.spilled, b.blockStart = b.spilled+n, b.blockStart-n
+	b.spilled += n
 }
 
 // finish completes an SSTable that is not empty, and returns all of it that has not been spilled.
@@ -197,7 +203,7 @@ func appendIndex(blocks, index []byte, key cipher.Block) []byte {
 type indexBuilder struct {
 	buffer  *flatbuffers.Builder
 	entries []flatbuffers.UOffsetT
-	// storedBytes is the size of the blocks, and plainBytes that without their IVs.
+	// storedBytes is the size of the blocks, and plainBytes that without compression and IVs.
 	keys, storedBytes, plainBytes, deletionBytes uint32
 	newest                                       uint64
 }

@@ -20,7 +20,7 @@ import (
 func TestBuilderWritesTheSameBytesAsBadger(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		o := badgerOptions("").WithBlockSize(rapid.IntRange(100, 8<<10).Draw(t, "block size"))
-		ours := newBuilderWithKey(&o, nil, 0)
+		ours := newBuilderWithKey(&o, nil, format{blockSize: o.BlockSize}, 0)
 		theirs := table.NewTableBuilder(table.Options{BlockSize: o.BlockSize, BloomFalsePositive: o.BloomFalsePositive})
 		defer theirs.Close()
 		for i := range rapid.IntRange(1, 300).Draw(t, "keys") {

@@ -38,9 +38,11 @@ type compaction struct {
 	// reserve replaces Options.Reserve, unless it is nil.
 	reserve func(bytes int64) (done func(), err error)
 
-	// An output ends at fileSize bytes, at maxOverlap bytes of the next level, and before boundary.
+	// An output ends at fileSize plain bytes, at maxOverlap plain bytes of the next level, and before boundary.
 	fileSize, maxOverlap int64
 	boundary             []byte
+	// lastFileSize is the fileSize of the last level, and minRun the least of a section that gets its own SSTables there.
+	lastFileSize, minRun int64
 	// below is the SSTables of each level below to, at the start. Keys only move down, so no other key
 	// can arrive there before the end.
 	below [][]*table.Table
@@ -97,12 +99,12 @@ func (t *Tree) DropAfter(level int, id, ts uint64) error {
 	return t.compact(func() (*compaction, error) {
 		c := t.planLocked(level, level, t.levels[level].withID(id))
 		c.oldestRead, c.newest = 0, ts
-		c.fileSize, c.maxOverlap = sizeOf(c.upper)*9/8+1<<10, math.MaxInt64
+		c.fileSize, c.maxOverlap = plainSize(c.upper...)*9/8+1<<10, math.MaxInt64
 		return c, nil
 	})
 }
 
-// MergeDown merges an SSTable into the next level, if the input is at most limit bytes. level is
+// MergeDown merges an SSTable into the next level, if the input is at most limit stored bytes. level is
 // neither the first nor the last.
 func (t *Tree) MergeDown(level int, id uint64, limit int64) error {
 	return t.compact(func() (*compaction, error) {
@@ -110,7 +112,7 @@ func (t *Tree) MergeDown(level int, id uint64, limit int64) error {
 	})
 }
 
-// Rewrite replaces an SSTable below level 0 with others of about fileSize bytes in the same level.
+// Rewrite replaces an SSTable below level 0 with others of about fileSize plain bytes in the same level.
 func (t *Tree) Rewrite(level int, id uint64, fileSize int64) error {
 	return t.compact(func() (*compaction, error) {
 		c := t.planLocked(level, level, t.levels[level].withID(id))
@@ -133,7 +135,7 @@ func (t *Tree) SplitAt(key []byte, limit int64) error {
 }
 
 func limited(c *compaction, limit int64) (*compaction, error) {
-	if sizeOf(c.inputs()) > limit {
+	if storedSize(c.inputs()...) > limit {
 		return nil, ErrTooLarge
 	}
 	return c, nil
@@ -150,8 +152,9 @@ func (l level) withID(id uint64) []*table.Table {
 func (t *Tree) planLocked(from, to int, upper []*table.Table) *compaction {
 	levels := t.Shape().Levels
 	c := &compaction{from: from, to: to, upper: upper, fileSize: levels[to].TargetFileSize, oldestRead: t.opts.OldestRead(), newest: math.MaxUint64}
+	c.lastFileSize, c.minRun = levels[len(levels)-1].TargetFileSize, minRun(levels)
 	if from != to {
-		c.lower = overlapping(*t.levels[to].tables, rangeOf(upper...))
+		c.lower = t.lowerLocked(to, upper, c.minRun)
 	}
 	c.keys = rangeOf(c.inputs()...)
 	for _, l := range t.levels[to+1:] {
@@ -159,6 +162,15 @@ func (t *Tree) planLocked(from, to int, upper []*table.Table) *compaction {
 	}
 	if len(c.below) > 0 {
 		c.maxOverlap = outputOverlap * levels[to+1].TargetFileSize
+	}
+	return c
+}
+
+// planRewriteLocked plans the replacement of an SSTable in its own level.
+func (t *Tree) planRewriteLocked(level int, s *table.Table) *compaction {
+	c := t.planLocked(level, level, t.levels[level].withID(s.ID()))
+	if level == 0 { // its deletions may hide keys of the same level, which must not get more SSTables either
+		c.oldestRead, c.fileSize, c.maxOverlap = 0, 2*plainSize(s)+1<<10, math.MaxInt64
 	}
 	return c
 }
@@ -182,8 +194,12 @@ func (t *Tree) compact(plan func() (*compaction, error)) error {
 		if err != nil {
 			return err
 		}
-		y.NumBytesCompactionWrittenAdd(true, "l"+strconv.Itoa(c.to), sizeOf(outputs))
-		return t.commit(c.to, outputs, inputs, c.pause)
+		added, done := t.place(c, outputs)
+		defer done()
+		for level, tables := range added {
+			y.NumBytesCompactionWrittenAdd(true, "l"+strconv.Itoa(level), storedSize(tables...))
+		}
+		return t.commit(added, inputs, c.pause)
 	})
 }
 

@@ -7,7 +7,7 @@ import (
 	"github.com/dgraph-io/badger/v4/table"
 )
 
-// Input estimates how much some compactions read.
+// Input estimates how much some compactions read, in plain bytes.
 type Input struct{ Keys, Bytes int64 }
 
 // Cost estimates the work of merging the input, in bytes.
@@ -15,7 +15,7 @@ func (in Input) Cost() int64 { return in.Bytes + in.Keys*keyCost }
 
 func (in *Input) add(tables []*table.Table) {
 	for _, s := range tables {
-		in.Keys, in.Bytes = in.Keys+int64(s.KeyCount()), in.Bytes+s.Size()
+		in.Keys, in.Bytes = in.Keys+int64(s.KeyCount()), in.Bytes+plainSize(s)
 	}
 }
 
@@ -51,7 +51,7 @@ func (t *Tree) RangeInput(keys KeyRange) (in Input) {
 // CompactRanges moves some ranges from all levels to the last one, which drops their deletions and old versions
 // up to Options.OldestRead. It leaves out damaged SSTables. pause is as in CompactNext.
 //
-// It passes each compaction to run, which calls it with a limit on the size of its input, and may repeat it
+// It passes each compaction to run, which calls it with a limit on the stored size of its input, and may repeat it
 // after an error.
 func (t *Tree) CompactRanges(ranges []KeyRange, pause func(awaited bool), run func(compact func(limit int64) error) error) error {
 	r := rangeCompactor{Tree: t, pause: pause, run: run, lastOld: t.lastID.Load()}
@@ -129,13 +129,13 @@ func (r *rangeCompactor) compactRange(level int, keys KeyRange) (err error) {
 // otherwise rewrite ten times their size in each level.
 func (r *rangeCompactor) planSplitLocked(down *compaction, keys KeyRange) *compaction {
 	split := r.planLocked(down.from, down.from, down.upper)
-	wasteful := sizeOf(down.lower)-sizeOf(overlapping(down.lower, keys)) > sizeOf(down.upper)
+	wasteful := plainSize(down.lower...)-plainSize(overlapping(down.lower, keys)...) > plainSize(down.upper...)
 	switch {
 	case wasteful && bytes.Compare(split.keys.First, keys.First) < 0:
 		split.boundary = keys.First
 	case wasteful:
 		split.boundary = keyAfter(keys.Last)
-	case len(down.lower) <= 1 || sizeOf(down.lower) <= MaxOverlap*down.fileSize:
+	case len(down.lower) <= 1 || plainSize(down.lower...) <= MaxOverlap*down.fileSize:
 		return nil
 	}
 	return split

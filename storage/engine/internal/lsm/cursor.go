@@ -27,7 +27,7 @@ type cursor struct {
 	key, value []byte
 
 	indexBuffer indexBuffer
-	blockBuffer []byte
+	blockBuffer blockBuffer
 }
 
 var cursors = sync.Pool{New: func() any { return new(cursor) }}

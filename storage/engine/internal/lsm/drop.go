@@ -171,7 +171,7 @@ func (p *dropPass) deleteTables(level int, tables []*table.Table) error {
 			return nil, ErrBusy
 		}
 		return &compaction{from: level, to: level, keys: keys}, nil
-	}, func(*compaction) error { return t.commit(level, nil, tables, noPause) })
+	}, func(*compaction) error { return t.commit(nil, tables, noPause) })
 	if half := len(tables) / 2; half > 0 && errors.Is(err, ErrBusy) { // the compaction may be waiting for this space
 		return cmp.Or(p.deleteTables(level, tables[:half]), p.deleteTables(level, tables[half:]))
 	}
@@ -184,11 +184,8 @@ func (p *dropPass) rewrite(level int, s *table.Table) error {
 		return err
 	}
 	return t.compact(func() (*compaction, error) {
-		c := t.planLocked(level, level, t.levels[level].withID(s.ID()))
+		c := t.planRewriteLocked(level, s)
 		c.dropped, c.reserve = p.Keys, p.Reserve
-		if level == 0 { // its deletions may hide keys of the same level, which must not get more SSTables either
-			c.oldestRead, c.fileSize, c.maxOverlap = 0, 2*s.Size()+1<<10, math.MaxInt64
-		}
 		return c, nil
 	})
 }

@@ -10,7 +10,12 @@ import (
 // conclude that the memtables before it have been flushed.
 const IngestedVersion = 1
 
-// Ingest adds an SSTable of IngestedVersion to the last level. Badger's own StreamWriter would block
+// NewIngestion is NewTable for Ingest. keys is the range that the SSTable will have.
+func (t *Tree) NewIngestion(keys KeyRange, size int) (*TableBuilder, error) {
+	return t.newTable(t.formatAt(len(t.levels)-1, keys), IngestedVersion, size)
+}
+
+// Ingest adds an SSTable of NewIngestion to the last level. Badger's own StreamWriter would block
 // all other writes. keys is the SSTable's range, in which Badger must have no version of any key.
 //
 // ErrBusy says that an SSTable or a compaction spans the keys.
@@ -36,12 +41,12 @@ func (t *Tree) MergeIngested(before []byte, limit int64) error {
 		for i, s := range slices.Backward(tables) {
 			run := tables[i:]
 			// An SSTable that is much larger than the newest is the result of an earlier merge.
-			if s.MaxVersion() != IngestedVersion || s.Size() > min(maxFileSize/2, maxIngestedRun/2*run[len(run)-1].Size()) {
+			if s.MaxVersion() != IngestedVersion || plainSize(s) > min(maxFileSize/2, maxIngestedRun/2*plainSize(run[len(run)-1])) {
 				break
 			}
-			if len(run) == maxIngestedRun || sizeOf(run)+s.Size() > maxFileSize {
+			if len(run) == maxIngestedRun || plainSize(run...)+plainSize(s) > maxFileSize {
 				c := t.planLocked(last, last, run)
-				c.fileSize = 2 * sizeOf(run)
+				c.fileSize = 2 * plainSize(run...)
 				return limited(c, limit)
 			}
 		}
@@ -52,11 +57,11 @@ func (t *Tree) MergeIngested(before []byte, limit int64) error {
 // add commits a builder's SSTable, unless it is empty, in place of others.
 func (t *Tree) add(level int, b *TableBuilder, replaced []*table.Table, pause func()) error {
 	if b.empty() {
-		return t.commit(level, nil, replaced, noPause)
+		return t.commit(nil, replaced, noPause)
 	}
 	written, err := t.writeTable(b, b.finish(), pause)
 	if err != nil {
 		return err
 	}
-	return t.commit(level, []*table.Table{written}, replaced, noPause)
+	return t.commit(byLevel{level: {written}}, replaced, noPause)
 }

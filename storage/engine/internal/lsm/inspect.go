@@ -24,6 +24,8 @@ type Store struct {
 	Key []byte
 	// Durable is the timestamp up to which every commit was synced. Timestamps have no gaps.
 	Durable uint64
+	// Compress says that Recover may compress the SSTable that it writes.
+	Compress bool
 }
 
 // Report is what Inspect has found.
@@ -80,7 +82,7 @@ func (s Store) inspectTables(r *Report, progress Progress, visit func(Entry)) er
 	ids := r.manifest.ids()
 	newest, errs := make([]uint64, len(ids)), make([]error, len(ids))
 	verify := func(i int) {
-		newest[i], errs[i] = verifyTable(table.NewFilename(ids[i], s.Dir), dataKey(r.keys, r.manifest[ids[i]].KeyID), progress, visit)
+		newest[i], errs[i] = verifyTable(table.NewFilename(ids[i], s.Dir), dataKey(r.keys, r.manifest[ids[i]].KeyID), r.manifest.codec(ids[i]), progress, visit)
 	}
 	parallel := progress == nil && visit == nil
 	if parallel {

@@ -37,14 +37,15 @@ func (s Store) AppendSentinel(r Report, path string, largest []byte, opts badger
 	if err != nil {
 		return false, err
 	}
-	if last := lastBlock(index); isIntact(blocks[last.Offset():], last, key.GetData()) { // only the page cache was damaged
+	t := sstable{key: key.GetData(), codec: r.manifest.codec(id)}
+	if t.isIntact(blocks[lastBlock(index).Offset():]) { // only the page cache was damaged
 		return s.rewrite(path, blocks, index.Table().Bytes, key.GetData(), sync)
 	}
-	b := newBuilderWithKey(&opts, key, int64(len(bound)))
+	b := newBuilderWithKey(&opts, key, format{t.codec, opts.BlockSize}, int64(len(bound)))
 	defer b.Close()
 	b.addEntry(Entry{Key: bound, Version: sentinelVersion, meta: deletion})
 	b.endBlock()
-	extended := extendIndex(index, indexEntry{first: y.KeyWithTs(bound, sentinelVersion), offset: uint32(len(blocks)), length: uint32(len(b.buf))})
+	extended := extendIndex(index, indexEntry{first: y.KeyWithTs(bound, sentinelVersion), offset: uint32(len(blocks)), length: uint32(len(b.buf))}, b.index.plainBytes)
 	return s.rewrite(path, append(blocks, b.buf...), extended, key.GetData(), sync)
 }
 
@@ -80,9 +81,8 @@ func lastBlock(index *fb.TableIndex) *fb.BlockOffset {
 	return &at
 }
 
-func isIntact(block []byte, at *fb.BlockOffset, key []byte) bool {
-	t := sstable{key: key}
-	_, err := t.verifyBlock(t.decrypt(block), at.Offset())
+func (t *sstable) isIntact(block []byte) bool {
+	_, err := t.verifyBlock(new([]byte), t.decrypt(block), 0)
 	return err == nil
 }
 
@@ -120,10 +120,10 @@ func predecessor(key []byte) []byte {
 }
 
 // extendIndex adds a block of one key to an index. The Bloom filter stays, because it covers the lost keys.
-func extendIndex(index *fb.TableIndex, last indexEntry) []byte {
+func extendIndex(index *fb.TableIndex, last indexEntry, plainBytes uint32) []byte {
 	b := newIndexBuilder()
 	b.keys, b.newest = index.KeyCount()+1, index.MaxVersion()
-	b.plainBytes, b.deletionBytes = index.UncompressedSize()+last.length, index.StaleDataSize()
+	b.plainBytes, b.deletionBytes = index.UncompressedSize()+plainBytes, index.StaleDataSize()
 	for i := range index.OffsetsLength() {
 		var at fb.BlockOffset
 		index.Offsets(&at, i)

@@ -7,7 +7,7 @@ package lsm
 // would flush it.
 func (t *Tree) MemtableFull() bool { return t.memtable.full() }
 
-// MemtableBytes is about the size of the SSTable that FlushMemtable would write, and 0 for none.
+// MemtableBytes is about the plain size of the SSTable that FlushMemtable would write, and 0 for none.
 func (t *Tree) MemtableBytes() int64 {
 	if list := t.memtable.list(); !list.Empty() {
 		return list.MemSize()
@@ -17,7 +17,7 @@ func (t *Tree) MemtableBytes() int64 {
 
 // FlushMemtable writes the memtable to level 0, and replaces it and its log with empty ones.
 func (t *Tree) FlushMemtable(pause func()) error {
-	b, err := t.newSpillingBuilder(t.MemtableBytes())
+	b, err := t.newSpillingBuilder(t.format(Ordinary), t.MemtableBytes())
 	if err != nil {
 		return err
 	}

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/internal/compress"
 )
 
 // The manifest is a header and then records:
@@ -39,6 +40,8 @@ var ErrCommitUnknown = errors.New("the manifest may not be durable")
 type manifest map[uint64]badger.TableManifest
 
 func (m manifest) ids() []uint64 { return slices.Sorted(maps.Keys(m)) }
+
+func (m manifest) codec(id uint64) compress.Codec { return compress.Codec(m[id].Compression) }
 
 func (m manifest) add(level int, tables []*table.Table) {
 	for _, t := range tables {

@@ -3,7 +3,6 @@ package lsm
 import (
 	"bytes"
 	"fmt"
-	"slices"
 
 	"github.com/dgraph-io/badger/v4/table"
 	"github.com/dgraph-io/badger/v4/y"
@@ -23,7 +22,7 @@ func (t *Tree) merge(c *compaction) ([]*table.Table, error) {
 	if c.reserve == nil {
 		c.reserve = t.opts.Reserve
 	}
-	out := &output{tree: t, compaction: c}
+	out := &output{tree: t, compaction: c, logs: t.logsBelow(c)}
 	defer out.closeBuilder()
 	var damage error
 	var sources []*source
@@ -119,82 +118,5 @@ func (t *Tree) copyLive(in y.Iterator, damage *error, out *output) error {
 }
 
 func (c *compaction) mayBeBelow(key []byte) bool {
-	return slices.ContainsFunc(c.below, func(level []*table.Table) bool { return len(overlapping(level, KeyRange{key, key})) > 0 })
-}
-
-// output divides the result of a merge into SSTables.
-type output struct {
-	*compaction
-	tree    *Tree
-	tables  []*table.Table
-	builder *TableBuilder
-	// end is the key before which the builder's SSTable must end, or nil.
-	end []byte
-}
-
-func (o *output) beginKey(key []byte) (err error) {
-	// The open block and the Bloom filter take the rest.
-	if o.builder != nil && o.builder.size() <= o.fileSize*95/100 && (o.end == nil || bytes.Compare(key, o.end) < 0) {
-		return o.spill()
-	}
-	if err := o.endTable(); err != nil {
-		return err
-	}
-	o.end = o.endFor(key)
-	o.builder, err = o.tree.newSpillingBuilder(o.fileSize)
-	return err
-}
-
-func (o *output) spill() error {
-	if !o.builder.SpillDue() {
-		return nil
-	}
-	done, err := o.reserve(spillBytes)
-	if err != nil {
-		return err
-	}
-	defer done()
-	return o.tree.Spill(o.builder, o.pause)
-}
-
-// endFor returns the key before which an output that begins at first must end, or nil.
-func (c *compaction) endFor(first []byte) []byte {
-	if bytes.Compare(first, c.boundary) < 0 {
-		return c.boundary
-	}
-	if len(c.below) == 0 {
-		return nil
-	}
-	var overlap int64
-	for i, s := range overlapping(c.below[0], KeyRange{first, c.keys.Last}) {
-		if overlap += s.Size(); overlap > c.maxOverlap && i > 0 {
-			return y.ParseKey(s.Smallest())
-		}
-	}
-	return nil
-}
-
-func (o *output) endTable() error {
-	if o.builder == nil {
-		return nil
-	}
-	defer o.closeBuilder()
-	rest := o.builder.finish()
-	done, err := o.reserve(int64(len(rest)))
-	if err != nil {
-		return err
-	}
-	defer done()
-	written, err := o.tree.writeTable(o.builder, rest, o.pause)
-	if err == nil {
-		o.tables = append(o.tables, written)
-	}
-	return err
-}
-
-func (o *output) closeBuilder() {
-	if o.builder != nil {
-		o.builder.Close()
-		o.builder = nil
-	}
+	return overlapsAny(c.below, KeyRange{key, key})
 }

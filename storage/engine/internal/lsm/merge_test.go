@@ -55,12 +55,18 @@ func openTreeWith(t testingT, o badger.Options) *Tree {
 	t.Helper()
 	db, err := badger.OpenManaged(o)
 	must.Succeed(t, err)
+	section := testSection
+	if o.Compression == options.None {
+		section = func([]byte) Section { return Section{} }
+	}
 	tree := NewTree(db, Options{
 		Sync: noSync, Logger: slog.New(slog.DiscardHandler),
 		OldestRead: func() uint64 { return 0 },
 		Pace:       func(int64) error { return nil },
 		Reserve:    func(int64) (func(), error) { return func() {}, nil },
 		Damage:     func(string) error { return nil },
+		Compress:   func() bool { return o.Compression != options.None },
+		Section:    section,
 	})
 	t.Cleanup(func() {
 		if !db.IsClosed() {
@@ -139,7 +145,11 @@ func TestCompactionsPreserveReads(t *testing.T) {
 	tempDir := t.TempDir
 	rapid.Check(t, func(t *rapid.T) {
 		dir := tempDir()
-		tree, oldestRead, want := openTree(t, dir), 0, [][]string{nil}
+		o := badgerOptions(dir)
+		if rapid.Bool().Draw(t, "compressed") {
+			o = compressed(o)
+		}
+		tree, oldestRead, want := openTreeWith(t, o), 0, [][]string{nil}
 		tree.opts.OldestRead = func() uint64 { return uint64(oldestRead) }
 		check := func(t *rapid.T) {
 			for ts := oldestRead; ts < len(want); ts++ {

@@ -3,9 +3,11 @@ package lsm
 import (
 	"cmp"
 	"errors"
+	"math"
 	"slices"
 
 	"github.com/dgraph-io/badger/v4"
+	"github.com/dgraph-io/badger/v4/table"
 )
 
 // CompactNext runs the most urgent compaction that can start, and reports whether there was one. It
@@ -66,7 +68,7 @@ func (t *Tree) compactLevel(n int, pause func(bool)) error {
 	for _, id := range t.byOverlap(n) {
 		err := t.compact(func() (*compaction, error) {
 			c := t.planLocked(n, n+1, t.levels[n].withID(id))
-			if len(c.lower) > 1 && sizeOf(c.lower) > MaxOverlap*c.fileSize {
+			if len(c.lower) > 1 && plainSize(c.lower...) > MaxOverlap*c.fileSize {
 				c = t.planLocked(n, n, c.upper)
 			}
 			return throttled(c)
@@ -89,12 +91,15 @@ func (t *Tree) byOverlap(n int) []uint64 {
 	defer t.mu.Unlock()
 	var ids []uint64
 	cost := map[uint64]float64{}
+	run := minRun(t.Shape().Levels)
 	for _, s := range *t.levels[n].tables {
 		// The index records only the size of the deletions, as the key's length plus 8 for each.
 		deletions := min(float64(s.KeyCount()), float64(t.mu.deletions[s.ID()])/float64(len(s.Smallest())+8))
 		rewritten := -deletionWeight * deletions
-		for _, below := range overlapping(*t.levels[n+1].tables, rangeOf(s)) {
-			rewritten += float64(below.KeyCount())
+		for _, below := range t.lowerLocked(n+1, []*table.Table{s}, run) {
+			if rewritten += float64(below.KeyCount()); n+2 == len(t.levels) && t.endsInsideLog(s, below) {
+				rewritten = math.Inf(1)
+			}
 		}
 		ids, cost[s.ID()] = append(ids, s.ID()), rewritten/float64(s.KeyCount())
 	}

@@ -37,7 +37,8 @@ func internalsOf(db *badger.DB) internals {
 	return in
 }
 
-// level points to one of Badger's levels. Its slice of SSTables is replaced, and never modified.
+// level points to one of Badger's levels. Its slice of SSTables is replaced, and never modified. Its size
+// is in plain bytes, from which Badger derives the targets of the levels.
 type level struct {
 	mu     *sync.RWMutex
 	tables *[]*table.Table
@@ -45,7 +46,7 @@ type level struct {
 }
 
 func (l level) set(tables []*table.Table) {
-	size := sizeOf(tables)
+	size := plainSize(tables...)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	*l.tables, *l.size = tables, size

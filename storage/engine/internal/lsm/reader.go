@@ -58,7 +58,7 @@ func (t *Tree) release(tables ...*table.Table) {
 // mapping returns the mapped bytes of an SSTable, which may be used only under recoverFault.
 func (t *Tree) mapping(s *table.Table) sstable {
 	path, data := s.Filename(), s.Data
-	return sstable{path: path, size: int64(len(data)), key: dataKey(t.keys, s.KeyID()), bytes: func(offset, n int64) ([]byte, error) {
+	return sstable{path: path, size: int64(len(data)), key: dataKey(t.keys, s.KeyID()), codec: codecOf(s), bytes: func(offset, n int64) ([]byte, error) {
 		if offset < 0 || offset+n > int64(len(data)) {
 			return nil, storage.Damaged(path, errTruncated)
 		}
@@ -117,22 +117,25 @@ func (r *tableReader) entry(buf *indexBuffer, n int) (e indexEntry, err error) {
 	return e, nil
 }
 
-// block reads block n into buf, which it may replace with a larger one.
-func (r *tableReader) block(buf *[]byte, n int, e indexEntry) (_ block, err error) {
+// blockBuffer is the memory of one block at a time, before and after its decompression.
+type blockBuffer struct{ decrypted, plain []byte }
+
+// block reads block n into buf.
+func (r *tableReader) block(buf *blockBuffer, n int, e indexEntry) (_ block, err error) {
 	defer r.recoverFault(debug.SetPanicOnFault(true), &err)
 	stored, err := r.bytes(int64(e.offset), int64(e.length))
 	if err != nil {
 		return block{}, err
 	}
-	*buf = slices.Grow((*buf)[:0], len(stored))
-	b := (*buf)[:len(stored)]
+	buf.decrypted = slices.Grow(buf.decrypted[:0], len(stored))
+	b := buf.decrypted[:len(stored)]
 	fromMapping := func() { b = decrypt(r.index.cipher, b, stored) }
 	if r.scans.note(n) {
 		fromMapping() // a scan gains from the kernel's readahead
 	} else if r.prefetcher.read(r.file, int64(e.offset), b, fromMapping) {
 		b = decrypt(r.index.cipher, b, b)
 	}
-	if b, err = r.verifyBlock(b, e.offset); err != nil {
+	if b, err = r.verifyBlock(&buf.plain, b, e.offset); err != nil {
 		return block{}, err
 	}
 	return parseBlock(b), nil

@@ -47,7 +47,11 @@ func TestReadsAgreeWithBadger(t *testing.T) {
 		func(parts []string) string { return "k" + strings.Join(parts, "") })
 	withAndWithoutKey(t, func(outer *testing.T, o optionsFunc) {
 		rapid.Check(outer, func(t *rapid.T) {
-			tree := openTreeWith(t, o(outer.TempDir()))
+			opts := o(outer.TempDir())
+			if rapid.Bool().Draw(t, "compressed") {
+				opts = compressed(opts)
+			}
+			tree := openTreeWith(t, opts)
 			for version := range uint64(4) {
 				some := rapid.SliceOfN(keys, 300, 300).Draw(t, "keys")
 				slices.Sort(some)

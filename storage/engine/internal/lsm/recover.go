@@ -8,7 +8,10 @@ import (
 	"slices"
 
 	"github.com/dgraph-io/badger/v4"
+	"github.com/dgraph-io/badger/v4/options"
 	"github.com/dgraph-io/badger/v4/table"
+
+	"github.com/roundtabledb/roundtable/storage/internal/compress"
 )
 
 // Recover prepares a locked store, in which Inspect has found no damage, for Badger's Open. It moves
@@ -76,7 +79,11 @@ func (s Store) flush(entries []Entry, m manifest, opts *badger.Options, registry
 	for _, e := range entries {
 		size += int64(len(e.Key) + len(e.Value))
 	}
-	b, err := newBuilder(opts, keys, size)
+	f := format{compress.None, opts.BlockSize}
+	if s.Compress {
+		f.codec = compress.Snappy
+	}
+	b, err := newBuilder(opts, keys, f, size)
 	if err != nil {
 		return err
 	}
@@ -88,7 +95,7 @@ func (s Store) flush(entries []Entry, m manifest, opts *badger.Options, registry
 	if err := writeFile(table.NewFilename(id, s.Dir), os.O_EXCL, b.finish(), sync); err != nil {
 		return err
 	}
-	m[id] = badger.TableManifest{KeyID: b.dataKey.GetKeyId()}
+	m[id] = badger.TableManifest{KeyID: b.dataKey.GetKeyId(), Compression: options.CompressionType(f.codec)}
 	return m.write(s.Dir, sync)
 }
 

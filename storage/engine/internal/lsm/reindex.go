@@ -1,20 +1,22 @@
 package lsm
 
 import (
+	"bytes"
 	"crypto/aes"
 	"encoding/binary"
+	"iter"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/badger/v4/table"
+
+	"github.com/roundtabledb/roundtable/storage/internal/compress"
 )
 
-// An SSTable's index and Bloom filter are derived from its blocks, and a block can be recognized by the
-// checksum at its end. So damage to the index alone loses nothing.
-
-// maxBlockBytes exceeds a block with Badger's largest key and value.
-const maxBlockBytes = 2 << 20
+// An SSTable's index and Bloom filter are derived from its blocks, and a block can be recognized by its
+// checksum. So damage to the index alone loses nothing.
 
 // Reindex replaces an SSTable of a locked store, if only its index is damaged, and reports whether it has.
 func (s Store) Reindex(r Report, path string, opts badger.Options, sync SyncFunc) (bool, error) {
@@ -32,9 +34,9 @@ func (s Store) Reindex(r Report, path string, opts badger.Options, sync SyncFunc
 		return false, err
 	}
 	defer f.Close()
-	b := newBuilderWithKey(&opts, key, f.Size)
+	damaged := sstable{path: path, size: f.Size, key: key.GetData(), codec: r.manifest.codec(id), bytes: f.Bytes}
+	b := newBuilderWithKey(&opts, key, format{damaged.codec, opts.BlockSize}, f.Size)
 	defer b.Close()
-	damaged := sstable{path: path, size: f.Size, key: key.GetData(), bytes: f.Bytes}
 	if rest, err := damaged.scanBlocks(b.addEntry); err != nil || b.empty() || !isIndex(rest) {
 		return false, err
 	}
@@ -82,26 +84,59 @@ func (t *sstable) scanBlocks(visit func(Entry)) (rest []byte, err error) {
 
 // firstBlock returns the block at the start of some bytes, as verifyBlock does, and its stored size, or 0.
 func (t *sstable) firstBlock(stored []byte) (block []byte, size int) {
-	// fromEnd returns the ith last plain byte of a block.
-	fromEnd := func(block []byte, i int) byte { return block[len(block)-i] }
-	if key := newCipher(t.key); key != nil {
-		var stream keyStream
-		fromEnd = func(block []byte, i int) byte {
-			var plain [1]byte
-			end := len(block) - aes.BlockSize
-			stream.xor(key, block[end:], end-i, plain[:], block[end-i:][:1])
-			return plain[0]
-		}
-	}
-	for n := aes.BlockSize + 4; n <= min(len(stored), maxBlockBytes); n++ {
-		b := stored[:n]
-		// Few positions look like the length of a checksum.
-		if length := fromEnd(b, 1); length < 2 || length > 1+binary.MaxVarintLen32 || fromEnd(b, 2) != 0 || fromEnd(b, 3) != 0 {
-			continue
-		}
-		if block, sum, ok := cutChecksum(t.decrypt(b)); ok && crc(block) == sum {
+	var buf []byte
+	for n := range t.blockSizes(stored[:min(len(stored), 2*maxBlockBytes)]) {
+		if block, err := t.verifyBlock(&buf, t.decrypt(stored[:n]), 0); err == nil {
 			return block, n
 		}
 	}
 	return nil, 0
+}
+
+// blockSizes yields the few sizes that a block at the start of some bytes may have. The IV is at the end
+// of a block, so with encryption each size takes its own attempt.
+func (t *sstable) blockSizes(stored []byte) iter.Seq[int] {
+	key := newCipher(t.key)
+	if key == nil && t.codec != compress.None {
+		return slices.Values([]int{t.codec.EncodedSize(stored)})
+	}
+	var stream keyStream
+	var buf [aes.BlockSize]byte
+	// decrypted returns some bytes of a block that ends at end, without its IV.
+	decrypted := func(end, from, to int) []byte {
+		if key == nil {
+			return stored[from:to]
+		}
+		stream.xor(key, stored[end:], from, buf[:], stored[from:to])
+		return buf[:to-from]
+	}
+	iv := 0
+	if key != nil {
+		iv = aes.BlockSize
+	}
+	return func(yield func(int) bool) {
+		for end := len(buf); end+iv <= len(stored); end++ {
+			var possible bool
+			if t.codec == compress.None {
+				possible = isChecksumLength(decrypted(end, end-4, end))
+			} else {
+				possible = beginsBlock(t.codec, decrypted(end, 0, len(buf)))
+			}
+			if possible && !yield(end+iv) {
+				return
+			}
+		}
+	}
+}
+
+func isChecksumLength(b []byte) bool { return binary.BigEndian.Uint32(b) <= 1+binary.MaxVarintLen32 }
+
+// beginsBlock reports whether a compressed block can begin with some bytes. Its first key shares no prefix, so it
+// begins with two zeros, and Snappy has nothing yet to refer to.
+func beginsBlock(codec compress.Codec, head []byte) bool {
+	if codec == compress.Snappy && !bytes.Contains(head, []byte{0, 0}) {
+		return false
+	}
+	_, err := codec.PlainSize(head, maxBlockBytes)
+	return err == nil
 }

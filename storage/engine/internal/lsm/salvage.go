@@ -55,7 +55,7 @@ func (t *Tree) Salvage(id uint64, progress Progress, accept func(Loss) error) er
 		return nil, nil
 	}, func(c *compaction) error {
 		s := c.upper[0]
-		b, err := newBuilder(&t.badger, t.keys, s.Size())
+		b, err := newBuilder(&t.badger, t.keys, t.formatAt(c.to, c.keys), s.Size())
 		if err != nil {
 			return err
 		}
@@ -112,13 +112,14 @@ func (t *Tree) readIntact(s *table.Table, progress Progress, visit func(Entry)) 
 	}
 	index := fb.GetRootAsTableIndex(plain, 0)
 	var at, next fb.BlockOffset
+	var buf []byte
 	for i := range index.OffsetsLength() {
 		index.Offsets(&at, i)
 		keys := KeyRange{y.ParseKey(at.KeyBytes()), y.ParseKey(s.Biggest())}
 		if i+1 < index.OffsetsLength() && index.Offsets(&next, i+1) {
 			keys.Last = y.ParseKey(next.KeyBytes()) // its newer versions may be in this block
 		}
-		block, err := readPart(keys, func(from *sstable) ([]byte, error) { return from.readBlock(&at) })
+		block, err := readPart(keys, func(from *sstable) ([]byte, error) { return from.readBlock(&buf, &at) })
 		if err != nil {
 			return loss, err
 		}

@@ -15,7 +15,7 @@ const (
 	entryOverhead = 8
 )
 
-// Garbage estimates how many bytes of the SSTables no read can see any more, from so many samples.
+// Garbage estimates how many plain bytes of the SSTables no read can see any more, from so many samples.
 func (t *Tree) Garbage(samples int, pause func()) (garbage int64, err error) {
 	var tables []*table.Table
 	t.mu.Lock()
@@ -24,10 +24,10 @@ func (t *Tree) Garbage(samples int, pause func()) (garbage int64, err error) {
 		tables = append(tables, s)
 	})
 	t.mu.Unlock()
-	stride := max(sizeOf(tables)/int64(samples), int64(t.badger.BlockSize))
+	stride := max(plainSize(tables...)/int64(samples), int64(t.badger.BlockSize))
 	unsampled := stride / 2
 	for _, s := range tables {
-		if unsampled += s.Size(); unsampled >= stride && err == nil {
+		if unsampled += plainSize(s); unsampled >= stride && err == nil {
 			var dead int
 			dead, err = t.sample(s, int(unsampled/stride), math.MaxUint64, pause)
 			garbage += int64(dead) * stride
@@ -62,7 +62,7 @@ func (t *Tree) sample(s *table.Table, n int, ts uint64, pause func()) (dead int,
 		pause()
 		blocks := c.reader.index.blocks
 		start := (i*blocks + random.IntN(blocks)) / n
-		skip := random.Int64N(min(s.Size(), int64(sampleBlocks*t.badger.BlockSize)))
+		skip := random.Int64N(min(plainSize(s), int64(sampleBlocks*t.badger.BlockSize)))
 		if c.check(t.opts.Pace(skip)) && c.skipFrom(start, int(skip)) {
 			if isDead, err := t.isDead(c.Key(), min(ts, t.opts.OldestRead())); c.check(err) && isDead {
 				dead++

@@ -12,6 +12,8 @@ import (
 	"github.com/dgraph-io/badger/v4/y"
 
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/internal/compress"
+	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
 // An SSTable is
@@ -23,9 +25,13 @@ import (
 //	entry … | u32 offset of each entry … | u32 count | checksum | u32 length of the checksum
 //
 // A checksum is a protobuf message with a CRC-32C in field 2. Encrypted blocks and indexes end with
-// their IV. A block is checksummed before encryption, and the index after it.
+// their IV. A block is checksummed, compressed with the codec that the manifest names, and then encrypted. So
+// the decoder sees damage before the checksum does. The index is not compressed, and is checksummed last.
 
 const checksumField = 2 << 3
+
+// maxBlockBytes exceeds a block with the largest key and value. It bounds what a damaged block makes the decoder allocate.
+const maxBlockBytes = limits.MaxEngineKeyBytes + limits.MaxEngineValueBytes + 1<<10
 
 // maxFooter bounds what follows the index.
 const maxFooter = 4 + 1 + binary.MaxVarintLen32 + 4
@@ -61,6 +67,7 @@ type sstable struct {
 	path  string
 	size  int64
 	key   []byte // nil without encryption
+	codec compress.Codec
 	bytes func(offset, n int64) ([]byte, error)
 }
 
@@ -112,16 +119,24 @@ func (t *sstable) readIndex() ([]byte, error) {
 	return t.decrypt(index), nil
 }
 
-func (t *sstable) readBlock(at *fb.BlockOffset) ([]byte, error) {
+// readBlock is verifyBlock for a block of the file.
+func (t *sstable) readBlock(buf *[]byte, at *fb.BlockOffset) ([]byte, error) {
 	stored, err := t.bytes(int64(at.Offset()), int64(at.Len()))
 	if err != nil {
 		return nil, err
 	}
-	return t.verifyBlock(t.decrypt(stored), at.Offset())
+	return t.verifyBlock(buf, t.decrypt(stored), at.Offset())
 }
 
-// verifyBlock returns a decrypted block without its checksum.
-func (t *sstable) verifyBlock(plain []byte, offset uint32) ([]byte, error) {
+// verifyBlock returns a decrypted block without its compression and checksum. It decompresses into buf, which it
+// may replace with a larger one.
+func (t *sstable) verifyBlock(buf *[]byte, plain []byte, offset uint32) (_ []byte, err error) {
+	if t.codec != compress.None {
+		if plain, err = t.codec.Decode(*buf, plain, maxBlockBytes); err != nil {
+			return nil, t.damaged("the block at byte %d cannot be decompressed: %v", offset, err)
+		}
+		*buf = plain
+	}
 	block, sum, ok := cutChecksum(plain)
 	if !ok || crc(block) != sum {
 		return nil, t.damaged("checksum mismatch in the block at byte %d", offset)
@@ -131,13 +146,13 @@ func (t *sstable) verifyBlock(plain []byte, offset uint32) ([]byte, error) {
 
 // verifyTable checks an SSTable's file and returns its newest version. Without progress it checks
 // only what Badger reads to open it: the index and the last block. visit may be nil.
-func verifyTable(path string, key []byte, progress Progress, visit func(Entry)) (newest uint64, err error) {
+func verifyTable(path string, key []byte, codec compress.Codec, progress Progress, visit func(Entry)) (newest uint64, err error) {
 	f, err := OpenFile(path, progress)
 	if err != nil {
 		return 0, err
 	}
 	defer f.Close()
-	t := sstable{path: path, size: f.Size, key: key, bytes: f.Bytes}
+	t := sstable{path: path, size: f.Size, key: key, codec: codec, bytes: f.Bytes}
 	plain, err := t.readIndex()
 	if err != nil {
 		return 0, err
@@ -148,11 +163,12 @@ func verifyTable(path string, key []byte, progress Progress, visit func(Entry)) 
 		first = index.OffsetsLength() - 1
 	}
 	var at fb.BlockOffset
+	var buf []byte
 	for i := first; i < index.OffsetsLength(); i++ {
 		if !index.Offsets(&at, i) {
 			return 0, storage.Damaged(path, errors.New("the index has no blocks"))
 		}
-		block, err := t.readBlock(&at)
+		block, err := t.readBlock(&buf, &at)
 		if err != nil {
 			return 0, err
 		}

@@ -30,6 +30,10 @@ type Options struct {
 	Reserve func(bytes int64) (done func(), err error)
 	// Damage returns the known damage to a file, or nil. Compactions leave a damaged file alone.
 	Damage func(path string) error
+	// Compress reports whether new SSTables are compressed.
+	Compress func() bool
+	// Section returns the section of a key. Its prefix may be a part of the key's memory.
+	Section func(key []byte) Section
 	// Reads is told how long lookups wait for blocks.
 	Reads *diskread.Monitor
 }
@@ -47,6 +51,8 @@ type Tree struct {
 	maxBase atomic.Int64
 	// level0Work is the size of the blocks that range reads would have saved with a merged level 0.
 	level0Work atomic.Int64
+	// compressing is set while CompressNext runs.
+	compressing atomic.Bool
 	// readers has a *tableReader for each referenced *table.Table that has been read.
 	readers    sync.Map
 	prefetcher prefetcher
@@ -64,6 +70,7 @@ type Tree struct {
 		// deletions has the size of each SSTable's deletions. Badger would read it from the mapped index,
 		// and crash if that is damaged.
 		deletions map[uint64]uint32
+		sizes     Sizes
 	}
 }
 
@@ -76,6 +83,10 @@ func NewTree(db *badger.DB, opts Options) *Tree {
 		t.mu.deletions[info.ID] = info.StaleDataSize
 		t.lastID.Store(max(t.lastID.Load(), info.ID))
 	}
+	for _, l := range t.levels {
+		l.set(*l.tables)
+	}
+	t.measureLocked()
 	return t
 }
 
@@ -85,7 +96,7 @@ func (t *Tree) Close() error {
 	return errors.Join(t.memtable.detach(), t.db.Close())
 }
 
-// Tables is badger.DB.Tables without the fields that take a read of the index.
+// Tables is badger.DB.Tables without the fields that take a read of the index. UncompressedSize includes the index.
 func (t *Tree) Tables() (all []badger.TableInfo) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -93,7 +104,8 @@ func (t *Tree) Tables() (all []badger.TableInfo) {
 		for _, s := range *l.tables {
 			all = append(all, badger.TableInfo{
 				ID: s.ID(), Level: n, Left: s.Smallest(), Right: s.Biggest(), KeyCount: s.KeyCount(),
-				OnDiskSize: s.OnDiskSize(), MaxVersion: s.MaxVersion(), StaleDataSize: t.mu.deletions[s.ID()],
+				OnDiskSize: s.OnDiskSize(), UncompressedSize: uint32(plainSize(s)),
+				MaxVersion: s.MaxVersion(), StaleDataSize: t.mu.deletions[s.ID()],
 			})
 		}
 	}
@@ -114,12 +126,17 @@ func (t *Tree) manifest() manifest {
 }
 
 // RewriteManifest replaces the manifest from memory.
-func (t *Tree) RewriteManifest() error { return t.commit(0, nil, nil, noPause) }
+func (t *Tree) RewriteManifest() error { return t.commit(nil, nil, noPause) }
 
-// commit adds SSTables to a level, and deletes others of that level or above. It takes over the caller's
+// byLevel has the SSTables of some levels.
+type byLevel map[int][]*table.Table
+
+func (b byLevel) all() []*table.Table { return slices.Concat(slices.Collect(maps.Values(b))...) }
+
+// commit adds SSTables, and deletes others of the same levels or above. It takes over the caller's
 // references to the added ones. It calls pause between the deletions.
-func (t *Tree) commit(level int, added, deleted []*table.Table, pause func()) error {
-	err := t.install(level, added, deleted)
+func (t *Tree) commit(added byLevel, deleted []*table.Table, pause func()) error {
+	err := t.install(added, deleted)
 	switch {
 	case err == nil:
 		for _, s := range deleted {
@@ -127,18 +144,18 @@ func (t *Tree) commit(level int, added, deleted []*table.Table, pause func()) er
 			t.release(s)
 		}
 	case errors.Is(err, ErrCommitUnknown):
-		for _, s := range added {
+		for _, s := range added.all() {
 			_ = s.Close(-1) // keeps the file, which has been synced
 		}
 	default:
-		t.release(added...)
+		t.release(added.all()...)
 	}
 	return err
 }
 
-func (t *Tree) install(level int, added, deleted []*table.Table) error {
+func (t *Tree) install(added byLevel, deleted []*table.Table) error {
 	deletions := make(map[uint64]uint32)
-	for _, s := range added {
+	for _, s := range added.all() {
 		deletions[s.ID()] = s.StaleDataSize()
 	}
 	defer t.lockManifest()()
@@ -149,7 +166,9 @@ func (t *Tree) install(level int, added, deleted []*table.Table) error {
 	for _, s := range deleted {
 		delete(m, s.ID())
 	}
-	m.add(level, added)
+	for level, tables := range added {
+		m.add(level, tables)
+	}
 	if err := m.write(t.badger.Dir, t.opts.Sync); err != nil {
 		if errors.Is(err, ErrCommitUnknown) {
 			t.broken = err
@@ -164,16 +183,20 @@ func (t *Tree) install(level int, added, deleted []*table.Table) error {
 		delete(t.mu.deletions, s.ID())
 	}
 	// Readers go down the levels, so a key must arrive in the lower one before it leaves the upper.
-	for n := level; n >= 0; n, added = n-1, nil {
-		tables := slices.DeleteFunc(slices.Concat(*t.levels[n].tables, added), func(s *table.Table) bool {
+	for n, l := range slices.Backward(t.levels) {
+		tables := slices.DeleteFunc(slices.Concat(*l.tables, added[n]), func(s *table.Table) bool {
 			_, listed := m[s.ID()]
 			return !listed
 		})
+		if len(added[n]) == 0 && len(tables) == len(*l.tables) {
+			continue
+		}
 		if n > 0 {
 			slices.SortFunc(tables, func(a, b *table.Table) int { return y.CompareKeys(a.Smallest(), b.Smallest()) })
 		}
-		t.levels[n].set(tables)
+		l.set(tables)
 	}
+	t.measureLocked()
 	return nil
 }
 
@@ -223,11 +246,4 @@ func rangeOf(tables ...*table.Table) (r KeyRange) {
 func overlapping(tables []*table.Table, r KeyRange) []*table.Table {
 	tables = tables[sort.Search(len(tables), func(i int) bool { return bytes.Compare(y.ParseKey(tables[i].Biggest()), r.First) >= 0 }):]
 	return tables[:sort.Search(len(tables), func(i int) bool { return bytes.Compare(y.ParseKey(tables[i].Smallest()), r.Last) > 0 })]
-}
-
-func sizeOf(tables []*table.Table) (bytes int64) {
-	for _, s := range tables {
-		bytes += s.Size()
-	}
-	return bytes
 }

@@ -53,6 +53,6 @@ func (t *Tree) VerifyTable(id uint64, progress Progress) error {
 		return nil
 	}
 	defer t.release(s)
-	_, err := verifyTable(s.Filename(), dataKey(t.keys, s.KeyID()), progress, nil)
+	_, err := verifyTable(s.Filename(), dataKey(t.keys, s.KeyID()), codecOf(s), progress, nil)
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/dgraph-io/badger/v4/options"
 	"github.com/dgraph-io/badger/v4/table"
 	"github.com/dgraph-io/ristretto/v2/z"
 
@@ -85,7 +86,7 @@ func (t *Tree) ensureFile(b *TableBuilder) (err error) {
 }
 
 // SpillDue reports whether the builder has enough finished blocks for Spill.
-func (b *TableBuilder) SpillDue() bool { return b.blockStart >= spillBytes }
+func (b *TableBuilder) SpillDue() bool { return len(b.buf) >= spillBytes }
 
 // Spill moves finished blocks from a builder's memory to its file. After an error, the builder can only be closed.
 func (t *Tree) Spill(b *TableBuilder, pause func()) error {
@@ -106,7 +107,9 @@ func (t *Tree) writeTable(b *TableBuilder, rest []byte, pause func()) (*table.Ta
 	if err := f.finish(rest, t.opts.Sync, pause); err != nil {
 		return nil, err
 	}
-	written, err := openTable(path, table.Options{ChkMode: t.badger.ChecksumVerificationMode, DataKey: b.dataKey, IndexCache: t.indexes})
+	written, err := openTable(path, table.Options{
+		ChkMode: t.badger.ChecksumVerificationMode, Compression: options.CompressionType(b.codec), BlockSize: b.blockSize, DataKey: b.dataKey, IndexCache: t.indexes,
+	})
 	if err != nil {
 		_ = os.Remove(path) // otherwise the next start does
 		return nil, err
