@@ -198,6 +198,7 @@ func (n assembler) wireStatus() {
 		Maintenance:   n.Maintenance,
 		Topology:      n.Topology,
 		AutoSplit:     func() status.AutoSplit { return n.AutoSplit.Status() },
+		Store:         n.engine.Stats,
 		Usable:        func() (uint64, bool) { return n.engine.Usable() },
 		Integrity:     func() status.Integrity { return n.Checker.Status() },
 		BrokenLinks:   func() []reach.BrokenLink { return n.Reach.View().BrokenLinks() },

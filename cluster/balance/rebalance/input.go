@@ -72,7 +72,7 @@ func addSnapshot(r *placement.Region, s *catalog.State, snapshot status.GroupSna
 		g := &r.Groups[i]
 		g.Leader, g.Holders, g.Changing = snapshot.Leaders[g.ID], snapshot.Holders[g.ID], snapshot.Changing[g.ID]
 		g.Frozen = g.Frozen || !snapshot.HasLeader(g.ID)
-		g.Bytes = max(g.Bytes, snapshot.Bytes[g.ID])
+		g.Bytes, g.Compression = max(g.Bytes, snapshot.Bytes[g.ID]), snapshot.Disks[g.Leader].CompressionRatio
 		g.Incoming = incoming(s.Groups[g.ID], snapshot)
 		if old, ok := outgoing(s.Groups[g.ID], snapshot); ok && !r.Stalled[old.Node] {
 			g.Outgoing = old.Node
@@ -126,7 +126,7 @@ func (rb *Rebalancer) markStarved(r *placement.Region, snapshot status.GroupSnap
 	for i := range r.Groups {
 		g := &r.Groups[i]
 		for _, id := range g.Incoming {
-			if disk := snapshot.Disks[id]; disk.TotalBytes > 0 && usableBytes(disk) < g.Bytes && !snapshot.HasData(g.ID, id) {
+			if disk := snapshot.Disks[id]; disk.TotalBytes > 0 && usableBytes(disk) < g.DiskBytes() && !snapshot.HasData(g.ID, id) {
 				rb.starved[id] = cmp.Or(before[id], time.Now())
 				r.Stalled[id] = r.Stalled[id] || time.Since(rb.starved[id]) >= stallTimeout
 			}

@@ -53,7 +53,7 @@ func (rb *Rebalancer) reportWaits(r *placement.Region, waits []placement.Wait) {
 	for _, w := range waits {
 		at, _ := slices.BinarySearchFunc(r.Groups, w.Group, func(g placement.Group, id cluster.GroupID) int { return cmp.Compare(g.ID, id) })
 		c, g := cause{w.Node, w.Blocker}, &r.Groups[at]
-		if counts[c]++; smallest[c] == nil || g.Bytes < smallest[c].Bytes {
+		if counts[c]++; smallest[c] == nil || g.DiskBytes() < smallest[c].DiskBytes() {
 			smallest[c] = g
 		}
 	}
@@ -77,7 +77,7 @@ func (rb *Rebalancer) reportWaits(r *placement.Region, waits []placement.Wait) {
 func explain(blocker placement.Blocker, g *placement.Group) string {
 	switch blocker {
 	case placement.NoSpace:
-		return fmt.Sprintf("no eligible node has enough free space (%v needs %d MiB above the disk's reserve); add disk space or a node", g.ID, 2*g.Bytes>>20+1)
+		return fmt.Sprintf("no eligible node has enough free space (%v needs %d MiB above the disk's reserve); add disk space or a node", g.ID, 2*g.DiskBytes()>>20+1)
 	case placement.PeerLimit:
 		return "every eligible node holds as many partitions as its memory allows; raise --memory-mb or add a node"
 	case placement.NoTarget:

@@ -26,7 +26,12 @@ type Group struct {
 	Usage
 	// Avoid lists nodes that the group has just left, so that a change of load does not send it back.
 	Avoid []cluster.NodeID
+	// Compression is the compression ratio of the leader's store, or 0 if that is unknown.
+	Compression float64
 }
+
+// DiskBytes estimates the disk space of one peer.
+func (g *Group) DiskBytes() int64 { return int64(float64(g.Bytes) / max(g.Compression, 1)) }
 
 // Region is the input for planning moves: a region's nodes and groups.
 type Region struct {

@@ -136,7 +136,7 @@ func newPlanner(r *Region, limits Limits) *planner {
 			if target := p.node(id); g.Changing && target.up && !target.stalled {
 				p.reserve(g, target)
 			} else { // nothing is being sent
-				target.reserved += g.Bytes
+				target.reserved += g.DiskBytes()
 			}
 		}
 	}
@@ -185,13 +185,13 @@ func (p *planner) maySend(g *Group, limit int) bool {
 
 // mayBalance reports whether a node can receive a peer that moves only for balance.
 func (p *planner) mayBalance(g *Group, to *nodeState) bool {
-	return to.fits(g.Bytes) && to.receiving+g.slots() <= p.balanceSlots && !slices.Contains(g.Holders, to.ID)
+	return to.fits(g.DiskBytes()) && to.receiving+g.slots() <= p.balanceSlots && !slices.Contains(g.Holders, to.ID)
 }
 
 // reserve accounts for a copy of a group on its way to a node.
 func (p *planner) reserve(g *Group, to *nodeState) {
 	to.receiving += g.slots()
-	to.reserved += g.Bytes
+	to.reserved += g.DiskBytes()
 	if g.Leader != "" {
 		p.node(g.Leader).sending += g.slots()
 	}

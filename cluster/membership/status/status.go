@@ -23,6 +23,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/transport/reach"
 	"github.com/roundtabledb/roundtable/cluster/transport/rpc"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/engine"
 )
 
 // Options configures a Collector.
@@ -50,6 +51,8 @@ type Options struct {
 	// MoveWaits supplies Node.MoveWaits, and Usable measures Disk.UsableBytes. Both may be nil.
 	MoveWaits func() []MoveWait
 	Usable    func() (uint64, bool)
+	// Store supplies the compression in Disk. It may be nil.
+	Store func() engine.Stats
 	// Integrity supplies Node.Integrity. It may be nil.
 	Integrity func() Integrity
 	// BrokenLinks supplies Node.BrokenLinks. It may be nil.
@@ -90,6 +93,10 @@ func (col *Collector) Local() Node {
 	if !col.opts.InMemory {
 		space, spaceState := col.opts.Host.Space()
 		status.Disk = Disk{FreeBytes: space.Free, TotalBytes: space.Total, SpaceState: spaceState.String(), Key: col.opts.EncryptionKey}
+	}
+	if col.opts.Store != nil && !col.opts.InMemory {
+		store := col.opts.Store()
+		status.Disk.CompressionRatio, status.Disk.UncompressedBytes = store.CompressionRatio(), store.UncompressedBytes
 	}
 	latency := col.opts.Host.DiskLatency()
 	status.Disk.Slow, status.Disk.SyncMillis = latency.Slow, latency.Last.Milliseconds()

@@ -65,6 +65,10 @@ type Disk struct {
 	TotalBytes uint64 `json:"totalBytes"`
 	// UsableBytes is how much may be added before the disk is tight.
 	UsableBytes *uint64 `json:"usableBytes,omitempty"`
+	// CompressionRatio is the size that the store's files would have without compression, divided by their size.
+	CompressionRatio float64 `json:"compressionRatio,omitempty"`
+	// UncompressedBytes is the size of the store's files that wait to be rewritten with compression.
+	UncompressedBytes int64 `json:"uncompressedBytes,omitempty"`
 	// SpaceState classifies free space: "roomy" (enough), "low" (needs attention), "tight" (data
 	// must not grow) or "full".
 	SpaceState string `json:"room,omitempty"`

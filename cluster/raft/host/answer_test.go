@@ -13,6 +13,7 @@ import (
 
 func FuzzDecodeOffer(f *testing.F) {
 	f.Add((&offer{group: 1, replica: 2, term: 300, machine: []byte("header")}).append(nil))
+	f.Add((&offer{resumable: true, savedPercent: 55, machine: []byte("header")}).append(nil))
 	f.Add((&offer{resumable: true, journalBytes: 300, machine: []byte("header")}).append(nil))
 	f.Add([]byte{offerVersion})
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -207,7 +207,7 @@ func Open(o Options) (*Host, error) {
 	h.space = newDiskMonitor(h)
 	h.sender = &snapshotSender{
 		peers: &h.peers, transport: o.Transport, bandwidth: o.SnapshotBandwidth, status: h.Status, logger: o.Logger,
-		slots: newSnapshotSlots(),
+		savedPercent: h.savedPercent, slots: newSnapshotSlots(),
 	}
 	h.receiver = &snapshotReceiver{
 		peers: &h.peers, guards: h.guards, engine: o.Engine, log: o.Log, registry: registry,

@@ -44,12 +44,13 @@ import (
 // another leader's entry, and then nothing from there on was ever committed. Only a
 // peer that has surrendered (divergence.go) gives up what it had.
 
-// offer is the header of a snapshot, with numbers as unsigned varints. Versions 2 and 3 are
+// offer is the header of a snapshot, with numbers as unsigned varints. Versions 2 to 4 are
 // resumable. Only a node of 1.0.0 that has yet to learn of its region's migration sends version 1.
 //
 //	version 1 | group | replica of the receiver | term of the leader | the machine's header
 //	version 2 | group | replica of the receiver | term of the leader | first chunk | the machine's header
 //	version 3 | group | replica of the receiver | term of the leader | first chunk | term history | journal bytes | the machine's header
+//	version 4 | as version 3, with the saved percentage after the journal bytes
 type offer struct {
 	group     cluster.GroupID
 	replica   uint64
@@ -61,6 +62,8 @@ type offer struct {
 	history group.TermHistory
 	// journalBytes is the part of the snapshot that the machine's header does not count.
 	journalBytes uint64
+	// savedPercent is how much disk space compression saves in the sender's store.
+	savedPercent uint64
 	machine      []byte
 }
 
@@ -71,6 +74,7 @@ const (
 	offerVersion   = 1
 	offerResumable = 2
 	offerHistory   = 3
+	offerSavings   = 4
 	// askPosition is an offer.first that no receiver expects.
 	askPosition = math.MaxUint32
 	// checkpointBytes is after how much of a snapshot the receiver requests a checkpoint. It bounds
@@ -86,6 +90,9 @@ func (o *offer) append(dst []byte) []byte {
 	if len(o.history) > 0 || o.journalBytes > 0 {
 		version = offerHistory
 	}
+	if o.savedPercent > 0 {
+		version = offerSavings
+	}
 	dst = append(dst, version)
 	dst = binary.AppendUvarint(dst, uint64(o.group))
 	dst = binary.AppendUvarint(dst, o.replica)
@@ -93,14 +100,17 @@ func (o *offer) append(dst []byte) []byte {
 	if o.resumable {
 		dst = binary.AppendUvarint(dst, uint64(o.first))
 	}
-	if version == offerHistory {
+	if version >= offerHistory {
 		dst = binary.AppendUvarint(o.history.Append(dst), o.journalBytes)
+	}
+	if version >= offerSavings {
+		dst = binary.AppendUvarint(dst, o.savedPercent)
 	}
 	return append(dst, o.machine...)
 }
 
 func decodeOffer(b []byte) (offer, error) {
-	if len(b) == 0 || b[0] < offerVersion || b[0] > offerHistory {
+	if len(b) == 0 || b[0] < offerVersion || b[0] > offerSavings {
 		return offer{}, storage.Errorf(storage.Corrupt, "host: unknown snapshot format")
 	}
 	r := codec.Reader{Rest: b[1:]}
@@ -108,9 +118,12 @@ func decodeOffer(b []byte) (offer, error) {
 	if o.resumable {
 		o.first = uint32(r.Uvarint())
 	}
-	if b[0] == offerHistory {
+	if b[0] >= offerHistory {
 		o.history = group.ReadTermHistory(&r)
 		o.journalBytes = r.Uvarint()
+	}
+	if b[0] >= offerSavings {
+		o.savedPercent = min(r.Uvarint(), 99)
 	}
 	o.machine = r.Rest
 	return o, r.Err(message)

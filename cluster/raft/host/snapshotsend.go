@@ -42,7 +42,9 @@ type snapshotSender struct {
 	bandwidth *Bandwidth
 	// status is Host.Status.
 	status func(context.Context, cluster.GroupID, cluster.PeerID) (Status, error)
-	logger *slog.Logger
+	// savedPercent is Host.savedPercent.
+	savedPercent func() uint64
+	logger       *slog.Logger
 
 	slots snapshotSlots
 	sent  atomic.Uint64 // bytes
@@ -72,7 +74,7 @@ func (s *snapshotSender) forGroup(id cluster.GroupID) transport.SnapshotSender {
 		reached := snapshot.Reached()
 		o := offer{group: id, replica: target.Replica, term: req.Term, resumable: true, machine: snapshot.Header()}
 		o.history, _ = g.TermHistory(req.LastLogIndex) // an unreadable entry may be the reason for this snapshot
-		o.journalBytes = g.JournalBytes()
+		o.journalBytes, o.savedPercent = g.JournalBytes(), s.savedPercent()
 		resp, err := s.send(ctx, target.Node, o, transfer)
 		mismatch, damaged := errors.AsType[*layout.CountMismatch](err)
 		switch {

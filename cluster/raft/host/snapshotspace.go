@@ -7,6 +7,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/keyspace"
 )
@@ -25,7 +26,7 @@ const (
 // checkSpace returns an error if the rest of a snapshot would leave the disk nearly full.
 func (r *snapshotReceiver) checkSpace(o offer, installer *keyspace.Installer) error {
 	size := max(o.size(installer.Meta()), installer.Received())
-	rest, limit := size-installer.Received(), engine.Tight
+	rest, limit := (size-installer.Received())/100*(100-o.savedPercent), engine.Tight
 	if size <= smallSnapshot {
 		rest, limit = 0, engine.Full
 	}
@@ -35,6 +36,14 @@ func (r *snapshotReceiver) checkSpace(o offer, installer *keyspace.Installer) er
 			"not enough disk space: %d MiB are free, and about %d MiB more would leave the disk nearly full", space.Free>>20, rest>>20)
 	}
 	return err
+}
+
+// savedPercent is the offer's field of that name. Releases below VersionCompression cannot read it.
+func (h *Host) savedPercent() uint64 {
+	if h.opts.Level() < command.VersionCompression {
+		return 0
+	}
+	return uint64(100 - 100/h.opts.Engine.Stats().CompressionRatio())
 }
 
 // partials discards interrupted snapshots that are not resumed in time, or whose space is needed.
