@@ -26,10 +26,10 @@ func (n *Node) measureDisk(ctx context.Context) *datadir.Usage {
 }
 
 func (n *Node) describeStore() datadir.StoreUsage {
-	groups := n.host.Groups()
+	groups, stats := n.host.Groups(), n.engine.Stats()
 	s := datadir.StoreUsage{
 		Peers: make([]datadir.PeerUsage, len(groups)), SSTables: n.engine.SampleSSTables(),
-		SnapshotBytes: n.host.IncomingSnapshotBytes(), GarbageBytes: n.engine.Stats().GarbageBytes,
+		SnapshotBytes: n.host.IncomingSnapshotBytes(), GarbageBytes: stats.GarbageBytes, CompressionRatio: stats.CompressionRatio(),
 	}
 	for i, g := range groups {
 		p := g.Machine()

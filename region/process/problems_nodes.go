@@ -32,8 +32,8 @@ func (r *rules) checkNode(n status.Node) {
 		r.Add(problem.DiskLow, at, "node %s is short of disk space", id)
 	case d.SpaceState != "" && d.SpaceState != "roomy":
 		r.Add(problem.DiskFull, at, "node %s is out of disk space", id)
-	case float64(d.FreeBytes) < 0.15*float64(d.TotalBytes):
-		r.Add(problem.DiskFilling, at, "less than 15%% of the disk of node %s is free", id)
+	case float64(d.FreeBytes) < 0.1*float64(d.TotalBytes):
+		r.Add(problem.DiskFilling, at, "less than 10%% of the disk of node %s is free", id)
 	}
 	if n.Disk.Slow {
 		r.Add(problem.DiskSlow, at, "node %s has a slow disk", id).Detail(fmt.Sprintf("its latest fsync took %d ms", n.Disk.SyncMillis))

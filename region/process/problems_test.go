@@ -52,7 +52,7 @@ var problemCases = [][2]string{
 	{nodeB(`"reachable": false`) + `, "redundancy": {"underReplicated": {"count": 1, "first": [{"voters": ["a", "b"]}]}}`, "node_unreachable(under_replicated)"},
 	{nodeB(`"reachable": false`) + `, "redundancy": {"underReplicated": {"count": 1, "first": [{"voters": ["a"]}]}}`, "node_unreachable under_replicated"},
 	{nodeB(`"disk": {"room": "roomy", "freeBytes": 15, "totalBytes": 100}`), ""},
-	{nodeB(`"disk": {"room": "roomy", "freeBytes": 14, "totalBytes": 100}`), "disk_filling"},
+	{nodeB(`"disk": {"room": "roomy", "freeBytes": 9, "totalBytes": 100}`), "disk_filling"},
 	{nodeB(`"disk": {"room": "low"}`) + `, "strongClusters": [{"nodes": [{"id": "b@eu", "reachable": true, "disk": {"room": "low"}}]}]`, "disk_low"},
 	{nodeB(`"disk": {"room": "tight", "slow": true}`), "disk_full disk_slow"},
 	{nodeB(`"clock": {"known": true, "offNanos": 250000000}`), ""},

@@ -61,11 +61,18 @@ func TestEstimate(t *testing.T) {
 		SSTables: []engine.SSTable{{First: key(layout.Items), Last: key(layout.Indexes), Keys: 1, Bytes: 1 << 20}, {First: []byte{0xff}}},
 	}
 	for _, section := range []byte{layout.Items, layout.Indexes, layout.StreamRecords} {
-		s.SSTables = append(s.SSTables, engine.SSTable{First: key(section), Last: key(section), Keys: 2, Bytes: 600})
+		s.SSTables = append(s.SSTables, engine.SSTable{First: key(section), Last: key(section), Keys: 2, Bytes: 600, PlainBytes: 600})
 	}
 	want := UsageEstimate{Items: 1000 + 10*(100+itemOverhead), Indexes: 5*300 + 7 + usualKey + itemOverhead, Streams: 10 * 300, Journals: 70}
 	if got := s.estimate(); got != want {
 		t.Errorf("estimate = %+v, want %+v", got, want)
+	}
+
+	// Each kind has the ratio of its own SSTables, or else that of the store.
+	s.CompressionRatio, s.SSTables[2].Bytes, s.SSTables[4].Bytes = 5, 300, 200
+	want = UsageEstimate{Items: want.Items / 2, Indexes: 5*300 + (7+usualKey+itemOverhead)/5, Streams: want.Streams / 3, Journals: 70 / 5}
+	if got := s.estimate(); got != want {
+		t.Errorf("with compression, estimate = %+v, want %+v", got, want)
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/layout"
 )
 
-// Stored sizes in bytes. Those with a key apply until a table fills an SSTable with one kind of record.
+// Sizes in bytes, without compression. Those with a key apply until a table fills an SSTable with one kind of record.
 const (
 	// itemOverhead and streamOverhead are what a record adds to the item and its key.
 	itemOverhead    = 54
@@ -28,6 +28,8 @@ type StoreUsage struct {
 	SSTables                   []engine.SSTable
 	VectorBytes, SnapshotBytes int64
 	GarbageBytes               int64
+	// CompressionRatio is that of the whole store.
+	CompressionRatio float64
 }
 
 // PeerUsage is the counters of a partition.
@@ -45,7 +47,7 @@ type section struct {
 }
 
 // sample adds up the SSTables that lie within a section. keyBytes extrapolates from their first and last keys.
-type sample struct{ keys, keyBytes, bytes int64 }
+type sample struct{ keys, keyBytes, bytes, storedBytes int64 }
 
 // mean returns total per key, or fallback for an empty sample.
 func (s sample) mean(total, fallback int64) int64 {
@@ -68,20 +70,30 @@ func (s *StoreUsage) samples() map[section]sample {
 		if table, ok := tables[layout.Keyspace(binary.BigEndian.Uint64(t.First))]; ok {
 			at := section{table, t.First[layout.KeyspaceSize]}
 			sum, key := samples[at], int64((len(t.First)+len(t.Last))/2-layout.PrefixSize)
-			samples[at] = sample{sum.keys + t.Keys, sum.keyBytes + t.Keys*key, sum.bytes + t.Bytes}
+			samples[at] = sample{sum.keys + t.Keys, sum.keyBytes + t.Keys*key, sum.bytes + t.PlainBytes, sum.storedBytes + t.Bytes}
 		}
 	}
 	return samples
 }
 
+// stored returns the disk space of some records that have so many plain bytes. Large ones are in the value log, of
+// which the sample says nothing.
+func (s *StoreUsage) stored(of sample, records, bytes int64) int64 {
+	ratio := s.CompressionRatio
+	if of.storedBytes > 0 && bytes <= records*maxInlineRecord {
+		ratio = float64(of.bytes) / float64(of.storedBytes)
+	}
+	return int64(float64(bytes) / max(ratio, 1))
+}
+
 // estimate returns the size of each kind, without regard to the files.
 func (s *StoreUsage) estimate() UsageEstimate {
-	e, samples := UsageEstimate{Indexes: s.VectorBytes, Snapshots: s.SnapshotBytes, Garbage: max(0, s.GarbageBytes)}, s.samples()
+	e, samples := UsageEstimate{Indexes: s.VectorBytes, Snapshots: s.stored(sample{}, 0, s.SnapshotBytes), Garbage: max(0, s.GarbageBytes)}, s.samples()
 	for i := range s.Peers {
 		m := &s.Peers[i].Meta
 		items, entries := samples[section{m.Table, layout.Items}], samples[section{m.Table, layout.Indexes}]
 		key := items.mean(items.keyBytes, usualKey)
-		size := max(0, m.Bytes+(m.Items+m.Tombstones)*(key+itemOverhead))
+		size := s.stored(items, m.Items+m.Tombstones, max(0, m.Bytes+(m.Items+m.Tombstones)*(key+itemOverhead)))
 		if m.IndexState != nil {
 			e.Indexes += size
 		} else {
@@ -89,12 +101,13 @@ func (s *StoreUsage) estimate() UsageEstimate {
 		}
 		if m.Counts != nil {
 			for _, c := range m.Counts.Indexes { // entries hold only keys, whatever the projection
-				e.Indexes += max(0, c.Items) * entries.mean(entries.bytes, usualIndexEntry)
+				e.Indexes += s.stored(entries, c.Items, max(0, c.Items)*entries.mean(entries.bytes, usualIndexEntry))
 			}
 		}
-		e.Streams += streamBytes(m, samples[section{m.Table, layout.StreamRecords}])
+		records := samples[section{m.Table, layout.StreamRecords}]
+		e.Streams += s.stored(records, int64(m.NextEvent-m.FirstEvent), streamBytes(m, records))
 		conflicts := int64(m.NextConflict-m.FirstConflict) * (size / max(1, m.Items+m.Tombstones))
-		e.Journals += journalBytes(s.Peers[i].Journal) + int64(m.NextSeq-m.FirstSeq)*(key+changeOverhead) + conflicts
+		e.Journals += s.stored(sample{}, 0, journalBytes(s.Peers[i].Journal)+int64(m.NextSeq-m.FirstSeq)*(key+changeOverhead)) + conflicts
 	}
 	return e
 }
