@@ -45,8 +45,8 @@ func (e *Engine) Stats() (s Stats) {
 	tables := e.tree.Sizes()
 	s.Bytes, s.PlainBytes, s.UncompressedBytes = tables.Stored, tables.Plain, tables.Uncompressed
 	s.GarbageBytes = int64(float64(e.estimator.garbage(tables.Plain))/s.CompressionRatio()) + e.collector.garbageBytes.Load()
-	s.Bytes += e.collector.logBytes.Load()
-	s.PlainBytes += e.collector.logBytes.Load()
+	waiting, plain := e.collector.compression()
+	s.Bytes, s.PlainBytes, s.UncompressedBytes = s.Bytes+e.collector.logBytes.Load(), s.PlainBytes+plain, s.UncompressedBytes+waiting
 	return s
 }
 
