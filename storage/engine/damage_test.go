@@ -47,7 +47,8 @@ func newDamageFixture(t *testing.T, sealer *seal.Sealer) *damageFixture {
 		e := open(t, f.opts)
 		for i := 0; i < damageKeys; i += step {
 			var b Batch
-			key, value := damageKey(i), strings.Repeat(fmt.Sprintf("%d-%d ", generation, i), 15)
+			key, value := damageKey(i), fmt.Sprintf("%d-%d ", generation, i)
+			value = noise(-3*i-generation, 11*len(value)) + strings.Repeat(value, 4)
 			if i%30 == 0 {
 				value = noise(3*i+generation, 16*len(value)) + strings.Repeat(value, 4) // it compresses a little
 			}

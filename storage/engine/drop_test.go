@@ -7,7 +7,6 @@ import (
 	"maps"
 	"math/rand/v2"
 	"path/filepath"
-	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -46,7 +45,7 @@ func newDropFixture(t *testing.T, opts Options) *dropFixture {
 			if i%10 == 0 {
 				size = 3000
 			}
-			if b.Put(key, []byte(strings.Repeat(fmt.Sprint(round), size))); round == 1 && i%10 == 5 {
+			if b.Put(key, []byte(noise(100*round+i, size))); round == 1 && i%10 == 5 {
 				b.Delete(key)
 			}
 		}

@@ -24,7 +24,7 @@ func TestEveryStageOfAFlushPauses(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	put := func(b *Batch, key []byte) { b.Put(key, make([]byte, 8<<10)) }
+	put := func(b *Batch, key []byte) { b.Put(key, []byte(noise(0, 8<<10))) }
 
 	change(640, func(b *Batch, key []byte) { b.Delete(key) })
 	expect("looking up deleted keys", 10, e.flushAll)

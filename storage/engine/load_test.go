@@ -21,7 +21,7 @@ import (
 // loadKeys is how many values of 1 kB are enough for ingestion.
 const loadKeys = 1100
 
-func loadValue(key string) string { return key + strings.Repeat("v", 1000) }
+func loadValue(key string) string { return key + noise(int(y.Hash([]byte(key))), 1000) }
 
 func loadBatch(prefix string) *Batch {
 	b := new(Batch)
@@ -84,7 +84,7 @@ func TestLoadIngestsIntoAGap(t *testing.T) {
 					t.Error("a batch was not ingested")
 				}
 				checkLoaded(t, e, "m", "n")
-				if visible := onTheDisk(t, opts.Dir, loadValue("m00000007")); visible != (opts.Sealer == nil) {
+				if visible := onTheDisk(t, opts.Dir, loadValue("m00000007")[20:900]); visible != (opts.Sealer == nil) {
 					t.Errorf("plaintext on the disk: %v", visible)
 				}
 				deleteRange(t, e, "m", loadKeys)
