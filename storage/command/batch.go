@@ -31,7 +31,8 @@ const (
 // A Batch is the content of one entry of a group's log:
 //
 //	version  u8      1; 2 with Priors; 3 for V2, 4 for V3 and so on
-//	flags    u8      bit 0: with Priors; from version 3 on. Bit 1: with UnconfirmedSince; from version 14 on
+//	flags    u8      bit 0: with Priors; from version 3 on. Bit 1: with UnconfirmedSince, bit 2: compressed; from version 14 on
+//	codec    u8      only if compressed: the compress.Codec of one block that holds all the following fields
 //	time     u64     big-endian, Time
 //	wall     u64     big-endian, WallMillis; from version 3 on
 //	writer   u64     big-endian, Writer; from version 12 on
@@ -61,7 +62,7 @@ type Batch struct {
 	// Start identifies the last time that all nodes of the region started. It accompanies UnconfirmedSince, and is 0
 	// until the leader's node knows it.
 	Start uint64
-	// Commands are the encoded commands, in memory of the batch.
+	// Commands are the encoded commands, in memory of the batch, or of its plain form if it is compressed.
 	Commands [][]byte
 	Priors   Priors
 }
@@ -83,6 +84,7 @@ type Priors struct {
 const (
 	batchPriors      = 1 // from version 3 on
 	batchUnconfirmed = 2 // from version 14 on
+	batchCompressed  = 4 // from version 14 on
 )
 
 // Append appends the encoding of b.
@@ -126,7 +128,7 @@ func (b *Batch) Append(dst []byte) []byte {
 	return dst
 }
 
-// DecodeBatch reads what Append wrote, but not the commands in it: a command
+// DecodeBatch reads what Append or Compress wrote, but not the commands in it: a command
 // that cannot be read is refused alone. A batch by rules that this program does
 // not have is none that it may pass over: the error is of kind storage.Internal.
 func DecodeBatch(b []byte) (Batch, error) {
@@ -139,6 +141,9 @@ func DecodeBatch(b []byte) (Batch, error) {
 	if batch.Level > NewestVersion {
 		return Batch{}, storage.Errorf(storage.Internal,
 			"an entry uses codec version %d, which is newer than this binary supports: run the same version as the region's other nodes", b[0])
+	}
+	if flags&batchCompressed != 0 {
+		decompress(&r)
 	}
 	batch.Time = hlc.Timestamp(r.Uint64())
 	if batch.Level >= V2 {
@@ -179,6 +184,9 @@ func readBatchHead(r *codec.Reader) (batch Batch, flags byte) {
 		known := byte(batchPriors)
 		if batch.Level >= VersionVectorGaps {
 			known |= batchUnconfirmed
+		}
+		if batch.Level >= VersionCompression {
+			known |= batchCompressed
 		}
 		if flags&^known != 0 {
 			r.Fail("unknown flags")
