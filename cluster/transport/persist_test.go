@@ -236,7 +236,11 @@ func TestPipelineRepeatsTheLastAnnouncement(t *testing.T) {
 
 // A pipeline buffers only a little for an unreachable peer.
 func TestPipelineKeepsLittle(t *testing.T) {
-	for name, size := range map[string]int{"many": 1, "large": 900 << 10} {
+	compressed, plainSize := compressedEntry(900 << 10)
+	for name, c := range map[string]struct {
+		data []byte
+		size int
+	}{"many": {make([]byte, 1), 1}, "large": {make([]byte, 900<<10), 900 << 10}, "compressed": {compressed, plainSize}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newPersistent(t)
@@ -255,14 +259,14 @@ func TestPipelineKeepsLittle(t *testing.T) {
 				taken := 0
 				for ; taken < 100; taken++ {
 					r := request(1)
-					r.Entries[0].Data = make([]byte, size)
+					r.Entries[0].Data = c.data
 					if _, err := p.AppendEntries(r, new(raft.AppendEntriesResponse)); err != nil {
 						break
 					}
 					time.Sleep(100 * time.Millisecond)
 				}
-				if taken == 0 || taken > 16 || taken*size > 4<<20 {
-					t.Errorf("it keeps %d requests of %d bytes", taken, size)
+				if taken == 0 || taken > 16 || taken*c.size > 4<<20 {
+					t.Errorf("it keeps %d requests of %d bytes", taken, c.size)
 				}
 			})
 		})

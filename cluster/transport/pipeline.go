@@ -10,6 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/transport/wire"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
 )
 
 // pipelineWindow is how many parts of AppendEntries requests a pipeline has
@@ -210,12 +211,12 @@ func (p *pipeline) doubtLocked(err error) {
 	p.g.t.goroutine("transport pipeline", func() { p.resume(err) })
 }
 
-// keptLocked is how many bytes wait for the peer.
+// keptLocked is how many plain bytes wait for the peer.
 func (p *pipeline) keptLocked() int {
 	kept := 0
 	for _, f := range p.mu.underWay {
 		for _, l := range f.args.Entries {
-			kept += len(l.Data)
+			kept += command.PlainSize(l.Data)
 		}
 	}
 	return kept

@@ -7,6 +7,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/transport/wire"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
@@ -14,24 +15,24 @@ import (
 // megabytes for each partition of a follower that catches up. So large committed entries give up their
 // data, and each part of a request reads its own again when it is sent.
 
-// maxLoaded is the size up to which an entry keeps its data.
+// maxLoaded is the plain size up to which an entry keeps its data.
 const maxLoaded = 16 << 10
 
-// placeholder stands in for the data of unloaded entries, and keeps their length. It is never read
-// or written, so it takes no memory.
+// placeholder stands in for the data of unloaded entries, and has their plain size as its length. It is
+// never written, so it takes no memory.
 var placeholder [limits.MaxEntryBytes]byte
 
 // Unload may drop the data of a committed entry, which is then good only for being sent by g.
 // It does nothing without GroupHooks.ReadEntry.
 func (g *GroupTransport) Unload(entry *raft.Log) {
-	if len(entry.Data) > maxLoaded {
+	if command.PlainSize(entry.Data) > maxLoaded {
 		g.UnloadAny(entry)
 	}
 }
 
 // UnloadAny is Unload for an entry of any size.
 func (g *GroupTransport) UnloadAny(entry *raft.Log) {
-	if n := len(entry.Data); entry.Type == raft.LogCommand && n > 0 && n <= len(placeholder) && g.hooks.Load().ReadEntry != nil {
+	if n := command.PlainSize(entry.Data); entry.Type == raft.LogCommand && n > 0 && n <= len(placeholder) && g.hooks.Load().ReadEntry != nil {
 		entry.Data, entry.Extensions = placeholder[:n:n], slices.Clone(entry.Extensions)
 	}
 }

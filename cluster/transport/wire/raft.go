@@ -10,6 +10,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/storage/codec"
+	"github.com/roundtabledb/roundtable/storage/command"
 )
 
 // Raft's messages are the bodies of requests and answers. Numbers are uvarints.
@@ -104,7 +105,7 @@ type Part struct {
 }
 
 // SplitAppend cuts a request into parts of about maxBytes, in order. There is
-// at least one.
+// at least one. It counts plain bytes, because a follower's backlog is limited in parts.
 //
 // No part carries a commit index beyond its own last entry. Raft's paper has
 // the follower take the smaller of the two, but hashicorp/raft takes the last
@@ -115,8 +116,8 @@ func SplitAppend(parts []Part, a *raft.AppendEntriesRequest, maxBytes int) []Par
 	rest := a.Entries
 	for {
 		n, bytes := 0, 0
-		for n < len(rest) && (n == 0 || bytes+entrySize(rest[n]) <= maxBytes) {
-			bytes += entrySize(rest[n])
+		for n < len(rest) && (n == 0 || bytes+plainEntrySize(rest[n]) <= maxBytes) {
+			bytes += plainEntrySize(rest[n])
 			n++
 		}
 		p.Entries, rest = rest[:n], rest[n:]
@@ -135,6 +136,9 @@ func SplitAppend(parts []Part, a *raft.AppendEntriesRequest, maxBytes int) []Par
 
 // entrySize is at least what an entry takes in a message.
 func entrySize(l *raft.Log) int { return len(l.Data) + len(l.Extensions) + 5*binary.MaxVarintLen64 + 1 }
+
+// plainEntrySize is entrySize before compression.
+func plainEntrySize(l *raft.Log) int { return entrySize(l) - len(l.Data) + command.PlainSize(l.Data) }
 
 // EncodeAppend encodes a part of an AppendEntries request.
 func EncodeAppend(h Head, term uint64, p Part) []byte {
