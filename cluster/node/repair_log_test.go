@@ -2,6 +2,8 @@ package node_test
 
 import (
 	"bytes"
+	"encoding/base64"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
@@ -16,8 +18,12 @@ import (
 	"github.com/roundtabledb/roundtable/storage/seal"
 )
 
-// largeEntry makes a frame that is recognizable by its size, also if it is encrypted.
-var largeEntry = strings.Repeat("large value ", 2000)
+// largeEntry makes a frame that is recognizable by its size, also if it is encrypted. It is random, so it is not compressed.
+var largeEntry = func() string {
+	b := make([]byte, 18_000)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(b)
+	return base64.StdEncoding.EncodeToString(b)
+}()
 
 // damageLargeEntry zeroes a sector of the log entry that holds largeEntry.
 func (r *region) damageLargeEntry(id cluster.NodeID) string {

@@ -121,7 +121,7 @@ const maxSkippedKeys = 1 << 16
 type Entry struct {
 	Index, Term uint64
 	// Configuration says that Data is the group's membership, encoded; it is
-	// kept in Meta unread. Otherwise Data is a command.Batch.
+	// kept in Meta unread. Otherwise Data is a command.Batch, which may be compressed.
 	Configuration bool
 	Data          []byte
 }

@@ -13,7 +13,7 @@ import (
 // for that limit, unless its queue is full, and a group with a slot waits for no other group.
 
 const (
-	// catchUpChunk is how many bytes are read again at a time. One entry may exceed it.
+	// catchUpChunk is how many plain bytes are read again at a time. One entry may exceed it.
 	catchUpChunk = 1 << 20
 	// smallCatchUp is how many need no slot, so that a peer that lags a little does not wait.
 	smallCatchUp = 64 << 10
@@ -21,8 +21,8 @@ const (
 
 // CatchUp keeps committed entries out of memory while they wait to be applied. The zero value does not.
 type CatchUp struct {
-	// Unload drops the data of an entry, but keeps its length. Transport must restore the data before it
-	// sends the entry. Unloaded reports whether Unload has done so.
+	// Unload drops the data of an entry, and leaves its command.PlainSize as the length. Transport must restore
+	// the data before it sends the entry. Unloaded reports whether Unload has done so.
 	Unload   func(*raft.Log)
 	Unloaded func(*raft.Log) bool
 	// Slots is a semaphore that the groups of a node share. nil is no limit.

@@ -1,12 +1,16 @@
 package group
 
 import (
+	"bytes"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/hlc"
 	"github.com/roundtabledb/roundtable/storage/limits"
+	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
 // The bytes reserved in an entry for the batch header, and for the length prefix of each command and prior.
@@ -79,7 +83,23 @@ func (p *proposer) entry(batch []proposal, now time.Time) []byte {
 		entry.Priors = command.Priors{} // they are only hints, and the commands fit without them
 	}
 	// The log and the peers' senders keep the entry, so its memory is not reused.
-	data := entry.Append(make([]byte, 0, size))
+	plain := entry.Append(make([]byte, 0, size))
+	data := entry.Compress(plain)
 	clear(p.cmds)
+	if len(data) < len(plain) {
+		p.compressed.Store(&compressedEntry{data: data, plain: plain})
+	}
 	return data
+}
+
+// compressedEntry is both forms of an entry's data.
+type compressedEntry struct{ data, plain []byte }
+
+// machineEntry converts an entry for the machine. It spares a leader decoding what it has just compressed.
+func (g *Group) machineEntry(l *raft.Log) machine.Entry {
+	e := machine.Entry{Index: l.Index, Term: l.Term, Configuration: l.Type == raft.LogConfiguration, Data: l.Data}
+	if last := g.compressed.Load(); last != nil && bytes.Equal(last.data, l.Data) {
+		e.Data = last.plain
+	}
+	return e
 }

@@ -114,12 +114,8 @@ func (f *fsm) applyLocked(logs []*raft.Log) ([][]command.Result, error) {
 	}
 	f.entries = f.entries[:0]
 	for _, l := range logs {
-		f.entries = append(f.entries, machine.Entry{
-			Index:         l.Index,
-			Term:          l.Term,
-			Configuration: l.Type == raft.LogConfiguration,
-			Data:          l.Data,
-		})
+		f.entries = append(f.entries, g.machineEntry(l))
+		// These bound the log on disk, so they count stored bytes.
 		f.sizes.add(len(l.Data))
 		f.grown += len(l.Data)
 		g.snapshots.appliedBytes.Add(uint64(len(l.Data)))
@@ -156,7 +152,7 @@ func (f *fsm) applyLocked(logs []*raft.Log) ([][]command.Result, error) {
 func (g *Group) prefetch(logs []*raft.Log) {
 	for _, l := range logs {
 		if l.Type == raft.LogCommand {
-			g.opts.Machine.Prefetch(machine.Entry{Index: l.Index, Term: l.Term, Data: l.Data})
+			g.opts.Machine.Prefetch(g.machineEntry(l))
 		}
 	}
 }

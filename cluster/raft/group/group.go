@@ -179,6 +179,8 @@ type Group struct {
 
 	configuration atomic.Pointer[decodedConfiguration]
 	previous      atomic.Pointer[previousConfiguration]
+	// compressed is the last entry that this peer has compressed, while any is in flight.
+	compressed atomic.Pointer[compressedEntry]
 
 	// wake tells the proposer that something has changed: the queue, the
 	// leadership, or a pause.

@@ -11,6 +11,7 @@ import (
 
 // Load is what a peer has applied since it started.
 type Load struct {
+	// Bytes counts entries before compression.
 	Commands, Bytes uint64
 	// Applying is the time that it took. A group applies on one core.
 	Applying time.Duration
@@ -27,7 +28,7 @@ func (c *loadCounters) add(logs []*raft.Log, results [][]command.Result, took ti
 	var commands, bytes int
 	for i := range results {
 		commands += len(results[i])
-		bytes += len(logs[i].Data)
+		bytes += command.PlainSize(logs[i].Data)
 	}
 	c.commands.Add(uint64(commands))
 	c.bytes.Add(uint64(bytes))

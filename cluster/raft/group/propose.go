@@ -300,7 +300,11 @@ func (p *proposer) submit(batch []proposal) (raft.ApplyFuture, error) {
 
 // await returns the results of a submitted batch once it is applied.
 func (p *proposer) await(future raft.ApplyFuture, batch []proposal) ([]command.Result, error) {
-	if err := future.Error(); err != nil {
+	err := future.Error()
+	if len(p.pipeline.batches) == 0 {
+		p.compressed.Store(nil)
+	}
+	if err != nil {
 		return nil, p.explain(err)
 	}
 	p.news.add(future.Index())

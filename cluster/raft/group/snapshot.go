@@ -29,7 +29,7 @@ type snapshotStore struct {
 	machine *machine.Partition
 	// forgetful is the log, for Faults.ReplayLog.
 	forgetful Log
-	// appliedBytes is the size of the entries applied since the start.
+	// appliedBytes is the stored size of the entries applied since the start.
 	appliedBytes atomic.Uint64
 	// mergeHeadroom is how far replicated writes may exceed writeLimit, so that clients cannot starve them.
 	mergeHeadroom atomic.Uint64
