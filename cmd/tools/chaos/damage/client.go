@@ -85,13 +85,24 @@ func prefixOf(id int) string { return fmt.Sprintf("%d-", id) }
 
 func (c *client) key(i int) string { return fmt.Sprintf(`"pk":{"S":"%s%d"}`, c.prefix, i) }
 
+// wordLetters is how many random letters follow the prefix in each word of a payload.
+const wordLetters = 12
+
+// payload does not compress, so that it fills files and findPayload recognizes it in them.
 func (c *client) payload(i, put int) string {
 	size := smallSize
 	if i%largeEvery == 0 {
 		size = largeSize
 	}
-	word := fmt.Sprintf("%s%d.%d ", c.prefix, i, put)
-	return strings.Repeat(word, size/len(word))
+	const letters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
+	random, text := rand.New(rand.NewPCG(uint64(i), uint64(put))), make([]byte, 0, size)
+	for len(text)+len(c.prefix)+wordLetters <= size {
+		text = append(text, c.prefix...)
+		for range wordLetters {
+			text = append(text, letters[random.IntN(len(letters))])
+		}
+	}
+	return string(text)
 }
 
 func (c *client) encode(i int, s state) string {

@@ -238,7 +238,7 @@ func (c Case) isContained(at, end int64) bool {
 // findPayload returns the range of a word of an item of a table, or an empty one. It takes the middle
 // third of the words, because the first and the last share their blocks with other tables.
 func findPayload(data []byte, table int, random *rand.Rand) (from, to int64) {
-	words := regexp.MustCompile(" "+prefixOf(table-1)+`\d+\.\d+ `).FindAllIndex(data, -1)
+	words := regexp.MustCompile(fmt.Sprintf(`[A-Za-z]%s[A-Za-z]{%d}`, prefixOf(table-1), wordLetters-1)).FindAllIndex(data, -1)
 	if len(words) < 3 {
 		return 0, 0
 	}

@@ -72,7 +72,7 @@ func TestDamageHitsThePartInUse(t *testing.T) {
 func TestDamageHitsTheChosenTable(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "state/000001.values")
-	content := slices.Concat(bytes.Repeat([]byte("0-30.7 "), 100), bytes.Repeat([]byte("1-30.7 "), 100))
+	content := slices.Concat(bytes.Repeat([]byte("0-abcdefghijkl"), 50), bytes.Repeat([]byte("1-abcdefghijkl"), 50))
 	for seed := range uint64(20) {
 		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, content, 0o600)); err != nil {
 			t.Fatal(err)

@@ -4,9 +4,9 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"os"
 	"slices"
-	"strings"
 )
 
 // A version is one write of an item. It is also a record of the ledger's file.
@@ -18,9 +18,15 @@ type version struct {
 	Certain bool
 }
 
+// value does not compress, so that a few writes fill the files whose calls are to fail.
 func (v version) value() string {
-	unit := fmt.Sprintf("%d@%d ", v.Key, v.Round)
-	return strings.Repeat(unit, int(v.Size)/len(unit))
+	text := make([]byte, v.Size)
+	random := rand.New(rand.NewPCG(uint64(v.Key), uint64(v.Round)))
+	for i := range text {
+		text[i] = byte('!' + random.IntN('~'-'!'))
+	}
+	copy(text, fmt.Sprintf("%d@%d ", v.Key, v.Round))
+	return string(text)
 }
 
 // A ledger knows which values each item may have. Its file outlasts the process.
