@@ -106,3 +106,13 @@ func TestPlan(t *testing.T) {
 		}
 	}
 }
+
+func TestPlanCountsCompressedBytes(t *testing.T) {
+	for ratio, fits := range map[float64]bool{0: false, 1.5: false, 2.5: true} {
+		r := regionWith("a1 b2 !c3 d3", on("abc", Usage{Bytes: 4 * gigabyte}, func(g *Group) { g.Compression = ratio }))
+		r.open("d").FreeBytes = 4 * gigabyte
+		if plan := r.Plan(Limits{Total: 10}); (len(plan.Moves) == 1) != fits {
+			t.Errorf("with a compression ratio of %v, the plan is %v", ratio, plan)
+		}
+	}
+}

@@ -111,6 +111,9 @@ func (o *Options) ensureDefaults() {
 	if o.CheckpointEvery == 0 {
 		o.CheckpointEvery = 10 * time.Second
 	}
+	if o.Level == nil {
+		o.Level = func() command.ClusterVersion { return command.MinVersion }
+	}
 	if o.SnapshotBandwidth == nil {
 		o.SnapshotBandwidth = new(Bandwidth)
 	}

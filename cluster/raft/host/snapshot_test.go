@@ -29,13 +29,16 @@ type transfer struct {
 }
 
 // newTransfer prepares a snapshot that takes 20 s because of the bandwidth of one node.
-func newTransfer(t *testing.T, items int, limited cluster.NodeID, trailingBytes int) *transfer {
+func newTransfer(t *testing.T, items int, limited cluster.NodeID, trailingBytes int, configure ...func(*host.Options)) *transfer {
 	r := newRegion(t, 2)
 	x := &transfer{region: r, leader: r.nodes[0], target: r.nodes[1], size: uint64(items * transferItem)}
 	r.tuning = group.Tuning{SnapshotInterval: time.Second, SnapshotThreshold: 2, TrailingLogs: 2, TrailingBytes: trailingBytes}
 	r.configure = func(o *host.Options) {
 		if o.Node == limited {
 			o.SnapshotBandwidth = host.NewBandwidth(int64(x.size / 20))
+		}
+		for _, f := range configure {
+			f(o)
 		}
 	}
 	x.target.free.Store(plentyOfDisk)
@@ -285,6 +288,26 @@ func TestSnapshotNeedsDiskSpace(t *testing.T) {
 		}
 		x.target.free.Store(plentyOfDisk)
 		time.Sleep(time.Minute)
+		x.awaitEnd()
+	})
+}
+
+// Below VersionCompression, TestSnapshotNeedsDiskSpace shows that the same snapshot is refused.
+func TestCompressibleSnapshotNeedsLessDiskSpace(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		x := newTransfer(t, 90, "", 0, func(o *host.Options) {
+			o.Level = func() command.ClusterVersion { return command.VersionCompression }
+		})
+		if err := x.leader.engine.Checkpoint(); err != nil {
+			t.Fatal(err)
+		}
+		x.target.free.Store(x.target.tightSpace() + x.size/100)
+		x.begin()
+		time.Sleep(5 * time.Second)
+		if sent := x.leader.host.SnapshotStats().SentBytes; sent > 0 {
+			t.Fatalf("%d bytes were sent of a snapshot that does not fit even when compressed", sent)
+		}
+		x.target.free.Store(x.target.tightSpace() + x.size/2)
 		x.awaitEnd()
 	})
 }
