@@ -211,6 +211,10 @@ func (l *lab) halfPutRate(ctx context.Context, e endpoints) (float64, error) {
 
 // call sends one request that has the table's name and further members.
 func (e *endpoints) call(ctx context.Context, operation, members string) error {
+	return e.callOn(ctx, table, operation, members)
+}
+
+func (e *endpoints) callOn(ctx context.Context, table, operation, members string) error {
 	c, err := e.wire(0)
 	if err != nil {
 		return err

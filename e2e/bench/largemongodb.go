@@ -70,7 +70,7 @@ func (l *lab) startMongoDB(ctx context.Context, items int) (system, error) {
 	if err != nil {
 		return system{}, err
 	}
-	set, err := mongodb.Start(ctx, program, dir, largeTableMemory)
+	set, err := mongodb.Start(ctx, program, dir, 3, largeTableMemory)
 	if err != nil {
 		return system{}, err
 	}
@@ -104,7 +104,7 @@ func mongoDBClients(set mongodb.ReplicaSet, workload string, items int) (func(in
 	generator, err := ycsbRequests(workload, items)
 	return func(n int) (load.Client, error) {
 		requests := generator(n)
-		values := caller{random: rand.New(rand.NewPCG(uint64(n), rand.Uint64())), padding: padding}
+		values := caller{random: rand.New(rand.NewPCG(uint64(n), rand.Uint64()))}
 		return load.Func(func(ctx context.Context) error {
 			q := requests.Next()
 			if !q.Op.Writes() {

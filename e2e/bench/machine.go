@@ -50,21 +50,41 @@ func (t cpuTicks) stolenSince(before cpuTicks) string {
 
 // deviceBytesWritten flushes the page cache, and returns what all processes have written to the block device of dir.
 func deviceBytesWritten(dir string) (int64, error) {
-	info, err := os.Stat(dir)
+	syscall.Sync()
+	stat, err := deviceStatistics(dir)
 	if err != nil {
 		return 0, err
 	}
-	syscall.Sync()
+	return parseBytesWritten(stat)
+}
+
+// deviceReads returns how many reads the block device of dir has completed, and their size.
+func deviceReads(dir string) (reads, bytes int64, err error) {
+	stat, err := deviceStatistics(dir)
+	if err == nil {
+		var merged int64
+		_, err = fmt.Sscan(stat, &reads, &merged, &bytes)
+	}
+	return reads, bytes * sectorBytes, err
+}
+
+const sectorBytes = 512
+
+func deviceStatistics(dir string) (string, error) {
+	info, err := os.Stat(dir)
+	if err != nil {
+		return "", err
+	}
 	device := uint64(info.Sys().(*syscall.Stat_t).Dev)
 	text, err := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(device), unix.Minor(device)))
 	if err != nil {
-		return 0, fmt.Errorf("counting written bytes needs Linux, and %s on a block device: %w", dir, err)
+		return "", fmt.Errorf("counting a disk's bytes needs Linux, and %s on a block device: %w", dir, err)
 	}
-	return parseBytesWritten(string(text))
+	return string(text), nil
 }
 
 func parseBytesWritten(stat string) (int64, error) {
-	const column, sectorBytes = 6, 512
+	const column = 6
 	fields := strings.Fields(stat)
 	if len(fields) <= column {
 		return 0, errors.New("the device's statistics have no count of written sectors")

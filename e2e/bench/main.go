@@ -46,8 +46,8 @@ func run(ctx context.Context, arguments []string) error {
 	f.BoolVar(&s.quick, "quick", false, "run puts, reads and dev in less than two minutes; with -goals, run small versions")
 	f.StringVar(&s.goals, "goals", "", "comma-separated benchmarks, by name or number (default: all): "+listGoals(goals()))
 	f.StringVar(&s.binary, "binary", ".roundtable/optimized/roundtable", "the program to measure")
-	f.StringVar(&s.previous, "previous", "", "the binary of an earlier release, as a baseline for transactions, pitr, tracing, attribute-merge and the large-table benchmarks")
-	f.StringVar(&s.mongod, "mongod", "", "a release build of mongod, for large-table (default: 7.0 from conda-forge)")
+	f.StringVar(&s.previous, "previous", "", "the binary of an earlier release, as a baseline for transactions, pitr, tracing, attribute-merge, disk and the large-table benchmarks")
+	f.StringVar(&s.mongod, "mongod", "", "a release build of mongod, for large-table and disk (default: 7.0 from conda-forge)")
 	f.StringVar(&s.dir, "dir", ".roundtable/bench", "where servers keep their data; on the disk that is to be measured")
 	f.StringVar(&s.json, "json", ".roundtable/bench/latest.json", "file to write the results to")
 	f.IntVar(&s.rounds, "rounds", 0, "rounds over everything (default: 5, quick 3; for the large-table benchmarks 3, quick 1)")
@@ -57,7 +57,9 @@ func run(ctx context.Context, arguments []string) error {
 	f.IntVar(&s.items, "items", 0, "how many items the table of overload, isolation, bursts, disk-use, or the large-table and reference benchmarks has (default: depends on -scale and -quick)")
 	f.DurationVar(&s.limit, "limit", jobTimeout, "how long the work of each case of large-table-background may take")
 	f.IntVar(&s.nodes, "nodes", 1, "how many nodes each region of attribute-merge has")
-	f.BoolVar(&s.alone, "alone", false, "run vector-search and vector-filters without pgvector")
+	f.BoolVar(&s.alone, "alone", false, "run vector-search and vector-filters without pgvector, and disk without the earlier release")
+	f.IntVar(&s.dataMB, "data-mb", 0, "megabytes of items in disk and disk-full (default: 2000 times -scale, quick 40)")
+	f.IntVar(&s.diskGB, "disk-gb", 25, "size of each node's file system in disk and disk-full")
 	s.resourceSettings.register(f)
 	if err := f.Parse(arguments); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
@@ -72,8 +74,8 @@ func run(ctx context.Context, arguments []string) error {
 	if err := errors.Join(checkCases(chosen, s), s.resourceSettings.validate()); err != nil {
 		return err
 	}
-	if s.nodes < 1 {
-		return errors.New("-nodes must be positive")
+	if s.nodes < 1 || s.diskGB < 1 || s.dataMB < 0 {
+		return errors.New("-nodes and -disk-gb must be positive, and -data-mb must not be negative")
 	}
 	l, err := newLab(s)
 	if err != nil {

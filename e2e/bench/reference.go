@@ -30,7 +30,7 @@ type reference struct {
 	lab              *lab
 	nodeCount, items int
 	encrypted        bool
-	dir              string
+	binary, dir      string
 	deployment       *server.Deployment
 	loaded           loadRecord
 
@@ -64,7 +64,7 @@ func (l *lab) reference(nodes, items int) *reference {
 	name := fmt.Sprintf("%dx%d", nodes, items)
 	return &reference{
 		endpoints: endpoints{name: name, region: resourceRegionName},
-		lab:       l, nodeCount: nodes, items: items, encrypted: true, dir: filepath.Join(l.referenceDir(), "reference-"+name),
+		lab:       l, binary: l.binary, nodeCount: nodes, items: items, encrypted: true, dir: filepath.Join(l.referenceDir(), "reference-orders-"+name),
 	}
 }
 
@@ -77,23 +77,36 @@ func (r *reference) unencrypted() *reference {
 
 // start runs the nodes, with further arguments of serve, and waits until they are idle. They end with the goal.
 func (r *reference) start(ctx context.Context, arguments ...string) error {
+	if err := r.open(ctx, arguments...); err != nil {
+		return err
+	}
+	if err := r.run(ctx); err != nil {
+		return err
+	}
+	return r.settle(ctx)
+}
+
+// open prepares the nodes without starting them.
+func (r *reference) open(ctx context.Context, arguments ...string) error {
 	l := r.lab
 	l.progress.say("start %s", r.dir)
 	arguments = slices.Concat([]string{"--pprof", fmt.Sprint("--memory-mb=", referenceMemory)}, arguments, l.settings.serve)
-	d, err := server.OpenDeployment(ctx, server.RegionOptions{Binary: l.binary, Dir: r.dir, Name: r.region, Nodes: r.nodeCount, Arguments: arguments, Unencrypted: !r.encrypted})
+	d, err := server.OpenDeployment(ctx, server.RegionOptions{Binary: r.binary, Dir: r.dir, Name: r.region, Nodes: r.nodeCount, Arguments: arguments, Unencrypted: !r.encrypted})
 	if err != nil {
 		return err
 	}
 	r.deployment, r.nodes = d, &d.Region
 	r.urls, r.tls, r.accessKey, r.secretKey = d.Endpoints(), d.TLS, d.AccessKey, d.SecretKey
-	l.keep(closer(func() error {
+	return nil
+}
+
+// run starts the prepared nodes.
+func (r *reference) run(ctx context.Context) error {
+	r.lab.keep(closer(func() error {
 		defer r.stopWatchers()
-		return d.Stop(context.WithoutCancel(ctx))
+		return r.nodes.Stop(context.WithoutCancel(ctx))
 	}))
-	if err := r.launch(ctx, &d.Region); err != nil {
-		return err
-	}
-	return r.settle(ctx)
+	return r.launch(ctx, r.nodes)
 }
 
 // launch starts the nodes that are down, and waits until they are ready.

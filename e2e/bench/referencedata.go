@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cmd/tools/bench"
+	"github.com/roundtabledb/roundtable/e2e/bench/dataset"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/server"
 )
@@ -22,8 +23,8 @@ import (
 
 const (
 	collectionItems = 10
-	// An item has referenceItemBytes, of which its value has referenceValueBytes.
-	referenceItemBytes, referenceValueBytes = 1000, 950
+	// referenceItemBytes is an order, the keys and the expiry.
+	referenceItemBytes = dataset.OrderBytes + 50
 	// distantExpiry is in the year 2096, so kept items never expire.
 	distantExpiry = 4_000_000_000
 	// loadSteps is how often a load records its position.
@@ -122,7 +123,7 @@ func (r *reference) load(ctx context.Context) error {
 		}
 		var err error
 		if c.Items < r.items {
-			err = r.writeRange(ctx, l, c.Items, end, putRequests(func(i int) string { return r.item(i, fixedValue(i, referenceValueBytes)) }))
+			err = r.writeRange(ctx, l, c.Items, end, putRequests(func(i int) string { return r.item(i, 0) }))
 		} else {
 			err = r.settle(ctx)
 		}
@@ -160,6 +161,10 @@ func (r *reference) startLoad(ctx context.Context) error {
 	if err := r.start(ctx); err != nil || c.Items > 0 {
 		return err
 	}
+	return r.createOrders(ctx)
+}
+
+func (r *reference) createOrders(ctx context.Context) error {
 	if err := r.createTableWith(ctx, `
 		"AttributeDefinitions":[{"AttributeName":"pk","AttributeType":"S"},{"AttributeName":"sk","AttributeType":"S"},{"AttributeName":"g","AttributeType":"S"}],
 		"KeySchema":[{"AttributeName":"pk","KeyType":"HASH"},{"AttributeName":"sk","KeyType":"RANGE"}],
@@ -180,13 +185,13 @@ func (r *reference) key(i int) string {
 	return fmt.Sprintf(`"pk":{"S":"%s"},"sk":{"S":"%05d"}`, r.partitionKey(i), i/(r.items/collectionItems))
 }
 
-func (r *reference) item(i int, value string) string {
-	return fmt.Sprintf(`{%s,"g":{"S":"%s"},"e":{"N":"%d"},"v":{"S":"%s"}}`, r.key(i), scatteredKey(i), distantExpiry+int64(i), value)
+func (r *reference) item(i, version int) string {
+	return fmt.Sprintf(`{%s,"g":{"S":"%s"},"e":{"N":"%d"},%s}`, r.key(i), scatteredKey(i), distantExpiry+int64(i), dataset.Order(i, version))
 }
 
-// overwrite builds a request that gives an item a new value.
+// overwrite builds a request that replaces an item with another version.
 func (r *reference) overwrite(c *caller, i int) (string, func([]byte) error) {
-	fmt.Fprintf(&c.body, `{"TableName":%q,"Item":%s}`, table, r.item(i, c.value(referenceValueBytes)))
+	fmt.Fprintf(&c.body, `{"TableName":%q,"Item":%s}`, table, r.item(i, 1+c.random.IntN(1<<30)))
 	return "PutItem", anything
 }
 

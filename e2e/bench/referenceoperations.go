@@ -118,7 +118,7 @@ func (r *reference) timeReplacement(ctx context.Context) (time.Duration, error) 
 	}
 	took := time.Since(began)
 	size, err := allocatedBytes(dir)
-	if err == nil && size.total() < int64(r.items)*referenceValueBytes {
+	if err == nil && size.total() < int64(r.items)*referenceItemBytes/3 { // no codec achieves that
 		err = fmt.Errorf("the new node counts as caught up with only %d bytes", size.total())
 	}
 	return took, err

@@ -16,6 +16,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cmd/tools/bench/wire"
+	"github.com/roundtabledb/roundtable/e2e/bench/dataset"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 	"github.com/roundtabledb/roundtable/e2e/bench/peer"
 )
@@ -37,7 +38,6 @@ func (e *endpoints) wire(n int) (*wire.Client, error) {
 type caller struct {
 	*wire.Client
 	random  *rand.Rand
-	padding string
 	request func(c *caller) (target string, check func(answer []byte) error)
 	body    bytes.Buffer
 }
@@ -81,26 +81,12 @@ func (e *endpoints) callers(request func(c *caller) (string, func([]byte) error)
 		// Another seed in each round: to put again what the last round has put there
 		// changes nothing, and is less work.
 		random := rand.New(rand.NewPCG(uint64(n), rand.Uint64()))
-		return &caller{Client: w, random: random, padding: padding, request: request}, nil
+		return &caller{Client: w, random: random, request: request}, nil
 	}
 }
 
-// padding is what values are cut from.
-var padding = func() string {
-	const letters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
-	r := rand.New(rand.NewPCG(3, 4))
-	var b strings.Builder
-	for range 8 << 10 {
-		b.WriteByte(letters[r.IntN(len(letters))])
-	}
-	return b.String()
-}()
-
-// value is one of so many bytes, as random as it needs to be.
-func (c *caller) value(n int) string {
-	from := c.random.IntN(len(c.padding) - n)
-	return c.padding[from : from+n]
-}
+// value returns n random letters.
+func (c *caller) value(n int) string { return dataset.Letters(c.random.Uint64(), n) }
 
 // plainValue is the size of v in an item of the usual size.
 const plainValue = peer.ItemBytes - len("pk") - len("user000000000000") - len("v")
@@ -138,12 +124,23 @@ func putRequests(item func(i int) string) func(int) string {
 
 // writeRange sends the write requests from first to n-1 in batches.
 func (e *endpoints) writeRange(ctx context.Context, l *lab, first, n int, request func(i int) string) error {
+	const writers = 32
+	return e.inParallel(ctx, writers, (n-first+batchItems-1)/batchItems, func(ctx context.Context, c *wire.Client, batch int) error {
+		from := first + batch*batchItems
+		if batch%40 == 0 {
+			l.progress.tick("%s: write item %d of %d", e.name, from, n)
+		}
+		return writeBatch(ctx, c, table, from, min(n, from+batchItems), request)
+	})
+}
+
+// inParallel shares the steps from 0 to n-1 among clients, until one fails.
+func (e *endpoints) inParallel(ctx context.Context, clients, n int, step func(ctx context.Context, c *wire.Client, i int) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var next atomic.Int64
 	var wg sync.WaitGroup
-	const writers = 32
-	for w := range writers {
+	for w := range clients {
 		wire, err := e.wire(w)
 		if err != nil {
 			return err
@@ -151,14 +148,11 @@ func (e *endpoints) writeRange(ctx context.Context, l *lab, first, n int, reques
 		wg.Go(func() {
 			defer wire.Close()
 			for ctx.Err() == nil {
-				from := first + int(next.Add(batchItems)) - batchItems
-				if from >= n {
+				i := int(next.Add(1)) - 1
+				if i >= n {
 					return
 				}
-				if from%(40*batchItems) == 0 {
-					l.progress.tick("%s: write item %d of %d", e.name, from, n)
-				}
-				if err := writeBatch(ctx, wire, table, from, min(n, from+batchItems), request); err != nil {
+				if err := step(ctx, wire, i); err != nil {
 					cancel(fmt.Errorf("%s: fill: %w", e.name, err))
 				}
 			}
@@ -168,24 +162,29 @@ func (e *endpoints) writeRange(ctx context.Context, l *lab, first, n int, reques
 	return context.Cause(ctx)
 }
 
-func writeBatch(ctx context.Context, c *wire.Client, table string, from, to int, request func(i int) string) error {
-	var body bytes.Buffer
-	fmt.Fprintf(&body, `{"RequestItems":{%q:[`, table)
+func batchBody(table string, from, to int, request func(i int) string) []byte {
+	body := fmt.Appendf(make([]byte, 0, 32<<10), `{"RequestItems":{%q:[`, table)
 	for i := from; i < to; i++ {
-		if i > from {
-			body.WriteByte(',')
-		}
-		body.WriteString(request(i))
+		body = append(append(body, request(i)...), ',')
 	}
-	body.WriteString(`]}}`)
+	return append(body[:len(body)-1], `]}}`...)
+}
+
+// sendBatch fails unless all items were written.
+func sendBatch(ctx context.Context, c *wire.Client, body []byte) error {
+	answer, err := c.Call(ctx, "BatchWriteItem", body)
+	if err == nil && !bytes.Contains(answer, []byte(`"UnprocessedItems":{}`)) {
+		return errors.New("some items were not written")
+	}
+	return err
+}
+
+func writeBatch(ctx context.Context, c *wire.Client, table string, from, to int, request func(i int) string) error {
+	body := batchBody(table, from, to, request)
 	var err error
 	for attempt := range 10 {
-		var answer []byte
-		if answer, err = c.Call(ctx, "BatchWriteItem", body.Bytes()); err == nil {
-			if bytes.Contains(answer, []byte(`"UnprocessedItems":{}`)) {
-				return nil
-			}
-			err = errors.New("some items were not written")
+		if err = sendBatch(ctx, c, body); err == nil {
+			return nil
 		}
 		if !loop.Sleep(ctx, 20*time.Millisecond<<attempt) {
 			return ctx.Err()
@@ -199,10 +198,7 @@ func plainItem(i int) string {
 	return fmt.Sprintf(`{"pk":{"S":%q},"v":{"S":%q}}`, peer.Key(uint64(i)), fixedValue(i, plainValue))
 }
 
-func fixedValue(i, n int) string {
-	from := i * 31 % (len(padding) - n)
-	return padding[from : from+n]
-}
+func fixedValue(i, n int) string { return dataset.Letters(uint64(i)<<16^uint64(n), n) }
 
 // page is what an answer to Query or Scan says of itself.
 type page struct {

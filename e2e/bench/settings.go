@@ -18,6 +18,7 @@ type settings struct {
 	scale             float64
 	cases             string
 	items, nodes      int
+	dataMB, diskGB    int
 	resourceSettings
 }
 
@@ -31,8 +32,8 @@ type resourceSettings struct {
 }
 
 func (s *resourceSettings) register(f *flag.FlagSet) {
-	const all = "overload, isolation, disk-use, and the large-table and reference benchmarks"
-	f.StringVar(&s.keep, "keep", "", "keep the loaded tables of overload, isolation and the large-table benchmarks in this directory, and reuse them; the reference benchmarks keep theirs in -dir otherwise")
+	const all = "overload, isolation, disk, disk-full, disk-use, and the large-table and reference benchmarks"
+	f.StringVar(&s.keep, "keep", "", "keep the loaded tables of overload, isolation, disk and the large-table benchmarks in this directory, and reuse them; the reference benchmarks keep theirs in -dir otherwise")
 	f.StringVar(&s.profiles, "profiles", "", "write the first node's CPU and heap profiles to this directory, for each case of "+all)
 	f.Func("serve", "a further argument of serve, for "+all+"; may be repeated", func(argument string) error {
 		s.serve = append(s.serve, argument)
@@ -41,7 +42,7 @@ func (s *resourceSettings) register(f *flag.FlagSet) {
 	f.BoolVar(&s.tls, "tls", false, "run overload, isolation and bursts on what init writes, with TLS and encryption at rest")
 	f.IntVar(&s.walMB, "wal-mb", 128, "the nodes' --wal-mb in disk-use; 0 omits the flag and allows for the largest default")
 	f.Float64Var(&s.writeMB, "write-mb", 4, "megabytes per second that each case of disk-use writes")
-	f.DurationVar(&s.idle, "idle", 0, "how long disk-use waits after its last write (default: 5m)")
+	f.DurationVar(&s.idle, "idle", 0, "how long disk-use waits after its last write, and the most that disk and disk-full wait for a store to come to rest (default: 5m)")
 }
 
 func (s *resourceSettings) validate() error {

@@ -41,19 +41,9 @@ func (p *Process) LimitCPU(cores float64) (*CPULimit, error) {
 	return &CPULimit{"cgroups", lift}, nil
 }
 
-// limitByCgroup moves a process into a new child of this program's cgroup, whose limits still apply.
 func limitByCgroup(pid int, cores float64) (lift func() error, err error) {
-	membership, err := os.ReadFile("/proc/self/cgroup")
+	dir, unified, leave, err := enterCgroup("cpu", pid)
 	if err != nil {
-		return nil, err
-	}
-	parent, unified := cpuCgroup(string(membership))
-	if _, err := os.Stat(filepath.Join(parent, "cgroup.procs")); err != nil {
-		return nil, err
-	}
-	id := strconv.Itoa(pid)
-	dir := filepath.Join(parent, "roundtable-bench-"+id)
-	if err := os.Mkdir(dir, 0o755); err != nil {
 		return nil, err
 	}
 	period := limitPeriod.Microseconds()
@@ -62,28 +52,49 @@ func limitByCgroup(pid int, cores float64) (lift func() error, err error) {
 	if unified {
 		settings = [][2]string{{"cpu.max", fmt.Sprint(quota, period)}}
 	}
-	for _, s := range append(settings, [2]string{"cgroup.procs", id}) {
+	for _, s := range settings {
 		if err := os.WriteFile(filepath.Join(dir, s[0]), []byte(s[1]), 0o644); err != nil {
-			return nil, errors.Join(err, os.Remove(dir))
+			return nil, errors.Join(err, leave())
 		}
 	}
-	return func() error {
+	return leave, nil
+}
+
+// enterCgroup moves a process into a new child of this program's cgroup, whose limits still apply.
+func enterCgroup(controller string, pid int) (dir string, unified bool, leave func() error, err error) {
+	membership, err := os.ReadFile("/proc/self/cgroup")
+	if err != nil {
+		return "", false, nil, err
+	}
+	parent, unified := cgroupOf(controller, string(membership))
+	if _, err := os.Stat(filepath.Join(parent, "cgroup.procs")); err != nil {
+		return "", false, nil, err
+	}
+	id := strconv.Itoa(pid)
+	dir = filepath.Join(parent, "roundtable-bench-"+id)
+	if err := os.Mkdir(dir, 0o755); err != nil {
+		return "", false, nil, err
+	}
+	if err := os.WriteFile(filepath.Join(dir, "cgroup.procs"), []byte(id), 0o644); err != nil {
+		return "", false, nil, errors.Join(err, os.Remove(dir))
+	}
+	return dir, unified, func() error {
 		// This fails if the process has ended, and then the cgroup is empty anyway.
 		_ = os.WriteFile(filepath.Join(parent, "cgroup.procs"), []byte(id), 0o644)
 		return os.Remove(dir)
 	}, nil
 }
 
-// cpuCgroup returns the directory of the CPU controller for the contents of /proc/PID/cgroup, and
+// cgroupOf returns the directory of a controller for the contents of /proc/PID/cgroup, and
 // whether that is cgroup v2.
-func cpuCgroup(membership string) (dir string, unified bool) {
+func cgroupOf(controller, membership string) (dir string, unified bool) {
 	const root = "/sys/fs/cgroup"
 	dir = root
 	for line := range strings.Lines(membership) {
 		_, rest, _ := strings.Cut(strings.TrimSpace(line), ":")
 		controllers, path, _ := strings.Cut(rest, ":")
 		switch {
-		case strings.Contains(","+controllers+",", ",cpu,"):
+		case strings.Contains(","+controllers+",", ","+controller+","):
 			return filepath.Join(root, controllers, path), false
 		case controllers == "":
 			dir = filepath.Join(root, path)

@@ -21,7 +21,7 @@ func TestCPUCgroup(t *testing.T) {
 		{"3:cpuset:/x\n2:cpu,cpuacct:/y\n0::/z\n", "/sys/fs/cgroup/cpu,cpuacct/y", false},
 		{"0::/\n1:cpu:/\n", "/sys/fs/cgroup/cpu", false},
 	} {
-		if dir, unified := cpuCgroup(c.membership); dir != c.dir || unified != c.unified {
+		if dir, unified := cgroupOf("cpu", c.membership); dir != c.dir || unified != c.unified {
 			t.Errorf("%q: got %s, %v; want %s, %v", c.membership, dir, unified, c.dir, c.unified)
 		}
 	}

@@ -46,6 +46,24 @@ func (w *WAN) Connect(regions ...*Region) error {
 	return nil
 }
 
+// Relay makes the nodes of a region reach each other through the network from their next start. It returns
+// a count of the bytes that they have exchanged, without gossip.
+func (w *WAN) Relay(r *Region) (moved func() int64, err error) {
+	callers, listeners := r.Name+"/callers", r.Name+"/listeners"
+	for _, n := range r.Nodes {
+		free, err := Addresses(1)
+		if err != nil {
+			return nil, err
+		}
+		at, err := w.Proxy(callers, listeners, free[0], n.Peer)
+		if err != nil {
+			return nil, err
+		}
+		n.arguments = append(n.arguments, "--peer-advertise", at)
+	}
+	return func() int64 { return w.Moved(callers, listeners) + w.Moved(listeners, callers) }, nil
+}
+
 // RoundTrip measures the median time that a byte takes to an echo server in another region and back.
 func (w *WAN) RoundTrip() (time.Duration, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")

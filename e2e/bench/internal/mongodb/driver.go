@@ -36,18 +36,18 @@ type replicaSet struct {
 }
 
 // Start starts the members in dir, which may hold their earlier data.
-func Start(ctx context.Context, program, dir string, cacheMB int) (ReplicaSet, error) {
+func Start(ctx context.Context, program, dir string, members, cacheMB int) (ReplicaSet, error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()
 	s := &replicaSet{}
-	if err := s.start(ctx, program, dir, cacheMB); err != nil {
+	if err := s.start(ctx, program, dir, members, cacheMB); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
 	return s, nil
 }
 
-func (s *replicaSet) start(ctx context.Context, program, dir string, cacheMB int) error {
-	addresses, err := server.Addresses(3)
+func (s *replicaSet) start(ctx context.Context, program, dir string, members, cacheMB int) error {
+	addresses, err := server.Addresses(members)
 	if err != nil {
 		return err
 	}
@@ -110,7 +110,7 @@ func command(ctx context.Context, c *mongo.Client, name string, value any, more 
 	return c.Database("admin").RunCommand(ctx, append(bson.D{{Key: name, Value: value}}, more...))
 }
 
-// elect configures the set, and waits for a primary and two secondaries.
+// elect configures the set, and waits for a primary, with all others as secondaries.
 func (s *replicaSet) elect(ctx context.Context, addresses []string) error {
 	var members bson.A
 	for i, address := range addresses {
@@ -164,20 +164,74 @@ func (s *replicaSet) Load(ctx context.Context, n int, item func(int) Item) error
 	if _, err := s.items.Indexes().CreateOne(ctx, mongo.IndexModel{Keys: bson.M{"g": 1}}); err != nil {
 		return err
 	}
+	return insert(ctx, s.items, n, func(i int) any { return item(i) })
+}
+
+func insert(ctx context.Context, into *mongo.Collection, n int, item func(int) any) error {
 	const batchItems = 1000
 	writers, writing := errgroup.WithContext(ctx)
 	writers.SetLimit(4)
 	for from := 0; from < n && writing.Err() == nil; from += batchItems {
 		writers.Go(func() error {
-			var batch []Item
+			var batch []any
 			for i := from; i < min(n, from+batchItems); i++ {
 				batch = append(batch, item(i))
 			}
-			_, err := s.items.InsertMany(writing, batch)
+			_, err := into.InsertMany(writing, batch)
 			return err
 		})
 	}
 	return errors.Join(writers.Wait(), ctx.Err())
+}
+
+func (s *replicaSet) Store(ctx context.Context, name string, indexes [][]string, n int, document func(int) []Field) (bytes int64, err error) {
+	collection := s.items.Database().Collection(name)
+	for _, fields := range indexes {
+		var keys bson.D
+		for _, field := range fields {
+			keys = append(keys, bson.E{Key: field, Value: 1})
+		}
+		if _, err := collection.Indexes().CreateOne(ctx, mongo.IndexModel{Keys: keys}); err != nil {
+			return 0, err
+		}
+	}
+	if err := insert(ctx, collection, n, func(i int) any { return ordered(document(i)) }); err != nil {
+		return 0, err
+	}
+	if err := s.Checkpoint(ctx); err != nil {
+		return 0, err
+	}
+	var stats struct {
+		Total int64 `bson:"totalSize"`
+		Free  int64 `bson:"freeStorageSize"`
+		Index map[string]struct {
+			Blocks struct {
+				Free int64 `bson:"file bytes available for reuse"`
+			} `bson:"block-manager"`
+		} `bson:"indexDetails"`
+	}
+	err = s.items.Database().RunCommand(ctx, bson.D{{Key: "collStats", Value: name}}).Decode(&stats)
+	for _, index := range stats.Index {
+		stats.Free += index.Blocks.Free
+	}
+	return stats.Total - stats.Free, err
+}
+
+// ordered converts lists of fields to documents.
+func ordered(value any) any {
+	switch value := value.(type) {
+	case []Field:
+		d := make(bson.D, len(value))
+		for i, f := range value {
+			d[i] = bson.E{Key: f.Name, Value: ordered(f.Value)}
+		}
+		return d
+	case []any:
+		for i := range value {
+			value[i] = ordered(value[i])
+		}
+	}
+	return value
 }
 
 // The driver closes the connection of a canceled request, and the next measurement would have to open another.

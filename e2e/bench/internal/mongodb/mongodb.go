@@ -1,4 +1,4 @@
-// Package mongodb runs a replica set of three members on loopback, as a peer of the large-table benchmark.
+// Package mongodb runs a replica set on loopback, as a peer of the large-table and disk benchmarks.
 // Only builds with the tag bench have the driver, so that the tests need not compile it.
 package mongodb
 
@@ -21,13 +21,21 @@ type Item struct {
 	V   string `bson:"v"`
 }
 
-// ReplicaSet has one collection. A write is acknowledged once a majority has it in the journal.
+// Field is a member of any other document. A Value of type []Field is a nested document.
+type Field struct {
+	Name  string
+	Value any
+}
+
+// ReplicaSet has one collection of Items. A write is acknowledged once a majority has it in the journal.
 // Reads are majority reads at the primary, which are weaker than linearizable ones.
 type ReplicaSet interface {
 	Version() string
 	Processes() []int
 	// Load creates the index, and inserts items 0 to n-1.
 	Load(ctx context.Context, n int, item func(i int) Item) error
+	// Store fills another collection, and returns its bytes on disk with the indexes, but without reusable space.
+	Store(ctx context.Context, name string, indexes [][]string, n int, document func(i int) []Field) (bytes int64, err error)
 	// Get and Update fail if there is no such item.
 	Get(ctx context.Context, key string) error
 	Update(ctx context.Context, key, f, g string) error

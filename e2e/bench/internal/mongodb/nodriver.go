@@ -7,4 +7,4 @@ import "context"
 const hasDriver = false
 
 // Start reports that MongoDB is missing.
-func Start(context.Context, string, string, int) (ReplicaSet, error) { return nil, errNoDriver }
+func Start(context.Context, string, string, int, int) (ReplicaSet, error) { return nil, errNoDriver }
