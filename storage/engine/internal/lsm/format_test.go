@@ -96,6 +96,24 @@ func TestDamagedBlockGivesNoWrongResult(t *testing.T) {
 	})
 }
 
+func TestSalvageUsesTheIntactCopyOfABlock(t *testing.T) {
+	withEachCodec(t, func(t *testing.T, _ badger.Options, tree *Tree, s *table.Table, want []string) {
+		blocks, _, _, err := must.Get(tree.reader(s)).readFooter()
+		must.Succeed(t, err)
+		mapped := s.Data
+		defer func() { s.Data = mapped }()
+		for at := int64(0); at < blocks; at += 7 {
+			s.Data = slices.Clone(mapped)
+			s.Data[at] ^= 1 << (at % 8)
+			var got []string
+			loss, err := tree.readIntact(s, nil, func(e Entry) { got = append(got, describe(&e)) })
+			if err != nil || len(loss.Ranges) > 0 || !slices.Equal(got, want) {
+				t.Fatalf("after damage to byte %d of the mapping: %+v, %v, %q", at, loss, err, got)
+			}
+		}
+	})
+}
+
 func TestIndexAndLastBlockAreRepairedWithEachCodec(t *testing.T) {
 	withEachCodec(t, func(t *testing.T, o badger.Options, tree *Tree, s *table.Table, want []string) {
 		store, id, path := Store{Dir: o.Dir, Durable: IngestedVersion}, s.ID(), s.Filename()

@@ -30,6 +30,10 @@ func withAndWithoutKey(t *testing.T, test func(*testing.T, optionsFunc)) {
 	t.Run("encrypted", func(t *testing.T) { test(t, encryptedSmallBlocks) })
 }
 
+func describe(e *Entry) string {
+	return fmt.Sprintf("%q@%d %t %d %q", e.Key, e.Version, e.Deleted(), e.UserMeta, e.Value)
+}
+
 func readAll(it Iterator) (found []string, err error) {
 	defer it.Close()
 	for {
@@ -37,7 +41,7 @@ func readAll(it Iterator) (found []string, err error) {
 		if e == nil {
 			return found, err
 		}
-		found = append(found, fmt.Sprintf("%q@%d %t %d %q", e.Key, e.Version, e.Deleted(), e.UserMeta, e.Value))
+		found = append(found, describe(e))
 	}
 }
 

@@ -92,13 +92,14 @@ func (t *Tree) readIntact(s *table.Table, progress Progress, visit func(Entry)) 
 		if diskErr != nil && storage.AsDamage(diskErr) == nil {
 			return nil, diskErr
 		}
+		stored = bytes.Clone(stored) // the second read may use the same buffer
 		cached, mappingErr := mapping.copyOf(read)
 		loss.Err = cmp.Or(loss.Err, diskErr, mappingErr)
 		switch {
 		case mappingErr == nil:
 			return cached, nil
 		case diskErr == nil:
-			return bytes.Clone(stored), nil
+			return stored, nil
 		}
 		loss.Add(keys, diskErr)
 		return nil, nil
