@@ -33,6 +33,9 @@ func (t *Tree) CompactNext(pause func(awaited bool)) (bool, error) {
 			return err == nil, err
 		}
 	}
+	if err := t.compact(func() (*compaction, error) { return t.planExpiredLocked(pause) }); !errors.Is(err, ErrBusy) {
+		return err == nil, err
+	}
 	return false, nil
 }
 

@@ -104,6 +104,28 @@ func (t *Tree) endsInsideLog(s, below *table.Table) bool {
 	return bytes.Compare(rangeOf(s).Last, rangeOf(below).Last) < 0 && t.isLog(s) && t.isLog(below)
 }
 
+// planExpiredLocked plans a move of deletions that cover the rest of a log's SSTable in the last level, or returns
+// ErrBusy. They are small, so their level might never become due.
+func (t *Tree) planExpiredLocked(pause func(bool)) (*compaction, error) {
+	last := len(t.levels) - 1
+	for n := last - 1; n > 0; n-- {
+		for _, s := range *t.levels[n].tables {
+			if t.mu.deletions[s.ID()] == 0 || s.MaxVersion() > t.opts.OldestRead() || !t.isLog(s) {
+				continue
+			}
+			below := overlapping(*t.levels[last].tables, rangeOf(s))
+			if len(below) == 0 || t.endsInsideLog(s, below[0]) || !t.isLog(below[0]) {
+				continue
+			}
+			c := t.planLocked(n, n+1, []*table.Table{s})
+			if c.throttle = pause; !t.conflictsLocked(c) && t.damageOf(c) == nil {
+				return c, nil
+			}
+		}
+	}
+	return nil, ErrBusy
+}
+
 // place assigns the outputs of a compaction to levels. Those with new records of a log go to the last one, unless
 // another compaction may put something in between. done must be called after the commit.
 func (t *Tree) place(c *compaction, outputs []*table.Table) (added byLevel, done func()) {

@@ -39,17 +39,17 @@ func TestOnlyLargeSectionsGetTheStrongCodec(t *testing.T) {
 
 // streamLoad overwrites items, appends a record to each of some logs, and deletes their oldest records.
 type streamLoad struct {
-	tree                 *Tree
-	logs, perFlush, kept int
-	version              uint64
-	next                 int
-	random               *rand.Rand
+	tree                        *Tree
+	items, logs, perFlush, kept int
+	version                     uint64
+	next                        int
+	random                      *rand.Rand
 }
 
 func (l *streamLoad) flush(t *testing.T) {
 	l.version++
 	addToLevel0(t, l.tree, l.version, func(b *TableBuilder) {
-		for i := l.random.IntN(40); i < 2000; i += 1 + l.random.IntN(80) {
+		for i := l.random.IntN(40); i < l.items; i += 1 + l.random.IntN(80) {
 			b.Set("i"+testKey(i), text(i, 200), 0)
 		}
 		for log := range l.logs {
@@ -68,16 +68,17 @@ func (l *streamLoad) flush(t *testing.T) {
 
 func TestLogRecordsAreNotRewritten(t *testing.T) {
 	for name, tt := range map[string]struct {
-		logs, perFlush, kept int
-		// writes includes the flush. Ordinary keys would be written 11 and 16 times.
+		items, logs, perFlush, kept int
+		// writes includes the flush. Ordinary keys would be written up to 16 times.
 		writes float64
 	}{
-		"one fast log":   {1, 50, 4000, 2.1},
-		"many slow logs": {12, 4, 320, 6},
+		"one fast log":   {2000, 1, 50, 4000, 2.1},
+		"few items":      {100, 1, 50, 1000, 2.1},
+		"many slow logs": {2000, 12, 4, 320, 6},
 	} {
 		t.Run(name, func(t *testing.T) {
 			tree := openTreeWith(t, compressed(badgerOptions(t.TempDir()).WithBlockSize(512).WithNumLevelZeroTables(4)))
-			load := streamLoad{tree: tree, logs: tt.logs, perFlush: tt.perFlush, kept: tt.kept, random: rand.New(rand.NewPCG(1, 1))}
+			load := streamLoad{tree: tree, items: tt.items, logs: tt.logs, perFlush: tt.perFlush, kept: tt.kept, random: rand.New(rand.NewPCG(1, 1))}
 			tree.opts.OldestRead = func() uint64 { return load.version }
 			seen, written := map[uint64]bool{}, 0
 			count := func() {
