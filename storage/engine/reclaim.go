@@ -201,13 +201,13 @@ func (r *reclaimer) mergeLevel0(deleted int64) error {
 		return nil
 	}
 	if levels := r.tree.Shape().Levels; levels[0].NumTables > 0 {
-		output := levels[0].Size
-		for _, l := range levels[1:] {
-			if l.IsBaseLevel {
-				output += l.Size
+		var plain, stored int64
+		for _, t := range r.tree.Tables() {
+			if t.Level == 0 || levels[t.Level].IsBaseLevel {
+				plain, stored = plain+int64(t.UncompressedSize), stored+int64(t.OnDiskSize)
 			}
 		}
-		if clamp(output-deleted, 0, r.estimator.liveTableBytes()) > r.spareBytes() {
+		if clamp(plain-deleted, 0, min(stored, r.estimator.liveTableBytes())) > r.spareBytes() {
 			return errPostponed
 		}
 		if err := r.compactPaced(r.tree.MergeLevel0); err != nil {
@@ -255,7 +255,8 @@ func (r *reclaimer) mergeTable(t badger.TableInfo, split map[string]bool) (chang
 	if t.Level == len(levels)-1 {
 		return true, r.compactPaced(func() error { return r.tree.Rewrite(t.Level, t.ID, levels[t.Level].TargetFileSize) })
 	}
-	limit := lsm.MaxOverlap * levels[t.Level+1].TargetFileSize
+	sizes := r.tree.Sizes()
+	limit := int64(float64(lsm.MaxOverlap*levels[t.Level+1].TargetFileSize) * float64(sizes.Stored) / float64(max(sizes.Plain, 1)))
 	err = r.compactPaced(func() error { return r.tree.MergeDown(t.Level, t.ID, min(limit, available)) })
 	if !errors.Is(err, lsm.ErrTooLarge) {
 		return true, err
