@@ -225,6 +225,9 @@ func (r *snapshotReceiver) receive(ctx context.Context, o offer, s *slot, g *gro
 	if time.Since(s.outOfSpace) < noSpacePause {
 		return nil, storage.Errorf(storage.Unavailable, "not enough disk space: the previous attempt ran out of it")
 	}
+	if time.Since(s.outOfSpace) < savingsDoubt {
+		o.savedPercent = 0
+	}
 	if _, room := r.space(); room == engine.Full {
 		return nil, storage.Errorf(storage.Unavailable, "not enough disk space: the disk is full")
 	}

@@ -19,6 +19,9 @@ const (
 	// noSpacePause is how long a group's snapshots are refused after one ran out of space midway.
 	// Its size was underestimated, so the next one would fill the disk again.
 	noSpacePause = time.Minute
+	// savingsDoubt is how long they must then fit without compression. The group may compress less than the
+	// rest of its sender's store.
+	savingsDoubt = time.Hour
 	// partialLifetime is how long an interrupted snapshot is kept. Its sender gives up sooner.
 	partialLifetime = 10 * time.Minute
 )
