@@ -44,6 +44,8 @@ func (r *region) flipBit(id cluster.NodeID, pattern string) string {
 	at := min(70, len(b)-1)
 	if filepath.Ext(path) == ".log" {
 		at = bytes.LastIndex(b, []byte("RTfr")) + 30
+	} else if filepath.Ext(path) == ".sst" {
+		at = 0 // some other changes of a compressed block decode to the same bytes
 	}
 	_, err = f.WriteAt([]byte{b[at] ^ 1}, int64(at))
 	clustertest.Must(r.t, err)

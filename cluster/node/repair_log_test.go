@@ -2,8 +2,6 @@ package node_test
 
 import (
 	"bytes"
-	"encoding/base64"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
@@ -15,15 +13,12 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/membership/clustertest"
 	"github.com/roundtabledb/roundtable/cluster/membership/finding"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/e2e/noise"
 	"github.com/roundtabledb/roundtable/storage/seal"
 )
 
 // largeEntry makes a frame that is recognizable by its size, also if it is encrypted. It is random, so it is not compressed.
-var largeEntry = func() string {
-	b := make([]byte, 18_000)
-	_, _ = rand.NewChaCha8([32]byte{}).Read(b)
-	return base64.StdEncoding.EncodeToString(b)
-}()
+var largeEntry = noise.Text(0, 24_000)
 
 // damageLargeEntry zeroes a sector of the log entry that holds largeEntry.
 func (r *region) damageLargeEntry(id cluster.NodeID) string {

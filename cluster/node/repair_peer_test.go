@@ -17,10 +17,11 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/raft/host"
 	"github.com/roundtabledb/roundtable/cluster/repair/integrity"
 	"github.com/roundtabledb/roundtable/cluster/repair/recovery"
+	"github.com/roundtabledb/roundtable/e2e/noise"
 )
 
 // largeValue is stored in the value log, where damage affects exactly one item.
-func largeValue(word string) string { return word + strings.Repeat("v", 20_000) }
+func largeValue(word string) string { return word + "vvv" + noise.Text(0, 20_000) }
 
 // flipText changes a bit of a text in a file of a node's store.
 func (r *region) flipText(id cluster.NodeID, pattern, text string) string {

@@ -125,8 +125,8 @@ func TestVerifyFindsDamageOnItsOwnNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		b := make([]byte, 1)
-		_, read := f.ReadAt(b, 20)
-		_, written := f.WriteAt([]byte{^b[0]}, 20)
+		_, read := f.ReadAt(b, 0) // some other changes of a compressed block decode to the same bytes
+		_, written := f.WriteAt([]byte{^b[0]}, 0)
 		if err := errors.Join(read, written, f.Close()); err != nil {
 			t.Fatal(err)
 		}

@@ -35,10 +35,13 @@ func damage(t *testing.T, dir, pattern string) string {
 	f, err := os.OpenFile(paths[0], os.O_RDWR, 0)
 	must.Succeed(t, err)
 	defer f.Close()
-	b := []byte{0}
-	_, err = f.ReadAt(b, 20)
+	b, at := []byte{0}, int64(20)
+	if filepath.Ext(pattern) == ".sst" {
+		at = 0 // some other changes of a compressed block decode to the same bytes
+	}
+	_, err = f.ReadAt(b, at)
 	must.Succeed(t, err)
-	_, err = f.WriteAt([]byte{b[0] ^ 1}, 20)
+	_, err = f.WriteAt([]byte{b[0] ^ 1}, at)
 	must.Succeed(t, err)
 	return paths[0]
 }

@@ -163,6 +163,7 @@ func (n *node) engineOptions(fatal func(error)) engine.Options {
 	o := engine.Options{Dir: n.dir, MemoryBudget: 32 << 20, Fatal: fatal, Sync: func(string) error { return nil }}
 	if n.repair != nil {
 		o.Damaged = n.repair.Damaged
+		o.Compress = func() bool { return false } // these tests find what to damage by its bytes
 	}
 	if n.free.Load() != 0 {
 		o.FreeSpace = func(string) (engine.Space, error) { return engine.Space{Free: n.free.Load(), Total: 1 << 40}, nil }
