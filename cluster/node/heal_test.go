@@ -14,6 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/membership/status"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/e2e/noise"
 	"github.com/roundtabledb/roundtable/storage/engine"
 )
 
@@ -97,7 +98,7 @@ func TestDrainWaitsForSpaceAndSaysSo(t *testing.T) {
 		r.start(3, "a", "b", "c")
 		r.table("a", "orders")
 		for i := range 4 {
-			r.put("a", "orders", fmt.Sprint(i), strings.Repeat("x", 300<<10))
+			r.put("a", "orders", fmt.Sprint(i), noise.Text(i, 300<<10))
 		}
 		d, err := r.open("d", 0)
 		if err != nil {
