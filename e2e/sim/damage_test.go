@@ -10,6 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/tools/chaos/check"
 	"github.com/roundtabledb/roundtable/cmd/tools/chaos/fault"
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/noise"
 	"github.com/roundtabledb/roundtable/e2e/sim"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
@@ -22,7 +23,7 @@ func TestCheckersNoticeDamage(t *testing.T) {
 	story := func(ctx context.Context, w *sim.World) error {
 		amber := w.Regions[0]
 		for _, kind := range []command.Kind{command.Put, command.Delete} {
-			if err := errors.Join(each(ctx, amber, kind, 0, items), fill(ctx, amber, items, 2*items)); err != nil {
+			if err := errors.Join(eachWith(ctx, amber, kind, 0, items, incompressible), eachWith(ctx, amber, command.Put, items, 2*items, incompressible)); err != nil {
 				return err
 			}
 			time.Sleep(time.Second)
@@ -49,13 +50,16 @@ func TestCheckersNoticeDamage(t *testing.T) {
 	}
 }
 
+// incompressible is a filler in which any flipped bit is damage. In compressed zeros, many decode to the same bytes.
+func incompressible(i int) []byte { return []byte(noise.Text(i, 1000)) }
+
 // A node finds damage in a compaction, which its eighth SSTable starts.
 func TestDamageInCompaction(t *testing.T) {
 	t.Parallel()
 	story := func(ctx context.Context, w *sim.World) error {
 		amber := w.Regions[0]
 		for i := range 8 {
-			if err := errors.Join(fill(ctx, amber, 100*i, 100*i+100), amber.Nodes[1].Stop(true)); err != nil {
+			if err := errors.Join(eachWith(ctx, amber, command.Put, 100*i, 100*i+100, incompressible), amber.Nodes[1].Stop(true)); err != nil {
 				return err
 			}
 			if i < 7 {

@@ -270,19 +270,22 @@ func fill(ctx context.Context, r *sim.Region, from, to int) error {
 
 // each puts or deletes these items in a region.
 func each(ctx context.Context, r *sim.Region, do command.Kind, from, to int) error {
+	return eachWith(ctx, r, do, from, to, func(int) []byte { return make([]byte, 1000) })
+}
+
+func eachWith(ctx context.Context, r *sim.Region, do command.Kind, from, to int, filler func(i int) []byte) error {
 	p, ok := r.Nodes[0].Up()
 	if !ok {
 		return fmt.Errorf("the first node of %s is down", r.Name)
 	}
 	table, _ := p.Node.Router().Table(sim.Orders)
-	filler := item.Binary(make([]byte, 1000))
 	for i := from; i < to; {
 		var cmds []router.TableCommand
 		for ; i < to && len(cmds) < 500; i++ {
 			it := item.NewItem(
 				item.Attribute{Name: "id", Value: item.String(fmt.Sprint("q", i))},
 				item.Attribute{Name: "line", Value: item.Num(item.NumberFromInt(1))},
-				item.Attribute{Name: "filler", Value: filler},
+				item.Attribute{Name: "filler", Value: item.Binary(filler(i))},
 			)
 			key, err := table.EncodeKey(it)
 			if err != nil {
