@@ -73,6 +73,7 @@ func TestDamagedBlockGivesNoWrongResult(t *testing.T) {
 	withEachCodec(t, func(t *testing.T, _ badger.Options, tree *Tree, s *table.Table, want []string) {
 		r, data := must.Get(tree.reader(s)), slices.Clone(s.Data)
 		r.bytes = func(offset, n int64) ([]byte, error) { return data[offset:][:n], nil }
+		r.file = bytes.NewReader(data) // after a slow read, blocks come from the file
 		blocks, _, _, err := r.readFooter()
 		must.Succeed(t, err)
 		noticed := int64(0)
