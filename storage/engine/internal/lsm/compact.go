@@ -31,8 +31,10 @@ type compaction struct {
 	keys     KeyRange
 	// upper is the input of level from, and lower that of level to if that is another.
 	upper, lower []*table.Table
-	// The output serves reads at the timestamps from oldestRead to newest.
-	oldestRead, newest uint64
+	// The output serves reads at the timestamps from oldestRead to newest. oldestRead is asked for each key, so
+	// that a view which closes during a compaction does not keep its versions in the rest of the output.
+	oldestRead func() uint64
+	newest     uint64
 	// dropped is the keys that the output omits.
 	dropped Spans
 	// reserve replaces Options.Reserve, unless it is nil.
@@ -59,6 +61,8 @@ func (c *compaction) pause() {
 }
 
 func noPause() {}
+
+func keepAll() (oldestRead uint64) { return 0 }
 
 func (c *compaction) inputs() []*table.Table { return slices.Concat(c.upper, c.lower) }
 
@@ -98,7 +102,7 @@ func (t *Tree) damageOf(c *compaction) (err error) {
 func (t *Tree) DropAfter(level int, id, ts uint64) error {
 	return t.compact(func() (*compaction, error) {
 		c := t.planLocked(level, level, t.levels[level].withID(id))
-		c.oldestRead, c.newest = 0, ts
+		c.oldestRead, c.newest = keepAll, ts
 		c.fileSize, c.maxOverlap = plainSize(c.upper...)*9/8+1<<10, math.MaxInt64
 		return c, nil
 	})
@@ -151,7 +155,7 @@ func (l level) withID(id uint64) []*table.Table {
 
 func (t *Tree) planLocked(from, to int, upper []*table.Table) *compaction {
 	levels := t.Shape().Levels
-	c := &compaction{from: from, to: to, upper: upper, fileSize: levels[to].TargetFileSize, oldestRead: t.opts.OldestRead(), newest: math.MaxUint64}
+	c := &compaction{from: from, to: to, upper: upper, fileSize: levels[to].TargetFileSize, oldestRead: t.opts.OldestRead, newest: math.MaxUint64}
 	c.lastFileSize, c.minRun = levels[len(levels)-1].TargetFileSize, minRun(levels)
 	if from != to {
 		c.lower = t.lowerLocked(to, upper, c.minRun)
@@ -170,7 +174,7 @@ func (t *Tree) planLocked(from, to int, upper []*table.Table) *compaction {
 func (t *Tree) planRewriteLocked(level int, s *table.Table) *compaction {
 	c := t.planLocked(level, level, t.levels[level].withID(s.ID()))
 	if level == 0 { // its deletions may hide keys of the same level, which must not get more SSTables either
-		c.oldestRead, c.fileSize, c.maxOverlap = 0, 2*plainSize(s)+1<<10, math.MaxInt64
+		c.oldestRead, c.fileSize, c.maxOverlap = keepAll, 2*plainSize(s)+1<<10, math.MaxInt64
 	}
 	return c
 }

@@ -102,7 +102,7 @@ func (t *Tree) copyLive(in y.Iterator, damage *error, out *output) error {
 		if hidden || y.ParseTs(key) > out.newest {
 			continue
 		}
-		hidden = y.ParseTs(key) <= out.oldestRead
+		hidden = y.ParseTs(key) <= out.oldestRead()
 		if hidden && value.Meta&deletion != 0 && !out.mayBeBelow(previous) {
 			continue
 		}

@@ -200,6 +200,21 @@ func mergeable(t *testing.T, dir string) *Tree {
 	return tree
 }
 
+// Reads of a queue start a merge of level 0 while they still see the deleted items.
+func TestMergeDropsWhatBecomesHiddenWhileItRuns(t *testing.T) {
+	tree, oldestRead := mergeable(t, t.TempDir()), uint64(1)
+	tree.opts.OldestRead = func() uint64 { return oldestRead }
+	want := scan(t, tree.db, 3, false)
+	must.Succeed(t, tree.compactLevel(0, func(bool) { oldestRead = 3 }))
+	if got := scan(t, tree.db, 3, false); !slices.Equal(got, want) {
+		t.Errorf("the merge left %q", got)
+	}
+	// Of the 50 keys, those before the first pause keep their three versions.
+	if versions := len(scan(t, tree.db, 3, true)); versions <= 50 || versions > 80 {
+		t.Errorf("the merge left %d of 150 versions", versions)
+	}
+}
+
 func tableFiles(dir string) []string {
 	paths, _ := filepath.Glob(filepath.Join(dir, "*.sst"))
 	return paths

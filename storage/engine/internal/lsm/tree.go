@@ -22,7 +22,7 @@ import (
 type Options struct {
 	Sync   SyncFunc
 	Logger *slog.Logger
-	// OldestRead returns the oldest timestamp at which the store may still be read.
+	// OldestRead returns the oldest timestamp at which the store may still be read. It never falls.
 	OldestRead func() uint64
 	// Pace is called as a compaction reads its input, and Reserve before it writes a part of its output. They may
 	// block to pause the compaction, and an error cancels it. done is called after the write.
