@@ -25,6 +25,8 @@ const (
 const (
 	// The pause after a cleanup is reclaimPauseFactor times its duration, within these limits.
 	minCleanupPause, maxCleanupPause = 500 * time.Millisecond, time.Minute
+	// minCheckPause replaces the lower limit if no cleanup was due.
+	minCheckPause = 20 * time.Millisecond
 	// A cleanup polls while it waits for older views to close, or for other compactions of its SSTables.
 	cleanupPoll, viewTimeout, busyTimeout = 20 * time.Millisecond, time.Second, 5 * time.Minute
 )
@@ -39,9 +41,12 @@ func (e *Engine) runCleanup() {
 			return
 		case <-e.skips.noted:
 		}
-		began := time.Now()
-		err := e.cleanUpIfDue()
-		pause := min(max(reclaimPauseFactor*time.Since(began), minCleanupPause), maxCleanupPause)
+		began, least := time.Now(), minCheckPause
+		wasDue, err := e.cleanUpIfDue()
+		if wasDue {
+			least = minCleanupPause
+		}
+		pause := min(max(reclaimPauseFactor*time.Since(began), least), maxCleanupPause)
 		if err != nil && c.ctx.Err() == nil {
 			pause = maxCleanupPause
 			e.opts.Logger.Info("postponed the cleanup of deletions that slow down reads", "reason", err, "after", pause)
@@ -52,7 +57,7 @@ func (e *Engine) runCleanup() {
 	}
 }
 
-func (e *Engine) cleanUpIfDue() error {
+func (e *Engine) cleanUpIfDue() (wasDue bool, _ error) {
 	e.mu.RLock()
 	active := e.deltas.Load().active
 	flushCost := cleanupCost + flushedKeyCost*int64(active.written) + active.bytes/bytesPerSkip
@@ -60,17 +65,17 @@ func (e *Engine) cleanUpIfDue() error {
 	ranges, unflushed := e.skips.counts(e.cache.freezes.Load())
 	due := e.dueRanges(ranges, flushCost)
 	if len(due) == 0 && unflushed < flushCost {
-		return nil
+		return false, nil
 	}
 	// The remaining space is for the reclaimer, which runs under any load by then.
 	if _, spaceState, err := e.Space(); err != nil || spaceState >= Tight {
-		return cmp.Or(err, ErrDiskFull)
+		return true, cmp.Or(err, ErrDiskFull)
 	}
 	if len(due) > 0 {
-		return e.cleanUp(due)
+		return true, e.cleanUp(due)
 	}
 	defer e.skips.reset(nil, 0)
-	return e.onFlusher(e.flushAll)
+	return true, e.onFlusher(e.flushAll)
 }
 
 // dueRanges returns the ranges whose skips exceed the cost of their own SSTables, if the excess also covers
