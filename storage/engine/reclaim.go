@@ -46,6 +46,8 @@ type reclaimer struct {
 	deleted, inRound, saved, written int64
 	// quiet counts the consecutive checkpoints with less than idleBytes.
 	quiet int
+	// urgent says that the disk is low on space, or that the store has excess garbage.
+	urgent bool
 	// writesAtFull is estimator.writes at the start of the last full round, if hadFull.
 	writesAtFull int64
 	hadFull      bool
@@ -64,7 +66,7 @@ type reclaimer struct {
 
 const (
 	// A round may rewrite the whole store, so it requires deletions of leastReclaim bytes and, unless
-	// space is low, of 1/reclaimShare of the store.
+	// the disk is Tight, of 1/reclaimShare of the store.
 	reclaimShare = 10
 	// idleBytes is the most that an idle store flushes between two checkpoints.
 	idleBytes = 1 << 20
@@ -104,7 +106,7 @@ func (r *reclaimer) update(urgent, pinned bool) {
 	if r.quiet++; r.written >= idleBytes {
 		r.quiet = 0
 	}
-	r.written = 0
+	r.written, r.urgent = 0, urgent
 	if !r.running.Load() && r.finished {
 		r.inRound, r.finished, r.full, r.sampled = 0, false, false, nil
 	}
@@ -134,7 +136,7 @@ func (r *reclaimer) save(out *writer) error {
 
 // needsCheckpoint reports whether the reclaimer needs a checkpoint, even without new commits.
 func (r *reclaimer) needsCheckpoint(tight bool) bool {
-	return r.saved != r.pending() || r.allowed.Load() && (r.inRound > 0 || r.roundDue(tight) || r.fullRoundDue(tight))
+	return r.saved != r.pending() || r.allowed.Load() && (r.inRound > 0 || r.roundDue(tight) || r.fullRoundDue())
 }
 
 func (r *reclaimer) roundDue(tight bool) bool {
@@ -145,7 +147,7 @@ func (r *reclaimer) roundDue(tight bool) bool {
 }
 
 // fullRoundDue reports whether the garbage is worth a full round.
-func (r *reclaimer) fullRoundDue(tight bool) bool {
+func (r *reclaimer) fullRoundDue() bool {
 	size := r.estimator.size()
 	garbage := r.estimator.garbage(size)
 	if garbage < max(leastGarbage, size/idleGarbageShare) {
@@ -155,7 +157,7 @@ func (r *reclaimer) fullRoundDue(tight bool) bool {
 	if r.hadFull && r.estimator.mayHide(r.writesAtFull) < garbage/2 {
 		return false
 	}
-	return tight || r.idle() || r.estimator.excessGarbage()
+	return r.urgent || r.idle()
 }
 
 // startRound starts or resumes a round. It follows a checkpoint, which lets Badger drop the deletions.
@@ -163,7 +165,7 @@ func (r *reclaimer) startRound(tight bool) error {
 	if !r.allowed.Load() || r.running.Load() || r.closing.Load() {
 		return nil
 	}
-	full := r.fullRoundDue(tight)
+	full := r.fullRoundDue()
 	if full {
 		r.full, r.hadFull, r.writesAtFull, r.sampled = true, true, r.estimator.writes, make(map[uint64]bool)
 	}
