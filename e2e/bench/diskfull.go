@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/e2e/bench/dataset"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/server"
 )
@@ -25,12 +26,21 @@ import (
 
 const fullShare = 0.9
 
+// The cases are sizes of items. The largest are in the value log.
+var (
+	fullDiskCases = []string{"1kb", "10kb", "40kb"}
+	fullDiskPads  = map[string]int{"10kb": 9000, "40kb": 39_000}
+)
+
 func durationOfFullDisks(l *lab) time.Duration {
-	return 2*time.Minute + time.Duration(l.dataBytes()/(3*megabyte))*time.Second
+	cases, _ := chooseCases(l.settings, fullDiskCases)
+	return time.Duration(len(cases)) * (2*time.Minute + time.Duration(l.dataBytes()/(3*megabyte))*time.Second)
 }
 
 type fullRun struct {
 	*reference
+	// pad is how many random letters each order gets.
+	pad int
 	// versions has each item's last acknowledged version. Writer n owns the items that are n modulo diskWriters.
 	versions    []int
 	overwritten atomic.Int64
@@ -48,14 +58,20 @@ type fullRun struct {
 	}
 }
 
-func measureFullDisks(ctx context.Context, l *lab) (err error) {
-	items := collectionItems * max(batchItems*diskWriters, int(l.dataBytes()/referenceItemBytes/collectionItems))
-	r := &fullRun{reference: l.reference(3, items), versions: make([]int, items)}
+func measureFullDisks(ctx context.Context, l *lab) error {
+	return l.eachCase(ctx, fullDiskCases, func(name string) error { return l.measureFullDisksWith(ctx, name) })
+}
+
+func (l *lab) measureFullDisksWith(ctx context.Context, name string) (err error) {
+	pad := fullDiskPads[name]
+	items := collectionItems * max(batchItems, int(l.dataBytes())/(referenceItemBytes+pad)/collectionItems)
+	r := &fullRun{reference: l.reference(3, items), pad: pad, versions: make([]int, items)}
+	r.name = name
 	if r.dir, err = l.newDir("full"); err != nil {
 		return err
 	}
 	if err := r.startLoaded(ctx); errors.Is(err, server.ErrNoDisk) {
-		l.report(judge.Row{Goal: l.goal, Name: "disks at 90%", Note: fmt.Sprint("not measured: ", err)})
+		l.report(judge.Row{Goal: l.goal, Name: name + ": disks at 90%", Note: fmt.Sprint("not measured: ", err)})
 		return nil
 	} else if err != nil {
 		return err
@@ -76,20 +92,28 @@ func measureFullDisks(ctx context.Context, l *lab) (err error) {
 	replacement, err := r.overwriteAndReplace(ctx)
 	err = errors.Join(err, stop())
 
-	refused := l.valueRow("refused or failed writes", "batches", float64(r.mu.refused), judge.AtMost(0)).
+	refused := l.valueRow(name+": refused or failed writes", "batches", float64(r.mu.refused), judge.AtMost(0)).
 		With("%d overwrites of %d items in %v; the replacement took %v", r.overwritten.Load(), items, time.Since(began).Round(time.Second), replacement.Round(time.Second))
-	peak := l.ratioRow("peak of the store", "MiB", mebibytes(r.mu.state), "settled store", mebibytes(settled), judge.Target{})
+	peak := l.ratioRow(name+": peak of the store", "MiB", mebibytes(r.mu.state), "settled store", mebibytes(settled), judge.Target{})
 	if !atRest {
 		peak = peak.With("the store had not come to rest; raise -idle")
 	}
 	l.report(refused)
 	l.report(peak)
-	l.report(l.ratioRow("peak of the store and the WAL", "MiB", mebibytes(r.mu.total), "settled store and WAL", mebibytes(settled+wal), judge.Target{}))
-	l.report(l.valueRow("peak use of a disk", "%", 100*r.mu.share, judge.Target{}).With("%d GB, of which %.1f GB are ballast", l.settings.diskGB, float64(r.ballast[0])/1e9))
+	l.report(l.ratioRow(name+": peak of the store and the WAL", "MiB", mebibytes(r.mu.total), "settled store and WAL", mebibytes(settled+wal), judge.Target{}))
+	l.report(l.valueRow(name+": peak use of a disk", "%", 100*r.mu.share, judge.Target{}).With("%d GB, of which %.1f GB are ballast", l.settings.diskGB, float64(r.ballast[0])/1e9))
 	if err != nil {
 		return errors.Join(err, r.mu.firstRefusal)
 	}
 	return errors.Join(r.check(ctx), r.mu.firstRefusal)
+}
+
+func (r *fullRun) item(i, version int) string {
+	order := r.reference.item(i, version)
+	if r.pad == 0 {
+		return order
+	}
+	return `{"pad":{"S":"` + dataset.Letters(uint64(version*r.items+i), r.pad) + `"},` + order[1:]
 }
 
 func (r *fullRun) startLoaded(ctx context.Context) (err error) {
@@ -260,7 +284,7 @@ func (r *fullRun) check(ctx context.Context) error {
 			wrong++
 		}
 	}
-	r.lab.report(r.lab.valueRow("missing, or not the last acknowledged version", "items", float64(wrong), judge.AtMost(0)))
+	r.lab.report(r.lab.valueRow(r.name+": missing, or not the last acknowledged version", "items", float64(wrong), judge.AtMost(0)))
 	if wrong > 0 {
 		return fmt.Errorf("%d items are wrong", wrong)
 	}

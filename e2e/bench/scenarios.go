@@ -61,7 +61,7 @@ func goals() []goal {
 		{54, "bursts", "bursts, a failover, slow syncs and a distant quorum, none of which is overload", burstCases, durationOfBursts, measureBursts},
 		{40, "disk-use", "disk use under overwrites, shrinking and deletions", caseNames(diskPartitions), durationOfDiskUse, measureDiskUse},
 		{61, "disk", "space, writes and traffic for realistic items, beside an earlier release and MongoDB", diskCases, durationOfDisk, measureDisk},
-		{62, "disk-full", "overwrites and a node's replacement on disks that are 90% full", nil, durationOfFullDisks, measureFullDisks},
+		{62, "disk-full", "overwrites and a node's replacement on disks that are 90% full", fullDiskCases, durationOfFullDisks, measureFullDisks},
 
 		// Large tables.
 		{41, "large-table-load", "bytes written while loading a large table, beside an earlier release", nil, durationOfLargeLoad, measureLargeLoad},
