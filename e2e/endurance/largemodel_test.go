@@ -26,11 +26,15 @@ type attribute struct{ S string }
 // storedItem is nil for a key without an item.
 type storedItem map[string]attribute
 
-// valueText is what all values are cut from.
+// valueText is what all values are cut from. Its first half does not compress, and its second repeats 64 words.
 var valueText = sync.OnceValue(func() string {
-	b := make([]byte, 1<<20)
+	b := make([]byte, 1<<19)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(b) // never fails
-	return base64.URLEncoding.EncodeToString(b)
+	text := base64.URLEncoding.AppendEncode(nil, b)
+	for _, word := range b[:len(text)/8] {
+		text = append(text, text[int(word%64)*8:][:8]...)
+	}
+	return string(text)
 })
 
 // storeModel has the keys of one client, numbered from 0.
