@@ -56,7 +56,7 @@ func TestFileIsGenerated(t *testing.T) {
 func TestDemo(t *testing.T) {
 	d := newDeployment(t)
 
-	said := d.script(3*time.Minute, "demo.sh")
+	said := d.script(8*time.Minute, "demo.sh") // it builds the image first
 	for _, held := range []string{
 		"ok      a table is deleted by mistake and restored", "ok      a node of us-east-1 is killed",
 		"ok      ap-northeast-1 is cut off", "all 11 checks passed",

@@ -147,7 +147,8 @@ func (term *terminal) stay(script string, setting ...string) (try string, end fu
 			term.t.Logf("%s%s", script, said())
 		}
 	}
-	waiting, stop := context.WithTimeout(term.t.Context(), 3*time.Minute)
+	// The script may compile first, while other tests use the cores.
+	waiting, stop := context.WithTimeout(term.t.Context(), 8*time.Minute)
 	defer stop()
 	err = local.Until(waiting, "words on what to try", func(context.Context) (bool, error) {
 		select {
