@@ -312,6 +312,30 @@ func TestCompressibleSnapshotNeedsLessDiskSpace(t *testing.T) {
 	})
 }
 
+func TestSnapshotThatRanOutOfSpaceMustFitUncompressed(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		x := newTransfer(t, 90, "n1", 0, func(o *host.Options) {
+			o.Level = func() command.ClusterVersion { return command.VersionCompression }
+		})
+		if err := x.leader.engine.Checkpoint(); err != nil {
+			t.Fatal(err)
+		}
+		tight := x.target.tightSpace()
+		x.target.free.Store(tight + x.size/2)
+		x.begin()
+		x.eventually("the snapshot starts to arrive", x.holdsPartial)
+		x.target.free.Store(tight + x.size/100)
+		x.eventually("the incomplete snapshot is deleted", func() bool { return !x.holdsPartial() })
+		x.target.free.Store(tight + x.size/2)
+		time.Sleep(2 * time.Minute)
+		if x.holdsPartial() || x.target.host.SnapshotStats().Installed > 0 {
+			t.Fatal("the sender's ratio was trusted again")
+		}
+		x.target.free.Store(tight + 2*x.size)
+		x.awaitEnd()
+	})
+}
+
 func TestCatalogSnapshotDoesNotWaitForOthers(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r := newRegion(t, 2)
