@@ -119,14 +119,16 @@ func outgoing(p *catalog.Partition, snapshot status.GroupSnapshot) (cluster.Peer
 }
 
 // markStarved marks the nodes as stalled that have had less space than an incoming peer takes for
-// stallTimeout. Such a node refuses the snapshot, and so may never become nearly full.
+// stallTimeout. Such a node refuses the snapshot, and so may never become nearly full. Its own report
+// counts too, because a peer may compress less than DiskBytes assumes.
 func (rb *Rebalancer) markStarved(r *placement.Region, snapshot status.GroupSnapshot) {
 	before := rb.starved
 	rb.starved = map[cluster.NodeID]time.Time{}
 	for i := range r.Groups {
 		g := &r.Groups[i]
 		for _, id := range g.Incoming {
-			if disk := snapshot.Disks[id]; disk.TotalBytes > 0 && usableBytes(disk) < g.DiskBytes() && !snapshot.HasData(g.ID, id) {
+			disk := snapshot.Disks[id]
+			if (disk.RefusesSnapshots || disk.TotalBytes > 0 && usableBytes(disk) < g.DiskBytes()) && !snapshot.HasData(g.ID, id) {
 				rb.starved[id] = cmp.Or(before[id], time.Now())
 				r.Stalled[id] = r.Stalled[id] || time.Since(rb.starved[id]) >= stallTimeout
 			}

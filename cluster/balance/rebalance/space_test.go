@@ -59,12 +59,15 @@ func TestNewLeaderReservesSpaceForMovesInProgress(t *testing.T) {
 }
 
 func TestMoveToADiskWithoutSpaceIsUndone(t *testing.T) {
+	refusing := diskWith(3*gibibyte/2, "roomy")
+	refusing.RefusesSnapshots = true
 	for name, test := range map[string]struct {
 		disk  status.Disk
 		after time.Duration
 	}{
 		"nearly full":           {diskWith(0, "tight"), 0},
 		"smaller than the peer": {diskWith(gibibyte/2, "low"), stallTimeout},
+		"refusing the peer":     {refusing, stallTimeout},
 	} {
 		t.Run(name, func(t *testing.T) {
 			clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {

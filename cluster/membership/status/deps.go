@@ -23,6 +23,7 @@ type Host interface {
 	DiskLatency() wal.Latency
 	Group(id cluster.GroupID) (*group.Group, bool)
 	Groups() []*group.Group
+	RefusesSnapshots() bool
 	Space() (engine.Space, engine.SpaceState)
 }
 

@@ -174,6 +174,8 @@ type snapshotReceiver struct {
 	partials *partials
 	// These are the values of SnapshotStats.
 	received, resumed, installed atomic.Uint64
+	// refusedAt is when a snapshot was last refused for lack of space, or nil.
+	refusedAt atomic.Pointer[time.Time]
 }
 
 // receiveSnapshot is the transport's SnapshotHandler.
@@ -223,13 +225,13 @@ func (r *snapshotReceiver) receive(ctx context.Context, o offer, s *slot, g *gro
 		return nil, storage.Errorf(storage.Internal, "no log")
 	}
 	if time.Since(s.outOfSpace) < noSpacePause {
-		return nil, storage.Errorf(storage.Unavailable, "not enough disk space: the previous attempt ran out of it")
+		return nil, r.refuseForSpace("the previous attempt ran out of it")
 	}
-	if time.Since(s.outOfSpace) < savingsDoubt {
+	if s.outOfSpaceAgain && time.Since(s.outOfSpace) < savingsDoubt {
 		o.savedPercent = 0
 	}
 	if _, room := r.space(); room == engine.Full {
-		return nil, storage.Errorf(storage.Unavailable, "not enough disk space: the disk is full")
+		return nil, r.refuseForSpace("the disk is full")
 	}
 	// A deposed leader must not displace the incomplete snapshot of its successor.
 	if term, err := log.GetUint64(keyCurrentTerm); err == nil && o.term < term {
@@ -308,7 +310,7 @@ func (r *snapshotReceiver) fill(ctx context.Context, o offer, s *slot, installer
 			return err
 		}
 		if err := r.checkSpace(o, installer); err != nil {
-			s.outOfSpace = time.Now()
+			s.outOfSpace, s.outOfSpaceAgain = time.Now(), time.Since(s.outOfSpace) < savingsDoubt
 			r.logger.Warn("discarded an incomplete snapshot", "group", o.group, "reason", err, "receivedMiB", installer.Received()>>20)
 			return err
 		}

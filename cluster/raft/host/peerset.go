@@ -141,8 +141,10 @@ type slot struct {
 	lifecycle lock
 	// install is held while a snapshot is received.
 	install sync.Mutex
-	// outOfSpace is when a snapshot last ran out of disk space midway. install guards it.
-	outOfSpace time.Time
+	// outOfSpace is when a snapshot last ran out of disk space midway, and outOfSpaceAgain says that another
+	// had done so shortly before. install guards both.
+	outOfSpace      time.Time
+	outOfSpaceAgain bool
 	// filling is set while chunks arrive, and spoiled if a damaged file has lost some of them.
 	filling, spoiled atomic.Bool
 	// damagedSender is the node whose snapshot did not match its counts, until another is installed.

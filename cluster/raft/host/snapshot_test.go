@@ -312,7 +312,7 @@ func TestCompressibleSnapshotNeedsLessDiskSpace(t *testing.T) {
 	})
 }
 
-func TestSnapshotThatRanOutOfSpaceMustFitUncompressed(t *testing.T) {
+func TestSnapshotThatRanOutOfSpaceTwiceMustFitUncompressed(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		x := newTransfer(t, 90, "n1", 0, func(o *host.Options) {
 			o.Level = func() command.ClusterVersion { return command.VersionCompression }
@@ -323,16 +323,23 @@ func TestSnapshotThatRanOutOfSpaceMustFitUncompressed(t *testing.T) {
 		tight := x.target.tightSpace()
 		x.target.free.Store(tight + x.size/2)
 		x.begin()
-		x.eventually("the snapshot starts to arrive", x.holdsPartial)
-		x.target.free.Store(tight + x.size/100)
-		x.eventually("the incomplete snapshot is deleted", func() bool { return !x.holdsPartial() })
-		x.target.free.Store(tight + x.size/2)
-		time.Sleep(2 * time.Minute)
-		if x.holdsPartial() || x.target.host.SnapshotStats().Installed > 0 {
-			t.Fatal("the sender's ratio was trusted again")
+		for range 2 {
+			x.eventually("the snapshot starts to arrive", x.holdsPartial)
+			x.target.free.Store(tight + x.size/100)
+			x.eventually("the incomplete snapshot is deleted", func() bool { return !x.holdsPartial() })
+			x.target.free.Store(tight + x.size/2)
+			time.Sleep(55 * time.Second)
+		}
+		for range 100 {
+			if time.Sleep(time.Second); x.holdsPartial() || !x.target.host.RefusesSnapshots() {
+				t.Fatal("the snapshot is not refused")
+			}
 		}
 		x.target.free.Store(tight + 2*x.size)
 		x.awaitEnd()
+		if time.Sleep(time.Minute); x.target.host.RefusesSnapshots() {
+			t.Error("the refusal is still reported")
+		}
 	})
 }
 

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"fmt"
 	"sync"
 	"time"
 
@@ -19,8 +20,8 @@ const (
 	// noSpacePause is how long a group's snapshots are refused after one ran out of space midway.
 	// Its size was underestimated, so the next one would fill the disk again.
 	noSpacePause = time.Minute
-	// savingsDoubt is how long they must then fit without compression. The group may compress less than the
-	// rest of its sender's store.
+	// savingsDoubt is how long they must fit without compression if that happens twice. The group may compress
+	// less than the rest of its sender's store.
 	savingsDoubt = time.Hour
 	// partialLifetime is how long an interrupted snapshot is kept. Its sender gives up sooner.
 	partialLifetime = 10 * time.Minute
@@ -35,10 +36,21 @@ func (r *snapshotReceiver) checkSpace(o offer, installer *keyspace.Installer) er
 	}
 	space, spaceState, err := r.engine.SpaceAfter(rest)
 	if err == nil && spaceState >= limit {
-		err = storage.Errorf(storage.Unavailable,
-			"not enough disk space: %d MiB are free, and about %d MiB more would leave the disk nearly full", space.Free>>20, rest>>20)
+		err = r.refuseForSpace(fmt.Sprintf("%d MiB are free, and about %d MiB more would leave the disk nearly full", space.Free>>20, rest>>20))
 	}
 	return err
+}
+
+func (r *snapshotReceiver) refuseForSpace(reason string) error {
+	now := time.Now()
+	r.refusedAt.Store(&now)
+	return storage.Errorf(storage.Unavailable, "not enough disk space: %s", reason)
+}
+
+// RefusesSnapshots reports whether a snapshot has just been refused for lack of space. Its sender keeps trying.
+func (h *Host) RefusesSnapshots() bool {
+	at := h.receiver.refusedAt.Load()
+	return at != nil && time.Since(*at) < noSpacePause
 }
 
 // savedPercent is the offer's field of that name. Releases below VersionCompression cannot read it.
