@@ -129,7 +129,11 @@ func (t *sstable) blockSizes(stored []byte) iter.Seq[int] {
 	}
 }
 
-func isChecksumLength(b []byte) bool { return binary.BigEndian.Uint32(b) <= 1+binary.MaxVarintLen32 }
+// isChecksumLength misses the rare block whose checksum is 0. Otherwise each byte of a zeroed extent would be tried.
+func isChecksumLength(b []byte) bool {
+	n := binary.BigEndian.Uint32(b)
+	return n >= 2 && n <= 1+binary.MaxVarintLen32
+}
 
 // beginsBlock reports whether a compressed block can begin with some bytes. Its first key shares no prefix, so it
 // begins with two zeros, and Snappy has nothing yet to refer to.
