@@ -257,9 +257,7 @@ func (r *reclaimer) mergeTable(t badger.TableInfo, split map[string]bool) (chang
 	if t.Level == len(levels)-1 {
 		return true, r.compactPaced(func() error { return r.tree.Rewrite(t.Level, t.ID, levels[t.Level].TargetFileSize) })
 	}
-	sizes := r.tree.Sizes()
-	limit := int64(float64(lsm.MaxOverlap*levels[t.Level+1].TargetFileSize) * float64(sizes.Stored) / float64(max(sizes.Plain, 1)))
-	err = r.compactPaced(func() error { return r.tree.MergeDown(t.Level, t.ID, min(limit, available)) })
+	err = r.compactPaced(func() error { return r.tree.MergeDown(t.Level, t.ID, available) })
 	if !errors.Is(err, lsm.ErrTooLarge) {
 		return true, err
 	}
@@ -268,7 +266,7 @@ func (r *reclaimer) mergeTable(t badger.TableInfo, split map[string]bool) (chang
 		split[keys] = err == nil
 		return true, err
 	}
-	if available < limit {
+	if !errors.Is(err, lsm.ErrLargeOverlap) {
 		return false, errPostponed
 	}
 	return false, nil // so few keys are not worth so large a compaction

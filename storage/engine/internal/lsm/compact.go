@@ -3,6 +3,7 @@ package lsm
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"strconv"
@@ -17,6 +18,8 @@ import (
 var (
 	ErrBusy     = errors.New("lsm: the SSTables are being compacted, or are damaged")
 	ErrTooLarge = errors.New("lsm: the compaction exceeds its limit")
+	// ErrLargeOverlap says that an SSTable should be split before it moves down.
+	ErrLargeOverlap = fmt.Errorf("%w: it overlaps too much of the next level", ErrTooLarge)
 )
 
 // A compaction frees its input only at its end, so an SSTable with keys on both sides of an idle partition
@@ -108,11 +111,15 @@ func (t *Tree) DropAfter(level int, id, ts uint64) error {
 	})
 }
 
-// MergeDown merges an SSTable into the next level, if the input is at most limit stored bytes. level is
-// neither the first nor the last.
+// MergeDown merges an SSTable into the next level, if the input is at most limit stored bytes and MaxOverlap files'
+// worth. level is neither the first nor the last.
 func (t *Tree) MergeDown(level int, id uint64, limit int64) error {
 	return t.compact(func() (*compaction, error) {
-		return limited(t.planLocked(level, level+1, t.levels[level].withID(id)), limit)
+		c := t.planLocked(level, level+1, t.levels[level].withID(id))
+		if plainSize(c.inputs()...) > MaxOverlap*c.fileSize {
+			return nil, ErrLargeOverlap
+		}
+		return limited(c, limit)
 	})
 }
 

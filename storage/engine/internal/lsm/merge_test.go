@@ -176,7 +176,9 @@ func TestCompactionsPreserveReads(t *testing.T) {
 				case s.Level == last || rapid.IntRange(0, 3).Draw(t, "rewrite") == 3:
 					must.Succeed(t, tree.Rewrite(s.Level, s.ID, 4<<10))
 				default:
-					must.Succeed(t, tree.MergeDown(s.Level, s.ID, math.MaxInt64))
+					must.Succeed(t, tree.compact(func() (*compaction, error) {
+						return tree.planLocked(s.Level, s.Level+1, tree.levels[s.Level].withID(s.ID)), nil
+					}))
 				}
 			},
 		})
