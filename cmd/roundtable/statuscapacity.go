@@ -37,7 +37,7 @@ func showDiskUsage(w io.Writer, nodes []status.Node) {
 			fmt.Fprintf(w, "  (%v ago)", age)
 		}
 	}
-	fmt.Fprintln(w, "\nThe columns from ITEMS to UNCLASSIFIED are estimates.")
+	fmt.Fprintln(w, "\nCOMPRESSION and the columns from ITEMS to UNCLASSIFIED are estimates.")
 }
 
 // describeCompression returns the ratio of a node's store, and how much of it is still to be compressed.

@@ -64,7 +64,8 @@ type valueFile struct {
 	// old says that the file has values from before Options.Compress. They precede all others, so its
 	// first record shows that after a restart.
 	old bool
-	// saved estimates by how much compression has shortened the file.
+	// saved estimates by how much compression has shortened the file. After a restart it lacks the earlier
+	// values until the file is examined, since too high a ratio would admit snapshots that do not fit.
 	saved int64
 	// retryAt is the checkpoint before which the file is left alone.
 	retryAt int
@@ -97,14 +98,14 @@ func (c *collector) init(log *valuelog.Log, files []valuelog.File, fileSize int)
 	for _, f := range files {
 		file := &valueFile{number: f.Number, length: int64(f.Length), unknown: true}
 		if first, ok := log.First(f.Number); ok {
-			file.estimateCompression([]liveValue{{at: first}})
+			file.old = first.Encoding == 0
 		}
 		c.files[f.Number], c.newest = file, max(c.newest, f.Number)
 	}
 	c.publishCompression()
 }
 
-// estimateCompression sets old and saved from some of the file's values.
+// estimateCompression sets old and saved from the file's live values.
 func (f *valueFile) estimateCompression(values []liveValue) {
 	var saved int64
 	for _, v := range values {

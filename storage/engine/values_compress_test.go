@@ -143,6 +143,24 @@ func TestOldValuesAreRewrittenOnce(t *testing.T) {
 	}
 }
 
+func TestRestartDoesNotRaiseTheCompressionRatio(t *testing.T) {
+	s := newMixedStore(t, nil)
+	s.compress.Store(true)
+	s.put(0, 2)
+	for i := 3; i < 12; i += 2 { // only the first value compresses
+		s.put(i, i+1)
+	}
+	_, want := s.collector.compression()
+	s.restart()
+	if _, plain := s.collector.compression(); plain > want {
+		t.Errorf("%d plain bytes after a restart, and %d before", plain, want)
+	}
+	s.checkpoints(5)
+	if _, plain := s.collector.compression(); plain < want*99/100 || plain > want*101/100 {
+		t.Errorf("%d plain bytes after a sweep, want %d", plain, want)
+	}
+}
+
 func TestRewriteEndsTheNewestFile(t *testing.T) {
 	for _, deleted := range []bool{false, true} {
 		s := newMixedStore(t, nil)
