@@ -232,7 +232,7 @@ fuzz: ## fuzz every target for a while: make fuzz TIME=5m
 	@for pkg in $$($(GO) list $(or $(FUZZED),./...)); do \
 	  dir=$$($(GO) list -f '{{.Dir}}' $$pkg); \
 	  for f in $$(grep -hoE '^func Fuzz[A-Za-z0-9_]+' $$dir/*_test.go 2>/dev/null | sed 's/func //'); do \
-	    echo "$$pkg $$f"; $(GO) test -vet=off -run '^$$' -fuzz "^$$f$$" -fuzztime $(or $(TIME),1m) $$pkg || exit 1; \
+	    echo "$$pkg $$f"; $(GO) test -vet=off -run '^$$' -fuzz "^$$f$$" -fuzztime $(or $(TIME),1m) -fuzzminimizetime 50x $$pkg || exit 1; \
 	  done; \
 	done
 

@@ -32,7 +32,7 @@ func (s step) String() string {
 	words := []string{s.env, "go test -count=1 -timeout=30m", s.flags}
 	switch {
 	case s.fuzz != "":
-		words = append(words, "-run='^$' -fuzztime=15s -fuzz="+quote("^"+s.fuzz+"$"))
+		words = append(words, "-run='^$' -fuzztime=15s -fuzzminimizetime=50x -fuzz="+quote("^"+s.fuzz+"$"))
 	case s.tests != "":
 		words = append(words, "-run="+quote(s.tests))
 	}
