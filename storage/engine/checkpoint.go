@@ -95,10 +95,9 @@ func (e *Engine) checkpoint() error {
 	if err != nil {
 		return e.fail(err)
 	}
-	// Garbage goes while the disk is Low, because a Tight one already refuses writes.
-	low, tight := room >= Low, room >= Tight
-	e.reclaimer.update(low || e.estimator.excessGarbage(), e.reclaimer.viewPersists(e.views.oldest()) && low)
-	if err := e.sweeper.atCheckpoint(low); err != nil {
+	tight := room >= Tight
+	e.reclaimer.update(tight || e.estimator.excessGarbage(), e.reclaimer.viewPersists(e.views.oldest()) && room >= Low)
+	if err := e.sweeper.atCheckpoint(tight); err != nil {
 		return e.fail(convert("engine.Checkpoint", err))
 	}
 	if e.checkpointDue || e.durable != e.visible.Load() || e.reclaimer.needsCheckpoint(tight) {

@@ -85,9 +85,9 @@ const (
 	// retryCheckpoints is how long a file is left alone whose live values did not fit or could not be read.
 	retryCheckpoints = 4
 
-	// A file is collected at these fractions of garbage: at any time, over the limit, on a disk that is low
-	// on space, and on an idle store. lowGarbage keeps the log within 1.5 times its live values.
-	cheapGarbage, busyGarbage, lowGarbage, idleGarbage = 7.0 / 8, 1.0 / 2, 1.0 / 3, 1.0 / 6
+	// A file is collected at these fractions of garbage: at any time, over the limit or on a tight disk,
+	// and on an idle store.
+	cheapGarbage, busyGarbage, idleGarbage = 7.0 / 8, 1.0 / 2, 1.0 / 6
 )
 
 func (c *collector) init(log *valuelog.Log, files []valuelog.File, fileSize int) {

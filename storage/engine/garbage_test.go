@@ -104,47 +104,6 @@ func TestBusyStoreReclaimsShrunkItems(t *testing.T) {
 	})
 }
 
-// With room to spare, a busy store saves the writes. It must not wait until the disk refuses them.
-func TestBusyStoreReclaimsOverwritesOnLowDisk(t *testing.T) {
-	const keys, size = 1800, 8000
-	for name, opts := range map[string]Options{"values": {large: 4000, valueFile: 512 << 10, sweep: 2 << 20}, "SSTables": {}} {
-		t.Run(name, func(t *testing.T) {
-			opts.Dir, opts.Sync = t.TempDir(), skipSync
-			synctest.Test(t, func(t *testing.T) {
-				d := newDisk(1 << 40)
-				e := openOn(t, d, opts)
-				defer mustClose(t, e)
-				putEvery(t, e, keys, 1, size)
-				idle(t, e)
-				garbageUnderLoad := func(want SpaceState) int64 {
-					if _, spaceState, _ := e.Space(); spaceState != want {
-						t.Fatalf("the disk is %v", spaceState)
-					}
-					for range 8 {
-						commit(t, e, "x", string(make([]byte, idleBytes)))
-						checkpoint(t, e)
-						time.Sleep(10 * time.Second)
-					}
-					return e.Stats().Bytes - keys*size
-				}
-				for i := range keys {
-					if i%5 < 2 {
-						commit(t, e, fmt.Sprintf("k%08d", i), noise(1, size))
-					}
-				}
-				if garbage := garbageUnderLoad(Ample); garbage < keys*size/3 {
-					t.Errorf("an ample disk has only %d bytes of garbage", garbage)
-				}
-				d.free.Store(1 << 35)
-				if garbage := garbageUnderLoad(Low); garbage > keys*size/5 {
-					t.Errorf("a low disk still has %d bytes of garbage", garbage)
-				}
-				checkKeys(t, e, keys+1)
-			})
-		})
-	}
-}
-
 // The owner makes no checkpoint here, as if the writes were arbitrarily fast.
 func TestCollectionKeepsUp(t *testing.T) {
 	const keys, size, file = 500, 16_000, 512 << 10

@@ -46,8 +46,6 @@ type reclaimer struct {
 	deleted, inRound, saved, written int64
 	// quiet counts the consecutive checkpoints with less than idleBytes.
 	quiet int
-	// urgent says that the disk is low on space, or that the store has excess garbage.
-	urgent bool
 	// writesAtFull is estimator.writes at the start of the last full round, if hadFull.
 	writesAtFull int64
 	hadFull      bool
@@ -66,7 +64,7 @@ type reclaimer struct {
 
 const (
 	// A round may rewrite the whole store, so it requires deletions of leastReclaim bytes and, unless
-	// the disk is Tight, of 1/reclaimShare of the store.
+	// space is low, of 1/reclaimShare of the store.
 	reclaimShare = 10
 	// idleBytes is the most that an idle store flushes between two checkpoints.
 	idleBytes = 1 << 20
@@ -106,7 +104,7 @@ func (r *reclaimer) update(urgent, pinned bool) {
 	if r.quiet++; r.written >= idleBytes {
 		r.quiet = 0
 	}
-	r.written, r.urgent = 0, urgent
+	r.written = 0
 	if !r.running.Load() && r.finished {
 		r.inRound, r.finished, r.full, r.sampled = 0, false, false, nil
 	}
@@ -136,7 +134,7 @@ func (r *reclaimer) save(out *writer) error {
 
 // needsCheckpoint reports whether the reclaimer needs a checkpoint, even without new commits.
 func (r *reclaimer) needsCheckpoint(tight bool) bool {
-	return r.saved != r.pending() || r.allowed.Load() && (r.inRound > 0 || r.roundDue(tight) || r.fullRoundDue())
+	return r.saved != r.pending() || r.allowed.Load() && (r.inRound > 0 || r.roundDue(tight) || r.fullRoundDue(tight))
 }
 
 func (r *reclaimer) roundDue(tight bool) bool {
@@ -147,7 +145,7 @@ func (r *reclaimer) roundDue(tight bool) bool {
 }
 
 // fullRoundDue reports whether the garbage is worth a full round.
-func (r *reclaimer) fullRoundDue() bool {
+func (r *reclaimer) fullRoundDue(tight bool) bool {
 	size := r.estimator.size()
 	garbage := r.estimator.garbage(size)
 	if garbage < max(leastGarbage, size/idleGarbageShare) {
@@ -157,7 +155,7 @@ func (r *reclaimer) fullRoundDue() bool {
 	if r.hadFull && r.estimator.mayHide(r.writesAtFull) < garbage/2 {
 		return false
 	}
-	return r.urgent || r.idle()
+	return tight || r.idle() || r.estimator.excessGarbage()
 }
 
 // startRound starts or resumes a round. It follows a checkpoint, which lets Badger drop the deletions.
@@ -165,7 +163,7 @@ func (r *reclaimer) startRound(tight bool) error {
 	if !r.allowed.Load() || r.running.Load() || r.closing.Load() {
 		return nil
 	}
-	full := r.fullRoundDue()
+	full := r.fullRoundDue(tight)
 	if full {
 		r.full, r.hadFull, r.writesAtFull, r.sampled = true, true, r.estimator.writes, make(map[uint64]bool)
 	}

@@ -51,18 +51,17 @@ type sweeper struct {
 
 	// The rest belongs to the flusher's goroutine. copied says that copies have taken space since the
 	// last checkpoint.
-	running, low, copied bool
+	running, tight, copied bool
 	// A sweep ends when it has done budget bytes of work, and has freed owed bytes. Each checkpoint renews both.
 	budget, owed int64
 }
 
 // atCheckpoint starts a sweep if one is due. It waits briefly for that, so that this checkpoint can remove
 // the files. If commits have outrun the sweeps, it waits until twice what they appended is freed.
-// low says that the disk is Low or worse.
-func (s *sweeper) atCheckpoint(low bool) error {
+func (s *sweeper) atCheckpoint(tight bool) error {
 	c := s.collector
 	c.checkpoints++
-	s.low, s.copied = low, false
+	s.tight, s.copied = tight, false
 	s.budget, s.owed = max(1, filesASweep*s.valueFile/2), 2*c.appended
 	started := s.start()
 	var timeout <-chan time.Time
@@ -93,7 +92,7 @@ func (s *sweeper) start() bool {
 		return false
 	}
 	var unknown []*valueFile
-	if s.low || s.idle() || s.collector.log.Length() >= uint64(s.collector.sweep) {
+	if s.tight || s.idle() || s.collector.log.Length() >= uint64(s.collector.sweep) {
 		unknown = s.collector.candidates(func(f *valueFile) bool { return f.unknown })
 	}
 	if len(unknown) == 0 && len(s.candidates()) == 0 && s.nextOld() == nil {
@@ -219,13 +218,11 @@ func (s *sweeper) candidates() []*valueFile {
 func (s *sweeper) worthCollecting(f *valueFile) bool {
 	live, garbage := s.collector.totals()
 	switch {
-	case s.collector.pinned && s.low:
+	case s.collector.pinned && s.tight:
 		return false
 	case !s.collector.pinned && s.idle() && garbage >= s.valueFile/4:
 		return f.garbageFraction() >= idleGarbage
-	case s.low:
-		return f.garbageFraction() >= lowGarbage
-	case garbage >= s.collector.garbageLimit(live):
+	case s.tight || garbage >= s.collector.garbageLimit(live):
 		return f.garbageFraction() >= busyGarbage
 	}
 	return garbage >= s.collector.sweep/4 && f.garbageFraction() >= cheapGarbage
