@@ -128,7 +128,7 @@ func (rb *Rebalancer) markStarved(r *placement.Region, snapshot status.GroupSnap
 		g := &r.Groups[i]
 		for _, id := range g.Incoming {
 			disk := snapshot.Disks[id]
-			if (disk.RefusesSnapshots || disk.TotalBytes > 0 && usableBytes(disk) < g.DiskBytes()) && !snapshot.HasData(g.ID, id) {
+			if (slices.Contains(disk.RefusedSnapshots, g.ID) || disk.TotalBytes > 0 && usableBytes(disk) < g.DiskBytes()) && !snapshot.HasData(g.ID, id) {
 				rb.starved[id] = cmp.Or(before[id], time.Now())
 				r.Stalled[id] = r.Stalled[id] || time.Since(rb.starved[id]) >= stallTimeout
 			}

@@ -59,15 +59,20 @@ func TestNewLeaderReservesSpaceForMovesInProgress(t *testing.T) {
 }
 
 func TestMoveToADiskWithoutSpaceIsUndone(t *testing.T) {
-	refusing := diskWith(3*gibibyte/2, "roomy")
-	refusing.RefusesSnapshots = true
+	const never = stallTimeout + time.Minute
+	refusing := func(group cluster.GroupID) status.Disk {
+		disk := diskWith(3*gibibyte/2, "roomy")
+		disk.RefusedSnapshots = []cluster.GroupID{group}
+		return disk
+	}
 	for name, test := range map[string]struct {
 		disk  status.Disk
 		after time.Duration
 	}{
 		"nearly full":           {diskWith(0, "tight"), 0},
 		"smaller than the peer": {diskWith(gibibyte/2, "low"), stallTimeout},
-		"refusing the peer":     {refusing, stallTimeout},
+		"refusing the peer":     {refusing(1), stallTimeout},
+		"refusing another peer": {refusing(99), never},
 	} {
 		t.Run(name, func(t *testing.T) {
 			clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {

@@ -23,7 +23,7 @@ type Host interface {
 	DiskLatency() wal.Latency
 	Group(id cluster.GroupID) (*group.Group, bool)
 	Groups() []*group.Group
-	RefusesSnapshots() bool
+	RefusedSnapshots() []cluster.GroupID
 	Space() (engine.Space, engine.SpaceState)
 }
 

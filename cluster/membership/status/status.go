@@ -93,7 +93,7 @@ func (col *Collector) Local() Node {
 	if !col.opts.InMemory {
 		space, spaceState := col.opts.Host.Space()
 		status.Disk = Disk{FreeBytes: space.Free, TotalBytes: space.Total, SpaceState: spaceState.String(), Key: col.opts.EncryptionKey}
-		status.Disk.RefusesSnapshots = col.opts.Host.RefusesSnapshots()
+		status.Disk.RefusedSnapshots = col.opts.Host.RefusedSnapshots()
 	}
 	if col.opts.Store != nil && !col.opts.InMemory {
 		store := col.opts.Store()

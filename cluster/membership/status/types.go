@@ -65,8 +65,8 @@ type Disk struct {
 	TotalBytes uint64 `json:"totalBytes"`
 	// UsableBytes is how much may be added before the disk is tight.
 	UsableBytes *uint64 `json:"usableBytes,omitempty"`
-	// RefusesSnapshots says that a peer cannot get its data, because that would not fit.
-	RefusesSnapshots bool `json:"refusesSnapshots,omitempty"`
+	// RefusedSnapshots lists the groups whose peers cannot get their data, because it would not fit.
+	RefusedSnapshots []cluster.GroupID `json:"refusedSnapshots,omitempty"`
 	// CompressionRatio is the size that the store's files would have without compression, divided by their size.
 	CompressionRatio float64 `json:"compressionRatio,omitempty"`
 	// UncompressedBytes is the size of the store's files that wait to be rewritten with compression.

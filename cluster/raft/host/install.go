@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"math"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -174,8 +175,8 @@ type snapshotReceiver struct {
 	partials *partials
 	// These are the values of SnapshotStats.
 	received, resumed, installed atomic.Uint64
-	// refusedAt is when a snapshot was last refused for lack of space, or nil.
-	refusedAt atomic.Pointer[time.Time]
+	// refusedAt maps a cluster.GroupID to the time at which its snapshot was last refused for lack of space.
+	refusedAt sync.Map
 }
 
 // receiveSnapshot is the transport's SnapshotHandler.
@@ -225,13 +226,13 @@ func (r *snapshotReceiver) receive(ctx context.Context, o offer, s *slot, g *gro
 		return nil, storage.Errorf(storage.Internal, "no log")
 	}
 	if time.Since(s.outOfSpace) < noSpacePause {
-		return nil, r.refuseForSpace("the previous attempt ran out of it")
+		return nil, r.refuseForSpace(o.group, "the previous attempt ran out of it")
 	}
 	if s.outOfSpaceAgain && time.Since(s.outOfSpace) < savingsDoubt {
 		o.savedPercent = 0
 	}
 	if _, room := r.space(); room == engine.Full {
-		return nil, r.refuseForSpace("the disk is full")
+		return nil, r.refuseForSpace(o.group, "the disk is full")
 	}
 	// A deposed leader must not displace the incomplete snapshot of its successor.
 	if term, err := log.GetUint64(keyCurrentTerm); err == nil && o.term < term {

@@ -331,13 +331,13 @@ func TestSnapshotThatRanOutOfSpaceTwiceMustFitUncompressed(t *testing.T) {
 			time.Sleep(55 * time.Second)
 		}
 		for range 100 {
-			if time.Sleep(time.Second); x.holdsPartial() || !x.target.host.RefusesSnapshots() {
+			if time.Sleep(time.Second); x.holdsPartial() || len(x.target.host.RefusedSnapshots()) != 1 {
 				t.Fatal("the snapshot is not refused")
 			}
 		}
 		x.target.free.Store(tight + 2*x.size)
 		x.awaitEnd()
-		if time.Sleep(time.Minute); x.target.host.RefusesSnapshots() {
+		if time.Sleep(time.Minute); x.target.host.RefusedSnapshots() != nil {
 			t.Error("the refusal is still reported")
 		}
 	})

@@ -2,6 +2,7 @@ package host
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -36,21 +37,28 @@ func (r *snapshotReceiver) checkSpace(o offer, installer *keyspace.Installer) er
 	}
 	space, spaceState, err := r.engine.SpaceAfter(rest)
 	if err == nil && spaceState >= limit {
-		err = r.refuseForSpace(fmt.Sprintf("%d MiB are free, and about %d MiB more would leave the disk nearly full", space.Free>>20, rest>>20))
+		err = r.refuseForSpace(o.group, fmt.Sprintf("%d MiB are free, and about %d MiB more would leave the disk nearly full", space.Free>>20, rest>>20))
 	}
 	return err
 }
 
-func (r *snapshotReceiver) refuseForSpace(reason string) error {
-	now := time.Now()
-	r.refusedAt.Store(&now)
+func (r *snapshotReceiver) refuseForSpace(group cluster.GroupID, reason string) error {
+	r.refusedAt.Store(group, time.Now())
 	return storage.Errorf(storage.Unavailable, "not enough disk space: %s", reason)
 }
 
-// RefusesSnapshots reports whether a snapshot has just been refused for lack of space. Its sender keeps trying.
-func (h *Host) RefusesSnapshots() bool {
-	at := h.receiver.refusedAt.Load()
-	return at != nil && time.Since(*at) < noSpacePause
+// RefusedSnapshots returns the groups whose snapshots have just been refused for lack of space, and forgets
+// the others. A sender keeps trying.
+func (h *Host) RefusedSnapshots() (groups []cluster.GroupID) {
+	for group, at := range h.receiver.refusedAt.Range {
+		if time.Since(at.(time.Time)) < noSpacePause {
+			groups = append(groups, group.(cluster.GroupID))
+		} else {
+			h.receiver.refusedAt.CompareAndDelete(group, at)
+		}
+	}
+	slices.Sort(groups)
+	return groups
 }
 
 // savedPercent is the offer's field of that name. Releases below VersionCompression cannot read it.
