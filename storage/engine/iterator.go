@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"github.com/roundtabledb/roundtable/storage/engine/internal/lsm"
+	"github.com/roundtabledb/roundtable/storage/internal/miniature"
 )
 
 // Iterate returns an iterator over the keys in [lo, hi), from the greatest down
@@ -37,7 +38,7 @@ func (v *View) IteratePage(lo, hi []byte, reverse bool, maxSkipped int) *Iterato
 	if bytes.Compare(lo, hi) >= 0 {
 		return &Iterator{}
 	}
-	i := &Iterator{engine: v.engine, ts: v.ts, lo: lo, hi: hi, reverse: reverse, maxSkipped: maxSkipped}
+	i := &Iterator{engine: v.engine, discards: v.discards, ts: v.ts, lo: lo, hi: hi, reverse: reverse, maxSkipped: maxSkipped}
 	for n, l := range v.layers {
 		if c := &i.cursors[n]; l.commits > 0 {
 			c.layer = l
@@ -66,10 +67,11 @@ func (e *Engine) scan(s lsm.Scan) lsm.Iterator {
 //
 // It merges the flushed versions with a cursor in each layer.
 type Iterator struct {
-	engine  *Engine
-	ts      uint64
-	lo, hi  []byte
-	reverse bool
+	engine   *Engine
+	discards *discard
+	ts       uint64
+	lo, hi   []byte
+	reverse  bool
 	// skipped is the weight of the deletions and old versions.
 	skipped, maxSkipped int
 	run                 skipRun
@@ -78,6 +80,8 @@ type Iterator struct {
 	// base has the flushed versions. It stands at version, which is nil at its end.
 	base    lsm.Iterator
 	version *lsm.Entry
+	// baseBytes is how much base has returned.
+	baseBytes int
 	// stored is a copy of the visible version of base's current key, if inBase. It may be a deletion.
 	stored  lsm.Entry
 	inBase  bool
@@ -171,6 +175,7 @@ func (i *Iterator) nextBase() {
 	// In reverse, base is already past the current key, because its newest version came last.
 	if !i.started || !i.reverse && i.inBase {
 		i.started = true
+		i.renewBase()
 		i.stepBase()
 	}
 	if i.reverse {
@@ -178,6 +183,28 @@ func (i *Iterator) nextBase() {
 	} else {
 		i.inBase = i.findForward()
 	}
+}
+
+// renewBytes is how far an ascending iterator reads before it changes to the current SSTables.
+var renewBytes = miniature.Size(4<<20, 16<<10)
+
+// renewBase releases the SSTables that compactions have replaced. A long read under load, such as a snapshot's,
+// would otherwise keep a second copy of its range on the disk. The current SSTables have all that its View sees,
+// unless keys were discarded.
+func (i *Iterator) renewBase() {
+	if i.baseBytes < renewBytes {
+		return
+	}
+	i.baseBytes = 0
+	lo := append(bytes.Clone(i.stored.Key), 0)
+	if bytes.Compare(lo, i.hi) >= 0 {
+		return
+	}
+	other := i.engine.scan(lsm.Scan{Lo: lo, Hi: i.hi, Timestamp: i.ts})
+	if i.discards.check(lo, i.hi) == nil {
+		i.base, other = other, i.base
+	}
+	other.Close()
 }
 
 func (i *Iterator) findForward() bool {
@@ -213,6 +240,8 @@ func (i *Iterator) stepBase() {
 	var err error
 	if i.version, err = i.base.Next(); err != nil {
 		i.err = i.engine.observe(convert("engine.Iterate", err))
+	} else if i.version != nil {
+		i.baseBytes += len(i.version.Key) + len(i.version.Value)
 	}
 }
 

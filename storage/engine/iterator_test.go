@@ -6,8 +6,14 @@ import (
 	"maps"
 	"math"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"testing"
+	"testing/synctest"
+
+	"github.com/dgraph-io/badger/v4/table"
+
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 func TestIterateBounded(t *testing.T) {
@@ -176,5 +182,45 @@ func TestIteratePageResumes(t *testing.T) {
 			}
 		}
 		slices.Reverse(want)
+	}
+}
+
+// Every key is overwritten and every SSTable replaced, or the keys are dropped, while the iterator is open.
+func TestLongIteratorReleasesReplacedSSTables(t *testing.T) {
+	const size = 8000
+	keys := 2 * renewBytes / size
+	for _, drop := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			dir := t.TempDir()
+			e := open(t, Options{Dir: dir, Sync: skipSync})
+			defer mustClose(t, e)
+			putEvery(t, e, keys, 1, size)
+			must.Succeed(t, e.onFlusher(e.checkpointToTable))
+			first := e.tree.Tables()[0].ID
+			v := e.View()
+			defer v.Close()
+			it := v.Iterate(nil, nil, false)
+			defer it.Close()
+			putEvery(t, e, keys+1, 1, 10)
+			must.Succeed(t, e.onFlusher(e.checkpointToTable))
+			must.Succeed(t, e.tree.MergeLevel0())
+			if drop {
+				must.Succeed(t, e.Drop(t.Context(), []Span{{[]byte("k"), []byte("l")}}))
+			}
+			read, want := 0, noise(0, size)
+			for ; it.Next(); read++ {
+				if string(it.Key()) != fmt.Sprintf("k%08d", read) || string(must.Get(it.Value())) != want {
+					t.Fatalf("drop %v: entry %d is wrong, and has the key %q", drop, read, it.Key())
+				}
+				if _, err := os.Stat(table.NewFilename(first, dir)); read == 0 || read == keys-1 {
+					if kept := err == nil; kept != (read == 0 || drop) {
+						t.Errorf("drop %v: at entry %d, the replaced SSTable exists: %v", drop, read, kept)
+					}
+				}
+			}
+			if read != keys || it.Err() != nil {
+				t.Errorf("drop %v: read %d of %d keys: %v", drop, read, keys, it.Err())
+			}
+		})
 	}
 }
