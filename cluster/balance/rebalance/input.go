@@ -17,6 +17,10 @@ import (
 // takes, before the move is abandoned. A restart or the installation of a snapshot is shorter.
 const stallTimeout = 5 * time.Minute
 
+// refusalMemory is how long a group is not sent again to a node that has refused it for stallTimeout. It lets
+// a repair try several such nodes before it returns to the first.
+const refusalMemory = 6 * stallTimeout
+
 // silenceTimeout is how long moves wait for a node that is up but does not report its status, before they go to
 // another zone instead.
 const silenceTimeout = 15 * time.Second
@@ -132,6 +136,30 @@ func (rb *Rebalancer) markStarved(r *placement.Region, snapshot status.GroupSnap
 				rb.starved[id] = cmp.Or(before[id], time.Now())
 				r.Stalled[id] = r.Stalled[id] || time.Since(rb.starved[id]) >= stallTimeout
 			}
+		}
+	}
+}
+
+// refusal is a node that has refused the snapshot of a group.
+type refusal struct {
+	group cluster.GroupID
+	node  cluster.NodeID
+}
+
+// markRefusals follows markStarved. It keeps the groups away from the nodes at which they have stalled, because
+// a node forgets its refusal soon after the move is abandoned.
+func (rb *Rebalancer) markRefusals(r *placement.Region, snapshot status.GroupSnapshot) {
+	maps.DeleteFunc(rb.refusals, func(_ refusal, at time.Time) bool { return time.Since(at) >= refusalMemory })
+	for id, since := range rb.starved {
+		if time.Since(since) >= stallTimeout {
+			for _, group := range snapshot.Disks[id].RefusedSnapshots {
+				rb.refusals[refusal{group, id}] = time.Now()
+			}
+		}
+	}
+	for refused := range rb.refusals {
+		if i, ok := slices.BinarySearchFunc(r.Groups, refused.group, func(g placement.Group, id cluster.GroupID) int { return cmp.Compare(g.ID, id) }); ok {
+			r.Groups[i].RefusedBy = append(r.Groups[i].RefusedBy, refused.node)
 		}
 	}
 }

@@ -55,6 +55,8 @@ type Rebalancer struct {
 	lacksSpace bool
 	// starved records since when a node has had too little space for an incoming peer.
 	starved map[cluster.NodeID]time.Time
+	// refusals records when a node last refused a group that had stalled there.
+	refusals map[refusal]time.Time
 	// silent records since when a node has been missing from every status snapshot.
 	silent map[cluster.NodeID]time.Time
 	// moving records when each move in progress was first seen.
@@ -69,7 +71,7 @@ type Rebalancer struct {
 
 // New returns a Rebalancer.
 func New(o Options) *Rebalancer {
-	return &Rebalancer{opts: o, down: downSince{}, movedPeers: recentMoves{}, movedLeaders: recentMoves{}}
+	return &Rebalancer{opts: o, down: downSince{}, refusals: map[refusal]time.Time{}, movedPeers: recentMoves{}, movedLeaders: recentMoves{}}
 }
 
 // downSince records when this node first saw each other node down.
@@ -113,6 +115,7 @@ func (rb *Rebalancer) movePeers(ctx context.Context, s *catalog.State) error {
 	rb.markBusy(r, snapshot)
 	addSnapshot(r, s, snapshot)
 	rb.markStarved(r, snapshot)
+	rb.markRefusals(r, snapshot)
 	plan := r.Plan(limits)
 	rb.reportWaits(r, append(plan.Waits, rb.slowMoves(r)...))
 	if rb.quietAt = (time.Time{}); len(plan.Moves) == 0 && len(snapshot.Changing) == 0 {

@@ -93,6 +93,34 @@ func TestMoveToADiskWithoutSpaceIsUndone(t *testing.T) {
 	}
 }
 
+func TestNodeThatRefusedAGroupIsAvoidedForAWhile(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
+		f, peers := drainInProgress(t, c)
+		roomy := diskWith(9*gibibyte, "roomy")
+		refusing := roomy
+		refusing.RefusedSnapshots = []cluster.GroupID{1}
+		f.snapshot.Disks["d"] = refusing
+		rb := newRebalancer(c, f)
+		for range 2 {
+			clustertest.Must(t, rb.Rebalance(t.Context(), c.State()))
+			time.Sleep(stallTimeout)
+		}
+		if got := c.State().Groups[1].Peers; !slices.Equal(got, peers) {
+			t.Fatalf("the move was not undone: %v", got)
+		}
+		f.snapshot.Disks["d"], f.snapshot.Settled[1], f.snapshot.Changing, f.snapshot.Members = roomy, true, nil, nil
+		for _, wait := range []time.Duration{0, refusalMemory} {
+			time.Sleep(wait)
+			clustertest.Must(t, rb.Rebalance(t.Context(), c.State()))
+			_, refused := c.State().Groups[1].PeerOn("d")
+			_, other := c.State().Groups[10].PeerOn("d")
+			if refused != (wait > 0) || !other {
+				t.Errorf("after %v, the node is the target of the refused group: %v; of the other: %v", wait, refused, other)
+			}
+		}
+	})
+}
+
 func TestSlowMoveIsReported(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
 		f, _ := drainInProgress(t, c)

@@ -26,6 +26,8 @@ type Group struct {
 	Usage
 	// Avoid lists nodes that the group has just left, so that a change of load does not send it back.
 	Avoid []cluster.NodeID
+	// RefusedBy lists nodes that have recently refused the group's snapshot for lack of space.
+	RefusedBy []cluster.NodeID
 	// Compression is the compression ratio of the leader's store, or 0 if that is unknown.
 	Compression float64
 }

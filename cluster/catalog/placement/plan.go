@@ -100,8 +100,8 @@ type nodeState struct {
 
 // fits reports whether a node has disk space for a peer besides those on their way. A peer needs twice its
 // size, which leaves a margin for compactions and for an underestimate.
-func (n *nodeState) fits(bytes int64) bool {
-	return n.FreeBytes == 0 || 2*(n.reserved+bytes) < n.FreeBytes
+func (n *nodeState) fits(g *Group) bool {
+	return (n.FreeBytes == 0 || 2*(n.reserved+g.DiskBytes()) < n.FreeBytes) && !slices.Contains(g.RefusedBy, n.ID)
 }
 
 // planner is the working state of Region.Plan.
@@ -185,7 +185,7 @@ func (p *planner) maySend(g *Group, limit int) bool {
 
 // mayBalance reports whether a node can receive a peer that moves only for balance.
 func (p *planner) mayBalance(g *Group, to *nodeState) bool {
-	return to.fits(g.DiskBytes()) && to.receiving+g.slots() <= p.balanceSlots && !slices.Contains(g.Holders, to.ID)
+	return to.fits(g) && to.receiving+g.slots() <= p.balanceSlots && !slices.Contains(g.Holders, to.ID)
 }
 
 // reserve accounts for a copy of a group on its way to a node.

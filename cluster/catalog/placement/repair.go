@@ -219,7 +219,7 @@ func (p *planner) blockerAt(n *nodeState, g *Group) Blocker {
 	switch {
 	case slices.Contains(g.Peers, n.ID):
 		return NoTarget
-	case n.stalled || !n.fits(g.DiskBytes()):
+	case n.stalled || !n.fits(g):
 		return NoSpace
 	case n.full() && !g.Exempt:
 		return PeerLimit
