@@ -24,7 +24,15 @@ import (
 // disk-full: three nodes of the reference deployment on file systems that are 90% full, under overwrites,
 // while one node is replaced.
 
-const fullShare = 0.9
+const (
+	fullShare = 0.9
+	// These are the sizing guide's allowances for garbage: its margins for items in SSTables and in the value log,
+	// and its fixed part.
+	smallItemMargin, largeItemMargin, fixedGarbage = 1.5, 2.5, 320 << 20
+	// replacementRate is the bytes per second that are overwritten while a node is replaced, which is twice the rate
+	// of the guide's example. A snapshot keeps the old versions, and at full speed those are most of the table.
+	replacementRate = 1 << 20
+)
 
 // The cases are sizes of items. The largest are in the value log.
 var (
@@ -44,6 +52,7 @@ type fullRun struct {
 	// versions has each item's last acknowledged version. Writer n owns the items that are n modulo diskWriters.
 	versions    []int
 	overwritten atomic.Int64
+	replacing   atomic.Bool
 	// ballast is in bytes, for each node.
 	ballast [3]int64
 
@@ -94,7 +103,11 @@ func (l *lab) measureFullDisksWith(ctx context.Context, name string) (err error)
 
 	refused := l.valueRow(name+": refused or failed writes", "batches", float64(r.mu.refused), judge.AtMost(0)).
 		With("%d overwrites of %d items in %v; the replacement took %v", r.overwritten.Load(), items, time.Since(began).Round(time.Second), replacement.Round(time.Second))
-	peak := l.ratioRow(name+": peak of the store", "MiB", mebibytes(r.mu.state), "settled store", mebibytes(settled), judge.Target{})
+	margin := smallItemMargin
+	if name == "40kb" {
+		margin = largeItemMargin
+	}
+	peak := l.ratioRow(name+": peak of the store", "MiB", mebibytes(r.mu.state), "settled store", mebibytes(settled), judge.AtMost(margin+fixedGarbage/float64(settled)))
 	if !atRest {
 		peak = peak.With("the store had not come to rest; raise -idle")
 	}
@@ -166,9 +179,11 @@ func (r *fullRun) overwriteAndReplace(ctx context.Context) (replacement time.Dur
 		end := time.Now().Add(r.lab.settings.duration)
 		await(r.items/3, time.Time{})
 		began := time.Now()
+		r.replacing.Store(true)
 		if err := r.replaceLastNode(ctx); err != nil {
 			return fmt.Errorf("replace a node: %w", err)
 		}
+		r.replacing.Store(false)
 		replacement = time.Since(began)
 		await(r.items, end)
 		return nil
@@ -193,6 +208,7 @@ func (r *fullRun) overwriteUntil(ctx context.Context, writer int, done *atomic.B
 			}
 		}
 		body := batchBody(table, 0, len(batch), putRequests(func(k int) string { return r.item(batch[k], r.versions[batch[k]]) }))
+		began := time.Now()
 		if err := retry(ctx, func() error {
 			err := sendBatch(ctx, c, body)
 			if err != nil && ctx.Err() == nil {
@@ -204,7 +220,9 @@ func (r *fullRun) overwriteUntil(ctx context.Context, writer int, done *atomic.B
 		}); err != nil {
 			return err
 		}
-		r.overwritten.Add(batchItems)
+		if r.overwritten.Add(batchItems); r.replacing.Load() {
+			loop.Sleep(ctx, time.Duration(diskWriters*len(body))*time.Second/replacementRate-time.Since(began))
+		}
 	}
 	return nil
 }
