@@ -152,6 +152,12 @@ func TestIndexAndLastBlockAreRepairedWithEachCodec(t *testing.T) {
 	})
 }
 
+func TestZerosAreNotTriedAsBlocks(t *testing.T) {
+	if sizes := slices.Collect(new(sstable).blockSizes(make([]byte, 4096))); len(sizes) > 0 {
+		t.Errorf("%d sizes are tried", len(sizes))
+	}
+}
+
 func FuzzBlocks(f *testing.F) {
 	o := badgerOptions("")
 	for _, codec := range []compress.Codec{compress.None, compress.Snappy, compress.Zstd} {

@@ -1,7 +1,9 @@
 package lsm
 
 import (
+	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"testing"
 
@@ -136,6 +138,9 @@ func TestWideTableIsSplitBeforeItMovesDown(t *testing.T) {
 		ingest(t, c, 200_000+n*tableKeys)
 	}
 	before := tablesOf(c, last)
+	if err := c.MergeDown(last-1, tablesOf(c, last-1)[0], math.MaxInt64); !errors.Is(err, ErrLargeOverlap) {
+		t.Errorf("MergeDown = %v", err)
+	}
 	for range 3 {
 		must.Succeed(t, c.compactLevel(last-1, func(bool) {}))
 	}
