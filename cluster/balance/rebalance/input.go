@@ -140,26 +140,33 @@ func (rb *Rebalancer) markStarved(r *placement.Region, snapshot status.GroupSnap
 	}
 }
 
-// refusal is a node that has refused the snapshot of a group.
+// refusal records that a node has refused the snapshot of a group, and how much space it had then.
 type refusal struct {
-	group cluster.GroupID
-	node  cluster.NodeID
+	at     time.Time
+	usable int64
 }
 
 // markRefusals follows markStarved. It keeps the groups away from the nodes at which they have stalled, because
-// a node forgets its refusal soon after the move is abandoned.
+// a node forgets its refusal soon after the move is abandoned. One that has gained space for the peer is tried again.
 func (rb *Rebalancer) markRefusals(r *placement.Region, snapshot status.GroupSnapshot) {
-	maps.DeleteFunc(rb.refusals, func(_ refusal, at time.Time) bool { return time.Since(at) >= refusalMemory })
-	for id, since := range rb.starved {
-		if time.Since(since) >= stallTimeout {
-			for _, group := range snapshot.Disks[id].RefusedSnapshots {
-				rb.refusals[refusal{group, id}] = time.Now()
+	before := rb.refusals
+	rb.refusals = map[cluster.GroupID]map[cluster.NodeID]refusal{}
+	for i := range r.Groups {
+		g := &r.Groups[i]
+		refusals := before[g.ID]
+		maps.DeleteFunc(refusals, func(id cluster.NodeID, last refusal) bool {
+			return time.Since(last.at) >= refusalMemory || usableBytes(snapshot.Disks[id]) > last.usable+g.DiskBytes()
+		})
+		for _, id := range g.Incoming {
+			if disk := snapshot.Disks[id]; r.Stalled[id] && slices.Contains(disk.RefusedSnapshots, g.ID) {
+				if refusals == nil {
+					refusals = map[cluster.NodeID]refusal{}
+				}
+				refusals[id] = refusal{time.Now(), usableBytes(disk)}
 			}
 		}
-	}
-	for refused := range rb.refusals {
-		if i, ok := slices.BinarySearchFunc(r.Groups, refused.group, func(g placement.Group, id cluster.GroupID) int { return cmp.Compare(g.ID, id) }); ok {
-			r.Groups[i].RefusedBy = append(r.Groups[i].RefusedBy, refused.node)
+		if len(refusals) > 0 {
+			rb.refusals[g.ID], g.RefusedBy = refusals, slices.Sorted(maps.Keys(refusals))
 		}
 	}
 }

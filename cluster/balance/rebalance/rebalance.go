@@ -55,8 +55,8 @@ type Rebalancer struct {
 	lacksSpace bool
 	// starved records since when a node has had too little space for an incoming peer.
 	starved map[cluster.NodeID]time.Time
-	// refusals records when a node last refused a group that had stalled there.
-	refusals map[refusal]time.Time
+	// refusals records the nodes at which each group has recently stalled because they refused it.
+	refusals map[cluster.GroupID]map[cluster.NodeID]refusal
 	// silent records since when a node has been missing from every status snapshot.
 	silent map[cluster.NodeID]time.Time
 	// moving records when each move in progress was first seen.
@@ -71,7 +71,7 @@ type Rebalancer struct {
 
 // New returns a Rebalancer.
 func New(o Options) *Rebalancer {
-	return &Rebalancer{opts: o, down: downSince{}, refusals: map[refusal]time.Time{}, movedPeers: recentMoves{}, movedLeaders: recentMoves{}}
+	return &Rebalancer{opts: o, down: downSince{}, movedPeers: recentMoves{}, movedLeaders: recentMoves{}}
 }
 
 // downSince records when this node first saw each other node down.

@@ -93,32 +93,40 @@ func TestMoveToADiskWithoutSpaceIsUndone(t *testing.T) {
 	}
 }
 
-func TestNodeThatRefusedAGroupIsAvoidedForAWhile(t *testing.T) {
-	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
-		f, peers := drainInProgress(t, c)
-		roomy := diskWith(9*gibibyte, "roomy")
-		refusing := roomy
-		refusing.RefusedSnapshots = []cluster.GroupID{1}
-		f.snapshot.Disks["d"] = refusing
-		rb := newRebalancer(c, f)
-		for range 2 {
-			clustertest.Must(t, rb.Rebalance(t.Context(), c.State()))
-			time.Sleep(stallTimeout)
-		}
-		if got := c.State().Groups[1].Peers; !slices.Equal(got, peers) {
-			t.Fatalf("the move was not undone: %v", got)
-		}
-		f.snapshot.Disks["d"], f.snapshot.Settled[1], f.snapshot.Changing, f.snapshot.Members = roomy, true, nil, nil
-		for _, wait := range []time.Duration{0, refusalMemory} {
-			time.Sleep(wait)
-			clustertest.Must(t, rb.Rebalance(t.Context(), c.State()))
-			_, refused := c.State().Groups[1].PeerOn("d")
-			_, other := c.State().Groups[10].PeerOn("d")
-			if refused != (wait > 0) || !other {
-				t.Errorf("after %v, the node is the target of the refused group: %v; of the other: %v", wait, refused, other)
-			}
-		}
-	})
+func TestNodeThatRefusedAGroupIsAvoided(t *testing.T) {
+	for name, test := range map[string]struct {
+		wait   time.Duration
+		usable uint64
+		tried  bool
+	}{
+		"at first":        {0, 9 * gibibyte, false},
+		"later":           {refusalMemory, 9 * gibibyte, true},
+		"with more space": {0, 11 * gibibyte, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
+				f, peers := drainInProgress(t, c)
+				refusing := diskWith(9*gibibyte, "roomy")
+				refusing.RefusedSnapshots = []cluster.GroupID{1}
+				f.snapshot.Disks["d"] = refusing
+				rb := newRebalancer(c, f)
+				for range 2 {
+					clustertest.Must(t, rb.Rebalance(t.Context(), c.State()))
+					time.Sleep(stallTimeout)
+				}
+				if got := c.State().Groups[1].Peers; !slices.Equal(got, peers) {
+					t.Fatalf("the move was not undone: %v", got)
+				}
+				f.snapshot.Disks["d"], f.snapshot.Settled[1], f.snapshot.Changing, f.snapshot.Members = diskWith(test.usable, "roomy"), true, nil, nil
+				time.Sleep(test.wait)
+				clustertest.Must(t, rb.Rebalance(t.Context(), c.State()))
+				_, tried := c.State().Groups[1].PeerOn("d")
+				if _, other := c.State().Groups[10].PeerOn("d"); tried != test.tried || !other {
+					t.Errorf("the node is the target of the refused group: %v; of the other: %v", tried, other)
+				}
+			})
+		})
+	}
 }
 
 func TestSlowMoveIsReported(t *testing.T) {

@@ -251,6 +251,7 @@ func (r *snapshotReceiver) receive(ctx context.Context, o offer, s *slot, g *gro
 	if err := r.checkSpace(o, installer); err != nil {
 		return nil, err
 	}
+	r.refusedAt.Delete(o.group)
 	if o.first != installer.Next() {
 		answer = binary.AppendUvarint(appendInstallReply(o.term, false), uint64(installer.Next()))
 		r.partials.suspend(o.group, installer)

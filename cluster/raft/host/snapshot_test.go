@@ -336,10 +336,11 @@ func TestSnapshotThatRanOutOfSpaceTwiceMustFitUncompressed(t *testing.T) {
 			}
 		}
 		x.target.free.Store(tight + 2*x.size)
-		x.awaitEnd()
-		if time.Sleep(time.Minute); x.target.host.RefusedSnapshots() != nil {
+		x.eventually("the snapshot starts to arrive", x.holdsPartial)
+		if x.target.host.RefusedSnapshots() != nil {
 			t.Error("the refusal is still reported")
 		}
+		x.awaitEnd()
 	})
 }
 
