@@ -102,14 +102,14 @@ func (l *lab) measureFullDisksWith(ctx context.Context, name string) (err error)
 	err = errors.Join(err, stop())
 
 	refused := l.valueRow(name+": refused or failed writes", "batches", float64(r.mu.refused), judge.AtMost(0)).
-		With("%d overwrites of %d items in %v; the replacement took %v", r.overwritten.Load(), items, time.Since(began).Round(time.Second), replacement.Round(time.Second))
+		With("%d overwrites of %d items in %v; the replacement took %v, at 1 MiB/s of overwrites", r.overwritten.Load(), items, time.Since(began).Round(time.Second), replacement.Round(time.Second))
 	margin := smallItemMargin
 	if name == "40kb" {
 		margin = largeItemMargin
 	}
 	peak := l.ratioRow(name+": peak of the store", "MiB", mebibytes(r.mu.state), "settled store", mebibytes(settled), judge.AtMost(margin+fixedGarbage/float64(settled)))
 	if !atRest {
-		peak = peak.With("the store had not come to rest; raise -idle")
+		peak = unjudged(peak, "the store had not come to rest; raise -idle")
 	}
 	l.report(refused)
 	l.report(peak)
