@@ -55,6 +55,9 @@ type Need struct {
 	Policy string
 	// AllItems is policy.Request.AllItems.
 	AllItems bool
+	// Input, if set in a request's first need, is the parsed request. The operation gets it as
+	// awsjson.Request.Input, and need not parse it again.
+	Input any
 	// OnlyIf, if set, limits the need to the responses for which it is true. The operation runs
 	// before it can be refused, so it must be a read.
 	OnlyIf func(response []byte) bool
@@ -150,6 +153,9 @@ func (g *Guard) run(ctx context.Context, r *awsjson.Request, dst []byte, operati
 	pending, err := g.decideAll(r, needs)
 	if err != nil {
 		return dst, g.stop(ctx, r, err)
+	}
+	if len(needs) > 0 {
+		r.Input = needs[0].Input
 	}
 	out, err := operation(context.WithValue(ctx, callKey{}, call{g, r}), r, dst)
 	return pending.apply(dst, out, err)

@@ -226,7 +226,7 @@ func (w *batchWrite) command(store Store, t *catalog.Table) (*command.Command, e
 }
 
 func (a *apiCall) batchWriteItem(ctx context.Context, r *awsjson.Request, dst []byte) ([]byte, error) {
-	in, err := readBatchWriteRequest(r.Body)
+	in, err := takeInput(r, readBatchWriteRequest)
 	if err != nil {
 		return dst, err
 	}

@@ -95,6 +95,23 @@ func need(action, table string, index awsjson.Text, s conditionValues) access.Ne
 	return access.Need{Action: action, Resource: resource, Values: s.values}
 }
 
+// withInput passes a parsed request on to its operation, which gets it from takeInput.
+func withInput(needs []access.Need, in any) []access.Need {
+	if len(needs) > 0 {
+		needs[0].Input = in
+	}
+	return needs
+}
+
+// takeInput returns the request of withInput, or else reads it. It returns that only once, because an operation changes it.
+func takeInput[T any](r *awsjson.Request, read func(body []byte) (*T, error)) (*T, error) {
+	in, ok := r.Input.(*T)
+	if r.Input = nil; ok {
+		return in, nil
+	}
+	return read(r.Body)
+}
+
 // writeNeeds are the needs of a write or a condition check. What it returns on success and what
 // it returns when its condition fails both count as dynamodb:ReturnValues. Policies treat that
 // key as single-valued, so each value is authorized separately.
@@ -196,7 +213,7 @@ func (a *API) itemNeeds(o operation) func(body []byte) ([]access.Need, error) {
 		if err != nil {
 			return nil, err
 		}
-		return a.needsOfItem(itemActions[o], in, in.capacity), nil
+		return withInput(a.needsOfItem(itemActions[o], in, in.capacity), in), nil
 	}
 }
 
@@ -382,7 +399,7 @@ func (a *API) batchWriteNeeds(body []byte) ([]access.Need, error) {
 			capacity:   in.capacity,
 		}))
 	}
-	return needs, nil
+	return withInput(needs, in), nil
 }
 
 func (a *API) transactGetNeeds(body []byte) ([]access.Need, error) {
@@ -413,5 +430,5 @@ func (a *API) transactWriteNeeds(body []byte) ([]access.Need, error) {
 		}
 		needs = append(needs, a.needsOfItem(action, &w.itemRequest, in.capacity)...)
 	}
-	return needs, nil
+	return withInput(needs, in), nil
 }

@@ -12,7 +12,7 @@ import (
 )
 
 func (a *apiCall) getItem(ctx context.Context, r *awsjson.Request, dst []byte) ([]byte, error) {
-	in, err := readItemRequest(r.Body, getItem)
+	in, err := takeItemRequest(r, getItem)
 	if err != nil {
 		return dst, err
 	}

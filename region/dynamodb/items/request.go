@@ -46,6 +46,10 @@ const (
 
 var inputs = [...]string{getItem: "GetItemInput", putItem: "PutItemInput", updateItem: "UpdateItemInput", deleteItem: "DeleteItemInput"}
 
+func takeItemRequest(r *awsjson.Request, o operation) (*itemRequest, error) {
+	return takeInput(r, func(body []byte) (*itemRequest, error) { return readItemRequest(body, o) })
+}
+
 func readItemRequest(body []byte, o operation) (*itemRequest, error) {
 	in := &itemRequest{operation: o}
 	r := awsjson.NewReader(body)

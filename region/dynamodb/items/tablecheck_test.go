@@ -144,3 +144,32 @@ func BenchmarkINIKey(b *testing.B) {
 		}
 	}
 }
+
+// The operations get a body that cannot be parsed, so they succeed only with the guard's result.
+func TestAuthorizedRequestIsParsedOnce(t *testing.T) {
+	const put = `{"TableName":"open","Item":{"pk":{"S":"a"}}}`
+	g := newGuarded(t, "", unwrapped)
+	operations := items.New(g.store, validate.Home{Region: apitest.Region, Account: account}).Operations()
+	withoutBody := awsjson.Targets{}
+	for target, operation := range operations.Targets() {
+		withoutBody[target] = func(ctx context.Context, r *awsjson.Request, dst []byte) ([]byte, error) {
+			r.Body = []byte("{")
+			return operation(ctx, r, dst)
+		}
+	}
+	guard := &access.Guard{Region: apitest.Region, Account: account, Needs: operations.Needs(), Tables: g.store, Now: time.Now}
+	g.targets = must.Get(guard.Operations(withoutBody))
+	for operation, body := range map[string]string{
+		"PutItem":            put,
+		"GetItem":            `{"TableName":"open","Key":{"pk":{"S":"a"}}}`,
+		"BatchWriteItem":     `{"RequestItems":{"open":[{"PutRequest":{"Item":{"pk":{"S":"a"}}}}]}}`,
+		"TransactWriteItems": `{"TransactItems":[{"Put":` + put + `}]}`,
+	} {
+		if _, err := g.call(iniKey, operation, body); err != nil {
+			t.Errorf("%s: %v", operation, err)
+		}
+		if _, err := g.call(nil, operation, body); err == nil {
+			t.Errorf("%s has not read its body without a guard", operation)
+		}
+	}
+}

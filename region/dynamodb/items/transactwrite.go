@@ -122,7 +122,7 @@ func (w *writeAction) locate() error {
 }
 
 func (a *apiCall) transactWriteItems(ctx context.Context, r *awsjson.Request, dst []byte) ([]byte, error) {
-	in, err := readTransactWriteRequest(r.Body)
+	in, err := takeInput(r, readTransactWriteRequest)
 	if err != nil {
 		return dst, err
 	}

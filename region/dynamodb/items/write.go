@@ -15,7 +15,7 @@ import (
 // writing is the operation o, which writes one item.
 func writing(o operation) handler {
 	return func(a *apiCall, ctx context.Context, r *awsjson.Request, dst []byte) ([]byte, error) {
-		in, err := readItemRequest(r.Body, o)
+		in, err := takeItemRequest(r, o)
 		if err != nil {
 			return dst, err
 		}

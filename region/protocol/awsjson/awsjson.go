@@ -28,6 +28,8 @@ type Request struct {
 	// Body is the JSON of the request. It belongs to the request for good: what
 	// is decoded from it may alias it.
 	Body []byte
+	// Input is Body as the check of its permissions has parsed it, or nil.
+	Input any
 	// Host is the host, with its port if any, that the client called.
 	Host string
 	// ID is the x-amzn-RequestId of the answer.
