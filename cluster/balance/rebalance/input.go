@@ -17,10 +17,6 @@ import (
 // takes, before the move is abandoned. A restart or the installation of a snapshot is shorter.
 const stallTimeout = 5 * time.Minute
 
-// refusalMemory is how long a group is not sent again to a node that has refused it for stallTimeout. It lets
-// a repair try several such nodes before it returns to the first.
-const refusalMemory = 6 * stallTimeout
-
 // silenceTimeout is how long moves wait for a node that is up but does not report its status, before they go to
 // another zone instead.
 const silenceTimeout = 15 * time.Second
@@ -120,53 +116,4 @@ func outgoing(p *catalog.Partition, snapshot status.GroupSnapshot) (cluster.Peer
 		}
 	}
 	return cluster.PeerID{}, false
-}
-
-// markStarved marks the nodes as stalled that have had less space than an incoming peer takes for
-// stallTimeout. Such a node refuses the snapshot, and so may never become nearly full. Its own report
-// counts too, because a peer may compress less than DiskBytes assumes.
-func (rb *Rebalancer) markStarved(r *placement.Region, snapshot status.GroupSnapshot) {
-	before := rb.starved
-	rb.starved = map[cluster.NodeID]time.Time{}
-	for i := range r.Groups {
-		g := &r.Groups[i]
-		for _, id := range g.Incoming {
-			disk := snapshot.Disks[id]
-			if (slices.Contains(disk.RefusedSnapshots, g.ID) || disk.TotalBytes > 0 && usableBytes(disk) < g.DiskBytes()) && !snapshot.HasData(g.ID, id) {
-				rb.starved[id] = cmp.Or(before[id], time.Now())
-				r.Stalled[id] = r.Stalled[id] || time.Since(rb.starved[id]) >= stallTimeout
-			}
-		}
-	}
-}
-
-// refusal records that a node has refused the snapshot of a group, and how much space it had then.
-type refusal struct {
-	at     time.Time
-	usable int64
-}
-
-// markRefusals follows markStarved. It keeps the groups away from the nodes at which they have stalled, because
-// a node forgets its refusal soon after the move is abandoned. One that has gained space for the peer is tried again.
-func (rb *Rebalancer) markRefusals(r *placement.Region, snapshot status.GroupSnapshot) {
-	before := rb.refusals
-	rb.refusals = map[cluster.GroupID]map[cluster.NodeID]refusal{}
-	for i := range r.Groups {
-		g := &r.Groups[i]
-		refusals := before[g.ID]
-		maps.DeleteFunc(refusals, func(id cluster.NodeID, last refusal) bool {
-			return time.Since(last.at) >= refusalMemory || usableBytes(snapshot.Disks[id]) > last.usable+g.DiskBytes()
-		})
-		for _, id := range g.Incoming {
-			if disk := snapshot.Disks[id]; r.Stalled[id] && slices.Contains(disk.RefusedSnapshots, g.ID) {
-				if refusals == nil {
-					refusals = map[cluster.NodeID]refusal{}
-				}
-				refusals[id] = refusal{time.Now(), usableBytes(disk)}
-			}
-		}
-		if len(refusals) > 0 {
-			rb.refusals[g.ID], g.RefusedBy = refusals, slices.Sorted(maps.Keys(refusals))
-		}
-	}
 }

@@ -53,10 +53,7 @@ type Rebalancer struct {
 	waits atomic.Pointer[[]status.MoveWait]
 	// lacksSpace is set while a move waits for disk space or memory.
 	lacksSpace bool
-	// starved records since when a node has had too little space for an incoming peer.
-	starved map[cluster.NodeID]time.Time
-	// refusals records the nodes at which each group has recently stalled because they refused it.
-	refusals map[cluster.GroupID]map[cluster.NodeID]refusal
+	targets    targets
 	// silent records since when a node has been missing from every status snapshot.
 	silent map[cluster.NodeID]time.Time
 	// moving records when each move in progress was first seen.
@@ -115,7 +112,6 @@ func (rb *Rebalancer) movePeers(ctx context.Context, s *catalog.State) error {
 	rb.markBusy(r, snapshot)
 	addSnapshot(r, s, snapshot)
 	rb.markStarved(r, snapshot)
-	rb.markRefusals(r, snapshot)
 	plan := r.Plan(limits)
 	rb.reportWaits(r, append(plan.Waits, rb.slowMoves(r)...))
 	if rb.quietAt = (time.Time{}); len(plan.Moves) == 0 && len(snapshot.Changing) == 0 {

@@ -93,6 +93,27 @@ func TestMoveToADiskWithoutSpaceIsUndone(t *testing.T) {
 	}
 }
 
+// The node accepts each attempt, runs out of space midway, and deletes what it has received.
+func TestMoveThatKeepsRunningOutOfSpaceIsUndoneForGood(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
+		f, peers := drainInProgress(t, c)
+		accepting, refusing := diskWith(9*gibibyte, "roomy"), diskWith(2*gibibyte, "roomy")
+		refusing.RefusedSnapshots = []cluster.GroupID{1}
+		rb := newRebalancer(c, f)
+		for i, disk := range []status.Disk{accepting, refusing, accepting, refusing, accepting} {
+			f.snapshot.Disks["d"] = disk
+			clustertest.Must(t, rb.Rebalance(t.Context(), c.State()))
+			undone := slices.Equal(c.State().Groups[1].Peers, peers)
+			if undone != (i >= 3) {
+				t.Fatalf("round %d: the move is undone: %v", i, undone)
+			} else if undone {
+				f.snapshot.Settled[1], f.snapshot.Changing, f.snapshot.Members = true, nil, nil
+			}
+			time.Sleep(stallTimeout)
+		}
+	})
+}
+
 func TestNodeThatRefusedAGroupIsAvoided(t *testing.T) {
 	for name, test := range map[string]struct {
 		wait   time.Duration
