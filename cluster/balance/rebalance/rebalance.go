@@ -113,6 +113,7 @@ func (rb *Rebalancer) movePeers(ctx context.Context, s *catalog.State) error {
 	addSnapshot(r, s, snapshot)
 	rb.markStarved(r, snapshot)
 	plan := r.Plan(limits)
+	rb.targets.forgetStalls(plan.Waits)
 	rb.reportWaits(r, append(plan.Waits, rb.slowMoves(r)...))
 	if rb.quietAt = (time.Time{}); len(plan.Moves) == 0 && len(snapshot.Changing) == 0 {
 		rb.quietAt = time.Now()

@@ -27,7 +27,7 @@ var healthy = status.GroupSnapshot{Settled: map[cluster.GroupID]bool{cluster.Cat
 
 // newRebalancer sees node c as down.
 func newRebalancer(c *catalog.Catalog, f *fakeCluster) *Rebalancer {
-	live := clustertest.Live{"a", "b", "d"}
+	live := clustertest.Live{"a", "b", "d", "e"}
 	return New(Options{
 		ReplaceAfter: time.Minute, Catalog: c, Host: f, Status: f, Discovery: live,
 		Topology: placement.NewPlanner(placement.PlannerOptions{Discovery: live}), Logger: clustertest.Logger,

@@ -10,18 +10,19 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/membership/status"
 )
 
-// refusalMemory is how long a group is not sent again to a node at which it has stalled because of a refusal. It lets
+// refusalMemory is how long other nodes are preferred to one at which a group has stalled for lack of space. It lets
 // a repair try several such nodes before it returns to the first.
 const refusalMemory = 6 * stallTimeout
 
-// targets records the nodes to which each group is being sent, or which have recently refused it.
+// targets records the nodes to which each group is being sent, or at which it has recently stalled.
 type targets map[cluster.GroupID]map[cluster.NodeID]target
 
 type target struct {
-	// usable is the node's space when the transfer was first seen, and so without most of an incomplete snapshot.
-	usable int64
-	// starved is when the node first lacked space during the transfer, and refused when it last stalled with a refusal.
-	starved, refused time.Time
+	// short is since when the node has had less space than the peer takes. refusing is when it first refused
+	// the transfer, whatever it has accepted since.
+	short, refusing time.Time
+	// stalled is when either had last lasted too long.
+	stalled time.Time
 }
 
 func (t targets) set(group cluster.GroupID, node cluster.NodeID, record target) {
@@ -31,20 +32,18 @@ func (t targets) set(group cluster.GroupID, node cluster.NodeID, record target) 
 	t[group][node] = record
 }
 
-// markStarved marks the nodes as stalled that lack space for an incoming peer, and first did so stallTimeout ago.
+// markStarved marks the nodes as stalled that have had less space than an incoming peer takes for stallTimeout.
 // Such a node refuses the snapshot, and so may never become nearly full. Its own report counts too, because a
-// peer may compress less than DiskBytes assumes.
-//
-// A node forgets its refusal soon after the move is abandoned. So the group is kept away from it for refusalMemory,
-// unless it gains space for the peer.
+// peer may compress less than DiskBytes assumes. It forgets that soon after the move is abandoned, so the
+// group is kept away from it for refusalMemory.
 func (rb *Rebalancer) markStarved(r *placement.Region, snapshot status.GroupSnapshot) {
 	before := rb.targets
 	rb.targets = targets{}
 	for i := range r.Groups {
 		g := &r.Groups[i]
 		for id, t := range before[g.ID] {
-			if time.Since(t.refused) < refusalMemory && usableBytes(snapshot.Disks[id]) <= t.usable+g.DiskBytes() {
-				rb.targets.set(g.ID, id, t)
+			if time.Since(t.stalled) < refusalMemory {
+				rb.targets.set(g.ID, id, target{stalled: t.stalled})
 				g.RefusedBy = append(g.RefusedBy, id)
 			}
 		}
@@ -52,18 +51,35 @@ func (rb *Rebalancer) markStarved(r *placement.Region, snapshot status.GroupSnap
 			if snapshot.HasData(g.ID, id) {
 				continue
 			}
-			disk := snapshot.Disks[id]
-			t := before[g.ID][id]
-			t.usable = cmp.Or(t.usable, usableBytes(disk))
-			refusing := slices.Contains(disk.RefusedSnapshots, g.ID)
-			if refusing || disk.TotalBytes > 0 && usableBytes(disk) < g.DiskBytes() {
-				t.starved = cmp.Or(t.starved, time.Now())
-				r.Stalled[id] = r.Stalled[id] || time.Since(t.starved) >= stallTimeout
+			disk, t := snapshot.Disks[id], before[g.ID][id]
+			var lacking time.Duration
+			if disk.TotalBytes > 0 && usableBytes(disk) < g.DiskBytes() {
+				t.short = cmp.Or(t.short, time.Now())
+				lacking = time.Since(t.short)
+			} else {
+				t.short = time.Time{}
 			}
-			if refusing && r.Stalled[id] {
-				t.refused = time.Now()
+			refusing := slices.Contains(disk.RefusedSnapshots, g.ID)
+			if refusing {
+				t.refusing = cmp.Or(t.refusing, time.Now())
+				lacking = max(lacking, time.Since(t.refusing))
+			}
+			if lacking >= stallTimeout || refusing && r.Stalled[id] {
+				r.Stalled[id], t.stalled = true, time.Now()
 			}
 			rb.targets.set(g.ID, id, t)
+		}
+	}
+}
+
+// forgetStalls lets the groups that have nowhere else to go try the same nodes again, which may have gained space.
+func (t targets) forgetStalls(waits []placement.Wait) {
+	for _, w := range waits {
+		if w.Blocker == placement.NoSpace {
+			for id, record := range t[w.Group] {
+				record.stalled = time.Time{}
+				t[w.Group][id] = record
+			}
 		}
 	}
 }

@@ -94,7 +94,7 @@ func TestMoveToADiskWithoutSpaceIsUndone(t *testing.T) {
 }
 
 // The node accepts each attempt, runs out of space midway, and deletes what it has received.
-func TestMoveThatKeepsRunningOutOfSpaceIsUndoneForGood(t *testing.T) {
+func TestMoveThatKeepsRunningOutOfSpaceIsUndone(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
 		f, peers := drainInProgress(t, c)
 		accepting, refusing := diskWith(9*gibibyte, "roomy"), diskWith(2*gibibyte, "roomy")
@@ -114,38 +114,47 @@ func TestMoveThatKeepsRunningOutOfSpaceIsUndoneForGood(t *testing.T) {
 	})
 }
 
-func TestNodeThatRefusedAGroupIsAvoided(t *testing.T) {
-	for name, test := range map[string]struct {
-		wait   time.Duration
-		usable uint64
-		tried  bool
-	}{
-		"at first":        {0, 9 * gibibyte, false},
-		"later":           {refusalMemory, 9 * gibibyte, true},
-		"with more space": {0, 11 * gibibyte, true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
-				f, peers := drainInProgress(t, c)
-				refusing := diskWith(9*gibibyte, "roomy")
-				refusing.RefusedSnapshots = []cluster.GroupID{1}
-				f.snapshot.Disks["d"] = refusing
-				rb := newRebalancer(c, f)
-				for range 2 {
-					clustertest.Must(t, rb.Rebalance(t.Context(), c.State()))
-					time.Sleep(stallTimeout)
-				}
-				if got := c.State().Groups[1].Peers; !slices.Equal(got, peers) {
-					t.Fatalf("the move was not undone: %v", got)
-				}
-				f.snapshot.Disks["d"], f.snapshot.Settled[1], f.snapshot.Changing, f.snapshot.Members = diskWith(test.usable, "roomy"), true, nil, nil
-				time.Sleep(test.wait)
+func TestRecoveredMoveSurvivesABriefShortage(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
+		f, peers := drainInProgress(t, c)
+		rb := newRebalancer(c, f)
+		for _, usable := range []uint64{gibibyte / 2, 3 * gibibyte / 2, gibibyte / 2} {
+			f.snapshot.Disks["d"] = diskWith(usable, "low")
+			clustertest.Must(t, rb.Rebalance(t.Context(), c.State()))
+			time.Sleep(stallTimeout)
+		}
+		if slices.Equal(c.State().Groups[1].Peers, peers) {
+			t.Error("the move is undone")
+		}
+	})
+}
+
+func TestNodeThatRefusedAGroupIsItsLastResort(t *testing.T) {
+	for _, want := range []cluster.NodeID{"d", "e"} {
+		clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
+			f, peers := drainInProgress(t, c)
+			refusing := diskWith(9*gibibyte, "roomy")
+			refusing.RefusedSnapshots = []cluster.GroupID{1}
+			f.snapshot.Disks["d"] = refusing
+			rb := newRebalancer(c, f)
+			for range 2 {
 				clustertest.Must(t, rb.Rebalance(t.Context(), c.State()))
-				_, tried := c.State().Groups[1].PeerOn("d")
-				if _, other := c.State().Groups[10].PeerOn("d"); tried != test.tried || !other {
-					t.Errorf("the node is the target of the refused group: %v; of the other: %v", tried, other)
-				}
-			})
+				time.Sleep(stallTimeout)
+			}
+			if got := c.State().Groups[1].Peers; !slices.Equal(got, peers) {
+				t.Fatalf("the move was not undone: %v", got)
+			}
+			f.snapshot.Disks["d"], f.snapshot.Settled[1], f.snapshot.Changing, f.snapshot.Members = diskWith(9*gibibyte, "roomy"), true, nil, nil
+			if want == "e" { // it would be the second choice
+				clustertest.Update(t, c, func(x *catalog.Txn) { x.PutNode(&catalog.Node{ID: "e", Zone: "a", Store: "disk-e"}) })
+				f.snapshot.Disks["e"] = diskWith(9*gibibyte, "low")
+			}
+			for range 2 {
+				clustertest.Must(t, rb.Rebalance(t.Context(), c.State()))
+			}
+			if _, ok := c.State().Groups[1].PeerOn(want); !ok {
+				t.Errorf("the group is on %v, want a peer on %s", c.State().Groups[1].Peers, want)
+			}
 		})
 	}
 }
