@@ -43,6 +43,9 @@ type rig struct {
 	table *catalog.Table
 	feed  *feed.Runner
 
+	// linger and commitInterval are set before the region starts.
+	linger, commitInterval time.Duration
+
 	down, unwanted, lowDisk atomic.Bool
 	// fullDisk is the only node whose disk is full, if any.
 	fullDisk atomic.Pointer[node.Node]
@@ -117,6 +120,7 @@ func (r *rig) runOn(list hosted.List) {
 	runner.Handle("test", feed.Handler{
 		Open:   func(context.Context, feed.Source) (feed.Sink, error) { return r, nil },
 		Wanted: func(context.Context, feed.Source) (bool, error) { return !r.unwanted.Load(), nil },
+		Linger: r.linger,
 	})
 	runner.Handle("kept", feed.Handler{Open: func(context.Context, feed.Source) (feed.Sink, error) { return r, nil }, KeepDrained: true})
 	r.feed = runner
@@ -163,6 +167,7 @@ func (r *rig) Deliver(_ context.Context, b *feed.Batch) ([]byte, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.inFlight -= size
+	b.CommitInterval = r.commitInterval
 	r.batches = append(r.batches, *b)
 	return fmt.Append(nil, len(r.batches)-1), nil
 }

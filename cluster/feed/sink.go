@@ -29,7 +29,7 @@ type Batch struct {
 	// Records is in sequence order, and may be empty. Times never decrease for one key, but may
 	// across keys, and may exceed ResolvedMillis.
 	Records []journal.Record
-	// After is the committed cursor, and End the cursor once this batch is committed.
+	// After is the cursor of the previous batch, and End the cursor once this one is committed.
 	After, End journal.Position
 	// SinceMillis is when the consumer was registered. Every later change is delivered or in a gap.
 	SinceMillis int64
@@ -37,7 +37,8 @@ type Batch struct {
 	ResolvedMillis int64
 	// Gap, if set, precedes Records.
 	Gap *Gap
-	// State is what the sink returned for the last committed batch, or else Registration.State.
+	// State is what the sink returned for the batch that ended at After, or else Registration.State. That
+	// batch is committed, unless it had a CommitInterval.
 	State []byte
 	// Inherited marks the first batch of a partition that got the consumer from its parent. The
 	// final batches of all ancestors are committed, and State is the one that the parent had at the split.
@@ -49,6 +50,10 @@ type Batch struct {
 	// Repeat may be set by the sink, to commit only its state and get the records again at once. No
 	// batch that another node has begun can be committed afterwards. It does not end a series of failures.
 	Repeat bool
+	// CommitInterval may be set by a sink to which repeated records do no harm, but not with Repeat. The cursor is then
+	// committed only that long after its last commit, or when a split, a Flush or a full batch needs it. After
+	// an error or a failover, the batches since the last commit are delivered again.
+	CommitInterval time.Duration
 }
 
 // Sink receives the journal of one partition for one consumer, one batch at a time. If it is an
@@ -95,6 +100,8 @@ type Handler struct {
 	// Linger, if set, delivers any record once that much time has passed since the previous batch.
 	// Such a sink measures its own lag, because Interval then only says how often it idles.
 	Linger time.Duration
+	// Aligned ends the Linger at the next multiple of it instead, so that all partitions deliver together.
+	Aligned bool
 	// MemoryBytes, if set, is a budget of the kind's own, so that slow sinks of other kinds cannot
 	// delay it. Its number of concurrent deliveries is not limited.
 	MemoryBytes int64

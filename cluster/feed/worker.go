@@ -46,6 +46,10 @@ type worker struct {
 	repeated bool
 	// due is when the next batch is delivered, however small, and last when the previous one was.
 	due, last time.Time
+	// pending is what the sink has taken beyond the committed cursor, if anything.
+	pending *delivered
+	// committed is when the worker last began to commit the cursor.
+	committed time.Time
 }
 
 // Run implements Worker.
@@ -71,13 +75,14 @@ func (w *worker) Run(ctx context.Context) {
 			w.runner.logger(&w.registration).Warn("journal delivery failed, will retry", "error", err)
 		}
 		w.kind.failures.Add(1)
-		if w.due = (time.Time{}); !retry.Sleep(ctx) {
+		w.due, w.committed, w.pending = time.Time{}, time.Time{}, nil // it resumes like another node would
+		if !retry.Sleep(ctx) {
 			return
 		}
 	}
 }
 
-// step waits until a batch is due, delivers it and commits the cursor.
+// step waits until a batch is due, delivers it, and commits the cursor unless that can wait.
 func (w *worker) step(ctx context.Context) error {
 	if _, c, err := w.current(); err == nil && c.Drained {
 		return w.finish(ctx)
@@ -95,7 +100,7 @@ func (w *worker) step(ctx context.Context) error {
 	}
 	w.last = time.Now()
 	w.due = w.last.Add(w.kind.Interval)
-	if s, c, err := w.current(); err == nil && s.Backlog(c) < w.kind.BatchBytes {
+	if s, c, err := w.position(); err == nil && s.Backlog(c) < w.kind.BatchBytes {
 		w.due = w.last.Add(untilPhase(uint64(w.peer.ID()), w.last, w.kind.Interval))
 	}
 	if w.node.Now().UnixMilli()-w.peer.Machine().Journal().Resolved > tickAfter.Milliseconds() {
@@ -103,15 +108,10 @@ func (w *worker) step(ctx context.Context) error {
 			return err
 		}
 	}
-	advance, records, err := w.deliver(ctx)
-	if err != nil {
+	if err := w.deliver(ctx); err != nil {
 		return err
 	}
-	applied, err := w.moveCursor(ctx, advance)
-	if applied {
-		w.kind.records.Add(uint64(records))
-	}
-	return err
+	return w.commitIfDue(ctx)
 }
 
 // untilPhase returns the time until a partition's next turn, which is at most interval. Each partition has its
@@ -122,15 +122,6 @@ func untilPhase(group uint64, now time.Time, interval time.Duration) time.Durati
 		return interval
 	}
 	return wait
-}
-
-// current returns the journal and the consumer at the local peer.
-func (w *worker) current() (*journal.State, *journal.Consumer, error) {
-	s := w.peer.Machine().Journal()
-	if c := s.Consumer(w.region, w.name); c != nil && c.Since == w.since {
-		return s, c, nil
-	}
-	return nil, nil, errFinished
 }
 
 func (w *worker) open(ctx context.Context) error {
@@ -149,9 +140,12 @@ func (w *worker) awaitBatch(ctx context.Context) error {
 		if w.kind.BatchBytes < machine.JournalSignalBytes || w.kind.Linger > 0 {
 			changed = w.peer.Machine().Changed()
 		}
-		s, c, err := w.current()
+		if err := w.commitIfDue(ctx); err != nil {
+			return err
+		}
+		s, c, err := w.position()
 		if err == nil && w.kind.Linger > 0 && s.Backlog(c) > 0 {
-			w.dueBy(w.last.Add(w.kind.Linger))
+			w.dueBy(w.lingersUntil())
 		}
 		if err != nil || w.batchDue(s, c) {
 			return err
@@ -165,10 +159,21 @@ func (w *worker) awaitBatch(ctx context.Context) error {
 			}
 			continue
 		}
-		if !loop.Wait(ctx, time.Until(w.due), changed) {
+		wait := time.Until(w.due)
+		if w.pending != nil {
+			wait = min(wait, time.Until(w.pending.commitBy))
+		}
+		if !loop.Wait(ctx, wait, changed) {
 			return context.Cause(ctx)
 		}
 	}
+}
+
+func (w *worker) lingersUntil() time.Time {
+	if w.kind.Aligned && !w.last.IsZero() {
+		return w.last.Add(w.kind.Linger - time.Duration(w.last.UnixNano())%w.kind.Linger)
+	}
+	return w.last.Add(w.kind.Linger)
 }
 
 func (w *worker) dueBy(t time.Time) {
@@ -181,21 +186,25 @@ func (w *worker) batchDue(s *journal.State, c *journal.Consumer) bool {
 	if s.Retired() { // the children are waiting
 		return true
 	}
+	return w.hasFullBatch(s, c) || c.Gap != command.NoGap || c.Resolved < c.Flush && c.Flush <= s.Resolved || !time.Now().Before(w.due)
+}
+
+func (w *worker) hasFullBatch(s *journal.State, c *journal.Consumer) bool {
 	enough := min(w.kind.BatchBytes, int64(c.MaxBacklog/4)+1)
 	if _, spaceState := w.runner.opts.Space(); spaceState >= engine.Low {
 		enough = min(enough, lowDiskBatchBytes)
 	}
-	return s.Backlog(c) >= enough || c.Gap != command.NoGap || c.Resolved < c.Flush && c.Flush <= s.Resolved || !time.Now().Before(w.due)
+	return s.Backlog(c) >= enough
 }
 
-// deliver passes the next batch to the sink, and returns the request that commits it.
-func (w *worker) deliver(ctx context.Context) (advance command.JournalRequest, records int, err error) {
-	s, c, err := w.current()
+// deliver passes the next batch to the sink, and leaves it pending.
+func (w *worker) deliver(ctx context.Context) error {
+	s, c, err := w.position()
 	if err != nil {
-		return advance, 0, err
+		return err
 	}
 	if c.Drained { // another node has committed the final batch
-		return advance, 0, errFinished
+		return errFinished
 	}
 	size := min(s.Backlog(c), max(w.kind.BatchBytes, limits.MaxJournalBlockBytes))
 	if w.kind.MemoryBytes == 0 {
@@ -207,19 +216,19 @@ func (w *worker) deliver(ctx context.Context) (advance command.JournalRequest, r
 		cancel()
 	}
 	if err := w.kind.memory.Acquire(ctx, size); err != nil {
-		return advance, 0, err
+		return err
 	}
 	defer w.kind.memory.Release(size)
 	page, err := w.peer.Machine().ReadJournal(s, c.Cursor, w.kind.BatchBytes)
 	if err != nil {
-		return advance, 0, err
+		return err
 	}
 	b := Batch{
 		Records: page.Records, After: s.Position(c.Cursor.Seq), End: s.Position(page.End.Seq),
 		SinceMillis: c.Since, ResolvedMillis: max(page.Resolved, c.Resolved), Gap: gapOf(c), State: slices.Clone(c.State),
 		Inherited: c.Inherited, Final: s.Retired() && page.End == s.End,
 	}
-	advance = command.JournalRequest{Op: command.JournalAdvance, Revision: c.Revision, Cursor: page.End, Epoch: b.End.Epoch, Millis: b.ResolvedMillis}
+	advance := command.JournalRequest{Op: command.JournalAdvance, Revision: c.Revision, Cursor: page.End, Epoch: b.End.Epoch, Millis: b.ResolvedMillis}
 	if b.Final {
 		advance.Op = command.JournalFinish
 	}
@@ -235,12 +244,20 @@ func (w *worker) deliver(ctx context.Context) (advance command.JournalRequest, r
 	if b.NextWithin > 0 {
 		w.dueBy(time.Now().Add(b.NextWithin))
 	}
+	records := len(page.Records)
 	if w.repeated = b.Repeat; b.Repeat {
 		w.due = time.Time{}
 		advance.Op, advance.Cursor, advance.Epoch, advance.Millis = command.JournalAdvance, c.Cursor, b.After.Epoch, c.Resolved
-		return advance, 0, err
+		records = 0
 	}
-	return advance, len(page.Records), err
+	if err != nil {
+		return err
+	}
+	if w.pending != nil && w.pending.advance.Revision == c.Revision {
+		records += w.pending.records
+	}
+	w.pending = &delivered{advance: advance, records: records, commitBy: w.committed.Add(b.CommitInterval)}
+	return nil
 }
 
 // tick advances the resolved time of an idle partition.
@@ -256,15 +273,6 @@ func (w *worker) tick(ctx context.Context) error {
 		return err
 	}
 	return w.awaitLocal(ctx, func(s *journal.State, _ *journal.Consumer) bool { return s.Resolved >= reply.Resolved })
-}
-
-// moveCursor executes a compare-and-set. Whether it wins or loses, the cursor has then moved.
-func (w *worker) moveCursor(ctx context.Context, req command.JournalRequest) (applied bool, err error) {
-	reply, err := w.execute(ctx, req)
-	if err != nil {
-		return false, fmt.Errorf("commit cursor: %w", err)
-	}
-	return reply.Applied, w.awaitLocal(ctx, func(_ *journal.State, c *journal.Consumer) bool { return c.Revision > req.Revision })
 }
 
 // awaitLocal waits until the local peer, which may be a follower, has applied a command.

@@ -29,8 +29,11 @@ const (
 	pollInterval = time.Second
 	// requestTimeout bounds a change of the catalog, or a delivery.
 	requestTimeout = 5 * time.Second
-	// linger is the least time between two deliveries of a partition. It trades lag for batching.
-	linger = 20 * time.Millisecond
+	// linger is how often a busy partition delivers. All do so together, so that their updates share the
+	// index's Raft entries. It trades lag for batching.
+	linger = 50 * time.Millisecond
+	// commitInterval is how often a busy partition commits its cursor, which takes a Raft entry.
+	commitInterval = time.Second
 	// maxScans is how many partitions a node backfills at a time.
 	maxScans = 2
 	// fanOut is how many requests to other partitions a task has in flight.
@@ -75,7 +78,7 @@ func New(o Options) *Service {
 	s := &Service{opts: o, node: o.Node, groups: nodeGroups{o.Node}, scans: semaphore.NewWeighted(maxScans)}
 	o.Feed.Handle(consumerKind, feed.Handler{
 		Open: s.openSink, Wanted: s.consumerWanted,
-		Linger: linger, Interval: time.Hour, BatchBytes: updateBytes, MemoryBytes: 64 * updateBytes,
+		Linger: linger, Aligned: true, Interval: time.Hour, BatchBytes: updateBytes, MemoryBytes: 64 * updateBytes,
 	})
 	return s
 }

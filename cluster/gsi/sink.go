@@ -123,6 +123,8 @@ func (k *sink) deliver(ctx context.Context, x partitionedIndex, b *feed.Batch) (
 	backfilling := !done.backfilled && !head.Retired() && x.Phase != catalog.IndexDeleting
 	if backfilling {
 		b.NextWithin = pollInterval/10 + rand.N(pollInterval)
+	} else {
+		b.CommitInterval = commitInterval
 	}
 	// Changes are delivered while the peer is not admitted. The node reports a mismatch as a finding.
 	if backfilling && !time.Now().Before(k.nextScan) && k.node.AdmitBackfill(peer.Machine()) != nil {
