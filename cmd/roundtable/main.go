@@ -20,7 +20,6 @@ func main() {
 	// it starts must not end of it.
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP)
-	setSlack(false)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := execute(ctx, root(hangups), os.Args); err != nil {

@@ -2,11 +2,10 @@ package main
 
 import "time"
 
-// A node that is all but idle rests: Go uses one processor, and timers may be
-// late. With more processors, Go wakes a thread for each goroutine that becomes
-// ready, to see whether there is more to do, and on a node whose groups only exchange
-// heartbeats there never is. The two save a third of what such a node takes. It ends
-// as soon as there is work: until then a request may wait for another's long one.
+// A node that is all but idle rests: Go uses one processor. With more, Go wakes a thread
+// for each goroutine that becomes ready, to see whether there is more to do, and on a node
+// whose groups only exchange heartbeats there never is. The rest ends as soon as there is
+// work: until then a request may wait for another's long one.
 const (
 	// restBelow is the share of a processor below which a node has nothing to do,
 	// if it stays so for restAfter.
@@ -19,8 +18,7 @@ const (
 	wakeAfter = 500 * time.Millisecond
 	saturated = 0.6
 	lookEvery = 100 * time.Millisecond
-	// surveyEvery is how often new threads and another limit of processors are looked
-	// for.
+	// surveyEvery is how often another limit of processors is looked for.
 	surveyEvery = 10 * time.Second
 )
 
@@ -64,7 +62,6 @@ func (p *processors) watch(stop <-chan struct{}) {
 		resting := r.look(now.Sub(at), used-before)
 		p.setResting(resting)
 		if resting != was || now.Sub(surveyAt) >= surveyEvery {
-			setSlack(resting)
 			p.follow()
 			surveyAt = now
 		}

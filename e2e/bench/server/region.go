@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -104,10 +105,18 @@ func (r *Region) AddArguments(arguments ...string) {
 // startPatience is how long a region may take to be ready.
 const startPatience = 2 * time.Minute
 
+// withoutPrivileges returns the command that takes root's capabilities from a node, as the unit and the chart do.
+func withoutPrivileges() []string {
+	if runtime.GOOS != "linux" || os.Geteuid() != 0 {
+		return nil
+	}
+	return []string{"setpriv", "--bounding-set=-all", "--inh-caps=-all", "--no-new-privs"}
+}
+
 // Launch starts all nodes without waiting for them.
 func (r *Region) Launch() error {
 	for _, n := range r.Nodes {
-		p, err := local.Start(n.binary, n.log, "env", slices.Concat(n.environment, []string{n.binary}, n.arguments)...)
+		p, err := local.Start(n.binary, n.log, "env", slices.Concat(n.environment, withoutPrivileges(), []string{n.binary}, n.arguments)...)
 		if err != nil {
 			return err
 		}
