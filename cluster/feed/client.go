@@ -64,7 +64,7 @@ type Status struct {
 	// to other partitions. The fields below are then zero.
 	Registered bool
 	OldImages  bool
-	// Cursor is the last record delivered, and Head the last one written.
+	// Cursor is the last record committed, and Head the last one written.
 	Cursor, Head journal.Position
 	// State, SinceMillis and ResolvedMillis are those of the last committed batch.
 	State                       []byte

@@ -25,6 +25,9 @@ const (
 	switchGrace = 3 * time.Second
 	// auditInterval is the time between audits while no node restarts.
 	auditInterval = 10 * time.Minute
+	// secondAuditAfter follows the audit after a restart, which misses the receipts that sources have yet to commit.
+	// A delivery can delay their commit.
+	secondAuditAfter = 2 * requestTimeout
 	// samplePages is how many pages of each partition are verified before the switch.
 	samplePages = 10
 	// percentStep limits the catalog changes that report progress.
@@ -137,7 +140,11 @@ func (m *migration) auditIfDue(ctx context.Context, state *catalog.State, x part
 	if err := m.audit(ctx, x); err != nil {
 		return fmt.Errorf("audit: %w", err)
 	}
-	m.audited, m.nextAudit = nodes, time.Now().Add(auditInterval)
+	next := auditInterval
+	if !maps.Equal(nodes, m.audited) {
+		next = secondAuditAfter
+	}
+	m.audited, m.nextAudit = nodes, time.Now().Add(next)
 	return nil
 }
 
