@@ -88,7 +88,8 @@ func (l *lab) startDev(ctx context.Context, dir string) (*server.Process, string
 	if err != nil {
 		return nil, "", err
 	}
-	p, err := server.Start(filepath.Join(dir, "dev.log"), l.binary, "dev", "--port", port, "--data", filepath.Join(dir, "data"))
+	command := append(server.WithoutPrivileges(), l.binary, "dev", "--port", port, "--data", filepath.Join(dir, "data"))
+	p, err := server.Start(filepath.Join(dir, "dev.log"), command[0], command[1:]...)
 	if err != nil {
 		return nil, "", err
 	}

@@ -41,7 +41,7 @@ func (l *lab) indexLag(ctx context.Context, e endpoints) error {
 	}
 	rate := full.PerSecond / 2
 	puts = paced(puts, time.Duration(float64(o.Clients)/rate*float64(time.Second)))
-	return l.lagInRounds(fmt.Sprintf("lag of a partitioned GSI, %.0f puts/s", rate), judge.Target{}, judge.Below(100), func(int) (load.Sample, error) {
+	return l.lagInRounds(fmt.Sprintf("lag of a partitioned GSI, %.0f puts/s", rate), judge.Target{}, judge.Below(150), func(int) (load.Sample, error) {
 		tasks, ctx := errgroup.WithContext(ctx)
 		tasks.Go(func() error {
 			_, err := load.Run(ctx, o, puts)

@@ -105,18 +105,19 @@ func (r *Region) AddArguments(arguments ...string) {
 // startPatience is how long a region may take to be ready.
 const startPatience = 2 * time.Minute
 
-// withoutPrivileges returns the command that takes root's capabilities from a node, as the unit and the chart do.
-func withoutPrivileges() []string {
+// WithoutPrivileges returns the command that takes root's capabilities from a node, as the unit and the chart do.
+// The node keeps its access to files, because under sudo its data may be in another user's home.
+func WithoutPrivileges() []string {
 	if runtime.GOOS != "linux" || os.Geteuid() != 0 {
 		return nil
 	}
-	return []string{"setpriv", "--bounding-set=-all", "--inh-caps=-all", "--no-new-privs"}
+	return []string{"setpriv", "--bounding-set=-all,+dac_override", "--inh-caps=-all", "--no-new-privs"}
 }
 
 // Launch starts all nodes without waiting for them.
 func (r *Region) Launch() error {
 	for _, n := range r.Nodes {
-		p, err := local.Start(n.binary, n.log, "env", slices.Concat(n.environment, withoutPrivileges(), []string{n.binary}, n.arguments)...)
+		p, err := local.Start(n.binary, n.log, "env", slices.Concat(n.environment, WithoutPrivileges(), []string{n.binary}, n.arguments)...)
 		if err != nil {
 			return err
 		}
