@@ -43,8 +43,6 @@ const (
 	storeSamples, tableSamples = 256, 32
 	// The estimate is renewed once 1/estimateShare of the store may have changed.
 	estimateShare = 32
-	// An idle store is compacted if 1/idleGarbageShare of it is garbage.
-	idleGarbageShare = 7
 )
 
 // leastGarbage is the least amount of overwritten versions that is worth a round.

@@ -85,6 +85,27 @@ func TestIdleStoreReclaimsOverwrites(t *testing.T) {
 	}
 }
 
+func TestIdleStoreKeepsLessThanATenthOfGarbage(t *testing.T) {
+	const keys, size = 5000, 8000
+	for overwritten, reclaims := range map[int]bool{keys / 7: true, keys / 12: false} {
+		dir := t.TempDir()
+		synctest.Test(t, func(t *testing.T) {
+			e := openOn(t, newDisk(1<<40), Options{Dir: dir, Sync: skipSync, baseLevel: 4 << 20})
+			defer mustClose(t, e)
+			putEvery(t, e, keys, 1, size)
+			idle(t, e)
+			putEvery(t, e, overwritten, 1, size)
+			if err := e.reclaimer.flushMemtable(); err != nil {
+				t.Fatal(err)
+			}
+			idle(t, e)
+			if e.reclaimer.hadFull != reclaims || reclaims && e.Stats().Bytes > keys*size*21/20 {
+				t.Errorf("%d of %d keys overwritten: full round %v, %+v", overwritten, keys, e.reclaimer.hadFull, e.Stats())
+			}
+		})
+	}
+}
+
 func TestBusyStoreReclaimsShrunkItems(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {

@@ -64,7 +64,7 @@ type reclaimer struct {
 
 const (
 	// A round may rewrite the whole store, so it requires deletions of leastReclaim bytes and, unless
-	// space is low, of 1/reclaimShare of the store.
+	// space is low, of 1/reclaimShare of the store. A full round requires that share of garbage.
 	reclaimShare = 10
 	// idleBytes is the most that an idle store flushes between two checkpoints.
 	idleBytes = 1 << 20
@@ -148,7 +148,7 @@ func (r *reclaimer) roundDue(tight bool) bool {
 func (r *reclaimer) fullRoundDue(tight bool) bool {
 	size := r.estimator.size()
 	garbage := r.estimator.garbage(size)
-	if garbage < max(leastGarbage, size/idleGarbageShare) {
+	if garbage < max(leastGarbage, size/reclaimShare) {
 		return false
 	}
 	// Garbage that the last round could not free must not start one round after another.
