@@ -12,7 +12,7 @@ import (
 
 // index-queries: on 64 partitions, a query for one item takes at most 1.5 times the CPU time that it
 // takes on one partition for an LSI, and twice for a partitioned GSI. At half load that GSI lags
-// by less than 100 ms (p99).
+// by less than 150 ms (p99).
 
 const (
 	manyPartitions    = 64
