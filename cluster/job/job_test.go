@@ -271,18 +271,20 @@ func TestJobsShareSlots(t *testing.T) {
 // Only node a has clients, but a task on any node loads it.
 func TestJobsSlowDownBesideClients(t *testing.T) {
 	run(t, func(t *testing.T, f *fixture) {
-		f.startCounting(threeNodes, 3, 100, 20*time.Millisecond)
+		// The tasks fill every slot. Fewer would go to the nodes that report their capacity first.
+		const tasks, steps = 3 * concurrency, 100 / concurrency
+		f.startCounting(threeNodes, tasks, steps, 20*time.Millisecond)
 		for _, busy := range []bool{false, true, false} {
 			f.busy.Store(busy)
 			time.Sleep(2 * time.Second)
 			before := f.managers["c"].Stats().Throttled
 			id := time.Now().String()
 			f.submit(id)
-			f.wantCounted(id, 3, 100)
-			// The node's task works for two seconds, which is an eighth of the time.
-			paused := f.managers["c"].Stats().Throttled - before
+			f.wantCounted(id, tasks, steps)
+			// Together the node's tasks work for two seconds, which is an eighth of the time.
+			paused := (f.managers["c"].Stats().Throttled - before) / concurrency
 			if busy && (paused < 8*time.Second || paused > 16*time.Second) || !busy && paused > 0 {
-				t.Errorf("clients: %t; node c paused for %v", busy, paused)
+				t.Errorf("clients: %t; each task of node c paused for %v", busy, paused)
 			}
 		}
 	})
