@@ -51,6 +51,10 @@ type table struct {
 	guaranteed bucket
 	busiest    bool
 
+	shedding shedding
+	// queuedReplacements counts the waiting requests of the connections that are shed.
+	queuedReplacements int
+
 	writes bucket
 
 	scans     slots
