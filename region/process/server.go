@@ -266,7 +266,7 @@ func newHandlers(o ServerOptions) (public, inProcess http.Handler, err error) {
 		return nil, nil, fmt.Errorf("server: %w", err)
 	}
 	wire := awsjson.Options{
-		Targets: items.WithShedding(targets), Region: o.Region, Authenticate: o.Authenticate, Plausible: o.Plausible, Shares: o.Shares, Logger: o.Logger,
+		Targets: targets, Region: o.Region, Authenticate: o.Authenticate, Plausible: o.Plausible, Shares: o.Shares, Logger: o.Logger,
 		Audit: auditing(o, guard, "", func(r *awsjson.Request) bool { return audited[r.Target] }),
 	}
 	warnOfMisdirectedChanges(o, &wire, audited)

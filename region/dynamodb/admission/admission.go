@@ -34,15 +34,12 @@ func (r Rejection) Error() string { return "overloaded: " + string(r) }
 // Work describes a request.
 type Work struct {
 	// Table is the ID of an existing table.
-	Table  string
-	Client Client
+	Table string
 	// Reads and Writes count items. Bytes is the size of the request.
 	Reads, Writes, Bytes int
 	// Grows is set for writes other than deletions, which must work on a full disk.
 	Grows bool
 	Scan  bool
-	// Sheddable says that the request has passed Shed.
-	Sheddable bool
 }
 
 // Costs are in units of one small read.
@@ -75,17 +72,14 @@ type Options struct {
 	Pressure func(tables []string) map[string]Pressure
 	// Disconnected reports whether the client of a request has closed its connection.
 	Disconnected func(context.Context) bool
-	// Connected returns when that connection was opened, or the zero time if a timeout would not close it.
-	// It is called only after many disconnects.
-	Connected func(context.Context) time.Time
 }
 
 // Controller is the admission controller of a node. It is safe for concurrent use, and limits
 // nothing unless Run is running.
 type Controller struct {
-	opts             Options
-	wake             chan struct{}
-	contended, sheds atomic.Bool
+	opts      Options
+	wake      chan struct{}
+	contended atomic.Bool
 
 	mu     sync.Mutex
 	tables map[string]*table
@@ -116,9 +110,8 @@ type Ticket struct {
 	cost  float64
 	lease lease
 	scan  bool
-	// ctx and client are the request's, and oldestOf is from its pass.
+	// ctx is the request's, and oldestOf is from its pass.
 	ctx      context.Context
-	client   Client
 	oldestOf *queue
 }
 
@@ -133,7 +126,6 @@ func (c *Controller) Admit(ctx context.Context, w Work) (Ticket, error) {
 		c.noteLoadLocked()
 	}
 	if gone {
-		c.noteTimeoutLocked(ctx, t, w.Client)
 		return Ticket{}, c.rejectLocked(requestGate)
 	}
 	var write pass
@@ -142,18 +134,11 @@ func (c *Controller) Admit(ctx context.Context, w Work) (Ticket, error) {
 			return Ticket{}, c.rejectLocked(writeGate)
 		}
 	}
-	if w.Sheddable && c.isReplacementLocked(ctx, t, w.Client) {
-		t.queuedReplacements++
-		defer func() { t.queuedReplacements-- }()
-	}
 	p := c.passLocked(ctx, t, requestGate, cost)
-	if p.verdict == abandoned {
-		c.noteTimeoutLocked(ctx, t, w.Client)
-	}
 	if p.verdict != admitted {
 		return Ticket{}, c.rejectLocked(requestGate)
 	}
-	return Ticket{table: t, cost: cost, lease: p.lease, scan: w.Scan, ctx: ctx, client: w.Client, oldestOf: cmp.Or(write.oldestOf, p.oldestOf)}, nil
+	return Ticket{table: t, cost: cost, lease: p.lease, scan: w.Scan, ctx: ctx, oldestOf: cmp.Or(write.oldestOf, p.oldestOf)}, nil
 }
 
 // Release ends a request before its context ends, and makes its ticket the zero value.
@@ -167,9 +152,6 @@ func (c *Controller) Release(k *Ticket) {
 	defer c.mu.Unlock()
 	if tooLate && len(k.oldestOf.waiters) > 0 {
 		k.oldestOf.newest += newestPerLoss
-	}
-	if tooLate && k.oldestOf == &t.queues[requestGate] {
-		c.noteTimeoutLocked(k.ctx, t, k.client)
 	}
 	t.requests.release(k.lease)
 	t.completed.add(1)

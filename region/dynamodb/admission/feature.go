@@ -47,8 +47,7 @@ func Feature(enabled bool, m Machine, memory, connections Shortage) service.Feat
 		peers := &signals{env: env, machine: m, received: map[cluster.NodeID]signal{}}
 		env.TableDebt = func(id string) float64 { return peers.pressure([]string{id})[id].Debt }
 		c := New(Options{
-			CPUs: m.CPUs, MaxWait: m.MaxWait, Busy: m.busy(), Pressure: peers.pressure,
-			Disconnected: httpserve.Disconnected, Connected: httpserve.Connected,
+			CPUs: m.CPUs, MaxWait: m.MaxWait, Busy: m.busy(), Pressure: peers.pressure, Disconnected: httpserve.Disconnected,
 		})
 		r := &resources{controller: c, watches: map[Resource]*watch{
 			Memory: {read: memory}, Connections: {read: connections},

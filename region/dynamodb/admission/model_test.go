@@ -26,10 +26,7 @@ type model struct {
 	samples       int
 }
 
-type (
-	timeoutKey   struct{}
-	connectedKey struct{}
-)
+type timeoutKey struct{}
 
 func simulate(t *testing.T, name string, test func(*model)) {
 	t.Run(name, func(t *testing.T) {
@@ -45,10 +42,6 @@ func simulate(t *testing.T, name string, test func(*model)) {
 				Disconnected: func(ctx context.Context) bool {
 					at, ok := ctx.Value(timeoutKey{}).(time.Time)
 					return ok && time.Now().After(at)
-				},
-				Connected: func(ctx context.Context) time.Time {
-					at, _ := ctx.Value(connectedKey{}).(time.Time)
-					return at
 				},
 			})
 			go m.Controller.Run(t.Context())
@@ -81,12 +74,11 @@ func (m *model) checkIdle() {
 	time.Sleep(time.Minute)
 	m.locked(func() { m.expect(m.samples == 0, "samples on an idle node", m.samples) })
 	m.expect(!m.Contended() && !m.Shedding(), "contended, shedding", m.Contended(), m.Shedding())
-	m.expect(!m.MayShed(), "may shed")
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.expect(len(m.backlog) == 0, "backlog", len(m.backlog))
 	for id, t := range m.tables {
-		m.expect(t.requests.held() == 0 && t.scans.held() == 0 && t.queuedReplacements == 0, "slots are left", id)
+		m.expect(t.requests.held() == 0 && t.scans.held() == 0, "slots are left", id)
 	}
 }
 
@@ -114,13 +106,9 @@ type load struct {
 	scan               bool
 	// wait is spent without the CPU.
 	wait, timeout time.Duration
-	// pool makes the requests use connections, and close those that time out. They can then be shed.
-	pool   *pool
-	client Client
 
 	latencies                      []time.Duration
 	rejected, lateRejected, queued int
-	shed, lateTimeouts             int
 }
 
 const warmUp, measured = 4 * time.Second, 4 * time.Second
@@ -158,26 +146,7 @@ func (m *model) request(l *load, from time.Time) {
 	if l.timeout > 0 {
 		ctx = context.WithValue(ctx, timeoutKey{}, began.Add(l.timeout))
 	}
-	if l.pool != nil {
-		var connected time.Time
-		m.locked(func() { connected = l.pool.take() })
-		ctx = context.WithValue(ctx, connectedKey{}, connected)
-		defer m.locked(func() {
-			if !m.opts.Disconnected(ctx) {
-				l.pool.idle = append(l.pool.idle, connected)
-			} else if began.After(from) {
-				l.lateTimeouts++
-			}
-		})
-		if items == 1 && m.MayShed() && m.Shed(ctx, l.table, l.client) {
-			m.locked(func() { l.shed++ })
-			if l.clients > 0 {
-				time.Sleep(50 * ms) // an SDK's backoff
-			}
-			return
-		}
-	}
-	ticket, err := m.Admit(ctx, Work{Table: l.table, Client: l.client, Sheddable: items == 1, Writes: items, Grows: !l.scan, Scan: l.scan})
+	ticket, err := m.Admit(ctx, Work{Table: l.table, Writes: items, Grows: !l.scan, Scan: l.scan})
 	queued := time.Since(began) > 0
 	var scan *Scan
 	if err == nil && l.scan {

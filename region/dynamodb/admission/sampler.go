@@ -191,14 +191,12 @@ func (c *Controller) adjust(elapsed time.Duration, age bool, pressure map[string
 	n, short := c.measureLocked(elapsed), c.shortTablesLocked()
 	if c.sampleUntil <= c.now {
 		for _, t := range c.tables {
-			*t = table{requests: t.requests, scans: t.scans, scanSlots: n.cpus, lastUsed: t.lastUsed, queuedReplacements: t.queuedReplacements}
+			*t = table{requests: t.requests, scans: t.scans, scanSlots: n.cpus, lastUsed: t.lastUsed}
 		}
 		c.busy = 0
 		c.contended.Store(false)
-		c.sheds.Store(false)
 		return false
 	}
-	sheds := false
 	for id, t := range c.tables {
 		p := pressure[id]
 		p.Busy = max(p.Busy, c.busy)
@@ -206,13 +204,11 @@ func (c *Controller) adjust(elapsed time.Duration, age bool, pressure map[string
 		t.adjustLimit(p, n)
 		t.adjustWrites(p.Debt, c.peakWrites)
 		t.adjustScans(p, n)
-		sheds = t.shedding.adjust(c.now, n.cpus) || sheds
 		if age {
 			t.requests.age()
 			t.scans.age()
 		}
 	}
-	c.sheds.Store(sheds)
 	return true
 }
 

@@ -51,10 +51,6 @@ type table struct {
 	guaranteed bucket
 	busiest    bool
 
-	shedding shedding
-	// queuedReplacements counts the waiting requests of the connections that are shed.
-	queuedReplacements int
-
 	writes bucket
 
 	scans     slots

@@ -66,8 +66,6 @@ func (a *apiCall) enter() (err error) {
 		return nil
 	}
 	d.entered, d.work.Table, d.work.Bytes = true, d.table.ID, len(a.request.Body)
-	d.work.Client = clientOf(a.request)
-	_, d.work.Sheddable = sheddable[a.request.Operation]
 	wait := trace.BeginWait(a.ctx, trace.Admission)
 	if d.ticket, err = a.Admission.Admit(a.ctx, d.work); err == nil {
 		wait.End(nil)

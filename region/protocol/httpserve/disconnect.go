@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"net"
 	"syscall"
-	"time"
 )
 
 // Disconnected reports whether a request has ended, or its client has closed the connection or the
@@ -21,15 +20,6 @@ func Disconnected(ctx context.Context) bool {
 	}
 	r.conn.server.timeouts.addWasted(r.conn.template.RemoteAddr)
 	return true
-}
-
-// Connected returns when the connection of a request was accepted. It is zero for the requests that net/http serves,
-// such as those of HTTP/2.
-func Connected(ctx context.Context) time.Time {
-	if r, ok := ctx.Value(requestKey{}).(*requestContext); ok {
-		return r.conn.accepted
-	}
-	return time.Time{}
 }
 
 func closedByPeer(conn net.Conn) (closed bool) {
