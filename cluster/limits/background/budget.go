@@ -53,8 +53,6 @@ const (
 	lateCredit = 30 * time.Millisecond
 	// burstCredit lets a small job finish without a pause.
 	burstCredit = 800 * time.Millisecond
-	// stepCredit pays for no step, so that those of a backfill never run back to back.
-	stepCredit = 2 * time.Millisecond
 	// urgencyLasts is how long a class stays urgent after its urgent work has resumed.
 	urgencyLasts = time.Second
 )
@@ -87,7 +85,7 @@ var classes = [classCount]struct {
 	Compaction: {name: "compaction", credit: lateCredit},
 	Integrity:  {name: "integrity", credit: lateCredit},
 	Jobs:       {name: "jobs", credit: burstCredit},
-	Indexes:    {name: "indexes", credit: stepCredit},
+	Indexes:    {name: "indexes", credit: burstCredit},
 	Expiry:     {name: "expiry", credit: lateCredit},
 	Tombstones: {name: "tombstones", credit: lateCredit},
 	Vectors:    {name: "vectors", credit: burstCredit},
@@ -98,8 +96,6 @@ var classes = [classCount]struct {
 // A nil Budget limits nothing.
 type Budget struct {
 	cpus float64
-	// turns is a semaphore: see AwaitTurn.
-	turns chan struct{}
 
 	mu       sync.Mutex
 	bounds   func() Bounds
@@ -146,8 +142,7 @@ func NewBudget(o Options) *Budget {
 		o.CPUs = max(loop.CPUs(), minCPUs)
 	}
 	c := clients{requests: o.Requests, requestTime: o.RequestTime, sampled: time.Now()}
-	turns := make(chan struct{}, max(1, o.CPUs/cpusPerTurn))
-	return &Budget{cpus: float64(o.CPUs), turns: turns, bounds: defaultBounds, clients: c, idle: idleTime{ceiling: noLimit}}
+	return &Budget{cpus: float64(o.CPUs), bounds: defaultBounds, clients: c, idle: idleTime{ceiling: noLimit}}
 }
 
 // Start returns a function for one goroutine to call between slices of work, each of which is charged

@@ -179,13 +179,6 @@ func (w *worker) takeTurn(ctx context.Context, t task, at *turn) (more bool, err
 	}
 	if at.behind.IsZero() {
 		at.behind = began
-	} else if paced && t.class == background.Indexes && !w.opts.CrossRegion { // a first step may find no work
-		end, ok := w.opts.Budget.AwaitTurn(ctx, recheckEvery)
-		if !ok {
-			return true, nil
-		}
-		defer end()
-		began = time.Now()
 	}
 	late := 0.0
 	if t.class == background.Expiry {
