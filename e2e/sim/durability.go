@@ -17,7 +17,7 @@ const (
 	OneVoterPerRegion = "a group has one voter per region"
 )
 
-// traceable turns an operation's tag into one that tagPattern finds in the bytes of a log.
+// traceable turns an operation's tag into one that tagPattern finds in the commands of a log.
 func traceable(tag string) string { return "<write " + tag + ">" }
 
 var tagPattern = regexp.MustCompile(`<write [a-z0-9.-]+>`)
@@ -74,6 +74,7 @@ type observedFile struct {
 	process *Process
 
 	mu       sync.Mutex
+	tags     tagReader
 	unsynced []string
 }
 
@@ -81,9 +82,7 @@ func (f *observedFile) WriteAt(b []byte, at int64) (int, error) {
 	n, err := f.File.WriteAt(b, at)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, tag := range tagPattern.FindAll(b[:n], -1) {
-		f.unsynced = append(f.unsynced, string(tag))
-	}
+	f.unsynced = append(f.unsynced, f.tags.read(b[:n], at)...)
 	return n, err
 }
 
