@@ -22,11 +22,11 @@ func (r *tagReader) read(b []byte, at int64) (tags []string) {
 	if kept := at - r.partialAt; r.partial != nil && kept >= 0 && kept <= int64(len(r.partial)) {
 		b, at = append(r.partial[:kept], b...), r.partialAt
 	}
-	r.partial = nil
 	for end := at + int64(len(b)); ; {
-		start := bytes.Index(b, []byte("RTfr")) // a write begins with the rest of a page
+		const magic = "RTfr"
+		start := bytes.Index(b, []byte(magic)) // a write begins with the rest of a page
 		if start < 0 {
-			return tags
+			start = max(0, len(b)-len(magic)+1) // and may end within the magic
 		}
 		frame, ok := cutSized(b[start:], record.FrameHeaderSize, 16)
 		if !ok {

@@ -24,7 +24,7 @@ func TestTagsAreFoundInCompressedEntries(t *testing.T) {
 	frame := record.AppendEntry(make([]byte, record.FrameHeaderSize), 0, 1, &raft.Log{Index: 1, Term: 1, Data: data}, nil)
 	record.SealFrame(frame, 0, 1)
 	file := slices.Concat([]byte("the rest of a page"), frame)
-	for split := len(file) - len(frame) + 4; split < len(file); split++ {
+	for split := 0; split < len(file); split++ {
 		var r tagReader
 		if early := r.read(file[:split], 4096); len(early) > 0 {
 			t.Fatalf("%d of %d bytes have the tags %v", split, len(file), early)
