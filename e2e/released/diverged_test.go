@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
@@ -99,7 +100,7 @@ func TestDivergedRegionsOpen(t *testing.T) {
 	key := primaryKey("sum", "0")
 	d.WAN.Cut(us.Name)
 	for _, r := range d.Regions {
-		_, err := sdk.Client(r, sdk.Once).UpdateItem(ctx, &dynamodb.UpdateItemInput{
+		_, err := sdk.Client(r, sdk.Once, sdk.Impatient(time.Minute)).UpdateItem(ctx, &dynamodb.UpdateItemInput{
 			TableName: aws.String("posts"), Key: key, UpdateExpression: aws.String("ADD likes :n"),
 			ExpressionAttributeValues: map[string]types.AttributeValue{":n": &types.AttributeValueMemberN{Value: "10000"}},
 		})

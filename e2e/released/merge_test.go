@@ -96,9 +96,11 @@ func (p mergedPosts) surviveRestoredDisk() {
 	p.awaitCounter("restored", 4)
 }
 
+// increment sends one attempt and waits for its answer, because a retry could count twice. An isolated region
+// that has just started holds requests for as long as an ordinary client waits.
 func (p mergedPosts) increment(r *local.Region, key string) {
 	p.t.Helper()
-	_, err := sdk.Client(r).UpdateItem(p.ctx, &dynamodb.UpdateItemInput{
+	_, err := sdk.Client(r, sdk.Once, sdk.Impatient(time.Minute)).UpdateItem(p.ctx, &dynamodb.UpdateItemInput{
 		TableName: new("posts"), Key: p.key(key), UpdateExpression: new("ADD likes :one"),
 		ExpressionAttributeValues: map[string]types.AttributeValue{":one": &types.AttributeValueMemberN{Value: "1"}},
 	})
