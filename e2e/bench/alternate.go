@@ -61,7 +61,7 @@ func (t *roundSamples) add(l *lab, what string, measure func() (load.Sample, err
 	t.samples, t.stolen = append(t.samples, s), append(t.stolen, stolen)
 	tail := ""
 	if s.P999 > 0 {
-		tail = fmt.Sprintf(", p99.9 %.1f ms", s.P999)
+		tail = fmt.Sprintf(", p99.9 %.1f ms, CPUs %.0f%% busy", s.P999, 100*s.Busy)
 	}
 	l.progress.print("round %d, %s, %s: %.0f op/s, p50 %.2f ms, p99 %.1f ms%s, %.0f µs of CPU each, %s stolen. %s",
 		len(t.samples), what, t.name, s.PerSecond, s.P50, s.P99, tail, s.ServerCPU, stolen, series{s}.errors())

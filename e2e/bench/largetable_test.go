@@ -19,6 +19,9 @@ func TestMachineCounters(t *testing.T) {
 	if got := after.stolenSince(before); got != "2.5%" {
 		t.Errorf("stolen: %s", got)
 	}
+	if got := after.busySince(before); got != 0.75 {
+		t.Errorf("busy: %v", got)
+	}
 	if got := parseCPUTicks("").stolenSince(cpuTicks{}); got != "unknown" {
 		t.Errorf("stolen, without counters: %s", got)
 	}

@@ -18,8 +18,8 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/bench/server"
 )
 
-// cpuTicks is the machine's CPU time since boot, and the part that its hypervisor gave to others.
-type cpuTicks struct{ total, stolen float64 }
+// cpuTicks is the machine's CPU time since boot, its idle part, and the part that its hypervisor gave to others.
+type cpuTicks struct{ total, idle, stolen float64 }
 
 // readCPUTicks returns zeros where the kernel does not tell.
 func readCPUTicks() cpuTicks {
@@ -33,11 +33,22 @@ func parseCPUTicks(stat string) (t cpuTicks) {
 	if len(fields) <= steal || fields[0] != "cpu" {
 		return t
 	}
-	for _, field := range fields[1 : steal+1] {
+	for i, field := range fields[1 : steal+1] {
 		t.stolen, _ = strconv.ParseFloat(field, 64)
 		t.total += t.stolen
+		if i == 3 || i == 4 { // idle, and waiting for a disk
+			t.idle += t.stolen
+		}
 	}
 	return t
+}
+
+// busySince returns the share of CPU time that was not idle, or 0 if that is unknown.
+func (t cpuTicks) busySince(before cpuTicks) float64 {
+	if t.total <= before.total {
+		return 0
+	}
+	return 1 - (t.idle-before.idle)/(t.total-before.total)
 }
 
 // stolenSince formats the share of CPU time that was stolen.

@@ -31,6 +31,7 @@ type reference struct {
 	nodeCount, items int
 	encrypted        bool
 	binary, dir      string
+	arguments        []string // of serve
 	deployment       *server.Deployment
 	loaded           loadRecord
 
@@ -90,7 +91,7 @@ func (r *reference) start(ctx context.Context, arguments ...string) error {
 func (r *reference) open(ctx context.Context, arguments ...string) error {
 	l := r.lab
 	l.progress.say("start %s", r.dir)
-	arguments = slices.Concat([]string{"--pprof", fmt.Sprint("--memory-mb=", referenceMemory)}, arguments, l.settings.serve)
+	arguments = slices.Concat([]string{"--pprof", fmt.Sprint("--memory-mb=", referenceMemory)}, r.arguments, arguments, l.settings.serve)
 	d, err := server.OpenDeployment(ctx, server.RegionOptions{Binary: r.binary, Dir: r.dir, Name: r.region, Nodes: r.nodeCount, Arguments: arguments, Unencrypted: !r.encrypted})
 	if err != nil {
 		return err
@@ -146,6 +147,11 @@ func (r *reference) settle(ctx context.Context) error {
 	if err := r.awaitCaughtUp(ctx); err != nil {
 		return err
 	}
+	return r.rest(ctx)
+}
+
+// rest waits for the compactions that a load has left.
+func (r *reference) rest(ctx context.Context) error {
 	r.awaitCompactions(ctx, r.lab)
 	return errors.Join(r.nodes.Ended(), ctx.Err())
 }

@@ -145,7 +145,7 @@ func (r *reference) load(ctx context.Context) error {
 
 // startLoad starts the nodes on a partly loaded table, or else on a new one.
 func (r *reference) startLoad(ctx context.Context) error {
-	binary, err := os.ReadFile(r.lab.binary)
+	binary, err := os.ReadFile(r.binary)
 	if err != nil {
 		return err
 	}
@@ -157,7 +157,7 @@ func (r *reference) startLoad(ctx context.Context) error {
 		}
 	}
 	c.Runs++
-	c.Binaries = slices.Compact(append(c.Binaries, fmt.Sprintf("%s (SHA-256 %.4x)", filepath.Base(r.lab.binary), sha256.Sum256(binary))))
+	c.Binaries = slices.Compact(append(c.Binaries, fmt.Sprintf("%s (SHA-256 %.4x)", filepath.Base(r.binary), sha256.Sum256(binary))))
 	if err := r.start(ctx); err != nil || c.Items > 0 {
 		return err
 	}

@@ -85,6 +85,9 @@ func (l *lab) plotReferenceLatency(r *reference, taken []roundSamples, d time.Du
 		Title: "YCSB A on three encrypted nodes", X: "requests per second", Y: "latency, ms",
 		Note: fmt.Sprintf("fixed schedule; %d items of 1 KB; one GSI; medians of %d rounds of %v", r.items, len(taken[0].samples), d),
 	}
+	for _, t := range taken {
+		l.report(judge.Alone(l.goal, "CPU use at "+t.name, "%", t.samples.busyPercent(), judge.Target{}))
+	}
 	for i, percentile := range []func(series) []float64{series.p50, series.p99, series.p999} {
 		line := chart.Series{Name: []string{"p50", "p99", "p99.9"}[i]}
 		for _, t := range taken {

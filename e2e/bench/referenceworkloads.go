@@ -101,5 +101,6 @@ func (r *reference) measureWorkload(ctx context.Context, workload string) error 
 	report(name+": p99", "ms", half[0], series.p99)
 	report(name+": p99.9", "ms", half[0], series.p999)
 	report(name+": CPU per request", "µs", half[0], series.serverCPU)
+	report(name+": CPU use", "%", half[0], series.busyPercent)
 	return nil
 }

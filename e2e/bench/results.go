@@ -38,6 +38,10 @@ func (s series) serverCPU() []float64 {
 	return s.of(func(x load.Sample) float64 { return x.ServerCPU })
 }
 
+func (s series) busyPercent() []float64 {
+	return s.of(func(x load.Sample) float64 { return 100 * x.Busy })
+}
+
 // errors says what failed, if anything did.
 func (s series) errors() string {
 	var n int64

@@ -72,6 +72,7 @@ func goals() []goal {
 
 		// The reference deployment.
 		{60, "reference-workloads", "maximum rates and latency at half load in the reference deployment", referenceWorkloadCases, durationOfReferenceWorkloads, measureReferenceWorkloads},
+		{63, "reference-release", "rates and latency of the reference deployment beside an earlier release", releaseCases, durationOfReferenceRelease, measureReferenceRelease},
 		{57, "reference-latency", "latency against rate in the reference deployment", nil, durationOfReferenceLatency, measureReferenceLatency},
 		{49, "reference-reads", "one node of the reference deployment beside an unencrypted and a smaller one", nil, referenceDuration(40 * time.Minute), measureReferenceReads},
 		{53, "reference-operations", "start, verify, backup and node replacement in the reference deployment", referenceOperations, referenceDuration(90 * time.Minute), measureReferenceOperations},

@@ -80,10 +80,11 @@ func atRate(ctx context.Context, rate float64, d time.Duration, servers []int, o
 
 // atRateDuring is atRate until work returns.
 func atRateDuring(ctx context.Context, rate float64, servers []int, open func(int) (load.Client, error), work func()) load.Sample {
-	cpu, began := bench.CPU(servers...), time.Now()
+	cpu, ticks, began := bench.CPU(servers...), readCPUTicks(), time.Now()
 	stop := steadily(ctx, rate, scheduledClients, open)
 	work()
 	s := stop()
+	s.Busy = readCPUTicks().busySince(ticks)
 	s.ServerCPU = float64((bench.CPU(servers...) - cpu).Microseconds()) / max(1, s.PerSecond*time.Since(began).Seconds())
 	return s
 }

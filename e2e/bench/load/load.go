@@ -24,8 +24,10 @@ type Sample struct {
 	// ServerCPU is the servers' processor time an operation, in µs; 0 when it is
 	// not known.
 	ServerCPU float64
-	Errors    int64
-	First     error // the first of them
+	// Busy is the share of the machine's CPU time that was used. Only measurements on a fixed schedule have it.
+	Busy   float64
+	Errors int64
+	First  error // the first of them
 }
 
 // Options say how to measure.
