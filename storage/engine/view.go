@@ -66,6 +66,12 @@ func (v *View) Get(key []byte) ([]byte, error) {
 	return value, v.engine.observe(err)
 }
 
+// Unflushed returns the value at key if it has not been flushed yet. It is valid until Close, and must not be changed.
+func (v *View) Unflushed(key []byte) (value []byte, ok bool) {
+	w, ok := v.findInLayers(key)
+	return w.value, ok && !w.deleted
+}
+
 // findInLayers returns the newest write of a key that is not in Badger yet.
 func (v *View) findInLayers(key []byte) (w write, ok bool) {
 	if w, ok = v.layers[0].find(key); !ok {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"iter"
 
 	"github.com/roundtabledb/roundtable/storage/codec"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -75,12 +76,7 @@ func (j *Journal) Read(s *State, from command.JournalOffset, maxBytes int64) (Pa
 	// Assume records of even size, to avoid growing the slice.
 	share := min(1, float64(maxBytes)/float64(s.End.Bytes-from.Bytes+1))
 	page.Records = make([]Record, 0, int(share*float64(s.End.Seq-from.Seq))+1)
-	view := j.engine.View()
-	defer view.Close()
-	it := view.Iterate(j.key(partBlocks, from.Block), j.key(partBlocks, s.End.Block), false)
-	defer it.Close()
-	for it.Next() && bytes.Equal(it.Key(), j.key(partBlocks, page.End.Block)) {
-		block, err := it.Value()
+	for block, err := range j.blocks(from.Block, s.End.Block) {
 		if err != nil {
 			return Page{}, err
 		}
@@ -96,13 +92,38 @@ func (j *Journal) Read(s *State, from command.JournalOffset, maxBytes int64) (Pa
 		}
 		page = longer
 	}
-	if err := it.Err(); err != nil {
-		return Page{}, err
-	}
 	if page.End.Block < s.End.Block {
 		return Page{}, ErrTrimmed
 	}
 	return page, nil
+}
+
+// blocks yields the blocks of a range, up to the first one that is missing. A consumer that keeps up finds them
+// in memory, and so saves a seek in each level of the store.
+func (j *Journal) blocks(next, end uint64) iter.Seq2[[]byte, error] {
+	return func(yield func([]byte, error) bool) {
+		view := j.engine.View()
+		defer view.Close()
+		for ; next < end; next++ {
+			block, ok := view.Unflushed(j.key(partBlocks, next))
+			if !ok {
+				break
+			}
+			if !yield(block, nil) {
+				return
+			}
+		}
+		it := view.Iterate(j.key(partBlocks, next), j.key(partBlocks, end), false)
+		defer it.Close()
+		for ; it.Next() && bytes.Equal(it.Key(), j.key(partBlocks, next)); next++ {
+			if !yield(it.Value()) {
+				return
+			}
+		}
+		if err := it.Err(); err != nil {
+			yield(nil, err)
+		}
+	}
 }
 
 // addBlock appends the records of a block, which they share memory with.
