@@ -197,7 +197,10 @@ func TestDeliveryConvergesToTheModel(t *testing.T) {
 		w.register()
 		w.lossy = true
 		var leaders []func() error
-		for range 60 {
+		for step := range uint64(60) {
+			if step == seed%100 { // never, for some seeds
+				w.consume(command.JournalRequest{Op: command.JournalSetAttributes, Attributes: byGroup.Attributes()})
+			}
 			switch n := w.random.IntN(10); {
 			case n < 4:
 				w.write()

@@ -151,6 +151,7 @@ func (k *sink) deliver(ctx context.Context, x partitionedIndex, b *feed.Batch) (
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
+	k.selectAttributes(ctx, x, head)
 	if b.Inherited || b.Final {
 		if err := k.handOver(ctx, x.hidden, head, &done); err != nil {
 			return nil, err

@@ -177,4 +177,6 @@ const (
 	VersionMissedDeletions = V13
 	// VersionCompression compresses log entries, SSTables and the value log.
 	VersionCompression = V13
+	// VersionJournalAttributes adds JournalSetAttributes.
+	VersionJournalAttributes = V13
 )

@@ -1,8 +1,10 @@
 package command
 
 import (
+	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/codec"
 	"github.com/roundtabledb/roundtable/storage/hlc"
+	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
 // JournalOp is what a Journal command does. Values are stored in logs.
@@ -27,6 +29,8 @@ const (
 	// JournalFinish is the JournalAdvance to the end of a retired partition's journal. It marks the
 	// consumer as drained.
 	JournalFinish
+	// JournalSetAttributes sets a consumer's Attributes. It needs VersionJournalAttributes.
+	JournalSetAttributes
 )
 
 // GapReason is why a consumer has missed changes. Values are stored.
@@ -72,6 +76,33 @@ type JournalRequest struct {
 	// Revision is the consumer's, and Epoch that of the record before Cursor, as the sender saw them.
 	Revision, Epoch uint64
 	Cursor          JournalOffset
+	// Attributes are those that the consumer reads. Only JournalSetAttributes encodes them.
+	Attributes []string
+}
+
+// CheckAttributes returns why Attributes cannot be stored, or nil.
+func (j *JournalRequest) CheckAttributes() *storage.Error {
+	if size := len(AppendAttributes(nil, j.Attributes)); len(j.Attributes) == 0 || size > limits.MaxJournalAttributesBytes {
+		return storage.Validationf("a journal consumer must name at least one attribute, in at most %d bytes", limits.MaxJournalAttributesBytes)
+	}
+	return nil
+}
+
+// AppendAttributes appends the number of names, and then each of them.
+func AppendAttributes(dst []byte, names []string) []byte {
+	dst = codec.AppendUvarints(dst, uint64(len(names)))
+	for _, name := range names {
+		dst = codec.AppendBytes(dst, name)
+	}
+	return dst
+}
+
+// ReadAttributes reads what AppendAttributes wrote.
+func ReadAttributes(r *codec.Reader) (names []string) {
+	for n := r.Uvarint(); n > 0 && !r.Failed(); n-- {
+		names = append(names, string(r.Bytes()))
+	}
+	return names
 }
 
 // append encodes the fields in declaration order: three bytes, three strings, then uvarints.
@@ -81,7 +112,11 @@ func (j *JournalRequest) append(dst []byte) []byte {
 	}
 	dst = appendBool(append(dst, byte(j.Op), byte(j.Gap)), j.OldImages)
 	dst = codec.AppendBytes(codec.AppendBytes(codec.AppendBytes(dst, j.Region), j.Name), j.State)
-	return j.Cursor.Append(codec.AppendUvarints(dst, uint64(j.Millis), j.MaxBacklog, j.Revision, j.Epoch))
+	dst = j.Cursor.Append(codec.AppendUvarints(dst, uint64(j.Millis), j.MaxBacklog, j.Revision, j.Epoch))
+	if j.Op == JournalSetAttributes {
+		dst = AppendAttributes(dst, j.Attributes)
+	}
+	return dst
 }
 
 func readJournal(r *codec.Reader) *JournalRequest {
@@ -90,10 +125,23 @@ func readJournal(r *codec.Reader) *JournalRequest {
 		Region: string(r.Bytes()), Name: string(r.Bytes()), State: r.BytesOrNil(),
 		Millis: readMillis(r), MaxBacklog: r.Uvarint(), Revision: r.Uvarint(), Epoch: r.Uvarint(), Cursor: ReadJournalOffset(r),
 	}
-	if j.Op > JournalFinish || j.Gap > GapRollback || (j.Op == JournalDrop) != (j.Gap != NoGap) {
+	if j.Op == JournalSetAttributes {
+		j.Attributes = ReadAttributes(r)
+	}
+	if j.Op > JournalSetAttributes || j.Gap > GapRollback || (j.Op == JournalDrop) != (j.Gap != NoGap) {
 		r.Fail("invalid journal request")
 	}
 	return j
+}
+
+// journalVersion returns the cluster version that an encoded Journal command requires.
+func journalVersion(b []byte) ClusterVersion {
+	var c Command
+	readCommand(&codec.Reader{Rest: b}, &c, false, false)
+	if c.Journal.Op == JournalSetAttributes {
+		return VersionJournalAttributes
+	}
+	return Journal.requiredVersion()
 }
 
 func readMillis(r *codec.Reader) int64 {

@@ -49,7 +49,7 @@ func (v ClusterVersion) MaxKeySize() int {
 }
 
 // RequiredVersion returns the lowest version that supports an encoded command, or NewestVersion+1 if
-// the command is unknown. Except for Configure, it reads only the kind and the flags: any
+// the command is unknown. Except for Configure and Journal, it reads only the kind and the flags: any
 // addition to a command, or to an operation of a transaction, must change one of those.
 func RequiredVersion(b []byte) ClusterVersion {
 	if len(b) < 2 {
@@ -57,6 +57,9 @@ func RequiredVersion(b []byte) ClusterVersion {
 	}
 	if Kind(b[0]).inTxn() && b[1]&flagMillis != 0 {
 		return max(Kind(b[0]).requiredVersion(), VersionCommitTimes)
+	}
+	if Kind(b[0]) == Journal { // every flag that requires a version is older
+		return journalVersion(b)
 	}
 	if b[1]&flagShared != 0 {
 		return max(Kind(b[0]).requiredVersion(), VersionSizeBudget)

@@ -1,7 +1,6 @@
 package index
 
 import (
-	"bytes"
 	"slices"
 
 	"github.com/roundtabledb/roundtable/storage/item"
@@ -52,17 +51,21 @@ func Narrow(defs []Definition, it item.Encoded) item.Encoded {
 			named[name] = true
 		}
 	}
-	narrow := item.Encode(item.Item{})
-	for last := []byte(nil); fields.Next(); last = fields.Name {
-		if bytes.Compare(last, fields.Name) > 0 {
-			return it // not canonical: lookup depends on the other attributes
-		}
-		if named[string(fields.Name)] {
-			narrow = item.AppendField(narrow, fields.Name, fields.Value)
-		}
+	if narrow, ok := it.AppendSelected(nil, named); ok {
+		return narrow
 	}
-	if fields.Err() != nil {
-		return it
+	return it
+}
+
+// Attributes returns the names of all attributes that the index reads, or nil if it projects every attribute.
+func (d *Definition) Attributes() []string {
+	if d.ProjectsAll {
+		return nil
 	}
-	return narrow
+	names := slices.Clone(d.Projected)
+	for _, a := range slices.Concat(d.Partition, d.Sort) {
+		names = append(names, a.Name)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }

@@ -104,6 +104,25 @@ func AppendField(dst Encoded, name []byte, value Raw) Encoded {
 	return append(appendText(dst, name), value...)
 }
 
+// AppendSelected appends the encoding of an item with only the named attributes of e. It reports false if e is
+// damaged or its attributes are out of order, because a lookup then depends on the others.
+func (e Encoded) AppendSelected(dst []byte, names map[string]bool) (_ Encoded, ok bool) {
+	fields, err := e.Fields()
+	if err != nil {
+		return nil, false
+	}
+	dst = AppendItem(dst, Item{})
+	for last := []byte(nil); fields.Next(); last = fields.Name {
+		if string(last) > string(fields.Name) {
+			return nil, false
+		}
+		if names[string(fields.Name)] {
+			dst = AppendField(dst, fields.Name, fields.Value)
+		}
+	}
+	return dst, fields.Err() == nil
+}
+
 func appendText[T ~string | ~[]byte](dst []byte, s T) []byte {
 	return append(binary.AppendUvarint(dst, uint64(len(s))), s...)
 }

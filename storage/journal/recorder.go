@@ -44,6 +44,7 @@ type Recorder struct {
 	block     *[]byte
 	blockSize uint64
 	counters  []byte // reused by Save
+	selection selection
 	// firstBytes estimates Offset.Bytes at FirstBlock, if firstKnown. It is not part of the state.
 	firstBytes uint64
 	firstKnown bool
@@ -107,8 +108,19 @@ func (w *Recorder) Observe(millis int64) {
 	}
 }
 
-// Append records a change whose time is above the resolved time. It sets Seq and HasOld itself.
+// Append records a change whose time is above the resolved time. It sets Seq and HasOld itself, and
+// leaves out what no consumer reads.
 func (w *Recorder) Append(b *engine.Batch, r Record) {
+	if !w.selection.known {
+		w.selection = selectionOf(w.Consumers)
+	}
+	if w.selection.names != nil {
+		images := blocks.Get().(*[]byte)
+		defer blocks.Put(images)
+		if !w.selection.reduce(&r, images) {
+			return
+		}
+	}
 	if r.HasOld = w.OldImages(); !r.HasOld {
 		r.Old = nil
 	}
@@ -222,6 +234,11 @@ func (w *Recorder) Execute(b *engine.Batch, req *command.JournalRequest, resolve
 		return false, nil
 	case req.Op == command.JournalSetImages:
 		w.edit(c).OldImages = req.OldImages
+	case req.Op == command.JournalSetAttributes:
+		if err := req.CheckAttributes(); err != nil {
+			return false, err
+		}
+		w.edit(c).Attributes = req.Attributes
 	case req.Op == command.JournalFlush:
 		w.edit(c).Flush = max(c.Flush, min(req.Millis, w.Clock()+maxFlushAhead))
 	case req.Op == command.JournalDrop && req.Revision == c.Revision:
@@ -241,7 +258,7 @@ func (w *Recorder) register(req *command.JournalRequest, resolved int64) (bool, 
 		return false, storage.Errorf(storage.Full, "the table already has %d journal consumers", len(w.Consumers))
 	}
 	w.Revision++
-	w.Resolved, w.consumersDirty = resolved, true
+	w.Resolved, w.consumersDirty, w.selection = resolved, true, selection{}
 	w.Consumers = append(slices.Clone(w.Consumers), Consumer{
 		Region: req.Region, Name: req.Name, State: bytes.Clone(req.State), OldImages: req.OldImages,
 		Since: w.Clock(), Resolved: resolved, MaxBacklog: req.MaxBacklog, Revision: w.Revision, Cursor: w.End,
@@ -273,7 +290,7 @@ func (w *Recorder) move(c *Consumer, to command.JournalOffset) *Consumer {
 
 // edit returns a copy of c that readers do not share.
 func (w *Recorder) edit(c *Consumer) *Consumer {
-	w.Consumers, w.consumersDirty = slices.Clone(w.Consumers), true
+	w.Consumers, w.consumersDirty, w.selection = slices.Clone(w.Consumers), true, selection{}
 	w.trimLimit = max(w.trimLimit, bulkTrimBlocks)
 	return w.Consumer(c.Region, c.Name)
 }

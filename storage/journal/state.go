@@ -53,6 +53,9 @@ type Consumer struct {
 	// Revision changes whenever Cursor is set.
 	Revision uint64
 	Cursor   command.JournalOffset
+	// Attributes, if set, are all that it reads of an item. While every consumer has them, and OldImages, the images have
+	// no others, and a write that changes none of them is not recorded.
+	Attributes []string
 }
 
 // Epoch is the records of one Raft term. A forced recovery can reuse a term number, so ID is the
@@ -123,8 +126,8 @@ func (s *State) needed() command.JournalOffset {
 
 // A State is stored in two parts, because its counters change with every entry and the rest rarely.
 // Each part is stateFormat followed by the fields in declaration order. Numbers are uvarints, and
-// strings and lists are preceded by their length. Parent and Children are left out if all are 0.
-// Blocks are the third part.
+// strings and lists are preceded by their length. Parent and Children are left out if all are 0, and
+// so are Attributes if there are none. Blocks are the third part.
 const (
 	stateFormat = 1
 
@@ -138,6 +141,7 @@ const (
 	consumerOldImages = 1 << iota
 	consumerInherited
 	consumerDrained
+	consumerAttributes
 )
 
 func (s *State) appendCounters(dst []byte) []byte {
@@ -154,9 +158,12 @@ func (s *State) appendConsumers(dst []byte) []byte {
 	dst = codec.AppendUvarints(append(dst, stateFormat), s.Revision, uint64(len(s.Consumers)))
 	for _, c := range s.Consumers {
 		dst = codec.AppendBytes(codec.AppendBytes(codec.AppendBytes(dst, c.Region), c.Name), c.State)
-		dst = append(dst, flagIf(c.OldImages, consumerOldImages)|flagIf(c.Inherited, consumerInherited)|flagIf(c.Drained, consumerDrained), byte(c.Gap))
+		flags := flagIf(c.OldImages, consumerOldImages) | flagIf(c.Inherited, consumerInherited) | flagIf(c.Drained, consumerDrained)
+		dst = append(dst, flags|flagIf(len(c.Attributes) > 0, consumerAttributes), byte(c.Gap))
 		dst = codec.AppendUvarints(dst, uint64(c.GapUntil), uint64(c.Since), uint64(c.Resolved), uint64(c.Flush), c.MaxBacklog, c.Revision)
-		dst = c.Cursor.Append(dst)
+		if dst = c.Cursor.Append(dst); len(c.Attributes) > 0 {
+			dst = command.AppendAttributes(dst, c.Attributes)
+		}
 	}
 	dst = codec.AppendUvarints(dst, uint64(len(s.Epochs)))
 	for _, e := range s.Epochs {
@@ -178,6 +185,9 @@ func (s *State) readConsumers(r *codec.Reader) {
 		c.Gap, c.GapUntil = command.GapReason(r.Byte()), int64(r.Uvarint())
 		c.Since, c.Resolved, c.Flush = int64(r.Uvarint()), int64(r.Uvarint()), int64(r.Uvarint())
 		c.MaxBacklog, c.Revision, c.Cursor = r.Uvarint(), r.Uvarint(), command.ReadJournalOffset(r)
+		if flags&consumerAttributes != 0 {
+			c.Attributes = command.ReadAttributes(r)
+		}
 		if c.Gap > command.GapRollback {
 			r.Fail("unknown gap reason")
 		}

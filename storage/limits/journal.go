@@ -8,6 +8,8 @@ const (
 	MaxJournalNameBytes = 512
 	// MaxJournalStateBytes bounds the state that a consumer stores with its cursor.
 	MaxJournalStateBytes = 4 << 10
+	// MaxJournalAttributesBytes bounds the encoded names of the attributes that a consumer reads.
+	MaxJournalAttributesBytes = 4 << 10
 	// JournalBlockBytes bounds a block of several records. A larger record is stored alone.
 	JournalBlockBytes = 256 << 10
 	// MaxJournalBlockBytes bounds any block. The worst case is a record with two images.
@@ -17,5 +19,5 @@ const (
 // A negative difference does not compile.
 const (
 	_ uint = MaxEngineValueBytes - MaxJournalBlockBytes
-	_ uint = MaxJournalBlockBytes - MaxJournalConsumers*(2*MaxJournalNameBytes+MaxJournalStateBytes+headerBytes)
+	_ uint = MaxJournalBlockBytes - MaxJournalConsumers*(2*MaxJournalNameBytes+MaxJournalStateBytes+MaxJournalAttributesBytes+headerBytes)
 )

@@ -265,3 +265,75 @@ func TestGoldenJournal(t *testing.T) {
 		step(command.Commit, "a", command.Txn{ID: id, Millis: 1200, Others: []command.ItemRef{{Table: "t", Key: []byte("b")}}}), del("a"))
 	goldenStore(t, "keyspace-journal", r.p.engine)
 }
+
+func selecting(name string, attributes ...string) command.Command {
+	return journaling(command.JournalRequest{Op: command.JournalSetAttributes, Name: name, Attributes: attributes})
+}
+
+func TestJournalKeepsOnlyWhatItsConsumersRead(t *testing.T) {
+	r := rigAtVersion(t, command.VersionJournalAttributes)
+	r.do(follow("a", true), selecting("a", "g"), follow("b", true), selecting("b", "h"))
+	var cursor command.JournalOffset
+	expect := func(c command.Command, images ...item.Encoded) {
+		t.Helper()
+		r.must(c)
+		page, err := r.p.ReadJournal(r.p.Journal(), cursor, math.MaxInt64)
+		var got []item.Encoded
+		for _, record := range page.Records {
+			got = append(got, record.Old, record.New)
+		}
+		if cursor = page.End; err != nil || !slices.EqualFunc(got, images, func(a, b item.Encoded) bool { return bytes.Equal(a, b) }) {
+			t.Errorf("recorded %q (%v), want %q", got, err, images)
+		}
+	}
+	expect(put("k", "v", 1), nil, doc())
+	expect(put("k", "v", 2))
+	expect(put("k", "v", 2, "g", 1), doc(), doc("g", 1))
+	expect(put("k", "v", 3, "g", 1, "h", 1), doc("g", 1), doc("g", 1, "h", 1))
+	expect(transact(put("k", "v", 4, "g", 1, "h", 1)))
+
+	expect(follow("whole", false))
+	expect(put("k", "g", 1, "h", 1), doc("pk", "k", "v", 4, "g", 1, "h", 1), doc("pk", "k", "g", 1, "h", 1))
+	expect(journaling(command.JournalRequest{Op: command.JournalRemove, Name: "whole"}))
+	expect(journaling(command.JournalRequest{Op: command.JournalRemove, Name: "b"}))
+	expect(put("k", "g", 1, "h", 2))
+	expect(del("k"), doc("g", 1), nil)
+
+	stored, err := journal.DecodeState(r.p.Journal().Append(nil))
+	if err != nil || !slices.Equal(stored.Consumers[0].Attributes, []string{"g"}) {
+		t.Errorf("decoded %+v: %v", stored, err)
+	}
+}
+
+func TestJournalRefusesAttributes(t *testing.T) {
+	long := string(make([]byte, limits.MaxJournalAttributesBytes))
+	for name, c := range map[string]struct {
+		version    command.ClusterVersion
+		attributes []string
+	}{
+		"none":           {command.VersionJournalAttributes, nil},
+		"too long":       {command.VersionJournalAttributes, []string{long}},
+		"an old version": {command.VersionJournalAttributes - 1, []string{"g"}},
+	} {
+		r := rigAtVersion(t, c.version)
+		r.must(follow("a", true))
+		if res := r.do(selecting("a", c.attributes...))[0]; res.Err == nil || r.p.Journal().Consumers[0].Attributes != nil {
+			t.Errorf("%s: accepted", name)
+		}
+	}
+}
+
+func TestJournalIsReadFromMemoryAndDisk(t *testing.T) {
+	r := rigAtVersion(t, command.VersionJournal)
+	r.do(follow("c", true))
+	for i := range 6 {
+		if r.must(put("k", "n", i)); i == 2 {
+			if err := r.p.engine.Checkpoint(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if page, err := r.p.ReadJournal(r.p.Journal(), command.JournalOffset{}, math.MaxInt64); err != nil || len(page.Records) != i+1 {
+			t.Fatalf("read %d of %d records: %v", len(page.Records), i+1, err)
+		}
+	}
+}

@@ -159,6 +159,31 @@ func TestIndexFollowsEveryKindOfChange(t *testing.T) {
 	})
 }
 
+func TestJournalLeavesOutWritesThatKeepTheIndex(t *testing.T) {
+	processtest.Run(t, processtest.Options{Partitions: partitions, Configure: byDefault}, func(t *testing.T, d *processtest.Deployment) {
+		r := indexRig{d.At("eu"), t, d}
+		r.CreateTable(orders, withIndexByG)
+		r.fill(30)
+		r.awaitPartitioned()
+		recorded := func() (records uint64) {
+			for _, p := range r.Record(orders).Partitions {
+				records += must.Get(r.Node.Node().GroupClient(p.Group).Journal(t.Context())).End.Seq
+			}
+			return records
+		}
+		before, it := recorded(), order("fixed1", 1, 1)
+		it["other"] = text("changed")
+		if r.Put(orders, it); recorded() != before {
+			t.Error("a change outside the projection was recorded")
+		}
+		it["v"] = text("changed")
+		if r.Put(orders, it); recorded() != before+1 {
+			t.Error("a change of the projection was not recorded")
+		}
+		r.awaitMatch()
+	})
+}
+
 func TestMigrationSurvivesRestartsInEachPhase(t *testing.T) {
 	processtest.Run(t, processtest.Options{Partitions: partitions, Durable: true}, func(t *testing.T, d *processtest.Deployment) {
 		r := indexRig{d.At("eu"), t, d}
