@@ -102,6 +102,7 @@ type Budget struct {
 	clients  clients
 	idle     idleTime
 	accounts [classCount]account
+	turns    turnQueue
 }
 
 // Bounds are an operator's limits for all work together, as fractions of the processors. Min is the

@@ -35,6 +35,27 @@ func TestBackfillWaitsForTheBudgetAndNothingElseDoes(t *testing.T) {
 	})
 }
 
+func TestBackfillWaitsForItsTurnAndNothingElseDoes(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		const items = 3 * background.SliceItems
+		r.fill(items, 0)
+		r.opts.Budget.NoteBusy(time.Hour)
+		for range 1000 { // other partitions, whose turns last 20 s together
+			r.opts.Budget.RequestTurn()
+		}
+		r.change(addIndex)
+		time.Sleep(5 * time.Second)
+		began := time.Now()
+		if r.change(enableStream); time.Since(began) > 2*recheckEvery {
+			t.Errorf("new settings waited for %v", time.Since(began))
+		}
+		if got := r.tended.Load(); got != background.SliceItems {
+			t.Errorf("%d items were backfilled, want one slice", got)
+		}
+		r.until("the backfill", func() bool { return r.tended.Load() == items })
+	})
+}
+
 func TestPolledWorkWaitsForItsPhaseOnlyBesideClients(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
 		began, phase := time.Now(), loop.Phase(2, pollInterval*3/4)

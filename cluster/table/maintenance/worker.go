@@ -136,8 +136,10 @@ func (w *worker) mayHaveWork() bool {
 // run performs rounds of steps until no task has work left. A task that fails does not stop the
 // others.
 func (w *worker) run(ctx context.Context) error {
+	defer w.leaveQueue()
 	for {
 		var failed error
+		var queued <-chan struct{}
 		again, pause := false, recheckEvery
 		for i, t := range tasks {
 			if ctx.Err() != nil || !w.group.IsLeader() || !w.refresh(w.opts.Catalog.State()) {
@@ -151,6 +153,8 @@ func (w *worker) run(ctx context.Context) error {
 			}
 			if more, err := w.takeTurn(ctx, t, &w.turns[i]); err != nil {
 				failed = fmt.Errorf("%s: %w", t.name, err)
+			} else if place := w.turns[i].place; place != nil {
+				again, queued = true, cmp.Or(queued, place.Ready())
 			} else if more {
 				again, pause = true, min(pause, time.Until(w.turns[i].due))
 			}
@@ -158,7 +162,14 @@ func (w *worker) run(ctx context.Context) error {
 		if !again {
 			return failed
 		}
-		loop.Sleep(ctx, max(pause, leastPause))
+		loop.Wait(ctx, max(pause, leastPause), queued)
+	}
+}
+
+// leaveQueue abandons the places of all tasks.
+func (w *worker) leaveQueue() {
+	for i := range w.turns {
+		w.turns[i].place = nil
 	}
 }
 
@@ -167,9 +178,11 @@ type turn struct {
 	// due is when its last step is paid for, and behind since when it has had more to do.
 	due, behind time.Time
 	pass        background.Pass
+	// place is set while its next step waits for those of other partitions.
+	place *background.Turn
 }
 
-// takeTurn makes a step of a task, unless its last one is not paid for.
+// takeTurn makes a step of a task, unless its last one is not paid for, or it waits for other partitions.
 func (w *worker) takeTurn(ctx context.Context, t task, at *turn) (more bool, err error) {
 	began := time.Now()
 	// A partition that refuses growth only makes steps that free space.
@@ -179,7 +192,17 @@ func (w *worker) takeTurn(ctx context.Context, t task, at *turn) (more bool, err
 	}
 	if at.behind.IsZero() {
 		at.behind = began
+	} else if paced && at.place == nil && t.class == background.Indexes && !w.opts.CrossRegion { // a first step may find no work
+		at.place = w.opts.Budget.RequestTurn()
 	}
+	if paced && at.place.Waits() {
+		return true, nil
+	}
+	var charged time.Duration
+	if place := at.place; !place.Waits() {
+		defer func() { place.End(charged) }()
+	}
+	at.place = nil
 	late := 0.0
 	if t.class == background.Expiry {
 		late = min(max(0, float64(began.Sub(at.behind)-urgencyDelay)/float64(urgencyRamp)), 1)
@@ -205,7 +228,8 @@ func (w *worker) takeTurn(ctx context.Context, t task, at *turn) (more bool, err
 	if !paced {
 		urgency = 1
 	}
-	at.due = time.Now().Add(w.opts.Budget.Charge(t.class, min(time.Since(began), w.maxCharge), urgency))
+	charged = min(time.Since(began), w.maxCharge)
+	at.due = time.Now().Add(w.opts.Budget.Charge(t.class, charged, urgency))
 	return true, nil
 }
 
