@@ -40,6 +40,16 @@ func (p *Partition) Prefetch(e Entry) {
 	}
 }
 
+// SlowReads reports whether recent reads have waited for the disk.
+func (p *Partition) SlowReads() bool { return p.engine.SlowReads() }
+
+// PrefetchCommand starts to read the item of a Put, Update or Delete that is not in an entry yet. It does not block.
+func (p *Partition) PrefetchCommand(encoded []byte) {
+	if kind := command.KindOf(encoded); kind >= command.Put && kind <= command.Delete && p.usable() == nil {
+		(&prefetcher{p: p, meta: p.meta.Load()}).command(encoded)
+	}
+}
+
 // prefetchUpcoming is called before each lookup, because reads may become slow in the middle of an entry.
 func (a *applier) prefetchUpcoming() {
 	if a.upcoming == nil || !a.p.engine.SlowReads() {

@@ -157,6 +157,17 @@ func (g *Group) prefetch(logs []*raft.Log) {
 	}
 }
 
+// maxPrefetchedQueue is how many queued commands have their items prefetched. Those of a longer queue
+// could be evicted before their turn, and then be read twice.
+const maxPrefetchedQueue = 64
+
+// prefetchArrival lets the disk read of a command overlap with its wait for the batch in flight.
+func (g *Group) prefetchArrival(cmd []byte) {
+	if m := g.opts.Machine; m.SlowReads() && g.IsLeader() && g.queue.length() < maxPrefetchedQueue {
+		m.PrefetchCommand(cmd)
+	}
+}
+
 // Apply implements raft.FSM. Raft uses ApplyBatch.
 func (f *fsm) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 

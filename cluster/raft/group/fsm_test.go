@@ -97,12 +97,19 @@ func TestEntryIsPrefetchedBeforeItIsCommitted(t *testing.T) {
 			leader.get(key)
 		}
 		n.cutOff(leader)
-		update := command.Command{Kind: command.Update, Key: []byte("cold")}
-		leader.group.Propose(update.Append(nil), func(command.Result, error) {})
-		time.Sleep(10 * time.Millisecond)
-		began := time.Now()
-		if leader.get("cold"); time.Since(began) != 0 {
-			t.Error("the item was not prefetched")
+		for _, c := range []struct {
+			key string
+			cmd command.Command
+		}{
+			{"in flight", command.Command{Kind: command.Transact, Ops: []command.Command{{Kind: command.Update, Key: []byte("in flight")}}}},
+			{"queued", command.Command{Kind: command.Update, Key: []byte("queued")}},
+		} {
+			leader.group.Propose(c.cmd.Append(nil), func(command.Result, error) {})
+			time.Sleep(10 * time.Millisecond)
+			began := time.Now()
+			if leader.get(c.key); time.Since(began) != 0 {
+				t.Errorf("the item %s was not prefetched", c.key)
+			}
 		}
 	})
 }

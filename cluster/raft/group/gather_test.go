@@ -2,7 +2,9 @@ package group
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -92,6 +94,32 @@ func TestWaitForCompanyEnds(t *testing.T) {
 		}
 		if again := took(alone); again != commit {
 			t.Errorf("long after the crowd, a client takes %v, %v when alone", again, commit)
+		}
+	})
+}
+
+// A wait brings no commands of clients that do not depend on answers, so few batches wait for them.
+func TestIndependentClientsDoNotWaitForCompany(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		const commit, commands = 2 * time.Millisecond, 2000
+		n := newNet(t, 1, slow(commit))
+		leader := n.leader()
+		synctest.Wait()
+		var total atomic.Int64
+		var all sync.WaitGroup
+		random := rand.New(rand.NewPCG(1, 1))
+		for i := range commands {
+			time.Sleep(time.Duration(random.ExpFloat64() * float64(commit) / 3))
+			all.Go(func() {
+				began := time.Now()
+				leader.mustPropose(fmt.Sprint(i), "x")
+				total.Add(int64(time.Since(began)))
+			})
+		}
+		all.Wait()
+		// A command waits for half of the batch in flight, and then for its own.
+		if mean := time.Duration(total.Load() / commands); mean > commit*16/10 {
+			t.Errorf("a command takes %v on average, and a commit %v", mean, commit)
 		}
 	})
 }

@@ -39,6 +39,7 @@ func (g *Group) enqueue(p proposal) {
 		p.fail(err)
 		return
 	}
+	g.prefetchArrival(p.cmd)
 	g.opts.Rounds.arrive() // before the proposer can see the command
 	notable, err := g.queue.add(p)
 	switch {
@@ -232,7 +233,7 @@ func (p *proposer) step() bool {
 	// Counted before the answers, or a quick client would be its own company.
 	behind := p.queue.want(0)
 	p.latency = time.Since(begin)
-	p.company.note(len(p.batch)+behind, p.latency)
+	p.company.note(len(p.batch), behind, p.latency)
 	rounds.leave(share, p.latency, behind)
 	if err == nil {
 		p.opts.OnCommit(p.latency)

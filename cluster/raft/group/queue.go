@@ -189,6 +189,13 @@ func (q *queue) add(p proposal) (notable bool, err *storage.Error) {
 
 func (q *queue) lenLocked() int { return len(q.mu.clients.waiting) + len(q.mu.merges.waiting) }
 
+// length is the number of commands that wait.
+func (q *queue) length() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.lenLocked()
+}
+
 // bytes is the size of the commands that wait.
 func (q *queue) bytes() uint64 {
 	q.mu.Lock()
