@@ -11,7 +11,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
-// Raft reads up to 256 entries for one request, whatever their size. A leader would hold hundreds of
+// Raft reads up to MaxAppendEntries for one request, whatever their size. A leader would hold hundreds of
 // megabytes for each partition of a follower that catches up. So large committed entries give up their
 // data, and each part of a request reads its own again when it is sent.
 

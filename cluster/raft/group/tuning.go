@@ -149,6 +149,16 @@ func (o *Options) ensureDefaults() {
 	}
 }
 
+// maxAppendEntries bounds an AppendEntries request, and a batch for the state machine. Raft allocates room for that
+// many for each entry, however few there are. At 64, its queue of 128 batches still holds the default TrailingLogs, so
+// a follower that catches up counts towards a quorum before it has applied them. Across regions, round trips cost more.
+func (t Tuning) maxAppendEntries() int {
+	if t.CrossRegion {
+		return 256
+	}
+	return 64
+}
+
 // raftConfig is what makes raft safe to use here; the package comment and the
 // comments below say why.
 func (o *Options) raftConfig() *raft.Config {
@@ -160,7 +170,7 @@ func (o *Options) raftConfig() *raft.Config {
 		ElectionTimeout:    heartbeat,
 		LeaderLeaseTimeout: min(o.Tuning.LeaderLease, heartbeat),
 		CommitTimeout:      o.Tuning.CommitTimeout,
-		MaxAppendEntries:   256,
+		MaxAppendEntries:   o.Tuning.maxAppendEntries(),
 		SnapshotInterval:   o.Tuning.SnapshotInterval,
 		SnapshotThreshold:  o.Tuning.SnapshotThreshold,
 		TrailingLogs:       o.Tuning.TrailingLogs,
