@@ -103,7 +103,8 @@ func examples(t testing.TB) map[string]*Command {
 		"finish-timed":   {Kind: Finish, Key: []byte("k1"), Txn: &Txn{ID: TxnID{15: 1}, Decision: Committed, Millis: 1000}},
 		"journal": {Kind: Journal, Journal: &JournalRequest{Op: JournalDrop, Gap: GapDiskSpace, OldImages: true, Region: "eu", Name: "pitr",
 			State: []byte("state"), Millis: 1000, MaxBacklog: 2, Revision: 3, Epoch: 4, Cursor: JournalOffset{5, 6, 7}}},
-		"cursor": {Kind: Cursor, Cursor: &CursorRequest{Op: AdvanceCursor, StreamCursor: StreamCursor{"eu", "m", 1, 2, 3}, Millis: 4}},
+		"journal-attributes": {Kind: Journal, Journal: &JournalRequest{Op: JournalSetAttributes, Region: "eu", Name: "index/x", Attributes: []string{"g", "pk"}}},
+		"cursor":             {Kind: Cursor, Cursor: &CursorRequest{Op: AdvanceCursor, StreamCursor: StreamCursor{"eu", "m", 1, 2, 3}, Millis: 4}},
 		"split": {Kind: Split, Split: &SplitRequest{Op: CommitSplit, Key: []byte("k3"), Left: 8, Right: 9,
 			Count: SplitCount{PreparedIndex: 300, Totals: Totals{Items: 1, Bytes: 2, Tombstones: 3, Indexes: []IndexTotal{{4, 5}}}}}},
 		"resolve":        {Kind: Resolve, Key: []byte("k1"), Txn: &Txn{ID: TxnID{15: 1}, Force: true}},
@@ -373,6 +374,8 @@ func TestLevelOf(t *testing.T) {
 			want = VersionCanceledTokens
 		case c.Position != nil:
 			want = VersionPositions
+		case c.Kind == Journal && c.Journal.Op == JournalSetAttributes:
+			want = VersionJournalAttributes
 		case c.Deadline != 0:
 			want = VersionPutDeadlines
 		case c.Kind == ImportTokens:

@@ -137,7 +137,7 @@ func readJournal(r *codec.Reader) *JournalRequest {
 // journalVersion returns the cluster version that an encoded Journal command requires.
 func journalVersion(b []byte) ClusterVersion {
 	var c Command
-	readCommand(&codec.Reader{Rest: b}, &c, false, false)
+	readCommand(&codec.Reader{Rest: b}, &c, false, b[1]&flagShared != 0)
 	if c.Journal.Op == JournalSetAttributes {
 		return VersionJournalAttributes
 	}

@@ -247,13 +247,16 @@ func (in *fuzzInput) importBatch() *command.ImportBatch {
 func (in *fuzzInput) journalRequest() command.JournalRequest {
 	s := in.journal
 	j := command.JournalRequest{
-		Op: choose(in, command.JournalRegister, command.JournalAdvance, command.JournalOp(in.below(8))), Name: in.label("a", "a", "b"),
+		Op: choose(in, command.JournalRegister, command.JournalAdvance, command.JournalOp(in.below(9))), Name: in.label("a", "a", "b"),
 		OldImages: in.chance(2), State: []byte(in.label("state")), MaxBacklog: choose[uint64](in, 0, 1000, 1<<64-1),
 		Millis: choose(in, s.Resolved, s.Resolved, in.millis+100, 1<<48-1, -1), Revision: s.Revision, Epoch: s.Position(s.End.Seq).Epoch,
 		Cursor: choose(in, s.End, s.End, command.JournalOffset{Block: 1, Seq: 1, Bytes: 1}, command.JournalOffset{Block: 1 << 63}),
 	}
 	if j.Op == command.JournalDrop {
 		j.Gap = command.GapReason(in.below(6))
+	}
+	if j.Op == command.JournalSetAttributes {
+		j.Attributes = choose(in, []string{"g"}, []string{"n", "v"}, nil)
 	}
 	return j
 }

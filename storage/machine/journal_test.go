@@ -266,6 +266,12 @@ func TestGoldenJournal(t *testing.T) {
 	goldenStore(t, "keyspace-journal", r.p.engine)
 }
 
+func TestGoldenJournalWithAttributes(t *testing.T) {
+	r := rigAtVersion(t, command.VersionJournalAttributes)
+	r.do(follow("c", true), selecting("c", "g"), put("a", "g", 1, "v", 1), put("a", "g", 1, "v", 2))
+	goldenStore(t, "keyspace-journal-attributes", r.p.engine)
+}
+
 func selecting(name string, attributes ...string) command.Command {
 	return journaling(command.JournalRequest{Op: command.JournalSetAttributes, Name: name, Attributes: attributes})
 }
@@ -297,12 +303,9 @@ func TestJournalKeepsOnlyWhatItsConsumersRead(t *testing.T) {
 	expect(journaling(command.JournalRequest{Op: command.JournalRemove, Name: "whole"}))
 	expect(journaling(command.JournalRequest{Op: command.JournalRemove, Name: "b"}))
 	expect(put("k", "g", 1, "h", 2))
+	r.reopen()
+	expect(put("k", "g", 1, "h", 3))
 	expect(del("k"), doc("g", 1), nil)
-
-	stored, err := journal.DecodeState(r.p.Journal().Append(nil))
-	if err != nil || !slices.Equal(stored.Consumers[0].Attributes, []string{"g"}) {
-		t.Errorf("decoded %+v: %v", stored, err)
-	}
 }
 
 func TestJournalRefusesAttributes(t *testing.T) {
