@@ -62,8 +62,13 @@ func (b *Budget) passTurn() {
 	b.grantTurnLocked()
 }
 
-// Ready is closed once the step may run.
-func (t *Turn) Ready() <-chan struct{} { return t.ready }
+// Ready is closed once the step may run. It is nil for a nil Turn.
+func (t *Turn) Ready() <-chan struct{} {
+	if t == nil {
+		return nil
+	}
+	return t.ready
+}
 
 // Waits reports whether the step may not run yet. A nil Turn does not wait.
 func (t *Turn) Waits() bool {

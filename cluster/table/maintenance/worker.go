@@ -64,6 +64,9 @@ type worker struct {
 	// maxCharge is the most that it is charged. A step that cannot keep to maxItems raises it.
 	maxCharge time.Duration
 	turns     [taskCount]turn
+	// place, if set, is the worker's in the node's queue for steps, and placeOf the task that it is for.
+	place   *background.Turn
+	placeOf *turn
 
 	backfill backfill
 	// emptying is the pass over a deleted table's items, and undeletable how many the last one left.
@@ -136,11 +139,10 @@ func (w *worker) mayHaveWork() bool {
 // run performs rounds of steps until no task has work left. A task that fails does not stop the
 // others.
 func (w *worker) run(ctx context.Context) error {
-	defer w.leaveQueue()
+	defer func() { w.place = nil }()
 	for {
 		var failed error
-		var queued <-chan struct{}
-		again, pause := false, recheckEvery
+		again, queued, pause := false, false, recheckEvery
 		for i, t := range tasks {
 			if ctx.Err() != nil || !w.group.IsLeader() || !w.refresh(w.opts.Catalog.State()) {
 				return nil
@@ -153,8 +155,8 @@ func (w *worker) run(ctx context.Context) error {
 			}
 			if more, err := w.takeTurn(ctx, t, &w.turns[i]); err != nil {
 				failed = fmt.Errorf("%s: %w", t.name, err)
-			} else if place := w.turns[i].place; place != nil {
-				again, queued = true, cmp.Or(queued, place.Ready())
+			} else if w.turns[i].queued {
+				again, queued = true, true
 			} else if more {
 				again, pause = true, min(pause, time.Until(w.turns[i].due))
 			}
@@ -162,14 +164,10 @@ func (w *worker) run(ctx context.Context) error {
 		if !again {
 			return failed
 		}
-		loop.Wait(ctx, max(pause, leastPause), queued)
-	}
-}
-
-// leaveQueue abandons the places of all tasks.
-func (w *worker) leaveQueue() {
-	for i := range w.turns {
-		w.turns[i].place = nil
+		if !queued {
+			w.place = nil // its task has been skipped
+		}
+		loop.Wait(ctx, max(pause, leastPause), w.place.Ready())
 	}
 }
 
@@ -178,8 +176,17 @@ type turn struct {
 	// due is when its last step is paid for, and behind since when it has had more to do.
 	due, behind time.Time
 	pass        background.Pass
-	// place is set while its next step waits for those of other partitions.
-	place *background.Turn
+	// continues says that its last step has succeeded and left more to do. Other steps do not queue, because
+	// they may find no work. queued says that this one waits for those of other partitions.
+	continues, queued bool
+}
+
+// queue reports whether a task's step must wait for those of other partitions. If not, place may be its turn.
+func (w *worker) queue(at *turn) (place *background.Turn, waits bool) {
+	if w.place == nil {
+		w.place, w.placeOf = w.opts.Budget.RequestTurn(), at
+	}
+	return w.place, w.placeOf != at || w.place.Waits()
 }
 
 // takeTurn makes a step of a task, unless its last one is not paid for, or it waits for other partitions.
@@ -187,22 +194,23 @@ func (w *worker) takeTurn(ctx context.Context, t task, at *turn) (more bool, err
 	began := time.Now()
 	// A partition that refuses growth only makes steps that free space.
 	paced := w.opts.Budget.Paced() && w.group.AcceptsGrowth()
-	if paced && began.Before(at.due) {
-		return true, nil
-	}
-	if at.behind.IsZero() {
-		at.behind = began
-	} else if paced && at.place == nil && t.class == background.Indexes && !w.opts.CrossRegion { // a first step may find no work
-		at.place = w.opts.Budget.RequestTurn()
-	}
-	if paced && at.place.Waits() {
+	if at.queued = false; paced && began.Before(at.due) {
 		return true, nil
 	}
 	var charged time.Duration
-	if place := at.place; !place.Waits() {
+	if paced && at.continues && t.class == background.Indexes && !w.opts.CrossRegion {
+		var place *background.Turn
+		if place, at.queued = w.queue(at); at.queued {
+			return true, nil
+		}
 		defer func() { place.End(charged) }()
 	}
-	at.place = nil
+	if w.placeOf == at {
+		w.place = nil
+	}
+	if at.continues = false; at.behind.IsZero() {
+		at.behind = began
+	}
 	late := 0.0
 	if t.class == background.Expiry {
 		late = min(max(0, float64(began.Sub(at.behind)-urgencyDelay)/float64(urgencyRamp)), 1)
@@ -228,7 +236,7 @@ func (w *worker) takeTurn(ctx context.Context, t task, at *turn) (more bool, err
 	if !paced {
 		urgency = 1
 	}
-	charged = min(time.Since(began), w.maxCharge)
+	at.continues, charged = true, min(time.Since(began), w.maxCharge)
 	at.due = time.Now().Add(w.opts.Budget.Charge(t.class, charged, urgency))
 	return true, nil
 }
