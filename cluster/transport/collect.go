@@ -67,6 +67,10 @@ func (g *GroupTransport) pass(command any, reply Reply) error {
 		return storage.Errorf(storage.Unavailable, "peer %s of group %s is too slow", g.self, g.group)
 	}
 	g.Resume(true)
+	// Behind another request, Raft may be waiting for the WAL.
+	if a, ok := command.(*raft.AppendEntriesRequest); ok && len(a.Entries) > 0 && len(g.mu.pending.list) == 0 {
+		g.tasks.Begin(&g.appending)
+	}
 	g.inbox <- raft.RPC{Command: command, RespChan: g.mu.pending.add(reply)}
 	return nil
 }
@@ -104,9 +108,10 @@ func (g *GroupTransport) answerOldest(r raft.RPCResponse) {
 	g.mu.Unlock()
 	if r.Error != nil {
 		reply(nil, r.Error)
-		return
+	} else {
+		reply(wire.EncodeResponse(r.Response))
 	}
-	reply(wire.EncodeResponse(r.Response))
+	g.tasks.End(&g.appending)
 }
 
 // expireOldest gives up the oldest request if its deadline has passed. Nothing reads a later answer to it.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cluster/loop/coalesce"
 	"github.com/roundtabledb/roundtable/cluster/transport/errcode"
 	"github.com/roundtabledb/roundtable/cluster/transport/trace"
 	"github.com/roundtabledb/roundtable/cluster/transport/wire"
@@ -54,7 +55,8 @@ type inbound struct {
 	there Handshake
 	// wake has room for one signal that answers wait, room for one that they
 	// have been sent.
-	wake, room chan struct{}
+	wake, room  chan struct{}
+	dispatching coalesce.Task
 
 	mu struct {
 		sync.Mutex
@@ -175,6 +177,9 @@ func (in *inbound) dispatch(g *gate, frame *peer.Frame) error {
 	if g.current != in {
 		return status.Error(codes.Aborted, "the stream has been replaced")
 	}
+	tasks := in.t.trackerOf(in.lane)
+	tasks.Begin(&in.dispatching)
+	defer tasks.End(&in.dispatching)
 	messages, traces := frame.Messages, frame.Traces
 	for len(messages) > 0 {
 		r, rest, err := wire.ReadRecord(messages)
@@ -289,6 +294,9 @@ func (in *inbound) write(ended <-chan struct{}) error {
 	var batch []answer
 	var frame peer.Frame
 	for {
+		if in.t.tasks.Pending() && in.hasAnswers() { // an answer also says that the lane is known
+			in.t.trackerOf(in.lane).Wait()
+		}
 		batch = in.take(batch[:0])
 		if len(batch) == 0 {
 			select {
@@ -341,6 +349,12 @@ func appendAnswer(dst []byte, a answer) []byte {
 		return wire.AppendRecord(dst, wire.Record{Kind: wire.Failure, ID: a.id, Body: wire.AppendError(nil, a.err)})
 	}
 	return wire.AppendRecord(dst, wire.Record{Kind: wire.Answer, ID: a.id, Body: a.body})
+}
+
+func (in *inbound) hasAnswers() bool {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return len(in.mu.answers) > 0
 }
 
 // take empties the queue into batch, which becomes the next queue.

@@ -209,7 +209,10 @@ func (l *link) open(ctx context.Context, cancel func(), conn *grpc.ClientConn) (
 func (l *link) write(stream grpc.BidiStreamingClient[peer.Frame, peer.Frame], ended <-chan struct{}) error {
 	var batch []*call
 	var frame peer.Frame
-	for {
+	for tasks := l.t.trackerOf(l.lane); ; {
+		if tasks.Pending() && l.hasQueued() && !l.t.Backlogged(l.to, l.lane) {
+			tasks.Wait()
+		}
 		batch = l.take(batch[:0])
 		if len(batch) == 0 {
 			select {

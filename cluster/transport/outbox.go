@@ -195,6 +195,13 @@ func (o *outbox) leaveNow() {
 // signal wakes the sender to look at the queue.
 func (o *outbox) signal() { loop.Signal(o.wake) }
 
+// hasQueued reports whether take would find a call.
+func (o *outbox) hasQueued() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.mu.head < len(o.mu.queue)
+}
+
 // take moves queued calls, a frame's worth at most, to batch, and marks them as
 // sent. Those that have finished meanwhile are left out.
 func (o *outbox) take(batch []*call) []*call {

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/loop/coalesce"
 	"github.com/roundtabledb/roundtable/cluster/transport/wire"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -47,6 +48,8 @@ type pipeline struct {
 	done chan raft.AppendFuture
 	// broken is closed when the pipeline fails, or by Close.
 	broken chan struct{}
+	// sending is pending from ExpectEntries until the entries are queued.
+	sending coalesce.Task
 
 	mu struct {
 		sync.Mutex
@@ -100,6 +103,7 @@ func newPipeline(g *GroupTransport, peer cluster.PeerID) *pipeline {
 // full.
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	p.g.holdWhilePaused(args)
+	defer p.g.tasks.End(&p.sending)
 	parts := wire.SplitAppend(make([]wire.Part, 0, 1), args, maxAppend)
 	f := &appendFuture{start: time.Now(), args: args, resp: resp, parts: parts, left: len(parts), ended: make(chan struct{})}
 	p.mu.Lock()

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/loop/coalesce"
 	"github.com/roundtabledb/roundtable/cluster/transport/wire"
 	"github.com/roundtabledb/roundtable/storage"
 )
@@ -98,6 +99,9 @@ type GroupTransport struct {
 	hooks   atomic.Pointer[GroupHooks]
 	duties  retries
 	pauser  pauser
+	// tasks is nil for the catalog.
+	tasks     *coalesce.Tracker
+	appending coalesce.Task
 
 	candidacy atomic.Pointer[jointTerm]
 	backoff   electionBackoff
@@ -131,6 +135,7 @@ var (
 func (t *Transport) Raft(group cluster.GroupID, self cluster.PeerID) *GroupTransport {
 	g := &GroupTransport{
 		t: t, group: group, self: self, encoded: []byte(self.String()),
+		tasks: t.trackerOf(DataLane(group)),
 		ended: make(chan struct{}),
 		inbox: make(chan raft.RPC, inboxSize),
 	}

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/loop/coalesce"
 	"github.com/roundtabledb/roundtable/cluster/transport/certs"
 	"github.com/roundtabledb/roundtable/cluster/transport/trace"
 	"github.com/roundtabledb/roundtable/proto/peer"
@@ -122,6 +123,7 @@ type Stats struct {
 // Transport connects one node with the others of its region. It is safe for
 // concurrent use.
 type Transport struct {
+	tasks   *coalesce.Tracker
 	options Options
 	// instance tells this process's streams from those of its predecessors.
 	instance uint64
@@ -172,7 +174,7 @@ type linkKey struct {
 // New makes a Transport. It connects to nothing before the first Call.
 func New(o Options) *Transport {
 	o.ensureDefaults()
-	t := &Transport{options: o, instance: o.Instance}
+	t := &Transport{options: o, instance: o.Instance, tasks: coalesce.New()}
 	if o.Recall == nil {
 		t.options.Recall = t.LastIncarnation
 	}

@@ -89,6 +89,8 @@ type Options struct {
 	// wait for the answer. It is how followers learn soon of the last commit
 	// before a pause; without it they do after Tuning.CommitTimeout.
 	Announce func(to cluster.PeerID, args *raft.AppendEntriesRequest)
+	// Expect, if set, is told that this leader is about to propose an entry together with other groups.
+	Expect func()
 	// Deposed is told when this peer ceases to lead: in no term up to this one will
 	// anything more be asked of others. Removed is told of a peer that this leader has
 	// removed, and Added of one to which it begins to replicate. All are called on

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/loop/coalesce"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/hlc"
@@ -89,17 +90,19 @@ func (g *Group) ErrNotLeader() error {
 // Across regions the round trip dominates instead: see pipeline.
 type proposer struct {
 	*Group
-	clock    hlc.Clock
-	term     uint64 // the term that this peer leads in, 0 while it does not
-	writer   uint64 // the term's command.Batch.Writer
-	batch    []proposal
-	cmds     [][]byte
-	latency  time.Duration // of the last batch
-	timing   Timing        // of the last batch that was applied
-	company  company
-	news     news
-	beat     beat
-	pipeline pipeline
+	clock   hlc.Clock
+	term    uint64 // the term that this peer leads in, 0 while it does not
+	writer  uint64 // the term's command.Batch.Writer
+	batch   []proposal
+	cmds    [][]byte
+	latency time.Duration // of the last batch
+	timing  Timing        // of the last batch that was applied
+	company company
+	// proposing is pending from the start of a round until this group has woken.
+	proposing coalesce.Task
+	news      news
+	beat      beat
+	pipeline  pipeline
 	// timeless says when to look again whether the time is known, nil while it is.
 	timeless <-chan time.Time
 }

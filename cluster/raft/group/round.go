@@ -1,9 +1,12 @@
 package group
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/loop/coalesce"
 )
 
 const (
@@ -13,6 +16,8 @@ const (
 	busyFor     = time.Second
 	// maxRoundWait bounds the wait for a round when commits are slow.
 	maxRoundWait = 20 * time.Millisecond
+	// An entry of up to quickEntryBytes is encoded and compressed in a fraction of a millisecond.
+	quickEntryBytes = 32 << 10
 )
 
 // Rounds makes the leaders on a busy node propose at the same time. Their entries then hold more
@@ -23,6 +28,8 @@ const (
 //
 // The zero value is ready to use, and is safe for concurrent use.
 type Rounds struct {
+	// Tasks, if set before the first use, lets frames and syncs wait until all groups of a round have proposed.
+	Tasks *coalesce.Tracker
 	// busy lets commands skip the lock while there are no rounds.
 	busy atomic.Bool
 
@@ -41,6 +48,8 @@ type Rounds struct {
 	// next is closed when the next round starts. It is nil while no group waits.
 	next  chan struct{}
 	timer *time.Timer
+	// joined has the tasks of the groups that wait.
+	joined []*coalesce.Task
 }
 
 // roundShare is what one batch adds to a round.
@@ -81,10 +90,12 @@ func (r *Rounds) enter() (busy bool) {
 	return busy
 }
 
-// join returns a channel that is closed when the next round starts, or nil if it has just started.
-func (r *Rounds) join() <-chan struct{} {
+// join returns a channel that is closed when the next round starts, or nil if it has just started. The
+// task begins with the round.
+func (r *Rounds) join(task *coalesce.Task) <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.joined = append(r.joined, task)
 	if r.readyLocked() {
 		r.startLocked()
 		return nil
@@ -101,6 +112,14 @@ func (r *Rounds) join() <-chan struct{} {
 		})
 	}
 	return r.next
+}
+
+// withdraw is for a group that has joined, and does not wait any longer.
+func (r *Rounds) withdraw(task *coalesce.Task) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.joined = slices.DeleteFunc(r.joined, func(t *coalesce.Task) bool { return t == task })
+	r.Tasks.End(task)
 }
 
 // add counts a batch towards the current round. previous is how long the group's last batch took.
@@ -144,6 +163,10 @@ func (r *Rounds) startIfReadyLocked() {
 func (r *Rounds) startLocked() {
 	r.number++
 	r.size, r.inFlight, r.missing = 0, 0, 0
+	for _, task := range r.joined {
+		r.Tasks.Begin(task)
+	}
+	r.joined = slices.Delete(r.joined, 0, len(r.joined))
 	if r.next != nil {
 		r.timer.Stop()
 		close(r.next)
@@ -158,18 +181,24 @@ func (p *proposer) awaitRound() {
 	if p.queue.want(full) >= full || p.queue.backlog() {
 		return
 	}
-	start := p.opts.Rounds.join()
-	for start != nil {
+	for start := p.opts.Rounds.join(&p.proposing); start != nil; {
 		select {
 		case <-start:
-			return
+			start = nil
+			continue
 		case <-p.wake:
 			// Whatever else caused the wake-up, propose looks at it after the batch.
-			if _, leads := p.epoch(); !leads || p.queue.want(full) >= full {
-				return
+			if _, leads := p.epoch(); leads && p.queue.want(full) < full {
+				continue
 			}
 		case <-p.stopping:
-			return
 		}
+		p.opts.Rounds.withdraw(&p.proposing)
+		return
 	}
+	// Other groups must not wait for an entry that takes long to build.
+	if p.opts.Expect != nil && p.queue.bytes() <= quickEntryBytes && !p.opts.Machine.SlowReads() {
+		p.opts.Expect()
+	}
+	p.opts.Rounds.Tasks.End(&p.proposing)
 }

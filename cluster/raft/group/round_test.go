@@ -28,7 +28,7 @@ func busyRounds(t *testing.T) *Rounds {
 // roundWait is how long a group waits for its round.
 func roundWait(r *Rounds) time.Duration {
 	begin := time.Now()
-	if start := r.join(); start != nil {
+	if start := r.join(nil); start != nil {
 		<-start
 	}
 	return time.Since(begin)

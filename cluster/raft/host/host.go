@@ -187,6 +187,8 @@ func Open(o Options) (*Host, error) {
 		verifier:   newCopyVerifier(),
 		catchingUp: make(chan struct{}, max(4, 2*loop.CPUs())),
 	}
+	h.rounds.Tasks = o.Transport.Tracker()
+	o.Log.Coalesce(h.rounds.Tasks)
 	h.peers.init()
 	h.background.init()
 	h.adoptions.init()

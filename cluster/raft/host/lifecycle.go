@@ -182,6 +182,7 @@ func (h *Host) start(p prepared) error {
 		h.opts.OnStart(p.partition)
 	}
 	facade := h.opts.Transport.Raft(p.id, p.self)
+	p.log.AppendAs(facade.Appending())
 	probation := h.guards.of(p.id)
 	probation.facade.Store(facade)
 	var started startingGroup
@@ -213,6 +214,7 @@ func (h *Host) start(p prepared) error {
 		SlowDisk:   h.SlowNode,
 		CutOff:     h.opts.CutOff,
 		Announce:   facade.Announce,
+		Expect:     facade.ExpectEntries,
 		Deposed:    facade.Deposed,
 		Removed:    facade.Removed,
 		Added:      facade.Added,

@@ -4,6 +4,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/loop/coalesce"
 	"github.com/roundtabledb/roundtable/cluster/raft/wal/record"
 )
 
@@ -12,6 +13,8 @@ type request struct {
 	change change
 	done   chan error // of capacity 1
 	ahead  *GroupLog  // instead of done
+	// task, if set, begins again when the change is durable.
+	task *coalesce.Task
 }
 
 // end says that the change is durable, or refused.

@@ -117,6 +117,7 @@ func (c *committer) run() {
 // commitWaiting commits all that waits.
 func (c *committer) commitWaiting() {
 	l := c.log
+	l.tasks.Load().Wait()
 	l.queue.Lock()
 	batch := l.queue.waiting
 	l.queue.waiting, c.taken = c.taken[:0], batch
@@ -187,6 +188,11 @@ func (c *committer) commit(batch []*request) error {
 	}
 	if err := c.flush(); err != nil {
 		return err
+	}
+	for _, r := range batch { // before the first can be answered
+		if r != nil && r.task != nil {
+			c.log.tasks.Load().Begin(r.task)
+		}
 	}
 	for i, r := range batch {
 		if r != nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/loop/coalesce"
 	"github.com/roundtabledb/roundtable/cluster/raft/wal/record"
 	"github.com/roundtabledb/roundtable/storage/limits"
 )
@@ -38,6 +39,8 @@ type GroupLog struct {
 	// tracker is set by TrackApplied. summarized is its value in the last summary.
 	tracker    atomic.Pointer[func() uint64]
 	summarized atomic.Uint64
+	// appending is set by AppendAs.
+	appending atomic.Pointer[coalesce.Task]
 
 	// mu guards what the durable records of the group amount to.
 	mu struct {
@@ -122,8 +125,11 @@ func (g *GroupLog) StoreLogs(entries []*raft.Log) error {
 	if err != nil {
 		return err
 	}
-	return g.log.submit(a)
+	return g.log.submitAs(g.appending.Load(), a)
 }
+
+// AppendAs names the task of those who call StoreLogs, which the sync must not wait for.
+func (g *GroupLog) AppendAs(task *coalesce.Task) { g.appending.Store(task) }
 
 // StoreLogsAhead appends entries as StoreLogs does, but returns before they are
 // durable. They can be read at once, and become durable before any later change

@@ -11,6 +11,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/loop"
+	"github.com/roundtabledb/roundtable/cluster/loop/coalesce"
 	"github.com/roundtabledb/roundtable/cluster/raft/wal/record"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/seal"
@@ -96,6 +97,8 @@ func (o *Options) validate() error {
 // Log is the write-ahead log of a node. Its methods may be called from any
 // goroutine.
 type Log struct {
+	// tasks is set by Coalesce.
+	tasks   atomic.Pointer[coalesce.Tracker]
 	options Options
 	fs      FS
 	salt    uint64
@@ -261,7 +264,10 @@ func (l *Log) Stats() Stats {
 }
 
 // submit waits until a change is durable.
-func (l *Log) submit(c change) error {
+func (l *Log) submit(c change) error { return l.submitAs(nil, c) }
+
+// submitAs is submit for a caller whose task, if that is pending, is suspended while it waits.
+func (l *Log) submitAs(task *coalesce.Task, c change) error {
 	if err := l.usable(); err != nil {
 		return err
 	}
@@ -269,16 +275,22 @@ func (l *Log) submit(c change) error {
 	if r == nil {
 		r = &request{done: make(chan error, 1)}
 	}
-	r.change = c
+	r.change, r.task = c, nil
 	l.queue.Lock()
 	if l.queue.closed {
 		l.queue.Unlock()
 		return errClosed
 	}
+	if task != nil && l.tasks.Load().End(task) { // the committer needs the queue's lock, and so finds r
+		r.task = task
+	}
 	hold := l.enqueueLocked(r)
 	l.queue.Unlock()
 	return l.await(r, hold)
 }
+
+// Coalesce makes each commit wait for the pending tasks, whose changes then share its sync.
+func (l *Log) Coalesce(tasks *coalesce.Tracker) { l.tasks.Store(tasks) }
 
 // submitAhead hands over a change that nobody waits for.
 func (l *Log) submitAhead(r *request) error {
