@@ -1,6 +1,8 @@
 package transport
 
 import (
+	"github.com/hashicorp/raft"
+
 	"github.com/roundtabledb/roundtable/cluster/loop/coalesce"
 )
 
@@ -28,8 +30,19 @@ func (g *GroupTransport) Appending() *coalesce.Task { return &g.appending }
 // ExpectEntries lets frames wait for the entry that this leader is about to propose.
 func (g *GroupTransport) ExpectEntries() {
 	for _, open := range g.pauser.pipelines.Range {
-		if p := open.(*pipeline); len(p.window) < cap(p.window) { // otherwise Raft's goroutine may be blocked
+		if p := open.(*pipeline); len(p.window) <= promptWindow {
 			g.tasks.Begin(&p.sending)
 		}
 	}
+}
+
+// promptWindow is how many unanswered parts a follower may have. For one that lags more, Raft may have to read
+// the log, or wait for the window.
+const promptWindow = 2
+
+// hasNewEntries reports whether a request has entries that are not committed yet. Others are for a follower that
+// catches up, whose Raft may wait for its state machine before it answers.
+func hasNewEntries(request any) bool {
+	a, ok := request.(*raft.AppendEntriesRequest)
+	return ok && len(a.Entries) > 0 && a.LeaderCommitIndex < a.Entries[0].Index
 }

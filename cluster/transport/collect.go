@@ -67,8 +67,7 @@ func (g *GroupTransport) pass(command any, reply Reply) error {
 		return storage.Errorf(storage.Unavailable, "peer %s of group %s is too slow", g.self, g.group)
 	}
 	g.Resume(true)
-	// Behind another request, Raft may be waiting for the WAL.
-	if a, ok := command.(*raft.AppendEntriesRequest); ok && len(a.Entries) > 0 && len(g.mu.pending.list) == 0 {
+	if len(g.mu.pending.list) == 0 && hasNewEntries(command) { // behind another request, Raft may be waiting for the WAL
 		g.tasks.Begin(&g.appending)
 	}
 	g.inbox <- raft.RPC{Command: command, RespChan: g.mu.pending.add(reply)}

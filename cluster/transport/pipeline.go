@@ -103,6 +103,9 @@ func newPipeline(g *GroupTransport, peer cluster.PeerID) *pipeline {
 // full.
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	p.g.holdWhilePaused(args)
+	if !hasNewEntries(args) {
+		p.g.tasks.End(&p.sending) // they may be many
+	}
 	defer p.g.tasks.End(&p.sending)
 	parts := wire.SplitAppend(make([]wire.Part, 0, 1), args, maxAppend)
 	f := &appendFuture{start: time.Now(), args: args, resp: resp, parts: parts, left: len(parts), ended: make(chan struct{})}

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/loop/coalesce"
 )
 
@@ -196,9 +197,16 @@ func (p *proposer) awaitRound() {
 		p.opts.Rounds.withdraw(&p.proposing)
 		return
 	}
-	// Other groups must not wait for an entry that takes long to build.
-	if p.opts.Expect != nil && p.queue.bytes() <= quickEntryBytes && !p.opts.Machine.SlowReads() {
+	if p.opts.Expect != nil && p.sendsPromptly() {
 		p.opts.Expect()
 	}
 	p.opts.Rounds.Tasks.End(&p.proposing)
+}
+
+// sendsPromptly reports whether other groups may wait for the next entry. It must be quick to build, and not wait for
+// the WAL, as that of a sole voter does.
+func (p *proposer) sendsPromptly() bool {
+	q, err := p.Quorum()
+	return err == nil && !q.FormedBy(func(peer cluster.PeerID) bool { return peer == p.Peer() }) &&
+		p.queue.bytes() <= quickEntryBytes && !p.opts.Machine.SlowReads()
 }
