@@ -166,6 +166,8 @@ func (w *worker) run(ctx context.Context) error {
 		}
 		if !queued {
 			w.place = nil // its task has been skipped
+		} else if w.place == nil {
+			pause = 0 // a later task has used it, so the one that waits can have its own
 		}
 		loop.Wait(ctx, max(pause, leastPause), w.place.Ready())
 	}
