@@ -30,10 +30,12 @@ type company struct {
 }
 
 // Of every probeEvery batches, the first probeBatches may wait in any case. Others may if commands arrive
-// leastGain times as fast during a wait.
+// leastGain times as fast during a wait, or if a crowd is expected. The node is then usually short of CPU time, and
+// so are clients, which return too slowly for that test.
 const (
 	probeEvery, probeBatches = 64, 4
 	leastGain                = 1.5
+	crowd                    = 32
 )
 
 // arrivals is a moving sum of commands, and of the time in which they arrived.
@@ -47,7 +49,8 @@ func (a *arrivals) add(commands int, took time.Duration) {
 // mayWait decides about the next batch.
 func (c *company) mayWait() bool {
 	c.batches++
-	c.allowed = c.batches%probeEvery < probeBatches || c.waits.commands*c.commits.seconds >= leastGain*c.commits.commands*c.waits.seconds
+	c.allowed = c.batches%probeEvery < probeBatches || c.expected >= crowd ||
+		c.waits.commands*c.commits.seconds >= leastGain*c.commits.commands*c.waits.seconds
 	return c.allowed
 }
 
