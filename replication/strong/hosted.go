@@ -24,6 +24,9 @@ import (
 func (m *Manager) Clusters() hosted.List {
 	list := hosted.List{hosted.Regional(m.regional)}
 	records := m.state().Unions
+	if len(records) == 0 { // writes ask, and sorting allocates
+		return list
+	}
 	for _, name := range slices.Sorted(maps.Keys(records)) {
 		if records[name].Bootstrapped {
 			list = append(list, hostedCluster{m.site, m.nodes, records[name], m.nodes.Running(name)})

@@ -180,6 +180,7 @@ type Group struct {
 	timings   timings
 
 	configuration atomic.Pointer[decodedConfiguration]
+	newest        atomic.Pointer[parsedConfiguration]
 	previous      atomic.Pointer[previousConfiguration]
 	// compressed is the last entry that this peer has compressed, while any is in flight.
 	compressed atomic.Pointer[compressedEntry]

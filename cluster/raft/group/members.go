@@ -66,7 +66,27 @@ func (g *Group) Configuration() (Configuration, error) {
 // Members returns the newest configuration in the peer's log, committed or
 // not. This is the one that counts for a leader's quorums.
 func (g *Group) Members() ([]Member, error) {
-	return membersOf(g.raft.GetConfiguration().Configuration())
+	c, err := g.newestConfiguration()
+	return slices.Clone(c.Members), err
+}
+
+// parsedConfiguration saves parsing Raft's configuration for each consistent read.
+type parsedConfiguration struct {
+	servers []raft.Server
+	Configuration
+}
+
+// newestConfiguration shares its Members with other callers.
+func (g *Group) newestConfiguration() (Configuration, error) {
+	newest := g.raft.GetConfiguration().Configuration()
+	if known := g.newest.Load(); known != nil && slices.Equal(known.servers, newest.Servers) {
+		return known.Configuration, nil
+	}
+	c, err := configurationOf(newest)
+	if err == nil {
+		g.newest.Store(&parsedConfiguration{slices.Clone(newest.Servers), c})
+	}
+	return c, err
 }
 
 func membersOf(c raft.Configuration) ([]Member, error) {

@@ -90,7 +90,7 @@ func (c Configuration) Quorum() Quorum {
 
 // Quorum returns the quorum rule of the newest configuration in the peer's log, committed or not.
 func (g *Group) Quorum() (Quorum, error) {
-	c, err := configurationOf(g.raft.GetConfiguration().Configuration())
+	c, err := g.newestConfiguration()
 	return c.Quorum(), err
 }
 
