@@ -17,8 +17,7 @@ const (
 type Turn struct {
 	budget *Budget
 	ready  chan struct{}
-	// These are set before ready is closed. expiry passes the turn on.
-	began  time.Time
+	// expiry passes the turn on. It is set before ready is closed.
 	expiry *time.Timer
 }
 
@@ -26,6 +25,8 @@ type Turn struct {
 type turnQueue struct {
 	taken   int
 	waiting []*Turn
+	// paidAt is when the steps so far are paid for.
+	paidAt time.Time
 }
 
 func (b *Budget) concurrentTurns() int { return max(1, int(b.cpus)/cpusPerTurn) }
@@ -50,7 +51,7 @@ func (b *Budget) grantTurnLocked() {
 	if q := &b.turns; len(q.waiting) > 0 && q.taken < b.concurrentTurns() {
 		t := q.waiting[0]
 		q.waiting, q.taken = slices.Delete(q.waiting, 0, 1), q.taken+1
-		t.began, t.expiry = time.Now(), time.AfterFunc(maxTurn, b.passTurn)
+		t.expiry = time.AfterFunc(maxTurn, b.passTurn)
 		close(t.ready)
 	}
 }
@@ -58,6 +59,14 @@ func (b *Budget) grantTurnLocked() {
 func (b *Budget) passTurn() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.passTurnLocked()
+}
+
+func (b *Budget) passTurnLocked() {
+	if owed := time.Until(b.turns.paidAt); owed > 0 {
+		time.AfterFunc(owed, b.passTurn)
+		return
+	}
 	b.turns.taken--
 	b.grantTurnLocked()
 }
@@ -86,16 +95,16 @@ func (t *Turn) Waits() bool {
 // End follows the step, which was charged work. The next turn begins when the class has earned that much, so that
 // saved-up credit causes no burst. End does nothing to a nil Turn.
 func (t *Turn) End(work time.Duration) {
-	if t == nil || !t.expiry.Stop() {
+	if t == nil {
 		return
 	}
 	b := t.budget
 	b.mu.Lock()
-	rate := b.rateLocked(Indexes, 0, time.Now()) / float64(b.concurrentTurns())
-	b.mu.Unlock()
-	if pause := time.Duration(float64(work)/rate) - time.Since(t.began); pause > 0 {
-		t.expiry.Reset(pause)
-	} else {
-		b.passTurn()
+	defer b.mu.Unlock()
+	q, now := &b.turns, time.Now()
+	// Only the time for which the step has worked pays for it.
+	q.paidAt = now.Add(max(q.paidAt.Sub(now), -work) + time.Duration(float64(work)/b.rateLocked(Indexes, 0, now)))
+	if t.expiry.Stop() {
+		b.passTurnLocked()
 	}
 }

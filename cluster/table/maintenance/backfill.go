@@ -82,7 +82,7 @@ func (w *worker) backfillItems(ctx context.Context) (bool, error) {
 
 // removeIndexes deletes the entries of deleted indexes.
 func (w *worker) removeIndexes(ctx context.Context) (bool, error) {
-	if w.backfill.indexesRemoved || w.current() == nil {
+	if !w.removes() {
 		return false, nil
 	}
 	entries, err := w.group.Machine().StaleIndexEntries(w.maxItems)
@@ -105,12 +105,24 @@ func (w *worker) removeIndexes(ctx context.Context) (bool, error) {
 // countIndexes advances the item counts of indexes: each Configure counts one more page. It waits
 // for the backfill, whose completion restarts the count.
 func (w *worker) countIndexes(ctx context.Context) (bool, error) {
-	if has := w.current(); has == nil || !has.Backfilled || !w.uncounted() {
+	if !w.counts() {
 		return false, nil
 	}
 	w.maxCharge = background.ItemsSlice(stepItems) // the apply rules fix the size of a page
 	err := w.configure(ctx, w.want)
 	return w.uncounted(), err
+}
+
+func (w *worker) backfills() bool {
+	has := w.current()
+	return has != nil && !has.Backfilled
+}
+
+func (w *worker) removes() bool { return !w.backfill.indexesRemoved && w.current() != nil }
+
+func (w *worker) counts() bool {
+	has := w.current()
+	return has != nil && has.Backfilled && w.uncounted()
 }
 
 func (w *worker) uncounted() bool {

@@ -49,8 +49,8 @@ func TestBackfillWaitsForItsTurnAndNothingElseDoes(t *testing.T) {
 		if r.change(enableStream); time.Since(began) > 2*recheckEvery {
 			t.Errorf("new settings waited for %v", time.Since(began))
 		}
-		if got := r.tended.Load(); got != background.SliceItems {
-			t.Errorf("%d items were backfilled, want one slice", got)
+		if got := r.tended.Load(); got != 0 {
+			t.Errorf("%d items were backfilled out of turn", got)
 		}
 		r.until("the backfill", func() bool { return r.tended.Load() == items })
 	})
@@ -137,7 +137,7 @@ func TestBackfillKeepsUpWithInserts(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
 		r.opts.Budget.NoteBusy(time.Hour)
 		w, at := worker{opts: &r.opts, group: r}, turn{}
-		endless := task{class: background.Indexes, step: func(*worker, context.Context) (bool, error) { return true, nil }}
+		endless := task{class: background.Indexes, pending: func(*worker) bool { return true }, step: func(*worker, context.Context) (bool, error) { return true, nil }}
 		for _, step := range []struct{ items, earned int }{{10, 0}, {110, 100}, {110, 0}} {
 			r.fill(step.items, 1000)
 			if _, err := w.takeTurn(t.Context(), endless, &at); err != nil {

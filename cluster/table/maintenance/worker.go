@@ -87,18 +87,20 @@ type task struct {
 	// retired says that a partition needs the task after it has split or been emptied, too.
 	retired bool
 	class   background.Class
+	// pending reports whether a step may find work. Only the class Indexes has it.
+	pending func(*worker) bool
 }
 
 const taskCount = 7
 
 var tasks = [taskCount]task{
-	{"empty deleted table", (*worker).emptyDeleted, true, background.Expiry},
-	{"remove index", (*worker).removeIndexes, false, background.Indexes},
-	{"backfill", (*worker).backfillItems, false, background.Indexes},
-	{"count index items", (*worker).countIndexes, false, background.Indexes},
-	{"expire items", (*worker).expire, false, background.Expiry},
-	{"trim", (*worker).trim, true, background.Expiry},
-	{"evict stream", (*worker).evictStream, true, background.Expiry},
+	{"empty deleted table", (*worker).emptyDeleted, true, background.Expiry, nil},
+	{"remove index", (*worker).removeIndexes, false, background.Indexes, (*worker).removes},
+	{"backfill", (*worker).backfillItems, false, background.Indexes, (*worker).backfills},
+	{"count index items", (*worker).countIndexes, false, background.Indexes, (*worker).counts},
+	{"expire items", (*worker).expire, false, background.Expiry, nil},
+	{"trim", (*worker).trim, true, background.Expiry, nil},
+	{"evict stream", (*worker).evictStream, true, background.Expiry, nil},
 }
 
 // refresh looks the table up in a catalog state, and reports whether it still exists.
@@ -178,9 +180,14 @@ type turn struct {
 	// due is when its last step is paid for, and behind since when it has had more to do.
 	due, behind time.Time
 	pass        background.Pass
-	// continues says that its last step has succeeded and left more to do. Other steps do not queue, because
-	// they may find no work. queued says that this one waits for those of other partitions.
-	continues, queued bool
+	// failed says that its last step has, and queued that this one waits for those of other partitions.
+	failed, queued bool
+}
+
+// needsTurn reports whether a step has enough work to queue for. A retry does not queue, so that the failures of
+// all tasks fall into one round, and end the run.
+func (w *worker) needsTurn(t task, at *turn) bool {
+	return !at.failed && t.pending(w) && w.group.Machine().Meta().Items > background.SliceItems
 }
 
 // queue reports whether a task's step must wait for those of other partitions. If not, place may be its turn.
@@ -200,7 +207,7 @@ func (w *worker) takeTurn(ctx context.Context, t task, at *turn) (more bool, err
 		return true, nil
 	}
 	var charged time.Duration
-	if paced && at.continues && t.class == background.Indexes && !w.opts.CrossRegion {
+	if paced && t.class == background.Indexes && !w.opts.CrossRegion && w.needsTurn(t, at) {
 		var place *background.Turn
 		if place, at.queued = w.queue(at); at.queued {
 			return true, nil
@@ -210,7 +217,7 @@ func (w *worker) takeTurn(ctx context.Context, t task, at *turn) (more bool, err
 	if w.placeOf == at {
 		w.place = nil
 	}
-	if at.continues = false; at.behind.IsZero() {
+	if at.behind.IsZero() {
 		at.behind = began
 	}
 	late := 0.0
@@ -228,9 +235,11 @@ func (w *worker) takeTurn(ctx context.Context, t task, at *turn) (more bool, err
 		items, bytes := at.pass.Earned(m.Items, m.Bytes)
 		w.maxItems, w.maxBytes = min(w.maxItems+items, stepItems), min(w.maxBytes+bytes, stepBytes)
 	}
-	if more, err = t.step(w, ctx); err != nil {
+	more, err = t.step(w, ctx)
+	if at.failed = err != nil; at.failed {
 		return more, err // the task stays behind
-	} else if !more {
+	}
+	if charged = min(time.Since(began), w.maxCharge); !more {
 		*at = turn{}
 		return false, nil
 	}
@@ -238,7 +247,6 @@ func (w *worker) takeTurn(ctx context.Context, t task, at *turn) (more bool, err
 	if !paced {
 		urgency = 1
 	}
-	at.continues, charged = true, min(time.Since(began), w.maxCharge)
 	at.due = time.Now().Add(w.opts.Budget.Charge(t.class, charged, urgency))
 	return true, nil
 }
