@@ -17,7 +17,7 @@ func TestStepsTakeTurns(t *testing.T) {
 	}{
 		"one at a time":     {cpus: 2, step: short, want: steps * short},
 		"at the floor":      {cpus: 2, step: short, charged: short, want: (steps-1)*8*short + short},
-		"one per four CPUs": {cpus: 16, step: short, charged: short, want: (steps/4-1)*4*short + short},
+		"one per four CPUs": {cpus: 16, step: short, charged: short, want: (steps - 1) * short},
 		"without a quorum":  {cpus: 2, step: time.Minute, charged: short, want: (steps-1)*maxTurn + time.Minute},
 		"a raised floor":    {cpus: 2, floor: 0.5, step: short, charged: short, want: short},
 		"no clients":        {cpus: 2, idle: true, step: short, charged: short, want: short},

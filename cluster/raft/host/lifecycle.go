@@ -172,6 +172,22 @@ type prepared struct {
 	suspended bool
 }
 
+func (h *Host) transportHooks(p prepared, probation *rollbackGuard, started *startingGroup) transport.GroupHooks {
+	return transport.GroupHooks{
+		HeartbeatTimeout: h.opts.Tuning.HeartbeatTimeoutOf(p.id),
+		Snapshot:         h.sender.forGroup(p.id),
+		Initialized:      func() bool { return mayVote(p.partition.Meta()) },
+		Durable:          h.durable(p.log),
+		Refuses:          h.refuser(p, probation, started),
+		RewriteAppend:    h.guards.appendRewriter(p),
+		RewriteVote:      func(request any) { h.guards.admitCandidate(p.id, request) },
+		Persist:          true,
+		ElectionBackoff:  p.id != cluster.CatalogGroup,
+		JointPartner:     started.jointPartner,
+		ReadEntry:        p.log.GetLog,
+	}
+}
+
 // start starts a peer. The caller has entered its slot, so Close will find it.
 func (h *Host) start(p prepared) error {
 	p.partition.Inject(h.opts.MachineFaults)
@@ -192,19 +208,7 @@ func (h *Host) start(p prepared) error {
 		p.partition.Close()
 		probation.eager.Store(false)
 	}
-	facade.SetHooks(transport.GroupHooks{
-		HeartbeatTimeout: h.opts.Tuning.HeartbeatTimeoutOf(p.id),
-		Snapshot:         h.sender.forGroup(p.id),
-		Initialized:      func() bool { return mayVote(p.partition.Meta()) },
-		Durable:          h.durable(p.log),
-		Refuses:          h.refuser(p, probation, &started),
-		RewriteAppend:    h.guards.appendRewriter(p),
-		RewriteVote:      func(request any) { h.guards.admitCandidate(p.id, request) },
-		Persist:          true,
-		ElectionBackoff:  p.id != cluster.CatalogGroup,
-		JointPartner:     started.jointPartner,
-		ReadEntry:        p.log.GetLog,
-	})
+	facade.SetHooks(h.transportHooks(p, probation, &started))
 	g, err := group.Start(group.Options{
 		ID: p.id, Peer: p.self,
 		Machine: p.partition, Log: p.log, Transport: facade, Pauser: facade,
