@@ -11,6 +11,8 @@ const (
 	cpusPerTurn = 4
 	// maxTurn is how long a step keeps its turn. A longer one is waiting, perhaps for a quorum.
 	maxTurn = 20 * time.Millisecond
+	// maxTurnDebt bounds the pause after many steps have ended at once. Charge enforces the class's share anyway.
+	maxTurnDebt = time.Second
 )
 
 // Turn is a place in the node's queue for steps of the class Indexes. One that is abandoned expires by itself.
@@ -103,7 +105,8 @@ func (t *Turn) End(work time.Duration) {
 	defer b.mu.Unlock()
 	q, now := &b.turns, time.Now()
 	// Only the time for which the step has worked pays for it.
-	q.paidAt = now.Add(max(q.paidAt.Sub(now), -work) + time.Duration(float64(work)/b.rateLocked(Indexes, 0, now)))
+	owed := max(q.paidAt.Sub(now), -work) + time.Duration(float64(work)/b.rateLocked(Indexes, 0, now))
+	q.paidAt = now.Add(min(owed, maxTurnDebt))
 	if t.expiry.Stop() {
 		b.passTurnLocked()
 	}

@@ -48,6 +48,17 @@ func TestStepsTakeTurns(t *testing.T) {
 	}
 }
 
+func TestPauseAfterATurnIsBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, began := NewBudget(Options{CPUs: 2}), time.Now()
+		b.NoteBusy(time.Hour)
+		b.RequestTurn().End(time.Minute)
+		if <-b.RequestTurn().Ready(); time.Since(began) != maxTurnDebt {
+			t.Errorf("waited %v", time.Since(began))
+		}
+	})
+}
+
 func TestAbandonedTurnExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, began := NewBudget(Options{CPUs: 2}), time.Now()

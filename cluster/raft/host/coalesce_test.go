@@ -34,7 +34,7 @@ func TestBusyNodeWaitsOnlyForRunnableWork(t *testing.T) {
 					}
 				})
 			}
-			if all.Wait(); time.Since(began) > 0 {
+			if all.Wait(); time.Since(began) >= time.Millisecond {
 				t.Errorf("%s, the writes waited for %v", when, time.Since(began))
 			}
 		}

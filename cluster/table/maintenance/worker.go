@@ -239,7 +239,7 @@ func (w *worker) takeTurn(ctx context.Context, t task, at *turn) (more bool, err
 	if at.failed = err != nil; at.failed {
 		return more, err // the task stays behind
 	}
-	if charged = min(time.Since(began), w.maxCharge); !more {
+	if !more {
 		*at = turn{}
 		return false, nil
 	}
@@ -247,6 +247,7 @@ func (w *worker) takeTurn(ctx context.Context, t task, at *turn) (more bool, err
 	if !paced {
 		urgency = 1
 	}
+	charged = min(time.Since(began), w.maxCharge)
 	at.due = time.Now().Add(w.opts.Budget.Charge(t.class, charged, urgency))
 	return true, nil
 }
