@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"strings"
 	"testing"
 	"time"
 
@@ -96,15 +97,20 @@ func (p mergedPosts) surviveRestoredDisk() {
 	p.awaitCounter("restored", 4)
 }
 
-// increment sends one attempt and waits for its answer, because a retry could count twice. An isolated region
+// increment waits for the answer, and repeats only a refusal, because another retry could count twice. An isolated region
 // that has just started holds requests for as long as an ordinary client waits.
 func (p mergedPosts) increment(r *local.Region, key string) {
 	p.t.Helper()
-	_, err := sdk.Client(r, sdk.Once, sdk.Impatient(time.Minute)).UpdateItem(p.ctx, &dynamodb.UpdateItemInput{
-		TableName: new("posts"), Key: p.key(key), UpdateExpression: new("ADD likes :one"),
-		ExpressionAttributeValues: map[string]types.AttributeValue{":one": &types.AttributeValueMemberN{Value: "1"}},
-	})
-	must.Succeed(p.t, err)
+	for {
+		_, err := sdk.Client(r, sdk.Once, sdk.Impatient(time.Minute)).UpdateItem(p.ctx, &dynamodb.UpdateItemInput{
+			TableName: new("posts"), Key: p.key(key), UpdateExpression: new("ADD likes :one"),
+			ExpressionAttributeValues: map[string]types.AttributeValue{":one": &types.AttributeValueMemberN{Value: "1"}},
+		})
+		if err == nil || !strings.Contains(err.Error(), "This region has restarted") {
+			must.Succeed(p.t, err)
+			return
+		}
+	}
 }
 
 // counter returns an item's counter, or "" if it has none.
