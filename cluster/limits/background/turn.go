@@ -104,7 +104,7 @@ func (t *Turn) End(work time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	q, now := &b.turns, time.Now()
-	// Only the time for which the step has worked pays for it.
+	// The step's own duration counts towards its cost. Idle time before it does not.
 	owed := max(q.paidAt.Sub(now), -work) + time.Duration(float64(work)/b.rateLocked(Indexes, 0, now))
 	q.paidAt = now.Add(min(owed, maxTurnDebt))
 	if t.expiry.Stop() {

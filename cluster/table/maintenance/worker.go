@@ -180,7 +180,7 @@ type turn struct {
 	// due is when its last step is paid for, and behind since when it has had more to do.
 	due, behind time.Time
 	pass        background.Pass
-	// failed says that its last step has, and queued that this one waits for those of other partitions.
+	// failed is set if its last step returned an error. queued is set while its next step waits for other partitions.
 	failed, queued bool
 }
 
