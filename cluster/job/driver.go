@@ -109,6 +109,8 @@ func (d *driver) advance(ctx context.Context, j *jobRecord) error {
 	switch {
 	case work.Err() != nil:
 		return nil
+	case codeOf(err) == obsoleteCode:
+		return d.transition(ctx, state, Canceled, func(*jobRecord) {})
 	case IsPermanent(err):
 		return d.transition(ctx, state, Failed, func(j *jobRecord) { j.Error, j.Code = truncate(err.Error()), codeOf(err) })
 	}

@@ -176,6 +176,11 @@ func Fail(code string, err error) error {
 	return &permanentError{err, code}
 }
 
+const obsoleteCode = "Obsolete"
+
+// Obsolete is Permanent for work that is no longer wanted. The job counts as canceled.
+func Obsolete(err error) error { return Fail(obsoleteCode, err) }
+
 // IsPermanent reports whether err fails a job.
 func IsPermanent(err error) bool { return errors.As(err, new(*permanentError)) }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/job"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/backup/archiver"
 	"github.com/roundtabledb/roundtable/region/backup/restore"
@@ -198,6 +199,10 @@ func TestDisablingHalfway(t *testing.T) {
 		}
 		if _, err := r.service().ResolveTime(r.ctx, "eu", orders, time.Time{}); !errors.Is(err, archiver.ErrPITRDisabled) {
 			r.Errorf("while disabled: %v", err)
+		}
+		r.d.Await("the snapshot to end", func() bool { return r.job("pitr-snapshot").State.Terminal() })
+		if j := r.job("pitr-snapshot"); j.State != job.Canceled {
+			r.Errorf("the snapshot's job is %s: %s", j.State, j.Error)
 		}
 
 		r.enable(0)

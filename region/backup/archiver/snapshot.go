@@ -122,7 +122,7 @@ func (s *scanner) openScan(ctx context.Context, j *job.Job) (*scan, error) {
 	case err != nil:
 		return nil, err
 	case j.Kind == snapshotJob && !archivesTo(t, spec.Dir.Name):
-		return nil, job.Permanent(ErrPITRDisabled)
+		return nil, job.Obsolete(ErrPITRDisabled)
 	case t.Status == catalog.Creating:
 		return nil, job.Permanent(&brokenError{reason: reasonRebuild})
 	case s.archive == nil:
