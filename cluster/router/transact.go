@@ -1,6 +1,7 @@
 package router
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -107,7 +108,7 @@ func (r *Router) transact(ctx context.Context, q *request) (command.Result, erro
 			whole.Txn = &command.Txn{Token: token.Token, Digest: token.Digest, Claim: q.claim.id()}
 		}
 		for i, c := range cmds {
-			whole.Ops[i] = *c.Command
+			whole.Ops[i], whole.Epoch = *c.Command, cmp.Or(whole.Epoch, c.Command.Epoch)
 		}
 		out := r.dispatcher.ExecuteAll(ctx, []dispatch.Write{{Target: r.target(p), Command: whole}})[0]
 		if !isMisrouted(out) {

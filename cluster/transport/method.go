@@ -89,6 +89,8 @@ const (
 	Space Method = 24
 	// FollowerGet is a consistent Read that carries the term of the sender's peer.
 	FollowerGet Method = 26
+	// ReadInEpoch is a consistent read of items with the epoch of its client.
+	ReadInEpoch Method = 27
 	// LedGroups asks a node which groups it leads.
 	LedGroups Method = 46
 	// Job carries the messages between the job coordinator and its workers.
@@ -161,6 +163,8 @@ const (
 	NextStart Method = 114
 	// StartCheck asks a node whether the other regions have confirmed its region's state since it started.
 	StartCheck Method = 68
+	// RunningBatches asks a node how many batch writes of a region's clients it is running.
+	RunningBatches Method = 69
 	// ProductionCheck asks a node for the items of the production checklist that it does not meet.
 	ProductionCheck Method = 86
 	// PushSample gives another node this one's newest sample.

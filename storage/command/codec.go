@@ -12,6 +12,7 @@ import (
 
 // A command is
 //
+//	epoch    inEpoch u8, 0 u8, region, uvarint   if it has an Epoch
 //	kind     u8
 //	flags    u8
 //	request  session, seq, low as uvarints       if flagRequest
@@ -72,6 +73,14 @@ const (
 func (c *Command) Append(dst []byte) []byte { return c.append(dst, expr.Encoder{}) }
 
 func (c *Command) append(dst []byte, e expr.Encoder) []byte {
+	if c.Epoch != nil {
+		dst = c.Epoch.Append(append(slices.Grow(dst, 2*commandRoom+len(c.Key)+len(c.Item)), byte(inEpoch), 0))
+	}
+	return c.appendFields(dst, e)
+}
+
+// appendFields omits the Epoch.
+func (c *Command) appendFields(dst []byte, e expr.Encoder) []byte {
 	dst = slices.Grow(dst, commandRoom+len(c.Key)+len(c.Item)+len(c.Metadata))
 	kind, flags := c.encodedKind(), c.flags(e.Shared)
 	dst = append(dst, byte(kind), flags)
@@ -118,7 +127,7 @@ func (c *Command) append(dst []byte, e expr.Encoder) []byte {
 	case Transact, claimedTransact:
 		dst = binary.AppendUvarint(dst, uint64(len(c.Ops)))
 		for i := range c.Ops {
-			dst = c.Ops[i].append(dst, expr.Encoder{Shared: e.Shared, Hash: e.Hash})
+			dst = c.Ops[i].appendFields(dst, expr.Encoder{Shared: e.Shared, Hash: e.Hash})
 		}
 	case Consumer:
 		dst = append(dst, byte(c.Consumer.Op))
@@ -217,7 +226,7 @@ func (c *Command) flags(shared bool) (flags byte) {
 // Writes is how many items an encoded command may write for a client: none for
 // merges and for what consumers do.
 func Writes(b []byte) int {
-	r := codec.Reader{Rest: b}
+	r := codec.Reader{Rest: withoutEpoch(b)}
 	switch kind, flags := Kind(r.Byte()), r.Byte(); kind {
 	case Put, boundedPut, Update, Delete, positionedPut, positionedUpdate, positionedDelete:
 		return 1
@@ -250,8 +259,15 @@ func DecodeInto(c *Command, b []byte, level ClusterVersion) error {
 	r := codec.Reader{Rest: b}
 	if RequiredVersion(b) > level {
 		r.Fail("unknown kind or flags")
-	} else {
-		readCommand(&r, c, false, len(b) > 1 && b[1]&flagShared != 0)
+		return r.End("command")
+	}
+	if hasEpoch(b) {
+		r.Rest = b[2:]
+		c.Epoch = ReadClientEpoch(&r)
+	}
+	readCommand(&r, c, false, len(r.Rest) > 1 && r.Rest[1]&flagShared != 0)
+	if c.Epoch != nil && !c.Kind.mayJoin() {
+		r.Fail("an epoch in a command that is not a client's")
 	}
 	return r.End("command")
 }
@@ -262,7 +278,7 @@ func readCommand(r *codec.Reader, c *Command, nested, shared bool) {
 	encoded := Kind(r.Byte())
 	flags := r.Byte()
 	switch {
-	case c.Kind < Put || c.Kind > newestKind || nested && encoded == boundedPut:
+	case c.Kind < Put || c.Kind > newestKind || encoded == inEpoch || nested && encoded == boundedPut:
 		r.Fail("unknown kind")
 	case encoded.isPositioned() && (nested || flags&flagTxn != 0):
 		r.Fail("a position in a transaction")

@@ -136,6 +136,8 @@ const (
 	positionedPut
 	positionedUpdate
 	positionedDelete
+	// inEpoch begins the encoding of a command that has an Epoch. It needs VersionClientEpochs.
+	inEpoch
 )
 
 // hasKey reports whether a command of the kind is about one item.
@@ -234,6 +236,8 @@ type Command struct {
 	Deadline int64
 	// Position makes a job's Put, Update or Delete take effect once, and is the argument of EndTask and EndJob.
 	Position *Position
+	// Epoch is set in a Put, Update, Delete, Check or Transact that a global endpoint serves. That of an op is ignored.
+	Epoch *ClientEpoch
 	// Ops are the parts of a Transact: Put, Update, Delete or Check, each on
 	// another key of this partition.
 	Ops []Command

@@ -179,4 +179,6 @@ const (
 	VersionCompression = V13
 	// VersionJournalAttributes adds JournalSetAttributes.
 	VersionJournalAttributes = V13
+	// VersionClientEpochs lets another region serve a region's clients at the global endpoint. It adds ClientEpoch and its fences.
+	VersionClientEpochs = V13
 )

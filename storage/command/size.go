@@ -38,7 +38,7 @@ func (c *Command) PayloadSize() (int, error) {
 // Hash writes what Append returns to h without building it in memory. With shared it
 // writes the shared encoding instead.
 func (c *Command) Hash(h hash.Hash, shared bool) {
-	h.Write(c.append(nil, expr.Encoder{Shared: shared, Hash: h}))
+	h.Write(c.appendFields(nil, expr.Encoder{Shared: shared, Hash: h}))
 }
 
 // CheckLength refuses an encoded command or read that exceeds the size budget.

@@ -143,7 +143,7 @@ func readPlaces(r *codec.Reader) (places []ItemRef) {
 
 // TakesLock reports whether an encoded command locks an item for a two-phase transaction.
 func TakesLock(b []byte) bool {
-	switch KindOf(b) {
+	switch b = withoutEpoch(b); KindOf(b) {
 	case Put, Update, Delete, Check:
 		return len(b) > 1 && b[1]&flagTxn != 0
 	default:

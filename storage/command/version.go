@@ -52,6 +52,13 @@ func (v ClusterVersion) MaxKeySize() int {
 // the command is unknown. Except for Configure and Journal, it reads only the kind and the flags: any
 // addition to a command, or to an operation of a transaction, must change one of those.
 func RequiredVersion(b []byte) ClusterVersion {
+	if hasEpoch(b) {
+		return max(VersionClientEpochs, fieldsVersion(withoutEpoch(b)))
+	}
+	return fieldsVersion(b)
+}
+
+func fieldsVersion(b []byte) ClusterVersion {
 	if len(b) < 2 {
 		return V1 // invalid, so every release refuses it
 	}
@@ -75,7 +82,7 @@ func RequiredVersion(b []byte) ClusterVersion {
 
 // KindOf returns the kind of an encoded command, or 0 if b is empty.
 func KindOf(b []byte) Kind {
-	switch {
+	switch b = withoutEpoch(b); {
 	case len(b) == 0:
 		return 0
 	case Kind(b[0]) == turnedMerge, Kind(b[0]) == attributeMerge:
@@ -95,7 +102,7 @@ func KindOf(b []byte) Kind {
 }
 
 // newestKind is the last of the kinds.
-const newestKind = positionedDelete
+const newestKind = inEpoch
 
 // requiredVersion returns the cluster version that introduced the kind.
 func (k Kind) requiredVersion() ClusterVersion {

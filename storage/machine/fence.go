@@ -76,8 +76,11 @@ func (a *applier) noteFences() {
 	a.fenced, a.handingOver, a.readOnly = a.meta.Emptied, false, ""
 	_, a.recovering = a.consumers[RecoveryFence]
 	reads := a.meta.Emptied
+	var epochs []command.ClientEpoch
 	for name := range a.consumers {
-		if strings.HasPrefix(name, ReadOnlyFencePrefix) {
+		if least, ok := parseEpochFence(name); ok {
+			epochs = append(epochs, least)
+		} else if strings.HasPrefix(name, ReadOnlyFencePrefix) {
 			a.readOnly = max(a.readOnly, name)
 		} else if isFence(name) {
 			a.fenced, reads = true, reads || strings.HasPrefix(name, ReadFencePrefix)
@@ -85,10 +88,14 @@ func (a *applier) noteFences() {
 		}
 	}
 	a.p.readFenced.Store(reads)
+	a.p.leastEpochs.Store(&epochs)
 }
 
 // refuseReadOnly returns the error of a command that a read-only fence refuses, or nil.
 func (a *applier) refuseReadOnly(c *command.Command) *storage.Error {
+	if err := a.p.CheckEpoch(c.Epoch); err != nil {
+		return err
+	}
 	if a.readOnly == "" || c.Kind >= command.Check && !slices.ContainsFunc(c.Ops, func(op command.Command) bool { return op.Kind < command.Check }) {
 		return nil
 	}

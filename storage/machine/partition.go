@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/journal"
 	"github.com/roundtabledb/roundtable/storage/keyspace"
@@ -63,6 +64,8 @@ type Partition struct {
 	consumers atomic.Pointer[map[string]ConsumerState]
 	// readFenced says that one of the consumers is a read fence.
 	readFenced atomic.Bool
+	// leastEpochs has the epoch of each epoch fence. Like readFenced, it changes before the commit.
+	leastEpochs atomic.Pointer[[]command.ClientEpoch]
 	// retired is set just before a split is committed.
 	retired atomic.Bool
 

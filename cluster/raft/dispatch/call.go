@@ -58,6 +58,8 @@ type call struct {
 	atLeader bool
 	// anyPeer says that others than the leader may answer as well.
 	anyPeer bool
+	// epoch is that of a consistent read, if it has one.
+	epoch *command.ClientEpoch
 
 	// node is where the attempt under way went, term the newest term of the
 	// group that this node's peer knew then. next is the peer to ask when it is
@@ -396,6 +398,7 @@ func (d *Dispatcher) remote(c *call, method transport.Method, done chan<- answer
 }
 
 func (d *Dispatcher) send(c *call, method transport.Method, body []byte, done chan<- answer) {
+	method, body = c.inEpoch(method, body)
 	d.transport.CallTraced(d.tracing.beginAttempt(c, trace.Request), c.node, d.lane(c), method, c.target.Group, body, c.timeout(), d.answered(c, done))
 }
 

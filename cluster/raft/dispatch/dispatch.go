@@ -123,6 +123,7 @@ func New(self cluster.NodeID, h *host.Host, t *transport.Transport) (*Dispatcher
 	t.HandleContext(transport.Execute, d.serveExecute)
 	t.HandleContext(transport.Read, d.serveGet)
 	t.HandleContext(transport.FollowerGet, d.serveFollowerGet)
+	t.HandleContext(transport.ReadInEpoch, d.serveReadInEpoch)
 	t.Handle(transport.ReadIndex, d.serveReadIndex)
 	t.HandleContext(transport.Page, d.servePage)
 	t.HandleContext(transport.Events, d.serveEvents)

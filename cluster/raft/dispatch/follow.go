@@ -158,7 +158,8 @@ func (d *Dispatcher) leave(to linkTo, reads []follower) {
 	f.Unlock()
 	for _, r := range reads {
 		// Of the call, only what does not change: it may have been given up.
-		d.transport.CallTraced(r.parent, to.leader, transport.Client, r.call.method, to.group, r.call.body, attemptTimeout, d.answered(r.call, r.done))
+		method, body := r.call.inEpoch(r.call.method, r.call.body)
+		d.transport.CallTraced(r.parent, to.leader, transport.Client, method, to.group, body, attemptTimeout, d.answered(r.call, r.done))
 	}
 }
 

@@ -86,8 +86,14 @@ func (d *Dispatcher) HasPeer(id cluster.GroupID) bool {
 // answer is decoded.
 func read[T any](ctx context.Context, d *Dispatcher, c *call, consistent bool, here func(*machine.Partition) (T, error), decode func([]byte) (T, error)) (T, error) {
 	var found, none T
+	if consistent && takesEpoch(c.method) {
+		c.epoch = epochOf(ctx)
+	}
+	epoch := c.epoch
 	c.here = func(m *machine.Partition) (err error) {
-		found, err = here(m)
+		if err = checkEpoch(m, epoch); err == nil {
+			found, err = here(m)
+		}
 		return err
 	}
 	c.atLeader = !consistent // or at a peer that is not so far behind as this node's
@@ -291,7 +297,9 @@ func (d *Dispatcher) admit(ctx context.Context, from cluster.NodeID, id cluster.
 func (d *Dispatcher) confirmFor(ctx context.Context, from cluster.NodeID, id cluster.GroupID, asker host.Asker, reply transport.Reply, read func(*machine.Partition)) {
 	timer := d.tracing.begin(ctx, trace.ReadIndex, id)
 	d.host.Confirm(id, asker, func(g *group.Group, err error) {
-		timer.End(err)
+		if timer.End(err); err == nil {
+			err = checkEpoch(g.Machine(), epochOf(ctx))
+		}
 		if err != nil {
 			reply(d.refusal(id, err))
 			return
