@@ -5,4 +5,4 @@
 // to a .proto file run "go generate ./proto".
 package proto
 
-//go:generate protoc --go_out=. --go_opt=paths=source_relative --go-grpc_out=. --go-grpc_opt=paths=source_relative peer/peer.proto peer/member.proto replication/replication.proto replication/clock.proto replication/iam.proto replication/identity.proto replication/liveness.proto replication/watermark.proto union/union.proto
+//go:generate protoc --go_out=. --go_opt=paths=source_relative --go-grpc_out=. --go-grpc_opt=paths=source_relative peer/peer.proto peer/member.proto replication/replication.proto replication/assignment.proto replication/clock.proto replication/iam.proto replication/identity.proto replication/liveness.proto replication/watermark.proto union/union.proto

@@ -295,6 +295,11 @@ func (r *Replicator) RegisterIAM(s grpc.ServiceRegistrar, answer func(ctx contex
 	r.server.RegisterIAM(s, answer)
 }
 
+// RegisterAssignments offers the other end of link.Link.ExchangeAssignments on a gRPC server.
+func (r *Replicator) RegisterAssignments(s grpc.ServiceRegistrar, answer link.Responder) {
+	r.server.RegisterAssignments(s, answer)
+}
+
 // ServeRequests sets the handler of client requests that other regions forward to this one.
 func (r *Replicator) ServeRequests(h link.RequestHandler) { r.server.ServeRequests(h) }
 

@@ -140,6 +140,8 @@ func (b *builder) set(key string, rec *record) {
 		put(b, &b.Remotes, name, decode[Remote](b, key, rec))
 	case evacuationPrefix:
 		put(b, &b.Evacuations, name, decode[Evacuation](b, key, rec))
+	case assignmentPrefix:
+		put(b, &b.Assignments, name, decode[Assignment](b, key, rec))
 	case linkPrefix:
 		put(b, &b.Links, name, decode[Link](b, key, rec))
 	case leavingPrefix:

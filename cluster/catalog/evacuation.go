@@ -17,6 +17,8 @@ type Evacuation struct {
 	// TableID is empty for all tables.
 	TableID     string `json:"tableId,omitempty"`
 	SinceMillis int64  `json:"sinceMillis"`
+	// To lists the regions that may get the clients of the global endpoint, by preference. Empty means any.
+	To []string `json:"to,omitempty"`
 }
 
 // EvacuationKey is the key in State.Evacuations.

@@ -95,6 +95,8 @@ type State struct {
 	Links map[string]*Link
 	// Evacuations, by EvacuationKey.
 	Evacuations map[string]*Evacuation
+	// Assignments, by the region that the clients sign for. There are none without a global endpoint.
+	Assignments map[string]*Assignment
 	// Departures, by the names of disks.
 	Departures map[string]*Departure
 	// Unions that the region is part of, by name.

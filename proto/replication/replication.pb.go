@@ -1968,6 +1968,9 @@ type RequestHead struct {
 	// client_address and client_tls describe the client's connection.
 	ClientAddress string `protobuf:"bytes,7,opt,name=client_address,json=clientAddress,proto3" json:"client_address,omitempty"`
 	ClientTls     bool   `protobuf:"varint,8,opt,name=client_tls,json=clientTls,proto3" json:"client_tls,omitempty"`
+	// route is set for a request on items that came through a global endpoint. It is
+	// JSON, which region/multiregion/globalendpoint defines. Release 1.0.0 ignores it.
+	Route         []byte `protobuf:"bytes,9,opt,name=route,proto3" json:"route,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2056,6 +2059,13 @@ func (x *RequestHead) GetClientTls() bool {
 		return x.ClientTls
 	}
 	return false
+}
+
+func (x *RequestHead) GetRoute() []byte {
+	if x != nil {
+		return x.Route
+	}
+	return nil
 }
 
 type ResponseHead struct {
@@ -2314,7 +2324,7 @@ const file_replication_replication_proto_rawDesc = "" +
 	"\x05ready\x18\x02 \x01(\bR\x05ready\x12\x1b\n" +
 	"\tsend_body\x18\x03 \x01(\bR\bsendBody\x12;\n" +
 	"\x04head\x18\x04 \x01(\v2'.roundtable.replication.v1.ResponseHeadR\x04head\x12\x12\n" +
-	"\x04body\x18\x05 \x01(\fR\x04body\"\x95\x02\n" +
+	"\x04body\x18\x05 \x01(\fR\x04body\"\xab\x02\n" +
 	"\vRequestHead\x12\x16\n" +
 	"\x06method\x18\x01 \x01(\tR\x06method\x12\x10\n" +
 	"\x03uri\x18\x02 \x01(\fR\x03uri\x12\x12\n" +
@@ -2324,7 +2334,8 @@ const file_replication_replication_proto_rawDesc = "" +
 	"\tmore_body\x18\x06 \x01(\bR\bmoreBody\x12%\n" +
 	"\x0eclient_address\x18\a \x01(\tR\rclientAddress\x12\x1d\n" +
 	"\n" +
-	"client_tls\x18\b \x01(\bR\tclientTls\"f\n" +
+	"client_tls\x18\b \x01(\bR\tclientTls\x12\x14\n" +
+	"\x05route\x18\t \x01(\fR\x05route\"f\n" +
 	"\fResponseHead\x12\x16\n" +
 	"\x06status\x18\x01 \x01(\rR\x06status\x12>\n" +
 	"\x06header\x18\x02 \x03(\v2&.roundtable.replication.v1.HeaderFieldR\x06header\"7\n" +

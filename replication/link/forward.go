@@ -51,6 +51,8 @@ type Request struct {
 	// ClientAddress and ClientTLS describe the client's connection.
 	ClientAddress string
 	ClientTLS     bool
+	// Route tells the other region's global endpoint why it gets the request. It may be nil.
+	Route []byte
 }
 
 // Response is the other region's response to a Request.
@@ -172,7 +174,7 @@ func (c *forwardCall) roundTrip(r *Request) (*Response, error) {
 	// If a Send fails, Recv returns the cause or an early response.
 	_ = c.stream.Send(&pb.ForwardRequest{Body: r.Body, Head: &pb.RequestHead{
 		Method: r.Method, Uri: []byte(r.URI), Host: []byte(r.Host), Header: headerFields(r.Header),
-		ContentLength: r.ContentLength, MoreBody: r.Rest != nil, ClientAddress: r.ClientAddress, ClientTls: r.ClientTLS,
+		ContentLength: r.ContentLength, MoreBody: r.Rest != nil, ClientAddress: r.ClientAddress, ClientTls: r.ClientTLS, Route: r.Route,
 	}})
 	reply, err := c.stream.Recv()
 	if reply.GetSendBody() && r.Rest != nil {

@@ -91,7 +91,7 @@ func serveForwarded(stream forwardStream, handshake *pb.ForwardReply, handler Re
 	}
 	r := &Request{
 		Method: head.GetMethod(), URI: string(head.GetUri()), Host: string(head.GetHost()), Header: parseHeader(head.GetHeader()),
-		ContentLength: head.GetContentLength(), Body: m.GetBody(),
+		ContentLength: head.GetContentLength(), Body: m.GetBody(), Route: head.GetRoute(),
 		ClientAddress: clientAddress(stream.Context(), head.GetClientAddress()), ClientTLS: head.GetClientTls(),
 	}
 	if head.GetMoreBody() {

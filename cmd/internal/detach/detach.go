@@ -144,7 +144,7 @@ func disableIdentities(ctx context.Context, c *catalog.Catalog) error {
 }
 
 // unlinkRegions keeps only the names of the other regions, so that nodes ignore them in --remotes.
-// It also ends all evacuations.
+// It also ends all evacuations, and takes back the clients of the global endpoint.
 func unlinkRegions(ctx context.Context, c *catalog.Catalog) error {
 	s := c.State()
 	for _, region := range otherRegions(s) {
@@ -154,6 +154,11 @@ func unlinkRegions(ctx context.Context, c *catalog.Catalog) error {
 			return nil
 		})
 		if err != nil {
+			return err
+		}
+	}
+	for region := range s.Assignments {
+		if err := c.Update(ctx, func(txn *catalog.Txn) error { txn.DeleteAssignment(region); return nil }); err != nil {
 			return err
 		}
 	}
