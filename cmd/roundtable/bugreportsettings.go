@@ -14,7 +14,7 @@ import (
 // of any URL. Destinations list their own. All others count as secrets, so a new one cannot leak.
 var reportedText = strings.Fields(`
 	config node-id region regions zone kubernetes-node cluster account-id account-id-aliases data data-dir log-level log-format trial throttling
-	listen api-listen routing-listen peer-listen peer-advertise gossip-listen gossip-advertise ops-listen console-url seeds remotes inbound-remotes
+	listen api-listen routing-listen peer-listen peer-advertise gossip-listen gossip-advertise ops-listen console-url seeds remotes inbound-remotes takeover-after
 	credentials audit-log encryption-key-file tls-ca tls-cert tls-key api-tls-cert api-tls-key partition-bytes snapshot-bandwidth
 	object-store object-store-endpoint object-store-region object-store-buckets object-store-verify-bandwidth
 	load metrics-token-file cors proxy-protocol-from`)

@@ -31,6 +31,9 @@ have every write that it has, and moves the leaders of strong tables away. If a 
 cannot deliver its own writes, REGION relays those that it has. It still serves reads
 and receives changes. The endpoint must be a node of REGION.
 
+Its clients of the global endpoint wait briefly, and continue in another region. They do not move
+with --table.
+
 It refuses to evacuate the last region that accepts writes to a table, unless you pass --force.
 The region stays evacuated until "roundtable region resume", even if this command fails or the
 nodes restart. Run the command again to go on waiting.`,
@@ -39,7 +42,9 @@ nodes restart. Run the command again to go on waiting.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			type response struct {
-				Tables []failover.EvacuatedTable `json:"tables"`
+				Tables        []failover.EvacuatedTable `json:"tables"`
+				Clients       []status.Assignment       `json:"clients,omitempty"`
+				ClientsRemain string                    `json:"clientsRemain,omitempty"`
 			}
 			report, err := waitFor(cmd, w, func(query url.Values, first bool) operations.Request[response] {
 				if query.Del("force"); first {
@@ -61,7 +66,7 @@ nodes restart. Run the command again to go on waiting.`,
 				return fmt.Errorf("%w\nregion %s %s writes: run the command again, or roundtable region resume %s", err, args[0], refuses, scope)
 			}
 			if err == nil && !cli.WantsJSON(cmd) {
-				err = showEvacuated(cmd.OutOrStdout(), args[0], report.Tables)
+				err = errors.Join(showEvacuated(cmd.OutOrStdout(), args[0], report.Tables), showMoved(cmd.OutOrStdout(), report.Clients, report.ClientsRemain))
 			}
 			// Another region may have been evacuated at the same time.
 			if names := unwritable(report.Tables); err == nil && !force && len(names) > 0 {
@@ -72,7 +77,7 @@ nodes restart. Run the command again to go on waiting.`,
 		},
 	}
 	cmd.Flags().String("table", "", "evacuate only this table")
-	cmd.Flags().StringSlice("to", nil, "wait only for these regions (default: all replicas)")
+	cmd.Flags().StringSlice("to", nil, "wait only for these regions, and move the clients to one of them (default: all replicas)")
 	cmd.Flags().BoolVar(&force, "force", false, "evacuate even if no other region accepts writes, as when a standby is resumed afterwards")
 	ignoreVariable(cmd, "force")
 	w.flags(cmd, 10*time.Minute)
@@ -131,19 +136,30 @@ func showEvacuated(out io.Writer, region string, tables []failover.EvacuatedTabl
 	return w.Flush()
 }
 
+func showMoved(out io.Writer, clients []status.Assignment, remain string) error {
+	w := cli.NewTable(out)
+	showClients(w, clients)
+	if remain != "" {
+		printable.Fprintf(w, "Warning: the clients of the global endpoint have not moved, and cannot write: %s.\n", strings.ReplaceAll(remain, "\n", "; "))
+	}
+	return w.Flush()
+}
+
 func regionResumeCommand() *cobra.Command {
 	var w waiter
 	cmd := &cobra.Command{
 		Use:   "resume REGION",
 		Short: "Accept client writes in an evacuated region again",
-		Long: `Reverses "roundtable region evacuate", and returns once all partitions accept writes. A table that
-was evacuated with --table is resumed with --table. The endpoint must be a node of REGION.`,
+		Long: `Reverses "roundtable region evacuate", and returns once all partitions accept writes and REGION has
+its clients of the global endpoint back. It also ends a takeover. A table that was evacuated with
+--table is resumed with --table. The endpoint must be a node of REGION.`,
 		Example: "  roundtable region resume eu-west-1",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			type response struct {
 				Evacuations []status.Evacuation `json:"evacuations"`
 				Unchanged   bool                `json:"unchanged,omitempty"`
+				ClientsFrom string              `json:"clientsFrom,omitempty"`
 			}
 			repeated := false // an earlier request may have made the change
 			left, err := waitFor(cmd, w, func(_ url.Values, first bool) operations.Request[response] {
@@ -157,7 +173,9 @@ was evacuated with --table is resumed with --table. The endpoint must be a node 
 				fmt.Fprintf(cmd.OutOrStdout(), "table %s in ", table)
 			}
 			outcome := "is resumed"
-			if left.Unchanged && !repeated {
+			if left.ClientsFrom != "" {
+				outcome += ", and has its clients back from " + left.ClientsFrom
+			} else if left.Unchanged && !repeated {
 				outcome = "was not evacuated; nothing changed"
 			}
 			fmt.Fprintf(cmd.OutOrStdout(), "region %s %s\n", args[0], outcome)

@@ -33,11 +33,11 @@ func regionCommand() *cobra.Command {
 		Short: "Link other regions, or evacuate this one",
 		Long: `Manages this region's links to other regions. Links are stored in the region's catalog, take
 effect on all nodes without a restart, and override --remotes. Each region links the other.
-Also evacuates this region for a planned failover, and resumes it.
+Also evacuates this region for a planned failover, resumes it, and takes over from a lost one.
 
 Run it with sudo on any running node's machine, or with authorized AWS credentials.`,
 	}
-	cmd.AddCommand(regionLinkCommand(), regionUnlinkCommand(), regionListCommand(), regionEvacuateCommand(), regionResumeCommand())
+	cmd.AddCommand(regionLinkCommand(), regionUnlinkCommand(), regionListCommand(), regionEvacuateCommand(), regionResumeCommand(), regionTakeoverCommand())
 	return cmd
 }
 

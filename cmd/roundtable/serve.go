@@ -26,6 +26,7 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/internal/logkeys"
 	"github.com/roundtabledb/roundtable/cmd/tools/local"
 	"github.com/roundtabledb/roundtable/region/monitoring/telemetry"
+	"github.com/roundtabledb/roundtable/region/multiregion/failover"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/region/protocol/printable"
 	"github.com/roundtabledb/roundtable/region/service/objstore"
@@ -69,7 +70,7 @@ type serveSettings struct {
 	splits                        splitSettings
 	throttling                    catalog.ThrottlingMode
 	memoryMB                      int64
-	maxSkew                       time.Duration
+	maxSkew, takeoverAfter        time.Duration
 	compareEvery                  time.Duration
 	scrubEvery, comparePeersEvery time.Duration
 	replaceAfter, hibernateAfter  time.Duration
@@ -187,7 +188,7 @@ func (s *serveSettings) flags(cmd *cobra.Command) {
 	f.StringVar(&s.dataDir, "data-dir", "", "data directory (required)")
 	s.encryption.flags(f)
 	f.StringVar(&s.apiListen, "api-listen", ":8000", "listen address for the DynamoDB API")
-	f.StringVar(&s.routingListen, "routing-listen", "", "listen address for the routing endpoint, a second API port that forwards a request signed for a linked region to that region")
+	f.StringVar(&s.routingListen, "routing-listen", "", "listen address for the global endpoint, a second API port that serves the clients of all linked regions and follows their failovers")
 	f.StringVar(&s.peerListen, "peer-listen", ":7000", "listen address for other nodes and regions")
 	f.StringVar(&s.peerAdvertise, "peer-advertise", "", "peer address advertised to other nodes (default: auto-detected)")
 	f.StringVar(&s.gossipListen, "gossip-listen", ":7001", "listen address for gossip, UDP and TCP")
@@ -227,6 +228,7 @@ func (s *serveSettings) flags(cmd *cobra.Command) {
 	f.BoolVar(&s.partitionedIndexes, "partitioned-indexes", false, "give the GSIs of tables with more than 8 partitions their own partitions: queries are cheaper, and the indexes lag as on AWS")
 	addThrottlingFlag(f, &s.throttling)
 	f.Int64Var(&s.memoryMB, "memory-mb", 0, "memory budget in MiB, excluding the page cache (default: half of the container's limit, or 1024 without a limit)")
+	f.DurationVar(&s.takeoverAfter, "takeover-after", 0, "take over the global endpoint's clients from a region that most of three or more regions have not reached for this long; 0 leaves that to the operator")
 	f.DurationVar(&s.maxSkew, "max-skew", 500*time.Millisecond, "maximum clock skew; replicated changes with timestamps further in the future are delayed")
 	f.DurationVar(&s.compareEvery, "compare-every", time.Hour, "interval of anti-entropy repair for global tables; 0 disables it")
 	f.DurationVar(&s.scrubEvery, "scrub-every", 7*24*time.Hour, "interval at which the node verifies the checksums of all its data; 0 disables it")
@@ -442,6 +444,8 @@ func (s *serveSettings) validate() error {
 		return fmt.Errorf("--audit-log-mb must be between 0 and %d", maxAuditLogMB)
 	case s.slowRequest < 0:
 		return errors.New("--slow-request-threshold must not be negative; 0 disables the log")
+	case s.takeoverAfter != 0 && s.takeoverAfter < failover.MinTakeoverAfter:
+		return fmt.Errorf("--takeover-after must be 0 or at least %v", failover.MinTakeoverAfter)
 	}
 	if err := process.Proxies(splitList(s.proxies...)).Validate(); err != nil {
 		return fmt.Errorf("--proxy-protocol-from: %w", err)
@@ -483,7 +487,7 @@ func (s *serveSettings) configWithoutListeners(logger *slog.Logger) (process.Con
 	c = process.Config{
 		Cluster: s.cluster, Account: s.account.id, AccountAliases: splitList(s.account.aliases...),
 		Remotes: regions, InboundRemotes: s.inboundRemotes,
-		MaxSkew:     s.maxSkew,
+		MaxSkew: s.maxSkew, TakeoverAfter: s.takeoverAfter,
 		Credentials: s.credentials, IdentityStore: s.identityStore,
 		AuditLog: s.auditLogFile(), AuditLogBytes: s.auditLogMB << 20,
 		MetricHistory: s.metricHistory, AdmissionControl: s.admissionControl,

@@ -22,7 +22,7 @@ var serveFlagGroups = slices.Concat([]flagGroup{
 	{"Memory and disk", "data-dir memory-mb wal-mb"},
 	{"Addresses", "api-listen routing-listen ops-listen peer-listen peer-advertise gossip-listen gossip-advertise proxy-protocol-from"},
 	{"Membership", "seeds expect no-bootstrap replace-after snapshot-bandwidth hold-version"},
-	{"Other regions", "remotes inbound-remotes max-skew"},
+	{"Other regions", "remotes inbound-remotes max-skew takeover-after"},
 	{"Access control", "credentials identity-store any-credentials cors audit-log audit-log-mb insecure-secret-files insecure-example-secrets"},
 	{"Encryption", `tls-ca tls-cert tls-key tls-mixed api-tls-cert api-tls-key ops-tls gossip-key gossip-secondary-key
 		insecure-peers encryption-key-file encryption-key-command accept-unencrypted-backups plaintext-exports`},

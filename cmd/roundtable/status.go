@@ -154,6 +154,7 @@ func (f statusFilter) show(out io.Writer, status regionstatus.Status) error {
 		showStrongCluster(w, c)
 	}
 	showRemotes(w, s)
+	showClients(w, s.Clients)
 	showWatermarks(w, s.Watermarks)
 	showReplicaWaits(w, s)
 	v.showOmitted(w)

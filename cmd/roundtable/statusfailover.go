@@ -26,6 +26,22 @@ func describeEvacuation(e status.Evacuation) string {
 	return fmt.Sprintf("%s is evacuated, and has refused writes since %s", what, e.Since.Format(time.RFC3339))
 }
 
+// showClients prints who serves whose clients at the global endpoint.
+func showClients(out io.Writer, all []status.Assignment) {
+	if len(all) > 0 {
+		fmt.Fprintln(out, "\nCLIENTS OF\tSERVED BY\tSINCE\tNOTES")
+	}
+	for _, a := range all {
+		note := "-"
+		if a.MovingTo != "" {
+			note = "requests wait for the handover to " + a.MovingTo
+		} else if a.TakenFrom != "" {
+			note = "taken over from " + a.TakenFrom
+		}
+		fmt.Fprintf(out, "%s\t%s\t%s\t%s\n", a.Region, a.ServedBy, a.Since.Format(time.RFC3339), note)
+	}
+}
+
 // showWatermarks prints how complete the region's replicas are.
 func showWatermarks(out io.Writer, all []status.Watermark) {
 	if len(all) > 0 {

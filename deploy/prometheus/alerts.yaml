@@ -438,7 +438,7 @@ groups:
       - alert: RoundtableProblem
         expr: max by (region, code, node_id, remote_node, remote_region, table) ((
           roundtable_problems{code=~"status_incomplete|node_unreachable|link_down|index_rebuilding|index_behind|replication_paused|tag_invalid"}
-          or roundtable_problems{code=~"replica_backfilling|replica_disabled|table_diverged|evacuated|table_move_stalled|object_store_missing"}
+          or roundtable_problems{code=~"replica_backfilling|replica_disabled|table_diverged|evacuated|taken_over|table_move_stalled|object_store_missing"}
           or roundtable_problems{code=~"backups_unreported|pitr_unreported|pitr_interrupted|integration_loading|settings_differ|policy_weakened"}
           or roundtable_problems{code=~"identities_behind|identity_conflict|principal_missing|stored_key_refused|protection_unpublished|state_unconfirmed"}
           or roundtable_problems{code=~"kafka_topic_missing|kafka_login_refused|kafka_record_too_large|kafka_deletion_waiting|kafka_gap"}

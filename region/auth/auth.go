@@ -17,6 +17,7 @@ package auth
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"crypto/cipher"
 	"crypto/hmac"
 	"crypto/sha256"
@@ -51,6 +52,8 @@ type Options struct {
 	File string
 	// Region is the region that requests must be signed for. Empty means any.
 	Region string
+	// Linked, if set, reports whether the global endpoint would take a request that is signed for another region.
+	Linked func(region string) bool
 	// Account is the account ID in the ARNs of users and roles. Empty means 000000000000.
 	Account string
 	// AccountAliases are other IDs that policies may use for it.
@@ -260,7 +263,7 @@ func (v *Verifier) claim(service string, r *http.Request) (claim, error) {
 	if err := a.checkSigned(r); err != nil {
 		return said, err
 	}
-	if err := v.checkScope(service, a); err != nil {
+	if err := v.checkScope(r.Context(), service, a); err != nil {
 		return said, err
 	}
 	unread := v.CheckStored() // before the view, because the store may be read in between
@@ -287,12 +290,24 @@ func (v *Verifier) claim(service string, r *http.Request) (claim, error) {
 	return claim{authorization: a, key: key, state: s.state}, nil
 }
 
+type acceptedRegionKey struct{}
+
+// AcceptRegion lets the request of ctx be signed for another region.
+func AcceptRegion(ctx context.Context, region string) context.Context {
+	return context.WithValue(ctx, acceptedRegionKey{}, region)
+}
+
 // checkScope checks what a request is signed for. All that is wrong is told
 // together.
-func (v *Verifier) checkScope(service string, a authorization) error {
+func (v *Verifier) checkScope(ctx context.Context, service string, a authorization) error {
 	var wrong strings.Builder
-	if v.o.Region != "" && a.scope.region != v.o.Region && (service != IAMService || !slices.Contains(globalRegions, a.scope.region)) {
+	if v.o.Region != "" && a.scope.region != v.o.Region && (service != IAMService || !slices.Contains(globalRegions, a.scope.region)) &&
+		ctx.Value(acceptedRegionKey{}) != a.scope.region {
 		wrong.WriteString("Credential should be scoped to a valid region. ")
+		if v.o.Linked != nil && v.o.Linked(a.scope.region) {
+			fmt.Fprintf(&wrong, "This port serves only region %s. Send requests that are signed for %s to that region, or to the global endpoint (routing-listen). ",
+				v.o.Region, a.scope.region)
+		}
 	}
 	if a.scope.service != service {
 		fmt.Fprintf(&wrong, "Credential should be scoped to correct service: '%s'. ", service)

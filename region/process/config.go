@@ -60,11 +60,13 @@ type Config struct {
 	// API is where clients connect, Operations where operators do; nil for
 	// nowhere. The process closes both.
 	API, Operations net.Listener
-	// Routing is the routing endpoint: a second API port that forwards a request signed for a
+	// Routing is the global endpoint: a second API port that forwards a request signed for a
 	// linked region to that region. The process closes it. If it is nil, the process listens on
 	// RoutingListen, unless that is empty.
 	Routing       net.Listener
 	RoutingListen string
+	// TakeoverAfter is that of failover.Options.
+	TakeoverAfter time.Duration
 	// Certificate enables TLS for clients, and for operators if OperationsTLS is set. nil
 	// serves plain text.
 	Certificate   *certs.Reloader
@@ -74,7 +76,7 @@ type Config struct {
 	// RemoteOperators lets callers on other machines use the operator routes without Credentials.
 	RemoteOperators bool
 	// Console serves the web console wherever operators are served. ConsoleRouting forwards its
-	// requests to linked regions even without a routing endpoint.
+	// requests to linked regions even without a global endpoint.
 	Console, ConsoleRouting bool
 	// ConsoleURLs are the origins, such as "https://eu.example.com:8080", to which the console's
 	// region switcher links, by region. They may include this region.

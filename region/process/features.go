@@ -62,7 +62,9 @@ func (p *Process) features() []service.Feature {
 		p.limitsFeature,
 		multiregion.MetricsFeature,
 		p.startCheck.Feature,
-		failover.Feature(c.Tuning.WatermarkInterval),
+		failover.Feature(failover.Options{
+			WatermarkInterval: c.Tuning.WatermarkInterval, Endpoint: c.Routing != nil || c.RoutingListen != "", TakeoverAfter: c.TakeoverAfter,
+		}),
 		traffic.Feature(p.verifier, c.Credentials),
 		failover.OutageFeature,
 		multiregion.AttributesFeature,

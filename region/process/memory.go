@@ -36,7 +36,7 @@ func (p *Process) limitsFeature(env *service.Env) (service.Service, error) {
 	limit := m.IntGauge("roundtable.request.memory.limit", "By", "Total size of the memory pools of requests. Requests wait as soon as their own pool is full.")
 	waiting := m.IntGauge("roundtable.request.memory.waiting", "{request}", "Requests that are waiting for memory.")
 	rejected := m.IntCounter("roundtable.request.memory.rejections", "{reservation}", "Memory reservations that failed. The request was refused or returned fewer items.")
-	open := m.IntGauge("roundtable.client.connections", "{connection}", "Open connections of the API port and the routing endpoint.")
+	open := m.IntGauge("roundtable.client.connections", "{connection}", "Open connections of the API port and the global endpoint.")
 	maxOpen := m.IntGauge("roundtable.client.connections.limit", "{connection}", "Maximum number of client connections, or 0 for no limit.")
 	waited := m.IntCounter("roundtable.client.connections.waited", "{connection}", "New client connections that had to wait at the limit.")
 	paced := m.IntCounter("roundtable.client.connections.paced", "{connection}", "New client connections that were delayed, because the CPUs were saturated and clients at their address were timing out.")

@@ -193,6 +193,7 @@ func (p *Process) openCredentials() (err error) {
 		File: p.config.Credentials, Region: p.config.Node.Region, AcceptAny: p.anybody(), CheckIssued: p.config.EnforceIAM,
 		Now: p.now, Wall: wall, IsExample: p.config.IsExampleSecret, Logger: p.config.Logger,
 		Account: p.config.Account, AccountAliases: p.config.AccountAliases, ClusterVersion: func() command.ClusterVersion { return p.node.Level() },
+		Linked: func(region string) bool { return p.replicator.Link(region) != nil },
 	})
 	if err != nil {
 		return err

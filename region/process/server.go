@@ -26,6 +26,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/dynamodb/throttle"
 	"github.com/roundtabledb/roundtable/region/iam"
 	"github.com/roundtabledb/roundtable/region/monitoring/telemetry"
+	"github.com/roundtabledb/roundtable/region/multiregion/globalendpoint"
 	"github.com/roundtabledb/roundtable/region/multiregion/routing"
 	"github.com/roundtabledb/roundtable/region/protocol/arn"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
@@ -33,6 +34,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/protocol/httpserve"
 	"github.com/roundtabledb/roundtable/region/protocol/policy"
 	"github.com/roundtabledb/roundtable/region/protocol/validate"
+	"github.com/roundtabledb/roundtable/region/service"
 	"github.com/roundtabledb/roundtable/region/service/usage"
 )
 
@@ -46,11 +48,13 @@ type ServerOptions struct {
 
 	// API accepts the clients' connections. The Server closes it. nil serves none: see Handler.
 	API net.Listener
-	// Routing accepts connections to the routing endpoint. nil serves none. The Server closes it.
+	// Routing accepts connections to the global endpoint. nil serves none. The Server closes it.
 	Routing net.Listener
 	// Regions forwards requests to and from linked regions. nil means one region.
 	Regions Regions
-	// TLS secures the API and the routing endpoint. nil serves plain HTTP.
+	// Env is that of the features, including failover. Without it, clients never move to another region.
+	Env *service.Env
+	// TLS secures the API and the global endpoint. nil serves plain HTTP.
 	TLS *tls.Config
 	// OperationsTLS has it secure Operations, too.
 	OperationsTLS bool
@@ -119,7 +123,7 @@ type Server struct {
 	// api and operations wait for their requests when they are closed. The latter is
 	// nil where operators have no port.
 	api, operations *httpserve.Server
-	// routing is nil without a routing endpoint.
+	// routing is nil without a global endpoint.
 	routing *httpserve.Server
 	// forwarded serves the requests that other regions forward.
 	forwarded *routing.Target
@@ -143,7 +147,11 @@ func Prepare(o ServerOptions) (*Server, error) {
 	if err := errors.Join(o.Origins.Validate(), o.Proxies.Validate()); err != nil {
 		return nil, fmt.Errorf("server: %w", err)
 	}
-	handler, inProcess, err := newHandlers(o)
+	routes, err := newRoutes(&o)
+	if err != nil {
+		return nil, err
+	}
+	handler, inProcess, err := newHandlers(o, routes.endpoint)
 	if err != nil {
 		return nil, err
 	}
@@ -154,23 +162,20 @@ func Prepare(o ServerOptions) (*Server, error) {
 	}
 	handler = dated(o.afterAccess(handler), o.Now, o.Sessions)
 	handler = o.traced(withOrigins(handler, o))
-	// Other regions get the API only: no operations routes, and no further forwarding.
-	s.forwarded = routing.NewTarget(tellPanics(handler, o.Logger), s.admin.Preferred)
+	// Other regions get the API only, without the operations routes.
+	s.forwarded = routing.NewTarget(tellPanics(routes.forwarded(handler), o.Logger), s.admin.Preferred)
 	if o.InPlaceOfLocal {
 		handler = inPlaceOfLocal(handler)
 	}
 	handler = s.admin.WithHealthChecks(s.admin.UntilOpen(handler))
-	withRouting, err := s.routingMiddleware(o)
-	if err != nil {
-		return nil, err
-	}
-	consoleAPI := withRouting(handler)
+	forward := s.admin.UntilOpen(o.traced(routes.forwarder))
+	consoleAPI := routes.bySignature(handler, forward)
 	if o.OperationsOnAPI {
 		handler = s.admin.WithRoutes(handler)
 	}
 	conns := o.MaxConns
 	if o.Routing != nil {
-		routed := withConsole(o, withRouting(handler), consoleAPI, false)
+		routed := withConsole(o, routes.entry(handler, forward), consoleAPI, false)
 		// The two ports share the node's file descriptors and memory.
 		share := (conns + 3) / 4
 		conns = max(conns-share, share)
@@ -233,9 +238,9 @@ func (s *Server) Open() {
 }
 
 // newHandlers makes the handlers of the API: for clients, and for operator routes.
-func newHandlers(o ServerOptions) (public, inProcess http.Handler, err error) {
+func newHandlers(o ServerOptions, endpoint *globalendpoint.Endpoint) (public, inProcess http.Handler, err error) {
 	account := cmp.Or(o.Account, cluster.DefaultAccount)
-	items := items.New(o.Store, o.Home)
+	items := items.New(globalendpoint.Store{Store: o.Store}, o.Home)
 	items.Region = o.Region
 	items.TableSize = o.TableSize
 	items.Admission = o.Admission
@@ -254,7 +259,8 @@ func newHandlers(o ServerOptions) (public, inProcess http.Handler, err error) {
 			return nil, nil, fmt.Errorf("server: %w", err)
 		}
 	}
-	all := slices.Concat(items.Operations(), o.Control.Operations(), o.Features, streams.New(read).Operations())
+	onItems := items.Operations()
+	all := slices.Concat(onItems, o.Control.Operations(), o.Features, streams.New(read).Operations())
 	if err := all.Validate(); err != nil {
 		return nil, nil, fmt.Errorf("server: %w", err)
 	}
@@ -264,6 +270,9 @@ func newHandlers(o ServerOptions) (public, inProcess http.Handler, err error) {
 	targets, err = guard.Operations(targets)
 	if err != nil {
 		return nil, nil, fmt.Errorf("server: %w", err)
+	}
+	if endpoint != nil {
+		endpoint.Wrap(targets, onItems, guard)
 	}
 	wire := awsjson.Options{
 		Targets: targets, Region: o.Region, Authenticate: o.Authenticate, Plausible: o.Plausible, Shares: o.Shares, Logger: o.Logger,

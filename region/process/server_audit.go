@@ -5,6 +5,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/region/auth/access"
 	"github.com/roundtabledb/roundtable/region/auth/audit"
+	"github.com/roundtabledb/roundtable/region/multiregion/globalendpoint"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 )
 
@@ -35,6 +36,9 @@ func auditing(o ServerOptions, guard *access.Guard, eventSource string, listed f
 			EventSource: cmp.Or(eventSource, awsjson.ServiceOf(r.Target).EventSource),
 		}
 		e.SetCaller(r.Caller)
+		if signed := globalendpoint.SignedRegion(r.HTTP); signed != o.Region {
+			e.SignedRegion = signed
+		}
 		// An operation may itself deny an authenticated caller, for example the use of a bucket.
 		if !refused || exception == "AccessDeniedException" && listed(r) {
 			if e.Resource == "" {

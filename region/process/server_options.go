@@ -19,6 +19,7 @@ func (p *Process) serverOptions() ServerOptions {
 		API:               p.config.API,
 		Routing:           p.config.Routing,
 		Regions:           p.replicator,
+		Env:               &p.env,
 		Operations:        p.config.Operations,
 		TLS:               p.config.Certificate.Clients(),
 		OperationsTLS:     p.config.OperationsTLS,

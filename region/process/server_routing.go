@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"net"
 
+	"github.com/roundtabledb/roundtable/region/multiregion/globalendpoint"
 	"github.com/roundtabledb/roundtable/region/multiregion/routing"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 	"github.com/roundtabledb/roundtable/region/protocol/policy"
@@ -33,30 +34,58 @@ func (o *ServerOptions) linkTo(region string) routing.Link {
 	return nil
 }
 
-// routingMiddleware returns a function that makes a handler forward the requests that are signed for
-// a linked region, if the node forwards any. All such handlers share one set of limits.
-func (s *Server) routingMiddleware(o ServerOptions) (func(local http.Handler) http.Handler, error) {
-	if o.Regions == nil || !o.forwards() {
-		return func(local http.Handler) http.Handler { return local }, nil
+// routes sends requests to other regions. All ports share one set of limits.
+type routes struct {
+	// forwarder is nil in a server of one region, and endpoint in one without the failover feature.
+	forwarder *routing.Forwarder
+	endpoint  *globalendpoint.Endpoint
+	// forwards says that this node forwards the requests of its own ports.
+	forwards bool
+}
+
+func newRoutes(o *ServerOptions) (r routes, err error) {
+	if o.Regions == nil {
+		return r, nil
 	}
 	var meters metric.MeterProvider = noop.NewMeterProvider()
 	if o.Telemetry != nil {
 		meters = o.Telemetry.Meters()
 	}
-	forwarder, err := routing.NewForwarder(o.linkTo, meters, o.Logger)
-	if err != nil {
-		return nil, err
+	if r.forwarder, err = routing.NewForwarder(o.linkTo, meters, o.Logger); err == nil && o.Env != nil {
+		r.endpoint = globalendpoint.New(o.Env, r.forwarder)
 	}
-	forward := s.admin.UntilOpen(o.traced(forwarder))
-	return func(local http.Handler) http.Handler {
-		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if forwarder.Handles(r) {
-				forward.ServeHTTP(w, r)
-			} else {
-				local.ServeHTTP(w, r)
-			}
-		})
-	}, nil
+	r.forwards = o.forwards()
+	return r, err
+}
+
+// bySignature sends a request to the region that it is signed for.
+func (rs routes) bySignature(local, forward http.Handler) http.Handler {
+	if !rs.forwards {
+		return local
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if rs.forwarder.Handles(r) {
+			forward.ServeHTTP(w, r)
+		} else {
+			local.ServeHTTP(w, r)
+		}
+	})
+}
+
+// entry returns the handler of the global endpoint.
+func (rs routes) entry(local, forward http.Handler) http.Handler {
+	if rs.endpoint == nil {
+		return rs.bySignature(local, forward)
+	}
+	return rs.endpoint.Entry(local, forward, rs.bySignature(local, forward))
+}
+
+// forwarded returns the handler of the requests that other regions send here.
+func (rs routes) forwarded(local http.Handler) http.Handler {
+	if rs.endpoint == nil {
+		return local
+	}
+	return rs.endpoint.Forwarded(local)
 }
 
 // warnOfMisdirectedChanges logs control-plane changes that are signed for a linked region, whether
@@ -90,13 +119,13 @@ func warnOfMisdirectedChanges(o ServerOptions, wire *awsjson.Options, controlPla
 	}
 }
 
-// listenRouting opens the routing endpoint's listener, if the configuration has only its address.
+// listenRouting opens the global endpoint's listener, if the configuration has only its address.
 func (p *Process) listenRouting() (err error) {
 	if p.config.Routing != nil || p.config.RoutingListen == "" {
 		return nil
 	}
 	if p.config.Routing, err = net.Listen("tcp", p.config.RoutingListen); err != nil {
-		return fmt.Errorf("routing endpoint: %w", err)
+		return fmt.Errorf("global endpoint: %w", err)
 	}
 	return nil
 }

@@ -184,7 +184,7 @@ func addSections(s *regionstatus.Status, sections map[string]any, state *catalog
 	s.PartitionedIndexes, s.FanOutTables = indexes.Describe(state, indexLags, func(t *catalog.Table) []regionstatus.PartitionStatus {
 		return tableStatus(t, "", t.Partitions, s.Nodes).Partitions
 	})
-	s.Watermarks, s.Evacuations = failoverStatus.Watermarks, failoverStatus.Evacuations
+	s.Watermarks, s.Evacuations, s.Clients = failoverStatus.Watermarks, failoverStatus.Evacuations, failoverStatus.Clients
 	s.Features = sections
 }
 

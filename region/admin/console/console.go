@@ -47,7 +47,7 @@ type Options struct {
 	Config Config
 	// LinkedRegions, if set, returns the regions to add to Config.Regions for each request.
 	LinkedRegions func() []string
-	// API is the API port's handler, or the routing endpoint's if Config.Routing is set.
+	// API is the API port's handler, or the global endpoint's if Config.Routing is set.
 	API http.Handler
 	// OperationsPort is set if the port does not otherwise serve the API.
 	OperationsPort bool

@@ -27,6 +27,8 @@ type Event struct {
 	Time   time.Time `json:"time"`
 	Region string    `json:"region"`
 	Node   string    `json:"node"`
+	// SignedRegion is set if Region has served the request for another region's client.
+	SignedRegion string `json:"signedRegion,omitempty"`
 	// Principal is the caller's ARN, and AccessKey the ID of the key that the request names. A request without a
 	// valid signature has no principal.
 	Principal string `json:"principal,omitempty"`

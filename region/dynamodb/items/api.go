@@ -70,6 +70,8 @@ type API struct {
 	activations *activations
 	// tableCheck is set only in the copy that serves one request.
 	tableCheck *access.TableCheck
+	// movable is set in such a copy if the client's next request may go to another replica.
+	movable bool
 	// Region names this region among the replicas of global tables.
 	Region string
 	// TableSize is how many bytes a table has; it may be a minute old. nil means that
@@ -101,20 +103,23 @@ func (a *API) Operations() access.Operations {
 	declare := func(name string, permissions access.Permissions, h handler) access.Operation {
 		return access.DynamoDB(name, permissions, a.intercepted(name, a.metered(name, h))).AsDataEvent().WithTableCheck()
 	}
+	// A policy's conditions look tables up. Only the operation knows which region their ARNs must name.
+	needs := new(*a)
+	needs.home.Region = ""
 	return access.Operations{
-		declare("PutItem", a.itemNeeds(putItem), writing(putItem)),
-		declare("GetItem", a.itemNeeds(getItem), (*apiCall).getItem),
-		declare("DeleteItem", a.itemNeeds(deleteItem), writing(deleteItem)),
-		declare("UpdateItem", a.itemNeeds(updateItem), writing(updateItem)),
-		declare("Query", a.pageNeeds(queryInput), (*apiCall).query),
-		declare("Scan", a.pageNeeds(scanInput), (*apiCall).scan),
+		declare("PutItem", needs.itemNeeds(putItem), writing(putItem)),
+		declare("GetItem", needs.itemNeeds(getItem), (*apiCall).getItem),
+		declare("DeleteItem", needs.itemNeeds(deleteItem), writing(deleteItem)),
+		declare("UpdateItem", needs.itemNeeds(updateItem), writing(updateItem)),
+		declare("Query", needs.pageNeeds(queryInput), (*apiCall).query),
+		declare("Scan", needs.pageNeeds(scanInput), (*apiCall).scan),
 		declare("SearchVectors", searchNeeds, (*apiCall).searchVectors),
-		declare("BatchGetItem", a.batchGetNeeds, (*apiCall).batchGetItem),
-		declare("BatchWriteItem", a.batchWriteNeeds, (*apiCall).batchWriteItem),
-		declare("ExecuteStatement", a.executeNeeds, (*apiCall).executeStatement),
-		declare("BatchExecuteStatement", a.batchExecuteNeeds, (*apiCall).batchExecuteStatement),
-		declare("ExecuteTransaction", a.executeTransactionNeeds, (*apiCall).executeTransaction),
-		declare("TransactGetItems", a.transactGetNeeds, (*apiCall).transactGetItems),
-		declare("TransactWriteItems", a.transactWriteNeeds, (*apiCall).transactWriteItems),
+		declare("BatchGetItem", needs.batchGetNeeds, (*apiCall).batchGetItem),
+		declare("BatchWriteItem", needs.batchWriteNeeds, (*apiCall).batchWriteItem),
+		declare("ExecuteStatement", needs.executeNeeds, (*apiCall).executeStatement),
+		declare("BatchExecuteStatement", needs.batchExecuteNeeds, (*apiCall).batchExecuteStatement),
+		declare("ExecuteTransaction", needs.executeTransactionNeeds, (*apiCall).executeTransaction),
+		declare("TransactGetItems", needs.transactGetNeeds, (*apiCall).transactGetItems),
+		declare("TransactWriteItems", needs.transactWriteNeeds, (*apiCall).transactWriteItems),
 	}
 }

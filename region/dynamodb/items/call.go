@@ -39,7 +39,7 @@ func (a *API) metered(name string, h handler) awsjson.Operation {
 		call := apiCalls.Get().(*apiCall)
 		call.ctx, call.request = ctx, r
 		defer call.release()
-		call.API, call.memory = a.checking(access.TableCheckOf(ctx)), r.Use.Account()
+		call.API, call.memory = a.forEndpoint(ctx).checking(access.TableCheckOf(ctx)), r.Use.Account()
 		if len(a.Observers) == 0 {
 			return h(call, ctx, r, dst)
 		}

@@ -224,7 +224,7 @@ func (a *apiCall) selectItems(ctx context.Context, in *executeRequest, dst []byt
 			w.key("LastEvaluatedKey", last)
 		}
 		w.member("NextToken")
-		w.b = awsjson.AppendString(w.b, in.encodeToken(*sel.next))
+		w.b = awsjson.AppendString(w.b, in.encodeToken(*sel.next, a.movable))
 	}
 	w.end()
 	return w.b, nil
@@ -291,25 +291,35 @@ type place struct {
 // maxNextToken is how long a NextToken may be.
 const maxNextToken = 32768
 
-// digest identifies the statement, so that a NextToken cannot be used with another.
-func (in *executeRequest) digest() []byte {
+// digest identifies the statement, so that a NextToken cannot be used with another. If it is movable, all replicas accept it.
+func (in *executeRequest) digest(movable bool) []byte {
+	t := in.view.table
+	id := t.ID
+	if movable && t.Strong != nil {
+		id = t.Strong.ID
+	} else if movable && t.Global != nil {
+		id = t.Global.ID
+	}
 	h := sha256.New()
-	h.Write([]byte(in.view.table.ID + " " + strconv.Quote(in.text.Value)))
+	h.Write([]byte(id + " " + strconv.Quote(in.text.Value)))
 	for _, v := range in.parameters {
 		h.Write(item.AppendValue(nil, v))
 	}
 	return h.Sum(nil)[:16]
 }
 
-func (in *executeRequest) encodeToken(p place) string {
-	b := binary.AppendUvarint(in.digest(), uint64(p.span))
+func (in *executeRequest) encodeToken(p place, movable bool) string {
+	b := binary.AppendUvarint(in.digest(movable), uint64(p.span))
 	return base64.StdEncoding.EncodeToString(append(b, p.after...))
 }
 
 func (in *executeRequest) decodeToken(spans []span) (place, error) {
 	wrong := awsjson.Validationf("NextToken does not match request")
 	b, err := base64.StdEncoding.DecodeString(in.token.Value)
-	rest, ok := bytes.CutPrefix(b, in.digest())
+	rest, ok := bytes.CutPrefix(b, in.digest(false))
+	if !ok {
+		rest, ok = bytes.CutPrefix(b, in.digest(true))
+	}
 	if err != nil || !ok {
 		return place{}, wrong
 	}

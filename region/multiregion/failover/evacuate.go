@@ -38,6 +38,9 @@ type EvacuatedTable struct {
 // evacuated is the response to an evacuation.
 type evacuated struct {
 	Tables []EvacuatedTable `json:"tables"`
+	// Clients says who serves those of the global endpoint. ClientsRemain is why some have no other region.
+	Clients       []status.Assignment `json:"clients,omitempty"`
+	ClientsRemain string              `json:"clientsRemain,omitempty"`
 }
 
 // resumed is the response to a resume.
@@ -45,6 +48,8 @@ type resumed struct {
 	// Evacuations are those that remain. Unchanged says that there was none to end.
 	Evacuations []status.Evacuation `json:"evacuations"`
 	Unchanged   bool                `json:"unchanged,omitempty"`
+	// ClientsFrom is the region that has handed back the clients of the global endpoint, if one has.
+	ClientsFrom string `json:"clientsFrom,omitempty"`
 }
 
 // Evacuations returns those in effect, in order of table.
@@ -110,16 +115,20 @@ func (s *Service) evacuate(ctx context.Context, sc scope) (*evacuated, error) {
 		return nil, err
 	}
 	if !sc.force {
-		if err := s.checkTakeover(ctx, sc); err != nil {
+		if err := s.checkWritable(ctx, sc); err != nil {
 			return nil, err
 		}
 	}
 	e := &catalog.Evacuation{ID: rand.Text(), Region: s.env.Region, TableID: sc.tableID, SinceMillis: s.node.Now().UnixMilli()}
-	if err := s.node.Catalog().Update(ctx, func(txn *catalog.Txn) error {
-		if txn.State().Evacuations[catalog.EvacuationKey(e.Region, e.TableID)] == nil {
-			txn.PutEvacuation(e)
+	if err := s.clients.begin(ctx, s.clients.prepareEvacuation(ctx, sc), func(txn *catalog.Txn) {
+		stored := txn.State().Evacuations[catalog.EvacuationKey(e.Region, e.TableID)]
+		next := *cmp.Or(stored, e)
+		if len(txn.State().Assignments) > 0 {
+			next.To = sc.to
 		}
-		return nil
+		if stored == nil || !slices.Equal(next.To, stored.To) {
+			txn.PutEvacuation(&next)
+		}
 	}); err != nil {
 		return nil, err
 	}
@@ -154,6 +163,10 @@ func (s *Service) verifyOnce(ctx context.Context, sc scope) (*evacuated, error) 
 	}); err != nil {
 		return nil, err
 	}
+	remain, err := s.clients.awaitClients(ctx, sc)
+	if err != nil {
+		return nil, err
+	}
 	tables := sc.tables(fenced)
 	report, transfers := make([]EvacuatedTable, len(tables)), []transfer{}
 	for i, t := range tables {
@@ -186,7 +199,7 @@ func (s *Service) verifyOnce(ctx context.Context, sc scope) (*evacuated, error) 
 		return nil, storage.Validationf("region %s has been resumed meanwhile", s.env.Region)
 	}
 	s.releaseRelays(third)
-	return &evacuated{report}, nil
+	return &evacuated{report, s.clients.MovedClients(), remain}, nil
 }
 
 // checkLeaders lists the strong tables with a partition that is not known to be led from another region.
@@ -249,7 +262,15 @@ func (s *Service) resume(ctx context.Context, sc scope) (*resumed, error) {
 		}
 		return s.checkFences(ctx, state, sc.tables(state)), nil
 	})
-	return &resumed{s.Evacuations(), unchanged}, err
+	result := &resumed{Evacuations: s.Evacuations(), Unchanged: unchanged}
+	if err != nil || sc.tableID != "" || len(s.state().Assignments) == 0 {
+		return result, err
+	}
+	s.clients.exchangeAll(ctx) // the region may not know yet that it was taken over
+	if a := s.clients.Assignment(s.env.Region); a != nil && a.Server != a.Region {
+		result.ClientsFrom = a.Server
+	}
+	return result, s.clients.reclaim(ctx, sc.deadline)
 }
 
 // updateRecords deletes the evacuations of deleted tables, and copies the others to the

@@ -1,6 +1,7 @@
 // Package failover evacuates a region: it fences client writes, so that clients can move to another region
-// without losing any. It also lists the writes of an outage, and reports watermarks: the times through which the
-// region's replicas are complete. Package replication computes those. See docs/design/watermarks.md.
+// without losing any. It decides which region serves whose clients at the global endpoint. It also lists the writes of an
+// outage, and reports watermarks: the times through which the region's replicas are complete. Package replication computes
+// those. See docs/design/watermarks.md and docs/design/global-endpoint.md.
 package failover
 
 import (
@@ -25,6 +26,16 @@ import (
 // stepTimeout bounds one request of the background work.
 const stepTimeout = 5 * time.Second
 
+// Options configure the feature.
+type Options struct {
+	// WatermarkInterval is how often the node asks each region for its watermarks. 0 is the default.
+	WatermarkInterval time.Duration
+	// Endpoint says that this node serves the global endpoint.
+	Endpoint bool
+	// TakeoverAfter is how long another region must be silent before this one takes over its clients. 0 means never.
+	TakeoverAfter time.Duration
+}
+
 // Service is one node's part of the feature.
 type Service struct {
 	env  *service.Env
@@ -32,6 +43,7 @@ type Service struct {
 	// interval is how often the node asks each region for its watermarks.
 	interval time.Duration
 	relays   relays
+	clients  *Clients
 
 	mu      sync.Mutex
 	sources map[sourceID]*source
@@ -39,11 +51,12 @@ type Service struct {
 	unsaved atomic.Bool
 }
 
-// Feature returns the feature. An interval of 0 is the default.
-func Feature(interval time.Duration) service.Feature {
+// Feature returns the feature.
+func Feature(o Options) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
-		s := &Service{env: env, node: env.Clusters()[0].Node(), interval: cmp.Or(interval, time.Second), sources: map[sourceID]*source{}}
+		s := &Service{env: env, node: env.Clusters()[0].Node(), interval: cmp.Or(o.WatermarkInterval, time.Second), sources: map[sourceID]*source{}}
 		s.relays.slots, s.relays.all = make(chan struct{}, maxRelays), map[relayID]*relay{}
+		s.clients = newClients(s, o)
 		return service.Service{
 			Routes:       s.routes(),
 			AdmitWrite:   s.AdmitWrite,
@@ -52,7 +65,7 @@ func Feature(interval time.Duration) service.Feature {
 			Status:       service.NewLocalSection("failover", s.status),
 			Metrics:      s.metrics(),
 			Flush:        s.flush,
-			Exports:      []any{s},
+			Exports:      []any{s, s.clients},
 		}, nil
 	}
 }
@@ -61,10 +74,11 @@ func Feature(interval time.Duration) service.Feature {
 type Status struct {
 	Watermarks  []status.Watermark  `json:"Watermarks"`
 	Evacuations []status.Evacuation `json:"Evacuations"`
+	Clients     []status.Assignment `json:"Clients,omitempty"`
 }
 
 func (s *Service) status() Status {
-	return Status{Watermarks: s.AllWatermarks(), Evacuations: s.Evacuations()}
+	return Status{Watermarks: s.AllWatermarks(), Evacuations: s.Evacuations(), Clients: s.clients.MovedClients()}
 }
 
 func (s *Service) run(ctx context.Context) {
@@ -74,6 +88,9 @@ func (s *Service) run(ctx context.Context) {
 	tasks.Go(func() { s.reconcile(ctx, "update the write fences", s.updateFences) })
 	tasks.Go(func() { s.reconcile(ctx, "update the evacuation records", s.updateRecords) })
 	tasks.Go(func() { s.reconcile(ctx, "prune the relays", s.pruneRelays) })
+	tasks.Go(func() { s.clients.trackAssignments(ctx) })
+	tasks.Go(func() { s.reconcile(ctx, "store who serves the clients", s.clients.storeAssignments) })
+	tasks.Go(func() { s.reconcile(ctx, "move the clients", s.clients.moveClients) })
 	tasks.Wait()
 	s.relays.close()
 }

@@ -67,12 +67,25 @@ func (s *Service) AdmitWrite(ctx context.Context, t *catalog.Table) error {
 	return &storage.Error{Kind: storage.ReadOnly, Message: f.message}
 }
 
-// partitionFence returns the fence of a table's partitions. Only asynchronous replication needs one.
-func (s *Service) partitionFence(state *catalog.State, t *catalog.Table) fence {
+// partitionFences returns the fences of a table's partitions. Only asynchronous replication needs any.
+func (s *Service) partitionFences(state *catalog.State, t *catalog.Table) (fences []fence) {
 	if t.Strong != nil || !t.Global.HasSeveralReplicas() {
-		return fence{}
+		return nil
 	}
-	return s.fenceOf(state, t)
+	if f := s.fenceOf(state, t); f.name != "" {
+		fences = append(fences, f)
+	}
+	for _, a := range state.Assignments {
+		if a.Epoch == 0 {
+			continue // the clients have never moved
+		}
+		least := command.ClientEpoch{Region: a.Region, Number: a.Epoch}
+		if a.Server != s.env.Region {
+			least.Number++
+		}
+		fences = append(fences, fence{name: machine.EpochFence(least)})
+	}
+	return fences
 }
 
 func (s *Service) reconcile(ctx context.Context, what string, step func(context.Context) error) {
@@ -96,7 +109,7 @@ func (s *Service) updateFences(ctx context.Context) error {
 	outdated := map[*catalog.Partition][]string{}
 	state := s.state()
 	for _, t := range state.Tables {
-		want := s.partitionFence(state, t)
+		want := s.partitionFences(state, t)
 		for _, p := range t.Partitions {
 			if g, ok := s.node.Peer(p.Group); ok && g.IsLeader() {
 				if have := g.Machine().ReadOnlyFences(); len(fenceChanges(have, want)) > 0 {
@@ -117,19 +130,21 @@ func (s *Service) updateFences(ctx context.Context) error {
 	updates.SetLimit(maxConcurrent)
 	for p, have := range outdated {
 		if t, ok := state.TableByID(p.TableID); ok {
-			updates.Go(func() error { return s.changeFences(ctx, p, fenceChanges(have, s.partitionFence(state, t))) })
+			updates.Go(func() error { return s.changeFences(ctx, p, fenceChanges(have, s.partitionFences(state, t))) })
 		}
 	}
 	return updates.Wait()
 }
 
-// fenceChanges adds the wanted fence before it removes the others.
-func fenceChanges(have []string, want fence) (changes []command.ConsumerChange) {
-	if want.name != "" && !slices.Contains(have, want.name) {
-		changes = append(changes, command.ConsumerChange{Op: command.Register, Name: want.name, State: []byte(want.message)})
+// fenceChanges adds the wanted fences before it removes the others.
+func fenceChanges(have []string, want []fence) (changes []command.ConsumerChange) {
+	for _, f := range want {
+		if !slices.Contains(have, f.name) {
+			changes = append(changes, command.ConsumerChange{Op: command.Register, Name: f.name, State: []byte(f.message)})
+		}
 	}
 	for _, name := range have {
-		if name != want.name {
+		if !slices.ContainsFunc(want, func(f fence) bool { return f.name == name }) {
 			changes = append(changes, command.ConsumerChange{Op: command.Remove, Name: name})
 		}
 	}
@@ -168,7 +183,7 @@ func (s *Service) checkFences(ctx context.Context, state *catalog.State, tables 
 				defer mu.Unlock()
 				if err != nil {
 					pending = append(pending, fmt.Sprintf("%s: partition %v cannot be read: %v", t.Name, p.Group, err))
-				} else if len(fenceChanges(have, s.partitionFence(state, t))) > 0 {
+				} else if len(fenceChanges(have, s.partitionFences(state, t))) > 0 {
 					pending = append(pending, t.Name+": the write fences of its partitions are being updated")
 				}
 				return nil

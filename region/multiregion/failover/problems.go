@@ -18,6 +18,12 @@ func FindProblems(l *problem.List, s *status.Status, unreachable map[string]*pro
 			l.Add(problem.Evacuated, problem.Subject{}, "table %s is evacuated, and has refused writes since %s", e.Table, problem.Timestamp(e.Since)).Tables(e.Table)
 		}
 	}
+	for _, a := range s.Clients {
+		if a.TakenFrom != "" {
+			l.Add(problem.TakenOver, problem.Subject{RemoteRegion: a.Region}, "%s has served the clients of %s since a takeover at %s",
+				a.ServedBy, a.Region, problem.Timestamp(a.Since)).EffectOf(unreachable[a.TakenFrom])
+		}
+	}
 	// A problem keeps its first detail, which must hold for all its tables.
 	oldestFirst := func(a, b status.Watermark) int { return a.CompleteThrough.Compare(b.CompleteThrough) }
 	for _, w := range slices.SortedStableFunc(slices.Values(s.Watermarks), oldestFirst) {

@@ -1,110 +1,170 @@
 package failover
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/region/auth/opsguard"
+	"github.com/roundtabledb/roundtable/region/service/status"
+	"github.com/roundtabledb/roundtable/storage"
 )
 
-// resumeDelay is how long a refusal waits, because another region may just have been resumed.
-const resumeDelay = time.Second
+// MinTakeoverAfter keeps an election or the restart of a node from counting as the loss of a region.
+const MinTakeoverAfter = 10 * time.Second
 
-// checkTakeover refuses to evacuate the last region that accepts writes to a table. A region that does not respond
-// is assumed to accept them: an isolated region must be able to stop its writes, and that evacuation cannot finish.
-func (s *Service) checkTakeover(ctx context.Context, sc scope) error {
-	err := await(ctx, time.Now().Add(resumeDelay), func() ([]string, error) { return s.lastWritable(ctx, sc), nil })
-	if err == nil {
+// TakenOver is the response to a takeover.
+type TakenOver struct {
+	// Clients has those that the lost region served, and its own if others serve them. Unchanged says that it served none.
+	Clients   []status.Assignment `json:"clients"`
+	Unchanged bool                `json:"unchanged,omitempty"`
+	// Watermarks say which of the lost region's writes may be missing here.
+	Watermarks []status.Watermark `json:"watermarks"`
+	// ReadOnly lists the tables that this region does not accept writes to.
+	ReadOnly []string `json:"readOnly,omitempty"`
+	// Untold lists the other regions that have not learned of the takeover yet.
+	Untold []string `json:"untold,omitempty"`
+}
+
+func (cl *Clients) serveTakeover(ctx context.Context, r *http.Request) (any, error) {
+	p := parseParams(r, "force")
+	lost, force := r.PathValue("region"), p.flag("force")
+	if p.err != nil {
+		return nil, p.err
+	}
+	if err := cl.node.Catalog().Refresh(ctx); err != nil {
+		return nil, err
+	}
+	// Another region may have taken over already.
+	contacts := cl.exchangeAll(ctx)
+	if err := cl.checkLost(lost, contacts, force); err != nil {
+		return nil, err
+	}
+	taken, err := cl.takeOver(ctx, lost)
+	if err != nil {
+		return nil, err
+	}
+	result := &TakenOver{Unchanged: len(taken) == 0, Clients: []status.Assignment{}, Watermarks: []status.Watermark{}}
+	for region, c := range cl.exchangeAll(ctx) {
+		if c.err != nil && region != lost {
+			result.Untold = append(result.Untold, region)
+		}
+	}
+	slices.Sort(result.Untold)
+	for _, a := range cl.knownAssignments() {
+		if a.Region == lost || slices.Contains(taken, a.Region) {
+			result.Clients = append(result.Clients, shown(a))
+		}
+	}
+	state := cl.state()
+	for _, w := range cl.AllWatermarks() {
+		if w.Source != lost {
+			continue
+		}
+		result.Watermarks = append(result.Watermarks, w)
+		if t := state.Tables[w.Table]; t != nil && cl.fenceOf(state, t).name != "" {
+			result.ReadOnly = append(result.ReadOnly, t.Name)
+		}
+	}
+	return result, nil
+}
+
+// checkLost returns why this region cannot take over from another.
+func (cl *Clients) checkLost(lost string, contacts map[string]contact, force bool) error {
+	c, linked := contacts[lost]
+	serves := slices.ContainsFunc(cl.knownAssignments(), func(a *catalog.Assignment) bool { return a.Server == lost })
+	switch {
+	case lost == cl.env.Region:
+		return storage.Validationf("this node is in region %s: use the endpoint of a region that is to take over", lost)
+	case !linked && !serves:
+		return storage.Validationf("region %q is not linked", lost)
+	case cl.Assignment(lost) == nil && !serves:
+		return storage.Validationf("region %s has not used a global endpoint with this one. That needs routing-listen in one of them, and a finalized upgrade in both", lost)
+	case cl.evacuated(cl.state()):
+		return storage.Validationf("region %s is evacuated: resume it first", cl.env.Region)
+	case linked && c.err == nil && serves && !force:
+		return opsguard.WithStatus(http.StatusConflict, fmt.Errorf("region %s answers, so evacuate it instead: that loses no writes. --force takes over anyway", lost))
+	}
+	return nil
+}
+
+// takeOver makes this region the server of the clients that another has served, and returns their regions.
+func (cl *Clients) takeOver(ctx context.Context, lost string) (taken []string, _ error) {
+	self := cl.env.Region
+	err := cl.node.Catalog().Update(ctx, func(txn *catalog.Txn) error {
+		taken = nil
+		for _, a := range cl.knownAssignments() {
+			if a.Server != lost {
+				continue
+			}
+			taken = append(taken, a.Region)
+			txn.PutAssignment(&catalog.Assignment{
+				Region: a.Region, Server: self, Epoch: a.Epoch + 1<<32, Lost: lost,
+				Former: formerServers(a.Former, lost, self), SinceMillis: cl.node.Now().UnixMilli(),
+			})
+		}
+		return nil
+	})
+	if err == nil && len(taken) > 0 {
+		cl.env.Logger.Warn("failover: took over the clients of another region; its latest writes may be missing", "remote_region", lost, "clients_of", taken)
+	}
+	return taken, err
+}
+
+// takeOverSilent takes over from the regions that most others have not heard from either.
+func (cl *Clients) takeOverSilent(ctx context.Context) (err error) {
+	if cl.options.TakeoverAfter == 0 || cl.evacuated(cl.state()) {
 		return nil
 	}
-	// Wrapping the pendingError would tell the caller to keep waiting.
-	return opsguard.WithStatus(http.StatusConflict, fmt.Errorf("nothing was evacuated, because no other region would accept the writes:\n%s\n"+
-		"Make another region writable first, or force the evacuation (--force) to stop all writes to these tables", err.Error()))
+	for _, a := range cl.knownAssignments() {
+		// The first look is at what the periodic exchanges have brought.
+		if !cl.elected(a.Server, cl.contact) {
+			continue
+		}
+		contacts := cl.exchangeAll(ctx)
+		if cl.elected(a.Server, func(region string) contact { return contacts[region] }) {
+			_, failure := cl.takeOver(ctx, a.Server)
+			err = errors.Join(err, failure)
+			cl.exchangeAll(ctx)
+		}
+	}
+	return err
 }
 
-// lastWritable describes the tables that accept writes here, and in none of their successors. Tables without
-// another replica count only if there is no other kind, because most regions have some.
-func (s *Service) lastWritable(ctx context.Context, sc scope) (causes []string) {
-	state := s.state()
-	tables := sc.tables(state)
-	replicated := slices.ContainsFunc(tables, func(t *catalog.Table) bool { return len(s.successors(t, sc.to)) > 0 })
-	tables = slices.DeleteFunc(tables, func(t *catalog.Table) bool { return s.fenceOf(state, t).name != "" })
-	evacuated := s.evacuatedSuccessors(ctx, tables, sc.to)
-	for _, t := range tables {
-		to := s.successors(t, sc.to)
-		if len(to) == 0 && !replicated {
-			causes = append(causes, t.Name+": it has no other replica")
+// elected reports whether most of three or more regions have lost another, and this one is the first of those that would take over.
+func (cl *Clients) elected(lost string, contacts func(region string) contact) bool {
+	self, linked, delay := cl.env.Region, cl.env.LinkedRegions(), cl.options.TakeoverAfter
+	if !slices.Contains(linked, lost) || contacts(lost).err == nil || time.Since(cl.contact(lost).answered) < delay {
+		return false
+	}
+	agree, tables := 1, cl.tableCounts()[lost]
+	for _, region := range linked {
+		c := contacts(region)
+		if region == lost || c.err != nil || c.Silent[lost] < delay {
+			continue
 		}
-		var reasons []string
-		for _, region := range to {
-			if slices.Contains(evacuated[t.ID], region) {
-				reasons = append(reasons, region+" is evacuated")
-			} else if len(selected([]string{region}, t.WriteRegions())) == 0 {
-				reasons = append(reasons, region+" is read-only by the tag "+catalog.WriteRegionsTag)
-			}
+		// After an outage of all links, the lost region's may just be the last to connect.
+		if time.Since(c.answeringSince) >= MinTakeoverAfter {
+			agree++
 		}
-		if len(to) > 0 && len(reasons) == len(to) {
-			causes = append(causes, t.Name+": "+strings.Join(reasons, ", "))
+		rank := cmp.Or(cmp.Compare(c.TakeoverAfter, delay), cmp.Compare(tables, c.Tables[lost]), cmp.Compare(region, self))
+		if c.TakeoverAfter > 0 && !c.Evacuated && c.Tables[lost] > 0 && rank < 0 {
+			return false
 		}
 	}
-	return causes
+	return tables > 0 && 2*agree > 1+len(linked)
 }
 
-// evacuatedSuccessors returns, by table ID, the successors that are known to be evacuated.
-func (s *Service) evacuatedSuccessors(ctx context.Context, tables []*catalog.Table, to []string) map[string][]string {
-	s.refreshStrong(ctx, tables)
-	requests := queries{}
-	for _, t := range tables {
-		for _, region := range s.successors(t, to) {
-			if t.Strong == nil {
-				requests.add(direction{region, s.env.Region}, t)
-			}
-		}
+// tableCounts counts the tables that this region could serve for each linked one.
+func (cl *Clients) tableCounts() map[string]int {
+	counts, state := map[string]int{}, cl.state()
+	for _, region := range cl.env.LinkedRegions() {
+		counts[region] = cl.writableTables(state, region, cl.env.Region)
 	}
-	replies, evacuated := s.queryAll(ctx, requests, nil, time.Now()), map[string][]string{}
-	for _, t := range tables {
-		for _, region := range s.successors(t, to) {
-			if s.isEvacuated(t, region, replies[direction{region, s.env.Region}]) {
-				evacuated[t.ID] = append(evacuated[t.ID], region)
-			}
-		}
-	}
-	return evacuated
-}
-
-// refreshStrong updates the catalogs of the tables' multi-region clusters, which have all regions' evacuations.
-func (s *Service) refreshStrong(ctx context.Context, tables []*catalog.Table) {
-	ctx, cancel := context.WithTimeout(ctx, relayAfter)
-	defer cancel()
-	refreshed := map[*node.Node]bool{s.node: true}
-	for _, t := range tables {
-		if at, err := s.env.Clusters().Locate(t); err == nil && !refreshed[at.Node] {
-			refreshed[at.Node] = true
-			_ = at.Node.Catalog().Refresh(ctx) // without a quorum, the cached one has to do
-		}
-	}
-}
-
-func (s *Service) isEvacuated(t *catalog.Table, region string, r reply) bool {
-	if t.Strong == nil {
-		w, _ := r.of(t)
-		return w.SourceEvacuated
-	}
-	at, err := s.env.Clusters().Locate(t)
-	return err == nil && at.Node.Catalog().State().Evacuation(region, at.Table.ID) != nil
-}
-
-// noteEvacuated marks the tables whose successors would accept writes, were they not evacuated.
-func (s *Service) noteEvacuated(ctx context.Context, tables []*catalog.Table, to []string, report []EvacuatedTable) {
-	evacuated := s.evacuatedSuccessors(ctx, tables, to)
-	for i, t := range tables {
-		writers := selected(report[i].Replicas, t.WriteRegions())
-		report[i].Evacuated = len(writers) > 0 && !slices.ContainsFunc(writers, func(region string) bool { return !slices.Contains(evacuated[t.ID], region) })
-	}
+	return counts
 }

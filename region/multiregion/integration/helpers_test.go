@@ -1,4 +1,4 @@
-// Package integration tests evacuation, replication watermarks, outage reports, the routing endpoint and inherited tags
+// Package integration tests evacuation, replication watermarks, outage reports, the global endpoint and inherited tags
 // on deployments of several regions.
 package integration
 

@@ -1,5 +1,5 @@
-// Package routing sends a client's request to the region that it is signed for, so that a client
-// with one endpoint can manage all replicas of a global table.
+// Package routing sends a client's request to the region that it is signed for, or to the one that package
+// globalendpoint names.
 //
 // A Forwarder passes the request on unchanged and verifies nothing. The Target in the other region
 // hands it to that region's API handler, which authenticates, authorizes, throttles and audits it.
@@ -69,7 +69,7 @@ func NewForwarder(current func(region string) Link, meters metric.MeterProvider,
 	meter := meters.Meter("github.com/roundtabledb/roundtable/routing")
 	var err error
 	f.requests, err = meter.Int64Counter("roundtable.forwarded.requests", metric.WithUnit("{request}"),
-		metric.WithDescription("Requests to the routing endpoint that were signed for a linked region. The outcome is answered, unreachable, interrupted, throttled or client_error."))
+		metric.WithDescription("Requests of the global endpoint that were sent to another region. The outcome is answered, unreachable, interrupted, throttled or client_error."))
 	if err != nil {
 		return nil, fmt.Errorf("routing: %w", err)
 	}
@@ -77,22 +77,14 @@ func NewForwarder(current func(region string) Link, meters metric.MeterProvider,
 }
 
 // Handles reports whether a request is signed for a linked region.
-func (f *Forwarder) Handles(r *http.Request) bool { return f.link(auth.SignedRegion(r)) != nil }
+func (f *Forwarder) Handles(r *http.Request) bool { return f.Linked(auth.SignedRegion(r)) }
 
-// ServeHTTP forwards a request for which Handles is true.
+// Linked reports whether requests can be forwarded to a region.
+func (f *Forwarder) Linked(region string) bool { return f.link(region) != nil }
+
+// ServeHTTP forwards a request for which Handles is true, or that has passed Direct.
 func (f *Forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	region := auth.SignedRegion(r)
-	to := f.regions.get(region)
-	ctx, cancel := context.WithTimeout(r.Context(), timeout)
-	defer cancel()
-	x := &exchange{w: w, r: r, finish: func() {}}
-	err := x.run(ctx, to, func() Link { return f.link(region) })
-	outcome, exception := classify(region, err)
-	describeSpan(r, region, outcome, err != nil)
-	f.requests.Add(ctx, 1, metric.WithAttributes(attribute.String("remote_region", region), attribute.String("outcome", outcome)))
-	if err != nil && outcome != outcomeClientError && r.Context().Err() == nil && to.warnings.allow() {
-		f.log.Warn("failed to forward a request", "remote_region", region, "outcome", outcome, awsjson.TraceID(r), "error", err)
-	}
+	x, exception, err := f.forward(w, r, true)
 	switch {
 	case err == nil:
 	case x.responded:
@@ -104,10 +96,30 @@ func (f *Forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	x.finish()
 }
 
+// forward returns the exception for an error, and does not write it.
+func (f *Forwarder) forward(w http.ResponseWriter, r *http.Request, limited bool) (*exchange, *awsjson.Exception, error) {
+	delete(w.Header(), RegionHeader)
+	region := destinationOf(r).region
+	to := f.regions.get(region)
+	ctx, cancel := context.WithTimeout(r.Context(), timeout)
+	defer cancel()
+	x := &exchange{w: w, r: r, limited: limited, finish: func() {}}
+	err := x.run(ctx, to, func() Link { return f.link(region) })
+	outcome, exception := classify(region, err)
+	describeSpan(r, region, outcome, err != nil)
+	f.requests.Add(ctx, 1, metric.WithAttributes(attribute.String("remote_region", region), attribute.String("outcome", outcome)))
+	if err != nil && outcome != outcomeClientError && r.Context().Err() == nil && to.warnings.allow() {
+		f.log.Warn("failed to forward a request", "remote_region", region, "outcome", outcome, awsjson.TraceID(r), "error", err)
+	}
+	return x, exception, err
+}
+
 // exchange is one request and its response.
 type exchange struct {
 	w http.ResponseWriter
 	r *http.Request
+	// limited says that it needs a slot.
+	limited bool
 	// body records how reading the request's body has ended.
 	body      errorReader
 	responded bool
@@ -119,19 +131,21 @@ func (x *exchange) run(ctx context.Context, to *remote, current func() Link) err
 	if err != nil {
 		return err
 	}
-	slots := to.small
-	if request.Rest != nil {
-		slots = to.large
-	}
-	wait := time.NewTimer(slotWait)
-	defer wait.Stop()
-	select {
-	case slots <- struct{}{}:
-		defer func() { <-slots }()
-	case <-wait.C:
-		return errBusy
-	case <-ctx.Done():
-		return errBusy
+	if x.limited {
+		slots := to.small
+		if request.Rest != nil {
+			slots = to.large
+		}
+		wait := time.NewTimer(slotWait)
+		defer wait.Stop()
+		select {
+		case slots <- struct{}{}:
+			defer func() { <-slots }()
+		case <-wait.C:
+			return errBusy
+		case <-ctx.Done():
+			return errBusy
+		}
 	}
 	l := current()
 	if l == nil {
@@ -150,7 +164,7 @@ func (x *exchange) request() (*link.Request, error) {
 	r := x.r
 	request := &link.Request{
 		Method: r.Method, URI: r.URL.RequestURI(), Host: r.Host, Header: tracedHeader(r), ContentLength: r.ContentLength,
-		ClientAddress: r.RemoteAddr, ClientTLS: r.TLS != nil,
+		ClientAddress: r.RemoteAddr, ClientTLS: r.TLS != nil, Route: destinationOf(r).route,
 	}
 	x.body.Reader = r.Body
 	var err error

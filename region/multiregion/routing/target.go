@@ -121,7 +121,7 @@ func (t *Target) Serve(ctx context.Context, in *link.Request, out *link.Response
 		}
 	}()
 	w := &responseWriter{out: out, header: http.Header{}}
-	t.handler.ServeHTTP(w, r.WithContext(ctx))
+	t.handler.ServeHTTP(w, r.WithContext(context.WithValue(ctx, routeKey{}, in.Route)))
 	w.WriteHeader(http.StatusOK)
 	return nil
 }

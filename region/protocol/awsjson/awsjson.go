@@ -55,6 +55,9 @@ type Request struct {
 
 	answer        *answer
 	authenticated bool
+	// sent is the body as it was signed.
+	sent   []byte
+	passOn http.HandlerFunc
 }
 
 // ClientHeader is "console" in the web console's requests.

@@ -115,7 +115,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.serve(ctx, w, r, &x.request, out, &seen)
 	out.release()
 	seen.Stages = x.recorder.Stop()
-	if h.o.Observe != nil {
+	if h.o.Observe != nil && x.request.passOn == nil {
 		h.o.Observe(r.Context(), seen)
 	}
 	seen.Stages.Release()
@@ -180,26 +180,36 @@ func (h *Handler) serve(ctx context.Context, w http.ResponseWriter, r *http.Requ
 		w.WriteHeader(seen.Status)
 		return
 	case err == nil:
-		out.body, err = h.call(ctx, r, request, contentType, sent, out.body, seen)
+		request.sent = sent
+		if out.body, err = h.call(ctx, r, request, contentType, sent, out.body, seen); request.passOn != nil {
+			out.settle()
+			request.passOn(w, request.Resend(r.Context()))
+			return
+		}
 	case h.o.Audit != nil && h.o.Authenticate != nil:
 		// The signature cannot be verified without the body, but the audit log needs the key that it names.
 		if claimed, _ := h.o.Authenticate(r, nil); claimed != nil {
 			request.Caller = &policy.Principal{Key: claimed.Key}
 		}
 	}
-	if err != nil {
+	h.conclude(header, request, err, seen)
+	out.body = encodeBody(header, contentType, out.body)
+	h.send(ctx, w, r, out, seen, contentType)
+}
+
+// conclude puts the exception for an error into the answer, and audits the request.
+func (h *Handler) conclude(header http.Header, request *Request, err error, seen *Observation) {
+	if out := request.answer; err != nil {
 		x := ExceptionOf(err)
 		seen.Exception = x.Name
-		out.body, seen.Status = service.appendException(out.body[:0], header, x)
+		out.body, seen.Status = ServiceOf(request.Target).appendException(out.body[:0], header, x)
 		if x.Status >= http.StatusInternalServerError {
-			h.tell(r, seen.Operation, id, err)
+			h.tell(request.HTTP, seen.Operation, request.ID, err)
 		}
 	}
 	if h.o.Audit != nil {
 		h.o.Audit(request, seen.Exception)
 	}
-	out.body = encodeBody(header, contentType, out.body)
-	h.send(ctx, w, r, out, seen, contentType)
 }
 
 // tell logs what a client is not told. What may pass, and comes in crowds while
@@ -302,12 +312,7 @@ func (h *Handler) send(ctx context.Context, w http.ResponseWriter, r *http.Reque
 			header["Content-Encoding"] = []string{coding.name}
 		}
 	}
-	if out.encoded != nil {
-		out.encoded()
-		out.encoded = nil
-	}
-	// The client may take its time from here on.
-	out.use.Yield()
+	out.settle() // the client may take its time from here on
 	header["Content-Length"] = []string{strconv.Itoa(len(out.body))}
 	header["X-Amz-Crc32"] = []string{strconv.FormatUint(uint64(crc32.ChecksumIEEE(out.body)), 10)}
 	seen.Out = len(out.body)

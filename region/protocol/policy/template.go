@@ -53,7 +53,7 @@ func groupActions() []actionGroup {
 		{"roundtable", strings.Fields("drainnode removenode keepnode checknodestop profile"), []string{"node/#"}},
 		{"roundtable", strings.Fields("listjobs canceljob restoreregion describerecovery recoverstrongtables listregions verifydata keepcopy"), []string{"cluster"}},
 		{"roundtable", strings.Fields("getstatus getmetrics listevents getnodemetrics listslowrequests createbugreport checkproduction"), []string{"cluster"}},
-		{"roundtable", strings.Fields("evacuateregion resumeregion"), []string{"cluster"}},
+		{"roundtable", strings.Fields("evacuateregion resumeregion takeoverregion"), []string{"cluster"}},
 		{"roundtable", strings.Fields("evacuateregion resumeregion readwatermarks"), []string{tableTemplate}},
 		{"roundtable", strings.Fields("describeupgrade holdupgrade finalizeupgrade"), []string{"cluster"}},
 		{"roundtable", strings.Fields("describebackgroundshare updatebackgroundshare"), []string{"cluster"}},

@@ -129,6 +129,7 @@ var (
 	ItemsRestored          = define("items_restored", notice, local, "troubleshooting.md#roundtableitemsgivenback", "Check this region's disks. The log gives the time and the table.")
 	ConflictRecordsDropped = define("conflict_records_dropped", notice, local, "troubleshooting.md#roundtableconflictrecordsdropped", "Raise the limit of the conflict log.")
 	Evacuated              = define("evacuated", warning, local, "regions/failover.md#planned-failover", "Run roundtable region evacuate to confirm that other regions have its writes, or roundtable region resume to end it.")
+	TakenOver              = define("taken_over", warning, local, "regions/global-endpoint.md#when-a-region-is-lost", "Bring the lost region back. It gets its clients once it has caught up. Then run roundtable replication outage.")
 	RegionClocksDisagree   = define("region_clocks_disagree", warning, local, "troubleshooting.md#roundtableregionclocksdisagree", "Fix NTP in both regions.")
 	TTLSuspended           = define("ttl_suspended", warning, local, "troubleshooting.md#roundtablettlsuspended", "Fix NTP, or the links to the other regions.")
 	FutureVersions         = define("future_versions", critical, local, "troubleshooting.md#roundtablefutureversions", "Correct the clocks, then run roundtable replication reset-versions on each table.")

@@ -65,6 +65,17 @@ type Evacuation struct {
 	Since time.Time `json:"since"`
 }
 
+// Assignment says which region serves the clients of another at the global endpoint.
+type Assignment struct {
+	Region   string `json:"region"`
+	ServedBy string `json:"servedBy"`
+	// MovingTo is set while their requests wait for a handover.
+	MovingTo string `json:"movingTo,omitempty"`
+	// TakenFrom is the region that served them until a takeover.
+	TakenFrom string    `json:"takenFrom,omitempty"`
+	Since     time.Time `json:"since"`
+}
+
 // JobCount counts the unfinished jobs of one kind.
 type JobCount struct {
 	Active int64 `json:"active"`

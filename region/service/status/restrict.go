@@ -23,7 +23,7 @@ func Restrict(s Status, mayDescribe func(table string) bool) Status {
 	}
 	out := Status{
 		Restricted: true, Region: s.Region, Cluster: s.Cluster, ClusterVersion: s.ClusterVersion, VersionHeld: s.VersionHeld, Node: s.Node,
-		Plain: s.Plain, Waiting: withhold(s.Waiting), Exhausted: s.Exhausted, System: s.System, Jobs: s.Jobs,
+		Plain: s.Plain, Waiting: withhold(s.Waiting), Exhausted: s.Exhausted, System: s.System, Jobs: s.Jobs, Clients: s.Clients,
 		Problems: v.problems(s.Problems), Nodes: v.nodes(s.Nodes), Redundancy: v.redundancy(s.Redundancy), Replication: v.remotes(s.Replication),
 		Clocks: status.ClockReport{Remotes: s.Clocks.Remotes, TTLSuspended: visibleKeys(v, s.Clocks.TTLSuspended), VersionsAhead: visibleKeys(v, s.Clocks.VersionsAhead)},
 

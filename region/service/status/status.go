@@ -78,6 +78,8 @@ type Status struct {
 	Watermarks []Watermark `json:"watermarks,omitempty"`
 	// Evacuations is those in effect, finished or not.
 	Evacuations []Evacuation `json:"evacuations,omitempty"`
+	// Clients lists the regions whose clients of the global endpoint are not served at home.
+	Clients []Assignment `json:"clients,omitempty"`
 	// VectorIndexes is in order of table and index.
 	VectorIndexes []VectorIndexStatus `json:"vectorIndexes,omitempty"`
 	// Features has the sections of the features that have no field above.
