@@ -37,9 +37,13 @@ HOST is the name or IP address at which nodes and clients reach the node. With P
 node uses four consecutive ports instead of 8000, 7000, 7001 and 8080: for the API, peers,
 gossip and operations.
 
+With several regions, each node also serves the global endpoint, on port 8001 or the fifth
+port. The profile of the user app leads there. Put one name in front of that port in all
+regions, and add it to the certificates with --host.
+
 To add a node or a region, run it again with the same --dir and only the new nodes. They
-get the settings, secrets and other files in an existing node's folder. No file is ever
-overwritten, and nothing is changed if the command fails.`,
+get the settings, secrets and other files in an existing node's folder. The command names
+the existing files that it updates, and changes nothing if it fails.`,
 		Example: `  roundtable init --object-store s3://backups/roundtable \
       eu-west-1/rack-1/a=10.1.0.11 eu-west-1/rack-2/b=10.1.0.12 eu-west-1/rack-3/c=10.1.0.13
 
@@ -187,6 +191,7 @@ func showInstallation(out io.Writer, r install.Result) error {
 			fmt.Fprintln(&w, "Copy the file to /etc/roundtable on that machine. The node needs no restart.")
 		}
 	}
+	showGlobalEndpoints(&w, r)
 	if r.Prometheus != "" {
 		fmt.Fprintf(&w, "\nTo collect metrics, give Prometheus the folder %s.\n", r.Prometheus)
 	}
@@ -199,4 +204,25 @@ func showInstallation(out io.Writer, r install.Result) error {
 	fmt.Fprintf(&w, "\nKeep %s offline. Back up the rest: no backup can be restored without a node's encryption-key.\n", filepath.Join(r.CA, "ca-key.pem"))
 	_, err := io.WriteString(out, w.String())
 	return err
+}
+
+func showGlobalEndpoints(w io.Writer, r install.Result) {
+	list := func(heading string, lines []string) {
+		if len(lines) > 0 {
+			fmt.Fprintf(w, "\n%s\n  %s\n", heading, strings.Join(lines, "\n  "))
+		}
+	}
+	var urls []string
+	for _, n := range r.Nodes {
+		if n.GlobalEndpoint != "" {
+			urls = append(urls, n.GlobalEndpoint)
+		}
+	}
+	list("Applications follow a failover at the global endpoint. Let them, or their load balancer, reach:", urls)
+	apply := "Copy each file to /etc/roundtable on its machine, and restart"
+	if r.InPlace {
+		apply = "Restart"
+	}
+	list("Added the global endpoint (routing-listen) to the existing nodes. Their app profile still leads to the API port.\n"+apply+" one node at a time:", r.Opened)
+	list("These nodes have no global endpoint, because its port is taken. Set routing-listen to a free one:", r.WithoutGlobalEndpoint)
 }

@@ -41,7 +41,7 @@ func TestServeReadsTheSettingsOfInit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for flag, want := range map[string]string{"node-id": "no", "zone": "1", "scrub-every": "48h0m0s", "console": "false", "pitr-interval": "1m0s", "remotes": "[us=i:7000]"} {
+	for flag, want := range map[string]string{"node-id": "no", "zone": "1", "scrub-every": "48h0m0s", "console": "false", "pitr-interval": "1m0s", "remotes": "[us=i:7000]", "routing-listen": ":8001"} {
 		if got := cmd.Flag(flag).Value.String(); got != want {
 			t.Errorf("%s is %q, want %q", flag, got, want)
 		}
@@ -53,14 +53,16 @@ func TestInitSaysWhatIsNew(t *testing.T) {
 	for _, c := range []struct {
 		node                         string
 		deployment, region, outdated bool
+		global                       bool
 	}{
 		{node: "eu/1/a=h", deployment: true, region: true},
 		{node: "eu/2/b=i", outdated: true},
-		{node: "ue/3/c=j", region: true},
+		{node: "ue/3/c=j", region: true, global: true},
 	} {
 		out, _, err := runCommand(t, "init --dir "+dir+" "+c.node)
 		if err != nil || strings.Contains(out, "Created a new deployment") != c.deployment ||
-			strings.Contains(out, "is new, so") != c.region || strings.Contains(out, "a second region") != c.outdated {
+			strings.Contains(out, "is new, so") != c.region || strings.Contains(out, "a second region") != c.outdated ||
+			strings.Contains(out, "https://j:8001") != c.global || strings.Contains(out, "Added the global endpoint") != c.global {
 			t.Errorf("%+v: %v\n%s", c, err, out)
 		}
 	}

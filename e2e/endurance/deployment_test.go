@@ -79,7 +79,7 @@ func newDeployment(t *testing.T, tables []*table) *deployment {
 		region.TLS, region.AccessKey, region.SecretKey = trust, accessKey, secretKey
 		for _, n := range region.Nodes {
 			n.Args = slices.DeleteFunc(n.Args, func(arg string) bool { return arg == "--insecure-peers" })
-			n.Args = append(n.Args, "--config", d.installed.config(n), "--peer-advertise", n.Peer, "--gossip-advertise", n.Gossip)
+			n.Args = append(n.Args, "--config", d.installed.config(n), "--peer-advertise", n.Peer, "--gossip-advertise", n.Gossip, "--routing-listen", "127.0.0.1:0")
 			n.Operations = "https://" + n.Operations
 		}
 	}

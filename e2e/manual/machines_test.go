@@ -57,6 +57,9 @@ func TestDeployReadme(t *testing.T) {
 roundtable bench --endpoint 10.1.0.11:8000` + briefly + `
 roundtable bench --endpoint 10.1.0.12:8000 --sdk` + briefly + `
 roundtable chaos --endpoint eu-west-1=10.1.0.11:8000 --duration 1s`))
+	// The added region's application is at the global endpoint, which also serves the first region's clients.
+	term.run(`. deployment/clients/us-east-1-app.env
+aws dynamodb get-item --region eu-west-1 --table-name orders --key '{"id":{"S":"1"}}' | grep Item`)
 	term.run(`. deployment/clients/eu-west-1-app.env
 aws dynamodb get-item --table-name orders --key '{"id":{"S":"1"}}' | grep Item
 (aws dynamodb delete-table --table-name orders 2>&1 || true) | grep AccessDenied`)
@@ -107,7 +110,7 @@ func newMachines(t *testing.T) *machines {
 var (
 	machineAddress = regexp.MustCompile(`(10\.\d+\.\d+\.\d+)(?::(\d+))?`)
 	// nodePorts are in the order in which roundtable init assigns ports.
-	nodePorts = []string{"8000", "7000", "7001", "8080"}
+	nodePorts = []string{"8000", "7000", "7001", "8080", "8001"}
 )
 
 // here replaces the addresses and directories in a text with local ones.

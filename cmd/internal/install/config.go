@@ -47,6 +47,9 @@ func (g *generator) config(n Node, model *member, gossipKey string) ([]byte, err
 	for p := range opsPort + 1 {
 		s.set(listenSettings[p], text(n.listen(p)))
 	}
+	if listen := g.globalListen(n); listen != "" {
+		s.set(globalSetting, text(listen))
+	}
 	s.set("peer-advertise", text(n.address(peerPort)))
 	s.set("gossip-advertise", text(n.address(gossipPort)))
 	g.setMembership(s, n)
@@ -202,6 +205,7 @@ type member struct {
 	Gossip         string `yaml:"gossip-advertise"`
 	API            string `yaml:"api-listen"`
 	Operations     string `yaml:"ops-listen"`
+	Global         string `yaml:"routing-listen"`
 	Credentials    string `yaml:"credentials"`
 	EncryptionKey  string `yaml:"encryption-key-file"`
 	MetricsToken   string `yaml:"metrics-token-file"`
@@ -298,7 +302,11 @@ func (m *member) reachable(listen string, p port) string {
 func (m *member) operations() string { return m.reachable(m.Operations, opsPort) }
 
 func (m *member) addresses() []string {
-	return []string{m.reachable(m.API, apiPort), m.Peer, m.Gossip, m.operations()}
+	all := []string{m.reachable(m.API, apiPort), m.Peer, m.Gossip, m.operations()}
+	if m.Global != "" {
+		all = append(all, m.reachable(m.Global, globalPort))
+	}
+	return all
 }
 
 // inPlace reports whether the node's paths lead into a deployment's folder, which may have moved since.

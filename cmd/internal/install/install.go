@@ -54,6 +54,10 @@ type Result struct {
 	NewRegions []string `json:"newRegions,omitempty"`
 	// Outdated are the settings that were updated with the new nodes, so the copies on their machines are out of date.
 	Outdated []string `json:"outdated,omitempty"`
+	// Opened are the settings of existing nodes that now have a global endpoint, so those need a restart.
+	// WithoutGlobalEndpoint are those that have none, because another node uses its port.
+	Opened                []string `json:"opened,omitempty"`
+	WithoutGlobalEndpoint []string `json:"withoutGlobalEndpoint,omitempty"`
 	// Links are those that the regions that existed before need, to reach the new nodes.
 	Links []Link `json:"links,omitempty"`
 	// Prometheus is the folder for Prometheus, and WithoutMetricsToken those of existing nodes that it cannot scrape.
@@ -71,6 +75,8 @@ type Folder struct {
 	Name   string `json:"name"`
 	Host   string `json:"host"`
 	Path   string `json:"path"`
+	// GlobalEndpoint is its URL, if the node has one.
+	GlobalEndpoint string `json:"globalEndpoint,omitempty"`
 }
 
 // Link says that the region From must be given these addresses of the region To.
@@ -97,7 +103,7 @@ type generator struct {
 }
 
 // Generate adds nodes to a deployment, which it creates if necessary. It changes no existing file except as
-// updateFirstNodes does, and undoes all its changes if it fails.
+// updateFirstNodes and openGlobalEndpoints do, and undoes all its changes if it fails.
 func Generate(o Options) (_ Result, err error) {
 	if err := o.validate(); err != nil {
 		return Result{}, err
@@ -131,7 +137,8 @@ func (g *generator) generate() (err error) {
 	if g.existing, err = readMembers(filepath.Join(g.Dir, "nodes")); err != nil {
 		return err
 	}
-	if err := g.checkAdditions(); err != nil {
+	taken, err := g.checkAdditions()
+	if err != nil {
 		return err
 	}
 	g.result.CA, g.result.InPlace = filepath.Join(g.Dir, "ca"), g.InPlace
@@ -143,6 +150,9 @@ func (g *generator) generate() (err error) {
 		return err
 	}
 	if err := g.chooseMetricsToken(); err != nil {
+		return err
+	}
+	if err := g.openGlobalEndpoints(taken); err != nil {
 		return err
 	}
 	shared := newSecrets()
@@ -229,19 +239,25 @@ func (g *generator) updateFirstNodes(region string) error {
 		if m.Region != region || !m.mayBootstrap() {
 			continue
 		}
-		s, document := m.settings(), *m.document
+		s := m.settings()
 		g.expectAll(s, region)
-		document.Content = []*yaml.Node{s.Node}
-		config, err := encode("", &document)
-		if err != nil {
-			return err
-		}
-		if err := g.changes.replace(m.dir, file{configFile, config, privateFile}, g.scratch); err != nil {
+		if err := g.rewrite(&m, s); err != nil {
 			return err
 		}
 		g.result.Outdated = append(g.result.Outdated, filepath.Join(m.dir, configFile))
 	}
 	return nil
+}
+
+// rewrite replaces the settings of an existing node.
+func (g *generator) rewrite(m *member, s settings) error {
+	document := *m.document
+	document.Content, m.document = []*yaml.Node{s.Node}, &document
+	config, err := encode("", m.document)
+	if err != nil {
+		return err
+	}
+	return g.changes.replace(m.dir, file{configFile, config, privateFile}, g.scratch)
 }
 
 // writeNode fills the folder elsewhere, so that even a crash cannot leave a part of it.
@@ -262,7 +278,11 @@ func (g *generator) writeNode(n Node, content files) error {
 	if err := g.changes.install(draft, path); err != nil {
 		return err
 	}
-	g.result.Nodes = append(g.result.Nodes, Folder{n.Region, n.Name, n.Host, path})
+	folder := Folder{Region: n.Region, Name: n.Name, Host: n.Host, Path: path}
+	if address := g.globalAddress(n); address != "" {
+		folder.GlobalEndpoint = "https://" + address
+	}
+	g.result.Nodes = append(g.result.Nodes, folder)
 	return nil
 }
 

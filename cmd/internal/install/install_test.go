@@ -103,7 +103,7 @@ func TestNewDeployment(t *testing.T) {
 	}
 	b := configOf(t, dir, "eu/b")
 	expectSettings(t, b, `{node-id: b, zone: z2, expect: 3, seeds: ["10.1.0.11:7001", "10.1.0.12:7001", "c.example.com:7001"],
-		peer-advertise: "10.1.0.12:7000", api-listen: ":8000", data-dir: /var/lib/roundtable, ops-tls: true, object-store: "s3://b/p", remotes: null}`)
+		peer-advertise: "10.1.0.12:7000", api-listen: ":8000", data-dir: /var/lib/roundtable, ops-tls: true, object-store: "s3://b/p", remotes: null, routing-listen: null}`)
 	for _, setting := range []string{"credentials", "encryption-key-file", "metrics-token-file", "tls-ca", "tls-cert", "tls-key", "api-tls-cert", "api-tls-key"} {
 		name, installed := strings.CutPrefix(b[setting].(string), "/etc/roundtable/")
 		if content := all["nodes/eu/b/"+name]; !installed || content == "" || content != all["nodes/eu/a/"+name] {
@@ -159,6 +159,7 @@ func TestAddNodeAndRegion(t *testing.T) {
 		}
 		if filepath.Base(path) == configFile {
 			content = strings.NewReplacer("expect: 3", "expect: 4", "'c.example.com:7001']", "'c.example.com:7001', '[fd00::4]:7001']").Replace(content)
+			content += "routing-listen: :8001\n"
 		}
 		if after[path] != content {
 			t.Errorf("%s has changed", path)
@@ -185,6 +186,51 @@ func TestAddNodeAndRegion(t *testing.T) {
 	}
 	if after["clients/us-admin.env"] == "" {
 		t.Error("the new region has no profile")
+	}
+}
+
+func TestGlobalEndpoint(t *testing.T) {
+	for name, c := range map[string]struct {
+		inPlace bool
+		given   []string // to the first call
+		calls   []string
+		want    map[string]any
+		// opened and without count the existing nodes in the last result.
+		opened, without int
+	}{
+		"two regions":    {calls: []string{"eu/1/a=h us/1/a=i:9000", "us/2/b=j"}, want: map[string]any{"eu/a": ":8001", "us/a": ":9004", "us/b": ":8001"}},
+		"a later region": {calls: []string{"eu/1/a=h", "eu/2/b=i:9000", "us/1/a=j"}, want: map[string]any{"eu/a": ":8001", "eu/b": ":9004", "us/a": ":8001"}, opened: 2},
+		"a chosen port":  {given: []string{":443"}, calls: []string{"eu/1/a=h", "us/1/a=i"}, want: map[string]any{"eu/a": ":443", "us/a": ":443"}},
+		"a taken port": {inPlace: true, calls: []string{"eu/1/a=127.0.0.1:9000 eu/2/b=127.0.0.1:9004", "us/1/a=127.0.0.1:9010"},
+			want: map[string]any{"eu/a": nil, "eu/b": "127.0.0.1:9008", "us/a": "127.0.0.1:9014"}, opened: 1, without: 1},
+	} {
+		o := Options{Dir: t.TempDir(), InPlace: c.inPlace}
+		if c.given != nil {
+			o.Settings = map[string][]string{globalSetting: c.given}
+		}
+		var last Result
+		for _, nodes := range c.calls {
+			last, o.Settings = must.Get(generate(o, nodes)), nil
+		}
+		for node, want := range c.want {
+			if got := configOf(t, o.Dir, node)[globalSetting]; got != want {
+				t.Errorf("%s: %s listens on %v, want %v", name, node, got, want)
+			}
+		}
+		if len(last.Opened) != c.opened || len(last.WithoutGlobalEndpoint) != c.without {
+			t.Errorf("%s: opened %q, but not %q", name, last.Opened, last.WithoutGlobalEndpoint)
+		}
+	}
+}
+
+func TestOnlyApplicationsUseTheGlobalEndpoint(t *testing.T) {
+	dir := t.TempDir()
+	must.Get(generate(Options{Dir: dir}, "eu/1/a=h"))
+	must.Get(generate(Options{Dir: dir}, "us/1/a=i"))
+	for profile, want := range map[string]string{"eu-app": "h:8000", "us-app": "i:8001", "us-admin": "i:8000"} {
+		if script := snapshot(t, dir)["clients/"+profile+".env"]; !strings.Contains(script, "AWS_ENDPOINT_URL=https://"+want+"\n") {
+			t.Errorf("%s does not lead to %s", profile, want)
+		}
 	}
 }
 
@@ -316,6 +362,7 @@ func TestInvalidInputCreatesNothing(t *testing.T) {
 		{nodes: "eu/z/a=fd00::1 eu/z/b=fd00:0::1", want: "are both on fd00::1"},
 		{nodes: "eu/z/a=h:1 us/z/a=h:9", want: "need --in-place"},
 		{"eu/z/a=h:1 eu/z/b=h:4", "would both use h:4", Options{InPlace: true}},
+		{"eu/z/a=h:1 us/z/b=h:5", "would both use h:5", Options{InPlace: true}},
 		{"eu/z/a=h", "invalid host", Options{Hosts: []string{"https://lb"}}},
 		{"eu/z/a=h", "is generated", Options{Settings: map[string][]string{"ops-tls": {"false"}}}},
 	} {

@@ -20,7 +20,7 @@ type Node struct {
 	Region, Zone, Name string
 	// Host is the name or IP address at which other nodes and clients reach it.
 	Host string
-	// FirstPort is the first of four consecutive ports, or 0 for the default ports.
+	// FirstPort is the first of four consecutive ports, or five with a global endpoint. It is 0 for the default ports.
 	FirstPort int
 }
 
@@ -32,10 +32,11 @@ const (
 	peerPort
 	gossipPort
 	opsPort
+	globalPort
 )
 
 var (
-	defaultPorts   = [...]int{8000, 7000, 7001, 8080}
+	defaultPorts   = [...]int{8000, 7000, 7001, 8080, 8001}
 	listenSettings = [...]string{"api-listen", "peer-listen", "gossip-listen", "ops-listen"}
 )
 
@@ -56,8 +57,8 @@ func ParseNode(text string) (Node, error) {
 	n := Node{Region: parts[0], Zone: parts[1], Name: parts[2], Host: strings.TrimSuffix(strings.TrimPrefix(address, "["), "]")}
 	if host, first, err := net.SplitHostPort(address); err == nil {
 		n.Host = host
-		if n.FirstPort, err = strconv.Atoi(first); err != nil || n.FirstPort < 1 || n.FirstPort > 65535-int(opsPort) {
-			return Node{}, fmt.Errorf("%s: the port must be a number from 1 to 65532", text)
+		if n.FirstPort, err = strconv.Atoi(first); err != nil || n.FirstPort < 1 || n.FirstPort > 65535-int(globalPort) {
+			return Node{}, fmt.Errorf("%s: the port must be a number from 1 to 65531", text)
 		}
 	}
 	// One spelling for each host lets the checks for duplicates compare texts.
@@ -159,19 +160,20 @@ func (o *Options) validate() error {
 	return nil
 }
 
-// checkAdditions checks the new nodes against each other and against the existing ones.
-func (g *generator) checkAdditions() error {
+// checkAdditions checks the new nodes against each other and against the existing ones. It returns
+// the node that uses each address.
+func (g *generator) checkAdditions() (map[string]string, error) {
 	if len(g.existing) > 0 {
 		first := &g.existing[0]
 		if g.InPlace && !first.inPlace() {
-			return fmt.Errorf("the nodes in %s do not run in place, so new ones cannot", g.Dir)
+			return nil, fmt.Errorf("the nodes in %s do not run in place, so new ones cannot", g.Dir)
 		}
 		g.InPlace = first.inPlace()
 		if name := g.Settings["cluster"]; name != nil && name[0] != g.cluster() {
-			return fmt.Errorf("the cluster in %s is named %s, not %s", g.Dir, g.cluster(), name[0])
+			return nil, fmt.Errorf("the cluster in %s is named %s, not %s", g.Dir, g.cluster(), name[0])
 		}
 		if id, has := g.Settings["account-id"], cmp.Or(first.Account, cluster.DefaultAccount); id != nil && id[0] != has {
-			return fmt.Errorf("the deployment in %s has account ID %s, which cannot change to %s: to accept both, set account-id-aliases on all nodes", g.Dir, has, id[0])
+			return nil, fmt.Errorf("the deployment in %s has account ID %s, which cannot change to %s: to accept both, set account-id-aliases on all nodes", g.Dir, has, id[0])
 		}
 	}
 	names, addresses, hosts := map[string]bool{}, map[string]string{}, map[string]string{}
@@ -185,18 +187,22 @@ func (g *generator) checkAdditions() error {
 	for _, n := range g.Nodes {
 		// Some file systems ignore case.
 		if names[strings.ToLower(n.String())] {
-			return fmt.Errorf("there is already a node %s: name only new nodes, and each once", n)
+			return nil, fmt.Errorf("there is already a node %s: name only new nodes, and each once", n)
 		}
 		if other := hosts[n.Host]; other != "" && !g.InPlace {
-			return fmt.Errorf("nodes %s and %s are both on %s: several nodes on one machine need --in-place and different ports", other, n, n.Host)
+			return nil, fmt.Errorf("nodes %s and %s are both on %s: several nodes on one machine need --in-place and different ports", other, n, n.Host)
 		}
 		names[strings.ToLower(n.String())], hosts[n.Host] = true, n.String()
-		for p := range opsPort + 1 {
-			if other := addresses[n.address(p)]; other != "" {
-				return fmt.Errorf("nodes %s and %s would both use %s: give each a HOST:PORT, with ports at least 4 apart", other, n, n.address(p))
+		own := []string{n.address(apiPort), n.address(peerPort), n.address(gossipPort), n.address(opsPort)}
+		if global := g.globalAddress(n); global != "" {
+			own = append(own, global)
+		}
+		for _, address := range own {
+			if other := addresses[address]; other != "" {
+				return nil, fmt.Errorf("nodes %s and %s would both use %s: give each a HOST:PORT, with ports at least 5 apart", other, n, address)
 			}
-			addresses[n.address(p)] = n.String()
+			addresses[address] = n.String()
 		}
 	}
-	return nil
+	return addresses, nil
 }

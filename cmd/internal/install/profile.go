@@ -45,9 +45,12 @@ export ROUNDTABLE_CA_FILE="$AWS_CA_BUNDLE"
 // writeProfiles writes the profiles that lead to a region's nodes, for those of the generated users that still exist.
 func (g *generator) writeProfiles(nodes []Node, credentials, ca []byte) error {
 	region := nodes[0].Region
-	var api, ops []string
+	var api, ops, global []string
 	for _, n := range nodes {
 		api, ops = append(api, "https://"+n.address(apiPort)), append(ops, "https://"+n.address(opsPort))
+		if address := g.globalAddress(n); address != "" {
+			global = append(global, "https://"+address)
+		}
 	}
 	keys, _, err := auth.ParseKeys(credentials)
 	if err != nil {
@@ -67,7 +70,11 @@ func (g *generator) writeProfiles(nodes []Node, credentials, ca []byte) error {
 		if i < 0 {
 			continue
 		}
-		key := keys[ids[i]]
+		// An application follows a failover, but an operator must reach the region's own replicas.
+		key, api := keys[ids[i]], api
+		if user == appUser && len(global) > 0 {
+			api = global
+		}
 		script := fmt.Appendf(nil, profileLayout, region, user, Quote(key.ID), Quote(key.Secret),
 			Quote(api[0]), Quote(ops[0]), Quote(filepath.Join(g.root, "clients", caFile)), Quote(strings.Join(api, ",")), Quote(strings.Join(ops, ",")))
 		name := region + "-" + user + ".env"
