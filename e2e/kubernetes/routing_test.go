@@ -31,9 +31,16 @@ networkPolicy: {clients: [{podSelector: {matchLabels: {role: client}}}]}`)
 	}
 
 	// With --reuse-values, a release of an earlier chart has no routing value.
-	for _, values := range []string{"{}", "routing: null"} {
+	const linked = "remotes: {us: ['roundtable-regions.us:7000']}\n"
+	for _, values := range []string{"settings: {takeover-after: 30s}", "settings: {takeover-after: 30s}\nrouting: null"} {
+		args := helmTemplate(t, "roundtable", "eu", linked+values).node(t).Args
+		if !slices.Contains(args, "--routing-listen=:8001") || !slices.Contains(args, "--takeover-after=30s") {
+			t.Errorf("a linked region with %q has the arguments %q", values, args)
+		}
+	}
+	for _, values := range []string{"{}", "routing: null", linked + "routing: {enabled: false}", linked + "service: {port: 8001}"} {
 		if text, err := helmWith(t, values, "template", chart); err != nil || strings.Contains(text, "routing") {
-			t.Errorf("%q must render without a routing endpoint: %v\n%s", values, err, text)
+			t.Errorf("%q must render without a global endpoint: %v\n%s", values, err, text)
 		}
 	}
 	helmRefuses(t, "routing: {enabled: true, port: 8000}", "must differ from service.port")

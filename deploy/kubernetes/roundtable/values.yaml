@@ -99,11 +99,12 @@ service:
   port: 8000
   annotations: {}
 
-# The routing endpoint: a second port of the Service NAME, which forwards a request signed for a region
-# in "remotes" to that region. Terraform needs it for global tables. tls.clients and
-# networkPolicy.clients apply to it too. See docs/regions/global-tables.md.
+# The global endpoint: a second port of the Service NAME, which serves the clients of all linked regions
+# and follows their failovers. Terraform needs it for global tables. tls.clients and
+# networkPolicy.clients apply to it too. See docs/regions/global-endpoint.md.
 routing:
-  enabled: false
+  # true or false. If null, it is on when there are "remotes", unless service.port is the same port.
+  enabled: null
   port: 8001
 
 # Other settings of "roundtable serve", by the names of its flags: {log-level: debug}
@@ -118,6 +119,7 @@ routing:
 # their own, and then lag as on AWS.
 # pitr-interval: 1m makes point-in-time recovery on S3 cost a fifth of what the default of 10s does.
 # scrub-every and compare-peers-every are the intervals of the data integrity checks, or 0 for never.
+# takeover-after, such as 30s, lets this region take over the clients of a lost one. It needs three regions.
 # account-id, in quotes, is the account in ARNs, such as that of your AWS account. It cannot change later.
 # identity-store, a long random name, turns on the IAM API. Linked regions with the same name share their users.
 settings: {}
@@ -196,7 +198,7 @@ serviceAccount:
 # Allowed sources, as NetworkPolicy "from" lists. For clients and operators, an empty list allows all.
 networkPolicy:
   enabled: true
-  # The DynamoDB API and the routing endpoint. Requests are authenticated.
+  # The DynamoDB API and the global endpoint. Requests are authenticated.
   clients: []
   # The peer port, in addition to this release's pods. If unset, allows the releases in this cluster
   # that "remotes" lists. If any remote has another kind of address, list the sources of all remotes:

@@ -44,11 +44,15 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- .Values.credentials.secret | default (include "roundtable.fullname" .) }}
 {{- end }}
 
-{{- /* The Service port of the routing endpoint, or nothing if it is disabled. */}}
+{{- /* The Service port of the global endpoint, or nothing if it is disabled. The default never fails a release whose API has that port. */}}
 {{- define "roundtable.routingPort" -}}
 {{- $routing := .Values.routing | default dict }}
-{{- if $routing.enabled }}
 {{- $port := $routing.port | default 8001 | int }}
+{{- $enabled := and .Values.remotes (ne $port (int .Values.service.port)) }}
+{{- if kindIs "bool" $routing.enabled }}
+{{- $enabled = $routing.enabled }}
+{{- end }}
+{{- if $enabled }}
 {{- if eq $port (int .Values.service.port) }}
 {{- fail "routing.port must differ from service.port" }}
 {{- end }}
