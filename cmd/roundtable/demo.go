@@ -19,9 +19,6 @@ var demoRegions = []string{"us-east-1", "eu-west-1", "ap-northeast-1"}
 
 const demoNodes = 3
 
-// routingRegion is the index of the region whose nodes serve the routing endpoint.
-const routingRegion = 0
-
 // stateDir is where dev and the demo keep their data unless told otherwise.
 const stateDir = ".roundtable"
 
@@ -36,8 +33,8 @@ regions is simulated. A tour then uses the public API to show a global table,
 replication, conflicts, the restore of a deleted table, an evacuation, failover under
 load, a network partition and convergence.
 
-Each region has its own endpoint. The next port is a routing endpoint, which sends
-each request to the region that it is signed for.
+Each region has its own endpoint. The next port is the global endpoint, which sends
+each request to the region that it is signed for, or to its successor after a failover.
 
 Afterwards it keeps running and prints commands to try. With --once it exits
 instead, with status 0 only if every check passed.`,
@@ -54,7 +51,7 @@ instead, with status 0 only if every check passed.`,
 	}
 	f := cmd.Flags()
 	f.BoolVar(&d.once, "once", false, "exit after the tour")
-	f.IntVar(&d.port, "port", 8001, "first of four consecutive ports: the three regions' DynamoDB endpoints and the routing endpoint; 0 picks free ports")
+	f.IntVar(&d.port, "port", 8001, "first of four consecutive ports: the three regions' DynamoDB endpoints and the global endpoint; 0 picks free ports")
 	f.DurationVar(&d.wanDelay, "wan-delay", 40*time.Millisecond, "one-way latency between regions")
 	f.StringVar(&d.data.dir, "data", filepath.Join(stateDir, "demo"), "data directory, deleted on exit")
 	f.StringVar(&d.logLevel, "log-level", "error", "log level: debug, info, warn or error")
@@ -78,9 +75,12 @@ func (d *demo) run(ctx context.Context) error {
 		return errors.Join(err, d.close())
 	}
 	fmt.Printf("All nodes are ready after %s\n\n", time.Since(begin).Round(time.Millisecond))
-	fmt.Printf("Routing endpoint: http://%s\nIt sends each request to the region that the request is signed for.\n\n", d.routingEndpoint())
+	fmt.Printf("Global endpoint: http://%s\nIt serves the clients of all regions, and follows their failovers.\n\n", d.globalEndpoint())
 	table := "tour-" + time.Now().UTC().Format("20060102-150405")
-	err = tour.Run(ctx, tour.Options{Regions: d.regions(), Environment: d, Table: table, Restore: true, EvacuateEndpoint: d.endpoint(0), Out: os.Stdout})
+	err = tour.Run(ctx, tour.Options{
+		Regions: d.regions(), Environment: d, Table: table, Restore: true, Out: os.Stdout,
+		EvacuateEndpoint: d.endpoint(0), GlobalEndpoint: "http://" + d.globalEndpoint(),
+	})
 	if err == nil && !d.once {
 		d.invite(table)
 		err = d.stay(ctx)

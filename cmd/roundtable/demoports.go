@@ -6,13 +6,13 @@ import (
 	"net"
 )
 
-// The demo's ports are derived from that of the first region's endpoint: three for the regions, one for the routing
+// The demo's ports are derived from that of the first region's endpoint: three for the regions, one for the global
 // endpoint, then the peer and gossip ports. They avoid the ports of deploy/compose, which begin at 8101.
 const demoPorts = 62
 
 func (d *demo) endpoint(region int) string { return loopback(d.port + region) }
 
-func (d *demo) routingEndpoint() string { return loopback(d.port + len(demoRegions)) }
+func (d *demo) globalEndpoint() string { return loopback(d.port + len(demoRegions)) }
 
 func (d *demo) peerAddress(p place) string { return loopback(d.port + 10 + 10*p.region + p.node) }
 
@@ -42,8 +42,8 @@ func (d *demo) choosePorts() error {
 func (d *demo) portsFree() error {
 	for r := range demoRegions {
 		streams := []string{d.endpoint(r)}
-		if r == routingRegion {
-			streams = append(streams, d.routingEndpoint())
+		if r == 0 {
+			streams = append(streams, d.globalEndpoint())
 		}
 		for n := range demoNodes {
 			gossip := d.gossipAddress(place{r, n})

@@ -35,8 +35,8 @@ type demo struct {
 	nodes  *inprocess.Deployment
 	failed chan error
 	fronts []*front
-	// routing balances the routing endpoint over the nodes of routingRegion.
-	routing *front
+	// global balances the global endpoint over the nodes of all regions.
+	global *front
 	// secured is the certificates of each region's nodes, and gossipKey what all encrypt gossip with.
 	secured   []tlsSettings
 	gossipKey [32]byte
@@ -71,7 +71,7 @@ func (d *demo) start(ctx context.Context) error {
 		d.fronts = append(d.fronts, f)
 	}
 	var err error
-	if d.routing, err = newFront(d.routingEndpoint()); err != nil {
+	if d.global, err = newFront(d.globalEndpoint()); err != nil {
 		return err
 	}
 	var places []place
@@ -110,22 +110,16 @@ func (d *demo) secure() error {
 
 // startNode starts a node and returns when it is ready.
 func (d *demo) startNode(ctx context.Context, at place) error {
-	api := d.fronts[at.region].backend()
-	var routing *backend
+	api, global := d.fronts[at.region].backend(), d.global.backend()
 	err := d.nodes.Start(ctx, at.name(), func(c *process.Config) error {
-		if c.API = api; at.region == routingRegion {
-			routing = d.routing.backend()
-			c.Routing = routing
-		}
+		c.API, c.Routing = api, global
 		return d.configure(c, at)
 	})
 	if err != nil {
 		return err
 	}
-	d.fronts[at.region].admit(at.node, api)
-	if routing != nil {
-		d.routing.admit(at.node, routing)
-	}
+	d.fronts[at.region].admit(at, api)
+	d.global.admit(at, global)
 	return nil
 }
 
@@ -168,10 +162,8 @@ func (d *demo) StopNode(_ context.Context, region string) error {
 	if err != nil {
 		return err
 	}
-	d.fronts[at.region].dismiss(at.node)
-	if at.region == routingRegion {
-		d.routing.dismiss(at.node)
-	}
+	d.fronts[at.region].dismiss(at)
+	d.global.dismiss(at)
 	return d.nodes.Stop(at.name())
 }
 
@@ -186,6 +178,7 @@ func (d *demo) StartNode(ctx context.Context, region string) error {
 
 // Cut separates the region from the others.
 func (d *demo) Cut(_ context.Context, region string) error {
+	d.global.avoid(region, true)
 	d.wan.Cut(region)
 	return nil
 }
@@ -193,6 +186,7 @@ func (d *demo) Cut(_ context.Context, region string) error {
 // Heal connects a region again.
 func (d *demo) Heal(_ context.Context, region string) error {
 	d.wan.Heal(region)
+	d.global.avoid(region, false)
 	return nil
 }
 
@@ -208,8 +202,8 @@ func (d *demo) close() error {
 	for _, f := range d.fronts {
 		f.close()
 	}
-	if d.routing != nil {
-		d.routing.close()
+	if d.global != nil {
+		d.global.close()
 	}
 	if d.wan != nil {
 		d.wan.Close()

@@ -2,18 +2,20 @@ package main
 
 import (
 	"net"
+	"slices"
 	"sync"
 )
 
-// front is a region's endpoint in the demo: one listener that hands each
+// front is an endpoint of the demo: one listener that hands each
 // connection to a node that runs, in turn, as a load balancer would.
 type front struct {
 	listener net.Listener
 	done     sync.WaitGroup
 
-	mu    sync.Mutex
-	next  int
-	nodes map[int]*backend
+	mu      sync.Mutex
+	next    int
+	nodes   map[place]*backend
+	avoided map[string]bool // by region
 }
 
 func newFront(address string) (*front, error) {
@@ -21,7 +23,7 @@ func newFront(address string) (*front, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &front{listener: l, nodes: map[int]*backend{}}
+	f := &front{listener: l, nodes: map[place]*backend{}, avoided: map[string]bool{}}
 	f.done.Go(f.accept)
 	return f, nil
 }
@@ -33,17 +35,24 @@ func (f *front) backend() *backend {
 }
 
 // admit makes a node that accepts connections get its share of them.
-func (f *front) admit(node int, b *backend) {
+func (f *front) admit(node place, b *backend) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.nodes[node] = b
 }
 
 // dismiss gives a node no more connections.
-func (f *front) dismiss(node int) {
+func (f *front) dismiss(node place) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	delete(f.nodes, node)
+}
+
+// avoid gives a region no new connections, or gives it its share again.
+func (f *front) avoid(region string, avoided bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.avoided[region] = avoided
 }
 
 func (f *front) accept() {
@@ -74,12 +83,15 @@ func (f *front) turn() []*backend {
 	defer f.mu.Unlock()
 	f.next++
 	var order []*backend
-	for i := range demoNodes {
-		if b := f.nodes[(f.next+i)%demoNodes]; b != nil {
-			order = append(order, b)
+	for n := range demoNodes {
+		for r, region := range demoRegions {
+			if b := f.nodes[place{r, n}]; b != nil && !f.avoided[region] {
+				order = append(order, b)
+			}
 		}
 	}
-	return order
+	first := f.next % max(1, len(order))
+	return slices.Concat(order[first:], order[:first])
 }
 
 func (f *front) close() {

@@ -18,11 +18,11 @@ import (
 
 func tourCommand() *cobra.Command {
 	var (
-		endpoints                    []string
-		key, secret, evacuate        string
-		cut, heal, stopNode, startIt string
-		cutFor                       time.Duration
-		restore                      bool
+		endpoints                     []string
+		key, secret, evacuate, global string
+		cut, heal, stopNode, startIt  string
+		cutFor                        time.Duration
+		restore                       bool
 	)
 	cmd := &cobra.Command{
 		Use:   "tour",
@@ -40,13 +40,16 @@ partition. These commands run in a shell with the region's name in $REGION.`,
 			if err := settle(cmd); err != nil {
 				return err
 			}
-			o := tour.Options{AccessKey: key, SecretKey: secret, CutFor: cutFor, Restore: restore, EvacuateEndpoint: evacuate}
+			o := tour.Options{AccessKey: key, SecretKey: secret, CutFor: cutFor, Restore: restore, EvacuateEndpoint: evacuate, GlobalEndpoint: global}
 			for _, e := range endpoints {
 				region, endpoint, ok := strings.Cut(e, "=")
 				if !ok {
 					return fmt.Errorf("endpoint %q is not region=URL", e)
 				}
 				o.Regions = append(o.Regions, tour.Region{Name: region, Endpoint: endpoint})
+			}
+			if global != "" && evacuate == "" {
+				return errors.New("--global-endpoint needs --evacuate-endpoint")
 			}
 			switch given := nonEmpty(cut, heal, stopNode, startIt); given {
 			case 0:
@@ -78,6 +81,7 @@ partition. These commands run in a shell with the region's name in $REGION.`,
 	f.DurationVar(&cutFor, "cut-for", 5*time.Second, "duration of the partition")
 	f.BoolVar(&restore, "restore", false, "also delete a table and restore it; needs an object store, and leaves a system backup for 35 days")
 	f.StringVar(&evacuate, "evacuate-endpoint", "", "also evacuate and resume the first region through this operations port; ALL its tables briefly refuse writes")
+	f.StringVar(&global, "global-endpoint", "", "URL of the global endpoint, where a client keeps counting during an evacuation; needs --evacuate-endpoint")
 	return cmd
 }
 

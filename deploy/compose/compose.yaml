@@ -7,8 +7,8 @@
 #
 # DynamoDB endpoints: us-east-1 on 127.0.0.1:8101 to 8103, eu-west-1 on 8201 to
 # 8203, ap-northeast-1 on 8301 to 8303. Operations are on 9101 and so on. The
-# keys are in the file credentials. The nodes of us-east-1 also serve routing
-# endpoints on 8111 to 8113, which send a request to the region it is signed for.
+# keys are in the file credentials. The global endpoint, which serves the clients
+# of all regions, is on 8111 to 8113, 8211 to 8213 and 8311 to 8313.
 #
 # ROUNDTABLE_PROJECT, ROUNDTABLE_SUBNET and ROUNDTABLE_PORTS make room for a
 # second deployment: another name, other networks, a digit before every port.
@@ -193,13 +193,14 @@ services:
       - --tls-cert=/certs/eu-west-1.pem
       - --tls-key=/certs/eu-west-1-key.pem
       - --memory-mb=256
+      - --routing-listen=:8001
       - --remotes=us-east-1=${ROUNDTABLE_SUBNET:-172.30}.0.11:7000
       - --remotes=us-east-1=${ROUNDTABLE_SUBNET:-172.30}.0.12:7000
       - --remotes=us-east-1=${ROUNDTABLE_SUBNET:-172.30}.0.13:7000
       - --remotes=ap-northeast-1=${ROUNDTABLE_SUBNET:-172.30}.0.31:7000
       - --remotes=ap-northeast-1=${ROUNDTABLE_SUBNET:-172.30}.0.32:7000
       - --remotes=ap-northeast-1=${ROUNDTABLE_SUBNET:-172.30}.0.33:7000
-    ports: ["127.0.0.1:${ROUNDTABLE_PORTS:-}8201:8000", "127.0.0.1:${ROUNDTABLE_PORTS:-}9201:8080"]
+    ports: ["127.0.0.1:${ROUNDTABLE_PORTS:-}8201:8000", "127.0.0.1:${ROUNDTABLE_PORTS:-}9201:8080", "127.0.0.1:${ROUNDTABLE_PORTS:-}8211:8001"]
     volumes: ["eu-west-1-a:/data", "objects:/objects", "certificates:/certs:ro", "./credentials:/etc/roundtable/credentials:ro"]
     networks:
       eu-west-1: {ipv4_address: "${ROUNDTABLE_SUBNET:-172.30}.2.11"}
@@ -225,13 +226,14 @@ services:
       - --tls-cert=/certs/eu-west-1.pem
       - --tls-key=/certs/eu-west-1-key.pem
       - --memory-mb=256
+      - --routing-listen=:8001
       - --remotes=us-east-1=${ROUNDTABLE_SUBNET:-172.30}.0.11:7000
       - --remotes=us-east-1=${ROUNDTABLE_SUBNET:-172.30}.0.12:7000
       - --remotes=us-east-1=${ROUNDTABLE_SUBNET:-172.30}.0.13:7000
       - --remotes=ap-northeast-1=${ROUNDTABLE_SUBNET:-172.30}.0.31:7000
       - --remotes=ap-northeast-1=${ROUNDTABLE_SUBNET:-172.30}.0.32:7000
       - --remotes=ap-northeast-1=${ROUNDTABLE_SUBNET:-172.30}.0.33:7000
-    ports: ["127.0.0.1:${ROUNDTABLE_PORTS:-}8202:8000", "127.0.0.1:${ROUNDTABLE_PORTS:-}9202:8080"]
+    ports: ["127.0.0.1:${ROUNDTABLE_PORTS:-}8202:8000", "127.0.0.1:${ROUNDTABLE_PORTS:-}9202:8080", "127.0.0.1:${ROUNDTABLE_PORTS:-}8212:8001"]
     volumes: ["eu-west-1-b:/data", "objects:/objects", "certificates:/certs:ro", "./credentials:/etc/roundtable/credentials:ro"]
     networks:
       eu-west-1: {ipv4_address: "${ROUNDTABLE_SUBNET:-172.30}.2.12"}
@@ -257,13 +259,14 @@ services:
       - --tls-cert=/certs/eu-west-1.pem
       - --tls-key=/certs/eu-west-1-key.pem
       - --memory-mb=256
+      - --routing-listen=:8001
       - --remotes=us-east-1=${ROUNDTABLE_SUBNET:-172.30}.0.11:7000
       - --remotes=us-east-1=${ROUNDTABLE_SUBNET:-172.30}.0.12:7000
       - --remotes=us-east-1=${ROUNDTABLE_SUBNET:-172.30}.0.13:7000
       - --remotes=ap-northeast-1=${ROUNDTABLE_SUBNET:-172.30}.0.31:7000
       - --remotes=ap-northeast-1=${ROUNDTABLE_SUBNET:-172.30}.0.32:7000
       - --remotes=ap-northeast-1=${ROUNDTABLE_SUBNET:-172.30}.0.33:7000
-    ports: ["127.0.0.1:${ROUNDTABLE_PORTS:-}8203:8000", "127.0.0.1:${ROUNDTABLE_PORTS:-}9203:8080"]
+    ports: ["127.0.0.1:${ROUNDTABLE_PORTS:-}8203:8000", "127.0.0.1:${ROUNDTABLE_PORTS:-}9203:8080", "127.0.0.1:${ROUNDTABLE_PORTS:-}8213:8001"]
     volumes: ["eu-west-1-c:/data", "objects:/objects", "certificates:/certs:ro", "./credentials:/etc/roundtable/credentials:ro"]
     networks:
       eu-west-1: {ipv4_address: "${ROUNDTABLE_SUBNET:-172.30}.2.13"}
@@ -289,13 +292,14 @@ services:
       - --tls-cert=/certs/ap-northeast-1.pem
       - --tls-key=/certs/ap-northeast-1-key.pem
       - --memory-mb=256
+      - --routing-listen=:8001
       - --remotes=us-east-1=${ROUNDTABLE_SUBNET:-172.30}.0.11:7000
       - --remotes=us-east-1=${ROUNDTABLE_SUBNET:-172.30}.0.12:7000
       - --remotes=us-east-1=${ROUNDTABLE_SUBNET:-172.30}.0.13:7000
       - --remotes=eu-west-1=${ROUNDTABLE_SUBNET:-172.30}.0.21:7000
       - --remotes=eu-west-1=${ROUNDTABLE_SUBNET:-172.30}.0.22:7000
       - --remotes=eu-west-1=${ROUNDTABLE_SUBNET:-172.30}.0.23:7000
-    ports: ["127.0.0.1:${ROUNDTABLE_PORTS:-}8301:8000", "127.0.0.1:${ROUNDTABLE_PORTS:-}9301:8080"]
+    ports: ["127.0.0.1:${ROUNDTABLE_PORTS:-}8301:8000", "127.0.0.1:${ROUNDTABLE_PORTS:-}9301:8080", "127.0.0.1:${ROUNDTABLE_PORTS:-}8311:8001"]
     volumes: ["ap-northeast-1-a:/data", "objects:/objects", "certificates:/certs:ro", "./credentials:/etc/roundtable/credentials:ro"]
     networks:
       ap-northeast-1: {ipv4_address: "${ROUNDTABLE_SUBNET:-172.30}.3.11"}
@@ -321,13 +325,14 @@ services:
       - --tls-cert=/certs/ap-northeast-1.pem
       - --tls-key=/certs/ap-northeast-1-key.pem
       - --memory-mb=256
+      - --routing-listen=:8001
       - --remotes=us-east-1=${ROUNDTABLE_SUBNET:-172.30}.0.11:7000
       - --remotes=us-east-1=${ROUNDTABLE_SUBNET:-172.30}.0.12:7000
       - --remotes=us-east-1=${ROUNDTABLE_SUBNET:-172.30}.0.13:7000
       - --remotes=eu-west-1=${ROUNDTABLE_SUBNET:-172.30}.0.21:7000
       - --remotes=eu-west-1=${ROUNDTABLE_SUBNET:-172.30}.0.22:7000
       - --remotes=eu-west-1=${ROUNDTABLE_SUBNET:-172.30}.0.23:7000
-    ports: ["127.0.0.1:${ROUNDTABLE_PORTS:-}8302:8000", "127.0.0.1:${ROUNDTABLE_PORTS:-}9302:8080"]
+    ports: ["127.0.0.1:${ROUNDTABLE_PORTS:-}8302:8000", "127.0.0.1:${ROUNDTABLE_PORTS:-}9302:8080", "127.0.0.1:${ROUNDTABLE_PORTS:-}8312:8001"]
     volumes: ["ap-northeast-1-b:/data", "objects:/objects", "certificates:/certs:ro", "./credentials:/etc/roundtable/credentials:ro"]
     networks:
       ap-northeast-1: {ipv4_address: "${ROUNDTABLE_SUBNET:-172.30}.3.12"}
@@ -353,13 +358,14 @@ services:
       - --tls-cert=/certs/ap-northeast-1.pem
       - --tls-key=/certs/ap-northeast-1-key.pem
       - --memory-mb=256
+      - --routing-listen=:8001
       - --remotes=us-east-1=${ROUNDTABLE_SUBNET:-172.30}.0.11:7000
       - --remotes=us-east-1=${ROUNDTABLE_SUBNET:-172.30}.0.12:7000
       - --remotes=us-east-1=${ROUNDTABLE_SUBNET:-172.30}.0.13:7000
       - --remotes=eu-west-1=${ROUNDTABLE_SUBNET:-172.30}.0.21:7000
       - --remotes=eu-west-1=${ROUNDTABLE_SUBNET:-172.30}.0.22:7000
       - --remotes=eu-west-1=${ROUNDTABLE_SUBNET:-172.30}.0.23:7000
-    ports: ["127.0.0.1:${ROUNDTABLE_PORTS:-}8303:8000", "127.0.0.1:${ROUNDTABLE_PORTS:-}9303:8080"]
+    ports: ["127.0.0.1:${ROUNDTABLE_PORTS:-}8303:8000", "127.0.0.1:${ROUNDTABLE_PORTS:-}9303:8080", "127.0.0.1:${ROUNDTABLE_PORTS:-}8313:8001"]
     volumes: ["ap-northeast-1-c:/data", "objects:/objects", "certificates:/certs:ro", "./credentials:/etc/roundtable/credentials:ro"]
     networks:
       ap-northeast-1: {ipv4_address: "${ROUNDTABLE_SUBNET:-172.30}.3.13"}

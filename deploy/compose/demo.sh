@@ -119,7 +119,7 @@ echo
   --endpoint "eu-west-1=http://127.0.0.1:${ports}8201" \
   --endpoint "ap-northeast-1=http://127.0.0.1:${ports}8301" \
   --access-key ROUNDTABLEDEMO --secret-key roundtable-demo-secret --restore \
-  --evacuate-endpoint "http://127.0.0.1:${ports}9101" \
+  --evacuate-endpoint "http://127.0.0.1:${ports}9101" --global-endpoint "http://127.0.0.1:${ports}8111" \
   --cut "'$hook' cut \$REGION" --heal "'$hook' heal \$REGION" \
   --stop-node "'$hook' kill \$REGION" --start-node "'$hook' start \$REGION"
 
@@ -132,8 +132,8 @@ same=
 [ "$ROUNDTABLE_PROJECT" = roundtable ] || same="ROUNDTABLE_PROJECT=$ROUNDTABLE_PROJECT ROUNDTABLE_SUBNET=${ROUNDTABLE_SUBNET:-172.30} "
 cat <<END
 
-Routing endpoint: http://127.0.0.1:${ports}8111
-It sends each request to the region that the request is signed for.
+Global endpoint: http://127.0.0.1:${ports}8111, or port ${ports}8211 or ${ports}8311 in the other regions
+It serves the clients of all regions, and follows their failovers.
 
 Console: http://127.0.0.1:${ports}9101/console/
 Sign in with the access key ROUNDTABLEDEMO and the secret key roundtable-demo-secret.

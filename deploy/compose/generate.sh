@@ -46,8 +46,8 @@ cat <<'HEAD'
 #
 # DynamoDB endpoints: us-east-1 on 127.0.0.1:8101 to 8103, eu-west-1 on 8201 to
 # 8203, ap-northeast-1 on 8301 to 8303. Operations are on 9101 and so on. The
-# keys are in the file credentials. The nodes of us-east-1 also serve routing
-# endpoints on 8111 to 8113, which send a request to the region it is signed for.
+# keys are in the file credentials. The global endpoint, which serves the clients
+# of all regions, is on 8111 to 8113, 8211 to 8213 and 8311 to 8313.
 #
 # ROUNDTABLE_PROJECT, ROUNDTABLE_SUBNET and ROUNDTABLE_PORTS make room for a
 # second deployment: another name, other networks, a digit before every port.
@@ -104,11 +104,6 @@ CERTIFICATES
 for r in 0 1 2; do
   for n in 0 1 2; do
     region=${regions[r]} node=${nodes[n]} net="$subnet.$((r + 1))"
-    routing_flag='' routing_port=''
-    if [ "$r" = 0 ]; then
-      routing_flag=$'\n      - --routing-listen=:8001'
-      routing_port=", \"127.0.0.1:${ports}811$((n + 1)):8001\""
-    fi
     cat <<NODE
   $region-$node:
     <<: *node
@@ -129,9 +124,10 @@ for r in 0 1 2; do
       - --tls-ca=/certs/ca.pem
       - --tls-cert=/certs/$region.pem
       - --tls-key=/certs/$region-key.pem
-      - --memory-mb=256$routing_flag
+      - --memory-mb=256
+      - --routing-listen=:8001
 $(remotes "$region"; destination_settings "$region")
-    ports: ["127.0.0.1:${ports}8$((r + 1))0$((n + 1)):8000", "127.0.0.1:${ports}9$((r + 1))0$((n + 1)):8080"$routing_port]
+    ports: ["127.0.0.1:${ports}8$((r + 1))0$((n + 1)):8000", "127.0.0.1:${ports}9$((r + 1))0$((n + 1)):8080", "127.0.0.1:${ports}8$((r + 1))1$((n + 1)):8001"]
     volumes: ["$region-$node:/data", "objects:/objects", "certificates:/certs:ro", "./credentials:/etc/roundtable/credentials:ro"]
     networks:
       $region: {ipv4_address: "$net.1$((n + 1))"}

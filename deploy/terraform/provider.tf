@@ -10,7 +10,7 @@ terraform {
 }
 
 variable "endpoint" {
-  description = "Roundtable's routing endpoint, which forwards each request to the region that it is signed for."
+  description = "Roundtable's global endpoint, which forwards each request to the region that it is signed for."
   type        = string
 
   # With an empty endpoint the provider would call AWS.

@@ -59,7 +59,7 @@ func TestDemo(t *testing.T) {
 	said := d.script(8*time.Minute, "demo.sh") // it builds the image first
 	for _, held := range []string{
 		"ok      a table is deleted by mistake and restored", "ok      a node of us-east-1 is killed",
-		"ok      ap-northeast-1 is cut off", "all 11 checks passed",
+		"ok      ap-northeast-1 is cut off", "all 12 checks passed",
 	} {
 		if !strings.Contains(said, held) {
 			t.Fatalf("the demo did not say %q", held)
@@ -150,23 +150,30 @@ func (d *deployment) client(region string, row int) *dynamodb.Client {
 }
 
 // checkRouting checks that eu-west-1 answers a request that is signed for it and sent to
-// a routing endpoint of us-east-1.
+// the global endpoint of each region.
 func (d *deployment) checkRouting(table string) {
+	d.t.Helper()
+	for _, port := range []string{"8111", "8211", "8311"} {
+		d.checkGlobalEndpoint(port, table)
+	}
+}
+
+func (d *deployment) checkGlobalEndpoint(port, table string) {
 	d.t.Helper()
 	ctx, cancel := context.WithTimeout(d.t.Context(), time.Minute)
 	defer cancel()
 	var arn string
 	// The connections between regions may still be recovering from the tour's faults.
-	err := local.Until(ctx, "an answer from the routing endpoint", func(ctx context.Context) (bool, error) {
+	err := local.Until(ctx, "an answer from the global endpoint", func(ctx context.Context) (bool, error) {
 		out, err := d.client("eu-west-1", 2).DescribeTable(ctx, &dynamodb.DescribeTableInput{TableName: &table},
-			func(o *dynamodb.Options) { o.BaseEndpoint = aws.String("http://127.0.0.1:" + d.ports + "8111") })
+			func(o *dynamodb.Options) { o.BaseEndpoint = aws.String("http://127.0.0.1:" + d.ports + port) })
 		if err == nil {
 			arn = aws.ToString(out.Table.TableArn)
 		}
 		return err == nil, err
 	})
 	if err != nil || !strings.Contains(arn, ":eu-west-1:") {
-		d.t.Errorf("the routing endpoint describes %q, want the table in eu-west-1: %v", arn, err)
+		d.t.Errorf("the global endpoint on %s describes %q, want the table in eu-west-1: %v", port, arn, err)
 	}
 }
 

@@ -241,7 +241,7 @@ func freePorts(t *testing.T) string {
 	t.Helper()
 candidates:
 	for _, digit := range []string{"1", "2"} {
-		for _, base := range []int{8100, 8110, 8200, 8300, 9100, 9200, 9300} {
+		for _, base := range []int{8100, 8110, 8200, 8210, 8300, 8310, 9100, 9200, 9300} {
 			for n := 1; n <= 3; n++ {
 				l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%s%d", digit, base+n))
 				if err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/tools/local"
 )
 
-// checkDemoRouting checks that a table change sent to the demo's routing endpoint changes
+// checkDemoRouting checks that a table change sent to the demo's global endpoint changes
 // only the table of the region that it is signed for. port is the demo's --port.
 func checkDemoRouting(t *testing.T, port int) {
 	t.Helper()
@@ -46,9 +46,9 @@ func checkDemoRouting(t *testing.T, port int) {
 	}
 	expect("eu-west-1", eu, true)
 	expect("us-east-1", us, false)
-	expect("us-east-1 through the routing endpoint", client("us-east-1", routing), false)
-	// Each new connection goes to the next node, including the one that the tour restarted.
-	for range 3 {
-		expect("eu-west-1 through the routing endpoint", client("eu-west-1", routing), true)
+	expect("us-east-1 through the global endpoint", client("us-east-1", routing), false)
+	// Each new connection goes to the next node, in every region, including the one that the tour restarted.
+	for range 9 {
+		expect("eu-west-1 through the global endpoint", client("eu-west-1", routing), true)
 	}
 }

@@ -57,7 +57,7 @@ func TestDemo(t *testing.T) {
 	p := harness.Run(t, "demo", "demo", "--once", "--port", fmt.Sprint(port), "--data", data)
 	err := p.Wait(ctx)
 	t.Logf("%s", p.Output())
-	if err != nil || !strings.Contains(p.Output(), "all 11 checks passed") {
+	if err != nil || !strings.Contains(p.Output(), "all 12 checks passed") {
 		t.Errorf("the demo failed: %v", err)
 	}
 	if _, err := os.Stat(data); !os.IsNotExist(err) {

@@ -26,12 +26,7 @@ func (t *Tour) evacuate(ctx context.Context) (detail string, err error) {
 	}
 	defer func() { err = errors.Join(err, t.resume(ctx)) }()
 	begin := time.Now()
-	// Only the wait can be interrupted: an abandoned request could take effect after the resume.
-	err = t.operate(context.WithoutCancel(ctx), http.MethodPost, "evacuate?timeout=0s")
-	if refusal, ok := errors.AsType[*operations.Refusal](err); ok && refusal.Code == http.StatusGatewayTimeout {
-		err = t.operate(ctx, http.MethodGet, "evacuation")
-	}
-	if err != nil {
+	if err := t.leave(ctx); err != nil {
 		return "", err
 	}
 	took := time.Since(begin)
@@ -45,6 +40,16 @@ func (t *Tour) evacuate(ctx context.Context) (detail string, err error) {
 	}
 	return fmt.Sprintf("counted to %d, evacuated in %s, a write refused, counted on to %d in %s",
 		increments, round(took), n, t.options.Regions[1].Name), err
+}
+
+// leave evacuates the first region, and waits until that has finished.
+func (t *Tour) leave(ctx context.Context) error {
+	// Only the wait can be interrupted: an abandoned request could take effect after the resume.
+	err := t.operate(context.WithoutCancel(ctx), http.MethodPost, "evacuate?timeout=0s")
+	if refusal, ok := errors.AsType[*operations.Refusal](err); ok && refusal.Code == http.StatusGatewayTimeout {
+		err = t.operate(ctx, http.MethodGet, "evacuation")
+	}
+	return err
 }
 
 // count increments the counter by reading and writing it, so a stale replica would lose increments.

@@ -56,6 +56,9 @@ type Options struct {
 	// EvacuateEndpoint is the operations port of a node in the first region. It adds a step that
 	// evacuates that region, so all its tables briefly refuse writes.
 	EvacuateEndpoint string
+	// GlobalEndpoint is the URL of the global endpoint. With EvacuateEndpoint, it adds a step in which
+	// a client there keeps counting during an evacuation.
+	GlobalEndpoint string
 	// Out is where the tour narrates.
 	Out io.Writer
 	// OnCheck, if set, receives the outcome of each step.
@@ -136,6 +139,9 @@ func (t *Tour) steps() []step {
 	}
 	if t.options.EvacuateEndpoint != "" {
 		steps = append(steps, step{first + " is evacuated and resumed: a counter loses no increment", t.evacuate, false})
+		if t.options.GlobalEndpoint != "" {
+			steps = append(steps, step{"a client of the global endpoint keeps counting while " + first + " is evacuated and resumed", t.keepCounting, false})
+		}
 	}
 	if t.options.Environment != nil {
 		steps = append(steps,
