@@ -43,11 +43,13 @@ test("an evacuation is finished only once it is verified", async (t) => {
   await us.operator("POST", "/replication/orders/ap-northeast-1/resume");
   await row(page, "Evacuated tables", "orders").getByText("ap-northeast-1, eu-west-1").waitFor();
   await evacuation.getByText(/Only in us-east-1.*regional/).waitFor();
+  await row(page, "Moved clients", /^us-east-1\s*eu-west-1/).waitFor();
   await screenshots(page, "evacuation-finished");
 
   await choose(page, "Resume", "Resume");
   await page.getByText("Resumed us-east-1.").waitFor();
   await evacuation.waitFor({ state: "detached" });
+  await panel(page, "Global endpoint").waitFor({ state: "detached" });
   await put();
 });
 
@@ -81,6 +83,7 @@ test("the last writable region is evacuated only after a second confirmation", a
   await choose(page, "Evacuate us-east-1", "Evacuate");
   await button(refusal, "Evacuate anyway").click();
   await page.getByText(/None of the regions below accepts writes to:.*orders/).waitFor();
+  await page.getByText(/clients of the global endpoint have not moved/).waitFor();
   await assert.rejects(put, { code: "ReadOnlyRegionException" });
   await us.operator("POST", "/regions/us-east-1/resume");
   await eu.operator("POST", "/regions/eu-west-1/resume");

@@ -121,7 +121,7 @@ function objectStore(dir) {
 /**
  * @typedef {object} ServeOptions
  * @property {Record<string, object[]>} [users] IAM statements by user name. With it the nodes check credentials.
- * @property {boolean} [routing] whether the nodes have a routing endpoint
+ * @property {boolean} [routing] whether the nodes have a global endpoint
  * @property {string[]} [args] further flags
  */
 

@@ -154,7 +154,7 @@ function Commands({ table, remote }) {
     `roundtable replication resume ${name} ${remote} --endpoint ${location.origin}`,
   ];
   return html`<p class="muted">
-      This node has no routing endpoint, so the console cannot write in ${remote}. Set <code>REMOTE</code> and${" "}
+      This node has no global endpoint, so the console cannot write in ${remote}. Set <code>REMOTE</code> and${" "}
       <code>LOCAL</code> to the API endpoints of ${remote} and ${config.region}, and run the commands in order.
     </p>
     <details>

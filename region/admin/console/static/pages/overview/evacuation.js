@@ -18,7 +18,7 @@ import { TableLinks } from "./table-links.js";
  * @param {string} route
  * @param {{timeout: string, table?: string, to?: string, force?: string}} query
  * @param {AbortSignal} [signal]
- * @returns {Promise<{pending?: string[], tables?: EvacuatedTable[], unchanged?: boolean}>}
+ * @returns {Promise<{pending?: string[], tables?: EvacuatedTable[], clientsRemain?: string, unchanged?: boolean}>}
  */
 async function call(method, route, query, signal) {
   try {
@@ -35,7 +35,7 @@ const subjectOf = (table) => (table ? `table ${table} in ${config.region}` : con
 async function evacuate() {
   const confirmed = await confirm({
     title: `Evacuate ${config.region}?`,
-    body: `${config.region} will refuse writes to all tables, including those that exist only here, until you resume it. Reads and replication continue. Move your clients once the evacuation has finished.`,
+    body: `${config.region} will refuse writes to all tables, including those that exist only here, until you resume it. Reads and replication continue. Clients of the global endpoint move to another region by themselves. Move any others once the evacuation has finished.`,
     action: "Evacuate",
     danger: true,
   });
@@ -62,7 +62,7 @@ async function evacuate() {
 async function resume(table) {
   const confirmed = await confirm({
     title: `Resume ${subjectOf(table)}?`,
-    body: "It will accept writes again, and health checks may send clients back. Check first that its watermarks are current.",
+    body: `It will accept writes again. ${table ? "Health checks may send clients back" : "Clients of the global endpoint return by themselves, and health checks may send others back"}. For those, check first that its watermarks are current.`,
     action: "Resume",
   });
   if (!confirmed) return;
@@ -106,8 +106,8 @@ const columns = [
   { title: "Notes", cell: noteOf },
 ];
 
-/** @param {{tables: EvacuatedTable[], at: number}} props */
-function Result({ tables, at }) {
+/** @param {{tables: EvacuatedTable[], clientsRemain?: string, at: number}} props */
+function Result({ tables, clientsRemain, at }) {
   const local = tables.filter(({ replicas }) => !replicas?.length).map(({ name }) => name);
   const unwritable = tables.filter((table) => table.readOnly || table.evacuated).map(({ name }) => name);
   const relayed = tables.filter((table) => table.relayed).map(({ name }) => name);
@@ -118,6 +118,7 @@ function Result({ tables, at }) {
     <${Notice} tone="ok">
       <strong>Finished.</strong> The regions below have every write that this region had in ${plural(tables.length - local.length, "replicated table")}. Verified at ${time(at)}.
     <//>
+    ${clientsRemain && html`<${Notice} tone="warn">The clients of the global endpoint have not moved, and cannot write: ${clientsRemain}<//>`}
     ${warn(`Only in ${config.region}, and not writable until it resumes:`, local)}
     ${warn("A third region did not confirm its writes. Those that had not reached this region may be missing from:", relayed)}
     ${warn(`Another region could not check ${config.region} for lost writes. If ${config.region} was restored from old disks, writes may be missing from:`, unchecked)}
@@ -145,11 +146,11 @@ function Verification({ status, table, to }) {
     return html`<p>The console cannot tell whether the evacuation has finished.</p><${ErrorNotice} error=${error} />`;
   }
   if (data?.tables) {
-    return html`<${Result} tables=${data.tables} at=${updated} />`;
+    return html`<${Result} tables=${data.tables} clientsRemain=${data.clientsRemain} at=${updated} />`;
   }
   return data?.pending
     ? html`<div role="status">
-        <strong>Not finished.</strong> Clients that move now can miss writes. Waiting for:
+        <strong>Not finished.</strong> Clients that you move now can miss writes. Waiting for:
         <ul>${data.pending.map((cause) => html`<li>${cause}</li>`)}</ul>
       </div>`
     : html`<p class="muted loading">Checking whether the other regions have all writes…</p>`;

@@ -4,6 +4,7 @@ import { useLoad } from "../../lib/load.js";
 import { html, useRef } from "../../lib/preact.js";
 import { tableHref } from "../../lib/route.js";
 import { ErrorNotice, ManualLink, Notice, Panel } from "../../lib/ui.js";
+import { Clients } from "./clients.js";
 import { EvacuateButton, Evacuations, useEvacuationAction } from "./evacuation.js";
 import { Integrity } from "./integrity.js";
 import { Jobs } from "./jobs.js";
@@ -121,6 +122,7 @@ export default function Overview() {
     <div class="stack ${error ? "overview-stale" : ""}">
       ${status.restricted && html`<p class="muted">Only the tables that you may describe are shown. To see all, you need roundtable:GetStatus.</p>`}
       <${Evacuations} status=${status} action=${evacuation} />
+      <${Clients} status=${status} />
       <${Problems} status=${status} jobs=${jobs.data ?? []} stale=${!!error} />
       ${
         !status.waiting &&

@@ -99,7 +99,10 @@
  * @property {Remote[]} replication
  * @property {Watermark[]} [watermarks]
  * @property {{table?: string, since: string}[]} [evacuations] those that have begun, finished or not
+ * @property {Assignment[]} [clients] the regions whose clients of the global endpoint are not served at home
  */
+
+/** @typedef {{region: string, servedBy: string, movingTo?: string, takenFrom?: string, since: string}} Assignment */
 
 /**
  * @typedef {object} Job
