@@ -57,7 +57,9 @@ func (e *Endpoint) decide(v *visit, a *catalog.Assignment, names func() []string
 	case a.Server == self:
 		return step{epoch: epoch}
 	case v.route.Home || !all.allMove(self, other):
-		return step{epoch: epoch} // the fence refuses to write or consistently read the tables that have moved
+		// The fence refuses to write or consistently read the tables that have moved. It may be older than a.
+		epoch.Number = 0
+		return step{epoch: epoch}
 	}
 	return step{to: a.Server}
 }
