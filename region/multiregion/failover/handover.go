@@ -119,7 +119,10 @@ func (cl *Clients) updateHandover(ctx context.Context, read *catalog.Assignment,
 func (cl *Clients) conclude(ctx context.Context, handover *catalog.Assignment, server string) error {
 	return cl.updateHandover(ctx, handover, func(a *catalog.Assignment) {
 		if server != a.Server {
-			a.Former, a.Lost = formerServers(a.Former, a.Server, server), ""
+			a.Former = formerServers(a.Former, a.Server, server)
+			if server == a.Region || a.Lost != a.Region { // see givenUp
+				a.Lost = ""
+			}
 		}
 		a.Server, a.To, a.Fenced, a.Epoch = server, "", false, a.Epoch+1
 	})
@@ -177,11 +180,11 @@ func (cl *Clients) awaitWrites(ctx context.Context, home, to string, relay bool,
 	return waits.Wait()
 }
 
-// givenUp reports whether a region is silent, and its clients are served elsewhere. Either it has handed all
-// its writes over, or a takeover has accepted that some are missing.
+// givenUp reports whether a region is silent, and a takeover has accepted that some of its writes are missing.
+// An evacuation is not enough, because only the successor may have them all.
 func (cl *Clients) givenUp(region string) bool {
 	a := cl.Assignment(region)
-	return a != nil && a.Server != region && cl.Silent(region)
+	return a != nil && a.Lost == region && cl.Silent(region)
 }
 
 // moveClients is the catalog leader's part of all handovers and automatic takeovers.

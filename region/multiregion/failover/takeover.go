@@ -98,6 +98,14 @@ func (cl *Clients) takeOver(ctx context.Context, lost string) (taken []string, _
 	self := cl.env.Region
 	err := cl.node.Catalog().Update(ctx, func(txn *catalog.Txn) error {
 		taken = nil
+		// A region that was evacuated before it was lost has no clients to take, but handovers wait for its writes.
+		cl.updateServed(txn, func(a *catalog.Assignment) bool {
+			if a.Region != lost || a.Lost == lost || cl.contact(lost).err == nil {
+				return false
+			}
+			a.Lost, a.Epoch, taken = lost, a.Epoch+1, append(taken, lost)
+			return true
+		})
 		for _, a := range cl.knownAssignments() {
 			if a.Server != lost {
 				continue

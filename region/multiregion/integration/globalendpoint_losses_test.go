@@ -1,0 +1,77 @@
+package integration
+
+import (
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
+
+	"github.com/roundtabledb/roundtable/e2e/processtest"
+)
+
+// A region that was evacuated and stopped has given its writes only to its successor.
+func TestClientsWaitForTheWritesOfAStoppedRegion(t *testing.T) {
+	t.Parallel()
+	processtest.Run(t, processtest.Options{Regions: oneNodeEach, Routing: true}, func(t *testing.T, d *processtest.Deployment) {
+		global(t, d, "us", "ap")
+		c := via(d, "ap", "eu")
+		counts := func(want int, server string) {
+			t.Helper()
+			if n, region, err := increment(t.Context(), c, "orders", "a"); n != want || region != server {
+				t.Fatalf("the counter is %d in %q, want %d in %s: %v", n, region, want, server, err)
+			}
+		}
+		call(t, d, "eu", "POST /regions/eu/evacuate?to=us", 200)
+		call(t, d, "us", "POST /replication/orders/eu/pause", 204)
+		counts(1, "us")
+		call(t, d, "us", "POST /regions/us/evacuate?to=ap", 200)
+		d.Stop("us")
+		time.Sleep(5 * time.Second)
+		contains(t, call(t, d, "eu", "POST /regions/eu/resume?timeout=5s", 504), "from us to eu")
+
+		// An evacuation relays them.
+		call(t, d, "ap", "POST /regions/ap/evacuate?to=eu", 200)
+		counts(2, "eu")
+
+		// A takeover gives them up.
+		call(t, d, "ap", "POST /regions/ap/resume?timeout=5s", 504)
+		contains(t, call(t, d, "eu", "POST /regions/us/takeover", 200), `"takenFrom":"us"`)
+		call(t, d, "ap", "POST /regions/ap/resume", 200)
+	})
+}
+
+// The signed region gets such a transaction, and must refuse it even before its fences follow the assignment.
+func TestNoTransactionWritesToAMovedTableAtHome(t *testing.T) {
+	t.Parallel()
+	processtest.Run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Routing: true}, func(t *testing.T, d *processtest.Deployment) {
+		distance(d, 70*time.Millisecond, "eu", "us")
+		global(t, d, "us")
+		d.At("eu").CreateTable("local")
+		call(t, d, "eu", "POST /regions/eu/evacuate", 200)
+		c, written := via(d, "eu", "eu"), atomic.Int64{}
+		var writers sync.WaitGroup
+		var done atomic.Bool
+		writers.Go(func() {
+			for i := 0; !done.Load(); i++ {
+				time.Sleep(5 * time.Millisecond)
+				in := &dynamodb.TransactWriteItemsInput{}
+				for _, table := range []string{"orders", "local"} {
+					in.TransactItems = append(in.TransactItems, types.TransactWriteItem{Put: &types.Put{TableName: &table, Item: key(fmt.Sprint(i))}})
+				}
+				_, err := c.TransactWriteItems(t.Context(), in)
+				if err == nil && d.At("us").Node().Catalog().State().Assignments["eu"].Server == "us" {
+					written.Add(1)
+				}
+			}
+		})
+		call(t, d, "eu", "POST /regions/eu/resume", 200)
+		done.Store(true)
+		if writers.Wait(); written.Load() > 0 {
+			t.Errorf("eu has run %d transactions while us served its clients", written.Load())
+		}
+	})
+}
