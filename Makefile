@@ -190,7 +190,7 @@ conformance: ## DynamoDB's behaviour, against any endpoint: make conformance [EN
 	ENDPOINT=$(ENDPOINT) $(GO) test -count 1 -timeout 60m ./e2e/conformance $(ARGS)
 
 # e2e/internal/replay reads the variables of these two targets from its environment: see docs/design/testing/replay.md.
-sim: ## many seeds of the simulator, under schedules that replay: make sim [KIND=combined,strong] [FROM=1] [PLANS=100] [SCHEDULES=3] [JOBS=2] [FAILFAST=1]; plans by kind: COMBINED=1000 SEEDS=2000 STRONG=200 BACKUPS=200 SPLITS=1000 INDEXES=200 DAMAGE=200 REPLICAS=200 DELIVERY=100 FAILOVER=200 MERGE=200 MISTAKES=200 SNAPSHOTS=200 PHASES=360 PARTIAL=200
+sim: ## many seeds of the simulator, under schedules that replay: make sim [KIND=combined,strong] [FROM=1] [PLANS=100] [SCHEDULES=3] [JOBS=2] [FAILFAST=1]; plans by kind: COMBINED=1000 SEEDS=2000 STRONG=200 BACKUPS=200 SPLITS=1000 INDEXES=200 DAMAGE=200 REPLICAS=200 DELIVERY=100 FAILOVER=200 ENDPOINTS=200 MERGE=200 MISTAKES=200 SNAPSHOTS=200 PHASES=360 PARTIAL=200
 	@$(GO) run ./e2e/internal/replay
 
 # After a failure the last line is make's own, so make is given the message with the hash.

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"slices"
@@ -79,10 +80,19 @@ func (p *Process) post(ctx context.Context, operation, body string, out any) err
 	if err != nil {
 		return err
 	}
+	return decodeResponse(operation, resp, out)
+}
+
+// decodeResponse closes the body. A refusal is an *apiError.
+func decodeResponse(operation string, resp *http.Response, out any) error {
 	defer resp.Body.Close()
 	if resp.StatusCode >= http.StatusMultipleChoices {
 		refusal := &apiError{Type: resp.Status, status: resp.StatusCode}
-		return fmt.Errorf("%s: %w", operation, errors.Join(refusal, json.NewDecoder(resp.Body).Decode(refusal)))
+		text, err := io.ReadAll(resp.Body)
+		if json.Unmarshal(text, refusal) != nil {
+			refusal.Message = strings.TrimSpace(string(text)) // an operator route's
+		}
+		return fmt.Errorf("%s: %w", operation, errors.Join(refusal, err))
 	}
 	if resp.ContentLength == 0 && out == nil {
 		return nil

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strconv"
@@ -19,6 +20,7 @@ func TestWorkloadCheckersNotice(t *testing.T) {
 	type outcomes = map[string]check.Outcome
 	number := func(n int) attribute { return attribute{N: strconv.Itoa(n)} }
 
+	writes := increments{check.Done, check.Unknown, check.Refused}
 	wallets := func(a, b int) error {
 		return checkWallets([]image{{"cents": number(a)}, {"cents": number(b)}, nil, nil})
 	}
@@ -104,6 +106,12 @@ func TestWorkloadCheckersNotice(t *testing.T) {
 		"repeated record":  {stream(created, changed, changed), errTwice.Error()},
 		"swapped records":  {stream(changed, created), errOrder.Error()},
 		"last record lost": {stream(created), errDiffers.Error()},
+
+		"increments":            {cmp.Or(writes.checkOnce([]int{0, 1}), writes.checkRead([]int{0}, []int{0, 1})), ""},
+		"increment lost":        {writes.checkRead(nil, []int{1}), MovesKeepWrites},
+		"read goes back":        {writes.checkRead([]int{0, 1}, []int{0}), MovesKeepWrites},
+		"increment repeated":    {writes.checkOnce([]int{0, 1, 1}), MovesRepeatNothing},
+		"refused increment ran": {writes.checkOnce([]int{0, 2}), MovesRepeatNothing},
 
 		"read-only replica":    {checkReadOnly(outcomes{"a": check.Refused}, nil), ""},
 		"write accepted":       {checkReadOnly(outcomes{"a": check.Done}, nil), ReadOnlyRefuses},

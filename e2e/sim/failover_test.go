@@ -20,19 +20,20 @@ type emptyBarriers struct{ replication.Cluster }
 
 func (emptyBarriers) Barrier(context.Context, cluster.GroupID) (uint64, error) { return 0, nil }
 
-// TestFailoverCheckersNotice has the negative controls. Merges are slow, and barriers ignore them.
+// falseWatermarks makes merges slow, and barriers ignore them.
+func falseWatermarks(c *replication.Config) {
+	c.Cluster = emptyBarriers{droppingRegion{unguarded(c), func(ctx context.Context, _ router.TableCommand) bool {
+		loop.Sleep(ctx, 500*time.Millisecond)
+		return false
+	}}}
+}
+
+// TestFailoverCheckersNotice has the negative controls.
 // Each workload runs alone: that of the watermarks cuts off nodes, which can stall the application
 // so that it has no recent increment to lose in an evacuation.
 func TestFailoverCheckersNotice(t *testing.T) {
 	harness.SoakOnly(t)
 	t.Parallel()
-	var twist sim.Twist
-	twist.Replicate = func(c *replication.Config) {
-		c.Cluster = emptyBarriers{droppingRegion{unguarded(c), func(ctx context.Context, _ router.TableCommand) bool {
-			loop.Sleep(ctx, 500*time.Millisecond)
-			return false
-		}}}
-	}
 	for workload, promises := range map[string][]string{
 		"watermarks": {sim.WatermarksHold, sim.WaitsHold},
 		"evacuation": {check.IncrementsKept},
@@ -41,7 +42,7 @@ func TestFailoverCheckersNotice(t *testing.T) {
 			t.Parallel()
 			plan := sim.DrawFailover(3, 8*time.Second)
 			plan.Workloads, plan.Events, plan.Network.Far = []string{workload}, nil, 10*time.Millisecond
-			rec := run(t, plan, twist)
+			rec := run(t, plan, sim.Twist{Replicate: falseWatermarks})
 			for _, promise := range promises {
 				if rec.Err == nil || !strings.Contains(rec.Err.Error(), promise) {
 					explain(t, rec, rec.Err)

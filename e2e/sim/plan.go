@@ -59,6 +59,8 @@ type Plan struct {
 	combined bool
 	// evacuatesLedger makes the ledger a global table, which is evacuated instead of the shared one.
 	evacuatesLedger bool
+	// takeover is set by DrawEndpoint.
+	takeover takeoverPlan
 	// strandAt is when each region's writer of the watermark workload cuts off the coordinator of its next transaction.
 	strandAt [3]time.Duration
 	// long adds the 15 idle minutes that an incremental export and a scale-in need.

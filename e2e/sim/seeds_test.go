@@ -25,6 +25,7 @@ var defaultSeeds = map[string][]uint64{
 	"TestDeliverySeeds": {4},
 	"TestMistakeSeeds":  {85, 137, 402},
 	"TestFailoverSeeds": {11},
+	"TestEndpointSeeds": {15, 7, 5},
 	"TestSnapshotSeeds": {1, 3, 8},
 	"TestMergeSeeds":    {230},
 	"TestPhaseSeeds":    {3, 4, 7, 73},
@@ -40,6 +41,7 @@ var shortSeeds = map[string][]uint64{
 	"TestDamageSeeds":   {54},
 	"TestReplicaSeeds":  {9},
 	"TestMistakeSeeds":  {85},
+	"TestEndpointSeeds": {15},
 	"TestSnapshotSeeds": {3},
 	"TestPhaseSeeds":    {4, 73},
 }

@@ -11,7 +11,7 @@ import (
 var unsetSettings = map[string]string{
 	"serve's default has the same effect": `MaxSkew CompareEvery IdleTimeout Node.AutoSplit Node.Throttling Node.ReplaceAfter Node.Leaders Node.Group
 		Node.CheckpointEvery Node.SnapshotBandwidth Node.Integrity Node.Clock Node.LogBudgetBytes Node.Address AuditLogBytes`,
-	"init does not set it": `ObjectStore Destinations Routing RoutingListen OperationsOnAPI RemoteOperators ConsoleRouting ConsoleURLs InPlaceOfLocal Origins Proxies
+	"init does not set it": `ObjectStore Destinations Routing RoutingListen TakeoverAfter OperationsOnAPI RemoteOperators ConsoleRouting ConsoleURLs InPlaceOfLocal Origins Proxies
 		Account AccountAliases InboundRemotes Profile Prompt IndexDelay PretendKeys Node.InMemory Node.SearchAwaitsWrites Node.HoldTable Node.Level Node.HoldVersion Node.Faults`,
 	"it is set when a node opens": `API Node.Listener Node.Cluster Node.Lent Node.ServerOptions Node.JoinOnly Node.Requests Node.RequestTime Node.RequestsWait
 		Node.Account Node.CheckBootstrap Node.BackgroundBudget Node.Home Node.Passed Node.ServingMemory Node.Expired Node.Hooks Node.Tracer Node.Logger

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic"
+	"github.com/roundtabledb/roundtable/storage/item"
 )
 
 // SnapshotRestore is a story in which a region is restored from disk snapshots, and a client writes there at once.
@@ -156,19 +157,26 @@ func (s *SnapshotRestore) check(ctx context.Context) error {
 
 // hasLogged reports whether the region's conflict log has an item with an attribute.
 func (r *Region) hasLogged(ctx context.Context, attribute string) (bool, error) {
+	lost, err := r.lostItems(ctx)
+	return slices.ContainsFunc(lost, func(e item.Encoded) bool {
+		_, ok, _ := e.Attribute(attribute)
+		return ok
+	}), err
+}
+
+// lostItems returns the items in the region's conflict log of the orders.
+func (r *Region) lostItems(ctx context.Context) (lost []item.Encoded, _ error) {
 	p, t := r.catalogLeader()
 	if t == nil {
-		return false, fmt.Errorf("%s has no catalog leader that knows the orders", r.Name)
+		return nil, fmt.Errorf("%s has no catalog leader that knows the orders", r.Name)
 	}
 	for from := ""; ; {
 		log, err := p.Replicator.Conflicts(ctx, t, r.Name, from)
 		for _, c := range log.Conflicts {
-			if _, ok, _ := c.Item.Attribute(attribute); ok {
-				return true, nil
-			}
+			lost = append(lost, c.Item)
 		}
 		if from = log.Next; err != nil || !log.More {
-			return false, err
+			return lost, err
 		}
 	}
 }

@@ -42,6 +42,7 @@ var workloads = []*workloadKind{
 	pausedReplication,
 	watermarks,
 	mistake,
+	globalEndpoint,
 	history,
 
 	// These follow all changes of a table, whichever workload makes them.

@@ -32,6 +32,7 @@ var All = []Kind{
 	{Name: "replicas", Test: "TestReplicaSeeds", Variable: "REPLICAS", Plans: 200, SoakPlans: 6},
 	{Name: "delivery", Test: "TestDeliverySeeds", Variable: "DELIVERY", Plans: 100, SoakPlans: 3},
 	{Name: "failover", Test: "TestFailoverSeeds", Variable: "FAILOVER", Plans: 200, SoakPlans: 6},
+	{Name: "endpoint", Test: "TestEndpointSeeds", Variable: "ENDPOINTS", Plans: 200, SoakPlans: 6},
 	{Name: "merge", Test: "TestMergeSeeds", Variable: "MERGE", Plans: 200, SoakPlans: 8},
 	{Name: "mistakes", Test: "TestMistakeSeeds", Variable: "MISTAKES", Plans: 200, SoakPlans: 6},
 	{Name: "snapshots", Test: "TestSnapshotSeeds", Variable: "SNAPSHOTS", Plans: 200, SoakPlans: 4},
