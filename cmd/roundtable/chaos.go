@@ -64,6 +64,9 @@ regions, and restores that table.
   partial    one link, or a node's LAN or WAN, is down, one-way, flapping or drops
              large packets; requests and replication must recover in 15 seconds.
              Runs only if selected, and needs an otherwise idle machine
+  takeover   a region is killed or cut off, and another takes over its clients of
+             the global endpoint; they must return with all acknowledged writes.
+             Runs only if selected
 
 With --endpoint, it uses temporary tables in existing regions. Inject faults
 yourself, or pass --fault "name=command;command". The command after the last
@@ -98,7 +101,7 @@ Ctrl-C ends the current round, heals the fault, runs the checks and prints the r
 	f := cmd.Flags()
 	f.DurationVar(&s.duration, "duration", time.Minute, "how long to run; the last round is completed")
 	f.Uint64Var(&s.seed, "seed", 0, "seed that determines the sequence of faults (default: random)")
-	f.StringSliceVar(&s.faults, "faults", nil, "faults to inject, from: "+strings.Join(chaos.Kinds(), ",")+" (default all but partial)")
+	f.StringSliceVar(&s.faults, "faults", nil, "faults to inject, from: "+strings.Join(chaos.Kinds(), ",")+" (default all but partial and takeover)")
 	f.StringVar(&s.dir, "dir", "", "data directory (default: a temporary directory)")
 	declareEndpoint(cmd, &s.endpoints, "API port of an existing node, as URL or HOST:PORT; prefix it with REGION= if signatures are verified")
 	ignoreVariable(cmd, "endpoint") // a variable for other commands must not put load on existing regions

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cmd/tools/chaos"
+	"github.com/roundtabledb/roundtable/cmd/tools/chaos/fault"
 	"github.com/roundtabledb/roundtable/cmd/tools/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/cmd/tools/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
@@ -36,6 +37,17 @@ func TestChaos(t *testing.T) {
 	}
 	if left, err := filepath.Glob(filepath.Join(dir, "*")); err != nil || len(left) > 0 {
 		t.Errorf("%v are left, %v", left, err)
+	}
+}
+
+// The faults of --faults takeover, without the load of the other clients.
+func TestChaosTakeover(t *testing.T) {
+	harness.SoakOnly(t)
+	d, ctx := harness.Start(t, local.Options{Regions: 3, Nodes: 1, GlobalEndpoint: true}), within(t, 3*time.Minute)
+	takeovers := chaos.Takeovers{Table: "orders", Log: func(line string) { t.Log(line) }}
+	must(t, sdk.GlobalTable(ctx, d.Regions, takeovers.Table))
+	for _, loss := range []fault.Fault{fault.Kill(d.Regions[0].Nodes...), fault.Cut(d, d.Regions[0].Name)} {
+		must(t, takeovers.During(loss, d.Regions).During(ctx, func() error { return nil }))
 	}
 }
 

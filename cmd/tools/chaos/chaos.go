@@ -66,6 +66,9 @@ func Run(ctx context.Context, o Options) (*Result, error) {
 	if err := r.startPartial(ctx); err != nil {
 		return nil, err
 	}
+	if err := r.startTakeovers(ctx); err != nil {
+		return nil, err
+	}
 	if o.Plan.deployment != nil {
 		var err error
 		if r.strong, err = startStrongBank(ctx, o); err != nil {

@@ -25,6 +25,8 @@ type Plan struct {
 	own   []fault.Fault
 	// partial is set during a run with partialKind.
 	partial *partial.Test
+	// takeovers is set during a run with takeoverKind.
+	takeovers *Takeovers
 }
 
 // draw is a randomly chosen fault, with its duration.
@@ -128,7 +130,7 @@ func (t target) wrong(bound time.Duration) time.Duration {
 }
 
 // Kinds returns the names of all kinds of faults.
-func Kinds() []string { return append(defaultKinds(), partialKind) }
+func Kinds() []string { return append(defaultKinds(), partialKind, takeoverKind) }
 
 func defaultKinds() []string { return slices.Sorted(maps.Keys(kinds)) }
 
@@ -173,6 +175,9 @@ func (p *Plan) draw(random *rand.Rand, whole time.Duration) draw {
 			return t.drawPartial()
 		}
 		cases := kinds[kind]
+		if kind == takeoverKind {
+			cases = takeoverCases
+		}
 		class, f := cases[random.IntN(len(cases))](t)
 		return draw{Fault: f, class: class, lasts: lasts}
 	case len(p.own) > 0:

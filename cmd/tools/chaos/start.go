@@ -33,7 +33,7 @@ const (
 	smallDisk = 1024
 )
 
-// Start starts regions in a directory, prepared for the given kinds of faults, or for all but "partial" if none is given.
+// Start starts regions in a directory, prepared for the given kinds of faults, or for all but "partial" and "takeover" if none is given.
 func Start(ctx context.Context, binary, dir string, kinds []string) (*Started, error) {
 	dir, err := os.MkdirTemp(dir, "roundtable-chaos-")
 	if err != nil {
@@ -64,6 +64,7 @@ func (s *Started) start(ctx context.Context, binary string) error {
 	}
 	s.Deployment, err = local.New(local.Options{
 		Binary: binary, Folder: s.Dir, Regions: len(local.Regions), Delay: delay, FaultInjection: true,
+		GlobalEndpoint: slices.Contains(s.kinds, takeoverKind),
 		// Truncate the Raft logs often, so that nodes that were down also need snapshots.
 		Args: []string{"--trailing-logs", "256", "--snapshot-threshold", "128", "--snapshot-interval", "2s", "--checkpoint-every", "2s",
 			"--object-store", "file://" + objects},

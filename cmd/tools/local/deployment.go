@@ -36,6 +36,8 @@ type Options struct {
 	// FaultInjection starts each node with an Injector: see Node.Try. The links between the nodes of a region can then
 	// be cut, too.
 	FaultInjection bool
+	// GlobalEndpoint gives each node that port too.
+	GlobalEndpoint bool
 	// Credentials is a file of access keys. Without one everybody may call.
 	Credentials string
 	// Args are given to every node.
@@ -101,7 +103,11 @@ func (d *Deployment) prepare(o Options) error {
 		for i := range cmp.Or(o.NodesIn[name], o.Nodes) {
 			id := string(rune('a' + i))
 			n := &Node{Region: name, ID: id, Dir: o.Dir(name, id), Binary: o.Binary, logs: logs}
-			for _, at := range []*string{&n.API, &n.Operations, &n.Peer, &n.Gossip} {
+			addresses := []*string{&n.API, &n.Operations, &n.Peer, &n.Gossip}
+			if o.GlobalEndpoint {
+				addresses = append(addresses, &n.GlobalEndpoint)
+			}
+			for _, at := range addresses {
 				var err error
 				if *at, err = d.ports.Address(); err != nil {
 					return err
@@ -138,6 +144,9 @@ func (n *Node) arguments(r *Region, i int, o Options) []string {
 			seeds = append(seeds, other.Gossip)
 		}
 		args = append(args, "--seeds", strings.Join(seeds, ","))
+	}
+	if o.GlobalEndpoint {
+		args = append(args, "--routing-listen", n.GlobalEndpoint)
 	}
 	if o.Credentials != "" {
 		args = append(args, "--credentials", o.Credentials)

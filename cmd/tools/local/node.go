@@ -18,6 +18,8 @@ type Node struct {
 	Region, ID, Dir string
 	// API, Operations, Peer and Gossip are where it listens.
 	API, Operations, Peer, Gossip string
+	// GlobalEndpoint is empty without Options.GlobalEndpoint.
+	GlobalEndpoint string
 	// Args is what it is started with, after "serve".
 	Args []string
 	// Binary is the program that it runs.
