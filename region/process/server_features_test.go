@@ -12,11 +12,11 @@ import (
 func TestFeaturesCannotReplaceOperations(t *testing.T) {
 	store := apitest.New(t)
 	o := ServerOptions{Options: admin.Options{Tables: store, Now: time.Now}, Store: store, Control: tables.New(tables.Options{Tables: store})}
-	if _, _, err := newHandlers(o); err != nil {
+	if _, _, err := newHandlers(o, nil); err != nil {
 		t.Fatal(err)
 	}
 	o.Features = tables.New(tables.Options{}).Operations()[:1]
-	if _, _, err := newHandlers(o); err == nil {
+	if _, _, err := newHandlers(o, nil); err == nil {
 		t.Error("a feature replaced CreateTable")
 	}
 }
