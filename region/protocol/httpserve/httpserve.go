@@ -70,7 +70,12 @@ type Server struct {
 	// one for each connection.
 	running crowd
 	closing atomic.Bool
-	mu      struct {
+	// shedding is set by Shed. keptAt is the last time since then, in Unix nanoseconds, that a response left its connection open.
+	shedding  atomic.Bool
+	shedWhile func() bool
+	keptAt    atomic.Int64
+
+	mu struct {
 		sync.Mutex
 		listeners      map[net.Listener]struct{}
 		conns          map[*conn]struct{}
@@ -202,6 +207,7 @@ func (s *Server) forget(c *conn) {
 // have been answered, or until ctx ends.
 func (s *Server) Shutdown(ctx context.Context) error {
 	err := s.refuse()
+	s.awaitLastRequests(ctx)
 	// What net/http answers from here on it answers for the last time.
 	s.fallback.SetKeepAlivesEnabled(false)
 	s.mu.Lock()

@@ -57,8 +57,11 @@ func (s *Server) open() int {
 	return len(s.mu.conns) + s.lent.open()
 }
 
-// mustYield reports whether a connection should end with its response, because another waits.
+// mustYield reports whether a connection should end with its response, because another waits or the server sheds.
 func (s *Server) mustYield(accepted time.Time) bool {
+	if s.shedding.Load() || s.shedWhile != nil && s.shedWhile() {
+		return s.sheds(accepted)
+	}
 	return s.waiting.Load() > 0 && time.Since(accepted) >= minLifetime
 }
 

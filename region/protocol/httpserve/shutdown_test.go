@@ -152,3 +152,40 @@ func TestNeverServed(t *testing.T) {
 		}
 	})
 }
+
+// After Shed, a connection in use ends with a response, and never between two requests.
+func TestShed(t *testing.T) {
+	for name, request := range map[string]string{"plain": sdk, "lent": get} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, who)
+				exchange := func(c peer, last bool) {
+					t.Helper()
+					c.send(t, request)
+					if r, _ := c.answer(t); r.StatusCode != 200 || r.Close != last {
+						t.Fatalf("status %d, close %t, want close %t", r.StatusCode, r.Close, last)
+					}
+				}
+				old := w.dial()
+				exchange(old, false)
+				time.Sleep(2 * time.Second)
+				exchange(old, false)
+				w.server.Shed()
+				exchange(old, true)
+
+				back, idle := w.dial(), w.dial()
+				exchange(back, false)
+				exchange(idle, false)
+				synctest.Wait()
+				ended := make(chan error, 1)
+				go func() { ended <- w.server.Shutdown(t.Context()) }()
+				time.Sleep(100 * time.Millisecond)
+				exchange(back, true)
+				idle.ended(t, 400*time.Millisecond, 500*time.Millisecond)
+				if err := <-ended; err != nil {
+					t.Error(err)
+				}
+			})
+		})
+	}
+}
