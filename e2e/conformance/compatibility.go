@@ -99,7 +99,7 @@ var Notes = map[string]Note{
 	"GetShardIterator.Timestamp":  {Differs, "compared with a record's time in milliseconds, not with its rounded `ApproximateCreationDateTime`", ""},
 	"ListStreams":                 {Differs, "the stream of a deleted table may [disappear early](../develop/streams.md#retention) if it has no records", ""},
 	"DescribeLimits":              {Differs, "returns DynamoDB's default quotas, which are not enforced", ""},
-	"DescribeEndpoints":           {Differs, "returns the host that the request was sent to", ""},
+	"DescribeEndpoints":           {Differs, "returns the host that the request was sent to, or the healthy nodes if that is the IP address of a node", ""},
 
 	"EnableKinesisStreamingDestination":   {Differs, "needs a [Kinesis endpoint](../develop/kinesis.md); the caller must also be allowed to scan the table", ""},
 	"DisableKinesisStreamingDestination":  {Supported, "first delivers the backlog, for up to 30 s", ""},

@@ -60,7 +60,7 @@ func (s *Server) serveCheck(w http.ResponseWriter, r *http.Request, defaultCheck
 	case "restart":
 		err = s.checkRestart(strong)
 	case "traffic":
-		err = s.checkTraffic(true)
+		err = cmp.Or(s.checkTraffic(true), s.checkDrained())
 	case "kubernetes":
 		err = s.checkPod(strong)
 	default:
@@ -95,6 +95,14 @@ func (s *Server) checkTraffic(strong bool) error {
 	return s.check(func() error { return s.getsTraffic(strong) })
 }
 
+// checkDrained is for load balancers only. Kubernetes waits for every pod to be ready, even a drained one.
+func (s *Server) checkDrained() error {
+	if s.drained != nil && s.drained() {
+		return errDraining
+	}
+	return nil
+}
+
 // checkPod combines both checks, because a pod has only one readiness.
 func (s *Server) checkPod(strong string) error {
 	if err := s.checkTraffic(strong != "ignore"); err != nil {
@@ -115,6 +123,10 @@ func (s *Server) serveTrafficReadiness(w http.ResponseWriter, r *http.Request) {
 			opsguard.Refuse(w, err, http.StatusBadRequest)
 			return
 		}
+	}
+	if err := s.checkDrained(); err != nil {
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		return
 	}
 	s.serveCheck(w, r, "restart") // another region can help with a fault that all nodes here share
 }

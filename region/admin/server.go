@@ -83,6 +83,8 @@ type Options struct {
 	// Serving says why a load balancer should avoid the node, with or without regard to strong tables.
 	// The default is RegionReady.
 	Serving func(strong bool) error
+	// Drained, if set, reports that the node should pass its clients to others, although it stays in service.
+	Drained func() bool
 	// PodReady turns the result of Ready or RegionReady into that of a Kubernetes pod. It may be nil.
 	PodReady func(restart error) error
 	// TrafficReady says why a health check should send clients to another region, nil if it should not.
@@ -145,6 +147,7 @@ type Server struct {
 	trafficReady       func(*http.Request) error
 	getsTraffic        func(strong bool) error
 	podReady           func(error) error
+	drained            func() bool
 	// wasReady is set once a readiness check that covers strong tables has passed.
 	wasReady atomic.Bool
 	log      *slog.Logger
@@ -153,7 +156,7 @@ type Server struct {
 // New builds the routes. The node is reported as starting until Open.
 func New(o Options) (*Server, error) {
 	s := &Server{
-		ready: o.Ready, regionReady: o.RegionReady, trafficReady: o.TrafficReady, getsTraffic: o.Serving, podReady: o.PodReady,
+		ready: o.Ready, regionReady: o.RegionReady, trafficReady: o.TrafficReady, getsTraffic: o.Serving, podReady: o.PodReady, drained: o.Drained,
 		log: o.Logger, opened: make(chan struct{}),
 	}
 	s.inProcess = s.UntilOpen(o.InProcess)

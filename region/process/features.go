@@ -65,7 +65,7 @@ func (p *Process) features() []service.Feature {
 		failover.Feature(failover.Options{
 			WatermarkInterval: c.Tuning.WatermarkInterval, Endpoint: c.Routing != nil || c.RoutingListen != "", TakeoverAfter: c.TakeoverAfter,
 		}),
-		traffic.Feature(p.verifier, c.Credentials),
+		traffic.Feature(p.verifier, c.Credentials, traffic.API{Listener: c.API, Advertised: c.Node.Address, TLS: c.Certificate.Clients()}),
 		failover.OutageFeature,
 		multiregion.AttributesFeature,
 		multiregion.InheritedTagsFeature,

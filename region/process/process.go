@@ -225,6 +225,7 @@ func (p *Process) newEnv() service.Env {
 		Tables: allTables{p.node, p.unions}, Replicas: p.replicator.Tables(), Unions: p.unions,
 		TableSize: p.store.TableSize, IndexSize: p.store.IndexSize, VectorIndexSizes: p.store.VectorIndexSizes, ApplySettings: p.node.Maintenance.ApplySettings,
 		Changed: p.node.Catalog().Changed, Refresh: p.node.Catalog().Refresh, AwaitTTL: p.awaitTTL, RequireUpgrade: p.requireUpgrade,
+		Nodes:  func(r *http.Request) []string { return p.traffic().Endpoints(r) },
 		Prompt: c.Prompt, IndexDelay: p.indexDelay, Encrypted: p.node.Encryption() != "", PretendKeys: c.PretendKeys, Logger: c.Logger, Now: p.now,
 	})
 	env := service.Env{

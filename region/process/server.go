@@ -209,6 +209,7 @@ func newClientServer(o ServerOptions, h http.Handler, maxConns int) *httpserve.S
 	settings.IdleTimeout = cmp.Or(o.IdleTimeout, idleTimeout)
 	s := httpserve.New(settings)
 	s.MaxConns(maxConns)
+	s.ShedWhile(o.Drained)
 	o.Connections.Add(s)
 	return s
 }
@@ -343,8 +344,14 @@ func (s *Server) serve(name string, server *httpserve.Server, l net.Listener) {
 }
 
 // Drain makes the node look not ready, so that load balancers send no more
-// requests. It goes on answering.
-func (s *Server) Drain() { s.admin.Drain() }
+// requests. It goes on answering, and asks clients to close their connections.
+func (s *Server) Drain() {
+	s.admin.Drain()
+	s.api.Shed()
+	if s.routing != nil {
+		s.routing.Shed()
+	}
+}
 
 // Close stops to accept requests and waits for those under way until ctx ends;
 // then it cuts them off.

@@ -79,6 +79,7 @@ func (p *Process) adminOptions() admin.Options {
 		Ready:           p.ready,
 		RegionReady:     p.regionReady,
 		Serving:         p.Serving,
+		Drained:         p.traffic().Drained,
 		PodReady:        p.traffic().CheckPod,
 		TrafficReady:    p.services.TrafficReady,
 		Nodes:           operator{p},

@@ -46,6 +46,8 @@ type report struct {
 	File        credentialsFile `json:"file,omitzero"`
 	// StoreRead is set if the node has a current copy of the identity store, or needs none.
 	StoreRead bool `json:"storeRead,omitempty"`
+	// Endpoint is set if the node passes the check, and clients can call it directly.
+	Endpoint endpoint `json:"endpoint,omitzero"`
 }
 
 // observation is what a node knows in one round.

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
@@ -35,11 +36,13 @@ const (
 type Monitor struct {
 	env             *service.Env
 	node            *node.Node
+	api             API
 	started         time.Time
 	credentials     Credentials
 	credentialsPath string
 	// placed is when the file that the node started with was put in place.
-	placed time.Time
+	placed  time.Time
+	drained atomic.Bool
 
 	mu      sync.Mutex
 	state   state
@@ -65,10 +68,10 @@ type received struct {
 }
 
 // Feature exports a Monitor. path is the file from which credentials were loaded.
-func Feature(credentials Credentials, path string) service.Feature {
+func Feature(credentials Credentials, path string, api API) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
 		m := &Monitor{
-			env: env, node: env.Node(), started: time.Now(), credentials: credentials, credentialsPath: path, placed: placedAt(path),
+			env: env, node: env.Node(), api: api, started: time.Now(), credentials: credentials, credentialsPath: path, placed: placedAt(path),
 			reports: map[cluster.NodeID]*received{}, shared: map[cluster.NodeID]fileVersion{},
 		}
 		m.file.note(credentials.Digest(), time.Now(), m.fileWritten)
@@ -157,6 +160,10 @@ func (m *Monitor) CheckPod(restart error) error {
 	return m.state.checkPod(restart)
 }
 
+// Drained reports whether an operator is draining or removing the node, and a faultless one can take its clients.
+// Check ignores that, because Kubernetes waits for every pod to be ready.
+func (m *Monitor) Drained() bool { return m.drained.Load() }
+
 // Retire fails the check for good, so that no other node leaves its traffic to this one.
 func (m *Monitor) Retire() {
 	m.mu.Lock()
@@ -201,6 +208,10 @@ func (m *Monitor) round() error {
 	}
 	m.compareFiles(len(s.Nodes))
 	m.state.advance(o)
+	_, replaced := o.find(func(r report) bool {
+		return s.Leaving(r.node) == nil && r.Unconfirmed == counts{} && r.StoreRead
+	})
+	m.drained.Store(replaced && s.Leaving(o.self) != nil)
 	return cmp.Or(m.state.isolated.err(), m.state.worse.err(), m.state.unread.err())
 }
 
@@ -280,6 +291,7 @@ func (m *Monitor) requestReport(id cluster.NodeID) <-chan struct{} {
 
 // serve handles method.
 func (m *Monitor) serve(from cluster.NodeID, _ cluster.GroupID, body []byte, reply rpc.Reply[report]) {
+	own := m.api.endpoint()
 	m.mu.Lock()
 	digest, keys := m.credentials.Digest(), []string(nil)
 	if len(body) > 0 && string(body) != digest {
@@ -288,6 +300,9 @@ func (m *Monitor) serve(from cluster.NodeID, _ cluster.GroupID, body []byte, rep
 	m.file.note(digest, time.Now(), m.fileWritten)
 	r := m.state.report()
 	r.File = m.file
+	if r.Available && m.state.check(true) == nil {
+		r.Endpoint = own
+	}
 	if current := m.file.version(); string(body) == digest {
 		m.shared[from] = current
 	} else {

@@ -10,11 +10,19 @@ import (
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 )
 
-// describeEndpoints sends clients to where they are: the host that they called.
-func describeEndpoints(_ context.Context, r *awsjson.Request, dst []byte) ([]byte, error) {
-	return awsjson.AppendShape(dst, &dynamodb.DescribeEndpointsOutput{
-		Endpoints: []types.Endpoint{{Address: aws.String(r.Host), CachePeriodInMinutes: 1440}},
-	}), nil
+// describeEndpoints names the healthy nodes, for the shortest period, to a client that can reach them.
+// Any other stays with the host that it called.
+func (a *Control) describeEndpoints(_ context.Context, r *awsjson.Request, dst []byte) ([]byte, error) {
+	var endpoints []types.Endpoint
+	if a.nodes != nil && r.HTTP != nil {
+		for _, address := range a.nodes(r.HTTP) {
+			endpoints = append(endpoints, types.Endpoint{Address: aws.String(address), CachePeriodInMinutes: 1})
+		}
+	}
+	if len(endpoints) == 0 {
+		endpoints = []types.Endpoint{{Address: aws.String(r.Host), CachePeriodInMinutes: 1440}}
+	}
+	return awsjson.AppendShape(dst, &dynamodb.DescribeEndpointsOutput{Endpoints: endpoints}), nil
 }
 
 // describeLimits answers with DynamoDB's default quotas. Nothing enforces them.

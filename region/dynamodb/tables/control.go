@@ -12,6 +12,7 @@ package tables
 import (
 	"context"
 	"log/slog"
+	"net/http"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
@@ -120,6 +121,8 @@ type Options struct {
 	RequireUpgrade func(level command.ClusterVersion, feature string) error
 	// Principals binds the users and roles in resource policies. nil means that they are matched by their ARNs.
 	Principals Principals
+	// Nodes returns the API addresses to which a client may be sent, if any. It may be nil.
+	Nodes func(*http.Request) []string
 	// Prompt has operations answer when what they ask for is done: a table that was
 	// created takes items, and one that was deleted is gone.
 	Prompt bool
@@ -148,6 +151,7 @@ type Control struct {
 	refresh    func(ctx context.Context) error
 	awaitTTL   func(ctx context.Context, t *catalog.Table) error
 	configure  func(ctx context.Context, t *catalog.Table) error
+	nodes      func(*http.Request) []string
 	prompt     bool
 	indexDelay *IndexDelay
 	log        *slog.Logger
@@ -178,7 +182,7 @@ func New(o Options) *Control {
 	a := &Control{
 		region: o.Region, home: o.Home, tables: o.Tables, replicas: o.Replicas, unions: o.Unions,
 		changed: o.Changed, refresh: o.Refresh, awaitTTL: o.AwaitTTL, configure: o.ApplySettings,
-		prompt: o.Prompt, indexDelay: o.IndexDelay, log: o.Logger, now: o.Now,
+		nodes: o.Nodes, prompt: o.Prompt, indexDelay: o.IndexDelay, log: o.Logger, now: o.Now,
 	}
 	a.encryption = &encryption{region: o.Region, account: o.Account, encrypted: o.Encrypted, pretendKeys: o.PretendKeys, log: o.Logger}
 	a.policies = &policyChecker{
@@ -211,7 +215,7 @@ func (a *Control) Operations() access.Operations {
 		access.DynamoDB("GetResourcePolicy", onNamed, awsjson.Shaped(a.getResourcePolicy)),
 		access.DynamoDB("DeleteResourcePolicy", onNamed, awsjson.Shaped(a.deleteResourcePolicy)),
 
-		access.DynamoDB("DescribeEndpoints", onAllTables, describeEndpoints),
+		access.DynamoDB("DescribeEndpoints", onAllTables, a.describeEndpoints),
 		access.DynamoDB("DescribeLimits", onAllTables, awsjson.Shaped(describeLimits)),
 		access.DynamoDB("DescribeTimeToLive", onTable, awsjson.Shaped(a.describeTimeToLive)),
 		access.DynamoDB("UpdateTimeToLive", also(onTable, needs.updateTimeToLiveNeeds), awsjson.Shaped(a.updateTimeToLive)),

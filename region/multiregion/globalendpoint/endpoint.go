@@ -25,6 +25,8 @@ const (
 	maxWait = 10 * time.Second
 	// maxHops bounds the regions that pass a request on. Each knows a newer assignment than the one before.
 	maxHops = 4
+
+	describeEndpoints = "DynamoDB_20120810.DescribeEndpoints"
 )
 
 // route is why a region gets a request. It is a wire format between regions.
@@ -81,6 +83,11 @@ func (e *Endpoint) Entry(api, forward, plain http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header()[routing.RegionHeader] = []string{self}
 		home := auth.SignedRegion(r)
+		if awsjson.Target(r) == describeEndpoints && e.forwarder.Linked(home) {
+			// The response only repeats the host that was called, so it must not depend on the signed region.
+			api.ServeHTTP(w, r.WithContext(auth.AcceptRegion(r.Context(), home)))
+			return
+		}
 		if e.movable[awsjson.Target(r)] == nil || home != self && !e.forwarder.Linked(home) {
 			plain.ServeHTTP(w, r)
 			return
