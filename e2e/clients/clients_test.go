@@ -23,6 +23,9 @@ func TestMain(m *testing.M) {
 	if err := os.Setenv("AWS_EC2_METADATA_DISABLED", "true"); err != nil {
 		panic(err)
 	}
+	if len(os.Args) == 2 && os.Args[1] == countArgument {
+		panic(countWithGo(context.Background()))
+	}
 	os.Exit(harness.Main(m))
 }
 
