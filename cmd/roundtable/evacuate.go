@@ -157,9 +157,10 @@ its clients of the global endpoint back. It also ends a takeover. A table that w
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			type response struct {
-				Evacuations []status.Evacuation `json:"evacuations"`
-				Unchanged   bool                `json:"unchanged,omitempty"`
-				ClientsFrom string              `json:"clientsFrom,omitempty"`
+				Evacuations   []status.Evacuation `json:"evacuations"`
+				Unchanged     bool                `json:"unchanged,omitempty"`
+				ClientsFrom   string              `json:"clientsFrom,omitempty"`
+				ClientsRemain string              `json:"clientsRemain,omitempty"`
 			}
 			repeated := false // an earlier request may have made the change
 			left, err := waitFor(cmd, w, func(_ url.Values, first bool) operations.Request[response] {
@@ -179,6 +180,9 @@ its clients of the global endpoint back. It also ends a takeover. A table that w
 				outcome = "was not evacuated; nothing changed"
 			}
 			fmt.Fprintf(cmd.OutOrStdout(), "region %s %s\n", args[0], outcome)
+			if left.ClientsRemain != "" {
+				printable.Fprintf(cmd.OutOrStdout(), "Warning: its clients of the global endpoint have not returned: %s.\n", left.ClientsRemain)
+			}
 			showEvacuations(cmd.OutOrStdout(), left.Evacuations)
 			return nil
 		},

@@ -22,7 +22,7 @@ import (
 )
 
 // site is a deployment from roundtable init. The manual's machine 10.R.0.1N is 127.0.0.RN, and all have the same ports:
-// 26000 to 26003 from init, and 26004 for the global endpoint.
+// 26000 to 26004, of which the last is the global endpoint.
 type site struct {
 	t        *testing.T
 	dir      string
@@ -121,7 +121,7 @@ func (s *site) serve(node string) {
 		delay *= 2
 	}
 	s.nodes[node] = s.start(node, "env", "-i", "AWS_EC2_METADATA_DISABLED=true", os.Getenv("ROUNDTABLE_BINARY"), "serve",
-		"--config", s.path("nodes/"+node+"/node.yaml"), "--routing-listen", s.hosts[node]+":26004", "--takeover-after", delay.String())
+		"--config", s.path("nodes/"+node+"/node.yaml"), "--takeover-after", delay.String())
 }
 
 func (s *site) await(node string) {
@@ -279,8 +279,7 @@ func TestRegionFailover(t *testing.T) {
 	})
 }
 
-// expectRecovery waits for each counter's next successful increment. Only the first shows when the service is back,
-// because the SDKs for Python and Java may sleep for over 10 s between their retries.
+// expectRecovery waits for each counter's next successful increment.
 func (s *site) expectRecovery(since time.Time) {
 	waiting, increment := map[string]int{}, regexp.MustCompile(`(?m)^add \d+ \d+\n`)
 	for language, c := range s.counters {
@@ -293,7 +292,7 @@ func (s *site) expectRecovery(since time.Time) {
 				delete(waiting, language)
 			}
 		}
-		if took := time.Since(since); took > time.Minute || took > takeoverAfter+10*time.Second && len(waiting) == len(s.counters) {
+		if took := time.Since(since); len(waiting) > 0 && took > takeoverAfter+10*time.Second {
 			s.t.Fatalf("after %v, these still fail: %v", took, slices.Sorted(maps.Keys(waiting)))
 		}
 	}

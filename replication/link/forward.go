@@ -53,6 +53,8 @@ type Request struct {
 	ClientTLS     bool
 	// Route tells the other region's global endpoint why it gets the request. It may be nil.
 	Route []byte
+	// Obsolete, if set, ends the search for a node once it reports true.
+	Obsolete func() bool
 }
 
 // Response is the other region's response to a Request.
@@ -66,7 +68,7 @@ type Response struct {
 // Forward has the other region serve a client's request. It may try several nodes for the
 // handshake, but sends the request at most once. ctx also bounds reading the response.
 func (l *Link) Forward(ctx context.Context, r *Request) (*Response, error) {
-	call, err := l.findNode(ctx)
+	call, err := l.findNode(ctx, r.Obsolete)
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +87,7 @@ type forwardCall struct {
 }
 
 // findNode returns a call to a node that is ready, or else to one that at least accepts requests.
-func (l *Link) findNode(ctx context.Context) (*forwardCall, error) {
+func (l *Link) findNode(ctx context.Context, obsolete func() bool) (*forwardCall, error) {
 	addresses := l.options.Addresses
 	first, deadline := int(l.forwarding.preferred.Load()), time.Now().Add(regionTimeout)
 	var fallback *forwardCall
@@ -95,6 +97,9 @@ func (l *Link) findNode(ctx context.Context) (*forwardCall, error) {
 		queue[i] = (first + i) % len(addresses)
 	}
 	for i := 0; i < len(queue) && ctx.Err() == nil && time.Now().Before(deadline); i++ {
+		if i > 0 && obsolete != nil && obsolete() {
+			break
+		}
 		at := queue[i]
 		conn, err := l.forwarding.acquire(l, addresses[at])
 		if err != nil {

@@ -49,7 +49,9 @@ type resumed struct {
 	Evacuations []status.Evacuation `json:"evacuations"`
 	Unchanged   bool                `json:"unchanged,omitempty"`
 	// ClientsFrom is the region that has handed back the clients of the global endpoint, if one has.
-	ClientsFrom string `json:"clientsFrom,omitempty"`
+	// Otherwise ClientsRemain may say why they are elsewhere.
+	ClientsFrom   string `json:"clientsFrom,omitempty"`
+	ClientsRemain string `json:"clientsRemain,omitempty"`
 }
 
 // Evacuations returns those in effect, in order of table.
@@ -267,10 +269,11 @@ func (s *Service) resume(ctx context.Context, sc scope) (*resumed, error) {
 		return result, err
 	}
 	s.clients.exchangeAll(ctx) // the region may not know yet that it was taken over
-	if a := s.clients.Assignment(s.env.Region); a != nil && a.Server != a.Region {
+	a := s.clients.Assignment(s.env.Region)
+	if result.ClientsRemain, err = s.clients.reclaim(ctx, sc.deadline); result.ClientsRemain == "" && a != nil && a.Server != a.Region {
 		result.ClientsFrom = a.Server
 	}
-	return result, s.clients.reclaim(ctx, sc.deadline)
+	return result, err
 }
 
 // updateRecords deletes the evacuations of deleted tables, and copies the others to the

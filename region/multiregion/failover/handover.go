@@ -216,7 +216,7 @@ func (cl *Clients) advance(ctx context.Context, a *catalog.Assignment, successor
 		}
 	case successor != "":
 		return cl.begin(ctx, moves{a.Region: successor}, nil)
-	case !home.availableSince.IsZero() && min(time.Since(home.availableSince), cl.Age(a)) > returnAfter && !cl.readOnlyAt(a.Region):
+	case !home.availableSince.IsZero() && min(time.Since(home.availableSince), cl.Age(a)) > returnAfter && !cl.readOnlyAt(a.Region, a.Server):
 		return cl.beginReturn(ctx, a.Region)
 	}
 	return nil
@@ -248,9 +248,12 @@ func (cl *Clients) finishOrRedirect(ctx context.Context, a *catalog.Assignment, 
 	return errors.Join(err, cl.updateHandover(ctx, a, func(a *catalog.Assignment) { a.To = successor }))
 }
 
-// readOnlyAt reports whether a region's clients would lose the right to write to a table if they returned to it.
-func (cl *Clients) readOnlyAt(home string) bool {
-	return slices.ContainsFunc(cl.movingTables(cl.state(), home, home), func(t *catalog.Table) bool {
-		return slices.Contains(t.WriteRegions(), cl.env.Region) && !slices.Contains(t.WriteRegions(), home)
-	})
+// readOnlyAt reports whether a region's clients would lose the right to write to a table if they returned from their server.
+func (cl *Clients) readOnlyAt(home, server string) bool {
+	for _, t := range cl.state().Tables {
+		if writers := t.WriteRegions(); Moves(t, home, server) && slices.Contains(writers, server) && !slices.Contains(writers, home) {
+			return true
+		}
+	}
+	return false
 }

@@ -23,11 +23,11 @@ func (cl *Clients) planMoves(contacts func(region string) contact, preferred []s
 	}
 	planned = moves{}
 	for _, a := range cl.servedHere(state) {
-		most := 0
+		most := -1
 		for _, region := range candidates {
 			c, tables := contacts(region), cl.writableTables(state, a.Region, region)
 			switch {
-			case c.err != nil:
+			case c.err != nil && (cl.Silent(region) || cl.Assignment(region) == nil):
 				causes = append(causes, c.err.Error())
 			case c.Evacuated:
 				causes = append(causes, region+" is evacuated")
@@ -36,6 +36,8 @@ func (cl *Clients) planMoves(contacts func(region string) contact, preferred []s
 			default:
 				if region == a.To {
 					tables = math.MaxInt // a handover in progress keeps its target
+				} else if c.err != nil {
+					tables = 0 // it may only be holding an election, so it is the last choice
 				} else if region == a.Region {
 					tables = math.MaxInt - 1
 				}
@@ -64,16 +66,35 @@ func (cl *Clients) prepareEvacuation(ctx context.Context, sc scope) moves {
 		return nil
 	}
 	contacts := cl.exchangeAll(ctx)
-	planned, _ := cl.planMoves(func(region string) contact { return contacts[region] }, sc.to)
-	deadline := time.Now().Add(min(time.Until(sc.deadline)/2, 5*catchUpTime))
-	for home, to := range planned {
-		pending := map[direction][]*catalog.Table{}
-		if tables := cl.movingTables(cl.state(), home, to); len(tables) > 0 {
-			pending[direction{cl.env.Region, to}] = tables
-		}
-		_ = cl.awaitDelivery(ctx, pending, time.Now(), deadline) // the operator wants the writes to stop in any case
+	plan := func(candidates []string) moves {
+		planned, _ := cl.planMoves(func(region string) contact { return contacts[region] }, candidates)
+		return planned
 	}
+	deadline := time.Now().Add(min(time.Until(sc.deadline)/2, 5*catchUpTime))
+	for candidates := selected(cl.env.LinkedRegions(), sc.to); len(candidates) > 0; {
+		planned := plan(candidates)
+		lagging := cl.catchUp(ctx, planned, time.Now().Add(min(time.Until(deadline), catchUpTime)))
+		if len(planned) == 0 {
+			break
+		} else if lagging == "" {
+			return planned
+		}
+		candidates = slices.DeleteFunc(candidates, func(region string) bool { return region == lagging })
+	}
+	planned := plan(sc.to)
+	cl.catchUp(ctx, planned, deadline) // the operator wants the writes to stop in any case
 	return planned
+}
+
+// catchUp waits until the successors have this region's writes so far. It returns one that does not, or "".
+func (cl *Clients) catchUp(ctx context.Context, planned moves, deadline time.Time) (lagging string) {
+	for home, to := range planned {
+		tables := cl.movingTables(cl.state(), home, to)
+		if len(tables) > 0 && cl.awaitDelivery(ctx, map[direction][]*catalog.Table{{cl.env.Region, to}: tables}, time.Now(), deadline) != nil {
+			return to
+		}
+	}
+	return ""
 }
 
 // awaitClients waits until the clients of an evacuated region have left, and returns why any remain.
@@ -128,24 +149,30 @@ func (cl *Clients) beginReturn(ctx context.Context, home string) error {
 	return cl.begin(ctx, moves{home: home}, nil)
 }
 
-// reclaim asks for this region's clients, and waits until it serves them.
-func (cl *Clients) reclaim(ctx context.Context, deadline time.Time) error {
+// reclaim asks for this region's clients, and waits until it serves them. remain is why that is no use.
+func (cl *Clients) reclaim(ctx context.Context, deadline time.Time) (remain string, _ error) {
 	self := cl.env.Region
-	return await(ctx, deadline, func() ([]string, error) {
-		a := cl.Assignment(self)
-		if cl.evacuated(cl.state()) {
-			return nil, storage.Validationf("region %s has been evacuated again", self)
-		}
-		if a == nil || a.Server == self && a.To == "" {
-			return nil, nil
-		}
+	err := await(ctx, deadline, func() ([]string, error) {
 		cause := "they are being handed over"
-		if a.Server != self {
+		switch a := cl.Assignment(self); {
+		case cl.evacuated(cl.state()):
+			return nil, storage.Validationf("region %s has been evacuated again", self)
+		case a == nil || a.Server == self && a.To == "":
+			return nil, nil
+		case a.Server == self:
+		case cl.Silent(a.Server) || cl.env.Replicator.Link(a.Server) == nil:
+			remain = fmt.Sprintf("%s has them, and does not answer. If it is lost, run roundtable region takeover %[1]s", a.Server)
+			return nil, nil
+		case cl.readOnlyAt(self, a.Server):
+			remain = fmt.Sprintf("%s keeps them while the tag %s makes a table read-only here", a.Server, catalog.WriteRegionsTag)
+			return nil, nil
+		default:
 			c := cl.exchange(ctx, a.Server, true)
 			if cause = cmp.Or(c.Refusal, cause); c.err != nil {
-				cause = fmt.Sprintf("%v; if it is lost, run roundtable region takeover %s", c.err, a.Server)
+				cause = c.err.Error()
 			}
 		}
-		return []string{fmt.Sprintf("%s accepts writes, but %s still has its clients of the global endpoint: %s", self, a.Server, cause)}, nil
+		return []string{fmt.Sprintf("%s accepts writes, but its clients of the global endpoint are not back: %s", self, cause)}, nil
 	})
+	return remain, err
 }

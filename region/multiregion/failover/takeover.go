@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/region/auth/opsguard"
 	"github.com/roundtabledb/roundtable/region/service/status"
 	"github.com/roundtabledb/roundtable/storage"
@@ -17,6 +18,34 @@ import (
 
 // MinTakeoverAfter keeps an election or the restart of a node from counting as the loss of a region.
 const MinTakeoverAfter = 10 * time.Second
+
+// takeoverEpochs is what a takeover adds to an epoch.
+const takeoverEpochs = 1 << 32
+
+// TakenOverSince reports whether a region has taken over the clients of an earlier record.
+func (cl *Clients) TakenOverSince(a *catalog.Assignment) bool {
+	now := cl.Assignment(a.Region)
+	return now != nil && now.Epoch/takeoverEpochs > a.Epoch/takeoverEpochs
+}
+
+// AwaitServer reports whether clients whose server could not be reached have one now. It waits until the
+// deadline only if some region takes over automatically.
+func (cl *Clients) AwaitServer(ctx context.Context, a *catalog.Assignment, deadline time.Time) bool {
+	const pause = 100 * time.Millisecond
+	failed := time.Now()
+	automatic := cl.options.TakeoverAfter > 0 || slices.ContainsFunc(cl.env.LinkedRegions(), func(region string) bool {
+		return region != a.Server && cl.contact(region).TakeoverAfter > 0
+	})
+	for !cl.TakenOverSince(a) {
+		if !automatic || time.Now().After(deadline) || !loop.Sleep(ctx, pause) {
+			return false
+		}
+		if c := cl.contact(a.Server); c.err == nil && c.answered.After(failed) {
+			break
+		}
+	}
+	return true
+}
 
 // TakenOver is the response to a takeover.
 type TakenOver struct {
@@ -111,10 +140,14 @@ func (cl *Clients) takeOver(ctx context.Context, lost string) (taken []string, _
 				continue
 			}
 			taken = append(taken, a.Region)
-			txn.PutAssignment(&catalog.Assignment{
-				Region: a.Region, Server: self, Epoch: a.Epoch + 1<<32, Lost: lost,
+			next := &catalog.Assignment{
+				Region: a.Region, Server: self, Epoch: a.Epoch + takeoverEpochs, Lost: lost,
 				Former: formerServers(a.Former, lost, self), SinceMillis: cl.node.Now().UnixMilli(),
-			})
+			}
+			if a.Lost == a.Region && a.Region != self { // see givenUp
+				next.Lost = a.Lost
+			}
+			txn.PutAssignment(next)
 		}
 		return nil
 	})

@@ -40,11 +40,6 @@ type route struct {
 	Replay bool `json:"replay,omitempty"`
 }
 
-func (r route) encode() []byte {
-	text, _ := json.Marshal(r) // these types cannot fail
-	return text
-}
-
 // Endpoint is safe for concurrent use once Wrap has returned.
 type Endpoint struct {
 	env       *service.Env
@@ -92,16 +87,42 @@ func (e *Endpoint) Entry(api, forward, plain http.Handler) http.Handler {
 			plain.ServeHTTP(w, r)
 			return
 		}
-		a, server := e.clients.Assignment(home), home
-		if a != nil && (a.Server == self || e.forwarder.Linked(a.Server)) {
-			server = a.Server
-		}
-		if home == self || server == self || a != nil && e.clients.Silent(server) && e.hasStrongTable(home) {
-			api.ServeHTTP(w, withVisit(r, home, route{}))
-			return
-		}
-		forward.ServeHTTP(w, routing.Direct(r, server, route{Assignment: a, Hops: 1}.encode()))
+		e.enter(w, r, api, forward, time.Now().Add(maxWait))
 	})
+}
+
+// enter sends a request on items to the region that serves its clients. If that cannot be reached, the request may
+// wait for a takeover until the deadline: an SDK that had failed would sleep for longer.
+func (e *Endpoint) enter(w http.ResponseWriter, r *http.Request, api, forward http.Handler, deadline time.Time) {
+	self, home := e.env.Region, auth.SignedRegion(r)
+	w.Header()[routing.RegionHeader] = []string{self}
+	a, server := e.clients.Assignment(home), home
+	if a != nil && (a.Server == self || e.forwarder.Linked(a.Server)) {
+		server = a.Server
+	}
+	if home == self || server == self || a != nil && e.clients.Silent(server) && e.hasStrongTable(home) {
+		api.ServeHTTP(w, withVisit(r, home, route{}))
+		return
+	}
+	to := e.destination(server, route{Assignment: a, Hops: 1})
+	to.Instead = func(w http.ResponseWriter, r *http.Request) bool {
+		again := a != nil && e.clients.AwaitServer(r.Context(), a, deadline)
+		if again {
+			e.enter(w, r, api, forward, deadline)
+		}
+		return again
+	}
+	forward.ServeHTTP(w, routing.Direct(r, to))
+}
+
+// destination addresses a request to a region. The search for one of its nodes takes seconds if it is lost, so a takeover ends it.
+func (e *Endpoint) destination(region string, why route) routing.Destination {
+	text, _ := json.Marshal(why) // these types cannot fail
+	to := routing.Destination{Region: region, Route: text}
+	if a := why.Assignment; a != nil && a.Server == region {
+		to.Obsolete = func() bool { return e.clients.TakenOverSince(a) }
+	}
+	return to
 }
 
 // Forwarded returns the handler of the requests that other regions pass on.

@@ -129,7 +129,7 @@ func (e *Endpoint) passOn(r *awsjson.Request, region string, why route) error {
 		return unavailable("The regions do not agree yet on which of them serves the request. It was not executed.")
 	}
 	r.PassOn(func(w http.ResponseWriter, r *http.Request) {
-		e.forwarder.ServeHTTP(w, routing.Direct(r, region, why.encode()))
+		e.forwarder.ServeHTTP(w, routing.Direct(r, e.destination(region, why)))
 	})
 	return nil
 }

@@ -68,7 +68,7 @@ func (e *Endpoint) ask(ctx context.Context, r *awsjson.Request, region string, a
 	defer cancel()
 	for retry := (loop.Backoff{Min: 50 * time.Millisecond, Max: time.Second / 2}); !e.clients.Silent(region); {
 		attempt, cancel := context.WithTimeout(ctx, askTime/2)
-		response, err := e.forwarder.Ask(routing.Direct(r.Resend(attempt), region, route{Assignment: a, Replay: true}.encode()))
+		response, err := e.forwarder.Ask(routing.Direct(r.Resend(attempt), e.destination(region, route{Assignment: a, Replay: true})))
 		cancel()
 		raised := func(name string) bool { return bytes.Contains(response.Body, []byte("#"+name+"Exception")) }
 		switch {

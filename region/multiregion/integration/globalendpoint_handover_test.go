@@ -189,7 +189,7 @@ func TestClientsStayUntilTheOtherRegionHasCaughtUp(t *testing.T) {
 		call(t, d, "eu", "POST /regions/eu/evacuate", 200)
 		clients := startCounting(t, d, 3*time.Second, "us")
 		cut(d, "eu", "us")
-		contains(t, call(t, d, "eu", "POST /regions/eu/resume?timeout=8s", 504), "us still has its clients")
+		contains(t, call(t, d, "eu", "POST /regions/eu/resume", 200), `"clientsRemain":"us has them, and does not answer`)
 		d.Net.HealAll()
 		d.Await("the clients to return without another command", func() bool { return assignments(t, d, "us") == "" })
 		clients.finish(d, "eu", "us")
@@ -228,6 +228,28 @@ func TestAHandoverThatCannotFinish(t *testing.T) {
 		})
 		contains(t, call(t, d, "eu", "POST /regions/eu/evacuate?to=ap", 200), `"servedBy":"ap"`)
 		write.Wait()
+	})
+}
+
+func TestTheSuccessorIsOneThatHasTheWrites(t *testing.T) {
+	t.Parallel()
+	processtest.Run(t, processtest.Options{Regions: oneNodeEach, Routing: true}, func(t *testing.T, d *processtest.Deployment) {
+		global(t, d, "us", "ap")
+		call(t, d, "eu", "POST /replication/orders/ap/pause", 204)
+		servedBy(t, via(d, "eu", "eu"), "orders", "eu")
+		contains(t, call(t, d, "eu", "POST /regions/eu/evacuate?timeout=10s", 504), "from eu to ap")
+		servedBy(t, via(d, "eu", "eu"), "orders", "us")
+	})
+}
+
+func TestAnEvacuationOutlastsAPauseOfTheSuccessor(t *testing.T) {
+	t.Parallel()
+	processtest.Run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Routing: true}, func(t *testing.T, d *processtest.Deployment) {
+		global(t, d, "us")
+		clients := startCounting(t, d, 200*time.Millisecond, "eu")
+		d.Net.Stall("us-1", "eu-1", 2100*time.Millisecond)
+		contains(t, call(t, d, "eu", "POST /regions/eu/evacuate?force=true", 200), `"servedBy":"us"`)
+		clients.finish(d, "eu", "us")
 	})
 }
 

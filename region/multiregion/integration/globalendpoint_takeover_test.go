@@ -2,6 +2,8 @@ package integration
 
 import (
 	"context"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -87,8 +89,19 @@ func TestAutomaticTakeover(t *testing.T) {
 
 		cut(d, "eu", "us")
 		began := time.Now()
-		d.Await("the takeover", func() bool { return assignments(t, d, "us") != "" })
+		time.Sleep(delay - 2*time.Second)
+		// Requests that are waiting for the lost region go on in the new server, whatever their size.
+		var waiting sync.WaitGroup
+		for _, entry := range []string{"us", "ap"} {
+			waiting.Go(func() {
+				large := processtest.Item{"pk": processtest.S(entry), "text": processtest.S(strings.Repeat("x", 100_000))}
+				if _, err := via(d, entry, "eu").PutItem(t.Context(), &dynamodb.PutItemInput{TableName: new("orders"), Item: large}); err != nil {
+					t.Errorf("through %s: %v", entry, err)
+				}
+			})
+		}
 		servedBy(t, via(d, "us", "eu"), "orders", "ap")
+		waiting.Wait()
 		if took := time.Since(began); took < delay-time.Second || took > delay+10*time.Second {
 			t.Errorf("the takeover took %v", took)
 		}
@@ -139,7 +152,21 @@ func TestClientsDoNotReturnToAReadOnlyReplica(t *testing.T) {
 		})
 		must.Succeed(t, err)
 		time.Sleep(80 * time.Second)
+		contains(t, call(t, d, "eu", "POST /regions/eu/resume", 200), `"clientsRemain":"us keeps them`)
 		servedBy(t, via(d, "eu", "eu"), "orders", "us")
+	})
+}
+
+func TestClientsReturnWhileAnEarlierRegionIsStillLost(t *testing.T) {
+	t.Parallel()
+	processtest.Run(t, processtest.Options{Regions: oneNodeEach, Routing: true}, func(t *testing.T, d *processtest.Deployment) {
+		global(t, d, "us", "ap")
+		d.Stop("eu")
+		call(t, d, "us", "POST /regions/eu/takeover", 200)
+		call(t, d, "ap", "POST /regions/us/takeover?force=true", 200)
+		time.Sleep(5 * time.Second)
+		contains(t, call(t, d, "us", "POST /regions/us/resume", 200), `"clientsFrom":"ap"`)
+		servedBy(t, via(d, "us", "eu"), "orders", "ap")
 	})
 }
 

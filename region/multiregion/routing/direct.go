@@ -17,22 +17,25 @@ type (
 	routeKey       struct{}
 )
 
-// destination is where a request goes, and what that region is told about it.
-type destination struct {
-	region string
-	route  []byte
+// Destination is where a request goes. Route and Obsolete are those of link.Request.
+type Destination struct {
+	Region   string
+	Route    []byte
+	Obsolete func() bool
+	// Instead, if set, may serve a request that no node has accepted. It reports whether it has.
+	Instead func(http.ResponseWriter, *http.Request) bool
 }
 
-// Direct makes a Forwarder send a request to a region other than the signed one. Route returns route there.
-func Direct(r *http.Request, region string, route []byte) *http.Request {
-	return r.WithContext(context.WithValue(r.Context(), destinationKey{}, destination{region, route}))
+// Direct makes a Forwarder send a request to a region other than the signed one.
+func Direct(r *http.Request, to Destination) *http.Request {
+	return r.WithContext(context.WithValue(r.Context(), destinationKey{}, to))
 }
 
-func destinationOf(r *http.Request) destination {
-	if d, ok := r.Context().Value(destinationKey{}).(destination); ok {
+func destinationOf(r *http.Request) Destination {
+	if d, ok := r.Context().Value(destinationKey{}).(Destination); ok {
 		return d
 	}
-	return destination{region: auth.SignedRegion(r)}
+	return Destination{Region: auth.SignedRegion(r)}
 }
 
 // Route returns what the sender of a forwarded request has passed to Direct, or nil.

@@ -7,6 +7,7 @@
 package routing
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -87,6 +88,7 @@ func (f *Forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	x, exception, err := f.forward(w, r, true)
 	switch {
 	case err == nil:
+	case errors.Is(err, link.ErrUnreachable) && x.serveInstead():
 	case x.responded:
 		panic(http.ErrAbortHandler) // the client must not take a partial response for a whole one
 	default:
@@ -99,7 +101,7 @@ func (f *Forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // forward returns the exception for an error, and does not write it.
 func (f *Forwarder) forward(w http.ResponseWriter, r *http.Request, limited bool) (*exchange, *awsjson.Exception, error) {
 	delete(w.Header(), RegionHeader)
-	region := destinationOf(r).region
+	region := destinationOf(r).Region
 	to := f.regions.get(region)
 	ctx, cancel := context.WithTimeout(r.Context(), timeout)
 	defer cancel()
@@ -121,7 +123,9 @@ type exchange struct {
 	// limited says that it needs a slot.
 	limited bool
 	// body records how reading the request's body has ended.
-	body      errorReader
+	body errorReader
+	// start is the part of it that was read before the search for a node.
+	start     []byte
 	responded bool
 	finish    func()
 }
@@ -161,23 +165,33 @@ func (x *exchange) run(ctx context.Context, to *remote, current func() Link) err
 
 // request reads a small body whole, so that a slow client holds no slot.
 func (x *exchange) request() (*link.Request, error) {
-	r := x.r
+	r, to := x.r, destinationOf(x.r)
 	request := &link.Request{
 		Method: r.Method, URI: r.URL.RequestURI(), Host: r.Host, Header: tracedHeader(r), ContentLength: r.ContentLength,
-		ClientAddress: r.RemoteAddr, ClientTLS: r.TLS != nil, Route: destinationOf(r).route,
+		ClientAddress: r.RemoteAddr, ClientTLS: r.TLS != nil, Route: to.Route, Obsolete: to.Obsolete,
 	}
 	x.body.Reader = r.Body
 	var err error
 	if request.Body, err = io.ReadAll(io.LimitReader(&x.body, fairshare.SmallBody+1)); err != nil {
 		return nil, fmt.Errorf("%w: %w", link.ErrRequestBody, err)
 	}
-	if len(request.Body) > fairshare.SmallBody {
+	if x.start = request.Body; len(request.Body) > fairshare.SmallBody {
 		x.body.Reader = awsjson.TimedBody(x.w, r)
 		// One byte over the limit makes the target refuse the request in its usual way.
 		rest := limits.MaxRequestBytes + 1 - int64(len(request.Body))
 		request.Rest = io.LimitReader(&x.body, rest)
 	}
 	return request, nil
+}
+
+func (x *exchange) serveInstead() bool {
+	instead := destinationOf(x.r).Instead
+	if instead == nil {
+		return false
+	}
+	again := x.r.WithContext(context.WithValue(x.r.Context(), destinationKey{}, nil))
+	again.Body = io.NopCloser(io.MultiReader(bytes.NewReader(x.start), x.r.Body))
+	return instead(x.w, again)
 }
 
 func (x *exchange) beginResponse() {
