@@ -147,6 +147,7 @@ func showMoved(out io.Writer, clients []status.Assignment, remain string) error 
 
 func regionResumeCommand() *cobra.Command {
 	var w waiter
+	var force bool
 	cmd := &cobra.Command{
 		Use:   "resume REGION",
 		Short: "Accept client writes in an evacuated region again",
@@ -163,8 +164,10 @@ its clients of the global endpoint back. It also ends a takeover. A table that w
 				ClientsRemain string              `json:"clientsRemain,omitempty"`
 			}
 			repeated := false // an earlier request may have made the change
-			left, err := waitFor(cmd, w, func(_ url.Values, first bool) operations.Request[response] {
-				repeated = !first
+			left, err := waitFor(cmd, w, func(query url.Values, first bool) operations.Request[response] {
+				if repeated = !first; force {
+					query.Set("force", "true")
+				}
 				return operations.Post[response]("/regions/%s/resume", args[0])
 			})
 			if err != nil || cli.WantsJSON(cmd) {
@@ -188,6 +191,8 @@ its clients of the global endpoint back. It also ends a takeover. A table that w
 		},
 	}
 	cmd.Flags().String("table", "", "resume only this table")
+	cmd.Flags().BoolVar(&force, "force", false, "bring the clients back even if a replica is read-only here")
+	ignoreVariable(cmd, "force")
 	w.flags(cmd, time.Minute)
 	return cmd
 }

@@ -68,7 +68,7 @@ func pathsWith(v any, text, path string) (paths []string) {
 
 // neverTables matches the fields that hold names of nodes, regions and other things than tables.
 var neverTables = regexp.MustCompile(`(\.(` + strings.Join(strings.Fields(`
-	id node remoteNode from to leader peers voters live unlinked region regions remoteRegion remotes cluster zone address version plain leaving
+	id node remoteNode from to leader peers voters live unlinked region regions remoteRegion remotes servedBy movingTo takenFrom cluster zone address version plain leaving
 	code severity manual kind state room disk\.key notReady objectStore exhausted exhausted\.\* jobs
 	strongClusters\.name critical(Nodes|Zones)\.name`), "|") + `))$`)
 

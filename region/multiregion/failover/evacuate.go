@@ -77,7 +77,7 @@ type scope struct {
 	// to names the regions that must have the writes. Empty means all.
 	to       []string
 	deadline time.Time
-	// force allows an evacuation after which no region accepts writes.
+	// force allows an evacuation after which no region accepts writes, and a return to a read-only replica.
 	force bool
 }
 
@@ -270,7 +270,7 @@ func (s *Service) resume(ctx context.Context, sc scope) (*resumed, error) {
 	}
 	s.clients.exchangeAll(ctx) // the region may not know yet that it was taken over
 	a := s.clients.Assignment(s.env.Region)
-	if result.ClientsRemain, err = s.clients.reclaim(ctx, sc.deadline); result.ClientsRemain == "" && a != nil && a.Server != a.Region {
+	if result.ClientsRemain, err = s.clients.reclaim(ctx, sc); result.ClientsRemain == "" && a != nil && a.Server != a.Region {
 		result.ClientsFrom = a.Server
 	}
 	return result, err

@@ -216,7 +216,7 @@ func (cl *Clients) advance(ctx context.Context, a *catalog.Assignment, successor
 		}
 	case successor != "":
 		return cl.begin(ctx, moves{a.Region: successor}, nil)
-	case !home.availableSince.IsZero() && min(time.Since(home.availableSince), cl.Age(a)) > returnAfter && !cl.readOnlyAt(a.Region, a.Server):
+	case !home.availableSince.IsZero() && min(time.Since(home.availableSince), cl.Age(a)) > returnAfter && !cl.readOnlyAtHome(a):
 		return cl.beginReturn(ctx, a.Region)
 	}
 	return nil
@@ -248,12 +248,16 @@ func (cl *Clients) finishOrRedirect(ctx context.Context, a *catalog.Assignment, 
 	return errors.Join(err, cl.updateHandover(ctx, a, func(a *catalog.Assignment) { a.To = successor }))
 }
 
-// readOnlyAt reports whether a region's clients would lose the right to write to a table if they returned from their server.
-func (cl *Clients) readOnlyAt(home, server string) bool {
+// readOnlyAtHome reports whether a return would stop the clients' writes: to all tables, or to one after a takeover,
+// which moves the write regions. Otherwise a replica that is read-only at home has probably always been.
+func (cl *Clients) readOnlyAtHome(a *catalog.Assignment) bool {
+	lost, kept := false, false
 	for _, t := range cl.state().Tables {
-		if writers := t.WriteRegions(); Moves(t, home, server) && slices.Contains(writers, server) && !slices.Contains(writers, home) {
-			return true
+		if Moves(t, a.Region, a.Server) {
+			writers := selected([]string{a.Region, a.Server}, t.WriteRegions())
+			kept = kept || slices.Contains(writers, a.Region)
+			lost = lost || slices.Equal(writers, []string{a.Server})
 		}
 	}
-	return false
+	return lost && (!kept || a.Lost != "")
 }

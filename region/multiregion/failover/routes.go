@@ -48,7 +48,7 @@ func (s *Service) routes() []opsguard.Route {
 		declare("POST /replication/{table}/wait", "ReadWatermarks", s.serveWait),
 		declare("POST /regions/{region}/evacuate", "EvacuateRegion", scoped(s, s.evacuate, "force")),
 		declare("GET /regions/{region}/evacuation", "EvacuateRegion", scoped(s, s.verifyEvacuation)),
-		declare("POST /regions/{region}/resume", "ResumeRegion", scoped(s, s.resume)),
+		declare("POST /regions/{region}/resume", "ResumeRegion", scoped(s, s.resume, "force")),
 		declare("POST /regions/{region}/takeover", "TakeOverRegion", s.clients.serveTakeover),
 	}
 }

@@ -71,19 +71,28 @@ func (cl *Clients) prepareEvacuation(ctx context.Context, sc scope) moves {
 		return planned
 	}
 	deadline := time.Now().Add(min(time.Until(sc.deadline)/2, 5*catchUpTime))
+	best := plan(sc.to)
 	for candidates := selected(cl.env.LinkedRegions(), sc.to); len(candidates) > 0; {
 		planned := plan(candidates)
+		if cl.coverage(planned) < cl.coverage(best) {
+			break // a wait is better than tables that cannot be written
+		}
 		lagging := cl.catchUp(ctx, planned, time.Now().Add(min(time.Until(deadline), catchUpTime)))
-		if len(planned) == 0 {
-			break
-		} else if lagging == "" {
+		if lagging == "" {
 			return planned
 		}
 		candidates = slices.DeleteFunc(candidates, func(region string) bool { return region == lagging })
 	}
-	planned := plan(sc.to)
-	cl.catchUp(ctx, planned, deadline) // the operator wants the writes to stop in any case
-	return planned
+	cl.catchUp(ctx, best, deadline) // the operator wants the writes to stop in any case
+	return best
+}
+
+// coverage counts the tables that the clients could write after their moves.
+func (cl *Clients) coverage(planned moves) (tables int) {
+	for home, to := range planned {
+		tables += cl.writableTables(cl.state(), home, to)
+	}
+	return tables
 }
 
 // catchUp waits until the successors have this region's writes so far. It returns one that does not, or "".
@@ -150,9 +159,9 @@ func (cl *Clients) beginReturn(ctx context.Context, home string) error {
 }
 
 // reclaim asks for this region's clients, and waits until it serves them. remain is why that is no use.
-func (cl *Clients) reclaim(ctx context.Context, deadline time.Time) (remain string, _ error) {
+func (cl *Clients) reclaim(ctx context.Context, sc scope) (remain string, _ error) {
 	self := cl.env.Region
-	err := await(ctx, deadline, func() ([]string, error) {
+	err := await(ctx, sc.deadline, func() ([]string, error) {
 		cause := "they are being handed over"
 		switch a := cl.Assignment(self); {
 		case cl.evacuated(cl.state()):
@@ -163,8 +172,8 @@ func (cl *Clients) reclaim(ctx context.Context, deadline time.Time) (remain stri
 		case cl.Silent(a.Server) || cl.env.Replicator.Link(a.Server) == nil:
 			remain = fmt.Sprintf("%s has them, and does not answer. If it is lost, run roundtable region takeover %[1]s", a.Server)
 			return nil, nil
-		case cl.readOnlyAt(self, a.Server):
-			remain = fmt.Sprintf("%s keeps them while the tag %s makes a table read-only here", a.Server, catalog.WriteRegionsTag)
+		case !sc.force && cl.readOnlyAtHome(a):
+			remain = fmt.Sprintf("%s keeps them while the tag %s makes a table read-only here. Change it, or pass --force", a.Server, catalog.WriteRegionsTag)
 			return nil, nil
 		default:
 			c := cl.exchange(ctx, a.Server, true)

@@ -29,8 +29,8 @@ func (cl *Clients) TakenOverSince(a *catalog.Assignment) bool {
 }
 
 // AwaitServer reports whether clients whose server could not be reached have one now. It waits until the
-// deadline only if some region takes over automatically.
-func (cl *Clients) AwaitServer(ctx context.Context, a *catalog.Assignment, deadline time.Time) bool {
+// deadline only if some region takes over automatically. With untilSilent, it also returns true once the server is silent.
+func (cl *Clients) AwaitServer(ctx context.Context, a *catalog.Assignment, untilSilent bool, deadline time.Time) bool {
 	const pause = 100 * time.Millisecond
 	failed := time.Now()
 	automatic := cl.options.TakeoverAfter > 0 || slices.ContainsFunc(cl.env.LinkedRegions(), func(region string) bool {
@@ -40,7 +40,7 @@ func (cl *Clients) AwaitServer(ctx context.Context, a *catalog.Assignment, deadl
 		if !automatic || time.Now().After(deadline) || !loop.Sleep(ctx, pause) {
 			return false
 		}
-		if c := cl.contact(a.Server); c.err == nil && c.answered.After(failed) {
+		if c := cl.contact(a.Server); c.err == nil && c.answered.After(failed) || untilSilent && cl.Silent(a.Server) {
 			break
 		}
 	}

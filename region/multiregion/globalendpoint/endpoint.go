@@ -17,6 +17,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/multiregion/failover"
 	"github.com/roundtabledb/roundtable/region/multiregion/routing"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
+	"github.com/roundtabledb/roundtable/region/protocol/httpserve"
 	"github.com/roundtabledb/roundtable/region/service"
 )
 
@@ -106,7 +107,8 @@ func (e *Endpoint) enter(w http.ResponseWriter, r *http.Request, api, forward ht
 	}
 	to := e.destination(server, route{Assignment: a, Hops: 1})
 	to.Instead = func(w http.ResponseWriter, r *http.Request) bool {
-		again := a != nil && e.clients.AwaitServer(r.Context(), a, deadline)
+		// A client that has given up may have repeated its request.
+		again := a != nil && e.clients.AwaitServer(r.Context(), a, server == a.Server && e.hasStrongTable(home), deadline) && !httpserve.Disconnected(r.Context())
 		if again {
 			e.enter(w, r, api, forward, deadline)
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/dynamodb/items"
 	"github.com/roundtabledb/roundtable/region/multiregion/routing"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
+	"github.com/roundtabledb/roundtable/region/protocol/httpserve"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
@@ -77,7 +78,7 @@ func (e *Endpoint) serve(ctx context.Context, v *visit, r *awsjson.Request, dst 
 		if !again {
 			return out, err
 		}
-		if time.Since(r.Arrived) > maxWait || !e.clients.AwaitChange(ctx, a) {
+		if time.Since(r.Arrived) > maxWait || !e.clients.AwaitChange(ctx, a) || httpserve.Disconnected(ctx) {
 			return dst, unavailable("The clients of region %s are moving to another region, which does not have all writes yet. The request was not executed.", v.home)
 		}
 	}

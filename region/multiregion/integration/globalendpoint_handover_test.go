@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"sync"
@@ -174,7 +175,7 @@ func TestPagesAndTokensSurviveAHandover(t *testing.T) {
 			for earlier := 1; earlier <= n; earlier++ {
 				must.Succeed(t, incrementBoth(t.Context(), c, "a", fmt.Sprint(earlier)))
 			}
-			failsWith(t, incrementBoth(t.Context(), c, "a's twin", fmt.Sprint(n)), "IdempotentParameterMismatch")
+			failsWith(t, updateBoth(t.Context(), c, "a", fmt.Sprint(n), "SET n = :one"), "IdempotentParameterMismatch")
 			if got, err := read(t.Context(), c, "orders", "a"); got != n {
 				t.Fatalf("%d transactions and their repetitions have counted %d: %v", n, got, err)
 			}
@@ -239,6 +240,26 @@ func TestTheSuccessorIsOneThatHasTheWrites(t *testing.T) {
 		servedBy(t, via(d, "eu", "eu"), "orders", "eu")
 		contains(t, call(t, d, "eu", "POST /regions/eu/evacuate?timeout=10s", 504), "from eu to ap")
 		servedBy(t, via(d, "eu", "eu"), "orders", "us")
+		call(t, d, "eu", "POST /replication/orders/ap/resume", 204)
+		call(t, d, "eu", "POST /regions/eu/resume", 200)
+
+		// But it is not one with fewer tables.
+		d.At("eu").CreateTable("carts")
+		d.At("eu").AddReplicas("carts", "ap")
+		call(t, d, "eu", "POST /replication/orders/ap/pause", 204)
+		servedBy(t, via(d, "eu", "eu"), "orders", "eu")
+		contains(t, call(t, d, "eu", "POST /regions/eu/evacuate?timeout=10s", 504), "the clients of eu are waiting for ap")
+
+		// A write whose client has given up is dropped.
+		impatient, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, _, err := increment(impatient, via(d, "eu", "eu"), "orders", "abandoned")
+		failsWith(t, err, "deadline exceeded")
+		call(t, d, "eu", "POST /replication/orders/ap/resume", 204)
+		call(t, d, "eu", "GET /regions/eu/evacuation", 200)
+		if n, err := read(t.Context(), via(d, "eu", "eu"), "orders", "abandoned"); n != 0 || err != nil {
+			t.Errorf("the abandoned write has counted %d: %v", n, err)
+		}
 	})
 }
 

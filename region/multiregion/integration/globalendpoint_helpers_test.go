@@ -60,10 +60,14 @@ var one = processtest.Item{":one": &types.AttributeValueMemberN{Value: "1"}}
 
 // incrementBoth adds one to two counters of orders in a transaction.
 func incrementBoth(ctx context.Context, c *dynamodb.Client, k, token string, options ...func(*dynamodb.Options)) error {
+	return updateBoth(ctx, c, k, token, "ADD n :one", options...)
+}
+
+func updateBoth(ctx context.Context, c *dynamodb.Client, k, token, update string, options ...func(*dynamodb.Options)) error {
 	in := &dynamodb.TransactWriteItemsInput{ClientRequestToken: &token}
 	for _, k := range []string{k, k + "'s twin"} {
 		in.TransactItems = append(in.TransactItems, types.TransactWriteItem{Update: &types.Update{
-			TableName: new("orders"), Key: key(k), UpdateExpression: new("ADD n :one"), ExpressionAttributeValues: one,
+			TableName: new("orders"), Key: key(k), UpdateExpression: &update, ExpressionAttributeValues: one,
 		}})
 	}
 	_, err := c.TransactWriteItems(ctx, in, options...)

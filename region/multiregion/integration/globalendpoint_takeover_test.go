@@ -154,6 +154,13 @@ func TestClientsDoNotReturnToAReadOnlyReplica(t *testing.T) {
 		time.Sleep(80 * time.Second)
 		contains(t, call(t, d, "eu", "POST /regions/eu/resume", 200), `"clientsRemain":"us keeps them`)
 		servedBy(t, via(d, "eu", "eu"), "orders", "us")
+		contains(t, call(t, d, "eu", "POST /regions/eu/resume?force=true", 200), `"clientsFrom":"us"`)
+
+		// A replica that has been read-only all along does not keep them away after an evacuation.
+		d.At("eu").CreateTable("carts")
+		d.At("eu").AddReplicas("carts", "us")
+		contains(t, call(t, d, "eu", "POST /regions/eu/evacuate", 200), `"servedBy":"us"`)
+		contains(t, call(t, d, "eu", "POST /regions/eu/resume", 200), `"clientsFrom":"us"`)
 	})
 }
 
