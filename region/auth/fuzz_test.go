@@ -47,7 +47,7 @@ func FuzzAuthorization(f *testing.F) {
 			refusedAsDynamoDB(t, err)
 			return
 		}
-		for _, err := range []error{a.checkTime(now), a.checkSigned(r), (&Verifier{o: Options{Region: "eu-1"}}).checkScope(Service, a)} {
+		for _, err := range []error{a.checkTime(now), a.checkSigned(r), (&Verifier{o: Options{Region: "eu-1"}}).checkScope(t.Context(), Service, a)} {
 			if err != nil {
 				refusedAsDynamoDB(t, err)
 			}

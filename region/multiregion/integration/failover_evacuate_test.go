@@ -100,7 +100,7 @@ func TestEvacuateOneTable(t *testing.T) {
 		for _, request := range []string{
 			"POST /regions/us/evacuate", "POST /regions/eu/evacuate?table=", "POST /regions/eu/evacuate?tabel=orders",
 			"POST /regions/eu/evacuate?table=none", "POST /regions/eu/evacuate?to=eu", "POST /regions/eu/evacuate?timeout=5",
-			"POST /regions/eu/evacuate?force=yes", "POST /regions/eu/resume?force=true",
+			"POST /regions/eu/evacuate?force=yes", "POST /regions/eu/resume?force=yes",
 			"POST /replication/none/wait", "POST /replication/orders/wait?to=ap", "POST /replication/orders/wait?timeout=1h",
 			"GET /readyz/traffic?maxstaleness=1s", "GET /readyz/traffic?max-staleness=1s&from=ap",
 		} {
