@@ -68,7 +68,8 @@ async function resume(table) {
   if (!confirmed) return;
   const { pending, unchanged, clientsRemain } = await call("POST", "resume", { table, timeout: "30s" });
   if (pending) throw new Error(`Some writes may still be refused. Resuming is waiting for: ${pending.join("; ")}`);
-  if (clientsRemain) throw new Error(`Resumed, but the clients of the global endpoint have not returned: ${clientsRemain}.`);
+  if (clientsRemain)
+    throw new Error(`Resumed, but the clients of the global endpoint have not returned: ${clientsRemain}.`);
   toast(unchanged ? `Nothing changed: ${subjectOf(table)} was not evacuated.` : `Resumed ${subjectOf(table)}.`);
 }
 
