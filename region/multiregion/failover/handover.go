@@ -222,9 +222,12 @@ func (cl *Clients) advance(ctx context.Context, a *catalog.Assignment, successor
 	return nil
 }
 
-// finishOrRedirect makes one attempt to finish a handover. Its target has not served the clients yet, so after a
-// failure they can go to another successor, or stay.
+// finishOrRedirect makes one attempt to finish a handover. Its target has not served the clients yet, so they can
+// go to another successor instead, or stay after a failure.
 func (cl *Clients) finishOrRedirect(ctx context.Context, a *catalog.Assignment, successor string) error {
+	if successor != "" && successor != a.To {
+		return cl.updateHandover(ctx, a, func(a *catalog.Assignment) { a.To = successor })
+	}
 	target := cl.contact(a.To)
 	if target.err != nil || target.Evacuated {
 		target = cl.exchange(ctx, a.To, false) // it may just have been resumed
@@ -242,10 +245,7 @@ func (cl *Clients) finishOrRedirect(ctx context.Context, a *catalog.Assignment, 
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), refreshTimeout)
 	defer cancel()
-	if successor == "" {
-		return errors.Join(err, cl.conclude(ctx, a, cl.env.Region))
-	}
-	return errors.Join(err, cl.updateHandover(ctx, a, func(a *catalog.Assignment) { a.To = successor }))
+	return errors.Join(err, cl.conclude(ctx, a, cl.env.Region))
 }
 
 // readOnlyAtHome reports whether a return would stop the clients' writes: to all tables, or to one after a takeover,
