@@ -40,12 +40,16 @@ func showTakenOver(out io.Writer, result failover.TakenOver) error {
 		fmt.Fprintln(w, "The region serves no clients; nothing changed.")
 	} else {
 		fmt.Fprintln(w, "Took over. Writes that the lost region accepted after the times below may be missing until it returns.")
+		fmt.Fprintln(w, "Its transaction tokens are not known here, so an application that repeats a transaction may run it twice.")
 	}
 	showClients(w, result.Clients)
 	showWatermarks(w, result.Watermarks)
 	if len(result.ReadOnly) > 0 {
 		fmt.Fprintf(w, "\nWarning: this region does not accept writes to %s. Change the tag %s, or resume the table.\n",
 			firstNames(result.ReadOnly, 10), catalog.WriteRegionsTag)
+	}
+	if len(result.Unpublished) > 0 {
+		fmt.Fprintf(w, "\nWarning: the lost region has not published the policy and tags of %s, so its clients cannot be authorized.\n", firstNames(result.Unpublished, 10))
 	}
 	if len(result.Untold) > 0 {
 		fmt.Fprintf(w, "\nWarning: %s did not answer, and will learn of this later.\n", strings.Join(result.Untold, ", "))

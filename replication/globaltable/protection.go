@@ -22,7 +22,7 @@ var errProtectionTooLarge = errors.New("the table's replicated settings have rea
 func (l *localRegion) unpublishedProtection(t *catalog.Table) (map[string]json.RawMessage, error) {
 	// Until its backfill is over, a rebuilt replica may not have exchanged metadata with the region with the latest
 	// settings.
-	if t.Partial || l.clusterVersion() < command.VersionReplicaProtection {
+	if t.Partial && !t.Global.Members[l.self].Serving() || l.clusterVersion() < command.VersionReplicaProtection {
 		return nil, nil
 	}
 	changed := protection.Changed(t, l.self, t.Global.Each)
@@ -102,7 +102,7 @@ func restoreOwn(t *catalog.Table, self, name string) bool {
 // clearProtection lets a replica that is added again start afresh. The inviting region calls it, and so does
 // the invited one, because 1.0.0 does not.
 func clearProtection(g *catalog.Global, region string, v hlc.Version) {
-	for _, name := range protection.Names(region) {
+	for _, name := range append(protection.Names(region), protection.KeyOrderName(region)) {
 		if g.Each[name].Value != nil {
 			putSetting(g, name, nil, v)
 		}

@@ -182,6 +182,10 @@ func TestProtectionIsPublishedOnceTheRegionIsUpgraded(t *testing.T) {
 	ps := replicated(t, "amber", "birch")
 	amber, birch := ps.byName["amber"], ps.byName["birch"]
 	amber.state.Region.Level, birch.state.Region.Level = command.V12, command.V12
+	for _, p := range ps.byName { // the fixture has published these at the current version
+		delete(p.table().Global.Each, protection.KeyOrderName("amber"))
+		delete(p.table().Global.Each, protection.KeyOrderName("birch"))
+	}
 	birch.protectAll(t, "old")
 	ps.expectQuiet(t)
 	for name := range birch.table().Global.Each {
@@ -212,6 +216,11 @@ func TestProtectionThatDoesNotFitHoldsUpNothing(t *testing.T) {
 	}
 	if got := birch.manager.TablesWithUnpublishedProtection(); len(got) != 1 || got[0] != "orders" {
 		t.Errorf("reported %q", got)
+	}
+	delete(birch.table().Global.Each, protection.KeyOrderName("birch"))
+	birch.asClient(t, func(*catalog.Table) {})
+	if _, ok := birch.table().Global.Each[protection.KeyOrderName("birch")]; ok {
+		t.Error("the key order says that the protection is complete")
 	}
 	birch.protectAll(t, "short")
 	if got := birch.manager.TablesWithUnpublishedProtection(); len(got) != 0 {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 
@@ -36,7 +37,7 @@ func (m *Manager) AddReplica(ctx context.Context, table, region string, own sche
 		}
 	}
 	_, err := m.options.Tables.UpdateTable(ctx, table, func(t *catalog.Table) error {
-		if err := addable(t, region); err != nil {
+		if err := cmp.Or(addable(t, region), m.checkNoGuests(t, region)); err != nil {
 			return err
 		}
 		now := m.options.Now().UnixMilli()
@@ -70,6 +71,26 @@ func addable(t *catalog.Table, region string) error {
 	return checkWriteRegionRemains(t)
 }
 
+// checkNoGuests refuses to add or remove the replica of a region that serves another replica's clients at the global
+// endpoint. Their requests would change regions without waiting for their last writes.
+func (m *Manager) checkNoGuests(t *catalog.Table, region string) error {
+	members := map[string]catalog.Member{m.options.Self: {Present: true}}
+	if t.Global != nil {
+		members = t.Global.Members
+	}
+	if members[region].Present && !members[region].Serving() {
+		return nil
+	}
+	assignments := m.options.Catalog.State().Assignments
+	for _, home := range slices.Sorted(maps.Keys(assignments)) {
+		if a := assignments[home]; home != region && members[home].Present && (a.Server == region || a.To == region) {
+			return storage.Errorf(storage.ResourceInUse, "Region %s serves the clients of %s at the global endpoint, so its replica of table %s cannot be added or removed. "+
+				"Resume %[2]s, or delete the replica in %[2]s first.", region, home, t.Name)
+		}
+	}
+	return nil
+}
+
 // RemoveReplica removes a region from a global table; its copy of the table is
 // drained and deleted. The region is asked first, and nothing is removed while it does not
 // answer. When it returns nil the decision is recorded; the rest happens by and
@@ -90,7 +111,7 @@ func (m *Manager) RemoveReplica(ctx context.Context, table, region string) error
 		if unlinked != nil {
 			return cmp.Or(m.removable(t, region, true), errUnchanged)
 		}
-		return cmp.Or(m.removable(t, region, false), keepWriteRegion(t, region), errUnchanged)
+		return cmp.Or(m.removable(t, region, false), keepWriteRegion(t, region), m.checkNoGuests(t, region), errUnchanged)
 	})
 	switch {
 	case unlinked != nil && (t == nil || t.Global == nil || !t.Global.Members[region].Present):
@@ -240,7 +261,7 @@ func (m *Manager) GiveUp(ctx context.Context, from, globalID string, dryRun bool
 	// happens to know it: a table's protection holds at once.
 	err := m.updater.update(ctx, t, func(t *catalog.Table) error {
 		asker := t.Global.Members[from]
-		if consent = m.consent(t); consent == link.Granted && (!asker.Present || asker.Draining()) {
+		if consent = m.consent(t); consent == link.Granted && (!asker.Present || asker.Draining() || m.checkNoGuests(t, m.options.Self) != nil) {
 			consent = link.Busy
 		}
 		if dryRun || consent != link.Granted {
@@ -303,8 +324,11 @@ func (m *Manager) Part(ctx context.Context, table string) error {
 		case !t.Disassociable:
 			return storage.Validationf("Replica cannot be disassociated as it is currently protected against disassociation. Disable disassociation protection first.")
 		}
-		if err := keepWriteRegion(t, m.options.Self); err != nil {
+		if err := cmp.Or(keepWriteRegion(t, m.options.Self), m.checkNoGuests(t, m.options.Self)); err != nil {
 			return err
+		}
+		if a := m.options.Catalog.State().Assignments[m.options.Self]; a != nil && (a.Server != a.Region || a.To != "") {
+			return storage.Errorf(storage.ResourceInUse, "Another region serves the clients of %s at the global endpoint, so this replica may lack their last writes. Resume %[1]s first.", a.Region)
 		}
 		t.Parting, t.Status = true, catalog.Updating
 		return nil
@@ -324,6 +348,9 @@ func (m *Manager) Leave(ctx context.Context, table string) (bool, error) {
 		}
 		if consent := m.consent(t); consent != link.Granted {
 			return cmp.Or(refusal(consent, t.Name, m.options.Self), inUse())
+		}
+		if err := m.checkNoGuests(t, m.options.Self); err != nil {
+			return err
 		}
 		m.depart(t, m.options.Self)
 		left = true

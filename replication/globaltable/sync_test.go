@@ -66,6 +66,7 @@ func invited(tables, indexes int) (amber, birch *fakeRegion, w *wire) {
 			t.AddIndex(wideIndex(n, "a"))
 		}
 		found(t, "amber", ps.now.UnixMilli())
+		amber.manager.local.publishProtection(t)
 		t.Global.Invite("birch", "amber", ps.now.UnixMilli())
 		amber.state.Tables[name] = t
 	}
@@ -212,6 +213,7 @@ func TestDeletedIndexesArePruned(t *testing.T) {
 	ps := replicated(t, "amber", "birch")
 	amber, birch := ps.byName["amber"], ps.byName["birch"]
 	const deleted = limits.BudgetedDeletedIndexes + 20
+	others := len(birch.table().Global.Each)
 	for i := range deleted {
 		x := indexOn(fmt.Sprint("x", i), "g", item.S)
 		amber.set(t, func(t *catalog.Table) { t.AddIndex(x) })
@@ -221,14 +223,14 @@ func TestDeletedIndexesArePruned(t *testing.T) {
 		})
 	}
 	ps.settle(t)
-	if got := len(birch.table().Global.Each); got != 3*deleted {
+	if got := len(birch.table().Global.Each); got != others+3*deleted {
 		t.Fatalf("%d settings within the retention", got)
 	}
 	ps.now = ps.now.Add(indexTombstoneRetention)
 	amber.set(t, func(*catalog.Table) {})
 	ps.settle(t)
 	for _, p := range ps.byName {
-		if each := p.table().Global.Each; len(each) != 3*limits.BudgetedDeletedIndexes || each["index/x20"].Version.IsZero() {
+		if each := p.table().Global.Each; len(each) != others+3*limits.BudgetedDeletedIndexes || each["index/x20"].Version.IsZero() {
 			t.Errorf("%s keeps %d settings", p.name, len(each))
 		}
 	}

@@ -291,14 +291,15 @@ type place struct {
 // maxNextToken is how long a NextToken may be.
 const maxNextToken = 32768
 
-// digest identifies the statement, so that a NextToken cannot be used with another. If it is movable, all replicas accept it.
+// digest identifies the statement, so that a NextToken cannot be used with another. If it is movable, all replicas
+// that order their keys alike accept it.
 func (in *executeRequest) digest(movable bool) []byte {
 	t := in.view.table
 	id := t.ID
 	if movable && t.Strong != nil {
 		id = t.Strong.ID
 	} else if movable && t.Global != nil {
-		id = t.Global.ID
+		id = t.Global.ID + string(t.HashSeed[:])
 	}
 	h := sha256.New()
 	h.Write([]byte(id + " " + strconv.Quote(in.text.Value)))

@@ -159,6 +159,18 @@ func Moves(t *catalog.Table, home, server string) bool {
 	return t.Global != nil && t.Global.Members[home].Present && t.Global.Members[server].Serving()
 }
 
+// Published returns the settings with the protection of a table's replicas, and the record that has them.
+func (cl *Clients) Published(t *catalog.Table) (*catalog.Table, map[string]catalog.Setting, error) {
+	if t.Strong == nil {
+		return t, t.Global.Each, nil
+	}
+	at, err := cl.env.Clusters().Locate(t)
+	if err != nil {
+		return nil, nil, err
+	}
+	return at.Table, at.Table.Protection, nil
+}
+
 // MovedClients lists the regions whose clients are served by another, or are being handed over.
 func (cl *Clients) MovedClients() (moved []status.Assignment) {
 	for _, a := range cl.knownAssignments() {

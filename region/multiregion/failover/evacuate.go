@@ -77,7 +77,7 @@ type scope struct {
 	// to names the regions that must have the writes. Empty means all.
 	to       []string
 	deadline time.Time
-	// force allows an evacuation after which no region accepts writes, and a return to a read-only replica.
+	// force allows an evacuation after which no region accepts writes or serves a table, and a return to a read-only replica.
 	force bool
 }
 
@@ -121,8 +121,14 @@ func (s *Service) evacuate(ctx context.Context, sc scope) (*evacuated, error) {
 			return nil, err
 		}
 	}
+	planned := s.clients.prepareEvacuation(ctx, sc)
+	if !sc.force && !s.clients.evacuated(s.state()) {
+		if err := s.clients.checkMoves(ctx, planned); err != nil {
+			return nil, err
+		}
+	}
 	e := &catalog.Evacuation{ID: rand.Text(), Region: s.env.Region, TableID: sc.tableID, SinceMillis: s.node.Now().UnixMilli()}
-	if err := s.clients.begin(ctx, s.clients.prepareEvacuation(ctx, sc), func(txn *catalog.Txn) {
+	if err := s.clients.begin(ctx, planned, func(txn *catalog.Txn) {
 		stored := txn.State().Evacuations[catalog.EvacuationKey(e.Region, e.TableID)]
 		next := *cmp.Or(stored, e)
 		if len(txn.State().Assignments) > 0 {

@@ -226,6 +226,9 @@ func (cl *Clients) advance(ctx context.Context, a *catalog.Assignment, successor
 // go to another successor instead, or stay after a failure.
 func (cl *Clients) finishOrRedirect(ctx context.Context, a *catalog.Assignment, successor string) error {
 	if successor != "" && successor != a.To {
+		if cl.contact(a.To).Evacuated && !cl.exchange(ctx, a.To, false).Evacuated {
+			return nil // it has just been resumed, so the next plan keeps it
+		}
 		return cl.updateHandover(ctx, a, func(a *catalog.Assignment) { a.To = successor })
 	}
 	target := cl.contact(a.To)

@@ -5,11 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
+	"net/http"
 	"slices"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/region/auth/opsguard"
+	"github.com/roundtabledb/roundtable/replication"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -85,6 +89,43 @@ func (cl *Clients) prepareEvacuation(ctx context.Context, sc scope) moves {
 	}
 	cl.catchUp(ctx, best, deadline) // the operator wants the writes to stop in any case
 	return best
+}
+
+// checkMoves refuses a plan under which a successor could not serve a table that it has a replica of.
+func (cl *Clients) checkMoves(ctx context.Context, planned moves) error {
+	err := await(ctx, time.Now().Add(catchUpTime), func() (causes []string, _ error) {
+		for _, home := range slices.Sorted(maps.Keys(planned)) {
+			for _, t := range (scope{}).tables(cl.state()) {
+				if cause := cl.obstacle(t, home, planned[home]); cause != "" {
+					causes = append(causes, t.Name+": "+cause)
+				}
+			}
+		}
+		return causes, nil
+	})
+	if err == nil {
+		return nil
+	}
+	// Wrapping the pendingError would tell the caller to keep waiting.
+	return opsguard.WithStatus(http.StatusConflict, fmt.Errorf("nothing was evacuated, because clients of the global endpoint could not move:\n%s\n"+
+		"Try again later, choose another successor (--to), or force the evacuation (--force)", err.Error()))
+}
+
+// obstacle returns why a region cannot serve a table for the clients of another yet, or "".
+func (cl *Clients) obstacle(t *catalog.Table, home, server string) string {
+	if home == server {
+		return ""
+	}
+	if g := t.Global; t.Strong == nil && g != nil && g.Members[home].Present && g.Members[server].Present && g.Members[server].Status == catalog.ReplicaCreating {
+		return "its replica in " + server + " is still being created"
+	}
+	if !Moves(t, home, server) {
+		return ""
+	}
+	if _, published, err := cl.Published(t); err != nil || !replication.HasProtectionOf(t, home, published) {
+		return home + " has not published its policy and tags"
+	}
+	return ""
 }
 
 // coverage counts the tables that the clients could write after their moves.

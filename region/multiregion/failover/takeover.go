@@ -56,6 +56,8 @@ type TakenOver struct {
 	Watermarks []status.Watermark `json:"watermarks"`
 	// ReadOnly lists the tables that this region does not accept writes to.
 	ReadOnly []string `json:"readOnly,omitempty"`
+	// Unpublished lists those whose policy and tags in the lost region are unknown, so its clients are refused.
+	Unpublished []string `json:"unpublished,omitempty"`
 	// Untold lists the other regions that have not learned of the takeover yet.
 	Untold []string `json:"untold,omitempty"`
 }
@@ -98,6 +100,11 @@ func (cl *Clients) serveTakeover(ctx context.Context, r *http.Request) (any, err
 		result.Watermarks = append(result.Watermarks, w)
 		if t := state.Tables[w.Table]; t != nil && cl.fenceOf(state, t).name != "" {
 			result.ReadOnly = append(result.ReadOnly, t.Name)
+		}
+	}
+	for _, t := range (scope{}).tables(state) {
+		if Moves(t, lost, cl.env.Region) && cl.obstacle(t, lost, cl.env.Region) != "" {
+			result.Unpublished = append(result.Unpublished, t.Name)
 		}
 	}
 	return result, nil

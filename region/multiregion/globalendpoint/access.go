@@ -63,14 +63,12 @@ func (rs *replicas) Lookup(name string) (*catalog.Table, error) {
 	if !failover.Moves(t, rs.home, env.Region) {
 		return nil, storage.Errorf(storage.Unavailable, "the replicas of table %s have changed", name)
 	}
-	record := t
-	var published map[string]catalog.Setting
-	if t.Strong == nil {
-		published = t.Global.Each
-	} else if at, err := env.Clusters().Locate(t); err != nil {
+	record, published, err := rs.endpoint.clients.Published(t)
+	if err != nil {
 		return nil, err
-	} else {
-		record, published = at.Table, at.Table.Protection
+	}
+	if !replication.HasProtectionOf(t, rs.home, published) {
+		return nil, unavailable("Region %s has not published the policy and tags of table %s, so its clients cannot be authorized in %s.", rs.home, name, env.Region)
 	}
 	rs.mu.Lock()
 	defer rs.mu.Unlock()

@@ -3,7 +3,9 @@ package globalendpoint
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -12,6 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/multiregion/routing"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 	"github.com/roundtabledb/roundtable/region/protocol/httpserve"
+	"github.com/roundtabledb/roundtable/replication"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
@@ -93,7 +96,8 @@ func (e *Endpoint) attempt(ctx context.Context, v *visit, r *awsjson.Request, na
 	a := e.clients.Assignment(v.home)
 	if a != nil {
 		next = e.decide(v, a, names)
-	} else if v.home != e.env.Region {
+	}
+	if v.home != e.env.Region && (a == nil || next.to == "" && e.pagesDiffer(v.home, r, names)) {
 		next = step{to: v.home, home: true}
 	}
 	switch {
@@ -122,6 +126,25 @@ func (e *Endpoint) attempt(ctx context.Context, v *visit, r *awsjson.Request, na
 	e.clients.Refresh(ctx)
 	now := e.clients.Assignment(v.home)
 	return out, a, now != nil && now != a, err
+}
+
+// pagesDiffer reports whether a request's LastEvaluatedKey would mean another position here than in the signed region.
+// The hash seed orders the items of a Scan, and those with the same key in a GSI.
+func (e *Endpoint) pagesDiffer(home string, r *awsjson.Request, names func() []string) bool {
+	if r.Operation != "Scan" && r.Operation != "Query" {
+		return false
+	}
+	return slices.ContainsFunc(e.tablesOf(names()), func(t *catalog.Table) bool {
+		if t == nil || !replication.KeyOrderDiffers(t, home) {
+			return false
+		}
+		var in struct{ IndexName string }
+		if r.Operation == "Scan" || json.Unmarshal(r.Body, &in) != nil {
+			return true
+		}
+		x := t.Index(in.IndexName)
+		return x != nil && !x.Local
+	})
 }
 
 // passOn makes another region answer a request.

@@ -68,3 +68,10 @@ func TestGuestsNeedAccessInBothRegions(t *testing.T) {
 		contains(t, string(must.Get(os.ReadFile(filepath.Join(dir, "us")))), `"region":"us","node":"us-1","signedRegion":"eu"`)
 	})
 }
+
+// withGuestUsers makes the nodes check credentials, and allows the default key everything.
+func withGuestUsers(t *testing.T) func(*process.Config) {
+	users := filepath.Join(t.TempDir(), "users")
+	must.Succeed(t, os.WriteFile(users, []byte(`{"Users": {`+guestUser("key", `"Resource": "*"`)+`}}`), 0o600))
+	return func(c *process.Config) { c.Credentials = users }
+}

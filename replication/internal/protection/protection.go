@@ -5,6 +5,7 @@ package protection
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -26,6 +27,7 @@ const (
 	streamsKind  = "streams"  // a streams
 	deletionKind = "deletion" // true
 	pitrKind     = "pitr"     // the recovery period in days
+	keyOrderKind = "keyOrder" // a string
 )
 
 // tags omits those that configure a table, some of which its replicas share.
@@ -48,11 +50,18 @@ func kindOf(name string) string { return name[strings.LastIndexByte(name, '/')+1
 
 // Names lists the settings of a region.
 func Names(region string) []string {
-	return []string{name(region, policyKind), name(region, tagsKind), name(region, streamsKind), name(region, deletionKind), PITRName(region)}
+	return []string{PolicyName(region), name(region, tagsKind), name(region, streamsKind), name(region, deletionKind), PITRName(region)}
 }
 
 // PITRName names a region's PITR setting.
 func PITRName(region string) string { return name(region, pitrKind) }
+
+// KeyOrderName names a setting of a global table that is no protection, and is never restored. It identifies the
+// replica's hash seed. It is published together with the others, so it also proves that they are complete.
+func KeyOrderName(region string) string { return name(region, keyOrderKind) }
+
+// PolicyName names the setting with the resource policy of a region's replica.
+func PolicyName(region string) string { return name(region, policyKind) }
 
 // Value encodes a setting of t. It is nil if t has no such protection.
 func Value(t *catalog.Table, name string) json.RawMessage {
@@ -79,6 +88,9 @@ func Value(t *catalog.Table, name string) json.RawMessage {
 			days = max(days, t.PITR.Days)
 		}
 		return encodeIf(days > 0, days)
+	case keyOrderKind:
+		sum := sha256.Sum256(t.HashSeed[:])
+		return encodeIf(true, sum[:6])
 	}
 	return nil
 }
@@ -86,7 +98,7 @@ func Value(t *catalog.Table, name string) json.RawMessage {
 // Changed returns the values of t that differ from a region's recorded settings, by name.
 func Changed(t *catalog.Table, region string, recorded map[string]catalog.Setting) map[string]json.RawMessage {
 	changed := map[string]json.RawMessage{}
-	for _, name := range Names(region) {
+	for _, name := range append(Names(region), KeyOrderName(region)) {
 		if value := Value(t, name); !bytes.Equal(value, recorded[name].Value) {
 			changed[name] = value
 		}
