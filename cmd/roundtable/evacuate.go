@@ -112,6 +112,9 @@ func showEvacuated(out io.Writer, region string, tables []failover.EvacuatedTabl
 				warnings += line
 			}
 		}
+		if t.Unserved {
+			warnings += fmt.Sprintf("Warning: the clients of the global endpoint cannot write to %s, because the region that serves them has no replica.\n", t.Name)
+		}
 		note := "-"
 		switch {
 		case len(t.Replicas) == 0:
@@ -138,7 +141,9 @@ func showEvacuated(out io.Writer, region string, tables []failover.EvacuatedTabl
 
 func showMoved(out io.Writer, clients []status.Assignment, remain string) error {
 	w := cli.NewTable(out)
-	showClients(w, clients)
+	if showClients(w, clients); len(clients) > 0 {
+		fmt.Fprintln(w, "Keep the region running for ten minutes if applications repeat transactions: only it knows their tokens.")
+	}
 	if remain != "" {
 		printable.Fprintf(w, "Warning: the clients of the global endpoint have not moved, and cannot write: %s.\n", strings.ReplaceAll(remain, "\n", "; "))
 	}

@@ -37,10 +37,11 @@ with "roundtable region resume". To move the clients of a working region, evacua
 func showTakenOver(out io.Writer, result failover.TakenOver) error {
 	w := cli.NewTable(out)
 	if result.Unchanged {
-		fmt.Fprintln(w, "The region serves no clients; nothing changed.")
+		fmt.Fprintln(w, "The region serves no clients; nothing changed. If the region that serves its clients is lost, take that one over.")
 	} else {
 		fmt.Fprintln(w, "Took over. Writes that the lost region accepted after the times below may be missing until it returns.")
 		fmt.Fprintln(w, "Its transaction tokens are not known here, so an application that repeats a transaction may run it twice.")
+		fmt.Fprintln(w, "Its tables without a replica here stay unavailable.")
 	}
 	showClients(w, result.Clients)
 	showWatermarks(w, result.Watermarks)

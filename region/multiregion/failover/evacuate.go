@@ -29,6 +29,8 @@ type EvacuatedTable struct {
 	ReadOnly bool `json:"readOnly,omitempty"`
 	// Evacuated says that all those that are not read-only are evacuated too.
 	Evacuated bool `json:"evacuated,omitempty"`
+	// Unserved says that the region that serves this one's clients of the global endpoint has no replica.
+	Unserved bool `json:"unserved,omitempty"`
 	// Relayed lists the third regions whose writes this region had to compare and pass on.
 	Relayed []Relayed `json:"relayed,omitempty"`
 	// Unchecked lists the regions that may have writes which this one has lost in an undetected rollback.
@@ -207,6 +209,11 @@ func (s *Service) verifyOnce(ctx context.Context, sc scope) (*evacuated, error) 
 		return nil, storage.Validationf("region %s has been resumed meanwhile", s.env.Region)
 	}
 	s.releaseRelays(third)
+	if a := s.clients.Assignment(s.env.Region); a != nil && a.Server != a.Region {
+		for i, t := range tables {
+			report[i].Unserved = len(report[i].Replicas) > 0 && !Moves(t, a.Region, a.Server)
+		}
+	}
 	return &evacuated{report, s.clients.MovedClients(), remain}, nil
 }
 

@@ -90,6 +90,16 @@ func (cl *Clients) Silent(region string) bool {
 	return region != cl.env.Region && time.Since(cl.contact(region).answered) > silentAfter
 }
 
+// Substitute returns one of some regions that answers and accepts writes, if this one is evacuated. Otherwise it returns "".
+func (cl *Clients) Substitute(regions []string) string {
+	for _, region := range regions {
+		if cl.evacuated(cl.state()) && region != cl.env.Region && !cl.contact(region).availableSince.IsZero() {
+			return region
+		}
+	}
+	return ""
+}
+
 // AwaitCurrent returns once this node has asked all linked regions for their records. It waits only after a start or
 // a pause of the process, during which another region may have taken the clients over.
 func (cl *Clients) AwaitCurrent(ctx context.Context) {

@@ -152,6 +152,9 @@ func (cl *Clients) awaitClients(ctx context.Context, sc scope) (remain string, _
 	if sc.tableID != "" {
 		return "", nil
 	}
+	if cl.options.Endpoint && !cl.supportsEpochs() {
+		return "the region's upgrade is not finalized", nil
+	}
 	err := await(ctx, sc.deadline, func() (pending []string, _ error) {
 		state := cl.state()
 		e := state.Evacuation(cl.env.Region, "")

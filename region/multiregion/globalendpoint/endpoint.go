@@ -14,6 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/auth"
 	"github.com/roundtabledb/roundtable/region/auth/access"
+	"github.com/roundtabledb/roundtable/region/auth/sts"
 	"github.com/roundtabledb/roundtable/region/multiregion/failover"
 	"github.com/roundtabledb/roundtable/region/multiregion/routing"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
@@ -79,8 +80,8 @@ func (e *Endpoint) Entry(api, forward, plain http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header()[routing.RegionHeader] = []string{self}
 		home := auth.SignedRegion(r)
-		if awsjson.Target(r) == describeEndpoints && e.forwarder.Linked(home) {
-			// The response only repeats the host that was called, so it must not depend on the signed region.
+		// DescribeEndpoints only repeats the host that was called, and a role's session is valid in all regions.
+		if (awsjson.Target(r) == describeEndpoints || sts.IsFor(r) && e.clients.Silent(home)) && e.forwarder.Linked(home) {
 			api.ServeHTTP(w, r.WithContext(auth.AcceptRegion(r.Context(), home)))
 			return
 		}
@@ -134,7 +135,9 @@ func (e *Endpoint) Forwarded(api http.Handler) http.Handler {
 		w.Header()[routing.RegionHeader] = []string{self}
 		var from route
 		home := auth.SignedRegion(r)
-		if json.Unmarshal(routing.Route(r), &from) == nil && e.movable[awsjson.Target(r)] != nil && (home == self || e.forwarder.Linked(home)) {
+		// Release 1.0.0 sends no route. Neither does the console, which shows the signed region itself.
+		routed := json.Unmarshal(routing.Route(r), &from) == nil || !awsjson.FromConsole(r)
+		if routed && e.movable[awsjson.Target(r)] != nil && (home == self || e.forwarder.Linked(home)) {
 			e.clients.Hear(from.Assignment)
 			r = withVisit(r, home, from)
 		}

@@ -46,7 +46,7 @@ func (e *Endpoint) decide(v *visit, a *catalog.Assignment, names func() []string
 	}
 	switch {
 	case all.allStrong() && all.allMove(a.Region, self) && e.clients.Silent(a.Server):
-		return step{}
+		return step{to: e.clients.Substitute(all[0].Strong.Regions)}
 	case a.Region != self && a.Server != self:
 		return step{to: a.Server}
 	case a.Region != self && !all.allMove(a.Region, self):

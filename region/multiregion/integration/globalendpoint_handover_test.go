@@ -118,7 +118,9 @@ func TestWhatDoesNotMove(t *testing.T) {
 		d.At("us").AddReplicas("foreign", "ap")
 		_, _, err := increment(t.Context(), d.At("eu").Client, "local", "a")
 		must.Succeed(t, err)
-		call(t, d, "eu", "POST /regions/eu/evacuate", 200)
+		d.At("eu").CreateTable("elsewhere")
+		d.At("eu").AddReplicas("elsewhere", "ap")
+		contains(t, call(t, d, "eu", "POST /regions/eu/evacuate?to=us", 200), `{"name":"elsewhere","replicas":["ap"],"unserved":true}`)
 		time.Sleep(2 * time.Second)
 
 		for region := range oneNodeEach {

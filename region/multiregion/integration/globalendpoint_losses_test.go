@@ -2,6 +2,9 @@ package integration
 
 import (
 	"fmt"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -9,8 +12,13 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
+	"github.com/aws/aws-sdk-go-v2/service/sts"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
+	"go.opentelemetry.io/otel/metric/noop"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
+	"github.com/roundtabledb/roundtable/region/multiregion/routing"
 )
 
 // A region that was evacuated and stopped has given its writes only to its successor.
@@ -73,5 +81,49 @@ func TestNoTransactionWritesToAMovedTableAtHome(t *testing.T) {
 		if writers.Wait(); written.Load() > 0 {
 			t.Errorf("eu has run %d transactions while us served its clients", written.Load())
 		}
+	})
+}
+
+func TestAnEvacuatedRegionFindsAnotherReplicaOfAStrongTable(t *testing.T) {
+	t.Parallel()
+	processtest.Run(t, processtest.Options{Regions: oneNodeEach, Routing: true}, func(t *testing.T, d *processtest.Deployment) {
+		global(t, d, "us")
+		d.At("eu").CreateTable("strong")
+		d.At("eu").MakeStrong("strong", "us", "ap")
+		call(t, d, "eu", "POST /regions/eu/evacuate?to=us", 200)
+		d.Stop("us")
+		time.Sleep(15 * time.Second)
+		servedBy(t, via(d, "eu", "eu"), "strong", "ap")
+		servedBy(t, via(d, "eu", "us"), "strong", "ap")
+	})
+}
+
+// Release 1.0.0 forwards a request to its signed region, and says nothing of the clients.
+func TestARequestThatAnOlderRegionForwardsFollowsTheClients(t *testing.T) {
+	t.Parallel()
+	processtest.Run(t, processtest.Options{Regions: oneNodeEach, Routing: true}, func(t *testing.T, d *processtest.Deployment) {
+		global(t, d, "us")
+		call(t, d, "us", "POST /regions/eu/takeover?force=true", 200)
+		older := must.Get(routing.NewForwarder(func(region string) routing.Link { return d.At("ap").Env().Replicator.Link(region) }, noop.NewMeterProvider(), slog.Default()))
+		options := via(d, "ap", "eu").Options()
+		options.HTTPClient = smithyhttp.ClientDoFunc(func(r *http.Request) (*http.Response, error) {
+			w := httptest.NewRecorder()
+			r.RequestURI, r.RemoteAddr = "/", "192.0.2.1:1"
+			older.ServeHTTP(w, r)
+			return w.Result(), nil
+		})
+		servedBy(t, dynamodb.New(options), "orders", "us")
+	})
+}
+
+func TestSTSAnswersForALostRegion(t *testing.T) {
+	t.Parallel()
+	processtest.Run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Routing: true, Configure: withGuestUsers(t)}, func(t *testing.T, d *processtest.Deployment) {
+		global(t, d, "us")
+		d.Stop("eu")
+		time.Sleep(10 * time.Second)
+		o := via(d, "us", "eu").Options()
+		c := sts.New(sts.Options{Region: o.Region, BaseEndpoint: o.BaseEndpoint, HTTPClient: o.HTTPClient, Credentials: o.Credentials, RetryMaxAttempts: 1})
+		contains(t, *must.Get(c.GetCallerIdentity(t.Context(), nil)).Arn, "user/key")
 	})
 }
