@@ -7,7 +7,6 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/storage"
-	"github.com/roundtabledb/roundtable/storage/codec"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
@@ -17,8 +16,6 @@ import (
 
 // Claims says where a request claims its token.
 type Claims struct {
-	// Account is the caller's. It is empty for the region's first account.
-	Account string
 	// Regional is the router of the region's own cluster, also for a transaction on strong tables.
 	Regional *Router
 	// SystemTable returns Regional's system table, which it creates if necessary.
@@ -28,8 +25,8 @@ type Claims struct {
 }
 
 // claimKey returns the key of a token's claim. It is a hash, so splits spread the claims evenly.
-func claimKey(account string, token []byte) []byte {
-	sum := sha256.Sum256(append(codec.AppendBytes(nil, account), token...))
+func claimKey(token []byte) []byte {
+	sum := sha256.Sum256(append([]byte{0}, token...))
 	return sum[:16]
 }
 
@@ -118,7 +115,7 @@ func (c *claim) write(ctx context.Context) (other *command.Claim, age int64, err
 		return nil, 0, err
 	}
 	txn := &command.Txn{ID: command.NewTxnID(0, random()), Digest: c.token.Digest, Primary: c.primary, Claim: c.revoked, Force: c.frees}
-	cmd := &command.Command{Kind: command.ClaimToken, Key: claimKey(c.Account, c.token.Token), Txn: txn}
+	cmd := &command.Command{Kind: command.ClaimToken, Key: claimKey(c.token.Token), Txn: txn}
 	res, err := c.Regional.Execute(ctx, table, cmd)
 	if err := cmp.Or(err, errorOf(&res)); err != nil {
 		return nil, 0, err

@@ -35,17 +35,17 @@ func inBankWithClaims(t *testing.T, clusterVersion command.ClusterVersion, test 
 // transfer is a request that moves money between two accounts. Accounts 0 and 1 share a partition, and so on.
 type transfer struct{ from, to, n int }
 
-func claimsOf(r *Router, account string) *Claims {
+func claimsOf(r *Router) *Claims {
 	system := func(context.Context) (*catalog.Table, error) { return r.catalog.State().System, nil }
-	return &Claims{Account: account, Regional: r, SystemTable: system, Execute: r.Execute}
+	return &Claims{Regional: r, SystemTable: system, Execute: r.Execute}
 }
 
-func (b *bank) sendAs(r *Router, account, token string, x transfer) error {
+func (b *bank) sendAs(r *Router, token string, x transfer) error {
 	txn := &command.Txn{Token: []byte(token), Digest: fmt.Append(nil, x)}
-	return failure(r.ClaimAndTransact(context.Background(), claimsOf(r, account), b.move(x.from, x.to, x.n), txn))
+	return failure(r.ClaimAndTransact(context.Background(), claimsOf(r), b.move(x.from, x.to, x.n), txn))
 }
 
-func (b *bank) send(r *Router, x transfer) error { return b.sendAs(r, "", "token", x) }
+func (b *bank) send(r *Router, x transfer) error { return b.sendAs(r, "token", x) }
 
 // forEachPair runs a test with two requests that have no partition in common, or no primary's partition.
 func forEachPair(t *testing.T, test func(t *testing.T, b *bank, r *Router, first, second transfer)) {
@@ -77,19 +77,12 @@ func TestTokenIsRefusedForOtherItems(t *testing.T) {
 	})
 }
 
-func TestAccountsDoNotShareTokens(t *testing.T) {
-	forEachPair(t, func(t *testing.T, b *bank, r *Router, first, second transfer) {
-		b.must(b.send(r, first))
-		b.must(b.sendAs(r, "other", "token", second))
-	})
-}
-
 func TestCanceledRequestFreesItsToken(t *testing.T) {
 	forEachPair(t, func(t *testing.T, b *bank, r *Router, first, second transfer) {
 		first.n = amount + 1
 		b.wantKind("an overdraft", b.send(r, first), storage.TransactionCanceled)
 		b.must(b.send(r, second))
-		b.must(b.sendAs(r, "", "deposit", transfer{1, 0, 1}))
+		b.must(b.sendAs(r, "deposit", transfer{1, 0, 1}))
 		b.wantKind("the first request again", b.send(r, first), storage.IdempotentParameterMismatch)
 		b.wantBalance(r, 0, amount+1)
 	})
@@ -127,7 +120,7 @@ func TestStalledRequestLosesItsToken(t *testing.T) {
 func TestTokenOfADeletedTable(t *testing.T) {
 	inBankWithClaims(t, command.NewestVersion, func(t *testing.T, b *bank, r *Router) {
 		gone := &catalog.Table{Table: schema.Table{ID: "gone"}}
-		b.must(r.newClaim(claimsOf(r, ""), []TableCommand{{Table: gone, Command: &command.Command{Key: []byte("a")}}}, testToken()).acquire(t.Context()))
+		b.must(r.newClaim(claimsOf(r), []TableCommand{{Table: gone, Command: &command.Command{Key: []byte("a")}}}, testToken()).acquire(t.Context()))
 		b.wantKind("other items", b.send(r, transfer{0, 1, 1}), storage.IdempotentParameterMismatch)
 		time.Sleep(10 * time.Minute)
 		b.must(b.send(r, transfer{0, 1, 1}))
@@ -156,7 +149,7 @@ func TestOnlyRepeatsSucceedWithoutTheSystemTable(t *testing.T) {
 		if b.wantBalance(r, 2, amount); b.locked() {
 			t.Error("a lock is left")
 		}
-		b.must(failure(cutOff.ClaimAndTransact(t.Context(), claimsOf(cutOff, ""), b.move(2, 5, 1), nil)))
+		b.must(failure(cutOff.ClaimAndTransact(t.Context(), claimsOf(cutOff), b.move(2, 5, 1), nil)))
 	})
 }
 
@@ -177,7 +170,7 @@ func TestRetryIsNotRefusedForItsOwnCommit(t *testing.T) {
 			if !lookups {
 				retry.dispatcher = withoutLookups{b.region}
 			}
-			claims := claimsOf(retry, "")
+			claims := claimsOf(retry)
 			claims.Execute = func(ctx context.Context, t *catalog.Table, c *command.Command) (command.Result, error) {
 				b.must(b.send(r, x))
 				return retry.Execute(ctx, t, c)
@@ -200,8 +193,8 @@ func TestNoClaimsAtOlderClusterVersions(t *testing.T) {
 				t.Errorf("a command of kind %d needs cluster version %d", c.Kind, clusterVersion)
 			}
 		}}
-		b.must(b.sendAs(r, "", "one", transfer{0, 1, 1}))
-		b.must(b.sendAs(r, "", "two", transfer{0, 4, 1}))
+		b.must(b.sendAs(r, "one", transfer{0, 1, 1}))
+		b.must(b.sendAs(r, "two", transfer{0, 4, 1}))
 	})
 }
 
@@ -210,7 +203,7 @@ func TestClaimSharesTheRoundTripOfTheLocks(t *testing.T) {
 		r.dispatcher = distant{region: b.region}
 		for _, x := range []transfer{{0, 1, 1}, {0, 4, 1}} {
 			began := time.Now()
-			if err := b.sendAs(r, "", fmt.Sprint(x), x); err != nil || time.Since(began) != 2*roundTrip {
+			if err := b.sendAs(r, fmt.Sprint(x), x); err != nil || time.Since(began) != 2*roundTrip {
 				t.Errorf("%v took %v: %v", x, time.Since(began), err)
 			}
 		}
@@ -280,7 +273,7 @@ func (b *bank) race(seed uint64, revocations *atomic.Int64) (requests []transfer
 			n := draw(20)
 			return seed%2 == 1 && n == 0, seed%2 == 1 && n == 1
 		}}
-		claims := claimsOf(r, "")
+		claims := claimsOf(r)
 		claims.Execute = func(ctx context.Context, t *catalog.Table, c *command.Command) (command.Result, error) {
 			revocations.Add(1)
 			return r.Execute(ctx, t, c)

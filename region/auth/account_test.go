@@ -34,7 +34,7 @@ func TestAccount(t *testing.T) {
 	if got := other.WeakenedPolicies(); len(got) != 3 || !strings.HasPrefix(got[0].Error(), "Policies.shared: statement 2 denies") {
 		t.Errorf("weakened policies = %v, want all three", got)
 	}
-	_, err := other.Begin(new(policy.Principal), "reader", "lunch", denyFromAWS, until)
+	_, err := other.Begin(new(policy.Principal), "", "reader", "lunch", denyFromAWS, until)
 	if err == nil || !strings.Contains(err.Error(), "weaker than it reads") {
 		t.Errorf("a session policy for another account: %v", err)
 	}
@@ -45,7 +45,7 @@ func TestAccount(t *testing.T) {
 		if got := v.WeakenedPolicies(); len(got) > 0 {
 			t.Errorf("%s: weakened policies = %v", o.Account, got)
 		}
-		key, err := v.Begin(new(policy.Principal), "reader", "lunch", denyFromAWS, until)
+		key, err := v.Begin(new(policy.Principal), "", "reader", "lunch", denyFromAWS, until)
 		must.Succeed(t, err)
 		p := key.Principal
 		if p.ARN != "arn:aws:sts::"+o.Account+":assumed-role/reader/lunch" || p.Role != "arn:aws:iam::"+o.Account+":role/reader" {
@@ -53,7 +53,7 @@ func TestAccount(t *testing.T) {
 		}
 		read := policy.Request{Action: "dynamodb:GetItem", Resource: "arn:aws:dynamodb:eu-1:" + o.Account + ":table/t", Caller: p}
 		assume := policy.Request{Action: "sts:AssumeRole", Resource: p.Role, Caller: p}
-		for d, r := range map[*policy.Document]*policy.Request{p.Policies[0]: &read, p.Policies[1]: &read, v.Role("reader").Trust: &assume} {
+		for d, r := range map[*policy.Document]*policy.Request{p.Policies[0]: &read, p.Policies[1]: &read, v.Role("", "reader").Trust: &assume} {
 			if got, err := policy.Decide([]*policy.Document{d}, r); got != policy.Denied || err != nil {
 				t.Errorf("%s: decision on %s = %d, %v, want a denial", o.Account, r.Action, got, err)
 			}

@@ -134,7 +134,7 @@ func New(o Options) (*Verifier, error) {
 	return v, nil
 }
 
-// Account returns the account of all users and roles.
+// Account returns the management account, which has the users and roles of the credentials file.
 func (v *Verifier) Account() policy.Account {
 	return policy.Account{ID: v.o.Account, Aliases: v.o.AccountAliases}
 }
@@ -212,7 +212,7 @@ func (v *Verifier) Verify(r *http.Request, body []byte) (*policy.Principal, erro
 // VerifyFor is Verify for a service whose requests have no target.
 func (v *Verifier) VerifyFor(service string, r *http.Request, body []byte) (*policy.Principal, error) {
 	if v.exempts(r) {
-		return nil, nil
+		return v.exemptMember(service, r)
 	}
 	c, err := v.claim(service, r)
 	if err != nil {
@@ -301,7 +301,7 @@ func AcceptRegion(ctx context.Context, region string) context.Context {
 // together.
 func (v *Verifier) checkScope(ctx context.Context, service string, a authorization) error {
 	var wrong strings.Builder
-	if v.o.Region != "" && a.scope.region != v.o.Region && (service != IAMService || !slices.Contains(globalRegions, a.scope.region)) &&
+	if v.o.Region != "" && a.scope.region != v.o.Region && (!isGlobal(service) || !slices.Contains(globalRegions, a.scope.region)) &&
 		ctx.Value(acceptedRegionKey{}) != a.scope.region {
 		wrong.WriteString("Credential should be scoped to a valid region. ")
 		if v.o.Linked != nil && v.o.Linked(a.scope.region) {

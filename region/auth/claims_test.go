@@ -72,7 +72,7 @@ func TestSessionPolicyCannotBeIgnoredByDroppingThePrefix(t *testing.T) {
 	v := claimsVerifier(t, Options{})
 	caller := &policy.Principal{Provider: "id.example", Subject: "anna"}
 	for text, opens := range map[string]bool{"": true, text: false} {
-		key, err := v.Begin(caller, "web", "s1", text, time.Now())
+		key, err := v.Begin(caller, "", "web", "s1", text, time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -90,7 +90,7 @@ func TestSessionPolicyWithServiceKeysNeedsClusterVersion13(t *testing.T) {
 	const text = `{"Statement": {"Effect": "Allow", "Action": "*", "Resource": "*", "Condition": {"Null": {"kms:ViaService": true}}}}`
 	for version, accepted := range map[command.ClusterVersion]bool{command.V12: false, command.V13: true} {
 		v := claimsVerifier(t, Options{ClusterVersion: func() command.ClusterVersion { return version }})
-		_, err := v.Begin(new(policy.Principal), "staff", "s1", text, time.Now())
+		_, err := v.Begin(new(policy.Principal), "", "staff", "s1", text, time.Now())
 		if (err == nil) != accepted || err != nil && !strings.Contains(err.Error(), "requires cluster version 13. Upgrade all nodes of the region, and run roundtable upgrade finalize") {
 			t.Errorf("version %d: %v", version, err)
 		}
@@ -101,7 +101,7 @@ func TestDenyByIssueTimeRevokesOlderSessions(t *testing.T) {
 	issued := time.Date(2026, 3, 1, 12, 0, 0, 500e6, time.UTC)
 	v := claimsVerifier(t, Options{Now: func() time.Time { return issued }, ClusterVersion: func() command.ClusterVersion { return command.V12 }})
 	s := v.state.Load()
-	key, err := v.Begin(new(policy.Principal), "staff", "s1", "", issued.Add(time.Hour))
+	key, err := v.Begin(new(policy.Principal), "", "staff", "s1", "", issued.Add(time.Hour))
 	if err != nil {
 		t.Fatal(err)
 	}

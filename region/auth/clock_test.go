@@ -84,7 +84,7 @@ func TestSessionsWithSkewedWallClock(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			v, c := skewed(t, rolesFile, tc.wall), newCall()
-			key := must.Get(v.Begin(new(policy.Principal), "reader", "test", "", regionTime.Add(tc.expires)))
+			key := must.Get(v.Begin(new(policy.Principal), "", "reader", "test", "", regionTime.Add(tc.expires)))
 			c.at = regionTime.Add(tc.signed)
 			c.credentials = aws.Credentials{AccessKeyID: key.ID, SecretAccessKey: key.Secret, SessionToken: key.SessionToken}
 			_, err := v.Verify(c.signed(t), []byte(c.body))

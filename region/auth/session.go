@@ -37,8 +37,8 @@ type Role struct {
 // Tags returns the role's tags, by their keys in lower case. The caller must not change them.
 func (r *Role) Tags() map[string]string { return r.principal.Tags }
 
-// Role finds a role by its name, nil if there is none.
-func (v *Verifier) Role(name string) *Role { return v.view().role(name) }
+// Role finds a role by its name, nil if there is none. member is empty for the management account.
+func (v *Verifier) Role(member, name string) *Role { return v.view().role(member, name) }
 
 // session is the content of a session token, which only nodes can decrypt. Every node with the same credentials
 // file, in any region, therefore accepts a session without storing it. The role's permissions are those that it has
@@ -59,6 +59,8 @@ type session struct {
 	// RoleID is that of a stored role, and Source is the caller's policy.Principal.Origin.
 	RoleID string `json:"i,omitempty"`
 	Source string `json:"f,omitempty"`
+	// Member is the role's account. A release that ignores it finds no role with RoleID.
+	Member string `json:"a,omitempty"`
 }
 
 // origin records who started a session: see policy.Principal.
@@ -106,16 +108,16 @@ func newSeal(key string) (cipher.AEAD, error) {
 
 // Begin starts a session of a role, and returns its key, which includes its principal.
 // The session keeps the caller's claims, and has an optional session policy.
-func (v *Verifier) Begin(caller *policy.Principal, role, name, sessionPolicy string, until time.Time) (Key, error) {
+func (v *Verifier) Begin(caller *policy.Principal, member, role, name, sessionPolicy string, until time.Time) (Key, error) {
 	prefix := ""
 	if sessionPolicy != "" {
-		if err := v.checkSessionPolicy(sessionPolicy); err != nil {
+		if err := v.checkSessionPolicy(v.AccountOf(member), sessionPolicy); err != nil {
 			return Key{}, err
 		}
 		prefix = restrictedPrefix
 	}
 	s := v.view()
-	assumed := s.role(role)
+	assumed := s.role(member, role)
 	if assumed == nil {
 		return Key{}, errors.New("auth: the role no longer exists")
 	}
@@ -129,7 +131,7 @@ func (v *Verifier) Begin(caller *policy.Principal, role, name, sessionPolicy str
 	if assumed.id != "" || identity.IsStored(caller.Origin) {
 		prefix = revocablePrefix
 	}
-	made := session{Role: role, Name: name, Key: v.newID("ASIA"), Secret: rand.Text() + rand.Text()[:14], Expires: until.Unix()}
+	made := session{Member: member, Role: role, Name: name, Key: v.newID("ASIA"), Secret: rand.Text() + rand.Text()[:14], Expires: until.Unix()}
 	made.Origin = &origin{Provider: caller.Provider, Subject: caller.Subject, Audience: caller.Audience, Chained: caller.Role != ""}
 	made.IssuedMillis = v.regionTime().UnixMilli()
 	made.Policy, made.RoleID, made.Source = []byte(sessionPolicy), assumed.id, caller.Origin
@@ -142,12 +144,12 @@ func (v *Verifier) Begin(caller *policy.Principal, role, name, sessionPolicy str
 
 // checkSessionPolicy refuses a session policy that is weaker than it reads, or that another node of the region might
 // not be able to read.
-func (v *Verifier) checkSessionPolicy(sessionPolicy string) error {
+func (v *Verifier) checkSessionPolicy(account policy.Account, sessionPolicy string) error {
 	if d, err := policy.ParseSession([]byte(sessionPolicy)); err == nil {
-		if err := v.Account().Check(d); err != nil {
+		if err := account.Check(d); err != nil {
 			return awsjson.NewException("MalformedPolicyDocument", "The session policy is weaker than it reads: %v.", err)
 		}
-		version, reason := v.Account().Resolve(d).RequiredVersion()
+		version, reason := account.Resolve(d).RequiredVersion()
 		return v.RequireVersion(version, "A session policy "+reason)
 	}
 	return nil
@@ -173,6 +175,9 @@ func (s *session) issued() (earliest, latest time.Time) {
 
 // key is the key of a session.
 func (s *session) key(account policy.Account, role *Role, token string) (Key, error) {
+	if s.Member != "" {
+		account = policy.Account{ID: s.Member, Member: true}
+	}
 	p := role.principal
 	p.ARN, p.Role, p.Key = arn.Format("sts", "", account.ID, "assumed-role/"+s.Role+"/"+s.Name), role.ARN, s.Key
 	p.Origin = s.Source

@@ -33,7 +33,7 @@ func TestSessions(t *testing.T) {
 		}
 		return newVerifier(t, auth.Options{File: name, Region: "eu-1", Now: func() time.Time { return now }})
 	}
-	key, err := verifier(rolesFile).Begin(new(policy.Principal), "reader", "lunch", "", now.Add(time.Hour))
+	key, err := verifier(rolesFile).Begin(new(policy.Principal), "", "reader", "lunch", "", now.Add(time.Hour))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,7 +17,12 @@ import (
 // IAMService is the IAM API's name in the scope of signatures.
 const IAMService = "iam"
 
-// globalRegions are those for which clients sign requests to IAM, which has no regions on AWS.
+// isGlobal reports whether a service has no regions on AWS.
+func isGlobal(service string) bool {
+	return service == IAMService || service == awsjson.Organizations.SigningName
+}
+
+// globalRegions are those for which clients sign requests to such a service.
 var globalRegions = []string{"us-east-1", "aws-global"}
 
 // view is what one request is checked against.
@@ -118,7 +123,7 @@ func (w view) hiding(key Key) Key {
 }
 
 func (w view) usable(c *identity.Credential) bool {
-	return c != nil && w.file.Directory().ByName(identity.User, c.Principal.User) == nil && (w.isExample == nil || !w.isExample(c.Secret))
+	return c != nil && (c.Principal.Member != "" || w.file.Directory().ByName(identity.User, c.Principal.User) == nil) && (w.isExample == nil || !w.isExample(c.Secret))
 }
 
 // admits reports whether the key with a policy.Principal.Origin has not been revoked.
@@ -129,9 +134,9 @@ func (w view) admits(origin string) bool {
 	return w.stored == nil || !w.stored.Revoked(origin)
 }
 
-// role returns a role, or nil.
-func (w view) role(name string) *Role {
-	if role := w.roles[name]; role != nil || w.file.Directory().ByName(identity.Role, name) != nil {
+// role returns a role of an open account, or nil.
+func (w view) role(member, name string) *Role {
+	if role := w.roles[name]; member == "" && (role != nil || w.file.Directory().ByName(identity.Role, name) != nil) {
 		if !w.isStale() || !w.withdraws(roleEntry(name)) {
 			return role
 		}
@@ -139,11 +144,11 @@ func (w view) role(name string) *Role {
 	if !w.serves() {
 		return nil
 	}
-	e := w.stored.ByName(identity.Role, name)
-	if e == nil {
+	e := w.stored.In(member).ByName(identity.Role, name)
+	if a := w.stored.Member(member); e == nil || member != "" && (a == nil || a.Closed) {
 		return nil
 	}
-	p, err := w.stored.Principal(e)
+	p, err := w.stored.In(member).Principal(e)
 	if err != nil || !strings.HasSuffix(p.ARN, "/"+name) {
 		return nil // the status reports the former
 	}
@@ -155,7 +160,7 @@ func (w view) role(name string) *Role {
 // sessionRole returns the role of a session, or nil. A session of a role in the file outlives the role's import.
 // One of a stored role does not pass to another of the same name.
 func (w view) sessionRole(s *session) *Role {
-	role := w.role(s.Role)
+	role := w.role(s.Member, s.Role)
 	if role == nil || s.RoleID != role.id && (s.RoleID != "" || role.principal.ID != "") {
 		return nil
 	}

@@ -64,8 +64,10 @@ func (s *Service) restore(ctx context.Context, encoded []byte) (regionrestore.St
 	if json.Unmarshal(encoded, &lost) != nil || slices.Contains(lost.Entities, nil) {
 		return regionrestore.Failed, "their backup is damaged", nil
 	}
-	for _, e := range lost.Entities {
-		if err := e.Check(s.store.account); err != nil && !e.Deleted() {
+	theirs := identity.NewDirectory(s.store.account).With(lost.Entities...)
+	for _, wrapped := range lost.Entities {
+		member, e := wrapped.Unwrap()
+		if err := e.Check(theirs.AccountOf(member)); err != nil && !e.Deleted() {
 			return regionrestore.Failed, fmt.Sprintf("%s %s: %v", e.Kind(), e.Get(identity.Name), err), nil
 		}
 	}
@@ -78,6 +80,9 @@ func (s *Service) restore(ctx context.Context, encoded []byte) (regionrestore.St
 	}
 	empty := len(countByKind(d)) == 0
 	note := fmt.Sprintf("%d users, %d roles", countOf(lost.Entities, identity.User), countOf(lost.Entities, identity.Role))
+	if n := len(theirs.Members()); n > 0 {
+		note += fmt.Sprintf(", %d member accounts", n)
+	}
 	if s.record().Name != lost.Store.Name {
 		remedy := "roundtable iam enable --yes --rename --store " + lost.Store.Name
 		if ok, err := s.beginForeignRestore(ctx, lost.Store.Name, empty); err != nil {
@@ -92,7 +97,7 @@ func (s *Service) restore(ctx context.Context, encoded []byte) (regionrestore.St
 			return regionrestore.Failed, "", err
 		}
 	}
-	if err := s.exchanger.merge(ctx, identity.NewDirectory(d.Account()).With(lost.Entities...)); err != nil {
+	if err := s.exchanger.merge(ctx, theirs); err != nil {
 		return regionrestore.Failed, "", err
 	}
 	if _, enabled := s.current(); enabled && lost.Store.Disabled {

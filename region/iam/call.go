@@ -23,10 +23,11 @@ type call struct {
 	ctx     context.Context
 	request *awsjson.Request
 	form    url.Values
-	// file has the users and roles of the credentials file. They hide stored ones, and cannot be changed.
-	stored, file *identity.Directory
-	now          time.Time
-	changes      []*identity.Entity
+	// all is the whole store, and stored the part of the caller's account. file has that account's users and roles in
+	// the credentials file. They hide stored ones, and cannot be changed.
+	all, stored, file *identity.Directory
+	now               time.Time
+	changes           []*identity.Entity
 	// binder is nil until it is needed.
 	binder *identity.Binder
 }
@@ -106,7 +107,7 @@ func (c *call) read(k identity.Kind) (target, error) {
 	if name == "" {
 		return target{}, awsquery.Invalid("Must specify userName when calling with non-User credentials")
 	}
-	t, resource, missing := c.lookUp(k, name), arn.IAM(c.Guard.Account, k.String()+"/"+name), noSuchEntity("The %s with name %s cannot be found.", k, name)
+	t, resource, missing := c.lookUp(k, name), arn.IAM(c.stored.Account().ID, k.String()+"/"+name), noSuchEntity("The %s with name %s cannot be found.", k, name)
 	if k == identity.Policy {
 		t, resource, missing = target{c.stored.PolicyByARN(name), c.stored}, name, c.noSuchPolicy()
 	}
@@ -169,7 +170,7 @@ func (c *call) edit(t target, change func(*identity.Draft)) target {
 // create authorizes the creation of the entity that the request describes, and returns it with its name, path and tags.
 func (c *call) create(k identity.Kind) (target, error) {
 	name, path, tags := c.form.Get(nouns[k]+"Name"), cmp.Or(c.form.Get("Path"), "/"), tagsOf(c.form)
-	resource := arn.IAM(c.Guard.Account, k.String()+path+name)
+	resource := arn.IAM(c.stored.Account().ID, k.String()+path+name)
 	if err := c.authorize(resource, nil); err != nil {
 		return target{}, err
 	}

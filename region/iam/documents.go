@@ -27,7 +27,7 @@ func (c *call) document(parameter string, parse func(string) (*policy.Document, 
 	if err != nil {
 		return "", malformed("The policy is invalid: %v", err)
 	}
-	if err := c.stored.Account().Check(d); err != nil {
+	if err := c.all.AccountOf(c.request.Account).Check(d); err != nil {
 		return "", malformed("The policy is weaker than it reads: %v.", err)
 	}
 	version, reason := d.VersionToSave()
@@ -42,7 +42,7 @@ func (c *call) requireVersion(version command.ClusterVersion, feature string) er
 	if err := c.Verifier.RequireVersion(version, feature); err != nil {
 		return err
 	}
-	if err := c.Store.RequireSharedVersion(c.stored, version, feature); err != nil {
+	if err := c.Store.RequireSharedVersion(c.all, version, feature); err != nil {
 		return awsjson.NewException("ValidationError", "%s", err)
 	}
 	return nil

@@ -40,6 +40,9 @@ type message struct {
 	// If the receiver would get another, it stores only the revoked keys among them, and responds with Outdated.
 	Outcome  *uint64 `json:"outcome,omitempty"`
 	Outdated bool    `json:"outdated,omitempty"`
+	// TablesOf, in a request, is a member account. The response counts its Tables in that region.
+	TablesOf string `json:"tablesOf,omitempty"`
+	Tables   int    `json:"tables,omitempty"`
 }
 
 // errNotShared says that another region has another identity store, or none.
@@ -66,6 +69,7 @@ type exchanger struct {
 	name func() (string, error)
 	// checksMerges reports whether the region may use identity.Directory.Merge.
 	checksMerges func() bool
+	countTables  func(ctx context.Context, member string) (int, error)
 }
 
 // merged returns own with the changes of another region.
@@ -91,7 +95,7 @@ func (x exchanger) accept(ctx context.Context, request message) (outdated bool, 
 			outdated = next != own && next.Outcome(request.Entities) != *request.Outcome
 		}
 		return slices.DeleteFunc(slices.Clone(request.Entities), func(e *identity.Entity) bool {
-			return outdated && (e.Kind() != identity.Key || e.Active())
+			return outdated && !e.IsRevokedKey()
 		}), nil
 	})
 	return outdated, err
@@ -125,6 +129,11 @@ func (x exchanger) serve(ctx context.Context, from string, body []byte) ([]byte,
 	response := message{Proof: proof(name, x.region, from, "response"), Digest: d.Digest(), Outdated: outdated}
 	if request.Digests != nil {
 		response.addDifferences(d, request)
+	}
+	if request.TablesOf != "" {
+		if response.Tables, err = x.countTables(ctx, request.TablesOf); err != nil {
+			return nil, err
+		}
 	}
 	return json.Marshal(response)
 }

@@ -111,7 +111,9 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, request *awsjson
 	}
 	request.Operation = form.Get("Action")
 	authenticate := func() (err error) {
-		request.Caller, err = h.Verifier.VerifyFor(auth.IAMService, r, body)
+		if request.Caller, err = h.Verifier.VerifyFor(auth.IAMService, r, body); request.Caller != nil {
+			request.Account = request.Caller.Member
+		}
 		return err
 	}
 	if err := authenticate(); err != nil {
@@ -129,14 +131,16 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, request *awsjson
 		if refusal = authenticate(); refusal != nil {
 			return nil, refusal
 		}
-		c := &call{Handler: h, ctx: ctx, request: request, form: form, stored: stored, file: h.Verifier.File().Directory(), now: h.Now()}
+		c := &call{Handler: h, ctx: ctx, request: request, form: form, all: stored, stored: stored.In(request.Account), now: h.Now()}
+		c.file = h.Verifier.File().Directory().In(request.Account)
 		if result, refusal = a.run(c); refusal != nil {
 			return nil, refusal
 		}
-		if err := stored.CheckLimits(c.changes); err != nil {
+		changes := identity.Wrap(request.Account, c.changes...)
+		if err := stored.CheckLimits(changes); err != nil {
 			refusal = limitExceeded("The change is refused, because %v.", err)
 		}
-		return c.changes, refusal
+		return changes, refusal
 	}
 	if err = h.execute(ctx, request.Operation, attempt); err != nil && !errors.Is(err, refusal) {
 		return nil, serviceFailure(err)

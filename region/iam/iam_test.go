@@ -35,7 +35,7 @@ type memoryStore struct{ *identity.Directory }
 
 func (s *memoryStore) Enabled(context.Context) bool { return true }
 
-func (s *memoryStore) BindNew(*identity.Directory, *policy.Document) (policy.Bindings, error) {
+func (s *memoryStore) BindNew(*identity.Directory, string, *policy.Document) (policy.Bindings, error) {
 	return nil, nil
 }
 
@@ -43,7 +43,7 @@ func (s *memoryStore) RequireSharedVersion(*identity.Directory, command.ClusterV
 	return nil
 }
 
-func (s *memoryStore) CheckChange(context.Context, *identity.Directory, string, string) error {
+func (s *memoryStore) CheckChange(context.Context, *identity.Directory, string, string, string) error {
 	return nil
 }
 

@@ -11,14 +11,14 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 )
 
-// Principals binds the users and roles in policies to their IDs.
+// Principals binds the users and roles in policies to their IDs. member is the policy's account, or empty.
 type Principals interface {
 	// BindNew returns the bindings of a policy that is being saved, or none if the region does not store any.
 	// It fails if the policy names nobody.
-	BindNew(stored *identity.Directory, d *policy.Document) (policy.Bindings, error)
+	BindNew(stored *identity.Directory, member string, d *policy.Document) (policy.Bindings, error)
 	// CheckChange refuses to create, rename or delete a user or role if an unbound policy would then mean somebody
 	// else. from and to are the resource parts of its ARNs, and empty where it does not exist.
-	CheckChange(ctx context.Context, stored *identity.Directory, from, to string) error
+	CheckChange(ctx context.Context, stored *identity.Directory, member, from, to string) error
 }
 
 // trustPolicy returns a parameter's trust policy in the form in which it is stored.
@@ -31,7 +31,7 @@ func (c *call) trustPolicy(parameter string) (policy.Bound, error) {
 	if err := cmp.Or(err, checkSize("ACLSizePerRole", maxTrustSize, text)); err != nil {
 		return policy.Bound{}, err
 	}
-	bindings, err := c.Store.BindNew(c.stored, d)
+	bindings, err := c.Store.BindNew(c.all, c.request.Account, d)
 	if err != nil {
 		return policy.Bound{}, malformed("Invalid principal in policy: %v.", err)
 	}
@@ -57,7 +57,7 @@ func (t target) resource() string { return t.Kind().String() + t.Get(identity.Pa
 
 // checkChange is Principals.CheckChange with IAM's errors.
 func (c *call) checkChange(from, to string) error {
-	switch err := c.Store.CheckChange(c.ctx, c.stored, from, to); {
+	switch err := c.Store.CheckChange(c.ctx, c.all, c.request.Account, from, to); {
 	case err == nil:
 		return nil
 	case storage.KindOf(err) != storage.Validation:

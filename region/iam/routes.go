@@ -95,9 +95,12 @@ func (s *Service) exchangeWithAll(ctx context.Context) []regionState {
 func countByKind(d *identity.Directory) map[string]int {
 	counts := map[string]int{}
 	for e := range d.All() {
-		if !e.Deleted() && e.Kind() != identity.Settings {
+		if !e.Deleted() && e.Kind() != identity.Settings && e.Kind() != identity.Member {
 			counts[e.Kind().String()]++
 		}
+	}
+	if n := len(d.Members()); n > 0 {
+		counts["member account"] = n
 	}
 	return counts
 }
@@ -138,10 +141,11 @@ func (s *Service) resolve(ctx context.Context, r *http.Request) (any, error) {
 	var resolved []string
 	err := s.store.update(ctx, func(d *identity.Directory) (changes []*identity.Entity, _ error) {
 		resolved = []string{}
-		for e := range d.All() {
-			name := e.Kind().String() + "/" + d.Name(e)
+		for wrapped := range d.All() {
+			member, e := wrapped.Unwrap()
+			name := d.In(member).QualifiedName(e)
 			if e.Conflicted() && (all || slices.Contains(names, name)) {
-				changes, resolved = append(changes, e.Edit(s.env.Node().Now(), (*identity.Draft).Resolve)), append(resolved, name)
+				changes, resolved = append(changes, wrapped.Edit(s.env.Node().Now(), (*identity.Draft).Resolve)), append(resolved, name)
 			}
 		}
 		for _, name := range names {

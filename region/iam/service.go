@@ -64,7 +64,7 @@ func Feature(o Options) service.Feature {
 		s := &Service{Options: o, env: env}
 		s.changed.Store(new(make(chan struct{})))
 		s.store = newStore(env.System, o.Verifier.Account(), s.revisesMerges, func() { close(*s.changed.Swap(new(make(chan struct{})))) })
-		s.exchanger = exchanger{region: env.Region, store: s.store, name: s.storeName, checksMerges: s.revisesMerges}
+		s.exchanger = exchanger{region: env.Region, store: s.store, name: s.storeName, checksMerges: s.revisesMerges, countTables: s.countOwnTables}
 		o.Verifier.UseStored(s.current)
 		o.Verifier.WatchStored(s.unread)
 		env.Replicator.RegisterIAM(env.Node().Server(), s.exchanger.serve)
@@ -239,10 +239,8 @@ func (s *Service) share(ctx context.Context, region string) {
 	})
 }
 
-// exchange returns errNotShared only for a region that is not expected to share the store.
-func (s *Service) exchange(ctx context.Context, region string) error {
-	name := s.record().Name // a success says nothing about a name that the store gets meanwhile
-	err := s.exchanger.exchange(ctx, remote{region, func(ctx context.Context, body []byte) ([]byte, error) {
+func (s *Service) remote(region string) remote {
+	return remote{region, func(ctx context.Context, body []byte) ([]byte, error) {
 		l := s.env.Replicator.Link(region)
 		if l == nil {
 			return nil, errNotShared
@@ -250,7 +248,13 @@ func (s *Service) exchange(ctx context.Context, region string) error {
 		ctx, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
 		return l.ExchangeIAM(ctx, body)
-	}})
+	}}
+}
+
+// exchange returns errNotShared only for a region that is not expected to share the store.
+func (s *Service) exchange(ctx context.Context, region string) error {
+	name := s.record().Name // a success says nothing about a name that the store gets meanwhile
+	err := s.exchanger.exchange(ctx, s.remote(region))
 	switch record := s.record(); {
 	case errors.Is(err, errNotShared) && slices.Contains(record.SharedWith, region):
 		return errNoLongerShared

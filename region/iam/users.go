@@ -41,13 +41,13 @@ func listAll(k identity.Kind, name string, describe func(*call, target) []elemen
 
 // authorizeListing authorizes an action on all resources of a type under the request's PathPrefix, as IAM does.
 func (c *call) authorizeListing(resourceType string) error {
-	return c.authorize(arn.IAM(c.Guard.Account, resourceType+cmp.Or(c.form.Get("PathPrefix"), "/")), nil)
+	return c.authorize(arn.IAM(c.stored.Account().ID, resourceType+cmp.Or(c.form.Get("PathPrefix"), "/")), nil)
 }
 
 // updateUser needs the permission for the user's old ARN and for its new one.
 func updateUser(c *call, user target) ([]element, error) {
 	name, path := cmp.Or(c.form.Get("NewUserName"), user.name()), cmp.Or(c.form.Get("NewPath"), user.Get(identity.Path))
-	renamed := arn.IAM(c.Guard.Account, "user"+path+name)
+	renamed := arn.IAM(c.stored.Account().ID, "user"+path+name)
 	if err := cmp.Or(c.authorize(renamed, user.Tags()), c.checkName(identity.User, name, user.Entity), c.checkRelease(user)); err != nil {
 		return nil, err
 	}

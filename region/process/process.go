@@ -222,7 +222,8 @@ func (p *Process) newEnv() service.Env {
 	c := &p.config
 	p.control = tables.New(tables.Options{
 		Region: p.node.Region(), Account: c.Account, AccountAliases: c.AccountAliases, Home: p.home(), Principals: &p.principals,
-		Tables: allTables{p.node, p.unions}, Replicas: p.replicator.Tables(), Unions: p.unions,
+		SharesAccounts: func(region string) bool { return p.principals.SharesAccounts(region) },
+		Tables:         allTables{p.node, p.unions}, Replicas: p.replicator.Tables(), Unions: p.unions,
 		TableSize: p.store.TableSize, IndexSize: p.store.IndexSize, VectorIndexSizes: p.store.VectorIndexSizes, ApplySettings: p.node.Maintenance.ApplySettings,
 		Changed: p.node.Catalog().Changed, Refresh: p.node.Catalog().Refresh, AwaitTTL: p.awaitTTL, RequireUpgrade: p.requireUpgrade,
 		Nodes:  func(r *http.Request) []string { return p.traffic().Endpoints(r) },
@@ -230,7 +231,7 @@ func (p *Process) newEnv() service.Env {
 	})
 	env := service.Env{
 		Region: p.node.Region(), Remotes: slices.Sorted(maps.Keys(c.Remotes)), LinkedRegions: p.replicator.LinkedRegions,
-		Account: c.Account, AccountAliases: c.AccountAliases, Clusters: p.Clusters, System: systable.New(p.node), Keys: c.Node.Keys,
+		Account: c.Account, AccountAliases: c.AccountAliases, Accounts: p.verifier, Clusters: p.Clusters, System: systable.New(p.node), Keys: c.Node.Keys,
 		Meters: p.telemetry.Meters(), Tracer: c.Node.Tracer, Logger: c.Logger.With("region", p.node.Region(), "node", p.node.ID()),
 		Store: p.store.Store, Replicator: p.replicator, NodeMemory: c.Node.MemoryBudget,
 	}
@@ -244,9 +245,9 @@ func (p *Process) newEnv() service.Env {
 // home is the region and account that ARNs must name.
 func (p *Process) home() validate.Home {
 	if p.anybody() {
-		return validate.Home{}
+		return validate.Home{Accounts: p.verifier}
 	}
-	return validate.Home{Region: p.node.Region(), Account: p.config.Account, Aliases: strings.Join(p.config.AccountAliases, " ")}
+	return validate.Home{Region: p.node.Region(), Account: p.config.Account, Aliases: strings.Join(p.config.AccountAliases, " "), Accounts: p.verifier}
 }
 
 func (p *Process) openTelemetry() (err error) {

@@ -267,6 +267,7 @@ func newHandlers(o ServerOptions, endpoint *globalendpoint.Endpoint) (public, in
 	}
 	targets, needs, audited, tableChecks := all.Targets(), all.Needs(), all.Audited(), all.TableChecks()
 	guard := &access.Guard{Region: o.Region, Account: account, AccountAliases: o.AccountAliases, Needs: needs, Tables: o.Tables, PastTables: o.PastTables, Now: o.Now}
+	guard.Accounts, guard.AnyAccount, guard.OfMembers = o.Home.Accounts, o.Home.Account == "", all.OfMembers()
 	guard.TableChecks, guard.Unparsed = tableChecks, items.UnparsedObserver()
 	targets, err = guard.Operations(targets)
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/node/hosted"
 	"github.com/roundtabledb/roundtable/cluster/systable"
 	"github.com/roundtabledb/roundtable/cluster/transport/trace"
+	"github.com/roundtabledb/roundtable/region/auth"
 	"github.com/roundtabledb/roundtable/region/auth/opsguard"
 	"github.com/roundtabledb/roundtable/region/protocol/arn"
 	"github.com/roundtabledb/roundtable/region/service/objstore"
@@ -28,9 +29,11 @@ import (
 type Env struct {
 	// Region is the region's name.
 	Region string
-	// Account is the account ID in ARNs, and AccountAliases are its other IDs. Empty means 000000000000.
+	// Account is the ID of the management account, and AccountAliases are its other IDs. Empty means 000000000000.
 	Account        string
 	AccountAliases []string
+	// Accounts knows the member accounts.
+	Accounts *auth.Verifier
 	// Remotes are the names of the other regions in the configuration.
 	Remotes []string
 	// LinkedRegions returns the regions that are linked now, in order.

@@ -181,4 +181,6 @@ const (
 	VersionJournalAttributes = V13
 	// VersionClientEpochs lets another region serve a region's clients at the global endpoint. It adds ClientEpoch and its fences.
 	VersionClientEpochs = V13
+	// VersionAccounts adds member accounts, and the qualified names of their tables.
+	VersionAccounts = V13
 )

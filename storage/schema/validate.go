@@ -90,7 +90,7 @@ func checkKeyValue(k KeyAttribute, v item.Value) error {
 	return nil
 }
 
-var tableName = regexp.MustCompile(`^[a-zA-Z0-9_.-]{3,255}$`)
+var tableName = regexp.MustCompile(`^([0-9]{12}:)?[a-zA-Z0-9_.-]{3,255}$`)
 
 // Validate says what is wrong with t as the description of a new table, in
 // DynamoDB's words.

@@ -22,13 +22,15 @@ import (
 	"github.com/roundtabledb/roundtable/region/protocol/arn"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 	"github.com/roundtabledb/roundtable/region/protocol/policy"
+	"github.com/roundtabledb/roundtable/region/protocol/validate"
 )
 
 // Need is one permission that a request requires.
 type Need struct {
 	// Action is the IAM action without its prefix, such as PutItem.
 	Action string
-	// Resource is the resource part of the ARN, such as table/orders.
+	// Resource is the resource part of the ARN, such as table/orders. It belongs to the request's account, unless the
+	// table's name is qualified.
 	Resource string
 	// Service is the prefix of the action, and the service in the resource's ARN. Empty means
 	// dynamodb. For any other, only identity-based policies count.
@@ -72,6 +74,9 @@ type Need struct {
 	// ResourceTags supplies aws:ResourceTag. nil means the current tags of a table, an index or a
 	// stream, and none for any other resource.
 	ResourceTags TagSource
+
+	// member is the resource's account, once the need is resolved.
+	member string
 }
 
 func (n *Need) service() string { return cmp.Or(n.Service, awsjson.DynamoDB.Name) }
@@ -106,7 +111,12 @@ type Guard struct {
 	Region, Account string
 	// AccountAliases are other IDs that resource policies may use for Account.
 	AccountAliases []string
-	Needs          Needs
+	// Accounts may be nil. AnyAccount takes the ID of one that does not exist for the request's own.
+	Accounts   validate.Accounts
+	AnyAccount bool
+	// Needs are those of the management account, and OfMembers has the operations that others can call.
+	Needs     Needs
+	OfMembers map[string]MemberOperation
 	// TableChecks has the targets of the operations that are declared WithTableCheck.
 	TableChecks map[string]bool
 	// Tables have policies and tags. nil means that none has a policy, and that tags are unknown.
@@ -126,13 +136,22 @@ type Guard struct {
 func (g *Guard) Operations(targets awsjson.Targets) (awsjson.Targets, error) {
 	guarded := awsjson.Targets{}
 	for target, operation := range targets {
-		of := g.Needs[target]
-		if of == nil {
+		own := g.Needs[target]
+		if own == nil {
 			return nil, fmt.Errorf("access: no permissions are defined for %s", target)
 		}
-		checksTables := g.TableChecks[target]
+		checksTables, across := g.TableChecks[target], g.OfMembers[target].across
 		guarded[target] = func(ctx context.Context, r *awsjson.Request, dst []byte) ([]byte, error) {
+			if across {
+				g.selectAccount(r)
+			}
+			of := own
+			if r.Account != "" {
+				of = g.permissionsOf(r)
+			}
 			switch {
+			case of == nil:
+				return dst, onlyForManagement(r)
 			case r.Caller == nil:
 				return operation(ctx, r, dst)
 			case r.Caller.Unlimited && checksTables:
@@ -196,15 +215,22 @@ func (g *Guard) decideAll(r *awsjson.Request, needs []Need) (pending pendingDeni
 	return pending, nil
 }
 
-// decide denies a need if the caller's or the resource's policies deny it, or if neither allows it.
+// decide denies a need if the caller's or the resource's policies deny it, or if neither allows it. Across accounts,
+// both have to allow it.
 func (g *Guard) decide(r *awsjson.Request, n *Need) error {
-	if r.Caller.Unlimited && !n.bindsUnlimited() {
+	n = g.resolve(r, n)
+	foreign := n.member != r.Caller.Member
+	switch {
+	case r.Caller.Unlimited && !foreign && !n.bindsUnlimited():
 		return nil
-	}
-	if n.Objects != nil {
+	case n.Objects != nil:
 		return g.decideObjects(r, n)
+	case foreign && g.Accounts != nil && !g.exists(n.member):
+		return validate.AccessDenied()
 	}
-	return g.evaluate(r, n, n.service()+":"+n.Action, g.arn(n)).permits((*evaluation).decide)
+	e := g.evaluate(r, n, n.service()+":"+n.Action, g.arn(n))
+	e.Foreign = foreign
+	return e.permits((*evaluation).decide)
 }
 
 func (e *evaluation) decide() error {
@@ -219,11 +245,14 @@ func (e *evaluation) decide() error {
 	}
 	var why string
 	switch {
+	case request.Foreign && !request.DenyOnly && resource != policy.Allowed:
+		// Any other answer would tell something of the other account's table.
+		return refuse(r, request, " because no resource-based policy allows the "+request.Action+" action")
 	case caller == policy.Denied:
 		why = policy.ExplainDenial(request)
 	case resource == policy.Denied:
 		why = " with an explicit deny in a resource-based policy"
-	case request.DenyOnly || r.Caller.Unlimited || caller == policy.Allowed || resource == policy.Allowed:
+	case request.DenyOnly || r.Caller.Unlimited || caller == policy.Allowed || resource == policy.Allowed && !request.Foreign:
 		return nil
 	default:
 		why = " because no identity-based policy allows the " + request.Action + " action"
@@ -248,7 +277,7 @@ func (g *Guard) Resource(r *awsjson.Request) string {
 	if len(needs) == 0 {
 		return ""
 	}
-	return g.arn(&needs[0])
+	return g.arn(g.resolve(r, &needs[0]))
 }
 
 // RelatedResource is the ARN of a request's need that is marked as Related, or empty.
@@ -258,7 +287,7 @@ func (g *Guard) RelatedResource(r *awsjson.Request) string {
 		case n.Related && n.Objects != nil:
 			return arn.S3Prefix + n.Objects.Bucket + "/" + n.Objects.Prefix + "*"
 		case n.Related:
-			return g.arn(&n)
+			return g.arn(g.resolve(r, &n))
 		}
 	}
 	return ""
@@ -266,7 +295,7 @@ func (g *Guard) RelatedResource(r *awsjson.Request) string {
 
 // needsOf returns nil if the request cannot be read.
 func (g *Guard) needsOf(r *awsjson.Request) []Need {
-	of := g.Needs[r.Target]
+	of := g.permissionsOf(r)
 	if of == nil {
 		return nil
 	}
@@ -277,7 +306,7 @@ func (g *Guard) needsOf(r *awsjson.Request) []Need {
 	return needs
 }
 
-// arn returns the ARN of a need's resource. The ARN of a global table has no region.
+// arn returns the ARN of a resolved need's resource. The ARN of a global table has no region.
 func (g *Guard) arn(n *Need) string {
 	if n.ARN != "" {
 		return n.ARN
@@ -286,7 +315,10 @@ func (g *Guard) arn(n *Need) string {
 	if strings.HasPrefix(resource, "global-table/") {
 		region = ""
 	}
-	return arn.Format(n.service(), region, g.Account, resource)
+	if n.member != "" {
+		resource = strings.Replace(resource, "table/"+n.member+":", "table/", 1)
+	}
+	return arn.Format(n.service(), region, cmp.Or(n.member, g.Account), resource)
 }
 
 // values returns the values of a condition key, except for the keys of resource and request tags.
@@ -301,7 +333,7 @@ func (g *Guard) values(r *awsjson.Request, n *Need, key string) ([]string, error
 	case "aws:principalarn":
 		return known(cmp.Or(r.Caller.Role, r.Caller.ARN), true)
 	case "aws:principalaccount":
-		return known(g.Account, true)
+		return known(cmp.Or(r.Caller.Member, g.Account), true)
 	case "aws:requestedregion":
 		return known(cmp.Or(n.Region, g.Region), true)
 	case "aws:sourceip":

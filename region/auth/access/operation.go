@@ -25,6 +25,9 @@ type Operation struct {
 	dataEvent   bool
 	fallback    bool
 	tableCheck  bool
+	// inMember is nil unless member accounts can call the operation.
+	inMember func(member string) Permissions
+	across   bool
 }
 
 // Declare returns the operation with an X-Amz-Target.

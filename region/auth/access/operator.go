@@ -9,12 +9,15 @@ import (
 // Operate authorizes an action of the operations port. Only identity-based policies count, so a
 // table's resource policy can neither appoint an operator nor lock one out.
 func (g *Guard) Operate(r *awsjson.Request, action, resource string) error {
+	if r.Caller.Member != "" {
+		return refuse(r, &policy.Request{Action: action, Resource: resource}, " because only the management account has operators")
+	}
 	if r.Caller.Unlimited {
 		return nil
 	}
 	var tagged Need
 	if table, ok := arn.Parse(resource); ok && table.Service == awsjson.DynamoDB.Name {
-		tagged = Need{Resource: table.Resource, Region: table.Region}
+		tagged = *g.resolve(r, &Need{Resource: Resource(resource), Region: table.Region})
 	}
 	e := g.evaluate(r, &Need{}, action, resource)
 	e.tagged = &tagged

@@ -60,7 +60,7 @@ func (g *Guard) decideByResource(n *Need, request *policy.Request) (policy.Decis
 		return policy.Unmentioned, nil
 	}
 	if n.Policy != "" {
-		former, err := g.parsed.read(g.account(), request.Resource, n.Policy)
+		former, err := g.parsed.read(g.account(n.member), request.Resource, n.Policy)
 		if err != nil {
 			return policy.Denied, err
 		}
@@ -91,7 +91,7 @@ func outlivesTable(resource string) bool {
 // has none.
 func (g *Guard) policiesOf(n *Need) ([]*policy.Document, error) {
 	if n.Proposed != nil {
-		return []*policy.Document{g.account().Resolve(n.Proposed)}, nil
+		return []*policy.Document{g.account(n.member).Resolve(n.Proposed)}, nil
 	}
 	name, ok := strings.CutPrefix(n.Resource, "table/")
 	if !ok || !g.seesTablesOf(n.Region) {
@@ -119,7 +119,7 @@ func (g *Guard) policiesOf(n *Need) ([]*policy.Document, error) {
 	var documents []*policy.Document
 	for _, t := range tables {
 		if p, ok := t.Policies[label]; ok {
-			d, err := g.parsed.read(g.account(), fmt.Sprintf("%s/%s/%d", t.ID, label, p.Millis), p.Text)
+			d, err := g.parsed.read(g.account(n.member), fmt.Sprintf("%s/%s/%d", t.ID, label, p.Millis), p.Text)
 			if err != nil {
 				return nil, err
 			}
@@ -127,10 +127,6 @@ func (g *Guard) policiesOf(n *Need) ([]*policy.Document, error) {
 		}
 	}
 	return documents, nil
-}
-
-func (g *Guard) account() policy.Account {
-	return policy.Account{ID: g.Account, Aliases: g.AccountAliases}
 }
 
 // read parses a policy, unless it is cached under name.

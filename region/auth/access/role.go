@@ -3,12 +3,13 @@ package access
 import (
 	"strings"
 
+	"github.com/roundtabledb/roundtable/region/protocol/arn"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 	"github.com/roundtabledb/roundtable/region/protocol/policy"
 )
 
 // Assume returns an error unless the caller of r may assume a role. The role's trust policy must name the caller.
-// If it names only the account, the caller's own policies must allow the action too. values holds the request's
+// If it names only the account, or the role is in another one, the caller's own policies must allow the action too. values holds the request's
 // values of condition keys, which are in lower case. Only a tag of the role can have an empty value.
 func (g *Guard) Assume(r *awsjson.Request, role string, trust *policy.Document, values map[string]string) error {
 	if r.Caller == nil {
@@ -27,12 +28,13 @@ func (g *Guard) Assume(r *awsjson.Request, role string, trust *policy.Document, 
 	if err != nil {
 		return err
 	}
-	request.Delegated = own == policy.Allowed
+	owner, _ := arn.Parse(role)
+	request.Delegated, request.Foreign = own == policy.Allowed, r.Caller.Account() != "" && r.Caller.Account() != owner.Account
 	trusted, err := policy.Decide([]*policy.Document{trust}, &request)
 	if err != nil {
 		return err
 	}
-	if own == policy.Denied || trusted != policy.Allowed {
+	if own == policy.Denied || trusted != policy.Allowed || request.Foreign && !request.Delegated && !r.Caller.Unlimited {
 		return refuse(r, &request, "")
 	}
 	return nil

@@ -8,7 +8,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 )
 
-// TableCheck authorizes an unlimited caller's request only if one of its tables has a policy, which saves parsing the
+// TableCheck authorizes an unlimited caller's request only if one of its tables has a policy or another account. That saves parsing the
 // request twice. It looks at the records that the operation itself uses. A look at the cached catalog beforehand would
 // miss a table that the node learns of while the operation runs.
 type TableCheck struct {
@@ -47,7 +47,7 @@ func (c *TableCheck) Use(t *catalog.Table) error {
 	if c == nil {
 		return nil
 	}
-	if _, ok := t.Policies[""]; !ok {
+	if _, ok := t.Policies[""]; !ok && t.Member() == c.call.request.Caller.Member {
 		return nil
 	}
 	c.once.Do(func() {

@@ -115,7 +115,7 @@ func (g *Guard) tagsOf(n *Need) (own, all map[string]string, err error) {
 	name, part, _ := strings.Cut(path, "/")
 	kind, label, _ := strings.Cut(part, "/")
 	isStream := kind == "stream" && label != "" && label != "*"
-	if !ok || n.service() != awsjson.DynamoDB.Name || name == "*" || part != "" && kind != "index" && !isStream {
+	if !ok || n.service() != awsjson.DynamoDB.Name || strings.HasSuffix(name, "*") || part != "" && kind != "index" && !isStream {
 		return nil, nil, nil
 	}
 	if !g.seesTablesOf(n.Region) {

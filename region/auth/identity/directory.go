@@ -32,6 +32,9 @@ type Directory struct {
 	// byAccessKey has nil for an access key ID that several keys have.
 	byAccessKey map[string]*Entity
 	byOwner     map[string][]*Entity
+	members     members
+	// record is set in the directory of a member account, once that has arrived.
+	record *Account
 
 	// credentials caches a *Credential for each stored key that has been used.
 	credentials sync.Map
@@ -48,7 +51,7 @@ func NewDirectory(account policy.Account) *Directory {
 	return &Directory{account: account}
 }
 
-// Account returns the account of all entities.
+// Account returns the account of the users, roles and policies.
 func (d *Directory) Account() policy.Account { return d.account }
 
 // Changes merges entities with their states in d, and returns those that then differ from d, in order of ID.
@@ -108,8 +111,11 @@ func (d *Directory) With(entities ...*Entity) *Directory {
 func (d *Directory) index(previous *Directory) {
 	d.byName, d.displaced = make(map[nameKey]*Entity, len(previous.byName)), map[string]bool{}
 	d.byAccessKey, d.byOwner = make(map[string]*Entity, len(previous.byAccessKey)), make(map[string][]*Entity, len(previous.byOwner))
+	var wrapped []*Entity
 	for _, e := range d.entities {
-		if kind := e.Kind(); e.Deleted() {
+		if kind := e.Kind(); e.inner != nil {
+			wrapped = append(wrapped, e)
+		} else if e.Deleted() {
 			continue
 		} else if kind == Key {
 			d.indexKey(e)
@@ -121,6 +127,10 @@ func (d *Directory) index(previous *Directory) {
 		e := d.entities[id]
 		d.byName[nameKey{e.Kind(), strings.ToLower(d.Name(e))}] = e
 	}
+	if e := d.entities[recordID]; e != nil && d.account.Member {
+		d.record = readAccount(d.account.ID, e)
+	}
+	d.indexMembers(wrapped, previous)
 }
 
 func (d *Directory) indexKey(key *Entity) {

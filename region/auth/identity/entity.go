@@ -33,6 +33,8 @@ const (
 	Key    Kind = "AKEY"
 	// Settings is not part of the IAM API.
 	Settings Kind = "ASET"
+	// Member is that of all entities of member accounts, as the store has them.
+	Member Kind = "ACCT"
 )
 
 // String returns the word for the kind in ARNs and messages.
@@ -98,6 +100,8 @@ type Entity struct {
 	state state
 	hash  uint64
 	size  int
+	// inner is set for the kind Member: see Unwrap.
+	inner *Entity
 
 	// An entity is used in one account only, so its policies are parsed and checked once.
 	parsed struct {
@@ -113,7 +117,7 @@ type Entity struct {
 }
 
 func newEntity(s state) *Entity {
-	e := &Entity{state: s}
+	e := &Entity{state: s, inner: innerOf(s)}
 	encoded := e.Encode()
 	e.hash, e.size = xxhash.Sum64(encoded), len(encoded)
 	return e
@@ -142,7 +146,7 @@ func (e *Entity) UnmarshalJSON(text []byte) error {
 		return errors.New("an identity record is damaged") // the decoder's error might quote a secret
 	}
 	read := newEntity(s)
-	e.state, e.hash, e.size = s, read.hash, read.size
+	e.state, e.hash, e.size, e.inner = s, read.hash, read.size, read.inner
 	return nil
 }
 
@@ -290,7 +294,7 @@ func (d *Draft) Untag(key string) { d.Remove(d.tagName(key)) }
 
 // tagName ignores case for users and roles, as IAM does.
 func (d *Draft) tagName(key string) string {
-	if d.entity.Kind() == Policy {
+	if kind := d.entity.Kind(); kind == Policy || kind == Settings {
 		return tag + key
 	}
 	return tag + strings.ToLower(key)

@@ -39,7 +39,7 @@ func RetiredKeyID(accessKeyID string) *Entity {
 // HasOrHad reports whether an access key ID is that of a stored key, even an unusable one, or is a RetiredKeyID.
 func (d *Directory) HasOrHad(accessKeyID string) bool {
 	_, has := d.byAccessKey[accessKeyID]
-	return has || d.entities[Fingerprint(accessKeyID, "")] != nil
+	return has || d.members.byKey[accessKeyID] != nil || d.entities[Fingerprint(accessKeyID, "")] != nil
 }
 
 func newKey(accessKeyID, secret string, user *Entity, now time.Time) *Entity {
@@ -59,6 +59,12 @@ func (e *Entity) Active() bool {
 		}
 	}
 	return !e.state.Deleted
+}
+
+// IsRevokedKey reports whether an entity of any account is a key that is not Active.
+func (e *Entity) IsRevokedKey() bool {
+	_, own := e.Unwrap()
+	return own.Kind() == Key && !own.Active()
 }
 
 // Deactivate deactivates a key, even if it is inactive: another region may be activating it.

@@ -9,8 +9,10 @@ import (
 
 // The limits on writes through the API. Changes from other regions, and any that only take access away, are exempt.
 const (
-	// MaxBytes bounds the stored form of a directory, which each node keeps in memory.
-	MaxBytes = 32 << 20
+	// MaxBytes bounds the stored form of the management account's entities, and that of all other accounts' together.
+	// Each node keeps them in memory. maxMemberBytes is the limit of one member account.
+	MaxBytes       = 32 << 20
+	maxMemberBytes = 1 << 20
 	// An entity's tags have a limit of their own, so that they cannot leave a Deny without room. Both limits together
 	// leave room in a record for the concurrent changes of other regions.
 	maxTagBytes   = 40 << 10
@@ -44,9 +46,26 @@ func (e *Entity) usage() (tags, others int) {
 	return tags, others
 }
 
-// CheckLimits returns an error if changes would grow an entity or the directory beyond its limit.
+// CheckLimits returns an error if changes would grow an entity, an account or the directory beyond its limit.
 func (d *Directory) CheckLimits(changes []*Entity) error {
-	growth := 0
+	for member, own := range byMember(changes) {
+		switch growth, err := d.In(member).growth(own); {
+		case err != nil:
+			return err
+		case growth <= 0:
+		case member == "" && d.size-d.members.size+growth > MaxBytes:
+			return fmt.Errorf("users, roles, policies and keys would take more than %d MiB", MaxBytes>>20)
+		case member != "" && d.In(member).size+growth > maxMemberBytes:
+			return fmt.Errorf("the account's users, roles, policies and keys would take more than %d MiB", maxMemberBytes>>20)
+		case member != "" && d.members.size+growth > MaxBytes:
+			return fmt.Errorf("the users, roles, policies and keys of all member accounts would take more than %d MiB", MaxBytes>>20)
+		}
+	}
+	return nil
+}
+
+// growth returns the bytes that changes add, or an error if an entity would outgrow its limit.
+func (d *Directory) growth(changes []*Entity) (growth int, _ error) {
 	for _, e := range changes {
 		var oldTags, oldOthers int
 		if old := d.entities[e.ID()]; old != nil && e.Kind() == Key {
@@ -57,13 +76,10 @@ func (d *Directory) CheckLimits(changes []*Entity) error {
 		tags, others := e.usage()
 		switch growth += tags + others - oldTags - oldOthers; {
 		case tags > max(oldTags, maxTagBytes):
-			return fmt.Errorf("the tags of %s %s, with the keys of those that were removed, would take more than %d KiB", e.Kind(), e.Get(Name), maxTagBytes>>10)
+			return 0, fmt.Errorf("the tags of %s %s, with the keys of those that were removed, would take more than %d KiB", e.Kind(), e.Get(Name), maxTagBytes>>10)
 		case others > max(oldOthers, maxOtherBytes):
-			return fmt.Errorf("the policies of %s %s, with the names of those that were removed, would take more than %d KiB", e.Kind(), e.Get(Name), maxOtherBytes>>10)
+			return 0, fmt.Errorf("the policies of %s %s, with the names of those that were removed, would take more than %d KiB", e.Kind(), e.Get(Name), maxOtherBytes>>10)
 		}
 	}
-	if growth > 0 && d.size+growth > MaxBytes {
-		return fmt.Errorf("users, roles, policies and keys would take more than %d MiB", MaxBytes>>20)
-	}
-	return nil
+	return growth, nil
 }

@@ -19,7 +19,7 @@ const conflicted = "conflict"
 // Its own decisions are ordinary writes, so a region that only applies With converges with it.
 func (d *Directory) Merge(other *Directory) *Directory {
 	merged := d.With(slices.Collect(other.All())...)
-	var repairs []*Entity
+	repairs := d.mergeMembers(other)
 	for id, e := range merged.entities {
 		switch {
 		case e.Deleted():
@@ -151,7 +151,7 @@ func (d *Directory) PreferRemovals(changes []*Entity) []*Entity {
 	for i, e := range changes {
 		old, draft := d.entities[e.ID()], Draft{entity: e}
 		for name, a := range e.state.Attributes {
-			if a.Removed && old != nil && old.Has(name) && hasAnyPrefix(name, Inline, Attached, tag, version) {
+			if a.Removed && old != nil && old.Has(name) && hasAnyPrefix(name, Inline, Attached, tag, version, grant) {
 				draft.put(name, attribute{Version: nextGeneration(a.Version), Removed: true})
 			}
 		}
@@ -190,6 +190,11 @@ func (d *Directory) Outcome(entities []*Entity) (sum uint64) {
 		included[testedID] = true
 		include(func(e *Entity, _ []string) bool { return e.Kind() == Role || e.Kind() == User && affected[Role] })
 	}
+	for member, own := range byMember(entities) {
+		if member != "" {
+			sum, included[testedID] = sum+d.In(member).Outcome(own), true
+		}
+	}
 	for id := range included {
 		sum += d.hashOf(id)
 	}
@@ -200,16 +205,18 @@ func (d *Directory) Outcome(entities []*Entity) (sum uint64) {
 // on the way allows more than both d and the result: first only revokes keys and adds policies that nobody has yet, and
 // last only adds users, roles and keys.
 func (d *Directory) Order(changes []*Entity) (first, together, last []*Entity) {
-	next := d.With(changes...)
-	for _, e := range changes {
-		isNew := d.entities[e.ID()] == nil && e.Kind() != Settings && !next.displaced[e.ID()] && next.Displaced(e) == nil
+	all := d.With(changes...)
+	for _, change := range changes {
+		member, e := change.Unwrap()
+		next := all.In(member)
+		isNew := d.entities[change.ID()] == nil && e.Kind() != Settings && !next.displaced[e.ID()] && next.Displaced(e) == nil
 		switch {
-		case e.Kind() == Key && !e.Active(), isNew && e.Kind() == Policy && !e.Deleted():
-			first = append(first, e)
+		case change.IsRevokedKey(), isNew && e.Kind() == Policy && !e.Deleted():
+			first = append(first, change)
 		case isNew:
-			last = append(last, e)
+			last = append(last, change)
 		default:
-			together = append(together, e)
+			together = append(together, change)
 		}
 	}
 	return first, together, last

@@ -19,10 +19,13 @@ type Credential struct {
 	Principal *policy.Principal
 }
 
-// Credential returns a usable key, or nil.
+// Credential returns a usable key of any open account, or nil.
 func (d *Directory) Credential(accessKeyID string) *Credential {
 	key := d.byAccessKey[accessKeyID]
 	if key == nil {
+		if member := d.members.byKey[accessKeyID]; member != nil {
+			return member.Credential(accessKeyID)
+		}
 		return nil
 	}
 	cached, ok := d.credentials.Load(key)
@@ -49,6 +52,9 @@ func (d *Directory) compileKey(key *Entity) *Credential {
 // Origin returns the stored key with a policy.Principal.Origin, or nil if it has been revoked since.
 func (d *Directory) Origin(origin string) *Credential {
 	id, _, _ := strings.Cut(origin, "/")
+	if member := d.members.byKey[id]; member != nil {
+		return member.Origin(origin)
+	}
 	if key := d.entities[id]; key != nil {
 		if c := d.Credential(key.Get(AccessKeyID)); c != nil && c.Principal.Origin == origin {
 			return c
@@ -75,7 +81,7 @@ func (d *Directory) Principal(e *Entity) (*policy.Principal, error) {
 	case !complete:
 		return nil, errors.New("one of its managed policies is not known in this region")
 	}
-	p := &policy.Principal{ARN: d.ARN(e), Tags: map[string]string{}, Stored: d.describeStored(e)}
+	p := &policy.Principal{ARN: d.ARN(e), Member: d.member(), Tags: map[string]string{}, Stored: d.describeStored(e)}
 	if !e.Has(imported) { // aws:userid must not change with an import
 		p.ID = e.ID()
 	}
@@ -157,9 +163,13 @@ func (e *Entity) checkSpelling(account policy.Account) error {
 }
 
 // Conflicts describes, in order, the stored entities that need an operator's attention.
-func (d *Directory) Conflicts(file *File) (all []string) {
+func (d *Directory) Conflicts(file *File) []string {
+	return append(d.conflicts(file.directory, d.AccountOf("")), d.memberConflicts()...)
+}
+
+func (d *Directory) conflicts(file *Directory, account policy.Account) (all []string) {
 	for _, e := range d.byName {
-		if conflict := d.conflict(e, file); conflict != "" {
+		if conflict := d.conflict(e, file, account); conflict != "" {
 			all = append(all, fmt.Sprintf("%s %s %s", e.Kind(), d.Name(e), conflict))
 		}
 	}
@@ -172,22 +182,22 @@ func (d *Directory) Conflicts(file *File) (all []string) {
 	return all
 }
 
-func (d *Directory) conflict(e *Entity, file *File) string {
+func (d *Directory) conflict(e *Entity, file *Directory, account policy.Account) string {
 	if d.displaced[e.ID()] {
 		return fmt.Sprintf("lost the name %s to one that another region created concurrently. Rename or delete it", e.Get(Name))
 	}
 	if e.Conflicted() {
 		return fmt.Sprintf("has no access, because two regions changed it or its policies concurrently, and the result may allow more than they meant to. "+
-			"Check its policies, tags and path, and run roundtable iam resolve %s/%s", e.Kind(), d.Name(e))
+			"Check its policies, tags and path, and run roundtable iam resolve %s", d.QualifiedName(e))
 	}
 	if _, complete := d.Policies(e); !complete {
 		return "has no access, because one of its managed policies is not known here. Upgrade this region, or wait for the others"
 	}
-	if err := cmp.Or(e.Check(d.account), e.checkSpelling(d.account)); err != nil {
+	if err := cmp.Or(e.Check(account), e.checkSpelling(account)); err != nil {
 		return "has a faulty policy: " + err.Error()
 	}
-	defined := file.directory.ByName(e.Kind(), e.Get(Name))
-	if defined != nil && file.directory.definition(defined, "") != d.definition(e, "") {
+	defined := file.ByName(e.Kind(), e.Get(Name))
+	if defined != nil && file.definition(defined, "") != d.definition(e, "") {
 		return "is hidden by the credentials file, which has other keys or policies for it. The stored ones apply once it leaves the file. " +
 			"If you have edited the file, import it again first"
 	}

@@ -116,7 +116,7 @@ type identity struct {
 // identify implements GetCallerIdentity.
 func (h *Handler) identify(r *awsjson.Request) any {
 	p := h.Verifier.Describe(service, r)
-	return identity{Arn: p.ARN, UserID: p.UserID(), Account: h.Account, RequestID: r.ID}
+	return identity{Arn: p.ARN, UserID: p.UserID(), Account: cmp.Or(p.Member, h.Account), RequestID: r.ID}
 }
 
 // assumed describes a new role session.
@@ -149,7 +149,9 @@ func (h *Handler) begin(r *awsjson.Request, form url.Values, now time.Time) (*as
 	caller, session := h.Verifier.Describe(service, r), form.Get("RoleSessionName")
 	r.Resource = arn.ResolveAlias(form.Get("RoleArn"), h.Account, h.Verifier.Account().Aliases)
 	name := r.Resource[strings.LastIndexByte(r.Resource, '/')+1:]
-	role := h.Verifier.Role(name)
+	parsed, _ := arn.Parse(r.Resource)
+	member, _ := h.Verifier.Owner(parsed.Account)
+	role := h.Verifier.Role(member, name)
 	if role == nil || role.ARN != r.Resource {
 		// Deny access as if the role existed. Only those who may assume a role should learn whether it does.
 		why := ""
@@ -174,7 +176,7 @@ func (h *Handler) begin(r *awsjson.Request, form url.Values, now time.Time) (*as
 		return nil, invalid("The requested DurationSeconds exceeds the 1 hour session limit for roles assumed by role chaining.")
 	}
 	until := now.Add(duration)
-	key, err := h.Verifier.Begin(caller, name, session, form.Get("Policy"), until)
+	key, err := h.Verifier.Begin(caller, member, name, session, form.Get("Policy"), until)
 	if err != nil {
 		return nil, err
 	}

@@ -100,6 +100,17 @@ func New(store Store, home validate.Home) *API {
 // Operations returns the operations with their permissions. Both parse a request with the same
 // code, so they cannot disagree on what it does.
 func (a *API) Operations() access.Operations {
+	return access.PerAccount(func(member string) access.Operations {
+		if member == "" {
+			return a.operations()
+		}
+		own := *a
+		own.home.Member = member
+		return own.operations()
+	})
+}
+
+func (a *API) operations() access.Operations {
 	declare := func(name string, permissions access.Permissions, h handler) access.Operation {
 		return access.DynamoDB(name, permissions, a.intercepted(name, a.metered(name, h))).AsDataEvent().WithTableCheck()
 	}

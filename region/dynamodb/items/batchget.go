@@ -34,7 +34,9 @@ const (
 
 // batchGetTable is the keys of one table.
 type batchGetTable struct {
-	name       string
+	name string
+	// qualified is the catalog's name, which is the same for the table's name and its ARN.
+	qualified  string
 	keys       []request.Attributes
 	consistent awsjson.Flag
 	request.Expressions
@@ -58,7 +60,7 @@ type batchGetRequest struct {
 	capacity awsjson.Text
 }
 
-func readBatchGetRequest(body []byte) (*batchGetRequest, error) {
+func readBatchGetRequest(body []byte, home validate.Home) (*batchGetRequest, error) {
 	in := new(batchGetRequest)
 	r := awsjson.NewReader(body)
 	for r.Struct("BatchGetItemInput") {
@@ -69,7 +71,7 @@ func readBatchGetRequest(body []byte) (*batchGetRequest, error) {
 				if r.SkipSurplus(len(in.tables)) {
 					continue
 				}
-				in.add(readBatchGetTable(r))
+				in.add(readBatchGetTable(r), home)
 			}
 			in.raw = r.Since(start)
 		case "ReturnConsumedCapacity":
@@ -84,10 +86,10 @@ func readBatchGetRequest(body []byte) (*batchGetRequest, error) {
 
 // add adds the keys of a table. What was said of the table before, under its name
 // or its ARN, is forgotten.
-func (in *batchGetRequest) add(t batchGetTable) {
-	name := validate.TableName(t.name)
+func (in *batchGetRequest) add(t batchGetTable, home validate.Home) {
+	t.qualified, _ = home.Reach(t.name) // the lookup refuses a wrong ARN
 	for i := range in.tables {
-		if validate.TableName(in.tables[i].name) == name {
+		if in.tables[i].qualified == t.qualified {
 			in.tables[i] = t
 			return
 		}
@@ -174,9 +176,8 @@ func (in *batchGetRequest) check() error {
 func (in *batchGetRequest) checkDuplicates() error {
 	seen := map[string]struct{}{}
 	for _, t := range in.tables {
-		name := validate.TableName(t.name)
 		for _, k := range t.keys {
-			id := name + "/" + string(k.Item)
+			id := t.qualified + "/" + string(k.Item)
 			if _, twice := seen[id]; twice {
 				return awsjson.Validationf("Provided list of item keys contains duplicates")
 			}
@@ -248,7 +249,7 @@ func (a *API) batchGets(in *batchGetRequest) ([]batchGet, error) {
 }
 
 func (a *apiCall) batchGetItem(ctx context.Context, r *awsjson.Request, dst []byte) ([]byte, error) {
-	in, err := readBatchGetRequest(r.Body)
+	in, err := readBatchGetRequest(r.Body, a.home)
 	if err != nil {
 		return dst, err
 	}

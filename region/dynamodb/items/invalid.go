@@ -38,7 +38,7 @@ func (a *API) namedTables(body []byte) []*catalog.Table {
 	}
 	var tables []*catalog.Table
 	readTableNames(awsjson.NewReader(body), 0, func(name string) {
-		if t := a.CachedTable(validate.TableName(name)); t != nil && a.home.Check(name) == nil &&
+		if t := a.CachedTable(a.home.Qualify(validate.TableName(name))); t != nil && a.home.Check(name) == nil &&
 			len(tables) < maxNamedTables && !slices.Contains(tables, t) {
 			tables = append(tables, t)
 		}

@@ -10,7 +10,6 @@ import (
 	"github.com/roundtabledb/roundtable/region/dynamodb/items/request"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 	"github.com/roundtabledb/roundtable/region/protocol/policy"
-	"github.com/roundtabledb/roundtable/region/protocol/validate"
 	"github.com/roundtabledb/roundtable/storage/expr"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/schema"
@@ -88,7 +87,7 @@ func texts(values []item.Value, err error) ([]string, error) {
 
 // need returns the permission that a request requires on a table or one of its indexes.
 func need(action, table string, index awsjson.Text, s conditionValues) access.Need {
-	resource := "table/" + validate.TableName(table)
+	resource := access.TableResource(table)
 	if index.Set {
 		resource += "/index/" + index.Value
 	}
@@ -347,7 +346,7 @@ func (a *API) queried(in *pageRequest, position int) ([]item.Value, error) {
 }
 
 func (a *API) batchGetNeeds(body []byte) ([]access.Need, error) {
-	in, err := readBatchGetRequest(body)
+	in, err := readBatchGetRequest(body, a.home)
 	if err != nil {
 		return nil, err
 	}

@@ -191,10 +191,10 @@ func (a *API) table(name string) (*catalog.Table, error) { return a.tableWithInd
 // tableWithIndex is table for a request that may name an index. Another node may already have
 // reported that index as ACTIVE, so a cached record cannot refuse it.
 func (a *API) tableWithIndex(name, index string) (*catalog.Table, error) {
-	if err := a.home.Check(name); err != nil {
+	name, err := a.home.Reach(name)
+	if err != nil {
 		return nil, err
 	}
-	name = validate.TableName(name)
 	if t := a.store.ServingItems(name, a.Region); t != nil && (index == "" || hasBuilt(t, index)) {
 		return a.checked(t)
 	}

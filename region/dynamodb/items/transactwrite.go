@@ -2,6 +2,8 @@ package items
 
 import (
 	"context"
+	"crypto/sha256"
+	"fmt"
 	"strings"
 
 	"github.com/roundtabledb/roundtable/cluster/limits/budget"
@@ -151,7 +153,7 @@ func (a *apiCall) transact(ctx context.Context, in *transactWriteRequest, cmds [
 	if err := a.reserveWrites(ctx, limits.MaxTransactSize, in.capacity, cmds...); err != nil {
 		return nil, in.qualifyRefusal(err)
 	}
-	token := in.tokenOf(cmds)
+	token := in.tokenOf(a.home.Member, cmds)
 	counts := make([]*counted, len(cmds))
 	xs := make([]throttle.Access, len(cmds))
 	for i, c := range cmds {
@@ -210,11 +212,15 @@ func (in *transactWriteRequest) qualifyRefusal(err error) error {
 }
 
 // tokenOf is the request's token with a digest of what it asks for, nil if it has none.
-func (in *transactWriteRequest) tokenOf(cmds []router.TableCommand) *command.Txn {
+func (in *transactWriteRequest) tokenOf(member string, cmds []router.TableCommand) *command.Txn {
 	if !in.token.Set {
 		return nil
 	}
-	return &command.Txn{Token: []byte(in.token.Value), Digest: digestOf(cmds)}
+	token := []byte(in.token.Value)
+	if member != "" { // this is longer than any token of the management account
+		token = fmt.Appendf(nil, "%s:%.16x", member, sha256.Sum256(token))
+	}
+	return &command.Txn{Token: token, Digest: digestOf(cmds)}
 }
 
 // uses returns the transaction's consumed capacity and written keys, by table. A replay of a committed transaction

@@ -6,7 +6,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"github.com/roundtabledb/roundtable/region/auth/access"
-	"github.com/roundtabledb/roundtable/region/protocol/arn"
 	"github.com/roundtabledb/roundtable/region/protocol/validate"
 )
 
@@ -18,8 +17,7 @@ func onAllStreams(in *subject) ([]access.Need, error) {
 }
 
 func onStream(in *subject) ([]access.Need, error) {
-	parsed, _ := arn.Parse(aws.ToString(in.StreamArn))
-	return []access.Need{{Resource: parsed.Resource}}, nil
+	return []access.Need{{Resource: access.Resource(aws.ToString(in.StreamArn))}}, nil
 }
 
 func (s *Streams) onIterator(in *subject) ([]access.Need, error) {

@@ -61,7 +61,11 @@ type Options struct {
 }
 
 // Streams carries out the operations. It is safe for concurrent use.
-type Streams struct{ Options }
+type Streams struct {
+	Options
+	// member is the account that has the streams, or empty for the management account.
+	member string
+}
 
 // New makes a Streams.
 func New(o Options) *Streams {
@@ -78,7 +82,7 @@ func New(o Options) *Streams {
 	if o.Past == nil {
 		o.Past = func() map[string]*catalog.Table { return nil }
 	}
-	return &Streams{o}
+	return &Streams{Options: o}
 }
 
 // targetPrefix begins the targets of the API.
@@ -86,11 +90,15 @@ const targetPrefix = "DynamoDBStreams_20120810."
 
 // Operations returns the operations with their permissions.
 func (s *Streams) Operations() access.Operations {
+	return access.PerAccount(func(member string) access.Operations { return (&Streams{s.Options, member}).operations() })
+}
+
+func (s *Streams) operations() access.Operations {
 	return access.Operations{
 		access.Declare(targetPrefix+"ListStreams", access.Decoded(onAllStreams), awsjson.Shaped(s.listStreams)).AsDataEvent(),
-		access.Declare(targetPrefix+"DescribeStream", access.Decoded(onStream), awsjson.Shaped(s.describeStream)).AsDataEvent(),
-		access.Declare(targetPrefix+"GetShardIterator", access.Decoded(onStream), awsjson.Shaped(s.getShardIterator)).AsDataEvent(),
-		access.Declare(targetPrefix+"GetRecords", access.Decoded(s.onIterator), s.serveRecords).AsDataEvent(),
+		access.Declare(targetPrefix+"DescribeStream", access.Decoded(onStream), awsjson.Shaped(s.describeStream)).AsDataEvent().AcrossAccounts(),
+		access.Declare(targetPrefix+"GetShardIterator", access.Decoded(onStream), awsjson.Shaped(s.getShardIterator)).AsDataEvent().AcrossAccounts(),
+		access.Declare(targetPrefix+"GetRecords", access.Decoded(s.onIterator), s.serveRecords).AsDataEvent().AcrossAccounts(),
 	}
 }
 
@@ -129,7 +137,7 @@ func (s *Streams) find(arn *string) (named, error) {
 	if !ok {
 		return named{}, awsjson.Validationf("Invalid StreamArn")
 	}
-	tables, err := s.called(table, s.Store.Lookup)
+	tables, err := s.called(schema.QualifiedName(s.member, table), s.Store.Lookup)
 	if err != nil {
 		return named{}, err
 	}
@@ -200,9 +208,9 @@ func (s *Streams) listStreams(_ context.Context, in *dynamodbstreams.ListStreams
 		names = append(names, t.Name)
 	}
 	slices.Sort(names)
-	names = slices.Compact(names)
+	names = slices.DeleteFunc(slices.Compact(names), func(name string) bool { member, _ := schema.SplitName(name); return member != s.member })
 	if in.TableName != nil {
-		names = []string{validate.TableName(*in.TableName)}
+		names = []string{schema.QualifiedName(s.member, validate.TableName(*in.TableName))}
 	}
 	out := &dynamodbstreams.ListStreamsOutput{Streams: []types.Stream{}}
 	// Sort by ARN, which keeps the order stable across pages.
@@ -233,7 +241,7 @@ func (s *Streams) listStreams(_ context.Context, in *dynamodbstreams.ListStreams
 // listed is the streams of a table as ListStreams shows them.
 func (s *Streams) listed(t *catalog.Table) (all []types.Stream) {
 	for _, x := range s.shown(t) {
-		all = append(all, types.Stream{StreamArn: aws.String(x.arn), StreamLabel: aws.String(x.stream.Label()), TableName: aws.String(t.Name)})
+		all = append(all, types.Stream{StreamArn: aws.String(x.arn), StreamLabel: aws.String(x.stream.Label()), TableName: aws.String(t.ShortName())})
 	}
 	return all
 }
@@ -267,7 +275,7 @@ func (s *Streams) describeStream(ctx context.Context, in *dynamodbstreams.Descri
 		return nil, err
 	}
 	d := &types.StreamDescription{
-		StreamArn: aws.String(x.arn), StreamLabel: aws.String(x.stream.Label()), TableName: aws.String(x.table.Name),
+		StreamArn: aws.String(x.arn), StreamLabel: aws.String(x.stream.Label()), TableName: aws.String(x.table.ShortName()),
 		CreationRequestDateTime: aws.Time(time.UnixMilli(x.stream.CreatedMillis)),
 		StreamStatus:            types.StreamStatusEnabled,
 		StreamViewType:          types.StreamViewType(x.stream.View),

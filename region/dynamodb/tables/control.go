@@ -13,6 +13,7 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
@@ -20,6 +21,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/region/auth/access"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
+	"github.com/roundtabledb/roundtable/region/protocol/policy"
 	"github.com/roundtabledb/roundtable/region/protocol/validate"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/schema"
@@ -94,6 +96,8 @@ type Options struct {
 	Home validate.Home
 	// Tables is the region's tables.
 	Tables Tables
+	// SharesAccounts reports whether another region has this one's member accounts. nil means that none has.
+	SharesAccounts func(region string) bool
 	// TableSize is how many items a table has and how many bytes; it may be a
 	// minute old. nil means that nobody counts.
 	TableSize func(t *catalog.Table) (items, bytes int64)
@@ -142,6 +146,8 @@ type Options struct {
 
 // Control carries out the operations. It is safe for concurrent use.
 type Control struct {
+	// options are for In.
+	options    Options
 	region     string
 	home       validate.Home
 	tables     Tables
@@ -180,13 +186,23 @@ func New(o Options) *Control {
 		o.IndexSize = func(*catalog.Table, uint16) (int64, int64) { return 0, 0 }
 	}
 	a := &Control{
-		region: o.Region, home: o.Home, tables: o.Tables, replicas: o.Replicas, unions: o.Unions,
+		options: o, region: o.Region, home: o.Home, tables: o.Tables, replicas: o.Replicas, unions: o.Unions,
 		changed: o.Changed, refresh: o.Refresh, awaitTTL: o.AwaitTTL, configure: o.ApplySettings,
 		nodes: o.Nodes, prompt: o.Prompt, indexDelay: o.IndexDelay, log: o.Logger, now: o.Now,
 	}
-	a.encryption = &encryption{region: o.Region, account: o.Account, encrypted: o.Encrypted, pretendKeys: o.PretendKeys, log: o.Logger}
+	account := policy.Account{ID: o.Account, Aliases: o.AccountAliases}
+	if o.Home.Member != "" {
+		account = policy.Account{ID: o.Home.Member, Member: true}
+	}
+	if all := o.Home.Accounts; all != nil {
+		account.Exists = func(id string) bool {
+			_, exists := all.Owner(id)
+			return exists && !slices.Contains(o.AccountAliases, id)
+		}
+	}
+	a.encryption = &encryption{region: o.Region, account: account.ID, encrypted: o.Encrypted, pretendKeys: o.PretendKeys, log: o.Logger}
 	a.policies = &policyChecker{
-		region: o.Region, account: o.Account, accountAliases: o.AccountAliases,
+		region: o.Region, account: account, member: o.Home.Member,
 		principals: o.Principals, requireUpgrade: o.RequireUpgrade, log: o.Logger,
 	}
 	a.describer = &describer{
@@ -197,19 +213,33 @@ func New(o Options) *Control {
 	return a
 }
 
+// In returns the Control of an account. member is empty for the management account.
+func (a *Control) In(member string) *Control {
+	if member == a.home.Member {
+		return a
+	}
+	o := a.options
+	o.Home.Member = member
+	return New(o)
+}
+
 // Operations returns the operations with their permissions.
 func (a *Control) Operations() access.Operations {
-	needs := &replicaNeeds{region: a.region, tables: a.tables}
+	return access.PerAccount(func(member string) access.Operations { return a.In(member).operations() })
+}
+
+func (a *Control) operations() access.Operations {
+	needs := &replicaNeeds{region: a.region, home: a.home, tables: a.tables}
 	return access.Operations{
 		access.DynamoDB("CreateTable", access.Decoded(createTableNeeds), awsjson.Shaped(a.createTable)),
-		access.DynamoDB("DescribeTable", onTable, awsjson.Shaped(a.describeWithThrottling)),
+		access.DynamoDB("DescribeTable", onAnyTable, awsjson.Shaped(a.describeWithThrottling)).AcrossAccounts(),
 		access.DynamoDB("ListTables", onAllTables, awsjson.Shaped(a.listTables)),
-		access.DynamoDB("UpdateTable", also(onTable, needs.updateTableNeeds), awsjson.Shaped(a.updateTable)),
-		access.DynamoDB("DeleteTable", onTable, awsjson.Shaped(a.deleteTable)),
+		access.DynamoDB("UpdateTable", also(onAnyTable, needs.updateTableNeeds), awsjson.Shaped(a.updateTable)).AcrossAccounts(),
+		access.DynamoDB("DeleteTable", onAnyTable, awsjson.Shaped(a.deleteTable)).AcrossAccounts(),
 
-		access.DynamoDB("TagResource", access.Decoded(needs.tagNeeds), silent(a.tagResource)),
-		access.DynamoDB("UntagResource", access.Decoded(needs.untagNeeds), silent(a.untagResource)),
-		access.DynamoDB("ListTagsOfResource", onNamed, awsjson.Shaped(a.listTags)),
+		access.DynamoDB("TagResource", access.Decoded(needs.tagNeeds), silent(a.tagResource)).AcrossAccounts(),
+		access.DynamoDB("UntagResource", access.Decoded(needs.untagNeeds), silent(a.untagResource)).AcrossAccounts(),
+		access.DynamoDB("ListTagsOfResource", onAnyNamed, awsjson.Shaped(a.listTags)).AcrossAccounts(),
 
 		access.DynamoDB("PutResourcePolicy", also(onNamed, putPolicyNeeds), awsjson.Shaped(a.putResourcePolicy)),
 		access.DynamoDB("GetResourcePolicy", onNamed, awsjson.Shaped(a.getResourcePolicy)),

@@ -53,7 +53,7 @@ type describer struct {
 func (ds *describer) describe(t *catalog.Table) *tableDescription {
 	items, bytes := ds.tableSize(t)
 	d := &tableDescription{TableDescription: types.TableDescription{
-		TableName:                 aws.String(t.Name),
+		TableName:                 aws.String(t.ShortName()),
 		TableArn:                  aws.String(ds.arn(t.Name)),
 		TableId:                   aws.String(t.ID),
 		TableStatus:               types.TableStatus(t.Status),

@@ -28,7 +28,7 @@ func (a *Control) TableARN(name string) string { return a.describer.arn(name) }
 // TableARNIn is the ARN of a table in any region.
 func (a *Control) TableARNIn(region, name string) string { return a.describer.arnIn(region, name) }
 
-// TableName validates a required TableName parameter, which may be an ARN, and returns the name.
+// TableName validates a required TableName parameter, which may be an ARN, and returns the catalog's name.
 func (a *Control) TableName(name *string) (string, error) { return a.tableName(name) }
 
 // Lookup returns a table's record, or the error missing if there is no such table.
@@ -81,7 +81,7 @@ func Int[N int32 | int64](n *N) awsjson.Int {
 	return awsjson.Int{Set: true, Value: int64(*n)}
 }
 
-// ChildARN is the parts of the ARN of a backup, an export or an import.
+// ChildARN is the parts of the ARN of a backup, an export or an import. Table is the catalog's name.
 type ChildARN struct{ Region, Table, ID string }
 
 // ParseChildARN reads "<table ARN>/<kind>/<id>", where kind is "backup", "export" or "import". The
@@ -95,5 +95,5 @@ func (a *Control) ParseChildARN(text, kind string) (ChildARN, error) {
 	if !a.home.Owns(parsed) {
 		return ChildARN{}, validate.AccessDenied()
 	}
-	return ChildARN{Region: parsed.Region, Table: parts[1], ID: parts[3]}, nil
+	return ChildARN{Region: parsed.Region, Table: a.home.Qualify(parts[1]), ID: parts[3]}, nil
 }

@@ -19,7 +19,8 @@ func NewKMS(keys KMSKeys) *KMS { return &KMS{keys: keys} }
 
 // KMSFeature serves the KMS API.
 func KMSFeature(env *service.Env) (service.Service, error) {
-	return service.Service{Operations: NewKMS(service.Use[*Control](env).Keys()).Operations()}, nil
+	control := service.Use[*Control](env)
+	return service.Service{Operations: access.PerAccount(func(member string) access.Operations { return NewKMS(control.In(member).Keys()).Operations() })}, nil
 }
 
 // Operations returns the operations with their permissions.

@@ -27,6 +27,9 @@ var (
 		parsed, _ := arn.Parse(aws.ToString(s.ResourceArn))
 		return parsed.Resource
 	})
+	// These are for the operations that take an ARN of another account.
+	onAnyTable = on(func(s *subject) string { return access.TableResource(aws.ToString(s.TableName)) })
+	onAnyNamed = on(func(s *subject) string { return access.Resource(aws.ToString(s.ResourceArn)) })
 )
 
 func on(resource func(*subject) string) access.Permissions {

@@ -30,8 +30,10 @@ const (
 
 // policyChecker validates resource policies, and converts them to and from their stored form.
 type policyChecker struct {
-	region, account string
-	accountAliases  []string
+	region  string
+	account policy.Account
+	// member is the account's ID, or empty for the management account.
+	member string
 	// principals and requireUpgrade may be nil.
 	principals     Principals
 	requireUpgrade func(level command.ClusterVersion, feature string) error
@@ -59,18 +61,13 @@ func (pc *policyChecker) checkEnforceable(text string) error {
 	if err != nil {
 		return err
 	}
-	account := pc.policyAccount()
-	if err := account.Check(d); err != nil {
+	if err := pc.account.Check(d); err != nil {
 		return awsjson.Validationf(invalid+"The policy is weaker than it reads: %v", err)
 	}
-	if version, reason := account.Resolve(d).VersionToSave(); version > 0 && pc.requireUpgrade != nil {
+	if version, reason := pc.account.Resolve(d).VersionToSave(); version > 0 && pc.requireUpgrade != nil {
 		return pc.requireUpgrade(version, "A policy "+reason)
 	}
 	return nil
-}
-
-func (pc *policyChecker) policyAccount() policy.Account {
-	return policy.Account{ID: pc.account, Aliases: pc.accountAliases}
 }
 
 // governed is a table or stream to which a resource policy or tags can be attached.
@@ -106,7 +103,7 @@ func (a *Control) governed(resource *string) (governed, error) {
 		return g, awsjson.Validationf(invalid+"Invalid resource Arn: %s", g.arn)
 	}
 	var err error
-	if g.table, err = a.lookupSettings(name, tableNotFound(name)); err != nil || !inside {
+	if g.table, err = a.lookupSettings(a.home.Qualify(name), tableNotFound(name)); err != nil || !inside {
 		return g, err
 	}
 	g.label = label

@@ -17,11 +17,11 @@ func (pc *policyChecker) lintPolicy(ctx context.Context, table, streamLabel, tex
 	if err != nil {
 		return // normalizePolicy refuses it
 	}
-	resource := arn.Table(pc.region, pc.account, table)
+	resource := arn.Table(pc.region, pc.account.ID, table)
 	if streamLabel != "" {
 		resource += "/stream/" + streamLabel
 	}
-	findings := pc.policyAccount().Resolve(d).Lint(policy.Scope{Account: pc.account, Resource: resource})
+	findings := pc.account.Resolve(d).Lint(policy.Scope{Account: pc.account.ID, Exists: pc.account.Exists, Resource: resource})
 	for _, f := range findings[:min(len(findings), maxFindings)] {
 		pc.log.WarnContext(ctx, "policy statement can never match", "policy", resource, "statement", f.Statement, "reason", f.Reason, "total", len(findings))
 	}

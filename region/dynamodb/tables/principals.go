@@ -13,16 +13,16 @@ import (
 // Principals binds the users and roles in resource policies to their IDs.
 type Principals interface {
 	// Bind returns the form in which a valid new policy is stored. It fails if the policy names nobody.
-	Bind(ctx context.Context, text string) (stored string, err error)
+	Bind(ctx context.Context, member, text string) (stored string, err error)
 	// Show returns a stored policy with the current ARNs of its principals.
-	Show(ctx context.Context, stored string) (text string, err error)
+	Show(ctx context.Context, member, stored string) (text string, err error)
 }
 
 func (pc *policyChecker) bindPolicy(ctx context.Context, text string) (string, error) {
 	if pc.principals == nil {
 		return text, nil
 	}
-	stored, err := pc.principals.Bind(ctx, text)
+	stored, err := pc.principals.Bind(ctx, pc.member, text)
 	if unknown, ok := errors.AsType[identity.UnknownPrincipalError](err); ok {
 		return "", awsjson.Validationf(invalid+"Invalid principal in policy document: %v", unknown)
 	}
@@ -45,5 +45,5 @@ func (pc *policyChecker) showPolicy(ctx context.Context, stored string) (string,
 		p, err := policy.DecodeBound(stored)
 		return p.Text, err
 	}
-	return pc.principals.Show(ctx, stored)
+	return pc.principals.Show(ctx, pc.member, stored)
 }

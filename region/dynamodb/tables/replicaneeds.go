@@ -42,12 +42,13 @@ func inRegions(table *string, regions []string, actions ...string) (needs []acce
 // replicaNeeds finds the permissions of requests that also change a table's replicas in other regions.
 type replicaNeeds struct {
 	region string
+	home   validate.Home
 	tables Tables
 }
 
 // otherReplicas lists the other regions in which a table has a replica.
 func (rn *replicaNeeds) otherReplicas(table *string) ([]string, error) {
-	t, err := rn.tables.Lookup(validate.TableName(aws.ToString(table)))
+	t, err := rn.tables.Lookup(rn.home.Qualify(validate.TableName(aws.ToString(table))))
 	if storage.KindOf(err) == storage.ResourceNotFound {
 		return nil, nil
 	} else if err != nil {

@@ -237,10 +237,20 @@ func protectsBusyReplica(t *catalog.Table, in *dynamodb.UpdateTableInput) bool {
 // backfilling reports whether a table is an incomplete replica.
 func backfilling(t *catalog.Table) bool { return t.Status == catalog.Creating && t.Global != nil }
 
+// checkAccountIn refuses a replica in a linked region that does not have the table's account, where nobody could use or delete it.
+func (a *Control) checkAccountIn(regions ...string) error {
+	for _, region := range regions {
+		if shares := a.options.SharesAccounts; a.home.Member != "" && a.replicas != nil && a.replicas.Linked(region) && (shares == nil || !shares(region)) {
+			return awsjson.Validationf("Region %s does not have account %s. An operator has to upgrade that region, and share the users with it.", region, a.home.Member)
+		}
+	}
+	return nil
+}
+
 // addReplica adds a replica. Like DynamoDB, it ignores settings that do not apply to the table, and settings of
 // indexes that do not exist.
 func (a *Control) addReplica(ctx context.Context, t *catalog.Table, region string, s *replicaSettings) error {
-	if err := a.checkWriteScaling(ctx, t); err != nil {
+	if err := cmp.Or(a.checkAccountIn(region), a.checkWriteScaling(ctx, t)); err != nil {
 		return err
 	}
 	key, err := a.encryption.replicaKey(t, region, s.key)

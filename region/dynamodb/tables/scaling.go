@@ -216,6 +216,7 @@ func addTarget(t *catalog.Table, target catalog.ScalingTarget) {
 
 // DefaultPolicyName is the name that DynamoDB gives a scaling policy.
 func DefaultPolicyName(table string, d catalog.ScalingDimension) string {
+	_, table = schema.SplitName(table)
 	name := "DynamoDBReadCapacityUtilization:table/" + table
 	if d.Write {
 		name = "DynamoDBWriteCapacityUtilization:table/" + table

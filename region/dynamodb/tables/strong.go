@@ -1,6 +1,7 @@
 package tables
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -75,7 +76,7 @@ func (a *Control) updateStrong(ctx context.Context, t *catalog.Table, in *dynamo
 	}
 	err = check(t, in, replicas, witnesses)
 	if err == nil && adds {
-		err = a.checkWriteScaling(ctx, t)
+		err = cmp.Or(a.checkAccountIn(slices.Concat(replicas.created, witnesses.created)...), a.checkWriteScaling(ctx, t))
 	}
 	switch {
 	case err != nil:

@@ -12,6 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 	"github.com/roundtabledb/roundtable/region/protocol/validate"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 // maxTableNames is how many names ListTables answers with at most.
@@ -110,7 +111,12 @@ func (a *Control) listTables(_ context.Context, in *dynamodb.ListTablesInput) (*
 	if err := c.Err(); err != nil {
 		return nil, err
 	}
-	names := a.tables.TableNames()
+	var names []string
+	for _, qualified := range a.tables.TableNames() {
+		if member, name := schema.SplitName(qualified); member == a.home.Member {
+			names = append(names, name)
+		}
+	}
 	if in.ExclusiveStartTableName != nil {
 		at, found := slices.BinarySearch(names, *in.ExclusiveStartTableName)
 		if found {

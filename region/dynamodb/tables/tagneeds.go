@@ -10,7 +10,6 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/auth/access"
-	"github.com/roundtabledb/roundtable/region/protocol/arn"
 )
 
 // requestTags tolerates missing members and repeated keys, which the operations refuse.
@@ -33,8 +32,7 @@ func (rn *replicaNeeds) untagNeeds(in *dynamodb.UntagResourceInput) ([]access.Ne
 // tagChangeNeeds applies a change to a resource. A Deny in any replica's region also refuses a change
 // of a shared tag, as for UpdateTable.
 func (rn *replicaNeeds) tagChangeNeeds(resourceARN *string, change access.Need) ([]access.Need, error) {
-	parsed, _ := arn.Parse(aws.ToString(resourceARN))
-	change.Resource = parsed.Resource
+	change.Resource = access.Resource(aws.ToString(resourceARN))
 	needs := []access.Need{change}
 	if !slices.ContainsFunc(append(catalog.SharedTags(), catalog.StrongExtensionsTag), func(key string) bool {
 		_, sets := change.SetTags[key]

@@ -127,7 +127,7 @@ func (a *Control) tagged(resource *string) (governed, error) {
 		return governed{}, awsjson.Validationf("Invalid TableArn: Invalid ResourceArn provided as input %s", *resource)
 	}
 	name, label, isStream := strings.Cut(name, "/stream/")
-	t, err := a.lookupSettings(name, noTaggedResource(*resource))
+	t, err := a.lookupSettings(a.home.Qualify(name), noTaggedResource(*resource))
 	if err == nil && isStream && !a.showsStream(t, label) {
 		err = noTaggedResource(*resource)
 	}

@@ -3,6 +3,7 @@ package throttle
 import (
 	"net/http"
 
+	"github.com/roundtabledb/roundtable/region/protocol/arn"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 	"github.com/roundtabledb/roundtable/region/service/usage"
 )
@@ -37,8 +38,12 @@ func (a *Access) Exception(arnPrefix string) *awsjson.Exception {
 	if a.Command != nil {
 		operation = "Write"
 	}
+	table := arnPrefix + a.Table.Name
+	if home, ok := arn.Parse(arnPrefix); ok {
+		table = arn.Table(home.Region, home.Account, a.Table.Name)
+	}
 	for _, v := range a.Violations {
-		kind, resource := "Table", arnPrefix+a.Table.Name
+		kind, resource := "Table", table
 		if v.Index != nil {
 			kind, resource = "Index", resource+"/index/"+v.Index.Name
 		}

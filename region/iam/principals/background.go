@@ -66,7 +66,7 @@ func (s *Service) run(ctx context.Context) {
 func (s *Service) pass(ctx context.Context, in inputs) error {
 	ctx, cancel := context.WithTimeout(ctx, passTimeout)
 	defer cancel()
-	binder := identity.NewBinder(in.stored, in.file)
+	binder := newBinders(in.stored, in.file)
 	pending := slices.DeleteFunc(slices.Clone(s.policyLister.list(in.state, in.stored)), func(a attached) bool {
 		return a.nextBindings(binder, in.final) == nil
 	})
@@ -106,7 +106,11 @@ func (s *Service) recordTested(ctx context.Context, in inputs) error {
 }
 
 // nextBindings returns nil if the policy's bindings are complete and current.
-func (a attached) nextBindings(binder *identity.Binder, final bool) policy.Bindings {
+func (a attached) nextBindings(all binders, final bool) policy.Bindings {
+	if a.member != "" && all.stored.Member(a.member) == nil { // a restore brings the accounts after the tables
+		return nil
+	}
+	binder := all.of(a.member)
 	completed := binder.Complete(a.names, a.Bindings, final)
 	if a.role != nil { // a trust policy is never restored without the users
 		return completed
@@ -123,14 +127,14 @@ func (s *Service) bindAll(ctx context.Context, pending []attached, in inputs) er
 	if err != nil {
 		return err
 	}
-	binder, now := identity.NewBinder(stored, in.file), s.env.Node().Now()
+	binder, now := newBinders(stored, in.file), s.env.Node().Now()
 	var roles []*identity.Entity
 	var failures []error
 	for _, a := range pending {
 		switch bindings := a.nextBindings(binder, in.final && stored == in.stored); {
 		case bindings == nil:
 		case a.role != nil: // the merge discards the bindings if the policy has been saved again
-			roles = append(roles, a.role.Edit(now, func(d *identity.Draft) { d.BindTrust(bindings) }))
+			roles = append(roles, identity.Wrap(a.member, a.role.Edit(now, func(d *identity.Draft) { d.BindTrust(bindings) }))...)
 		default:
 			if err := s.replace(ctx, a, policy.Bound{Text: a.Text, Bindings: bindings}.Encode()); err != nil && len(failures) == 0 {
 				failures = append(failures, fmt.Errorf("%s: %w", a, err))

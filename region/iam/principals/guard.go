@@ -12,7 +12,7 @@ import (
 )
 
 // CheckChange implements iam.Principals.
-func (s *Service) CheckChange(ctx context.Context, stored *identity.Directory, from, to string) error {
+func (s *Service) CheckChange(ctx context.Context, stored *identity.Directory, member, from, to string) error {
 	if s.Verifier.AcceptsAny() || from == to {
 		return nil
 	}
@@ -23,7 +23,7 @@ func (s *Service) CheckChange(ctx context.Context, stored *identity.Directory, f
 			return storage.Errorf(storage.Unavailable, "The policies of the tables cannot be read. See roundtable status.")
 		}
 	}
-	if err := s.checkFileRoles(from, to); err != nil || to == "" {
+	if err := s.checkFileRoles(member, from, to); err != nil || to == "" {
 		return err
 	}
 	if from != "" {
@@ -31,7 +31,7 @@ func (s *Service) CheckChange(ctx context.Context, stored *identity.Directory, f
 			return err
 		}
 	}
-	return s.checkUnbound(stored, from, to)
+	return s.checkUnbound(stored, member, from, to)
 }
 
 // checkAllRegionsBind refuses a rename while any region matches principals only by their ARNs. This region cannot
@@ -45,11 +45,11 @@ func (s *Service) checkAllRegionsBind(stored *identity.Directory) error {
 }
 
 // checkUnbound refuses to move an ARN from or to somebody while a stored policy still matches by that ARN.
-func (s *Service) checkUnbound(stored *identity.Directory, from, to string) error {
+func (s *Service) checkUnbound(stored *identity.Directory, member, from, to string) error {
 	for _, a := range s.policyLister.list(s.state(), stored) {
 		for _, n := range a.names {
 			switch _, bound := a.Bindings[n.Key]; {
-			case bound:
+			case bound, a.member != member:
 			case means(n, from):
 				return storage.Errorf(storage.Unavailable, "The principals in %s are not bound to their IDs yet. Try again in a few seconds.", a)
 			case n.Allowed && means(n, to):
@@ -67,7 +67,10 @@ func means(n policy.Name, resource string) bool {
 
 // checkFileRoles protects the trust policies of the credentials file, which cannot be bound. A user or role must not
 // leave a Deny there behind, nor get an Allow that may have been meant for an earlier one of its name.
-func (s *Service) checkFileRoles(from, to string) error {
+func (s *Service) checkFileRoles(member, from, to string) error {
+	if member != "" {
+		return nil
+	}
 	for _, a := range s.fileRoles() {
 		has := func(resource string, denied bool) bool {
 			return slices.ContainsFunc(a.names, func(n policy.Name) bool { return means(n, resource) && (denied && n.Denied || !denied && n.Allowed) })

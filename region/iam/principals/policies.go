@@ -22,6 +22,8 @@ type parsed struct {
 // attached is the policy of a table, a stream or a role.
 type attached struct {
 	*parsed
+	// member is the account that has it.
+	member string
 	// table is nil for a role. label is that of its stream, or empty.
 	table *catalog.Table
 	label string
@@ -35,9 +37,9 @@ func (a attached) String() string {
 	case a.role != nil:
 		return "the trust policy of role " + a.role.Get(identity.Name)
 	case a.label != "":
-		return "the policy of stream " + a.label + " of table " + a.table.Name
+		return "the policy of stream " + a.label + " of table " + a.table.ShortName()
 	}
-	return "the policy of table " + a.table.Name
+	return "the policy of table " + a.table.ShortName()
 }
 
 // policyLister lists the stored policies that name users or roles, and parses each only once. It is safe for concurrent use.
@@ -46,7 +48,7 @@ type policyLister struct {
 	state  *catalog.State
 	stored *identity.Directory
 	all    []attached
-	// known has what the last call of list parsed, by a resource policy's text or by a role's *identity.Entity.
+	// known has what the last call of list parsed, by a resource policy's account and text, or by a role's *identity.Entity.
 	known map[any]*parsed
 }
 
@@ -70,12 +72,15 @@ func (s *policyLister) list(state *catalog.State, stored *identity.Directory) []
 	for i, tables := range []map[string]*catalog.Table{state.Tables, state.Past} {
 		for _, t := range tables {
 			for label, p := range t.Policies {
-				add(attached{table: t, label: label, deleted: i == 1}, p.Text, func() *parsed { return parseResource(stored.Account(), p.Text) })
+				a := attached{member: t.Member(), table: t, label: label, deleted: i == 1}
+				add(a, [2]string{a.member, p.Text}, func() *parsed { return parseResource(stored.In(a.member).Account(), p.Text) })
 			}
 		}
 	}
-	for _, role := range stored.List(identity.Role) {
-		add(attached{role: role}, role, func() *parsed { return parseTrust(stored.Account(), role) })
+	for e := range stored.All() {
+		if member, role := e.Unwrap(); role.Kind() == identity.Role && !role.Deleted() {
+			add(attached{member: member, role: role}, role, func() *parsed { return parseTrust(stored.In(member).Account(), role) })
+		}
 	}
 	slices.SortFunc(all, func(a, b attached) int {
 		return cmp.Or(cmp.Compare(a.owner(), b.owner()), cmp.Compare(a.label, b.label))
@@ -142,16 +147,17 @@ func (s *Service) problems(l *problem.List) {
 	if stored == nil {
 		return
 	}
-	binder := identity.NewBinder(stored, s.file())
-	s.reportFileRoles(l, binder)
+	all := newBinders(stored, s.file())
+	s.reportFileRoles(l, all.of(""))
 	for _, a := range s.policyLister.list(s.state(), stored) {
+		binder := all.of(a.member)
 		// The policies of a deleted table cannot be saved again, and end with its streams.
 		if a.deleted || !slices.ContainsFunc(a.names, func(n policy.Name) bool { _, exists := binder.Current(n, a.Bindings); return !exists }) {
 			continue
 		}
 		if a.role != nil {
 			l.Add(problem.PrincipalMissing, problem.Subject{Kind: "trust-policy"}, "a trust policy names a user or role that does not exist").
-				Detail("the first is " + a.String())
+				Detail("the first is " + a.String() + " in account " + stored.In(a.member).Account().ID)
 			continue
 		}
 		l.Add(problem.PrincipalMissing, problem.Subject{Kind: "resource-policy"}, "a resource policy names a user or role that does not exist").

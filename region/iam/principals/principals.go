@@ -49,6 +49,23 @@ func (s *Service) state() *catalog.State { return s.env.Node().Catalog().State()
 
 func (s *Service) file() *identity.Directory { return s.Verifier.File().Directory() }
 
+// binders has a Binder for each account that has been needed. It is not safe for concurrent use.
+type binders struct {
+	stored, file *identity.Directory
+	byMember     map[string]*identity.Binder
+}
+
+func newBinders(stored, file *identity.Directory) binders {
+	return binders{stored, file, map[string]*identity.Binder{}}
+}
+
+func (b binders) of(member string) *identity.Binder {
+	if b.byMember[member] == nil {
+		b.byMember[member] = identity.NewBinder(b.stored.In(member), b.file.In(member))
+	}
+	return b.byMember[member]
+}
+
 // cached returns the node's copy of the identity store, or nil if it has not read it yet.
 func (s *Service) cached() *identity.Directory {
 	if s.state().IdentityStore == nil {
@@ -74,16 +91,16 @@ func unreadable(cause error) error {
 }
 
 // Bind implements tables.Principals.
-func (s *Service) Bind(ctx context.Context, text string) (string, error) {
+func (s *Service) Bind(ctx context.Context, member, text string) (string, error) {
 	d, err := policy.ParseResource([]byte(text))
 	if err != nil {
 		return "", err
 	}
-	names := s.Verifier.Account().Names(d)
+	names := s.empty.In(member).Account().Names(d)
 	if len(names) == 0 || s.Verifier.AcceptsAny() {
 		return text, nil
 	}
-	file := identity.NewBinder(s.empty, s.file())
+	file := newBinders(s.empty, s.file()).of(member)
 	namesStored := slices.ContainsFunc(names, func(n policy.Name) bool { return !file.InFile(n) })
 	if namesStored {
 		// Clients send all IAM requests to one region, which may just have created or replaced the user.
@@ -96,16 +113,16 @@ func (s *Service) Bind(ctx context.Context, text string) (string, error) {
 			return "", unreadable(err)
 		}
 	}
-	bindings, err := s.BindNew(stored, d)
+	bindings, err := s.BindNew(stored, member, d)
 	return policy.Bound{Text: text, Bindings: bindings}.Encode(), err
 }
 
 // BindNew implements iam.Principals.
-func (s *Service) BindNew(stored *identity.Directory, d *policy.Document) (policy.Bindings, error) {
+func (s *Service) BindNew(stored *identity.Directory, member string, d *policy.Document) (policy.Bindings, error) {
 	if s.Verifier.AcceptsAny() {
 		return nil, nil
 	}
-	bindings, err := identity.NewBinder(stored, s.file()).Bind(s.Verifier.Account().Names(d))
+	bindings, err := newBinders(stored, s.file()).of(member).Bind(s.empty.In(member).Account().Names(d))
 	if s.state().Region.Level < command.VersionPrincipalIDs {
 		return nil, err
 	}
@@ -113,7 +130,7 @@ func (s *Service) BindNew(stored *identity.Directory, d *policy.Document) (polic
 }
 
 // Show implements tables.Principals.
-func (s *Service) Show(ctx context.Context, text string) (string, error) {
+func (s *Service) Show(ctx context.Context, member, text string) (string, error) {
 	p, err := policy.DecodeBound(text)
 	if err != nil || len(p.Bindings) == 0 {
 		return p.Text, err
@@ -128,5 +145,5 @@ func (s *Service) Show(ctx context.Context, text string) (string, error) {
 			return "", unreadable(err)
 		}
 	}
-	return identity.NewBinder(stored, s.file()).Show(p, s.Verifier.Account().Names(d))
+	return newBinders(stored, s.file()).of(member).Show(p, s.empty.In(member).Account().Names(d))
 }

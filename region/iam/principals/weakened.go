@@ -26,7 +26,7 @@ func CheckNewRegion(v *auth.Verifier, file string) error {
 // is refused where it is written. Those that a region already has stay in force, and are listed as problems.
 func AccountFeature(v *auth.Verifier) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
-		stored := &storedPolicies{account: v.Account()}
+		stored := &storedPolicies{verifier: v}
 		return service.Service{Problems: func(l *problem.List) {
 			for _, err := range v.WeakenedPolicies() {
 				l.Add(problem.PolicyWeakened, problem.Subject{Kind: "credentials"}, "a policy in the credentials file is weaker than it reads").Detail(err.Error())
@@ -38,25 +38,30 @@ func AccountFeature(v *auth.Verifier) service.Feature {
 
 // storedPolicies checks resource policies, each text only once.
 type storedPolicies struct {
-	account policy.Account
+	verifier *auth.Verifier
 
 	mu      sync.Mutex
-	results map[string]error // by text
+	results map[[2]string]error // by account and text
+	// members counts the accounts that were known for them.
+	members int
 }
 
 func (s *storedPolicies) report(l *problem.List, state *catalog.State) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	results := map[string]error{}
+	if n := len(s.verifier.Members()); n != s.members {
+		s.results, s.members = nil, n
+	}
+	results := map[[2]string]error{}
 	for _, name := range state.TableNames() {
 		policies := state.Tables[name].Policies
 		for _, label := range slices.Sorted(maps.Keys(policies)) {
-			text := policies[label].Text
-			err, known := s.results[text]
+			key := [2]string{state.Tables[name].Member(), policies[label].Text}
+			err, known := s.results[key]
 			if !known {
-				err = s.check(text)
+				err = s.check(key[0], key[1])
 			}
-			if results[text] = err; err != nil {
+			if results[key] = err; err != nil {
 				l.Add(problem.PolicyWeakened, problem.Subject{Kind: "resource-policy"}, "a resource policy is weaker than it reads").Tables(name).Detail(err.Error())
 			}
 		}
@@ -64,10 +69,10 @@ func (s *storedPolicies) report(l *problem.List, state *catalog.State) {
 	s.results = results
 }
 
-func (s *storedPolicies) check(text string) error {
+func (s *storedPolicies) check(member, text string) error {
 	d, err := policy.ParseResource([]byte(text))
 	if err != nil {
 		return nil // it denies every request
 	}
-	return cmp.Or(s.account.Check(d), d.CheckSpelling())
+	return cmp.Or(s.verifier.AccountOf(member).Check(d), d.CheckSpelling())
 }

@@ -31,6 +31,7 @@ func (e *Endpoint) authorized(home, target string) (awsjson.Operation, error) {
 		g := e.guard
 		guard := &access.Guard{
 			Region: home, Account: g.Account, AccountAliases: g.AccountAliases, Needs: g.Needs, Now: g.Now, Unparsed: g.Unparsed,
+			Accounts: g.Accounts, AnyAccount: g.AnyAccount, OfMembers: g.OfMembers,
 			Tables: &replicas{endpoint: e, home: home, byName: map[string]replica{}},
 		}
 		targets, err := guard.Operations(e.movable)

@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 // ResolveAlias returns s with account in place of an alias. Any other text is returned unchanged.
@@ -38,9 +40,10 @@ func Format(service, region, account, resource string) string {
 	return "arn:aws:" + service + ":" + region + ":" + account + ":" + resource
 }
 
-// Table returns the ARN of a table. A region without a name is "local".
+// Table returns the ARN of a table. account is that of a name that is not qualified. A region without a name is "local".
 func Table(region, account, table string) string {
-	return Format("dynamodb", cmp.Or(region, "local"), account, "table/"+table)
+	member, name := schema.SplitName(table)
+	return Format("dynamodb", cmp.Or(region, "local"), cmp.Or(member, account), "table/"+name)
 }
 
 // IAM returns the ARN of a user, a role or an identity provider.

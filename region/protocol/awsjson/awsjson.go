@@ -36,6 +36,9 @@ type Request struct {
 	ID string
 	// Caller is who calls, nil where everybody may.
 	Caller *policy.Principal
+	// Account is the member account in which the request runs, or empty for the management account. It is the caller's,
+	// unless an ARN selects another.
+	Account string
 	// Resource is the ARN of what the request is about, or of what the caller may not do this
 	// to; empty where nobody has asked.
 	Resource string

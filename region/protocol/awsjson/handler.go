@@ -245,6 +245,9 @@ func (h *Handler) call(ctx context.Context, r *http.Request, request *Request, c
 		if request.Caller, err = h.o.Authenticate(r, sent); err != nil {
 			return dst, unlessMalformed(body, err)
 		}
+		if request.Caller != nil {
+			request.Account = request.Caller.Member
+		}
 	}
 	request.authenticated = true
 	var err error

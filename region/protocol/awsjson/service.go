@@ -7,9 +7,10 @@ import (
 
 // The target prefixes of the services that share the API port with DynamoDB.
 const (
-	AutoScalingPrefix = "AnyScaleFrontendService."
-	CloudWatchPrefix  = "GraniteServiceVersion20100801."
-	KMSPrefix         = "TrentService."
+	AutoScalingPrefix   = "AnyScaleFrontendService."
+	CloudWatchPrefix    = "GraniteServiceVersion20100801."
+	KMSPrefix           = "TrentService."
+	OrganizationsPrefix = "AWSOrganizationsV20161128."
 	// LambdaPrefix is internal: Lambda's requests name their operation by method and path.
 	LambdaPrefix = "Lambda."
 )
@@ -46,6 +47,10 @@ var (
 		ID: "KMS", Name: "kms", SigningName: "kms",
 		EventSource: "kms.amazonaws.com", ContentType: contentTypeJSON11,
 	}
+	Organizations = &Service{
+		ID: "Organizations", Name: "organizations", SigningName: "organizations",
+		EventSource: "organizations.amazonaws.com", ContentType: contentTypeJSON11,
+	}
 	Lambda = &Service{
 		ID: "Lambda", Name: "lambda", SigningName: "lambda",
 		EventSource: "lambda.amazonaws.com", ContentType: "application/json",
@@ -63,6 +68,8 @@ func ServiceOf(target string) *Service {
 		return KMS
 	case strings.HasPrefix(target, LambdaPrefix):
 		return Lambda
+	case strings.HasPrefix(target, OrganizationsPrefix):
+		return Organizations
 	}
 	return DynamoDB
 }
@@ -82,7 +89,7 @@ func (s *Service) label(operation string) string {
 
 // Method splits the Operation into the ID of its service and its name there.
 func (o Observation) Method() (service, operation string) {
-	for _, s := range []*Service{AutoScaling, CloudWatch, KMS, Lambda} {
+	for _, s := range []*Service{AutoScaling, CloudWatch, KMS, Lambda, Organizations} {
 		if name, ok := strings.CutPrefix(o.Operation, s.Name+":"); ok {
 			return s.ID, name
 		}

@@ -61,6 +61,8 @@ func (s *Service) appendException(dst []byte, header http.Header, x *Exception) 
 		return appendCloudWatchException(dst, header, x)
 	case KMS:
 		return appendError(dst, strings.Replace(x.Name, "InternalServerError", "KMSInternalException", 1), "message", x.Message), x.Status
+	case Organizations:
+		return appendError(dst, strings.Replace(x.Name, "InternalServerError", "ServiceException", 1), "Message", x.Message), x.Status
 	case Lambda:
 		return appendLambdaException(dst, header, x)
 	}

@@ -11,26 +11,31 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 )
 
-// Account is the one account of a deployment.
+// Account is one that has policies.
 type Account struct {
 	// ID is the account ID in all ARNs. Empty means 000000000000.
 	ID string
 	// Aliases are other IDs that policies and requests may use for the same account.
 	Aliases []string
+	// Member is false for the management account.
+	Member bool
+	// Exists, if set, reports whether the deployment has another account.
+	Exists func(id string) bool
 }
 
 func (a Account) id() string { return cmp.Or(a.ID, cluster.DefaultAccount) }
 
-var isAccountID = regexp.MustCompile(`^[0-9]{12}$`).MatchString
+// IsAccountID reports whether a text has the form of an account's ID.
+func IsAccountID(text string) bool { return len(text) == 12 && strings.Trim(text, "0123456789") == "" }
 
 // Validate returns an error that names the setting if an ID is malformed.
 func (a Account) Validate() error {
 	const rule = "it must have 12 digits, with any leading zeros and without hyphens"
-	if !isAccountID(a.id()) {
+	if !IsAccountID(a.id()) {
 		return fmt.Errorf("--account-id %q is not an account ID: %s", a.ID, rule)
 	}
 	for _, alias := range a.Aliases {
-		if !isAccountID(alias) {
+		if !IsAccountID(alias) {
 			return fmt.Errorf("%q in --account-id-aliases is not an account ID: %s", alias, rule)
 		}
 	}
@@ -89,7 +94,7 @@ func (a Account) withResolved(names []string) []string {
 	return all
 }
 
-// Check returns an error if the ID of another account makes d weaker than it reads: a Deny would apply to more,
+// Check returns an error if the ID of an unknown account makes d weaker than it reads: a Deny would apply to more,
 // or an Allow to less, if it had this account's ID. The error says what to do. d need not be resolved.
 func (a Account) Check(d *Document) error {
 	if d.session != nil {
@@ -118,16 +123,18 @@ func (a Account) Check(d *Document) error {
 func (a Account) checkNames(s *statement, names []string) error {
 	for _, name := range names {
 		id, own, ok := a.translate(name)
-		if !ok || slices.Contains(names, own) {
+		if !ok || slices.Contains(names, own) || a.Exists != nil && a.Exists(id) {
 			continue
 		}
 		verb := "denies"
 		if s.allow {
 			verb = "excludes"
 		}
-		return fmt.Errorf("statement %s %s %q, which has no effect, because the account here is %s, not %s. "+
-			"Write %[4]s instead, or remove it. If %[5]s is your AWS account, you can also start all nodes with it in "+
-			"--account-id-aliases, or create the deployment with it as --account-id", s.name, verb, name, a.id(), id)
+		err := fmt.Errorf("statement %s %s %q, which has no effect, because the account here is %s, not %s. Write %[4]s instead, or remove it", s.name, verb, name, a.id(), id)
+		if a.Member {
+			return err
+		}
+		return fmt.Errorf("%w. If %s is your AWS account, you can also start all nodes with it in --account-id-aliases, or create the deployment with it as --account-id", err, id)
 	}
 	return nil
 }
@@ -139,7 +146,7 @@ var (
 )
 
 // accountServices have resources in the deployment's account. A Kinesis stream is in the operator's AWS account.
-var accountServices = strings.Fields("application-autoscaling cloudwatch dynamodb iam kms lambda roundtable sts")
+var accountServices = strings.Fields("application-autoscaling cloudwatch dynamodb iam kms lambda organizations roundtable sts")
 
 // translate returns the ID in a name that has another one than the account's own, and the name with the own ID.
 // The ID may contain wildcards.

@@ -12,6 +12,8 @@ import (
 // Scope describes where a policy is used.
 type Scope struct {
 	Account string
+	// Exists is that of Account.
+	Exists func(id string) bool
 	// Resource is the ARN of the table or stream that a resource policy is attached to.
 	Resource string
 	// Principals are the ARNs of all users, roles and OIDC providers; nil if they are not known.
@@ -90,6 +92,7 @@ func (scope *Scope) lintPrincipal(k kind, name string) string {
 	case name == "*":
 	case isService(name):
 		return fmt.Sprintf("principal %s is an AWS service", strings.TrimPrefix(name, servicePrefix))
+	case accountOf(name) != scope.Account && scope.Exists != nil && scope.Exists(accountOf(name)):
 	case accountOf(name) != scope.Account:
 		return fmt.Sprintf("principal %s is not in account %s", name, scope.Account)
 	case k == ofResource && isProvider(name):

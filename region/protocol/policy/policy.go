@@ -27,6 +27,8 @@ type Request struct {
 	// Delegated makes an account principal match every caller in the account in Allow statements too, and not only
 	// in Deny statements. Set it only if the caller's own policies allow the request.
 	Delegated bool
+	// Foreign says that the resource belongs to another account than the caller's. Both accounts then have to allow it.
+	Foreign bool
 	// DenyOnly marks a request that needs no Allow, so a session policy need not allow it either.
 	DenyOnly bool
 	// OnlyTagStatements disregards the statements that refer to no resource or request tag.
@@ -89,7 +91,7 @@ func Decide(documents []*Document, r *Request) (Decision, error) {
 
 // applies reports whether s matches r.
 func (s *statement) applies(r *Request) (bool, error) {
-	if !s.appliesTo(r.Caller, !s.allow || r.Delegated) {
+	if r.Foreign && !s.appliesToForeign(r.Caller) || !r.Foreign && !s.appliesTo(r.Caller, !s.allow || r.Delegated) {
 		return false, nil
 	}
 	for _, part := range []struct {

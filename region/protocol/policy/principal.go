@@ -21,6 +21,8 @@ type Principal struct {
 	ARN string
 	// User is the user's name. For an assumed role it is empty, and Role is the role's ARN.
 	User, Role string
+	// Member is the ID of the principal's account, or empty for the management account.
+	Member string
 	// Key is the id of the access key that the request is signed with.
 	Key string
 	// Tags are the principal's, by their names in lower case.
@@ -145,6 +147,32 @@ func (s *statement) appliesTo(caller *Principal, accounts bool) bool {
 	return s.principals == nil || slices.ContainsFunc(s.principals, func(name string) bool {
 		return name == "*" || s.names(name, caller) || accounts && isAccount(name) && accountOf(name) == caller.Account()
 	})
+}
+
+// appliesToForeign is appliesTo for a caller of another account. That account decides who has which of its ARNs, so
+// they are not bound. An Allow for everybody has to name the account in a condition.
+func (s *statement) appliesToForeign(caller *Principal) bool {
+	return s.principals == nil || slices.ContainsFunc(s.principals, func(name string) bool {
+		if name == "*" {
+			return !s.allow || s.requiresAccount(caller.Account())
+		}
+		return name == caller.ARN || name == caller.Role || isAccount(name) && accountOf(name) == caller.Account() ||
+			!s.allow && caller.Stored != nil && name == caller.Stored.FirstARN
+	})
+}
+
+// requiresAccount reports whether a condition compares the caller with an account's ID, or with an ARN that has it.
+func (s *statement) requiresAccount(id string) bool {
+	for name, byKey := range s.text.Condition {
+		op, _ := readOperator(name) // the statement has been compiled
+		for key, values := range byKey {
+			if key = strings.ToLower(key); !op.negated && (key == "aws:principalaccount" || key == "aws:principalarn") &&
+				slices.ContainsFunc(values, func(v scalar) bool { return accountOf(string(v)) == id }) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // names reports whether an ARN in a statement's Principal means the caller.

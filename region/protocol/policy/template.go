@@ -47,6 +47,9 @@ func groupActions() []actionGroup {
 		{"kinesis", []string{"putrecords", "describestream"}, []string{"stream/#"}},
 		{"kinesis", []string{"liststreams"}, []string{noResource}},
 		{"kms", []string{"describekey"}, []string{"key/#"}},
+		{"organizations", strings.Fields("createaccount describecreateaccountstatus listaccounts describeorganization"), []string{noResource}},
+		{"organizations", strings.Fields(`describeaccount closeaccount removeaccountfromorganization listparents
+			listtagsforresource tagresource untagresource`), []string{"account/#/#"}},
 		{"s3", []string{"listbucket"}, []string{"#"}},
 		{"s3", []string{"getobject", "putobject"}, []string{"#/*"}},
 		{"sts", []string{"assumerole", "assumerolewithwebidentity"}, []string{"role/*"}},
@@ -58,6 +61,7 @@ func groupActions() []actionGroup {
 		{"roundtable", strings.Fields("describeupgrade holdupgrade finalizeupgrade"), []string{"cluster"}},
 		{"roundtable", strings.Fields("describebackgroundshare updatebackgroundshare"), []string{"cluster"}},
 		{"roundtable", strings.Fields("describeidentitystore updateidentitystore importidentities"), []string{"cluster"}},
+		{"roundtable", strings.Fields("listaccounts createaccount updateaccount closeaccount"), []string{"cluster"}},
 		{"roundtable", strings.Fields("describemove confirmmove"), []string{"cluster"}},
 		{"roundtable", strings.Fields("linkregion unlinkregion"), []string{"link/#"}},
 		{"roundtable", strings.Fields("createtrigger listtriggers describetrigger updatetrigger deletetrigger listintegrations"), []string{"cluster"}},
@@ -82,6 +86,8 @@ func (scope *Scope) templates(g actionGroup) []string {
 		return []string{prefix + "#:" + g.templates[0]}
 	case g.service == "sts", g.service == "iam":
 		prefix = "arn:aws:iam::"
+	case g.service == "organizations":
+		prefix = "arn:aws:organizations::"
 	case slices.Contains(g.templates, tableTemplate):
 		prefix = "arn:aws:dynamodb:#:"
 	}
