@@ -25,6 +25,14 @@ const sizePattern = `^[0-9]+([.][0-9]+)? ?([kKMGT]i?B?|B)?$`
 
 var validSize = regexp.MustCompile(sizePattern)
 
+func parseSize(text string) (int64, error) {
+	size, err := humanize.ParseBytes(text)
+	if err != nil || !validSize.MatchString(text) || size > math.MaxInt64 {
+		return 0, errors.New("use a number of bytes, or a size such as 500MB or 20GiB")
+	}
+	return int64(size), nil
+}
+
 // splitSettings has the flags of automatic splits.
 type splitSettings struct {
 	partitionBytes partitionBytes
@@ -54,10 +62,10 @@ func (b *partitionBytes) String() string {
 }
 
 func (b *partitionBytes) Set(value string) error {
-	size, err := humanize.ParseBytes(value)
+	size, err := parseSize(value)
 	switch {
-	case err != nil || !validSize.MatchString(value) || size > math.MaxInt64:
-		return errors.New("use a number of bytes, or a size such as 500MB or 20GiB")
+	case err != nil:
+		return err
 	case size < minPartitionBytes && value != "0":
 		return errors.New("use at least 1MB, or 0 to disable splits by size")
 	}

@@ -103,6 +103,8 @@ type Node struct {
 	Client *dynamodb.Client
 
 	d *Deployment
+	// member is the account of Client, or empty for the management account.
+	member string
 }
 
 // Run starts a deployment in a synctest bubble, calls test, and stops the nodes. Set
@@ -349,4 +351,4 @@ func (n *Node) ClientAs(id, secret string) *dynamodb.Client {
 }
 
 // Record returns a table's record in the node's catalog, or nil.
-func (n *Node) Record(table string) *catalog.Table { return n.Node().Catalog().State().Tables[table] }
+func (n *Node) Record(table string) *catalog.Table { return n.Node().Catalog().State().Tables[n.qualified(table)] }

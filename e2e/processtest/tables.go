@@ -36,7 +36,7 @@ func (n *Node) AwaitActive(table string) {
 	n.d.t.Helper()
 	for _, name := range n.d.NodesOf(n.Region) {
 		n.d.Await("table "+table+" to be ACTIVE at "+name, func() bool {
-			t := n.d.At(name).Record(table)
+			t := n.d.At(name).Record(n.qualified(table))
 			return n.d.launcher.Process(name) == nil || t != nil && t.Status == catalog.Active
 		})
 	}
@@ -48,7 +48,7 @@ func (n *Node) AddReplicas(table string, regions ...string) {
 	for _, region := range regions {
 		_, err := n.Client.UpdateTable(n.d.t.Context(), &dynamodb.UpdateTableInput{TableName: &table, ReplicaUpdates: createReplicas(region)})
 		n.d.must(err)
-		n.d.At(region).AwaitActive(table)
+		n.d.At(region).AwaitActive(n.qualified(table))
 		n.AwaitActive(table)
 	}
 }
@@ -63,7 +63,7 @@ func (n *Node) MakeStrong(table string, regions ...string) {
 	n.d.Await("table "+table+" to be strong", func() bool { return n.Record(table).Strong != nil })
 	n.AwaitActive(table)
 	for _, region := range regions {
-		n.d.At(region).AwaitActive(table)
+		n.d.At(region).AwaitActive(n.qualified(table))
 	}
 }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/dynamodb/tables"
 	"github.com/roundtabledb/roundtable/region/dynamodb/throttle"
 	"github.com/roundtabledb/roundtable/region/iam"
+	"github.com/roundtabledb/roundtable/region/iam/accounts"
 	"github.com/roundtabledb/roundtable/region/iam/principals"
 	"github.com/roundtabledb/roundtable/region/monitoring/cloudwatch"
 	"github.com/roundtabledb/roundtable/region/monitoring/nodemetrics"
@@ -107,6 +108,7 @@ func (p *Process) features() []service.Feature {
 		recovery.Feature,
 		iam.Feature(iam.Options{StoreName: c.IdentityStore, Verifier: p.verifier, FilesAgree: p.credentialsAgree}),
 		p.principals.Feature,
+		accounts.Feature,
 		backup.DrillFeature,
 		bugreport.Feature(p.bugReportSources()),
 	)
