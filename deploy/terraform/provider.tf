@@ -43,6 +43,7 @@ provider "aws" {
     iam            = var.endpoint
     kms            = var.endpoint
     lambda         = var.endpoint
+    organizations  = var.endpoint
     sts            = var.endpoint
   }
 }

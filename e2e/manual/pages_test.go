@@ -16,6 +16,7 @@ var (
 		"docs/operate/backups.md", "docs/develop/migration.md", "docs/develop/import.md",
 		"docs/develop/export.md", "docs/operate/cloudwatch.md", "docs/operate/auto-scaling.md", "docs/operate/advise.md",
 		"docs/operate/hot-keys.md", "docs/operate/throttling.md", "docs/regions/attribute-merge.md", "docs/develop/vector-search.md", "docs/develop/bulk-put.md",
+		"docs/operate/onboarding.md",
 	}
 	// The gate runs only these, because each call of the AWS CLI takes about a second of CPU time.
 	smokePages    = []string{"README.md", "docs/operate/backups.md"}

@@ -26,6 +26,7 @@ func TestTerraform(t *testing.T) {
 	scenarios.Go(func() { t.Run("create replica blocks", d.testCreateBlocks) })
 	scenarios.Go(func() { t.Run("change replica blocks", d.testChangeBlocks) })
 	scenarios.Go(func() { t.Run("iam", testIAM) })
+	scenarios.Go(func() { t.Run("accounts", testAccounts) })
 	scenarios.Wait()
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/dynamodb/insights"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 // A report reads up to 14 days of metrics. The timeout includes the wait for a slot.
@@ -87,11 +88,15 @@ func (a *advisor) report(r *http.Request, options gather.Options) (*advise.Repor
 	if err != nil {
 		return nil, err
 	}
+	member, name := schema.SplitName(r.PathValue("table"))
+	if member != opsguard.Member(r) {
+		return nil, &smithy.GenericAPIError{Code: "AccessDeniedException", Message: "the advice reads the table's settings and metrics, so it needs a key or a role of account " + member}
+	}
 	options.API = inProcessConfig(a.api, a.o.Region, r)
 	options.HotKeys = func(ctx context.Context, table string, q insights.Query) (*insights.Report, error) {
-		return a.hotKeys(ctx, opsguard.Caller(r), table, q)
+		return a.hotKeys(ctx, opsguard.Caller(r), schema.QualifiedName(member, table), q)
 	}
-	observed, err := gather.Table(ctx, r.PathValue("table"), options)
+	observed, err := gather.Table(ctx, name, options)
 	if errors.Is(err, context.DeadlineExceeded) {
 		return nil, fmt.Errorf("the report took more than %v: try a shorter period", adviceTimeout)
 	} else if err != nil {

@@ -60,7 +60,7 @@ type Conflict struct {
 
 func conflictOf(t *catalog.Table, c *link.Conflict) Conflict {
 	shown := Conflict{
-		Table: t.Name, Key: awsjson.AppendItem(nil, c.Key), Detected: time.UnixMilli(c.DetectedMillis).UTC(),
+		Table: t.ShortName(), Key: awsjson.AppendItem(nil, c.Key), Detected: time.UnixMilli(c.DetectedMillis).UTC(),
 		Won: multiregion.WriteOf(c.Won), Lost: multiregion.WriteOf(c.Lost), Item: json.RawMessage("null"), Equal: c.Equal, Attributes: c.Attributes,
 	}
 	if c.Item != nil {

@@ -7,6 +7,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/auth/access"
 	"github.com/roundtabledb/roundtable/region/auth/opsguard"
 	"github.com/roundtabledb/roundtable/region/protocol/arn"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 func (s *Server) monitoringRoutes(o Options) (routes []opsguard.Route) {
@@ -24,6 +25,7 @@ func (s *Server) serveStatus(o Options) http.HandlerFunc {
 	guard := &access.Guard{Region: o.Region, Account: o.Account, AccountAliases: o.AccountAliases, Tables: o.Tables, Now: o.Now}
 	return func(w http.ResponseWriter, r *http.Request) {
 		var status any
+		member := opsguard.Member(r)
 		switch caller := opsguard.Caller(r); {
 		case caller == nil || opsguard.IsOperator(r):
 			status = o.Status(r.Context())
@@ -31,14 +33,19 @@ func (s *Server) serveStatus(o Options) http.HandlerFunc {
 			http.Error(w, "the status needs credentials that allow roundtable:GetStatus", http.StatusForbidden)
 			return
 		default:
-			status = o.RestrictedStatus(r.Context(), func(table string) bool {
-				return guard.Authorize(caller, access.Need{Action: "DescribeTable", Resource: "table/" + table}) == nil
+			status = o.RestrictedStatus(r.Context(), member, func(table string) bool {
+				owner, _ := schema.SplitName(table)
+				return owner == member && guard.Authorize(caller, access.Need{Action: "DescribeTable", Resource: "table/" + table}) == nil
 			})
 		}
-		w.Header().Set("Content-Type", "application/json")
-		enc := json.NewEncoder(w)
-		enc.SetIndent("", "  ")
-		if err := enc.Encode(status); err != nil {
+		text, err := json.MarshalIndent(status, "", "  ")
+		if member != "" {
+			text = []byte(access.ShortNames(string(text), member))
+		}
+		if w.Header().Set("Content-Type", "application/json"); err == nil {
+			_, err = w.Write(append(text, '\n'))
+		}
+		if err != nil {
 			s.log.Debug("failed to send the status", "err", err)
 		}
 	}

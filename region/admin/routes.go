@@ -131,11 +131,15 @@ func (s *Server) operatorRoutes(o Options) (routes []opsguard.Route) {
 	add(o.VerifyKeeping != nil, "POST "+keepPath, "KeepCopy", cluster, verify)
 	add(o.VerifyKeeping != nil, "POST "+keepPath+"/{table}", "KeepCopy", table, verify)
 
+	diagnostic := len(routes)
 	add(o.Conflicts != nil, "GET /conflicts/{table}", "ReadConflicts", replica, readConflicts(o))
 	add(o.HotKeys != nil, "GET /hot-keys/{table}", "ReadHotKeys", table, readHotKeys(o))
 	add(o.HotKeys != nil, "GET /advice/{table}", "GetAdvice", table, newAdvisor(o, s.inProcess))
-	add(o.Purge != nil, "POST "+purgePath+"{table}/{kind}", "PurgeRecords", table, s.purge(o.Purge))
 	add(o.Partitions != nil, "GET "+partitionsPath+"{table}", "ListPartitions", table, listPartitions(o.Partitions))
+	for i := diagnostic; i < len(routes); i++ {
+		routes[i].ForMembers = true
+	}
+	add(o.Purge != nil, "POST "+purgePath+"{table}/{kind}", "PurgeRecords", table, s.purge(o.Purge))
 	add(o.Partitions != nil, "POST "+partitionsPath+"{table}/{group}/split", "SplitPartition", table, splitPartition(o.Partitions))
 	for _, pattern := range []string{"POST /policies/{table}/remove", "POST /policies/{table}/stream/{label}/remove"} {
 		add(o.RemovePolicy != nil, pattern, "RemoveResourcePolicy", table, removePolicy(o.RemovePolicy))

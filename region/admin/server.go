@@ -92,7 +92,7 @@ type Options struct {
 	// Status is what /status shows, as JSON. nil shows nothing.
 	Status func(ctx context.Context) any
 	// RestrictedStatus replaces Status for a caller who is not an operator. nil refuses such callers.
-	RestrictedStatus func(ctx context.Context, mayDescribe func(table string) bool) any
+	RestrictedStatus func(ctx context.Context, member string, mayDescribe func(table string) bool) any
 	// VerifyIndexes compares a part of a table's indexes with its items. If it is nil, the request is refused.
 	VerifyIndexes func(ctx context.Context, table string, from []byte) (router.Verified, error)
 	// Conflicts reads a page of a table's conflict log in this region or another. If it is nil, the request is refused.

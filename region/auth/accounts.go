@@ -35,6 +35,12 @@ func (v *Verifier) Members() []*identity.Account {
 	return nil
 }
 
+// HasMembers implements validate.Accounts.
+func (v *Verifier) HasMembers() bool {
+	d := v.directory()
+	return d != nil && d.HasMembers()
+}
+
 // Owner implements validate.Accounts.
 func (v *Verifier) Owner(id string) (member string, exists bool) {
 	switch {
@@ -58,17 +64,15 @@ func (v *Verifier) AccountOf(member string) policy.Account {
 }
 
 // exemptMember returns the caller of a request that is not checked, if its key is a member account's. That has full
-// access to its own account. A key that was issued and no longer works must not fall back on the management account.
+// access to its own account. Such a key that does not work, or not yet, must not fall back on the management account.
 func (v *Verifier) exemptMember(service string, r *http.Request) (*policy.Principal, error) {
-	if d := v.directory(); d == nil || !d.HasMembers() || !IsMarked(SignedAccessKey(r)) {
+	id, d := SignedAccessKey(r), v.directory()
+	if !isMarkedAsMember(id) && (d == nil || !d.HasMembers() || d.Credential(id) == nil || d.Credential(id).Principal.Member == "") {
 		return nil, nil
 	}
 	c, err := v.claim(service, r)
 	if err != nil {
 		return &policy.Principal{Key: c.scope.accessKey}, err
-	}
-	if c.key.Principal.Member == "" {
-		return nil, nil
 	}
 	p := *c.key.Principal
 	p.Unlimited, p.Policies = true, nil

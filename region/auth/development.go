@@ -17,15 +17,20 @@ import (
 // recognized where nothing is stored about it: after a reset, or in a region that has not received it yet.
 const issuedMark = "RTDB"
 
+// memberMark follows it in the keys of member accounts. The random part of an ID has no such character.
+const memberMark = "0"
+
 // publicSessionKey encrypts its session tokens, so that they are valid in all regions and after a restart. Whoever
 // could forge one has full access anyway. It is shorter than minSessionKey, so no credentials file can have it.
 const publicSessionKey = "any credentials"
 
-// NewAccessKeyID returns the ID for a user's new key.
-func (v *Verifier) NewAccessKeyID() string { return v.newID("AKIA") }
+// NewAccessKeyID returns the ID for a user's new key. member is empty for the management account.
+func (v *Verifier) NewAccessKeyID(member string) string { return v.newID("AKIA", member) }
 
-func (v *Verifier) newID(kind string) string {
-	if v.o.AcceptAny {
+func (v *Verifier) newID(kind, member string) string {
+	if v.o.AcceptAny && member != "" {
+		kind += issuedMark + memberMark
+	} else if v.o.AcceptAny {
 		kind += issuedMark
 	}
 	return (kind + rand.Text())[:20]
@@ -34,6 +39,10 @@ func (v *Verifier) newID(kind string) string {
 // IsMarked reports whether an access key ID shows that a Verifier with Options.AcceptAny has issued it.
 func IsMarked(accessKeyID string) bool {
 	return strings.HasPrefix(accessKeyID, "AKIA"+issuedMark) || strings.HasPrefix(accessKeyID, "ASIA"+issuedMark)
+}
+
+func isMarkedAsMember(accessKeyID string) bool {
+	return IsMarked(accessKeyID) && strings.HasPrefix(accessKeyID[len("AKIA"+issuedMark):], memberMark)
 }
 
 // exempts reports whether a request has full access, whatever its signature.

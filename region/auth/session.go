@@ -131,7 +131,7 @@ func (v *Verifier) Begin(caller *policy.Principal, member, role, name, sessionPo
 	if assumed.id != "" || identity.IsStored(caller.Origin) {
 		prefix = revocablePrefix
 	}
-	made := session{Member: member, Role: role, Name: name, Key: v.newID("ASIA"), Secret: rand.Text() + rand.Text()[:14], Expires: until.Unix()}
+	made := session{Member: member, Role: role, Name: name, Key: v.newID("ASIA", member), Secret: rand.Text() + rand.Text()[:14], Expires: until.Unix()}
 	made.Origin = &origin{Provider: caller.Provider, Subject: caller.Subject, Audience: caller.Audience, Chained: caller.Role != ""}
 	made.IssuedMillis = v.regionTime().UnixMilli()
 	made.Policy, made.RoleID, made.Source = []byte(sessionPolicy), assumed.id, caller.Origin

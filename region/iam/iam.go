@@ -64,7 +64,7 @@ type Handler struct {
 
 	// scanning lets the actions that visit all entities take one CPU at most. The others let one change of their
 	// kind wait for the store, so that no flood of changes delays a revocation or the store's own work.
-	scanning, deletingKey, updatingKey, changing serializer
+	scanning, deletingKey, updatingKey, changing queue
 }
 
 // action is an operation of the API.
@@ -142,31 +142,42 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, request *awsjson
 		}
 		return changes, refusal
 	}
-	if err = h.execute(ctx, request.Operation, attempt); err != nil && !errors.Is(err, refusal) {
+	if err = h.execute(ctx, request, attempt); err != nil && !errors.Is(err, refusal) {
 		return nil, serviceFailure(err)
 	}
 	return result, err
 }
 
 // execute makes a first attempt outside the store's lock, so that reads and refused requests delay no revocation.
-func (h *Handler) execute(ctx context.Context, operation string, attempt func(*identity.Directory) ([]*identity.Entity, error)) error {
+func (h *Handler) execute(ctx context.Context, r *awsjson.Request, attempt func(*identity.Directory) ([]*identity.Entity, error)) error {
 	stored, err := h.Store.Read(ctx)
 	if err != nil {
 		return err
 	}
-	queue := &h.changing
-	switch operation {
+	line := &h.changing
+	switch r.Operation {
 	case "ListUsers", "ListRoles", "ListPolicies", "ListEntitiesForPolicy", "GetPolicy":
-		return h.scanning.do(ctx, func() error { _, err := attempt(stored); return err })
+		return h.scanning.do(ctx, r.Account, func() error { _, err := attempt(stored); return err })
 	case "DeleteAccessKey":
-		queue = &h.deletingKey
+		line = &h.deletingKey
 	case "UpdateAccessKey":
-		queue = &h.updatingKey
+		line = &h.updatingKey
 	}
 	if changes, err := attempt(stored); err != nil || len(stored.Changes(changes)) == 0 {
 		return err
 	}
-	return queue.do(ctx, func() error { return h.Store.Update(ctx, attempt) })
+	return line.do(ctx, r.Account, func() error { return h.Store.Update(ctx, attempt) })
+}
+
+// queue runs one function at a time. Accounts take turns. The zero value is ready.
+type queue struct {
+	shared    serializer
+	byAccount sync.Map // *serializer
+}
+
+func (q *queue) do(ctx context.Context, account string, f func() error) error {
+	own, _ := q.byAccount.LoadOrStore(account, new(serializer))
+	return own.(*serializer).do(ctx, func() error { return q.shared.do(ctx, f) })
 }
 
 // serializer runs one function at a time, in order. The zero value is ready.

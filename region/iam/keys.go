@@ -43,7 +43,7 @@ func createKey(c *call, user target) ([]element, error) {
 	if len(c.stored.Keys(user.Entity)) >= maxKeysPerUser {
 		return nil, limitExceeded("Cannot exceed quota for AccessKeysPerUser: %d", maxKeysPerUser)
 	}
-	key := identity.NewKey(c.Verifier.NewAccessKeyID(), user.Entity, c.now)
+	key := identity.NewKey(c.Verifier.NewAccessKeyID(c.request.Account), user.Entity, c.now)
 	c.changes, c.request.RelatedResource = append(c.changes, key), key.Get(identity.AccessKeyID)
 	return []element{group("AccessKey", append(c.describeKey(user, key), text("SecretAccessKey", key.Get(identity.Secret)))...)}, nil
 }

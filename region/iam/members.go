@@ -35,7 +35,7 @@ func (s *Service) CountTables(ctx context.Context, member string) (map[string]in
 	counts := map[string]int{s.env.Region: own}
 	for _, region := range s.env.LinkedRegions() {
 		switch response, err := s.exchanger.call(ctx, s.remote(region), message{TablesOf: member}); {
-		case errors.Is(err, errNotShared):
+		case errors.Is(err, errNotShared) && !slices.Contains(s.record().SharedWith, region):
 		case err != nil:
 			return nil, fmt.Errorf("region %s: %w", region, err)
 		default:

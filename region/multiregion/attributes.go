@@ -54,7 +54,7 @@ type increments struct {
 // AttributesFeature shows operators which writes the attributes of an item come from.
 func AttributesFeature(env *service.Env) (service.Service, error) {
 	return service.Service{Routes: []opsguard.Route{{
-		Pattern: "POST /attributes/{table}", Class: opsguard.Operator, Action: "ReadConflicts",
+		Pattern: "POST /attributes/{table}", Class: opsguard.Operator, Action: "ReadConflicts", ForMembers: true,
 		Resource: func(r *http.Request) string { return arn.Table(env.Region, env.Account, r.PathValue("table")) },
 		Handler: opsguard.JSON(attributesTimeout, http.StatusBadRequest, func(ctx context.Context, r *http.Request) (any, error) {
 			return readAttributeSources(ctx, env, r)

@@ -32,7 +32,7 @@ type InheritedTag struct {
 func InheritedTagsFeature(env *service.Env) (service.Service, error) {
 	tableARN := func(r *http.Request) string { return arn.Table(env.Region, env.Account, r.PathValue("table")) }
 	return service.Service{Routes: []opsguard.Route{{
-		Pattern: "GET /policies/{table}/inherited-tags", Class: opsguard.Operator, Action: "ListInheritedTags", Resource: tableARN,
+		Pattern: "GET /policies/{table}/inherited-tags", Class: opsguard.Operator, Action: "ListInheritedTags", ForMembers: true, Resource: tableARN,
 		Handler: opsguard.JSON(tagsTimeout, http.StatusBadRequest, func(_ context.Context, r *http.Request) (any, error) {
 			t, err := env.Node().Lookup(r.PathValue("table"))
 			if err != nil {

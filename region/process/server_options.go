@@ -99,8 +99,8 @@ func (p *Process) adminOptions() admin.Options {
 		Partitions:      operator{p},
 		RemovePolicy:    operator{p}.RemovePolicy,
 		Logger:          p.config.Logger,
-		RestrictedStatus: func(ctx context.Context, mayDescribe func(string) bool) any {
-			return status.Restrict(p.Status(ctx), mayDescribe)
+		RestrictedStatus: func(ctx context.Context, member string, mayDescribe func(string) bool) any {
+			return status.Restrict(status.OfAccount(p.Status(ctx), member), mayDescribe)
 		},
 		Recover:          p.unions.Recover,
 		Conflicts:        p.replicator.Conflicts,

@@ -23,6 +23,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 	"github.com/roundtabledb/roundtable/region/protocol/policy"
 	"github.com/roundtabledb/roundtable/region/protocol/validate"
+	"github.com/roundtabledb/roundtable/storage"
 )
 
 // Need is one permission that a request requires.
@@ -142,7 +143,7 @@ func (g *Guard) Operations(targets awsjson.Targets) (awsjson.Targets, error) {
 		}
 		checksTables, across := g.TableChecks[target], g.OfMembers[target].across
 		guarded[target] = func(ctx context.Context, r *awsjson.Request, dst []byte) ([]byte, error) {
-			if across {
+			if across && g.Accounts != nil && g.Accounts.HasMembers() {
 				g.selectAccount(r)
 			}
 			of := own
@@ -235,19 +236,20 @@ func (g *Guard) decide(r *awsjson.Request, n *Need) error {
 
 func (e *evaluation) decide() error {
 	g, r, n, request := e.call.guard, e.call.request, e.need, &e.Request
-	caller, err := policy.Decide(r.Caller.Policies, request)
-	if err != nil {
-		return err
+	resource, resourceErr := g.decideByResource(n, request)
+	// Any other answer, or the caller's own conditions, could tell something of another account's table.
+	if request.Foreign && !request.DenyOnly && resource != policy.Allowed && storage.KindOf(resourceErr) != storage.Unavailable {
+		return refuse(r, request, " because no resource-based policy allows the "+request.Action+" action")
 	}
-	resource, err := g.decideByResource(n, request)
-	if err != nil {
+	if request.Foreign && resourceErr != nil {
+		return resourceErr
+	}
+	caller, err := policy.Decide(r.Caller.Policies, request)
+	if err := cmp.Or(err, resourceErr); err != nil {
 		return err
 	}
 	var why string
 	switch {
-	case request.Foreign && !request.DenyOnly && resource != policy.Allowed:
-		// Any other answer would tell something of the other account's table.
-		return refuse(r, request, " because no resource-based policy allows the "+request.Action+" action")
 	case caller == policy.Denied:
 		why = policy.ExplainDenial(request)
 	case resource == policy.Denied:

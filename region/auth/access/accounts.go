@@ -62,17 +62,22 @@ func (ops Operations) OfMembers() map[string]MemberOperation {
 	return all
 }
 
-// withShortNames takes an account's prefix off the table names in an error's message. In an ARN, a colon precedes the ID.
+// ShortNames takes an account's prefix off the table names in a text that has no items. In an ARN, a colon precedes the ID.
+func ShortNames(text, member string) string {
+	prefix := member + ":"
+	parts := strings.Split(text, ":"+prefix)
+	for i := range parts {
+		parts[i] = strings.ReplaceAll(parts[i], prefix, "")
+	}
+	return strings.Join(parts, ":"+prefix)
+}
+
 func withShortNames(err error, member string) error {
 	if err == nil {
 		return nil
 	}
-	x, prefix := *awsjson.ExceptionOf(err), member+":"
-	parts := strings.Split(x.Message, ":"+prefix)
-	for i := range parts {
-		parts[i] = strings.ReplaceAll(parts[i], prefix, "")
-	}
-	if short := strings.Join(parts, ":"+prefix); short != x.Message {
+	x := *awsjson.ExceptionOf(err)
+	if short := ShortNames(x.Message, member); short != x.Message {
 		x.Message, x.Err = short, err
 		return &x
 	}

@@ -65,7 +65,7 @@ func fullReads(resources []string) (needs []Need) {
 // indexes, for certain leading keys or attributes only.
 func (c call) limitedToItems(table string) (bool, error) {
 	resources := []string{"table/" + table}
-	attached, err := c.guard.policiesOf(&Need{Resource: resources[0]})
+	attached, err := c.guard.policiesOf(c.guard.resolve(c.request, &Need{Resource: resources[0]}))
 	if err != nil {
 		return false, err
 	}
@@ -80,7 +80,9 @@ func (c call) limitedToItems(table string) (bool, error) {
 	}
 	documents := slices.Concat(c.request.Caller.Policies, attached)
 	for _, need := range fullReads(resources) {
-		e := c.guard.evaluate(c.request, &need, need.service()+":"+need.Action, c.guard.arn(&need))
+		n := c.guard.resolve(c.request, &need)
+		e := c.guard.evaluate(c.request, n, n.service()+":"+n.Action, c.guard.arn(n))
+		e.Foreign = n.member != c.request.Caller.Member
 		limited, err := policy.Restricts(documents, &e.Request)
 		if limited || err != nil {
 			return limited, err

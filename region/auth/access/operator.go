@@ -9,7 +9,7 @@ import (
 // Operate authorizes an action of the operations port. Only identity-based policies count, so a
 // table's resource policy can neither appoint an operator nor lock one out.
 func (g *Guard) Operate(r *awsjson.Request, action, resource string) error {
-	if r.Caller.Member != "" {
+	if owner, _ := arn.Parse(resource); r.Caller.Member != "" && r.Caller.Member != owner.Account {
 		return refuse(r, &policy.Request{Action: action, Resource: resource}, " because only the management account has operators")
 	}
 	if r.Caller.Unlimited {

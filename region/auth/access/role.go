@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/roundtabledb/roundtable/region/protocol/arn"
@@ -29,12 +30,14 @@ func (g *Guard) Assume(r *awsjson.Request, role string, trust *policy.Document, 
 		return err
 	}
 	owner, _ := arn.Parse(role)
-	request.Delegated, request.Foreign = own == policy.Allowed, r.Caller.Account() != "" && r.Caller.Account() != owner.Account
+	request.Delegated, request.Foreign = own == policy.Allowed, cmp.Or(r.Caller.Member, g.Account) != owner.Account
+	// The providers of web identities are the management account's. Their callers have no policies.
+	needsOwn := request.Foreign && r.Caller.Account() != "" && !r.Caller.Unlimited
 	trusted, err := policy.Decide([]*policy.Document{trust}, &request)
 	if err != nil {
 		return err
 	}
-	if own == policy.Denied || trusted != policy.Allowed || request.Foreign && !request.Delegated && !r.Caller.Unlimited {
+	if own == policy.Denied || trusted != policy.Allowed || needsOwn && !request.Delegated {
 		return refuse(r, &request, "")
 	}
 	return nil

@@ -10,9 +10,10 @@ import (
 // The limits on writes through the API. Changes from other regions, and any that only take access away, are exempt.
 const (
 	// MaxBytes bounds the stored form of the management account's entities, and that of all other accounts' together.
-	// Each node keeps them in memory. maxMemberBytes is the limit of one member account.
-	MaxBytes       = 32 << 20
-	maxMemberBytes = 1 << 20
+	// Each node keeps them in memory. The other two are the limits of one member account.
+	MaxBytes                  = 32 << 20
+	maxMemberBytes            = 1 << 20
+	maxMemberBytesWithDeleted = 4 << 20
 	// An entity's tags have a limit of their own, so that they cannot leave a Deny without room. Both limits together
 	// leave room in a record for the concurrent changes of other regions.
 	maxTagBytes   = 40 << 10
@@ -49,19 +50,56 @@ func (e *Entity) usage() (tags, others int) {
 // CheckLimits returns an error if changes would grow an entity, an account or the directory beyond its limit.
 func (d *Directory) CheckLimits(changes []*Entity) error {
 	for member, own := range byMember(changes) {
-		switch growth, err := d.In(member).growth(own); {
-		case err != nil:
+		growth, err := d.In(member).growth(own)
+		switch {
+		case err == nil && member != "":
+			err = d.checkMemberSize(d.In(member), own)
+		case err == nil && growth > 0 && d.size-d.members.size+growth > MaxBytes:
+			err = fmt.Errorf("users, roles, policies and keys would take more than %d MiB", MaxBytes>>20)
+		}
+		if err != nil {
 			return err
-		case growth <= 0:
-		case member == "" && d.size-d.members.size+growth > MaxBytes:
-			return fmt.Errorf("users, roles, policies and keys would take more than %d MiB", MaxBytes>>20)
-		case member != "" && d.In(member).size+growth > maxMemberBytes:
-			return fmt.Errorf("the account's users, roles, policies and keys would take more than %d MiB", maxMemberBytes>>20)
-		case member != "" && d.members.size+growth > MaxBytes:
-			return fmt.Errorf("the users, roles, policies and keys of all member accounts would take more than %d MiB", MaxBytes>>20)
 		}
 	}
 	return nil
+}
+
+// checkMemberSize counts stored bytes, because accounts share a limit. The account's record is the operator's to change.
+func (d *Directory) checkMemberSize(own *Directory, changes []*Entity) error {
+	growth, live := 0, 0
+	for _, e := range changes {
+		switch old := own.entities[e.ID()]; {
+		case old == nil:
+			growth += e.size
+		case e.Kind() != Key && e.ID() != recordID && e.addsTo(old):
+			growth += e.size - old.size
+		}
+	}
+	for _, e := range own.entities {
+		if !e.Deleted() {
+			live += e.size
+		}
+	}
+	switch {
+	case growth <= 0:
+	case live+growth > maxMemberBytes:
+		return fmt.Errorf("the account's users, roles, policies and keys would take more than %d MiB", maxMemberBytes>>20)
+	case own.size+growth > maxMemberBytesWithDeleted:
+		return fmt.Errorf("the account's users, roles, policies and keys, with the IDs of deleted ones, would take more than %d MiB", maxMemberBytesWithDeleted>>20)
+	case d.members.size+growth > MaxBytes:
+		return fmt.Errorf("the users, roles, policies and keys of all member accounts would take more than %d MiB", MaxBytes>>20)
+	}
+	return nil
+}
+
+// addsTo reports whether e has an attribute or a value that an earlier state lacks.
+func (e *Entity) addsTo(old *Entity) bool {
+	for name, a := range e.state.Attributes {
+		if !a.Removed && (!old.Has(name) || old.Get(name) != a.Value) {
+			return true
+		}
+	}
+	return false
 }
 
 // growth returns the bytes that changes add, or an error if an entity would outgrow its limit.

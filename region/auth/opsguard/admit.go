@@ -10,8 +10,10 @@ import (
 	"strings"
 
 	"github.com/roundtabledb/roundtable/region/auth"
+	"github.com/roundtabledb/roundtable/region/protocol/arn"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 	"github.com/roundtabledb/roundtable/region/protocol/policy"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 // maxBody bounds what is read to verify a signature.
@@ -53,10 +55,10 @@ func (g *Guard) admit(route Route, r *http.Request, call *awsjson.Request) (stan
 	if _, bearer := bearerToken(r); bearer || r.Header.Get("Authorization") == "" && !r.URL.Query().Has("X-Amz-Signature") {
 		err = g.explainUnsigned(route, r)
 	} else if call.Caller, err = g.authenticate(route, r); err == nil {
-		known, err = true, g.o.Authorize(call, Service+":"+route.Action, route.Resource(r))
+		known, err = true, g.authorize(route, r, call)
 	}
 	switch {
-	case g.isPrivileged(r):
+	case g.isPrivileged(r) && (!known || call.Caller.Member == ""): // a team's key keeps to its account
 		if !known && g.o.ChecksCredentials {
 			call.Caller = &policy.Principal{ARN: LocalPrincipal}
 		}
@@ -72,6 +74,22 @@ func (g *Guard) admit(route Route, r *http.Request, call *awsjson.Request) (stan
 		return limited, errCrossSite
 	}
 	return limited, nil
+}
+
+// authorize checks the policies of a signed caller. For a member account, it qualifies the route's table.
+func (g *Guard) authorize(route Route, r *http.Request, call *awsjson.Request) error {
+	action, member := Service+":"+route.Action, call.Caller.Member
+	if member == "" {
+		return g.o.Authorize(call, action, route.Resource(r))
+	}
+	if !route.ForMembers {
+		return awsjson.NewException("AccessDeniedException", "User: %s is not authorized to perform: %s, because only the management account has operators", call.Caller.ARN, action)
+	}
+	if table := r.PathValue("table"); table != "" {
+		r.SetPathValue("table", schema.QualifiedName(member, strings.TrimPrefix(table, member+":")))
+	}
+	resource, _ := arn.Parse(route.Resource(r))
+	return g.o.Authorize(call, action, arn.Format(resource.Service, resource.Region, member, resource.Resource))
 }
 
 // explainUnsigned tells a caller without a signature how to get access.

@@ -62,6 +62,9 @@ type Route struct {
 	Handler  http.Handler
 	// Sets names the query parameters that a signed request may repeat, because their order does not matter.
 	Sets []string
+	// ForMembers lets a member account call the route. Its {table} is then one of that account, and the handler sees the
+	// qualified name. The handler of a route without one must show only what belongs to Member.
+	ForMembers bool
 	// IsPublic, if set, selects requests that are served as if the route were public.
 	IsPublic func(*http.Request) bool
 }
@@ -92,6 +95,7 @@ type Options struct {
 // Guard serves a route table. It is safe for concurrent use.
 type Guard struct {
 	o       Options
+	routes  []Route
 	mux     http.ServeMux
 	origins http.CrossOriginProtection
 	// warnOfScraper logs the first refusal of metrics, because scrapers do not show the response.
@@ -100,7 +104,7 @@ type Guard struct {
 
 // New returns an error if a route does not say who may call it.
 func New(o Options, routes []Route) (*Guard, error) {
-	g := &Guard{o: o}
+	g := &Guard{o: o, routes: routes}
 	for _, route := range routes {
 		switch route.Class {
 		case Public:
@@ -116,6 +120,9 @@ func New(o Options, routes []Route) (*Guard, error) {
 	}
 	return g, nil
 }
+
+// Routes returns the table. The caller must not change it.
+func (g *Guard) Routes() []Route { return g.routes }
 
 // Matches reports whether the table has a route for r.
 func (g *Guard) Matches(r *http.Request) bool {
@@ -144,6 +151,14 @@ type callerKey struct{}
 func Caller(r *http.Request) *awsjson.Request {
 	call, _ := r.Context().Value(callerKey{}).(*awsjson.Request)
 	return call
+}
+
+// Member returns the caller's member account, or "" if it has none.
+func Member(r *http.Request) string {
+	if call := Caller(r); call != nil && call.Caller != nil {
+		return call.Caller.Member
+	}
+	return ""
 }
 
 func (g *Guard) serve(route Route, w http.ResponseWriter, r *http.Request) {

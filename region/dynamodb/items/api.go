@@ -100,14 +100,17 @@ func New(store Store, home validate.Home) *API {
 // Operations returns the operations with their permissions. Both parse a request with the same
 // code, so they cannot disagree on what it does.
 func (a *API) Operations() access.Operations {
-	return access.PerAccount(func(member string) access.Operations {
-		if member == "" {
-			return a.operations()
-		}
-		own := *a
-		own.home.Member = member
-		return own.operations()
-	})
+	return access.PerAccount(func(member string) access.Operations { return a.in(member).operations() })
+}
+
+// in returns the API of an account. member is empty for the management account.
+func (a *API) in(member string) *API {
+	if member == "" {
+		return a
+	}
+	own := *a
+	own.home.Member = member
+	return &own
 }
 
 func (a *API) operations() access.Operations {

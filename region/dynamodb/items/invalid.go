@@ -19,7 +19,7 @@ func (a *API) UnparsedObserver() func(context.Context, *awsjson.Request, error) 
 	return func(ctx context.Context, r *awsjson.Request, err error) {
 		if own[r.Target] != nil {
 			fail := func(*apiCall, context.Context, *awsjson.Request, []byte) ([]byte, error) { return nil, err }
-			_, _ = a.metered(r.Operation, fail)(ctx, r, nil) // the caller has the error
+			_, _ = a.in(r.Account).metered(r.Operation, fail)(ctx, r, nil) // the caller has the error
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/roundtabledb/roundtable/region/auth/access"
 	"github.com/roundtabledb/roundtable/region/dynamodb/streams"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
@@ -142,7 +143,7 @@ func TestIteratorPrefixMustNameItsStream(t *testing.T) {
 	needs := streams.New(streams.Options{}).Operations().Needs()["DynamoDBStreams_20120810.GetRecords"]
 	body := func(it string) string { return fmt.Sprintf(`{"ShardIterator":%q}`, it) }
 	for _, it := range []string{payload, w.arn(0) + "|" + payload} {
-		if got, err := needs([]byte(body(it))); err != nil || len(got) != 1 || !strings.HasSuffix(w.arn(0), ":"+got[0].Resource) {
+		if got, err := needs([]byte(body(it))); err != nil || len(got) != 1 || got[0].Resource != access.Resource(w.arn(0)) {
 			t.Errorf("%s needs %+v, %v", it, got, err)
 		}
 	}

@@ -181,7 +181,7 @@ func (m *manager) create(ctx context.Context, n newAccount) (created *identity.A
 		own := []*identity.Entity{m.accessRole(d, n.role)}
 		if n.withUser {
 			user := administrator(d, identity.User, firstUser, now)
-			key = identity.NewKey(m.env.Accounts.NewAccessKeyID(), user, now)
+			key = identity.NewKey(m.env.Accounts.NewAccessKeyID(id), user, now)
 			own = append(own, user, key)
 		}
 		record := created.Edit(now, func(d *identity.Draft) {

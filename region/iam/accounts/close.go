@@ -2,7 +2,7 @@ package accounts
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -12,47 +12,65 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 )
 
-// closeTimeout bounds the steps after an account has been marked as closed, which outlive their request.
-const closeTimeout = 30 * time.Second
+// stepTimeout bounds each step of closing an account. Those after it has been marked outlive their request.
+const stepTimeout = 10 * time.Second
 
-// close closes an account that has no tables in any region, and deletes its users, roles, policies and keys.
+// close closes an account that has no tables in any region, and deletes its users, roles, policies and keys. It
+// continues if an earlier call has only marked the account.
 func (m *manager) close(ctx context.Context, id string) error {
 	d, err := m.read(ctx)
 	if err != nil {
 		return err
 	}
-	if _, err := openAccount(d, id); err != nil {
-		return err
+	if len(deletions(d, id)) == 0 || d.Member(id) == nil {
+		if _, err := openAccount(d, id); err != nil {
+			return err
+		}
 	}
 	if err := m.checkNoTables(ctx, id); err != nil {
 		return err
 	}
-	if _, err := m.edit(ctx, id, func(d *identity.Draft) { d.SetClosed(true) }); err != nil {
+	if err := m.update(ctx, func(d *identity.Directory) ([]*identity.Entity, error) { return m.setClosed(d, id, true), nil }); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
-	defer cancel()
 	// The account may have created a table since the first check.
+	ctx = context.WithoutCancel(ctx)
 	m.store.Announce(ctx)
 	refusal := m.checkNoTables(ctx, id)
-	err = m.update(ctx, func(d *identity.Directory) (changes []*identity.Entity, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	err = m.update(ctx, func(d *identity.Directory) ([]*identity.Entity, error) {
 		if refusal != nil {
-			return []*identity.Entity{d.Member(id).Edit(m.now(), func(d *identity.Draft) { d.SetClosed(false) })}, nil
+			return m.setClosed(d, id, false), nil
 		}
-		for e := range d.In(id).All() {
-			if e.Kind() != identity.Settings && !e.Deleted() {
-				changes = append(changes, e.Delete())
-			}
-		}
-		return identity.Wrap(id, changes...), nil
+		return deletions(d, id), nil
 	})
-	if err == nil && refusal == nil {
+	if err != nil {
+		return fmt.Errorf("account %s is locked, but still has its users; close it again, or reopen it: %w", id, err)
+	}
+	if refusal == nil {
 		m.env.Logger.Info("closed a member account", "account", id)
 	}
-	return errors.Join(err, refusal)
+	return refusal
+}
+
+func (m *manager) setClosed(d *identity.Directory, id string, closed bool) []*identity.Entity {
+	return []*identity.Entity{d.Member(id).Edit(m.now(), func(d *identity.Draft) { d.SetClosed(closed) })}
+}
+
+// deletions returns the changes that delete an account's users, roles, policies and keys.
+func deletions(d *identity.Directory, id string) (changes []*identity.Entity) {
+	for e := range d.In(id).All() {
+		if e.Kind() != identity.Settings && !e.Deleted() {
+			changes = append(changes, e.Delete())
+		}
+	}
+	return identity.Wrap(id, changes...)
 }
 
 func (m *manager) checkNoTables(ctx context.Context, id string) error {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
 	counts, err := m.store.CountTables(ctx, id)
 	if err != nil {
 		return refusal("ConflictException", "Account %s is not closed, because its tables cannot be counted: %v", id, err)
@@ -72,7 +90,7 @@ func (m *manager) reopen(ctx context.Context, id string) error {
 		if a == nil || !a.Closed {
 			return nil, storage.Validationf("there is no closed account %.64q", id)
 		}
-		changes := []*identity.Entity{a.Edit(m.now(), func(d *identity.Draft) { d.SetClosed(false) })}
+		changes := m.setClosed(d, id, false)
 		if d.In(id).ByName(identity.Role, defaultRole) == nil {
 			changes = append(changes, identity.Wrap(id, m.accessRole(d, defaultRole))...)
 		}

@@ -36,7 +36,7 @@ func OutageFeature(env *service.Env) (service.Service, error) {
 // route requires the permissions of the conflict log, because a late write may also be of any item.
 func (s *outageReporter) route(pattern string, serve func(context.Context, *catalog.Table, url.Values) (any, error)) opsguard.Route {
 	return opsguard.Route{
-		Pattern: pattern, Class: opsguard.Operator, Action: "ReadConflicts",
+		Pattern: pattern, Class: opsguard.Operator, Action: "ReadConflicts", ForMembers: true,
 		Resource: func(r *http.Request) string { return arn.Table(s.env.Region, s.env.Account, r.PathValue("table")) },
 		Handler: opsguard.JSON(outageTimeout, http.StatusBadRequest, func(ctx context.Context, r *http.Request) (any, error) {
 			if err := access.CheckKeys(s.guard.WithCaller(ctx, opsguard.Caller(r)), r.PathValue("table"), ""); err != nil {

@@ -72,7 +72,7 @@ func (e *Endpoint) decide(v *visit, a *catalog.Assignment, names func() []string
 func (e *Endpoint) serve(ctx context.Context, v *visit, r *awsjson.Request, dst []byte) ([]byte, error) {
 	e.clients.AwaitCurrent(ctx)
 	ctx = items.AtGlobalEndpoint(ctx, v.home, e.clients.Assignment(v.home) != nil)
-	names := sync.OnceValue(func() []string { return e.guard.TableNames(r) })
+	names := sync.OnceValue(func() []string { return e.namesOf(r) })
 	if v.route.Replay {
 		return e.movable[r.Target](ctx, r, dst)
 	}
@@ -85,6 +85,18 @@ func (e *Endpoint) serve(ctx context.Context, v *visit, r *awsjson.Request, dst 
 			return dst, unavailable("The clients of region %s are moving to another region, which does not have all writes yet. The request was not executed.", v.home)
 		}
 	}
+}
+
+// namesOf lists a request's tables. One that another account shares with nobody counts as missing, so that the choice
+// of a region does not reveal it.
+func (e *Endpoint) namesOf(r *awsjson.Request) []string {
+	names := e.guard.TableNames(r)
+	for i, t := range e.tablesOf(names) {
+		if t != nil && r.Caller != nil && t.Member() != r.Caller.Member && t.Policies[""].Text == "" {
+			names[i] = ""
+		}
+	}
+	return names
 }
 
 // attempt acts on the newest assignment, which it returns. With again, the request has not run.

@@ -146,7 +146,7 @@ var (
 )
 
 // accountServices have resources in the deployment's account. A Kinesis stream is in the operator's AWS account.
-var accountServices = strings.Fields("application-autoscaling cloudwatch dynamodb iam kms lambda organizations roundtable sts")
+var accountServices = strings.Fields("application-autoscaling cloudwatch dynamodb iam kms lambda roundtable sts")
 
 // translate returns the ID in a name that has another one than the account's own, and the name with the own ID.
 // The ID may contain wildcards.

@@ -167,7 +167,7 @@ func (s *statement) requiresAccount(id string) bool {
 		op, _ := readOperator(name) // the statement has been compiled
 		for key, values := range byKey {
 			if key = strings.ToLower(key); !op.negated && (key == "aws:principalaccount" || key == "aws:principalarn") &&
-				slices.ContainsFunc(values, func(v scalar) bool { return accountOf(string(v)) == id }) {
+				slices.ContainsFunc(values, func(v scalar) bool { return id != "" && accountOf(string(v)) == id }) {
 				return true
 			}
 		}

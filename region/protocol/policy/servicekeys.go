@@ -36,6 +36,7 @@ var (
 		kms:wrappingkeyspec
 		lambda:codesigningconfigarn lambda:eventsourcetoken lambda:functionurlauthtype lambda:layer lambda:principal
 		lambda:securitygroupids lambda:subnetids lambda:vpcids
+		organizations:policytype organizations:serviceprincipal organizations:transferdirection organizations:transfertype
 		sts:awsservicename sts:identitytokenaudience sts:requestcontext/ sts:requestcontextproviders sts:signingalgorithm
 		sts:sourceidentity sts:taskpolicyarn sts:transitivetagkeys`)
 	// unknownServiceKeys may have a value on AWS for an action of their service, but none that is known here.

@@ -15,6 +15,8 @@ import (
 type Accounts interface {
 	// Owner reports whether an account exists. member is its ID, or empty for the management account.
 	Owner(id string) (member string, exists bool)
+	// HasMembers reports whether there is any other than the management account.
+	HasMembers() bool
 }
 
 // Home is the region and the account that ARNs name. The zero Home takes any.

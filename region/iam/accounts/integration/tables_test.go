@@ -64,6 +64,9 @@ func TestAccessAcrossAccountsNeedsBothPolicies(t *testing.T) {
 			expect(t, n, bank, "GetItem", get(table), unshared)
 			expect(t, n, bank, "GetItem", get(table+"-missing"), unshared)
 			expect(t, n, bank, "DescribeTable", get(table+"-missing"), unshared)
+			prying := newUser(t, n, bank, "prying"+owner.Account, `{"Effect": "Allow", "Action": "*", "Resource": "*",
+				"Condition": {"ForAllValues:StringEquals": {"dynamodb:LeadingKeys": "a"}}}`)
+			expect(t, n, prying, "GetItem", get(table+"-missing"), unshared)
 			setPolicy(statement("Allow", "*", ""))
 			expect(t, n, bank, "GetItem", get(table), unshared)
 
