@@ -58,6 +58,7 @@ func goals() []goal {
 		// Overload and resource limits.
 		{37, "overload", "YCSB A at 3 and 1.5 times the capacity", caseNames(overloadCases), durationOfOverload, measureOverload},
 		{38, "isolation", "a light table beside an overloaded one, and beside Scans", isolationCases, durationOfIsolation, measureIsolation},
+		{64, "accounts", "100 accounts beside one, and an account beside one that exceeds its quota", nil, durationOfAccounts, measureAccounts},
 		{54, "bursts", "bursts, a failover, slow syncs and a distant quorum, none of which is overload", burstCases, durationOfBursts, measureBursts},
 		{40, "disk-use", "disk use under overwrites, shrinking and deletions", caseNames(diskPartitions), durationOfDiskUse, measureDiskUse},
 		{61, "disk", "space, writes and traffic for realistic items, beside an earlier release and MongoDB", diskCases, durationOfDisk, measureDisk},

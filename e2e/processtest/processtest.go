@@ -351,4 +351,6 @@ func (n *Node) ClientAs(id, secret string) *dynamodb.Client {
 }
 
 // Record returns a table's record in the node's catalog, or nil.
-func (n *Node) Record(table string) *catalog.Table { return n.Node().Catalog().State().Tables[n.qualified(table)] }
+func (n *Node) Record(table string) *catalog.Table {
+	return n.Node().Catalog().State().Tables[n.qualified(table)]
+}

@@ -174,3 +174,39 @@ func TestInvalidParametersChangeNothing(t *testing.T) {
 		t.Errorf("one more tag: %q", got)
 	}
 }
+
+func TestNoActionReachesAnotherAccount(t *testing.T) {
+	const shop = "111111111111"
+	h, store := newHandler(t)
+	h.Verifier.UseStored(func() (*identity.Directory, bool) { return store.Directory, true })
+	now := time.Now()
+	admin := identity.New(identity.User, now).Edit(now, func(d *identity.Draft) {
+		d.Set(identity.Name, "admin")
+		d.Set(identity.Path, "/")
+		d.Set(identity.Inline+"all", anyPolicy)
+	})
+	key := identity.NewKey("member", admin, now).Edit(now, func(d *identity.Draft) { d.Set(identity.Secret, "s") })
+	store.Directory = store.With(append(identity.Wrap(shop, admin, key), identity.NewAccount(shop, "shop", "", now).Edit(now, func(*identity.Draft) {}))...)
+	answers := func(keyID string) map[string]string {
+		all, before := map[string]string{}, store.Directory
+		for name := range actions {
+			all[name] = send(t, h, "member", request(name, keyID))
+			for _, e := range before.Changes(slices.Collect(store.All())) {
+				if member, _ := e.Unwrap(); member != shop {
+					t.Errorf("%s has changed %s", name, e.ID())
+				}
+			}
+			store.Directory = before
+		}
+		return all
+	}
+	alone := answers("AKIAUNKNOWNUNKNOWN00")
+	for _, name := range []string{"CreateUser", "CreateRole", "CreatePolicy", "CreateAccessKey", "AttachUserPolicy", "PutRolePolicy"} {
+		if got := send(t, h, "all", request(name, "")); got != "" || alone[name] == "AccessDenied" {
+			t.Fatalf("%s: %q, and %q in the member account", name, got, alone[name])
+		}
+	}
+	if diff := cmp.Diff(alone, answers(store.List(identity.Key)[0].Get(identity.AccessKeyID))); diff != "" {
+		t.Errorf("the answers depend on the management account's users:\n%s", diff)
+	}
+}

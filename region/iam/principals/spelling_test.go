@@ -16,7 +16,7 @@ func TestMisspeltDenyIsWeakerThanItReads(t *testing.T) {
 		must.Succeed(t, os.WriteFile(file, []byte(`{"Users": {"app": {"AccessKeys": [{"AccessKeyId": "key", "SecretAccessKey": "secret"}],
 			"Policies": [{"Statement": {`+deny+`}}]}}}`), 0o600))
 		v := must.Get(auth.New(auth.Options{File: file}))
-		stored := (&storedPolicies{verifier: v}).check("", `{"Statement": {"Principal": "*", ` + deny + `}}`)
+		stored := (&storedPolicies{verifier: v}).check("", `{"Statement": {"Principal": "*", `+deny+`}}`)
 		if (stored != nil) != weaker || (len(v.WeakenedPolicies()) > 0) != weaker {
 			t.Errorf("%s: %v in a resource policy, %v in the file", action, stored, v.WeakenedPolicies())
 		}
