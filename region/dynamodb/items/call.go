@@ -46,6 +46,7 @@ func (a *API) metered(name string, h handler) awsjson.Operation {
 		start := time.Now()
 		dst, err := h(call, ctx, r, dst)
 		report := &call.report
+		report.Member = r.Account
 		report.Operation, report.Outcome = name, outcomeOf(err, report.Accesses)
 		report.End, report.Latency = a.Now(), time.Since(start)
 		if countsAsInvalid(report, err) {

@@ -29,7 +29,7 @@ const (
 type Options struct {
 	History history.Reader
 	Region  string
-	// Account owns the metrics. Empty means 000000000000.
+	// Account is the management account. Empty means 000000000000.
 	Account string
 	// Now is the region's time.
 	Now func() time.Time
@@ -39,6 +39,8 @@ type Options struct {
 type API struct {
 	o     Options
 	slots *semaphore.Weighted
+	// memberSlots, if set, keeps a member account from taking all slots.
+	memberSlots *semaphore.Weighted
 }
 
 // New returns the CloudWatch API of a region.
@@ -56,6 +58,10 @@ func Feature(env *service.Env) (service.Service, error) {
 // Operations returns the operations with their permissions. As in AWS, metrics are not resources,
 // and reading them is not audited.
 func (a *API) Operations() access.Operations {
+	return access.PerAccount(func(member string) access.Operations { return a.in(member).operations() })
+}
+
+func (a *API) operations() access.Operations {
 	declare := func(name string, handler awsjson.Operation) access.Operation {
 		permissions := access.Always(access.Need{Service: awsjson.CloudWatch.Name, ARN: "*"})
 		return access.Declare(awsjson.CloudWatchPrefix+name, permissions, a.limited(handler)).AsDataEvent()
@@ -72,10 +78,15 @@ func (a *API) limited(operation awsjson.Operation) awsjson.Operation {
 	return func(ctx context.Context, r *awsjson.Request, dst []byte) ([]byte, error) {
 		waiting, cancel := context.WithTimeout(ctx, maxWait)
 		defer cancel()
-		if err := a.slots.Acquire(waiting, 1); err != nil {
-			return dst, awsjson.NewException("ThrottlingException", "Too many CloudWatch requests are in progress. Try again.")
+		for _, slots := range []*semaphore.Weighted{a.memberSlots, a.slots} {
+			if slots == nil {
+				continue
+			}
+			if err := slots.Acquire(waiting, 1); err != nil {
+				return dst, awsjson.NewException("ThrottlingException", "Too many CloudWatch requests are in progress. Try again.")
+			}
+			defer slots.Release(1)
 		}
-		defer a.slots.Release(1)
 		out, err := operation(ctx, r, dst)
 		if err != nil {
 			return dst, exceptionOf(err)

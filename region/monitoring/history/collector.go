@@ -163,10 +163,11 @@ func (c *Collector) prune(state *catalog.State) {
 	tables := maps.Clone(*c.tables.Load())
 	for name, t := range tables {
 		record := state.Tables[name]
+		_, short := schema.SplitName(name)
 		t.Lock()
 		if record != nil {
 			t.scopes = slices.DeleteFunc(t.scopes, func(s *scope) bool { return !s.existsIn(record) && s.idle() })
-		} else if !slices.ContainsFunc(t.scopes, func(s *scope) bool { return !s.idle() }) && name != "" {
+		} else if !slices.ContainsFunc(t.scopes, func(s *scope) bool { return !s.idle() }) && short != "" {
 			delete(tables, name)
 		}
 		t.Unlock()

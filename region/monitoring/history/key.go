@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/roundtabledb/roundtable/storage/codec"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 // metricID is an index into metrics. Rows of a later release may have unknown ones.
@@ -57,7 +58,7 @@ func (q *qualifier) equal(other *qualifier) bool {
 	return q.names == other.names && q.values[0] == other.values[0] && q.values[1] == other.values[1]
 }
 
-// seriesKey is the compact form of a Series. The table is empty for metrics of the whole region.
+// seriesKey is the compact form of a Series. The table's short name is empty for metrics of a whole account.
 type seriesKey struct {
 	table  string
 	metric metricID
@@ -80,7 +81,7 @@ func keyOf(s Series) (seriesKey, bool) {
 	if !slices.ContainsFunc(m.Dimensions, matches) {
 		return seriesKey{}, false
 	}
-	k := seriesKey{table: values[TableName], metric: idOf(s.Name)}
+	k := seriesKey{table: cmp.Or(values[TableName], schema.QualifiedName(s.Member, "")), metric: idOf(s.Name)}
 	for id, name := range dimensionNames {
 		if value := values[name]; value != "" {
 			k.qualifier = k.with(dimensionID(id), value)
@@ -96,7 +97,9 @@ func (k seriesKey) known() bool {
 
 func (k seriesKey) series() Series {
 	s := Series{Namespace: metrics[k.metric].Namespace, Name: metrics[k.metric].Name}
-	if k.table != "" {
+	if member, name := schema.SplitName(k.table); name == "" {
+		s.Member = member
+	} else {
 		s.Dimensions = append(s.Dimensions, Dimension{TableName, k.table})
 	}
 	for i, name := range k.names {

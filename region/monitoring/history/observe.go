@@ -5,6 +5,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/service/usage"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 // The metrics on the request path.
@@ -51,9 +52,9 @@ func (c *Collector) WantsKeys(*catalog.Table) bool { return false }
 // Observe records a request. It allocates only for a series or a latency that it has not seen.
 func (c *Collector) Observe(r *usage.Request) {
 	if r.Outcome == usage.UserError {
-		region := c.lock("")
-		region.scopes[0].sample(userErrors, 1)
-		region.Unlock()
+		account := c.lock(schema.QualifiedName(r.Member, ""))
+		account.scopes[0].sample(userErrors, 1)
+		account.Unlock()
 	}
 	for _, table := range r.InvalidFor {
 		t := c.lock(table.Name)

@@ -26,6 +26,8 @@ type Dimension struct{ Name, Value string }
 type Series struct {
 	Namespace, Name string
 	Dimensions      []Dimension
+	// Member is the account of a series without a TableName, or empty for the management account.
+	Member string
 }
 
 // Point summarizes the samples of all nodes in one period.

@@ -42,6 +42,8 @@ type Request struct {
 	// Operation is the API's name, such as PutItem. Verb is set for PartiQL, such as PartiQLSelect.
 	Operation, Verb string
 	Outcome         Outcome
+	// Member is the account that the request was made in, or empty for the management account.
+	Member string
 	// End is when the request finished, by the region's clock: the Unix epoch while that is unknown.
 	End      time.Time
 	Latency  time.Duration
