@@ -35,7 +35,7 @@ func (a *API) putAction(ctx context.Context, in *aas.PutScheduledActionInput) (*
 	c.Length(tables.Text(in.ScheduledActionName), "scheduledActionName", 1, maxNameLength)
 	c.Length(tables.Text(in.Schedule), "schedule", 1, maxTextLength)
 	c.Length(tables.Text(in.Timezone), "timezone", 1, maxTextLength)
-	ref, err := subject{in.ServiceNamespace, in.ResourceId, in.ScalableDimension}.parse(&c)
+	ref, err := subject{in.ServiceNamespace, in.ResourceId, in.ScalableDimension}.parse(a.member, &c)
 	if err != nil {
 		return nil, err
 	}
@@ -122,7 +122,7 @@ func (a *API) deleteAction(ctx context.Context, in *aas.DeleteScheduledActionInp
 	var c validate.Set
 	c.Present(in.ScheduledActionName != nil, "scheduledActionName")
 	c.Length(tables.Text(in.ScheduledActionName), "scheduledActionName", 1, maxTextLength)
-	ref, err := subject{in.ServiceNamespace, in.ResourceId, in.ScalableDimension}.parse(&c)
+	ref, err := subject{in.ServiceNamespace, in.ResourceId, in.ScalableDimension}.parse(a.member, &c)
 	if err != nil {
 		return nil, err
 	}

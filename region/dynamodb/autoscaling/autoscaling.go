@@ -4,7 +4,9 @@
 package autoscaling
 
 import (
+	"cmp"
 	"context"
+	"maps"
 
 	"github.com/google/uuid"
 
@@ -24,6 +26,8 @@ import (
 type API struct {
 	env             controller.Env
 	region, account string
+	// member is the account that has the targets, or empty for the management account.
+	member string
 }
 
 // New returns an API whose ARNs name a region and an account.
@@ -45,6 +49,12 @@ func Feature(env *service.Env) (service.Service, error) {
 
 // Operations returns the operations with their permissions.
 func (a *API) Operations() access.Operations {
+	return access.PerAccount(func(member string) access.Operations {
+		return (&API{env: a.env, region: a.region, account: cmp.Or(member, a.account), member: member}).operations()
+	})
+}
+
+func (a *API) operations() access.Operations {
 	const prefix = awsjson.AutoScalingPrefix
 	onTarget, onARN := access.Decoded(a.targetNeeds), access.Decoded(a.arnNeeds)
 	onNoResource := access.Always(access.Need{Service: awsjson.AutoScaling.Name, ARN: "*"})
@@ -87,6 +97,13 @@ func (a *API) state(ctx context.Context) (*catalog.State, error) {
 		return nil, err
 	}
 	return a.env.Catalog.State(), nil
+}
+
+// targets returns the account's targets by their keys.
+func (a *API) targets(state *catalog.State) map[string]store.Target {
+	targets := store.Targets(state)
+	maps.DeleteFunc(targets, func(_ string, t store.Target) bool { return t.Table.Member() != a.member })
+	return targets
 }
 
 // find returns a target or ObjectNotFoundException.

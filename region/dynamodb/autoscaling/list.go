@@ -86,7 +86,7 @@ func (a *API) selectTargets(ctx context.Context, s subject, c *validate.Set) (ma
 	if err != nil {
 		return nil, err
 	}
-	targets := store.Targets(state)
+	targets := a.targets(state)
 	maps.DeleteFunc(targets, func(_ string, t store.Target) bool {
 		return s.ResourceId != nil && *s.ResourceId != t.ResourceID() ||
 			s.ScalableDimension != "" && s.ScalableDimension != dimensionName(t.ScalingDimension)

@@ -80,7 +80,7 @@ func (a *API) registrationNeeds(in *aas.RegisterScalableTargetInput) ([]access.N
 // targetNeeds includes UpdateTable wherever the target changes capacity, because the controller
 // acts without a role of its own.
 func (a *API) targetNeeds(s *subject) ([]access.Need, error) {
-	ref, err := s.parse(new(validate.Set))
+	ref, err := s.parse(a.member, new(validate.Set))
 	if err != nil {
 		return nil, err
 	}
@@ -114,7 +114,7 @@ func (a *API) auditTarget(operation awsjson.Operation) awsjson.Operation {
 	return func(ctx context.Context, r *awsjson.Request, dst []byte) ([]byte, error) {
 		var s subject
 		if awsjson.Unmarshal(r.Body, &s) == nil {
-			ref, err := s.parse(new(validate.Set))
+			ref, err := s.parse(a.member, new(validate.Set))
 			if t, ok := ref.in(a.env.Catalog.State().Tables[ref.table]); ok && err == nil {
 				r.Resource = a.targetARN(t)
 			}

@@ -34,7 +34,7 @@ func (a *API) putPolicy(ctx context.Context, in *aas.PutScalingPolicyInput) (*aa
 	c.Length(tables.Text(in.PolicyName), "policyName", 1, maxNameLength)
 	c.Match(tables.Text(in.PolicyName), "policyName", `[ -~]+`)
 	enum(&c, in.PolicyType, "policyType")
-	ref, err := subject{in.ServiceNamespace, in.ResourceId, in.ScalableDimension}.parse(&c)
+	ref, err := subject{in.ServiceNamespace, in.ResourceId, in.ScalableDimension}.parse(a.member, &c)
 	if err != nil {
 		return nil, err
 	}
@@ -102,7 +102,7 @@ func (a *API) deletePolicy(ctx context.Context, in *aas.DeleteScalingPolicyInput
 	var c validate.Set
 	c.Present(in.PolicyName != nil, "policyName")
 	c.Length(tables.Text(in.PolicyName), "policyName", 1, maxTextLength)
-	ref, err := subject{in.ServiceNamespace, in.ResourceId, in.ScalableDimension}.parse(&c)
+	ref, err := subject{in.ServiceNamespace, in.ResourceId, in.ScalableDimension}.parse(a.member, &c)
 	if err != nil {
 		return nil, err
 	}

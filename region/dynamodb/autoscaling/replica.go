@@ -15,6 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/protocol/validate"
 	"github.com/roundtabledb/roundtable/region/service"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 const updateReplicasAction = "UpdateTableReplicaAutoScaling"
@@ -25,6 +26,8 @@ type replicaAPI struct {
 	// noHistory says that the metric history is off, so that no policy could take effect here.
 	noHistory bool
 	now       func() time.Time
+	// member is the account of tables, or empty for the management account.
+	member string
 }
 
 // ReplicaFeature serves DescribeTableReplicaAutoScaling and UpdateTableReplicaAutoScaling. They show and
@@ -38,14 +41,27 @@ func ReplicaFeature(metricHistory bool) service.Feature {
 
 // Operations returns the operations with their permissions.
 func (a *replicaAPI) Operations() access.Operations {
+	return access.PerAccount(func(member string) access.Operations {
+		own := *a
+		own.tables, own.member = a.tables.In(member), member
+		return own.operations()
+	})
+}
+
+func (a *replicaAPI) operations() access.Operations {
 	return access.Operations{
-		access.DynamoDB("DescribeTableReplicaAutoScaling", access.Decoded(describeReplicasNeeds), awsjson.Shaped(a.describe)),
+		access.DynamoDB("DescribeTableReplicaAutoScaling", access.Decoded(a.describeNeeds), awsjson.Shaped(a.describe)),
 		access.DynamoDB(updateReplicasAction, a.updateNeeds, awsjson.Shaped(a.update)),
 	}
 }
 
-func describeReplicasNeeds(in *dynamodb.DescribeTableReplicaAutoScalingInput) ([]access.Need, error) {
-	return []access.Need{{Resource: "table/" + validate.TableName(aws.ToString(in.TableName))}}, nil
+// qualify returns the catalog's name for a TableName that has not been validated.
+func (a *replicaAPI) qualify(name *string) string {
+	return schema.QualifiedName(a.member, validate.TableName(aws.ToString(name)))
+}
+
+func (a *replicaAPI) describeNeeds(in *dynamodb.DescribeTableReplicaAutoScalingInput) ([]access.Need, error) {
+	return []access.Need{{Resource: "table/" + a.qualify(in.TableName)}}, nil
 }
 
 // updateNeeds requires the action in this region and in each region whose settings change.
@@ -57,7 +73,7 @@ func (a *replicaAPI) updateNeeds(body []byte) ([]access.Need, error) {
 	if err := checkReplicaUpdateSize(&in); err != nil {
 		return nil, err
 	}
-	name := validate.TableName(aws.ToString(in.TableName))
+	name := a.qualify(in.TableName)
 	var regions []string
 	for _, u := range in.ReplicaUpdates {
 		regions = append(regions, aws.ToString(u.RegionName))

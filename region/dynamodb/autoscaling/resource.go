@@ -11,6 +11,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/dynamodb/tables"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 	"github.com/roundtabledb/roundtable/region/protocol/validate"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 // The lengths of the API model.
@@ -34,6 +35,7 @@ type subject struct {
 
 // targetRef names a target, which need not exist.
 type targetRef struct {
+	// table is the name in the catalog.
 	table string
 	catalog.ScalingDimension
 	// resourceID is as the request has it.
@@ -69,8 +71,8 @@ func (s subject) check(c *validate.Set) error {
 	return nil
 }
 
-// parse is check for a request about exactly one target.
-func (s subject) parse(c *validate.Set) (targetRef, error) {
+// parse is check for a request about exactly one target of an account.
+func (s subject) parse(member string, c *validate.Set) (targetRef, error) {
 	c.Present(s.ResourceId != nil, "resourceId")
 	c.Present(s.ScalableDimension != "", "scalableDimension")
 	if err := s.check(c); err != nil {
@@ -84,6 +86,7 @@ func (s subject) parse(c *validate.Set) (targetRef, error) {
 	if !ok || !validate.IsName(ref.table) || isIndex && !validate.IsName(ref.Index) || dimensionName(ref.ScalingDimension) != s.ScalableDimension {
 		return ref, awsjson.Validationf("Unsupported service namespace, resource type or scalable dimension")
 	}
+	ref.table = schema.QualifiedName(member, ref.table)
 	return ref, nil
 }
 

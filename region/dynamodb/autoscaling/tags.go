@@ -66,7 +66,7 @@ func (a *API) findARN(ctx context.Context, arn string) (store.Target, error) {
 }
 
 func (a *API) targetWithARN(state *catalog.State, arn string) (store.Target, bool) {
-	for _, t := range store.Targets(state) {
+	for _, t := range a.targets(state) {
 		if a.targetARN(t) == arn {
 			return t, true
 		}

@@ -19,7 +19,7 @@ import (
 )
 
 func (a *API) register(ctx context.Context, in *aas.RegisterScalableTargetInput) (*aas.RegisterScalableTargetOutput, error) {
-	ref, err := subject{in.ServiceNamespace, in.ResourceId, in.ScalableDimension}.parse(new(validate.Set))
+	ref, err := subject{in.ServiceNamespace, in.ResourceId, in.ScalableDimension}.parse(a.member, new(validate.Set))
 	if err = cmp.Or(err, checkRegistration(in)); err != nil {
 		return nil, err
 	}
@@ -142,7 +142,7 @@ func (a *API) tagNewTarget(ctx context.Context, t store.Target, tags map[string]
 }
 
 func (a *API) deregister(ctx context.Context, in *subject) (*empty, error) {
-	ref, err := in.parse(new(validate.Set))
+	ref, err := in.parse(a.member, new(validate.Set))
 	if err != nil {
 		return nil, err
 	}

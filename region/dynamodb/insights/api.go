@@ -15,6 +15,8 @@ import (
 type API struct {
 	service *Service
 	tables  *tables.Control
+	// member is the account of tables, or empty for the management account.
+	member string
 }
 
 // Feature is Contributor Insights. It exports the *Service.
@@ -27,6 +29,12 @@ func Feature(env *service.Env) (service.Service, error) {
 // Operations returns the operations with their permissions. GetInsightRuleReport also calls
 // access.CheckKeys once it has found the rule's table.
 func (a *API) Operations() access.Operations {
+	return access.PerAccount(func(member string) access.Operations {
+		return (&API{service: a.service, tables: a.tables.In(member), member: member}).operations()
+	})
+}
+
+func (a *API) operations() access.Operations {
 	const prefix = awsjson.CloudWatchPrefix
 	allRules := access.Always(access.Need{Service: "cloudwatch", Resource: "insight-rule/*"})
 	return access.Operations{

@@ -74,7 +74,7 @@ func (a *API) ruleReport(ctx context.Context, in *cloudwatch.GetInsightRuleRepor
 	if err := validateReport(in); err != nil {
 		return nil, err
 	}
-	rules := allRules(a.service.state())
+	rules := rulesOf(a.service.state(), a.member)
 	i := slices.IndexFunc(rules, func(r rule) bool { return r.name() == *in.RuleName })
 	if i < 0 {
 		return nil, awsjson.NewException("ResourceNotFoundException", "The rule %s does not exist.", *in.RuleName)
@@ -145,7 +145,7 @@ func (a *API) describeRules(_ context.Context, in *cloudwatch.DescribeInsightRul
 	if in.MaxResults != nil && (*in.MaxResults < 1 || *in.MaxResults > maxRuleResults) {
 		return nil, invalidParameter("The parameter MaxResults must be between 1 and %d.", maxRuleResults)
 	}
-	page, next, ok := paginate(allRules(a.service.state()), rule.name, in.NextToken, cmp.Or(int(aws.ToInt32(in.MaxResults)), maxRuleResults))
+	page, next, ok := paginate(rulesOf(a.service.state(), a.member), rule.name, in.NextToken, cmp.Or(int(aws.ToInt32(in.MaxResults)), maxRuleResults))
 	if !ok {
 		return nil, awsjson.NewException("InvalidNextToken", "The parameter NextToken is invalid.")
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/dynamodb/tables"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 	"github.com/roundtabledb/roundtable/region/protocol/validate"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 const maxListResults = 100
@@ -48,8 +49,9 @@ func (a *API) update(ctx context.Context, in *dynamodb.UpdateContributorInsights
 	case after != before:
 		status = types.ContributorInsightsStatusDisabling
 	}
+	_, short := schema.SplitName(table)
 	return &dynamodb.UpdateContributorInsightsOutput{
-		TableName: &table, IndexName: in.IndexName, ContributorInsightsStatus: status, ContributorInsightsMode: modeOf(after),
+		TableName: &short, IndexName: in.IndexName, ContributorInsightsStatus: status, ContributorInsightsMode: modeOf(after),
 	}, nil
 }
 
@@ -66,7 +68,7 @@ func (a *API) describe(_ context.Context, in *dynamodb.DescribeContributorInsigh
 	}
 	setting := s.setting()
 	out := &dynamodb.DescribeContributorInsightsOutput{
-		TableName: &table, IndexName: in.IndexName, ContributorInsightsStatus: statusOf(setting), ContributorInsightsMode: modeOf(setting),
+		TableName: new(s.table.ShortName()), IndexName: in.IndexName, ContributorInsightsStatus: statusOf(setting), ContributorInsightsMode: modeOf(setting),
 	}
 	if setting.UpdatedMillis != 0 {
 		out.LastUpdateDateTime = aws.Time(time.UnixMilli(setting.UpdatedMillis))
@@ -78,7 +80,7 @@ func (a *API) describe(_ context.Context, in *dynamodb.DescribeContributorInsigh
 		out.FailureException = &types.FailureException{
 			ExceptionName: aws.String("LimitExceededException"),
 			ExceptionDescription: aws.String(fmt.Sprintf(
-				"The region's limit of %d Contributor Insights rules is reached. Disable Contributor Insights for another table or index, and retry.", maxRules)),
+				"The region's %s is reached. Disable Contributor Insights for another table or index, and retry.", describeQuota(table))),
 		}
 	}
 	return out, nil
@@ -96,7 +98,7 @@ func (a *API) list(_ context.Context, in *dynamodb.ListContributorInsightsInput)
 		return nil, err
 	}
 	// The space sorts before all characters of a name, so a table is followed by its own indexes.
-	position := func(s subject) string { return s.table.Name + " " + s.indexName() }
+	position := func(s subject) string { return s.table.ShortName() + " " + s.indexName() }
 	page, next, ok := paginate(subjects, position, in.NextToken, int(cmp.Or(in.MaxResults, maxListResults)))
 	if !ok {
 		return nil, awsjson.Validationf("Invalid NextToken")
@@ -104,17 +106,17 @@ func (a *API) list(_ context.Context, in *dynamodb.ListContributorInsightsInput)
 	out := &dynamodb.ListContributorInsightsOutput{ContributorInsightsSummaries: []types.ContributorInsightsSummary{}, NextToken: next}
 	for _, s := range page {
 		out.ContributorInsightsSummaries = append(out.ContributorInsightsSummaries, types.ContributorInsightsSummary{
-			TableName: &s.table.Name, IndexName: tables.Optional(s.indexName()),
+			TableName: new(s.table.ShortName()), IndexName: tables.Optional(s.indexName()),
 			ContributorInsightsStatus: statusOf(s.setting()), ContributorInsightsMode: modeOf(s.setting()),
 		})
 	}
 	return out, nil
 }
 
-// listed returns the subjects that are not DISABLED, of one table or of all.
+// listed returns the subjects that are not DISABLED, of one table or of all in the account.
 func (a *API) listed(tableName *string) (subjects []subject, err error) {
 	state := a.service.state()
-	tables := slices.Collect(maps.Values(state.Tables))
+	tables := slices.DeleteFunc(slices.Collect(maps.Values(state.Tables)), func(t *catalog.Table) bool { return t.Member() != a.member })
 	if tableName != nil {
 		name, err := a.tables.TableName(tableName)
 		if err != nil {

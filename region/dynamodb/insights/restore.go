@@ -11,7 +11,7 @@ import (
 func (s *Service) Enable(ctx context.Context, table, index string, throttledOnly bool) error {
 	_, after, err := s.configure(ctx, change{table: table, index: index, enable: true, throttledOnly: throttledOnly})
 	if err == nil && after.Failed {
-		return storage.Validationf("the region has reached the limit of %d Contributor Insights rules", maxRules)
+		return storage.Validationf("the region's %s is reached", describeQuota(table))
 	}
 	return err
 }

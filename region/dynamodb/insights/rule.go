@@ -10,7 +10,10 @@ import (
 
 const (
 	// maxRules is CloudWatch's quota of rules per region. It also bounds the number of sketches.
-	maxRules          = 100
+	// The management account has that many, and the member accounts together as many again.
+	maxRules = 100
+	// maxMemberRules keeps one member account from using up the rules of all.
+	maxMemberRules    = 20
 	maxRuleNameLength = 128
 )
 
@@ -140,9 +143,31 @@ func allRules(state *catalog.State) (rules []rule) {
 	return rules
 }
 
-// name is unique even if it has to be shortened, because no two subjects share an enabledMillis.
+// rulesOf lists the rules of an account, in no order.
+func rulesOf(state *catalog.State, member string) []rule {
+	return slices.DeleteFunc(allRules(state), func(r rule) bool { return r.table.Member() != member })
+}
+
+// exceedsQuota reports whether an account cannot have some more rules.
+func exceedsQuota(state *catalog.State, member string, more int) bool {
+	own := len(rulesOf(state, member))
+	if member == "" {
+		return own+more > maxRules
+	}
+	return own+more > maxMemberRules || len(allRules(state))-len(rulesOf(state, ""))+more > maxRules
+}
+
+// describeQuota names the limit that a table's rules count towards.
+func describeQuota(table string) string {
+	if member, _ := schema.SplitName(table); member != "" {
+		return fmt.Sprintf("limit of %d Contributor Insights rules for a member account, or of %d for all of them,", maxMemberRules, maxRules)
+	}
+	return fmt.Sprintf("limit of %d Contributor Insights rules", maxRules)
+}
+
+// name is unique in its account even if it has to be shortened, because no two subjects share an enabledMillis.
 func (r rule) name() string {
-	name := fmt.Sprintf("DynamoDBContributorInsights-%s-%s", r.kind, r.table.Name)
+	name := fmt.Sprintf("DynamoDBContributorInsights-%s-%s", r.kind, r.table.ShortName())
 	if r.index != nil {
 		name += "-" + r.index.Name
 	}

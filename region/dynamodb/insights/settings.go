@@ -56,7 +56,7 @@ func (c change) apply(state *catalog.State, s subject, nowMillis int64) (catalog
 	if err := requireActive(s); err != nil {
 		return setting, err
 	}
-	rules := allRules(state)
+	rules := rulesOf(state, s.table.Member())
 	if !setting.Enabled {
 		// The time names the rules, so it must differ from that of all others and of earlier ones.
 		setting.EnabledMillis = max(nowMillis, setting.EnabledMillis+1)
@@ -64,7 +64,7 @@ func (c change) apply(state *catalog.State, s subject, nowMillis int64) (catalog
 			setting.EnabledMillis++
 		}
 	}
-	setting.Failed = len(rules)-len(s.rules())+len(s.kinds(c.throttledOnly)) > maxRules
+	setting.Failed = exceedsQuota(state, s.table.Member(), len(s.kinds(c.throttledOnly))-len(s.rules()))
 	setting.Index, setting.Enabled, setting.ThrottledOnly, setting.UpdatedMillis = s.indexID(), !setting.Failed, c.throttledOnly, nowMillis
 	return setting, nil
 }

@@ -56,12 +56,12 @@ func (t Target) ID() string {
 // Key is the key of the target's record. It begins with the table's ID.
 func (t Target) Key() string { return t.Table.ID + "/" + t.ID() }
 
-// ResourceID is the API's name of the table or index.
+// ResourceID is the API's name of the table or index, within its account.
 func (t Target) ResourceID() string {
 	if t.Index == "" {
-		return "table/" + t.Table.Name
+		return "table/" + t.Table.ShortName()
 	}
-	return "table/" + t.Table.Name + "/index/" + t.Index
+	return "table/" + t.Table.ShortName() + "/index/" + t.Index
 }
 
 // Bounds identifies one setting of a target's minimum and maximum.
