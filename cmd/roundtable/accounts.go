@@ -44,7 +44,7 @@ of an open account. The regions that share their users also share the accounts.`
 			return operations.Get[[]accounts.Description]("/accounts")
 		}),
 		createAccountCommand(), quotaCommand(),
-		grantCommand("grant", "Let an account use a bucket, function, Kinesis stream, Kafka cluster or warehouse"),
+		grantCommand("grant", "Let an account use a bucket, function or Kinesis stream"),
 		grantCommand("revoke", "Take a grant away from an account"),
 		changeAccountCommand("close", "Close an account without tables, and delete its users and roles"),
 		changeAccountCommand("reopen", "Reopen a closed account, without its users"),
@@ -119,7 +119,7 @@ func grantCommand(verb, short string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   verb + " ACCOUNT KIND NAME",
 		Short: short,
-		Long: `KIND is bucket, function, kinesis, kafka or warehouse. NAME is the one in the nodes' settings. If it ends
+		Long: `KIND is bucket, function or kinesis. NAME is the one in the nodes' settings. If it ends
 in *, it stands for all names that start like it. A bucket may be followed by a slash, a prefix of keys and *.`,
 		Example: "  roundtable account " + verb + " shop bucket 'exports/shop/*'",
 		Args:    cobra.ExactArgs(3),

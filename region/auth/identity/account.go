@@ -43,12 +43,10 @@ const (
 	Bucket        Resource = "bucket"
 	Function      Resource = "function"
 	KinesisStream Resource = "kinesis"
-	KafkaCluster  Resource = "kafka"
-	Warehouse     Resource = "warehouse"
 )
 
 // Resources lists them.
-var Resources = []Resource{Bucket, Function, KinesisStream, KafkaCluster, Warehouse}
+var Resources = []Resource{Bucket, Function, KinesisStream}
 
 // Account is a member account. It is immutable.
 type Account struct {
