@@ -11,6 +11,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/systable"
 	"github.com/roundtabledb/roundtable/region/auth/access"
+	"github.com/roundtabledb/roundtable/region/protocol/arn"
 	"github.com/roundtabledb/roundtable/region/service"
 	"github.com/roundtabledb/roundtable/region/service/problem"
 	"github.com/roundtabledb/roundtable/region/service/status"
@@ -102,9 +103,13 @@ func defaultAlert(d status.Destination) Alert {
 }
 
 // AuthorizeRead requires the right to scan all items and attributes of a table, and no Deny of any read.
-// hint explains a refusal.
-func AuthorizeRead(ctx context.Context, t *catalog.Table, hint string) error {
-	if err := access.Require(ctx, access.FullScan(t.Name, hint)); err != nil {
+// It is for operator routes. hint explains a refusal.
+func AuthorizeRead(ctx context.Context, region string, t *catalog.Table, hint string) error {
+	needs := []access.Need{access.FullScan(t.Name, hint)}
+	if t.Member() != "" {
+		needs = OfOperator(needs[0], arn.Table(region, "", t.Name))
+	}
+	if err := access.Require(ctx, needs...); err != nil {
 		return err
 	}
 	return access.CheckCopy(ctx, access.Source{Table: t.Name, Policy: t.Policies[""].Text})

@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/region/protocol/arn"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/journal"
@@ -40,7 +41,10 @@ func (e Encoder) Encode(r *journal.Record) (keys item.Encoded, data []byte, err 
 	}
 	data = awsjson.AppendString([]byte(`{"awsRegion":`), e.Region)
 	data = fmt.Appendf(data, `,"eventID":"%s","eventName":"%s","userIdentity":%s,"recordFormat":"application/json","tableName":`, e.EventID(r), eventName(r), identity)
-	data = awsjson.AppendString(data, e.Table.Name)
+	data = awsjson.AppendString(data, e.Table.ShortName())
+	if e.Table.Member() != "" { // the name alone does not tell the accounts apart
+		data = awsjson.AppendString(append(data, `,"tableArn":`...), arn.Table(e.Region, "", e.Table.Name))
+	}
 	data = strconv.AppendInt(append(data, `,"dynamodb":{"ApproximateCreationDateTime":`...), e.timestamp(r), 10)
 	total := 0
 	for _, image := range []struct {

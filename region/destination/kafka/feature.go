@@ -97,7 +97,7 @@ func (s *Service) routes(prefix string) []opsguard.Route {
 			return s.Create(ctx, Request{
 				Name: r.PathValue("name"), Table: q.Get("source"), Cluster: q.Get("to"), Topic: q.Get("topic"), ExistingItems: existing,
 			}, func(t *catalog.Table) error {
-				return destination.AuthorizeRead(ctx, t, " (a Kafka destination receives all items of the table)")
+				return destination.AuthorizeRead(ctx, s.env.Region, t, " (a Kafka destination receives all items of the table)")
 			})
 		}),
 		declare("POST /kafka/{name}/delete", "DeleteKafkaDestination", one, func(ctx context.Context, r *http.Request) (any, error) {

@@ -15,6 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 	"github.com/roundtabledb/roundtable/region/protocol/validate"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 // invalidState starts DynamoDB's message for every operation, not only for Enable.
@@ -28,6 +29,10 @@ type api struct {
 
 // Operations returns the operations with their permissions. Enable also calls access.CheckCopy.
 func (a *api) Operations() access.Operations {
+	return access.PerAccount(func(member string) access.Operations { return (&api{a.service, a.tables.In(member)}).operations() })
+}
+
+func (a *api) operations() access.Operations {
 	onTable := access.Decoded(a.onTable)
 	return access.Operations{
 		access.DynamoDB("EnableKinesisStreamingDestination", access.Decoded(a.enableNeeds), awsjson.Shaped(a.enable)),
@@ -50,7 +55,7 @@ func (a *api) enable(ctx context.Context, in *dynamodb.EnableKinesisStreamingDes
 		return nil, exception(err, "ENABLE")
 	}
 	return &dynamodb.EnableKinesisStreamingDestinationOutput{
-		TableName: &table, StreamArn: in.StreamArn, DestinationStatus: types.DestinationStatusEnabling, EnableKinesisStreamingConfiguration: settings,
+		TableName: shortName(table), StreamArn: in.StreamArn, DestinationStatus: types.DestinationStatusEnabling, EnableKinesisStreamingConfiguration: settings,
 	}, nil
 }
 
@@ -64,7 +69,7 @@ func (a *api) disable(ctx context.Context, in *dynamodb.DisableKinesisStreamingD
 		return nil, exception(err, "DISABLE")
 	}
 	return &dynamodb.DisableKinesisStreamingDestinationOutput{
-		TableName: &table, StreamArn: in.StreamArn, DestinationStatus: types.DestinationStatusDisabling,
+		TableName: shortName(table), StreamArn: in.StreamArn, DestinationStatus: types.DestinationStatusDisabling,
 	}, nil
 }
 
@@ -90,7 +95,7 @@ func (a *api) update(ctx context.Context, in *dynamodb.UpdateKinesisStreamingDes
 	}
 	// Clients expect a transitional status here, although the change is already complete.
 	return &dynamodb.UpdateKinesisStreamingDestinationOutput{
-		TableName: &table, StreamArn: in.StreamArn, DestinationStatus: types.DestinationStatusUpdating, UpdateKinesisStreamingConfiguration: settings,
+		TableName: shortName(table), StreamArn: in.StreamArn, DestinationStatus: types.DestinationStatusUpdating, UpdateKinesisStreamingConfiguration: settings,
 	}, nil
 }
 
@@ -104,17 +109,25 @@ func (a *api) describe(ctx context.Context, in *dynamodb.DescribeKinesisStreamin
 	if err != nil {
 		return nil, err
 	}
-	out := &dynamodb.DescribeKinesisStreamingDestinationOutput{TableName: &table, KinesisDataStreamDestinations: []types.KinesisDataStreamDestination{}}
+	out := &dynamodb.DescribeKinesisStreamingDestinationOutput{TableName: shortName(table), KinesisDataStreamDestinations: []types.KinesisDataStreamDestination{}}
 	for _, d := range t.Kinesis {
 		out.KinesisDataStreamDestinations = append(out.KinesisDataStreamDestinations, types.KinesisDataStreamDestination{
-			StreamArn: &d.StreamARN, DestinationStatus: types.DestinationStatus(d.Status), DestinationStatusDescription: tables.Optional(description(d)),
+			StreamArn: &d.StreamARN, DestinationStatus: types.DestinationStatus(d.Status), DestinationStatusDescription: tables.Optional(a.description(t, d)),
 			ApproximateCreationDateTimePrecision: types.ApproximateCreationDateTimePrecision(d.Precision),
 		})
 	}
 	return out, nil
 }
 
-func description(d catalog.KinesisDestination) string {
+func shortName(table string) *string {
+	_, name := schema.SplitName(table)
+	return &name
+}
+
+func (a *api) description(t *catalog.Table, d catalog.KinesisDestination) string {
+	if err := a.service.checkGrant(t, d.StreamARN); err != nil && d.Status == catalog.KinesisActive {
+		return "Delivery is paused. " + awsjson.ExceptionOf(err).Message
+	}
 	return cmp.Or(d.Failure, destination.DescribeGap(d.Gap))
 }
 

@@ -30,9 +30,12 @@ func restoreKind(env *service.Env) regionrestore.Kind {
 		if _, live := t.LiveKinesis(); live {
 			return regionrestore.Skipped, "the table already has a Kinesis destination", nil
 		}
-		note := fmt.Sprintf("aws dynamodb enable-kinesis-streaming-destination --table-name %s --stream-arn %s", t.Name, spec.StreamARN)
+		note := fmt.Sprintf("aws dynamodb enable-kinesis-streaming-destination --table-name %s --stream-arn %s", t.ShortName(), spec.StreamARN)
 		if spec.Precision != "" {
 			note += " --enable-kinesis-streaming-configuration ApproximateCreationDateTimePrecision=" + spec.Precision
+		}
+		if t.Member() != "" {
+			note += " # in account " + t.Member()
 		}
 		return regionrestore.Disabled, note, regionrestore.UpdateTable(ctx, env, t, func(t *catalog.Table) {
 			if !slices.ContainsFunc(t.Kinesis, func(d catalog.KinesisDestination) bool { return d.StreamARN == spec.StreamARN }) {

@@ -1,11 +1,13 @@
 package kinesis
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/region/auth/identity"
 	"github.com/roundtabledb/roundtable/region/destination"
 	"github.com/roundtabledb/roundtable/region/service"
 )
@@ -62,7 +64,7 @@ func (s *Service) Close() error {
 // Enable adds a destination in the state ENABLING. The stream is checked afterwards.
 func (s *Service) Enable(ctx context.Context, table, arn, precision string) error {
 	return s.changeTable(ctx, table, func(_ *catalog.State, t *catalog.Table) error {
-		if err := s.config.permit(streamName(arn)); err != nil {
+		if err := cmp.Or(s.checkGrant(t, arn), s.config.permit(streamName(arn))); err != nil {
 			return err
 		}
 		if t.Status == catalog.Creating || t.Status == catalog.Deleting {
@@ -78,6 +80,11 @@ func (s *Service) Enable(ctx context.Context, table, arn, precision string) erro
 		})
 		return nil
 	})
+}
+
+// checkGrant returns an error unless a table's account may send to a stream.
+func (s *Service) checkGrant(t *catalog.Table, arn string) error {
+	return destination.CheckGrant(s.env.Accounts, t.Member(), identity.KinesisStream, streamName(arn))
 }
 
 // Disable moves an active destination to DISABLING. Its backlog is then delivered, if that is possible.

@@ -1,6 +1,7 @@
 package kinesis
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -42,7 +43,7 @@ func (k *sink) Deliver(ctx context.Context, b *feed.Batch) (_ []byte, err error)
 func (k *sink) send(ctx context.Context, t *catalog.Table, delivery catalog.Delivery, b *feed.Batch) error {
 	d, _ := t.LiveKinesis()
 	s, stream := k.service, streamName(d.StreamARN)
-	if err := s.config.permit(stream); err != nil {
+	if err := cmp.Or(s.checkGrant(t, d.StreamARN), s.config.permit(stream)); err != nil {
 		return err
 	}
 	client, err := s.client.get(ctx)

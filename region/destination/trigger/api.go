@@ -12,6 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/protocol/arn"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 	"github.com/roundtabledb/roundtable/region/protocol/validate"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 // Triggers is implemented by Service.
@@ -37,13 +38,33 @@ type APIOptions struct {
 }
 
 // API serves the operations. It is safe for concurrent use.
-type API struct{ o APIOptions }
+type API struct {
+	o APIOptions
+	// member is the account that has the mappings, or empty for the management account.
+	member string
+	// operator says that an operator is acting on a member's mapping.
+	operator bool
+}
 
 // NewAPI returns an API.
-func NewAPI(o APIOptions) *API { return &API{o} }
+func NewAPI(o APIOptions) *API { return &API{o: o} }
+
+// in returns the API of an account. member is empty for the management account.
+func (a *API) in(member string) *API {
+	if member == "" {
+		return a
+	}
+	own := &API{o: a.o, member: member}
+	own.o.Account, own.o.AccountAliases = member, nil
+	return own
+}
 
 // Operations returns the operations with their permissions. These depend on the stored mapping.
 func (a *API) Operations() access.Operations {
+	return access.PerAccount(func(member string) access.Operations { return a.in(member).operations() })
+}
+
+func (a *API) operations() access.Operations {
 	return access.Operations{
 		access.Deferred(awsjson.LambdaPrefix+"CreateEventSourceMapping", operation(a.createMapping)),
 		access.Deferred(awsjson.LambdaPrefix+"GetEventSourceMapping", operation(a.getMapping)),
@@ -107,7 +128,7 @@ func (a *API) functionARN(nameOrARN string) (string, error) {
 	return name.ARN(a.o.Region, a.o.Account), nil
 }
 
-// streamName identifies a stream of this region.
+// streamName identifies a stream of this region, with the catalog's name of its table.
 type streamName struct{ table, label string }
 
 func (a *API) streamPrefix() string { return arn.Table(a.o.Region, a.o.Account, "") }
@@ -122,5 +143,5 @@ func (a *API) parseStream(arn string) (streamName, error) {
 	if !ours || !validate.IsName(table) || label == "" {
 		return streamName{}, invalidf("EventSourceArn must be a DynamoDB stream of this region: %sTABLE/stream/LABEL", a.streamPrefix())
 	}
-	return streamName{table, label}, nil
+	return streamName{schema.QualifiedName(a.member, table), label}, nil
 }

@@ -141,7 +141,7 @@ func (a *API) listMappings(ctx context.Context, r *awsjson.Request, in *listInpu
 	if err := access.Require(ctx, need(r.Operation, "*", "")); err != nil {
 		return nil, err
 	}
-	req := ListRequest{EventSourceARN: a.resolveAlias(in.EventSourceArn), After: in.Marker, Limit: maxPage}
+	req := ListRequest{Member: &a.member, EventSourceARN: a.resolveAlias(in.EventSourceArn), After: in.Marker, Limit: maxPage}
 	if n := in.MaxItems; n != nil {
 		if *n < 1 || *n > maxItems {
 			return nil, awsjson.Validationf("MaxItems must be between 1 and %d, not %d", maxItems, *n)

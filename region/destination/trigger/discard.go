@@ -28,16 +28,25 @@ const (
 // The prefix leaves room for the rest of a key.
 var bucketARN = regexp.MustCompile(`^arn:aws[a-z-]*:s3:::([^/]+)(?:/(.{0,200}))?$`)
 
-// failureStore returns the bucket of an on-failure destination, and the start of its keys.
-func (s *Service) failureStore(arn string) (_ objstore.Store, prefix string, _ error) {
+// parseOnFailure returns the bucket of an on-failure destination, and the start of its keys.
+func parseOnFailure(arn string) (bucket, prefix string, _ error) {
 	parts := bucketARN.FindStringSubmatch(arn)
 	if parts == nil {
-		return nil, "", errors.New("only an S3 bucket is supported, as arn:aws:s3:::bucket or arn:aws:s3:::bucket/prefix")
+		return "", "", errors.New("only an S3 bucket is supported, as arn:aws:s3:::bucket or arn:aws:s3:::bucket/prefix")
 	}
 	if prefix = "aws/lambda"; parts[2] != "" {
 		prefix = strings.TrimSuffix(parts[2], "/") + "/" + prefix
 	}
-	store, err := s.opts.Stores.Bucket(parts[1], prefix, objstore.BucketOptions{})
+	return parts[1], prefix, nil
+}
+
+// failureStore opens the bucket that parseOnFailure returns.
+func (s *Service) failureStore(arn string) (_ objstore.Store, prefix string, _ error) {
+	bucket, prefix, err := parseOnFailure(arn)
+	if err != nil {
+		return nil, "", err
+	}
+	store, err := s.opts.Stores.Bucket(bucket, prefix, objstore.BucketOptions{})
 	return store, prefix, err
 }
 

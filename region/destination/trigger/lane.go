@@ -163,6 +163,10 @@ func (l *lane) step(ctx context.Context, c *config) error {
 	if _, err := l.sync(0); err != nil || c != l.mapping.config.Load() {
 		return err
 	}
+	// A revoked grant pauses delivery, and uses up no attempts.
+	if err := l.service.checkGrants(c.Member, &c.Settings); err != nil {
+		return err
+	}
 	if count, condition := l.toDiscard(c, b, a); count > 0 {
 		return l.discard(ctx, c, b, count, condition, a)
 	}

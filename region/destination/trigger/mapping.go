@@ -4,7 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"strings"
 	"time"
+
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 // The errors of a Service wrap one of these, or else are failures of the cluster. The text of an
@@ -103,6 +106,8 @@ type Change struct {
 
 // CreateRequest describes a new mapping. Change.Function is required; other settings have Lambda's defaults.
 type CreateRequest struct {
+	// Member is the stream's account, or empty for the management account.
+	Member           string
 	EventSourceARN   string
 	StartingPosition StartingPosition
 	Change
@@ -119,10 +124,21 @@ type Mapping struct {
 	LastModified          time.Time
 	// LastProcessingResult is "No records processed", "OK", or "PROBLEM: " and a reason.
 	LastProcessingResult string `json:"-"`
+	// Member is the account of the mapping and its table, or empty for the management account.
+	Member string `json:"-"`
+}
+
+// source returns the catalog's name of the mapping's table, and the label of its stream.
+func (m *Mapping) source() (table, label string) {
+	_, path, _ := strings.Cut(m.EventSourceARN, ":table/")
+	table, label, _ = strings.Cut(path, "/stream/")
+	return schema.QualifiedName(m.Member, table), label
 }
 
 // ListRequest selects mappings, in order of UUID. The zero value selects all.
 type ListRequest struct {
+	// Member, if set, selects the mappings of one account.
+	Member                   *string
 	EventSourceARN, Function string
 	// After is the UUID that the previous page ended with.
 	After string

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/roundtabledb/roundtable/region/auth/opsguard"
@@ -13,6 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/protocol/arn"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 const (
@@ -93,8 +93,15 @@ func readBody(r *http.Request, in any) error {
 }
 
 func (a *API) describe(m Mapping) Description {
-	table, _, _ := strings.Cut(strings.TrimPrefix(m.EventSourceARN, a.streamPrefix()), "/")
-	return Description{Table: table, Configuration: a.configuration(m), LocalWritesOnly: m.LocalWritesOnly()}
+	table, _ := m.source()
+	return Description{Table: table, Configuration: a.in(m.Member).configuration(m), LocalWritesOnly: m.LocalWritesOnly()}
+}
+
+// asOperator returns the API with which an operator changes an account's mappings.
+func (a *API) asOperator(member string) *API {
+	own := *a.in(member)
+	own.operator = member != ""
+	return &own
 }
 
 // openStream returns the ARN of the stream to which a table writes.
@@ -110,8 +117,8 @@ func (a *API) openStream(ctx context.Context, table string) (string, error) {
 	}
 	s, _ := t.VisibleStream()
 	if s == nil || s.ClosedMillis != 0 {
-		return "", invalidf("table %s has no stream. Enable one with: aws dynamodb update-table --table-name %[1]s "+
-			"--stream-specification StreamEnabled=true,StreamViewType=NEW_AND_OLD_IMAGES", t.Name)
+		return "", invalidf("table %s has no stream. Enable one with: aws dynamodb update-table --table-name %s "+
+			"--stream-specification StreamEnabled=true,StreamViewType=NEW_AND_OLD_IMAGES", t.Name, t.ShortName())
 	}
 	return streams.ARN(a.o.Region, a.o.Account, t.Name, s), nil
 }
@@ -125,11 +132,13 @@ func (a *API) operatorCreate(ctx context.Context, r *http.Request) (any, error) 
 	if err != nil {
 		return nil, err
 	}
-	req, err := a.createRequest(&CreateInput{Parameters: in.Parameters, EventSourceArn: stream, StartingPosition: in.StartingPosition})
+	member, _ := schema.SplitName(in.Table)
+	own := a.asOperator(member)
+	req, err := own.createRequest(&CreateInput{Parameters: in.Parameters, EventSourceArn: stream, StartingPosition: in.StartingPosition})
 	if err != nil {
 		return nil, err
 	}
-	m, err := a.create(ctx, req)
+	m, err := own.create(ctx, req)
 	return a.describe(m), err
 }
 
@@ -164,13 +173,14 @@ func (a *API) operatorUpdate(ctx context.Context, r *http.Request) (any, error) 
 	if err := readBody(r, &in); err != nil {
 		return nil, err
 	}
-	change, err := a.change(&in)
+	m, err := a.o.Triggers.Get(ctx, r.PathValue("id"))
 	if err != nil {
 		return nil, err
 	}
-	m, err := a.o.Triggers.Get(ctx, r.PathValue("id"))
+	own := a.asOperator(m.Member)
+	change, err := own.change(&in)
 	if err == nil {
-		m, err = a.update(ctx, m, change)
+		m, err = own.update(ctx, m, change)
 	}
 	return a.describe(m), err
 }

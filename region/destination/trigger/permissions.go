@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/roundtabledb/roundtable/region/auth/access"
+	"github.com/roundtabledb/roundtable/region/destination"
 	"github.com/roundtabledb/roundtable/region/protocol/arn"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 )
@@ -40,6 +41,9 @@ func (a *API) authorized(ctx context.Context, r *awsjson.Request, uuid string) (
 func (a *API) authorizedTagging(ctx context.Context, r *awsjson.Request, uuid string, change Change) (Mapping, error) {
 	r.Resource = a.mappingARN(uuid)
 	m, err := a.o.Triggers.Get(ctx, uuid)
+	if err == nil && m.Member != a.member {
+		m, err = Mapping{}, notFound(uuid)
+	}
 	if err != nil && !errors.Is(err, ErrNotFound) {
 		return m, err
 	}
@@ -114,6 +118,13 @@ func (a *API) requireDelivery(ctx context.Context, streamARN, functionARN, onFai
 			return nil, nil
 		}
 		return []string{"ALL_ATTRIBUTES"}, nil
+	}
+	if a.operator {
+		var own []access.Need
+		for _, n := range needs {
+			own = append(own, destination.OfOperator(n, streamARN)...)
+		}
+		needs = own
 	}
 	needs = append(needs, access.Need{Service: awsjson.Lambda.Name, Action: "InvokeFunction", ARN: functionARN, Hint: hint})
 	if onFailure != "" {

@@ -79,6 +79,7 @@ func decode(stored systable.Record) (*record, error) {
 	if err := json.Unmarshal(stored.Value, r); err != nil {
 		return nil, fmt.Errorf("decode event source mapping %s: %w", stored.Key, err)
 	}
+	r.Member, _ = schema.SplitName(r.Table)
 	return r, nil
 }
 

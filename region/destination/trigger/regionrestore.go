@@ -1,10 +1,10 @@
 package trigger
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/google/uuid"
 
@@ -24,7 +24,6 @@ type triggerSpec struct {
 
 // restoreKind saves and restores the triggers of a region.
 func restoreKind(env *service.Env, s *Service) regionrestore.Kind {
-	prefix := arn.Table(env.Region, env.Account, "")
 	// A strong table's stream is in the record of its multi-region cluster.
 	openLabel := func(t *catalog.Table) string {
 		if at, err := env.Clusters().Locate(t); err == nil {
@@ -38,7 +37,7 @@ func restoreKind(env *service.Env, s *Service) regionrestore.Kind {
 	return regionrestore.NewKind("trigger", func(ctx context.Context, all regionrestore.Tables, add func(*catalog.Table, string, triggerSpec)) error {
 		mappings, _, err := s.List(ctx, ListRequest{})
 		for _, m := range mappings {
-			table, label, _ := strings.Cut(strings.TrimPrefix(m.EventSourceARN, prefix), "/stream/")
+			table, label := m.source()
 			if t := all[table]; t != nil {
 				name, _ := function.ParseName(m.Function) // Create has checked it
 				add(t, fmt.Sprintf("%s (%s)", name, m.UUID), triggerSpec{m.UUID, m.Settings, label != openLabel(t)})
@@ -58,9 +57,9 @@ func restoreKind(env *service.Env, s *Service) regionrestore.Kind {
 		// Each restored table gets a mapping of its own, but the same one in every attempt.
 		m := Mapping{
 			UUID:           uuid.NewSHA1(uuid.Nil, []byte(t.ID+spec.UUID)).String(),
-			EventSourceARN: prefix + t.Name + "/stream/" + openLabel(t), Settings: spec.Settings,
+			EventSourceARN: arn.Table(env.Region, env.Account, t.Name) + "/stream/" + openLabel(t), Settings: spec.Settings, Member: t.Member(),
 		}
-		m.Function = name.ARN(env.Region, env.Account)
+		m.Function = name.ARN(env.Region, cmp.Or(t.Member(), env.Account))
 		note := "roundtable trigger update " + m.UUID + " --enabled"
 		if !m.Enabled {
 			note = "it was disabled in the lost region too; its ID is now " + m.UUID

@@ -144,7 +144,7 @@ func widen(n *int32) *int {
 
 // createRequest converts the input of a new mapping.
 func (a *API) createRequest(in *CreateInput) (CreateRequest, error) {
-	req := CreateRequest{EventSourceARN: a.resolveAlias(in.EventSourceArn), StartingPosition: StartingPosition(in.StartingPosition)}
+	req := CreateRequest{Member: a.member, EventSourceARN: a.resolveAlias(in.EventSourceArn), StartingPosition: StartingPosition(in.StartingPosition)}
 	if in.FunctionName == nil {
 		return req, awsjson.Validationf("FunctionName is required")
 	}

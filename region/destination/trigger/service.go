@@ -13,16 +13,21 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/feed"
 	"github.com/roundtabledb/roundtable/cluster/systable"
+	"github.com/roundtabledb/roundtable/region/auth/identity"
+	"github.com/roundtabledb/roundtable/region/destination"
 	"github.com/roundtabledb/roundtable/region/destination/trigger/function"
 	"github.com/roundtabledb/roundtable/region/service"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
 )
 
-// Limits on the mappings of a region and of one table.
+// Limits on a region's mappings: those of the management account, of one member account, of all member
+// accounts, and of one table.
 const (
-	MaxMappings      = 256
-	MaxTableMappings = 16
+	MaxMappings          = 256
+	MaxMemberMappings    = 32
+	MaxAllMemberMappings = 512
+	MaxTableMappings     = 16
 )
 
 // MaxHeldBytes is how much a partition keeps of the expired records that a mapping has not handled.
@@ -86,12 +91,12 @@ func (s *Service) Create(ctx context.Context, req CreateRequest) (Mapping, error
 	if req.StartingPosition != TrimHorizon && req.StartingPosition != Latest {
 		return Mapping{}, errorf(ErrInvalid, "StartingPosition must be TRIM_HORIZON or LATEST for a DynamoDB stream")
 	}
-	settings, err := s.settings(req.Change, defaults)
+	settings, err := s.settings(req.Member, req.Change, defaults)
 	if err != nil {
 		return Mapping{}, err
 	}
 	r := &record{Mapping: Mapping{
-		UUID: uuid.NewString(), EventSourceARN: req.EventSourceARN, StartingPosition: req.StartingPosition,
+		UUID: uuid.NewString(), Member: req.Member, EventSourceARN: req.EventSourceARN, StartingPosition: req.StartingPosition,
 		Settings: settings, State: Creating, StateTransitionReason: userAction, LastModified: s.now(),
 	}}
 	if err := s.findStream(ctx, r); err != nil {
@@ -136,10 +141,16 @@ func stateOf(s Settings) State {
 
 // settings applies a change, and checks what it names. What it leaves alone may no longer be
 // configured, which must not keep a mapping from being disabled.
-func (s *Service) settings(c Change, old Settings) (Settings, error) {
+func (s *Service) settings(member string, c Change, old Settings) (Settings, error) {
 	next, err := c.apply(old)
 	if err != nil {
 		return next, err
+	}
+	// The grants come first, so that an account cannot find out which functions and buckets exist.
+	if next.Function != old.Function || next.OnFailure != old.OnFailure || next.Enabled && !old.Enabled {
+		if err := s.checkGrants(member, &next); err != nil {
+			return next, err
+		}
 	}
 	if next.Function != old.Function && !s.opts.Functions.Has(next.Function) {
 		return next, errorf(ErrInvalid, "Function does not exist: %.200s is not configured on this node", next.Function)
@@ -158,6 +169,22 @@ func (s *Service) settings(c Change, old Settings) (Settings, error) {
 	return next, nil
 }
 
+// checkGrants returns an error unless an account may use a mapping's function and on-failure destination.
+func (s *Service) checkGrants(member string, settings *Settings) error {
+	if member == "" {
+		return nil
+	}
+	name, _ := function.ParseName(settings.Function) // the API has checked it
+	if err := destination.CheckGrant(s.opts.Accounts, member, identity.Function, name.Function); err != nil || settings.OnFailure == "" {
+		return err
+	}
+	bucket, prefix, err := parseOnFailure(settings.OnFailure)
+	if err != nil {
+		return errorf(ErrInvalid, "Invalid on-failure destination: %v", err)
+	}
+	return destination.CheckGrant(s.opts.Accounts, member, identity.Bucket, bucket+"/"+prefix+"/", bucket)
+}
+
 // Get returns a mapping.
 func (s *Service) Get(ctx context.Context, uuid string) (Mapping, error) {
 	r, err := s.get(ctx, uuid)
@@ -171,6 +198,9 @@ func (s *Service) Get(ctx context.Context, uuid string) (Mapping, error) {
 func (s *Service) List(ctx context.Context, req ListRequest) (page []Mapping, next string, err error) {
 	all, err := s.list(ctx)
 	for _, r := range all {
+		if req.Member != nil && r.Member != *req.Member {
+			continue
+		}
 		if r.UUID <= req.After || cmp.Or(req.EventSourceARN, r.EventSourceARN) != r.EventSourceARN || cmp.Or(req.Function, r.Function) != r.Function {
 			continue
 		}
@@ -194,7 +224,7 @@ func (s *Service) Update(ctx context.Context, uuid string, change Change) (Mappi
 			return errCreating
 		}
 		old := r.Settings
-		if r.Settings, err = s.settings(change, old); err != nil {
+		if r.Settings, err = s.settings(r.Member, change, old); err != nil {
 			return err
 		}
 		if r.Started = r.started(); !old.Enabled {
@@ -291,8 +321,14 @@ func (s *Service) commit(ctx context.Context, uuid string, edit func(*record) (*
 }
 
 func checkAmong(r *record, others []*record) error {
-	onTable := 0
+	var inAccount, inMembers, onTable int
 	for _, other := range others {
+		if other.Member == r.Member {
+			inAccount++
+		}
+		if other.Member != "" {
+			inMembers++
+		}
 		if other.TableID != r.TableID {
 			continue
 		}
@@ -301,8 +337,12 @@ func checkAmong(r *record, others []*record) error {
 				"Please update or delete the existing mapping with UUID %s", r.EventSourceARN, r.Function, other.UUID)
 		}
 	}
-	if len(others) >= MaxMappings || onTable >= MaxTableMappings {
+	switch {
+	case r.Member == "" && (inAccount >= MaxMappings || onTable >= MaxTableMappings):
 		return errorf(ErrLimit, "A region can have at most %d event source mappings, and a table %d", MaxMappings, MaxTableMappings)
+	case r.Member != "" && (inAccount >= MaxMemberMappings || inMembers >= MaxAllMemberMappings || onTable >= MaxTableMappings):
+		return errorf(ErrLimit, "A member account can have at most %d event source mappings in a region, all member accounts %d, and a table %d",
+			MaxMemberMappings, MaxAllMemberMappings, MaxTableMappings)
 	}
 	return nil
 }

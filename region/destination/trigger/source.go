@@ -54,7 +54,7 @@ func (s *Service) findStream(ctx context.Context, r *record) error {
 	if err := regional.Refresh(ctx); err != nil {
 		return err
 	}
-	t, label := regional.State().Tables[parts[2]], parts[3]
+	t, label := regional.State().Tables[schema.QualifiedName(r.Member, parts[2])], parts[3]
 	if t == nil || t.Status == catalog.Deleting || parts[1] != s.opts.Region {
 		return missing
 	}

@@ -100,7 +100,7 @@ func (s *Service) routes() []opsguard.Route {
 			return s.Create(ctx, Request{
 				Name: r.PathValue("name"), Table: q.Get("source"), Warehouse: q.Get("warehouse"), RefreshInterval: interval,
 				TargetSchema: q.Get("target-schema"), TargetTable: q.Get("target-table"), ReuseTarget: q.Get("reuse-target") == "true",
-			}, func(t *catalog.Table) error { return destination.AuthorizeRead(ctx, t, readHint) })
+			}, func(t *catalog.Table) error { return destination.AuthorizeRead(ctx, s.env.Region, t, readHint) })
 		}),
 		declare("POST /integrations/{name}/update", "UpdateIntegration", one, func(ctx context.Context, r *http.Request) (any, error) {
 			interval, err := refreshInterval(r.URL.Query())
@@ -110,7 +110,7 @@ func (s *Service) routes() []opsguard.Route {
 			return s.SetRefreshInterval(ctx, r.PathValue("name"), *interval)
 		}),
 		declare("POST /integrations/{name}/enable", "CreateIntegration", one, func(ctx context.Context, r *http.Request) (any, error) {
-			return s.Enable(ctx, r.PathValue("name"), func(t *catalog.Table) error { return destination.AuthorizeRead(ctx, t, readHint) })
+			return s.Enable(ctx, r.PathValue("name"), func(t *catalog.Table) error { return destination.AuthorizeRead(ctx, s.env.Region, t, readHint) })
 		}),
 		declare("POST /integrations/{name}/delete", "DeleteIntegration", one, func(ctx context.Context, r *http.Request) (any, error) {
 			q := r.URL.Query()

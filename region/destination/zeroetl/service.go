@@ -171,8 +171,8 @@ func (s *Service) checkArchived(t *catalog.Table) error {
 	case s.backups.Archive() == nil:
 		return storage.Validationf("an integration needs point-in-time recovery, which is unavailable: %v", objstore.ErrNotConfigured)
 	case t.PITR == nil:
-		return storage.Validationf("an integration needs point-in-time recovery, which is disabled for table %[1]s. Enable it with: "+
-			"aws dynamodb update-continuous-backups --table-name %[1]s --point-in-time-recovery-specification PointInTimeRecoveryEnabled=true", t.Name)
+		return storage.Validationf("an integration needs point-in-time recovery, which is disabled for table %s. Enable it with: "+
+			"aws dynamodb update-continuous-backups --table-name %s --point-in-time-recovery-specification PointInTimeRecoveryEnabled=true", t.Name, t.ShortName())
 	}
 	return nil
 }

@@ -64,7 +64,8 @@ type Column struct {
 	Kind      item.Kind `json:"kind"`
 }
 
-// NewTable checks the names of a copy of source. An empty name is derived from the source's.
+// NewTable checks the names of a copy of source. An empty name is derived from the source's, which includes
+// the ID of a member account.
 func NewTable(owner, schemaName, name string, source *schema.Table) (Table, error) {
 	if name == "" {
 		name = deriveIdentifier(source.Name)
