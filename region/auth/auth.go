@@ -86,6 +86,7 @@ type Verifier struct {
 	unread func() bool
 	// withdrawn is nil unless Withdraw has been called.
 	withdrawn atomic.Pointer[withdrawal]
+	uses      keyUses
 
 	mu sync.Mutex
 	// text is the credentials file as it was read last, and seen as Refresh last saw it.
@@ -228,6 +229,9 @@ func (v *Verifier) VerifyFor(service string, r *http.Request, body []byte) (*pol
 	}
 	if !cached {
 		c.state.cache.add(c.scope, derived)
+	}
+	if !derived.noted.Load() {
+		v.noteUse(derived, &c)
 	}
 	return c.key.Principal, nil
 }

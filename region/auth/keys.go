@@ -6,6 +6,7 @@ import (
 	"hash"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/roundtabledb/roundtable/region/auth/identity"
 	"github.com/roundtabledb/roundtable/region/protocol/arn"
@@ -38,6 +39,8 @@ type signingKey struct {
 	macs sync.Pool
 	// secret is what it was derived from. A stored key's ID may be imported again with another.
 	secret string
+	// noted is set while further uses need not be noted. See TakeKeyUses.
+	noted atomic.Bool
 }
 
 func newSigningKey(key []byte) *signingKey {

@@ -43,6 +43,9 @@ type message struct {
 	// TablesOf, in a request, is a member account. The response counts its Tables in that region.
 	TablesOf string `json:"tablesOf,omitempty"`
 	Tables   int    `json:"tables,omitempty"`
+	// UseOf, in a request, is the fingerprint of a key. The response has its last Use in that region.
+	UseOf string  `json:"useOf,omitempty"`
+	Use   *KeyUse `json:"use,omitempty"`
 }
 
 // errNotShared says that another region has another identity store, or none.
@@ -70,6 +73,7 @@ type exchanger struct {
 	// checksMerges reports whether the region may use identity.Directory.Merge.
 	checksMerges func() bool
 	countTables  func(ctx context.Context, member string) (int, error)
+	lastUsed     func(ctx context.Context, fingerprint string) (KeyUse, error)
 }
 
 // merged returns own with the changes of another region.
@@ -132,6 +136,12 @@ func (x exchanger) serve(ctx context.Context, from string, body []byte) ([]byte,
 	}
 	if request.TablesOf != "" {
 		if response.Tables, err = x.countTables(ctx, request.TablesOf); err != nil {
+			return nil, err
+		}
+	}
+	if request.UseOf != "" {
+		response.Use = new(KeyUse)
+		if *response.Use, err = x.lastUsed(ctx, request.UseOf); err != nil {
 			return nil, err
 		}
 	}

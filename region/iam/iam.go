@@ -45,6 +45,8 @@ type Store interface {
 	RequireSharedVersion(stored *identity.Directory, version command.ClusterVersion, feature string) error
 	// Enabled reports whether an operator has turned the API on.
 	Enabled(ctx context.Context) bool
+	// LastUsed returns the last use of the key with a fingerprint, in any region that shares the store.
+	LastUsed(ctx context.Context, fingerprint string) (KeyUse, error)
 	// Read returns the current directory. The Verifier has seen it by then.
 	Read(ctx context.Context) (*identity.Directory, error)
 	// Update calls change with such a directory, and stores its result. It may call change again.
@@ -65,6 +67,8 @@ type Handler struct {
 	// scanning lets the actions that visit all entities take one CPU at most. The others let one change of their
 	// kind wait for the store, so that no flood of changes delays a revocation or the store's own work.
 	scanning, deletingKey, updatingKey, changing queue
+	// simulating does the same for simulations.
+	simulating queue
 }
 
 // action is an operation of the API.
@@ -78,7 +82,7 @@ var actions = allActions()
 
 func allActions() map[string]action {
 	all := map[string]action{}
-	for _, add := range []func(map[string]action){addUsers, addKeys, addRoles, addPolicies, addAttachments, addTags, addEmptyListings} {
+	for _, add := range []func(map[string]action){addUsers, addKeys, addRoles, addPolicies, addAttachments, addTags, addEmptyListings, addDiagnostics} {
 		add(all)
 	}
 	return all
@@ -158,6 +162,8 @@ func (h *Handler) execute(ctx context.Context, r *awsjson.Request, attempt func(
 	switch r.Operation {
 	case "ListUsers", "ListRoles", "ListPolicies", "ListEntitiesForPolicy", "GetPolicy":
 		return h.scanning.do(ctx, r.Account, func() error { _, err := attempt(stored); return err })
+	case "SimulatePrincipalPolicy":
+		return h.simulating.do(ctx, r.Account, func() error { _, err := attempt(stored); return err })
 	case "DeleteAccessKey":
 		line = &h.deletingKey
 	case "UpdateAccessKey":

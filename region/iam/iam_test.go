@@ -47,6 +47,8 @@ func (s *memoryStore) CheckChange(context.Context, *identity.Directory, string, 
 	return nil
 }
 
+func (s *memoryStore) LastUsed(context.Context, string) (KeyUse, error) { return KeyUse{}, nil }
+
 func (s *memoryStore) Read(context.Context) (*identity.Directory, error) { return s.Directory, nil }
 
 func (s *memoryStore) Update(_ context.Context, change func(*identity.Directory) ([]*identity.Entity, error)) error {
@@ -101,12 +103,17 @@ func request(name, keyID string) string {
 	values := map[string]string{
 		"UserName": "u", "RoleName": "r", "PolicyName": "p", "PolicyArn": "arn:aws:iam::000000000000:policy/p", "VersionId": "v1", "Description": "d",
 		"PolicyDocument": anyPolicy, "AssumeRolePolicyDocument": trustPolicy, "AccessKeyId": keyID, "Status": "Inactive",
+		"PolicySourceArn": "arn:aws:iam::000000000000:user/u",
 	}
 	form := url.Values{"Action": {name}}
 	for parameter := range strings.FieldsSeq(actions[name].parameters) {
 		if parameter, required := strings.CutSuffix(parameter, "!"); required || parameter == "UserName" {
 			form.Set(parameter, values[parameter])
 		}
+	}
+	if form.Has("ActionNames") {
+		form.Del("ActionNames")
+		form.Set("ActionNames.member.1", "dynamodb:GetItem")
 	}
 	return form.Encode()
 }

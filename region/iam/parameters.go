@@ -42,9 +42,11 @@ var constraints = map[string]constraint{
 	"Path":       pathConstraint, "NewPath": pathConstraint,
 	"PathPrefix":     matching(1, 512, `/[\x21-\x7F]*`),
 	"PolicyDocument": documentConstraint, "AssumeRolePolicyDocument": documentConstraint,
-	"Description": matching(0, 1000, `[\t\n\r\P{Cc}]*`),
-	"PolicyArn":   matching(20, 2048, `arn:[^:]*:iam::[^:]*:policy/.+`),
-	"VersionId":   matching(2, 64, `v[1-9][0-9]*(\.[A-Za-z0-9-]*)?`),
+	"Description":     matching(0, 1000, `[\t\n\r\P{Cc}]*`),
+	"PolicyArn":       matching(20, 2048, `arn:[^:]*:iam::[^:]*:policy/.+`),
+	"PolicySourceArn": matching(20, 2048, `arn:[^:]*:iam::[^:]*:(user|role)/.+`),
+	"ResourcePolicy":  documentConstraint,
+	"VersionId":       matching(2, 64, `v[1-9][0-9]*(\.[A-Za-z0-9-]*)?`),
 	// An imported key may have any ID.
 	"AccessKeyId":        matching(1, 2048, `.+`),
 	"Marker":             matching(1, 1024, `[\w-]+`),
@@ -59,6 +61,7 @@ var constraints = map[string]constraint{
 	"OnlyAttached":       oneOf("true false"), "SetAsDefault": oneOf("true false"), "AllUsers": oneOf("true false"),
 	// A list appears under its own name only if it is empty.
 	"Tags": matching(0, 0, ``), "TagKeys": matching(0, 0, ``),
+	"ActionNames": matching(0, 0, ``), "ResourceArns": matching(0, 0, ``), "ContextEntries": matching(0, 0, ``), "PolicyInputList": matching(0, 0, ``),
 }
 
 func (c constraint) violation(value string) string {
@@ -113,7 +116,10 @@ func validateParameters(form url.Values, parameters []string) error {
 
 // listedNames returns the names under which a form has the members of a list, if the parameter is one.
 func listedNames(form url.Values, parameter string) (names []string) {
-	fields := map[string][]string{"Tags": {".Key", ".Value"}, "TagKeys": {""}}[parameter]
+	if parameter == "ContextEntries" {
+		return contextEntryNames(form)
+	}
+	fields := map[string][]string{"Tags": {".Key", ".Value"}, "TagKeys": {""}, "ActionNames": {""}, "ResourceArns": {""}, "PolicyInputList": {""}}[parameter]
 	if fields == nil {
 		return nil
 	}

@@ -51,6 +51,7 @@ type Service struct {
 	changed atomic.Pointer[chan struct{}]
 	health  health
 	backup  atomic.Pointer[encodedBackup]
+	uses    pendingUses
 }
 
 // Feature runs the identity store. It exports the *Service.
@@ -64,14 +65,14 @@ func Feature(o Options) service.Feature {
 		s := &Service{Options: o, env: env}
 		s.changed.Store(new(make(chan struct{})))
 		s.store = newStore(env.System, o.Verifier.Account(), s.revisesMerges, func() { close(*s.changed.Swap(new(make(chan struct{})))) })
-		s.exchanger = exchanger{region: env.Region, store: s.store, name: s.storeName, checksMerges: s.revisesMerges, countTables: s.countOwnTables}
+		s.exchanger = exchanger{region: env.Region, store: s.store, name: s.storeName, checksMerges: s.revisesMerges, countTables: s.countOwnTables, lastUsed: s.lastUsedHere}
 		o.Verifier.UseStored(s.current)
 		o.Verifier.WatchStored(s.unread)
 		env.Replicator.RegisterIAM(env.Node().Server(), s.exchanger.serve)
 		service.Use[*regionrestore.Service](env).HandleIdentities(s.save, s.restore)
 		service.Use[*startcheck.Service](env).UseUsers(s)
 		return service.Service{
-			Prepare: s.prepare, Run: s.run, Routes: s.routes(), Problems: s.problems, Metrics: s.metrics(), Exports: []any{s},
+			Prepare: s.prepare, Run: s.run, Flush: s.flushUses, Routes: s.routes(), Problems: s.problems, Metrics: s.metrics(), Exports: []any{s},
 		}, nil
 	}
 }
@@ -187,6 +188,7 @@ func (s *Service) run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	running.Go(func() { s.supervise(ctx) })
+	running.Go(func() { s.recordUses(ctx) })
 	for ok := true; ok; ok = loop.Sleep(ctx, pollInterval) {
 		if _, err := s.store.read(ctx); err != nil && s.store.current.Load() == nil {
 			_ = s.store.readStale(ctx) // the status reports a node without a current copy

@@ -167,7 +167,7 @@ func TestReadDiscardsStagedRecordsThatAreOverwrittenMeanwhile(t *testing.T) {
 
 func TestExchangeOfSeveralMessagesMixesNoStates(t *testing.T) {
 	region := func(name string) exchanger {
-		return exchanger{name, newMemoryTable().node(), func() (string, error) { return "shop", nil }, func() bool { return true }, nil}
+		return exchanger{name, newMemoryTable().node(), func() (string, error) { return "shop", nil }, func() bool { return true }, nil, nil}
 	}
 	padding := strings.Repeat(".", 2*messageBytes/manyUsers)
 	eu, us, users := region("eu"), region("us"), describeAll(nil, "old")

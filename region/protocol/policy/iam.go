@@ -1,6 +1,8 @@
 package policy
 
 import (
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
 )
@@ -23,12 +25,13 @@ var iamGroups = []actionGroup{
 	{"iam", strings.Fields(`createuser getuser updateuser deleteuser taguser untaguser listusertags
 		putuserpolicy getuserpolicy deleteuserpolicy listuserpolicies attachuserpolicy detachuserpolicy listattacheduserpolicies
 		createaccesskey updateaccesskey deleteaccesskey listaccesskeys listgroupsforuser listmfadevices listsshpublickeys
-		listsigningcertificates listservicespecificcredentials getloginprofile deleteloginprofile`), []string{"user/*"}},
+		listsigningcertificates listservicespecificcredentials getloginprofile deleteloginprofile getaccesskeylastused`), []string{"user/*"}},
 	{"iam", strings.Fields(`createrole getrole updaterole updateroledescription updateassumerolepolicy deleterole tagrole untagrole listroletags
 		putrolepolicy getrolepolicy deleterolepolicy listrolepolicies attachrolepolicy detachrolepolicy listattachedrolepolicies
 		listinstanceprofilesforrole`), []string{"role/*"}},
 	{"iam", strings.Fields(`createpolicy getpolicy deletepolicy tagpolicy untagpolicy listpolicytags listentitiesforpolicy
 		createpolicyversion getpolicyversion deletepolicyversion listpolicyversions setdefaultpolicyversion`), []string{"policy/*"}},
+	{"iam", []string{"simulateprincipalpolicy"}, []string{"user/*", "role/*"}},
 	{"iam", strings.Fields("listusers listroles listpolicies listgroups listvirtualmfadevices"), []string{noResource}},
 }
 
@@ -43,7 +46,8 @@ func IAMActions() (all []string) {
 // MayChangeIdentities reports whether an Allow statement covers an action that changes users, roles, policies or keys.
 func (d *Document) MayChangeIdentities() bool {
 	return slices.ContainsFunc(IAMActions(), func(action string) bool {
-		return !strings.HasPrefix(action, "get") && !strings.HasPrefix(action, "list") && d.MayAllow("iam:"+action)
+		reads := strings.HasPrefix(action, "get") || strings.HasPrefix(action, "list") || strings.HasPrefix(action, "simulate")
+		return !reads && d.MayAllow("iam:"+action)
 	})
 }
 
@@ -51,3 +55,62 @@ func (d *Document) MayChangeIdentities() bool {
 const servicePrefix = "service:"
 
 func isService(name string) bool { return strings.HasPrefix(name, servicePrefix) }
+
+// ContextKey returns the form in which Simulate looks up a condition key. It refuses a key whose value the
+// evaluator derives itself, because a given one would be ignored.
+func ContextKey(name string) (string, error) {
+	key, err := readKey(name)
+	if err == nil && (isOtherKey(key) && !headerKeys[key] || isClaim(key)) {
+		err = fmt.Errorf("the value of %s follows from the caller and the request, and cannot be set", name)
+	}
+	return key, err
+}
+
+// Simulate decides a request by its caller's policies and by a resource policy, which may be nil. context has the values
+// of the condition keys. missing lists, in order, the keys that it lacks and that a statement about the request uses.
+func Simulate(r Request, resource *Document, context map[string][]string) (_ Decision, missing []string, _ error) {
+	var ofResource []*Document
+	if resource != nil {
+		ofResource = []*Document{resource}
+	}
+	r.Values = func(key string) ([]string, error) { return context[key], nil }
+	own, ownErr := Decide(r.Caller.Policies, &r)
+	other, err := Decide(ofResource, &r)
+	for _, d := range slices.Concat(r.Caller.Policies, ofResource) {
+		for _, s := range d.statements {
+			missing = append(missing, s.missingKeys(r, context)...)
+		}
+	}
+	decision := max(own, other)
+	if r.Foreign && decision == Allowed && own != other {
+		decision = Unmentioned
+	}
+	slices.Sort(missing)
+	return decision, slices.Compact(missing), errors.Join(ownErr, err)
+}
+
+// missingKeys tests every condition, unlike applies. It spells the keys of conditions as the statement does.
+func (s statement) missingKeys(r Request, context map[string][]string) (missing []string) {
+	r.Values = func(key string) ([]string, error) {
+		if _, given := context[key]; !given && !slices.Contains(missing, key) {
+			missing = append(missing, key)
+		}
+		return context[key], nil
+	}
+	conditions := s.conditions
+	s.conditions = nil
+	if applies, _ := s.applies(&r); !applies { // Decide reports any error that matters
+		return missing
+	}
+	for i := range conditions {
+		_, _ = conditions[i].holds(&r, s.allow)
+	}
+	for _, byKey := range s.text.Condition {
+		for name := range byKey {
+			if key, _ := readKey(name); slices.Contains(missing, key) {
+				missing[slices.Index(missing, key)] = name
+			}
+		}
+	}
+	return missing
+}
