@@ -94,7 +94,7 @@ wins. To connect, point any AWS SDK or the AWS CLI at a node's endpoint.`,
 	addGroup(cmd, "Run a node", devCommand(), initCommand(), serveCommand(hangups), certCommand())
 	addGroup(cmd, "Monitor", statusCommand(), healthCommand(), topCommand(), adviseCommand(), jobsCommand(), conflictsCommand(), bugReportCommand())
 	addGroup(cmd, "Manage nodes and regions", nodeCommand(), regionCommand(), replicationCommand(), upgradeCommand(), backgroundCommand())
-	addGroup(cmd, "Manage teams", accountCommand(), iamCommand())
+	addGroup(cmd, "Manage teams", accountCommand(), iamCommand(), usageCommand())
 	addGroup(cmd, "Manage tables", tableCommand(), indexCommand(), triggerCommand(), integrationCommand(), kafkaCommand(), policyCommand(), purgeCommand())
 	addGroup(cmd, "Back up and recover", backupCommand(), verifyCommand(), recoverCommand(), detachCommand())
 	addGroup(cmd, "Migrate data", importCommand(), exportCommand(), copyCommand(), compareCommand(), cutoverCommand())

@@ -32,7 +32,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/service/objstore"
 )
 
-const metricHistoryUsage = "keep 14 days of table metrics for the CloudWatch API, auto scaling and roundtable advise"
+const metricHistoryUsage = "keep 14 days of table metrics for the CloudWatch API, auto scaling and roundtable advise, and record usage"
 
 // serveSettings is what `roundtable serve` can be told.
 type serveSettings struct {

@@ -157,6 +157,7 @@ const views = [
   ["user", `#/users/${longUser}`, (page) => button(page, /^Deactivate/).waitFor()],
   ["edit-policy", `#/users/${longUser}`, (page) => openDialog(page, /^Edit the policy/)],
   ["new-key", `#/users/${longUser}`, (page) => openDialog(page, "Create access key")],
+  ["usage", "#/usage", (page) => page.getByText("Stored and backup bytes").waitFor()],
   ["nodes", "#/nodes", (page) => panel(page, "Memory").locator("canvas").waitFor()],
   ["events", "#/events", (page) => page.getByRole("table", { name: "Events" }).waitFor()],
   ["slow", "#/slow", (page) => page.getByText("A node records at most").waitFor()],

@@ -27,6 +27,20 @@ const panel = (page, name) => page.getByRole("region", { name, exact: true });
 const refusals = (user) =>
   node.auditEvents().filter((event) => event.principal?.endsWith(`/${user}`) && /Denied|Forbidden/.test(event.outcome));
 
+test("usage is shown by account, table and tag, with a warning about incomplete days", async (t) => {
+  await node.dynamodb("Scan", { TableName: name });
+  const page = await openPage(t, node, "#/usage", { user: node.users.viewer });
+  const cell = (text) => page.getByRole("table", { name: "Usage" }).getByText(text).waitFor();
+  await cell("000000000000");
+  await page.getByText("may be incomplete: recording began").waitFor();
+  await page.getByLabel("Group by").selectOption("table");
+  await cell(name);
+  await page.getByLabel("Group by").selectOption("tag");
+  await cell("Untagged");
+  await page.getByLabel("Month").selectOption({ index: 13 });
+  await page.getByText("No usage was recorded").waitFor();
+});
+
 test("the manual's permissions are enough to view the pages, and the longest names fit", async (t) => {
   const page = await openPage(t, node, "#/", { user: node.users.viewer, width: 400 });
   const panels = {
@@ -34,6 +48,7 @@ test("the manual's permissions are enough to view the pages, and the longest nam
     nodes: "Memory",
     events: "Recent events in us-east-1",
     slow: "Slow requests in us-east-1",
+    usage: "Usage in us-east-1",
     users: "Users in us-east-1",
     "users/admin": "Inline policies",
     tables: "Tables in us-east-1",

@@ -9,6 +9,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/admin/checklist"
 	"github.com/roundtabledb/roundtable/region/admin/recovery"
 	"github.com/roundtabledb/roundtable/region/admin/traffic"
+	"github.com/roundtabledb/roundtable/region/admin/usagereport"
 	"github.com/roundtabledb/roundtable/region/backup"
 	"github.com/roundtabledb/roundtable/region/destination"
 	"github.com/roundtabledb/roundtable/region/destination/kafka"
@@ -96,6 +97,7 @@ func (p *Process) features() []service.Feature {
 
 		backup.Feature,
 		backup.HealthFeature,
+		usagereport.Feature(c.MetricHistory),
 		exports.Feature,
 		imports.Feature,
 		bulkput.Feature(jobStore{p.store}, p.buckets, &p.services.Observers),

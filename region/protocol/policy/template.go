@@ -62,6 +62,7 @@ func groupActions() []actionGroup {
 		{"roundtable", strings.Fields("describebackgroundshare updatebackgroundshare"), []string{"cluster"}},
 		{"roundtable", strings.Fields("describeidentitystore updateidentitystore importidentities"), []string{"cluster"}},
 		{"roundtable", strings.Fields("listaccounts createaccount updateaccount closeaccount"), []string{"cluster"}},
+		{"roundtable", []string{"getusage"}, []string{"cluster"}},
 		{"roundtable", strings.Fields("describemove confirmmove"), []string{"cluster"}},
 		{"roundtable", strings.Fields("linkregion unlinkregion"), []string{"link/#"}},
 		{"roundtable", strings.Fields("createtrigger listtriggers describetrigger updatetrigger deletetrigger listintegrations"), []string{"cluster"}},

@@ -19,6 +19,7 @@ const sections = [
   { path: "tables", page: "tables", title: "Tables" },
   { path: "partiql", page: "partiql", title: "PartiQL" },
   { path: "users", page: "users", title: "Users" },
+  { path: "usage", page: "usage", title: "Usage" },
   { path: "nodes", page: "nodes", title: "Nodes" },
   { path: "events", page: "events", title: "Events" },
   { path: "slow", page: "slow", title: "Slow requests" },
