@@ -107,7 +107,7 @@ func defaultAlert(d status.Destination) Alert {
 func AuthorizeRead(ctx context.Context, region string, t *catalog.Table, hint string) error {
 	needs := []access.Need{access.FullScan(t.Name, hint)}
 	if t.Member() != "" {
-		needs = OfOperator(needs[0], arn.Table(region, "", t.Name))
+		needs = access.OfOperator(needs[0], arn.Table(region, "", t.Name))
 	}
 	if err := access.Require(ctx, needs...); err != nil {
 		return err

@@ -16,6 +16,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/crdt"
 	"github.com/roundtabledb/roundtable/storage/machine"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 const (
@@ -70,7 +71,11 @@ func readAttributeSources(ctx context.Context, env *service.Env, r *http.Request
 	// Unlike the conflict log, this reads an item of the caller's choice.
 	getAny := access.FullScan(name, " (the result may show any item)")
 	getAny.Action = "GetItem"
-	if err := access.Require(ctx, getAny); err != nil {
+	needs := []access.Need{getAny}
+	if member, _ := schema.SplitName(name); member != opsguard.Member(r) {
+		needs = access.OfOperator(getAny, arn.Table(env.Region, env.Account, name))
+	}
+	if err := access.Require(ctx, needs...); err != nil {
 		return nil, err
 	}
 	t, err := env.Node().Lookup(name)

@@ -100,7 +100,11 @@ func (p *Process) adminOptions() admin.Options {
 		RemovePolicy:    operator{p}.RemovePolicy,
 		Logger:          p.config.Logger,
 		RestrictedStatus: func(ctx context.Context, member string, mayDescribe func(string) bool) any {
-			return status.Restrict(status.OfAccount(p.Status(ctx), member), mayDescribe)
+			s := p.Status(ctx)
+			if p.verifier.HasMembers() {
+				s = status.OfAccount(s, member)
+			}
+			return status.Restrict(s, mayDescribe)
 		},
 		Recover:          p.unions.Recover,
 		Conflicts:        p.replicator.Conflicts,

@@ -32,7 +32,7 @@ func Feature(record bool) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
 		r := &reporter{env: env, busy: make(lock, 1)}
 		s := service.Service{Routes: []opsguard.Route{{
-			Pattern: "GET /usage", Class: opsguard.Operator, Action: "GetUsage", Resource: env.ClusterResource,
+			Pattern: "GET /usage", Class: opsguard.Operator, Action: "GetUsage", ForMembers: true, Resource: env.ClusterResource,
 			Handler: opsguard.JSON(reportTimeout, http.StatusBadRequest, r.serve),
 		}}}
 		if record {

@@ -1,10 +1,26 @@
 package access
 
 import (
+	"cmp"
+
+	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/region/protocol/arn"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 	"github.com/roundtabledb/roundtable/region/protocol/policy"
 )
+
+// accessMembers is what an operator needs for any table of a member account, besides the action on that table.
+// Policies from before the accounts often have a wildcard for the account's ID.
+var accessMembers = Need{Service: "roundtable", Action: "AccessMemberAccounts", Resource: "cluster", Hint: " (the table belongs to a member account)"}
+
+// OfOperator returns what an operator needs in place of a need on a member account's resource, whose ARN is given.
+// The operator's own policies must allow it. The resource's policy can deny it, but does not have to allow it.
+func OfOperator(n Need, resourceARN string) []Need {
+	allowed, notDenied := n, n
+	allowed.Resource, allowed.ARN = "", resourceARN
+	notDenied.DenyOnly = true
+	return []Need{accessMembers, allowed, notDenied}
+}
 
 // Operate authorizes an action of the operations port. Only identity-based policies count, so a
 // table's resource policy can neither appoint an operator nor lock one out.
@@ -14,6 +30,11 @@ func (g *Guard) Operate(r *awsjson.Request, action, resource string) error {
 	}
 	if r.Caller.Unlimited {
 		return nil
+	}
+	if owner, _ := arn.Parse(resource); r.Caller.Member == "" && owner.Account != cmp.Or(g.Account, cluster.DefaultAccount) && policy.IsAccountID(owner.Account) {
+		if err := g.decide(r, new(accessMembers)); err != nil {
+			return err
+		}
 	}
 	var tagged Need
 	if table, ok := arn.Parse(resource); ok && table.Service == awsjson.DynamoDB.Name {

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/roundtabledb/roundtable/region/auth/access"
-	"github.com/roundtabledb/roundtable/region/destination"
 	"github.com/roundtabledb/roundtable/region/protocol/arn"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 )
@@ -122,7 +121,7 @@ func (a *API) requireDelivery(ctx context.Context, streamARN, functionARN, onFai
 	if a.operator {
 		var own []access.Need
 		for _, n := range needs {
-			own = append(own, destination.OfOperator(n, streamARN)...)
+			own = append(own, access.OfOperator(n, streamARN)...)
 		}
 		needs = own
 	}

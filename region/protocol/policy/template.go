@@ -61,7 +61,7 @@ func groupActions() []actionGroup {
 		{"roundtable", strings.Fields("describeupgrade holdupgrade finalizeupgrade"), []string{"cluster"}},
 		{"roundtable", strings.Fields("describebackgroundshare updatebackgroundshare"), []string{"cluster"}},
 		{"roundtable", strings.Fields("describeidentitystore updateidentitystore importidentities"), []string{"cluster"}},
-		{"roundtable", strings.Fields("listaccounts createaccount updateaccount closeaccount"), []string{"cluster"}},
+		{"roundtable", strings.Fields("listaccounts createaccount updateaccount closeaccount accessmemberaccounts"), []string{"cluster"}},
 		{"roundtable", []string{"getusage"}, []string{"cluster"}},
 		{"roundtable", strings.Fields("describemove confirmmove"), []string{"cluster"}},
 		{"roundtable", strings.Fields("linkregion unlinkregion"), []string{"link/#"}},

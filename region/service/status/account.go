@@ -8,42 +8,32 @@ import (
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
-// OfAccount prepares a status for Restrict. For a member account it removes what that would keep of the others: their
-// problems, and the numbers of their jobs, partitions and changes. member is empty for the management account.
+// OfAccount prepares a status for Restrict, in a deployment with member accounts. It removes what that would keep of the
+// other accounts: their problems, and the numbers of their jobs, partitions and changes. member is empty for the management account.
 func OfAccount(s Status, member string) Status {
-	if member == "" {
-		return s
+	s.Problems, s.Nodes, s.Replication = ownProblems(s.Problems, member), slices.Clone(s.Nodes), slices.Clone(s.Replication)
+	s.Jobs, s.System, s.StrongClusters, s.Redundancy = nil, nil, nil, status.Redundancy{Unchecked: withheld}
+	for i := range s.Nodes {
+		n := &s.Nodes[i]
+		n.Peers, n.MoveWaits, n.Assigned, n.Integrity.Findings = nil, nil, 0, nil
 	}
-	s.Problems, s.Jobs, s.Nodes = ownProblems(s.Problems, member), nil, withoutPeers(s.Nodes)
-	s.Replication, s.StrongClusters = slices.Clone(s.Replication), slices.Clone(s.StrongClusters)
 	for i := range s.Replication {
 		r := &s.Replication[i]
-		r.Pending, r.Repaired = 0, 0
-	}
-	for i := range s.StrongClusters {
-		s.StrongClusters[i].Nodes = withoutPeers(s.StrongClusters[i].Nodes)
+		r.Pending, r.Repaired, r.Backfilling = 0, 0, 0
 	}
 	return s
 }
 
-// ownProblems keeps those of the account's tables, and those of no table. An effect outlasts a cause that is dropped.
+// ownProblems keeps those of the account's tables, and those of a cluster or of no table. An effect outlasts a cause that is dropped.
 func ownProblems(all []problem.Problem, member string) []problem.Problem {
 	own := []problem.Problem{}
 	for _, p := range all {
 		p.Effects = ownProblems(p.Effects, member)
-		if len(p.Tables) == 0 || slices.ContainsFunc(p.Tables, func(name string) bool { owner, _ := schema.SplitName(name); return owner == member }) {
+		if len(p.Tables) == 0 || p.Subject.Cluster != "" || slices.ContainsFunc(p.Tables, func(name string) bool { owner, _ := schema.SplitName(name); return owner == member }) {
 			own = append(own, p)
 		} else {
 			own = append(own, p.Effects...)
 		}
 	}
 	return own
-}
-
-func withoutPeers(nodes []status.Node) []status.Node {
-	nodes = slices.Clone(nodes)
-	for i := range nodes {
-		nodes[i].Peers, nodes[i].MoveWaits, nodes[i].Assigned = nil, nil, 0
-	}
-	return nodes
 }

@@ -35,7 +35,21 @@ func TestATeamDiagnosesItsOwnTables(t *testing.T) {
 				}
 			}
 		}
-		_, text := eu.Operate(shop, "GET /status")
+		const onTables = `{"Effect": "Allow", "Action": "roundtable:*", "Resource": "arn:aws:dynamodb:*:*:table/orders"}`
+		for c, want := range map[caller]int{
+			newUser(t, eu, operator, "support", onTables): 403,
+			newUser(t, eu, operator, "platform", onTables, `{"Effect": "Allow", "Action": "roundtable:AccessMemberAccounts", "Resource": "*"}`): 200,
+		} {
+			if status, text := eu.Operate(c, "GET /conflicts/"+shop.Account+":orders"); status != want {
+				t.Errorf("a user of the management account got %d, want %d: %s", status, want, text)
+			}
+		}
+		eu.As(bank).Put("hidden-by-bank", item("x"))
+		_, text := eu.Operate(shop, "GET /usage?by=table")
+		if contains(t, text, `"table":"orders"`); strings.Contains(text, "hidden") {
+			t.Errorf("the team's usage shows another account: %s", text)
+		}
+		_, text = eu.Operate(shop, "GET /status")
 		if contains(t, text, `"name": "orders"`, `"restricted": true`); strings.Contains(text, "hidden") || strings.Contains(text, bank.Account) {
 			t.Errorf("the team's status shows another account: %s", text)
 		}

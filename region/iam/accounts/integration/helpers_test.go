@@ -11,6 +11,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
+	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/region/protocol/arn"
 )
 
@@ -21,7 +22,8 @@ var operator = processtest.Operator
 // withTeams runs a test in the region eu, with two member accounts.
 func withTeams(t *testing.T, o processtest.Options, test func(t *testing.T, d *processtest.Deployment, shop, bank caller)) {
 	t.Parallel()
-	o.Configure = processtest.WithAccounts(t)
+	accounts := processtest.WithAccounts(t)
+	o.Configure = func(c *process.Config) { accounts(c); c.MetricHistory = true }
 	processtest.Run(t, o, func(t *testing.T, d *processtest.Deployment) {
 		test(t, d, d.At("eu").CreateAccount("shop"), d.At("eu").CreateAccount("bank"))
 	})
