@@ -18,6 +18,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/protocol/validate"
 	"github.com/roundtabledb/roundtable/region/service/objstore"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 // The lengths of a backup's ARN in the API model.
@@ -42,6 +43,14 @@ type API struct {
 // Operations returns the operations with their permissions. A restore also calls access.CheckCopy
 // once it has found its source.
 func (a *API) Operations() access.Operations {
+	return access.PerAccount(func(member string) access.Operations {
+		own := *a
+		own.tables = a.tables.In(member)
+		return own.operations()
+	})
+}
+
+func (a *API) operations() access.Operations {
 	onTable, onBackup := access.Decoded(a.onTable), access.Decoded(a.onBackup)
 	return access.Operations{
 		access.DynamoDB("CreateBackup", onTable, awsjson.Shaped(a.createBackup)),
@@ -74,7 +83,7 @@ func (a *API) parseBackupARN(arn *string, member string) (archiver.Ref, error) {
 	if err != nil {
 		return archiver.Ref{}, err
 	}
-	if parts.Region == "" || !validate.IsName(parts.Table) {
+	if _, name := schema.SplitName(parts.Table); parts.Region == "" || !a.tables.Home().Has(parts.Table) || !validate.IsName(name) {
 		return archiver.Ref{}, awsjson.Validationf("Invalid Backup ARN")
 	}
 	return archiver.Ref{Region: parts.Region, Table: parts.Table, ID: parts.ID}, nil

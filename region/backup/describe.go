@@ -37,7 +37,7 @@ func (a *API) summary(b *archiver.Backup) types.BackupSummary {
 		BackupSizeBytes:        d.BackupSizeBytes,
 		TableArn:               aws.String(a.tables.TableARN(b.Table.Name)),
 		TableId:                aws.String(b.Table.ID),
-		TableName:              aws.String(b.Table.Name),
+		TableName:              aws.String(b.Table.ShortName()),
 	}
 }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/protocol/arn"
 	"github.com/roundtabledb/roundtable/region/service"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 const (
@@ -115,7 +116,12 @@ func (s *drillServer) serve(ctx context.Context, r *http.Request) (*restore.Dril
 
 // source returns a table if it can be drilled and the caller may read all of it.
 func (s *drillServer) source(ctx context.Context, name string) (*catalog.Table, error) {
-	if err := access.Require(ctx, access.FullScan(name, " (a drill reads all items of the table)")); err != nil {
+	scan := access.FullScan(name, " (a drill reads all items of the table)")
+	if member, _ := schema.SplitName(name); member != "" {
+		// An operator needs no Allow in the table's policy. CheckCopy applies its Denies.
+		scan.Resource, scan.ARN = "", arn.Table(s.env.Region, s.env.Account, name)
+	}
+	if err := access.Require(ctx, scan); err != nil {
 		return nil, err
 	}
 	state := s.catalog().State()

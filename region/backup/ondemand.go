@@ -128,7 +128,7 @@ func (a *API) parseFilter(in *dynamodb.ListBackupsInput) (f archiver.Filter, err
 	if err := c.Err(); err != nil {
 		return f, err
 	}
-	f.Limit = cmp.Or(int(aws.ToInt32(in.Limit)), maxPage)
+	f.Selects, f.Limit = a.tables.Home().Has, cmp.Or(int(aws.ToInt32(in.Limit)), maxPage)
 	if in.BackupType != types.BackupTypeFilterAll {
 		f.Type = cmp.Or(archiver.Type(in.BackupType), archiver.User)
 	}

@@ -24,17 +24,17 @@ import (
 // restoreRequest is a validated request for either kind of restore. Authorization and the operation
 // both work from it, so they cannot disagree about what it names.
 type restoreRequest struct {
-	// source has no ID in a point-in-time restore.
+	// source has no ID in a point-in-time restore. Its table and target are the catalog's names.
 	source    archiver.Ref
 	target    string
 	overrides tables.RestoreOverrides
 }
 
-func parseTarget(name *string) (string, error) {
+func (a *API) parseTarget(name *string) (string, error) {
 	var c validate.Set
 	c.Present(name != nil, "targetTableName")
 	c.Name(tables.Text(name), "targetTableName")
-	return aws.ToString(name), c.Err()
+	return a.tables.Home().Qualify(aws.ToString(name)), c.Err()
 }
 
 func (a *API) parseFromBackup(in *dynamodb.RestoreTableFromBackupInput) (r *restoreRequest, err error) {
@@ -43,7 +43,7 @@ func (a *API) parseFromBackup(in *dynamodb.RestoreTableFromBackupInput) (r *rest
 		GlobalIndexes: in.GlobalSecondaryIndexOverride, LocalIndexes: in.LocalSecondaryIndexOverride, VectorIndexes: in.VectorIndexOverride,
 		Encryption: in.SSESpecificationOverride,
 	}}
-	if r.target, err = parseTarget(in.TargetTableName); err != nil {
+	if r.target, err = a.parseTarget(in.TargetTableName); err != nil {
 		return nil, err
 	}
 	r.source, err = a.parseBackupARN(in.BackupArn, "backupArn")
@@ -56,7 +56,7 @@ func (a *API) parseToPointInTime(in *dynamodb.RestoreTableToPointInTimeInput) (r
 		GlobalIndexes: in.GlobalSecondaryIndexOverride, LocalIndexes: in.LocalSecondaryIndexOverride, VectorIndexes: in.VectorIndexOverride,
 		Encryption: in.SSESpecificationOverride,
 	}}
-	if r.target, err = parseTarget(in.TargetTableName); err != nil {
+	if r.target, err = a.parseTarget(in.TargetTableName); err != nil {
 		return nil, err
 	}
 	switch {

@@ -15,6 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/backup/archive"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 // RemoteLookup asks a linked region what it has under a table's name.
@@ -118,7 +119,7 @@ func (f *archiveFinder) searchArchive(ctx context.Context, region, table string)
 		}
 		dirs = slices.DeleteFunc(dirs, func(d archive.Dir) bool { return d.RegionID != own })
 	}
-	found, unreadable, err := f.manifests(ctx, dirs, func(name string) bool { return strings.HasPrefix(name, pitrPrefix) })
+	found, unreadable, err := f.manifests(ctx, dirs, table, func(name string) bool { return strings.HasPrefix(name, pitrPrefix) })
 	found = slices.DeleteFunc(found, func(m *archive.Manifest) bool { return m.SchemaAt(m.Resolved).Table.Name != table })
 	if len(found) == 0 {
 		return nil, cmp.Or(err, ErrTableNotFound)
@@ -182,7 +183,7 @@ func (f *archiveFinder) storedBackup(ctx context.Context, ref Ref) (*backupRecor
 		return nil, err
 	}
 	// A system backup's ID is derived from the name of its directory.
-	found, _, err := f.manifests(ctx, dirs, func(name string) bool { return name == backupPrefix+ref.ID || formatID(millis, name) == ref.ID })
+	found, _, err := f.manifests(ctx, dirs, ref.Table, func(name string) bool { return name == backupPrefix+ref.ID || formatID(millis, name) == ref.ID })
 	for _, m := range found {
 		if m.Backup != nil && m.Backup.ID == ref.ID && recordOf(m).Table.Name == ref.Table {
 			return recordOf(m), nil
@@ -199,9 +200,9 @@ func (f *archiveFinder) listDirs(ctx context.Context, region string) ([]archive.
 	return dirs, storeError(err)
 }
 
-// manifests reads the selected directories. If some are damaged or need another key, it returns the
+// manifests reads the selected directories, in search of a table. If some are damaged or need another key, it returns the
 // others together with an error.
-func (f *archiveFinder) manifests(ctx context.Context, dirs []archive.Dir, selected func(name string) bool) (_ []*archive.Manifest, unreadable []archive.Dir, _ error) {
+func (f *archiveFinder) manifests(ctx context.Context, dirs []archive.Dir, table string, selected func(name string) bool) (_ []*archive.Manifest, unreadable []archive.Dir, _ error) {
 	dirs = slices.DeleteFunc(dirs, func(d archive.Dir) bool { return !selected(d.Name) })
 	all, errs := make([]*archive.Manifest, len(dirs)), make([]error, len(dirs))
 	var readers errgroup.Group
@@ -218,12 +219,20 @@ func (f *archiveFinder) manifests(ctx context.Context, dirs []archive.Dir, selec
 		})
 	}
 	if err := readers.Wait(); err != nil {
-		return nil, nil, storeError(err)
+		return nil, nil, searchError(err, table)
 	}
 	for i, err := range errs {
 		if err != nil {
 			unreadable = append(unreadable, dirs[i])
 		}
 	}
-	return slices.DeleteFunc(all, func(m *archive.Manifest) bool { return m == nil }), unreadable, storeError(cmp.Or(errs...))
+	return slices.DeleteFunc(all, func(m *archive.Manifest) bool { return m == nil }), unreadable, searchError(cmp.Or(errs...), table)
+}
+
+// searchError is storeError, but does not show a member account the objects, which may be those of another.
+func searchError(err error, table string) error {
+	if member, _ := schema.SplitName(table); member == "" || err == nil {
+		return storeError(err)
+	}
+	return storage.Errorf(storage.KindOf(storeError(err)), "The archive cannot be searched. An operator can find the cause with roundtable backup verify")
 }

@@ -255,6 +255,6 @@ func (s *Service) List(ctx context.Context, f Filter) (page []*Backup, more bool
 }
 
 func (f *Filter) matches(b *Backup) bool {
-	return (f.Table == "" || f.Table == b.Table.Name) && (f.Type == "" || f.Type == b.Type) &&
+	return (f.Table == "" || f.Table == b.Table.Name) && (f.Selects == nil || f.Selects(b.Table.Name)) && (f.Type == "" || f.Type == b.Type) &&
 		!b.Created.Before(f.From) && (f.To.IsZero() || b.Created.Before(f.To))
 }

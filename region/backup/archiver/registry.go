@@ -70,8 +70,9 @@ func (r *backupRegistry) systemBackup(m *archive.Manifest, at archive.Time) *arc
 	if r.now().Sub(from) > time.Hour {
 		from = r.now()
 	}
+	table := m.SchemaAt(at).Table
 	return &archive.Backup{
-		ID: formatID(at, m.Dir.Name), Name: m.SchemaAt(at).Table.Name + systemSuffix,
+		ID: formatID(at, m.Dir.Name), Name: table.ShortName() + systemSuffix,
 		Type: string(System), Time: at, Expires: from.Add(MaxRecoveryDays * day),
 	}
 }

@@ -88,7 +88,9 @@ type Backup struct {
 // Filter selects a page of backups. Zero fields select all.
 type Filter struct {
 	Table string
-	Type  Type
+	// Selects is called with the catalog's name of a backup's table.
+	Selects func(table string) bool
+	Type    Type
 	// From is inclusive and To is exclusive.
 	From, To time.Time
 	// After is the ID that ended the previous page. That backup need not exist.

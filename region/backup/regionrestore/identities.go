@@ -2,8 +2,11 @@ package regionrestore
 
 import (
 	"context"
+	"fmt"
+	"slices"
 
 	"github.com/roundtabledb/roundtable/region/backup/archive"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 // identitiesID takes the place of a table's ID for the stored users, roles, policies and keys.
@@ -47,4 +50,17 @@ func (s *Service) restoreIdentities(ctx context.Context, list *archive.Resources
 		state, note = Failed, err.Error()
 	}
 	return identitiesResource(state, note)
+}
+
+// warnOfMissingAccounts names the tables that nobody could use, because the plan does not bring their account back.
+func (s *Service) warnOfMissingAccounts(p *Plan) {
+	if slices.Contains(p.Resources, identitiesResource(Pending, "")) {
+		return
+	}
+	for _, t := range p.Tables {
+		member, _ := schema.SplitName(t.Name)
+		if a := s.env.Accounts.Member(member); member != "" && t.State == Pending && (a == nil || a.Closed) {
+			p.Warnings = append(p.Warnings, fmt.Sprintf("table %s cannot be used until this region has account %s, and that is open", t.Name, member))
+		}
+	}
 }

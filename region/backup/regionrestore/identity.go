@@ -32,7 +32,7 @@ func (s *Service) findArchive(ctx context.Context, r Request) (archive.Dir, []ar
 func planArchive(m *archive.Manifest, r Request) *Plan {
 	t := &lostTable{id: m.Dir.TableID, manifests: []*archive.Manifest{m}}
 	planned := t.choose(0, r)
-	planned.Name, planned.Source.Table = cmp.Or(r.TargetTable, planned.Name), r.TargetTable
+	planned.Name, planned.Source.Table = targetName(planned.Name, r.TargetTable), r.TargetTable
 	return &Plan{
 		Region: m.Dir.Region, RegionID: m.Dir.RegionID, Archive: m.Dir.String(), Time: planned.Time,
 		Tables: []Table{planned}, Warnings: t.warnings(planned),

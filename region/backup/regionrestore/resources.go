@@ -89,7 +89,7 @@ func (p *Plan) addResources(list *archive.Resources, r Request) {
 			resource := Resource{Table: lost.Name, TableID: t.ID, Kind: stored.Kind, Name: stored.Name, State: Pending}
 			if r.SkipResources {
 				resource.State, resource.Note = Skipped, "--skip-resources"
-			} else if r.TargetTable != "" && r.TargetTable != lost.Name {
+			} else if targetName(lost.Name, r.TargetTable) != lost.Name {
 				resource.State, resource.Note = Skipped, "the table is restored under another name"
 			}
 			p.Resources = append(p.Resources, resource)

@@ -156,6 +156,7 @@ func (s *Service) Plan(ctx context.Context, r Request) (*Plan, error) {
 		}
 		p.Resources = append(p.Resources, unknown)
 	}
+	s.warnOfMissingAccounts(p)
 	return p, nil
 }
 

@@ -16,17 +16,25 @@ import (
 	"github.com/roundtabledb/roundtable/region/protocol/policy"
 	"github.com/roundtabledb/roundtable/region/protocol/validate"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 // define returns the table that a restore creates, if this region can store it.
 func (s *Service) define(settings *archive.Manifest, src Source) (schema.Table, error) {
 	account := policy.Account{ID: cmp.Or(s.env.Account, cluster.DefaultAccount), Aliases: s.env.AccountAliases}
+	state := s.env.Node().Catalog().State()
+	if member, _ := schema.SplitName(definition(settings).Table.Name); member != "" {
+		account = policy.Account{ID: member, Member: true}
+		if err := state.RequireUpgrade(command.VersionAccounts, "Restoring a table of a member account"); err != nil {
+			return schema.Table{}, err
+		}
+	}
 	t, err := newTable(settings, s.env.Region, account, src, s.env.Node().Now())
 	if err != nil {
 		return t, err
 	}
-	return t, checkPolicyVersion(s.env.Node().Catalog().State(), account, &t)
+	return t, checkPolicyVersion(state, account, &t)
 }
 
 // checkPolicyVersion refuses a resource policy that some node of the region could not parse.
@@ -52,8 +60,11 @@ func newTable(settings *archive.Manifest, target string, account policy.Account,
 	lost := definition(settings)
 	t := lost.Table
 	t.Name = src.tableName(settings)
+	if t.Member() != lost.Table.Member() {
+		return t, storage.Validationf("table %s cannot be restored into another account, as %q", lost.Table.Name, t.Name)
+	}
 	var c validate.Set
-	if c.Name(tables.Text(&t.Name), "targetTable"); c.Err() != nil {
+	if c.Name(tables.Text(new(t.ShortName())), "targetTable"); c.Err() != nil {
 		return t, storage.Validationf("%v", c.Err())
 	}
 	if src.SkipTTL {
@@ -103,7 +114,7 @@ func (t *Table) noteTTL(settings *archive.Manifest, restored *schema.Table) {
 	quoted, _ := json.Marshal(attribute) // a string always encodes
 	t.Note = strings.TrimPrefix(t.Note+"; ", "; ") + fmt.Sprintf("TTL is left off, so that expired items stay. To enable it: "+
 		`aws dynamodb update-time-to-live --table-name %s --time-to-live-specification '{"Enabled":true,"AttributeName":%s}'`,
-		t.Name, strings.ReplaceAll(string(quoted), "'", `\u0027`))
+		restored.ShortName(), strings.ReplaceAll(string(quoted), "'", `\u0027`))
 }
 
 // movePolicy adapts a resource policy of the lost table to t. It must apply as before under each ID of the account.
@@ -114,7 +125,7 @@ func movePolicy(text string, settings *archive.Manifest, account policy.Account,
 			return "", err
 		}
 	}
-	if sourceAccount(settings) == account.ID {
+	if account.Member || sourceAccount(settings) == account.ID {
 		return moved, nil // a policy that was weak before must not hold up a recovery
 	}
 	d, err := policy.ParseResource([]byte(moved))
@@ -130,7 +141,7 @@ func movePolicy(text string, settings *archive.Manifest, account policy.Account,
 
 func placeOf(region, account string, t *schema.Table) policy.Place {
 	arn := arn.Table(region, account, t.Name)
-	p := policy.Place{Region: region, Table: t.Name, ARNs: []string{arn}}
+	p := policy.Place{Region: region, Table: t.ShortName(), ARNs: []string{arn}}
 	for _, index := range t.Indexes {
 		p.ARNs = append(p.ARNs, fmt.Sprintf("%s/index/%s", arn, index.Name))
 	}
@@ -144,5 +155,14 @@ func placeOf(region, account string, t *schema.Table) policy.Place {
 }
 
 func (src Source) tableName(settings *archive.Manifest) string {
-	return cmp.Or(src.Table, definition(settings).Table.Name)
+	return targetName(definition(settings).Table.Name, src.Table)
+}
+
+// targetName returns the catalog's name for a lost table's copy. A target without an account stays in the lost table's.
+func targetName(lost, target string) string {
+	member, _ := schema.SplitName(lost)
+	if member == "" || target == "" || strings.Contains(target, ":") {
+		return cmp.Or(target, lost)
+	}
+	return schema.QualifiedName(member, target)
 }

@@ -5,6 +5,7 @@
 package bulkput
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -26,6 +27,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/service"
 	"github.com/roundtabledb/roundtable/region/service/usage"
 	"github.com/roundtabledb/roundtable/region/transfer/ingest"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 const (
@@ -72,13 +74,29 @@ func Feature(store items.Store, buckets *quota.Limiter, observers *usage.Observe
 			Name: jobKind, Plan: o.plan, Step: o.step, Finish: o.finish, Cleanup: o.cleanup,
 			MaxActive: maxActive, Retention: ingest.Retention,
 		})
-		return service.Service{Operations: access.Operations{
-			access.DynamoDB(startOperation, access.Decoded(startNeeds), awsjson.Shaped(o.start)),
-			access.DynamoDB("DescribeBulkOperation", access.Decoded(operationNeeds), awsjson.Shaped(o.describe)),
-			access.DynamoDB("CancelBulkOperation", access.Decoded(operationNeeds), awsjson.Shaped(o.cancel)),
-			access.DynamoDB("ListBulkOperations", access.Always(access.Need{Action: "ListBulkOperations", Resource: resourcePrefix + "*"}), awsjson.Shaped(o.list)),
-		}}, nil
+		return service.Service{Operations: access.PerAccount(func(member string) access.Operations { return o.in(member).declare() })}, nil
 	}
+}
+
+// in returns the operations for the requests of an account.
+func (o operations) in(member string) *operations {
+	o.tables, o.jobs.Member = o.tables.In(member), member
+	return &o
+}
+
+func (o *operations) declare() access.Operations {
+	return access.Operations{
+		access.DynamoDB(startOperation, access.Decoded(startNeeds), awsjson.Shaped(o.start)),
+		access.DynamoDB("DescribeBulkOperation", access.Decoded(operationNeeds), awsjson.Shaped(o.describe)),
+		access.DynamoDB("CancelBulkOperation", access.Decoded(operationNeeds), awsjson.Shaped(o.cancel)),
+		access.DynamoDB("ListBulkOperations", access.Always(access.Need{Action: "ListBulkOperations", Resource: resourcePrefix + "*"}), awsjson.Shaped(o.list)),
+	}
+}
+
+// accountOf returns the ID of the account that has a table.
+func (o *operations) accountOf(table string) string {
+	member, _ := schema.SplitName(table)
+	return cmp.Or(member, o.env.Account)
 }
 
 func (o *operations) start(ctx context.Context, in *dynamodb.StartBulkPutItemsInput) (*output, error) {
@@ -138,7 +156,7 @@ func (o *operations) find(ctx context.Context, in *operationInput) (*job.Job, er
 	if !o.tables.Home().Owns(parsed) {
 		return nil, validate.AccessDenied()
 	}
-	j, err := o.jobs.Get(ctx, id)
+	j, err := o.jobs.Find(ctx, id)
 	if errors.Is(err, job.ErrNotFound) || parsed.Region != o.env.Region {
 		return nil, awsjson.NewException("ResourceNotFoundException", "Bulk operation not found: %s", *in.BulkOperationArn)
 	}

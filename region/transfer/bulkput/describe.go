@@ -13,6 +13,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/dynamodb/tables"
 	"github.com/roundtabledb/roundtable/region/protocol/arn"
 	"github.com/roundtabledb/roundtable/region/transfer/ingest"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 // The values of FailureCode. Others come from package ingest.
@@ -50,7 +51,7 @@ func status(j *job.Job) types.BulkOperationStatus {
 }
 
 func (o *operations) arn(j *job.Job) *string {
-	return aws.String(arn.Format("dynamodb", o.env.Region, o.env.Account, resourcePrefix+ingest.ID(j)))
+	return aws.String(arn.Format("dynamodb", o.env.Region, o.accountOf(j.Subject), resourcePrefix+ingest.ID(j)))
 }
 
 func (o *operations) summary(j *job.Job) types.BulkOperationSummary {
@@ -73,7 +74,7 @@ func (o *operations) output(ctx context.Context, j *job.Job) (*output, error) {
 	}
 	switch d.BulkOperationStatus {
 	case types.BulkOperationStatusFailed:
-		d.FailureCode, d.FailureMessage = aws.String(cmp.Or(j.Code, codeInternal)), &j.Error
+		d.FailureCode, d.FailureMessage = aws.String(cmp.Or(j.Code, codeInternal)), new(ingest.WithShortName(j.Error, sp.Table))
 	case types.BulkOperationStatusCancelled:
 		d.FailureCode, d.FailureMessage = aws.String(codeCanceled), aws.String("The operation was canceled. The items that it wrote remain in the table.")
 	}
@@ -87,22 +88,27 @@ func (o *operations) output(ctx context.Context, j *job.Job) (*output, error) {
 		if err != nil && !errors.Is(err, systable.ErrNotFound) {
 			return nil, err
 		}
-		d.BulkOperationUsage = []types.BulkOperationUsage{counts.usage(sp.Table)}
+		d.BulkOperationUsage = []types.BulkOperationUsage{counts.usage(sp.shortName())}
 	}
 	d.ProcessedInputBytes = &counts.InputBytes
 	return &output{description{d, aws.Int64(counts.Accepted + counts.Failed), &counts.Failed}}, nil
 }
 
+func (sp *spec) shortName() string {
+	_, name := schema.SplitName(sp.Table)
+	return name
+}
+
 func (o *operations) describeRequest(sp *spec) types.BulkOperationDescription {
 	d := types.BulkOperationDescription{
-		TableDetails: []types.BulkOperationTableDetail{{TableName: &sp.Table, TableId: &sp.TableID}},
+		TableDetails: []types.BulkOperationTableDetail{{TableName: new(sp.shortName()), TableId: &sp.TableID}},
 		ClientToken:  tables.Optional(sp.ClientToken), PerformanceTier: types.BulkOperationPerformanceTier(sp.Tier),
 		InputS3Configuration: &types.InputS3Configuration{
-			S3Bucket: &sp.Input.Bucket, S3KeyPrefix: tables.Optional(sp.Input.Prefix), S3BucketOwner: aws.String(cmp.Or(sp.Input.Owner, o.env.Account)),
+			S3Bucket: &sp.Input.Bucket, S3KeyPrefix: tables.Optional(sp.Input.Prefix), S3BucketOwner: aws.String(cmp.Or(sp.Input.Owner, o.accountOf(sp.Table))),
 			InputFormat: types.BulkOperationInputFormat(sp.Format), InputCompressionType: types.InputCompressionType(sp.Compression),
 		},
 		OutputS3Configuration: &types.OutputS3Configuration{
-			S3Bucket: &sp.Output.Bucket, S3KeyPrefix: tables.Optional(sp.Output.Prefix), S3BucketOwner: aws.String(cmp.Or(sp.Output.Owner, o.env.Account)),
+			S3Bucket: &sp.Output.Bucket, S3KeyPrefix: tables.Optional(sp.Output.Prefix), S3BucketOwner: aws.String(cmp.Or(sp.Output.Owner, o.accountOf(sp.Table))),
 			S3SseAlgorithm: types.S3SseAlgorithm(sp.SSEAlgorithm), S3SseKmsKeyId: tables.Optional(sp.KMSKeyID),
 		},
 	}

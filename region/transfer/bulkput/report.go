@@ -32,7 +32,7 @@ const maxMessage = 1000
 func outputRoot(prefix string) string { return path.Join(prefix, "AWSDynamoDB/BulkOperation") + "/" }
 
 func (o *operations) outputDir(sp *spec, id string) string {
-	return outputRoot(sp.Output.Prefix) + o.env.Account + ":" + id
+	return outputRoot(sp.Output.Prefix) + o.accountOf(sp.Table) + ":" + id
 }
 
 func reportKey(dir string, task int, folder string, number int64) string {
@@ -69,7 +69,7 @@ func (t *task) writeReport(ctx context.Context, folder string, entries []*entry)
 	encoder := json.NewEncoder(compressed)
 	encoder.SetEscapeHTML(false)
 	for _, e := range entries {
-		line := reportLine{Messages: []string{fmt.Sprintf("%.*s", maxMessage, e.reason)}, NewImage: image(e.Item), OldImage: image(e.oldImage)}
+		line := reportLine{Messages: []string{fmt.Sprintf("%.*s", maxMessage, ingest.WithShortName(e.reason, t.spec.Table))}, NewImage: image(e.Item), OldImage: image(e.oldImage)}
 		if line.Location.Object = t.spec.objectARN(e.Key); !e.Unreadable {
 			line.Location.Index = &e.Index
 		}

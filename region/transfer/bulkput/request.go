@@ -15,6 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/protocol/validate"
 	"github.com/roundtabledb/roundtable/region/service/objstore"
 	"github.com/roundtabledb/roundtable/region/transfer/format"
+	"github.com/roundtabledb/roundtable/region/transfer/ingest"
 )
 
 // The constraints of DynamoDB's API model.
@@ -130,8 +131,14 @@ func (o *operations) outputBucket(sp *spec) (objstore.Store, error) {
 	return o.env.Stores.Bucket(sp.Output.Bucket, sp.Output.Prefix, objstore.BucketOptions{Owner: sp.Output.Owner, SSEAlgorithm: sp.SSEAlgorithm, KMSKeyID: sp.KMSKeyID})
 }
 
-// checkBuckets refuses locations that the node may not use. It does no I/O.
+// checkBuckets refuses locations that the account or the node may not use. It does no I/O.
 func (o *operations) checkBuckets(sp *spec) error {
+	if err := cmp.Or(
+		ingest.RequireGrant(o.env.Accounts, o.jobs.Member, sp.Input.Bucket, sp.Input.Prefix),
+		ingest.RequireGrant(o.env.Accounts, o.jobs.Member, sp.Output.Bucket, outputRoot(sp.Output.Prefix)),
+	); err != nil {
+		return err
+	}
 	if _, err := o.inputBucket(sp); err != nil {
 		return err
 	}

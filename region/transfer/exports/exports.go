@@ -22,6 +22,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/protocol/validate"
 	"github.com/roundtabledb/roundtable/region/service"
 	"github.com/roundtabledb/roundtable/region/service/objstore"
+	"github.com/roundtabledb/roundtable/region/transfer/ingest"
 )
 
 const defaultPageSize, maxPageSize = 10, 25
@@ -32,8 +33,16 @@ var exportID = regexp.MustCompile(`^[0-9]{14}-[0-9a-f]{8}$`)
 func Feature(env *service.Env) (service.Service, error) {
 	s := &Service{env: *env, tables: service.Use[*tables.Control](env), backups: service.Use[*archiver.Service](env)}
 	env.Jobs.Register(job.Kind{Name: jobKind, Plan: s.plan, Step: s.step, Finish: s.finish, Cleanup: s.cleanUp, MaxActive: MaxActive})
-	return service.Service{Operations: s.operations()}, nil
+	return service.Service{Operations: access.PerAccount(func(member string) access.Operations { return s.in(member).operations() })}, nil
 }
+
+// in returns the Service for the requests of an account.
+func (s Service) in(member string) *Service {
+	s.tables = s.tables.In(member)
+	return &s
+}
+
+func (s *Service) member() string { return s.tables.Home().Member }
 
 // operations returns the operations with their permissions.
 func (s *Service) operations() access.Operations {
@@ -47,6 +56,9 @@ func (s *Service) operations() access.Operations {
 func (s *Service) exportTable(ctx context.Context, r *awsjson.Request, dst []byte) ([]byte, error) {
 	request, err := s.parseRequest(r.Body)
 	if err != nil {
+		return dst, err
+	}
+	if err := ingest.RequireGrant(s.env.Accounts, s.member(), request.Bucket, keyPrefix(request.Prefix)); err != nil {
 		return dst, err
 	}
 	e, err := s.Start(ctx, request, func(p *archiver.Point) error {

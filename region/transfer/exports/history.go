@@ -10,9 +10,11 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/job"
 	"github.com/roundtabledb/roundtable/cluster/systable"
 	"github.com/roundtabledb/roundtable/region/backup/archiver"
+	"github.com/roundtabledb/roundtable/region/transfer/ingest"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
-// Spaces of the system table. All of their records expire.
+// Spaces of the system table. All of their records expire. Each account has its own exportSpace and tokenSpace.
 const (
 	exportSpace = "exports"        // export ID: spec, without its Point once the export has ended
 	tableSpace  = "exports/tables" // table ID, slash, export ID: empty
@@ -25,12 +27,17 @@ type spec struct {
 	Point archiver.Point `json:"point,omitzero"`
 }
 
+func (e *Export) member() string {
+	member, _ := schema.SplitName(e.Request.Table)
+	return member
+}
+
 func tokenKey(token string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(token))) }
 
 func (sp *spec) writes() []systable.Write {
 	expires := sp.Started.Add(retention)
 	return []systable.Write{
-		{Space: exportSpace, Record: systable.Record{Key: sp.ID, Value: encode(sp), Expires: expires}},
+		{Space: ingest.SpaceOf(exportSpace, sp.member()), Record: systable.Record{Key: sp.ID, Value: encode(sp), Expires: expires}},
 		{Space: tableSpace, Record: systable.Record{Key: sp.TableID + "/" + sp.ID, Expires: expires}},
 	}
 }
@@ -40,7 +47,7 @@ func (sp *spec) writesWithToken() []systable.Write {
 		return sp.writes()
 	}
 	token := systable.Record{Key: tokenKey(sp.Request.ClientToken), Value: []byte(sp.ID), Expires: sp.Started.Add(tokenLifetime)}
-	return append(sp.writes(), systable.Write{Space: tokenSpace, Record: token})
+	return append(sp.writes(), systable.Write{Space: ingest.SpaceOf(tokenSpace, sp.member()), Record: token})
 }
 
 // insert returns systable.ErrConflict if the client token is taken.
@@ -73,8 +80,8 @@ func (s *Service) read(ctx context.Context, space, key string) ([]byte, error) {
 	return r.Value, err
 }
 
-func (s *Service) stored(ctx context.Context, id string) (*spec, error) {
-	data, err := s.read(ctx, exportSpace, id)
+func (s *Service) stored(ctx context.Context, member, id string) (*spec, error) {
+	data, err := s.read(ctx, ingest.SpaceOf(exportSpace, member), id)
 	if err != nil {
 		return nil, err
 	}
@@ -85,16 +92,16 @@ func (s *Service) byToken(ctx context.Context, token string) (*spec, error) {
 	if token == "" {
 		return nil, errNotFound
 	}
-	id, err := s.read(ctx, tokenSpace, tokenKey(token))
+	id, err := s.read(ctx, ingest.SpaceOf(tokenSpace, s.member()), tokenKey(token))
 	if err != nil {
 		return nil, err
 	}
-	return s.stored(ctx, string(id))
+	return s.stored(ctx, s.member(), string(id))
 }
 
 // Get returns an export of the last 90 days, or errNotFound.
 func (s *Service) Get(ctx context.Context, id string) (*Export, error) {
-	sp, err := s.stored(ctx, id)
+	sp, err := s.stored(ctx, s.member(), id)
 	if err != nil {
 		return nil, err
 	}
@@ -118,7 +125,7 @@ func (s *Service) failIfAbandoned(ctx context.Context, e *Export) error {
 // List returns up to limit exports, newest first, and reports whether more follow. A tableID
 // selects that table's, and before those that are older than the export with that ID.
 func (s *Service) List(ctx context.Context, tableID, before string, limit int) (exports []*Export, more bool, err error) {
-	space, r := exportSpace, systable.Range{Reverse: true, Limit: limit + 1}
+	space, r := ingest.SpaceOf(exportSpace, s.member()), systable.Range{Reverse: true, Limit: limit + 1}
 	if tableID != "" {
 		space, r.Prefix = tableSpace, tableID+"/"
 	}

@@ -124,7 +124,7 @@ func (s *Service) cleanUp(ctx context.Context, j *job.Job) error {
 }
 
 func (s *Service) recordOutcome(ctx context.Context, j *job.Job, e Export) error {
-	stored, err := s.stored(ctx, e.ID)
+	stored, err := s.stored(ctx, e.member(), e.ID)
 	if err == nil && stored.Outcome != nil {
 		return nil
 	} else if err != nil && !errors.Is(err, errNotFound) {
@@ -138,7 +138,7 @@ func (s *Service) recordOutcome(ctx context.Context, j *job.Job, e Export) error
 	case job.Canceled:
 		e.Outcome = &Outcome{Ended: s.now(), FailureCode: codeCanceled, FailureMessage: "The export was canceled by an operator"}
 	default:
-		e.Outcome = &Outcome{Ended: s.now(), FailureCode: cmp.Or(j.Code, codeInternal), FailureMessage: j.Error}
+		e.Outcome = &Outcome{Ended: s.now(), FailureCode: cmp.Or(j.Code, codeInternal), FailureMessage: ingest.WithShortName(j.Error, e.Request.Table)}
 	}
 	_, err = s.env.System.Commit(ctx, (&spec{Export: e}).writes()...)
 	return err

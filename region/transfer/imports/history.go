@@ -56,7 +56,7 @@ func importOf(j *job.Job) (*Import, error) {
 	case j.State == job.Canceled:
 		m.Status = Canceled
 	case j.State == job.Failed && (j.Code != ingest.CodeInvalidItems || len(j.Result) == 0):
-		m.Status, m.FailureCode, m.FailureMessage = Failed, failureCode(j), j.Error
+		m.Status, m.FailureCode, m.FailureMessage = Failed, failureCode(j), ingest.WithShortName(j.Error, sp.Table.Name)
 	case m.Errors > 0:
 		m.Status, m.FailureCode, m.FailureMessage = Failed, ingest.CodeInvalidItems, string(j.Result)
 	default:
@@ -67,7 +67,7 @@ func importOf(j *job.Job) (*Import, error) {
 
 // Get returns an import or errNotFound. If it has ended, this node's catalog shows the outcome too.
 func (s *Service) Get(ctx context.Context, id string) (*Import, error) {
-	j, err := s.jobs.Get(ctx, id)
+	j, err := s.jobs.Find(ctx, id)
 	if errors.Is(err, job.ErrNotFound) {
 		return nil, errNotFound
 	} else if err != nil {

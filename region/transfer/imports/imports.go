@@ -37,9 +37,15 @@ func Feature(env *service.Env) (service.Service, error) {
 		MaxActive: maxActive, Retention: ingest.Retention,
 	})
 	return service.Service{
-		Operations: s.operations(),
+		Operations: access.PerAccount(func(member string) access.Operations { return s.in(member).operations() }),
 		Run:        func(ctx context.Context) { restore.NewLoader(env.Node()).DeleteOrphans(ctx, env.Jobs, env.Logger) },
 	}, nil
+}
+
+// in returns the Service for the requests of an account.
+func (s Service) in(member string) *Service {
+	s.tables, s.jobs.Member = s.tables.In(member), member
+	return &s
 }
 
 // operations returns the operations with their permissions.
@@ -54,6 +60,9 @@ func (s *Service) operations() access.Operations {
 func (s *Service) importTable(ctx context.Context, in *dynamodb.ImportTableInput) (*output, error) {
 	request, err := s.parse(in)
 	if err != nil {
+		return nil, err
+	}
+	if err := ingest.RequireGrant(s.env.Accounts, s.jobs.Member, request.Source.Bucket, request.Source.Prefix); err != nil {
 		return nil, err
 	}
 	started, err := s.Start(ctx, request)

@@ -10,6 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/systable"
 	"github.com/roundtabledb/roundtable/region/service"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 // Retention is how long DynamoDB lists imports and bulk operations.
@@ -21,6 +22,8 @@ type Jobs struct {
 	Kind string
 	// Space is the part of the system table that maps each ID to its job's subject.
 	Space string
+	// Member is the account whose jobs Submit, Find and List work on. A job belongs to the account of its subject.
+	Member string
 }
 
 // ID returns the end of a job's ARN.
@@ -29,9 +32,21 @@ func ID(j *job.Job) string { return strings.TrimPrefix(j.ID, j.Kind+"-") }
 // JobID is the inverse of ID.
 func (s Jobs) JobID(id string) string { return s.Kind + "-" + id }
 
-// Get returns a job or job.ErrNotFound.
+// Get returns a job of any account, or job.ErrNotFound.
 func (s Jobs) Get(ctx context.Context, id string) (*job.Job, error) {
 	return s.Env.Jobs.Get(ctx, s.JobID(id))
+}
+
+// Find is Get for an ID that a client gives.
+func (s Jobs) Find(ctx context.Context, id string) (*job.Job, error) {
+	j, err := s.Get(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	if member, _ := schema.SplitName(j.Subject); member != s.Member {
+		return nil, job.ErrNotFound
+	}
+	return j, nil
 }
 
 // Submit starts the job that prepare describes, or returns the earlier one with the same client
@@ -81,13 +96,14 @@ func (s Jobs) Submit(ctx context.Context, token string, identity []byte, prepare
 
 // AddToHistory is idempotent. A job's Plan calls it too, since Submit may have been interrupted.
 func (s Jobs) AddToHistory(ctx context.Context, j *job.Job) error {
-	return s.Env.System.Put(ctx, s.Space, systable.Record{Key: ID(j), Value: []byte(j.Subject), Expires: j.Created.Add(Retention)})
+	member, _ := schema.SplitName(j.Subject)
+	return s.Env.System.Put(ctx, SpaceOf(s.Space, member), systable.Record{Key: ID(j), Value: []byte(j.Subject), Expires: j.Created.Add(Retention)})
 }
 
 // List returns up to limit jobs, newest first, and whether more follow. subject and after, the last
 // ID of the previous page, are optional.
 func (s Jobs) List(ctx context.Context, subject, after string, limit int) (page []*job.Job, more bool, _ error) {
-	for record, err := range s.Env.System.All(ctx, s.Space, systable.Range{Before: after, Reverse: true}) {
+	for record, err := range s.Env.System.All(ctx, SpaceOf(s.Space, s.Member), systable.Range{Before: after, Reverse: true}) {
 		if err != nil {
 			return nil, false, err
 		}

@@ -17,7 +17,7 @@ const tokenLifetime = 8 * time.Hour
 var ErrConflict = errors.New("the client token belongs to a different request")
 
 // tokenSpace maps the hash of a client token to its claim.
-func (s Jobs) tokenSpace() string { return s.Space + "/tokens" }
+func (s Jobs) tokenSpace() string { return SpaceOf(s.Space+"/tokens", s.Member) }
 
 // claim binds a client token to a job. It is stored before the job, so the job may be missing.
 type claim struct {
