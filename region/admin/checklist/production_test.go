@@ -13,6 +13,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/auth"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 func write(t *testing.T, path, text string, mode fs.FileMode) string {
@@ -164,6 +165,8 @@ func TestTableFindings(t *testing.T) {
 		{catalog.Table{}, "pitr deletion-protection"},
 		{protected, ""},
 		{catalog.Table{Status: catalog.Deleting}, ""},
+		{catalog.Table{Table: schema.Table{Tags: map[string]string{"roundtable:scratch": "true"}}}, ""},
+		{catalog.Table{Table: schema.Table{Tags: map[string]string{"roundtable:scratch": "false"}}}, "pitr deletion-protection"},
 		{catalog.Table{Strong: &catalog.Strong{Regions: []string{"ap", "us"}, Witness: "eu"}}, ""},
 		{catalog.Table{Strong: &catalog.Strong{Regions: []string{"eu", "us"}, Protected: []string{"eu"}}}, "pitr"},
 	} {

@@ -12,6 +12,9 @@ import (
 // minZones is the number of nodes and of zones with which a quorum survives the loss of any one.
 const minZones = 3
 
+// scratchTag, with the value true, exempts a table from the checks.
+const scratchTag = "roundtable:scratch"
+
 // checkRegion returns the findings about the region's nodes as a whole, and about its tables.
 func checkRegion(state *catalog.State, region string) (f findings) {
 	var nodes int
@@ -41,12 +44,16 @@ func checkRegion(state *catalog.State, region string) (f findings) {
 
 func (f *findings) checkTable(t *catalog.Table, region string) {
 	witness := t.Strong != nil && !slices.Contains(t.Strong.Regions, region)
-	if t.Status == catalog.Deleting || witness || restore.IsDrill(t) {
+	if t.Status == catalog.Deleting || witness || restore.IsDrill(t) || t.Tags[scratchTag] == "true" {
 		return
 	}
 	protected := t.DeletionProtection || t.Strong != nil && slices.Contains(t.Strong.Protected, region)
+	run := "run"
+	if t.Member() != "" {
+		run = "in account " + t.Member() + ", run"
+	}
 	f.addIf(t.PITR == nil, "pitr", "table "+t.Name+" has no point-in-time recovery",
-		"run aws dynamodb update-continuous-backups --table-name "+t.Name+" --point-in-time-recovery-specification PointInTimeRecoveryEnabled=true")
+		run+" aws dynamodb update-continuous-backups --table-name "+t.ShortName()+" --point-in-time-recovery-specification PointInTimeRecoveryEnabled=true")
 	f.addIf(!protected, "deletion-protection", "table "+t.Name+" has no deletion protection",
-		"run aws dynamodb update-table --table-name "+t.Name+" --deletion-protection-enabled")
+		run+" aws dynamodb update-table --table-name "+t.ShortName()+" --deletion-protection-enabled")
 }

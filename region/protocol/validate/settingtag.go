@@ -24,6 +24,7 @@ const (
 // The keys of packages that import this one, or do not export them.
 const (
 	localWritesTag = "roundtable:local-writes-only"
+	scratchTag     = "roundtable:scratch"
 	drillTag       = "roundtable:drill"
 	divergedTag    = "roundtable:diverged-from"
 )
@@ -41,6 +42,7 @@ var settings = []setting{
 	{key: schema.ConflictRetentionTag, of: TaggedTable},
 	{key: catalog.CountersTag, of: TaggedTable},
 	{key: catalog.PartitionedIndexesTag, of: TaggedTable},
+	{key: scratchTag, of: TaggedTable},
 	{key: schema.StreamRetentionTag, of: TaggedTable},
 	{key: catalog.StrongExtensionsTag, of: TaggedTable},
 	{key: catalog.ThrottlingTag, of: TaggedTable},
@@ -151,7 +153,7 @@ func SettingTagValue(key, value string) error {
 		return fmt.Errorf("expected %s; remove the tag to turn the extensions off", catalog.ExtensionsEnabled)
 	case key == catalog.WriteRegionsTag && strings.TrimSpace(value) == "":
 		return errors.New("expected region names separated by spaces")
-	case key == localWritesTag && value != "true" && value != "false":
+	case (key == localWritesTag || key == scratchTag) && value != "true" && value != "false":
 		return errors.New("expected true or false")
 	}
 	return nil
