@@ -12,7 +12,7 @@ import (
 func backupCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "backup",
-		Short: "List, verify and test backups, rotate their keys, or restore a lost region",
+		Short: "Schedule, list, verify and test backups, rotate their keys, or restore a lost region",
 		Long: `Works with the backups and point-in-time recovery (PITR) archives in an object store.
 To create or restore a single backup, use the DynamoDB API.`,
 		Example: `  roundtable backup list --config /etc/roundtable/node.yaml
@@ -20,7 +20,7 @@ To create or restore a single backup, use the DynamoDB API.`,
   roundtable backup drill Orders
   roundtable backup restore`,
 	}
-	cmd.AddCommand(listBackupsCommand(), verifyBackupsCommand(), backupKeysCommand(), backupDrillCommand(), restoreRegionCommand(), confirmMoveCommand())
+	cmd.AddCommand(backupPlanCommand(), listBackupsCommand(), verifyBackupsCommand(), backupKeysCommand(), backupDrillCommand(), restoreRegionCommand(), confirmMoveCommand())
 	return cmd
 }
 

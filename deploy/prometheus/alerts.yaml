@@ -314,6 +314,13 @@ groups:
         annotations:
           summary: "the object store has lost or damaged backup data of {{ $labels.region }}: run roundtable status for the objects"
           runbook_url: https://github.com/roundtabledb/roundtable/blob/main/docs/troubleshooting.md#roundtablearchivedamaged
+      - alert: RoundtableBackupMissed
+        expr: max by (region) (roundtable_problems{code="backup_missed"} > 0)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "a backup plan of {{ $labels.region }} has missed a backup: run roundtable status for the tables"
+          runbook_url: https://github.com/roundtabledb/roundtable/blob/main/docs/troubleshooting.md#roundtablebackupmissed
       - alert: RoundtableResourceBackupFailing
         expr: max by (region) (roundtable_problems{code="resource_backup_failing"} > 0)
         for: 15m

@@ -2,8 +2,8 @@
 // routes of restore drills. It validates requests, declares their permissions and translates errors. It also
 // opens the node's object store.
 //
-// Package archiver takes the backups, archive stores them, restore creates a table from one, and regionrestore
-// restores a lost region.
+// Package archiver takes the backups, archive stores them, restore creates a table from one, regionrestore
+// restores a lost region, and plans takes backups on a schedule.
 package backup
 
 import (
@@ -12,6 +12,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/region/auth/access"
 	"github.com/roundtabledb/roundtable/region/backup/archiver"
+	"github.com/roundtabledb/roundtable/region/backup/plans"
 	"github.com/roundtabledb/roundtable/region/backup/restore"
 	"github.com/roundtabledb/roundtable/region/dynamodb/tables"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
@@ -34,6 +35,7 @@ type API struct {
 	tables   *tables.Control
 	backups  *archiver.Service
 	restores *restore.Service
+	plans    *plans.Service
 	// hasStore reports whether the node has an object store.
 	hasStore bool
 	// existsIn reports whether another region has a table. It is false if that region cannot be asked.
@@ -45,7 +47,9 @@ type API struct {
 func (a *API) Operations() access.Operations {
 	return access.PerAccount(func(member string) access.Operations {
 		own := *a
-		own.tables = a.tables.In(member)
+		if member != "" {
+			own.tables = a.tables.In(member)
+		}
 		return own.operations()
 	})
 }

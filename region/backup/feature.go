@@ -8,19 +8,22 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/backup/archive"
 	"github.com/roundtabledb/roundtable/region/backup/archiver"
+	"github.com/roundtabledb/roundtable/region/backup/plans"
 	"github.com/roundtabledb/roundtable/region/backup/restore"
 	"github.com/roundtabledb/roundtable/region/dynamodb/tables"
 	"github.com/roundtabledb/roundtable/region/service"
 	"github.com/roundtabledb/roundtable/region/service/status"
 )
 
-// Feature is backups, PITR and restores. It exports the *archiver.Service and the *restore.Service.
+// Feature is backups, PITR and restores. It exports the *archiver.Service, the *restore.Service and the *plans.Service.
 func Feature(env *service.Env) (service.Service, error) {
 	backups := archiver.New(*env, service.Use[*archive.Archive](env))
 	backups.SetRemoteLookup(env.Replicator.Tables().PresenceIn)
 	restores := restore.New(*env, backups)
+	planner := plans.New(env, backups)
 	api := &API{
-		tables: service.Use[*tables.Control](env), backups: backups, restores: restores, hasStore: backups.Archive() != nil, existsIn: env.Replicator.Tables().ExistsIn,
+		tables: service.Use[*tables.Control](env), backups: backups, restores: restores, plans: planner,
+		hasStore: backups.Archive() != nil, existsIn: env.Replicator.Tables().ExistsIn,
 	}
 	return service.Service{
 		Operations: api.Operations(),
@@ -30,8 +33,14 @@ func Feature(env *service.Env) (service.Service, error) {
 		}),
 		CatchUp:  backups.CatchUp,
 		HandOver: backups.HandOver,
-		Exports:  []any{backups, restores},
+		Exports:  []any{backups, restores, planner},
 	}, nil
+}
+
+// PlansFeature carries out the backup plans. It follows Feature.
+func PlansFeature(env *service.Env) (service.Service, error) {
+	s := service.Use[*plans.Service](env)
+	return service.Service{Run: s.Run, Routes: s.Routes(), Problems: s.Problems}, nil
 }
 
 // HealthFeature adds the verification and cleanup of the archive to the status. It follows Feature.

@@ -93,6 +93,8 @@ func (a *API) deleteBackup(ctx context.Context, in *dynamodb.DeleteBackupInput) 
 	switch {
 	case errors.Is(err, archiver.ErrSystemBackup):
 		return nil, awsjson.Validationf("User is not allowed to delete the system backup with arn %s. It will automatically expire on %s", *in.BackupArn, formatTime(b.Expires))
+	case errors.Is(err, archiver.ErrPlanned):
+		return nil, awsjson.Validationf("User is not allowed to delete the backup with arn %s. It belongs to backup plan %s, and will expire automatically", *in.BackupArn, b.Name)
 	case errors.Is(err, archiver.ErrInUse):
 		return nil, awsjson.NewException("BackupInUseException", "Backup is being used to restore table: %s", *in.BackupArn)
 	case err != nil:

@@ -24,6 +24,9 @@ func (a *API) updateContinuousBackups(ctx context.Context, in *dynamodb.UpdateCo
 	if err := checkSpecification(spec); err != nil {
 		return nil, err
 	}
+	if err := a.checkPlans(ctx, table, spec); err != nil {
+		return nil, err
+	}
 	var window archiver.Window
 	if *spec.PointInTimeRecoveryEnabled {
 		window, err = a.backups.EnablePITR(ctx, table, int(aws.ToInt32(spec.RecoveryPeriodInDays)))
@@ -40,6 +43,18 @@ func (a *API) updateContinuousBackups(ctx context.Context, in *dynamodb.UpdateCo
 		return nil, tableError(err, table)
 	}
 	return &dynamodb.UpdateContinuousBackupsOutput{ContinuousBackupsDescription: describeWindow(window, a.hasStore)}, nil
+}
+
+// checkPlans refuses to disable or shorten the PITR that a backup plan requires.
+func (a *API) checkPlans(ctx context.Context, table string, spec *types.PointInTimeRecoverySpecification) error {
+	if *spec.PointInTimeRecoveryEnabled && spec.RecoveryPeriodInDays == nil {
+		return nil
+	}
+	t, err := a.tables.LookupLatest(ctx, table, nil)
+	if t == nil {
+		return err
+	}
+	return a.plans.CheckPITR(ctx, t, int(aws.ToInt32(spec.RecoveryPeriodInDays)))
 }
 
 // isReplica reports whether the table is a replica of a global or strong table, and is not being deleted.

@@ -98,6 +98,7 @@ func (p *Process) features() []service.Feature {
 		backup.Feature,
 		backup.HealthFeature,
 		usagereport.Feature(c.MetricHistory),
+		backup.PlansFeature,
 		exports.Feature,
 		imports.Feature,
 		bulkput.Feature(jobStore{p.store}, p.buckets, &p.services.Observers),

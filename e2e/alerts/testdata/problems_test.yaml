@@ -31,6 +31,7 @@ tests:
       - {series: 'roundtable_problems{region="eu",instance="a",rack="1",code="object_store_failing"}', values: 1x3}
       - {series: 'roundtable_problems{region="eu",instance="a",rack="1",code="pitr_behind",table="x"}', values: 1x3}
       - {series: 'roundtable_problems{region="eu",instance="a",rack="1",code="backup_unusable"}', values: 1x3}
+      - {series: 'roundtable_problems{region="eu",instance="a",rack="1",code="backup_missed"}', values: 1x3}
       - {series: 'roundtable_problems{region="eu",instance="a",rack="1",code="resource_backup_failing"}', values: 1x3}
       - {series: 'roundtable_problems{region="eu",instance="a",rack="1",code="backup_maintenance_failing"}', values: 1x3}
       - {series: 'roundtable_problems{region="eu",instance="a",rack="1",code="job_retrying",kind="x"}', values: 1x3}
@@ -76,6 +77,7 @@ tests:
           - {labels: '{alertname="RoundtableObjectStoreFailing",severity="warning",region="eu",instance="a",rack="1"}', value: 4}
           - {labels: '{alertname="RoundtablePITRBehind",severity="critical",region="eu",table="x"}', value: 4}
           - {labels: '{alertname="RoundtableArchiveDamaged",severity="critical",region="eu"}', value: 4}
+          - {labels: '{alertname="RoundtableBackupMissed",severity="warning",region="eu"}', value: 4}
           - {labels: '{alertname="RoundtableResourceBackupFailing",severity="warning",region="eu"}', value: 4}
           - {labels: '{alertname="RoundtableArchiveMaintenanceFailing",severity="warning",region="eu"}', value: 4}
           - {labels: '{alertname="RoundtableJobStuck",severity="warning",region="eu",kind="x"}', value: 4}

@@ -12,6 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/auth/opsguard"
 	"github.com/roundtabledb/roundtable/region/backup/archive"
 	"github.com/roundtabledb/roundtable/region/backup/archiver"
+	"github.com/roundtabledb/roundtable/region/backup/plans"
 	"github.com/roundtabledb/roundtable/region/backup/regionrestore"
 	"github.com/roundtabledb/roundtable/region/backup/restore"
 	"github.com/roundtabledb/roundtable/region/service"
@@ -26,6 +27,7 @@ func Feature(env *service.Env) (service.Service, error) {
 	s := regionrestore.New(*env, backups, service.Use[*restore.Service](env))
 	s.Handle(service.UseAll[regionrestore.Kind](env)...)
 	s.Handle(scalingTargets(env), contributorInsights(env), throttlingModes())
+	s.HandleBackupPlans(service.Use[*plans.Service](env))
 	confirm := opsguard.JSON(45*time.Second, http.StatusBadRequest, func(ctx context.Context, r *http.Request) (any, error) {
 		return backups.ConfirmMove(ctx, r.Method != http.MethodPost)
 	})

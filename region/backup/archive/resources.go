@@ -23,6 +23,8 @@ type Resources struct {
 	Links []Link `json:"links,omitempty"`
 	// Identities is the region's identity store, if it has one. It includes the secrets of access keys.
 	Identities json.RawMessage `json:"identities,omitempty"`
+	// BackupPlans is the region's backup plans, if it has any.
+	BackupPlans json.RawMessage `json:"backupPlans,omitempty"`
 	// Unauthenticated is as in Manifest.
 	Unauthenticated bool `json:"-"`
 	// OtherKey says that the writer's newest operator key was not the reader's. The region must then

@@ -154,7 +154,7 @@ type Backup struct {
 	// ID is the last part of the backup's ARN.
 	ID   string `json:"id"`
 	Name string `json:"name"`
-	// Type is USER or SYSTEM.
+	// Type is USER, SYSTEM or AWS_BACKUP.
 	Type    string    `json:"type"`
 	Time    Time      `json:"time"`
 	Expires time.Time `json:"expires,omitzero"`

@@ -41,6 +41,15 @@ func (b *Backup) gone(now time.Time) bool {
 
 // Create starts a backup of a table as of this call. It does not wait for the object store.
 func (s *Service) Create(ctx context.Context, table, name string) (*Backup, error) {
+	return s.create(ctx, table, name, User)
+}
+
+// CreatePlanned is Create for a backup plan.
+func (s *Service) CreatePlanned(ctx context.Context, table, plan string) (*Backup, error) {
+	return s.create(ctx, table, plan, Planned)
+}
+
+func (s *Service) create(ctx context.Context, table, name string, kind Type) (*Backup, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	t, err := s.lookup(ctx, table)
@@ -53,7 +62,7 @@ func (s *Service) Create(ctx context.Context, table, name string) (*Backup, erro
 	if _, err := s.location.ownLocation(ctx); err != nil { // a backup that precedes that record counts as inherited
 		return nil, err
 	}
-	b := &backupRecord{Backup: Backup{ID: s.newID(), Name: name, Type: User, Status: Creating}}
+	b := &backupRecord{Backup: Backup{ID: s.newID(), Name: name, Type: kind, Status: Creating}}
 	b.Dir = s.dirOf(t, backupPrefix+b.ID)
 	// The review undoes the following steps if this node fails before the job exists.
 	if err := s.registry.scheduleReview(ctx, b, s.now().Add(settleTime)); err != nil {
@@ -138,7 +147,7 @@ func (s *Service) finishBackup(ctx context.Context, j *job.Job, tasks []job.Task
 	start := sc.Snapshot.Start
 	err = s.archive.WriteManifest(ctx, &archive.Manifest{
 		Dir: b.Dir, Epoch: uint64(sc.Snapshot.End), Earliest: start, Resolved: p.Resolved,
-		Backup:    &archive.Backup{ID: b.ID, Name: b.Name, Type: string(User), Time: start, Unconfirmed: override},
+		Backup:    &archive.Backup{ID: b.ID, Name: b.Name, Type: string(b.Type), Time: start, Unconfirmed: override},
 		Schemas:   []archive.Schema{{Since: start, Table: b.Table, Policy: b.Policy, StreamPolicy: b.StreamPolicy, Replicas: b.Replicas}},
 		Snapshots: []archive.Snapshot{sc.Snapshot}, Partitions: partitions,
 	})
@@ -188,8 +197,8 @@ func (s *Service) Describe(ctx context.Context, ref Ref) (*Backup, error) {
 	return &b.Backup, nil
 }
 
-// Delete deletes a backup; its objects follow in the background. With ErrSystemBackup it also
-// returns the backup.
+// Delete deletes a backup; its objects follow in the background. With ErrSystemBackup and ErrPlanned it
+// also returns the backup.
 func (s *Service) Delete(ctx context.Context, ref Ref) (*Backup, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -199,6 +208,9 @@ func (s *Service) Delete(ctx context.Context, ref Ref) (*Backup, error) {
 	}
 	if found.Type == System {
 		return found, ErrSystemBackup
+	}
+	if found.Type == Planned && found.Damage == "" && !found.gone(s.now()) { // deleting a damaged one ends its alert
+		return found, ErrPlanned
 	}
 	err = s.backups.update(ctx, ref.ID, func(b *backupRecord) error {
 		if err := s.checkIdle(ctx, b); err != nil {
@@ -212,6 +224,20 @@ func (s *Service) Delete(ctx context.Context, ref Ref) (*Backup, error) {
 	}
 	found.Status = Deleted
 	return found, nil
+}
+
+// Expire sets the time, which may have passed, at which a complete backup is deleted. Its objects stay while a
+// restore reads them.
+func (s *Service) Expire(ctx context.Context, id string, at time.Time) error {
+	err := s.backups.update(ctx, id, func(b *backupRecord) error {
+		if b.Status != Available || !b.Expires.IsZero() {
+			return nil
+		}
+		b.Expires = at
+		// As after Delete, a restore that has just found the backup has time to pin it.
+		return s.registry.scheduleReview(ctx, b, slices.MaxFunc([]time.Time{at, s.now().Add(settleTime)}, time.Time.Compare))
+	})
+	return ignore(err, ErrNotFound)
 }
 
 // checkIdle returns nil if a backup is available and no restore reads it.

@@ -20,6 +20,7 @@ var (
 	ErrCreating      = errors.New("the backup is still being created")
 	ErrInUse         = errors.New("the backup is being used to restore a table")
 	ErrSystemBackup  = errors.New("a system backup cannot be deleted")
+	ErrPlanned       = errors.New("only its plan can delete the backup")
 	ErrPITRDisabled  = errors.New("point-in-time recovery is not enabled")
 	ErrTooMany       = errors.New("too many backups of the table are in progress")
 	ErrNotReady      = errors.New("waiting for the archive to reach the requested time")
@@ -50,6 +51,8 @@ type Type string
 const (
 	User   Type = "USER"
 	System Type = "SYSTEM"
+	// Planned is the type of a backup plan's backups, which have the plan's name.
+	Planned Type = "AWS_BACKUP"
 )
 
 // Status is DynamoDB's BackupStatus.
@@ -73,7 +76,7 @@ type Backup struct {
 	Type    Type      `json:"type"`
 	Status  Status    `json:"status"`
 	Created time.Time `json:"created"`
-	// Expires is set for system backups.
+	// Expires is set for system backups, and by Expire.
 	Expires time.Time `json:"expires,omitzero"`
 	// Table and Policy are the table's definition and resource policy at the time of the backup.
 	Table  schema.Table `json:"table"`

@@ -124,7 +124,7 @@ func (r *recorder) update(ctx context.Context) error {
 	}
 	if r.stored != nil && !r.stored.OtherKey && timeOf(current.Time).Sub(timeOf(r.stored.Time)).Abs() < rewriteInterval &&
 		reflect.DeepEqual(current.Tables, r.stored.Tables) && slices.EqualFunc(current.Links, r.stored.Links, archive.Link.Equal) &&
-		bytes.Equal(current.Identities, r.stored.Identities) {
+		bytes.Equal(current.Identities, r.stored.Identities) && bytes.Equal(current.BackupPlans, r.stored.BackupPlans) {
 		return nil
 	}
 	if err := r.backups.CheckWriter(ctx); err != nil {
@@ -143,6 +143,11 @@ func (s *Service) listResources(ctx context.Context) (*archive.Resources, error)
 	if s.identities.save != nil {
 		if all.Identities, err = s.identities.save(ctx); err != nil {
 			return nil, fmt.Errorf("list the stored users: %w", err)
+		}
+	}
+	if s.backupPlans != nil {
+		if all.BackupPlans, err = s.backupPlans.Save(ctx); err != nil {
+			return nil, fmt.Errorf("list the backup plans: %w", err)
 		}
 	}
 	tables := map[string]*catalog.Table{}

@@ -112,6 +112,10 @@ func (s *Service) RestoreResources(ctx context.Context, lost archive.Dir, tableI
 			results = append(results, s.restoreIdentities(ctx, list))
 			continue
 		}
+		if lost.TableID == backupPlansID {
+			results = append(results, s.restoreBackupPlans(ctx, lost, list))
+			continue
+		}
 		table := list.Tables[lost.TableID]
 		t := state.Tables[table.Name]
 		back, err := s.succeeds(ctx, t, lost)

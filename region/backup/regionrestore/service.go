@@ -62,6 +62,8 @@ type Service struct {
 	restores   *restore.Service
 	kinds      []Kind
 	identities identityHooks
+	// backupPlans may be nil.
+	backupPlans BackupPlans
 
 	recordFailing atomic.Bool
 }
@@ -169,6 +171,7 @@ func (p *Plan) addListed(state *catalog.State, list *archive.Resources, entries 
 	if p.Complete = r.Archive == "" && len(r.Tables) == 0; p.Complete {
 		p.addLinks(state, list.Links)
 		p.addIdentities(list, r)
+		p.addBackupPlans(list, r)
 	}
 	p.addResources(list, r)
 }

@@ -144,6 +144,7 @@ var (
 	ObjectStoreMissing       = define("object_store_missing", warning, clusterWide, "operate/object-store.md", "Set --object-store on every node.")
 	BackupUnusable           = define("backup_unusable", critical, local, "recover/damaged-backups.md", "Put the lost objects back, or take a new backup and delete the damaged one.")
 	BackupsUnreported        = define("backups_unreported", warning, clusterWide, "operate/backups.md#verification", "Check again in a minute.")
+	BackupMissed             = define("backup_missed", warning, local, "operate/backup-plans.md#missed-backups", "Run roundtable jobs, and check the object store.")
 	ArchiveIncomplete        = define("archive_incomplete", notice, local, "operate/backups.md#verification", "Put the lost objects back if you need the times that depend on them.")
 	BackupMaintenanceFailing = define("backup_maintenance_failing", warning, local, "troubleshooting.md#roundtablearchivemaintenancefailing", "Check that the nodes may list, read and delete objects.")
 	MoveUnconfirmed          = define("move_unconfirmed", warning, local, "recover/copied-disks.md#confirm-a-move", "Stop or detach every copy. Then run roundtable backup confirm-move, for the original only.")
