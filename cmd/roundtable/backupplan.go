@@ -6,7 +6,6 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -18,8 +17,6 @@ import (
 	"github.com/roundtabledb/roundtable/region/backup/plans"
 	"github.com/roundtabledb/roundtable/region/protocol/printable"
 )
-
-const secondsPerDay = 24 * 60 * 60
 
 func backupPlanCommand() *cobra.Command {
 	cmd := &cobra.Command{
@@ -35,7 +32,7 @@ point-in-time recovery on, backs them up, and expires those backups. Each region
 each table does so one retention from now.`,
 	}
 	showDeleted := func(out io.Writer, d plans.Description) error {
-		_, err := fmt.Fprintf(out, "Deleted backup plan %s. Its last backups expire in %s.\n", d.Name, formatPlanPeriod(d.RetentionSeconds))
+		_, err := fmt.Fprintf(out, "Deleted backup plan %s. Its last backups expire in %s.\n", d.Name, formatDuration(d.Retention()))
 		return err
 	}
 	cmd.AddCommand(
@@ -53,7 +50,7 @@ each table does so one retention from now.`,
 func putBackupPlanCommand() *cobra.Command {
 	var p plans.Plan
 	var tags []string
-	var every, keep string
+	var every, keep, pitr time.Duration
 	cmd := &cobra.Command{
 		Use:   "put NAME",
 		Short: "Create or replace a backup plan",
@@ -62,50 +59,31 @@ retention also applies to the backups that the plan has already taken.`,
 		Example: `  roundtable backup plan put nightly --account all --every 1d --keep 35d
   roundtable backup plan put hourly --account shop --tag tier=gold --every 1h --keep 2d`,
 		Args: cobra.ExactArgs(1),
-		PreRunE: func(*cobra.Command, []string) error {
-			var errs [3]error
-			p.IntervalSeconds, errs[0] = parsePlanPeriod("every", every)
-			p.RetentionSeconds, errs[1] = parsePlanPeriod("keep", keep)
-			p.Tags, errs[2] = plans.ParseTags(tags)
-			return errors.Join(errs[:]...)
+		PreRunE: func(*cobra.Command, []string) (err error) {
+			switch {
+			case every <= 0 || keep <= 0:
+				return errors.New("specify --every and --keep, as in --every 1d --keep 35d")
+			case pitr%day != 0:
+				return errors.New("--pitr-period must be whole days, such as 7d")
+			}
+			p.IntervalSeconds, p.RetentionSeconds, p.RecoveryDays = int64(every/time.Second), int64(keep/time.Second), int(pitr/day)
+			p.Tags, err = plans.ParseTags(tags)
+			return err
 		},
 	}
 	f := cmd.Flags()
 	f.StringArrayVar(&p.Accounts, "account", nil, `an account's ID or name, "management" or "all"; may be repeated`)
 	f.StringArrayVar(&tags, "tag", nil, "a tag that the tables must have, as KEY=VALUE; may be repeated")
-	f.StringVar(&every, "every", "", "time between two backups of a table, such as 6h or 1d (required)")
-	f.StringVar(&keep, "keep", "", "how long a backup is kept, such as 35d (required)")
-	f.IntVar(&p.RecoveryDays, "recovery-days", archiver.MaxRecoveryDays, "shortest period of point-in-time recovery that a table may have")
-	for _, name := range []string{"account", "tag", "every", "keep", "recovery-days"} {
+	f.DurationVar(&every, "every", 0, "time between two backups of a table, such as 6h or 1d (required)")
+	f.DurationVar(&keep, "keep", 0, "how long a backup is kept, such as 35d (required)")
+	f.DurationVar(&pitr, "pitr-period", archiver.MaxRecoveryDays*day, "shortest period of point-in-time recovery that a table may have")
+	for _, name := range []string{"account", "tag", "every", "keep", "pitr-period"} {
 		ignoreVariable(cmd, name)
 	}
 	show := func(out io.Writer, d plans.Description) error { return showBackupPlans(out, []plans.Description{d}) }
 	return requestCommand(cmd, show, func(args []string) operations.Request[plans.Description] {
 		return operations.Post[plans.Description]("/backup-plans/%s", args[0]).WithQuery(p.Query())
 	})
-}
-
-func parsePlanPeriod(flag, text string) (seconds int64, _ error) {
-	if digits, inDays := strings.CutSuffix(text, "d"); inDays {
-		if days, err := strconv.ParseUint(digits, 10, 16); err == nil {
-			return int64(days) * secondsPerDay, nil
-		}
-	} else if d, err := time.ParseDuration(text); err == nil {
-		return int64(d / time.Second), nil
-	}
-	return 0, fmt.Errorf("--%s needs a period such as 30m, 6h or 35d", flag)
-}
-
-func formatPlanPeriod(seconds int64) string {
-	switch {
-	case seconds%secondsPerDay == 0:
-		return fmt.Sprintf("%dd", seconds/secondsPerDay)
-	case seconds%3600 == 0:
-		return fmt.Sprintf("%dh", seconds/3600)
-	case seconds%60 == 0:
-		return fmt.Sprintf("%dm", seconds/60)
-	}
-	return fmt.Sprintf("%ds", seconds)
 }
 
 func showBackupPlans(out io.Writer, all []plans.Description) error {
@@ -119,7 +97,7 @@ func showBackupPlans(out io.Writer, all []plans.Description) error {
 		for _, name := range slices.Sorted(maps.Keys(d.Tags)) {
 			tags = append(tags, printable.Line(name+"="+d.Tags[name]))
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%dd\t%d\t%s\t%s\n", d.Name, formatPlanPeriod(d.IntervalSeconds), formatPlanPeriod(d.RetentionSeconds),
+		fmt.Fprintf(w, "%s\t%s\t%s\t%dd\t%d\t%s\t%s\n", d.Name, formatDuration(d.Interval()), formatDuration(d.Retention()),
 			d.RecoveryDays, d.Tables, strings.Join(accounts, ","), orDash(strings.Join(tags, ",")))
 	}
 	return w.Flush()

@@ -15,9 +15,10 @@ func TestBackupPlanCommands(t *testing.T) {
 	eu.CreateTable("orders")
 	for _, c := range []struct{ args, want string }{
 		{"put nightly --account all --every 1d --keep 35d", "nightly 1d 35d 35d 1 all - <nil>"},
-		{"put gold --tag tier=gold --tag env=a=b --every 90m --keep 48h --recovery-days 7", "gold 90m 2d 7d 0 all env=a=b,tier=gold <nil>"},
+		{"put gold --tag tier=gold --tag env=a=b --every 90m --keep 48h --pitr-period 7d", "gold 90m 2d 7d 0 all env=a=b,tier=gold <nil>"},
 		{"put nightly --account management --every 12h --keep 7d", "nightly 12h 7d 35d 1 management - <nil>"},
-		{"put nightly --account all --every 1d", "--keep needs a period"},
+		{"put nightly --account all --every 1d", "specify --every and --keep"},
+		{"put nightly --account all --every 1d --keep 1d --pitr-period 36h", "whole days"},
 		{"put nightly --account shop --every 1d --keep 1d", "see roundtable account list"},
 		{"delete gold", "Its last backups expire in 2d. <nil>"},
 		{"list", "TAGS nightly 12h 7d 35d 1 management - <nil>"},
