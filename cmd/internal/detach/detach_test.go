@@ -296,6 +296,48 @@ func TestArchiveAndDestinations(t *testing.T) {
 	})
 }
 
+func TestAccountsStayApart(t *testing.T) {
+	w, withAccounts := new(world), processtest.WithAccounts(t)
+	configure := func(c *process.Config) {
+		if withAccounts(c); string(c.Node.ID) == w.renamed {
+			c.Cluster = "staging"
+		}
+		c.Node.Keys = keys
+	}
+	processtest.Run(t, processtest.Options{Durable: true, Configure: configure}, func(t *testing.T, d *processtest.Deployment) {
+		w.Deployment, w.t = d, t
+		eu := w.At("eu")
+		operate := func(request, want string) {
+			t.Helper()
+			if status, text := eu.Operate(processtest.Operator, request); status != http.StatusOK || !strings.Contains(text, want) {
+				t.Fatalf("%s: got %s, want %q", request, text, want)
+			}
+		}
+		callers := []processtest.Caller{eu.CreateAccount("shop"), eu.CreateAccount("bank"), processtest.Operator}
+		for _, c := range callers {
+			eu.As(c).CreateTable("Orders")
+			eu.As(c).Put("Orders", processtest.Item{"pk": processtest.S(c.Account)})
+		}
+		operate("POST /backup-plans/daily?account=all&interval-seconds=86400&retention-seconds=86400&recovery-days=1", "daily")
+		w.Stop("eu")
+		w.must(w.detach("eu", false))
+		w.startCopy("eu")
+
+		operate("GET /backup-plans", "[]")
+		if status, text := eu.Call(callers[0], "ListTables", "{}"); status == http.StatusOK {
+			t.Errorf("a member's key works before the stored users are enabled: %s", text)
+		}
+		operate("POST /iam/enable", "")
+		operate("GET /accounts", callers[0].Account)
+		for _, c := range callers {
+			w.Await("the key", func() bool { status, _ := eu.Call(c, "ListTables", "{}"); return status == http.StatusOK })
+			if _, text := eu.Call(c, "Scan", `{"TableName": "Orders"}`); !strings.Contains(text, c.Account) || !strings.Contains(text, `"Count":1,`) {
+				t.Errorf("account %s has %s", c.Account, text)
+			}
+		}
+	})
+}
+
 func TestMistakes(t *testing.T) {
 	inWorld(t, nil, func(t *testing.T, w *world) {
 		w.At("eu").CreateTable("Orders")
