@@ -63,7 +63,7 @@ func groupActions() []actionGroup {
 		{"roundtable", strings.Fields("describeidentitystore updateidentitystore importidentities"), []string{"cluster"}},
 		{"roundtable", strings.Fields("listaccounts createaccount updateaccount closeaccount accessmemberaccounts"), []string{"cluster"}},
 		{"roundtable", []string{"getusage"}, []string{"cluster"}},
-		{"roundtable", strings.Fields("describemove confirmmove"), []string{"cluster"}},
+		{"roundtable", strings.Fields("describemove confirmmove listbackupplans putbackupplan deletebackupplan"), []string{"cluster"}},
 		{"roundtable", strings.Fields("linkregion unlinkregion"), []string{"link/#"}},
 		{"roundtable", strings.Fields("createtrigger listtriggers describetrigger updatetrigger deletetrigger listintegrations"), []string{"cluster"}},
 		{"roundtable", strings.Fields("createintegration describeintegration updateintegration deleteintegration"), []string{"integration/#"}},
