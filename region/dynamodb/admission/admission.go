@@ -3,8 +3,9 @@
 // exchanges load signals with the other nodes, and reports exhausted resources in the status and the metrics.
 //
 // Each table has its own limits and queues, so a table that waits for the network or a disk takes
-// nothing from the others. The limits apply only while CPU or storage is short. The Controller knows
-// tables by their IDs, and nothing of HTTP or the cluster. See docs/design/admission.md.
+// nothing from the others. The limits apply only while CPU or storage is short. Accounts have the same
+// limits, within which their tables take turns. The Controller knows tables and accounts by their IDs,
+// and nothing of HTTP or the cluster. See docs/design/admission.md.
 package admission
 
 import (
@@ -35,6 +36,8 @@ func (r Rejection) Error() string { return "overloaded: " + string(r) }
 type Work struct {
 	// Table is the ID of an existing table.
 	Table string
+	// Account is the member account that has the table, or empty for the management account.
+	Account string
 	// Reads and Writes count items. Bytes is the size of the request.
 	Reads, Writes, Bytes int
 	// Grows is set for writes other than deletions, which must work on a full disk.
@@ -83,6 +86,10 @@ type Controller struct {
 
 	mu     sync.Mutex
 	tables map[string]*table
+	// accounts has the owners of those tables.
+	accounts map[string]*account
+	// generation is that of all slots.
+	generation lease
 	// backlog has the tables with waiting requests.
 	backlog map[*table]struct{}
 	// now advances only while the node samples, and skips pauses of the process.
@@ -93,15 +100,18 @@ type Controller struct {
 	// unsampled is the cost that has arrived since the last call of noteLoadLocked.
 	unsampled float64
 	busy      float64
-	// peakWrites is the highest recent write rate of any table, in cost per second.
-	peakWrites float64
-	counters   [gates]counters
+	// peakWrites is the highest recent write rate of any table, in cost per second, and
+	// peakAccountWrites that of any account.
+	peakWrites, peakAccountWrites float64
+	counters                      [gates]counters
 }
 
 // New returns a Controller.
 func New(o Options) *Controller {
 	o.MaxWait = cmp.Or(o.MaxWait, defaultMaxWait)
-	return &Controller{opts: o, wake: make(chan struct{}, 1), tables: map[string]*table{}, backlog: map[*table]struct{}{}}
+	return &Controller{
+		opts: o, wake: make(chan struct{}, 1), tables: map[string]*table{}, accounts: map[string]*account{}, backlog: map[*table]struct{}{},
+	}
 }
 
 // Ticket is an admitted request. The zero value is none.
@@ -122,7 +132,14 @@ func (c *Controller) Admit(ctx context.Context, w Work) (Ticket, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	t := c.tableLocked(w.Table)
-	if c.unsampled += cost; c.unsampled >= loadCost || t.requests.held() >= loadRequests {
+	if t.account == nil {
+		c.joinLocked(t, w.Account)
+	}
+	held := t.requests.held()
+	if len(c.accounts) > 1 {
+		held = t.account.limits.requests.held()
+	}
+	if c.unsampled += cost; c.unsampled >= loadCost || held >= loadRequests {
 		c.noteLoadLocked()
 	}
 	if gone {
@@ -153,9 +170,8 @@ func (c *Controller) Release(k *Ticket) {
 	if tooLate && len(k.oldestOf.waiters) > 0 {
 		k.oldestOf.newest += newestPerLoss
 	}
-	t.requests.release(k.lease)
-	t.completed.add(1)
-	t.served.add(k.cost)
+	t.finish(k)
+	t.account.limits.finish(k)
 	if !k.scan {
 		t.shortUntil = c.now + shortMemory
 		if c.sampleUntil <= c.now {
@@ -169,11 +185,15 @@ func (c *Controller) Release(k *Ticket) {
 func (c *Controller) tableLocked(id string) *table {
 	t := c.tables[id]
 	if t == nil {
-		t = &table{scanSlots: c.opts.CPUs}
+		t = new(c.newTableLocked())
 		c.tables[id] = t
 	}
 	t.lastUsed = c.now
 	return t
+}
+
+func (c *Controller) newTableLocked() table {
+	return table{scanSlots: c.opts.CPUs, requests: slots{generation: c.generation}, scans: slots{generation: c.generation}}
 }
 
 // Contended reports whether work often waits for this node's CPUs. It takes no lock.

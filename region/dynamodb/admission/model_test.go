@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -58,14 +59,20 @@ func (m *model) locked(f func()) {
 	f()
 }
 
-func (m *model) pressure([]string) map[string]Pressure {
+func (m *model) pressure(tables []string) map[string]Pressure {
 	var p Pressure
 	m.locked(func() {
 		if p.Debt = m.debt; m.remote && time.Until(m.free) > 2*ms {
 			p.Busy = 1
 		}
 	})
-	return map[string]Pressure{"a": p, "b": p}
+	all := map[string]Pressure{"a": p, "b": p}
+	for _, id := range tables {
+		if strings.HasPrefix(id, "many") {
+			all[id] = p
+		}
+	}
+	return all
 }
 
 func (m *model) checkIdle() {
@@ -79,6 +86,9 @@ func (m *model) checkIdle() {
 	m.expect(len(m.backlog) == 0, "backlog", len(m.backlog))
 	for id, t := range m.tables {
 		m.expect(t.requests.held() == 0 && t.scans.held() == 0, "slots are left", id)
+	}
+	for id, a := range m.accounts {
+		m.expect(a.limits.requests.held() == 0 && a.limits.scans.held() == 0, "slots of an account are left", id)
 	}
 }
 
@@ -99,7 +109,7 @@ func (m *model) compute(d time.Duration) {
 
 // load is the clients of one table. Their results count after a warm-up.
 type load struct {
-	table string
+	table, account string
 	// perSecond makes an open loop, and clients a closed one.
 	perSecond, clients int
 	items              int
@@ -146,7 +156,7 @@ func (m *model) request(l *load, from time.Time) {
 	if l.timeout > 0 {
 		ctx = context.WithValue(ctx, timeoutKey{}, began.Add(l.timeout))
 	}
-	ticket, err := m.Admit(ctx, Work{Table: l.table, Writes: items, Grows: !l.scan, Scan: l.scan})
+	ticket, err := m.Admit(ctx, Work{Table: l.table, Account: l.account, Writes: items, Grows: !l.scan, Scan: l.scan})
 	queued := time.Since(began) > 0
 	var scan *Scan
 	if err == nil && l.scan {
@@ -344,6 +354,51 @@ func TestScans(t *testing.T) {
 		a := &load{table: "a", clients: 10, scan: true, wait: 200 * ms}
 		m.run(a)
 		m.expect(a.goodput() > 40, "goodput", a.goodput())
+	})
+}
+
+func TestAccounts(t *testing.T) {
+	// compete runs a load on 50 tables of one account beside others. It returns the goodput of these tables, and the least.
+	compete := func(m *model, each load, others ...*load) (sum, least int) {
+		var many []*load
+		for i := range 50 {
+			l := each
+			l.table, l.account = fmt.Sprint("many", i), "shop"
+			many = append(many, &l)
+		}
+		m.run(append(others, many...)...)
+		least = len(many[0].latencies)
+		for _, l := range many {
+			sum, least = sum+len(l.latencies), min(least, len(l.latencies))
+		}
+		return sum * max(1, each.items) / int(measured.Seconds()), least * max(1, each.items) / int(measured.Seconds())
+	}
+	even := func(m *model, each, single load, total int) {
+		sum, least := compete(m, each, &single)
+		m.Logf("goodput of 50 tables %d, of the least %d, of the single one %d", sum, least, single.goodput())
+		m.expect(sum < single.goodput()*5/4 && single.goodput() < sum*5/4 && sum+single.goodput() > total, "goodput", sum, single.goodput())
+		m.expect(least >= sum/100, "goodput of the least table", least)
+	}
+	simulate(t, "share the CPU", func(m *model) {
+		even(m, load{clients: 10}, load{table: "b", account: "bank", clients: 500}, 950)
+	})
+	simulate(t, "share the disk", func(m *model) {
+		m.locked(func() { m.debt = 1 })
+		even(m, load{clients: 2}, load{table: "b", account: "bank", clients: 100}, 150)
+	})
+	simulate(t, "share long reads", func(m *model) {
+		even(m, load{clients: 2, scan: true, items: 4}, load{table: "b", clients: 4, scan: true, items: 4}, 900)
+	})
+	simulate(t, "spare a light account, and a light table of the busy one", func(m *model) {
+		other, own := &load{table: "b", account: "bank", perSecond: 20}, &load{table: "a", account: "shop", perSecond: 5}
+		compete(m, load{clients: 20}, other, own)
+		m.expect(other.rejected == 0 && other.percentile(99) < 200*ms, "other account", other.rejected, other.percentile(99))
+		m.expect(own.rejected == 0 && own.percentile(99) < 300*ms, "own table", own.rejected, own.percentile(99))
+	})
+	simulate(t, "are not limited alone", func(m *model) {
+		single := &load{table: "b", account: "shop", clients: 500}
+		sum, _ := compete(m, load{clients: 10}, single)
+		m.expect(sum > 2*single.goodput(), "goodput", sum, single.goodput())
 	})
 }
 

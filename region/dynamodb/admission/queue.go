@@ -65,12 +65,13 @@ func (q *queue) pop(newest bool) (w *waiter) {
 // passLocked takes a request through a gate. It unlocks c.mu while it waits.
 func (c *Controller) passLocked(ctx context.Context, t *table, g gate, cost float64) pass {
 	q := &t.queues[g]
-	if !c.running || len(q.waiters) == 0 && t.open(g, c.now) {
-		return pass{verdict: admitted, lease: t.take(g, cost)}
+	if !c.running || len(q.waiters) == 0 && c.openLocked(t, g) {
+		return pass{verdict: admitted, lease: c.takeLocked(t, g, cost)}
 	}
 	w := &waiter{ctx: ctx, cost: cost, since: c.now, ready: make(chan struct{})}
 	q.waiters = append(q.waiters, w)
 	c.backlog[t] = struct{}{}
+	t.awaitTurn(g)
 	c.noteLoadLocked()
 
 	c.mu.Unlock()
@@ -98,6 +99,10 @@ func (w *waiter) wake(p pass) {
 
 // grantLocked admits waiting requests while the gate is open.
 func (c *Controller) grantLocked(t *table, g gate) {
+	if c.running && c.sharesLocked(t, g) {
+		c.grantInTurnLocked(t.account, g)
+		return
+	}
 	for len(t.queues[g].waiters) > 0 && (!c.running || t.open(g, c.now)) {
 		c.grantOneLocked(t, g)
 	}
@@ -108,7 +113,7 @@ func (c *Controller) grantOneLocked(t *table, g gate) {
 	newest := q.newest > 0
 	w, p := q.pop(newest), pass{verdict: abandoned}
 	if !c.isGoneLocked(w) {
-		if p = (pass{verdict: admitted, lease: t.take(g, w.cost)}); !newest {
+		if p = (pass{verdict: admitted, lease: c.takeLocked(t, g, w.cost)}); !newest {
 			p.oldestOf = q
 		}
 	}

@@ -14,6 +14,8 @@ const (
 	interval     = 100 * time.Millisecond
 	// busyWeight is the weight of one sample in Pressure.Busy.
 	busyWeight = 0.08
+	// peakDecay lowers the peak write rate in each interval without pacing.
+	peakDecay = 0.98
 	// leaseIntervals is how often slots age.
 	leaseIntervals = 5
 
@@ -80,9 +82,12 @@ func (c *Controller) setRunning(running bool) {
 
 func (c *Controller) sampleWhileLoaded(ctx context.Context) {
 	c.mu.Lock()
+	// The rates were counted over an unknown time.
 	for _, t := range c.tables {
-		// These were counted over an unknown time.
-		t.completed, t.served, t.written = rate{}, rate{}, rate{}
+		t.resetRates()
+	}
+	for _, a := range c.accounts {
+		a.limits.resetRates()
 	}
 	c.mu.Unlock()
 	last, timer := time.Now(), time.NewTimer(samplePeriod)
@@ -138,13 +143,16 @@ func (c *Controller) sample(step time.Duration, busy bool) bool {
 func (c *Controller) serveBacklogLocked(idle bool) {
 	for t := range c.backlog {
 		// If the CPU is idle, the reads that hold the slots are waiting for something else.
-		if idle && len(t.queues[scanGate].waiters) > 0 && t.scanTime.available(c.now) {
+		if idle && len(t.queues[scanGate].waiters) > 0 && t.scanTime.available(c.now) &&
+			(!c.sharesLocked(t, scanGate) || t.account.limits.scanTime.available(c.now)) {
 			c.grantOneLocked(t, scanGate)
 		}
 		waiting := 0
 		for g := range gates {
 			c.expireLocked(&t.queues[g])
-			c.grantLocked(t, g)
+			if len(t.queues[g].waiters) > 0 && (!c.running || t.open(g, c.now)) {
+				c.grantLocked(t, g)
+			}
 			waiting += len(t.queues[g].waiters)
 		}
 		if waiting == 0 {
@@ -153,11 +161,22 @@ func (c *Controller) serveBacklogLocked(idle bool) {
 	}
 }
 
-// totals sums up the tables of a node.
+// totals sums up the tables of a node, or its accounts.
 type totals struct {
 	cpus, scanning int
 	// served is the cost per second of all tables, and top that of the busiest, but at least 1.
 	served, top float64
+}
+
+// add updates the rates of t, and counts it.
+func (n *totals) add(t *table, elapsed time.Duration, scanning bool) {
+	t.completed.update(elapsed)
+	t.served.update(elapsed)
+	t.written.update(elapsed)
+	n.served, n.top = n.served+t.served.perSecond, max(n.top, t.served.perSecond)
+	if scanning {
+		n.scanning++
+	}
 }
 
 func (c *Controller) measureLocked(elapsed time.Duration) totals {
@@ -166,20 +185,15 @@ func (c *Controller) measureLocked(elapsed time.Duration) totals {
 	for id, t := range c.tables {
 		if c.now-t.lastUsed > idleRetention {
 			delete(c.tables, id)
+			c.leaveLocked(t)
 			continue
 		}
-		t.completed.update(elapsed)
-		t.served.update(elapsed)
-		t.written.update(elapsed)
-		n.served, n.top = n.served+t.served.perSecond, max(n.top, t.served.perSecond)
+		n.add(t, elapsed, t.scanning(c.now))
 		c.peakWrites = max(c.peakWrites, t.written.perSecond)
 		paced = paced || t.writes.perSecond > 0
-		if t.scanUntil > c.now || len(t.queues[scanGate].waiters) > 0 {
-			n.scanning++
-		}
 	}
 	if !paced {
-		c.peakWrites *= 0.98
+		c.peakWrites *= peakDecay
 	}
 	return n
 }
@@ -191,7 +205,10 @@ func (c *Controller) adjust(elapsed time.Duration, age bool, pressure map[string
 	n, short := c.measureLocked(elapsed), c.shortTablesLocked()
 	if c.sampleUntil <= c.now {
 		for _, t := range c.tables {
-			*t = table{requests: t.requests, scans: t.scans, scanSlots: n.cpus, lastUsed: t.lastUsed}
+			t.lift(n.cpus)
+		}
+		for _, a := range c.accounts {
+			a.limits.lift(n.cpus)
 		}
 		c.busy = 0
 		c.contended.Store(false)
@@ -201,13 +218,11 @@ func (c *Controller) adjust(elapsed time.Duration, age bool, pressure map[string
 		p := pressure[id]
 		p.Busy = max(p.Busy, c.busy)
 		p.Shared = p.Shared || HasOther(short, id)
-		t.adjustLimit(p, n)
-		t.adjustWrites(p.Debt, c.peakWrites)
-		t.adjustScans(p, n)
-		if age {
-			t.requests.age()
-			t.scans.age()
-		}
+		t.adjust(p, n, c.peakWrites, len(t.queues[requestGate].waiters) > 0, age)
+		t.account.note(p, t.scanning(c.now))
+	}
+	if c.adjustAccountsLocked(elapsed, age); age {
+		c.generation++
 	}
 	return true
 }

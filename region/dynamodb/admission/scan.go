@@ -31,6 +31,7 @@ type Scan struct {
 
 	controller *Controller
 	table      *table
+	account    *account
 	lease      lease
 	began      time.Time
 }
@@ -41,7 +42,7 @@ func (c *Controller) ScansWait(table string, orPaced bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	t := c.tableLocked(table)
-	return !t.open(scanGate, c.now) || orPaced && t.scanTime.perSecond > 0
+	return !c.openLocked(t, scanGate) || orPaced && t.scanTime.perSecond > 0
 }
 
 // BeginScan releases a request's ticket and waits for a slot. Without a slot or a Rejection, the
@@ -61,7 +62,7 @@ func (c *Controller) BeginScan(ctx context.Context, table string, k *Ticket) (*S
 	t.scanUntil = c.now + shortMemory
 	switch p := c.passLocked(ctx, t, scanGate, 0); p.verdict {
 	case admitted:
-		return &Scan{Paced: t.scanTime.perSecond > 0, controller: c, table: t, lease: p.lease, began: time.Now()}, nil
+		return &Scan{Paced: t.scanTime.perSecond > 0, controller: c, table: t, account: t.account, lease: p.lease, began: time.Now()}, nil
 	case timedOut:
 		return nil, nil
 	default:
@@ -84,6 +85,10 @@ func (s *Scan) End() {
 	defer c.mu.Unlock()
 	t.scans.release(s.lease)
 	t.scanTime.spend(used.Seconds())
+	if a := s.account; a != nil {
+		a.limits.scans.release(s.lease)
+		a.limits.scanTime.spend(used.Seconds())
+	}
 	c.grantLocked(t, scanGate)
 }
 

@@ -37,6 +37,9 @@ const (
 // table is the state of one table. Controller.mu guards it.
 type table struct {
 	queues [gates]queue
+	// account is nil until the first request. inTurns says which of its turns list the table.
+	account *account
+	inTurns [gates]bool
 	// completed counts requests; served and written count cost.
 	completed, served, written rate
 	// The table counts as having short requests until shortUntil, and long reads until scanUntil.
@@ -86,9 +89,37 @@ func (t *table) take(g gate, cost float64) lease {
 	}
 }
 
+func (t *table) finish(k *Ticket) {
+	t.requests.release(k.lease)
+	t.completed.add(1)
+	t.served.add(k.cost)
+}
+
+// adjust sets all limits for the next interval. waits says that requests wait for the concurrency limit.
+func (t *table) adjust(p Pressure, n totals, peakWrites float64, waits, age bool) {
+	t.adjustLimit(p, n, waits)
+	t.adjustWrites(p.Debt, peakWrites)
+	t.adjustScans(p, n)
+	if age {
+		t.requests.age()
+		t.scans.age()
+	}
+}
+
+// lift removes the limits, and forgets the rates.
+func (t *table) lift(cpus int) {
+	*t = table{account: t.account, inTurns: t.inTurns, requests: t.requests, scans: t.scans, scanSlots: cpus, lastUsed: t.lastUsed}
+}
+
+func (t *table) resetRates() { t.completed, t.served, t.written = rate{}, rate{}, rate{} }
+
+func (t *table) scanning(now time.Duration) bool {
+	return t.scanUntil > now || len(t.queues[scanGate].waiters) > 0
+}
+
 // adjustLimit sets the concurrency limit. It derives from the busiest table's throughput, so every
 // table may have as much work in progress as that one.
-func (t *table) adjustLimit(p Pressure, n totals) {
+func (t *table) adjustLimit(p Pressure, n totals, waits bool) {
 	cost := max(1, t.served.perSecond/max(t.completed.perSecond, 1))
 	floor := requestsPerCPU * float64(n.cpus) * n.top / max(n.served, n.top)
 	floor /= min(max(cost/writeCost, 1), 4) // batches fill Raft entries with fewer requests
@@ -98,7 +129,7 @@ func (t *table) adjustLimit(p Pressure, n totals) {
 	switch {
 	case p.Busy >= saturated:
 		t.limit = max(target, t.limit*0.85)
-	case len(t.queues[requestGate].waiters) > 0:
+	case waits:
 		t.limit *= 1.25
 	default:
 		t.limit = 0

@@ -66,6 +66,7 @@ func (a *apiCall) enter() (err error) {
 		return nil
 	}
 	d.entered, d.work.Table, d.work.Bytes = true, d.table.ID, len(a.request.Body)
+	d.work.Account = d.table.Member()
 	wait := trace.BeginWait(a.ctx, trace.Admission)
 	if d.ticket, err = a.Admission.Admit(a.ctx, d.work); err == nil {
 		wait.End(nil)
