@@ -10,6 +10,8 @@ type Loading struct {
 	RegionID string `json:"regionId,omitempty"`
 	// MinPartitions is how many partitions the expected size needs.
 	MinPartitions int `json:"minPartitions,omitempty"`
+	// IgnoreQuotas is set for a member account's table in the restore of a region. It requires command.VersionAccounts.
+	IgnoreQuotas bool `json:"ignoreQuotas,omitempty"`
 	// SourceARN, BackupARN and RestoreMillis are the RestoreSummary of a restore.
 	SourceARN     string `json:"sourceArn,omitempty"`
 	BackupARN     string `json:"backupArn,omitempty"`

@@ -127,7 +127,8 @@ func (s *Service) createIndexTables(ctx context.Context, state *catalog.State) e
 	return s.update(ctx, func(txn *catalog.Txn) error {
 		fits := fitCheck(s.node, txn.State())
 		for _, t := range txn.State().Tables {
-			if x := candidate(t, s.opts.Tuning.MinPartitions); x != nil && modeOf(txn.State(), t) == on && fits(t) {
+			x := candidate(t, s.opts.Tuning.MinPartitions)
+			if x != nil && modeOf(txn.State(), t) == on && fits(t) && s.node.Quotas().AdmitPartitions(txn.State(), t, indexPartitions(t)) == nil {
 				s.createIndexTable(txn, t, x)
 				break
 			}

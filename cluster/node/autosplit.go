@@ -22,6 +22,7 @@ func (n assembler) wireAutoSplit() {
 	n.AutoSplit = split.NewController(split.ControllerOptions{
 		Config:  n.config.AutoSplit,
 		Catalog: n.catalog,
+		Quotas:  n.config.Quotas,
 		Tracker: n.loadTracker,
 		Leads:   n.LeadsCatalog,
 		Split: func(ctx context.Context, id cluster.GroupID, key []byte, reason catalog.SplitReason) (*catalog.Partition, error) {

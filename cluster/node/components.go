@@ -345,6 +345,7 @@ func (n assembler) wireJobs() {
 		MultiRegion: n.config.Lent,
 		Throttling:  n.config.Throttling,
 		Hold:        n.config.HoldTable,
+		Quotas:      n.config.Quotas,
 		Identity:    n.identity,
 		Catalog:     n.catalog,
 		Dispatcher:  n.Dispatcher,

@@ -133,6 +133,8 @@ type Config struct {
 	Throttling catalog.ThrottlingMode
 	// HoldTable, if set, keeps a table from becoming ACTIVE while it returns true.
 	HoldTable func(*catalog.Table) bool
+	// Quotas, if set, limits the tables, partitions and loads of accounts.
+	Quotas catalog.Quotas
 	// HoldExpiry, if set, keeps TTL from deleting a table's items while it returns true.
 	HoldExpiry func(*catalog.Table) bool
 	// UnconfirmedSince, if set, returns command.Batch.UnconfirmedSince and Start for a group's batch with a time. It must not block.
@@ -329,6 +331,9 @@ func (c *Config) complete() error {
 	}
 	if c.Listener == nil {
 		return errors.New("no listener for other nodes given")
+	}
+	if c.Quotas == nil {
+		c.Quotas = catalog.NoQuotas{}
 	}
 	if c.Expect == 0 {
 		c.Expect = 1

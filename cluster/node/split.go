@@ -8,6 +8,7 @@ import (
 func (n assembler) wireSplitter() {
 	n.Splitter = split.New(split.Options{
 		Catalog:   n.catalog,
+		Quotas:    n.config.Quotas,
 		Host:      n.host,
 		Transport: n.transport,
 		Now:       n.clock.Now,

@@ -66,6 +66,9 @@ func (n *Node) BlockedByPeerLimit() bool {
 	return n.limitWait.Describe() != ""
 }
 
+// Quotas returns the limits of accounts.
+func (n *Node) Quotas() catalog.Quotas { return n.config.Quotas }
+
 // TableNames lists the region's tables in order of name.
 func (n *Node) TableNames() []string { return n.catalog.State().TableNames() }
 

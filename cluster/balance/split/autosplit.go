@@ -57,6 +57,8 @@ type ControllerOptions struct {
 	Config  Config
 	Catalog Catalog
 	Tracker Tracker
+	// Quotas, if set, makes the splits wait that it would refuse.
+	Quotas catalog.Quotas
 	// Leads reports whether this node leads the catalog.
 	Leads func() bool
 	// Split splits a group and returns once the children are published. A nil key halves the data.
@@ -127,7 +129,7 @@ func (c *Controller) plan(poll *load.Snapshot) decision {
 	defer c.mu.Unlock()
 	// The catalog is read under the lock, so a split that is no longer running shows as published.
 	in := c.history.observe(c.opts.Catalog.State(), poll)
-	in.running = c.running
+	in.running, in.quotas = c.running, c.opts.Quotas
 	d := decide(in)
 	for _, s := range d.splits {
 		c.running[s.group] = true

@@ -36,14 +36,24 @@ func (s *Splitter) Begin(ctx context.Context, id cluster.GroupID, key []byte, re
 	}
 	var parent *catalog.Partition
 	err = s.opts.Catalog.Update(ctx, func(t *catalog.Txn) error {
-		err := t.BeginSplit(id, key, reason, now.UnixMilli())
+		if err := t.BeginSplit(id, key, reason, now.UnixMilli()); err != nil {
+			return err
+		}
 		parent = t.WrittenPartition(id)
-		return err
+		return checkQuota(s.opts.Quotas, t.State(), parent)
 	})
 	if err != nil {
 		return nil, err
 	}
 	return parent, nil
+}
+
+// checkQuota returns an error if the owner of a partition may not have another one. quotas may be nil.
+func checkQuota(quotas catalog.Quotas, s *catalog.State, p *catalog.Partition) error {
+	if table, ok := s.TableByID(p.TableID); ok && quotas != nil {
+		return quotas.AdmitPartitions(s, table, 1)
+	}
+	return nil
 }
 
 // Split is Begin followed by Await.

@@ -42,6 +42,8 @@ type input struct {
 	config  Config
 	catalog *catalog.State
 	load    *load.Snapshot
+	// quotas may be nil.
+	quotas catalog.Quotas
 	// saturated is the groups that have been saturated for Config.Sustain, and are due for a decision.
 	saturated map[cluster.GroupID]bool
 	// throttled has the rejected keys of the groups that have been throttled for as long, oldest first.
@@ -264,6 +266,8 @@ func (pl *planner) nodeBlocker(p *catalog.Partition) string {
 // limitBlocker says which limit a further split would exceed, or is empty.
 func (pl *planner) limitBlocker(table *catalog.Table, p *catalog.Partition, reason catalog.SplitReason) string {
 	switch {
+	case checkQuota(pl.quotas, pl.catalog, p) != nil:
+		return "the account has reached its quota of partitions"
 	case reason != catalog.SplitSize && len(table.Partitions)+pl.growing[table.ID] >= maxPartitionsByLoad:
 		return "the table has too many partitions"
 	case pl.active >= maxSplits || pl.splitting[pl.load.Groups[p.Group].Leader] >= maxSplitsPerLeader:

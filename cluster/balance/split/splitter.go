@@ -31,6 +31,8 @@ type Options struct {
 	Catalog   Catalog
 	Host      Host
 	Transport rpc.Caller
+	// Quotas, if set, may refuse a split.
+	Quotas catalog.Quotas
 	// Now returns the region's time.
 	Now    func() (time.Time, error)
 	Budget *background.Budget

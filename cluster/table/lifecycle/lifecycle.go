@@ -36,6 +36,8 @@ type Options struct {
 	Logger     *slog.Logger
 	// Hold, if set, keeps a table that is ready from becoming ACTIVE while it returns true.
 	Hold func(*catalog.Table) bool
+	// Quotas, if set, may refuse a new table.
+	Quotas catalog.Quotas
 	// HashSeed, unless it is zero, replaces the random hash seed of new tables.
 	HashSeed [16]byte
 	// MaxDeleted, unless it is 0, is how many deleted tables keep their stream records and trigger backlogs.
@@ -55,6 +57,7 @@ type Manager struct {
 
 // New returns a Manager.
 func New(o Options) *Manager {
+	o.Quotas = cmp.Or[catalog.Quotas](o.Quotas, catalog.NoQuotas{})
 	return &Manager{opts: o, dropping: map[string]blockedDrop{}, heldSince: map[string]time.Time{}, probes: map[string]probe{}}
 }
 
@@ -105,7 +108,8 @@ func (tm *Manager) CreateAtLeast(ctx context.Context, record *catalog.Table, par
 			return tm.opts.Topology.AddPartitionsLike(t, table.ID, record.Partitions)
 		}
 		if !record.InStrongCluster(tm.opts.Region) {
-			return tm.opts.Topology.AddAtLeast(t, table.ID, partitions)
+			full := tm.opts.Topology.AddAtLeast(t, table.ID, partitions)
+			return cmp.Or(tm.opts.Quotas.AdmitTable(t.State(), record, t.WrittenPartitions(table.ID)), full)
 		}
 		return nil
 	})
