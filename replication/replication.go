@@ -121,6 +121,8 @@ type Config struct {
 	// Clients returns how many client requests this node has completed, and their total duration.
 	// Backlogs and backfills slow down while they delay these. Default: they do not.
 	Clients func() (requests uint64, duration time.Duration)
+	// QuotaRefusal is globaltable.Options.QuotaRefusal.
+	QuotaRefusal func(table string) string
 	// PaceRepair and PaceTombstoneGC return what anti-entropy repair and tombstone GC call between their
 	// steps. Default: each works a quarter of the time.
 	PaceRepair, PaceTombstoneGC func(context.Context) (pause func() error)
@@ -224,6 +226,8 @@ func Start(c Config) (*Replicator, error) {
 
 		LinkedRegions:    r.LinkedRegions,
 		DeletionsApplied: r.deletionsApplied,
+
+		QuotaRefusal: c.QuotaRefusal,
 	})
 	r.repairer = antientropy.Start(antientropy.Options{
 		Self: c.Self.Region, Tables: c.Cluster, Every: c.CompareEvery, Pace: c.PaceRepair, Now: c.Now, Logger: c.Logger,

@@ -819,8 +819,10 @@ type InquireReply struct {
 	// archive and archive_region_id name the table's point-in-time archive, if any.
 	Archive         string `protobuf:"bytes,5,opt,name=archive,proto3" json:"archive,omitempty"`
 	ArchiveRegionId string `protobuf:"bytes,6,opt,name=archive_region_id,json=archiveRegionId,proto3" json:"archive_region_id,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// quota_refusal says why the table's account may not have a new replica there, if the table does not exist.
+	QuotaRefusal  string `protobuf:"bytes,7,opt,name=quota_refusal,json=quotaRefusal,proto3" json:"quota_refusal,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *InquireReply) Reset() {
@@ -891,6 +893,13 @@ func (x *InquireReply) GetArchive() string {
 func (x *InquireReply) GetArchiveRegionId() string {
 	if x != nil {
 		return x.ArchiveRegionId
+	}
+	return ""
+}
+
+func (x *InquireReply) GetQuotaRefusal() string {
+	if x != nil {
+		return x.QuotaRefusal
 	}
 	return ""
 }
@@ -2233,14 +2242,15 @@ const file_replication_replication_proto_rawDesc = "" +
 	"\x0eInquireRequest\x126\n" +
 	"\x05hello\x18\x01 \x01(\v2 .roundtable.replication.v1.HelloR\x05hello\x12\x1d\n" +
 	"\n" +
-	"table_name\x18\x02 \x01(\tR\ttableName\"\xdc\x01\n" +
+	"table_name\x18\x02 \x01(\tR\ttableName\"\x81\x02\n" +
 	"\fInquireReply\x126\n" +
 	"\x05hello\x18\x01 \x01(\v2 .roundtable.replication.v1.HelloR\x05hello\x12\x16\n" +
 	"\x06exists\x18\x02 \x01(\bR\x06exists\x12\x1b\n" +
 	"\tglobal_id\x18\x03 \x01(\tR\bglobalId\x12\x19\n" +
 	"\btable_id\x18\x04 \x01(\tR\atableId\x12\x18\n" +
 	"\aarchive\x18\x05 \x01(\tR\aarchive\x12*\n" +
-	"\x11archive_region_id\x18\x06 \x01(\tR\x0farchiveRegionId\"u\n" +
+	"\x11archive_region_id\x18\x06 \x01(\tR\x0farchiveRegionId\x12#\n" +
+	"\rquota_refusal\x18\a \x01(\tR\fquotaRefusal\"u\n" +
 	"\fLeaveRequest\x126\n" +
 	"\x05hello\x18\x01 \x01(\v2 .roundtable.replication.v1.HelloR\x05hello\x12\x14\n" +
 	"\x05table\x18\x02 \x01(\tR\x05table\x12\x17\n" +

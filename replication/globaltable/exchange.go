@@ -305,7 +305,9 @@ func (m *Manager) Inquire(ctx context.Context, table string) (link.Presence, err
 	}
 	err := m.options.Catalog.Refresh(ctx)
 	t, ok := m.options.Catalog.State().Tables[table]
-	if !ok {
+	if !ok && err == nil && m.options.QuotaRefusal != nil {
+		return link.Presence{QuotaRefusal: m.options.QuotaRefusal(table)}, nil
+	} else if !ok {
 		return link.Presence{}, err
 	}
 	p := link.Presence{Exists: true}

@@ -85,6 +85,8 @@ type Options struct {
 	Progress func(ctx context.Context, globalID, remote string) ([]Progress, error)
 	// CheckTime, if set, says why a region's time keeps it from getting a new replica.
 	CheckTime func(ctx context.Context, region string) error
+	// QuotaRefusal, if set, says why this region has no quota left for a new replica of a table, or is empty.
+	QuotaRefusal func(table string) string
 	// DeletionsApplied, if set, reports whether a replica that MayHaveMissedDeletions has caught up on them.
 	DeletionsApplied func(*catalog.Table) bool
 	// TurnEvery is how often at the most a region with deletions to forget begins a turn.

@@ -403,7 +403,7 @@ func (m *Manager) PresenceIn(ctx context.Context, table, region string) (link.Pr
 }
 
 // checkAbsent makes sure that the region has no table of that name, one that
-// is being deleted included.
+// is being deleted included, and that the table's account is within its quotas there.
 func (m *Manager) checkAbsent(ctx context.Context, table, region string) error {
 	presence, err := m.options.Link(region).Inquire(ctx, table)
 	if err != nil {
@@ -411,6 +411,9 @@ func (m *Manager) checkAbsent(ctx context.Context, table, region string) error {
 	}
 	if presence.Exists {
 		return alreadyThere(table)
+	}
+	if presence.QuotaRefusal != "" {
+		return storage.Errorf(storage.LimitExceeded, "%s", presence.QuotaRefusal)
 	}
 	return nil
 }

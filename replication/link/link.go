@@ -96,6 +96,8 @@ type Presence struct {
 	TableID string
 	// Archive and ArchiveRegionID name the table's point-in-time archive, if it has one.
 	Archive, ArchiveRegionID string
+	// QuotaRefusal says why the table's account may not have a new replica there, if the table does not exist.
+	QuotaRefusal string
 }
 
 // Options says where a Link leads and how.

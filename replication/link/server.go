@@ -352,7 +352,7 @@ func (v service) Inquire(ctx context.Context, m *pb.InquireRequest) (*pb.Inquire
 	}
 	return &pb.InquireReply{
 		Hello: s.hello(ctx, peer.Region), Exists: p.Exists, GlobalId: p.GlobalID,
-		TableId: p.TableID, Archive: p.Archive, ArchiveRegionId: p.ArchiveRegionID,
+		TableId: p.TableID, Archive: p.Archive, ArchiveRegionId: p.ArchiveRegionID, QuotaRefusal: p.QuotaRefusal,
 	}, nil
 }
 

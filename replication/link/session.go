@@ -173,6 +173,6 @@ func (s *session) inquire(ctx context.Context, table string) (Presence, error) {
 	}
 	return Presence{
 		Exists: reply.GetExists(), GlobalID: reply.GetGlobalId(),
-		TableID: reply.GetTableId(), Archive: reply.GetArchive(), ArchiveRegionID: reply.GetArchiveRegionId(),
+		TableID: reply.GetTableId(), Archive: reply.GetArchive(), ArchiveRegionID: reply.GetArchiveRegionId(), QuotaRefusal: reply.GetQuotaRefusal(),
 	}, nil
 }
