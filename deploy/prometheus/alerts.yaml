@@ -448,6 +448,7 @@ groups:
           or roundtable_problems{code=~"replica_backfilling|replica_disabled|table_diverged|evacuated|taken_over|table_move_stalled|object_store_missing"}
           or roundtable_problems{code=~"backups_unreported|pitr_unreported|pitr_interrupted|integration_loading|settings_differ|policy_weakened"}
           or roundtable_problems{code=~"identities_behind|identity_conflict|principal_missing|account_missing|stored_key_refused|protection_unpublished|state_unconfirmed"}
+          or roundtable_problems{code=~"quota_near|quota_reached"}
           or roundtable_problems{code=~"kafka_topic_missing|kafka_login_refused|kafka_record_too_large|kafka_deletion_waiting|kafka_gap"}
           or roundtable_problems{code="destination_behind",kind="kafka"}
           or roundtable_problems{code="destination_failing",kind!="integration"}) > 0)

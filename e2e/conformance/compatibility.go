@@ -98,7 +98,7 @@ var Notes = map[string]Note{
 	"GetRecords":                  {Differs, "at the end of a shard, waits up to 0.2 s for a record before it returns an empty page", ""},
 	"GetShardIterator.Timestamp":  {Differs, "compared with a record's time in milliseconds, not with its rounded `ApproximateCreationDateTime`", ""},
 	"ListStreams":                 {Differs, "the stream of a deleted table may [disappear early](../develop/streams.md#retention) if it has no records", ""},
-	"DescribeLimits":              {Differs, "returns DynamoDB's default quotas, which are not enforced", ""},
+	"DescribeLimits":              {Differs, "returns a member account's [quotas](../operate/quotas.md#see-the-use). The management account gets DynamoDB's default quotas, which are not enforced", ""},
 	"DescribeEndpoints":           {Differs, "returns the host that the request was sent to, or the healthy nodes if that is the IP address of a node", ""},
 
 	"EnableKinesisStreamingDestination":   {Differs, "needs a [Kinesis endpoint](../develop/kinesis.md); the caller must also be allowed to scan the table", ""},

@@ -88,6 +88,7 @@ func (p *Process) features() []service.Feature {
 			CPUs: c.Tuning.cpus(), Busy: c.Tuning.CPUBusy, Debt: c.Tuning.StorageDebt, MaxWait: c.Tuning.AdmissionWait,
 		}, p.memoryShortage, p.connectionShortage),
 		throttle.Feature(p.buckets),
+		p.quotas.Feature,
 		telemetry.TableMetricsFeature(p.collector, c.MetricHistory),
 		cloudwatch.Feature,
 		autoscaling.Feature,

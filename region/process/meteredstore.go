@@ -13,6 +13,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/router"
+	"github.com/roundtabledb/roundtable/region/dynamodb/quota"
 	"github.com/roundtabledb/roundtable/region/service"
 	"github.com/roundtabledb/roundtable/region/service/metrics"
 	"github.com/roundtabledb/roundtable/replication/globaltable"
@@ -35,6 +36,7 @@ type meteredStore struct {
 	requests atomic.Uint64
 	clients  *clientTime
 	services *service.Registry
+	quotas   *quota.Service
 }
 
 // clientTime adds up how long clients' calls take. Replication is paced by it.
@@ -152,13 +154,19 @@ func (s *meteredStore) RefillError(t *catalog.Table) error {
 	return globaltable.RefillError(t, s.region)
 }
 
-// admit refuses all commands if a feature does not admit the write of one.
+// admit refuses all commands if a feature does not admit the write of one, or if it may add bytes to an account that is full.
 func (s *meteredStore) admit(ctx context.Context, cmds ...router.TableCommand) error {
 	for _, c := range cmds {
 		if c.Command.Kind == command.Check {
 			continue
 		}
 		if err := s.services.AdmitWrite(ctx, c.Table); err != nil {
+			return err
+		}
+		if c.Command.Kind == command.Delete {
+			continue
+		}
+		if err := s.quotas.AdmitWrite(c.Table); err != nil {
 			return err
 		}
 	}

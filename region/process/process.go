@@ -29,6 +29,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/auth"
 	"github.com/roundtabledb/roundtable/region/auth/audit"
 	"github.com/roundtabledb/roundtable/region/dynamodb/admission"
+	accountquota "github.com/roundtabledb/roundtable/region/dynamodb/quota"
 	"github.com/roundtabledb/roundtable/region/dynamodb/tables"
 	"github.com/roundtabledb/roundtable/region/iam/principals"
 	"github.com/roundtabledb/roundtable/region/monitoring/events"
@@ -72,6 +73,7 @@ type Process struct {
 	services   service.Registry
 	problems   *metrics.Set // the gauge, which reads all services
 	buckets    *quota.Limiter
+	quotas     accountquota.Service
 	indexDelay *tables.IndexDelay // nil for none
 	// missing is what the node waits for while it joins its region, nil at other times.
 	missing atomic.Pointer[string]
@@ -126,6 +128,7 @@ func (p *Process) open() error {
 	p.collector = history.NewCollector()
 	p.config.Node.Expired = p.collector.ObserveExpired
 	p.config.Node.Hooks = p.stats.Hooks(p.events.Add)
+	p.config.Node.Quotas = &p.quotas
 	clients := measureClients(&p.config.Node)
 	p.config.Node.RequestsWait = func() bool { return p.admission.WaitsForCPU() }
 	p.limitRequestMemory()
@@ -152,6 +155,7 @@ func (p *Process) open() error {
 		CompareEvery:    p.config.CompareEvery,
 		MemoryBytes:     p.config.RequestMemory / 2,
 		Clients:         clients.totals,
+		QuotaRefusal:    p.quotas.ReplicaRefusal,
 		PaceRepair:      p.node.PaceRepair,
 		PaceTombstoneGC: p.node.PaceTombstoneGC,
 	}))
@@ -175,7 +179,7 @@ func (p *Process) open() error {
 
 		RequireVersion: p.replicator.Tables().RequireVersion,
 	}))
-	p.store = &meteredStore{Store: p.unions.Store(), region: p.node.Region(), state: p.node.Catalog().State, clients: clients, services: &p.services}
+	p.store = &meteredStore{Store: p.unions.Store(), region: p.node.Region(), state: p.node.Catalog().State, clients: clients, services: &p.services, quotas: &p.quotas}
 	p.regional.Serve(p.replicator)
 	p.replicator.Register(p.node.Server())
 	p.unions.Register(p.node.Server())
@@ -223,7 +227,7 @@ func (p *Process) newEnv() service.Env {
 	p.control = tables.New(tables.Options{
 		Region: p.node.Region(), Account: c.Account, AccountAliases: c.AccountAliases, Home: p.home(), Principals: &p.principals,
 		SharesAccounts: func(region string) bool { return p.principals.SharesAccounts(region) },
-		Tables:         allTables{p.node, p.unions}, Replicas: p.replicator.Tables(), Unions: p.unions,
+		Tables:         allTables{p.node, p.unions}, Replicas: p.replicator.Tables(), Unions: p.unions, Quotas: &p.quotas,
 		TableSize: p.store.TableSize, IndexSize: p.store.IndexSize, VectorIndexSizes: p.store.VectorIndexSizes, ApplySettings: p.node.Maintenance.ApplySettings,
 		Changed: p.node.Catalog().Changed, Refresh: p.node.Catalog().Refresh, AwaitTTL: p.awaitTTL, RequireUpgrade: p.requireUpgrade,
 		Nodes:  func(r *http.Request) []string { return p.traffic().Endpoints(r) },

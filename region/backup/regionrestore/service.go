@@ -317,6 +317,7 @@ func (s *Service) create(ctx context.Context, src Source, settings *archive.Mani
 	if err := s.save(ctx, name, r); err != nil {
 		return Status{}, err
 	}
+	request.IgnoreQuotas = true // the account had this table, even if it was beyond a quota
 	t, err := s.restores.Start(ctx, request)
 	switch {
 	case errors.Is(err, job.ErrTooMany), storage.KindOf(err) == storage.ResourceInUse:

@@ -8,6 +8,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/router"
+	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
@@ -21,7 +22,7 @@ var (
 
 // Permanent reports whether err means that the load cannot succeed.
 func Permanent(err error) bool {
-	return errors.Is(err, ErrLoadEnded) || errors.Is(err, ErrRecovered) || errors.Is(err, ErrIncomplete)
+	return errors.Is(err, ErrLoadEnded) || errors.Is(err, ErrRecovered) || errors.Is(err, ErrIncomplete) || storage.KindOf(err) == storage.LimitExceeded
 }
 
 // Loader fills new tables of a node's region in bulk, for restores and imports.

@@ -39,6 +39,8 @@ type Request struct {
 	SourceARN, BackupARN string
 	// RecoveryDays, unless 0, is the period of the point-in-time recovery that the complete table gets.
 	RecoveryDays int
+	// IgnoreQuotas lets the table exceed its account's quotas.
+	IgnoreQuotas bool
 }
 
 // Service runs a region's restores. Its methods work on every node.
@@ -88,6 +90,7 @@ func (s *Service) start(ctx context.Context, id string, sp spec, r Request) (*ca
 		return nil, err
 	}
 	state := catalog.Loading{Job: id, SourceARN: r.SourceARN, BackupARN: r.BackupARN, RestoreMillis: r.Point.Time.UnixMilli()}
+	state.IgnoreQuotas = r.IgnoreQuotas && r.Table.Member() != ""
 	t, err := s.loader().WithPITR(r.RecoveryDays).Create(ctx, r.Table, state, r.Point.Bytes)
 	if err != nil {
 		return nil, err

@@ -106,6 +106,9 @@ func (w *LoadWriter) pace(ctx context.Context) {
 
 func (w *LoadWriter) send(ctx context.Context, items []command.ImportItem) error {
 	w.pace(ctx)
+	if err := w.loader.node.Quotas().AdmitLoad(w.table); err != nil && len(items) > 0 {
+		return err
+	}
 	slices.SortStableFunc(items, func(a, b command.ImportItem) int { return bytes.Compare(a.Key, b.Key) })
 	var cmds []router.TableCommand
 	for len(items) > 0 {

@@ -11,6 +11,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/region/auth/access"
 	"github.com/roundtabledb/roundtable/region/dynamodb/items/request"
+	"github.com/roundtabledb/roundtable/region/dynamodb/throttle"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 	"github.com/roundtabledb/roundtable/region/protocol/validate"
 	"github.com/roundtabledb/roundtable/region/service/usage"
@@ -179,6 +180,11 @@ func (a *apiCall) searchVectors(ctx context.Context, r *awsjson.Request, dst []b
 	if err := a.enter(); err != nil {
 		return dst, err
 	}
+	// A search has no capacity units, so its account pays as for an eventually consistent read of as many bytes.
+	read := throttle.Access{Table: t, Scan: true, OnlyAccount: true, MinUnits: readUnits(0, false)}
+	if !a.admitted(&read) {
+		return dst, read.Exception(a.ARNPrefix)
+	}
 	var size, memory int
 	found, err := budget.Read(ctx, a.memory, func() (router.VectorResult, int, error) {
 		found, err := a.store.SearchVectors(budget.WithAccount(ctx, a.memory), t, q)
@@ -188,10 +194,12 @@ func (a *apiCall) searchVectors(ctx context.Context, r *awsjson.Request, dst []b
 		return found, memory, err
 	})
 	if err != nil {
+		a.Throttle.Settle(&read, 0, nil)
 		a.recordVector(usage.Access{Table: t})
 		return dst, err
 	}
 	consumed := max(found.ExaminedBytes+int64(size), limits.MinVectorBytes)
+	a.Throttle.Settle(&read, readUnits(int(consumed), false), nil)
 	a.recordVector(usage.Access{Table: t, Vector: usage.Vector{Index: x, Bytes: consumed, Returned: len(found.Matches)}})
 	return in.appendResponse(growFor(dst, memory), found.Matches, consumed), nil
 }

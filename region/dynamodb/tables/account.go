@@ -2,11 +2,14 @@ package tables
 
 import (
 	"context"
+	"slices"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/region/auth/identity"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 )
 
@@ -25,14 +28,56 @@ func (a *Control) describeEndpoints(_ context.Context, r *awsjson.Request, dst [
 	return awsjson.AppendShape(dst, &dynamodb.DescribeEndpointsOutput{Endpoints: endpoints}), nil
 }
 
-// describeLimits answers with DynamoDB's default quotas. Nothing enforces them.
-func describeLimits(context.Context, *dynamodb.DescribeLimitsInput) (*dynamodb.DescribeLimitsOutput, error) {
-	return &dynamodb.DescribeLimitsOutput{
-		AccountMaxReadCapacityUnits:  aws.Int64(80_000),
-		AccountMaxWriteCapacityUnits: aws.Int64(80_000),
-		TableMaxReadCapacityUnits:    aws.Int64(40_000),
-		TableMaxWriteCapacityUnits:   aws.Int64(40_000),
-	}, nil
+// DynamoDB's default quotas, in units a second. Nothing enforces them.
+const defaultAccountUnits, defaultTableUnits = 80_000, 40_000
+
+// describeLimitsOutput has RoundtableQuotas, which DynamoDB lacks, only for a member account.
+type describeLimitsOutput struct {
+	AccountMaxReadCapacityUnits, AccountMaxWriteCapacityUnits *int64
+	TableMaxReadCapacityUnits, TableMaxWriteCapacityUnits     *int64
+	RoundtableQuotas                                          map[string]quotaDescription
+}
+
+// quotaDescription has no Limit if the quota is unlimited, and no Used if it is one of throughput.
+type quotaDescription struct{ Limit, Used *int64 }
+
+// describeLimits returns a member account's quotas. DynamoDB's defaults stand in for unlimited throughput.
+func (a *Control) describeLimits(context.Context, *dynamodb.DescribeLimitsInput) (*describeLimitsOutput, error) {
+	out := &describeLimitsOutput{
+		AccountMaxReadCapacityUnits: aws.Int64(defaultAccountUnits), AccountMaxWriteCapacityUnits: aws.Int64(defaultAccountUnits),
+		TableMaxReadCapacityUnits: aws.Int64(defaultTableUnits), TableMaxWriteCapacityUnits: aws.Int64(defaultTableUnits),
+	}
+	if a.home.Member == "" {
+		return out, nil
+	}
+	limits, use := a.options.Quotas.Limits(a.home.Member), a.options.Quotas.Use()[a.home.Member]
+	out.RoundtableQuotas = map[string]quotaDescription{}
+	for q := range identity.DefaultQuotas {
+		var d quotaDescription
+		if limit, limited := limits[q]; limited {
+			d.Limit = &limit
+		}
+		switch {
+		case q != identity.ReadUnits && q != identity.WriteUnits:
+			d.Used = aws.Int64(use[q])
+		case d.Limit == nil:
+		case q == identity.ReadUnits:
+			out.AccountMaxReadCapacityUnits, out.TableMaxReadCapacityUnits = d.Limit, d.Limit
+		default:
+			out.AccountMaxWriteCapacityUnits, out.TableMaxWriteCapacityUnits = d.Limit, d.Limit
+		}
+		out.RoundtableQuotas[string(q)] = d
+	}
+	return out, nil
+}
+
+// admitNewIndexes refuses an index whose backfill would add bytes to an account that is full.
+func (a *Control) admitNewIndexes(t *catalog.Table, in *dynamodb.UpdateTableInput) error {
+	if slices.ContainsFunc(in.GlobalSecondaryIndexUpdates, func(u types.GlobalSecondaryIndexUpdate) bool { return u.Create != nil }) ||
+		slices.ContainsFunc(in.VectorIndexUpdates, func(u types.VectorIndexUpdate) bool { return u.Create != nil }) {
+		return a.options.Quotas.AdmitLoad(t)
+	}
+	return nil
 }
 
 func (a *Control) describeContinuousBackups(_ context.Context, in *dynamodb.DescribeContinuousBackupsInput) (*dynamodb.DescribeContinuousBackupsOutput, error) {

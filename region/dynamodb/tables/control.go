@@ -20,6 +20,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/region/auth/access"
+	"github.com/roundtabledb/roundtable/region/dynamodb/quota"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 	"github.com/roundtabledb/roundtable/region/protocol/policy"
 	"github.com/roundtabledb/roundtable/region/protocol/validate"
@@ -98,6 +99,8 @@ type Options struct {
 	Tables Tables
 	// SharesAccounts reports whether another region has this one's member accounts. nil means that none has.
 	SharesAccounts func(region string) bool
+	// Quotas knows the quotas of member accounts. nil means that they have none.
+	Quotas *quota.Service
 	// TableSize is how many items a table has and how many bytes; it may be a
 	// minute old. nil means that nobody counts.
 	TableSize func(t *catalog.Table) (items, bytes int64)
@@ -179,6 +182,9 @@ func New(o Options) *Control {
 	if o.Account == "" {
 		o.Account = cluster.DefaultAccount
 	}
+	if o.Quotas == nil {
+		o.Quotas = new(quota.Service)
+	}
 	if o.TableSize == nil {
 		o.TableSize = func(*catalog.Table) (int64, int64) { return 0, 0 }
 	}
@@ -246,7 +252,7 @@ func (a *Control) operations() access.Operations {
 		access.DynamoDB("DeleteResourcePolicy", onNamed, awsjson.Shaped(a.deleteResourcePolicy)),
 
 		access.DynamoDB("DescribeEndpoints", onAllTables, a.describeEndpoints),
-		access.DynamoDB("DescribeLimits", onAllTables, awsjson.Shaped(describeLimits)),
+		access.DynamoDB("DescribeLimits", onAllTables, awsjson.Shaped(a.describeLimits)),
 		access.DynamoDB("DescribeTimeToLive", onTable, awsjson.Shaped(a.describeTimeToLive)),
 		access.DynamoDB("UpdateTimeToLive", also(onTable, needs.updateTimeToLiveNeeds), awsjson.Shaped(a.updateTimeToLive)),
 		access.DynamoDB("DescribeContinuousBackups", onTable, awsjson.Shaped(a.describeContinuousBackups)).AsFallback(),

@@ -45,6 +45,9 @@ func (a *Control) updateTable(ctx context.Context, request *UpdateTableInput) (*
 	if err := access.CheckReplication(ctx, t, addedRegions(in)); err != nil {
 		return nil, err
 	}
+	if err := a.admitNewIndexes(t, in); err != nil {
+		return nil, err
+	}
 	var before schema.Table
 	if concernsStrong(t, in) {
 		t, err = a.updateStrong(ctx, t, in)

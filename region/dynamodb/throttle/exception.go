@@ -22,16 +22,20 @@ const (
 		"DynamoDB is automatically scaling your index so please try again shortly."
 )
 
+// textAccount begins as DynamoDB's does.
+const textAccount = "Throughput exceeds the current throughput limit for your account. An operator can raise the quota with roundtable account quota."
+
 var limitNames = [...]string{
 	usage.Provisioned: "ProvisionedThroughputExceeded",
 	usage.MaxOnDemand: "MaxOnDemandThroughputExceeded",
 	usage.KeyRange:    "KeyRangeThroughputExceeded",
+	usage.Account:     "AccountLimitExceeded",
 }
 
 // Exception is the error of an access that was rejected. arnPrefix and a table's name make its ARN.
 func (a *Access) Exception(arnPrefix string) *awsjson.Exception {
 	x := &awsjson.Exception{Status: http.StatusBadRequest, Name: "ProvisionedThroughputExceededException", Message: a.message()}
-	if onDemand(a.Table) {
+	if onDemand(a.Table) || a.exceedsAccount() {
 		x.Name = "ThrottlingException"
 	}
 	operation := "Read"
@@ -57,7 +61,7 @@ func (a *Access) CancellationReason() awsjson.Reason {
 	switch {
 	case !a.Rejected:
 		return awsjson.Reason{Code: "None"}
-	case onDemand(a.Table):
+	case onDemand(a.Table) || a.exceedsAccount():
 		return awsjson.Reason{Code: "ThrottlingError", Message: a.message()}
 	default:
 		return awsjson.Reason{Code: "ProvisionedThroughputExceeded", Message: a.message()}
@@ -69,6 +73,8 @@ func (a *Access) message() string {
 	v := a.Violations[0]
 	indexWrite := v.Index != nil && a.Command != nil
 	switch {
+	case v.Limit == usage.Account:
+		return textAccount
 	case v.Limit == usage.MaxOnDemand:
 		return textMaxOnDemand
 	case onDemand(a.Table) && indexWrite:

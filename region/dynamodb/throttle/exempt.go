@@ -15,7 +15,7 @@ func Exempt(ctx context.Context) context.Context { return context.WithValue(ctx,
 // IsExempt reports whether accesses that would be throttled belong to a marked request.
 func IsExempt(ctx context.Context, accesses []Access) bool {
 	for i := range accesses {
-		if accesses[i].Table.ThrottlingMode() != catalog.ThrottlingOff {
+		if t := accesses[i].Table; t.ThrottlingMode() != catalog.ThrottlingOff || t.Member() != "" {
 			return ctx.Value(exemptKey{}) != nil
 		}
 	}

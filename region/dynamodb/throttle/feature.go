@@ -13,11 +13,12 @@ import (
 	"github.com/roundtabledb/roundtable/region/service/metrics"
 )
 
-// Feature enforces the capacity of tables. It exports the *Limiter.
+// Feature enforces the capacity of tables, and the throughput quotas of accounts. It exports the *Limiter.
 func Feature(buckets *quota.Limiter) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
 		limiter := New(buckets, env.Node().Now)
 		limiter.UsePartitions(storedPartitions{env.Clusters})
+		limiter.UseAccounts(env.Accounts.Member)
 		return service.Service{Metrics: observeQuota(env.Meters, buckets.Stats), Exports: []any{limiter}}, nil
 	}
 }

@@ -68,7 +68,7 @@ func (l *Limiter) reportRejections(b *Buffer, accesses []Access) {
 	tableLimit := func(c quota.Charge) bool { return c.Exceeded && c.Key.Partition == 0 }
 	for i := range accesses {
 		a := &accesses[i]
-		if l.partitions == nil || !a.Rejected || a.Scan || slices.ContainsFunc(a.charges, tableLimit) {
+		if l.partitions == nil || !a.Rejected || a.Scan || a.exceedsAccount() || slices.ContainsFunc(a.charges, tableLimit) {
 			continue
 		}
 		for _, c := range a.charges {

@@ -1,4 +1,5 @@
 // Package throttle applies DynamoDB's throughput limits, provisioned and on-demand, to clients' reads and writes.
+// It also applies the throughput quotas of member accounts.
 //
 // It decides which token buckets an access takes from, and which error the client gets when one is
 // empty. The buckets are those of package quota, so the limits hold for the whole region. Only
@@ -11,6 +12,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/limits/quota"
+	"github.com/roundtabledb/roundtable/region/auth/identity"
 	"github.com/roundtabledb/roundtable/region/service/usage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/schema"
@@ -29,6 +31,8 @@ type Access struct {
 	Query, Scan bool
 	// MinUnits is what the access costs if the items are small.
 	MinUnits float64
+	// OnlyAccount is set for a vector search, to which the table's capacity does not apply.
+	OnlyAccount bool
 
 	// Violations lists the tables and indexes that had no capacity left, each once. Rejected says
 	// that they are enforced. Admit sets both.
@@ -37,8 +41,11 @@ type Access struct {
 
 	mode    catalog.ThrottlingMode
 	charges []quota.Charge
-	// first and end locate charges in the Buffer while that still grows.
-	first, end int
+	// account is the charge to the account, if that is limited.
+	account *quota.Charge
+	limited bool
+	// first, end and accountAt locate charges in the Buffer while that still grows.
+	first, end, accountAt int
 }
 
 // Violation is a limit that an access exceeded.
@@ -69,8 +76,9 @@ func (b *Buffer) Reset() { b.charges = b.charges[:0] }
 type Limiter struct {
 	buckets *quota.Limiter
 	now     func() time.Time
-	// partitions may be nil.
+	// partitions and member may be nil.
 	partitions Partitions
+	member     func(id string) *identity.Account
 }
 
 // New returns a Limiter. now is the region's time, which tables' creation times are compared with.
@@ -85,13 +93,19 @@ func (l *Limiter) Admit(b *Buffer, accesses []Access) bool {
 	}
 	on := false
 	for i := range accesses {
-		accesses[i].mode = accesses[i].Table.ThrottlingMode()
-		on = on || accesses[i].mode != catalog.ThrottlingOff
+		a := &accesses[i]
+		if a.mode = a.Table.ThrottlingMode(); a.OnlyAccount {
+			a.mode = catalog.ThrottlingOff
+		}
+		on = on || a.mode != catalog.ThrottlingOff || a.Table.Member() != ""
 	}
 	if !on {
 		return true
 	}
 	enforced := l.plan(b, accesses, catalog.ThrottlingEnforce)
+	if rejectStopped(accesses) {
+		return false
+	}
 	if len(enforced) > 0 && !l.buckets.Admit(enforced) {
 		noteViolations(accesses, catalog.ThrottlingEnforce)
 		l.reportRejections(b, accesses)
@@ -112,6 +126,11 @@ func (l *Limiter) Consume(b *Buffer, a Access) {
 	if a.mode = a.Table.ThrottlingMode(); a.mode != catalog.ThrottlingOff {
 		l.buckets.Observe(l.plan(b, []Access{a}, a.mode))
 	}
+	// plan includes the account only with the enforced charges.
+	if c, limited := l.AccountCharge(a.Table, a.Command != nil); limited && a.mode != catalog.ThrottlingEnforce {
+		c.Units = a.MinUnits
+		l.buckets.Observe([]quota.Charge{c})
+	}
 }
 
 // Settle replaces the estimate of an access with what it consumed: units of the table or index
@@ -125,6 +144,9 @@ func (l *Limiter) Settle(a *Access, units float64, indexWrites []command.IndexWr
 		}
 		l.buckets.Settle(c, consumed)
 	}
+	if a.account != nil {
+		l.buckets.Settle(a.account, units+globalIndexUnits(a.Table, indexWrites))
+	}
 }
 
 func indexUnits(writes []command.IndexWrite, id uint16) (units float64) {
@@ -136,7 +158,8 @@ func indexUnits(writes []command.IndexWrite, id uint16) (units float64) {
 	return units
 }
 
-// plan returns the charges of the accesses in one mode, and gives each access its part of them.
+// plan returns the charges of the accesses in one mode, and gives each access its part of them. The
+// enforced charges include those of all accesses to their accounts.
 func (l *Limiter) plan(b *Buffer, accesses []Access, mode catalog.ThrottlingMode) []quota.Charge {
 	start := len(b.charges)
 	for i := range accesses {
@@ -145,10 +168,17 @@ func (l *Limiter) plan(b *Buffer, accesses []Access, mode catalog.ThrottlingMode
 			l.addAccess(b, a)
 			a.end = len(b.charges)
 		}
+		if mode == catalog.ThrottlingEnforce {
+			l.addAccount(b, &accesses[i])
+		}
 	}
 	for i := range accesses {
-		if a := &accesses[i]; a.mode == mode {
+		a := &accesses[i]
+		if a.mode == mode {
 			a.charges = b.charges[a.first:a.end]
+		}
+		if mode == catalog.ThrottlingEnforce && a.limited {
+			a.account = &b.charges[a.accountAt]
 		}
 	}
 	return b.charges[start:]
@@ -158,6 +188,9 @@ func (l *Limiter) plan(b *Buffer, accesses []Access, mode catalog.ThrottlingMode
 func noteViolations(accesses []Access, mode catalog.ThrottlingMode) {
 	for i := range accesses {
 		a := &accesses[i]
+		if mode == catalog.ThrottlingEnforce && a.account != nil && a.account.Exceeded {
+			a.rejectForAccount()
+		}
 		if a.mode != mode {
 			continue
 		}

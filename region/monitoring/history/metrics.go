@@ -20,6 +20,8 @@ const (
 	WriteMaxOnDemandThroughputThrottleEvents = "WriteMaxOnDemandThroughputThrottleEvents"
 	ReadKeyRangeThroughputThrottleEvents     = "ReadKeyRangeThroughputThrottleEvents"
 	WriteKeyRangeThroughputThrottleEvents    = "WriteKeyRangeThroughputThrottleEvents"
+	ReadAccountLimitThrottleEvents           = "ReadAccountLimitThrottleEvents"
+	WriteAccountLimitThrottleEvents          = "WriteAccountLimitThrottleEvents"
 
 	SuccessfulRequestLatency       = "SuccessfulRequestLatency"
 	SystemErrors                   = "SystemErrors"
@@ -94,6 +96,8 @@ const (
 	LimitProvisioned = "Provisioned"
 	LimitMaxOnDemand = "MaxOnDemand"
 	LimitKeyRange    = "KeyRange"
+	// LimitAccount is always enforced, so only Prometheus shows it.
+	LimitAccount = "Account"
 )
 
 // The units, by CloudWatch's names.
@@ -172,6 +176,9 @@ var metrics = []Metric{
 	{Namespace: DynamoDB, Name: VectorWriteRequestBytes, Unit: Bytes, Dimensions: perVectorIndex},
 
 	{Namespace: Roundtable, Name: InvalidRequests, Unit: Count, Dimensions: perTable},
+
+	{Namespace: DynamoDB, Name: ReadAccountLimitThrottleEvents, Unit: Count, Dimensions: perIndex},
+	{Namespace: DynamoDB, Name: WriteAccountLimitThrottleEvents, Unit: Count, Dimensions: perIndex},
 }
 
 // Metrics returns all metrics. The caller must not change their Dimensions.

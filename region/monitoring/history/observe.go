@@ -29,19 +29,21 @@ var (
 		usage.Provisioned: idOf(ReadProvisionedThroughputThrottleEvents),
 		usage.MaxOnDemand: idOf(ReadMaxOnDemandThroughputThrottleEvents),
 		usage.KeyRange:    idOf(ReadKeyRangeThroughputThrottleEvents),
+		usage.Account:     idOf(ReadAccountLimitThrottleEvents),
 	}}
 	writes = capacityMetrics{idOf(ConsumedWriteCapacityUnits), idOf(WriteThrottleEvents), idOf(ObservedWriteThrottleEvents), [...]metricID{
 		usage.Provisioned: idOf(WriteProvisionedThroughputThrottleEvents),
 		usage.MaxOnDemand: idOf(WriteMaxOnDemandThroughputThrottleEvents),
 		usage.KeyRange:    idOf(WriteKeyRangeThroughputThrottleEvents),
+		usage.Account:     idOf(WriteAccountLimitThrottleEvents),
 	}}
-	limitNames = [...]string{usage.Provisioned: LimitProvisioned, usage.MaxOnDemand: LimitMaxOnDemand, usage.KeyRange: LimitKeyRange}
+	limitNames = [...]string{usage.Provisioned: LimitProvisioned, usage.MaxOnDemand: LimitMaxOnDemand, usage.KeyRange: LimitKeyRange, usage.Account: LimitAccount}
 )
 
 // capacityMetrics are the metrics that exist once for reads and once for writes.
 type capacityMetrics struct {
 	consumed, throttled, observed metricID
-	throttledBy                   [usage.KeyRange + 1]metricID
+	throttledBy                   [usage.Account + 1]metricID
 }
 
 var _ usage.Observer = (*Collector)(nil)

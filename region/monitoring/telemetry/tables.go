@@ -151,6 +151,9 @@ var throttleMetrics = []struct{ kind, limit, rejected, observed string }{
 
 // reportThrottling reports zeros for the table's mode, so that Prometheus sees the first event as an increase.
 func (m *tableMetrics) reportThrottling(t *catalog.Table, o observe) {
+	if t.Member() != "" {
+		m.reportAccountThrottling(t, o)
+	}
 	mode := t.ThrottlingMode()
 	if mode == catalog.ThrottlingOff {
 		return
@@ -169,6 +172,17 @@ func (m *tableMetrics) reportThrottling(t *catalog.Table, o observe) {
 			emit("rejected", c.sum(rejected, ""), catalog.ThrottlingEnforce)
 			emit("observed", c.sum(observed, names.limit), catalog.ThrottlingObserve)
 		}
+	}
+}
+
+// reportAccountThrottling reports the rejections by the account's quotas, which hold in every mode.
+func (m *tableMetrics) reportAccountThrottling(t *catalog.Table, o observe) {
+	totals := map[string][]history.Total{
+		"read":  m.collector.Totals(t, history.ReadAccountLimitThrottleEvents),
+		"write": m.collector.Totals(t, history.WriteAccountLimitThrottleEvents),
+	}
+	for _, c := range capacitiesOf(t) {
+		o(c.sum(totals[c.kind], ""), append(c.reportedLabels(), attribute.String("limit", history.LimitAccount), attribute.String("action", "rejected"))...)
 	}
 }
 

@@ -99,6 +99,8 @@ var (
 	RedundancyUnknown        = define("redundancy_unknown", warning, clusterWide, "troubleshooting.md#roundtableredundancyunknown", "Check again. If it lasts, check the leaders of these partitions.")
 	PeerMoveWaiting          = define("peer_move_waiting", notice, local, "operate/monitoring.md#redundancy", "Add a node or free space, as the reason suggests.")
 	PartitionLimit           = define("partition_limit", warning, local, "operate/sizing.md#partitions-per-node", "Raise --memory-mb, add nodes or delete tables.")
+	QuotaNear                = define("quota_near", notice, local, "operate/quotas.md#at-a-quota", "Delete data or tables, or ask an operator to raise the quota with roundtable account quota.")
+	QuotaReached             = define("quota_reached", notice, local, "operate/quotas.md#at-a-quota", "Delete data or tables, or ask an operator to raise the quota with roundtable account quota.")
 	SplitStuck               = define("split_stuck", warning, local, "troubleshooting.md#roundtablesplitstuck", "Start the partition's nodes, and read the log of its leader.")
 	PartitionOversized       = define("partition_oversized", notice, local, "troubleshooting.md#roundtablepartitionoversized", "If it lasts, remove what the split is waiting for.")
 	HotKey                   = define("hot_key", notice, local, "operate/hot-keys.md#watch-a-table", "Find the key with roundtable top. Splits cannot spread its load.")

@@ -35,6 +35,8 @@ const (
 	MaxOnDemand
 	// KeyRange is the limit of one partition.
 	KeyRange
+	// Account is the quota of the member account that has the table.
+	Account
 )
 
 // Request is one finished item operation.

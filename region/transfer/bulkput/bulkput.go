@@ -20,6 +20,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/auth/access"
 	"github.com/roundtabledb/roundtable/region/dynamodb/items"
 	"github.com/roundtabledb/roundtable/region/dynamodb/tables"
+	"github.com/roundtabledb/roundtable/region/dynamodb/throttle"
 	"github.com/roundtabledb/roundtable/region/multiregion/failover"
 	"github.com/roundtabledb/roundtable/region/protocol/arn"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
@@ -57,6 +58,7 @@ type operations struct {
 	jobs     ingest.Jobs
 	items    *items.API
 	buckets  *quota.Limiter
+	throttle *throttle.Limiter
 	failover *failover.Service
 }
 
@@ -69,6 +71,7 @@ func Feature(store items.Store, buckets *quota.Limiter, observers *usage.Observe
 			env: env, tables: ctl, jobs: ingest.Jobs{Env: *env, Kind: jobKind, Space: historySpace},
 			items: items.New(store, ctl.Home()), buckets: buckets, failover: service.Use[*failover.Service](env),
 		}
+		o.throttle = service.Use[*throttle.Limiter](env)
 		o.items.Observers, o.items.Now = usage.Observers{observers}, env.Node().Now
 		env.Jobs.Register(job.Kind{
 			Name: jobKind, Plan: o.plan, Step: o.step, Finish: o.finish, Cleanup: o.cleanup,

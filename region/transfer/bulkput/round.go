@@ -68,14 +68,16 @@ func (t *task) round(ctx context.Context) (refusal, _ error) {
 		return nil, err
 	}
 	puts := t.choose(table)
-	charge, err := t.awaitUnits(ctx, table, puts)
-	if charge == nil || err != nil {
+	charges, err := t.awaitUnits(ctx, table, puts)
+	if charges == nil || err != nil {
 		return nil, err
 	}
 	ctx, cancel := withGrace(ctx)
 	defer cancel()
 	units, refusal := t.send(ctx, table, puts)
-	t.buckets.Settle(charge, units)
+	for i := range charges {
+		t.buckets.Settle(&charges[i], units)
+	}
 	// Another attempt has gone further. Unless its progress is lost, this fails, and leaves its reports alone.
 	if slices.ContainsFunc(puts, (*entry).passed) {
 		if err := t.save(ctx); err != nil {
@@ -153,15 +155,22 @@ func (t *task) choose(table *catalog.Table) (puts []*entry) {
 	return puts
 }
 
-// awaitUnits takes the estimated cost of puts from the operation's token bucket, which all nodes share.
+// awaitUnits takes the estimated cost of puts from the token buckets of the operation and the account, which all nodes share.
 // It returns no charge if that takes too long, or if the puts have to be checked against a changed table.
-func (t *task) awaitUnits(ctx context.Context, table *catalog.Table, puts []*entry) (*quota.Charge, error) {
+func (t *task) awaitUnits(ctx context.Context, table *catalog.Table, puts []*entry) ([]quota.Charge, error) {
 	charges := []quota.Charge{{Key: quota.Key{Table: t.jobs.JobID(t.id), Write: true}, Limit: quota.Limit{Rate: float64(t.spec.MaxWriteUnits)}}}
-	if t.spec.MaxWriteUnits == 0 || len(puts) == 0 {
-		return &charges[0], ctx.Err()
+	account, limited := t.throttle.AccountCharge(table, true)
+	switch {
+	case t.spec.MaxWriteUnits == 0 && !limited || len(puts) == 0:
+		return charges, ctx.Err()
+	case limited && account.Limit.Rate == 0:
+		return nil, job.Waiting(errors.New("the account's quota of write units is 0"))
 	}
 	for _, e := range puts {
 		charges[0].Units += float64(item.WriteUnits(0, table.WriteSize(e.Item)))
+	}
+	if account.Units = charges[0].Units; limited {
+		charges = append(charges, account)
 	}
 	for began := time.Now(); ctx.Err() == nil && !t.buckets.Admit(charges); {
 		loop.Sleep(ctx, ratePoll)
@@ -169,7 +178,7 @@ func (t *task) awaitUnits(ctx context.Context, table *catalog.Table, puts []*ent
 			return nil, ctx.Err()
 		}
 	}
-	return &charges[0], ctx.Err()
+	return charges, ctx.Err()
 }
 
 // send decides the puts that the table takes or refuses for good. It returns the units that they

@@ -38,6 +38,9 @@ func (o *operations) availableTable(ctx context.Context, name string) (*catalog.
 	if err := o.failover.AdmitWrite(ctx, t); err != nil {
 		return nil, err
 	}
+	if err := o.env.Node().Quotas().AdmitLoad(t); err != nil {
+		return nil, err
+	}
 	_, err := o.requireUnlocked(ctx, t.Name, t.ID, "")
 	return t, err
 }
@@ -73,7 +76,7 @@ func (o *operations) lockTable(ctx context.Context, sp *spec, id string) error {
 	}
 }
 
-// writableTable returns the table of a running operation. It fails the job if the table is gone, and
+// writableTable returns the table of a running operation. It fails the job if the table is gone or its account is full, and
 // makes it wait while the region refuses writes.
 func (o *operations) writableTable(ctx context.Context, sp *spec) (*catalog.Table, error) {
 	tables := o.env.Node().Catalog()
@@ -89,6 +92,9 @@ func (o *operations) writableTable(ctx context.Context, sp *spec) (*catalog.Tabl
 	}
 	if err := o.failover.AdmitWrite(ctx, t); err != nil {
 		return nil, job.Waiting(err)
+	}
+	if err := o.env.Node().Quotas().AdmitLoad(t); err != nil {
+		return nil, job.Fail(ingest.CodeTooMany, err)
 	}
 	return t, nil
 }

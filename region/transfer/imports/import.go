@@ -157,6 +157,9 @@ const (
 
 // classify marks the errors that a retry cannot fix.
 func classify(err error) error {
+	if storage.KindOf(err) == storage.LimitExceeded {
+		return job.Fail(ingest.CodeTooMany, err)
+	}
 	if restore.Permanent(err) {
 		return job.Permanent(err)
 	}
