@@ -10,6 +10,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/auth/identity"
+	"github.com/roundtabledb/roundtable/region/dynamodb/quota"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 )
 
@@ -41,16 +42,22 @@ type describeLimitsOutput struct {
 // quotaDescription has no Limit if the quota is unlimited, and no Used if it is one of throughput.
 type quotaDescription struct{ Limit, Used *int64 }
 
-// describeLimits returns a member account's quotas. DynamoDB's defaults stand in for unlimited throughput.
-func (a *Control) describeLimits(context.Context, *dynamodb.DescribeLimitsInput) (*describeLimitsOutput, error) {
+// accountLimits describes the quotas of one account. member is empty for the management account.
+type accountLimits struct {
+	quotas *quota.Service
+	member string
+}
+
+// describe returns a member account's quotas. DynamoDB's defaults stand in for unlimited throughput.
+func (a accountLimits) describe(context.Context, *dynamodb.DescribeLimitsInput) (*describeLimitsOutput, error) {
 	out := &describeLimitsOutput{
 		AccountMaxReadCapacityUnits: aws.Int64(defaultAccountUnits), AccountMaxWriteCapacityUnits: aws.Int64(defaultAccountUnits),
 		TableMaxReadCapacityUnits: aws.Int64(defaultTableUnits), TableMaxWriteCapacityUnits: aws.Int64(defaultTableUnits),
 	}
-	if a.home.Member == "" {
+	if a.member == "" {
 		return out, nil
 	}
-	limits, use := a.options.Quotas.Limits(a.home.Member), a.options.Quotas.Use()[a.home.Member]
+	limits, use := a.quotas.Limits(a.member), a.quotas.Use()[a.member]
 	out.RoundtableQuotas = map[string]quotaDescription{}
 	for q := range identity.DefaultQuotas {
 		var d quotaDescription
@@ -72,10 +79,10 @@ func (a *Control) describeLimits(context.Context, *dynamodb.DescribeLimitsInput)
 }
 
 // admitNewIndexes refuses an index whose backfill would add bytes to an account that is full.
-func (a *Control) admitNewIndexes(t *catalog.Table, in *dynamodb.UpdateTableInput) error {
+func admitNewIndexes(quotas *quota.Service, t *catalog.Table, in *dynamodb.UpdateTableInput) error {
 	if slices.ContainsFunc(in.GlobalSecondaryIndexUpdates, func(u types.GlobalSecondaryIndexUpdate) bool { return u.Create != nil }) ||
 		slices.ContainsFunc(in.VectorIndexUpdates, func(u types.VectorIndexUpdate) bool { return u.Create != nil }) {
-		return a.options.Quotas.AdmitLoad(t)
+		return quotas.AdmitLoad(t)
 	}
 	return nil
 }

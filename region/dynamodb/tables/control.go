@@ -252,7 +252,7 @@ func (a *Control) operations() access.Operations {
 		access.DynamoDB("DeleteResourcePolicy", onNamed, awsjson.Shaped(a.deleteResourcePolicy)),
 
 		access.DynamoDB("DescribeEndpoints", onAllTables, a.describeEndpoints),
-		access.DynamoDB("DescribeLimits", onAllTables, awsjson.Shaped(a.describeLimits)),
+		access.DynamoDB("DescribeLimits", onAllTables, awsjson.Shaped(accountLimits{a.options.Quotas, a.home.Member}.describe)),
 		access.DynamoDB("DescribeTimeToLive", onTable, awsjson.Shaped(a.describeTimeToLive)),
 		access.DynamoDB("UpdateTimeToLive", also(onTable, needs.updateTimeToLiveNeeds), awsjson.Shaped(a.updateTimeToLive)),
 		access.DynamoDB("DescribeContinuousBackups", onTable, awsjson.Shaped(a.describeContinuousBackups)).AsFallback(),

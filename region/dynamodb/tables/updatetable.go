@@ -45,7 +45,7 @@ func (a *Control) updateTable(ctx context.Context, request *UpdateTableInput) (*
 	if err := access.CheckReplication(ctx, t, addedRegions(in)); err != nil {
 		return nil, err
 	}
-	if err := a.admitNewIndexes(t, in); err != nil {
+	if err := admitNewIndexes(a.options.Quotas, t, in); err != nil {
 		return nil, err
 	}
 	var before schema.Table
