@@ -214,11 +214,19 @@ func (c *Controller) adjust(elapsed time.Duration, age bool, pressure map[string
 		c.contended.Store(false)
 		return false
 	}
+	peakWrites := c.peakWrites
+	if len(c.accounts) > 1 {
+		// A single table must be able to use its account's whole share.
+		peakWrites = max(peakWrites, c.peakAccountWrites)
+		for _, a := range c.accounts {
+			n.top = max(n.top, a.limits.served.perSecond)
+		}
+	}
 	for id, t := range c.tables {
 		p := pressure[id]
 		p.Busy = max(p.Busy, c.busy)
 		p.Shared = p.Shared || HasOther(short, id)
-		t.adjust(p, n, c.peakWrites, len(t.queues[requestGate].waiters) > 0, age)
+		t.adjust(p, n, peakWrites, len(t.queues[requestGate].waiters) > 0, age)
 		t.account.note(p, t.scanning(c.now))
 	}
 	if c.adjustAccountsLocked(elapsed, age); age {
