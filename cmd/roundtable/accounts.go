@@ -38,7 +38,7 @@ func accountCommand() *cobra.Command {
 		Long: `Each member account has its own tables, backups, users and roles. An ACCOUNT is an ID, or the name
 of an open account. The regions that share their users also share the accounts.`,
 	}
-	list := &cobra.Command{Use: "list", Short: "List the member accounts with their quotas and grants", Example: "  roundtable account list", Args: cobra.NoArgs}
+	list := &cobra.Command{Use: "list", Short: "List the member accounts with their quotas, use and grants", Example: "  roundtable account list", Args: cobra.NoArgs}
 	cmd.AddCommand(
 		requestCommand(list, showAccounts, func([]string) operations.Request[[]accounts.Description] {
 			return operations.Get[[]accounts.Description]("/accounts")
@@ -65,7 +65,8 @@ admin. It prints that user's key as a profile for an AWS credentials file. The s
 	cmd.Flags().StringVar(&email, "email", "", "address of the team")
 	show := func(out io.Writer, a accounts.Description) error {
 		// The file that this is appended to may lack its last line break.
-		_, err := fmt.Fprintf(out, "\n[%s]\naws_account_id = %s\naws_access_key_id = %s\naws_secret_access_key = %s\n", a.Name, a.ID, a.AccessKeyID, a.SecretAccessKey)
+		_, err := fmt.Fprintf(out, "\n[%s]\naws_account_id = %s\naws_access_key_id = %s\naws_secret_access_key = %s\nregion = %s\n",
+			a.Name, a.ID, a.AccessKeyID, a.SecretAccessKey, a.Region)
 		return err
 	}
 	return requestCommand(cmd, show, func(args []string) operations.Request[accounts.Description] {
@@ -136,6 +137,24 @@ func changeAccountCommand(verb, short string) *cobra.Command {
 	})
 }
 
+// quotaCell returns a limit, after its use if that is known.
+func quotaCell(a accounts.Description, q identity.Quota) string {
+	amount := func(n int64) string {
+		if q == identity.StoredBytes {
+			return humanize.IBytes(uint64(n))
+		}
+		return strconv.FormatInt(n, 10)
+	}
+	cell := unlimited
+	if limit, limited := a.Quotas[q]; limited {
+		cell = amount(limit)
+	}
+	if used, known := a.Used[q]; known {
+		return amount(used) + " of " + cell
+	}
+	return cell
+}
+
 func showAccount(out io.Writer, a accounts.Description) error {
 	return showAccounts(out, []accounts.Description{a})
 }
@@ -146,14 +165,7 @@ func showAccounts(out io.Writer, all []accounts.Description) error {
 	for _, a := range all {
 		row := []string{a.ID, a.Name, map[bool]string{false: "active", true: "closed"}[a.Closed]}
 		for _, f := range quotaFlags {
-			switch limit, limited := a.Quotas[f.quota]; {
-			case !limited:
-				row = append(row, unlimited)
-			case f.quota == identity.StoredBytes:
-				row = append(row, humanize.IBytes(uint64(limit)))
-			default:
-				row = append(row, strconv.FormatInt(limit, 10))
-			}
+			row = append(row, quotaCell(a, f.quota))
 		}
 		var grants []string
 		for _, kind := range identity.Resources {

@@ -133,7 +133,11 @@ func (f statusFilter) show(out io.Writer, status regionstatus.Status) error {
 				leads++
 			}
 		}
-		printable.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\n", n.ID, orDash(n.Zone), n.Address, state, len(n.Peers), leads, disk(n.Disk), timeOf(n.Clock), orDash(n.Version))
+		peers, led := fmt.Sprint(len(n.Peers)), fmt.Sprint(leads)
+		if s.Restricted && n.Peers == nil { // they are hidden where there are several accounts
+			peers, led = "-", "-"
+		}
+		printable.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", n.ID, orDash(n.Zone), n.Address, state, peers, led, disk(n.Disk), timeOf(n.Clock), orDash(n.Version))
 	}
 	showClusterVersion(w, s.ClusterVersion, s.VersionHeld, s.Nodes)
 	showRedundancy(w, s.Redundancy, "zone")

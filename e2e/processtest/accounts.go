@@ -46,13 +46,9 @@ func WithAccounts(t T) func(*process.Config) {
 func (n *Node) CreateAccount(name string) Caller {
 	n.d.t.Helper()
 	var a accounts.Description
-	n.d.Await("account "+name, func() bool { // the other regions may not have reported their version yet
-		status, text := n.Operate(Operator, "POST /accounts?name="+url.QueryEscape(name))
-		if status != http.StatusOK && !strings.Contains(text, "has not reported") {
-			n.d.t.Fatalf("create account %s: %s", name, text)
-		}
-		return json.Unmarshal([]byte(text), &a) == nil
-	})
+	if _, text := n.Operate(Operator, "POST /accounts?name="+url.QueryEscape(name)); json.Unmarshal([]byte(text), &a) != nil {
+		n.d.t.Fatalf("create account %s: %s", name, text)
+	}
 	return Caller{Account: a.ID, Key: a.AccessKeyID, Secret: a.SecretAccessKey}
 }
 

@@ -37,7 +37,7 @@ func (s *Service) CountTables(ctx context.Context, member string) (map[string]in
 		switch response, err := s.exchanger.call(ctx, s.remote(region), message{TablesOf: member}); {
 		case errors.Is(err, errNotShared) && !slices.Contains(s.record().SharedWith, region):
 		case err != nil:
-			return nil, fmt.Errorf("region %s: %w", region, err)
+			return nil, fmt.Errorf("ask %s: %w", region, err)
 		default:
 			counts[region] = response.Tables
 		}

@@ -30,7 +30,7 @@ const credentialsLayout = `{
       "Version": "2012-10-17",
       "Statement": {
         "Effect": "Allow",
-        "Action": ["dynamodb:*", "roundtable:*", "cloudwatch:*", "application-autoscaling:*", "kms:DescribeKey", "lambda:*", "kinesis:*", "s3:*", "iam:*"],
+        "Action": ["dynamodb:*", "roundtable:*", "cloudwatch:*", "application-autoscaling:*", "kms:DescribeKey", "lambda:*", "kinesis:*", "s3:*", "iam:*", "organizations:*", "sts:AssumeRole"],
         "Resource": "*"
       }
     },

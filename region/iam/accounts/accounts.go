@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/region/auth/identity"
 	"github.com/roundtabledb/roundtable/region/iam"
 	"github.com/roundtabledb/roundtable/region/protocol/arn"
@@ -70,10 +71,8 @@ func (m *manager) checkEnabled(ctx context.Context) error {
 	if m.store.Enabled(ctx) {
 		return nil
 	}
-	const text = "Accounts need the IAM API, which is turned off in region %s. An operator can turn it on with roundtable iam enable."
-	x := awsjson.NewException("AWSOrganizationsNotInUseException", text, m.env.Region)
-	x.Err = storage.Validationf(text, m.env.Region)
-	return x
+	return refusal("AWSOrganizationsNotInUseException",
+		"Accounts need the IAM API, which is turned off in region %s. An operator can turn it on with roundtable iam enable.", m.env.Region)
 }
 
 // update stores the changes of one attempt, unless they exceed a limit of the store.
@@ -120,11 +119,17 @@ func openAccount(d *identity.Directory, id string) (*identity.Account, error) {
 	}
 }
 
-// refusal is an error of Organizations that operator routes take for a wrong request.
+// refusalError is an exception of Organizations that operator routes take for a wrong request.
+type refusalError struct{ exception *awsjson.Exception }
+
 func refusal(name, format string, args ...any) error {
-	x := awsjson.NewException(name, format, args...)
-	x.Err = storage.Validationf(format, args...)
-	return x
+	return refusalError{awsjson.NewException(name, format, args...)}
+}
+
+func (e refusalError) Error() string { return e.exception.Message }
+
+func (e refusalError) Unwrap() []error {
+	return []error{e.exception, storage.Validationf("%s", e.exception.Message)}
 }
 
 // newAccount describes one that is to be created.
@@ -167,7 +172,7 @@ func (m *manager) create(ctx context.Context, n newAccount) (created *identity.A
 	if err := m.checkEnabled(ctx); err != nil {
 		return nil, nil, err
 	}
-	m.store.CatchUp(ctx) // another region may have created it, or have been upgraded
+	m.awaitRegions(ctx)
 	id := newID()
 	err := m.update(ctx, func(d *identity.Directory) ([]*identity.Entity, error) {
 		if err := errors.Join(m.checkVersion(d), n.checkUnique(d)); err != nil {
@@ -196,6 +201,17 @@ func (m *manager) create(ctx context.Context, n newAccount) (created *identity.A
 		m.store.Announce(ctx)
 	}
 	return created, key, err
+}
+
+// awaitRegions fetches the accounts of the other regions. One that has just been linked or upgraded needs a moment to report its version.
+func (m *manager) awaitRegions(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	_ = loop.Poll(ctx, time.Second/4, func() (bool, error) { // the creation checks again
+		m.store.CatchUp(ctx)
+		d, err := m.store.Read(ctx)
+		return err == nil && (m.env.Node().Catalog().State().Region.Level < command.VersionAccounts || m.checkVersion(d) == nil), err
+	})
 }
 
 func (m *manager) checkVersion(d *identity.Directory) error {

@@ -10,6 +10,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/region/auth/identity"
 	"github.com/roundtabledb/roundtable/region/auth/opsguard"
+	"github.com/roundtabledb/roundtable/region/dynamodb/quota"
+	"github.com/roundtabledb/roundtable/region/service"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -28,7 +30,10 @@ type Description struct {
 	// Quotas lacks those that are unlimited.
 	Quotas map[identity.Quota]int64       `json:"quotas"`
 	Grants map[identity.Resource][]string `json:"grants,omitempty"`
-	// AccessKeyID and SecretAccessKey are those of the first user. Only the response to the creation has them.
+	// Used is that of the quotas that are no rates, in the region that responds. Only a listing has it.
+	Used quota.Use `json:"used,omitempty"`
+	// Only the response to the creation has the rest: its region, and the key of the first user.
+	Region          string `json:"region,omitempty"`
 	AccessKeyID     string `json:"accessKeyId,omitempty"`
 	SecretAccessKey string `json:"secretAccessKey,omitempty"`
 }
@@ -60,9 +65,11 @@ func (m *manager) serveList(ctx context.Context, _ *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	all := []Description{}
+	all, use := []Description{}, service.Use[*quota.Service](m.env).Use()
 	for _, a := range d.Members() {
-		all = append(all, describe(a))
+		shown := describe(a)
+		shown.Used = use[a.ID]
+		all = append(all, shown)
 	}
 	return all, nil
 }
@@ -73,7 +80,7 @@ func (m *manager) serveCreate(ctx context.Context, r *http.Request) (any, error)
 		return nil, err
 	}
 	created := describe(a)
-	created.AccessKeyID, created.SecretAccessKey = key.Get(identity.AccessKeyID), key.Get(identity.Secret)
+	created.Region, created.AccessKeyID, created.SecretAccessKey = m.env.Region, key.Get(identity.AccessKeyID), key.Get(identity.Secret)
 	return created, nil
 }
 

@@ -2,6 +2,7 @@ package integration
 
 import (
 	"encoding/json"
+	"strings"
 	"testing"
 	"time"
 
@@ -45,6 +46,11 @@ func TestLifeOfAnAccount(t *testing.T) {
 		us.As(user).CreateTable("orders")
 
 		expect(t, eu, operator, organizations+"CloseAccount", id, "ConstraintViolationException", "tables in region us")
+		_, listed := us.Operate(operator, "GET /accounts")
+		contains(t, listed, `"partitions":2,"tables":1}`)
+		if status, text := eu.Operate(operator, "POST /accounts/team/close"); status != 400 || strings.Count(text, "Delete them first") != 1 {
+			t.Errorf("closing it with a table: %d %s", status, text)
+		}
 		expect(t, us, user, "DeleteTable", get("orders"))
 		time.Sleep(10 * time.Second)
 		d.Net.Cut("eu-1", "us-1")
