@@ -93,7 +93,7 @@ func DiskBudget(space engine.Space, spaceState engine.SpaceState) int64 {
 	return max(int64(space.Free/divisor), minDiskBudget)
 }
 
-// protect gives the budget to the smallest backlogs first.
+// protect gives the budget to the backlogs in the order of sortByBacklog.
 func (d *diskGuard) protect(ctx context.Context, all []registration) {
 	before := d.excess
 	d.excess = map[registrationID]excess{}
@@ -102,7 +102,7 @@ func (d *diskGuard) protect(ctx context.Context, all []registration) {
 		return
 	}
 	budget := DiskBudget(space, spaceState)
-	slices.SortFunc(all, func(a, b registration) int { return cmp.Compare(a.backlog, b.backlog) })
+	sortByBacklog(all)
 	// The consumers of a partition share its blocks.
 	kept := map[*group.Group]int64{}
 	for _, g := range all {
@@ -113,6 +113,21 @@ func (d *diskGuard) protect(ctx context.Context, all []registration) {
 			d.excess[g.registrationID] = d.reduce(ctx, &g, before[g.registrationID])
 		}
 	}
+}
+
+// sortByBacklog puts the accounts with the smallest totals first, and within an account the smallest backlogs.
+// An account then gains nothing from spreading its backlog over many partitions.
+func sortByBacklog(all []registration) {
+	largest, totals := map[*group.Group]int64{}, map[string]int64{}
+	for _, g := range all {
+		if more := g.backlog - largest[g.peer]; more > 0 {
+			largest[g.peer] = g.backlog
+			totals[g.member()] += more
+		}
+	}
+	slices.SortFunc(all, func(a, b registration) int {
+		return cmp.Or(cmp.Compare(totals[a.member()], totals[b.member()]), cmp.Compare(a.backlog, b.backlog))
+	})
 }
 
 // reduce requests the delivery of a backlog, since the node that delivers it may have plenty of

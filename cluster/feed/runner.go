@@ -10,9 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/limits/share"
 	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/node/hosted"
@@ -50,7 +49,7 @@ type Options struct {
 type Runner struct {
 	*Client
 	opts      Options
-	memory    *semaphore.Weighted
+	memory    *share.Pool
 	scheduler Scheduler[registrationID, *worker]
 
 	mu struct {
@@ -82,6 +81,14 @@ type registration struct {
 
 func (g *registration) client() node.GroupClient { return g.node.GroupClient(g.peer.ID()) }
 
+// member returns the account of the partition's table. It is empty for the management account, or if there is no table.
+func (g *registration) member() string {
+	if g.source.Stored == nil {
+		return ""
+	}
+	return g.source.Stored.Member()
+}
+
 // NewRunner returns a Runner. Delivery starts with Run.
 func NewRunner(o Options) *Runner {
 	o.MemoryBytes = max(cmp.Or(o.MemoryBytes, defaultMemoryBytes), limits.MaxJournalBlockBytes)
@@ -89,7 +96,7 @@ func NewRunner(o Options) *Runner {
 	if o.Space == nil {
 		o.Space = func() (engine.Space, engine.SpaceState) { return o.Clusters()[0].Node().Host().Space() }
 	}
-	r := &Runner{Client: NewClient(o.Clusters), opts: o, memory: semaphore.NewWeighted(o.MemoryBytes)}
+	r := &Runner{Client: NewClient(o.Clusters), opts: o, memory: share.NewPool(share.Limits{Total: o.MemoryBytes})}
 	r.registered = make(chan struct{}, 1)
 	r.mu.kinds = map[string]*kind{}
 	return r
@@ -102,7 +109,7 @@ func (r *Runner) Handle(name string, h Handler) {
 	h.BatchBytes = min(cmp.Or(h.BatchBytes, defaultBatchBytes), r.opts.MemoryBytes/2)
 	k := &kind{Handler: h, memory: r.memory}
 	if h.MemoryBytes > 0 {
-		k.memory = semaphore.NewWeighted(max(h.MemoryBytes, h.BatchBytes, limits.MaxJournalBlockBytes))
+		k.memory = share.NewPool(share.Limits{Total: max(h.MemoryBytes, h.BatchBytes, limits.MaxJournalBlockBytes), OneMember: h.MemberBytes})
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

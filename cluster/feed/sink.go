@@ -105,6 +105,8 @@ type Handler struct {
 	// MemoryBytes, if set, is a budget of the kind's own, so that slow sinks of other kinds cannot
 	// delay it. Its number of concurrent deliveries is not limited.
 	MemoryBytes int64
+	// MemberBytes, if set, is how much of MemoryBytes one member account may use. A larger batch counts as that much.
+	MemberBytes int64
 	// KeepDrained keeps a retired partition's registration after its final batch, so that the owner
 	// can read the sink's last state. The partition is not deleted until Client.RemoveDrained or
 	// Client.Remove is called, or the consumer is no longer wanted.

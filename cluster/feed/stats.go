@@ -4,13 +4,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/semaphore"
+	"github.com/roundtabledb/roundtable/cluster/limits/share"
 )
 
 // kind is a handler with its counters.
 type kind struct {
 	Handler
-	memory *semaphore.Weighted
+	memory *share.Pool
 
 	records, failures, gaps atomic.Uint64
 }

@@ -210,15 +210,19 @@ func (w *worker) deliver(ctx context.Context) error {
 	if w.kind.MemoryBytes == 0 {
 		size = max(size, w.runner.opts.MemoryBytes/maxDeliveries)
 	}
+	if w.kind.MemberBytes > 0 && w.member() != "" {
+		size = min(size, w.kind.MemberBytes) // a reservation for the largest block could leave others too little
+	}
 	if s.Backlog(c) > 0 {
 		ctx, cancel := context.WithTimeout(ctx, deliverTimeout)
 		w.sink.Prepare(ctx)
 		cancel()
 	}
-	if err := w.kind.memory.Acquire(ctx, size); err != nil {
+	release, err := w.kind.memory.Acquire(ctx, w.member(), size)
+	if err != nil {
 		return err
 	}
-	defer w.kind.memory.Release(size)
+	defer release()
 	page, err := w.peer.Machine().ReadJournal(s, c.Cursor, w.kind.BatchBytes)
 	if err != nil {
 		return err

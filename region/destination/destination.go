@@ -52,7 +52,7 @@ type Kind struct {
 	Describe func(Status, *status.Destination) bool
 	// NewSink completes the sink of one partition.
 	NewSink func(*Sink) feed.Sink
-	// BatchBytes bounds a batch of journal records, and MemoryBytes all batches of a node.
+	// BatchBytes bounds a batch of journal records, and MemoryBytes all batches of a node. A member account gets a quarter of that.
 	BatchBytes, MemoryBytes int64
 
 	// The others are optional.
@@ -89,7 +89,7 @@ func NewManager(env service.Env, kind Kind) *Manager {
 			t, _, err := m.Of(ctx, src)
 			return t != nil, err
 		},
-		Linger: Linger, Interval: time.Hour, BatchBytes: kind.BatchBytes, MemoryBytes: kind.MemoryBytes,
+		Linger: Linger, Interval: time.Hour, BatchBytes: kind.BatchBytes, MemoryBytes: kind.MemoryBytes, MemberBytes: kind.MemoryBytes / 4,
 	})
 	return m
 }
