@@ -228,6 +228,33 @@ func TestOneAccountCannotUseUpTheMappings(t *testing.T) {
 	})
 }
 
+func TestMappingsOfAClosedAccountAreDeleted(t *testing.T) {
+	runTenants(t, func(t *testing.T, d *processtest.Deployment, _ *eventLog, shop *tenant) {
+		n := d.At("eu")
+		bank := newTenant(t, n, n.CreateAccount("bank"))
+		for _, a := range []*tenant{shop, bank} {
+			a.setGrant("grant", "function", "notify")
+			must.Get(a.mapTo(a.stream, "notify"))
+			must.Get(a.node.Client.DeleteTable(t.Context(), &dynamodb.DeleteTableInput{TableName: new(table)}))
+		}
+		d.Await("the closing", func() bool {
+			status, _ := n.Operate(processtest.Operator, "POST /accounts/"+shop.Account+"/close")
+			return status == http.StatusOK
+		})
+		listed := func() bool {
+			_, text := n.Operate(processtest.Operator, "GET /triggers")
+			has(t, text, bank.stream)
+			return strings.Contains(text, shop.stream)
+		}
+		if time.Sleep(time.Minute); !listed() {
+			t.Error("the mapping was deleted while a closing could still be refused")
+		}
+		if time.Sleep(2*time.Minute + 10*time.Second); listed() {
+			t.Error("the closed account still has its mapping")
+		}
+	})
+}
+
 func TestKinesisNeedsAGrant(t *testing.T) {
 	t.Parallel()
 	runKinesis(t, processtest.Options{Partitions: 1, Configure: processtest.WithAccounts(t)}, func(r *kinesisRig) {

@@ -24,6 +24,9 @@ const diskInterval = 10 * time.Second
 // purgeMargin covers the clock skew and the delay until a purge is applied.
 const purgeMargin = time.Minute
 
+// closedGrace outlasts the time for which an account is marked as closed while its closing can still be refused.
+const closedGrace = 2 * time.Minute
+
 // localPeer is this process's peer of a partition in any cluster.
 type localPeer struct {
 	node *node.Node
@@ -85,6 +88,27 @@ func (w *watcher) isOrphan(c cursorID) bool {
 	return !exists && (c.region == w.opts.Region || !multiRegion) && feed.Delivers(c.Group, multiRegion)
 }
 
+// removeAbandoned deletes the mappings whose account has been closed, and whose table has been gone, for closedGrace.
+// It keeps those of an unknown account, which this node may not have read yet.
+func (w *watcher) removeAbandoned(ctx context.Context) {
+	w.mu.Lock()
+	mappings := w.mu.mappings
+	w.mu.Unlock()
+	before := w.abandoned
+	w.abandoned = map[string]time.Time{}
+	for uuid, d := range mappings {
+		r := d.stored
+		_, hasTable := w.opts.Node().Catalog().State().TableByID(r.TableID)
+		if account := w.opts.Accounts.Member(r.Member); hasTable || account == nil || !account.Closed {
+			continue
+		}
+		w.abandoned[uuid] = cmp.Or(before[uuid], time.Now())
+		if time.Since(w.abandoned[uuid]) >= closedGrace && w.remove(ctx, r) == nil { // a failure is repeated at the next sweep
+			w.opts.Logger.Info("deleted an event source mapping of a closed account", "mapping", uuid, "account", r.Member)
+		}
+	}
+}
+
 // hasLeft reports whether a region no longer has a replica of a strong table in a multi-region cluster.
 func hasLeft(s *catalog.State, id cluster.GroupID, region string) bool {
 	p := s.Groups[id]
@@ -128,13 +152,31 @@ func (s *Service) heldAge(peer localPeer, m *layout.Meta) int64 {
 	return age
 }
 
-// overBudget returns the peer with the most held records, if all together are beyond the budget.
+// holder is a peer with held records.
+type holder struct {
+	peer   localPeer
+	member string
+	bytes  int64
+}
+
+// member returns the account of the peer's table. It is empty for the management account, or if there is no table.
+func (p localPeer) member() string {
+	state := p.node.Catalog().State()
+	if partition := state.GroupOrPending(p.ID()); partition != nil {
+		if t := state.TableOf(partition.TableID); t != nil {
+			return t.Member()
+		}
+	}
+	return ""
+}
+
+// overBudget returns the peer to purge, if the held records of all are beyond the budget.
 func (s *Service) overBudget() (localPeer, bool) {
-	var holding []localPeer
+	var holding []holder
 	var total int64
 	for peer := range s.localPeers {
 		if held := peer.Machine().Meta().HeldBytes; held > 0 && peer.Fresh(requestTimeout) {
-			holding, total = append(holding, peer), total+held
+			holding, total = append(holding, holder{peer, peer.member(), held}), total+held
 		}
 	}
 	if total == 0 {
@@ -143,7 +185,17 @@ func (s *Service) overBudget() (localPeer, bool) {
 	if space, capacity := s.opts.Space(); space.Total == 0 || total <= feed.DiskBudget(space, capacity) {
 		return localPeer{}, false
 	}
-	return slices.MaxFunc(holding, func(a, b localPeer) int {
-		return cmp.Compare(a.Machine().Meta().HeldBytes, b.Machine().Meta().HeldBytes)
-	}), true
+	return largest(holding).peer, true
+}
+
+// largest returns the largest holder of the account that holds the most. An account then gains nothing from
+// spreading its records over many partitions.
+func largest(holding []holder) holder {
+	totals := map[string]int64{}
+	for _, h := range holding {
+		totals[h.member] += h.bytes
+	}
+	return slices.MaxFunc(holding, func(a, b holder) int {
+		return cmp.Or(cmp.Compare(totals[a.member], totals[b.member]), cmp.Compare(a.bytes, b.bytes))
+	})
 }

@@ -34,6 +34,8 @@ type watcher struct {
 	nextSweep, nextReport time.Time
 	// orphans are the cursors that had no owner at the previous sweep.
 	orphans map[cursorID]bool
+	// abandoned says since when a mapping has been seen with a closed account and no table.
+	abandoned map[string]time.Time
 }
 
 func (w *watcher) run(ctx context.Context) {
@@ -72,6 +74,7 @@ func (w *watcher) step(ctx context.Context) error {
 	if sweep {
 		w.nextSweep = time.Now().Add(reloadInterval)
 		w.removeOrphans(ctx, cursors)
+		w.removeAbandoned(ctx)
 	}
 	if time.Now().Before(w.nextReport) {
 		return nil
