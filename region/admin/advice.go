@@ -10,6 +10,7 @@ import (
 
 	"github.com/aws/smithy-go"
 
+	"github.com/roundtabledb/roundtable/cluster/limits/share"
 	"github.com/roundtabledb/roundtable/region/admin/advise"
 	"github.com/roundtabledb/roundtable/region/admin/advise/gather"
 	"github.com/roundtabledb/roundtable/region/admin/advise/pricing"
@@ -34,12 +35,13 @@ type advisor struct {
 	o     Options
 	api   http.Handler
 	guard *access.Guard
-	slots chan struct{}
+	slots *share.Pool
 }
 
 func newAdvisor(o Options, api http.Handler) http.Handler {
 	guard := &access.Guard{Region: o.Region, Account: o.Account, AccountAliases: o.AccountAliases, Tables: o.Tables, Now: o.Now}
-	a := &advisor{o: o, api: api, guard: guard, slots: make(chan struct{}, adviceSlots)}
+	slots := share.NewPool(share.Limits{Total: adviceSlots, AllMembers: adviceSlots - 1, OneMember: 1})
+	a := &advisor{o: o, api: api, guard: guard, slots: slots}
 	return opsguard.JSON(0, http.StatusBadRequest, a.serve)
 }
 
@@ -78,12 +80,11 @@ func parseAdviceQuery(r *http.Request) (o gather.Options, err error) {
 func (a *advisor) report(r *http.Request, options gather.Options) (*advise.Report, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), adviceTimeout)
 	defer cancel()
-	select {
-	case a.slots <- struct{}{}:
-		defer func() { <-a.slots }()
-	case <-ctx.Done():
+	release, err := a.slots.Acquire(ctx, opsguard.Member(r), 1)
+	if err != nil {
 		return nil, errors.New("too many reports are in progress: try again")
 	}
+	defer release()
 	prices, err := pricing.Parse([]byte(pricing.DefaultFile))
 	if err != nil {
 		return nil, err

@@ -90,7 +90,11 @@ func (s *Service) sample(ctx context.Context, ids []ruleID, duration time.Durati
 	if len(ids) == 0 {
 		return nil, nil
 	}
-	sample, stop, err := s.tracker.startSample(ids, s.node.Now())
+	var member string
+	if t := s.state().TableOf(ids[0].Table); t != nil { // a sample is of one table
+		member = t.Member()
+	}
+	sample, stop, err := s.tracker.startSample(member, ids, s.node.Now())
 	if err != nil {
 		return nil, err
 	}

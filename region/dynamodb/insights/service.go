@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/limits/share"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/region/service/usage"
 )
@@ -32,7 +33,7 @@ type Service struct {
 
 // New returns a Service. It must be called before the node starts.
 func New(n *node.Node, log *slog.Logger) *Service {
-	s := &Service{node: n, log: log}
+	s := &Service{node: n, log: log, tracker: tracker{samples: share.NewPool(sampleLimits)}}
 	s.handlers.SetLimit(maxHandlers)
 	method.Handle(n.Transport(), s.serve)
 	return s

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/limits/share"
 	"github.com/roundtabledb/roundtable/region/service/usage"
 	"github.com/roundtabledb/roundtable/storage"
 )
@@ -23,17 +24,19 @@ const (
 	minSampleSeries  = 16
 )
 
+// sampleLimits leave each account room for samples while another runs all that it can.
+var sampleLimits = share.Limits{Total: maxSampledSeries, AllMembers: maxSampledSeries * 3 / 4, OneMember: maxSampledSeries / 4}
+
 // tracker holds a node's series and passes accesses to them. It is safe for concurrent use.
 type tracker struct {
 	// active maps a table's ID and an index's ID to their series. It is replaced, never changed.
-	active atomic.Pointer[map[string]map[uint16][]*series]
+	active  atomic.Pointer[map[string]map[uint16][]*series]
+	samples *share.Pool
 
 	mu struct {
 		sync.Mutex
 		rules   map[ruleID]*series
 		sampled []*series
-		// sampleCost is the part of maxSampledSeries that is in use.
-		sampleCost int
 	}
 }
 
@@ -107,24 +110,23 @@ func (t *tracker) seriesOf(id ruleID) *series {
 	return t.mu.rules[id]
 }
 
-// startSample counts keys in new series until stop is called.
-func (t *tracker) startSample(ids []ruleID, now time.Time) (sample []*series, stop func(), err error) {
+// startSample counts keys in new series until stop is called. member is the account of their table.
+func (t *tracker) startSample(member string, ids []ruleID, now time.Time) (sample []*series, stop func(), err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	cost := max(len(ids), minSampleSeries)
-	if t.mu.sampleCost+cost > maxSampledSeries {
+	release, ok := t.samples.TryAcquire(member, int64(max(len(ids), minSampleSeries)))
+	if !ok {
 		return nil, nil, storage.Errorf(storage.Unavailable, "too many samples of hot keys are running")
 	}
 	for _, id := range ids {
 		sample = append(sample, newSeries(id, now))
 	}
-	t.mu.sampleCost += cost
 	t.mu.sampled = append(t.mu.sampled, sample...)
 	t.publishLocked()
 	return sample, func() {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		t.mu.sampleCost -= cost
+		release()
 		t.mu.sampled = slices.DeleteFunc(t.mu.sampled, func(s *series) bool { return slices.Contains(sample, s) })
 		t.publishLocked()
 	}, nil

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/limits/share"
 	"github.com/roundtabledb/roundtable/region/dynamodb/insights/hotkey"
 	"github.com/roundtabledb/roundtable/region/service/usage"
 	"github.com/roundtabledb/roundtable/storage/item"
@@ -27,7 +28,7 @@ type fixture struct {
 
 func newFixture() *fixture {
 	state := &catalog.State{Tables: map[string]*catalog.Table{}}
-	return &fixture{state: state, now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)}
+	return &fixture{tracker: tracker{samples: share.NewPool(sampleLimits)}, state: state, now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)}
 }
 
 func (f *fixture) advance(d time.Duration) {
@@ -224,22 +225,35 @@ func TestSamplesAreLimitedAndLeaveNothing(t *testing.T) {
 	table := subject{table: f.state.Tables["orders"]}
 	ids := appendIDs(nil, table.sampleRules())
 	var stops []func()
-	for {
-		_, stop, err := f.startSample(ids, f.now)
-		if err != nil {
-			break
+	fill := func(member string, want int) {
+		t.Helper()
+		before := len(stops)
+		for {
+			_, stop, err := f.startSample(member, ids, f.now)
+			if err != nil {
+				break
+			}
+			stops = append(stops, stop)
 		}
-		stops = append(stops, stop)
+		if got := len(stops) - before; got != want {
+			t.Errorf("account %q ran %d samples, want %d", member, got, want)
+		}
 	}
+	fill("a", 4)
+	fill("b", 4)
+	fill("c", 4)
+	fill("d", 0)
+	fill("", 4)
 	for _, stop := range stops {
 		if !f.WantsKeys(table.table) {
 			t.Error("keys are not wanted during a sample")
 		}
 		stop()
 	}
-	if len(stops) != 16 || f.WantsKeys(table.table) || f.mu.sampleCost != 0 {
-		t.Errorf("%d samples ran, and left a cost of %d", len(stops), f.mu.sampleCost)
+	if f.WantsKeys(table.table) {
+		t.Error("keys are wanted after the last sample")
 	}
+	fill("", 16)
 }
 
 func TestRuleNamesAreUnique(t *testing.T) {
