@@ -5,8 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/roundtabledb/roundtable/region/monitoring/history"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
@@ -16,7 +14,7 @@ func (a *API) in(member string) *API {
 	own := *a
 	own.o.History = accountHistory{a.o.History, member}
 	if member != "" {
-		own.o.Account, own.memberSlots = member, semaphore.NewWeighted(maxConcurrent/2)
+		own.o.Account, own.member = member, member
 	}
 	return &own
 }
@@ -28,10 +26,7 @@ type accountHistory struct {
 }
 
 func (h accountHistory) List(ctx context.Context, table string, since time.Time) ([]history.Series, error) {
-	if table != "" {
-		table = schema.QualifiedName(h.member, table)
-	}
-	all, err := h.Reader.List(ctx, table, since)
+	all, err := h.Reader.List(ctx, schema.QualifiedName(h.member, table), since)
 	var own []history.Series
 	for _, s := range all {
 		member := s.Member

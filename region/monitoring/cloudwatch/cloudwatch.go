@@ -9,9 +9,8 @@ import (
 	"errors"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/limits/share"
 	"github.com/roundtabledb/roundtable/region/auth/access"
 	"github.com/roundtabledb/roundtable/region/monitoring/history"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
@@ -38,15 +37,15 @@ type Options struct {
 // API serves the operations.
 type API struct {
 	o     Options
-	slots *semaphore.Weighted
-	// memberSlots, if set, keeps a member account from taking all slots.
-	memberSlots *semaphore.Weighted
+	slots *share.Pool
+	// member is empty for the management account.
+	member string
 }
 
 // New returns the CloudWatch API of a region.
 func New(o Options) *API {
 	o.Account = cmp.Or(o.Account, cluster.DefaultAccount)
-	return &API{o: o, slots: semaphore.NewWeighted(maxConcurrent)}
+	return &API{o: o, slots: share.NewPool(share.Limits{Total: maxConcurrent, OneMember: maxConcurrent / 2})}
 }
 
 // Feature is the CloudWatch API.
@@ -78,15 +77,11 @@ func (a *API) limited(operation awsjson.Operation) awsjson.Operation {
 	return func(ctx context.Context, r *awsjson.Request, dst []byte) ([]byte, error) {
 		waiting, cancel := context.WithTimeout(ctx, maxWait)
 		defer cancel()
-		for _, slots := range []*semaphore.Weighted{a.memberSlots, a.slots} {
-			if slots == nil {
-				continue
-			}
-			if err := slots.Acquire(waiting, 1); err != nil {
-				return dst, awsjson.NewException("ThrottlingException", "Too many CloudWatch requests are in progress. Try again.")
-			}
-			defer slots.Release(1)
+		release, err := a.slots.Acquire(waiting, a.member, 1)
+		if err != nil {
+			return dst, awsjson.NewException("ThrottlingException", "Too many CloudWatch requests are in progress. Try again.")
 		}
+		defer release()
 		out, err := operation(ctx, r, dst)
 		if err != nil {
 			return dst, exceptionOf(err)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/systable"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 // read iterates over records.
@@ -15,30 +16,43 @@ func (r *Recorder) read(ctx context.Context, space string, keys systable.Range) 
 	return r.opts.Store.All(ctx, space, keys)
 }
 
+// selection is the argument of List: one table, or a whole account if name is empty.
+type selection struct{ member, name string }
+
+func (s selection) has(table string) bool {
+	member, name := schema.SplitName(table)
+	return member == s.member && (s.name == "" || name == s.name)
+}
+
 // List implements Reader. It reads one small record per series.
 func (r *Recorder) List(ctx context.Context, table string, since time.Time) ([]Series, error) {
 	now := minuteOf(r.opts.Now())
 	from := max(minuteOf(since), now-retention)
 	found := map[seriesKey]bool{}
-	live, err := r.recent(ctx, recentRequest{Tables: []string{table}, AllTables: table == "", Minutes: span{from, now + hour}})
+	var selected selection
+	selected.member, selected.name = schema.SplitName(table)
+	live, err := r.recent(ctx, recentRequest{Tables: []string{table}, AllTables: selected.name == "", Minutes: span{from, now + hour}})
 	if err != nil {
 		return nil, err
 	}
 	for _, reply := range live {
 		for k, value := range reply.rows {
+			if !selected.has(k.table) {
+				continue
+			}
 			if err := value.each(k.table, func(k seriesKey, _ *summary) { found[k] = true }); err != nil {
 				return nil, err
 			}
 		}
 	}
 	for name, t := range r.opts.Catalog().Tables {
-		if (table == "" || name == table) && from <= now {
+		if selected.has(name) && from <= now {
 			for k := range gaugesOf(t, nil) {
 				found[k] = true
 			}
 		}
 	}
-	if err := r.listStored(ctx, table, from, found); err != nil {
+	if err := r.listStored(ctx, table, selected, from, found); err != nil {
 		return nil, err
 	}
 	var all []Series
@@ -50,9 +64,9 @@ func (r *Recorder) List(ctx context.Context, table string, since time.Time) ([]S
 	return all, nil
 }
 
-func (r *Recorder) listStored(ctx context.Context, table string, from minute, found map[seriesKey]bool) error {
+func (r *Recorder) listStored(ctx context.Context, table string, selected selection, from minute, found map[seriesKey]bool) error {
 	var keys systable.Range
-	if table != "" {
+	if selected.name != "" {
 		keys.Prefix = tablePrefix(table)
 	}
 	for record, err := range r.read(ctx, seriesSpace, keys) {
@@ -63,7 +77,7 @@ func (r *Recorder) listStored(ctx context.Context, table string, from minute, fo
 		if err != nil {
 			return err
 		}
-		if listed := minute(readValue(record.Value).Uvarint()); listed+listInterval > from {
+		if listed := minute(readValue(record.Value).Uvarint()); listed+listInterval > from && selected.has(k.table) {
 			found[k] = true
 		}
 		if len(found) > maxPoints {

@@ -204,6 +204,25 @@ func TestNodeWithoutHistory(t *testing.T) {
 	})
 }
 
+func TestListSelectsOneAccount(t *testing.T) {
+	run(t, oneNode, func(t *testing.T, r *rig) {
+		const account = "111122223333:"
+		r.putTable(account+"orders", 5)
+		r.read("a", 3)
+		members := capacity
+		members.Dimensions = []Dimension{{TableName, account + "orders"}}
+		for _, minutes := range []int{0, 30} {
+			r.pass(minutes)
+			if !r.listed(account, 0, members) || !r.listed(account+"orders", 0, members) || !r.listed("", 0, consumed) {
+				t.Errorf("after %d minutes, an account's own series is missing", minutes)
+			}
+			if r.listed("", 0, members) || r.listed(account, 0, capacity) || r.listed(account, 0, consumed) {
+				t.Errorf("after %d minutes, another account's series is listed", minutes)
+			}
+		}
+	})
+}
+
 func TestGaugesFollowChangesDeletionAndRecreation(t *testing.T) {
 	run(t, threeNodes, func(t *testing.T, r *rig) {
 		r.pass(2)

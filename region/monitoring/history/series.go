@@ -64,8 +64,8 @@ type Result struct {
 
 // Reader reads a region's metric history.
 type Reader interface {
-	// List returns the series with samples since a time, in a stable order. If table is not
-	// empty, it returns only that table's. It may include series that ended up to an hour earlier.
+	// List returns the series with samples since a time, in a stable order. table is a qualified name.
+	// If its short name is empty, it selects all series of the account. The result may include series that ended up to an hour earlier.
 	List(ctx context.Context, table string, since time.Time) ([]Series, error)
 	// Query returns one result for each query. An unknown series has no points.
 	Query(ctx context.Context, queries []Query) ([]Result, error)
