@@ -24,16 +24,20 @@ func (a *API) describeActivities(ctx context.Context, in *aas.DescribeScalingAct
 	if err != nil {
 		return nil, err
 	}
+	wanted := func(activity store.Activity) bool {
+		return activity.Position() > p.after && (activity.Maximum == 0 || aws.ToBool(in.IncludeNotScaledActivities))
+	}
 	activities := a.env.Store.Timeline(ctx, p.after)
-	if len(targets) <= 2 { // as many as one resource has
-		activities = a.merged(ctx, targets)
+	// One resource has two targets. The timeline also has the activities of other accounts, which must not dominate the cost.
+	if len(targets) <= max(2, a.foreignTargets()) {
+		activities = a.merged(ctx, targets, wanted, p.size+1)
 	}
 	for activity, err := range activities {
 		if err != nil {
 			return nil, err
 		}
 		t, selected := targets[activity.Target]
-		if !selected || activity.Maximum != 0 && !aws.ToBool(in.IncludeNotScaledActivities) {
+		if !selected || !wanted(activity) {
 			continue
 		}
 		if !p.offer(activity.Position(), describeActivity(t, activity)) {
@@ -43,8 +47,18 @@ func (a *API) describeActivities(ctx context.Context, in *aas.DescribeScalingAct
 	return &aas.DescribeScalingActivitiesOutput{ScalingActivities: p.results, NextToken: p.next}, nil
 }
 
-// merged reads all activities of a few targets, and iterates over them by position.
-func (a *API) merged(ctx context.Context, targets map[string]store.Target) iter.Seq2[store.Activity, error] {
+// foreignTargets counts the targets of other accounts.
+func (a *API) foreignTargets() (n int) {
+	for _, t := range a.env.Catalog.State().Tables {
+		if t.Member() != a.member {
+			n += len(t.Scaling)
+		}
+	}
+	return n
+}
+
+// merged reads all activities of some targets, and iterates by position over the first limit that are wanted.
+func (a *API) merged(ctx context.Context, targets map[string]store.Target, wanted func(store.Activity) bool, limit int) iter.Seq2[store.Activity, error] {
 	return func(yield func(store.Activity, error) bool) {
 		var all []store.Activity
 		for key := range targets {
@@ -53,10 +67,13 @@ func (a *API) merged(ctx context.Context, targets map[string]store.Target) iter.
 					yield(activity, err)
 					return
 				}
-				all = append(all, activity)
+				if wanted(activity) {
+					all = append(all, activity)
+				}
 			}
+			slices.SortFunc(all, func(a, b store.Activity) int { return strings.Compare(a.Position(), b.Position()) })
+			all = all[:min(len(all), limit)]
 		}
-		slices.SortFunc(all, func(a, b store.Activity) int { return strings.Compare(a.Position(), b.Position()) })
 		for _, activity := range all {
 			if !yield(activity, nil) {
 				return

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -31,6 +32,9 @@ const (
 	// A table whose other regions are unreachable must not hold up the rest.
 	tableTimeout     = 15 * time.Second
 	concurrentTables = 4
+	// maxMemberRuns bounds the scheduled actions that one step runs for a member account, since all accounts wait
+	// for the step. The rest stay due.
+	maxMemberRuns = 20
 
 	sweepInterval = time.Hour
 	sweepTimeout  = 30 * time.Second
@@ -135,9 +139,17 @@ type round struct {
 	now time.Time
 	// due has the keys of the targets with scheduled actions to run.
 	due map[string]bool
+	// runs counts the scheduled actions that have been started, by account.
+	runs map[string]*atomic.Int64
 	// end is the end of the minute to apply policies to, or zero.
 	end      time.Time
 	complete []bool
+}
+
+// mayRun counts n runs for a target's account, and reports whether that is within its limit.
+func (r *round) mayRun(t store.Target, n int64) bool {
+	member := t.Table.Member()
+	return member == "" || r.runs[member].Add(n) <= maxMemberRuns
 }
 
 func (c *Controller) step(ctx context.Context, now time.Time) error {
@@ -173,11 +185,11 @@ func (c *Controller) observe(targets map[string]store.Target) {
 
 func (c *Controller) scaleAll(ctx context.Context, targets map[string]store.Target, now time.Time) error {
 	tables, hasPolicy := map[*catalog.Table]bool{}, false
+	r := &round{now: now, runs: map[string]*atomic.Int64{}}
 	for _, t := range targets {
-		tables[t.Table] = true
+		tables[t.Table], r.runs[t.Table.Member()] = true, new(atomic.Int64)
 		hasPolicy = hasPolicy || t.HasPolicy()
 	}
-	r := &round{now: now}
 	var dueErr, historyErr error
 	r.due, dueErr = c.Store.Due(ctx, now)
 	if end := now.Add(-metricsDelay).Truncate(time.Minute); hasPolicy && !end.Equal(c.evaluated) {
@@ -205,8 +217,8 @@ func (c *Controller) scaleTable(ctx context.Context, table *catalog.Table, r *ro
 	var errs []error
 	targets := store.TargetsOf(table)
 	for _, t := range targets {
-		if r.due[t.Key()] {
-			errs = append(errs, c.runActions(ctx, t, r.now))
+		if r.due[t.Key()] && r.mayRun(t, 0) {
+			errs = append(errs, c.runActions(ctx, t, r))
 		}
 		errs = append(errs, ignoreRace(c.applyNewBounds(ctx, t)))
 	}

@@ -58,16 +58,19 @@ func dueRuns(actions []store.Action, now time.Time) ([]run, error) {
 // A run sets the bounds together with LastRun in the catalog, and is then completed in the store.
 // A controller that finds it incomplete recognizes it by LastRun. t was read before the record,
 // so a deposed controller finds LastRun changed and cannot repeat what its successor has run.
-func (c *Controller) runActions(ctx context.Context, t store.Target, now time.Time) error {
+func (c *Controller) runActions(ctx context.Context, t store.Target, step *round) error {
 	record, err := c.Store.Get(ctx, t)
 	if err != nil {
 		return err
 	}
-	runs, err := dueRuns(record.Actions, now)
+	runs, err := dueRuns(record.Actions, step.now)
 	if err != nil {
 		return err
 	}
 	for _, r := range runs {
+		if !step.mayRun(t, 1) {
+			return nil
+		}
 		_, outcome := c.Tables.UpdateScaling(ctx, t.Table.Name, func(table *catalog.Table) error { return r.apply(t, table) })
 		switch {
 		case outcome == nil, errors.Is(outcome, errApplied):
