@@ -230,9 +230,7 @@ func (v *Verifier) VerifyFor(service string, r *http.Request, body []byte) (*pol
 	if !cached {
 		c.state.cache.add(c.scope, derived)
 	}
-	if !derived.noted.Load() {
-		v.noteUse(derived, &c)
-	}
+	v.noteUse(derived, &c)
 	return c.key.Principal, nil
 }
 

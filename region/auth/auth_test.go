@@ -21,6 +21,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/roundtabledb/roundtable/region/auth"
+	"github.com/roundtabledb/roundtable/region/auth/identity"
 	"github.com/roundtabledb/roundtable/region/protocol/awsjson"
 )
 
@@ -144,6 +145,37 @@ func TestWhatTheSDKSignsPasses(t *testing.T) {
 
 // Requests are signed by the right time, which is the region's where a machine's
 // clock is wrong, and the machine's where the region has yet to follow it.
+func TestKeyUsesTakeOneEntryPerKey(t *testing.T) {
+	now := time.Now()
+	v := newVerifier(t, auth.Options{Now: func() time.Time { return now }})
+	var stored *identity.Directory
+	v.UseStored(func() (*identity.Directory, bool) { return stored, false })
+	uses := func(regions ...string) map[string]auth.KeyUse {
+		for _, region := range regions {
+			c := newCall()
+			c.region, c.at = region, now
+			if _, err := v.Verify(c.signed(t), []byte(c.body)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		return v.TakeKeyUses()
+	}
+	if got := uses("eu-1"); len(got) != 0 {
+		t.Errorf("without a store: %v", got)
+	}
+	stored = v.File().Directory()
+	for range 2 {
+		if got := uses("eu-1", "eu-2", "eu-3"); len(got) != 1 || !got[identity.Fingerprint(app.AccessKeyID, app.SecretAccessKey)].Time.Equal(now) {
+			t.Errorf("with three signing keys: %v", got)
+		}
+		now = now.Add(14 * time.Minute)
+		if got := uses("eu-1"); len(got) != 0 {
+			t.Errorf("within the interval: %v", got)
+		}
+		now = now.Add(time.Minute)
+	}
+}
+
 func TestTwoClocks(t *testing.T) {
 	for _, off := range []time.Duration{time.Hour, -time.Hour} {
 		region := time.Now().Add(off)

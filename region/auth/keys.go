@@ -39,8 +39,8 @@ type signingKey struct {
 	macs sync.Pool
 	// secret is what it was derived from. A stored key's ID may be imported again with another.
 	secret string
-	// noted is set while further uses need not be noted. See TakeKeyUses.
-	noted atomic.Bool
+	// noted is when a use was last noted, in nanoseconds since the Unix epoch.
+	noted atomic.Int64
 }
 
 func newSigningKey(key []byte) *signingKey {

@@ -1,7 +1,6 @@
 package auth
 
 import (
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -14,54 +13,41 @@ const keyUseInterval = 15 * time.Minute
 
 // KeyUse is a correctly signed request with a long-term key.
 type KeyUse struct {
-	// Fingerprint is the key's identity.Fingerprint.
-	Fingerprint, Service string
-	Time                 time.Time
+	Service string
+	Time    time.Time
 }
 
-// keyUses has the uses that were noted within keyUseInterval.
+// keyUses has the last noted use of each key, until it is taken. The number of keys limits its size.
 type keyUses struct {
 	sync.Mutex
-	noted []notedUse
+	byFingerprint map[string]KeyUse
 }
 
-type notedUse struct {
-	KeyUse
-	signer *signingKey
-	taken  bool
-}
-
-// noteUse is called for a request whose signing key is not marked as noted.
+// noteUse is called for each verified request. It notes nothing without an identity store, which takes the uses.
 func (v *Verifier) noteUse(signer *signingKey, c *claim) {
-	if !signer.noted.CompareAndSwap(false, true) || c.key.Principal.Role != "" {
+	if c.key.Principal.Role != "" || v.stored == nil {
 		return
 	}
-	use := KeyUse{identity.Fingerprint(c.key.ID, c.key.Secret), strings.Clone(c.scope.service), v.timeFor(c.time)}
+	if d, _ := v.stored(); d == nil {
+		return
+	}
+	now, noted := v.timeFor(c.time), signer.noted.Load()
+	if now.Sub(time.Unix(0, noted)).Abs() < keyUseInterval || !signer.noted.CompareAndSwap(noted, now.UnixNano()) {
+		return
+	}
+	fingerprint := identity.Fingerprint(c.key.ID, c.key.Secret)
 	v.uses.Lock()
 	defer v.uses.Unlock()
-	if len(v.uses.noted) >= maxSigningKeys {
-		signer.noted.Store(false)
-		return
+	if v.uses.byFingerprint == nil {
+		v.uses.byFingerprint = map[string]KeyUse{}
 	}
-	v.uses.noted = append(v.uses.noted, notedUse{KeyUse: use, signer: signer})
+	v.uses.byFingerprint[fingerprint] = KeyUse{strings.Clone(c.scope.service), now}
 }
 
-// TakeKeyUses returns the uses since the last call. It must be called regularly, or each key is noted only once a day.
-func (v *Verifier) TakeKeyUses() (uses []KeyUse) {
-	now := v.o.Now()
+// TakeKeyUses returns the uses since the last call, by identity.Fingerprint.
+func (v *Verifier) TakeKeyUses() (uses map[string]KeyUse) {
 	v.uses.Lock()
 	defer v.uses.Unlock()
-	for i := range v.uses.noted {
-		if n := &v.uses.noted[i]; !n.taken {
-			uses, n.taken = append(uses, n.KeyUse), true
-		}
-	}
-	v.uses.noted = slices.DeleteFunc(v.uses.noted, func(n notedUse) bool {
-		due := now.Sub(n.Time).Abs() >= keyUseInterval
-		if due {
-			n.signer.noted.Store(false)
-		}
-		return due
-	})
+	uses, v.uses.byFingerprint = v.uses.byFingerprint, nil
 	return uses
 }

@@ -43,7 +43,7 @@ type message struct {
 	// TablesOf, in a request, is a member account. The response counts its Tables in that region.
 	TablesOf string `json:"tablesOf,omitempty"`
 	Tables   int    `json:"tables,omitempty"`
-	// UseOf, in a request, is the fingerprint of a key. The response has its last Use in that region.
+	// UseOf, in a request, is the fingerprint of a key. The response has only its last Use in that region.
 	UseOf string  `json:"useOf,omitempty"`
 	Use   *KeyUse `json:"use,omitempty"`
 }
@@ -125,6 +125,13 @@ func (x exchanger) serve(ctx context.Context, from string, body []byte) ([]byte,
 	if name == "" || !hmac.Equal(request.Proof, proof(name, from, x.region, "request")) {
 		return json.Marshal(message{})
 	}
+	if request.UseOf != "" { // without the store's lock, so that it delays no revocation
+		use, err := x.lastUsed(ctx, request.UseOf)
+		if err != nil {
+			return nil, err
+		}
+		return json.Marshal(message{Proof: proof(name, x.region, from, "response"), Use: &use})
+	}
 	outdated, err := x.accept(ctx, request)
 	if err != nil {
 		return nil, err
@@ -136,12 +143,6 @@ func (x exchanger) serve(ctx context.Context, from string, body []byte) ([]byte,
 	}
 	if request.TablesOf != "" {
 		if response.Tables, err = x.countTables(ctx, request.TablesOf); err != nil {
-			return nil, err
-		}
-	}
-	if request.UseOf != "" {
-		response.Use = new(KeyUse)
-		if *response.Use, err = x.lastUsed(ctx, request.UseOf); err != nil {
 			return nil, err
 		}
 	}

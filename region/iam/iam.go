@@ -67,8 +67,8 @@ type Handler struct {
 	// scanning lets the actions that visit all entities take one CPU at most. The others let one change of their
 	// kind wait for the store, so that no flood of changes delays a revocation or the store's own work.
 	scanning, deletingKey, updatingKey, changing queue
-	// simulating does the same for simulations.
-	simulating queue
+	// simulating does the same for simulations, and askingRegions for the actions that wait for other regions.
+	simulating, askingRegions queue
 }
 
 // action is an operation of the API.
@@ -164,6 +164,8 @@ func (h *Handler) execute(ctx context.Context, r *awsjson.Request, attempt func(
 		return h.scanning.do(ctx, r.Account, func() error { _, err := attempt(stored); return err })
 	case "SimulatePrincipalPolicy":
 		return h.simulating.do(ctx, r.Account, func() error { _, err := attempt(stored); return err })
+	case "GetAccessKeyLastUsed":
+		return h.askingRegions.do(ctx, r.Account, func() error { _, err := attempt(stored); return err })
 	case "DeleteAccessKey":
 		line = &h.deletingKey
 	case "UpdateAccessKey":

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -97,10 +98,10 @@ func (s *Service) LastUsed(ctx context.Context, fingerprint string) (KeyUse, err
 		return a
 	}) {
 		switch {
-		case errors.Is(a.err, errNotShared):
+		case errors.Is(a.err, errNotShared) && !slices.Contains(s.env.LinkedRegions(), regions[i]):
 		case a.err != nil || a.Use == nil:
 			return last, failure(http.StatusInternalServerError, "ServiceFailure")(
-				"The key may have been used in region %s, which does not respond or runs an older release.", regions[i])
+				"The key may have been used in region %s, which does not respond, has stopped sharing this identity store, or runs an older release.", regions[i])
 		default:
 			last = latestUse(last, *a.Use)
 		}
@@ -129,11 +130,11 @@ type pendingUses struct {
 func (s *Service) unstoredUses() map[string]KeyUse {
 	s.uses.Lock()
 	defer s.uses.Unlock()
-	for _, use := range s.Verifier.TakeKeyUses() {
+	for fingerprint, use := range s.Verifier.TakeKeyUses() {
 		if s.uses.byKey == nil {
 			s.uses.byKey = map[string]KeyUse{}
 		}
-		s.uses.byKey[use.Fingerprint] = latestUse(s.uses.byKey[use.Fingerprint], KeyUse{use.Time.UTC(), use.Service, s.env.Region})
+		s.uses.byKey[fingerprint] = latestUse(s.uses.byKey[fingerprint], KeyUse{use.Time.UTC(), use.Service, s.env.Region})
 	}
 	return maps.Clone(s.uses.byKey)
 }

@@ -165,6 +165,19 @@ func TestReadDiscardsStagedRecordsThatAreOverwrittenMeanwhile(t *testing.T) {
 	}
 }
 
+func TestKeyUseIsAnsweredWhileTheStoreIsLocked(t *testing.T) {
+	name := func() (string, error) { return "shop", nil }
+	us := exchanger{region: "us", store: newMemoryTable().node(), name: name}
+	us.lastUsed = func(context.Context, string) (KeyUse, error) { return KeyUse{Region: "us"}, nil }
+	must.Succeed(t, us.store.acquire(t.Context()))
+	ended, cancel := context.WithCancel(t.Context())
+	cancel() // so that a wait for the lock fails at once
+	to := remote{"us", func(ctx context.Context, body []byte) ([]byte, error) { return us.serve(ctx, "eu", body) }}
+	if response, err := (exchanger{region: "eu", name: name}).call(ended, to, message{UseOf: "key"}); err != nil || response.Use.Region != "us" {
+		t.Errorf("%+v, %v", response, err)
+	}
+}
+
 func TestExchangeOfSeveralMessagesMixesNoStates(t *testing.T) {
 	region := func(name string) exchanger {
 		return exchanger{name, newMemoryTable().node(), func() (string, error) { return "shop", nil }, func() bool { return true }, nil, nil}
