@@ -20,7 +20,11 @@ const (
 	maxEvaluations    = 1000
 	maxSimulatedBytes = 32 << 10
 	maxContextBytes   = 4 << 10
-	maxSimulationTime = 2 * time.Second
+	// The time is checked only between evaluations. One can take time in proportion to the product of these two,
+	// because a policy variable is replaced by a value, and the result is compared with each value of a key.
+	maxContextValues     = 50
+	maxContextValueBytes = 256
+	maxSimulationTime    = 2 * time.Second
 )
 
 var (
@@ -148,7 +152,7 @@ func (s *simulation) readContext(c *call) error {
 	for tag, value := range p.Tags {
 		s.context["aws:principaltag/"+tag] = []string{value}
 	}
-	size := 0
+	size, count := 0, 0
 	for i, name := range members(c.form, "ContextEntries", ".ContextKeyName") {
 		key, err := policy.ContextKey(name)
 		if err != nil {
@@ -162,6 +166,9 @@ func (s *simulation) readContext(c *call) error {
 		values := members(c.form, memberName("ContextEntries", i, ".ContextKeyValues"), "")
 		if size += len(name) + len(strings.Join(values, " ")); size > maxContextBytes {
 			return invalidInput("ContextEntries may have %d bytes of names and values.", maxContextBytes)
+		}
+		if count += len(values); count > maxContextValues || slices.ContainsFunc(values, func(v string) bool { return len(v) > maxContextValueBytes }) {
+			return invalidInput("ContextEntries may have %d values of up to %d bytes each.", maxContextValues, maxContextValueBytes)
 		}
 		s.context[key] = values
 	}

@@ -45,6 +45,10 @@ func TestSimulatePrincipalPolicy(t *testing.T) {
 			return types.ContextEntry{ContextKeyName: &name, ContextKeyValues: values, ContextKeyType: types.ContextKeyTypeEnumStringList}
 		}
 		grant := document(`{"Effect": "Allow", "Principal": {"AWS": "` + appARN + `"}, "Action": ["dynamodb:GetItem", "dynamodb:Scan"], "Resource": "*"}`)
+		leadingKeys := func(short, bytesOfLast int) func(*input) {
+			values := append(slices.Repeat([]string{"app"}, short), strings.Repeat("x", bytesOfLast))
+			return func(in *input) { in.ContextEntries = []types.ContextEntry{entry("dynamodb:LeadingKeys", values...)} }
+		}
 		for i, c := range []struct {
 			caller
 			change func(*input)
@@ -77,6 +81,9 @@ func TestSimulatePrincipalPolicy(t *testing.T) {
 			{shop, func(in *input) {
 				in.ContextEntries = []types.ContextEntry{entry("aws:SourceIp", strings.Repeat("1", 5000))}
 			}, "bytes of names and values"},
+			{shop, leadingKeys(49, 256), "implicitDeny[aws:SourceIp]"},
+			{shop, leadingKeys(50, 1), "50 values of up to 256 bytes"},
+			{shop, leadingKeys(0, 257), "50 values of up to 256 bytes"},
 			{shop, func(in *input) { in.ContextEntries = []types.ContextEntry{entry("aws:SourceVpc", "vpc-1")} }, "cannot be set"},
 			{shop, func(in *input) { in.CallerArn = &appARN }, "does not support the parameter CallerArn"},
 		} {
@@ -134,6 +141,12 @@ func TestAccessKeyLastUsed(t *testing.T) {
 				time.Sleep(8 * time.Minute)
 			}
 		}
+
+		_, text := d.At("us").Operate(operator, "POST /iam/enable?store=other&rename=true")
+		contains(t, text, "other")
+		contains(t, lastUsed(shop, app.Key), "ServiceFailure", "stopped sharing")
+		d.At("eu").Operate(operator, "POST /iam/enable?accept-unshared=true")
+		contains(t, lastUsed(shop, app.Key), "app dynamodb eu")
 
 		count := func() int {
 			return len(must.Get(d.At("eu").Env().System.List(t.Context(), "identities/key-use", systable.Range{})))
