@@ -98,6 +98,10 @@ func TestIdleRegionWritesNothingAndIsComplete(t *testing.T) {
 		if got, want := r.store.writes.Load()-before, 3*int64(hour/heartbeat); got != want {
 			t.Errorf("%d writes in an idle hour, want %d", got, want)
 		}
+		before = r.store.writes.Load()
+		if r.pass(11); r.store.writes.Load() != before {
+			t.Error("a node wrote between two quarter hours")
+		}
 	})
 }
 

@@ -23,6 +23,9 @@ type writerState struct {
 	covered coverage
 }
 
+// DiskFull reports whether a node with the system table is short of space.
+func (r *Recorder) DiskFull() bool { return r.opts.DiskFull() }
+
 // flush stores the pending batches and then the coverage. Every write can be repeated.
 func (r *Recorder) flush(ctx context.Context) error {
 	if err := r.writer.acquire(ctx); err != nil {
@@ -95,10 +98,11 @@ func listSeries(ctx context.Context, store Store, keys []seriesKey, at minute) e
 	return store.Put(ctx, seriesSpace, records...)
 }
 
-// storeCoverage never creates the system table, and on an idle node writes once per heartbeat.
+// storeCoverage never creates the system table, and on an idle node writes once per heartbeat. It does so
+// on the quarter hour, like other nodes and the usage reports, so that the table can hibernate in between.
 func (r *Recorder) storeCoverage(ctx context.Context, c coverage, afterRows bool) error {
 	old := r.writer.covered
-	due := c.Until >= old.Until+heartbeat || c.Until < old.Until || c.Stopped != old.Stopped
+	due := c.Until/heartbeat > old.Until/heartbeat || c.Until < old.Until || c.Stopped != old.Stopped
 	if !afterRows && !(due && r.opts.Store.Exists()) {
 		return nil
 	}
