@@ -60,16 +60,16 @@ each day of which some usage may be missing.`,
 
 // usageLabels returns the titles and the values of the columns that identify a row.
 func usageLabels(by string, r usagereport.Row) (titles, values []string) {
+	titles, values = []string{"account", "account_name"}, []string{r.Account, r.AccountName}
 	switch {
 	case by == usagereport.ByAccount:
-		return []string{"account", "account_name"}, []string{r.Account, r.AccountName}
+		return titles, values
 	case by == usagereport.ByTable:
-		return []string{"account", "account_name", "table", "table_id", "deleted"},
-			[]string{r.Account, r.AccountName, r.Table, r.TableID, strconv.FormatBool(r.Deleted)}
+		return append(titles, "table", "table_id", "deleted"), append(values, r.Table, r.TableID, strconv.FormatBool(r.Deleted))
 	case r.TagValue == nil:
-		return []string{"tag_value"}, []string{"(untagged)"} // no tag can have parentheses
+		return append(titles, "tag_value"), append(values, "(untagged)") // no tag can have parentheses
 	}
-	return []string{"tag_value"}, []string{*r.TagValue}
+	return append(titles, "tag_value"), append(values, *r.TagValue)
 }
 
 var usageTitles = []string{"read_units", "write_units", "replicated_write_units", "stored_bytes", "backup_bytes", "replicated_bytes"}

@@ -37,6 +37,7 @@ test("usage is shown by account, table and tag, with a warning about incomplete 
   await cell(name);
   await page.getByLabel("Group by").selectOption("tag");
   await cell("Untagged");
+  await cell("000000000000");
   await page.getByLabel("Month").selectOption({ index: 13 });
   await page.getByText("No usage was recorded").waitFor();
 });

@@ -302,7 +302,7 @@ func TestAccountsStayApart(t *testing.T) {
 		if withAccounts(c); string(c.Node.ID) == w.renamed {
 			c.Cluster = "staging"
 		}
-		c.Node.Keys = keys
+		c.Node.Keys, c.MetricHistory = keys, true
 	}
 	processtest.Run(t, processtest.Options{Durable: true, Configure: configure}, func(t *testing.T, d *processtest.Deployment) {
 		w.Deployment, w.t = d, t
@@ -319,11 +319,13 @@ func TestAccountsStayApart(t *testing.T) {
 			eu.As(c).Put("Orders", processtest.Item{"pk": processtest.S(c.Account)})
 		}
 		operate("POST /backup-plans/daily?account=all&interval-seconds=86400&retention-seconds=86400&recovery-days=1", "daily")
+		operate("GET /usage", callers[0].Account)
 		w.Stop("eu")
 		w.must(w.detach("eu", false))
 		w.startCopy("eu")
 
 		operate("GET /backup-plans", "[]")
+		operate("GET /usage", "[]") // no rows
 		if status, text := eu.Call(callers[0], "ListTables", "{}"); status == http.StatusOK {
 			t.Errorf("a member's key works before the stored users are enabled: %s", text)
 		}

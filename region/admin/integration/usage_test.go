@@ -6,6 +6,7 @@ import (
 	"math"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/admin/usagereport"
 	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/storage/engine"
 )
 
 func recordingUsage(t *testing.T) func(*process.Config) {
@@ -91,7 +93,7 @@ func TestUsageIsWhatClientsSawThroughRestarts(t *testing.T) {
 		time.Sleep(time.Minute)
 
 		tags, accounts := usageBy(t, d.At("eu"), "tag:team"), usageBy(t, d.At("eu-2"), "account")
-		if len(tags.Rows) != 3 || *tags.Rows[0].TagValue != "new" || tags.Rows[2].TagValue != nil || len(accounts.Rows) != 2 || accounts.Rows[1].AccountName != "shop" {
+		if len(tags.Rows) != 3 || *tags.Rows[0].TagValue != "new" || tags.Rows[0].Account != shop.Account || tags.Rows[2].TagValue != nil || len(accounts.Rows) != 2 || accounts.Rows[1].AccountName != "shop" {
 			t.Fatalf("%+v\n%+v", tags, accounts)
 		}
 		for i, want := range []usagereport.Usage{again, deleted, own} {
@@ -111,6 +113,16 @@ func TestUsageIsWhatClientsSawThroughRestarts(t *testing.T) {
 		if status, text := d.At("eu").Operate(shop, "GET /usage"); status == http.StatusOK && strings.Contains(text, processtest.Operator.Account) {
 			t.Errorf("a member sees another account: %s", text)
 		}
+		read := func() string {
+			consume(t, d.At("eu").As(shop), "orders", &again)
+			_, text := d.At("eu").Operate(shop, "GET /usage")
+			return text
+		}
+		time.Sleep(time.Until(time.Now().Truncate(time.Minute).Add(70 * time.Second))) // between two rounds
+		first, second := read(), read()
+		if time.Sleep(5 * time.Second); first != second || read() == first {
+			t.Errorf("a member's report must store the totals once in five seconds:\n%s\n%s", first, second)
+		}
 
 		consume(t, d.At("eu-3"), "orders", new(usagereport.Usage))
 		d.Stop("eu-3")
@@ -126,7 +138,9 @@ func TestUsageIsWhatClientsSawThroughRestarts(t *testing.T) {
 
 func TestUsageOfStorageBackupsAndReplication(t *testing.T) {
 	t.Parallel()
-	o := processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Durable: true, Partitions: 1, Configure: recordingUsage(t)}
+	recording, accounts := true, processtest.WithAccounts(t)
+	configure := func(c *process.Config) { accounts(c); c.MetricHistory = recording }
+	o := processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Durable: true, Partitions: 1, Configure: configure}
 	processtest.Run(t, o, func(t *testing.T, d *processtest.Deployment) {
 		began, eu := time.Now(), d.At("eu")
 		eu.CreateTable("orders")
@@ -137,9 +151,20 @@ func TestUsageOfStorageBackupsAndReplication(t *testing.T) {
 		size := *must.Get(eu.Client.DescribeTable(t.Context(), &dynamodb.DescribeTableInput{TableName: new("orders")})).Table.TableSizeBytes
 		backup := must.Get(eu.Client.CreateBackup(t.Context(), &dynamodb.CreateBackupInput{TableName: new("orders"), BackupName: new("first")})).BackupDetails
 		consume(t, eu, "orders", &seen)
-		must.Succeed(t, eu.Drain(t.Context())) // a region's only node
-		d.Stop("eu-1")
-		d.Start("eu-1")
+		replicated := seen.WriteUnits
+		seen.WriteUnits += *must.Get(eu.Client.TransactWriteItems(t.Context(), &dynamodb.TransactWriteItemsInput{
+			ReturnConsumedCapacity: types.ReturnConsumedCapacityTotal,
+			TransactItems: []types.TransactWriteItem{{ConditionCheck: &types.ConditionCheck{ // it replicates nothing
+				TableName: new("orders"), Key: processtest.Item{"pk": processtest.S(eu.Name)}, ConditionExpression: new("attribute_exists(pk)"),
+			}}},
+		})).ConsumedCapacity[0].CapacityUnits
+		restart := func(record bool) {
+			must.Succeed(t, d.At("eu").Drain(t.Context())) // a region's only node
+			d.Stop("eu-1")
+			recording = record
+			d.Start("eu-1")
+		}
+		restart(true)
 		sampled := began.Add(15 * time.Minute)
 		time.Sleep(time.Until(sampled) + time.Second)
 
@@ -154,11 +179,54 @@ func TestUsageOfStorageBackupsAndReplication(t *testing.T) {
 		near("backup bytes", here.Total.BackupBytes, float64(size)*sampled.Sub(*backup.BackupCreationDateTime).Minutes()/15)
 		near("replicated bytes", here.Total.ReplicatedBytes, 4*float64(size))
 		// Replication may skip a version that was replaced at once.
-		if units := there.ReplicatedWriteUnits; units < seen.WriteUnits/2 || units > seen.WriteUnits || there.WriteUnits != 0 || there.ReplicatedBytes != 0 {
+		if units := there.ReplicatedWriteUnits; units < replicated/2 || units > replicated || there.WriteUnits != 0 || there.ReplicatedBytes != 0 {
 			t.Errorf("us: %+v, after %+v in eu", there, seen)
 		}
 		if len(here.Gaps) != 1 || !strings.Contains(here.Gaps[0].Reason, "recording began") {
 			t.Errorf("after a clean restart: %v", here.Gaps)
+		}
+		restart(false)
+		restart(true)
+		if gaps := usageBy(t, d.At("eu"), "table").Gaps; len(gaps) != 1 || !strings.Contains(gaps[0].Reason, "did not store") {
+			t.Errorf("after a process that did not record: %v", gaps)
+		}
+	})
+}
+
+func TestUsageWithAFullDiskAndAWrongClock(t *testing.T) {
+	t.Parallel()
+	var free, ahead atomic.Int64
+	free.Store(50 << 30)
+	recording := recordingUsage(t)
+	o := processtest.Options{Durable: true, Partitions: 1, Configure: func(c *process.Config) {
+		recording(c)
+		c.Node.FreeSpace = func(string) (engine.Space, error) {
+			return engine.Space{Free: uint64(free.Load()), Total: 100 << 30}, nil
+		}
+		c.Node.Faults.TrustClock, c.Node.Now = true, func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
+	}}
+	processtest.Run(t, o, func(t *testing.T, d *processtest.Deployment) {
+		eu := d.At("eu")
+		tight := func() bool { return eu.Node().Host().TightNode("eu-1") }
+		eu.CreateTable("orders")
+		var seen usagereport.Usage
+		consume(t, eu, "orders", &seen)
+		expectUnits(t, "with free space", usageBy(t, eu, "table").Total, seen)
+		free.Store(8 << 20)
+		d.Await("a full disk", tight)
+		eu.Scan("orders")
+		expectUnits(t, "with a full disk", usageBy(t, eu, "table").Total, seen)
+		free.Store(50 << 30)
+		d.Await("free space", func() bool { return !tight() })
+		if r := usageBy(t, eu, "table"); r.Total.ReadUnits <= seen.ReadUnits || !strings.Contains(r.Gaps[0].Reason, "recording began") {
+			t.Errorf("the scan was not kept: %+v", r)
+		}
+
+		ahead.Store(int64(time.Hour))
+		time.Sleep(time.Minute)
+		ahead.Store(0)
+		if gaps := usageBy(t, eu, "table").Gaps; !strings.Contains(gaps[0].Reason, "clock jumped") {
+			t.Errorf("after a jump of the clock: %v", gaps)
 		}
 	})
 }

@@ -21,8 +21,9 @@ type coverage struct {
 	// Began is when the writer first recorded. It has stored everything until Through.
 	Began   time.Time `json:"began"`
 	Through time.Time `json:"through"`
-	// Stopped is set if the node has served nothing since Through.
-	Stopped bool `json:"stopped,omitempty"`
+	// Stopped is set if the process has served nothing since Through. Boot counts the node's starts up to that process.
+	Stopped bool   `json:"stopped,omitempty"`
+	Boot    uint64 `json:"boot,omitempty"`
 	// Recorded has the days on which the node ran, and Lost those of which some usage may be missing.
 	Recorded days `json:"recorded,omitempty"`
 	Lost     days `json:"lost,omitempty"`
@@ -35,9 +36,9 @@ func (all days) has(d day) bool {
 	return slices.ContainsFunc(all, func(r [2]day) bool { return r[0] <= d && d <= r[1] })
 }
 
-// with adds the days from one time to another, and drops those that no report covers any more.
+// with adds the days between two times, and drops those that no report covers any more.
 func (all days) with(from, to time.Time) (kept days) {
-	added, oldest := [2]day{min(dayOf(from), dayOf(to)), dayOf(to)}, dayOf(monthOf(to).plus(-PastMonths).Time)
+	added, oldest := [2]day{min(dayOf(from), dayOf(to)), max(dayOf(from), dayOf(to))}, dayOf(monthOf(to).plus(-PastMonths).Time)
 	for _, r := range all {
 		if r[0] <= added[1]+1 && added[0] <= r[1]+1 {
 			added = [2]day{min(r[0], added[0]), max(r[1], added[1])}
@@ -92,7 +93,7 @@ type Gap struct {
 
 const (
 	notRecorded = "nothing was recorded"
-	lostByNode  = "a node did not store all of its usage"
+	lostByNode  = "a node did not store all of its usage, or the clock jumped"
 	notSampled  = "sizes were not sampled"
 )
 

@@ -16,6 +16,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/loop"
 	"github.com/roundtabledb/roundtable/region/auth/opsguard"
 	"github.com/roundtabledb/roundtable/region/backup/archiver"
+	"github.com/roundtabledb/roundtable/region/monitoring/history"
 	"github.com/roundtabledb/roundtable/region/service"
 )
 
@@ -25,7 +26,12 @@ const (
 	// flushTimeout bounds how long a shutdown or a report waits to store this node's totals.
 	flushTimeout  = 2 * time.Second
 	reportTimeout = 25 * time.Second
+	// forceInterval is how long after a report has stored this node's totals that of a member may do so again.
+	forceInterval = 5 * time.Second
 )
+
+// errDiskFull is needed because the system table itself refuses no writes.
+var errDiskFull = errors.New("the disk of a node with the system table is almost full")
 
 // Feature serves the reports, and records usage if record is set.
 func Feature(record bool) service.Feature {
@@ -36,8 +42,9 @@ func Feature(record bool) service.Feature {
 			Handler: opsguard.JSON(reportTimeout, http.StatusBadRequest, r.serve),
 		}}}
 		if record {
-			r.own = newRecorder(env)
-			sizes := &sampler{env: env, backups: service.Use[*archiver.Service](env)}
+			diskFull := service.Use[*history.Recorder](env).DiskFull
+			r.own = newRecorder(env, diskFull)
+			sizes := &sampler{env: env, diskFull: diskFull, backups: service.Use[*archiver.Service](env)}
 			s.Observer, s.Prepare, s.Flush = &r.own.meter, r.own.prepare, r.own.flush
 			s.Run = func(ctx context.Context) { run(ctx, env, r.own, sizes) }
 		}

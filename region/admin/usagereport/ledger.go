@@ -14,17 +14,19 @@ import (
 
 // The spaces and their JSON values are a stored format.
 const (
-	totalSpace    = "metrics/usage"          // month, writer, table ID, first day: a total
-	coverageSpace = "metrics/usage-coverage" // writer: its coverage
+	totalSpace    = "usage/totals"   // month, writer, table ID, first day: a total
+	coverageSpace = "usage/coverage" // writer: its coverage
 	// A writer is nodeWriter and a node's ID, or sizeWriter for whichever node leads the catalog.
 	nodeWriter = "node:"
 	sizeWriter = "sizes"
 
 	// PastMonths is how many months are kept besides the current one.
 	PastMonths = 13
-	// maxTables is how many tables of one account a ledger tells apart. Further ones share a total named otherTables.
-	maxTables   = 5000
-	otherTables = "(other tables)"
+	// accountBytes is how much of a ledger one account can fill. Usage that needs more goes to a total named otherTables.
+	accountBytes = 4 << 20
+	otherTables  = "(other tables)"
+	// totalBytes is about the size of a total without tags.
+	totalBytes = 300
 )
 
 // store is the system table.
@@ -107,14 +109,14 @@ func totals(ctx context.Context, s store, prefix string) iter.Seq2[*total, error
 type ledger struct {
 	month  month
 	prefix string
-	// latest has the last total of each table, by ID, and tables counts them by account.
+	// latest has the last total of each table, by ID, and bytes the size of all totals, by account.
 	latest  map[string]*total
-	tables  map[string]int
+	bytes   map[string]int
 	changed map[*total]bool
 }
 
 func loadLedger(ctx context.Context, s store, m month, writer string) (*ledger, error) {
-	l := &ledger{month: m, prefix: m.key() + writer + "\x00", latest: map[string]*total{}, tables: map[string]int{}, changed: map[*total]bool{}}
+	l := &ledger{month: m, prefix: m.key() + writer + "\x00", latest: map[string]*total{}, bytes: map[string]int{}, changed: map[*total]bool{}}
 	for t, err := range totals(ctx, s, l.prefix) {
 		if err != nil {
 			return nil, err
@@ -125,22 +127,41 @@ func loadLedger(ctx context.Context, s store, m month, writer string) (*ledger, 
 }
 
 func (l *ledger) put(t *total) {
-	if l.latest[t.ID] == nil {
-		member, _ := schema.SplitName(t.Name)
-		l.tables[member]++
-	}
+	member, _ := schema.SplitName(t.Name)
+	l.bytes[member] += totalBytes + tagBytes(t.Tags)
 	l.latest[t.ID] = t
 }
 
-// open returns the total to which a table's usage of a day is added, and marks it as changed. New tags begin
-// another total, but only once a day, so that a table has at most 31.
+func tagBytes(tags map[string]string) (bytes int) {
+	for key, value := range tags {
+		bytes += len(key) + len(value) + len(`"":"",`)
+	}
+	return bytes
+}
+
+// continues reports whether a table's usage of a day belongs to t, which may be nil. New tags begin another total,
+// but only once a day, so that a table has at most 31.
+func (t *total) continues(table *schema.Table, today day) bool {
+	return t != nil && (today <= t.From || maps.Equal(t.Tags, table.Tags))
+}
+
+// fits reports whether a table's account has room for a total with the table's tags.
+func (l *ledger) fits(table *schema.Table, today day) bool {
+	growth := totalBytes + tagBytes(table.Tags)
+	if t := l.latest[table.ID]; t.continues(table, today) {
+		growth -= totalBytes + tagBytes(t.Tags)
+	}
+	return growth <= 0 || l.bytes[table.Member()]+growth <= accountBytes
+}
+
+// open returns the total to which a table's usage of a day is added, and marks it as changed.
 func (l *ledger) open(table *schema.Table, today day) *total {
-	if member := table.Member(); l.latest[table.ID] == nil && l.tables[member] >= maxTables {
-		name := schema.QualifiedName(member, otherTables)
+	if !l.fits(table, today) {
+		name := schema.QualifiedName(table.Member(), otherTables)
 		table = &schema.Table{ID: name, Name: name}
 	}
 	t := l.latest[table.ID]
-	if t == nil || today > t.From && !maps.Equal(t.Tags, table.Tags) {
+	if !t.continues(table, today) {
 		next := &total{ID: table.ID, Name: table.Name, From: today}
 		if t != nil {
 			next.Through = t.Through
@@ -148,6 +169,7 @@ func (l *ledger) open(table *schema.Table, today day) *total {
 		t = next
 		l.put(t)
 	}
+	l.bytes[table.Member()] += tagBytes(table.Tags) - tagBytes(t.Tags)
 	t.Tags, l.changed[t] = table.Tags, true
 	return t
 }

@@ -39,7 +39,7 @@ func (m *meter) Observe(r *usage.Request) {
 				continue
 			}
 			c.WriteUnits += a.Units
-			if r.Outcome == usage.Succeeded && a.Index == nil && !a.ConditionFailed {
+			if r.Outcome == usage.Succeeded && a.Index == nil && !a.ConditionFailed && !a.ConditionCheck {
 				c.ReplicatedBytes += float64(a.ItemBytes * c.otherRegions)
 			}
 		}

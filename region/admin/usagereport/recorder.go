@@ -13,8 +13,9 @@ import (
 
 // recorder stores what this node has counted. It keeps whatever it cannot store, which takes one entry per table and month.
 type recorder struct {
-	env   *service.Env
-	meter meter
+	env      *service.Env
+	diskFull func() bool
+	meter    meter
 	// flushFailed is used only by the shutdown.
 	flushFailed bool
 
@@ -22,6 +23,8 @@ type recorder struct {
 	busy lock
 	// started is when this process began to record, and collected when it last drained the meter.
 	started, collected time.Time
+	// jumped has the days over which the region time has jumped, until they are in covered.
+	jumped days
 	// received has the write units of incoming replication that have been collected.
 	received map[receiver.Source]uint64
 	// pending is what has been collected and is in no ledger yet, by table ID.
@@ -39,8 +42,8 @@ type counted struct {
 	day   day
 }
 
-func newRecorder(env *service.Env) *recorder {
-	return &recorder{env: env, busy: make(lock, 1), pending: map[month]map[string]*counted{}, ledgers: map[month]*ledger{}}
+func newRecorder(env *service.Env, diskFull func() bool) *recorder {
+	return &recorder{env: env, diskFull: diskFull, busy: make(lock, 1), pending: map[month]map[string]*counted{}, ledgers: map[month]*ledger{}}
 }
 
 // prepare clears the mark of a clean shutdown before the node serves clients, so that a crash is noticed.
@@ -80,6 +83,9 @@ func (r *recorder) storeLocked(ctx context.Context) error {
 	if r.started.IsZero() {
 		r.started, r.collected = now, now
 	}
+	if now.Sub(r.collected).Abs() > silence {
+		r.jumped = r.jumped.with(r.collected, now)
+	}
 	r.collect(now)
 	if len(r.pending) == 0 && len(r.ledgers) == 0 && !r.env.System.Exists() {
 		return nil // coverage alone is no reason to create the system table
@@ -92,6 +98,7 @@ func (r *recorder) storeLocked(ctx context.Context) error {
 		return err
 	}
 	c := r.covered
+	c.Lost, r.jumped = append(c.Lost, r.jumped...), nil
 	c.Through, c.Stopped, c.Recorded = now, r.stopping, c.Recorded.with(r.started, now)
 	if err := c.save(ctx, r.env.System, writer); err != nil {
 		return err
@@ -129,7 +136,7 @@ func (r *recorder) collect(now time.Time) {
 	// A table is often tagged after its first requests.
 	if l := r.ledgers[m]; l != nil {
 		for _, t := range tables {
-			if own := l.latest[t.ID]; own != nil && own.From == today && !maps.Equal(own.Tags, t.Tags) {
+			if own := l.latest[t.ID]; own != nil && own.From == today && !maps.Equal(own.Tags, t.Tags) && l.fits(&t.Table, today) {
 				take(t, amounts{})
 			}
 		}
@@ -137,7 +144,8 @@ func (r *recorder) collect(now time.Time) {
 	r.received, r.collected = received, now
 }
 
-// resume reads what the node's earlier processes have covered, and notes what a crash may have lost.
+// resume reads what the node's earlier processes have covered, and notes what may be missing since: after a crash,
+// a process that did not record, or a jump of the clock.
 func (r *recorder) resume(ctx context.Context, writer string) error {
 	if r.covered != nil {
 		return nil
@@ -147,12 +155,13 @@ func (r *recorder) resume(ctx context.Context, writer string) error {
 		return err
 	}
 	c, known := all[writer]
+	boot := r.env.Node().LiveProcesses()[r.env.Node().ID()].Boot
 	if !known {
 		c.Began = r.started
-	} else if !c.Stopped {
+	} else if !c.Stopped || boot != c.Boot+1 || c.Through.Sub(r.started) > silence {
 		c.Lost = c.Lost.with(c.Through, r.started)
 	}
-	r.covered = &c
+	c.Boot, r.covered = boot, &c
 	return nil
 }
 
@@ -169,6 +178,9 @@ func (r *recorder) storeTotals(ctx context.Context, writer string, now time.Time
 			r.ledgers[m].open(&c.table.Table, c.day).Amounts.add(c.amounts)
 		}
 		delete(r.pending, m)
+	}
+	if r.diskFull() { // the counts wait in the ledgers, whose size is limited
+		return false, errDiskFull
 	}
 	for m, l := range r.ledgers {
 		changed = changed || len(l.changed) > 0

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
@@ -34,7 +35,7 @@ type Report struct {
 	Gaps []Gap `json:"gaps"`
 }
 
-// Row is the usage of an account, of a table, or of the tables with one value of a tag.
+// Row is the usage of an account, of a table, or of an account's tables with one value of a tag.
 type Row struct {
 	Account     string `json:"account,omitempty"`
 	AccountName string `json:"accountName,omitempty"`
@@ -106,7 +107,7 @@ func (q query) sum(ctx context.Context, s store) (map[group]amounts, error) {
 		g := group{member: member}
 		if key, isTag := strings.CutPrefix(q.by, ByTag); isTag {
 			value, tagged := t.Tags[key]
-			g = group{tagValue: value, untagged: !tagged}
+			g.tagValue, g.untagged = value, !tagged
 		} else if q.by == ByTable {
 			g.table, g.tableID = name, t.ID
 		}
@@ -121,8 +122,11 @@ type reporter struct {
 	env *service.Env
 	// own is nil if this node does not record.
 	own *recorder
-	// busy lets reports take one CPU at most.
-	busy lock
+	// busy lets reports take one CPU at most. Each first takes its account's lock, so that accounts take turns.
+	busy      lock
+	byAccount sync.Map // lock
+	// forced is when a report last stored this node's totals. busy guards it.
+	forced time.Time
 }
 
 func (r *reporter) serve(ctx context.Context, request *http.Request) (any, error) {
@@ -131,18 +135,24 @@ func (r *reporter) serve(ctx context.Context, request *http.Request) (any, error
 		return nil, err
 	}
 	var report *Report
-	err = r.busy.do(ctx, func() (err error) {
+	err = r.inTurn(ctx, q.member, func() (err error) {
 		report, err = r.report(ctx, q)
 		return err
 	})
 	return report, err
 }
 
+func (r *reporter) inTurn(ctx context.Context, member string, f func() error) error {
+	own, _ := r.byAccount.LoadOrStore(member, make(lock, 1))
+	return own.(lock).do(ctx, func() error { return r.busy.do(ctx, f) })
+}
+
 func (r *reporter) report(ctx context.Context, q query) (*Report, error) {
-	if r.own != nil {
+	if r.own != nil && (q.member == "" || time.Since(r.forced) >= forceInterval) {
 		bounded, cancel := context.WithTimeout(ctx, flushTimeout)
 		_ = r.own.store(bounded) // the coverage shows a node that keeps failing
 		cancel()
+		r.forced = time.Now()
 	}
 	writers, err := loadCoverage(ctx, r.env.System)
 	if err != nil {
@@ -172,11 +182,8 @@ func (r *reporter) report(ctx context.Context, q query) (*Report, error) {
 
 func (r *reporter) row(q query, g group, u Usage) Row {
 	row := Row{Usage: u, Table: g.table}
-	if strings.HasPrefix(q.by, ByTag) {
-		if !g.untagged {
-			row.TagValue = &g.tagValue
-		}
-		return row
+	if strings.HasPrefix(q.by, ByTag) && !g.untagged {
+		row.TagValue = &g.tagValue
 	}
 	row.Account = cmp.Or(g.member, r.env.Account, cluster.DefaultAccount)
 	if a := r.env.Accounts.Member(g.member); a != nil {
@@ -192,7 +199,7 @@ func (r *reporter) row(q query, g group, u Usage) Row {
 // sortKey puts the tables without the tag last.
 func (r Row) sortKey() []string {
 	if r.TagValue != nil {
-		return []string{"", *r.TagValue}
+		return []string{"", *r.TagValue, r.Account}
 	}
 	return []string{"-", r.Account, r.Table, r.TableID}
 }

@@ -14,8 +14,9 @@ const backupPage = 500
 // sampler adds up the sizes of tables and backups over time, on the catalog's leader. It reads its totals in every
 // round, and each says which time it includes, so two leaders cannot add the same time twice.
 type sampler struct {
-	env     *service.Env
-	backups *archiver.Service
+	env      *service.Env
+	diskFull func() bool
+	backups  *archiver.Service
 	// silent has the writers that were reachable in the previous round, but did not record.
 	silent map[string]bool
 }
@@ -34,6 +35,9 @@ func (s *sampler) sample(ctx context.Context) error {
 	if !system.Exists() {
 		return nil
 	}
+	if s.diskFull() {
+		return errDiskFull
+	}
 	writers, err := loadCoverage(ctx, system)
 	if err != nil || len(writers) == 0 {
 		return err
@@ -45,6 +49,9 @@ func (s *sampler) sample(ctx context.Context) error {
 			c.Began = earlier(c.Began, other.Began)
 		}
 		c.Through = c.Began
+	}
+	if c.Through.Sub(now) > heartbeat { // the clock was set back
+		c.Lost = c.Lost.with(c.Through, now)
 	}
 	sizes, err := s.measure(ctx)
 	if err != nil {
@@ -112,18 +119,26 @@ func (s *sampler) measure(ctx context.Context) (sizes []size, _ error) {
 	}
 }
 
-// addSizes adds the part of a period that each total does not include yet.
+// addSizes adds the part of a period that each total does not include yet. From a total that reaches into the
+// future, because the clock was set back, it subtracts that time at the current sizes.
 func (l *ledger) addSizes(sizes []size, from, to time.Time) {
+	inFuture := func(t *total) bool { return t.Through.Sub(to) > heartbeat } // by more than another leader can be ahead
 	for _, s := range sizes {
 		if s.stored <= 0 && s.backup <= 0 || !s.since.Before(to) {
 			continue
 		}
 		t := l.open(s.table, dayOf(to.Add(-time.Minute)))
-		seconds := max(to.Sub(later(later(from, s.since), t.Through)).Seconds(), 0)
+		seconds := to.Sub(later(later(from, s.since), t.Through)).Seconds()
+		if seconds < 0 && !inFuture(t) {
+			continue
+		}
 		t.Amounts.add(amounts{StoredByteSeconds: seconds * float64(max(s.stored, 0)), BackupByteSeconds: seconds * float64(max(s.backup, 0))})
 	}
 	for t := range l.changed {
-		t.Through = later(t.Through, to)
+		if t.Through.Before(to) || inFuture(t) {
+			t.Through = to
+		}
+		t.Amounts.StoredByteSeconds, t.Amounts.BackupByteSeconds = max(t.Amounts.StoredByteSeconds, 0), max(t.Amounts.BackupByteSeconds, 0)
 	}
 }
 

@@ -9,7 +9,9 @@ import (
 	"net/http/httptest"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -91,19 +93,59 @@ func TestUsageCountsOnceUnderTheTagsOfItsDay(t *testing.T) {
 }
 
 func TestTablesBeyondTheLimitStillCountForTheirAccount(t *testing.T) {
-	const shop, bank = "111122223333", "444455556666"
+	const shop, bank, tables = "111122223333", "444455556666", 100
 	s := newStore()
-	l := must.Get(loadLedger(t.Context(), s, march, "a"))
-	for i := range maxTables + 10 {
-		l.open(&schema.Table{ID: fmt.Sprint(i), Name: shop + ":scratch"}, 0).Amounts.WriteUnits++
+	// Tags are added on the first day, and changed on the next ones.
+	for i, tags := range []map[string]string{nil, {"a": strings.Repeat("x", 70<<10)}, {"b": strings.Repeat("x", 70<<10)}, {"c": strings.Repeat("x", 70<<10)}} {
+		l := must.Get(loadLedger(t.Context(), s, march, "a"))
+		for id := range tables {
+			l.open(&schema.Table{ID: fmt.Sprint(id), Name: shop + ":scratch", Tags: tags}, day(max(i, 1))).Amounts.WriteUnits++
+		}
+		l.open(&schema.Table{ID: "own", Name: bank + ":orders", Tags: tags}, 0).Amounts.WriteUnits++
+		must.Succeed(t, l.save(t.Context(), s))
 	}
-	l.open(&schema.Table{ID: "own", Name: bank + ":orders"}, 0).Amounts.WriteUnits++
-	must.Succeed(t, l.save(t.Context(), s))
-	if len(s.records) != maxTables+2 {
-		t.Errorf("%d records", len(s.records))
+	bytes := 0
+	for key, r := range s.records {
+		if !strings.Contains(key, "own") {
+			bytes += len(key) + len(r.Value)
+		}
 	}
-	expectSums(t, s, query{month: march, by: ByAccount}, map[group]amounts{{member: shop}: {WriteUnits: maxTables + 10}, {member: bank}: {WriteUnits: 1}})
-	expectSums(t, s, query{month: march, by: ByTable, member: bank}, map[group]amounts{{member: bank, table: "orders", tableID: "own"}: {WriteUnits: 1}})
+	if bytes > accountBytes || bytes < accountBytes*9/10 {
+		t.Errorf("the account has stored %d bytes", bytes)
+	}
+	expectSums(t, s, query{month: march, by: "tag:team"}, map[group]amounts{
+		{member: shop, untagged: true}: {WriteUnits: 4 * tables}, {member: bank, untagged: true}: {WriteUnits: 4},
+	})
+	expectSums(t, s, query{month: march, by: ByTable, member: bank}, map[group]amounts{{member: bank, table: "orders", tableID: "own"}: {WriteUnits: 4}})
+}
+
+func TestSizesAreSampledAfterTheClockWasSetBack(t *testing.T) {
+	s, sizes := newStore(), []size{{table: &schema.Table{ID: "1", Name: "orders"}, stored: 100}}
+	for _, period := range [][2]time.Time{{at(1, 0), at(20, 0)}, {at(1, 2), at(1, 3)}, {at(1, 3), at(1, 4)}} {
+		l := must.Get(loadLedger(t.Context(), s, march, sizeWriter))
+		l.addSizes(sizes, period[0], period[1])
+		must.Succeed(t, l.save(t.Context(), s))
+	}
+	expectSums(t, s, query{month: march, by: ByAccount}, map[group]amounts{{}: {StoredByteSeconds: 100 * 4 * 3600}})
+	if got := (days{}).with(at(20, 0), at(1, 2)); !got.has(dayOf(at(1, 0))) || !got.has(dayOf(at(20, 0))) || got.has(dayOf(at(21, 0))) {
+		t.Errorf("the days of the jump: %v", got)
+	}
+}
+
+func TestAccountsTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, order := &reporter{busy: make(lock, 1)}, ""
+		var reports sync.WaitGroup
+		for _, member := range []string{"a", "a", "a", "b"} {
+			reports.Go(func() {
+				_ = r.inTurn(t.Context(), member, func() error { time.Sleep(time.Second); order += member; return nil })
+			})
+			synctest.Wait()
+		}
+		if reports.Wait(); order != "abaa" {
+			t.Errorf("the order was %s", order)
+		}
+	})
 }
 
 func TestTwoLeadersAddEachPeriodOnce(t *testing.T) {

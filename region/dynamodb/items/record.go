@@ -20,6 +20,7 @@ func (a *apiCall) record(x *throttle.Access, u usage.Access) {
 		return
 	}
 	u.Table, u.Index, u.Write = x.Table, x.GlobalIndex(), x.Command != nil
+	u.ConditionCheck = u.Write && x.Command.Kind == command.Check
 	for _, v := range x.Violations {
 		if v.Index == u.Index {
 			u.Exceeded = v.Limit

@@ -70,6 +70,8 @@ type Access struct {
 	Rejected bool
 
 	ConditionFailed, TransactionConflict bool
+	// ConditionCheck is set for a part of a transaction that is charged as a write, but changes nothing.
+	ConditionCheck bool
 	// ItemBytes is the size of a single item that was read or written.
 	ItemBytes int
 	// Page is set for queries and scans.

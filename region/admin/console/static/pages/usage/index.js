@@ -59,7 +59,7 @@ function months() {
 
 /** @param {Report} report */
 function show({ by, rows, gaps }) {
-  const labels = { account: [account], table: [account, table] }[by] ?? [tagValue];
+  const labels = { account: [account], table: [account, table] }[by] ?? [account, tagValue];
   const warnings = gaps.map(
     ({ from, to, reason }) =>
       html`<${Notice} tone="warn">Usage of ${from === to ? from : `${from} to ${to}`} may be incomplete: ${reason}.<//>`,
