@@ -53,7 +53,8 @@ type Kind struct {
 	// Destination is optional. It names the external system that a job's steps wait for. Each
 	// destination always gets one slot on each node, as do the jobs without one, so there must be few.
 	Destination func(j *Job) string
-	// MaxActive limits the unfinished jobs of this kind, if positive.
+	// MaxActive limits the unfinished jobs of this kind, if positive. One member account may have a fifth of them,
+	// and all member accounts together four fifths.
 	MaxActive int
 	// Retention overrides DefaultRetention.
 	Retention time.Duration
@@ -66,7 +67,10 @@ type Request struct {
 	Kind string
 	// Subject tells operators what the job works on, such as a table's name.
 	Subject string
-	Spec    []byte
+	// Member is the member account whose share of Kind.MaxActive the job uses. It is empty for the jobs of the
+	// management account, of operators and of the region itself.
+	Member string
+	Spec   []byte
 }
 
 // State is a job's phase or outcome.

@@ -193,6 +193,27 @@ func TestSizeLimits(t *testing.T) {
 	})
 }
 
+func TestMemberAccountsShareALimit(t *testing.T) {
+	run(t, func(t *testing.T, f *fixture) {
+		f.start(oneNode, job.Kind{MaxActive: 10, Step: func(ctx context.Context, _ *job.Job, _ *job.Task) (bool, error) {
+			sleep(ctx, time.Second)
+			return false, nil
+		}})
+		f.submit("first")
+		for _, c := range []struct {
+			member string
+			want   int
+		}{{"a", 2}, {"b", 2}, {"c", 2}, {"d", 2}, {"e", 0}, {"", 1}} {
+			for i := range c.want + 1 {
+				_, err := f.manager().Submit(t.Context(), job.Request{Kind: kindName, Member: c.member})
+				if i < c.want && err != nil || i == c.want && !errors.Is(err, job.ErrTooMany) {
+					t.Fatalf("job %d of account %q: %v", i, c.member, err)
+				}
+			}
+		}
+	})
+}
+
 func TestActiveLimitIsExact(t *testing.T) {
 	run(t, func(t *testing.T, f *fixture) {
 		f.start(threeNodes, job.Kind{MaxActive: 4, Step: func(ctx context.Context, _ *job.Job, _ *job.Task) (bool, error) {

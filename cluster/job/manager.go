@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -123,12 +124,8 @@ func (m *Manager) trySubmit(ctx context.Context, kind *Kind, r Request) (*Job, e
 	if j, err := m.Get(ctx, r.ID); !errors.Is(err, ErrNotFound) {
 		return j, err
 	}
-	if len(active) >= MaxActive {
-		return nil, fmt.Errorf("%w: the limit is %d", ErrTooMany, MaxActive)
-	}
-	active = slices.DeleteFunc(active, func(a systable.Record) bool { return string(a.Value) != r.Kind })
-	if kind.MaxActive > 0 && len(active) >= kind.MaxActive {
-		return nil, fmt.Errorf("%w: the limit for kind %s is %d", ErrTooMany, r.Kind, kind.MaxActive)
+	if err := kind.admit(active, r.Member); err != nil {
+		return nil, err
 	}
 	j := jobRecord{Job: Job{ID: r.ID, Kind: r.Kind, Subject: truncate(r.Subject), Spec: r.Spec, State: Planning, Created: m.opts.Node.Now().UTC()}}
 	record, err := j.encode()
@@ -139,12 +136,36 @@ func (m *Manager) trySubmit(ctx context.Context, kind *Kind, r Request) (*Job, e
 	if _, err := m.store.Commit(ctx,
 		systable.Write{Space: admissionSpace, Record: guard, Compare: true},
 		systable.Write{Space: jobSpace, Record: record, Compare: true},
-		systable.Write{Space: activeSpace, Record: systable.Record{Key: r.ID, Value: []byte(r.Kind)}},
+		systable.Write{Space: activeSpace, Record: systable.Record{Key: r.ID, Value: []byte(strings.TrimSpace(r.Kind + " " + r.Member))}},
 	); err != nil {
 		return nil, err
 	}
 	m.notify(r.ID)
 	return &j.Job, nil
+}
+
+// admit checks the limits for one more job, given the records of activeSpace.
+func (k *Kind) admit(active []systable.Record, member string) error {
+	var all, members, own int
+	for _, a := range active {
+		if owner, ok := strings.CutPrefix(string(a.Value), k.Name+" "); ok {
+			if all, members = all+1, members+1; owner == member {
+				own++
+			}
+		} else if string(a.Value) == k.Name {
+			all++
+		}
+	}
+	switch share := max(1, k.MaxActive/5); {
+	case len(active) >= MaxActive:
+		return fmt.Errorf("%w: the limit is %d", ErrTooMany, MaxActive)
+	case k.MaxActive <= 0:
+	case all >= k.MaxActive:
+		return fmt.Errorf("%w: the limit for kind %s is %d", ErrTooMany, k.Name, k.MaxActive)
+	case member != "" && (own >= share || members >= 4*share):
+		return fmt.Errorf("%w: the limit for kind %s is %d for a member account, and %d for all member accounts", ErrTooMany, k.Name, share, 4*share)
+	}
+	return nil
 }
 
 // Get returns a job or ErrNotFound. The progress of a running job may be a few seconds old.

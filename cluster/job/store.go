@@ -16,7 +16,7 @@ import (
 // Spaces of the system table.
 const (
 	jobSpace    = "jobs"        // job ID: jobRecord
-	activeSpace = "jobs/active" // ID of an unfinished job: its kind
+	activeSpace = "jobs/active" // ID of an unfinished job: its kind, and for a member account a space and its ID
 	taskSpace   = "jobs/tasks"  // taskKey: taskRecord
 	// Every submission rewrites one record here, which makes the limits exact.
 	admissionSpace, admissionKey = "jobs/admission", "last"
