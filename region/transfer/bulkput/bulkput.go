@@ -129,6 +129,8 @@ func (o *operations) start(ctx context.Context, in *dynamodb.StartBulkPutItemsIn
 	switch {
 	case errors.Is(err, ingest.ErrConflict):
 		return nil, awsjson.NewException("IdempotentParameterMismatchException", "The client token was already used with different parameters")
+	case errors.Is(err, job.ErrTooMany) && o.jobs.Member != "":
+		return nil, awsjson.NewException("LimitExceededException", "Subscriber limit exceeded: %v", err)
 	case errors.Is(err, job.ErrTooMany):
 		return nil, awsjson.NewException("LimitExceededException", "Subscriber limit exceeded: Only %d bulk operations can run simultaneously", maxActive)
 	case err != nil:

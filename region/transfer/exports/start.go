@@ -17,6 +17,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/service/objstore"
 	"github.com/roundtabledb/roundtable/region/transfer/format"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 const (
@@ -97,7 +98,8 @@ func (s *Service) create(ctx context.Context, r Request, authorize func(*archive
 
 // submit is idempotent. If the job is refused, it removes the export.
 func (s *Service) submit(ctx context.Context, sp *spec) error {
-	_, err := s.env.Jobs.Submit(ctx, job.Request{ID: sp.jobID(), Kind: jobKind, Subject: sp.Request.Table, Spec: encode(sp)})
+	member, _ := schema.SplitName(sp.Request.Table)
+	_, err := s.env.Jobs.Submit(ctx, job.Request{ID: sp.jobID(), Kind: jobKind, Subject: sp.Request.Table, Member: member, Spec: encode(sp)})
 	if errors.Is(err, job.ErrTooMany) || job.IsPermanent(err) {
 		return cmp.Or(s.remove(ctx, &sp.Export), err)
 	}

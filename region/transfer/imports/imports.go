@@ -69,6 +69,8 @@ func (s *Service) importTable(ctx context.Context, in *dynamodb.ImportTableInput
 	switch {
 	case errors.Is(err, ingest.ErrConflict):
 		return nil, awsjson.NewException("ImportConflictException", "Import conflict: Duplicate request detected with conflicting parameters")
+	case errors.Is(err, job.ErrTooMany) && s.jobs.Member != "":
+		return nil, awsjson.NewException("LimitExceededException", "Subscriber limit exceeded: %v", err)
 	case errors.Is(err, job.ErrTooMany):
 		return nil, awsjson.NewException("LimitExceededException", "Subscriber limit exceeded: Only %d imports can run simultaneously", maxActive)
 	case err != nil:

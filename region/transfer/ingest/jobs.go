@@ -83,7 +83,7 @@ func (s Jobs) Submit(ctx context.Context, token string, identity []byte, prepare
 				continue
 			}
 		}
-		j, err := s.Env.Jobs.Submit(ctx, job.Request{ID: s.JobID(c.ID), Kind: s.Kind, Subject: subject, Spec: spec})
+		j, err := s.Env.Jobs.Submit(ctx, job.Request{ID: s.JobID(c.ID), Kind: s.Kind, Subject: subject, Member: s.Member, Spec: spec})
 		if errors.Is(err, job.ErrTooMany) || storage.KindOf(err) == storage.Validation {
 			s.releaseClaim(ctx, token, c)
 		}

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
@@ -88,6 +89,38 @@ func TestAccountsHaveTheirOwnTransfers(t *testing.T) {
 			if !strings.Contains(written, "BulkOperation/"+c.Account+":") || !strings.Contains(written, arn.Table("eu", c.Account, "orders")+"/export/") || qualifiedName.MatchString(written) {
 				t.Errorf("account %s has written %q", c.Account, written)
 			}
+		}
+	})
+}
+
+func TestQuotasRefuseLoads(t *testing.T) {
+	runImport(t, processtest.Options{Configure: processtest.WithAccounts(t)}, func(t *testing.T, f *importFixture) {
+		shop := f.node.CreateAccount("shop")
+		f.grant(shop, bucket)
+		f.put("in/items", lines(0, 1))
+		f.node.As(shop).CreateTable("orders")
+		f.expectAs(shop, "PutItem", `{"TableName": "orders", "Item": {"pk": {"S": "first"}}}`, "{}")
+		refused := func(quotas, want string, kind transferKind) {
+			if status, text := f.node.Operate(processtest.Operator, "POST /accounts/shop/quotas?"+quotas); status != 200 {
+				t.Fatal(text)
+			}
+			time.Sleep(8 * time.Second)
+			text := f.expectAs(shop, kind.start, strings.Replace(kind.request(shop, bucket, ""), "same", kind.start+want[:1], 1), "")
+			if id := regexp.MustCompile(`"` + kind.member + `":"[^"]*"`).FindString(text); id != "" {
+				f.Await(kind.start+" to fail", func() bool {
+					text = f.expectAs(shop, kind.describe, "{"+id+"}", "")
+					return strings.Contains(text, `"FAILED"`)
+				})
+			}
+			if !strings.Contains(text, "LimitExceeded") || !strings.Contains(text, want) {
+				t.Errorf("%s with %s: %s", kind.start, quotas, text)
+			}
+		}
+		refused("tables=1", "quota of tables", transferKinds[0])
+		refused("tables=2&bytes=1", "stored bytes", transferKinds[0])
+		refused("bytes=1", "stored bytes", transferKinds[1])
+		if n := f.node.As(shop); n.Record("imported") != nil || len(n.Scan("orders")) != 1 {
+			t.Error("a refused load has left a table or an item")
 		}
 	})
 }
