@@ -114,6 +114,8 @@ func tableError(err error, table string) error {
 		return tableNotFound(table)
 	case errors.Is(err, archiver.ErrPITRDisabled):
 		return awsjson.NewException(pitrUnavailable, "Point in time recovery is not enabled for table '%s'", table)
+	case errors.Is(err, archiver.ErrTooManyKept):
+		return storage.Errorf(storage.LimitExceeded, "Subscriber limit exceeded: %v. Delete one first", err)
 	case errors.Is(err, archiver.ErrTooMany):
 		return storage.Errorf(storage.LimitExceeded, "Subscriber limit exceeded: Too many backups are being created. Retry when one has finished: TableName: %s", table)
 	}

@@ -169,7 +169,7 @@ func (d *drill) start(ctx context.Context) (*catalog.Table, error) {
 		return nil, err
 	}
 	t.Tags = map[string]string{restore.DrillTag: d.Table}
-	t.Policies = map[string]schema.Policy{"": {Text: restore.DrillPolicy, Millis: d.Time.UnixMilli()}}
+	t.Policies = map[string]schema.Policy{"": {Text: restore.DrillPolicyFor(d.Table), Millis: d.Time.UnixMilli()}}
 	return d.restores.Start(ctx, restore.Request{Point: point, Table: *t, SourceARN: arn.Table(d.env.Region, d.env.Account, d.Table)})
 }
 

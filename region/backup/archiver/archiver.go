@@ -343,7 +343,7 @@ func (a *archiver) pollSnapshot(ctx context.Context, t *catalog.Table) error {
 	l := a.line
 	j, err := a.env.Jobs.Get(ctx, jobID(snapshotJob, l.state.Scan.ID))
 	if errors.Is(err, job.ErrNotFound) {
-		j, err = a.scanner.submitScan(ctx, snapshotJob, t.Name, scanSpec{l.capture(), *l.state.Scan})
+		j, err = a.scanner.submitScan(ctx, snapshotJob, t.Name, "", scanSpec{l.capture(), *l.state.Scan})
 	}
 	switch {
 	case err != nil:

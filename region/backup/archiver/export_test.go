@@ -45,6 +45,9 @@ func (s *Service) Suspect(ctx context.Context, b *Backup) error {
 // LimitStep sets the work between two checkpoints of verification, until the end of a test.
 func LimitStep(t *testing.T, cost int64) { set(t, &verifyStepCost, cost) }
 
+// LimitMemberBackups sets the number of a member account's on-demand backups, until the end of a test.
+func LimitMemberBackups(t *testing.T, n int) { set(t, &maxMemberBackups, n) }
+
 // LimitBacklog sets the size at which a journal overflows, until the end of a test.
 func LimitBacklog(t *testing.T, size int64) { set(t, &maxBacklogBytes, size) }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/job"
 	"github.com/roundtabledb/roundtable/cluster/systable"
 	"github.com/roundtabledb/roundtable/region/backup/archive"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 const (
@@ -19,7 +21,12 @@ const (
 	// maxCreating limits a table's running backups. Each uses one of its journal consumers, which
 	// the three regions of a strong table share.
 	maxCreating = 16
+	// reservedForPlans is the part of maxCreating that a member account's on-demand backups leave to a backup plan.
+	reservedForPlans = 1
 )
+
+// maxMemberBackups limits a member account's on-demand backups. It is a variable for tests.
+var maxMemberBackups = 500
 
 // backupRecord is a backup in the system table. A deleted one stays until its objects are gone.
 type backupRecord struct {
@@ -62,6 +69,13 @@ func (s *Service) create(ctx context.Context, table, name string, kind Type) (*B
 	if _, err := s.location.ownLocation(ctx); err != nil { // a backup that precedes that record counts as inherited
 		return nil, err
 	}
+	limit := maxCreating
+	if kind == User && t.Member() != "" {
+		if err := s.checkKept(ctx, t.Member()); err != nil {
+			return nil, err
+		}
+		limit -= reservedForPlans
+	}
 	b := &backupRecord{Backup: Backup{ID: s.newID(), Name: name, Type: kind, Status: Creating}}
 	b.Dir = s.dirOf(t, backupPrefix+b.ID)
 	// The review undoes the following steps if this node fails before the job exists.
@@ -72,7 +86,7 @@ func (s *Service) create(ctx context.Context, table, name string, kind Type) (*B
 		switch {
 		case !serving(t):
 			return ErrTableNotFound
-		case len(t.Holds) >= maxCreating:
+		case len(t.Holds) >= limit:
 			return ErrTooMany
 		}
 		t.SetHold(b.Dir.Name, true)
@@ -86,6 +100,18 @@ func (s *Service) create(ctx context.Context, table, name string, kind Type) (*B
 		return nil, err
 	}
 	return &b.Backup, nil
+}
+
+// checkKept refuses a member account that has its limit of on-demand backups. Concurrent requests may all pass.
+func (s *Service) checkKept(ctx context.Context, member string) error {
+	kept, _, err := s.List(ctx, Filter{Type: User, Limit: maxMemberBackups, Selects: func(table string) bool {
+		owner, _ := schema.SplitName(table)
+		return owner == member
+	}})
+	if len(kept) >= maxMemberBackups {
+		return fmt.Errorf("%w: the limit in a region is %d", ErrTooManyKept, maxMemberBackups)
+	}
+	return err
 }
 
 func (s *Service) startBackup(ctx context.Context, t *catalog.Table, b *backupRecord) error {
@@ -103,7 +129,11 @@ func (s *Service) startBackup(ctx context.Context, t *catalog.Table, b *backupRe
 	if err := cmp.Or(s.sources.put(ctx, t.ID, &b.Dir), s.backups.put(ctx, b.ID, b)); err != nil {
 		return err
 	}
-	_, err = s.scanner.submitScan(ctx, backupJob, t.Name, scanSpec{c, archive.Snapshot{ID: b.ID, Start: start, Undo: true}})
+	var member string
+	if b.Type == User { // a plan's backups are the operator's jobs
+		member = t.Member()
+	}
+	_, err = s.scanner.submitScan(ctx, backupJob, t.Name, member, scanSpec{c, archive.Snapshot{ID: b.ID, Start: start, Undo: true}})
 	if errors.Is(err, job.ErrTooMany) {
 		return ErrTooMany
 	}
@@ -209,7 +239,8 @@ func (s *Service) Delete(ctx context.Context, ref Ref) (*Backup, error) {
 	if found.Type == System {
 		return found, ErrSystemBackup
 	}
-	if found.Type == Planned && found.Damage == "" && !found.gone(s.now()) { // deleting a damaged one ends its alert
+	// Deleting a damaged one ends its alert. A member account may not, since lost objects can be put back.
+	if found.Type == Planned && (found.Damage == "" || found.Table.Member() != "") && !found.gone(s.now()) {
 		return found, ErrPlanned
 	}
 	err = s.backups.update(ctx, ref.ID, func(b *backupRecord) error {
@@ -265,10 +296,12 @@ func (s *Service) List(ctx context.Context, f Filter) (page []*Backup, more bool
 		if err != nil {
 			return nil, false, err
 		}
-		b, err := decode[Backup](rec.Value)
+		stored, err := decode[backupRecord](rec.Value)
 		if err != nil {
 			return nil, false, err
 		}
+		b := &stored.Backup
+		b.Verified = !stored.Check.Verified.IsZero()
 		if b.gone(now) || !f.matches(b) {
 			continue
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/backup/archiver"
 )
 
@@ -111,5 +112,41 @@ func TestHoldWithoutRecordsIsReleased(t *testing.T) {
 		})
 		r.must(err)
 		r.d.Await("the hold's release", func() bool { return !r.node.Record(orders).Held() })
+	})
+}
+
+func TestMemberAccountCannotDisplacePlannedBackups(t *testing.T) {
+	archiver.LimitMemberBackups(t, 16)
+	archiver.RecheckEvery(t, 2*time.Second)
+	run(t, processtest.Options{Partitions: 1, Configure: processtest.WithAccounts(t)}, func(r *rig) {
+		shop := r.node.CreateAccount("shop")
+		r.node.As(shop).CreateTable(orders)
+		s, table := r.service(), shop.Account+":"+orders
+		create := func(want error) {
+			r.Helper()
+			if _, err := s.Create(r.ctx, table, "own"); !errors.Is(err, want) {
+				r.Fatalf("got %v, want %v", err, want)
+			}
+		}
+		r.create()
+		r.failStore("/backup-")
+		for range 15 {
+			create(nil)
+		}
+		create(archiver.ErrTooMany)
+		planned, err := s.CreatePlanned(r.ctx, table, "plan")
+		r.must(err)
+		r.healStore()
+		r.d.Await("the backups", func() bool { return !r.node.Record(table).Held() })
+		create(nil)
+		create(archiver.ErrTooManyKept)
+		r.create()
+
+		r.lose(planned.ID)
+		r.must(s.Suspect(r.ctx, planned))
+		r.d.Await("the damage", func() bool { return r.list(archiver.Planned)[0].Damage != "" })
+		if _, err := s.Delete(r.ctx, archiver.Ref{Region: "eu", Table: table, ID: planned.ID}); !errors.Is(err, archiver.ErrPlanned) {
+			r.Errorf("deleting a damaged backup of a plan: %v", err)
+		}
 	})
 }

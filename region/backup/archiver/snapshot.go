@@ -93,12 +93,12 @@ type scanner struct {
 	location *locationGuard
 }
 
-func (s *scanner) submitScan(ctx context.Context, kind, table string, spec scanSpec) (*job.Job, error) {
+func (s *scanner) submitScan(ctx context.Context, kind, table, member string, spec scanSpec) (*job.Job, error) {
 	data, err := json.Marshal(spec)
 	if err != nil {
 		return nil, err
 	}
-	return s.jobs.Submit(ctx, job.Request{ID: jobID(kind, spec.Snapshot.ID), Kind: kind, Subject: table, Spec: data})
+	return s.jobs.Submit(ctx, job.Request{ID: jobID(kind, spec.Snapshot.ID), Kind: kind, Subject: table, Member: member, Spec: data})
 }
 
 func jobID(kind, snapshotID string) string { return kind + "-" + snapshotID }

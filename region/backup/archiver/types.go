@@ -23,6 +23,7 @@ var (
 	ErrPlanned       = errors.New("only its plan can delete the backup")
 	ErrPITRDisabled  = errors.New("point-in-time recovery is not enabled")
 	ErrTooMany       = errors.New("too many backups of the table are in progress")
+	ErrTooManyKept   = errors.New("the account has too many on-demand backups")
 	ErrNotReady      = errors.New("waiting for the archive to reach the requested time")
 )
 
@@ -86,6 +87,8 @@ type Backup struct {
 	Bytes int64 `json:"bytes"`
 	// Damage says why the backup cannot be restored, once verification has found that.
 	Damage string `json:"damage,omitempty"`
+	// Verified says that verification has read the whole backup. Only List sets it.
+	Verified bool `json:"-"`
 }
 
 // Filter selects a page of backups. Zero fields select all.

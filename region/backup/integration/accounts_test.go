@@ -71,6 +71,15 @@ func TestAccountsHaveTheirOwnBackups(t *testing.T) {
 		guessed := strings.Replace(backups[1], callers[1].Account, callers[0].Account, 1)
 		wantError(t, us.startRestore(guessed, "stolen", fromBackup{SSESpecificationOverride: plain}), "BackupNotFound", "")
 
+		// The account has three tables.
+		for query, want := range map[string]string{"tables=3&bytes=-1": "quota of tables", "tables=4&bytes=1": "stored bytes"} {
+			eu.operate(processtest.Operator, "POST /accounts/shop/quotas?"+query, 200, "")
+			time.Sleep(8 * time.Second)
+			wantError(t, shop.startRestore(backups[0], "refused", fromBackup{}), "LimitExceeded", want)
+			wantError(t, shop.startRecovery("refused", latestOf("orders")), "LimitExceeded", want)
+		}
+		eu.operate(processtest.Operator, "POST /accounts/shop/quotas?tables=3&bytes=1", 200, "")
+		time.Sleep(8 * time.Second) // a drill uses no quota
 		checkDrill(eu, callers[0])
 		shop.deleteTable("orders")
 		system := dynamodb.ListBackupsInput{BackupType: types.BackupTypeFilterSystem}
@@ -123,6 +132,8 @@ func checkDrill(r region, member processtest.Caller) {
 		})
 		if name == restore.DrillCopy {
 			wantError(r.t, errOf(r.Client.Scan(r.t.Context(), &dynamodb.ScanInput{TableName: new(restore.DrillPrefix + "abcdefgh")})), "AccessDenied", "")
+			wantError(r.t, errOf(r.Client.DescribeTable(r.t.Context(), &dynamodb.DescribeTableInput{TableName: new(restore.DrillPrefix + "abcdefgh")})), "AccessDenied", "")
+			wantError(r.t, errOf(r.Client.DeleteTable(r.t.Context(), &dynamodb.DeleteTableInput{TableName: new(restore.DrillPrefix + "abcdefgh")})), "AccessDenied", "")
 			if len(reply.Items) != 1 {
 				r.t.Errorf("the drill's copy has %d items", len(reply.Items))
 			}

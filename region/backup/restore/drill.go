@@ -19,10 +19,22 @@ const (
 const DrillPolicy = `{"Version":"2012-10-17","Statement":{"Effect":"Deny","Principal":"*",` +
 	`"NotAction":["dynamodb:Describe*","dynamodb:ListTagsOfResource","dynamodb:DeleteTable"],"Resource":"*"}}`
 
+// memberDrillPolicy replaces it for the copy of a member account's table. That is in the management account, whose
+// users must not even describe it.
+const memberDrillPolicy = `{"Version":"2012-10-17","Statement":{"Effect":"Deny","Principal":"*","Action":"dynamodb:*","Resource":"*"}}`
+
 // IsDrill reports whether t is a drill's temporary table. The region deletes those, and a user's table
 // may have such a name and tag, so it also requires the policy that denies all access to items.
 func IsDrill(t *catalog.Table) bool {
-	return strings.HasPrefix(t.Name, DrillPrefix) && t.Tags[DrillTag] != "" && t.Policies[""].Text == DrillPolicy
+	return strings.HasPrefix(t.Name, DrillPrefix) && t.Tags[DrillTag] != "" && t.Policies[""].Text == DrillPolicyFor(t.Tags[DrillTag])
+}
+
+// DrillPolicyFor returns the policy for the copy of a table.
+func DrillPolicyFor(source string) string {
+	if member, _ := schema.SplitName(source); member != "" {
+		return memberDrillPolicy
+	}
+	return DrillPolicy
 }
 
 // DrillLease is how long after its last request a drill counts as abandoned, and is cleaned up.

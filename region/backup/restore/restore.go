@@ -39,7 +39,7 @@ type Request struct {
 	SourceARN, BackupARN string
 	// RecoveryDays, unless 0, is the period of the point-in-time recovery that the complete table gets.
 	RecoveryDays int
-	// IgnoreQuotas lets the table exceed its account's quotas.
+	// IgnoreQuotas lets the table exceed its account's quotas, and its share of the restore jobs.
 	IgnoreQuotas bool
 }
 
@@ -95,7 +95,11 @@ func (s *Service) start(ctx context.Context, id string, sp spec, r Request) (*ca
 	if err != nil {
 		return nil, err
 	}
-	if _, err := s.env.Jobs.Submit(ctx, job.Request{ID: id, Kind: JobKind, Subject: t.Name, Spec: data}); err != nil {
+	request := job.Request{ID: id, Kind: JobKind, Subject: t.Name, Spec: data}
+	if !r.IgnoreQuotas {
+		request.Member = t.Member()
+	}
+	if _, err := s.env.Jobs.Submit(ctx, request); err != nil {
 		return nil, err
 	}
 	return t, nil
