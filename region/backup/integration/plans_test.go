@@ -98,8 +98,12 @@ func TestBackupPlan(t *testing.T) {
 		}
 		eu.d.Store.SetFault(nil)
 		time.Sleep(2 * time.Minute)
-		if all := shop.planned("orders"); len(all) == 0 || *all[0].BackupArn == *first.BackupArn || eu.reportsMissedBackup() {
-			t.Fatalf("after the outage, there are %d backups, the first has not expired, or one is still missed", len(all))
+		if all := shop.planned("orders"); len(all) < 2 || *all[0].BackupArn != *first.BackupArn || eu.reportsMissedBackup() {
+			t.Fatalf("after the outage, there are %d backups, the only verified one has expired, or one is still missed", len(all))
+		}
+		time.Sleep(16 * time.Minute)
+		if *shop.planned("orders")[0].BackupArn == *first.BackupArn {
+			t.Fatal("the first backup has not expired after the verification of a newer one")
 		}
 
 		// The last backups of a deleted table and of a deleted plan stay for one retention.
@@ -110,13 +114,22 @@ func TestBackupPlan(t *testing.T) {
 		eu.operate(operator, "POST /backup-plans/own/delete", 400, "no backup plan")
 		must.Get(eu.setPITR("orders", false, 0))
 		time.Sleep(5 * time.Minute)
-		if shop.wantPlanned("orders", 1)[0].BackupExpiryDateTime == nil || eu.wantPlanned("orders", 1)[0].BackupExpiryDateTime == nil {
-			t.Error("a last backup has no expiry time")
+		for _, b := range append(shop.wantPlanned("orders", 3), eu.wantPlanned("orders", 1)...) {
+			if b.BackupExpiryDateTime == nil {
+				t.Error("a last backup has no expiry time")
+			}
 		}
 		time.Sleep(3 * time.Minute)
 		shop.wantPlanned("orders", 0)
 		eu.wantPlanned("orders", 0)
 		shop.describeBackup(own)
+
+		// A deposed leader can leave a backup whose plan is gone.
+		must.Get(eu.Backups().CreatePlanned(t.Context(), "orders", "own"))
+		time.Sleep(11 * time.Minute)
+		if at := eu.wantPlanned("orders", 1)[0].BackupExpiryDateTime; at == nil || time.Until(*at) < 34*24*time.Hour {
+			t.Errorf("a backup without a plan expires at %v", at)
+		}
 		id := (*first.BackupArn)[strings.LastIndex(*first.BackupArn, "/")+1:]
 		if left := (&disaster{Deployment: eu.d, t: t}).objects(id); len(left) > 0 {
 			t.Errorf("an expired backup has left %v", left)

@@ -56,6 +56,8 @@ type Plan struct {
 	RetentionSeconds int64 `json:"retentionSeconds"`
 	// RecoveryDays is the shortest PITR period that a table may have.
 	RecoveryDays int `json:"recoveryDays"`
+	// PutMillis is when the plan was last put or restored.
+	PutMillis int64 `json:"putMillis,omitempty"`
 	// Deleted marks a plan that stays until each of its backups has an expiry time.
 	Deleted bool `json:"deleted,omitempty"`
 }
@@ -96,10 +98,15 @@ func (p *Plan) validate() error {
 	return nil
 }
 
-// selects reports whether the plan applies to a region's table. A witness has no items.
+// selects reports whether the plan applies to a table that can be backed up now.
 func (p *Plan) selects(t *catalog.Table, region string) bool {
+	return (t.Status == catalog.Active || t.Status == catalog.Updating) && p.appliesTo(t, region)
+}
+
+// appliesTo also holds for a replica that is CREATING again while it is refilled. A witness has no items.
+func (p *Plan) appliesTo(t *catalog.Table, region string) bool {
 	witness := t.Strong != nil && !slices.Contains(t.Strong.Regions, region)
-	if p.Deleted || t.Status != catalog.Active && t.Status != catalog.Updating || witness || restore.IsDrill(t) {
+	if p.Deleted || t.Status == catalog.Deleting || witness || restore.IsDrill(t) {
 		return false
 	}
 	for name, want := range p.Tags {
@@ -117,13 +124,18 @@ func (p *Plan) selects(t *catalog.Table, region string) bool {
 type Service struct {
 	env     *service.Env
 	backups *archiver.Service
+	// clock and create are replaced by tests.
+	clock  func() time.Time
+	create func(ctx context.Context, table, plan string) (*archiver.Backup, error)
+	// used is set once this node has seen that the region has, or has had, a plan.
+	used atomic.Bool
 	// report is nil unless this node leads the catalog.
 	report atomic.Pointer[report]
 }
 
 // New returns a Service. Its Run, Routes and Problems belong in a service.Service.
 func New(env *service.Env, backups *archiver.Service) *Service {
-	return &Service{env: env, backups: backups}
+	return &Service{env: env, backups: backups, clock: func() time.Time { return env.Node().Now() }, create: backups.CreatePlanned}
 }
 
 func decode(data []byte) (all []Plan, _ error) {
@@ -136,7 +148,7 @@ func decode(data []byte) (all []Plan, _ error) {
 	return all, nil
 }
 
-// load includes the deleted plans.
+// load includes the deleted plans. It returns nil only if the region has never had a plan.
 func (s *Service) load(ctx context.Context) ([]Plan, error) {
 	if s.env.Node().Catalog().State().Region.Level < command.VersionAccounts || !s.env.System.Exists() {
 		return nil, nil
@@ -144,6 +156,9 @@ func (s *Service) load(ctx context.Context) ([]Plan, error) {
 	r, err := s.env.System.Get(ctx, space, key)
 	if err != nil && !errors.Is(err, systable.ErrNotFound) {
 		return nil, err
+	}
+	if len(r.Value) > 0 {
+		s.used.Store(true)
 	}
 	return decode(r.Value)
 }
@@ -184,12 +199,12 @@ func named(name string) func(Plan) bool { return func(p Plan) bool { return p.Na
 
 // CheckPITR refuses a change of a table's PITR period that a plan forbids. 0 days disable PITR.
 func (s *Service) CheckPITR(ctx context.Context, t *catalog.Table, days int) error {
-	if t.PITR == nil || days >= t.PITR.Days {
+	if t.PITR == nil || t.Status == catalog.Deleting || days >= t.PITR.Days {
 		return nil // no history is lost, and the next round does the rest
 	}
 	all, err := s.load(ctx)
 	for _, p := range all {
-		if days < p.RecoveryDays && p.selects(t, s.env.Region) {
+		if days < p.RecoveryDays && p.appliesTo(t, s.env.Region) {
 			return storage.Validationf("Backup plan %s requires point-in-time recovery of at least %d days for table %s. Only an operator can change the plan",
 				p.Name, p.RecoveryDays, t.ShortName())
 		}
@@ -220,6 +235,7 @@ func (s *Service) Restore(ctx context.Context, saved []byte) (added []string, _ 
 				return nil, err
 			}
 			if !slices.ContainsFunc(all, named(p.Name)) {
+				p.PutMillis = s.clock().UnixMilli()
 				all, added = append(all, p), append(added, p.Name)
 			}
 		}

@@ -93,6 +93,7 @@ func (s *Service) servePut(ctx context.Context, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	p.PutMillis = s.clock().UnixMilli()
 	return s.describe(p), s.update(ctx, func(all []Plan) ([]Plan, error) { return append(slices.DeleteFunc(all, named(p.Name)), p), nil })
 }
 

@@ -20,12 +20,16 @@ import (
 
 const (
 	roundInterval, roundTimeout = 30 * time.Second, 5 * time.Minute
+	// phaseTimeout bounds the enabling of PITR, and then the starting of backups, which leaves time for expiry.
+	phaseTimeout = roundTimeout / 3
 	// listInterval bounds the time between two listings of the region's backups. Only those reveal damage.
 	listInterval = 10 * time.Minute
 	// retryInterval is the least time between two backups of a table for one plan. A failed one keeps its record for a day.
 	retryInterval = minInterval
 	// maxRunning leaves most backup jobs to the teams.
 	maxRunning = 64
+	// orphanRetention applies to the backups whose plan is no longer known.
+	orphanRetention = archiver.MaxRecoveryDays * 24 * time.Hour
 )
 
 // subject is a plan's name and a table's ID.
@@ -35,7 +39,7 @@ type subject struct{ plan, tableID string }
 type selection struct {
 	plan  *Plan
 	table *catalog.Table
-	// since is when this leader first saw the selection, and tried when it last began a backup.
+	// since is when the selection began, and tried when this leader last began a backup.
 	since, tried time.Time
 	// err is the failure of that attempt.
 	err error
@@ -57,6 +61,8 @@ type runner struct {
 	missed   []missedBackup
 	// next is when the backups have to be listed again, unless a plan or a selection changes.
 	next time.Time
+	// known is the last time that the node knew in this round.
+	known time.Time
 }
 
 // Run carries out the plans while this node leads the catalog, until ctx ends.
@@ -92,7 +98,13 @@ func (s *Service) Problems(l *problem.List) {
 	}
 }
 
-func (r *runner) now() time.Time { return r.env.Node().Now() }
+// now never returns the Unix epoch, which the node's clock shows while the region's time is unknown.
+func (r *runner) now() time.Time {
+	if t := r.clock(); t.Unix() > 0 {
+		r.known = t
+	}
+	return r.known
+}
 
 // wakeBy brings the next listing forward.
 func (r *runner) wakeBy(t time.Time) {
@@ -103,15 +115,18 @@ func (r *runner) wakeBy(t time.Time) {
 
 // round goes on after the failure of a table, and returns the first.
 func (r *runner) round(ctx context.Context) error {
+	if r.known = (time.Time{}); r.now().IsZero() {
+		return nil
+	}
 	all, err := r.load(ctx)
-	if err != nil {
+	if err != nil && r.used.Load() {
 		return err
 	}
-	if len(all) == 0 {
+	if all == nil {
 		*r = runner{Service: r.Service}
 		return nil
 	}
-	if r.reselect(all) {
+	if r.reselect(all) || ahead(r.next, r.now().Add(listInterval)) {
 		r.next = time.Time{}
 	}
 	failure := r.enablePITR(ctx)
@@ -138,7 +153,7 @@ func (r *runner) reselect(all []Plan) (changed bool) {
 			if p := &all[i]; p.selects(t, r.env.Region) {
 				s := r.selected[subject{p.Name, t.ID}]
 				if s == nil {
-					s, changed = &selection{since: r.now()}, true
+					s, changed = &selection{since: r.since(p, t)}, true
 				}
 				s.plan, s.table, selected[subject{p.Name, t.ID}] = p, t, s
 			}
@@ -149,6 +164,15 @@ func (r *runner) reselect(all []Plan) (changed bool) {
 	return changed
 }
 
+// since returns when a new selection began. In its first round, a leader assumes the earliest possible time, so that
+// changes of leader do not hide a missed backup.
+func (r *runner) since(p *Plan, t *catalog.Table) time.Time {
+	if r.selected != nil {
+		return r.now()
+	}
+	return time.UnixMilli(min(max(p.PutMillis, t.CreatedMillis), r.now().UnixMilli()))
+}
+
 func (r *runner) enablePITR(ctx context.Context) (first error) {
 	days := map[string]int{} // the longest period that a plan requires, of the tables that lack it
 	for _, s := range r.selected {
@@ -157,7 +181,7 @@ func (r *runner) enablePITR(ctx context.Context) (first error) {
 		}
 	}
 	// Tables that cannot get PITR must leave time for the backups of the others.
-	ctx, cancel := context.WithTimeout(ctx, roundTimeout/2)
+	ctx, cancel := context.WithTimeout(ctx, phaseTimeout)
 	defer cancel()
 	for _, name := range slices.Sorted(maps.Keys(days)) {
 		if _, err := r.backups.EnablePITR(ctx, name, days[name]); err != nil && !errors.Is(err, archiver.ErrTableNotFound) {
@@ -181,9 +205,12 @@ func (r *runner) histories(ctx context.Context) (map[subject]history, error) {
 	return all, nil
 }
 
-// backUp starts the backups that are due, the most overdue first, and notes those that are missed.
+// backUp starts the backups that are due, and notes those that are missed. The tables that were tried last come
+// last, so that unavailable ones cannot use up every round.
 func (r *runner) backUp(ctx context.Context, histories map[subject]history) {
-	running := 0
+	ctx, cancel := context.WithTimeout(ctx, phaseTimeout)
+	defer cancel()
+	running, now := 0, r.now()
 	for _, h := range histories {
 		if h.running() {
 			running++
@@ -191,21 +218,25 @@ func (r *runner) backUp(ctx context.Context, histories map[subject]history) {
 	}
 	due := map[subject]time.Time{}
 	for of, s := range r.selected {
-		due[of] = histories[of].due(s.plan, s.since)
+		if ahead(s.since, now) || ahead(s.tried, now) {
+			s.since, s.tried = now, time.Time{}
+		}
+		at := histories[of].due(s.plan, s.since, now)
+		if r.wakeBy(at); !now.Before(at) {
+			due[of] = at
+		}
 	}
 	r.missed = nil
 	for _, of := range slices.SortedFunc(maps.Keys(due), func(a, b subject) int {
-		return cmp.Or(due[a].Compare(due[b]), strings.Compare(a.plan, b.plan), strings.Compare(a.tableID, b.tableID))
+		return cmp.Or(r.selected[a].tried.Compare(r.selected[b].tried), due[a].Compare(due[b]), strings.Compare(a.plan, b.plan), strings.Compare(a.tableID, b.tableID))
 	}) {
 		s, h, now := r.selected[of], histories[of], r.now()
-		if r.wakeBy(due[of]); now.Before(due[of]) {
-			return
-		}
-		if !h.running() && running < maxRunning && now.Sub(s.tried) >= retryInterval {
-			if _, s.err = r.backups.CreatePlanned(ctx, s.table.Name, s.plan.Name); s.err == nil {
-				running++
+		if ctx.Err() == nil && !h.running() && running < maxRunning && now.Sub(s.tried) >= retryInterval {
+			if _, err := r.create(ctx, s.table.Name, s.plan.Name); err == nil {
+				s.tried, s.err, running = now, nil, running+1
+			} else if ctx.Err() == nil {
+				s.tried, s.err = now, err
 			}
-			s.tried = now
 		}
 		if !now.Before(h.deadline(s.plan, due[of])) {
 			detail := fmt.Sprintf("the backup of %s was due at %s", s.table.Name, problem.Timestamp(due[of]))
@@ -224,20 +255,25 @@ func (r *runner) expire(ctx context.Context, histories map[subject]history) (fir
 	if err := r.env.Node().Catalog().Refresh(ctx); err != nil {
 		return err
 	}
+	// Since the round began, a plan may have been put, and run by another leader.
+	current, err := r.load(ctx)
+	if err != nil {
+		return err
+	}
 	state, unfinished := r.env.Node().Catalog().State(), map[string]bool{}
 	for of, h := range histories {
-		i := slices.IndexFunc(r.plans, named(of.plan))
-		if i < 0 {
-			continue // it was put and run by another leader meanwhile
+		p := &Plan{Name: of.plan, RetentionSeconds: int64(orphanRetention / time.Second), Deleted: true}
+		if i := slices.IndexFunc(current, named(of.plan)); i >= 0 {
+			p = &current[i]
 		}
 		_, exists := state.TableByID(of.tableID)
-		p, ended := &r.plans[i], !exists || r.plans[i].Deleted
+		ended := !exists || p.Deleted
 		if ended && h.running() { // which is the last good one is not known yet
 			unfinished[p.Name], r.next = true, time.Time{}
 			continue
 		}
-		for _, b := range h {
-			switch at := h.expiry(b, p, ended, r.now()); {
+		for i, at := range h.expiries(p, ended, r.now()) {
+			switch b := h[i]; {
 			case at.IsZero():
 			case !ended && at.After(r.now()):
 				r.wakeBy(at)
