@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -48,7 +49,9 @@ func execute(ctx context.Context, cmd *cobra.Command, typed []string) error {
 // of theirs with the help text and status 0.
 func refuseUnknownSubcommands(root *cobra.Command) {
 	root.InitDefaultCompletionCmd()
-	for _, group := range root.Commands() {
+	for groups := slices.Clone(root.Commands()); len(groups) > 0; groups = groups[1:] {
+		group := groups[0]
+		groups = append(groups, group.Commands()...)
 		if !group.Runnable() {
 			group.Args = cobra.NoArgs
 			group.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
