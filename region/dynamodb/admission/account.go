@@ -12,6 +12,8 @@ type account struct {
 	limits table
 	id     string
 	tables int
+	// requests counts those in progress, with or without a slot of the account.
+	requests int
 	// turns lists the tables that may have waiting requests, next first.
 	turns [gates][]*table
 	// pressure is the highest of its tables, and scanning says that one has long reads. Both are set once per interval.
@@ -60,16 +62,17 @@ func (c *Controller) openLocked(t *table, g gate) bool {
 	return t.open(g, c.now) && (!c.sharesLocked(t, g) || t.account.limits.open(g, c.now))
 }
 
-// takeLocked returns one lease for the table and its account, whose slots age together.
-func (c *Controller) takeLocked(t *table, g gate, cost float64) lease {
+// takeLocked admits a request. It has one lease for the table and its account, whose slots age together.
+func (c *Controller) takeLocked(t *table, g gate, cost float64) pass {
+	shared := c.sharesLocked(t, g)
 	switch a := t.account; {
-	case a == nil:
+	case a == nil, g == requestGate && !shared:
 	case g == writeGate && t.writes.perSecond == 0:
 		a.limits.written.add(cost)
 	default:
 		a.limits.take(g, cost)
 	}
-	return t.take(g, cost)
+	return pass{verdict: admitted, lease: t.take(g, cost), shared: shared}
 }
 
 func (t *table) awaitTurn(g gate) {
@@ -116,6 +119,10 @@ func (c *Controller) adjustAccountsLocked(elapsed time.Duration, age bool) {
 	for _, a := range c.accounts {
 		a.limits.adjust(a.pressure, n, c.peakAccountWrites, a.waits(requestGate), age)
 		a.pressure, a.scanning = Pressure{}, false
+		if len(c.accounts) < 2 {
+			// Nothing waits for these buckets, so their debt would grow until a second account arrives.
+			a.limits.writes.tokens, a.limits.scanTime.tokens = 0, 0
+		}
 	}
 }
 

@@ -120,8 +120,9 @@ type Ticket struct {
 	cost  float64
 	lease lease
 	scan  bool
-	// ctx is the request's, and oldestOf is from its pass.
+	// ctx is the request's. shared and oldestOf are from its pass.
 	ctx      context.Context
+	shared   bool
 	oldestOf *queue
 }
 
@@ -137,7 +138,7 @@ func (c *Controller) Admit(ctx context.Context, w Work) (Ticket, error) {
 	}
 	held := t.requests.held()
 	if len(c.accounts) > 1 {
-		held = t.account.limits.requests.held()
+		held = t.account.requests
 	}
 	if c.unsampled += cost; c.unsampled >= loadCost || held >= loadRequests {
 		c.noteLoadLocked()
@@ -155,7 +156,8 @@ func (c *Controller) Admit(ctx context.Context, w Work) (Ticket, error) {
 	if p.verdict != admitted {
 		return Ticket{}, c.rejectLocked(requestGate)
 	}
-	return Ticket{table: t, cost: cost, lease: p.lease, scan: w.Scan, ctx: ctx, oldestOf: cmp.Or(write.oldestOf, p.oldestOf)}, nil
+	t.account.requests++
+	return Ticket{table: t, cost: cost, lease: p.lease, scan: w.Scan, ctx: ctx, shared: p.shared, oldestOf: cmp.Or(write.oldestOf, p.oldestOf)}, nil
 }
 
 // Release ends a request before its context ends, and makes its ticket the zero value.
@@ -170,8 +172,13 @@ func (c *Controller) Release(k *Ticket) {
 	if tooLate && len(k.oldestOf.waiters) > 0 {
 		k.oldestOf.newest += newestPerLoss
 	}
-	t.finish(k)
-	t.account.limits.finish(k)
+	t.requests.release(k.lease)
+	t.count(k)
+	if k.shared {
+		t.account.limits.requests.release(k.lease)
+	}
+	t.account.limits.count(k)
+	t.account.requests--
 	if !k.scan {
 		t.shortUntil = c.now + shortMemory
 		if c.sampleUntil <= c.now {

@@ -88,7 +88,7 @@ func (m *model) checkIdle() {
 		m.expect(t.requests.held() == 0 && t.scans.held() == 0, "slots are left", id)
 	}
 	for id, a := range m.accounts {
-		m.expect(a.limits.requests.held() == 0 && a.limits.scans.held() == 0, "slots of an account are left", id)
+		m.expect(a.requests == 0 && a.limits.requests.held() == 0 && a.limits.scans.held() == 0, "slots of an account are left", id)
 	}
 }
 
@@ -394,6 +394,28 @@ func TestAccounts(t *testing.T) {
 		compete(m, load{clients: 20}, other, own)
 		m.expect(other.rejected == 0 && other.percentile(99) < 200*ms, "other account", other.rejected, other.percentile(99))
 		m.expect(own.rejected == 0 && own.percentile(99) < 300*ms, "own table", own.rejected, own.percentile(99))
+	})
+	simulate(t, "owe nothing for the time alone", func(m *model) {
+		m.locked(func() { m.debt = 1 })
+		compete(m, load{clients: 2})
+		first := &load{table: "a", account: "shop", clients: 10}
+		m.run(first, &load{table: "b", account: "bank", perSecond: 1})
+		m.expect(first.goodput() > 80, "goodput", first.goodput())
+	})
+	simulate(t, "give no slots to a table without a limit", func(m *model) {
+		m.locked(func() { m.remote = true })
+		for range 1000 {
+			m.clients.Go(func() {
+				for began := time.Now(); time.Since(began) < warmUp+measured; {
+					ticket, _ := m.Admit(m.Context(), Work{Table: "distant", Account: "shop", Writes: 1})
+					time.Sleep(450 * ms)
+					m.Release(&ticket)
+				}
+			})
+		}
+		own, other := &load{table: "a", account: "shop", clients: 500}, &load{table: "b", account: "bank", clients: 500}
+		m.run(own, other)
+		m.expect(own.goodput() > 400 && other.goodput() > 400, "goodput", own.goodput(), other.goodput())
 	})
 	simulate(t, "are not limited alone", func(m *model) {
 		single := &load{table: "b", account: "shop", clients: 500}

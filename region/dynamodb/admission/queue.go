@@ -25,6 +25,8 @@ const (
 type pass struct {
 	verdict verdict
 	lease   lease
+	// shared says that the request has passed the gate of its account too.
+	shared bool
 	// oldestOf is the queue in which the request had waited longest, if any.
 	oldestOf *queue
 }
@@ -66,7 +68,7 @@ func (q *queue) pop(newest bool) (w *waiter) {
 func (c *Controller) passLocked(ctx context.Context, t *table, g gate, cost float64) pass {
 	q := &t.queues[g]
 	if !c.running || len(q.waiters) == 0 && c.openLocked(t, g) {
-		return pass{verdict: admitted, lease: c.takeLocked(t, g, cost)}
+		return c.takeLocked(t, g, cost)
 	}
 	w := &waiter{ctx: ctx, cost: cost, since: c.now, ready: make(chan struct{})}
 	q.waiters = append(q.waiters, w)
@@ -113,7 +115,7 @@ func (c *Controller) grantOneLocked(t *table, g gate) {
 	newest := q.newest > 0
 	w, p := q.pop(newest), pass{verdict: abandoned}
 	if !c.isGoneLocked(w) {
-		if p = (pass{verdict: admitted, lease: c.takeLocked(t, g, w.cost)}); !newest {
+		if p = c.takeLocked(t, g, w.cost); !newest {
 			p.oldestOf = q
 		}
 	}

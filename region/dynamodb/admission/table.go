@@ -89,8 +89,7 @@ func (t *table) take(g gate, cost float64) lease {
 	}
 }
 
-func (t *table) finish(k *Ticket) {
-	t.requests.release(k.lease)
+func (t *table) count(k *Ticket) {
 	t.completed.add(1)
 	t.served.add(k.cost)
 }
