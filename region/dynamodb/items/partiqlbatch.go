@@ -166,9 +166,15 @@ func (a *apiCall) batchExecuteStatement(ctx context.Context, r *awsjson.Request,
 	if err := a.reserveStatements(ctx, in); err != nil {
 		return dst, err
 	}
+	// Admission moves the request's charges in memory, so it ends before a statement can settle its own.
+	for _, s := range in.parts {
+		if s.err == nil {
+			a.admitStatement(s)
+		}
+	}
 	var wg sync.WaitGroup
 	for _, s := range in.parts {
-		if s.err == nil && a.admitStatement(s) {
+		if s.err == nil {
 			wg.Go(func() { a.run(ctx, s, in.capacity) })
 		}
 	}
@@ -199,15 +205,14 @@ func (a *apiCall) reserveStatements(ctx context.Context, in *batchExecuteRequest
 	return a.reserveWrites(ctx, len(writes)*limits.MaxItemSize, in.capacity, writes...)
 }
 
-// admitStatement reports whether a statement of a batch may run. If not, it has the error.
-func (a *apiCall) admitStatement(s *batchStatement) bool {
+// admitStatement sets the error of a statement of a batch that may not run.
+func (a *apiCall) admitStatement(s *batchStatement) {
 	s.ran = true
 	s.access = readOf(s.view.table, s.key, s.consistent.Value)
 	if s.cmd != nil {
 		s.access = writeOf(s.view.table, s.cmd)
 	}
 	s.err = a.admit(&s.access)
-	return s.err == nil
 }
 
 // run carries out a statement of a batch.
