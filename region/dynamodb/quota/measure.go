@@ -2,6 +2,7 @@ package quota
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
@@ -34,27 +35,41 @@ func (s *Service) run(ctx context.Context, env *service.Env) {
 			break
 		}
 	}
+	var streams streamSizes
 	for range loop.Repeats(ctx, measureEvery) {
-		s.latest.Store(measure(env))
+		s.latest.Store(measure(env, streams.measure(ctx, env.Clusters().Nodes())))
 	}
 }
 
-func measure(env *service.Env) *measurement {
+func measure(env *service.Env, streamBytes map[string]int64) *measurement {
 	m := &measurement{accounts: map[string]*accountUse{}, full: map[string]string{}}
-	catalogs := states(env, nil)
-	counts := count(catalogs)
+	counts := count(states(env, nil))
 	for _, a := range env.Accounts.Members() {
 		if !a.Closed {
 			m.accounts[a.ID] = &accountUse{Account: a, use: Use{identity.Tables: counts[a.ID][identity.Tables], identity.Partitions: counts[a.ID][identity.Partitions]}}
 		}
 	}
-	for _, t := range catalogs[0].Tables {
-		if a := m.accounts[t.Member()]; a != nil {
-			a.use[identity.StoredBytes] += bytesOf(env, t)
+	for i, n := range env.Clusters().Nodes() {
+		state := n.Catalog().State()
+		for _, t := range memberTables(state) {
+			a := m.accounts[t.Member()]
+			if a == nil {
+				continue
+			}
 			a.tables = append(a.tables, t.Name)
+			switch {
+			case state.Past[t.ID] == t: // only its stream counts
+			case i == 0:
+				a.use[identity.StoredBytes] += bytesOf(env.Store.IndexSize, t)
+			case t.Strong != nil && t.Strong.Witness == env.Region: // the region's catalog does not list it
+				a.use[identity.StoredBytes] += bytesOf(n.IndexSize, t)
+			}
 		}
 	}
 	for member, a := range m.accounts {
+		slices.Sort(a.tables)
+		a.tables = slices.Compact(a.tables)
+		a.use[identity.StoredBytes] += streamBytes[member]
 		if limit, limited := a.Quotas[identity.StoredBytes]; limited && a.use[identity.StoredBytes] >= limit {
 			m.full[member] = refusalOf(member, env.Region, limit)
 		}
@@ -63,10 +78,10 @@ func measure(env *service.Env) *measurement {
 }
 
 // bytesOf is the size of a table's items and of their entries in secondary indexes, as DescribeTable shows them.
-func bytesOf(env *service.Env, t *catalog.Table) int64 {
-	_, total := env.Store.TableSize(t)
+func bytesOf(indexSize func(*catalog.Table, uint16) (items, bytes int64), t *catalog.Table) int64 {
+	_, total := indexSize(t, 0)
 	for i := range t.Indexes {
-		_, bytes := env.Store.IndexSize(t, t.Indexes[i].ID)
+		_, bytes := indexSize(t, t.Indexes[i].ID)
 		total += bytes
 	}
 	return total

@@ -104,8 +104,12 @@ func (s *Service) admit(state *catalog.State, t *catalog.Table, more Use) error 
 	use := count(states(env, state))[a.ID]
 	for _, q := range []identity.Quota{identity.Tables, identity.Partitions} {
 		if limit, limited := a.Quotas[q]; limited && more[q] > 0 && use[q]+more[q] > limit {
+			advice := whoRaises
+			if q == identity.Partitions {
+				advice = "Those of a deleted table count until its stream has expired and its backups are complete. " + advice
+			}
 			return storage.Errorf(storage.LimitExceeded, "Subscriber limit exceeded: Account %s would have %d %s in region %s, and its quota of %[3]s is %[5]d. %[6]s",
-				a.ID, use[q]+more[q], q, env.Region, limit, whoRaises)
+				a.ID, use[q]+more[q], q, env.Region, limit, advice)
 		}
 	}
 	return nil
@@ -136,7 +140,9 @@ func (s *Service) admitBytes(t *catalog.Table, kind storage.Kind) error {
 }
 
 func refusalOf(member, region string, limit int64) string {
-	return fmt.Sprintf("Account %s has reached its quota of %s stored bytes in region %s. It can still read and delete. %s", member, amount(limit), region, whoRaises)
+	return fmt.Sprintf("Account %s has reached its quota of %s stored bytes in region %s. It can still read and delete. "+
+		"Stream records count too, even those of deletes and deleted tables, until their retention ends or an operator runs roundtable purge. %s",
+		member, amount(limit), region, whoRaises)
 }
 
 func ignoresQuotas(t *catalog.Table) bool { return t.Loading != nil && t.Loading.IgnoreQuotas }
@@ -160,18 +166,27 @@ func states(env *service.Env, exact *catalog.State) (all []*catalog.State) {
 func count(states []*catalog.State) map[string]Use {
 	all := map[string]Use{}
 	for i, s := range states {
-		for _, t := range s.Tables {
+		for _, t := range memberTables(s) {
 			member := t.Member()
-			if member == "" {
-				continue
-			}
 			if all[member] == nil {
 				all[member] = Use{}
 			}
-			if i == 0 {
+			if i == 0 && s.Past[t.ID] != t {
 				all[member][identity.Tables]++
 			}
 			all[member][identity.Partitions] += partitionsOf(t)
+		}
+	}
+	return all
+}
+
+// memberTables includes the deleted tables, which keep their partitions for a stream or a backup.
+func memberTables(s *catalog.State) (all []*catalog.Table) {
+	for _, tables := range []map[string]*catalog.Table{s.Tables, s.Past} {
+		for _, t := range tables {
+			if t.Member() != "" {
+				all = append(all, t)
+			}
 		}
 	}
 	return all

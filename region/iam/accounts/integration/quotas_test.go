@@ -202,8 +202,43 @@ func TestQuotaOfBytes(t *testing.T) {
 	})
 }
 
+// With five nodes, some do not hold the item's partition.
+func TestQuotasCountStreamsAndDeletedTables(t *testing.T) {
+	withTeams(t, processtest.Options{Regions: map[string]int{"eu": 5}}, func(t *testing.T, d *processtest.Deployment, shop, _ caller) {
+		n := d.At("eu")
+		everywhere := func(target, body string, want ...string) {
+			t.Helper()
+			time.Sleep(35 * time.Second)
+			for _, id := range d.NodesOf("eu") {
+				expect(t, d.At(id), shop, target, body, want...)
+			}
+		}
+		n.As(shop).CreateTable("plain")
+		n.As(shop).CreateTable("orders", func(in *dynamodb.CreateTableInput) {
+			in.StreamSpecification = &types.StreamSpecification{StreamEnabled: new(true), StreamViewType: types.StreamViewTypeNewImage}
+		})
+		partitions := len(n.As(shop).Record("plain").Partitions) + len(n.As(shop).Record("orders").Partitions)
+		for i := range 10 {
+			expect(t, n, shop, "PutItem", putBytes("orders", "a", 2000+i))
+		}
+		setQuotas(t, n, shop, fmt.Sprint("bytes=10000&partitions=", partitions))
+		put := putBytes("plain", "a", 1)
+		everywhere("PutItem", put, "quota of 10,000 stored bytes", "roundtable purge")
+
+		expect(t, n, shop, "DeleteTable", `{"TableName": "orders"}`)
+		everywhere("PutItem", put, "quota of 10,000 stored bytes")
+		expect(t, n, shop, "DescribeLimits", `{}`, `"tables":{"Limit":50,"Used":1}`)
+		expect(t, n, shop, "CreateTable", newQuotaTable("orders"), "LimitExceededException", "Those of a deleted table count")
+
+		if status, text := n.Operate(operator, "POST /purge/"+shop.Account+":orders/stream?older-than=0s&deleted=true"); status != http.StatusOK {
+			t.Fatalf("purge: %s", text)
+		}
+		everywhere("PutItem", put)
+	})
+}
+
 func TestQuotasCountStrongTables(t *testing.T) {
-	withTeams(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}}, func(t *testing.T, d *processtest.Deployment, shop, _ caller) {
+	withTeams(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}}, func(t *testing.T, d *processtest.Deployment, shop, bank caller) {
 		eu, us := d.At("eu"), d.At("us")
 		setQuotas(t, eu, shop, "bytes=1000&partitions=2")
 		eu.As(shop).CreateTable("strong")
@@ -215,6 +250,17 @@ func TestQuotasCountStrongTables(t *testing.T) {
 		at := must.Get(us.Clusters().LocateByName(t.Context(), shop.Account+":strong"))
 		_, err := at.Node.Splitter.Begin(t.Context(), at.Table.Partitions[0].Group, []byte{1}, catalog.SplitManual)
 		contains(t, err, "quota of partitions is 2")
+
+		eu.As(bank).CreateTable("witnessed")
+		expect(t, eu, bank, "UpdateTable", `{"TableName": "witnessed", "MultiRegionConsistency": "STRONG",
+			"ReplicaUpdates": [{"Create": {"RegionName": "us"}}], "GlobalTableWitnessUpdates": [{"Create": {"RegionName": "ap"}}]}`)
+		eu.As(bank).AwaitActive("witnessed")
+		us.As(bank).AwaitActive("witnessed")
+		expect(t, eu, bank, "PutItem", putBytes("witnessed", "a", 1000))
+		time.Sleep(quotaDelay)
+		for _, n := range []*processtest.Node{eu, d.At("ap")} {
+			expect(t, n, bank, "DescribeLimits", `{}`, `"bytes":{"Limit":10737418240,"Used":1008}`)
+		}
 	})
 }
 
@@ -255,6 +301,14 @@ func TestQuotasOfThroughput(t *testing.T) {
 		scrape := scrapeOf(t, n)
 		hasSeries(t, scrape, "roundtable_account_quota_limit", shop.Account, `quota="write-units"`, "} 20\n")
 		hasSeries(t, scrape, "roundtable_account_quota_consumed", bank.Account, `quota="write-units"`, "} 2408\n")
+
+		// The race detector checks that statements do not settle their charges while others are admitted.
+		var selects []string
+		for i := range 25 {
+			selects = append(selects, fmt.Sprintf(`{"Statement": "SELECT pk FROM orders WHERE pk = '%d'", "ConsistentRead": true}`, i))
+		}
+		selects[0] = strings.Replace(selects[0], "'0'", "'hot'", 1)
+		expect(t, n, bank, "BatchExecuteStatement", `{"Statements": [`+strings.Join(selects, ",")+`]}`, `"hot"`)
 
 		setQuotas(t, n, shop, "write-units=-1&read-units=0")
 		expect(t, n, shop, "PutItem", putBytes("orders", "a", 1))
