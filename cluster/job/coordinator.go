@@ -2,6 +2,7 @@ package job
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -125,7 +126,8 @@ func (c *coordinator) scan(ctx context.Context) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, r := range active {
-		d := &driver{coordinator: c, id: r.Key, kind: string(r.Value), marker: r.Revision, wake: make(chan struct{}, 1)}
+		kind, _, _ := strings.Cut(string(r.Value), " ") // a member account may follow
+		d := &driver{coordinator: c, id: r.Key, kind: kind, marker: r.Revision, wake: make(chan struct{}, 1)}
 		c.drivers.Start(ctx, d.id, d, d.drive)
 	}
 	for id := range c.opts.Node.Catalog().State().Nodes {

@@ -211,6 +211,10 @@ func TestMemberAccountsShareALimit(t *testing.T) {
 				}
 			}
 		}
+		sleep(t.Context(), time.Minute)
+		if kinds := f.manager().Stats().Kinds; len(kinds) != 1 || kinds[kindName].Active != 10 {
+			t.Errorf("the jobs of all accounts must count under their kind: %+v", kinds)
+		}
 	})
 }
 
