@@ -71,6 +71,9 @@ func readAuthorization(r *http.Request) (a authorization, err error) {
 // nothing, and ignores other faults of the signature: they are for that region to report.
 func SignedRegion(r *http.Request) string { return signedScope(r).region }
 
+// SignedService is like SignedRegion, for the service.
+func SignedService(r *http.Request) string { return signedScope(r).service }
+
 // SignedAccessKey is like SignedRegion, for the access key ID.
 func SignedAccessKey(r *http.Request) string { return signedScope(r).accessKey }
 

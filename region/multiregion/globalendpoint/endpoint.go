@@ -81,7 +81,8 @@ func (e *Endpoint) Entry(api, forward, plain http.Handler) http.Handler {
 		w.Header()[routing.RegionHeader] = []string{self}
 		home := auth.SignedRegion(r)
 		// DescribeEndpoints only repeats the host that was called, and a role's session is valid in all regions.
-		if (awsjson.Target(r) == describeEndpoints || sts.IsFor(r) && e.clients.Silent(home)) && e.forwarder.Linked(home) {
+		anywhere := awsjson.Target(r) == describeEndpoints || sts.IsFor(r) && auth.SignedService(r) == "sts" && e.clients.Silent(home)
+		if anywhere && e.forwarder.Linked(home) {
 			api.ServeHTTP(w, r.WithContext(auth.AcceptRegion(r.Context(), home)))
 			return
 		}

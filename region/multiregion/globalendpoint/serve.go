@@ -34,7 +34,7 @@ type step struct {
 var onlyReads = map[string]bool{"GetItem": true, "BatchGetItem": true, "Query": true, "Scan": true, "SearchVectors": true}
 
 // decide returns the next step of a request. a is not nil, and names lists the request's tables.
-func (e *Endpoint) decide(v *visit, a *catalog.Assignment, names func() []string) step {
+func (e *Endpoint) decide(v *visit, a *catalog.Assignment, names func() []string, reads bool) step {
 	self, epoch := e.env.Region, &command.ClientEpoch{Region: a.Region, Number: a.Epoch}
 	if a.Region == self && a.Server == self && a.To == "" { // most requests, which are parsed only once
 		return step{epoch: epoch}
@@ -46,7 +46,11 @@ func (e *Endpoint) decide(v *visit, a *catalog.Assignment, names func() []string
 	}
 	switch {
 	case all.allStrong() && all.allMove(a.Region, self) && e.clients.Silent(a.Server):
-		return step{to: e.clients.Substitute(all[0].Strong.Regions)}
+		if reads {
+			return step{}
+		}
+		lacksOne := func(region string) bool { return !all.allMove(a.Region, region) }
+		return step{to: e.clients.Substitute(slices.DeleteFunc(slices.Clone(all[0].Strong.Regions), lacksOne))}
 	case a.Region != self && a.Server != self:
 		return step{to: a.Server}
 	case a.Region != self && !all.allMove(a.Region, self):
@@ -107,7 +111,7 @@ func (e *Endpoint) attempt(ctx context.Context, v *visit, r *awsjson.Request, na
 	var next step
 	a := e.clients.Assignment(v.home)
 	if a != nil {
-		next = e.decide(v, a, names)
+		next = e.decide(v, a, names, onlyReads[r.Operation])
 	}
 	if v.home != e.env.Region && (a == nil || next.to == "" && e.pagesDiffer(v.home, r, names)) {
 		next = step{to: v.home, home: true}

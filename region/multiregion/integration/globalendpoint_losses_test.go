@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
+	"github.com/aws/aws-sdk-go-v2/service/iam"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 	"go.opentelemetry.io/otel/metric/noop"
@@ -125,5 +127,10 @@ func TestSTSAnswersForALostRegion(t *testing.T) {
 		o := via(d, "us", "eu").Options()
 		c := sts.New(sts.Options{Region: o.Region, BaseEndpoint: o.BaseEndpoint, HTTPClient: o.HTTPClient, Credentials: o.Credentials, RetryMaxAttempts: 1})
 		contains(t, *must.Get(c.GetCallerIdentity(t.Context(), nil)).Arn, "user/key")
+		// The identity store may differ between regions.
+		users := iam.New(iam.Options{Region: o.Region, BaseEndpoint: o.BaseEndpoint, HTTPClient: o.HTTPClient, Credentials: o.Credentials, RetryMaxAttempts: 1})
+		if _, err := users.ListUsers(t.Context(), nil); err == nil || !strings.Contains(err.Error(), "503") {
+			t.Errorf("an IAM request for the lost region: %v", err)
+		}
 	})
 }
