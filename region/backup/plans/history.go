@@ -77,9 +77,11 @@ func (h history) protected() []*archiver.Backup {
 }
 
 // surplus reports whether h[i] is a damaged retry that newer ones have replaced. The backups at the plan's interval
-// are never surplus, because a fault of the store can make all of them look damaged for a while.
+// are never surplus, because a fault of the store can make all of them look damaged for a while. Nor is a retry that
+// was not repeated, or a backup that may have been taken at another interval.
 func (h history) surplus(i int, p *Plan) bool {
-	if i == 0 || h[i].Damage == "" || h[i].Created.Sub(h[i-1].Created) >= p.Interval()/2 {
+	isRetry := func(i int) bool { return i > 0 && i < len(h) && h[i].Created.Sub(h[i-1].Created) < p.Interval()/2 }
+	if h[i].Damage == "" || !isRetry(i) || !isRetry(i+1) || h[i].Created.UnixMilli() < p.PutMillis {
 		return false
 	}
 	newer := slices.DeleteFunc(slices.Clone(h[i+1:]), func(b *archiver.Backup) bool { return b.Damage == "" })

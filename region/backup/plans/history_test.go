@@ -74,3 +74,26 @@ func TestOnlyTheNewestDamagedRetriesAreKept(t *testing.T) {
 		}
 	}
 }
+
+func TestAFaultOfTheStoreMakesNoGoodBackupSurplus(t *testing.T) {
+	start := time.Unix(1e9, 0)
+	now := start.Add(100 * time.Hour)
+	for name, c := range map[string]struct {
+		hours []time.Duration
+		put   time.Time
+	}{
+		"a good retry":      {[]time.Duration{0, 1, 25, 49, 73}, start},
+		"a longer interval": {[]time.Duration{0, 1, 2, 3, 4, 5, 29}, start.Add(6 * time.Hour)},
+	} {
+		var h history
+		for _, hour := range c.hours {
+			h = append(h, &archiver.Backup{Status: archiver.Available, Damage: "an object is missing", Created: start.Add(hour * time.Hour)})
+		}
+		p := &Plan{IntervalSeconds: 86400, RetentionSeconds: 864000, PutMillis: c.put.UnixMilli()}
+		for i, at := range h.expiries(p, false, now) {
+			if at.Equal(now) {
+				t.Errorf("%s: backup %d expires at once", name, i)
+			}
+		}
+	}
+}
