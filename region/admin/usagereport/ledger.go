@@ -22,9 +22,11 @@ const (
 
 	// PastMonths is how many months are kept besides the current one.
 	PastMonths = 13
-	// accountBytes is how much of a ledger one account can fill. Usage that needs more goes to a total named otherTables.
-	accountBytes = 4 << 20
-	otherTables  = "(other tables)"
+	// accountBytes is how much of a ledger a member account can fill, and managementBytes the management account.
+	// Usage that needs more goes to a total named otherTables.
+	accountBytes    = 4 << 20
+	managementBytes = 32 << 20
+	otherTables     = "(other tables)"
 	// totalBytes is about the size of a total without tags.
 	totalBytes = 300
 )
@@ -151,7 +153,11 @@ func (l *ledger) fits(table *schema.Table, today day) bool {
 	if t := l.latest[table.ID]; t.continues(table, today) {
 		growth -= totalBytes + tagBytes(t.Tags)
 	}
-	return growth <= 0 || l.bytes[table.Member()]+growth <= accountBytes
+	limit := accountBytes
+	if table.Member() == "" {
+		limit = managementBytes
+	}
+	return growth <= 0 || l.bytes[table.Member()]+growth <= limit
 }
 
 // open returns the total to which a table's usage of a day is added, and marks it as changed.

@@ -32,7 +32,7 @@ func (s *sampler) reset() { s.silent = nil }
 
 func (s *sampler) sample(ctx context.Context) error {
 	system, now := s.env.System, s.env.Node().Now()
-	if !system.Exists() {
+	if !system.Exists() || now.Unix() == 0 { // the node may not know the time yet
 		return nil
 	}
 	if s.diskFull() {

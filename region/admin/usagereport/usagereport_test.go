@@ -101,6 +101,9 @@ func TestTablesBeyondTheLimitStillCountForTheirAccount(t *testing.T) {
 		for id := range tables {
 			l.open(&schema.Table{ID: fmt.Sprint(id), Name: shop + ":scratch", Tags: tags}, day(max(i, 1))).Amounts.WriteUnits++
 		}
+		if !l.fits(&schema.Table{ID: "new", Name: "orders", Tags: map[string]string{"a": strings.Repeat("x", accountBytes)}}, 0) {
+			t.Error("the management account has the limit of a member")
+		}
 		l.open(&schema.Table{ID: "own", Name: bank + ":orders", Tags: tags}, 0).Amounts.WriteUnits++
 		must.Succeed(t, l.save(t.Context(), s))
 	}
