@@ -81,7 +81,7 @@ func (e *Endpoint) Entry(api, forward, plain http.Handler) http.Handler {
 		w.Header()[routing.RegionHeader] = []string{self}
 		home := auth.SignedRegion(r)
 		// DescribeEndpoints only repeats the host that was called, and a role's session is valid in all regions.
-		anywhere := awsjson.Target(r) == describeEndpoints || sts.IsFor(r) && auth.SignedService(r) == "sts" && e.clients.Silent(home)
+		anywhere := awsjson.Target(r) == describeEndpoints || sts.IsFor(r) && auth.SignedService(r) == "sts" && e.servedWithout(home)
 		if anywhere && e.forwarder.Linked(home) {
 			api.ServeHTTP(w, r.WithContext(auth.AcceptRegion(r.Context(), home)))
 			return
@@ -155,6 +155,12 @@ func (e *Endpoint) hasStrongTable(home string) bool {
 		}
 	}
 	return false
+}
+
+// servedWithout reports whether a region is silent while others serve its clients.
+func (e *Endpoint) servedWithout(home string) bool {
+	a := e.clients.Assignment(home)
+	return a != nil && e.clients.Silent(home) && (a.Server != home || e.hasStrongTable(home))
 }
 
 // tables is those that a request names, as this region knows them. An unknown one is nil.

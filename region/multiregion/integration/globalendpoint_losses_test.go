@@ -126,6 +126,10 @@ func TestSTSAnswersForALostRegion(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		o := via(d, "us", "eu").Options()
 		c := sts.New(sts.Options{Region: o.Region, BaseEndpoint: o.BaseEndpoint, HTTPClient: o.HTTPClient, Credentials: o.Credentials, RetryMaxAttempts: 1})
+		if _, err := c.GetCallerIdentity(t.Context(), nil); err == nil || !strings.Contains(err.Error(), "Region eu is unavailable") {
+			t.Errorf("before a takeover: %v", err)
+		}
+		call(t, d, "us", "POST /regions/eu/takeover?force=true", 200)
 		contains(t, *must.Get(c.GetCallerIdentity(t.Context(), nil)).Arn, "user/key")
 		// The identity store may differ between regions.
 		users := iam.New(iam.Options{Region: o.Region, BaseEndpoint: o.BaseEndpoint, HTTPClient: o.HTTPClient, Credentials: o.Credentials, RetryMaxAttempts: 1})
