@@ -15,7 +15,7 @@ var unsetSettings = map[string]string{
 		Account AccountAliases InboundRemotes Profile Prompt IndexDelay PretendKeys Node.InMemory Node.SearchAwaitsWrites Node.HoldTable Node.Level Node.HoldVersion Node.Faults`,
 	"it is set when a node opens": `API Node.Listener Node.Cluster Node.Lent Node.ServerOptions Node.JoinOnly Node.Requests Node.RequestTime Node.RequestsWait
 		Node.Account Node.CheckBootstrap Node.BackgroundBudget Node.Home Node.Passed Node.ServingMemory Node.Expired Node.Hooks Node.Tracer Node.Logger
-		Node.HoldExpiry Node.UnconfirmedSince`,
+		Node.HoldExpiry Node.UnconfirmedSince Node.Quotas`,
 	"only dev sets it":                              `EnforceIAM Interceptor WrapAPI Node.ExpiryLag Node.HashSeed Node.MaxDeletedTables`,
 	"only a bug report shows it":                    `Settings SecretSettings`,
 	"it only refuses a credentials file":            `IsExampleSecret`,
