@@ -85,7 +85,8 @@ func (e *endpoints) useStoredUser(ctx context.Context) error {
 
 // account runs a subcommand of roundtable account.
 func (l *lab) account(ctx context.Context, r *server.Region, arguments ...string) (a accounts.Description, _ error) {
-	cmd := exec.CommandContext(ctx, l.binary, append([]string{"account", "--json", "--endpoint", "http://" + r.Nodes[0].Operations}, arguments...)...)
+	cmd := exec.CommandContext(ctx, l.binary, "account")
+	cmd.Args = append(append(cmd.Args, arguments...), "--json", "--endpoint", "http://"+r.Nodes[0].Operations)
 	cmd.Env = []string{"AWS_ACCESS_KEY_ID=" + server.AccessKey, "AWS_SECRET_ACCESS_KEY=" + server.SecretKey, "AWS_EC2_METADATA_DISABLED=true"}
 	out, err := cmd.CombinedOutput()
 	if err != nil {
